@@ -86,28 +86,28 @@ const (
 )
 
 // Await waits until all daemons are running and the newly started agent and proxy have reported, or
-// ctx is done. It passes progress to tell every few seconds.
-func (p *Plan) Await(ctx context.Context, u Units, tell func(string)) error {
+// ctx is done. It calls progress every few seconds.
+func (p *Plan) Await(ctx context.Context, u Units, progress func(string)) error {
 	if !p.Alone {
-		if err := p.await(ctx, u, tell, AgentUnit, p.Agent.Consul, p.agentMissing); err != nil {
+		if err := p.await(ctx, u, progress, AgentUnit, p.Agent.Consul, p.agentMissing); err != nil {
 			return err
 		}
 	}
 	if p.Proxy == nil {
 		return nil
 	}
-	return p.await(ctx, u, tell, ProxyUnit, p.Proxy.Consul, p.proxyMissing)
+	return p.await(ctx, u, progress, ProxyUnit, p.Proxy.Consul, p.proxyMissing)
 }
 
 // await waits for one daemon's report, reading it with that daemon's token.
-func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit string, access specfile.ConsulConfig,
+func (p *Plan) await(ctx context.Context, u Units, progress func(string), unit string, access specfile.ConsulConfig,
 	missing func(context.Context, *consul.Client) (string, error)) error {
 	client, err := consul.New(access.Options())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	began, told := time.Now(), time.Now()
+	began, reported := time.Now(), time.Now()
 	for {
 		waits, err := p.unitsMissing(ctx, u)
 		if err == nil && waits == "" {
@@ -116,9 +116,9 @@ func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit strin
 		if err != nil || waits == "" {
 			return err
 		}
-		if time.Since(told) >= progressInterval {
-			told = time.Now()
-			tell(fmt.Sprintf("%s (%.0f s)", waits, time.Since(began).Seconds()))
+		if time.Since(reported) >= progressInterval {
+			reported = time.Now()
+			progress(fmt.Sprintf("%s (%.0f s)", waits, time.Since(began).Seconds()))
 		}
 		if ctxtime.Sleep(ctx, pollInterval) != nil {
 			return fmt.Errorf("%s; gave up after %.0f s: %w; see journalctl -u %s, then run the same redfleet join again",

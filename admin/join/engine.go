@@ -37,24 +37,24 @@ var _ Jobs = (*systemd.Manager)(nil)
 
 // InstallEngine installs an engine with apt and checks its version. apt runs in a transient unit,
 // so it continues if ctx is canceled or redfleet exits (hazard M5). The distribution's units are
-// masked first, so that the package starts no server (hazard E2). Progress goes to tell.
-func InstallEngine(ctx context.Context, j Jobs, name string, tell func(string)) (engine.Engine, error) {
+// masked first, so that the package starts no server (hazard E2).
+func InstallEngine(ctx context.Context, j Jobs, name string, progress func(string)) (engine.Engine, error) {
 	masked, err := j.MaskMissing(ctx, engine.DistributionUnits(name)...)
 	if err != nil {
 		return engine.Engine{}, err
 	}
 	if len(masked) > 0 {
-		tell(fmt.Sprintf("masked %v so that the package does not start a server; redfleet uses its own units", masked))
+		progress(fmt.Sprintf("masked %v so that the package does not start a server; redfleet uses its own units", masked))
 	}
 	pkg := engine.Package(name)
-	tell(fmt.Sprintf("installing %s with apt; follow it with journalctl -fu %s", pkg, EngineUnit))
+	progress(fmt.Sprintf("installing %s with apt; follow it with journalctl -fu %s", pkg, EngineUnit))
 	job := systemd.Job{
 		Unit: EngineUnit, Description: "Install " + pkg + " for redfleet",
 		Argv: []string{"/bin/sh", "-c", installScript, "redfleet-engine-install", pkg},
 	}
 	err = j.RunJob(ctx, job, func(took time.Duration) {
 		if seconds := int(took.Seconds()); seconds%5 == 0 {
-			tell(fmt.Sprintf("still installing %s (%d s)", pkg, seconds))
+			progress(fmt.Sprintf("still installing %s (%d s)", pkg, seconds))
 		}
 	})
 	var failed *systemd.JobError

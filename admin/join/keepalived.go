@@ -127,8 +127,8 @@ exec apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install ke
 
 // InstallKeepalived installs keepalived with apt in a transient unit. The package's unit is not
 // masked, because it starts only if the operator has configured it.
-func InstallKeepalived(ctx context.Context, j Jobs, tell func(string)) error {
-	tell("installing keepalived with apt; journalctl -fu " + keepalivedUnit + " shows the progress")
+func InstallKeepalived(ctx context.Context, j Jobs, progress func(string)) error {
+	progress("installing keepalived with apt; journalctl -fu " + keepalivedUnit + " shows the progress")
 	job := systemd.Job{Unit: keepalivedUnit, Description: "Install keepalived for redfleet", Argv: []string{"/bin/sh", "-c", keepalivedScript}}
 	if err := j.RunJob(ctx, job, func(time.Duration) {}); err != nil {
 		return fmt.Errorf("installing keepalived: %w", err)

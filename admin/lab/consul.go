@@ -113,8 +113,8 @@ func (l *Lab) saved() ([]consul.Op, error) {
 // removeRecords deletes the lab's records and services from a real Consul.
 func (l *Lab) removeRecords(ctx context.Context, client *consul.Client) error {
 	var ops []consul.Op
-	for _, folder := range fleet.KeysOf(Fleet).All() {
-		found, err := client.Keys(ctx, folder)
+	for _, prefix := range fleet.KeysOf(Fleet).All() {
+		found, err := client.Keys(ctx, prefix)
 		if err != nil {
 			return err
 		}

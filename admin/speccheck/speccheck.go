@@ -150,13 +150,13 @@ func (r *Result) validateWithEngine(ctx context.Context, engines *Engines, name 
 
 // listNames formats a list of names, truncated after five.
 func listNames(what string, names []string) string {
-	const most = 5
+	const maxNames = 5
 	if len(names) > 1 {
 		what += "s"
 	}
 	more := ""
-	if n := len(names) - most; n > 0 {
-		names, more = names[:most], fmt.Sprintf(" and %d more", n)
+	if n := len(names) - maxNames; n > 0 {
+		names, more = names[:maxNames], fmt.Sprintf(" and %d more", n)
 	}
 	return what + " " + strings.Join(names, ", ") + more
 }

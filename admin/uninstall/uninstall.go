@@ -46,8 +46,8 @@ type Node struct {
 // Look reads the fleet's remaining records and services. It needs read access to all fleet keys.
 func Look(ctx context.Context, client *consul.Client, name string) (*Left, error) {
 	var entries []consul.Entry
-	for _, folder := range fleet.KeysOf(name).All() {
-		some, err := client.List(ctx, folder)
+	for _, prefix := range fleet.KeysOf(name).All() {
+		some, err := client.List(ctx, prefix)
 		if err != nil {
 			return nil, fmt.Errorf("reading the records of fleet %q: %w", name, err)
 		}

@@ -203,9 +203,9 @@ func (n Network) Tell(ctx context.Context, addr fleet.Addr, password string, h H
 // subscriberName is the client name of an agent's Sentinel subscription.
 const subscriberName = "redfleet-events"
 
-// Hear subscribes to the Sentinel events named in words and calls heard for each, until ctx is done
+// Hear subscribes to the Sentinel events named in words and calls handle for each, until ctx is done
 // or the connection closes. It sends no pings.
-func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, heard func(word, text string)) error {
+func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, handle func(word, text string)) error {
 	soon, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	conn, _ := n.dialOnce(soon, "tcp", sentinel.String())
@@ -224,7 +224,7 @@ func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string,
 			continue
 		}
 		if items := resp.Items(frame); len(items) == 3 && resp.Text(items[0]) == "message" {
-			heard(resp.Text(items[1]), resp.Text(items[2]))
+			handle(resp.Text(items[1]), resp.Text(items[2]))
 		}
 	}
 	return fmt.Errorf("SUBSCRIBE on %s: %w", sentinel, err)

@@ -140,10 +140,10 @@ func (m Mover) HiddenKeys(ctx context.Context, slots fleet.Slots, master string)
 	return fleet.SlotsOf(found...), nil
 }
 
-// KeysIn returns up to most keys for each non-empty slot.
-func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys [][]string, err error) {
+// KeysIn returns up to limit keys for each non-empty slot.
+func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, limit int64) (keys [][]string, err error) {
 	const atOnce = 16 // clients wait meanwhile
-	for commands := range slices.Chunk(forSlots("GETKEYSINSLOT", slots, most), atOnce) {
+	for commands := range slices.Chunk(forSlots("GETKEYSINSLOT", slots, limit), atOnce) {
 		replies, err := m.pipelineAll(ctx, "CLUSTER GETKEYSINSLOT", commands)
 		if err != nil {
 			return nil, err

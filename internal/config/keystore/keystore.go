@@ -71,14 +71,14 @@ func encrypted(text []byte) bool {
 }
 
 func decrypt(ctx context.Context, path string, text []byte) ([]byte, error) {
-	var said bytes.Buffer
+	var stderr bytes.Buffer
 	name := filepath.Base(path)
 	cmd := exec.CommandContext(ctx, "systemd-creds", "decrypt", "--name="+name, "-", "-")
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &said
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &stderr
 	key, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("%s looks like a systemd credential, but systemd-creds cannot decrypt it (%w: %s); it must be encrypted "+
-			"on this host with --name=%s, and read as root", path, err, strings.TrimSpace(said.String()), name)
+			"on this host with --name=%s, and read as root", path, err, strings.TrimSpace(stderr.String()), name)
 	}
 	return key, nil
 }

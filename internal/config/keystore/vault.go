@@ -38,15 +38,15 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {
 		return nil, err
 	}
-	ask.Header.Set("X-Vault-Token", strings.TrimSpace(string(token)))
+	request.Header.Set("X-Vault-Token", strings.TrimSpace(string(token)))
 	if c.Namespace != "" {
-		ask.Header.Set("X-Vault-Namespace", c.Namespace)
+		request.Header.Set("X-Vault-Namespace", c.Namespace)
 	}
-	answer, err := client.Do(ask)
+	answer, err := client.Do(request)
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach Vault: %w; check address and ca_file in %s", err, path)
 	}

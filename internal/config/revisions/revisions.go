@@ -115,14 +115,14 @@ func (r Revision) next(spec fleet.Spec) (Revision, bool) {
 const maxSummaryItems = 4
 
 func summary(lines []specdiff.Line) string {
-	var said []string
+	var items []string
 	for _, l := range lines[:min(len(lines), maxSummaryItems)] {
-		said = append(said, l.Group+" "+cmp.Or(l.Key, l.To))
+		items = append(items, l.Group+" "+cmp.Or(l.Key, l.To))
 	}
-	if more := len(lines) - len(said); more > 0 {
-		said = append(said, fmt.Sprintf("and %d more", more))
+	if more := len(lines) - len(items); more > 0 {
+		items = append(items, fmt.Sprintf("and %d more", more))
 	}
-	return strings.Join(said, ", ")
+	return strings.Join(items, ", ")
 }
 
 // Keep records that next replaced before at the given Consul index. Only next's Spec, At, By and

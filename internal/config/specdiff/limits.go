@@ -25,11 +25,11 @@ func (p *Plan) refuseOversized(now, next fleet.Spec) {
 	before, after := goalSizes(now), goalSizes(next)
 	refused := map[string]bool{}
 	for _, node := range slices.Sorted(maps.Keys(after)) {
-		total, grown, most := 0, "", 0
+		total, grown, limit := 0, "", 0
 		for _, group := range slices.Sorted(maps.Keys(after[node])) {
 			total += after[node][group]
-			if growth := after[node][group] - before[node][group]; growth > most {
-				grown, most = group, growth
+			if growth := after[node][group] - before[node][group]; growth > limit {
+				grown, limit = group, growth
 			}
 		}
 		if total > fleet.MaxRecordBytes && grown != "" && !refused[grown] {

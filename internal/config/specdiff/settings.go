@@ -61,12 +61,12 @@ func onlySettings(old, next fleet.GroupSpec) bool {
 
 // JudgeSettings uses each group's engine to classify differing directives as equivalent, a live
 // change or a rollout. Any change to a group with an open rollout also needs a rollout.
-func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, usual Usual) {
+func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, validator Judge, usual Usual) {
 	for _, s := range p.Set {
 		s.was = redisconf.OneName(s.was)
 		next := s.Group.WithDurability()
 		s.Upgrade = upgradeOf(w, s.Group)
-		verdicts, err := s.validate(ctx, judge, next)
+		verdicts, err := s.validate(ctx, validator, next)
 		if s.forms {
 			p.validateForming(w, s, verdicts, err)
 			continue

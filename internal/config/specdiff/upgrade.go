@@ -172,11 +172,11 @@ func readsAll(w fleet.World, g fleet.GroupSpec) bool {
 
 // validate validates the directives, unless only the engine changes: the operator's host need not have
 // it.
-func (s Set) validate(ctx context.Context, judge Judge, next fleet.Directives) ([]engine.Verdict, error) {
+func (s Set) validate(ctx context.Context, validator Judge, next fleet.Directives) ([]engine.Verdict, error) {
 	if s.Upgrade != nil && s.was.Alike(next) {
 		return make([]engine.Verdict, 2), nil
 	}
-	verdicts, err := judge(ctx, s.Group.EngineSpec().String(), s.was, next)
+	verdicts, err := validator(ctx, s.Group.EngineSpec().String(), s.was, next)
 	if err != nil {
 		return nil, err
 	}

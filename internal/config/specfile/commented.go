@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// A note documents one key of a settings file. If the key is unset, example is written as a
+// A keyNote documents one key of a settings file. If the key is unset, example is written as a
 // comment. It is usually the default.
 type keyNote struct {
 	key, text, example string

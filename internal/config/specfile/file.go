@@ -17,7 +17,7 @@ import (
 type file struct {
 	name string
 	at   lines
-	// problems lists decoding errors. spoiled lists the paths that failed to decode, whose
+	// problems lists decoding errors. undecoded lists the paths that failed to decode, whose
 	// validation errors are suppressed.
 	problems  []fleet.Problem
 	undecoded []string

@@ -74,11 +74,11 @@ func (k *checks) inDoubt(path string, v InDoubt) {
 	}
 }
 
-func (k *checks) within(path string, n, most int) bool {
-	if n < 1 || n > most {
-		k.addf(path, "%d is out of range; use 1 to %d", n, most)
+func (k *checks) within(path string, n, limit int) bool {
+	if n < 1 || n > limit {
+		k.addf(path, "%d is out of range; use 1 to %d", n, limit)
 	}
-	return n >= 1 && n <= most
+	return n >= 1 && n <= limit
 }
 
 // advertised validates the addresses advertised to clients.

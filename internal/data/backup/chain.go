@@ -157,7 +157,7 @@ type Window struct {
 func (c *chain) windows(m *Manifest, found reachableParts) (all []Window) {
 	for p := range found {
 		first := max(p.end-p.exact, m.At.Unix()) + 1
-		if h := c.heads[p]; h != nil { // reach has read each part that can have marks before the backup
+		if h := c.heads[p]; h != nil { // reachableFrom has read each part that can have marks before the backup
 			for _, at := range h.Marks {
 				if !at.includes(m) {
 					first = max(first, at.Second+1)

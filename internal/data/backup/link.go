@@ -158,7 +158,7 @@ func (l *link) promoted(p redis.Point) bool { return p.Role != fleet.RoleReplica
 // watch keeps the link alive, and closes it if the source becomes unsuitable. The engine also
 // closes it on promotion, unless that happened just before the PSYNC.
 func (l *link) watch() {
-	for heard := time.Now(); ; {
+	for lastSeen := time.Now(); ; {
 		// Acknowledge offset 0, so that WAIT never counts a backup as a replica. Skip snapshot
 		// links: the source closes them, and a write would then discard unread data. Skip masters,
 		// which would count the link toward min-replicas-to-write.
@@ -167,7 +167,7 @@ func (l *link) watch() {
 		}
 		p, err := l.source.Point(l.ctx, 0)
 		switch {
-		case err != nil && time.Since(heard) > readTimeout:
+		case err != nil && time.Since(lastSeen) > readTimeout:
 			l.leave(err)
 		case err != nil: // it may be forking
 		case l.promoted(p):
@@ -177,7 +177,7 @@ func (l *link) watch() {
 		case !p.LinkUp && l.streaming && !l.bridge:
 			l.leave(errors.New("its link to its master went down"))
 		default:
-			heard = time.Now()
+			lastSeen = time.Now()
 		}
 		if ctxtime.Sleep(l.ctx, watchInterval) != nil {
 			return

@@ -102,7 +102,7 @@ const (
 	maxPause = 320 * time.Millisecond
 )
 
-// pausedPositions is like look, but takes the positions while all masters are paused, so they are
+// pausedPositions is like positions, but takes the positions while all masters are paused, so they are
 // consistent. It lets the pause expire, because unpausing could end a switchover's pause.
 func (g *liveGroup) pausedPositions(ctx context.Context) ([]redis.Point, time.Time, error) {
 	if len(g.shards) == 1 {

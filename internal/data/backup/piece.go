@@ -24,8 +24,8 @@ type pieceWriter struct {
 	key secret.Key
 	dir string
 	// The pieces are called name.00000 and so on, and hold up to most bytes each.
-	name string
-	most int64
+	name    string
+	maxSize int64
 
 	done  []Piece
 	count int
@@ -45,9 +45,9 @@ func (p *pieceWriter) Write(b []byte) (n int, err error) {
 			}
 		}
 		var took int
-		took, err = p.zstd.Write(b[n : n+int(min(int64(len(b)-n), p.most-p.plain))])
+		took, err = p.zstd.Write(b[n : n+int(min(int64(len(b)-n), p.maxSize-p.plain))])
 		n, p.plain = n+took, p.plain+int64(took)
-		if err == nil && p.plain == p.most {
+		if err == nil && p.plain == p.maxSize {
 			err = p.end()
 		}
 	}

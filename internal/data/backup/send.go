@@ -44,9 +44,9 @@ func (r *Repo) sendPieces(ctx context.Context, s *spool, m Manifest, stage Stage
 		for _, p := range m.pieces() {
 			if sizes[p.Name] != p.Size {
 				whole = false
-				tell := func(n int64) { o.report(stage, done+n, total) }
+				progress := func(n int64) { o.report(stage, done+n, total) }
 				err = r.Effects.Do(ctx, LabelPiece, func(ctx context.Context) error {
-					return retry(ctx, o, func() error { return r.sendPiece(ctx, s, m.ID, p, o.Rate, tell) })
+					return retry(ctx, o, func() error { return r.sendPiece(ctx, s, m.ID, p, o.Rate, progress) })
 				})
 			}
 			if done += p.Size; err != nil {

@@ -28,7 +28,7 @@ type session struct {
 	began, connected time.Time
 	// bridging is set if a link reads from a master. The session then ends as soon as it has caught up.
 	bridging bool
-	// head is the current part's header, and looks its sample count.
+	// head is the current part's header, and samples its sample count.
 	head    partHeader
 	samples int
 }
@@ -51,7 +51,7 @@ func (s *session) connect(ctx context.Context, sources []candidate) error {
 		s.histories = append(s.histories, history{shard.master.Addr(), shard.slots, replID, source, s.began})
 		s.bridging, promoted = s.bridging || source.Role == fleet.RoleMaster, promoted || replID != from.ReplID
 		s.head.Shared = append(s.head.Shared, source.shares(from.ReplID))
-		s.filters = append(s.filters, &commandFilter{out: &pieceWriter{key: s.key, dir: s.spool.dir, name: fmt.Sprint(s.sessions, ".", i), most: math.MaxInt64}})
+		s.filters = append(s.filters, &commandFilter{out: &pieceWriter{key: s.key, dir: s.spool.dir, name: fmt.Sprint(s.sessions, ".", i), maxSize: math.MaxInt64}})
 	}
 	// Servers remember only one earlier replication ID, so the log must reach the new one before the next switchover.
 	if s.connected = time.Now(); promoted || s.bridging {

@@ -13,7 +13,7 @@ var errNoCommand = errors.New("invalid command in the replication stream")
 
 // stream reads commands and tracks their replication offsets. A command need not fit in memory.
 //
-// It also reads the output of sift, in which a line "#123" replaces 123 bytes that changed no data.
+// It also reads the output of filterUntil, in which a line "#123" replaces 123 bytes that changed no data.
 type stream struct {
 	in     *bufio.Reader
 	offset int64

@@ -202,7 +202,7 @@ func (c *capture) readTail(ctx context.Context, l *link, i int, s *Shard) (err e
 }
 
 func (c *capture) newPieceWriter(shard int, kind string) *pieceWriter {
-	return &pieceWriter{key: c.key, dir: c.dir, name: fmt.Sprintf("%d.%s", shard, kind), most: cmp.Or(c.o.PieceSize, 64<<20)}
+	return &pieceWriter{key: c.key, dir: c.dir, name: fmt.Sprintf("%d.%s", shard, kind), maxSize: cmp.Or(c.o.PieceSize, 64<<20)}
 }
 
 func (c *capture) readBase(l *link, i int, s *Shard) error {

@@ -187,7 +187,7 @@ type appender struct {
 	marks []checkpoint
 }
 
-// append copies a sieve's output between two offsets, skipping commands already written.
+// append copies a commandFilter's output between two offsets, skipping commands already written.
 func (a *appender) append(kept io.Reader, from, until int64) error {
 	s := stream{in: bufio.NewReaderSize(kept, 32<<10), offset: from}
 	for s.offset < until {

@@ -92,7 +92,7 @@ const (
 func Run(ctx context.Context, o Options) (Result, error) {
 	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
 	i.mark = fmt.Sprintf("an import from %s, started at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
-	for wellAt, told := time.Now(), ""; ; {
+	for wellAt, reported := time.Now(), ""; ; {
 		p, err := i.open(ctx)
 		if err == nil {
 			err = p.run(ctx)
@@ -107,9 +107,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		if err == nil || ctx.Err() != nil || !i.begun || !isTransient(err) || time.Since(wellAt) > failoverTimeout {
 			return i.result, describe(err)
 		}
-		if err.Error() != told {
-			told = err.Error()
-			i.Progress("restarting the import: " + told)
+		if err.Error() != reported {
+			reported = err.Error()
+			i.Progress("restarting the import: " + reported)
 		}
 		if ctxtime.Sleep(ctx, retryInterval) != nil {
 			return i.result, context.Cause(ctx)

@@ -44,13 +44,13 @@ type inbox struct {
 	ended    chan struct{}
 }
 
-// listen subscribes to channel until the desk is closed.
-func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channel string, heard func(*inbox, string)) *inbox {
+// listen subscribes to channel until the inbox is closed.
+func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channel string, received func(*inbox, string)) *inbox {
 	d := &inbox{master: group.Network.Source(master, group.Password), requests: make(chan cutOverRequest, 1), ended: make(chan struct{})}
 	ctx, d.stop = context.WithCancel(ctx)
 	go func() {
 		defer close(d.ended)
-		_ = group.Network.Hear(ctx, master, group.Password, []string{channel}, func(_, text string) { heard(d, text) })
+		_ = group.Network.Hear(ctx, master, group.Password, []string{channel}, func(_, text string) { received(d, text) })
 	}()
 	return d
 }
@@ -114,11 +114,11 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 		return Result{}, err
 	}
 	hello, cut := cutOverRequest{ID: rand.Text()}, cutOverRequest{ID: rand.Text(), CutOver: how}
-	heard := make(chan cutOverReply, 64)
+	received := make(chan cutOverReply, 64)
 	d := listen(ctx, group, found[0].Master, replyChannel, func(_ *inbox, text string) {
 		var a cutOverReply
-		if json.Unmarshal([]byte(text), &a) == nil && len(heard) < cap(heard) {
-			heard <- a
+		if json.Unmarshal([]byte(text), &a) == nil && len(received) < cap(received) {
+			received <- a
 		}
 	})
 	defer d.close()
@@ -129,11 +129,11 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 			return Result{}, err
 		case listeners == 0 && !sent:
 			return Result{}, errors.New("no import into this group is running; start one with --from")
-		case gone && len(heard) == 0:
+		case gone && len(received) == 0:
 			return Result{}, errors.New("the import exited without responding; check its output to see whether the cutover completed")
 		}
 		next, gone = hello, listeners == 0
-		if a, ok := awaitReply(ctx, heard, hello.ID, cut.ID, sent); ctx.Err() != nil {
+		if a, ok := awaitReply(ctx, received, hello.ID, cut.ID, sent); ctx.Err() != nil {
 			return Result{}, context.Cause(ctx)
 		} else if a.Error != "" {
 			return Result{}, errors.New(a.Error)
@@ -146,14 +146,14 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 }
 
 // awaitReply waits briefly for the reply to hello or, if sent is true, to cut.
-func awaitReply(ctx context.Context, heard <-chan cutOverReply, hello, cut string, sent bool) (cutOverReply, bool) {
+func awaitReply(ctx context.Context, received <-chan cutOverReply, hello, cut string, sent bool) (cutOverReply, bool) {
 	for late := time.After(retryInterval / 2); ; {
 		select {
 		case <-ctx.Done():
 			return cutOverReply{}, false
 		case <-late:
 			return cutOverReply{}, false
-		case a := <-heard:
+		case a := <-received:
 			if sent && a.ID == cut || !sent && a.ID == hello {
 				return a, true
 			}

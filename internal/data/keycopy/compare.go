@@ -110,8 +110,8 @@ func Within(ctx context.Context, a, b *Side) (Diff, error) {
 	return d, err
 }
 
-// gather splits each batch by the other side's shards, and adds up what look finds.
-func gather(ctx context.Context, side, other *Side, look func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
+// gather splits each batch by the other side's shards, and adds up what compare finds.
+func gather(ctx context.Context, side, other *Side, compare func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
 	var mu sync.Mutex
 	served := func(ctx context.Context, take func(batch) error) error {
 		return side.walkAll(ctx, func(b batch) error {
@@ -126,7 +126,7 @@ func gather(ctx context.Context, side, other *Side, look func(batch, context.Con
 			names[sh] = append(names[sh], name)
 		}
 		for sh, own := range names {
-			d, err := look(batch{b.from, b.db, own}, ctx, sh)
+			d, err := compare(batch{b.from, b.db, own}, ctx, sh)
 			if err != nil {
 				return err
 			}

@@ -153,7 +153,7 @@ func readCommand(kind, name string) command {
 	return nil
 }
 
-// parts completes and normalizes the reply to the command from reading.
+// parts completes and normalizes the reply to the command from readCommand.
 func (sh *shard) parts(ctx context.Context, db int, k mismatch, kind string, reply any) (map[string]part, error) {
 	switch items := list(reply); kind {
 	case "set":
@@ -178,11 +178,11 @@ func (sh *shard) parts(ctx context.Context, db int, k mismatch, kind string, rep
 func (sh *shard) hashParts(ctx context.Context, db int, k mismatch, pairs []any) (map[string]part, error) {
 	var expiries []any
 	if k.fieldExpiry && len(pairs) > 0 {
-		ask := command{"HPEXPIRETIME", k.name, "FIELDS", len(pairs) / 2}
+		query := command{"HPEXPIRETIME", k.name, "FIELDS", len(pairs) / 2}
 		for pair := range slices.Chunk(pairs, 2) {
-			ask = append(ask, pair[0])
+			query = append(query, pair[0])
 		}
-		replies, err := sh.pipeline(ctx, db, ask)
+		replies, err := sh.pipeline(ctx, db, query)
 		if err != nil {
 			return nil, err
 		}

@@ -235,7 +235,7 @@ func TestCheckRefuses(t *testing.T) {
 	}
 }
 
-// TestSettleNotices checks that Settle detects faults that can lose keys after RESTORE was
+// TestSettleNotices checks that AwaitReplicas detects faults that can lose keys after RESTORE was
 // acknowledged.
 func TestSettleNotices(t *testing.T) {
 	t.Parallel()

@@ -1,7 +1,7 @@
 // Package keycopy copies keys between unrelated servers with DUMP and RESTORE, and compares them by
 // value. A Side is one master or a cluster's masters, so keys can move between any two topologies.
 //
-// Call Check, then Copy or CopyKeys as often as needed, then Settle. Only Settle confirms that
+// Call Check, then Copy or CopyKeys as often as needed, then AwaitReplicas. Only AwaitReplicas confirms that
 // nothing was lost.
 package keycopy
 
@@ -53,7 +53,7 @@ func (s Server) String() string { return cmp.Or(s.Name, s.Addr) }
 type Shard struct {
 	// Master is the server to read or write. In a source, it may be a replica.
 	Master Server
-	// Replicas lists the servers that Settle waits for.
+	// Replicas lists the servers that AwaitReplicas waits for.
 	Replicas []Server
 	// Slots is empty if the shard holds all keys.
 	Slots fleet.Slots

@@ -171,7 +171,7 @@ var errCount = errors.New("the key counts do not match the backup manifest")
 // loadedPart is a part in a scratch server.
 type loadedPart struct {
 	*keycopy.Side
-	folder *tempserver.Dir
+	dir    *tempserver.Dir
 	server *tempserver.Server
 	count  keycopy.Count
 }
@@ -179,7 +179,7 @@ type loadedPart struct {
 // load loads part i, trying the next engine whenever loading or fits returns keycopy.ErrNewer.
 func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Options, fits func(*loadedPart) error) (_ *loadedPart, err error) {
 	l, p := &loadedPart{}, s.parts[i]
-	if l.folder, err = tempserver.NewDir(o.Temp); err != nil {
+	if l.dir, err = tempserver.NewDir(o.Temp); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -188,7 +188,7 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 		}
 	}()
 	o.report("reading"+s.partSuffix(i), 0)
-	if err := p.put(ctx, l.folder); err != nil {
+	if err := p.put(ctx, l.dir); err != nil {
 		return nil, err
 	}
 	var first error
@@ -201,14 +201,14 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 			return l, l.server.DropFiles()
 		}
 		if l.stop(); !errors.Is(err, keycopy.ErrNewer) {
-			if strings.Contains(err.Error(), "Bad file format") && l.folder.Head().Complete && p.name != "" {
+			if strings.Contains(err.Error(), "Bad file format") && l.dir.Head().Complete && p.name != "" {
 				err = fmt.Errorf("%w; if it is several RDB files joined together, give each its own --from", err)
 			}
 			return nil, &loadError{e, err}
 		}
 		first = cmp.Or(first, err)
 	}
-	return nil, &formatError{l.folder.Head(), first}
+	return nil, &formatError{l.dir.Head(), first}
 }
 
 // loadError records which engine failed.
@@ -220,7 +220,7 @@ type loadError struct {
 func (e *loadError) Unwrap() error { return e.error }
 
 func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progress func(float64)) (err error) {
-	if l.server, err = tempserver.Start(ctx, e, l.folder, progress); err != nil {
+	if l.server, err = tempserver.Start(ctx, e, l.dir, progress); err != nil {
 		return err
 	}
 	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.Address(), Slots: p.slots}); err != nil {
@@ -255,7 +255,7 @@ func (l *loadedPart) stop() {
 
 func (l *loadedPart) close() {
 	l.stop()
-	_ = l.folder.Remove() // the next run removes leftovers
+	_ = l.dir.Remove() // the next run removes leftovers
 }
 
 // formatError is keycopy.ErrNewer for a part of the source, with the header of its snapshot if it has one.

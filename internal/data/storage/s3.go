@@ -96,7 +96,7 @@ func section(text, name string) map[string]string {
 
 // advise adds a suggested fix to an S3 error.
 func (b *bucket) advise(err error) error {
-	var said minio.ErrorResponse
+	var response minio.ErrorResponse
 	var certificate *tls.CertificateVerificationError
 	var request *url.Error
 	if errors.As(err, &request) {
@@ -111,10 +111,10 @@ func (b *bucket) advise(err error) error {
 		return fmt.Errorf("%w; use http:// in the endpoint", err)
 	case request != nil, unreachable(err):
 		return fmt.Errorf("%w; %s", err, checkHostAdvice)
-	case !errors.As(err, &said):
+	case !errors.As(err, &response):
 		return err
 	}
-	switch said.Code {
+	switch response.Code {
 	case "NoSuchKey":
 		return fs.ErrNotExist
 	case "InvalidObjectState":
@@ -122,16 +122,16 @@ func (b *bucket) advise(err error) error {
 	case "NoSuchBucket":
 		return fmt.Errorf("bucket %s does not exist; check the name, or create it for a new store", b.name)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
-		return fmt.Errorf("the credentials were rejected (%s); check the keys in %s", said.Code, b.login)
+		return fmt.Errorf("the credentials were rejected (%s); check the keys in %s", response.Code, b.login)
 	case "AccessDenied":
 		return fmt.Errorf("access denied; check that the credentials in %s are correct and have list, read, write and delete permissions on the bucket", b.login)
 	case "RequestTimeTooSkewed":
 		return errors.New("the clocks of this host and the store are too far apart; synchronize them")
 	}
-	if said.StatusCode >= http.StatusInternalServerError || strings.Contains(said.Code, "Quota") {
-		return fmt.Errorf("server error (%s: %w); check the server's free space and log", said.Code, err)
+	if response.StatusCode >= http.StatusInternalServerError || strings.Contains(response.Code, "Quota") {
+		return fmt.Errorf("server error (%s: %w); check the server's free space and log", response.Code, err)
 	}
-	return fmt.Errorf("the server rejected the request (%s: %w); check the endpoint and region", said.Code, err)
+	return fmt.Errorf("the server rejected the request (%s: %w); check the endpoint and region", response.Code, err)
 }
 
 // check lists the prefix. Unlike HEAD, this works with credentials restricted to a prefix and

@@ -45,7 +45,7 @@ type Store interface {
 	// Get opens an object for reading. Its errors include fs.ErrNotExist and ErrUnreadable.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	// List returns all objects under a directory, sorted by name. A missing directory is empty.
-	List(ctx context.Context, folder string) ([]Object, error)
+	List(ctx context.Context, dir string) ([]Object, error)
 	// Remove deletes an object. A missing object is not an error.
 	Remove(ctx context.Context, name string) error
 	// String returns the store's address, without secrets.

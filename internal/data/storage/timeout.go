@@ -19,7 +19,7 @@ type backend interface {
 	put(ctx context.Context, name string, content *putReader, size int64) error
 	// get returns a reader that is valid until ctx is done.
 	get(ctx context.Context, name string) (io.ReadCloser, error)
-	list(ctx context.Context, folder string, found func(Object)) error
+	list(ctx context.Context, dir string, found func(Object)) error
 	remove(ctx context.Context, name string) error
 	close()
 }
@@ -201,16 +201,16 @@ func (o *objectReader) Close() error {
 	return nil
 }
 
-func (s *timeoutStore) List(ctx context.Context, folder string) ([]Object, error) {
-	if folder = strings.TrimSuffix(folder, "/"); folder == "." {
-		folder = ""
+func (s *timeoutStore) List(ctx context.Context, dir string) ([]Object, error) {
+	if dir = strings.TrimSuffix(dir, "/"); dir == "." {
+		dir = ""
 	}
-	if err := s.checkName(folder); err != nil && folder != "" {
+	if err := s.checkName(dir); err != nil && dir != "" {
 		return nil, err
 	}
 	var all []Object
-	if err := s.run(ctx, "list "+folder+"/", func(ctx context.Context, p *idleTimer) error {
-		return s.place.list(ctx, folder, func(o Object) { p.reset(); all = append(all, o) })
+	if err := s.run(ctx, "list "+dir+"/", func(ctx context.Context, p *idleTimer) error {
+		return s.place.list(ctx, dir, func(o Object) { p.reset(); all = append(all, o) })
 	}); err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ const (
 	niceness     = 10
 )
 
-// Server is a temporary server that has loaded a Folder.
+// Server is a temporary server that has loaded a Dir.
 type Server struct {
 	Engine engine.Engine
 	// Memory is the data's memory use in bytes.
@@ -277,24 +277,24 @@ func (s *Server) failureReason() string {
 // firstWarnings returns a log's first non-routine warnings, without the engine's advice to truncate the
 // file.
 func firstWarnings(log string) string {
-	var said []string
+	var warnings []string
 	for line := range strings.Lines(log) {
 		_, text, warning := strings.Cut(strings.TrimSpace(line), " # ")
 		for _, usual := range []string{"WARNING", "oO0Oo", " version=", "Configuration loaded", "Server initialized", "SYNC", "connect to", "open files", "maximum open",
 			"Connection with", "replication ID", "Done loading", "Latest backlog"} {
 			warning = warning && !strings.Contains(text, usual)
 		}
-		if warning && len(said) < 2 {
+		if warning && len(warnings) < 2 {
 			if _, failure, is := strings.Cut(text, " is sending an error to its "); is {
 				_, text, _ = strings.Cut(failure, ": ")
 				text, _, _ = strings.Cut(strings.Replace(text, "'unknown command", "Unknown command", 1), ", with args")
 			}
 			text, _, _ = strings.Cut(text, ". You can: ")
 			text, _, _ = strings.Cut(text, ": make a backup of")
-			said = append(said, strings.TrimSuffix(text[:min(len(text), 300)], "."))
+			warnings = append(warnings, strings.TrimSuffix(text[:min(len(text), 300)], "."))
 		}
 	}
-	return strings.Join(said, "; ")
+	return strings.Join(warnings, "; ")
 }
 
 // Save writes the server's data as an RDB file in the format of its engine.

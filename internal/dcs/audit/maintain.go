@@ -67,11 +67,11 @@ func addMissing(ctx context.Context, c *consul.Client, keys fleet.Keys, entries 
 
 // trim deletes the oldest entries by arrival, not by their claimed time. It lists a prefix only
 // once per 100 entries.
-func trim(ctx context.Context, c *consul.Client, folder string, has []string) error {
-	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, folder) })) <= MaxEntries+100 {
+func trim(ctx context.Context, c *consul.Client, prefix string, has []string) error {
+	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, prefix) })) <= MaxEntries+100 {
 		return nil
 	}
-	entries, err := c.List(ctx, folder)
+	entries, err := c.List(ctx, prefix)
 	if err != nil {
 		return err
 	}

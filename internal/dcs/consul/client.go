@@ -64,12 +64,12 @@ type Options struct {
 	Jitter Jitter
 }
 
-// Jitter returns a duration in [0, most) for a positive most. what names the wait, so that tests
+// Jitter returns a duration in [0, limit) for a positive limit. what names the wait, so that tests
 // can be deterministic.
-type Jitter func(what string, most time.Duration) time.Duration
+type Jitter func(what string, limit time.Duration) time.Duration
 
 // RandomJitter is the default Jitter.
-func RandomJitter(_ string, most time.Duration) time.Duration { return rand.N(most) }
+func RandomJitter(_ string, limit time.Duration) time.Duration { return rand.N(limit) }
 
 // Client speaks to one Consul agent. It is safe for concurrent use; a process
 // needs only one (hazard K9).

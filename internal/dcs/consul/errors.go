@@ -122,10 +122,10 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// Once returns an OnError callback that suppresses repeats. For each watch or lease, it calls tell
+// Once returns an OnError callback that suppresses repeats. For each watch or lease, it calls notify
 // on the first failure, on a different class of error and on recovery. It is safe for concurrent
-// use and serializes calls to tell.
-func Once(tell func(what string, err error)) func(what string, err error) {
+// use and serializes calls to notify.
+func Once(notify func(what string, err error)) func(what string, err error) {
 	var mu sync.Mutex
 	failing := map[string]string{}
 	return func(what string, err error) {
@@ -139,7 +139,7 @@ func Once(tell func(what string, err error)) func(what string, err error) {
 		if err == nil {
 			delete(failing, what)
 		}
-		tell(what, err)
+		notify(what, err)
 	}
 }
 

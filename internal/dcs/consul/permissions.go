@@ -28,12 +28,12 @@ const MaxRights = 64
 //
 // It uses /v1/internal/acl/authorize, as Consul's UI does.
 func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
-	var ask, answers []authorizeItem
+	var items, answers []authorizeItem
 	for _, r := range rights {
-		ask = append(ask, authorizeItem{Resource: r.Resource, Segment: r.Name, Access: r.Access})
+		items = append(items, authorizeItem{Resource: r.Resource, Segment: r.Name, Access: r.Access})
 	}
 	err := c.call(ctx, "checking the token's permissions in Consul", func(ctx context.Context) error {
-		return c.post(ctx, "/v1/internal/acl/authorize", ask, &answers)
+		return c.post(ctx, "/v1/internal/acl/authorize", items, &answers)
 	})
 	switch {
 	case errors.Is(err, ErrNoACL):

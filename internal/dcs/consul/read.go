@@ -11,13 +11,13 @@ import (
 
 // Read atomically reads the given keys and key prefixes. It returns ErrConflict if a key is missing
 // or a check fails. Each check must be a CheckIndex.
-func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op) ([]Entry, error) {
+func (c *Client) Read(ctx context.Context, keys, prefixes []string, checks ...Op) ([]Entry, error) {
 	ops := slices.Clone(checks)
 	for _, key := range keys {
 		ops = append(ops, Op{api.KVTxnOp{Verb: api.KVGet, Key: key}})
 	}
-	for _, folder := range folders {
-		ops = append(ops, Op{api.KVTxnOp{Verb: api.KVGetTree, Key: folder}})
+	for _, prefix := range prefixes {
+		ops = append(ops, Op{api.KVTxnOp{Verb: api.KVGetTree, Key: prefix}})
 	}
 	results, err := c.txn(context.WithValue(ctx, wantsConsistent{}, true), ops)
 	if err != nil {

@@ -17,8 +17,8 @@ const Patience = 20 * time.Second
 
 // Patiently retries the read-only function read on ErrOut for up to Patience, and returns the last
 // error. It does not retry if nothing listens or the connection is misconfigured, which no election
-// causes. tell, if not nil, receives the first failure.
-func Patiently(ctx context.Context, tell func(error), read func(context.Context) error) error {
+// causes. notify, if not nil, receives the first failure.
+func Patiently(ctx context.Context, notify func(error), read func(context.Context) error) error {
 	began := time.Now()
 	wait := newBackoff(250*time.Millisecond, 2*time.Second, RandomJitter, "asking again")
 	for {
@@ -26,9 +26,9 @@ func Patiently(ctx context.Context, tell func(error), read func(context.Context)
 		if !errors.Is(err, ErrOut) || errors.Is(err, errMisconfigured) || isNoListener(err) || ctx.Err() != nil {
 			return err
 		}
-		if tell != nil {
-			tell(err)
-			tell = nil
+		if notify != nil {
+			notify(err)
+			notify = nil
 		}
 		d := wait.NextBackOff()
 		if time.Since(began)+d > Patience || ctxtime.Sleep(ctx, d) != nil {

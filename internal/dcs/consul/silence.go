@@ -115,8 +115,8 @@ func (c *Client) silentServices(ctx context.Context, prefix string, critical api
 	return out, nil
 }
 
-// servicesOn calls tell for each service on the nodes.
-func (c *Client) servicesOn(ctx context.Context, nodes map[string]*api.HealthCheck, tell func(id string, lost *api.HealthCheck)) error {
+// servicesOn calls visit for each service on the nodes.
+func (c *Client) servicesOn(ctx context.Context, nodes map[string]*api.HealthCheck, visit func(id string, lost *api.HealthCheck)) error {
 	if len(nodes) == 0 {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (c *Client) servicesOn(ctx context.Context, nodes map[string]*api.HealthChe
 	checks, _, err := c.api.Health().State(api.HealthAny, q)
 	for _, check := range checks {
 		if lost := nodes[check.Node]; lost != nil {
-			tell(check.ServiceID, lost)
+			visit(check.ServiceID, lost)
 		}
 	}
 	return err

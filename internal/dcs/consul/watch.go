@@ -27,11 +27,11 @@ func (c *Client) FollowKey(ctx context.Context, key string, wake <-chan struct{}
 	return c.follow(ctx, "watching "+key, wake, c.keyPoll(key), func(entries []Entry) bool { return fn(onlyEntry(entries)) })
 }
 
-func (c *Client) follow(ctx context.Context, what string, wake <-chan struct{}, ask poll, tell func([]Entry) (more bool)) error {
+func (c *Client) follow(ctx context.Context, what string, wake <-chan struct{}, request poll, deliver func([]Entry) (more bool)) error {
 	for {
 		watching, enough := context.WithCancel(ctx)
-		_ = c.watch(watching, what, ask, func(entries []Entry) {
-			if !tell(entries) {
+		_ = c.watch(watching, what, request, func(entries []Entry) {
+			if !deliver(entries) {
 				enough()
 			}
 		})
@@ -125,17 +125,17 @@ const (
 
 // watch repeats a blocking query. The first request returns immediately; each later
 // one when something changed or the wait is over.
-func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]Entry)) error {
-	return c.watchRetrying(ctx, what, defaultRetry, ask, tell)
+func (c *Client) watch(ctx context.Context, what string, request poll, deliver func([]Entry)) error {
+	return c.watchRetrying(ctx, what, defaultRetry, request, deliver)
 }
 
-func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time.Duration, ask poll, tell func([]Entry)) error {
+func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time.Duration, ask poll, deliver func([]Entry)) error {
 	var (
 		index     uint64
 		seen      uint64 // the last index, kept across errors
 		last      []Entry
 		lastRound context.Context
-		told      bool
+		delivered bool
 		failing   bool
 		retry     = newBackoff(50*time.Millisecond, retryLimit, c.jitter, what)
 		idle      = newBackoff(10*time.Millisecond, time.Second, c.jitter, what)
@@ -185,7 +185,7 @@ func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time
 		} else {
 			index = nextIndex(index, meta.LastIndex)
 		}
-		if told && slices.EqualFunc(last, entries, sameEntry) {
+		if delivered && slices.EqualFunc(last, entries, sameEntry) {
 			// A missing key causes spurious wakeups (K4). Do not spin.
 			if returnedEarly && ctxtime.Sleep(ctx, idle.NextBackOff()) != nil {
 				return ctx.Err()
@@ -193,15 +193,15 @@ func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time
 			continue
 		}
 		idle.Reset()
-		last, told = entries, true
-		tell(entries)
+		last, delivered = entries, true
+		deliver(entries)
 	}
 	return ctx.Err()
 }
 
 // blockingQuery runs one query and also returns its wait time, which is jittered so that a fleet's
 // watches do not return together.
-func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, ask poll) ([]Entry, *api.QueryMeta, time.Duration, error) {
+func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, request poll) ([]Entry, *api.QueryMeta, time.Duration, error) {
 	timeout := c.timeout
 	q := &api.QueryOptions{WaitIndex: index, RequireConsistent: index == 0} // a consistent baseline for later responses
 	if index > 0 {
@@ -212,7 +212,7 @@ func (c *Client) blockingQuery(ctx context.Context, what string, index uint64, a
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	entries, meta, err := ask(q.WithContext(ctx))
+	entries, meta, err := request(q.WithContext(ctx))
 	return entries, meta, q.WaitTime, err
 }
 
@@ -237,9 +237,9 @@ type jitteredBackoff struct {
 	what   string
 }
 
-func newBackoff(first, most time.Duration, jitter Jitter, what string) jitteredBackoff {
+func newBackoff(first, limit time.Duration, jitter Jitter, what string) jitteredBackoff {
 	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier, b.RandomizationFactor = first, most, 2, 0
+	b.InitialInterval, b.MaxInterval, b.Multiplier, b.RandomizationFactor = first, limit, 2, 0
 	return jitteredBackoff{b, jitter, what}
 }
 

@@ -24,7 +24,7 @@ type queryResult struct {
 //
 // As in Consul (hazard K4), a query for a missing key returns immediately if any write has moved
 // the store's index past the given one. Once blocked, it ignores unrelated writes.
-func (s *Server) blocking(r *http.Request, look func(st *state) queryResult) reply {
+func (s *Server) blocking(r *http.Request, query func(st *state) queryResult) reply {
 	least, wait, problem := blockingParams(r)
 	if problem != "" {
 		return textReply(http.StatusBadRequest, "%s", problem)
@@ -36,7 +36,7 @@ func (s *Server) blocking(r *http.Request, look func(st *state) queryResult) rep
 	var began *state
 	for {
 		s.mu.Lock()
-		a, changed, current := look(s.state), s.changed, s.state
+		a, changed, current := query(s.state), s.changed, s.state
 		s.mu.Unlock()
 		if a.missing && missing {
 			least = max(least, a.index)

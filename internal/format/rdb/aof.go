@@ -42,13 +42,13 @@ type appendOnly struct {
 
 // inspectAOF examines the AOF as the engine does at startup.
 func (f *Files) inspectAOF(dir string, names Names) error {
-	folder := filepath.Join(dir, names.AOFDir)
-	parts, temp, err := partsOf(folder, names)
+	aofDir := filepath.Join(dir, names.AOFDir)
+	parts, temp, err := partsOf(aofDir, names)
 	if err != nil {
 		return err
 	}
 	f.aof.temp = temp
-	manifest := filepath.Join(folder, names.AOF+".manifest")
+	manifest := filepath.Join(aofDir, names.AOF+".manifest")
 	listed, err := readManifest(manifest)
 	switch {
 	case errors.Is(err, errManifest):
@@ -73,13 +73,13 @@ func (f *Files) inspectAOF(dir string, names Names) error {
 			f.aof.loose = append(f.aof.loose, p)
 		}
 	}
-	return f.inspectLoose(folder)
+	return f.inspectLoose(aofDir)
 }
 
 // inspectListed examines the manifest's files. If it lists none, or only a pre-7.0 file that has
 // not been moved yet, that single file is the AOF.
 func (f *Files) inspectListed(dir string, names Names, listed []manifestEntry) error {
-	folder, named := filepath.Join(dir, names.AOFDir), 0
+	aofDir, named := filepath.Join(dir, names.AOFDir), 0
 	for _, e := range listed {
 		if e.kind == "h" {
 			continue
@@ -90,7 +90,7 @@ func (f *Files) inspectListed(dir string, names Names, listed []manifestEntry) e
 		} else {
 			f.aof.incr = max(f.aof.incr, e.seq)
 		}
-		err := f.inspectOne(filepath.Join(folder, e.name))
+		err := f.inspectOne(filepath.Join(aofDir, e.name))
 		if errors.Is(err, fs.ErrNotExist) && e.name == names.AOF && len(listed) == 1 {
 			named = 0
 		} else if errors.Is(err, fs.ErrNotExist) {

@@ -39,7 +39,7 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	if !f.PassedOver() {
 		return "", nil
 	}
-	folder := filepath.Join(dir, names.AOFDir)
+	aofDir := filepath.Join(dir, names.AOFDir)
 	snapshot := f.next == nil
 	if snapshot {
 		if !f.rdbComplete {
@@ -49,11 +49,11 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 			return "", err
 		}
 	}
-	listed, err := readManifest(filepath.Join(folder, names.AOF+".manifest"))
+	listed, err := readManifest(filepath.Join(aofDir, names.AOF+".manifest"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	path := filepath.Join(folder, names.AOF+".manifest")
+	path := filepath.Join(aofDir, names.AOF+".manifest")
 	if err := safefile.Write(path, manifestOf(f.next, listed), 0o600); err != nil {
 		return "", err
 	}
@@ -63,7 +63,7 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	// Rename the obsolete temp file. In a copy of the directory, with new mtimes, it would make the
 	// AOF look older than the snapshot again.
 	temp := "temp-" + names.AOF + ".incr"
-	if err := safefile.Rename(filepath.Join(folder, temp), temp+".before"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := safefile.Rename(filepath.Join(aofDir, temp), temp+".before"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
 	if !snapshot {
@@ -102,8 +102,8 @@ func (f Files) WithoutAOF() Files {
 // linkSnapshotAsBase hard-links the RDB file as a base with an empty increment. The increment is created
 // first, because Inspect needs both to resume after an interruption.
 func (f *Files) linkSnapshotAsBase(dir string, names Names, now time.Time) error {
-	folder := filepath.Join(dir, names.AOFDir)
-	if err := safefile.Mkdir(folder, 0o700); err != nil {
+	aofDir := filepath.Join(dir, names.AOFDir)
+	if err := safefile.Mkdir(aofDir, 0o700); err != nil {
 		return err
 	}
 	seq := max(f.aof.base, f.aof.incr)
@@ -113,13 +113,13 @@ func (f *Files) linkSnapshotAsBase(dir string, names Names, now time.Time) error
 	seq++
 	base := aofPart{name: fmt.Sprintf("%s.%d.base.rdb", names.AOF, seq), seq: seq, base: true}
 	incr := aofPart{name: fmt.Sprintf("%s.%d.incr.aof", names.AOF, seq), seq: seq}
-	if err := safefile.Write(filepath.Join(folder, incr.name), nil, 0o600); err != nil {
+	if err := safefile.Write(filepath.Join(aofDir, incr.name), nil, 0o600); err != nil {
 		return err
 	}
-	if err := safefile.SetModTime(filepath.Join(folder, incr.name), now); err != nil {
+	if err := safefile.SetModTime(filepath.Join(aofDir, incr.name), now); err != nil {
 		return err
 	}
-	if err := safefile.Link(filepath.Join(dir, names.RDB), filepath.Join(folder, base.name)); err != nil {
+	if err := safefile.Link(filepath.Join(dir, names.RDB), filepath.Join(aofDir, base.name)); err != nil {
 		return err
 	}
 	f.next = []aofPart{base, incr}

@@ -19,8 +19,8 @@ type aofPart struct {
 }
 
 // partsOf returns the parts and the temporary increment in an AOF directory.
-func partsOf(folder string, names Names) (parts []aofPart, temp fs.FileInfo, err error) {
-	entries, err := os.ReadDir(folder)
+func partsOf(aofDir string, names Names) (parts []aofPart, temp fs.FileInfo, err error) {
+	entries, err := os.ReadDir(aofDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, nil
 	}
@@ -65,7 +65,7 @@ func number(s string) int64 {
 
 // inspectLoose examines files that no manifest lists. If there is no AOF they count as data,
 // although the engine would not load them.
-func (f *Files) inspectLoose(folder string) error {
+func (f *Files) inspectLoose(aofDir string) error {
 	if !f.aof.older {
 		f.next = f.successor()
 	}
@@ -73,7 +73,7 @@ func (f *Files) inspectLoose(folder string) error {
 		return nil
 	}
 	for _, p := range f.aof.loose {
-		holds, _, err := holdsData(filepath.Join(folder, p.name), p.info)
+		holds, _, err := holdsData(filepath.Join(aofDir, p.name), p.info)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -30,9 +30,9 @@ type Commands struct {
 }
 
 // Next returns the first command in input as an array of bulk strings, and the bytes consumed. If
-// used is 0, call again with more input appended. An empty command is nil and gets no reply. most
+// used is 0, call again with more input appended. An empty command is nil and gets no reply. limit
 // limits an argument's length, and stranger applies the limits for unauthenticated clients.
-func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, used int, err error) {
+func (c *Commands) Next(input []byte, limit int, stranger bool) (command []byte, used int, err error) {
 	if len(input) == 0 {
 		return nil, 0, nil
 	}
@@ -60,7 +60,7 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 		}
 		length, end, ok := parseLength(input, c.at+1)
 		switch {
-		case !ok || length < 0 || length > most:
+		case !ok || length < 0 || length > limit:
 			return nil, 0, ProtocolError("invalid bulk length")
 		case stranger && length > StrangerLength:
 			return nil, 0, ProtocolError("unauthenticated bulk length")
@@ -118,12 +118,12 @@ func parseLength(b []byte, at int) (n, end int, ok bool) {
 	return 0, 0, true
 }
 
-// Args appends up to most arguments of a command from Next, or all if most is negative. They alias
+// Args appends up to limit arguments of a command from Next, or all if limit is negative. They alias
 // command.
-func Args(to [][]byte, command []byte, most int) [][]byte {
+func Args(to [][]byte, command []byte, limit int) [][]byte {
 	count, at, _ := parseLength(command, 1)
-	if most >= 0 {
-		count = min(count, most)
+	if limit >= 0 {
+		count = min(count, limit)
 	}
 	for range count {
 		length, from, _ := parseLength(command, at+1)

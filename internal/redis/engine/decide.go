@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// decide records the trial's result, given the engine's value and the number of lines it kept.
+// decide records the probe's result, given the engine's value and the number of lines it kept.
 func (t *probe) decide(e Engine, value string, kept int) {
 	t.decided, t.setting = true, Setting{Name: t.own, Value: value}
 	lines := t.lines

@@ -24,12 +24,12 @@ type Program struct {
 }
 
 // Programs lists the binaries in an engines directory (UsualFolder if empty) without running them.
-func Programs(folder string) (found []Program) {
-	folder = cmp.Or(folder, UsualFolder)
-	entries, _ := os.ReadDir(folder) // missing on most nodes
+func Programs(dir string) (found []Program) {
+	dir = cmp.Or(dir, UsualFolder)
+	entries, _ := os.ReadDir(dir) // missing on most nodes
 	for _, entry := range entries {
 		name, _, _ := strings.Cut(entry.Name(), "-")
-		path := filepath.Join(folder, entry.Name(), "bin", programOf(name))
+		path := filepath.Join(dir, entry.Name(), "bin", programOf(name))
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			found = append(found, Program{Name: name, Path: path, Size: info.Size(), Modified: info.ModTime().UnixNano()})
 		}
@@ -65,11 +65,11 @@ func Choose(want fleet.EngineSpec, among []Engine) (Engine, bool) {
 
 // FindVersion is like Find but honors want.Version. It searches the engines directory and then
 // path, in the same order as fleet.Report.Engine.
-func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, folder, path string) (Engine, error) {
+func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, dir, path string) (Engine, error) {
 	if want.Version == "" {
 		return find(ctx, want.Name, path)
 	}
-	beside, _ := Beside(ctx, find, slices.DeleteFunc(Programs(folder), func(p Program) bool { return p.Name != want.Name }))
+	beside, _ := Beside(ctx, find, slices.DeleteFunc(Programs(dir), func(p Program) bool { return p.Name != want.Name }))
 	if e, found := Choose(want, beside); found {
 		return e, nil
 	}
@@ -77,10 +77,10 @@ func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, folder
 	if e, found := Choose(want, []Engine{own}); found && err == nil {
 		return e, nil
 	}
-	return Engine{}, fmt.Errorf("%w: %s was not found; install it at %s", ErrMissing, want, Place(folder, want))
+	return Engine{}, fmt.Errorf("%w: %s was not found; install it at %s", ErrMissing, want, Place(dir, want))
 }
 
 // Place returns the path of e's binary in an engines directory.
-func Place(folder string, e fleet.EngineSpec) string {
-	return filepath.Join(cmp.Or(folder, UsualFolder), e.Name+"-"+e.Version, "bin", programOf(e.Name))
+func Place(dir string, e fleet.EngineSpec) string {
+	return filepath.Join(cmp.Or(dir, UsualFolder), e.Name+"-"+e.Version, "bin", programOf(e.Name))
 }

@@ -21,12 +21,12 @@ const (
 	maxSocketPath = 107
 	// pollInterval is the readiness poll interval. A start takes about 20 ms.
 	pollInterval = 3 * time.Millisecond
-	// probeMemory limits a scratch server's address space. It allows for 128 I/O threads with 8
+	// probeMemory limits a probe server's address space. It allows for 128 I/O threads with 8
 	// MB stacks.
 	probeMemory = 4 << 30
 )
 
-// probeLines returns the first lines of a scratch server's configuration: no TCP port, and all
+// probeLines returns the first lines of a probe server's configuration: no TCP port, and all
 // files in the working directory. Every directive that a spec may set keeps its default.
 func probeLines() []string {
 	return []string{
@@ -45,11 +45,11 @@ func (r *startupError) Error() string {
 	return "the engine did not start: " + lastLine(r.output)
 }
 
-// withProbeServer starts a probe server with the given lines, calls ask (if not nil) once it is ready, and stops it. The server has
-// no data or password, and listens only on a socket in a private directory. try always removes the process and the
-// directory, and takes at most 5 s plus the time to kill the process. The error is a *refusal if the server exited
+// withProbeServer starts a server with the given lines, calls query (if not nil) once it is ready, and stops it. The
+// server has no data or password, and listens only on a socket in a private directory. The process and the directory
+// are always removed, within 5 s plus the time to kill the process. The error is a *startupError if the server exited
 // during startup.
-func (e Engine) withProbeServer(ctx context.Context, lines []string, ask func(context.Context, *redis.Client) error) (err error) {
+func (e Engine) withProbeServer(ctx context.Context, lines []string, query func(context.Context, *redis.Client) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	dir, err := os.MkdirTemp("", "redfleet-engine-")
@@ -85,8 +85,8 @@ func (e Engine) withProbeServer(ctx context.Context, lines []string, ask func(co
 		Network: "unix", Addr: socket, DialerRetries: 20, DialerRetryTimeout: pollInterval, ContextTimeoutEnabled: true,
 	})
 	defer client.Close()
-	if ask != nil {
-		err = ask(ctx, client)
+	if query != nil {
+		err = query(ctx, client)
 	}
 	// SHUTDOWN closes the connection without a reply, so ignore the error.
 	_ = client.ShutdownNoSave(ctx).Err()

@@ -32,7 +32,7 @@ func LastRefusal(output string) (directive, complaint, after string) {
 	return output[at[4]:at[5]], strings.TrimSpace(output[at[6]:at[7]]), output[at[1]:]
 }
 
-// complaintIn returns the trial and line that the engine rejected, and its message. at is -1 if err
+// complaintIn returns the probe and line that the engine rejected, and its message. at is -1 if err
 // names no line.
 func complaintIn(err error, session []*probe) (at, line int, complaint string) {
 	var refused *startupError
@@ -49,7 +49,7 @@ func complaintIn(err error, session []*probe) (at, line int, complaint string) {
 		return -1, 0, ""
 	}
 	for i, t := range session {
-		if line <= len(t.lines) { // line 0 is the trial's marker
+		if line <= len(t.lines) { // line 0 is the probe's marker
 			return i, line - 1, strings.TrimSpace(found[3])
 		}
 		line -= len(t.lines) + 1
@@ -57,7 +57,7 @@ func complaintIn(err error, session []*probe) (at, line int, complaint string) {
 	return -1, 0, ""
 }
 
-// reject records why the engine rejected a trial.
+// reject records why the engine rejected a probe.
 func (c *validator) reject(ctx context.Context, t *probe, line int, complaint string) error {
 	if c.known == nil {
 		var named []string

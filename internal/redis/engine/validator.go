@@ -18,7 +18,7 @@ import (
 // validator validates each distinct value of each directive once.
 type validator struct {
 	engine Engine
-	// probes holds all trials by probeKey; open holds the undecided ones.
+	// probes holds all probes by probeKey; pending holds the undecided ones.
 	probes  map[string]*probe
 	pending []*probe
 	// known lists the engine's directive names. It is loaded on the first rejection.
@@ -43,7 +43,7 @@ type probe struct {
 	corrections []correction
 }
 
-// addProbe adds a trial for a directive, unless an identical trial exists.
+// addProbe adds a probe for a directive, unless an identical probe exists.
 func (c *validator) addProbe(name string, values []string) {
 	key := probeKey(name, values)
 	if c.probes[key] != nil {
@@ -92,7 +92,7 @@ func clientsProblem(number string) string {
 	return ""
 }
 
-// nextBatch selects one open trial per directive. Trials without a canonical name come first, because
+// nextBatch selects one pending probe per directive. Trials without a canonical name come first, because
 // the engine reveals that name only on a directive's first line.
 func (c *validator) nextBatch() []*probe {
 	var session []*probe
@@ -115,8 +115,8 @@ func (c *validator) nextBatch() []*probe {
 // maxStalls limits the retries after transient start failures.
 const maxStalls = 3
 
-// runBatch starts the engine with the trials' lines and examines it. After each rejection it removes
-// that trial and starts the engine again.
+// runBatch starts the engine with the probes' lines and examines it. After each rejection it removes
+// that probe and starts the engine again.
 func (c *validator) runBatch(ctx context.Context, session []*probe) error {
 	for stalls := 0; ; {
 		var err error
@@ -150,7 +150,7 @@ func (c *validator) runBatch(ctx context.Context, session []*probe) error {
 	}
 }
 
-// configLines returns the trials as redis.conf lines. A marker comment precedes each trial so that it can
+// configLines returns the probes as redis.conf lines. A marker comment precedes each probe so that it can
 // be found after CONFIG REWRITE.
 func configLines(session []*probe) []string {
 	var out []string
@@ -165,7 +165,7 @@ func configLines(session []*probe) []string {
 
 func markerComment(i int) string { return fmt.Sprintf("# trial %d", i) }
 
-// bisect bisects session for the trial that makes the engine exit or hang without naming a line.
+// bisect searches session for the probe that makes the engine exit or hang without naming a line.
 // why is the original error. It returns -1 if the failure does not recur, as after a stall of the
 // host.
 func (c *validator) bisect(ctx context.Context, session []*probe, why error) (int, error) {

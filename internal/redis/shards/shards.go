@@ -79,7 +79,7 @@ type answer[T any] struct {
 }
 
 // queryAll queries the servers concurrently, because an unresponsive server takes the full timeout.
-func queryAll[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, error)) []answer[T] {
+func queryAll[T any](s Servers, addrs []fleet.Addr, query func(*redis.Server) (T, error)) []answer[T] {
 	answers := make([]answer[T], len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -87,7 +87,7 @@ func queryAll[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, 
 			server := s.Network.Server(addr, s.Password)
 			defer server.Close()
 			answers[i].addr = addr
-			answers[i].reply, answers[i].err = ask(server)
+			answers[i].reply, answers[i].err = query(server)
 		})
 	}
 	wg.Wait()
@@ -122,13 +122,13 @@ func ofGroup(answers []answer[redis.Role]) (Shard, error) {
 
 // cluster collects the masters from all views, then queries each master for its own slots.
 func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
-	ask := func(server *redis.Server) (nodesconf.View, error) {
+	query := func(server *redis.Server) (nodesconf.View, error) {
 		view, _, err := server.Cluster(ctx)
 		return view, err
 	}
 	var masters []fleet.Addr
 	var silent error
-	for _, a := range queryAll(s, s.Addrs, ask) {
+	for _, a := range queryAll(s, s.Addrs, query) {
 		silent = cmp.Or(silent, a.err)
 		for _, n := range a.reply.Nodes {
 			if n.ID == a.reply.Myself && n.Addr.Host == "" { // a server learns its address only from a peer
@@ -142,7 +142,7 @@ func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
 	if len(masters) == 0 && silent != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnsettled, silent)
 	}
-	return ofCluster(queryAll(s, masters, ask))
+	return ofCluster(queryAll(s, masters, query))
 }
 
 func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {

@@ -27,8 +27,8 @@ type Issuer struct{ now atomic.Pointer[issuerVersion] }
 type issuerVersion struct {
 	*Trust
 	key crypto.Signer
-	// judges verifies peers. It is Trust, or a newer version whose issuer could not be decrypted.
-	judges *Trust
+	// peerTrust verifies peers. It is Trust, or a newer version whose issuer could not be decrypted.
+	peerTrust *Trust
 }
 
 // Open decrypts the issuer in a group's secret. It returns nil if there is none.
@@ -68,12 +68,12 @@ func (i *Issuer) Follow(newer *Issuer) *Issuer {
 // Heed verifies peers against newer from now on, without changing the signing key.
 func (i *Issuer) Heed(newer *Trust) {
 	o := *i.now.Load()
-	o.judges = newer
+	o.peerTrust = newer
 	i.now.Store(&o)
 }
 
 // Trust returns the issuer's public data.
-func (i *Issuer) Trust() *Trust { return i.now.Load().judges }
+func (i *Issuer) Trust() *Trust { return i.now.Load().peerTrust }
 
 // ClientConfig returns a configuration for connecting to the group's instances, or nil if i is nil.
 // Like the instances, it accepts any of the group's servers at any address. Other peers fail with a
@@ -93,8 +93,8 @@ func (i *Issuer) RenewingConfig() *tls.Config {
 }
 
 // Asking returns a client configuration that presents a group certificate and verifies the peer
-// with judge.
-func (i *Issuer) Asking(judge func(*x509.Certificate) error) *tls.Config {
+// with validate.
+func (i *Issuer) Asking(validate func(*x509.Certificate) error) *tls.Config {
 	if i == nil {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (i *Issuer) Asking(judge func(*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS12,
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the peer
-		VerifyConnection:     verifyConnection(judge),
+		VerifyConnection:     verifyConnection(validate),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
 	}
 }
@@ -122,12 +122,12 @@ func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
 	}
 }
 
-func verifyConnection(judge func(*x509.Certificate) error) func(tls.ConnectionState) error {
+func verifyConnection(validate func(*x509.Certificate) error) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return errors.New("the peer presented no certificate")
 		}
-		return judge(s.PeerCertificates[0])
+		return validate(s.PeerCertificates[0])
 	}
 }
 

@@ -96,7 +96,7 @@ func (r nodeListHash) Wrap([]byte) ([]*age.Stanza, error) {
 	return []*age.Stanza{{Type: nodeListStanza, Args: []string{string(r)}}}, nil
 }
 
-// encryptedForNodes reports whether the age file is encrypted for exactly the nodes in k.among.
+// encryptedForNodes reports whether the age file is encrypted for exactly the nodes in k.nodes.
 func (k Key) encryptedForNodes(file []byte) bool {
 	header, _, _ := bytes.Cut(file, []byte("\n--- "))
 	_, rest, found := bytes.Cut(header, []byte("\n-> "+nodeListStanza+" "))

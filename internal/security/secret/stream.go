@@ -25,7 +25,7 @@ func (k Key) EncryptingWriter(w io.Writer) (io.WriteCloser, error) {
 	return age.Encrypt(w, k.identity.Recipient())
 }
 
-// DecryptingReader decrypts a stream written by Sealing. If it is modified or truncated, the reader returns
+// DecryptingReader decrypts a stream written by EncryptingWriter. If it is modified or truncated, the reader returns
 // an error instead of io.EOF.
 func (k Key) DecryptingReader(r io.Reader) (io.Reader, error) {
 	var identities []age.Identity
