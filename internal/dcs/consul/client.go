@@ -199,6 +199,14 @@ func (c *Client) As(token string) (*Client, error) {
 	return &Client{api: client, settled: &cfg, timeout: c.timeout, wait: c.wait, jitter: c.jitter, onError: func(string, error) {}}, nil
 }
 
+// WithOnWrite returns a client that calls fn for each transaction that it commits. It shares c's connections and token.
+func (c *Client) WithOnWrite(fn func(context.Context, []Op)) *Client {
+	return &Client{
+		api: c.api, settled: c.settled, timeout: c.timeout, wait: c.wait, anyServer: c.anyServer, jitter: c.jitter,
+		onError: c.onError, onBack: c.onBack, onWrite: fn,
+	}
+}
+
 // OnWrite sets a callback for each committed transaction. Call it before using the client.
 func (c *Client) OnWrite(fn func(context.Context, []Op)) { c.onWrite = fn }
 
