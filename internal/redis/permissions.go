@@ -26,7 +26,7 @@ const WaitChannel = "__redfleet__:wait"
 const RightsVersion = 1
 
 // Rights returns an internal user's ACL rules for an instance. Add any new command here and to
-// TestEachRightIsNeededLong. Do not name subcommands that Redis 7.0 lacks: the running engine,
+// TestEachPermissionIsNeededLong. Do not name subcommands that Redis 7.0 lacks: the running engine,
 // which may be older than the installed one, would reject the whole user.
 func Rights(p fleet.Purpose, g fleet.InstanceGoal) []string {
 	if g.Kind == fleet.KindSentinel {

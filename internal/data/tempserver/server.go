@@ -239,7 +239,7 @@ func (s *Server) withClient(ctx context.Context, timeout time.Duration, use func
 
 func (s *Server) loadError(head rdb.Aux) error {
 	reason := s.failureReason()
-	if strings.Contains(reason, "RDB format version") || head.Valkey && head.Version >= valkeyFormat && strings.Contains(reason, "Bad file format") {
+	if strings.Contains(reason, "RDB format version") || head.Foreign() && strings.Contains(reason, "Bad file format") {
 		writer := "redis"
 		if head.Valkey {
 			writer = "valkey"
@@ -265,9 +265,6 @@ func refusalClass(reason string) error {
 	}
 	return ErrRefused
 }
-
-// valkeyFormat is the first RDB version with the VALKEY magic.
-const valkeyFormat = 80
 
 func (s *Server) failureReason() string {
 	log, _ := os.ReadFile(filepath.Join(s.dir.Path, logName))
