@@ -39,31 +39,49 @@ func offered(t *testing.T, f *Fleet, o recovery.Options) recovery.Finding {
 	return found
 }
 
-// recoverTo writes what was found, and checks that the group serves with the records in want.
-func recoverTo(t *testing.T, f *Fleet, o recovery.Options, found recovery.Finding, want map[string]string) {
+// recoverTo writes what was found, and checks that the group serves with the records in want. The coordinator may
+// then reissue goals once, to the agents that reported before it noticed the loss.
+func recoverTo(t *testing.T, f *Fleet, o recovery.Options, found recovery.Finding, want recoverable) {
 	t.Helper()
+	for _, g := range found.Plan.Goals {
+		if d := cmp.Diff(want.Goals[g.Node], g); d != "" {
+			t.Errorf("recover would change the goal of %s (-before +after):\n%s", g.Node, d)
+		}
+	}
 	Must(t, recovery.Write(t.Context(), o, found))
 	f.WaitServing(servingIn)
 	goneAgain(t, f)
 	settled(t, f)
-	if d := cmp.Diff(want, standing(t, f)); d != "" {
+	got := standing(t, f)
+	for node, g := range got.Goals {
+		if old := want.Goals[node]; g.Epoch == want.Control.Committed+1 {
+			g.Epoch, g.Ancestors, g.Signature = old.Epoch, old.Ancestors, old.Signature
+			got.Goals[node], got.Control.Committed = g, want.Control.Committed
+		}
+	}
+	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("the recovered records differ (-before +after):\n%s", d)
 	}
 }
 
-// standing returns the records that recovery must restore unchanged: goals, secrets and control.
-func standing(t *testing.T, f *Fleet) map[string]string {
+// recoverable holds the records that recovery must restore unchanged.
+type recoverable struct {
+	Control fleet.Control
+	Goals   map[string]fleet.Goal
+	Secrets map[string]string
+}
+
+// standing reads the recoverable records.
+func standing(t *testing.T, f *Fleet) recoverable {
 	t.Helper()
-	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())
+	secrets, err := f.Client.List(t.Context(), f.Keys.Secret(""))
 	Must(t, err)
-	out := map[string]string{}
-	for _, e := range entries {
-		switch {
-		case strings.HasPrefix(e.Key, f.Keys.Goals()), strings.HasPrefix(e.Key, f.Keys.Secret("")), e.Key == f.Keys.Control():
-			out[e.Key] = string(e.Value)
-		}
+	w := f.state(t)
+	r := recoverable{*w.Control, w.Goals, map[string]string{}}
+	for _, e := range secrets {
+		r.Secrets[e.Key] = string(e.Value)
 	}
-	return out
+	return r
 }
 
 // goneAgain waits until the coordinator has removed the offers.
@@ -75,12 +93,17 @@ func goneAgain(t *testing.T, f *Fleet) {
 	})
 }
 
-// settled waits until all nodes follow the committed epoch.
+// settled waits until every node follows its committed goal. Goals that did not change keep an older epoch.
 func settled(t *testing.T, f *Fleet) {
 	t.Helper()
-	waittest.For(t, toldIn, "all nodes follow the last plan", func() bool {
-		at := epochs(t, f)
-		return at.lowest == at.highest && at.committed == at.highest
+	waittest.For(t, toldIn, "all nodes follow their goals", func() bool {
+		w := f.state(t)
+		for node, g := range w.Goals {
+			if w.Control == nil || g.Epoch > w.Control.Committed || w.Reports[node].Report.Epoch != g.Epoch {
+				return false
+			}
+		}
+		return len(w.Goals) > 0
 	})
 }
 
@@ -92,12 +115,12 @@ func TestRecover(t *testing.T) {
 	f := bringOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	settled(t, f)
-	before := standing(t, f)
 	o := recoverer(f, nil)
 	if found, err := recovery.Look(t.Context(), o); err != nil || !holds(strings.Join(found.Refused, "\n"), "Consul is not empty") {
 		t.Errorf("a Consul that is whole: %v, refused %q", err, found.Refused)
 	}
 	for round := range 2 { // agents offer again after a second loss
+		before := standing(t, f)
 		s.LoseAll()
 		if round == 1 {
 			checkLossIsReported(t, f, same)
