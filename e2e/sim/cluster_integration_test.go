@@ -145,6 +145,13 @@ func TestClusterSchedules(t *testing.T) {
 			at 10.39453902s: lose-nodes-conf target=master other=1 for=0s
 			at 14.22184141s: scale-cluster target=4 other=0 for=15s
 			at 16.484030365s: kill-and-restart-redis target=master other=1 for=50ms`},
+		"a master crashes before its AOF is complete, while the cluster forms": {shows: "its files lack the writes since its last full sync", schedule: `seed 700353 plain=false persist=true evidence=false
+			cluster nodes=3
+			at 981.781146ms: apply target=main other= for=0s
+			at 1.235995322s: power-off target=replica other=1 for=10.697112855s
+			at 15.872404384s: kill-and-restart-redis target=replica other=1 for=2ms
+			at 24.240590633s: kill-redis target=master other=1 for=1.132s
+			at 24.416593041s: lose-nodes-conf target=master other=1 for=3.935s`},
 		"a scale takes over from one that was cut with open slots": {shows: "repair of cluster main", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s

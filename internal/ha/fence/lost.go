@@ -85,9 +85,10 @@ func Outrun(c Case) (by fleet.Addr, yes bool) {
 // its AOF after a full sync. Such a replica, for example the previous master, loaded its data from
 // disk and has no comparable history, and starting the master would wipe it (promise data-wins).
 // The rule does not apply after a power loss, when the group must recover unattended
-// (docs/operations/guarantees.md).
+// (docs/operations/guarantees.md), or to a master that was just elected for its data.
 func MayHaveMore(c Case) (fleet.Addr, bool) {
-	if !c.Self.Behind || c.Self.Rebooted || c.Seed != nil {
+	elected := c.Seed != nil && !c.Seed.Fresh && c.Seed.Master == c.Self.Addr
+	if !c.Self.Behind || c.Self.Rebooted || elected {
 		return fleet.Addr{}, false
 	}
 	for _, s := range c.Servers {

@@ -28,6 +28,8 @@ func TestAMasterThatIsBehindItsSync(t *testing.T) {
 		"it is older in that history": {func(_ *fence.Case, s *fence.ServerView) { s.ReplID, s.Offset = "L1", 5 }, "no-replica"},
 		"its own files are whole":     {func(c *fence.Case, _ *fence.ServerView) { c.Self.Behind = false }, "no-replica"},
 		"the power was lost":          {func(c *fence.Case, _ *fence.ServerView) { c.Self.Rebooted = true }, "no-replica"},
+		"promoted while forming":      {func(c *fence.Case, _ *fence.ServerView) { c.Seed = &fleet.Seed{Master: other} }, "maybe-newer-data"},
+		"a fresh group forms":         {func(c *fence.Case, _ *fence.ServerView) { c.Seed = &fleet.Seed{Master: me, Fresh: true} }, "maybe-newer-data"},
 		"the group forms":             {func(c *fence.Case, _ *fence.ServerView) { c.Seed = &fleet.Seed{Master: me} }, "no-replica"},
 	} {
 		in := fence.Case{DownAfter: 5 * time.Second, DownFor: time.Minute, Sentinels: names(me, 3, nil),
