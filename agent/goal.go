@@ -100,6 +100,10 @@ func (a *agent) reviewGoal(ctx context.Context) {
 		return
 	}
 	if !o.goal.present || !o.control.present {
+		// An emptied Consul looks like a restored one until the control record is found missing too.
+		if a.problem == fleet.GoalDiverged {
+			a.problem = ""
+		}
 		return // not written yet, or Consul is empty: keep the last goal (K5)
 	}
 	switch {

@@ -5,6 +5,7 @@ package fleettest
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -143,6 +144,11 @@ func checkLossIsReported(t *testing.T, f *Fleet, same func()) {
 	if a.State == fleet.GroupServing || !holds(a.Reason, "Consul has no spec for group main", "nothing was changed on the nodes") {
 		t.Errorf("status says %s: %s", a.State, a.Reason)
 	}
+	waittest.For(t, toldIn, "no agent reports a restored snapshot", func() bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Values(f.state(t).Reports)), func(r fleet.ReportRecord) bool {
+			return r.Report.Problem == fleet.GoalDiverged
+		})
+	})
 	same()
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	a = f.WaitFor(toldIn, "told that Consul was emptied", func(a fleet.Assessment) bool {
