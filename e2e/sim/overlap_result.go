@@ -33,7 +33,7 @@ func (o *overlap) checkEnd(ctx context.Context) {
 		o.end(Silent, fmt.Sprintf("nothing is under way, and the group differs from its spec: %v; %s", err, inWords(o.requests())))
 	}
 	for _, e := range listed[fleet.Event](o.World, keys.Events()) {
-		if strings.HasPrefix(e.What, "state is "+string(fleet.GroupDown)) && o.cell.Second != deadNodeAction && o.cell.State != Halted {
+		if strings.Contains(e.What, "state is "+string(fleet.GroupDown)) && o.cell.Second != deadNodeAction && o.cell.State != Halted {
 			o.end(Silent, "no server failed, and an event says: "+e.What+": "+e.Why)
 		}
 	}
