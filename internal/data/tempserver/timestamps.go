@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// timestampPrefix begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
+// timestampPrefix begins the line that precedes the first command of each second (aof-timestamp-enabled).
 const timestampPrefix = "#TS:"
 
 // cutAt returns the increment and byte offset of the first write at or after to. length is -1 if

@@ -76,18 +76,18 @@ func Serve(t testing.TB, dir, password string, lines ...string) (*Proc, fleet.Ad
 func (p *Proc) awaitPing() {
 	p.t.Helper()
 	err := waittest.Poll(p.running, waittest.Limit, func() error { return p.Client.Ping(context.Background()).Err() })
-	if gone := p.gone(); err != nil {
+	if gone := p.hasExited(); err != nil {
 		p.Stop(syscall.SIGKILL)
 		p.t.Fatalf("redis-server does not answer (ended: %v): %v\n%s", gone, err, p.output)
 	}
 }
 
-func (p *Proc) gone() bool { return p.running.Err() != nil }
+func (p *Proc) hasExited() bool { return p.running.Err() != nil }
 
 // Stop sends a signal and waits for the process to exit.
 func (p *Proc) Stop(sig syscall.Signal) {
 	p.t.Helper()
-	if p.gone() {
+	if p.hasExited() {
 		return
 	}
 	if sig == syscall.SIGKILL { // children too: before Redis 7.0 a snapshot sender would hang

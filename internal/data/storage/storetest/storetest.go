@@ -72,9 +72,9 @@ func port(t testing.TB) string { return strconv.Itoa(redistest.FreePort(t, host)
 type Wire struct {
 	addr string
 
-	mu       sync.Mutex
-	cut, mum bool
-	conns    []net.Conn
+	mu          sync.Mutex
+	cut, silent bool
+	conns       []net.Conn
 }
 
 func newWire(t testing.TB, to string) *Wire {
@@ -122,7 +122,7 @@ type end struct {
 
 func (e end) Write(b []byte) (int, error) {
 	e.wire.mu.Lock()
-	lost := e.wire.mum
+	lost := e.wire.silent
 	e.wire.mu.Unlock()
 	if lost {
 		return len(b), nil
@@ -130,11 +130,11 @@ func (e end) Write(b []byte) (int, error) {
 	return e.to.Write(b)
 }
 
-func (w *Wire) set(cut, mum bool) {
+func (w *Wire) set(cut, silent bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cut, w.mum = cut, mum
-	if mum {
+	w.cut, w.silent = cut, silent
+	if silent {
 		return
 	}
 	for _, c := range w.conns {

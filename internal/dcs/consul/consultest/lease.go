@@ -17,7 +17,7 @@ import (
 
 func leaseCases() map[string]func(*testing.T, *env) {
 	return map[string]func(*testing.T, *env){
-		"is held at once and given up without a lock-delay":     leaseGivenUp,
+		"is held at once and given up without a lock-delay":     leaseReleased,
 		"a frozen holder's write is refused after a takeover":   leaseFenced,
 		"is lost at once when its key is deleted":               leaseKeyDeleted,
 		"the end of its context gives it up":                    leaseContextEnds,
@@ -29,7 +29,7 @@ func (e *env) lease(who string, lockDelay time.Duration) *consul.Lease {
 	return e.Lease(e.key("lease"), who, e.opts.TTL, lockDelay)
 }
 
-func leaseGivenUp(t *testing.T, e *env) {
+func leaseReleased(t *testing.T, e *env) {
 	began := time.Now()
 	done := errors.New("done")
 	for _, who := range []string{"c1", "c2"} {

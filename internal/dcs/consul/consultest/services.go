@@ -21,7 +21,7 @@ import (
 
 func serviceCases() map[string]func(*testing.T, *env) {
 	return map[string]func(*testing.T, *env){
-		"registered, changed, deregistered":                   registerAndBack,
+		"registered, changed, deregistered":                   registerAndDeregister,
 		"an unknown service has no instances":                 unknownService,
 		"a check flips after enough failures, and back":       checkFlips,
 		"other tags do not change the status of a check":      retagKeepsStatus,
@@ -86,7 +86,7 @@ func tagged(tag string) func(fleet.ServiceEntry) bool {
 	return func(s fleet.ServiceEntry) bool { return slices.Contains(s.Tags, tag) }
 }
 
-func registerAndBack(t *testing.T, e *env) {
+func registerAndDeregister(t *testing.T, e *env) {
 	s := e.service("", "", "replica")
 	e.register(t, s)
 	e.awaitService(t, "there", passing)

@@ -24,7 +24,7 @@ func watchCases() map[string]func(*testing.T, *env) {
 		"a key: made, changed, deleted, made again":          watchKey,
 		"a missing key is told at once, and once (K4)":       watchMissing,
 		"a key: locked and released":                         watchLock,
-		"a folder: made, changed, deleted":                   watchFolder,
+		"a folder: made, changed, deleted":                   watchPrefix,
 		"a folder's index: each change, and no value":        watchIndex,
 		"writing the same value or another key wakes nobody": watchQuiet,
 		"ends with its context and nothing else":             watchEnds,
@@ -137,7 +137,7 @@ func watchLock(t *testing.T, e *env) {
 	next(t, told, "")
 }
 
-func watchFolder(t *testing.T, e *env) {
+func watchPrefix(t *testing.T, e *env) {
 	told := follow(t, func(ctx context.Context, tell func(string)) error {
 		return e.WatchPrefix(ctx, e.prefix, func(list []consul.Entry) {
 			var names []string

@@ -141,16 +141,16 @@ func invocationChanges(t *testing.T, b *bench) {
 	}
 }
 
-func exitTold(t *testing.T, b *bench) {
+func exitReported(t *testing.T, b *bench) {
 	b.start(t)
 	b.kill(t)
-	b.told(t)
+	b.awaitExit(t)
 }
 
-func failsAtOnce(t *testing.T, b *bench) {
+func failsImmediately(t *testing.T, b *bench) {
 	b.script(`exit 3`)
 	b.start(t)
-	b.told(t)
+	b.awaitExit(t)
 	st := b.status(t)
 	if st.State != fleet.UnitFailed || st.Exit != "exit status 3" || st.PID != 0 {
 		t.Errorf("status: %+v; want failed with exit status 3", st)
@@ -190,7 +190,7 @@ func logAppended(t *testing.T, b *bench) {
 	b.script(`echo to stdout; echo to stderr >&2`)
 	for range 2 {
 		b.start(t)
-		b.told(t)
+		b.awaitExit(t)
 	}
 	if want := "to stdout\nto stderr\nto stdout\nto stderr\n"; b.log(t) != want {
 		t.Errorf("log %q; want %q", b.log(t), want)
@@ -221,11 +221,11 @@ func outlives(t *testing.T, b *bench) {
 	}
 }
 
-func foundExitTold(t *testing.T, b *bench) {
+func adoptedExitReported(t *testing.T, b *bench) {
 	b.start(t)
 	b.s = b.reopen(t)
 	b.kill(t)
-	b.told(t)
+	b.awaitExit(t)
 	if st := b.status(t); st.State != fleet.UnitFailed {
 		t.Errorf("status: %+v; want failed", st)
 	}
@@ -234,7 +234,7 @@ func foundExitTold(t *testing.T, b *bench) {
 func umask(t *testing.T, b *bench) {
 	b.script(`umask`)
 	b.start(t)
-	b.told(t)
+	b.awaitExit(t)
 	if got := strings.TrimSpace(b.log(t)); got != "0077" {
 		t.Errorf("umask %s", got)
 	}
@@ -244,7 +244,7 @@ func environment(t *testing.T, b *bench) {
 	t.Setenv("CONSUL_HTTP_TOKEN", "planted-token")
 	b.script(`env`)
 	b.start(t)
-	b.told(t)
+	b.awaitExit(t)
 	if got := b.log(t); strings.Contains(got, "planted-token") || !strings.Contains(got, "PATH=") {
 		t.Errorf("environment of the process:\n%s", got)
 	}
