@@ -35,21 +35,15 @@ func (p page) after(words string) page {
 	return p
 }
 
-// typed returns the next indented block of commands.
+// typed returns the next block of commands.
 func (p page) typed() string {
 	p.t.Helper()
-	var block strings.Builder
-	for line := range strings.Lines(p.text) {
-		command, indented := strings.CutPrefix(line, "    ")
-		switch {
-		case indented, line == "\n" && block.Len() > 0:
-			block.WriteString(command)
-		case block.Len() > 0:
-			return block.String()
-		}
+	_, rest, _ := strings.Cut(p.text, "```sh\n")
+	block, _, found := strings.Cut(rest, "```")
+	if !found {
+		p.t.Fatalf("%s has no commands there", p.name)
 	}
-	p.t.Fatalf("%s has no commands there", p.name)
-	return ""
+	return block
 }
 
 // file returns the next fenced code block in the given language.
