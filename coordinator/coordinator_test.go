@@ -27,7 +27,7 @@ import (
 // scene is an in-memory Consul with fake node reports and a coordinator's settings.
 type scene struct {
 	t      *testing.T
-	server *devconsul.Server
+	server *devconsultest.Server
 	addr   string
 	client *consul.Client
 	keys   fleet.Keys
@@ -212,7 +212,7 @@ func TestLostAnswers(t *testing.T) {
 			s.start(func(_ context.Context, l effect.Label, at effect.Point) error {
 				if l == label && at == effect.Before {
 					once.Do(func() {
-						s.server.SetFaults(devconsul.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
+						s.server.SetFaults(devconsultest.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
 						go func() { // keep the fault until a response is lost
 							_ = waittest.Poll(t.Context(), waittest.Limit, func() error {
 								if s.log.count("a write to Consul failed") == 0 {
@@ -220,7 +220,7 @@ func TestLostAnswers(t *testing.T) {
 								}
 								return nil
 							})
-							s.server.SetFaults(devconsul.Faults{})
+							s.server.SetFaults(devconsultest.Faults{})
 						}()
 					})
 				}

@@ -30,7 +30,7 @@ import (
 type office struct {
 	*Clerk
 	t     *testing.T
-	stand *devconsul.Server
+	stand *devconsultest.Server
 	w     fleet.World
 	told  []consul.Entry
 	// cut, if set, is called before and after each effect.

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // lost is a Consul that has the agents' offers but no fleet records.
 type lost struct {
 	t     *testing.T
-	stand *devconsul.Server
+	stand *devconsultest.Server
 	o     Options
 	keys  fleet.Keys
 }
