@@ -256,7 +256,7 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 	}
 	d := &daemon{name: "c1", fleet: "shop", keys: s.keys, client: s.client, key: key, effects: effect.New(nil), log: log, now: time.Now}
 	err = s.client.Lease(s.keys.Lease(), "c1", time.Minute, 0).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
-		a := &term{daemon: d, held: held}
+		a := d.begin(held)
 		w := fleet.World{}
 		first := plan.Plan{FleetID: "f", Epoch: 1, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 1}}}
 		if err := a.write(ctx, w, first); err != nil {

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/oklog/ulid/v2"
@@ -14,22 +15,30 @@ import (
 // longestWhy limits the reason of an event, which can quote the spec. An event that Consul refuses would block later ones.
 const longestWhy = 8 << 10
 
+// eventLog writes a term's events, and prunes the fleet's history.
+type eventLog struct {
+	*store
+	// due holds the events not yet written.
+	due     []consul.Op
+	history history
+}
+
 // tell logs events.
-func (t *term) tell(events []fleet.Event) {
-	if t.journaled {
+func (l *eventLog) tell(events []fleet.Event) {
+	if l.journaled {
 		return
 	}
 	for _, e := range events {
-		t.log.WithField("group", e.Group).Infof("%s: %s", e.What, e.Why)
+		l.log.WithField("group", e.Group).Infof("%s: %s", e.What, e.Why)
 	}
 }
 
 // eventOps returns the operations that record events. Keys are assigned here, so a retry after a
 // lost response creates no duplicates.
-func (t *term) eventOps(events []fleet.Event) ([]consul.Op, error) {
+func (l *eventLog) eventOps(events []fleet.Event) ([]consul.Op, error) {
 	var ops []consul.Op
 	for _, e := range events {
-		e.Who = t.name
+		e.Who = l.name
 		if len(e.Why) > longestWhy {
 			e.Why = strings.ToValidUTF8(e.Why[:longestWhy], "") + "…"
 		}
@@ -37,39 +46,39 @@ func (t *term) eventOps(events []fleet.Event) ([]consul.Op, error) {
 		if err != nil {
 			return nil, err
 		}
-		id, err := ulid.New(ulid.Timestamp(t.now()), t.ids)
+		id, err := ulid.New(ulid.Timestamp(l.now()), l.ids)
 		if err != nil {
 			return nil, err
 		}
-		ops = append(ops, consul.Set(t.keys.Event(id.String()), b))
+		ops = append(ops, consul.Set(l.keys.Event(id.String()), b))
 	}
 	return ops, nil
 }
 
 // record writes events, including any left from failed writes.
-func (t *term) record(ctx context.Context, events []fleet.Event) error {
-	t.tell(events)
-	ops, err := t.eventOps(events)
+func (l *eventLog) record(ctx context.Context, events []fleet.Event) error {
+	l.tell(events)
+	ops, err := l.eventOps(events)
 	if err != nil {
 		return err
 	}
-	if t.due = append(t.due, ops...); len(t.due) == 0 {
+	if l.due = append(l.due, ops...); len(l.due) == 0 {
 		return nil
 	}
-	t.due = t.due[max(0, len(t.due)-keepEvents):]
-	for _, batch := range batches(t.due) {
-		if err := t.do(ctx, LabelEvents, batch); err != nil {
+	l.due = l.due[max(0, len(l.due)-keepEvents):]
+	for _, batch := range batches(l.due) {
+		if err := l.do(ctx, LabelEvents, batch); err != nil {
 			return err
 		}
-		t.due = t.due[len(batch):]
+		l.due = l.due[len(batch):]
 	}
 	return nil
 }
 
 // prune deletes events beyond the limits, regardless of author. It works from the stored entries,
 // so the next call completes an interrupted one.
-func (t *term) prune(ctx context.Context, entries []consul.Entry) error {
-	old := t.history.surplus(t.keys, entries)
+func (l *eventLog) prune(ctx context.Context, entries []consul.Entry) error {
+	old := l.history.surplus(l.keys, entries)
 	if len(old) == 0 {
 		return nil
 	}
@@ -77,5 +86,15 @@ func (t *term) prune(ctx context.Context, entries []consul.Entry) error {
 	for _, k := range old[:min(len(old), opsPerTxn)] {
 		ops = append(ops, consul.Delete(k))
 	}
-	return t.do(ctx, LabelPrune, ops)
+	return l.do(ctx, LabelPrune, ops)
+}
+
+// eventsThatFit returns how many events fit into one transaction with ops and the check of the lease.
+func (l *eventLog) eventsThatFit(ops, events []consul.Op) int {
+	guard, _ := l.held.Guard() // the write reports an error
+	n := min(len(events), max(0, consul.MaxTxnOps-1-len(ops)))
+	if n > 0 && consul.Fits(slices.Concat([]consul.Op{guard}, ops, events[:n])...) != nil {
+		return 0
+	}
+	return n
 }

@@ -1,76 +1,66 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
-	"slices"
-	"sync"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
+	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
-// jobs tracks the cluster jobs of one term. They stop when the term ends.
-type jobs struct {
-	mu sync.Mutex
-	// busy lists the groups with a running job.
-	busy []string
-	// done holds the last result of each open operation, by ID.
-	done map[string]round
-}
+// defaultRecoveryTimeout is the default time for a group to become healthy after a switchover.
+const defaultRecoveryTimeout = 2 * time.Minute
 
-type round struct {
-	number int
-	operation.Done
-}
-
-// of implements operation.Options.Job.
-func (j *jobs) of(r fleet.Request) (_ *operation.Done, busy bool) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if last, ended := j.done[r.ID]; ended && last.number == r.Cluster.Round {
-		return &last.Done, false
+// startSwitchover starts a switchover in the background. Once a sentinel has the request, the switchover completes in
+// bounded time even if the term ends.
+func (t *term) startSwitchover(ctx context.Context, m operation.Move) {
+	j := &job{switchover: operation.Moved{Says: "checking that the group is ready for a switchover"}}
+	log := t.log.WithField("group", m.Group)
+	var movedAt time.Time
+	o := planned.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, To: m.For.To, Key: t.key,
+		Timeout: cmp.Or(max(m.For.Within.Std(), 0), defaultRecoveryTimeout), Network: t.network, Random: t.random,
+		Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.held.Session(), Effects: t.effects, Shared: t.jobs.lock}
+	o.Moved = func() {
+		movedAt = t.now()
+		t.jobs.update(func() { j.active = false })
+		t.jobs.wake()
 	}
-	return nil, slices.ContainsFunc(r.Groups, func(group string) bool { return slices.Contains(j.busy, group) })
-}
-
-func (j *jobs) forget(open []fleet.Request) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	maps.DeleteFunc(j.done, func(id string, _ round) bool {
-		return !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.ID == id })
+	o.Tell = func(format string, args ...any) {
+		text := fmt.Sprintf(format, args...)
+		log.Info(text)
+		t.jobs.update(func() { j.switchover.Says = text })
+	}
+	t.jobs.start(m.For.ID, j, func() func() {
+		d, err := planned.Run(ctx, o)
+		r := failover.Result{Switched: d, At: movedAt, Unchanged: errors.Is(err, switchover.ErrUnchanged),
+			Lossy: errors.Is(err, switchover.ErrLeft) || errors.Is(err, switchover.ErrLapsed)}
+		end := operation.Moved{Over: true, Failed: err != nil, Says: strings.Join(d.Summary(), "; ")}
+		if m.For.Drill != "" { // the drill reports the rest
+			end.Says = d.Summary()[0]
+		}
+		if err != nil {
+			r.Error, end.Says = err.Error(), err.Error()
+			log.WithError(err).Warn("the switchover did not complete as planned")
+		}
+		end.Result, _ = json.Marshal(r) // only strings and numbers
+		return func() { j.switchover = end }
 	})
 }
 
-func (j *jobs) begin(group string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.busy = append(j.busy, group)
-}
-
-func (j *jobs) end(job operation.Job, result any, err error) {
-	done := operation.Done{Task: job.Task}
-	done.Result, _ = json.Marshal(result) // only strings and numbers
-	if err != nil {
-		done.Err, done.Code = err.Error(), slotmove.CodeOf(err)
-	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.done == nil {
-		j.done = map[string]round{}
-	}
-	j.done[job.For.ID] = round{job.For.Cluster.Round, done}
-	j.busy = slices.DeleteFunc(j.busy, func(group string) bool { return group == job.For.Groups[0] })
-}
-
-// job starts a cluster job in the background.
-func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job operation.Job) {
-	group := job.For.Groups[0]
+// startClusterJob starts a cluster job in the background. It stops when the term ends.
+func (t *term) startClusterJob(ctx context.Context, w fleet.World, secrets *vault, work operation.Job) {
+	group := work.For.Groups[0]
 	o := keeper.Options{Layout: w.Cluster(group), Effects: t.effects}
 	sealed, err := secrets.Of(group)
 	if err == nil {
@@ -84,18 +74,20 @@ func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job opera
 	if o.Layout == nil {
 		err = errors.New("no goal contains the addresses of the cluster's instances")
 	}
-	t.jobs.begin(group)
-	t.mover.running.Go(func() {
+	j := &job{cluster: group, round: work.For.Cluster.Round}
+	t.jobs.start(work.For.ID, j, func() func() {
 		var result any
 		if err == nil {
 			k := keeper.Open(o)
 			defer k.Close()
-			result, err = k.Do(ctx, job)
+			result, err = k.Do(ctx, work)
 		}
+		done := operation.Done{Task: work.Task}
+		done.Result, _ = json.Marshal(result) // only strings and numbers
 		if err != nil {
-			t.log.WithField("group", group).WithError(err).Warnf("job %s failed", job.Task)
+			done.Err, done.Code = err.Error(), slotmove.CodeOf(err)
+			t.log.WithField("group", group).WithError(err).Warnf("job %s failed", work.Task)
 		}
-		t.jobs.end(job, result, err)
-		t.mover.wake()
+		return func() { j.done = done }
 	})
 }

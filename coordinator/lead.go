@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,10 +14,8 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/backups"
 	"github.com/redfleet/redfleet/coordinator/clerk"
-	"github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
@@ -28,6 +25,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/systemd"
 )
@@ -74,44 +72,18 @@ type daemon struct {
 
 // term is one period of leadership, from acquiring the lease to losing it.
 type term struct {
-	*daemon
-	held *consul.Held
-	// written is the highest Consul index of this term's writes. Older snapshots are not used for
-	// planning.
-	written uint64
-	// wroteAt is when written last changed.
-	wroteAt time.Time
-	// control is the control record's index in the current pass.
-	control uint64
-	// spec is the spec's index.
-	spec uint64
-	// adoptions holds index checks for each group's adoption operations.
-	adoptions map[string][]consul.Op
-	// basis is the newest of the records from which the pass plans: the spec, the groups and the operations.
-	basis consul.Entry
-	// doubt is set after a failed write, which may still have been applied.
-	doubt bool
-	// due holds the events not yet written.
-	due []consul.Op
-	// seen holds the last assessments, so that each change yields one event.
-	seen   map[string]fleet.Assessment
+	*store
+	events eventLog
+	health healthTracker
+	timers timers
+	jobs   *jobRunner
+	// halted is why nothing may be written, if so.
 	halted string
 	// refused holds why each group is not formed, to report it only once.
 	refused map[string]string
-	// tokens records when this term first saw each operation and token.
-	tokens map[string]time.Time
 	// requests is set while an operation is open.
 	requests bool
-	moves    moves
-	history  history
-	mover    mover
-	jobs     jobs
-	faults   map[string]fault
 	read     records.Known
-	// updates delivers all records on each change, unless mirror is set. unwatch stops the watches.
-	updates chan []consul.Entry
-	mirror  *mirror.Mirror
-	unwatch func()
 	// silent holds the instances whose Consul checks get no response.
 	silent map[string]fleet.Silence
 	// oversized are the groups whose records are too large for Consul.
@@ -125,10 +97,10 @@ type term struct {
 
 // begin returns a new term.
 func (d *daemon) begin(held *consul.Held) *term {
-	t := &term{daemon: d, held: held, seen: map[string]fleet.Assessment{}, refused: map[string]string{}, tokens: map[string]time.Time{},
-		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}, mover: mover{ended: make(chan struct{}, 1), moves: map[string]operation.Moved{}, lock: drill.NewShared()},
+	s := &store{daemon: d, held: held, source: mirror.Source{Client: d.client, Keys: d.keys}}
+	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now}, jobs: newJobRunner(),
 		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
-	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.mover.wake, Running: &d.beside})
+	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.jobs.wake, Running: &d.beside})
 	return t
 }
 
@@ -138,16 +110,16 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watches sync.WaitGroup
 	watches.Go(func() {
-		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.Silence) { replace(silent, now) })
+		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.Silence) { mirror.Replace(silent, now) })
 	})
 	watches.Go(func() { cancel(t.clerk.Run(ctx)) })
-	t.watchAll(ctx)
+	t.source.WatchAll(ctx)
 	defer func() {
 		cancel(nil)
 		watches.Wait()
-		t.unwatch()
+		t.source.Stop()
 		t.leads.Store(false) // the loop that feeds the watchdog has ended
-		t.mover.running.Wait()
+		t.jobs.running.Wait()
 	}()
 	err := t.loop(ctx, silent)
 	if cause := context.Cause(ctx); errors.Is(cause, clerk.ErrShutOut) {
@@ -170,25 +142,28 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		case <-feed.C:
 			t.notify.Alive()
 			continue
-		case entries = <-t.updates:
-		case <-t.mirror.Changed():
+		case entries = <-t.source.Updates():
+		case <-t.source.Mirror.Changed():
 		case now := <-silent:
 			same := maps.Equal(now, t.silent)
 			if t.silent = now; same {
 				continue
 			}
-		case <-t.mover.ended:
+		case <-t.jobs.changed:
 		case <-look.C:
 		}
 		// Use the newest value of every input, whichever woke the loop.
-		t.silent = latest(silent, t.silent)
+		select {
+		case t.silent = <-silent:
+		default:
+		}
 		if entries = t.latest(ctx, entries); entries == nil {
 			look.Reset(wait)
 			continue
 		}
-		mirrored := t.mirror != nil
+		mirrored := t.source.Mirror != nil
 		settled, err := t.pass(ctx, entries)
-		if mirrored && t.mirror == nil {
+		if mirrored && t.source.Mirror == nil {
 			entries = nil // without the mirror, its cached reports look stale
 		}
 		t.notify.Alive()
@@ -199,12 +174,12 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		case err != nil:
 			t.log.WithError(err).Warn("a write to Consul failed and will be retried")
 			t.doubt, wait = true, retryGap
-		case newest(entries) < t.written && t.mirror == nil:
+		case newest(entries) < t.written && t.source.Mirror == nil:
 			wait = mirror.CatchUp
-		case t.requests, t.restore.waiting, len(t.faults) > 0, t.mirror != nil && t.mirror.Unsure():
+		case t.requests, t.restore.waiting, len(t.timers.faults) > 0, t.source.Mirror != nil && t.source.Mirror.Unsure():
 			wait = requestLook
 		case settled:
-			if err := sleep(ctx, restGap); err != nil {
+			if err := ctxtime.Sleep(ctx, restGap); err != nil {
 				return err
 			}
 		}
@@ -212,36 +187,19 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}
-
 // pass reconciles the records once. settled is true if there was nothing to plan and every group is
 // serving.
 func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, err error) {
-	behind, doubted := newest(entries) < t.written, t.doubt
-	switch {
-	case behind && !t.doubt && t.now().Sub(t.wroteAt) < mirror.CatchUp:
-		return false, nil // the watch has not caught up with our own write
-	case behind || t.doubt:
-		if entries, err = t.readAnew(ctx); err != nil {
-			return false, err
-		}
+	doubted := t.doubt
+	entries, ok, err := t.current(ctx, entries)
+	if !ok {
+		return false, err
 	}
-	t.control, t.spec, t.basis = indexOf(entries, t.keys.Control()), indexOf(entries, t.keys.Spec()), consul.Entry{}
-	t.noteBasis(entries)
 	w := t.read.WorldOf(t.fleet, entries, t.now())
-	t.noteAdoptions(entries, w)
+	t.beginPass(entries, w)
 	w.Silent = t.silent
-	if t.mirror != nil {
-		t.mirror.Sign(w)
+	if t.source.Mirror != nil {
+		t.source.Mirror.Sign(w)
 	}
 	if t.horizon.look(w.Control, newest(entries)) {
 		t.log.Warn("Consul's committed epoch has decreased or is missing: Consul was restored from an older snapshot, or emptied")
@@ -283,10 +241,10 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	if err := t.makeKeys(ctx, entries, w, p); err != nil {
 		return false, err
 	}
-	if err := t.record(ctx, slices.Concat(t.verdicts(w), t.moves.due(t.keys, entries, t.now()), refused, t.backups.Events())); err != nil {
+	if err := t.events.record(ctx, slices.Concat(t.healthEvents(entries, w), refused, t.backups.Events())); err != nil {
 		t.log.WithError(err).Warn("events were not recorded")
 	}
-	if err := errors.Join(t.prune(ctx, byArrival(t.keys, entries)), t.removeOffered(ctx, entries, w)); err != nil {
+	if err := errors.Join(t.events.prune(ctx, byArrival(t.keys, entries)), t.removeOffered(ctx, entries, w)); err != nil {
 		return false, err
 	}
 	if err := t.pruneRequests(ctx, w); err != nil {
@@ -298,25 +256,13 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 	return allServing(w), t.noteBackups(ctx, entries, w)
 }
 
-func indexOf(entries []consul.Entry, key string) uint64 {
-	for _, e := range entries {
-		if e.Key == key {
-			return e.Index
-		}
-	}
-	return 0
+// follow chooses between the mirror and watching all records. It watches all while planning is
+// halted, after a restore until every agent has reported, and while nodes have diverged, because
+// the mirror would miss their offers.
+func (t *term) follow(ctx context.Context, entries []consul.Entry, w fleet.World) {
+	_, restored := unheard(w, t.horizon.restored)
+	t.source.Follow(ctx, entries, w, !restored && len(divergedNodes(w)) == 0 && t.halted == "")
 }
-
-// noteBasis advances t.basis to the newest such record in entries.
-func (t *term) noteBasis(entries []consul.Entry) {
-	for _, e := range entries {
-		if e.Index > t.basis.Index && (e.Key == t.keys.Spec() || strings.HasPrefix(e.Key, t.keys.Groups()) || strings.HasPrefix(e.Key, t.keys.Requests())) {
-			t.basis = e
-		}
-	}
-}
-
-func newest(entries []consul.Entry) uint64 { return consul.Newest(entries, "") }
 
 func allServing(w fleet.World) bool {
 	for _, g := range w.Groups {
@@ -334,24 +280,10 @@ func (t *term) tellHalt(reason string) {
 	t.halted = reason
 }
 
-// verdicts returns an event for each group that changed state or lost its master.
-func (t *term) verdicts(w fleet.World) []fleet.Event {
-	if t.awaitsReports(w) {
-		return nil
+// healthEvents returns the events for changes in health since the last pass.
+func (t *term) healthEvents(entries []consul.Entry, w fleet.World) (events []fleet.Event) {
+	if !t.awaitsReports(w) {
+		events = t.health.update(w, t.now())
 	}
-	var events []fleet.Event
-	for _, a := range assess.Fleet(w) {
-		before, known := t.seen[a.Name]
-		t.seen[a.Name] = a
-		rec, recorded := w.Groups[a.Name]
-		t.moves.note(a, recorded && rec.Phase != fleet.PhaseServing, t.now())
-		what := "state is " + string(a.State) + ", was " + string(before.State)
-		if before.State == a.State && before.Master != nil && a.Master == nil {
-			what = "no server is known to be the master" // same state, different cause
-		}
-		if known && (before.State != a.State || before.Master != nil && a.Master == nil) {
-			events = append(events, fleet.Event{At: t.now(), Group: a.Name, What: what, Why: a.Reason})
-		}
-	}
-	return events
+	return append(events, t.health.moves.due(t.keys, entries, t.now())...)
 }

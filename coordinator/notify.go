@@ -39,12 +39,12 @@ func (d *daemon) feedWhileWaiting(ctx context.Context) (stop func()) {
 // statusLine returns the leader's status for `systemctl status redfleet-coordinator`.
 func (t *term) statusLine() string {
 	serving := 0
-	for _, a := range t.seen {
+	for _, a := range t.health.groups {
 		if a.State == fleet.GroupServing || a.State == fleet.GroupStandby {
 			serving++
 		}
 	}
-	line := fmt.Sprintf("fleet %s: leader, %d of %d groups serving", t.fleet, serving, len(t.seen))
+	line := fmt.Sprintf("fleet %s: leader, %d of %d groups serving", t.fleet, serving, len(t.health.groups))
 	if t.halted != "" {
 		line += "; writes to Consul are suspended: " + t.halted
 	}

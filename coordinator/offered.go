@@ -95,7 +95,7 @@ func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.
 			return true, err
 		}
 		r.since, t.horizon.untold = t.now(), false
-		err = t.record(ctx, []fleet.Event{{At: w.Now, What: "Consul was restored from an older snapshot",
+		err = t.events.record(ctx, []fleet.Event{{At: w.Now, What: "Consul was restored from an older snapshot",
 			Why: "newer changes to groups are recovered from the agents. Operations that were requested after the snapshot are lost: repeat those that had not finished"}})
 	case !evidence && t.now().Sub(r.since) >= offersWithin:
 		r.since, r.undecided = time.Time{}, nil
@@ -115,7 +115,7 @@ func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.
 		}
 	}
 	r.undecided = step.Undecided
-	return false, t.record(ctx, events)
+	return false, t.events.record(ctx, events)
 }
 
 // awaitsOffers reports whether more offers are to be expected soon.
@@ -216,12 +216,12 @@ func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.W
 	if len(step.Goals) > 0 { // the remaining ones follow in the next pass
 		ops = batches(ops)[0]
 	}
-	events, err := t.eventOps(step.Events)
+	events, err := t.events.eventOps(step.Events)
 	if err == nil {
 		err = t.do(ctx, LabelOffered, slices.Concat(ops, events, []consul.Op{consul.CheckIndex(t.keys.Control(), t.control)}))
 	}
 	if err == nil {
-		t.tell(step.Events)
+		t.events.tell(step.Events)
 	}
 	return true, err
 }

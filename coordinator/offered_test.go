@@ -17,7 +17,7 @@ func TestForgedOfferIsNotMerged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader, w := &term{daemon: &daemon{key: key, now: time.Now}}, at.Healthy(fleet.Sentinel, 3)
+	leader, w := &term{store: &store{daemon: &daemon{key: key, now: time.Now}}}, at.Healthy(fleet.Sentinel, 3)
 	goal := at.Healthy(fleet.Sentinel, 3).Goals["n1"]
 	goal.Epoch, goal.Instances[0].Settings = goal.Epoch+1, 1
 	goal = leader.signed(w, goal)
@@ -40,7 +40,7 @@ func TestUnreportedNodesArePrompted(t *testing.T) {
 	for node, index := range map[string]uint64{"n1": 51, "n2": 50, "n3": 51} {
 		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Index = index })
 	}
-	leader := &term{daemon: &daemon{horizon: horizon{restored: 50}}}
+	leader := &term{store: &store{daemon: &daemon{horizon: horizon{restored: 50}}}}
 	if p := plan.Renewing(w, mint, leader.unreported(w)); len(p.Goals) != 1 || p.Goals[0].Node != "n2" {
 		t.Errorf("the plan has the goals %+v", p.Goals)
 	}

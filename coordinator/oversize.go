@@ -107,9 +107,9 @@ func (t *term) noteFrozen(w fleet.World, frozen map[string]string) {
 			events = append(events, fleet.Event{At: w.Now, Group: group, What: "changes to group " + group + " are not applied", Why: frozen[group] + ". " + shrink})
 		}
 	}
-	t.tell(events)
-	ops, _ := t.eventOps(events) // they consist of strings
-	t.due, t.oversized.frozen = append(t.due, ops...), frozen
+	t.events.tell(events)
+	ops, _ := t.events.eventOps(events) // they consist of strings
+	t.events.due, t.oversized.frozen = append(t.events.due, ops...), frozen
 }
 
 // haltFrozen stops an operation that waits in a frozen group, since its steps do not reach the nodes. A switchover
@@ -166,7 +166,7 @@ func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w flee
 	for _, group := range r.Groups[:min(len(r.Groups), operation.AtOnce)] {
 		events = append(events, operation.Event(w, group, r, what, why))
 	}
-	ops, err := t.eventOps(events)
+	ops, err := t.events.eventOps(events)
 	if err != nil {
 		return err
 	}
@@ -178,16 +178,6 @@ func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w flee
 	if err := t.do(ctx, LabelRequest, append(ops, consul.CAS(key, value, indexOf(entries, key)))); err != nil {
 		return err
 	}
-	t.tell(events)
+	t.events.tell(events)
 	return nil
-}
-
-// eventsThatFit returns how many events fit into one transaction with ops and the check of the lease.
-func (t *term) eventsThatFit(ops, events []consul.Op) int {
-	guard, _ := t.held.Guard() // the write reports an error
-	n := min(len(events), max(0, consul.MaxTxnOps-1-len(ops)))
-	if n > 0 && consul.Fits(slices.Concat([]consul.Op{guard}, ops, events[:n])...) != nil {
-		return 0
-	}
-	return n
 }

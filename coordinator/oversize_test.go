@@ -123,6 +123,6 @@ func TestLargestRecordFits(t *testing.T) {
 		goal := fleet.Goal{Format: fleet.Format, Node: "n0", FleetID: "f"}
 		goal.FleetID += strings.Repeat("f", fleet.MaxRecordBytes-encodedSize(goal))
 		p := plan.Plan{FleetID: "f", Epoch: 1, Goals: []fleet.Goal{goal}}
-		return errors.Join(wr.write(ctx, fleet.World{}, p), wr.record(ctx, []fleet.Event{{What: "long", Why: strings.Repeat("x", 1<<20)}}))
+		return errors.Join(wr.write(ctx, fleet.World{}, p), wr.events.record(ctx, []fleet.Event{{What: "long", Why: strings.Repeat("x", 1<<20)}}))
 	})
 }

@@ -71,11 +71,11 @@ func (s *scene) says(node, session string, r fleet.Report, news bool) {
 func (s *scene) atRest(do func(ctx context.Context, wr *writer, entries func() []consul.Entry)) {
 	s.t.Helper()
 	s.leads(func(ctx context.Context, wr *writer) error {
-		wr.watchAll(ctx)
-		defer func() { wr.unwatch() }()
-		all := <-wr.updates
+		wr.source.WatchAll(ctx)
+		defer wr.source.Stop()
+		all := <-wr.source.Updates()
 		w := records.WorldOf(assesstest.Fleet, all, wr.now())
-		if wr.follow(ctx, all, w); wr.mirror == nil {
+		if wr.follow(ctx, all, w); wr.source.Mirror == nil {
 			s.t.Fatal("the fleet cannot be at rest")
 		}
 		do(ctx, wr, func() []consul.Entry { return wr.latest(ctx, nil) })
@@ -128,7 +128,7 @@ func TestRestIsTheWhole(t *testing.T) {
 		"an agent that Consul misses gives a sign of life": func(_ *testing.T, s *scene, wr *writer, session string) {
 			w := s.world()
 			w.Silent = map[string]fleet.Silence{fleet.Placed("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
-			wr.mirror.Expect(w)
+			wr.source.Mirror.Expect(w)
 			r := w.Reports["n1"].Report
 			r.At = r.At.Add(time.Minute)
 			s.says("n1", session, r, false)
@@ -140,7 +140,7 @@ func TestRestIsTheWhole(t *testing.T) {
 			if err := wr.do(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}"))}); err != nil {
 				t.Fatal(err)
 			}
-			s.waitFor("the watch shows it", func() bool { return !wr.mirror.Unsure() })
+			s.waitFor("the watch shows it", func() bool { return !wr.source.Mirror.Unsure() })
 			wr.hasten(time.Minute)
 		},
 		"it writes itself": func(t *testing.T, s *scene, wr *writer, _ string) {
@@ -162,7 +162,7 @@ func TestRestIsTheWhole(t *testing.T) {
 						return slices.DeleteFunc(slices.Clone(all), func(e consul.Entry) bool { return e.Key == s.keys.Lease() })
 					}
 					got := entries()
-					if wr.mirror == nil {
+					if wr.source.Mirror == nil {
 						t.Fatal("the fleet is not at rest any more")
 					}
 					diff = cmp.Diff(without(s.entries()), without(got))
@@ -179,10 +179,10 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 	t.Parallel()
 	s, session := resting(t)
 	s.atRest(func(_ context.Context, wr *writer, entries func() []consul.Entry) {
-		waittest.For(t, waittest.Limit, "the watches of the mirror and the lease block", func() bool { return s.server.Waiting() > len(wr.mirror.Watches()) })
+		waittest.For(t, waittest.Limit, "the watches of the mirror and the lease block", func() bool { return s.server.Waiting() > len(wr.source.Mirror.Watches()) })
 		for quiet := false; !quiet; { // drain the initial watch results
 			select {
-			case <-wr.mirror.Changed():
+			case <-wr.source.Mirror.Changed():
 				entries()
 			case <-time.After(100 * time.Millisecond):
 				quiet = true
@@ -193,7 +193,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 		r.At = r.At.Add(time.Minute)
 		s.says("n1", session, r, false)
 		select {
-		case <-wr.mirror.Changed():
+		case <-wr.source.Mirror.Changed():
 			t.Error("a sign of life was heard")
 		case <-time.After(200 * time.Millisecond):
 		}
@@ -203,7 +203,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 		later := wr.now().Add(time.Hour)
 		w := records.WorldOf(assesstest.Fleet, entries(), later)
 		read := w.Reports["n1"].Report.At
-		wr.mirror.Sign(w)
+		wr.source.Mirror.Sign(w)
 		if grown := w.Reports["n1"].Report.At.Sub(read); grown < 50*time.Minute || grown > time.Hour {
 			t.Errorf("an hour later the report counts as %s newer than it was read", grown)
 		}
@@ -227,7 +227,7 @@ func TestWhatEndsRest(t *testing.T) {
 		},
 		"an own write that Consul never shows": func(_ *testing.T, s *scene, wr *writer, _ string) {
 			key := s.keys.Goal("n1")
-			wr.mirror.Wrote([]consul.Op{consul.Set(key, nil)}, []consul.Entry{{Key: key, Index: 1 << 40}}, wr.now().Add(-mirror.CatchUp))
+			wr.source.Mirror.Wrote([]consul.Op{consul.Set(key, nil)}, []consul.Entry{{Key: key, Index: 1 << 40}}, wr.now().Add(-mirror.CatchUp))
 		},
 		"Consul went back": func(t *testing.T, s *scene, wr *writer, _ string) {
 			saved := s.server.Snapshot()
@@ -237,7 +237,7 @@ func TestWhatEndsRest(t *testing.T) {
 			})
 			// Wait until all watches, including the lease's, are blocked again. A restore
 			// interrupts only pending queries.
-			s.waitFor("all watches wait", func() bool { return s.server.Waiting() == len(wr.mirror.Watches())+1 })
+			s.waitFor("all watches wait", func() bool { return s.server.Waiting() == len(wr.source.Mirror.Watches())+1 })
 			s.server.Restore(saved)
 		},
 	} {
@@ -246,8 +246,8 @@ func TestWhatEndsRest(t *testing.T) {
 			s, session := resting(t)
 			s.atRest(func(_ context.Context, wr *writer, entries func() []consul.Entry) {
 				change(t, s, wr, session)
-				s.waitFor("everything is watched again", func() bool { entries(); return wr.mirror == nil })
-				if all := <-wr.updates; len(all) < 12 {
+				s.waitFor("everything is watched again", func() bool { entries(); return wr.source.Mirror == nil })
+				if all := <-wr.source.Updates(); len(all) < 12 {
 					t.Errorf("%d records", len(all))
 				}
 			})
@@ -301,13 +301,13 @@ func TestWhoIsNotAtRest(t *testing.T) {
 					entries = append(entries, e)
 				}
 			}
-			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: &term{daemon: &daemon{keys: s.keys, client: s.client, now: time.Now}, unwatch: func() {}}}
+			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: (&daemon{keys: s.keys, client: s.client, now: time.Now}).begin(nil)}
 			if c.edit != nil {
 				c.edit(&w, wr)
 			}
 			wr.follow(t.Context(), entries, w)
-			wr.unwatch()
-			if got := wr.mirror != nil; got != c.rest {
+			defer wr.source.Stop()
+			if got := wr.source.Mirror != nil; got != c.rest {
 				t.Errorf("got %v, want %v", got, c.rest)
 			}
 		})
@@ -320,15 +320,15 @@ func TestNoMirrorWhileWritesFail(t *testing.T) {
 	t.Parallel()
 	s, _ := resting(t)
 	s.leads(func(ctx context.Context, wr *writer) error {
-		wr.watchAll(ctx)
-		defer func() { wr.unwatch() }()
+		wr.source.WatchAll(ctx)
+		defer wr.source.Stop()
 		for _, wr.doubt = range []bool{true, false} {
 			failed := wr.doubt
 			if _, err := wr.pass(ctx, s.entries()); err != nil {
 				return err
 			}
-			if (wr.mirror == nil) != failed {
-				t.Errorf("a write had failed: %t; there is a mirror: %t", failed, wr.mirror != nil)
+			if (wr.source.Mirror == nil) != failed {
+				t.Errorf("a write had failed: %t; there is a mirror: %t", failed, wr.source.Mirror != nil)
 			}
 		}
 		return nil

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -10,9 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
-	"github.com/redfleet/redfleet/coordinator/operation/ladder"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -30,28 +27,28 @@ const (
 // groups and events go into one transaction, with check-and-set on each record. Events that do not
 // fit wait for the next pass.
 func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
-	t.learnTokens(w)
-	t.mover.forget(operation.Open(w))
-	t.jobs.forget(operation.Open(w))
-	maps.DeleteFunc(t.faults, func(group string, _ fault) bool { return w.Groups[group].Cluster == nil })
+	t.timers.learnTokens(w)
+	t.jobs.forgetClosed(operation.Open(w))
+	maps.DeleteFunc(t.timers.faults, func(group string, _ fault) bool { return w.Groups[group].Cluster == nil })
 	secrets := &vault{t: t, w: w, entries: entries}
-	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.known, Moved: t.mover.moved, Job: t.jobs.of, Shown: t.shown, ID: t.newID, Secrets: secrets, Certifier: secrets})
+	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.timers.known, Moved: t.jobs.switchoverOf, Job: t.jobs.clusterJobOf,
+		Shown: t.timers.shown, ID: t.newID, Secrets: secrets, Certifier: secrets})
 	if !due {
 		return t.haltFrozen(ctx, entries, w)
 	}
 	begin := func() {
 		if step.Move != nil {
-			t.move(ctx, *step.Move)
+			t.startSwitchover(ctx, *step.Move)
 		}
 		if step.Job != nil {
-			t.job(ctx, w, secrets, *step.Job)
+			t.startClusterJob(ctx, w, secrets, *step.Job)
 		}
 	}
 	if len(step.Requests) == 0 && (step.Move != nil || step.Job != nil) {
 		begin()
 		return false, nil
 	}
-	events, err := t.eventOps(step.Events)
+	events, err := t.events.eventOps(step.Events)
 	if err != nil {
 		return false, err
 	}
@@ -79,66 +76,20 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 			ops = append(ops, consul.Delete(key))
 		}
 	}
-	fit := t.eventsThatFit(ops, events)
+	fit := t.events.eventsThatFit(ops, events)
 	if err := t.do(ctx, LabelRequest, append(ops, events[:fit]...)); errors.Is(err, consul.ErrTooLarge) {
 		return t.haltOversized(ctx, entries, w, step, err)
 	} else if err != nil {
 		return false, err
 	}
-	t.tell(step.Events)
-	t.due = append(t.due, events[fit:]...)
+	t.events.tell(step.Events)
+	t.events.due = append(t.events.due, events[fit:]...)
 	begin()
 	return true, nil
 }
 
-// noteAdoptions collects index checks for open adoptions. The plan, not an operation step, creates
-// an adopted group's record, and must still respect a concurrent pause.
-func (t *term) noteAdoptions(entries []consul.Entry, w fleet.World) {
-	t.adoptions = map[string][]consul.Op{}
-	for _, r := range operation.Open(w) {
-		if r.Kind != fleet.RequestAdopt {
-			continue
-		}
-		key := t.keys.Request(r.ID)
-		for _, group := range r.Groups {
-			t.adoptions[group] = append(t.adoptions[group], consul.CheckIndex(key, indexOf(entries, key)))
-		}
-	}
-}
-
 // newID returns a time-ordered record ID.
 func (t *term) newID() string { return ulid.MustNew(ulid.Timestamp(t.now()), t.ids).String() }
-
-// learnTokens records when this term first saw each token and operation, to avoid relying on
-// another host's clock (hazard M6).
-func (t *term) learnTokens(w fleet.World) {
-	before := t.tokens
-	t.tokens = map[string]time.Time{}
-	learn := func(token string) { t.tokens[token] = cmp.Or(before[token], t.now()) }
-	for _, g := range w.Groups {
-		if g.Members != nil && g.Members.Forget != nil {
-			learn(g.Members.Forget.Token)
-		}
-	}
-	for _, r := range operation.Open(w) {
-		learn(r.ID)
-		learn(datacopy.Token(r))
-		if r.Kind == fleet.RequestTLS {
-			for _, name := range r.Groups {
-				learn(ladder.Token(w.Groups[name]))
-			}
-		}
-	}
-}
-
-// known returns how long this term has known a token or operation.
-func (t *term) known(token string) time.Duration {
-	since, ok := t.tokens[token]
-	if !ok {
-		return 0
-	}
-	return t.now().Sub(since)
-}
 
 // pruneRequests deletes the oldest completed operations beyond keepRequests.
 func (t *term) pruneRequests(ctx context.Context, w fleet.World) error {

@@ -20,7 +20,7 @@ func must[T any](v T, err error) T {
 
 func newVault() (*vault, fleet.Secret) {
 	key := must(secret.GenerateKey())
-	t := &term{daemon: &daemon{key: key, now: time.Now}}
+	t := &term{store: &store{daemon: &daemon{key: key, now: time.Now}}}
 	t.ca.Authority = must(pki.NewAuthority(key, "shop", time.Now()))
 	sealed := must(secret.Seal(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))
 	return &vault{t: t}, fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 1, Recipient: key.Recipient(), Sealed: sealed}

@@ -14,7 +14,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/topology"
 	"github.com/redfleet/redfleet/internal/security/secret"
-	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // opsPerTxn keeps a transaction and its checks below Consul's 128 operations (hazard K3). Batches
@@ -63,7 +62,7 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 			}
 			return err
 		}
-		t.tell(events)
+		t.events.tell(events)
 		ops = nil
 	}
 	if len(ops) == 0 {
@@ -97,7 +96,7 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 	if err != nil {
 		return nil, err
 	}
-	told, err := t.eventOps(events)
+	told, err := t.events.eventOps(events)
 	return append(told, consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)), err
 }
 
@@ -181,11 +180,11 @@ func (t *term) goalOps(p plan.Plan) ([]consul.Op, error) {
 		}
 		// Write a corrected decision's events along with its record.
 		events := slices.DeleteFunc(slices.Clone(p.Events), func(e fleet.Event) bool { return e.Group != g.Name })
-		told, err := t.eventOps(events)
+		told, err := t.events.eventOps(events)
 		if err != nil {
 			return nil, err
 		}
-		t.tell(events)
+		t.events.tell(events)
 		ops = append(append(ops, told...), consul.Set(t.keys.Group(g.Name), b))
 	}
 	return ops, nil
@@ -200,33 +199,6 @@ func batches(ops []consul.Op) (out [][]consul.Op) {
 		}
 	}
 	return out
-}
-
-// do writes ops under a label.
-func (t *term) do(ctx context.Context, l effect.Label, ops []consul.Op) error {
-	return t.effects.Do(ctx, l, func(ctx context.Context) error { return t.txn(ctx, ops) })
-}
-
-// txn writes ops and checks the lease in the same transaction. Every write must go through it
-// (promise fenced-leader).
-func (t *term) txn(ctx context.Context, ops []consul.Op) error {
-	results, err := t.held.Txn(ctx, ops...)
-	if err != nil {
-		return err
-	}
-	for _, e := range results {
-		if e.Index > t.written {
-			t.written, t.wroteAt = e.Index, t.now()
-		}
-		if e.Key == t.keys.Control() {
-			t.control = e.Index
-		}
-	}
-	t.noteBasis(results)
-	if t.mirror != nil {
-		t.mirror.Wrote(ops, results, t.now())
-	}
-	return nil
 }
 
 // makeKeys creates empty keys for the goal of each reporting node, the claim of each Sentinel group

@@ -136,7 +136,7 @@ func TestWritesOfAnAdoption(t *testing.T) {
 		write()
 		s.leads(func(ctx context.Context, wr *writer) error {
 			w := s.world()
-			wr.noteAdoptions(s.entries(), w)
+			wr.beginPass(s.entries(), w)
 			if r.Paused = paused; paused != "" {
 				write()
 			}

@@ -6,6 +6,7 @@ package adopt
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -164,7 +165,7 @@ func (s *search) findSentinels() {
 			names[m.Name] = true
 		}
 	}
-	known := sortedKeys(names)
+	known := slices.Sorted(maps.Keys(names))
 	if s.ask.MasterName == "" {
 		switch len(known) {
 		case 1:
@@ -285,13 +286,4 @@ func unique(list []fleet.Addr) []fleet.Addr {
 	out := slices.Clone(list)
 	slices.SortFunc(out, func(a, b fleet.Addr) int { return strings.Compare(a.String(), b.String()) })
 	return slices.Compact(out)
-}
-
-func sortedKeys(m map[string]bool) []string {
-	out := make([]string, 0, len(m))
-	for k := range m {
-		out = append(out, k)
-	}
-	slices.Sort(out)
-	return out
 }

@@ -67,7 +67,7 @@ func (s *search) onePort(what string, addrs []fleet.Addr) {
 		ports[strconv.Itoa(a.Port)] = true
 	}
 	if len(ports) > 1 {
-		s.refuse("the %s listen on different ports (%s); they must all use the same port", what, strings.Join(sortedKeys(ports), ", "))
+		s.refuse("the %s listen on different ports (%s); they must all use the same port", what, strings.Join(slices.Sorted(maps.Keys(ports)), ", "))
 	}
 }
 
@@ -98,10 +98,10 @@ func (s *search) judgeServers() {
 		}
 	}
 	if len(lineages) > 1 {
-		s.refuse("the servers have different replication histories (%s)", strings.Join(sortedKeys(lineages), ", "))
+		s.refuse("the servers have different replication histories (%s)", strings.Join(slices.Sorted(maps.Keys(lineages)), ", "))
 	}
 	if len(versions) > 1 {
-		s.warn("the servers have different versions (%s): an older version may be unable to read a newer one's data", strings.Join(sortedKeys(versions), ", "))
+		s.warn("the servers have different versions (%s): an older version may be unable to read a newer one's data", strings.Join(slices.Sorted(maps.Keys(versions)), ", "))
 	}
 	if len(s.servers) < 2 {
 		s.warn("the group has no replica, so it cannot fail over")

@@ -2,6 +2,8 @@ package assess
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/topology"
@@ -18,7 +20,7 @@ func standing(w fleet.World, g fleet.GroupSpec) fleet.GroupSpec {
 	if m := rec.Members; m != nil && len(m.Servers) > 0 {
 		return topology.Changed(g, *m)
 	}
-	for _, node := range sortedKeys(w.Goals) {
+	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.GroupID != rec.ID || inst.Group != g.Name || inst.Assigned != fleet.Running || len(inst.Servers) == 0 {
 				continue

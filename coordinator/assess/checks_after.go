@@ -2,6 +2,7 @@ package assess
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -46,5 +47,5 @@ func (v *view) zonesOf(members []*member) []string {
 			zones[z] = true
 		}
 	}
-	return sortedKeys(zones)
+	return slices.Sorted(maps.Keys(zones))
 }

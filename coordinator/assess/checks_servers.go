@@ -117,10 +117,10 @@ func (v *view) checkLineage(f *finding) {
 		byID[id] = append(byID[id], m.node)
 	}
 	if len(byID) == 1 {
-		f.seen = "replication ID " + sortedKeys(byID)[0]
+		f.seen = "replication ID " + slices.Sorted(maps.Keys(byID))[0]
 		return
 	}
-	for _, id := range sortedKeys(byID) {
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
 		f.fail("replication ID", id, "is on", health.List(byID[id]))
 	}
 }

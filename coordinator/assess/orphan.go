@@ -3,6 +3,7 @@ package assess
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -27,7 +28,7 @@ func orphans(w fleet.World, spec []string) []string {
 			}
 		}
 	}
-	return slices.DeleteFunc(sortedKeys(known), func(name string) bool {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(name string) bool {
 		_, recorded := w.Groups[name]
 		return slices.Contains(spec, name) || !recorded && justRemoved(w, name)
 	})
@@ -53,7 +54,7 @@ func orphan(w fleet.World, name string) fleet.Assessment {
 	a.Topology, a.CredentialsVersion = rec.Topology, rec.CredentialsVersion
 	var nodes []string
 	oldest := &finding{now: w.Now}
-	for _, node := range sortedKeys(w.Reports) {
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		r := w.Reports[node]
 		here := instancesOf(r.Report, name)
 		if len(here) == 0 {

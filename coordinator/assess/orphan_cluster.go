@@ -1,6 +1,7 @@
 package assess
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -30,7 +31,7 @@ func orphanShards(a *fleet.Assessment, w fleet.World) {
 
 func reportedLayout(w fleet.World, group string) *fleet.Layout {
 	followers, l := map[string][]fleet.Seat{}, &fleet.Layout{}
-	for _, node := range sortedKeys(w.Reports) {
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		for _, i := range instancesOf(w.Reports[node].Report, group) {
 			if i.Redis == nil || i.Redis.Cluster == nil {
 				continue

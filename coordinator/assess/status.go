@@ -1,8 +1,6 @@
 package assess
 
 import (
-	"sort"
-
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -65,13 +63,4 @@ func (v *view) reachable(m *member) bool {
 		}
 	}
 	return 2*reach >= others
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	out := make([]string, 0, len(m))
-	for k := range m {
-		out = append(out, k)
-	}
-	sort.Strings(out)
-	return out
 }

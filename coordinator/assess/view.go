@@ -2,6 +2,7 @@ package assess
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -114,7 +115,7 @@ func earlier(at, now time.Time) time.Time {
 // addressOf returns an instance's announced address and ID from the group's goals, falling back to
 // the node's report.
 func (v *view) addressOf(m *member, port int) (fleet.Addr, string) {
-	for _, node := range sortedKeys(v.w.Goals) {
+	for _, node := range slices.Sorted(maps.Keys(v.w.Goals)) {
 		for _, g := range v.w.Goals[node].Instances {
 			if g.Group != v.g.Name || g.Removed {
 				continue

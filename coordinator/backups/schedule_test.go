@@ -124,7 +124,7 @@ func TestAGapGetsANewBase(t *testing.T) {
 	s.lead(func(b fleet.Backups) bool { return isProven(b) && b.Followed })
 	s.write(200) // overflow the backlog while there is no leader
 	s.lead(func(b fleet.Backups) bool { return b.Count == 2 })
-	if s.stored() != 2 || !slices.Equal(s.told[2:], []string{"the backup log has a gap"}) {
+	if s.stored() != 2 || !slices.Equal(s.told[2:], []string{"the backup log has a gap for group " + s.Spec.Name}) {
 		t.Errorf("there are %d backups, and these events: %q", s.stored(), s.told)
 	}
 }

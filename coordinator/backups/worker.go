@@ -167,6 +167,7 @@ func (w *worker) publish(now time.Time) {
 	standing, events := w.book.note(w.facts, w.heard.Load(), now)
 	for _, e := range events {
 		e.At, e.Group = now, w.group.Load().Spec.Name
+		e.What += " for group " + e.Group
 		w.tell(e)
 	}
 	if standing != nil {

@@ -1,14 +1,48 @@
 package drill
 
 import (
-	"slices"
+	"context"
+	"time"
 
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
+	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// Has reports whether the group has a server on node.
+// Shared lets concurrent switchovers share the fleet's lock.
+type Shared = planned.Shared
+
+// NewShared returns a Shared for one leadership term.
 //
-// Deprecated: Search f.Target.Servers.
-func (f Finding) Has(node string) bool {
-	return slices.ContainsFunc(f.Target.Servers, func(m fleet.Member) bool { return m.Node == node })
+// Deprecated: Only the coordinator runs concurrent switchovers.
+func NewShared() *Shared { return planned.NewShared() }
+
+type store interface{ planned.Store }
+
+// Locked runs f while holding the fleet's lock.
+//
+// Deprecated: Run takes the lock itself.
+func Locked(ctx context.Context, s store, effects effect.Runner, name, who, lease string, limit time.Duration,
+	f func(ctx context.Context, session string) error) error {
+	return planned.Locked(ctx, s, effects, name, who, lease, limit, f)
+}
+
+// Idle returns the result of an unnecessary switchover.
+//
+// Deprecated: It has moved to package planned.
+func Idle(o Options, f Finding) drill.Switched { return planned.Idle(o.Switchover(), f) }
+
+// Failover performs a switchover without test clients.
+//
+// Deprecated: It has moved to planned.Run.
+func Failover(ctx context.Context, o Options) (drill.Switched, error) {
+	return planned.Run(ctx, o.Switchover())
+}
+
+// Tolerated returns the checks that a switchover ignores.
+//
+// Deprecated: It has moved to package planned.
+func Tolerated(w fleet.World, group string, forced []string) []string {
+	return planned.Tolerated(w, group, forced)
 }

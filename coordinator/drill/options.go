@@ -1,5 +1,5 @@
 // Package drill implements `redfleet drill`, which rehearses a failure on a live group. Test
-// clients (package history/record) write continuously while one fault is injected. The drill then
+// clients (internal/drill/recorder) write continuously while one fault is injected. The drill then
 // waits for recovery, checks what each server kept, deletes its keys and reports. The evaluation
 // rules are in internal/drill.
 //
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/drill/history"
@@ -25,20 +26,21 @@ import (
 // Errors for use with errors.Is.
 var (
 	// ErrLocked means that another drill or switchover is running in the fleet.
-	ErrLocked = errors.New("another drill or switchover is in progress in this fleet")
+	ErrLocked = planned.ErrLocked
 	// ErrRefused means that a precondition failed.
-	ErrRefused = errors.New("nothing was changed")
+	ErrRefused = planned.ErrRefused
 	// ErrElsewhere means that the master is not on Options.From. It is returned together with
 	// ErrRefused.
-	ErrElsewhere = errors.New("the master is on another node")
+	ErrElsewhere = planned.ErrElsewhere
 	// ErrNoEffect means that the fault had no visible effect before the timeout.
 	ErrNoEffect = errors.New("the drill had no effect before the timeout")
 )
 
 // The labels of a drill's effects.
 const (
-	LabelLock    effect.Label = "drill: hold the lock"
-	LabelUnlock  effect.Label = "drill: give the lock up"
+	LabelLock                 = planned.LabelLock
+	LabelUnlock               = planned.LabelUnlock
+	LabelAsked                = planned.LabelEvent
 	LabelCommand effect.Label = "drill: run the command on the master's machine"
 )
 
@@ -47,7 +49,7 @@ func Labels() []effect.Label {
 	return append([]effect.Label{LabelLock, LabelUnlock, LabelCommand, LabelAsked}, switchover.Labels()...)
 }
 
-// Options configures a drill or switchover.
+// Options configures a drill.
 type Options struct {
 	Client *consul.Client
 	Fleet  string
@@ -80,7 +82,7 @@ type Options struct {
 	Shared *Shared
 	// Drill is the lock session of the enclosing drill, if any.
 	Drill string
-	// Move performs a drill's switchover by calling Failover, locally or on a coordinator.
+	// Move performs a drill's switchover by calling planned.Run, locally or on a coordinator.
 	Move func(context.Context, Options) (drill.Switched, error)
 	// begins, if set, is called just before this process pauses writes.
 	begins  func()
@@ -93,19 +95,16 @@ type Options struct {
 	Moved func()
 }
 
-// limit returns the timeout of the entire drill, which is also the lock's TTL.
-func (o Options) limit() time.Duration { return o.Cut + 2*o.Timeout + time.Minute }
+// Switchover returns the options for the drill's lock, checks and switchover.
+func (o Options) Switchover() planned.Options {
+	return planned.Options{Client: o.Client, Fleet: o.Fleet, Group: o.Group, Kind: o.Kind, Shard: o.Shard, From: o.From,
+		To: o.To, Key: o.Key, Timeout: o.Timeout, Outage: o.Cut, Force: o.Force, Network: o.Network, Who: o.Who,
+		Lease: o.Lease, Shared: o.Shared, Drill: o.Drill, Effects: o.Effects, Random: o.Random, Tell: o.Tell,
+		Starting: o.begins, Moved: o.Moved}
+}
 
 // Finding is the result of Look.
-type Finding struct {
-	Target drill.Target
-	drill.Judgement
-	// lock is the session that held the lock, if any.
-	lock string
-	// password and via were used to query the group.
-	password secret.Password
-	via      redis.Network
-}
+type Finding = planned.Finding
 
 // Outcome is the result of a drill.
 type Outcome struct {

@@ -8,10 +8,12 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/drill/recorder"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -27,58 +29,47 @@ const (
 	pause = 250 * time.Millisecond
 )
 
+// Look checks whether the drill may start. It changes nothing.
+func Look(ctx context.Context, o Options) (Finding, error) { return planned.Check(ctx, o.Switchover()) }
+
 // Run performs the drill under the lock. It repeats Look first, since the group may have changed
 // after the operator confirmed. A started drill always returns a report, even with an error.
 func Run(ctx context.Context, o Options) (out Outcome, err error) {
-	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, o.limit())
+	lock := o.Switchover()
+	err = planned.WithLock(ctx, lock, func(ctx context.Context, f Finding, session string) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, lock.LockTTL())
 		defer cancel()
-		out, err = carryOut(ctx, o, f, password)
+		out, err = carryOut(ctx, o, f, session)
 		return err
 	})
 	return out, err
 }
 
-// judged takes the lock and calls do if the preconditions hold and the master is on o.From.
-func judged(ctx context.Context, o Options, do func(ctx context.Context, f Finding, password secret.Password) error) error {
-	return o.locked(ctx, func(ctx context.Context, session string) error {
-		f, err := Look(ctx, o)
-		if err != nil {
-			return err
-		}
-		if err := f.Refused(); err != nil {
-			return err
-		}
-		if err := f.Elsewhere(o.From); err != nil {
-			return err
-		}
-		f.lock = session
-		return do(ctx, f, f.password)
-	})
-}
-
 // course is a running drill.
 type course struct {
-	o        Options
-	f        Finding
-	password secret.Password
-	r        *recorder.Recorder
-	fault    history.Fault
+	o     Options
+	f     Finding
+	group planned.Observer
+	// session holds the lock.
+	session string
+	r       *recorder.Recorder
+	fault   history.Fault
 	// broken lists violations that the clients' history does not show.
 	broken []string
 }
 
-func carryOut(ctx context.Context, o Options, f Finding, password secret.Password) (Outcome, error) {
+func carryOut(ctx context.Context, o Options, f Finding, session string) (Outcome, error) {
+	password, via := f.Access()
 	at := time.Now()
 	clients := recording(f.Target, password)
-	if f.via.Dialer != nil {
-		clients.Dial = f.via.Dialer.DialContext
+	if via.Dialer != nil {
+		clients.Dial = via.Dialer.DialContext
 	}
 	r, err := recorder.Start(ctx, clients)
 	if err != nil {
 		return Outcome{}, err
 	}
-	c := &course{o: o, f: f, password: password, r: r}
+	c := &course{o: o, f: f, group: planned.Observer{Options: o.Switchover(), Finding: f}, session: session, r: r}
 	err = c.calm(ctx)
 	if err == nil {
 		if err = c.act(ctx); err == nil {
@@ -93,10 +84,10 @@ func carryOut(ctx context.Context, o Options, f Finding, password secret.Passwor
 		h.Faults = []history.Fault{c.fault}
 	}
 	out := Outcome{History: h, Checked: history.Check(h)}
-	out.Report = drill.Report{Move: move(o, f, at), Kind: o.Kind}.Fill(h, out.Checked)
+	out.Report = drill.Report{Move: c.group.Move(at), Kind: o.Kind}.Fill(h, out.Checked)
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanIn)
 	defer cancel()
-	out.Report.MasterAfter = c.named(ending)
+	out.Report.MasterAfter = c.group.MasterNode(ending)
 	cleaning := r.Clean(ending)
 	out.Report.Cleaned = cleaning == nil
 	if cleaning != nil {
@@ -128,35 +119,11 @@ func recording(t drill.Target, password secret.Password) recorder.Options {
 	return o
 }
 
-// named returns the node that a majority names as master, or "". It ignores cancellation of ctx.
-func (c *course) named(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookIn)
-	defer cancel()
-	now, is := c.master(ctx)
-	if !is {
-		return ""
-	}
-	return c.f.Target.NodeOf(now)
-}
-
-// move returns the result fields known before the master moves.
-func move(o Options, f Finding, at time.Time) drill.Move {
-	m := drill.Move{Fleet: o.Fleet, Group: o.Group, Shard: o.Shard, MasterBefore: f.Master.Node, At: at.UTC().Round(time.Second), Forced: []string{}}
-	for _, r := range f.Refusals {
-		if r.Forced {
-			m.Forced = append(m.Forced, r.Name)
-		}
-	}
-	return m
-}
-
 // calm waits for the baseline period and fails if writes are not acknowledged.
 func (c *course) calm(ctx context.Context) error {
 	c.o.Tell("writing for %s to measure a baseline", calm)
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(calm):
+	if err := ctxtime.Sleep(ctx, calm); err != nil {
+		return err
 	}
 	if n, last := c.r.Acknowledged(); n == 0 || c.r.Now()-last > time.Second {
 		return fmt.Errorf("%w: the drill's test writes are not acknowledged; check that this host can reach the servers and sentinels of group %q",

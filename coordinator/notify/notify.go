@@ -141,13 +141,3 @@ func nudge(c chan<- struct{}) {
 	default:
 	}
 }
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -81,7 +82,7 @@ func (r *receiver) patiently(ctx context.Context, what string, ask func() error)
 		if err == nil {
 			return true
 		}
-		if !sleep(ctx, r.limits.firstWait) {
+		if ctxtime.Sleep(ctx, r.limits.firstWait) != nil {
 			return false
 		}
 	}
@@ -118,7 +119,7 @@ func (r *receiver) run(ctx context.Context) {
 // doubts waits until permissions should be rechecked. It returns false if ctx is done first.
 func (r *receiver) doubts(ctx context.Context, may bool) bool {
 	if !may {
-		return sleep(ctx, r.limits.deniedGap)
+		return ctxtime.Sleep(ctx, r.limits.deniedGap) == nil
 	}
 	select {
 	case <-ctx.Done():
@@ -187,7 +188,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 	}
 	var noting sync.WaitGroup
 	noting.Go(func() {
-		for r.patiently(ctx, "writing "+r.note, note) && sleep(ctx, r.limits.noteGap) {
+		for r.patiently(ctx, "writing "+r.note, note) && ctxtime.Sleep(ctx, r.limits.noteGap) == nil {
 			select {
 			case <-ctx.Done():
 			case <-r.queue.moved:
@@ -237,6 +238,6 @@ func (r *receiver) deliver(ctx context.Context) {
 		} else if t.failed%toldEvery == 1 {
 			log.Warn("event delivery failed and will be retried; later events are queued")
 		}
-		sleep(ctx, wait)
+		_ = ctxtime.Sleep(ctx, wait) // the loop checks ctx
 	}
 }

@@ -44,6 +44,11 @@ func Event(w fleet.World, group string, r fleet.Request, what, why string) fleet
 	return fleet.Event{At: w.Now, Group: group, Node: r.Node, What: what, Why: why, SharedWhy: len(r.Groups) > 1}
 }
 
+// Completed returns the event for the end of r in a group. change is a noun, such as "settings change".
+func Completed(w fleet.World, group string, r fleet.Request, change, outcome string) fleet.Event {
+	return Event(w, group, r, change+" of group "+group+" completed (operation "+r.ID+")", outcome)
+}
+
 // Words describes r, or returns the name of its kind if that is unknown.
 func (k Kinds) Words(r fleet.Request) string {
 	if kind, known := k.Of(r.Kind); known {

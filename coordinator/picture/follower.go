@@ -76,7 +76,7 @@ func (f *Follower) Run(ctx context.Context) {
 		for ctx.Err() == nil && f.show(r.look(ctx)) {
 			r.wait(ctx)
 		}
-		if r.mirror == nil { // a prefix watch would fetch all records on every write
+		if r.source.Mirror == nil { // a prefix watch would fetch all records on every write
 			r.close()
 		}
 	}

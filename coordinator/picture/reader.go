@@ -34,26 +34,27 @@ type reader struct {
 	last   *Picture
 	took   time.Duration
 
-	// entries are the records, updated by mirror or else by a prefix watch; nil until read.
+	// entries are the records, updated by source; nil until read.
 	entries []consul.Entry
-	mirror  *mirror.Mirror
+	source  mirror.Source
 	// beside holds the lease and proxy reports, which are not mirrored, as read at beatAt.
 	beside []consul.Entry
 	beatAt time.Time
 	// said is the index at which each report's content last changed.
 	said map[string]uint64
 
-	heard                    *heard
-	records, checks, proxies *watches
+	heard *heard
+	// stopChecks and stopProxies are set while those watches run.
+	stopChecks, stopProxies func()
 }
 
 // heard holds the watches' latest results.
 type heard struct {
 	wake chan struct{}
 
-	mu               sync.Mutex
-	entries, proxies []consul.Entry
-	silent           map[string]fleet.Silence
+	mu      sync.Mutex
+	proxies []consul.Entry
+	silent  map[string]fleet.Silence
 }
 
 func (h *heard) note(edit func()) {
@@ -66,39 +67,21 @@ func (h *heard) note(edit func()) {
 	}
 }
 
-// watches is a set of running watches. A nil set is empty.
-type watches struct {
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-}
-
-func watch(ctx context.Context, requests ...func(context.Context)) *watches {
-	w := &watches{}
-	ctx, w.cancel = context.WithCancel(ctx)
-	for _, request := range requests {
-		w.running.Go(func() { request(ctx) })
-	}
-	return w
-}
-
-func (w *watches) stop() {
-	if w != nil {
-		w.cancel()
-		w.running.Wait()
-	}
-}
-
 func newReader(client *consul.Client, name string) *reader {
-	return &reader{client: client, name: name, keys: fleet.KeysOf(name), heard: &heard{wake: make(chan struct{}, 1)}}
+	keys := fleet.KeysOf(name)
+	return &reader{client: client, name: name, keys: keys, source: mirror.Source{Client: client, Keys: keys},
+		heard: &heard{wake: make(chan struct{}, 1)}}
 }
 
 // close stops the watches, so the next snapshot needs a full read.
 func (r *reader) close() {
-	r.records.stop()
-	r.checks.stop()
-	r.proxies.stop()
-	r.records, r.checks, r.proxies, r.mirror, r.entries = nil, nil, nil, nil, nil
-	r.heard.entries, r.heard.proxies = nil, nil
+	r.source.Stop()
+	for _, stop := range []func(){r.stopChecks, r.stopProxies} {
+		if stop != nil {
+			stop()
+		}
+	}
+	r.stopChecks, r.stopProxies, r.entries, r.heard.proxies = nil, nil, nil, nil
 }
 
 // look returns a new snapshot. While Consul is unavailable it repeats the last one, because
@@ -128,7 +111,8 @@ func (r *reader) wait(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-r.heard.wake:
-	case <-r.mirror.Changed():
+	case r.entries = <-r.source.Updates():
+	case <-r.source.Mirror.Changed():
 	case <-time.After(time.Until(r.beatAt.Add(beat))):
 	}
 }
@@ -139,19 +123,12 @@ func (r *reader) read(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if r.mirror != nil {
-		if r.entries, err = r.mirror.Look(ctx, time.Now()); errors.Is(err, consul.ErrOut) {
-			return err
-		}
+	if r.entries, err = r.source.Latest(ctx, r.entries, time.Now()); errors.Is(err, consul.ErrOut) {
+		return err
 	}
 	if r.entries == nil {
 		return r.readAll(ctx)
 	}
-	r.heard.mu.Lock()
-	if r.mirror == nil && r.heard.entries != nil {
-		r.entries = r.heard.entries
-	}
-	r.heard.mu.Unlock()
 	return nil
 }
 
@@ -159,7 +136,7 @@ func (r *reader) read(ctx context.Context) (err error) {
 // key, because a watch on an empty prefix wakes on every write (hazard K4).
 func (r *reader) readBeside(ctx context.Context) (err error) {
 	folders := []string{r.keys.Lease()}
-	if r.proxies == nil {
+	if r.stopProxies == nil {
 		folders = append(folders, r.keys.Proxies())
 	}
 	r.beatAt = time.Now()
@@ -168,7 +145,7 @@ func (r *reader) readBeside(ctx context.Context) (err error) {
 	}
 	if first := slices.IndexFunc(r.beside, r.ofProxy); first >= 0 {
 		r.beside, r.heard.proxies = r.beside[:first], r.beside[first:]
-		r.proxies = watch(ctx, func(ctx context.Context) {
+		r.stopProxies = mirror.Start(ctx, func(ctx context.Context) {
 			_ = r.client.WatchPrefix(ctx, r.keys.Proxies(), func(e []consul.Entry) { r.heard.note(func() { r.heard.proxies = e }) })
 		})
 	}
@@ -183,9 +160,9 @@ const firstChecks = 300 * time.Millisecond
 
 func (r *reader) readAll(ctx context.Context) error {
 	checked := make(chan struct{})
-	if r.checks == nil {
+	if r.stopChecks == nil {
 		first := sync.OnceFunc(func() { close(checked) })
-		r.checks = watch(ctx, func(ctx context.Context) {
+		r.stopChecks = mirror.Start(ctx, func(ctx context.Context) {
 			_ = r.client.WatchSilent(ctx, r.name, func(s map[string]fleet.Silence) {
 				r.heard.note(func() { r.heard.silent = s })
 				first()
@@ -199,33 +176,13 @@ func (r *reader) readAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.records.stop()
-	r.entries, r.mirror, r.records = append([]consul.Entry{}, entries...), nil, nil
+	r.source.Stop()
+	r.entries = append([]consul.Entry{}, entries...)
 	select {
 	case <-checked:
 	case <-patience:
 	}
 	return nil
-}
-
-// follow uses a mirror for later reads if possible, and otherwise a prefix watch.
-func (r *reader) follow(ctx context.Context, w fleet.World) {
-	switch fits := mirror.Fits(r.keys, r.entries, w); {
-	case fits && r.mirror == nil:
-		r.records.stop()
-		r.mirror = mirror.New(r.client, r.keys, r.entries, w.Now)
-		r.records = watch(ctx, r.mirror.Watches()...)
-	case !fits && (r.mirror != nil || r.records == nil):
-		r.records.stop()
-		r.mirror = nil
-		r.heard.note(func() { r.heard.entries = nil })
-		r.records = watch(ctx, func(ctx context.Context) {
-			_ = r.client.WatchPrefix(ctx, r.keys.Prefix(), func(e []consul.Entry) { r.heard.note(func() { r.heard.entries = append([]consul.Entry{}, e...) }) })
-		})
-	}
-	if r.mirror != nil {
-		r.mirror.Expect(w)
-	}
 }
 
 func (r *reader) judge(ctx context.Context, now time.Time) *Picture {
@@ -238,10 +195,10 @@ func (r *reader) judge(ctx context.Context, now time.Time) *Picture {
 		w.Leader = new(string)
 	}
 	p := &Picture{Events: records.Events(r.keys, "", entries), Said: r.saidAt(w), AsOf: r.beatAt}
-	if r.mirror != nil {
-		r.mirror.Sign(w)
+	if r.source.Mirror != nil {
+		r.source.Mirror.Sign(w)
 	}
-	r.follow(ctx, w)
+	r.source.Follow(ctx, r.entries, w, true)
 	p.World, p.Groups = w, fleetstatus.WithProxies(w, assess.Fleet(w))
 	return p
 }

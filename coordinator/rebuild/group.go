@@ -3,6 +3,7 @@ package rebuild
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -58,7 +59,7 @@ func (p *Plan) groupID(name string) (string, bool) {
 			}
 		}
 	}
-	ids := sorted(nodes)
+	ids := slices.Sorted(maps.Keys(nodes))
 	if len(ids) == 1 {
 		return ids[0], true
 	}
@@ -138,7 +139,7 @@ func newestOf(goals []fleet.Goal, name string) (newest fleet.InstanceGoal, versi
 func (p *Plan) secret(f Found, rec fleet.Group) {
 	var best fleet.Secret
 	var of string
-	for _, node := range sorted(f.Offers) {
+	for _, node := range slices.Sorted(maps.Keys(f.Offers)) {
 		for _, s := range f.Offers[node].Secrets {
 			switch {
 			case s.Group != rec.Name || s.GroupID != rec.ID:
@@ -232,7 +233,7 @@ func groupOrder(goals []fleet.Goal) []string {
 		}
 	}
 	var out []string
-	left := sorted(before)
+	left := slices.Sorted(maps.Keys(before))
 	for len(left) > 0 {
 		next := slices.MinFunc(left, func(a, b string) int {
 			return cmp.Or(cmp.Compare(waits(before[a], left), waits(before[b], left)), cmp.Compare(a, b))

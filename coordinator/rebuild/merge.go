@@ -45,10 +45,10 @@ func Merge(w fleet.World, offers map[string]fleet.Recovery, newID func() string)
 	m := merger{w: w, offers: offers, goals: map[string]fleet.Goal{}, undecided: map[string]string{}, newID: newID}
 	maps.Copy(m.goals, w.Goals)
 	var offered []fleet.Goal
-	for _, node := range sorted(offers) {
+	for _, node := range slices.Sorted(maps.Keys(offers)) {
 		offered, m.goals[node] = append(offered, offers[node].Goal), m.mergeGoal(w.Goals[node], offers[node].Goal)
 	}
-	for _, name := range sorted(w.Groups) {
+	for _, name := range slices.Sorted(maps.Keys(w.Groups)) {
 		if s, due := m.existingGroup(w.Groups[name]); due {
 			return s
 		}
@@ -62,7 +62,7 @@ func Merge(w fleet.World, offers map[string]fleet.Recovery, newID func() string)
 		return s
 	}
 	s := Step{Undecided: m.undecided}
-	for _, node := range sorted(offers) {
+	for _, node := range slices.Sorted(maps.Keys(offers)) {
 		if m.undecided[node] == "" {
 			s.Goals = append(s.Goals, m.goals[node])
 		}
@@ -114,7 +114,7 @@ func layoutChange(g fleet.InstanceGoal) int {
 
 // offered returns the offered goals that have a matching instance, with only those instances.
 func (m merger) offered(match func(fleet.InstanceGoal) bool) (goals []fleet.Goal) {
-	for _, node := range sorted(m.offers) {
+	for _, node := range slices.Sorted(maps.Keys(m.offers)) {
 		g := m.offers[node].Goal
 		if g.Instances = slices.DeleteFunc(slices.Clone(g.Instances), func(i fleet.InstanceGoal) bool { return !match(i) }); len(g.Instances) > 0 {
 			goals = append(goals, g)
@@ -149,7 +149,7 @@ func (m merger) existingGroup(rec fleet.Group) (Step, bool) {
 func (m merger) removedGroup(rec fleet.Group) (Step, bool) {
 	live := func(i fleet.InstanceGoal) bool { return i.GroupID == rec.ID && !i.Removed }
 	var without, others []string
-	for _, node := range sorted(m.w.Goals) {
+	for _, node := range slices.Sorted(maps.Keys(m.w.Goals)) {
 		switch o, offers := m.offers[node]; {
 		case !slices.ContainsFunc(m.w.Goals[node].Instances, live):
 		case offers && !slices.ContainsFunc(o.Goal.Instances, live):

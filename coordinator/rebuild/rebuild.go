@@ -121,7 +121,7 @@ func (p *Plan) identity(f Found) {
 // agents refuses offers that contradict themselves or each other (hazard M4).
 func (p *Plan) agents(f Found) {
 	by := map[string]string{}
-	for _, node := range sorted(f.Offers) {
+	for _, node := range slices.Sorted(maps.Keys(f.Offers)) {
 		o := f.Offers[node]
 		if other := by[o.Agent]; other != "" && o.Agent != "" {
 			p.refuse("%s and %s have the same agent ID (%s): one is a clone; stop the clone and remove recovery/%s or recovery/%s",
@@ -137,7 +137,7 @@ func (p *Plan) agents(f Found) {
 
 // goals keeps each node's last goal unchanged and commits the highest epoch seen.
 func (p *Plan) goals(f Found) {
-	for _, node := range sorted(f.Offers) {
+	for _, node := range slices.Sorted(maps.Keys(f.Offers)) {
 		o := f.Offers[node]
 		p.Goals = append(p.Goals, o.Goal)
 		p.Control.Committed = max(p.Control.Committed, o.Epoch, o.Goal.Epoch)
@@ -193,5 +193,3 @@ func goalsOf(list []fleet.Goal) map[string]fleet.Goal {
 	}
 	return out
 }
-
-func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,6 +1,8 @@
 package rebuild
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,7 +30,7 @@ func TestARotationIsRebuilt(t *testing.T) {
 // version.
 func TestARotatedGroupWithoutASecret(t *testing.T) {
 	f := found()
-	for _, node := range sorted(f.Offers) {
+	for _, node := range slices.Sorted(maps.Keys(f.Offers)) {
 		edit(f, node, func(o *fleet.Recovery) { o.Goal.Instances[2].SecretVersion, o.Secrets = 4, o.Secrets[:1] })
 	}
 	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "no node has") {

@@ -114,7 +114,7 @@ func (u *update) retire(goals map[string]fleet.Goal) {
 	if u.rec.Members == nil || len(u.rec.Members.Servers) == 0 {
 		return
 	}
-	for _, node := range sorted(goals) {
+	for _, node := range slices.Sorted(maps.Keys(goals)) {
 		members := *u.rec.Members
 		if slices.Contains(members.Nodes(), node) || !slices.ContainsFunc(goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == u.rec.ID }) {
 			continue
@@ -144,7 +144,7 @@ func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets
 
 // currentServers returns the merged goals of the group's servers, from the nodes that are known to follow them.
 func (m merger) currentServers(rec fleet.Group) (servers []fleet.InstanceGoal) {
-	for _, node := range sorted(m.goals) {
+	for _, node := range slices.Sorted(maps.Keys(m.goals)) {
 		if _, offers := m.offers[node]; offers || m.current(node) {
 			servers = append(servers, plan.Servers(fleet.World{Goals: m.goals}, rec, node)...)
 		}

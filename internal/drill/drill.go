@@ -1,5 +1,5 @@
-// Package drill decides whether a drill may start on a live group and evaluates its result. It
-// performs no I/O; package coordinator/drill runs the drills.
+// Package drill decides whether a drill or switchover may start on a live group, and evaluates its result. It
+// performs no I/O; packages coordinator/drill and coordinator/switchover/planned do.
 //
 // This area also records and analyses what clients observe. It may import internal/ha and the layers below it.
 package drill

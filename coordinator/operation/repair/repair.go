@@ -89,7 +89,7 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 	why := slotmove.GiveUp(r.Cluster, done.Err, done.Code, mostFailures)
 	if why != "" && r.ByCode() == fleet.CodeAutoRepair {
 		why += "; then run redfleet cluster repair " + rec.Name
-		told, events = append(told, "automatic repair has stopped: "+why), append(events, operation.Event(w, rec.Name, r, "automatic repair has stopped", why))
+		told, events = append(told, "automatic repair has stopped: "+why), append(events, operation.Event(w, rec.Name, r, "automatic repair of cluster "+rec.Name+" has stopped", why))
 	} else if done.Err != "" {
 		told = append(told, done.Err)
 	}

@@ -297,7 +297,7 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	}
 	s, ok := operation.Finish(w, r, false, "done: "+words(r)+" completed in "+strings.Join(r.Groups, ", "))
 	for _, group := range r.Groups {
-		s.Events = append(s.Events, operation.Event(w, group, r, "membership change completed (operation "+r.ID+")", words(r)))
+		s.Events = append(s.Events, operation.Completed(w, group, r, "membership change", words(r)))
 	}
 	return s, ok
 }

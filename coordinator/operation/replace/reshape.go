@@ -112,7 +112,7 @@ func reshaped(w fleet.World, r fleet.Request, away []string) (operation.Step, bo
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)
 	for _, name := range groups {
-		s.Events = append(s.Events, operation.Event(w, name, r, "change of members and sentinels completed (operation "+r.ID+")", outcome))
+		s.Events = append(s.Events, operation.Completed(w, name, r, "change of members and sentinels", outcome))
 	}
 	return s, due
 }

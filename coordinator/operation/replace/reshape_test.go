@@ -73,7 +73,7 @@ func TestReshape(t *testing.T) {
 			v.report()
 			id := v.apply(c.want)
 			v.becomes(c.want)
-			if d := cmp.Diff(c.story+"change of members and sentinels completed (operation r00)\n", v.story()); d != "" || v.moves != c.moves {
+			if d := cmp.Diff(c.story+"change of members and sentinels of group main completed (operation r00)\n", v.story()); d != "" || v.moves != c.moves {
 				t.Errorf("after %d failovers:\n%s", v.moves, d)
 			}
 			if r, a := v.W.Requests[id], assess.Group(v.W, at.Group); r.Refused || r.Outcome != "done: members and sentinels of main match the spec" || !assess.Verified(a) {

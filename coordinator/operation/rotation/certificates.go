@@ -255,7 +255,7 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
 	case len(c.Issuers()) == 1:
 		s, due := operation.Finish(w, r, false, "done: group "+group+" now trusts only the new issuer")
-		s.Events = append(s.Events, operation.Event(w, group, r, "issuer rotation completed (operation "+r.ID+")", "group "+group+" now trusts only the new issuer"))
+		s.Events = append(s.Events, operation.Completed(w, group, r, "issuer rotation", "group "+group+" now trusts only the new issuer"))
 		return s, due
 	case w.Now.Before(until):
 		return operation.Wait(r, "two issuers are trusted; the next step starts at "+until.UTC().Format("2006-01-02 15:04:05")+" UTC")

@@ -178,6 +178,6 @@ func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.St
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)
-	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "user update completed (operation "+r.ID+")", outcome))
+	s.Events = append(s.Events, operation.Completed(w, sec.Group, r, "user update", outcome))
 	return s, due
 }

@@ -57,7 +57,7 @@ func (c run) relay() (operation.Step, bool) {
 	c.r.Cluster.Moves, c.rec.Cluster = p.Moves, p.layout
 	s := c.begin(fleet.RequestJoining, fleet.RequestScale, fleet.RequestReshard)
 	s.Groups = []fleet.Group{c.rec}
-	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "scaling the cluster to "+c.size(), "requested by an operator: operation "+c.r.ID)}
+	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "scaling cluster "+c.rec.Name+" to "+c.size(), "requested by an operator: operation "+c.r.ID)}
 	return s, true
 }
 

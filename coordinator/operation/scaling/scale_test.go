@@ -35,7 +35,7 @@ func TestScaleOut(t *testing.T) {
 	}
 	to.endMoves()
 	to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 2s (keys: 7)")
-	to.tells("scaling the cluster to 4 shards"+onSix, "cluster change completed (operation a)")
+	to.tells("scaling cluster main to 4 shards"+onSix, "change of group main completed (operation a)")
 	if r := to.w.Requests["a"]; r.Refused || at.Layout(to.w).Request != "a" || scaling.Kinds().Words(r) != "scaling of cluster main" {
 		t.Errorf("%+v", r)
 	}

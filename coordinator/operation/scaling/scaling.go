@@ -85,6 +85,6 @@ func (c run) finish(outcome string) (operation.Step, bool) {
 		outcome += "; the receiving shards evicted " + health.Count(int(n), "key") + " during the move"
 	}
 	s, due := operation.Finish(c.w, c.r, false, "done: "+outcome)
-	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "cluster change completed (operation "+c.r.ID+")", outcome)}
+	s.Events = []fleet.Event{operation.Completed(c.w, c.rec.Name, c.r, "change", outcome)}
 	return s, due
 }

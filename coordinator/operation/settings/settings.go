@@ -135,7 +135,7 @@ func settled(w fleet.World, r fleet.Request, groups, others []string, late bool)
 	}
 	s, due := operation.Finish(w, r, len(refused) > 0, outcome)
 	for _, name := range groups {
-		s.Events = append(s.Events, operation.Event(w, name, r, "settings change completed (operation "+r.ID+")", strings.TrimPrefix(outcome, "done: ")))
+		s.Events = append(s.Events, operation.Completed(w, name, r, "settings change", strings.TrimPrefix(outcome, "done: ")))
 	}
 	return s, due
 }

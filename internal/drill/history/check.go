@@ -2,6 +2,8 @@ package history
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -152,7 +154,7 @@ func (r Row) claims() (claims []Claim) {
 	if r.Fault != nil {
 		return r.Fault.Claims
 	}
-	for _, name := range sortedKeys(r.Groups) {
+	for _, name := range slices.Sorted(maps.Keys(r.Groups)) {
 		claims = append(claims, Claim{Group: name, Isolated: Unclaimed, Gap: Unclaimed, Unnoticed: true})
 	}
 	return claims

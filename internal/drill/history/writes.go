@@ -1,7 +1,6 @@
 package history
 
 import (
-	"maps"
 	"slices"
 	"time"
 )
@@ -135,5 +134,3 @@ func SpansOf(numbers []int) (spans []Span, twice []int) {
 	}
 	return spans, twice
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Told returns a readable event for a node's marks. Its kind is EventSentinel if any came from a
@@ -55,7 +56,7 @@ func say(m fleet.Mark) string {
 	case fleet.MarkWaited:
 		return "proxy " + m.Of + " routes to the new master: " + Waits(m)
 	case fleet.MarkDropped:
-		return count(m.Count, "earlier trace event") + " omitted"
+		return health.Count(m.Count, "earlier trace event") + " omitted"
 	}
 	return fill(m, map[string]string{
 		fleet.MarkServes:     "OF accepts writes",
@@ -126,19 +127,12 @@ func fill(m fleet.Mark, sentences map[string]string) string {
 func Waits(m fleet.Mark) string {
 	waited, failed := "no command waited", "no errors"
 	if m.Count > 0 {
-		waited = fmt.Sprintf("%s waited up to %s", count(m.Count, "command"), length(m.For.Std()))
+		waited = fmt.Sprintf("%s waited up to %s", health.Count(m.Count, "command"), length(m.For.Std()))
 	}
 	if m.Errors > 0 {
-		failed = count(m.Errors, "error")
+		failed = health.Count(m.Errors, "error")
 	}
 	return waited + "; " + failed
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 func aside(text string) string {

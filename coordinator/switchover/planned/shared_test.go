@@ -1,4 +1,4 @@
-package drill
+package planned
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // oneKey is a fake Consul lock. The holding session can reacquire it, and a single release frees
 // it.
 type oneKey struct {
-	store
+	Store
 	session string
 }
 

@@ -1,4 +1,4 @@
-package drill
+package planned
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 // leaderless is a fake Consul that has no leader until back. It records when the lock is released.
 type leaderless struct {
-	store
+	Store
 	back, freed time.Time
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // act injects the drill's fault and waits for it to take effect.
@@ -50,7 +51,7 @@ func (c *course) act(ctx context.Context) error {
 // one request to one sentinel (hazard S18).
 func (c *course) failover(ctx context.Context, begins func()) error {
 	o := c.o
-	o.From, o.Drill, o.begins = c.f.Master.Node, c.f.lock, begins
+	o.From, o.Drill, o.begins = c.f.Master.Node, c.session, begins
 	out, err := o.Move(ctx, o)
 	for _, w := range out.Warnings {
 		c.o.Tell("%s", w)
@@ -114,7 +115,7 @@ func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Dur
 		if first, failed := c.r.FailedSince(start); failed {
 			return first, nil
 		}
-		if now, is := c.master(ctx); is && now != c.f.Master.Addr {
+		if now, is := c.group.Master(ctx); is && now != c.f.Master.Addr {
 			return c.r.Now(), nil
 		}
 		if time.Now().After(deadline) {
@@ -123,10 +124,8 @@ func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Dur
 			}
 			return 0, fmt.Errorf("%w (%s): no write failed and the master did not change", ErrNoEffect, limit)
 		}
-		select {
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		case <-time.After(pause):
+		if err := ctxtime.Sleep(ctx, pause); err != nil {
+			return 0, err
 		}
 	}
 }

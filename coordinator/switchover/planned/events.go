@@ -1,4 +1,4 @@
-package drill
+package planned
 
 import (
 	"context"
@@ -12,11 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/sys/effect"
 )
-
-// LabelAsked labels the writes of switchover events.
-const LabelAsked effect.Label = "drill: record who asked for a failover"
 
 // noteAsked records who requested a switchover. Failure is only a warning, since older operator
 // tokens cannot write events.
@@ -54,7 +50,7 @@ func note(ctx context.Context, o Options, e fleet.Event) error {
 		}
 		var id ulid.ULID
 		if id, err = ulid.New(ulid.Timestamp(time.Now()), random); err == nil {
-			err = o.Effects.Do(ctx, LabelAsked, func(ctx context.Context) error {
+			err = o.Effects.Do(ctx, LabelEvent, func(ctx context.Context) error {
 				keys := fleet.KeysOf(o.Fleet)
 				ops := []consul.Op{consul.Create(keys.Event(id.String()), b)}
 				if o.Lease != "" { // a deposed leader must not write (promise fenced-leader)

@@ -1,6 +1,7 @@
-package drill
+package planned
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// store is the subset of the Consul client used by the lock.
-type store interface {
+// Store is the subset of the Consul client used by the lock.
+type Store interface {
 	CreateSession(ctx context.Context, name string, ttl, lockDelay time.Duration) (string, error)
 	DestroySession(ctx context.Context, id string) error
 	Acquire(ctx context.Context, key string, val []byte, session string) (bool, error)
@@ -27,13 +28,13 @@ const (
 	unlockPause = time.Second
 )
 
-// Locked runs f while holding the fleet's drill lock, or returns ErrLocked if the lock is taken. f
+// Locked runs f while holding the fleet's lock, or returns ErrLocked if the lock is taken. f
 // runs once regardless of Consul outages, and its error is returned unchanged.
 //
 // The lock's session has the TTL limit and is not renewed, so a killed drill blocks the next for at
 // most twice that long (hazard K1). A coordinator passes its lease's session instead, so that the
 // lock expires with the lease.
-func Locked(ctx context.Context, s store, effects effect.Runner, name, who, lease string, limit time.Duration, f func(ctx context.Context, session string) error) error {
+func Locked(ctx context.Context, s Store, effects effect.Runner, name, who, lease string, limit time.Duration, f func(ctx context.Context, session string) error) error {
 	key, id := fleet.KeysOf(name).Drill(), lease
 	defer func() {
 		if id == "" {
@@ -74,6 +75,20 @@ func Locked(ctx context.Context, s store, effects effect.Runner, name, who, leas
 	return f(ctx, id)
 }
 
+// WithLock takes the lock, and calls do if the preconditions hold and the master is on o.From.
+func WithLock(ctx context.Context, o Options, do func(ctx context.Context, f Finding, session string) error) error {
+	return o.locked(ctx, func(ctx context.Context, session string) error {
+		f, err := Check(ctx, o)
+		if err == nil {
+			err = cmp.Or(f.Refused(), f.Elsewhere(o.From))
+		}
+		if err != nil {
+			return err
+		}
+		return do(ctx, f, session)
+	})
+}
+
 // locked calls Locked, unless the enclosing drill already holds the lock.
 func (o Options) locked(ctx context.Context, f func(ctx context.Context, session string) error) error {
 	if o.Drill != "" {
@@ -85,7 +100,7 @@ func (o Options) locked(ctx context.Context, f func(ctx context.Context, session
 			return f(ctx, o.Drill)
 		}
 	}
-	return Locked(ctx, o.Shared.of(o.Client, o.Group), o.Effects, o.Fleet, o.Who, o.Lease, o.limit(), f)
+	return Locked(ctx, o.Shared.of(o.Client, o.Group), o.Effects, o.Fleet, o.Who, o.Lease, o.LockTTL(), f)
 }
 
 // unlock releases the lock. Consul may have lost its leader along with the failed node. If goesOn

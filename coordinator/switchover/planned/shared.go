@@ -1,4 +1,4 @@
-package drill
+package planned
 
 import "context"
 
@@ -15,17 +15,17 @@ func NewShared() *Shared { return &Shared{turn: make(chan struct{}, 1), holders:
 
 // holder wraps the store for one switchover.
 type holder struct {
-	store
+	Store
 	shared *Shared
 	group  string
 }
 
 // of wraps a store for one switchover. A nil Shared returns it unchanged.
-func (s *Shared) of(to store, group string) store {
+func (s *Shared) of(to Store, group string) Store {
 	if s == nil {
 		return to
 	}
-	return &holder{store: to, shared: s, group: group}
+	return &holder{Store: to, shared: s, group: group}
 }
 
 func (h *holder) Acquire(ctx context.Context, key string, val []byte, session string) (bool, error) {
@@ -38,7 +38,7 @@ func (h *holder) Acquire(ctx context.Context, key string, val []byte, session st
 	if taken {
 		return false, nil
 	}
-	return h.store.Acquire(ctx, key, val, session)
+	return h.Store.Acquire(ctx, key, val, session)
 }
 
 // Release unlocks once no holder remains. It is safe to call twice, or without holding the lock.
@@ -51,5 +51,5 @@ func (h *holder) Release(ctx context.Context, key string, val []byte, session st
 	if len(h.shared.holders) > 0 {
 		return true, nil
 	}
-	return h.store.Release(ctx, key, val, session)
+	return h.Store.Release(ctx, key, val, session)
 }

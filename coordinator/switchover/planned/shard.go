@@ -1,4 +1,4 @@
-package drill
+package planned
 
 import (
 	"context"
@@ -17,9 +17,9 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// lookAtShard is Look for a shard of a cluster.
+// lookAtShard is Check for a shard of a cluster.
 func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error) {
-	t, found := drill.ShardOf(w, assess.Group(w, o.Group), o.Fleet, o.Shard, o.Kind)
+	t, found := drill.ShardOf(w, assess.Group(w, o.Group), o.Fleet, o.Shard, o.kind())
 	if !found {
 		return Finding{}, fmt.Errorf("%w: shard %d of %q has no master with slots; see: redfleet status %[3]s", ErrRefused, o.Shard, o.Group)
 	}
@@ -28,7 +28,7 @@ func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error)
 		return Finding{}, err
 	}
 	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group)}
-	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
+	for _, r := range drill.InTheWay(o.kind(), o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
 	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, views(ctx, via, t, password), o.Force), password: password, via: via}, nil
@@ -47,30 +47,4 @@ func views(ctx context.Context, via redis.Network, t drill.Target, password secr
 	}
 	all.Wait()
 	return slices.DeleteFunc(out, func(v nodesconf.View) bool { return v.Myself == "" })
-}
-
-// master returns the master named by most sentinels or cluster instances.
-func (c *course) master(ctx context.Context) (fleet.Addr, bool) {
-	if c.o.Shard != 0 {
-		return drill.ShardMaster(c.f.Target, views(ctx, c.f.via, c.f.Target, c.password))
-	}
-	return drill.NewMaster(c.f.Target, sentinels(ctx, c.f.via, c.f.Target, c.password, false))
-}
-
-// voters returns the noun for the voters in messages.
-func (c *course) voters() string {
-	if c.o.Shard != 0 {
-		return "instances"
-	}
-	return "sentinels"
-}
-
-// reported returns the master according to the agents, or nil.
-func (c *course) reported(a fleet.Assessment) *fleet.MasterStatus {
-	for _, s := range a.Shards {
-		if s.Shard == c.o.Shard {
-			return s.Master
-		}
-	}
-	return a.Master
 }

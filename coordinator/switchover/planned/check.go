@@ -1,4 +1,4 @@
-package drill
+package planned
 
 import (
 	"context"
@@ -22,8 +22,19 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// Look checks whether the drill may start. It changes nothing.
-func Look(ctx context.Context, o Options) (Finding, error) {
+// Finding is the result of Check.
+type Finding struct {
+	Target drill.Target
+	drill.Judgement
+	password secret.Password
+	via      redis.Network
+}
+
+// Access returns the password and the network with which the group was queried.
+func (f Finding) Access() (secret.Password, redis.Network) { return f.password, f.via }
+
+// Check evaluates the preconditions. It changes nothing.
+func Check(ctx context.Context, o Options) (Finding, error) {
 	w, err := records.LoadWorld(ctx, o.Client, o.Fleet, time.Now(), false)
 	if err == nil {
 		w, err = records.WithServiceOf(ctx, o.Client, o.Fleet, o.Group, w)
@@ -40,7 +51,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if o.Shard != 0 {
 		return lookAtShard(ctx, o, w)
 	}
-	t, found := drill.TargetOf(w, o.Fleet, o.Group, o.Kind)
+	t, found := drill.TargetOf(w, o.Fleet, o.Group, o.kind())
 	if !found {
 		return Finding{}, fmt.Errorf("%w: group %q cannot fail over because it has no sentinels or no running server yet; see: redfleet status", ErrRefused, o.Group)
 	}
@@ -49,7 +60,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 		return Finding{}, err
 	}
 	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group), Sentinels: sentinels(ctx, via, t, password, true)}
-	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
+	for _, r := range drill.InTheWay(o.kind(), o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
 	claim, _, err := o.Client.Get(ctx, fleet.KeysOf(o.Fleet).Claim(o.Group))
@@ -59,7 +70,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if claim.Session != "" {
 		facts.Claim = "an agent detected a master crash and holds the failover claim for the group"
 	}
-	if o.Kind == drill.Failover {
+	if o.kind() == drill.Failover {
 		o.Force = Tolerated(w, o.Group, o.Force)
 	}
 	return Finding{Target: t, Judgement: drill.Judge(t, facts, o.Force), password: password, via: via}, nil
@@ -74,7 +85,7 @@ func Tolerated(w fleet.World, group string, forced []string) []string {
 	return forced
 }
 
-// Refused returns an ErrRefused that lists what blocks the drill, or nil.
+// Refused returns an ErrRefused that lists the failed preconditions, or nil.
 func (f Finding) Refused() error {
 	var lines []string
 	for _, r := range f.Judgement.Refused() {

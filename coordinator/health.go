@@ -1,0 +1,102 @@
+package coordinator
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/trouble"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// healthTracker turns changes in the health of nodes and groups into events, one for each change.
+type healthTracker struct {
+	// groups holds the last assessments.
+	groups map[string]fleet.Assessment
+	// offline holds the nodes that are known to be lost.
+	offline map[string]bool
+	moves   moves
+}
+
+func newHealthTracker() healthTracker {
+	return healthTracker{groups: map[string]fleet.Assessment{}, offline: map[string]bool{},
+		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}}
+}
+
+// update assesses w. It returns an event for each node that was lost or has returned, and then for each group that
+// changed state or lost its master. A lost node's event stands for all groups that it merely degrades.
+func (h *healthTracker) update(w fleet.World, now time.Time) []fleet.Event {
+	previous, all := maps.Clone(h.groups), assess.Fleet(w)
+	for _, a := range all {
+		h.groups[a.Name] = a
+		rec, recorded := w.Groups[a.Name]
+		h.moves.note(a, recorded && rec.Phase != fleet.PhaseServing, now)
+	}
+	events := h.nodeEvents(w, now)
+	if len(previous) == 0 {
+		return nil // the previous leader has reported these
+	}
+	headlines := events
+	for _, a := range all {
+		before, known := previous[a.Name]
+		lostMaster := before.Master != nil && a.Master == nil
+		explained := before.State == fleet.GroupServing && a.State == fleet.GroupDegraded && !lostMaster &&
+			slices.ContainsFunc(headlines, func(e fleet.Event) bool { return h.offline[e.Node] && slices.Contains(e.Groups(), a.Name) })
+		e := fleet.Event{At: now, Group: a.Name, Why: a.Reason}
+		switch {
+		case !known || explained:
+			continue
+		case before.State != a.State:
+			e.What = "state is " + string(a.State) + ", was " + string(before.State)
+		case lostMaster:
+			e.What = "no server is known to be the master of group " + a.Name
+		default:
+			continue
+		}
+		events = append(events, e)
+	}
+	return events
+}
+
+// nodeEvents reports the nodes that were lost or have returned. A node counts as lost once its agent is offline and a
+// group is affected, so a quick restart of the agent goes unnoticed.
+func (h *healthTracker) nodeEvents(w fleet.World, now time.Time) (events []fleet.Event) {
+	maps.DeleteFunc(h.offline, func(node string, _ bool) bool { return len(assignedGroups(w, node)) == 0 })
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
+		if trouble.Heard(w, node) != h.offline[node] {
+			continue
+		}
+		groups := assignedGroups(w, node)
+		e := fleet.Event{At: now, Node: node, Group: strings.Join(groups, ","), What: "node " + node + " is back online"}
+		var states []string
+		for _, name := range groups {
+			if a, known := h.groups[name]; known && a.State != fleet.GroupServing {
+				states = append(states, "group "+name+" is "+string(a.State))
+			}
+		}
+		switch {
+		case h.offline[node]:
+			delete(h.offline, node)
+		case len(states) > 0:
+			h.offline[node] = true
+			e.What, e.Why = "node "+node+" is offline", "its agent does not respond; "+strings.Join(states, ", ")
+		default:
+			continue
+		}
+		events = append(events, e)
+	}
+	return events
+}
+
+// assignedGroups returns the sorted names of the groups that should run an instance on node.
+func assignedGroups(w fleet.World, node string) (groups []string) {
+	for _, i := range w.Goals[node].Instances {
+		if i.Assigned == fleet.Running {
+			groups = append(groups, i.Group)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}

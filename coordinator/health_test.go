@@ -1,0 +1,43 @@
+package coordinator
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestLostNodeIsOneHeadline(t *testing.T) {
+	t.Parallel()
+	healthy := func(fleet.World) {}
+	lost := func(node string) func(fleet.World) {
+		return func(w fleet.World) { at.Silence(w, node); at.Kill(w, node) }
+	}
+	stopped := func(w fleet.World) { at.Redis(w, "n3").State, at.Redis(w, "n3").Redis = fleet.Held, nil }
+	for name, c := range map[string]struct {
+		passes []func(fleet.World)
+		want   []string
+	}{
+		"a replica's node": {[]func(fleet.World){healthy, lost("n3"), lost("n3"), healthy}, []string{
+			"main@n3 node n3 is offline", "main@n3 node n3 is back online", "main@ state is serving, was degraded"}},
+		"the master's node": {[]func(fleet.World){healthy, lost("n1")}, []string{
+			"main@n1 node n1 is offline", "main@ state is down, was serving"}},
+		"only a server":        {[]func(fleet.World){healthy, stopped}, []string{"main@ state is degraded, was serving"}},
+		"lost before the term": {[]func(fleet.World){lost("n3"), lost("n3")}, nil},
+	} {
+		h := newHealthTracker()
+		var got []string
+		for _, edit := range c.passes {
+			w := at.Healthy(fleet.Sentinel, 3)
+			edit(w)
+			for _, e := range h.update(w, w.Now) {
+				got = append(got, e.Group+"@"+e.Node+" "+e.What)
+			}
+		}
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}

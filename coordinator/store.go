@@ -1,0 +1,144 @@
+package coordinator
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/mirror"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+)
+
+// store is a term's access to Consul. It fences every write, and keeps the term from planning on records that lack
+// its own writes.
+type store struct {
+	*daemon
+	source mirror.Source
+	held   *consul.Held
+	// written is the highest Consul index of this term's writes. Older snapshots are not used for
+	// planning.
+	written uint64
+	// wroteAt is when written last changed.
+	wroteAt time.Time
+	// control is the control record's index in the current pass.
+	control uint64
+	// spec is the spec's index.
+	spec uint64
+	// adoptions holds index checks for each group's open adoptions. The plan, not an operation step, creates an adopted
+	// group's record, and must still respect a concurrent pause.
+	adoptions map[string][]consul.Op
+	// basis is the newest of the records from which the pass plans: the spec, the groups and the operations.
+	basis consul.Entry
+	// doubt is set after a failed write, which may still have been applied.
+	doubt bool
+}
+
+// latest returns the newest records, or nil if it had to start a new watch.
+func (s *store) latest(ctx context.Context, entries []consul.Entry) []consul.Entry {
+	if s.source.Mirror == nil || !s.doubt {
+		entries, err := s.source.Latest(ctx, entries, s.now())
+		if err == nil {
+			return entries
+		}
+		s.log.WithError(err).Debug("rereading all records")
+	}
+	s.source.WatchAll(ctx)
+	return nil
+}
+
+// current returns records that include this term's writes. ok is false after an error, and while the watch
+// may still catch up.
+func (s *store) current(ctx context.Context, entries []consul.Entry) (_ []consul.Entry, ok bool, err error) {
+	switch behind := newest(entries) < s.written; {
+	case behind && !s.doubt && s.now().Sub(s.wroteAt) < mirror.CatchUp:
+		return nil, false, nil
+	case behind || s.doubt:
+		entries, err = s.readAnew(ctx)
+	}
+	return entries, err == nil, err
+}
+
+// readAnew reads all records directly and resets s.written. It is needed after a failed write,
+// which may have been applied, and when the watch is slow to show this term's last write, which
+// never appears if a restore lowered the indexes (hazard K4).
+func (s *store) readAnew(ctx context.Context) ([]consul.Entry, error) {
+	if s.source.Mirror != nil {
+		s.source.WatchAll(ctx)
+	}
+	entries, err := s.client.List(ctx, s.keys.Prefix())
+	if err != nil {
+		return nil, err
+	}
+	if newest(entries) < s.written {
+		s.log.Warn("Consul no longer has this coordinator's last write: it was restored from an older snapshot")
+		s.horizon.restored, s.horizon.untold = newest(entries), true
+	}
+	s.doubt, s.written, s.wroteAt = false, newest(entries), s.now()
+	return entries, nil
+}
+
+// beginPass records the indexes that the pass's writes check.
+func (s *store) beginPass(entries []consul.Entry, w fleet.World) {
+	s.control, s.spec, s.basis = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec()), consul.Entry{}
+	s.noteBasis(entries)
+	s.adoptions = map[string][]consul.Op{}
+	for _, r := range operation.Open(w) {
+		if r.Kind != fleet.RequestAdopt {
+			continue
+		}
+		key := s.keys.Request(r.ID)
+		for _, group := range r.Groups {
+			s.adoptions[group] = append(s.adoptions[group], consul.CheckIndex(key, indexOf(entries, key)))
+		}
+	}
+}
+
+// do writes ops under a label.
+func (s *store) do(ctx context.Context, l effect.Label, ops []consul.Op) error {
+	return s.effects.Do(ctx, l, func(ctx context.Context) error { return s.txn(ctx, ops) })
+}
+
+// txn writes ops and checks the lease in the same transaction. Every write must go through it
+// (promise fenced-leader).
+func (s *store) txn(ctx context.Context, ops []consul.Op) error {
+	results, err := s.held.Txn(ctx, ops...)
+	if err != nil {
+		return err
+	}
+	for _, e := range results {
+		if e.Index > s.written {
+			s.written, s.wroteAt = e.Index, s.now()
+		}
+		if e.Key == s.keys.Control() {
+			s.control = e.Index
+		}
+	}
+	s.noteBasis(results)
+	if s.source.Mirror != nil {
+		s.source.Mirror.Wrote(ops, results, s.now())
+	}
+	return nil
+}
+
+func indexOf(entries []consul.Entry, key string) uint64 {
+	for _, e := range entries {
+		if e.Key == key {
+			return e.Index
+		}
+	}
+	return 0
+}
+
+// noteBasis advances s.basis to the newest such record in entries.
+func (s *store) noteBasis(entries []consul.Entry) {
+	for _, e := range entries {
+		if e.Index > s.basis.Index && (e.Key == s.keys.Spec() || strings.HasPrefix(e.Key, s.keys.Groups()) || strings.HasPrefix(e.Key, s.keys.Requests())) {
+			s.basis = e
+		}
+	}
+}
+
+func newest(entries []consul.Entry) uint64 { return consul.Newest(entries, "") }

@@ -1,0 +1,72 @@
+package coordinator
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
+	"github.com/redfleet/redfleet/coordinator/operation/ladder"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// timers measures how long a term has known of operations, tokens and faults.
+type timers struct {
+	now func() time.Time
+	// tokens holds when each operation and token was first seen.
+	tokens map[string]time.Time
+	// faults holds each cluster's current fault.
+	faults map[string]fault
+}
+
+// fault is a reported cluster problem and when it was first seen.
+type fault struct {
+	text  string
+	since time.Time
+}
+
+// shown implements operation.Options.Shown.
+func (t *timers) shown(group, text string) time.Duration {
+	if text == "" {
+		delete(t.faults, group)
+		return 0
+	}
+	if t.faults == nil {
+		t.faults = map[string]fault{}
+	}
+	if t.faults[group].text != text {
+		t.faults[group] = fault{text, t.now()}
+	}
+	return t.now().Sub(t.faults[group].since)
+}
+
+// learnTokens records when this term first saw each token and operation, to avoid relying on
+// another host's clock (hazard M6).
+func (t *timers) learnTokens(w fleet.World) {
+	before := t.tokens
+	t.tokens = map[string]time.Time{}
+	learn := func(token string) { t.tokens[token] = cmp.Or(before[token], t.now()) }
+	for _, g := range w.Groups {
+		if g.Members != nil && g.Members.Forget != nil {
+			learn(g.Members.Forget.Token)
+		}
+	}
+	for _, r := range operation.Open(w) {
+		learn(r.ID)
+		learn(datacopy.Token(r))
+		if r.Kind == fleet.RequestTLS {
+			for _, name := range r.Groups {
+				learn(ladder.Token(w.Groups[name]))
+			}
+		}
+	}
+}
+
+// known returns how long this term has known a token or operation.
+func (t *timers) known(token string) time.Duration {
+	since, ok := t.tokens[token]
+	if !ok {
+		return 0
+	}
+	return t.now().Sub(since)
+}
