@@ -83,7 +83,7 @@ func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Autho
 	if kept := t.copyOfAuthority(entries); kept.Chain != "" {
 		return pki.OpenAuthority(t.key, kept)
 	}
-	if node, found := unheard(w, t.horizon.restored); found {
+	if node, found := unreportedNode(w, t.epochs.restored); found {
 		return nil, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)
 	}
 	for node, r := range w.Reports {
@@ -107,11 +107,11 @@ func (t *term) writeAuthority(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return true, t.do(ctx, LabelAuthority, []consul.Op{consul.CAS(t.keys.Authority(), b, t.ca.index)})
+	return true, t.writeLabeled(ctx, LabelAuthority, []consul.Op{consul.CAS(t.keys.Authority(), b, t.ca.index)})
 }
 
 // Authority implements operation.Certifier.
-func (v *vault) Authority() (fingerprint string, err error) {
+func (v *secretStore) Authority() (fingerprint string, err error) {
 	if v.t.ca.Authority == nil {
 		return "", fmt.Errorf("coordinator %s cannot sign with the fleet CA: %w", v.t.name, v.t.ca.err)
 	}
@@ -119,7 +119,7 @@ func (v *vault) Authority() (fingerprint string, err error) {
 }
 
 // Take implements operation.Certifier.
-func (v *vault) Take(given fleet.Authority) (_ fleet.Authority, err error) {
+func (v *secretStore) Take(given fleet.Authority) (_ fleet.Authority, err error) {
 	if v.t.ca.Authority != nil { // keep the fleet name that issued certificates carry
 		given.Fleet, given.Generation = v.t.ca.Record.Fleet, v.t.ca.Record.Generation
 	}
@@ -132,7 +132,7 @@ func (v *vault) Take(given fleet.Authority) (_ fleet.Authority, err error) {
 }
 
 // Later implements operation.Certifier.
-func (v *vault) Later(kept fleet.Authority) bool {
+func (v *secretStore) Later(kept fleet.Authority) bool {
 	if v.t.ca.Authority == nil || kept.Generation <= v.t.ca.Record.Generation {
 		return false
 	}
@@ -141,7 +141,7 @@ func (v *vault) Later(kept fleet.Authority) bool {
 }
 
 // Sign implements operation.Certifier.
-func (v *vault) Sign(s fleet.Secret, another bool) (_ fleet.Secret, err error) {
+func (v *secretStore) Sign(s fleet.Secret, another bool) (_ fleet.Secret, err error) {
 	if _, err := v.Authority(); err != nil {
 		return s, err
 	}
@@ -165,7 +165,7 @@ func (v *vault) Sign(s fleet.Secret, another bool) (_ fleet.Secret, err error) {
 }
 
 // Summary implements operation.Certifier.
-func (v *vault) Summary(s fleet.Secret) (*fleet.Certified, error) {
+func (v *secretStore) Summary(s fleet.Secret) (*fleet.Certified, error) {
 	trust, err := pki.Read(s)
 	if err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func (t *term) withIssuer(w fleet.World, g *fleet.Group, s fleet.Secret) (fleet.
 	if !spec.UsesTLS() {
 		return s, nil
 	}
-	v := &vault{t: t, w: w}
+	v := &secretStore{t: t, w: w}
 	s, err := v.Sign(s, false)
 	if err != nil {
 		return s, err

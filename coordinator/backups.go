@@ -12,9 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/shards"
 )
 
-// handBackups passes the groups with a backup store to the scheduler. It does nothing while
+// updateBackupSchedule passes the groups with a backup store to the scheduler. It does nothing while
 // planning is halted.
-func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.World) {
+func (t *term) updateBackupSchedule(ctx context.Context, entries []consul.Entry, w fleet.World) {
 	if t.halted != "" || w.Spec == nil {
 		return
 	}
@@ -39,9 +39,9 @@ func (t *term) handBackups(ctx context.Context, entries []consul.Entry, w fleet.
 	t.backups.Hand(ctx, groups)
 }
 
-// noteBackups copies the scheduler's state into the group records. It runs last in a pass that
+// writeBackupStatus copies the scheduler's state into the group records. It runs last in a pass that
 // wrote no plan.
-func (t *term) noteBackups(ctx context.Context, entries []consul.Entry, w fleet.World) error {
+func (t *term) writeBackupStatus(ctx context.Context, entries []consul.Entry, w fleet.World) error {
 	if t.halted != "" || w.Spec == nil {
 		return nil
 	}
@@ -63,5 +63,5 @@ func (t *term) noteBackups(ctx context.Context, entries []consul.Entry, w fleet.
 	if len(ops) == 0 {
 		return nil
 	}
-	return t.do(ctx, backups.LabelNote, batches(ops)[0]) // the next pass writes the rest
+	return t.writeLabeled(ctx, backups.LabelNote, batches(ops)[0]) // the next pass writes the rest
 }

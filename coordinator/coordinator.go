@@ -80,9 +80,9 @@ func Run(ctx context.Context, o Options) error {
 		name: o.Config.Name, fleet: o.Config.Fleet, keys: fleet.KeysOf(o.Config.Fleet), client: client, key: key,
 		effects: effect.New(o.Hook), log: o.Log, now: time.Now, random: random, ids: ulid.Monotonic(random, 0),
 		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup, https: o.Config.HTTPS,
-		mint: func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
+		newUUID: func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
 	}
-	defer d.beside.Wait()
+	defer d.background.Wait()
 	defer d.notify.Stopping()
 	d.notify.Ready()
 	stop := d.feedWhileWaiting(ctx)
@@ -95,8 +95,8 @@ func Run(ctx context.Context, o Options) error {
 			}
 			d.log.Info("this coordinator is now the leader")
 			defer d.log.Info("this coordinator is no longer the leader")
-			d.leads.Store(true)
-			defer d.leads.Store(false)
+			d.isLeader.Store(true)
+			defer d.isLeader.Store(false)
 			return d.lead(ctx, held)
 		})
 	})

@@ -256,14 +256,14 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 	}
 	d := &daemon{name: "c1", fleet: "shop", keys: s.keys, client: s.client, key: key, effects: effect.New(nil), log: log, now: time.Now}
 	err = s.client.Lease(s.keys.Lease(), "c1", time.Minute, 0).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
-		a := d.begin(held)
+		a := d.newTerm(held)
 		w := fleet.World{}
 		first := plan.Plan{FleetID: "f", Epoch: 1, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 1}}}
 		if err := a.write(ctx, w, first); err != nil {
 			return err
 		}
 		w.Control = &fleet.Control{Format: fleet.Format, FleetID: "f", Committed: 1}
-		stale := a.control
+		stale := a.controlIndex
 		second := plan.Plan{Epoch: 2, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 2}}}
 		if err := a.write(ctx, w, second); err != nil {
 			return err
@@ -272,7 +272,7 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 			"goals":   {Epoch: 2, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n2", Epoch: 2}}},
 			"a phase": {Update: []fleet.Group{{Format: fleet.Format, Name: "g", Phase: fleet.PhaseVerifying}}},
 		} {
-			a.control = stale
+			a.controlIndex = stale
 			if err := a.write(ctx, w, p); !errors.Is(err, consul.ErrConflict) || errors.Is(err, consul.ErrLeaseLost) {
 				t.Errorf("%s planned upon old records: %v", name, err)
 			}

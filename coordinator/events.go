@@ -12,19 +12,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// longestWhy limits the reason of an event, which can quote the spec. An event that Consul refuses would block later ones.
-const longestWhy = 8 << 10
+// maxReasonBytes limits the reason of an event, which can quote the spec. An event that Consul refuses would block later ones.
+const maxReasonBytes = 8 << 10
 
 // eventLog writes a term's events, and prunes the fleet's history.
 type eventLog struct {
 	*store
-	// due holds the events not yet written.
-	due     []consul.Op
+	// pending holds the events not yet written.
+	pending []consul.Op
 	history history
 }
 
-// tell logs events.
-func (l *eventLog) tell(events []fleet.Event) {
+// logEvents logs events.
+func (l *eventLog) logEvents(events []fleet.Event) {
 	if l.journaled {
 		return
 	}
@@ -39,8 +39,8 @@ func (l *eventLog) eventOps(events []fleet.Event) ([]consul.Op, error) {
 	var ops []consul.Op
 	for _, e := range events {
 		e.Who = l.name
-		if len(e.Why) > longestWhy {
-			e.Why = strings.ToValidUTF8(e.Why[:longestWhy], "") + "…"
+		if len(e.Why) > maxReasonBytes {
+			e.Why = strings.ToValidUTF8(e.Why[:maxReasonBytes], "") + "…"
 		}
 		b, err := records.Encode(e)
 		if err != nil {
@@ -57,20 +57,20 @@ func (l *eventLog) eventOps(events []fleet.Event) ([]consul.Op, error) {
 
 // record writes events, including any left from failed writes.
 func (l *eventLog) record(ctx context.Context, events []fleet.Event) error {
-	l.tell(events)
+	l.logEvents(events)
 	ops, err := l.eventOps(events)
 	if err != nil {
 		return err
 	}
-	if l.due = append(l.due, ops...); len(l.due) == 0 {
+	if l.pending = append(l.pending, ops...); len(l.pending) == 0 {
 		return nil
 	}
-	l.due = l.due[max(0, len(l.due)-keepEvents):]
-	for _, batch := range batches(l.due) {
-		if err := l.do(ctx, LabelEvents, batch); err != nil {
+	l.pending = l.pending[max(0, len(l.pending)-keepEvents):]
+	for _, batch := range batches(l.pending) {
+		if err := l.writeLabeled(ctx, LabelEvents, batch); err != nil {
 			return err
 		}
-		l.due = l.due[len(batch):]
+		l.pending = l.pending[len(batch):]
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (l *eventLog) record(ctx context.Context, events []fleet.Event) error {
 // prune deletes events beyond the limits, regardless of author. It works from the stored entries,
 // so the next call completes an interrupted one.
 func (l *eventLog) prune(ctx context.Context, entries []consul.Entry) error {
-	old := l.history.surplus(l.keys, entries)
+	old := l.history.expiredKeys(l.keys, entries)
 	if len(old) == 0 {
 		return nil
 	}
@@ -86,12 +86,12 @@ func (l *eventLog) prune(ctx context.Context, entries []consul.Entry) error {
 	for _, k := range old[:min(len(old), opsPerTxn)] {
 		ops = append(ops, consul.Delete(k))
 	}
-	return l.do(ctx, LabelPrune, ops)
+	return l.writeLabeled(ctx, LabelPrune, ops)
 }
 
 // eventsThatFit returns how many events fit into one transaction with ops and the check of the lease.
 func (l *eventLog) eventsThatFit(ops, events []consul.Op) int {
-	guard, _ := l.held.Guard() // the write reports an error
+	guard, _ := l.lease.Guard() // the write reports an error
 	n := min(len(events), max(0, consul.MaxTxnOps-1-len(ops)))
 	if n > 0 && consul.Fits(slices.Concat([]consul.Op{guard}, ops, events[:n])...) != nil {
 		return 0

@@ -17,12 +17,12 @@ type healthTracker struct {
 	groups map[string]fleet.Assessment
 	// offline holds the nodes that are known to be lost.
 	offline map[string]bool
-	moves   moves
+	masters masterTracker
 }
 
 func newHealthTracker() healthTracker {
 	return healthTracker{groups: map[string]fleet.Assessment{}, offline: map[string]bool{},
-		moves: moves{master: map[string]string{}, untold: map[string]fleet.Event{}}}
+		masters: masterTracker{master: map[string]string{}, unrecorded: map[string]fleet.Event{}}}
 }
 
 // update assesses w. It returns an event for each node that was lost or has returned, and then for each group that
@@ -32,7 +32,7 @@ func (h *healthTracker) update(w fleet.World, now time.Time) []fleet.Event {
 	for _, a := range all {
 		h.groups[a.Name] = a
 		rec, recorded := w.Groups[a.Name]
-		h.moves.note(a, recorded && rec.Phase != fleet.PhaseServing, now)
+		h.masters.observeGroup(a, recorded && rec.Phase != fleet.PhaseServing, now)
 	}
 	events := h.nodeEvents(w, now)
 	if len(previous) == 0 {

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// keepEvents and keepChatter limit ordinary and trace events separately.
-	keepEvents, keepChatter = 300, 300
-	// The newest newChatter trace events are always kept, since their failover may not be recorded
+	// keepEvents and keepTraces limit ordinary and trace events separately.
+	keepEvents, keepTraces = 300, 300
+	// The newest recentTraces trace events are always kept, since their failover may not be recorded
 	// yet.
-	newChatter = 100
-	// Trace events within aroundMove of a failover are pruned last.
-	aroundMove = 2 * time.Minute
+	recentTraces = 100
+	// Trace events within failoverWindow of a failover are pruned last.
+	failoverWindow = 2 * time.Minute
 )
 
 // history caches events by key. Events are immutable.
 type history map[string]fleet.Event
 
-// surplus returns the keys of the oldest events beyond the limits. Trace events unrelated to a
+// expiredKeys returns the keys of the oldest events beyond the limits. Trace events unrelated to a
 // failover go first, so that a flapping sentinel cannot evict a replay.
-func (known *history) surplus(keys fleet.Keys, entries []consul.Entry) []string {
+func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []string {
 	var own, chatter []string
 	now, moved := history{}, map[string][]time.Time{}
 	for _, entry := range entries {
@@ -47,16 +47,16 @@ func (known *history) surplus(keys fleet.Keys, entries []consul.Entry) []string 
 	}
 	*known = now
 	own = own[:max(0, len(own)-keepEvents)]
-	if len(chatter) <= keepChatter {
+	if len(chatter) <= keepTraces {
 		return own
 	}
 	var idle, telling []string
-	for _, key := range chatter[:len(chatter)-newChatter] {
-		if e := now[key]; slices.ContainsFunc(moved[e.Group], func(at time.Time) bool { return at.Sub(e.At).Abs() < aroundMove }) {
+	for _, key := range chatter[:len(chatter)-recentTraces] {
+		if e := now[key]; slices.ContainsFunc(moved[e.Group], func(at time.Time) bool { return at.Sub(e.At).Abs() < failoverWindow }) {
 			telling = append(telling, key)
 		} else {
 			idle = append(idle, key)
 		}
 	}
-	return append(own, append(idle, telling...)[:len(chatter)-keepChatter]...)
+	return append(own, append(idle, telling...)[:len(chatter)-keepTraces]...)
 }

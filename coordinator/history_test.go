@@ -26,7 +26,7 @@ func TestChatterHasItsOwnBound(t *testing.T) {
 		}
 		n++
 		entries = append(entries, consul.Entry{Key: keys.Event(fmt.Sprintf("%05d", n)), Value: b})
-		for _, old := range h.surplus(keys, entries) {
+		for _, old := range h.expiredKeys(keys, entries) {
 			entries = slices.DeleteFunc(entries, func(e consul.Entry) bool { return e.Key == old })
 		}
 		return keys.Event(fmt.Sprintf("%05d", n))
@@ -35,18 +35,18 @@ func TestChatterHasItsOwnBound(t *testing.T) {
 		return slices.ContainsFunc(entries, func(e consul.Entry) bool { return e.Key == key })
 	}
 	kept := []string{add("a", ""), add("a", fleet.EventSentinel), add("a", fleet.EventTrace), add("a", fleet.EventFailover)}
-	for range 3 * keepChatter {
+	for range 3 * keepTraces {
 		now = now.Add(time.Minute)
 		add("b", fleet.EventSentinel)
 	}
-	if len(entries) != keepChatter+2 || slices.ContainsFunc(kept, func(key string) bool { return !has(key) }) {
+	if len(entries) != keepTraces+2 || slices.ContainsFunc(kept, func(key string) bool { return !has(key) }) {
 		t.Errorf("%d events, the first of them %v", len(entries), entries[:4])
 	}
 	for range keepEvents {
 		add("c", fleet.EventFailover)
 		add("c", fleet.EventSentinel)
 	}
-	if begins := add("d", fleet.EventSentinel); len(entries) != keepEvents+keepChatter || has(kept[0]) || !has(begins) {
+	if begins := add("d", fleet.EventSentinel); len(entries) != keepEvents+keepTraces || has(kept[0]) || !has(begins) {
 		t.Errorf("%d events; the oldest is there: %t, the newest: %t", len(entries), has(kept[0]), has(begins))
 	}
 }

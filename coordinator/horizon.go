@@ -6,72 +6,72 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// horizon tracks the committed epochs that this process has seen. A decrease means that Consul was
+// epochFloor tracks the committed epochs that this process has seen. A decrease means that Consul was
 // restored from a snapshot. A restore also ends the lease, so the horizon outlives terms. Only the
 // leader's loop uses it.
-type horizon struct {
+type epochFloor struct {
 	fleetID string
 	// highest is the highest committed epoch; last is the latest seen.
 	highest, last uint64
 	// restored is Consul's index when a restore was detected, or 0.
 	restored uint64
-	// gone is set while a previously seen control record is missing.
-	gone bool
-	// untold is set from when a restore is noticed until it is recorded. An emptied Consul is left to `redfleet recover`.
-	untold bool
-	// request is the newest operation ID last seen. Only older ones are pruned.
-	request string
+	// missing is set while a previously seen control record is missing.
+	missing bool
+	// unrecorded is set from when a restore is noticed until it is recorded. An emptied Consul is left to `redfleet recover`.
+	unrecorded bool
+	// newestOperation is the newest operation ID last seen. Only older ones are pruned.
+	newestOperation string
 }
 
-// unseen is the number of epochs skipped after a restore, since another leader may have committed
+// skippedEpochs is the number of epochs skipped after a restore, since another leader may have committed
 // some.
-const unseen = 1000
+const skippedEpochs = 1000
 
-// look records the control record (nil if missing) and Consul's index, and reports whether Consul
+// observeControl records the control record (nil if missing) and Consul's index, and reports whether Consul
 // was restored or emptied since the last call. If so, agents may follow goals that they have not
 // reported yet, and a new fleet ID would lock them out (promise one-election).
 //
 // A different fleet ID resets the horizon. An index below h.restored means that Consul was
 // replaced, so h.restored is lowered to match.
-func (h *horizon) look(c *fleet.Control, index uint64) (restored bool) {
+func (h *epochFloor) observeControl(c *fleet.Control, index uint64) (restored bool) {
 	h.restored = min(h.restored, index)
 	switch {
 	case c == nil:
-		if h.untold, h.request = false, ""; h.fleetID == "" || h.gone {
+		if h.unrecorded, h.newestOperation = false, ""; h.fleetID == "" || h.missing {
 			return false
 		}
-		h.restored, h.gone = index, true
+		h.restored, h.missing = index, true
 		return true
 	case c.FleetID != h.fleetID:
-		*h = horizon{fleetID: c.FleetID}
+		*h = epochFloor{fleetID: c.FleetID}
 	case c.Committed < h.last:
-		h.restored, h.highest, restored = index, h.highest+unseen, true
-		h.untold = true
+		h.restored, h.highest, restored = index, h.highest+skippedEpochs, true
+		h.unrecorded = true
 	}
-	h.highest, h.last, h.gone = max(h.highest, c.Committed), c.Committed, false
+	h.highest, h.last, h.missing = max(h.highest, c.Committed), c.Committed, false
 	return restored
 }
 
-// lookAtRequests notices a restore by an operation that has disappeared. Not every operation commits an epoch.
-func (h *horizon) lookAtRequests(w fleet.World, index uint64) {
+// observeOperations notices a restore by an operation that has disappeared. Not every operation commits an epoch.
+func (h *epochFloor) observeOperations(w fleet.World, index uint64) {
 	newest := ""
 	for id := range w.Requests {
 		if _, err := ulid.ParseStrict(id); err == nil {
 			newest = max(newest, id)
 		}
 	}
-	if newest < h.request && len(w.Problems) == 0 {
-		h.restored, h.untold = index, true
+	if newest < h.newestOperation && len(w.Problems) == 0 {
+		h.restored, h.unrecorded = index, true
 	}
-	h.request = newest
+	h.newestOperation = newest
 }
 
-// plans records an epoch before its commit, whose response may be lost.
-func (h *horizon) plans(epoch uint64) { h.highest = max(h.highest, epoch) }
+// notePlanned records an epoch before its commit, whose response may be lost.
+func (h *epochFloor) notePlanned(epoch uint64) { h.highest = max(h.highest, epoch) }
 
-// above returns w with the highest known epoch, for planning. Agents may follow epochs that Consul
+// applyTo returns w with the highest known epoch, for planning. Agents may follow epochs that Consul
 // has lost, and an epoch must never identify two goals (promise resumable).
-func (h *horizon) above(w fleet.World) fleet.World {
+func (h *epochFloor) applyTo(w fleet.World) fleet.World {
 	if w.Control != nil {
 		w.Highest = h.highest
 	}

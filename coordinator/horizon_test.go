@@ -9,7 +9,7 @@ import (
 // TestHorizon checks that a lower committed epoch reveals a Consul restore and raises the epoch
 // floor, unless the fleet ID differs.
 func TestHorizon(t *testing.T) {
-	var h horizon
+	var h epochFloor
 	for i, tc := range []struct {
 		fleet          string
 		epoch, index   uint64
@@ -31,21 +31,21 @@ func TestHorizon(t *testing.T) {
 		{"other", 1, 60, false, 0, 1},
 	} {
 		if i == 3 {
-			h.plans(2) // lower than the committed epoch
+			h.notePlanned(2) // lower than the committed epoch
 		}
 		var c *fleet.Control
 		if tc.fleet != "" {
 			c = &fleet.Control{FleetID: tc.fleet, Committed: tc.epoch}
 		}
-		if fell := h.look(c, tc.index); fell != tc.fell || h.restored != tc.restored {
+		if fell := h.observeControl(c, tc.index); fell != tc.fell || h.restored != tc.restored {
 			t.Errorf("look %d: restored %v at %d, want %v at %d", i, fell, h.restored, tc.fell, tc.restored)
 		}
-		if w := h.above(fleet.World{Control: c}); w.Highest != tc.plan {
+		if w := h.applyTo(fleet.World{Control: c}); w.Highest != tc.plan {
 			t.Errorf("look %d: plans above %d, want %d", i, w.Highest, tc.plan)
 		}
 	}
-	h.plans(7)
-	if w := h.above(fleet.World{Control: &fleet.Control{FleetID: "other", Committed: 1}}); w.Highest != 7 {
+	h.notePlanned(7)
+	if w := h.applyTo(fleet.World{Control: &fleet.Control{FleetID: "other", Committed: 1}}); w.Highest != 7 {
 		t.Errorf("plans above %d after a commit whose answer was lost, want 7", w.Highest)
 	}
 }
@@ -53,7 +53,7 @@ func TestHorizon(t *testing.T) {
 // TestLostOperationRevealsARestore covers operations that commit no epoch, such as a switchover.
 func TestLostOperationRevealsARestore(t *testing.T) {
 	const older, newer = "01ARZ3NDEKTSV4RRFFQ69G5FAV", "01BRZ3NDEKTSV4RRFFQ69G5FAV"
-	var h horizon
+	var h epochFloor
 	for i, tc := range []struct {
 		ids      []string
 		restored bool
@@ -62,7 +62,7 @@ func TestLostOperationRevealsARestore(t *testing.T) {
 		for _, id := range tc.ids {
 			w.Requests[id] = fleet.Request{}
 		}
-		if h.lookAtRequests(w, 7); h.untold != tc.restored || (h.restored == 7) != tc.restored {
+		if h.observeOperations(w, 7); h.unrecorded != tc.restored || (h.restored == 7) != tc.restored {
 			t.Errorf("look %d: %+v", i, h)
 		}
 	}

@@ -30,7 +30,7 @@ func (t *term) startSwitchover(ctx context.Context, m operation.Move) {
 	var movedAt time.Time
 	o := planned.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, To: m.For.To, Key: t.key,
 		Timeout: cmp.Or(max(m.For.Within.Std(), 0), defaultRecoveryTimeout), Network: t.network, Random: t.random,
-		Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.held.Session(), Effects: t.effects, Shared: t.jobs.lock}
+		Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.lease.Session(), Effects: t.effects, Shared: t.jobs.lock}
 	o.Moved = func() {
 		movedAt = t.now()
 		t.jobs.update(func() { j.active = false })
@@ -59,7 +59,7 @@ func (t *term) startSwitchover(ctx context.Context, m operation.Move) {
 }
 
 // startClusterJob starts a cluster job in the background. It stops when the term ends.
-func (t *term) startClusterJob(ctx context.Context, w fleet.World, secrets *vault, work operation.Job) {
+func (t *term) startClusterJob(ctx context.Context, w fleet.World, secrets *secretStore, work operation.Job) {
 	group := work.For.Groups[0]
 	o := keeper.Options{Layout: w.Cluster(group), Effects: t.effects}
 	sealed, err := secrets.Of(group)

@@ -31,12 +31,12 @@ import (
 )
 
 const (
-	// restGap batches a large fleet's reports into fewer passes.
-	restGap = 200 * time.Millisecond
-	// retryGap is the wait after a write that Consul refused or did not answer.
-	retryGap = 250 * time.Millisecond
-	// lookAgain is the longest interval between passes, since health also changes as reports age.
-	lookAgain = 15 * time.Second
+	// batchDelay batches a large fleet's reports into fewer passes.
+	batchDelay = 200 * time.Millisecond
+	// retryDelay is the wait after a write that Consul refused or did not answer.
+	retryDelay = 250 * time.Millisecond
+	// maxReconcileInterval is the longest interval between passes, since health also changes as reports age.
+	maxReconcileInterval = 15 * time.Second
 )
 
 // daemon is one coordinator process.
@@ -49,25 +49,25 @@ type daemon struct {
 	effects effect.Runner
 	log     logrus.FieldLogger
 	now     func() time.Time
-	mint    plan.Mint
+	newUUID plan.Mint
 	random  io.Reader
 	// journaled is Options.Journaled.
 	journaled bool
 	// ids generates time-ordered IDs. Only the leader's loop uses it.
-	ids    ulid.MonotonicReader
-	notify systemd.Notifier
-	leads  atomic.Bool
+	ids      ulid.MonotonicReader
+	notify   systemd.Notifier
+	isLeader atomic.Bool
 	// forgetGap is Options.ForgetGap.
 	forgetGap time.Duration
 	// network connects to the servers.
 	network redis.Network
-	horizon horizon
+	epochs  epochFloor
 	// https is set if the coordinator itself needs the fleet CA.
 	https bool
 	// stores configures access to backup stores. beside tracks the backup goroutines, which a new
 	// term does not wait for.
-	stores specfile.BackupConfig
-	beside sync.WaitGroup
+	stores     specfile.BackupConfig
+	background sync.WaitGroup
 }
 
 // term is one period of leadership, from acquiring the lease to losing it.
@@ -81,9 +81,9 @@ type term struct {
 	halted string
 	// refused holds why each group is not formed, to report it only once.
 	refused map[string]string
-	// requests is set while an operation is open.
-	requests bool
-	read     records.Known
+	// hasOpenOperations is set while an operation is open.
+	hasOpenOperations bool
+	decoded           records.Known
 	// silent holds the instances whose Consul checks get no response.
 	silent map[string]fleet.Silence
 	// oversized are the groups whose records are too large for Consul.
@@ -92,21 +92,21 @@ type term struct {
 	clerk   *clerk.Clerk
 	backups *backups.Schedule
 	ca      authority
-	restore restore
+	restore restoreState
 }
 
-// begin returns a new term.
-func (d *daemon) begin(held *consul.Held) *term {
-	s := &store{daemon: d, held: held, source: mirror.Source{Client: d.client, Keys: d.keys}}
+// newTerm returns a new term.
+func (d *daemon) newTerm(held *consul.Held) *term {
+	s := &store{daemon: d, lease: held, source: mirror.Source{Client: d.client, Keys: d.keys}}
 	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now}, jobs: newJobRunner(),
 		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
-	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.jobs.wake, Running: &d.beside})
+	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.jobs.wake, Running: &d.background})
 	return t
 }
 
 // lead plans and writes until ctx is done, which happens before the lease can expire.
 func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
-	t, silent := d.begin(held), make(chan map[string]fleet.Silence, 1)
+	t, silent := d.newTerm(held), make(chan map[string]fleet.Silence, 1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watches sync.WaitGroup
 	watches.Go(func() {
@@ -118,7 +118,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 		cancel(nil)
 		watches.Wait()
 		t.source.Stop()
-		t.leads.Store(false) // the loop that feeds the watchdog has ended
+		t.isLeader.Store(false) // the loop that feeds the watchdog has ended
 		t.jobs.running.Wait()
 	}()
 	err := t.loop(ctx, silent)
@@ -130,12 +130,12 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 
 func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence) error {
 	var entries []consul.Entry // nil means not yet read, not an empty fleet
-	look := time.NewTimer(lookAgain)
+	look := time.NewTimer(maxReconcileInterval)
 	defer look.Stop()
-	feed := time.NewTicker(feedEvery)
+	feed := time.NewTicker(watchdogInterval)
 	defer feed.Stop()
 	for {
-		wait := lookAgain
+		wait := maxReconcileInterval
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -162,7 +162,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 			continue
 		}
 		mirrored := t.source.Mirror != nil
-		settled, err := t.pass(ctx, entries)
+		settled, err := t.reconcile(ctx, entries)
 		if mirrored && t.source.Mirror == nil {
 			entries = nil // without the mirror, its cached reports look stale
 		}
@@ -173,13 +173,13 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 			return err
 		case err != nil:
 			t.log.WithError(err).Warn("a write to Consul failed and will be retried")
-			t.doubt, wait = true, retryGap
-		case newest(entries) < t.written && t.source.Mirror == nil:
+			t.writeInDoubt, wait = true, retryDelay
+		case newestIndex(entries) < t.writtenIndex && t.source.Mirror == nil:
 			wait = mirror.CatchUp
-		case t.requests, t.restore.waiting, len(t.timers.faults) > 0, t.source.Mirror != nil && t.source.Mirror.Unsure():
-			wait = requestLook
+		case t.hasOpenOperations, t.restore.waiting, len(t.timers.faults) > 0, t.source.Mirror != nil && t.source.Mirror.Unsure():
+			wait = operationPollInterval
 		case settled:
-			if err := ctxtime.Sleep(ctx, restGap); err != nil {
+			if err := ctxtime.Sleep(ctx, batchDelay); err != nil {
 				return err
 			}
 		}
@@ -187,38 +187,38 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 	}
 }
 
-// pass reconciles the records once. settled is true if there was nothing to plan and every group is
+// reconcile reconciles the records once. settled is true if there was nothing to plan and every group is
 // serving.
-func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, err error) {
-	doubted := t.doubt
+func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled bool, err error) {
+	doubted := t.writeInDoubt
 	entries, ok, err := t.current(ctx, entries)
 	if !ok {
 		return false, err
 	}
-	w := t.read.WorldOf(t.fleet, entries, t.now())
+	w := t.decoded.WorldOf(t.fleet, entries, t.now())
 	t.beginPass(entries, w)
 	w.Silent = t.silent
 	if t.source.Mirror != nil {
 		t.source.Mirror.Sign(w)
 	}
-	if t.horizon.look(w.Control, newest(entries)) {
+	if t.epochs.observeControl(w.Control, newestIndex(entries)) {
 		t.log.Warn("Consul's committed epoch has decreased or is missing: Consul was restored from an older snapshot, or emptied")
 	}
-	t.horizon.lookAtRequests(w, newest(entries))
+	t.epochs.observeOperations(w, newestIndex(entries))
 	t.readAuthority(entries, w)
-	formable, refused := t.formable(t.horizon.above(w))
-	unreported := t.unreported(w)
-	p := t.planWithinLimits(formable, func(w fleet.World) plan.Plan { return plan.Renewing(w, t.mint, unreported) })
+	formable, refused := t.withoutUnformable(t.epochs.applyTo(w))
+	unreported := t.unreportedNodes(w)
+	p := t.planWithinLimits(formable, func(w fleet.World) plan.Plan { return plan.Renewing(w, t.newUUID, unreported) })
 	for i, g := range p.Goals {
-		p.Goals[i] = t.signed(w, g)
+		p.Goals[i] = t.signGoal(w, g)
 	}
-	t.tellHalt(p.Halt)
+	t.setHalted(p.Halt)
 	if !doubted { // while writes fail, each new watch's first response would defeat the backoff
-		t.follow(ctx, entries, w)
+		t.chooseSource(ctx, entries, w)
 	}
 	t.clerk.Hand(clerk.Records{World: w, Entries: entries})
-	t.handBackups(ctx, entries, w)
-	t.requests = len(operation.Open(w)) > 0
+	t.updateBackupSchedule(ctx, entries, w)
+	t.hasOpenOperations = len(operation.Open(w)) > 0
 	if p.Halt == "" {
 		if outdated, err := t.mergeOffers(ctx, entries, w); outdated || err != nil {
 			return false, err
@@ -228,39 +228,39 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 		}
 	}
 	if p.Halt == "" && p.Empty() { // an operation advances only after its last change is planned and written
-		if wrote, err := t.carryOut(ctx, entries, w); wrote || err != nil {
+		if wrote, err := t.advanceOperations(ctx, entries, w); wrote || err != nil {
 			return false, err
 		}
 	}
 	if err := t.write(ctx, w, p); err != nil {
 		return false, err
 	}
-	if !p.Empty() && t.restore.renewed != t.horizon.restored {
-		t.restore.renewed, t.restore.renewedAt = t.horizon.restored, t.now()
+	if !p.Empty() && t.restore.renewed != t.epochs.restored {
+		t.restore.renewed, t.restore.renewedAt = t.epochs.restored, t.now()
 	}
-	if err := t.makeKeys(ctx, entries, w, p); err != nil {
+	if err := t.createEmptyKeys(ctx, entries, w, p); err != nil {
 		return false, err
 	}
 	if err := t.events.record(ctx, slices.Concat(t.healthEvents(entries, w), refused, t.backups.Events())); err != nil {
 		t.log.WithError(err).Warn("events were not recorded")
 	}
-	if err := errors.Join(t.events.prune(ctx, byArrival(t.keys, entries)), t.removeOffered(ctx, entries, w)); err != nil {
+	if err := errors.Join(t.events.prune(ctx, byArrival(t.keys, entries)), t.removeObsoleteOffers(ctx, entries, w)); err != nil {
 		return false, err
 	}
-	if err := t.pruneRequests(ctx, w); err != nil {
+	if err := t.pruneOperations(ctx, w); err != nil {
 		return false, err
 	}
 	if !p.Empty() {
 		return false, nil
 	}
-	return allServing(w), t.noteBackups(ctx, entries, w)
+	return allServing(w), t.writeBackupStatus(ctx, entries, w)
 }
 
-// follow chooses between the mirror and watching all records. It watches all while planning is
+// chooseSource chooses between the mirror and watching all records. It watches all while planning is
 // halted, after a restore until every agent has reported, and while nodes have diverged, because
 // the mirror would miss their offers.
-func (t *term) follow(ctx context.Context, entries []consul.Entry, w fleet.World) {
-	_, restored := unheard(w, t.horizon.restored)
+func (t *term) chooseSource(ctx context.Context, entries []consul.Entry, w fleet.World) {
+	_, restored := unreportedNode(w, t.epochs.restored)
 	t.source.Follow(ctx, entries, w, !restored && len(divergedNodes(w)) == 0 && t.halted == "")
 }
 
@@ -273,7 +273,7 @@ func allServing(w fleet.World) bool {
 	return w.Spec == nil || len(w.Groups) >= len(w.Spec.Spec.Groups)
 }
 
-func (t *term) tellHalt(reason string) {
+func (t *term) setHalted(reason string) {
 	if reason != "" && reason != t.halted {
 		t.log.Error("writes to Consul are suspended: " + reason)
 	}
@@ -285,5 +285,5 @@ func (t *term) healthEvents(entries []consul.Entry, w fleet.World) (events []fle
 	if !t.awaitsReports(w) {
 		events = t.health.update(w, t.now())
 	}
-	return append(events, t.health.moves.due(t.keys, entries, t.now())...)
+	return append(events, t.health.masters.dueEvents(t.keys, entries, t.now())...)
 }

@@ -30,22 +30,22 @@ func TestMovesAreToldOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := moves{master: map[string]string{}, untold: map[string]fleet.Event{}}
+		m := masterTracker{master: map[string]string{}, unrecorded: map[string]fleet.Event{}}
 		for _, a := range []fleet.Assessment{on("n1"), {Name: "main"}, on("n2"), on("n2")} {
-			m.note(a, false, now)
+			m.observeGroup(a, false, now)
 		}
-		m.note(fleet.Assessment{Name: "new", Master: &fleet.MasterStatus{Node: "n1"}}, false, now)
-		m.note(fleet.Assessment{Name: "new"}, true, now) // recreated with another initial master
-		m.note(fleet.Assessment{Name: "new", Master: &fleet.MasterStatus{Node: "n2"}}, false, now)
-		if early := m.due(keys, nil, now.Add(agentTells-1)); len(early) > 0 {
+		m.observeGroup(fleet.Assessment{Name: "new", Master: &fleet.MasterStatus{Node: "n1"}}, false, now)
+		m.observeGroup(fleet.Assessment{Name: "new"}, true, now) // recreated with another initial master
+		m.observeGroup(fleet.Assessment{Name: "new", Master: &fleet.MasterStatus{Node: "n2"}}, false, now)
+		if early := m.dueEvents(keys, nil, now.Add(agentEventTimeout-1)); len(early) > 0 {
 			t.Errorf("%s: told before the agent could: %v", name, early)
 		}
 		entries := []consul.Entry{{Key: keys.Event("1"), Value: b}}
-		got := m.due(keys, entries, now.Add(agentTells))
+		got := m.dueEvents(keys, entries, now.Add(agentEventTimeout))
 		if len(got) != c.want || c.want == 1 && got[0].What != "master is n2, was n1" {
 			t.Errorf("%s: told %v, want %d", name, got, c.want)
 		}
-		if again := m.due(keys, nil, now.Add(time.Hour)); len(again) > 0 {
+		if again := m.dueEvents(keys, nil, now.Add(time.Hour)); len(again) > 0 {
 			t.Errorf("%s: told again: %v", name, again)
 		}
 	}
@@ -55,14 +55,14 @@ func TestMovesAreToldOnce(t *testing.T) {
 func TestAShardsMoveIsTold(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	m := moves{master: map[string]string{}, untold: map[string]fleet.Event{}}
+	m := masterTracker{master: map[string]string{}, unrecorded: map[string]fleet.Event{}}
 	shard := func(number int, node string) fleet.ShardStatus {
 		return fleet.ShardStatus{Shard: number, Slots: fleet.Slots{{First: number, Last: number}}, Master: &fleet.MasterStatus{Node: node, Addr: fleet.Addr{Port: 6380}}}
 	}
 	for _, node := range []string{"n2", "n3"} {
-		m.note(fleet.Assessment{Name: "main", Shards: []fleet.ShardStatus{shard(1, "n1"), shard(2, node)}}, false, now)
+		m.observeGroup(fleet.Assessment{Name: "main", Shards: []fleet.ShardStatus{shard(1, "n1"), shard(2, node)}}, false, now)
 	}
-	got := m.due(fleet.KeysOf("shop"), nil, now.Add(agentTells))
+	got := m.dueEvents(fleet.KeysOf("shop"), nil, now.Add(agentEventTimeout))
 	if len(got) != 1 || got[0].Kind != fleet.EventFailover || *got[0].Move != (fleet.Move{From: "n2:6380", To: "n3:6380", Shard: 2}) {
 		t.Errorf("told %+v", got)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// feedEvery is how often the watchdog is fed when idle.
-const feedEvery = 3 * time.Second
+// watchdogInterval is how often the watchdog is fed when idle.
+const watchdogInterval = 3 * time.Second
 
 // feedWhileWaiting feeds the watchdog whenever this coordinator is not the leader, and so is
 // blocked in a lease request with its own deadlines. A leader feeds it only from its loop. stop
@@ -19,10 +19,10 @@ func (d *daemon) feedWhileWaiting(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
-		tick := time.NewTicker(feedEvery)
+		tick := time.NewTicker(watchdogInterval)
 		defer tick.Stop()
 		for {
-			if !d.leads.Load() {
+			if !d.isLeader.Load() {
 				d.notify.Alive()
 				d.notify.Status("fleet " + d.fleet + ": waiting for the lease; another coordinator is leader, or Consul is unreachable")
 			}

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// offersWithin is how long nothing is written after a restore of Consul, so that the agents' offers are merged together.
-	offersWithin = 3 * time.Second
-	// reportsWithin bounds the wait for agents that have not noticed the restore: each renews its session within that time.
-	reportsWithin = 45 * time.Second
+	// offerTimeout is how long nothing is written after a restore of Consul, so that the agents' offers are merged together.
+	offerTimeout = 3 * time.Second
+	// reportTimeout bounds the wait for agents that have not noticed the restore: each renews its session within that time.
+	reportTimeout = 45 * time.Second
 )
 
-// restore is what a term knows about a restore of Consul.
-type restore struct {
+// restoreState is what a term knows about a restore of Consul.
+type restoreState struct {
 	// since is the local time when the restore was detected, or zero.
 	since time.Time
 	// renewed is the horizon's restored index for which goals were last renewed, and renewedAt is when.
@@ -63,9 +63,9 @@ func (t *term) pendingOffers(entries []consul.Entry, w fleet.World) (pending map
 	return pending, obsolete
 }
 
-// removeOffered deletes obsolete offers, which would be stale at the next recovery. Without a
+// removeObsoleteOffers deletes obsolete offers, which would be stale at the next recovery. Without a
 // control record, it keeps them for `redfleet recover` (hazard K5).
-func (t *term) removeOffered(ctx context.Context, entries []consul.Entry, w fleet.World) error {
+func (t *term) removeObsoleteOffers(ctx context.Context, entries []consul.Entry, w fleet.World) error {
 	if w.Control == nil {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (t *term) removeOffered(ctx context.Context, entries []consul.Entry, w flee
 	if len(ops) == 0 {
 		return nil
 	}
-	return t.do(ctx, LabelOffered, ops)
+	return t.writeLabeled(ctx, LabelOffered, ops)
 }
 
 // mergeOffers recovers from the agents what a restored Consul has lost. While it returns true, the
@@ -88,16 +88,16 @@ func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.
 		return false, nil
 	}
 	offers, _ := t.pendingOffers(entries, w)
-	noticed := t.horizon.untold
+	noticed := t.epochs.unrecorded
 	switch evidence := len(offers)+len(divergedNodes(w)) > 0; {
 	case noticed, evidence && r.since.IsZero():
 		if wrote, err := t.writeMerge(ctx, entries, w, rebuild.PauseRemovals(w)); wrote || err != nil {
 			return true, err
 		}
-		r.since, t.horizon.untold = t.now(), false
+		r.since, t.epochs.unrecorded = t.now(), false
 		err = t.events.record(ctx, []fleet.Event{{At: w.Now, What: "Consul was restored from an older snapshot",
 			Why: "newer changes to groups are recovered from the agents. Operations that were requested after the snapshot are lost: repeat those that had not finished"}})
-	case !evidence && t.now().Sub(r.since) >= offersWithin:
+	case !evidence && t.now().Sub(r.since) >= offerTimeout:
 		r.since, r.undecided = time.Time{}, nil
 		return false, nil
 	}
@@ -125,10 +125,10 @@ func (t *term) awaitsOffers(w fleet.World, offers map[string]fleet.Recovery) boo
 	for node, r := range w.Reports {
 		if _, offered := offers[node]; !offered && r.Alive && w.Silence(node) == "" {
 			all = false
-			silent = silent || r.Index <= t.horizon.restored && sharesDroppedGroup(w, node, offers)
+			silent = silent || r.Index <= t.epochs.restored && sharesDroppedGroup(w, node, offers)
 		}
 	}
-	return !all && waited < offersWithin || silent && waited < reportsWithin
+	return !all && waited < offerTimeout || silent && waited < reportTimeout
 }
 
 // sharesDroppedGroup reports whether node is in a group that an offering node has dropped since the
@@ -148,7 +148,7 @@ func sharesDroppedGroup(w fleet.World, node string, offers map[string]fleet.Reco
 // nextMerge computes the next merge step from validly signed offers only, so that an agent's token
 // cannot change a group.
 func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuild.Step {
-	secrets, forged := &vault{t: t}, map[string]string{}
+	secrets, forged := &secretStore{t: t}, map[string]string{}
 	for node, o := range offers {
 		signed := func(recipient string) bool {
 			return t.key.Signed(recipient, fleet.SignedGoal, o.Goal.Content(), o.Goal.Signature)
@@ -167,10 +167,10 @@ func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuil
 	}
 	w.Reports = maps.Clone(w.Reports)
 	for node, r := range w.Reports {
-		r.Alive = r.Alive && r.Index > t.horizon.restored && forged[node] == ""
+		r.Alive = r.Alive && r.Index > t.epochs.restored && forged[node] == ""
 		w.Reports[node] = r
 	}
-	step := rebuild.Merge(t.horizon.above(w), offers, t.newID)
+	step := rebuild.Merge(t.epochs.applyTo(w), offers, t.newID)
 	maps.Copy(forged, step.Undecided)
 	step.Undecided = forged
 	return step
@@ -180,12 +180,12 @@ func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuil
 func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.World, step rebuild.Step) (wrote bool, err error) {
 	for _, s := range step.Secrets {
 		if s.TLS != nil {
-			step.Groups[0].Certified, _ = (&vault{t: t, w: w}).Summary(s)
+			step.Groups[0].Certified, _ = (&secretStore{t: t, w: w}).Summary(s)
 		}
 	}
 	changed := map[string]any{}
 	for _, g := range step.Goals {
-		changed[t.keys.Goal(g.Node)] = t.signed(w, g)
+		changed[t.keys.Goal(g.Node)] = t.signGoal(w, g)
 	}
 	for _, g := range step.Groups {
 		changed[t.keys.Group(g.Name)] = g
@@ -218,10 +218,10 @@ func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.W
 	}
 	events, err := t.events.eventOps(step.Events)
 	if err == nil {
-		err = t.do(ctx, LabelOffered, slices.Concat(ops, events, []consul.Op{consul.CheckIndex(t.keys.Control(), t.control)}))
+		err = t.writeLabeled(ctx, LabelOffered, slices.Concat(ops, events, []consul.Op{consul.CheckIndex(t.keys.Control(), t.controlIndex)}))
 	}
 	if err == nil {
-		t.events.tell(step.Events)
+		t.events.logEvents(step.Events)
 	}
 	return true, err
 }
@@ -239,16 +239,16 @@ func (t *term) mergedSpecOps(entries []consul.Entry, spec *fleet.SpecRecord) ([]
 	return append(c.Parts, c.Commit), err
 }
 
-// signed returns the goal with its signature.
-func (t *term) signed(w fleet.World, g fleet.Goal) fleet.Goal {
+// signGoal returns the goal with its signature.
+func (t *term) signGoal(w fleet.World, g fleet.Goal) fleet.Goal {
 	g.Signature = t.keyOf(w).Sign(fleet.SignedGoal, g.Content())
 	return g
 }
 
-// unreported returns, once per restore or recovery, the nodes that must report before secrets
+// unreportedNodes returns, once per restore or recovery, the nodes that must report before secrets
 // change or groups form. Unprompted, they would wait for their next heartbeat.
-func (t *term) unreported(w fleet.World) []string {
-	if t.restore.renewed == t.horizon.restored {
+func (t *term) unreportedNodes(w fleet.World) []string {
+	if t.restore.renewed == t.epochs.restored {
 		return nil
 	}
 	return t.outdatedReports(w)
@@ -257,12 +257,12 @@ func (t *term) unreported(w fleet.World) []string {
 // awaitsReports reports whether reports from the snapshot are about to be replaced. Mixed with
 // current reports, they can show a false outage.
 func (t *term) awaitsReports(w fleet.World) bool {
-	return t.now().Sub(t.restore.renewedAt) < offersWithin && len(t.outdatedReports(w)) > 0
+	return t.now().Sub(t.restore.renewedAt) < offerTimeout && len(t.outdatedReports(w)) > 0
 }
 
 func (t *term) outdatedReports(w fleet.World) (nodes []string) {
 	for node, r := range w.Reports {
-		if r.Alive && r.Index <= t.horizon.restored {
+		if r.Alive && r.Index <= t.epochs.restored {
 			nodes = append(nodes, node)
 		}
 	}

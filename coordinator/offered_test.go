@@ -20,7 +20,7 @@ func TestForgedOfferIsNotMerged(t *testing.T) {
 	leader, w := &term{store: &store{daemon: &daemon{key: key, now: time.Now}}}, at.Healthy(fleet.Sentinel, 3)
 	goal := at.Healthy(fleet.Sentinel, 3).Goals["n1"]
 	goal.Epoch, goal.Instances[0].Settings = goal.Epoch+1, 1
-	goal = leader.signed(w, goal)
+	goal = leader.signGoal(w, goal)
 	if s := leader.nextMerge(w, map[string]fleet.Recovery{"n1": {Goal: goal}}); len(s.Groups) != 1 {
 		t.Fatalf("a signed offer gives %+v", s)
 	}
@@ -40,11 +40,11 @@ func TestUnreportedNodesArePrompted(t *testing.T) {
 	for node, index := range map[string]uint64{"n1": 51, "n2": 50, "n3": 51} {
 		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Index = index })
 	}
-	leader := &term{store: &store{daemon: &daemon{horizon: horizon{restored: 50}}}}
-	if p := plan.Renewing(w, mint, leader.unreported(w)); len(p.Goals) != 1 || p.Goals[0].Node != "n2" {
+	leader := &term{store: &store{daemon: &daemon{epochs: epochFloor{restored: 50}}}}
+	if p := plan.Renewing(w, mint, leader.unreportedNodes(w)); len(p.Goals) != 1 || p.Goals[0].Node != "n2" {
 		t.Errorf("the plan has the goals %+v", p.Goals)
 	}
-	if leader.restore.renewed = 50; len(leader.unreported(w)) > 0 {
+	if leader.restore.renewed = 50; len(leader.unreportedNodes(w)) > 0 {
 		t.Error("a node is prompted twice")
 	}
 }

@@ -18,8 +18,8 @@ import (
 // Operations only advance when the plan is written, and one at a time. This file keeps a record that Consul would
 // refuse for its size from blocking the others (hazard K3).
 
-// shrink is the advice for every record that is too large.
-const shrink = "Apply a spec with fewer or shorter user rules and directives, or change fewer groups at a time"
+// shrinkAdvice is the advice for every record that is too large.
+const shrinkAdvice = "Apply a spec with fewer or shorter user rules and directives, or change fewer groups at a time"
 
 // oversized holds, by group, why its records cannot be written.
 type oversized struct {
@@ -32,8 +32,8 @@ type oversized struct {
 
 // refuseDecision keeps a group from being created until the spec changes.
 func (t *term) refuseDecision(group string, err error) {
-	if t.oversized.spec != t.spec || t.oversized.decisions == nil {
-		t.oversized.decisions, t.oversized.spec = map[string]string{}, t.spec
+	if t.oversized.spec != t.specIndex || t.oversized.decisions == nil {
+		t.oversized.decisions, t.oversized.spec = map[string]string{}, t.specIndex
 	}
 	t.oversized.decisions[group] = fmt.Sprintf("the records of group %s cannot be written: %v", group, err)
 }
@@ -42,7 +42,7 @@ func (t *term) refuseDecision(group string, err error) {
 // group keeps its goals on all nodes, and an event says why.
 func (t *term) planWithinLimits(w fleet.World, next func(fleet.World) plan.Plan) plan.Plan {
 	frozen := map[string]string{}
-	if t.oversized.spec == t.spec {
+	if t.oversized.spec == t.specIndex {
 		maps.Copy(frozen, t.oversized.decisions)
 	}
 	for {
@@ -104,12 +104,12 @@ func (t *term) noteFrozen(w fleet.World, frozen map[string]string) {
 	var events []fleet.Event
 	for _, group := range slices.Sorted(maps.Keys(frozen)) {
 		if t.oversized.frozen[group] == "" {
-			events = append(events, fleet.Event{At: w.Now, Group: group, What: "changes to group " + group + " are not applied", Why: frozen[group] + ". " + shrink})
+			events = append(events, fleet.Event{At: w.Now, Group: group, What: "changes to group " + group + " are not applied", Why: frozen[group] + ". " + shrinkAdvice})
 		}
 	}
-	t.events.tell(events)
+	t.events.logEvents(events)
 	ops, _ := t.events.eventOps(events) // they consist of strings
-	t.events.due, t.oversized.frozen = append(t.events.due, ops...), frozen
+	t.events.pending, t.oversized.frozen = append(t.events.pending, ops...), frozen
 }
 
 // haltFrozen stops an operation that waits in a frozen group, since its steps do not reach the nodes. A switchover
@@ -155,7 +155,7 @@ func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, w flee
 // stopOperation halts r. It refuses r instead if r has not started or is a settings change, which
 // the next change replaces.
 func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w fleet.World, r fleet.Request, why string) error {
-	why += ". " + shrink
+	why += ". " + shrinkAdvice
 	step, _ := operation.Finish(w, r, true, why)
 	what := "operation " + r.ID + " was refused"
 	if operation.Begun(r) && r.Kind != fleet.RequestSettings {
@@ -175,9 +175,9 @@ func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w flee
 		return err
 	}
 	key := t.keys.Request(r.ID)
-	if err := t.do(ctx, LabelRequest, append(ops, consul.CAS(key, value, indexOf(entries, key)))); err != nil {
+	if err := t.writeLabeled(ctx, LabelRequest, append(ops, consul.CAS(key, value, indexOf(entries, key)))); err != nil {
 		return err
 	}
-	t.events.tell(events)
+	t.events.logEvents(events)
 	return nil
 }

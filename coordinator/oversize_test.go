@@ -58,7 +58,7 @@ func TestOversizedStepHalts(t *testing.T) {
 	r.Before, r.Rollout = []fleet.GroupSpec{{Name: "g0", Config: largeConfig(200)}}, fleet.Rollout{Deadline: fleet.Duration(time.Hour)}
 	s.putRecord(s.keys.Request(r.ID), r)
 	s.waitFor("the rollout halts", func() bool { return s.world().Requests[r.ID].Halted })
-	if waits := s.world().Requests[r.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrink) {
+	if waits := s.world().Requests[r.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrinkAdvice) {
 		t.Errorf("it says %q", waits)
 	}
 	s.laterOperationEnds("r2")

@@ -75,7 +75,7 @@ func (s *scene) atRest(do func(ctx context.Context, wr *writer, entries func() [
 		defer wr.source.Stop()
 		all := <-wr.source.Updates()
 		w := records.WorldOf(assesstest.Fleet, all, wr.now())
-		if wr.follow(ctx, all, w); wr.source.Mirror == nil {
+		if wr.chooseSource(ctx, all, w); wr.source.Mirror == nil {
 			s.t.Fatal("the fleet cannot be at rest")
 		}
 		do(ctx, wr, func() []consul.Entry { return wr.latest(ctx, nil) })
@@ -132,19 +132,19 @@ func TestRestIsTheWhole(t *testing.T) {
 			r := w.Reports["n1"].Report
 			r.At = r.At.Add(time.Minute)
 			s.says("n1", session, r, false)
-			later := wr.now().Add(lookAgain)
+			later := wr.now().Add(maxReconcileInterval)
 			wr.now = func() time.Time { return later }
 		},
 		"a write by hand right before its own": func(t *testing.T, s *scene, wr *writer, _ string) {
 			s.put(s.keys.Goal("n2"), []byte("{}"))
-			if err := wr.do(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}"))}); err != nil {
+			if err := wr.writeLabeled(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}"))}); err != nil {
 				t.Fatal(err)
 			}
 			s.waitFor("the watch shows it", func() bool { return !wr.source.Mirror.Unsure() })
 			wr.hasten(time.Minute)
 		},
 		"it writes itself": func(t *testing.T, s *scene, wr *writer, _ string) {
-			err := wr.do(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}")), consul.Create(s.keys.Goal("n9"), nil),
+			err := wr.writeLabeled(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}")), consul.Create(s.keys.Goal("n9"), nil),
 				consul.Delete(s.keys.Goal("n3")), consul.CheckIndex(s.keys.Control(), indexOf(s.entries(), s.keys.Control()))})
 			if err != nil {
 				t.Fatal(err)
@@ -214,7 +214,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 func TestWhatEndsRest(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(t *testing.T, s *scene, wr *writer, session string){
-		"a write that failed": func(_ *testing.T, _ *scene, wr *writer, _ string) { wr.doubt = true },
+		"a write that failed": func(_ *testing.T, _ *scene, wr *writer, _ string) { wr.writeInDoubt = true },
 		"a report that was removed by hand": func(t *testing.T, s *scene, wr *writer, _ string) {
 			if _, err := s.client.Txn(t.Context(), consul.Delete(s.keys.Report("n1"))); err != nil {
 				t.Fatal(err)
@@ -292,7 +292,7 @@ func TestWhoIsNotAtRest(t *testing.T) {
 			w.Silent = map[string]fleet.Silence{fleet.Placed("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
 		}, true},
 		{"nothing may be written", without("none"), func(_ *fleet.World, wr *writer) { wr.halted = "a stranger" }, false},
-		{"Consul was restored, and an agent has not reported since", without("none"), func(_ *fleet.World, wr *writer) { wr.horizon.restored = 1 << 40 }, false},
+		{"Consul was restored, and an agent has not reported since", without("none"), func(_ *fleet.World, wr *writer) { wr.epochs.restored = 1 << 40 }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var entries []consul.Entry
@@ -301,11 +301,11 @@ func TestWhoIsNotAtRest(t *testing.T) {
 					entries = append(entries, e)
 				}
 			}
-			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: (&daemon{keys: s.keys, client: s.client, now: time.Now}).begin(nil)}
+			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: (&daemon{keys: s.keys, client: s.client, now: time.Now}).newTerm(nil)}
 			if c.edit != nil {
 				c.edit(&w, wr)
 			}
-			wr.follow(t.Context(), entries, w)
+			wr.chooseSource(t.Context(), entries, w)
 			defer wr.source.Stop()
 			if got := wr.source.Mirror != nil; got != c.rest {
 				t.Errorf("got %v, want %v", got, c.rest)
@@ -322,9 +322,9 @@ func TestNoMirrorWhileWritesFail(t *testing.T) {
 	s.leads(func(ctx context.Context, wr *writer) error {
 		wr.source.WatchAll(ctx)
 		defer wr.source.Stop()
-		for _, wr.doubt = range []bool{true, false} {
-			failed := wr.doubt
-			if _, err := wr.pass(ctx, s.entries()); err != nil {
+		for _, wr.writeInDoubt = range []bool{true, false} {
+			failed := wr.writeInDoubt
+			if _, err := wr.reconcile(ctx, s.entries()); err != nil {
 				return err
 			}
 			if (wr.source.Mirror == nil) != failed {

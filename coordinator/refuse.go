@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// formable returns w without the new groups that cannot be formed yet, so that they block no other
+// withoutUnformable returns w without the new groups that cannot be formed yet, so that they block no other
 // group, and events with the reasons. For example, a group's password cannot be decrypted, or some
 // agent has not reported since a restore.
-func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
+func (t *term) withoutUnformable(w fleet.World) (fleet.World, []fleet.Event) {
 	if w.Spec == nil {
 		return w, nil
 	}
@@ -35,7 +35,7 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 			}
 		}
 	}
-	if node, found := unheard(w, t.horizon.restored); found {
+	if node, found := unreportedNode(w, t.epochs.restored); found {
 		for _, g := range w.Spec.Spec.Groups {
 			if _, formed := w.Groups[g.Name]; !formed {
 				refused[g.Name] = fmt.Sprintf("Consul was restored from an older snapshot, and the agent of %s has not reported since: "+
@@ -70,10 +70,10 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 	return w, events
 }
 
-// unheard returns a live node that has not reported since the restore at index restored (0 if
+// unreportedNode returns a live node that has not reported since the restore at index restored (0 if
 // none). The node may hold a group that the restored records lack, so elections must wait (promise
 // one-election, hazard K5). Agents report when their watches reconnect, and at least every 100 s.
-func unheard(w fleet.World, restored uint64) (node string, found bool) {
+func unreportedNode(w fleet.World, restored uint64) (node string, found bool) {
 	for _, name := range slices.Sorted(maps.Keys(w.Reports)) {
 		if r := w.Reports[name]; r.Alive && r.Index <= restored {
 			return name, true

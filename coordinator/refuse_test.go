@@ -22,13 +22,13 @@ func TestElectionAfterARestore(t *testing.T) {
 		"one has not, and its agent is offline": {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Index: 50}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			term := &term{store: &store{daemon: &daemon{horizon: horizon{restored: tc.restored}}}}
+			term := &term{store: &store{daemon: &daemon{epochs: epochFloor{restored: tc.restored}}}}
 			w := fleet.World{
 				Spec:    &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main"}, {Name: "more"}}}},
 				Groups:  map[string]fleet.Group{"main": {Name: "main"}},
 				Reports: tc.reports,
 			}
-			got, events := term.formable(w)
+			got, events := term.withoutUnformable(w)
 			if tc.waits == "" {
 				if len(got.Spec.Spec.Groups) != 2 || len(events) != 0 {
 					t.Errorf("%+v, %v", got.Spec.Spec.Groups, events)
@@ -41,7 +41,7 @@ func TestElectionAfterARestore(t *testing.T) {
 			if len(events) != 1 || events[0].Group != "more" || !strings.Contains(events[0].Why, "the agent of "+tc.waits) {
 				t.Errorf("%v", events)
 			}
-			if _, again := term.formable(w); len(again) != 0 {
+			if _, again := term.withoutUnformable(w); len(again) != 0 {
 				t.Errorf("told twice: %v", again)
 			}
 		})

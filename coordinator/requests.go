@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// requestLook is the poll interval for open operations, which may be waiting only for time to
+	// operationPollInterval is the poll interval for open operations, which may be waiting only for time to
 	// pass.
-	requestLook = time.Second
-	// keepRequests limits the completed operations that are kept.
-	keepRequests = 50
+	operationPollInterval = time.Second
+	// keepOperations limits the completed operations that are kept.
+	keepOperations = 50
 )
 
-// carryOut writes the next step of the open operations and reports whether it wrote. Requests,
+// advanceOperations writes the next step of the open operations and reports whether it wrote. Requests,
 // groups and events go into one transaction, with check-and-set on each record. Events that do not
 // fit wait for the next pass.
-func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
+func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
 	t.timers.learnTokens(w)
 	t.jobs.forgetClosed(operation.Open(w))
 	maps.DeleteFunc(t.timers.faults, func(group string, _ fault) bool { return w.Groups[group].Cluster == nil })
-	secrets := &vault{t: t, w: w, entries: entries}
-	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.timers.known, Moved: t.jobs.switchoverOf, Job: t.jobs.clusterJobOf,
-		Shown: t.timers.shown, ID: t.newID, Secrets: secrets, Certifier: secrets})
+	secrets := &secretStore{t: t, w: w, entries: entries}
+	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.timers.tokenAge, Moved: t.jobs.switchoverOf, Job: t.jobs.clusterJobOf,
+		Shown: t.timers.faultAge, ID: t.newID, Secrets: secrets, Certifier: secrets})
 	if !due {
 		return t.haltFrozen(ctx, entries, w)
 	}
@@ -77,13 +77,13 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 		}
 	}
 	fit := t.events.eventsThatFit(ops, events)
-	if err := t.do(ctx, LabelRequest, append(ops, events[:fit]...)); errors.Is(err, consul.ErrTooLarge) {
+	if err := t.writeLabeled(ctx, LabelRequest, append(ops, events[:fit]...)); errors.Is(err, consul.ErrTooLarge) {
 		return t.haltOversized(ctx, entries, w, step, err)
 	} else if err != nil {
 		return false, err
 	}
-	t.events.tell(step.Events)
-	t.events.due = append(t.events.due, events[fit:]...)
+	t.events.logEvents(step.Events)
+	t.events.pending = append(t.events.pending, events[fit:]...)
 	begin()
 	return true, nil
 }
@@ -91,14 +91,14 @@ func (t *term) carryOut(ctx context.Context, entries []consul.Entry, w fleet.Wor
 // newID returns a time-ordered record ID.
 func (t *term) newID() string { return ulid.MustNew(ulid.Timestamp(t.now()), t.ids).String() }
 
-// pruneRequests deletes the oldest completed operations beyond keepRequests.
-func (t *term) pruneRequests(ctx context.Context, w fleet.World) error {
+// pruneOperations deletes the oldest completed operations beyond keepOperations.
+func (t *term) pruneOperations(ctx context.Context, w fleet.World) error {
 	var ops []consul.Op
-	for _, id := range operation.Prunable(w, keepRequests) {
+	for _, id := range operation.Prunable(w, keepOperations) {
 		ops = append(ops, consul.Delete(t.keys.Request(id)))
 	}
 	if len(ops) == 0 {
 		return nil
 	}
-	return t.do(ctx, LabelPrune, ops[:min(len(ops), opsPerTxn)])
+	return t.writeLabeled(ctx, LabelPrune, ops[:min(len(ops), opsPerTxn)])
 }

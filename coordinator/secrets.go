@@ -27,14 +27,14 @@ func (t *term) staleKey(w fleet.World) string {
 	if w.Control == nil || w.Control.Recipient == "" || len(w.Groups) == 0 {
 		return ""
 	}
-	if err := (&vault{t: t}).Holds(w.Control.Recipient); err != nil {
+	if err := (&secretStore{t: t}).Holds(w.Control.Recipient); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// vault implements operation.Secrets for one pass.
-type vault struct {
+// secretStore implements operation.Secrets for one pass.
+type secretStore struct {
 	t       *term
 	w       fleet.World
 	entries []consul.Entry
@@ -42,9 +42,9 @@ type vault struct {
 }
 
 // Of returns a group's secret. It fails while a restore may have lost a newer version.
-func (v *vault) Of(group string) (fleet.Secret, error) {
+func (v *secretStore) Of(group string) (fleet.Secret, error) {
 	if v.byKey == nil {
-		if node, found := unheard(v.w, v.t.horizon.restored); found {
+		if node, found := unreportedNode(v.w, v.t.epochs.restored); found {
 			return fleet.Secret{}, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)
 		}
 		v.byKey = make(map[string][]byte, len(v.entries))
@@ -61,7 +61,7 @@ func (v *vault) Of(group string) (fleet.Secret, error) {
 }
 
 // Holds implements operation.Secrets.
-func (v *vault) Holds(recipient string) error {
+func (v *secretStore) Holds(recipient string) error {
 	if v.t.key.Holds(recipient) {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (v *vault) Holds(recipient string) error {
 }
 
 // Generate implements operation.Secrets.
-func (v *vault) Generate(s fleet.Secret) (string, error) {
+func (v *secretStore) Generate(s fleet.Secret) (string, error) {
 	password, err := secret.GeneratePassword(v.t.random)
 	if err != nil {
 		return "", err
@@ -78,7 +78,7 @@ func (v *vault) Generate(s fleet.Secret) (string, error) {
 }
 
 // Reseal implements operation.Secrets.
-func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
+func (v *secretStore) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 	if err := v.Holds(recipient); err != nil {
 		return s, err
 	}
@@ -100,18 +100,18 @@ func (v *vault) Reseal(s fleet.Secret, recipient string) (fleet.Secret, error) {
 }
 
 // Signed implements operation.Secrets.
-func (v *vault) Signed(s fleet.Secret) bool {
+func (v *secretStore) Signed(s fleet.Secret) bool {
 	return v.t.key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature)
 }
 
-// shared prepares a secret for writing if nodes have their own keys: it encrypts the content for
+// sealForNodes prepares a secret for writing if nodes have their own keys: it encrypts the content for
 // those nodes too, and signs it. A coordinator without the key skips this, since it cannot have
 // added anything.
-func (t *term) shared(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
+func (t *term) sealForNodes(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
 	if s.Signature = ""; len(s.Machines) == 0 && !rotation.AnyOwnKey(w) || !t.key.Holds(s.Recipient) {
 		return s, nil
 	}
-	s, err := (&vault{t: t}).Reseal(s, s.Recipient)
+	s, err := (&secretStore{t: t}).Reseal(s, s.Recipient)
 	s.Signature = t.key.For(s.Recipient).Sign(fleet.SignedSecret, s.Content())
 	return s, err
 }
@@ -119,7 +119,7 @@ func (t *term) shared(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
 // addSecrets calls add for a step's secrets and CA, and for the control record if the key changes.
 func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
-		s, err := t.shared(w, s)
+		s, err := t.sealForNodes(w, s)
 		if err != nil {
 			return err
 		}

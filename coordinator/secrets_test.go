@@ -18,12 +18,12 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newVault() (*vault, fleet.Secret) {
+func newVault() (*secretStore, fleet.Secret) {
 	key := must(secret.GenerateKey())
 	t := &term{store: &store{daemon: &daemon{key: key, now: time.Now}}}
 	t.ca.Authority = must(pki.NewAuthority(key, "shop", time.Now()))
 	sealed := must(secret.Seal(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))
-	return &vault{t: t}, fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 1, Recipient: key.Recipient(), Sealed: sealed}
+	return &secretStore{t: t}, fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 1, Recipient: key.Recipient(), Sealed: sealed}
 }
 
 func TestSecretsAreSignedWhereMachinesHaveKeys(t *testing.T) {
@@ -32,16 +32,16 @@ func TestSecretsAreSignedWhereMachinesHaveKeys(t *testing.T) {
 	sec = must(v.Sign(sec, false))
 	sec.TLS.Life, sec.TLS.Clients = fleet.DefaultCertificateLife, []fleet.ClientCertificate{{Ends: time.Now()}}
 	keyed := fleet.World{Groups: map[string]fleet.Group{"other": {Machines: []string{"n9"}}}}
-	if !v.Signed(must(v.t.shared(keyed, sec))) {
+	if !v.Signed(must(v.t.sealForNodes(keyed, sec))) {
 		t.Error("it is not signed beside a group with such machines")
 	}
 	sec.Machines = []string{"n1"}
-	written := must(records.Decode[fleet.Secret](fleet.KeysOf("shop").Secret("main"), must(records.Encode(must(v.t.shared(fleet.World{}, sec))))))
+	written := must(records.Decode[fleet.Secret](fleet.KeysOf("shop").Secret("main"), must(records.Encode(must(v.t.sealForNodes(fleet.World{}, sec))))))
 	forged := written
 	if forged.Sealed = sec.Sealed; !v.Signed(written) || v.Signed(forged) {
 		t.Errorf("signed as written: %v, with another sealed text: %v", v.Signed(written), v.Signed(forged))
 	}
-	if written.Machines = nil; must(v.t.shared(fleet.World{}, written)).Signature != "" {
+	if written.Machines = nil; must(v.t.sealForNodes(fleet.World{}, written)).Signature != "" {
 		t.Error("it is signed in a fleet without such machines")
 	}
 }

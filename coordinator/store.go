@@ -17,28 +17,28 @@ import (
 type store struct {
 	*daemon
 	source mirror.Source
-	held   *consul.Held
-	// written is the highest Consul index of this term's writes. Older snapshots are not used for
+	lease  *consul.Held
+	// writtenIndex is the highest Consul index of this term's writes. Older snapshots are not used for
 	// planning.
-	written uint64
+	writtenIndex uint64
 	// wroteAt is when written last changed.
 	wroteAt time.Time
-	// control is the control record's index in the current pass.
-	control uint64
-	// spec is the spec's index.
-	spec uint64
+	// controlIndex is the control record's index in the current pass.
+	controlIndex uint64
+	// specIndex is the spec's index.
+	specIndex uint64
 	// adoptions holds index checks for each group's open adoptions. The plan, not an operation step, creates an adopted
 	// group's record, and must still respect a concurrent pause.
 	adoptions map[string][]consul.Op
 	// basis is the newest of the records from which the pass plans: the spec, the groups and the operations.
 	basis consul.Entry
-	// doubt is set after a failed write, which may still have been applied.
-	doubt bool
+	// writeInDoubt is set after a failed write, which may still have been applied.
+	writeInDoubt bool
 }
 
 // latest returns the newest records, or nil if it had to start a new watch.
 func (s *store) latest(ctx context.Context, entries []consul.Entry) []consul.Entry {
-	if s.source.Mirror == nil || !s.doubt {
+	if s.source.Mirror == nil || !s.writeInDoubt {
 		entries, err := s.source.Latest(ctx, entries, s.now())
 		if err == nil {
 			return entries
@@ -52,19 +52,19 @@ func (s *store) latest(ctx context.Context, entries []consul.Entry) []consul.Ent
 // current returns records that include this term's writes. ok is false after an error, and while the watch
 // may still catch up.
 func (s *store) current(ctx context.Context, entries []consul.Entry) (_ []consul.Entry, ok bool, err error) {
-	switch behind := newest(entries) < s.written; {
-	case behind && !s.doubt && s.now().Sub(s.wroteAt) < mirror.CatchUp:
+	switch behind := newestIndex(entries) < s.writtenIndex; {
+	case behind && !s.writeInDoubt && s.now().Sub(s.wroteAt) < mirror.CatchUp:
 		return nil, false, nil
-	case behind || s.doubt:
-		entries, err = s.readAnew(ctx)
+	case behind || s.writeInDoubt:
+		entries, err = s.rereadAll(ctx)
 	}
 	return entries, err == nil, err
 }
 
-// readAnew reads all records directly and resets s.written. It is needed after a failed write,
+// rereadAll reads all records directly and resets s.written. It is needed after a failed write,
 // which may have been applied, and when the watch is slow to show this term's last write, which
 // never appears if a restore lowered the indexes (hazard K4).
-func (s *store) readAnew(ctx context.Context) ([]consul.Entry, error) {
+func (s *store) rereadAll(ctx context.Context) ([]consul.Entry, error) {
 	if s.source.Mirror != nil {
 		s.source.WatchAll(ctx)
 	}
@@ -72,18 +72,18 @@ func (s *store) readAnew(ctx context.Context) ([]consul.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if newest(entries) < s.written {
+	if newestIndex(entries) < s.writtenIndex {
 		s.log.Warn("Consul no longer has this coordinator's last write: it was restored from an older snapshot")
-		s.horizon.restored, s.horizon.untold = newest(entries), true
+		s.epochs.restored, s.epochs.unrecorded = newestIndex(entries), true
 	}
-	s.doubt, s.written, s.wroteAt = false, newest(entries), s.now()
+	s.writeInDoubt, s.writtenIndex, s.wroteAt = false, newestIndex(entries), s.now()
 	return entries, nil
 }
 
 // beginPass records the indexes that the pass's writes check.
 func (s *store) beginPass(entries []consul.Entry, w fleet.World) {
-	s.control, s.spec, s.basis = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec()), consul.Entry{}
-	s.noteBasis(entries)
+	s.controlIndex, s.specIndex, s.basis = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec()), consul.Entry{}
+	s.advanceBasis(entries)
 	s.adoptions = map[string][]consul.Op{}
 	for _, r := range operation.Open(w) {
 		if r.Kind != fleet.RequestAdopt {
@@ -96,27 +96,27 @@ func (s *store) beginPass(entries []consul.Entry, w fleet.World) {
 	}
 }
 
-// do writes ops under a label.
-func (s *store) do(ctx context.Context, l effect.Label, ops []consul.Op) error {
+// writeLabeled writes ops under a label.
+func (s *store) writeLabeled(ctx context.Context, l effect.Label, ops []consul.Op) error {
 	return s.effects.Do(ctx, l, func(ctx context.Context) error { return s.txn(ctx, ops) })
 }
 
 // txn writes ops and checks the lease in the same transaction. Every write must go through it
 // (promise fenced-leader).
 func (s *store) txn(ctx context.Context, ops []consul.Op) error {
-	results, err := s.held.Txn(ctx, ops...)
+	results, err := s.lease.Txn(ctx, ops...)
 	if err != nil {
 		return err
 	}
 	for _, e := range results {
-		if e.Index > s.written {
-			s.written, s.wroteAt = e.Index, s.now()
+		if e.Index > s.writtenIndex {
+			s.writtenIndex, s.wroteAt = e.Index, s.now()
 		}
 		if e.Key == s.keys.Control() {
-			s.control = e.Index
+			s.controlIndex = e.Index
 		}
 	}
-	s.noteBasis(results)
+	s.advanceBasis(results)
 	if s.source.Mirror != nil {
 		s.source.Mirror.Wrote(ops, results, s.now())
 	}
@@ -132,8 +132,8 @@ func indexOf(entries []consul.Entry, key string) uint64 {
 	return 0
 }
 
-// noteBasis advances s.basis to the newest such record in entries.
-func (s *store) noteBasis(entries []consul.Entry) {
+// advanceBasis advances s.basis to the newest such record in entries.
+func (s *store) advanceBasis(entries []consul.Entry) {
 	for _, e := range entries {
 		if e.Index > s.basis.Index && (e.Key == s.keys.Spec() || strings.HasPrefix(e.Key, s.keys.Groups()) || strings.HasPrefix(e.Key, s.keys.Requests())) {
 			s.basis = e
@@ -141,4 +141,4 @@ func (s *store) noteBasis(entries []consul.Entry) {
 	}
 }
 
-func newest(entries []consul.Entry) uint64 { return consul.Newest(entries, "") }
+func newestIndex(entries []consul.Entry) uint64 { return consul.Newest(entries, "") }

@@ -25,8 +25,8 @@ type fault struct {
 	since time.Time
 }
 
-// shown implements operation.Options.Shown.
-func (t *timers) shown(group, text string) time.Duration {
+// faultAge implements operation.Options.Shown.
+func (t *timers) faultAge(group, text string) time.Duration {
 	if text == "" {
 		delete(t.faults, group)
 		return 0
@@ -62,8 +62,8 @@ func (t *timers) learnTokens(w fleet.World) {
 	}
 }
 
-// known returns how long this term has known a token or operation.
-func (t *timers) known(token string) time.Duration {
+// tokenAge returns how long this term has known a token or operation.
+func (t *timers) tokenAge(token string) time.Duration {
 	since, ok := t.tokens[token]
 	if !ok {
 		return 0

@@ -14,5 +14,5 @@ func (t *term) withUsers(w fleet.World, sec fleet.Secret) (fleet.Secret, error) 
 		return sec, nil
 	}
 	sec.Changed, sec.Users = sec.Version, &fleet.Users{Change: sec.Version, Own: own}
-	return rotation.WithUsers(sec, g.Users, w.Spec.Passwords, &vault{t: t, w: w})
+	return rotation.WithUsers(sec, g.Users, w.Spec.Passwords, &secretStore{t: t, w: w})
 }

@@ -54,21 +54,21 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 			return err
 		}
 		// Fail if an operator has changed the spec since this pass read it.
-		decision = append(decision, consul.CheckIndex(t.keys.Spec(), t.spec))
+		decision = append(decision, consul.CheckIndex(t.keys.Spec(), t.specIndex))
 		decision = append(decision, t.adoptions[g.Name]...)
-		if err := t.do(ctx, LabelDecision, append(ops, decision...)); err != nil {
+		if err := t.writeLabeled(ctx, LabelDecision, append(ops, decision...)); err != nil {
 			if errors.Is(err, consul.ErrTooLarge) {
 				t.refuseDecision(g.Name, err)
 			}
 			return err
 		}
-		t.events.tell(events)
+		t.events.logEvents(events)
 		ops = nil
 	}
 	if len(ops) == 0 {
 		return nil
 	}
-	return t.do(ctx, LabelDecision, ops)
+	return t.writeLabeled(ctx, LabelDecision, ops)
 }
 
 func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) ([]consul.Op, error) {
@@ -83,7 +83,7 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 	if err == nil {
 		sec.Machines = rotation.Machines(w, g.Name)
 		g.Machines = sec.Machines
-		sec, err = t.shared(w, sec)
+		sec, err = t.sealForNodes(w, sec)
 	}
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error
 	if err != nil {
 		return err
 	}
-	last := consul.CheckIndex(t.keys.Control(), t.control)
+	last := consul.CheckIndex(t.keys.Control(), t.controlIndex)
 	if len(p.Goals) > 0 {
 		control := fleet.Control{Format: fleet.Format, FleetID: p.FleetID, Committed: p.Epoch, Recipient: t.key.Recipient()}
 		if w.Control != nil {
@@ -145,7 +145,7 @@ func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error
 		if err != nil {
 			return err
 		}
-		last = consul.CAS(t.keys.Control(), b, t.control)
+		last = consul.CAS(t.keys.Control(), b, t.controlIndex)
 	}
 	all := batches(ops)
 	for i, batch := range all {
@@ -153,11 +153,11 @@ func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error
 			batch = append([]consul.Op{consul.CheckIndex(t.basis.Key, t.basis.Index)}, batch...)
 		}
 		if i == len(all)-1 {
-			t.horizon.plans(p.Epoch)
-			return t.do(ctx, LabelCommit, append(batch, last))
+			t.epochs.notePlanned(p.Epoch)
+			return t.writeLabeled(ctx, LabelCommit, append(batch, last))
 		}
-		batch = append(batch, consul.CheckIndex(t.keys.Control(), t.control))
-		if err := t.do(ctx, LabelGoals, batch); err != nil {
+		batch = append(batch, consul.CheckIndex(t.keys.Control(), t.controlIndex))
+		if err := t.writeLabeled(ctx, LabelGoals, batch); err != nil {
 			return err
 		}
 	}
@@ -184,7 +184,7 @@ func (t *term) goalOps(p plan.Plan) ([]consul.Op, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.events.tell(events)
+		t.events.logEvents(events)
 		ops = append(append(ops, told...), consul.Set(t.keys.Group(g.Name), b))
 	}
 	return ops, nil
@@ -201,10 +201,10 @@ func batches(ops []consul.Op) (out [][]consul.Op) {
 	return out
 }
 
-// makeKeys creates empty keys for the goal of each reporting node, the claim of each Sentinel group
+// createEmptyKeys creates empty keys for the goal of each reporting node, the claim of each Sentinel group
 // and the request prefix, if missing. A watch on a missing key would wake on every write to Consul
 // (hazard K4).
-func (t *term) makeKeys(ctx context.Context, entries []consul.Entry, w fleet.World, p plan.Plan) error {
+func (t *term) createEmptyKeys(ctx context.Context, entries []consul.Entry, w fleet.World, p plan.Plan) error {
 	there := map[string]bool{}
 	for _, e := range entries {
 		there[e.Key] = true
@@ -229,5 +229,5 @@ func (t *term) makeKeys(ctx context.Context, entries []consul.Entry, w fleet.Wor
 	if len(ops) == 0 || w.Control == nil || p.Halt != "" {
 		return nil
 	}
-	return t.do(ctx, LabelKeys, ops)
+	return t.writeLabeled(ctx, LabelKeys, ops)
 }

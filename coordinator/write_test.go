@@ -39,7 +39,7 @@ func (s *scene) leads(do func(ctx context.Context, wr *writer) error) {
 	log.SetOutput(s.log)
 	clock := time.Unix(1000, 0)
 	wr := &writer{}
-	d := &daemon{name: "c1", fleet: "shop", keys: s.keys, client: s.client, key: key, log: log, random: rand.Reader, ids: ulid.Monotonic(rand.Reader, 0), mint: rand.Text,
+	d := &daemon{name: "c1", fleet: "shop", keys: s.keys, client: s.client, key: key, log: log, random: rand.Reader, ids: ulid.Monotonic(rand.Reader, 0), newUUID: rand.Text,
 		now: func() time.Time { clock = clock.Add(time.Second); return clock }}
 	d.effects = effect.New(func(_ context.Context, l effect.Label, at effect.Point) error {
 		if at == effect.Before {
@@ -52,8 +52,8 @@ func (s *scene) leads(do func(ctx context.Context, wr *writer) error) {
 		if err != nil {
 			return err
 		}
-		wr.term = d.begin(held)
-		wr.spec = spec.Index
+		wr.term = d.newTerm(held)
+		wr.specIndex = spec.Index
 		return do(ctx, wr)
 	})
 	if err != nil {
@@ -261,15 +261,15 @@ func TestWritesOfPhasesLeaveTheCommit(t *testing.T) {
 		if err := wr.write(ctx, w, plan.Plan{FleetID: "f", Epoch: 7, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 7}}}); err != nil {
 			return err
 		}
-		if wr.written == 0 || wr.written != wr.control || !wr.wroteAt.Equal(time.Unix(1002, 0)) {
-			t.Errorf("after two transactions: written %d at %s, control %d", wr.written, wr.wroteAt, wr.control)
+		if wr.writtenIndex == 0 || wr.writtenIndex != wr.controlIndex || !wr.wroteAt.Equal(time.Unix(1002, 0)) {
+			t.Errorf("after two transactions: written %d at %s, control %d", wr.writtenIndex, wr.wroteAt, wr.controlIndex)
 		}
-		before := wr.written
+		before := wr.writtenIndex
 		if err := wr.write(ctx, s.world(), plan.Plan{Update: []fleet.Group{{Format: fleet.Format, Name: "g", ID: "g", Phase: fleet.PhaseVerifying}}}); err != nil {
 			return err
 		}
-		if wr.written <= before {
-			t.Errorf("a write at index %d leaves %d as the last one", before, wr.written)
+		if wr.writtenIndex <= before {
+			t.Errorf("a write at index %d leaves %d as the last one", before, wr.writtenIndex)
 		}
 		return nil
 	})
@@ -309,7 +309,7 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 		s := newScene(t, 3)
 		s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(1, 3)}})
 		s.leads(func(ctx context.Context, wr *writer) error {
-			if _, err := wr.pass(ctx, s.entries()); err != nil {
+			if _, err := wr.reconcile(ctx, s.entries()); err != nil {
 				return err
 			}
 			if err := do(ctx, s, wr); !errors.Is(err, consul.ErrConflict) {
@@ -344,7 +344,7 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 			s.put(s.keys.Group("g0"), b)
 			read := s.entries()
 			s.server.Restore(saved)
-			_, err = wr.pass(ctx, read)
+			_, err = wr.reconcile(ctx, read)
 			return err
 		})
 	})
@@ -406,7 +406,7 @@ func TestWritesOfKeys(t *testing.T) {
 				entries = append(entries, consul.Entry{Key: s.keys.Goal(node)})
 			}
 			s.leads(func(ctx context.Context, wr *writer) error {
-				err := wr.makeKeys(ctx, entries, c.w, c.p)
+				err := wr.createEmptyKeys(ctx, entries, c.w, c.p)
 				if len(wr.labels) != c.writes {
 					t.Errorf("%d writes, want %d", len(wr.labels), c.writes)
 				}
@@ -423,7 +423,7 @@ func TestWritesOfKeys(t *testing.T) {
 		key = s.keys.Prefix() + key
 		s.put(key, []byte("theirs"))
 		s.leads(func(ctx context.Context, wr *writer) error {
-			if err := wr.makeKeys(ctx, nil, fleet.World{Control: control, Reports: reports(1)}, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
+			if err := wr.createEmptyKeys(ctx, nil, fleet.World{Control: control, Reports: reports(1)}, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
 				t.Errorf("the write: %v", err)
 			}
 			return nil
@@ -462,7 +462,7 @@ func TestWritesOfClaims(t *testing.T) {
 				entries = append(entries, consul.Entry{Key: s.keys.Claim(group)})
 			}
 			s.leads(func(ctx context.Context, wr *writer) error {
-				return wr.makeKeys(ctx, entries, fleet.World{Control: control, Groups: c.groups}, plan.Plan{})
+				return wr.createEmptyKeys(ctx, entries, fleet.World{Control: control, Groups: c.groups}, plan.Plan{})
 			})
 			made, err := s.client.List(t.Context(), s.keys.Claims())
 			if err != nil || len(made) != c.keys {
@@ -474,7 +474,7 @@ func TestWritesOfClaims(t *testing.T) {
 	s.put(s.keys.Claim("a"), []byte("theirs"))
 	s.leads(func(ctx context.Context, wr *writer) error {
 		w := fleet.World{Control: control, Groups: map[string]fleet.Group{"a": {Topology: fleet.Sentinel}}}
-		if err := wr.makeKeys(ctx, nil, w, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
+		if err := wr.createEmptyKeys(ctx, nil, w, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
 			t.Errorf("the write: %v", err)
 		}
 		return nil
@@ -501,7 +501,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 	s.put(s.keys.Request(r.ID), b)
 	s.leads(func(ctx context.Context, wr *writer) error {
 		for range 2 { // the second pass records what is left
-			if _, err := wr.pass(ctx, s.entries()); err != nil {
+			if _, err := wr.reconcile(ctx, s.entries()); err != nil {
 				return err
 			}
 		}

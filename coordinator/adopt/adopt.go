@@ -66,8 +66,8 @@ type Instance struct {
 	Shared bool `json:"shared,omitempty"`
 }
 
-// placed is an unmanaged instance with its node.
-type placed struct {
+// nodeInstance is an unmanaged instance with its node.
+type nodeInstance struct {
 	fleet.Foreign
 	node  string
 	alive bool
@@ -75,28 +75,28 @@ type placed struct {
 	ownKey bool
 }
 
-// watcher is a sentinel with its view of the group's master.
-type watcher struct {
-	placed
+// sentinelView is a sentinel with its view of the group's master.
+type sentinelView struct {
+	nodeInstance
 	fleet.ForeignMaster
 }
 
 type search struct {
 	ask       Ask
-	all       []placed
-	servers   []placed
-	sentinels []watcher
+	all       []nodeInstance
+	servers   []nodeInstance
+	sentinels []sentinelView
 	out       Finding
 }
 
 // Find locates the requested group in w's reports and checks whether it can be adopted.
 func Find(w fleet.World, ask Ask) Finding {
-	s := &search{ask: ask, all: foreigners(w), out: Finding{Group: ask.Group, Refused: []string{}, Warnings: []string{}, Instances: []Instance{}, Spec: fleet.GroupSpec{Nodes: []string{}}}}
-	s.taken(w)
-	if s.nobodyThere() {
+	s := &search{ask: ask, all: unmanagedInstances(w), out: Finding{Group: ask.Group, Refused: []string{}, Warnings: []string{}, Instances: []Instance{}, Spec: fleet.GroupSpec{Nodes: []string{}}}}
+	s.checkName(w)
+	if s.refuseIfNotFound() {
 		return s.out
 	}
-	if first, meant := s.clusterMeant(); meant {
+	if first, meant := s.selectedCluster(); meant {
 		s.cluster(w, first)
 		return s.out
 	}
@@ -105,10 +105,10 @@ func Find(w fleet.World, ask Ask) Finding {
 	}
 	s.findServers()
 	s.instances(w)
-	s.judgeSentinels()
-	s.judgeServers()
-	s.judgePasswords()
-	s.judgeSentinelPasswords()
+	s.checkSentinels()
+	s.checkServers()
+	s.checkPasswords()
+	s.checkSentinelPasswords()
 	s.spec(w)
 	return s.out
 }
@@ -123,19 +123,19 @@ func (s *search) warn(format string, args ...any) {
 	s.out.Warnings = append(s.out.Warnings, fmt.Sprintf(format, args...))
 }
 
-// foreigners returns all unmanaged instances, sorted by node and unit.
-func foreigners(w fleet.World) (out []placed) {
+// unmanagedInstances returns all unmanaged instances, sorted by node and unit.
+func unmanagedInstances(w fleet.World) (out []nodeInstance) {
 	for _, rec := range w.Reports {
 		for _, f := range rec.Report.Foreign {
-			out = append(out, placed{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey})
+			out = append(out, nodeInstance{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey})
 		}
 	}
-	slices.SortFunc(out, func(a, b placed) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.Unit, b.Unit)) })
+	slices.SortFunc(out, func(a, b nodeInstance) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.Unit, b.Unit)) })
 	return out
 }
 
-// taken refuses a group name that is in use or invalid.
-func (s *search) taken(w fleet.World) {
+// checkName refuses a group name that is in use or invalid.
+func (s *search) checkName(w fleet.World) {
 	if has(w, s.ask.Group) {
 		s.refuse("the fleet already has a group %q; adopt under another name or, if that group has never served, remove it first: "+
 			"redfleet group remove %s", s.ask.Group, s.ask.Group)
@@ -171,7 +171,7 @@ func (s *search) findSentinels() {
 		case 1:
 			s.ask.MasterName = known[0]
 		case 0:
-			if s.tellUnread(fleet.Addr{}, fleet.KindSentinel) {
+			if s.refuseUnreadable(fleet.Addr{}, fleet.KindSentinel) {
 				return
 			}
 			s.refuse("no agent reports a responding sentinel or a cluster instance; install redfleet on every node of the group and join them")
@@ -188,7 +188,7 @@ func (s *search) findSentinels() {
 		}
 		for _, m := range p.Sentinel.Masters {
 			if m.Name == s.ask.MasterName && (s.ask.Server == fleet.Addr{} || m.Addr == s.ask.Server || slices.Contains(m.Replicas, s.ask.Server)) {
-				s.sentinels = append(s.sentinels, watcher{p, m})
+				s.sentinels = append(s.sentinels, sentinelView{p, m})
 			}
 		}
 	}
@@ -205,9 +205,9 @@ func (s *search) findServers() {
 		want = append(append(want, w.ForeignMaster.Addr), w.Replicas...)
 	}
 	for _, addr := range unique(want) {
-		i := slices.IndexFunc(s.all, func(p placed) bool { return p.Kind == fleet.KindRedis && p.Addr == addr })
+		i := slices.IndexFunc(s.all, func(p nodeInstance) bool { return p.Kind == fleet.KindRedis && p.Addr == addr })
 		if i < 0 {
-			if s.tellUnread(addr, fleet.KindRedis) {
+			if s.refuseUnreadable(addr, fleet.KindRedis) {
 				continue
 			}
 			s.refuse("the sentinels list a server at %s that no agent reports: join that node, or set its agent to that address; if the "+
@@ -218,9 +218,9 @@ func (s *search) findServers() {
 	}
 }
 
-// tellUnread adds refusals for units that an agent could not inspect and that may be at addr; such
+// refuseUnreadable adds refusals for units that an agent could not inspect and that may be at addr; such
 // units often lack an address. A zero addr matches all. It reports whether any matched.
-func (s *search) tellUnread(addr fleet.Addr, kind fleet.Kind) (told bool) {
+func (s *search) refuseUnreadable(addr fleet.Addr, kind fleet.Kind) (told bool) {
 	host := map[string]string{} // node name to its instances' host
 	for _, p := range s.all {
 		if p.Addr.Host != "" {
@@ -242,8 +242,8 @@ func (s *search) tellUnread(addr fleet.Addr, kind fleet.Kind) (told bool) {
 }
 
 func (s *search) instances(w fleet.World) {
-	shared, alias := s.shared(), s.alias()
-	add := func(p placed) {
+	shared, alias := s.hasSharedSentinels(), s.alias()
+	add := func(p nodeInstance) {
 		i := Instance{Node: p.node, Kind: p.Kind, Addr: p.Addr, Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Engine: p.Engine, Version: p.Version, Socket: p.Socket.Path}
 		mark := fleet.AdoptedInstance{Node: p.node, Kind: p.Kind, Addr: p.Addr, From: fleet.Origin{Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Socket: p.Socket}}
 		if p.Redis != nil {
@@ -260,7 +260,7 @@ func (s *search) instances(w fleet.World) {
 		s.out.Instances = append(s.out.Instances, i)
 		if !i.Shared {
 			s.out.Adoption.Instances = append(s.out.Adoption.Instances, mark)
-			s.judgeProgram(p, w.Reports[p.node].Report.Engines)
+			s.checkBinary(p, w.Reports[p.node].Report.Engines)
 		}
 		for _, why := range p.Refused {
 			s.refuse("%s on %s: %s", p.Unit, p.node, why)
@@ -276,8 +276,8 @@ func (s *search) instances(w fleet.World) {
 		add(p)
 	}
 	for _, sentinel := range s.sentinels {
-		if add(sentinel.placed); shared {
-			s.share(sentinel)
+		if add(sentinel.nodeInstance); shared {
+			s.addSharedSentinel(sentinel)
 		}
 	}
 }

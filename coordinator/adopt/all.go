@@ -33,8 +33,8 @@ func All(w fleet.World, ask Ask) Survey {
 			placed[i.Addr] = true
 		}
 	}
-	all, names := foreigners(w), map[string]bool{}
-	for _, one := range slices.Concat(watched(all), clustered(all)) {
+	all, names := unmanagedInstances(w), map[string]bool{}
+	for _, one := range slices.Concat(monitoredMasters(all), clusterInstances(all)) {
 		if placed[one.Server] {
 			continue
 		}
@@ -71,16 +71,16 @@ func Marked(w fleet.World) map[string]fleet.Adoption {
 	return out
 }
 
-// watched returns an Ask for each monitored master.
-func watched(all []placed) (out []Ask) {
+// monitoredMasters returns an Ask for each monitored master.
+func monitoredMasters(all []nodeInstance) (out []Ask) {
 	for _, m := range masters(all) {
 		out = append(out, Ask{Group: m.Name, MasterName: m.Name, Server: m.Addr})
 	}
 	return out
 }
 
-// clustered returns an Ask for each cluster instance.
-func clustered(all []placed) (out []Ask) {
+// clusterInstances returns an Ask for each cluster instance.
+func clusterInstances(all []nodeInstance) (out []Ask) {
 	for _, p := range members(all) {
 		out = append(out, Ask{Group: "cluster", Server: p.Addr})
 	}
@@ -88,7 +88,7 @@ func clustered(all []placed) (out []Ask) {
 }
 
 // masters returns every sentinel's masters, sorted by port and name.
-func masters(all []placed) (out []fleet.ForeignMaster) {
+func masters(all []nodeInstance) (out []fleet.ForeignMaster) {
 	for _, p := range all {
 		if p.Sentinel != nil {
 			out = append(out, p.Sentinel.Masters...)

@@ -213,7 +213,7 @@ func TestClients(t *testing.T) {
 // assigns the same sentinel ports.
 func TestOrderOfMasters(t *testing.T) {
 	s := &fleet.ForeignSentinel{Masters: []fleet.ForeignMaster{{Name: "b"}, {Name: "a"}}}
-	if got := masters([]placed{{Foreign: fleet.Foreign{Sentinel: s}}}); got[0].Name != "a" {
+	if got := masters([]nodeInstance{{Foreign: fleet.Foreign{Sentinel: s}}}); got[0].Name != "a" {
 		t.Errorf("%+v", got)
 	}
 }

@@ -9,74 +9,74 @@ import (
 )
 
 // members returns the cluster instances in all.
-func members(all []placed) []placed {
-	return slices.DeleteFunc(slices.Clone(all), func(p placed) bool { return p.Redis == nil || p.Redis.Cluster == nil })
+func members(all []nodeInstance) []nodeInstance {
+	return slices.DeleteFunc(slices.Clone(all), func(p nodeInstance) bool { return p.Redis == nil || p.Redis.Cluster == nil })
 }
 
-// clusterMeant returns an instance of the requested cluster: the named server, or any instance if
+// selectedCluster returns an instance of the requested cluster: the named server, or any instance if
 // no sentinel monitors a master.
-func (s *search) clusterMeant() (placed, bool) {
+func (s *search) selectedCluster() (nodeInstance, bool) {
 	for _, p := range members(s.all) {
 		if s.ask.MasterName == "" && (p.Addr == s.ask.Server || s.ask.Server == fleet.Addr{} && len(masters(s.all)) == 0) {
 			return p, true
 		}
 	}
-	return placed{}, false
+	return nodeInstance{}, false
 }
 
-// nobodyThere refuses, and returns true, if the group is selected only by an unknown server.
-func (s *search) nobodyThere() bool {
+// refuseIfNotFound refuses, and returns true, if the group is selected only by an unknown server.
+func (s *search) refuseIfNotFound() bool {
 	at := s.ask.Server
-	if s.ask.MasterName != "" || at == (fleet.Addr{}) || slices.ContainsFunc(s.all, func(p placed) bool { return p.Addr == at && p.Redis != nil }) {
+	if s.ask.MasterName != "" || at == (fleet.Addr{}) || slices.ContainsFunc(s.all, func(p nodeInstance) bool { return p.Addr == at && p.Redis != nil }) {
 		return false
 	}
-	if !s.tellUnread(at, fleet.KindRedis) {
+	if !s.refuseUnreadable(at, fleet.KindRedis) {
 		s.refuse("no agent reports a server at %s: join that node, and specify the server by its agent's address", at)
 	}
 	return true
 }
 
 // cluster checks the cluster that first belongs to.
-func (s *search) cluster(w fleet.World, first placed) {
+func (s *search) cluster(w fleet.World, first nodeInstance) {
 	s.out.Spec.Topology = fleet.Cluster
 	s.findMembers(first)
 	if s.ask.Server == (fleet.Addr{}) && len(s.servers) < len(members(s.all)) {
 		s.refuse("the nodes run more than one cluster; choose one by any of its servers, as in --server %s, or adopt them all with --all", first.Addr)
 	}
 	s.instances(w)
-	s.judgePasswords()
+	s.checkPasswords()
 	for _, p := range s.servers {
-		s.judgeMember(p, first)
-		s.judgeView(p, first)
+		s.checkMember(p, first)
+		s.checkView(p, first)
 	}
-	if s.lay(); len(s.out.Refused) == 0 {
+	if s.buildLayout(); len(s.out.Refused) == 0 {
 		s.clusterSpec(w, first)
 	}
 }
 
 // findMembers collects first and the instances that it knows or that know it.
-func (s *search) findMembers(first placed) {
+func (s *search) findMembers(first nodeInstance) {
 	for _, p := range members(s.all) {
 		if p.Addr == first.Addr || knows(first, p) || knows(p, first) {
 			s.servers = append(s.servers, p)
 		}
 	}
-	slices.SortFunc(s.servers, func(a, b placed) int { return cmp.Or(cmp.Compare(a.node, b.node), a.Addr.Port-b.Addr.Port) })
+	slices.SortFunc(s.servers, func(a, b nodeInstance) int { return cmp.Or(cmp.Compare(a.node, b.node), a.Addr.Port-b.Addr.Port) })
 }
 
-func knows(p, other placed) bool {
+func knows(p, other nodeInstance) bool {
 	return slices.ContainsFunc(p.Redis.Cluster.Peers, func(peer fleet.ForeignPeer) bool { return peer.ID == other.Redis.Cluster.ID })
 }
 
-func (s *search) member(id string) (placed, bool) {
-	if i := slices.IndexFunc(s.servers, func(p placed) bool { return p.Redis.Cluster.ID == id }); i >= 0 {
+func (s *search) member(id string) (nodeInstance, bool) {
+	if i := slices.IndexFunc(s.servers, func(p nodeInstance) bool { return p.Redis.Cluster.ID == id }); i >= 0 {
 		return s.servers[i], true
 	}
-	return placed{}, false
+	return nodeInstance{}, false
 }
 
-// judgeMember checks that p matches first, is serving and belongs to a shard.
-func (s *search) judgeMember(p, first placed) {
+// checkMember checks that p matches first, is serving and belongs to a shard.
+func (s *search) checkMember(p, first nodeInstance) {
 	c, who := p.Redis.Cluster, p.Unit+" on "+p.node
 	master, _ := s.member(c.Follows)
 	switch {
@@ -99,12 +99,12 @@ func (s *search) judgeMember(p, first placed) {
 	}
 }
 
-// judgeView checks that p knows exactly the other members, at their reported addresses, and agrees
+// checkView checks that p knows exactly the other members, at their reported addresses, and agrees
 // on slot ownership.
-func (s *search) judgeView(p, first placed) {
+func (s *search) checkView(p, first nodeInstance) {
 	for _, peer := range p.Redis.Cluster.Peers {
 		switch other, found := s.member(peer.ID); {
-		case !found && s.tellUnread(peer.Addr, fleet.KindRedis):
+		case !found && s.refuseUnreadable(peer.Addr, fleet.KindRedis):
 		case !found:
 			s.refuse("the cluster has an instance at %s that no agent reports: join that node, or upgrade its agent; if the instance no "+
 				"longer exists, send CLUSTER FORGET %s to all others", peer.Addr, peer.ID)
@@ -124,11 +124,11 @@ func (s *search) judgeView(p, first placed) {
 	}
 }
 
-// lay builds the layout with one shard per master, in slot order.
-func (s *search) lay() {
+// buildLayout builds the layout with one shard per master, in slot order.
+func (s *search) buildLayout() {
 	l, rest := &fleet.Layout{}, fleet.AllSlots()
-	owners := slices.DeleteFunc(slices.Clone(s.servers), func(p placed) bool { return len(p.Redis.Cluster.Slots) == 0 })
-	slices.SortFunc(owners, func(a, b placed) int { return a.Redis.Cluster.Slots[0].First - b.Redis.Cluster.Slots[0].First })
+	owners := slices.DeleteFunc(slices.Clone(s.servers), func(p nodeInstance) bool { return len(p.Redis.Cluster.Slots) == 0 })
+	slices.SortFunc(owners, func(a, b nodeInstance) int { return a.Redis.Cluster.Slots[0].First - b.Redis.Cluster.Slots[0].First })
 	for n, master := range owners {
 		shard := fleet.Shard{Number: n + 1, Begins: master.Redis.Cluster.Slots, Seats: []fleet.Seat{seatOf(master)}}
 		for _, p := range s.servers {
@@ -153,12 +153,12 @@ func (s *search) lay() {
 	s.out.Layout = l
 }
 
-func seatOf(p placed) fleet.Seat {
+func seatOf(p nodeInstance) fleet.Seat {
 	return fleet.Seat{Node: p.node, Port: p.Addr.Port, ID: p.Redis.Cluster.ID}
 }
 
 // clusterSpec derives the spec, using the lowest port and the smallest replica count.
-func (s *search) clusterSpec(w fleet.World, first placed) {
+func (s *search) clusterSpec(w fleet.World, first nodeInstance) {
 	l := s.out.Layout
 	bySize := func(a, b fleet.Shard) int { return len(a.Seats) - len(b.Seats) }
 	l.Nodes, l.Replicas = l.Seated(), len(slices.MinFunc(l.Shards, bySize).Seats)-1

@@ -39,7 +39,7 @@ func drop(w fleet.World, node string, i int, forgotten bool) {
 	id, r := unitOf(w, node, i).Redis.Cluster.ID, w.Reports[node]
 	r.Report.Foreign = slices.Delete(r.Report.Foreign, i, i+1)
 	w.Reports[node] = r
-	for _, p := range foreigners(w) {
+	for _, p := range unmanagedInstances(w) {
 		p.Redis.Cluster.Peers = slices.DeleteFunc(p.Redis.Cluster.Peers, func(peer fleet.ForeignPeer) bool { return forgotten && peer.ID == id })
 	}
 }
@@ -101,7 +101,7 @@ func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
 		"refused: slots 0 have no owner: run redis-cli --cluster fix": func(w fleet.World) { says(w, 0).Slots[0].First++ },
 		"refused: redis-server@7000.service on n2 has no password":    func(w fleet.World) { unitOf(w, "n2", 0).Password = "" },
 		"refused: the resulting spec is invalid": func(w fleet.World) {
-			for _, p := range foreigners(w) {
+			for _, p := range unmanagedInstances(w) {
 				p.Redis.Cluster.NodeTimeout = 1
 			}
 		},

@@ -10,12 +10,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// judgeSentinels checks that the sentinels agree on the master and settings, and know each other.
-func (s *search) judgeSentinels() {
+// checkSentinels checks that the sentinels agree on the master and settings, and know each other.
+func (s *search) checkSentinels() {
 	first := s.sentinels[0]
 	var addrs []fleet.Addr
 	for _, w := range s.sentinels {
-		addrs = append(addrs, w.placed.Addr)
+		addrs = append(addrs, w.nodeInstance.Addr)
 		if w.ForeignMaster.Addr != first.ForeignMaster.Addr {
 			s.refuse("the sentinel on %s names %s as the master, but the sentinel on %s names %s; wait until they agree", w.node, w.ForeignMaster.Addr, first.node, first.ForeignMaster.Addr)
 		}
@@ -26,7 +26,7 @@ func (s *search) judgeSentinels() {
 			s.refuse("the sentinels' settings differ: %s has %s, but %s has %s; make them the same with SENTINEL SET %s", first.node, a, w.node, b, s.ask.MasterName)
 		}
 	}
-	s.judgePeers(addrs)
+	s.checkPeers(addrs)
 	s.onePort("sentinels", addrs)
 	switch n := len(s.sentinels); {
 	case n < 3:
@@ -36,17 +36,17 @@ func (s *search) judgeSentinels() {
 	}
 }
 
-// judgePeers checks that each sentinel lists exactly the others.
-func (s *search) judgePeers(addrs []fleet.Addr) {
+// checkPeers checks that each sentinel lists exactly the others.
+func (s *search) checkPeers(addrs []fleet.Addr) {
 	for _, w := range s.sentinels {
 		for _, p := range w.Peers {
-			if !slices.Contains(addrs, p) && !s.tellUnread(p, fleet.KindSentinel) {
+			if !slices.Contains(addrs, p) && !s.refuseUnreadable(p, fleet.KindSentinel) {
 				s.refuse("the sentinel on %s lists a peer at %s that no agent reports: join that node, set its agent to that address, "+
 					"or make the sentinels forget the peer", w.node, p)
 			}
 		}
 		for _, a := range addrs {
-			if a != w.placed.Addr && !slices.Contains(w.Peers, a) {
+			if a != w.nodeInstance.Addr && !slices.Contains(w.Peers, a) {
 				s.refuse("the sentinel on %s does not know the sentinel at %s", w.node, a)
 			}
 		}
@@ -54,7 +54,7 @@ func (s *search) judgePeers(addrs []fleet.Addr) {
 }
 
 // settingsOf formats a sentinel's monitor settings.
-func settingsOf(w watcher) string {
+func settingsOf(w sentinelView) string {
 	return strings.Join([]string{
 		"quorum " + strconv.Itoa(w.Quorum), "down-after " + w.DownAfter.String(),
 		"failover-timeout " + w.FailoverTimeout.String(), "parallel-syncs " + strconv.Itoa(w.ParallelSyncs),
@@ -71,9 +71,9 @@ func (s *search) onePort(what string, addrs []fleet.Addr) {
 	}
 }
 
-// judgeServers requires one master, named by the sentinels, with connected replicas and one
+// checkServers requires one master, named by the sentinels, with connected replicas and one
 // replication ID. It warns of mixed versions.
-func (s *search) judgeServers() {
+func (s *search) checkServers() {
 	master := s.sentinels[0].ForeignMaster.Addr
 	var addrs []fleet.Addr
 	versions, lineages := map[string]bool{}, map[string]bool{}
@@ -109,9 +109,9 @@ func (s *search) judgeServers() {
 	s.onePort("servers", addrs)
 }
 
-// judgePasswords checks that all servers use one password.
-func (s *search) judgePasswords() {
-	want := s.given()
+// checkPasswords checks that all servers use one password.
+func (s *search) checkPasswords() {
+	want := s.suppliedDigest()
 	for _, p := range s.servers {
 		if p.Redis == nil {
 			continue
@@ -137,9 +137,9 @@ func (s *search) judgePasswords() {
 	s.out.Password = want
 }
 
-// judgeSentinelPasswords checks that the sentinels authenticate with the servers' password, and
+// checkSentinelPasswords checks that the sentinels authenticate with the servers' password, and
 // require that password or none.
-func (s *search) judgeSentinelPasswords() {
+func (s *search) checkSentinelPasswords() {
 	want := s.out.Password
 	open := s.sentinels[0].Password == ""
 	for _, w := range s.sentinels {
@@ -158,8 +158,8 @@ func (s *search) judgeSentinelPasswords() {
 	}
 }
 
-// given returns the supplied password digest that a server uses, or else the first.
-func (s *search) given() string {
+// suppliedDigest returns the supplied password digest that a server uses, or else the first.
+func (s *search) suppliedDigest() string {
 	for _, p := range s.servers {
 		if slices.Contains(s.ask.Passwords, p.Password) {
 			return p.Password
@@ -174,7 +174,7 @@ func (s *search) spec(w fleet.World) {
 	g := fleet.GroupSpec{
 		Name: s.ask.Group, Topology: fleet.Sentinel, Engine: fleet.EngineRedis,
 		Sentinel: fleet.SentinelSpec{
-			Port: first.placed.Addr.Port, MasterName: s.ask.MasterName, Quorum: first.Quorum, DownAfter: first.DownAfter,
+			Port: first.nodeInstance.Addr.Port, MasterName: s.ask.MasterName, Quorum: first.Quorum, DownAfter: first.DownAfter,
 			FailoverTimeout: first.FailoverTimeout, ParallelSyncs: first.ParallelSyncs, Announce: fleet.AnnounceAddress,
 			Open: first.Password == "",
 		},
@@ -185,12 +185,12 @@ func (s *search) spec(w fleet.World) {
 	for _, p := range s.sentinels {
 		g.Sentinel.Nodes = append(g.Sentinel.Nodes, p.node)
 	}
-	if s.shared() {
+	if s.hasSharedSentinels() {
 		g.Sentinel.Port = s.ownPort(w)
 	}
 	slices.Sort(g.Nodes)
 	slices.Sort(g.Sentinel.Nodes)
-	if twice(g.Nodes) || twice(g.Sentinel.Nodes) {
+	if duplicates(g.Nodes) || duplicates(g.Sentinel.Nodes) {
 		s.refuse("two servers or two sentinels of the group run on one node; redfleet supports one of each per node")
 	}
 	g.Config = s.config()
@@ -246,4 +246,6 @@ func (s *search) config() fleet.Directives {
 	return out
 }
 
-func twice(sorted []string) bool { return len(slices.Compact(slices.Clone(sorted))) != len(sorted) }
+func duplicates(sorted []string) bool {
+	return len(slices.Compact(slices.Clone(sorted))) != len(sorted)
+}

@@ -9,19 +9,19 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// shared reports whether any of the group's sentinels monitors another master. If so, all stay
+// hasSharedSentinels reports whether any of the group's sentinels monitors another master. If so, all stay
 // unmanaged and the group gets its own.
-func (s *search) shared() bool {
-	return slices.ContainsFunc(s.sentinels, func(w watcher) bool { return max(w.Sentinel.Watches, len(w.Sentinel.Masters)) > 1 })
+func (s *search) hasSharedSentinels() bool {
+	return slices.ContainsFunc(s.sentinels, func(w sentinelView) bool { return max(w.Sentinel.Watches, len(w.Sentinel.Masters)) > 1 })
 }
 
-// share records a shared sentinel that the group will leave.
-func (s *search) share(w watcher) {
+// addSharedSentinel records a shared sentinel that the group will leave.
+func (s *search) addSharedSentinel(w sentinelView) {
 	if s.out.Adoption.Shared == nil {
 		s.out.Adoption.Shared = &fleet.Shared{}
 	}
 	marks := s.out.Adoption.Shared
-	marks.Sentinels = append(marks.Sentinels, fleet.Member{Node: w.node, Addr: w.placed.Addr, ID: w.Sentinel.MyID})
+	marks.Sentinels = append(marks.Sentinels, fleet.Member{Node: w.node, Addr: w.nodeInstance.Addr, ID: w.Sentinel.MyID})
 	if w.Sentinel.Watches == 0 {
 		s.refuse("the sentinels monitor several masters, and the agent on %s is too old to adopt a group from shared sentinels: upgrade it", w.node)
 	}
@@ -38,7 +38,7 @@ func (s *search) ownPort(w fleet.World) int {
 			taken[g.Port], taken[g.Sentinel.Port] = true, true
 		}
 	}
-	port := cmp.Or(s.ask.SentinelPort, s.sentinels[0].placed.Addr.Port)
+	port := cmp.Or(s.ask.SentinelPort, s.sentinels[0].nodeInstance.Addr.Port)
 	for taken[port] {
 		port++
 	}
@@ -59,13 +59,13 @@ func (s *search) alias() (name string) {
 	return name
 }
 
-// judgeProgram checks that the agent's engine, which runs p after the takeover, can read p's data.
-func (s *search) judgeProgram(p placed, engines []fleet.EngineReport) {
+// checkBinary checks that the agent's engine, which runs p after the takeover, can read p's data.
+func (s *search) checkBinary(p nodeInstance, engines []fleet.EngineReport) {
 	if p.Program == "" {
 		return
 	}
 	i := slices.IndexFunc(engines, func(e fleet.EngineReport) bool { return e.Name == p.Engine && e.Problem == "" })
-	if i < 0 || slices.Compare(release(engines[i].Version), release(p.Version)) < 0 {
+	if i < 0 || slices.Compare(releaseSeries(engines[i].Version), releaseSeries(p.Version)) < 0 {
 		s.refuse("%s on %s runs %s %s, but the agent has no engine of that version or newer: set %s_server = %q in its agent.toml",
 			p.Unit, p.node, p.Engine, p.Version, p.Engine, p.Program)
 	} else if engines[i].Version != p.Version {
@@ -74,8 +74,8 @@ func (s *search) judgeProgram(p placed, engines []fleet.EngineReport) {
 	}
 }
 
-// release returns the major and minor version, which determine the data format.
-func release(version string) []int {
+// releaseSeries returns the major and minor version, which determine the data format.
+func releaseSeries(version string) []int {
 	var major, minor int
 	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
 	return []int{major, minor}

@@ -42,9 +42,9 @@ func (v *view) origin(m *member) *fleet.AdoptedInstance {
 	return v.rec.Adopted.Instance(m.node, m.kind)
 }
 
-// notTakenUp returns the nodes whose agents have not applied their new goal and still report an
+// nodesWithoutNewGoal returns the nodes whose agents have not applied their new goal and still report an
 // adopted instance as unmanaged. It returns nil unless all instances are known to be running.
-func (v *view) notTakenUp() (nodes []string) {
+func (v *view) nodesWithoutNewGoal() (nodes []string) {
 	if v.rec.Adopted == nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (v *view) notTakenUp() (nodes []string) {
 		}
 		switch {
 		case m.up:
-		case m.inst == nil && m.heard() && v.origin(m) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):
+		case m.inst == nil && m.agentOnline() && v.origin(m) != nil && slices.ContainsFunc(m.rec.Report.Foreign, answers):
 			nodes = append(nodes, m.node)
 		default:
 			return nil

@@ -64,7 +64,7 @@ func TestStanding(t *testing.T) {
 		}
 		g := spec
 		g.Topology = tt.topology
-		g = standing(w, g)
+		g = withActualMembers(w, g)
 		if d := cmp.Diff(tt.want, seen{g.Nodes, g.Sentinel.Nodes, g.Sentinel.Quorum}); d != "" {
 			t.Errorf("%s: (-want +seen)\n%s", name, d)
 		}

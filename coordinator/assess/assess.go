@@ -30,7 +30,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 		Replicas:  v.replicas(),
 		Sentinels: v.sentinelList(),
 		Quorum:    v.quorum(),
-		Unheard:   v.unheardNodes(),
+		Unheard:   v.nodesInUnknownState(),
 		Drained:   w.DrainedIn(g.Name),
 		Site:      v.siteStatus(),
 		Checks:    checks,
@@ -82,5 +82,5 @@ func specOf(w fleet.World, name string) (fleet.GroupSpec, bool) {
 	}
 	spec := w.Spec.Spec.WithDefaults()
 	g, ok := spec.Group(name)
-	return standing(w, g), ok
+	return withActualMembers(w, g), ok
 }

@@ -17,17 +17,17 @@ const CheckCertificates = "certificates"
 
 // Expiry warning periods for manually renewed certificates.
 const (
-	authoritySoon = 30 * 24 * time.Hour
-	clientSoon    = 7 * 24 * time.Hour
+	caExpiryWarning     = 30 * 24 * time.Hour
+	clientExpiryWarning = 7 * 24 * time.Hour
 )
 
 func (v *view) certified() bool {
 	return v.rec != nil && v.rec.Certified != nil && v.rec.TLS.Certified()
 }
 
-// showing returns the instances that report a certificate and are not known to be down. This
+// certificateReporters returns the instances that report a certificate and are not known to be down. This
 // includes instances that are not up because their agent rejects the certificate.
-func (v *view) showing() []*member {
+func (v *view) certificateReporters() []*member {
 	return slices.DeleteFunc(slices.Concat(v.servers, v.sentinels), func(m *member) bool {
 		return m.inst == nil || m.inst.Certificate == nil || m.gone != ""
 	})
@@ -41,7 +41,7 @@ func (v *view) withCertificates(checks []health.Check) []health.Check {
 }
 
 func (v *view) checkCertificates(f *health.Finding) {
-	showing := v.showing()
+	showing := v.certificateReporters()
 	f.Want, f.Seen = "every instance has a certificate that the group accepts", "valid on "+health.Count(len(showing), "instance")
 	for _, m := range showing {
 		switch c, of := m.inst.Certificate, fmt.Sprintf("the certificate of %s on %s ", m.id, m.node); {
@@ -67,17 +67,17 @@ func (v *view) certificates() (all []fleet.CertificateStatus) {
 		all = append(all, fleet.CertificateStatus{Of: of, Name: name, Ends: ends, Soon: ends.Sub(v.w.Now) < soon})
 	}
 	c := v.rec.Certified
-	for _, m := range v.showing() {
+	for _, m := range v.certificateReporters() {
 		life := c.Life
 		if m.kind == fleet.KindSentinel {
 			life = fleet.MostCertificateLife
 		}
 		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, life.Std()/2) // renewal is due with two thirds left
 	}
-	add(fleet.OfAuthority, c.Authority, c.Ends, authoritySoon)
+	add(fleet.OfAuthority, c.Authority, c.Ends, caExpiryWarning)
 	for _, name := range slices.Sorted(maps.Keys(c.Clients)) {
 		if ends := c.Clients[name]; ends.After(v.w.Now) {
-			add(fleet.OfClient, name, ends, clientSoon)
+			add(fleet.OfClient, name, ends, clientExpiryWarning)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b fleet.CertificateStatus) int { return a.Ends.Compare(b.Ends) })

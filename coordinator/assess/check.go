@@ -67,17 +67,17 @@ const (
 	CheckSpread = "spread"
 )
 
-// test is a topology-independent check. Checks consider only instances that are up, so that a
+// checkDef is a topology-independent check. Checks consider only instances that are up, so that a
 // failed instance is reported once, by "instances".
-type test struct {
+type checkDef struct {
 	name string
-	look func(v *view, f *finding)
+	run  func(v *view, f *finding)
 	// The check fails unless an instance of this kind is up.
 	needs fleet.Kind
 }
 
-func tests() []test {
-	return []test{
+func commonChecks() []checkDef {
+	return []checkDef{
 		{CheckReports, (*view).checkReports, ""},
 		{CheckInstances, (*view).checkInstances, fleet.KindRedis},
 		{CheckRoles, (*view).checkRoles, fleet.KindRedis},
@@ -100,7 +100,7 @@ func tests() []test {
 // checksOf returns a topology's checks in order.
 func checksOf(name fleet.Topology) []health.Check {
 	var common []health.Check
-	for _, t := range tests() {
+	for _, t := range commonChecks() {
 		common = append(common, health.Check{Name: t.name, Needs: t.needs})
 	}
 	return topology.Of(name).Checks(common)
@@ -123,34 +123,34 @@ func (v *view) check() []fleet.Check {
 			continue
 		}
 		f := &finding{now: v.w.Now}
-		v.look(c, f)
-		v.lookedAtNothing(c.Needs, f)
-		v.notKnown(c.Needs, f)
+		v.runCheck(c, f)
+		v.failIfNoInstances(c.Needs, f)
+		v.markUnknown(c.Needs, f)
 		out = append(out, f.check(c.Name, v.g.Name))
 	}
 	return out
 }
 
-func (v *view) look(c health.Check, f *finding) {
-	if len(v.shards) > 0 && ofShard(c.Name) {
-		v.lookAtShards(c, f)
+func (v *view) runCheck(c health.Check, f *finding) {
+	if len(v.shards) > 0 && isShardCheck(c.Name) {
+		v.checkShards(c, f)
 		return
 	}
 	if c.Look == nil {
-		all := tests()
-		all[slices.IndexFunc(all, func(t test) bool { return t.name == c.Name })].look(v, f)
+		all := commonChecks()
+		all[slices.IndexFunc(all, func(t checkDef) bool { return t.name == c.Name })].run(v, f)
 		return
 	}
 	var own health.Finding
 	c.Look(v.now, &own)
 	f.want, f.seen, f.bad = own.Want, own.Seen, own.Bad
 	for _, i := range own.Rests {
-		f.rest(v.memberOf(i))
+		f.relyOn(v.memberOf(i))
 	}
 }
 
-// lookedAtNothing fails a check if no instance of the required kind is up.
-func (v *view) lookedAtNothing(needs fleet.Kind, f *finding) {
+// failIfNoInstances fails a check if no instance of the required kind is up.
+func (v *view) failIfNoInstances(needs fleet.Kind, f *finding) {
 	switch {
 	case len(f.bad) > 0:
 	case needs == fleet.KindRedis && len(live(v.servers)) == 0:
@@ -171,12 +171,12 @@ type finding struct {
 	seen, want string
 }
 
-// rest records that the check relies on the members' reports.
-func (f *finding) rest(members ...*member) {
+// relyOn records that the check relies on the members' reports.
+func (f *finding) relyOn(members ...*member) {
 	for _, m := range members {
 		if m.found && m.rec.Problem == "" {
 			f.oldest = max(f.oldest, f.now.Sub(m.at))
-			if was := fmt.Sprintf("%s last reported %s ago", m.node, span(f.now.Sub(m.at))); !m.heard() && !slices.Contains(f.past, was) {
+			if was := fmt.Sprintf("%s last reported %s ago", m.node, formatSeconds(f.now.Sub(m.at))); !m.agentOnline() && !slices.Contains(f.past, was) {
 				f.past = append(f.past, was)
 			}
 		}

@@ -22,8 +22,8 @@ func (v *view) checkSpread(f *finding) {
 		f.fail("no server is master")
 		return
 	}
-	copies := filter(live(v.servers), v.canGoOn)
-	f.rest(live(v.servers)...)
+	copies := filter(live(v.servers), v.canServeAsMaster)
+	f.relyOn(live(v.servers)...)
 	zones := v.zonesOf(copies)
 	f.seen = "in zones " + health.List(zones)
 	if len(zones) > 1 || len(copies) == 0 {
@@ -34,8 +34,8 @@ func (v *view) checkSpread(f *finding) {
 		health.List(zones), health.List(nodesOf(copies)), health.List(nodesOf(elsewhere))))
 }
 
-// canGoOn reports whether m is the master or a promotable replica in sync with it.
-func (v *view) canGoOn(m *member) bool {
+// canServeAsMaster reports whether m is the master or a promotable replica in sync with it.
+func (v *view) canServeAsMaster(m *member) bool {
 	r := m.inst.Redis
 	return m == v.master || r.Role == fleet.RoleReplica && r.Master == v.master.addr && r.Link == "up" && r.ReplicaPriority > 0
 }

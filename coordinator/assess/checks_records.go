@@ -18,9 +18,9 @@ func (v *view) checkReports(f *finding) {
 		f.fail("Consul has no control record for the fleet")
 	}
 	for _, node := range v.nodes() {
-		here := v.on(node)
-		f.rest(here...)
-		if trouble := v.reportTrouble(here[0]); trouble != "" {
+		here := v.instancesOn(node)
+		f.relyOn(here...)
+		if trouble := v.reportProblem(here[0]); trouble != "" {
 			f.fail(node+":", trouble)
 			continue
 		}
@@ -33,8 +33,8 @@ func (v *view) checkReports(f *finding) {
 	}
 }
 
-// reportTrouble describes the problem with a node's report, if any.
-func (v *view) reportTrouble(m *member) string {
+// reportProblem describes the problem with a node's report, if any.
+func (v *view) reportProblem(m *member) string {
 	r := m.rec.Report
 	age := v.w.Now.Sub(r.At)
 	switch {
@@ -45,18 +45,18 @@ func (v *view) reportTrouble(m *member) string {
 	case !m.rec.Alive:
 		return "its agent is offline; the last report is " + ago(age)
 	case m.silence != "":
-		return m.agentGone() + "; the last report is " + ago(age)
+		return m.whyAgentOffline() + "; the last report is " + ago(age)
 	case r.Problem != "":
 		return r.Problem
 	case age > fleet.OldestReport:
 		return "its agent is connected, but its report is " + ago(age) + "; check the agent and the clocks"
 	case -age > fleet.ClockAhead:
-		return "its clock is " + span(-age) + " ahead of this host's"
+		return "its clock is " + formatSeconds(-age) + " ahead of this host's"
 	}
-	return v.fleetTrouble(r)
+	return v.fleetProblem(r)
 }
 
-func (v *view) fleetTrouble(r fleet.Report) string {
+func (v *view) fleetProblem(r fleet.Report) string {
 	control := v.w.Control
 	switch {
 	case control == nil:
@@ -77,31 +77,31 @@ func (v *view) checkInstances(f *finding) {
 	f.want = "every server and sentinel is running"
 	f.seen = fmt.Sprintf("%s running", health.Count(len(all), "instance"))
 	for _, m := range all {
-		f.rest(m)
+		f.relyOn(m)
 		switch {
-		case v.lostWhole(m):
-			if here := v.on(m.node); m == here[0] {
+		case v.nodeLostEntirely(m):
+			if here := v.instancesOn(m.node); m == here[0] {
 				f.fail(fmt.Sprintf("%s (%d instances) %s", m.node, len(here), m.whyDown()))
 			}
 		case !m.up:
 			f.fail(fmt.Sprintf("%s on %s %s", m.id, m.node, m.whyDown()))
 		case m.inst.Unit.Stopping:
-			f.fail(fmt.Sprintf("%s on %s is stopping but has not exited%s", m.id, m.node, because(m.whyNotEnded())))
+			f.fail(fmt.Sprintf("%s on %s is stopping but has not exited%s", m.id, m.node, reasonSuffix(m.whyNotStopped())))
 		case m.inst.Reason != "":
-			f.fail(fmt.Sprintf("%s on %s is running, but its agent is not managing it%s", m.id, m.node, because(m.inst.Reason)))
+			f.fail(fmt.Sprintf("%s on %s is running, but its agent is not managing it%s", m.id, m.node, reasonSuffix(m.inst.Reason)))
 		}
 	}
 }
 
-// whyNotEnded explains a stalled shutdown: Redis refuses to exit while it cannot persist its data
+// whyNotStopped explains a stalled shutdown: Redis refuses to exit while it cannot persist its data
 // (hazard D2).
-func (m *member) whyNotEnded() string {
+func (m *member) whyNotStopped() string {
 	r := m.inst.Redis
 	switch {
 	case r != nil && r.AOFError:
-		return "it cannot save its data: " + lookAtDisk
+		return "it cannot save its data: " + diskAdvice
 	case r != nil && r.SaveError:
-		return "it cannot save its data: " + lookAtSave
+		return "it cannot save its data: " + saveAdvice
 	}
 	return ""
 }
@@ -116,12 +116,12 @@ func (m *member) whyDown() string {
 	case m.inst == nil:
 		return "is missing from its agent's report"
 	case m.inst.State == fleet.Running:
-		return "is running but not responding" + because(m.inst.Reason)
+		return "is running but not responding" + reasonSuffix(m.inst.Reason)
 	}
-	return "is " + string(m.inst.State) + because(m.inst.Reason)
+	return "is " + string(m.inst.State) + reasonSuffix(m.inst.Reason)
 }
 
-func because(reason string) string {
+func reasonSuffix(reason string) string {
 	if reason == "" {
 		return ""
 	}
@@ -136,11 +136,11 @@ func (v *view) checkServices(f *finding) {
 	f.want = "every instance is registered once as " + v.g.Service + ", with its role as a tag and passing health checks"
 	all := slices.Concat(v.servers, v.sentinels)
 	f.seen = health.Count(len(all), "entry") + " correct"
-	f.rest(all...)
+	f.relyOn(all...)
 	entries := slices.DeleteFunc(slices.Clone(v.w.Services), func(e fleet.ServiceEntry) bool { return e.Service != v.g.Service })
 	for _, m := range all {
-		own := slices.DeleteFunc(slices.Clone(entries), func(e fleet.ServiceEntry) bool { return !m.meantBy(e.Addr) })
-		entries = slices.DeleteFunc(entries, func(e fleet.ServiceEntry) bool { return m.meantBy(e.Addr) })
+		own := slices.DeleteFunc(slices.Clone(entries), func(e fleet.ServiceEntry) bool { return !m.hasAddress(e.Addr) })
+		entries = slices.DeleteFunc(entries, func(e fleet.ServiceEntry) bool { return m.hasAddress(e.Addr) })
 		if m.up {
 			checkEntry(f, m, v.roleTag(m), own)
 		} else if slices.ContainsFunc(own, func(e fleet.ServiceEntry) bool { return e.Passing }) {
@@ -158,9 +158,9 @@ func (v *view) checkServices(f *finding) {
 	}
 }
 
-// meantBy reports whether a catalog address refers to m. The catalog may have the node's address
+// hasAddress reports whether a catalog address refers to m. The catalog may have the node's address
 // even if the group announces host names.
-func (m *member) meantBy(addr fleet.Addr) bool {
+func (m *member) hasAddress(addr fleet.Addr) bool {
 	return addr == m.addr || addr == (fleet.Addr{Host: m.rec.Report.Address, Port: m.addr.Port})
 }
 

@@ -18,12 +18,12 @@ const MaxLag = 16 << 20
 // announced address (hazard S11).
 func (v *view) checkRoles(f *finding) {
 	f.want = "one master, with all other servers as its replicas"
-	f.rest(live(v.servers)...)
+	f.relyOn(live(v.servers)...)
 	switch {
 	case len(v.claims) == 0:
 		f.fail("no server is master")
 	case len(v.claims) > 1:
-		f.fail(cmp.Or(v.outdatedRole(), v.twoMasters(), health.List(nodesOf(v.claims))+" each claim to be master"))
+		f.fail(cmp.Or(v.outdatedRole(), v.explainTwoMasters(), health.List(nodesOf(v.claims))+" each claim to be master"))
 	}
 	if v.master == nil {
 		return
@@ -48,7 +48,7 @@ func (v *view) checkLinks(f *finding) {
 	replicas := v.liveReplicas()
 	f.want = "every replica's link is up, and the master lists the replica as online"
 	f.seen = health.Count(len(replicas), "link") + " up"
-	f.rest(live(v.servers)...)
+	f.relyOn(live(v.servers)...)
 	for _, m := range replicas {
 		switch {
 		case m.inst.Redis.Link != "up":
@@ -68,9 +68,9 @@ func (v *view) checkOffsets(f *finding) {
 		f.fail("no master to measure the lag against")
 		return
 	}
-	f.rest(v.master)
+	f.relyOn(v.master)
 	for _, m := range v.liveReplicas() {
-		behind := v.behind(m)
+		behind := v.lagBytes(m)
 		most = max(most, behind)
 		if behind > MaxLag {
 			f.fail(m.node, "is", bytesText(behind), "behind")
@@ -89,8 +89,8 @@ func (v *view) checkOffsets(f *finding) {
 	}
 }
 
-// behind returns a replica's lag in bytes, or 0 if it is unknown or below 64 KiB.
-func (v *view) behind(m *member) int64 {
+// lagBytes returns a replica's lag in bytes, or 0 if it is unknown or below 64 KiB.
+func (v *view) lagBytes(m *member) int64 {
 	if v.master == nil {
 		return m.site().Behind
 	}
@@ -112,7 +112,7 @@ func (v *view) checkLineage(f *finding) {
 	f.want = "all servers have the same replication ID"
 	byID := map[string][]string{}
 	for _, m := range live(v.servers) {
-		f.rest(m)
+		f.relyOn(m)
 		id := m.inst.Redis.ReplID
 		byID[id] = append(byID[id], m.node)
 	}
@@ -131,7 +131,7 @@ func (v *view) checkConfigRewrite(f *finding) {
 	f.want = "CONFIG REWRITE succeeds on every server"
 	f.seen = "OK on " + health.Count(len(live(v.servers)), "server")
 	for _, m := range live(v.servers) {
-		f.rest(m)
+		f.relyOn(m)
 		if under := m.inst.Under; under != "" {
 			f.seen += "; not tested on " + m.node + ", which still runs under its pre-adoption unit"
 		}
@@ -152,7 +152,7 @@ func (v *view) checkCredentials(f *finding) {
 	all := slices.Concat(live(v.servers), live(v.sentinels))
 	f.seen = fmt.Sprintf("version %d on %s", version, health.Count(len(all), "instance"))
 	for _, m := range all {
-		f.rest(m)
+		f.relyOn(m)
 		if m.inst.SecretVersion < version && v.w.Rotates(v.g.Name) { // m still shares a password with its peers, and the rotation waits for it
 			f.seen = fmt.Sprintf("rotating to version %d on %s", version, health.Count(len(all), "instance"))
 			continue
@@ -189,7 +189,7 @@ func (v *view) checkPeerAuth(f *finding) {
 	f.want = "all servers accept each other's masterauth"
 	pairs := 0
 	for _, from := range live(v.servers) {
-		f.rest(from)
+		f.relyOn(from)
 		for _, to := range live(v.servers) {
 			if from == to {
 				continue
@@ -212,7 +212,7 @@ func (v *view) checkReadOnly(f *finding) {
 	f.want = "replica-read-only is set on every replica"
 	f.seen = health.Count(len(replicas), "replica") + " read-only"
 	for _, m := range replicas {
-		f.rest(m)
+		f.relyOn(m)
 		if !m.inst.Redis.ReadOnly {
 			f.fail(m.node, "is a replica and accepts writes")
 		}
@@ -242,7 +242,7 @@ func (v *view) checkWritePath(f *finding) {
 	}
 	f.seen = "the test write reached " + health.Count(len(live(v.servers)), "server")
 	for _, m := range live(v.servers) {
-		f.rest(m)
+		f.relyOn(m)
 		r := m.inst.Redis
 		if r.ProbeSeen != v.rec.Probe {
 			f.fail("the test write has not reached", m.node)
@@ -258,7 +258,7 @@ func (v *view) checkWritePath(f *finding) {
 func (v *view) checkDrift(f *finding) {
 	f.want = "servers and sentinels run with the configured settings"
 	f.seen = "none"
-	late := v.late()
+	late := v.serversWithOldSettings()
 	switch len(late) {
 	case 0:
 	case 1:
@@ -267,7 +267,7 @@ func (v *view) checkDrift(f *finding) {
 		f.fail(health.List(nodesOf(late)), "have not received the latest settings yet")
 	}
 	for _, m := range live(v.servers) {
-		f.rest(m)
+		f.relyOn(m)
 		if m.inst.Under != "" {
 			f.seen += "; not compared on " + m.node + ", which still runs under its pre-adoption unit"
 		} else if installed := v.engineOn(m.node); installed != "" && m.inst.Redis.Version != "" && installed != m.inst.Redis.Version {
@@ -291,7 +291,7 @@ func (v *view) sentinelDrift(f *finding) {
 	}
 	drifts := map[string][]string{}
 	for _, m := range live(v.sentinels) {
-		f.rest(m)
+		f.relyOn(m)
 		drift := strings.Join(m.inst.Sentinel.Drift, " ")
 		drifts[drift] = append(drifts[drift], m.node)
 	}
@@ -316,22 +316,22 @@ func (v *view) engineOn(node string) string {
 	return version
 }
 
-// yetToChange reports whether r is a settings change that rec does not reflect yet.
-func yetToChange(r fleet.Request, rec fleet.Group) bool {
+// isPendingSettingsChange reports whether r is a settings change that rec does not reflect yet.
+func isPendingSettingsChange(r fleet.Request, rec fleet.Group) bool {
 	if r.Kind == fleet.RequestRollout {
 		return r.Phase != fleet.RequestDone && (rec.Settings == nil || rec.Settings.Request != r.ID)
 	}
 	return r.Kind == fleet.RequestSettings && r.Phase == fleet.RequestMade
 }
 
-// late returns the running servers that lack the latest settings: all of them until the coordinator
+// serversWithOldSettings returns the running servers that lack the latest settings: all of them until the coordinator
 // starts the operation.
-func (v *view) late() []*member {
+func (v *view) serversWithOldSettings() []*member {
 	if v.rec == nil || v.rec.Phase != fleet.PhaseServing {
 		return nil // bootstrap uses the current spec
 	}
 	for _, r := range v.w.Requests {
-		if slices.Contains(r.Groups, v.g.Name) && yetToChange(r, *v.rec) {
+		if slices.Contains(r.Groups, v.g.Name) && isPendingSettingsChange(r, *v.rec) {
 			return live(v.servers)
 		}
 	}

@@ -16,33 +16,33 @@ func (v *view) checkWritable(f *finding) {
 		f.fail("no server is master")
 		return
 	}
-	f.rest(v.master)
+	f.relyOn(v.master)
 	f.seen = v.master.node + " accepts writes and requires no replica"
 	if r := v.master.inst.Redis; r.MinReplicas > 0 {
 		f.seen = fmt.Sprintf("%s has %s responding, %d needed", v.master.node, health.Count(r.GoodReplicas, "replica"), r.MinReplicas)
 	}
-	if refusal := v.refusal(); refusal != "" {
+	if refusal := v.writeRefusal(); refusal != "" {
 		f.fail(refusal)
 	}
 }
 
-// refusal returns why the master refuses writes and how to fix it, or "". Causes are tested in the
+// writeRefusal returns why the master refuses writes and how to fix it, or "". Causes are tested in the
 // engine's order (processCommand in server.c), with the AOF before the snapshot as in
 // checkPersistence.
-func (v *view) refusal() string {
+func (v *view) writeRefusal() string {
 	r := v.master.inst.Redis
 	switch {
 	case r.Barred != "":
 		return fmt.Sprintf("%s refuses writes (NOPERM): its ACL limits clients to %s; to allow writes again, send it ACL SETUSER default allkeys +@all",
 			v.master.node, r.Barred)
 	case r.Full != nil:
-		return v.master.node + " refuses writes (OOM): " + noMemory(*r.Full)
+		return v.master.node + " refuses writes (OOM): " + explainOOM(*r.Full)
 	case r.AOFError:
-		return v.master.node + " refuses writes (MISCONF): it cannot write its append-only file; " + lookAtDisk
+		return v.master.node + " refuses writes (MISCONF): it cannot write its append-only file; " + diskAdvice
 	case r.SaveError && r.SaveStops:
-		return v.master.node + " refuses writes (MISCONF): it cannot write its snapshot; " + lookAtSave
+		return v.master.node + " refuses writes (MISCONF): it cannot write its snapshot; " + saveAdvice
 	case r.GoodReplicas < r.MinReplicas:
-		return v.noReplicas()
+		return v.explainNoReplicas()
 	case r.NoClients:
 		return v.master.node + " refuses writes from new clients (max number of clients reached): close unneeded connections, or raise " +
 			"maxclients in the spec"
@@ -50,8 +50,8 @@ func (v *view) refusal() string {
 	return ""
 }
 
-// noMemory explains an OOM error and how to fix it.
-func noMemory(m fleet.FullMemory) string {
+// explainOOM explains an OOM error and how to fix it.
+func explainOOM(m fleet.FullMemory) string {
 	text := "its memory is full (maxmemory " + bytesText(m.Limit) + ")"
 	switch {
 	case m.Policy == "noeviction":
@@ -68,8 +68,8 @@ func noMemory(m fleet.FullMemory) string {
 	return text + "; raise maxmemory in the spec, or delete keys"
 }
 
-// noReplicas explains a NOREPLICAS error.
-func (v *view) noReplicas() string {
+// explainNoReplicas explains a NOREPLICAS error.
+func (v *view) explainNoReplicas() string {
 	r := v.master.inst.Redis
 	why := "min-replicas-to-write"
 	if v.g.Durability != fleet.Fast {
@@ -77,23 +77,23 @@ func (v *view) noReplicas() string {
 	}
 	text := fmt.Sprintf("%s refuses writes (NOREPLICAS): %s responded in time, but %s requires %d", v.master.node,
 		health.Count(r.GoodReplicas, "replica"), why, r.MinReplicas)
-	if missing := v.notFollowing(); len(missing) > 0 {
+	if missing := v.nodesNotReplicating(); len(missing) > 0 {
 		text += "; bring back " + health.List(missing)
 	}
 	return text
 }
 
-// notFollowing returns the nodes that should be replicating from the master but are not.
-func (v *view) notFollowing() []string {
+// nodesNotReplicating returns the nodes that should be replicating from the master but are not.
+func (v *view) nodesNotReplicating() []string {
 	return nodesOf(filter(v.servers, func(m *member) bool {
 		return m != v.master && (!m.up || m.inst.Redis.Link != "up" || m.inst.Redis.Master != v.master.addr)
 	}))
 }
 
 const (
-	lookAtDisk = "check its disk. Do not stop the server until it can write again: it would refuse to exit"
+	diskAdvice = "check its disk. Do not stop the server until it can write again: it would refuse to exit"
 	// A save also fails if there is too little memory to fork.
-	lookAtSave = "check its log for a disk error or too little memory to fork. Do not stop the server until it can write again: it would refuse to exit"
+	saveAdvice = "check its log for a disk error or too little memory to fork. Do not stop the server until it can write again: it would refuse to exit"
 )
 
 // checkPersistence checks that every server can write to disk. A server that cannot refuses writes
@@ -102,19 +102,19 @@ func (v *view) checkPersistence(f *finding) {
 	f.want = "every server can write its data to disk"
 	f.seen = health.Count(len(live(v.servers)), "server") + " without errors"
 	for _, m := range live(v.servers) {
-		f.rest(m)
+		f.relyOn(m)
 		r := m.inst.Redis
 		switch {
 		case r.AOFError && m == v.master:
-			f.fail(m.node, "cannot write its append-only file and refuses writes (MISCONF):", lookAtDisk)
+			f.fail(m.node, "cannot write its append-only file and refuses writes (MISCONF):", diskAdvice)
 		case r.AOFError:
-			f.fail(m.node, "cannot write its append-only file:", lookAtDisk)
+			f.fail(m.node, "cannot write its append-only file:", diskAdvice)
 		case r.SaveError && r.SaveStops && m == v.master:
-			f.fail(m.node, "cannot write its snapshot and refuses writes (MISCONF):", lookAtSave)
+			f.fail(m.node, "cannot write its snapshot and refuses writes (MISCONF):", saveAdvice)
 		case r.SaveError && m == v.master: // older agents do not report SaveStops
-			f.fail(m.node, "cannot write its snapshot and, if it has save points, refuses writes (MISCONF):", lookAtSave)
+			f.fail(m.node, "cannot write its snapshot and, if it has save points, refuses writes (MISCONF):", saveAdvice)
 		case r.SaveError:
-			f.fail(m.node, "cannot write its snapshot:", lookAtSave)
+			f.fail(m.node, "cannot write its snapshot:", saveAdvice)
 		}
 	}
 }

@@ -25,8 +25,8 @@ func Cluster(w fleet.World, name string) health.Group {
 	return newView(w, g).now
 }
 
-// seat builds the view of a cluster. Liveness is determined cluster-wide, and masters per shard.
-func (v *view) seat(l *fleet.Layout) {
+// buildShards builds the view of a cluster. Liveness is determined cluster-wide, and masters per shard.
+func (v *view) buildShards(l *fleet.Layout) {
 	v.g = l.Into(v.g)
 	v.g.Nodes = l.Seated()
 	for _, seat := range l.Seats() {
@@ -43,7 +43,7 @@ func (v *view) seat(l *fleet.Layout) {
 	}
 	v.now = v.health()
 	v.now.Moving = v.w.MovesSlots(v.g.Name)
-	v.now.Changing = slices.ContainsFunc(live(v.servers), func(m *member) bool { return v.w.Now.Sub(m.at) < settle })
+	v.now.Changing = slices.ContainsFunc(live(v.servers), func(m *member) bool { return v.w.Now.Sub(m.at) < linkLossGrace })
 	for _, s := range v.shards {
 		s.now = s.health()
 		all := slices.DeleteFunc(slices.Clone(v.now.Servers), func(i *health.Instance) bool { return !s.Has(i.ID) })
@@ -68,8 +68,8 @@ func (v *view) findOwner() {
 	}
 }
 
-// split reports whether each master of a shard has slots that no other one claims. None of them will be demoted.
-func (v *view) split() bool {
+// mastersSplitSlots reports whether each master of a shard has slots that no other one claims. None of them will be demoted.
+func (v *view) mastersSplitSlots() bool {
 	var claimed fleet.Slots
 	for _, m := range v.claims {
 		slots := cluster.Says(m.health()).Slots
@@ -90,7 +90,7 @@ func (v *view) unreportedMaster() (why string) {
 		case s.master != nil || s.Leaves:
 		case slices.ContainsFunc(live(s.servers), s.justDemoted):
 			why = fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", s.Number)
-		case len(silent) > 0 && len(filter(silent, v.slow)) == len(silent):
+		case len(silent) > 0 && len(filter(silent, v.isSlow)) == len(silent):
 			why = fmt.Sprintf("the master of shard %d is slow or blocked: it is not responding to its agent, but no other server considers it failed.", s.Number)
 		default:
 			return ""
@@ -101,13 +101,13 @@ func (v *view) unreportedMaster() (why string) {
 
 // justDemoted reports whether m has just begun to follow an instance whose report says that it follows m.
 func (v *view) justDemoted(m *member) bool {
-	return v.w.Now.Sub(m.at) < settle && slices.ContainsFunc(live(v.servers), func(o *member) bool {
+	return v.w.Now.Sub(m.at) < linkLossGrace && slices.ContainsFunc(live(v.servers), func(o *member) bool {
 		return cluster.Says(m.health()).Follows == o.myid && cluster.Says(o.health()).Follows == m.myid
 	})
 }
 
-// byBus returns o's vote on m according to the cluster bus.
-func byBus(o, m *member) vote {
+// busVote returns o's vote on m according to the cluster bus.
+func busVote(o, m *member) vote {
 	switch says := o.inst.Redis.Cluster; {
 	case slices.Contains(says.Failing, m.myid):
 		return seesDown
@@ -117,16 +117,16 @@ func byBus(o, m *member) vote {
 	return seesUp
 }
 
-// overBus is like byBus, but ignores a down vote if most peers cannot reach o, which is then the
+// confirmedBusVote is like busVote, but ignores a down vote if most peers cannot reach o, which is then the
 // partitioned one.
-func (v *view) overBus(o, m *member) vote {
-	found, balance := byBus(o, m), 0
+func (v *view) confirmedBusVote(o, m *member) vote {
+	found, balance := busVote(o, m), 0
 	if found != seesDown {
 		return found
 	}
 	for _, p := range v.servers {
-		if p.node != o.node && p.claimed() && p.heard() && p.inst.Redis.Cluster != nil {
-			balance += int(byBus(p, o))
+		if p.node != o.node && p.reportedUp() && p.agentOnline() && p.inst.Redis.Cluster != nil {
+			balance += int(busVote(p, o))
 		}
 	}
 	if balance < 0 {
@@ -135,31 +135,31 @@ func (v *view) overBus(o, m *member) vote {
 	return seesDown
 }
 
-// lostWhole reports whether m's node has several cluster instances that are all down for the same
+// nodeLostEntirely reports whether m's node has several cluster instances that are all down for the same
 // reason.
-func (v *view) lostWhole(m *member) bool {
-	here := v.on(m.node)
+func (v *view) nodeLostEntirely(m *member) bool {
+	here := v.instancesOn(m.node)
 	return len(v.shards) > 0 && len(here) > 1 && m.gone != "" && !slices.ContainsFunc(here, func(o *member) bool { return o.gone != m.gone })
 }
 
-// ofShard reports whether the named check runs per shard.
-func ofShard(name string) bool {
+// isShardCheck reports whether the named check runs per shard.
+func isShardCheck(name string) bool {
 	return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckPeerAuth, CheckWritePath, CheckWritable, CheckSpread}, name)
 }
 
-// lookAtShards runs c on each shard, skipping departing shards that have no master.
-func (v *view) lookAtShards(c health.Check, f *finding) {
+// checkShards runs c on each shard, skipping departing shards that have no master.
+func (v *view) checkShards(c health.Check, f *finding) {
 	for _, s := range v.shards {
 		if s.Leaves && s.master == nil {
 			continue
 		}
 		one := &finding{now: f.now}
-		s.look(c, one)
+		s.runCheck(c, one)
 		for _, bad := range one.bad {
 			f.fail("shard "+strconv.Itoa(s.Number)+":", bad)
 		}
 		f.want = one.want
-		f.rest(live(s.servers)...)
+		f.relyOn(live(s.servers)...)
 	}
 	f.seen = "passed in " + health.Count(len(v.shards), "shard")
 }
@@ -182,12 +182,12 @@ func (v *view) addShards(a *fleet.Assessment) {
 // withoutLayout returns the state of a cluster that an older coordinator recorded as a
 // single-master group.
 func (v *view) withoutLayout() (fleet.GroupState, string) {
-	return v.servesStill(), fmt.Sprintf("an older coordinator recorded this cluster without shards, so current agents reject any goal "+
+	return v.stateByMaster(), fmt.Sprintf("an older coordinator recorded this cluster without shards, so current agents reject any goal "+
 		"that includes it: upgrade all coordinators, run redfleet group remove %s, and apply again.", v.g.Name)
 }
 
-// unplaced returns the state of a cluster that has no record.
-func (v *view) unplaced() (fleet.GroupState, string) {
+// unplacedState returns the state of a cluster that has no record.
+func (v *view) unplacedState() (fleet.GroupState, string) {
 	_, err := elect.Cluster(v.w, v.g, "")
 	if err == nil {
 		return fleet.GroupElecting, fmt.Sprintf("all nodes are ready; waiting for the coordinator to place %d shards.", v.g.Shards)
@@ -197,7 +197,7 @@ func (v *view) unplaced() (fleet.GroupState, string) {
 		state = fleet.GroupForming
 	}
 	if errors.Is(err, elect.ErrIdentity) {
-		state = v.servesStill()
+		state = v.stateByMaster()
 	}
 	return state, err.Error() + "."
 }

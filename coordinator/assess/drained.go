@@ -4,9 +4,9 @@ import (
 	"strings"
 )
 
-// undrainFirst returns a hint to undrain nodes when no replica is promotable. A drained node's
+// undrainHint returns a hint to undrain nodes when no replica is promotable. A drained node's
 // agent would revert a manually set priority.
-func (v *view) undrainFirst() string {
+func (v *view) undrainHint() string {
 	drained := v.w.DrainedIn(v.g.Name)
 	if len(drained) == 0 {
 		return ""

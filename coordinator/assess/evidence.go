@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// settle is how long both agents get to report a lost link before a mismatch counts as evidence.
+// linkLossGrace is how long both agents get to report a lost link before a mismatch counts as evidence.
 // They poll about once a second.
-const settle = 3 * time.Second
+const linkLossGrace = 3 * time.Second
 
 // vote is one node's opinion of an instance on another node.
 type vote int
@@ -37,7 +37,7 @@ const (
 func (v *view) weighEvidence() {
 	all := slices.Concat(v.servers, v.sentinels)
 	for _, m := range all {
-		m.up = m.claimed()
+		m.up = m.reportedUp()
 	}
 	for range len(all) + 1 {
 		changed := false
@@ -45,7 +45,7 @@ func (v *view) weighEvidence() {
 			if !m.up {
 				continue
 			}
-			if reason := v.againstIt(m); reason != "" {
+			if reason := v.downEvidence(m); reason != "" {
 				m.up, m.gone, changed = false, reason, true
 			}
 		}
@@ -55,8 +55,8 @@ func (v *view) weighEvidence() {
 	}
 }
 
-// againstIt returns the evidence that m is down despite its report, or "".
-func (v *view) againstIt(m *member) string {
+// downEvidence returns the evidence that m is down despite its report, or "".
+func (v *view) downEvidence(m *member) string {
 	var down, up []string
 	for _, node := range v.nodes() {
 		if node == m.node {
@@ -73,11 +73,11 @@ func (v *view) againstIt(m *member) string {
 	switch {
 	case len(down) > len(up):
 		return "unreachable from " + strings.Join(down, ", ")
-	case !m.heard() && len(up) == 0:
+	case !m.agentOnline() && len(up) == 0:
 		m.unknown = true
-		return m.agentGone() + " and no peer confirms that it is up"
-	case !m.heard() && len(down) == len(up):
-		return m.agentGone() + " and its peers disagree on whether it is up"
+		return m.whyAgentOffline() + " and no peer confirms that it is up"
+	case !m.agentOnline() && len(down) == len(up):
+		return m.whyAgentOffline() + " and its peers disagree on whether it is up"
 	}
 	return ""
 }
@@ -86,54 +86,54 @@ func (v *view) againstIt(m *member) string {
 // detect a lost node, so an up vote is dropped if node's probe of m failed and m's agent is
 // offline.
 func (v *view) voteOf(node string, m *member) vote {
-	observers := filter(v.on(node), func(o *member) bool {
-		return o.up && o.heard() && (!m.heard() || o.after(m))
+	observers := filter(v.instancesOn(node), func(o *member) bool {
+		return o.up && o.agentOnline() && (!m.agentOnline() || o.reportedAfter(m))
 	})
-	found := v.sees(observers, m)
-	if found == seesUp && !m.heard() && slices.ContainsFunc(observers, func(o *member) bool { return o.triedInVain(m) }) {
+	found := v.observerVote(observers, m)
+	if found == seesUp && !m.agentOnline() && slices.ContainsFunc(observers, func(o *member) bool { return o.failedToReach(m) }) {
 		return seesNone
 	}
 	return found
 }
 
-func (o *member) triedInVain(m *member) bool {
+func (o *member) failedToReach(m *member) bool {
 	return o.kind == fleet.KindRedis && slices.ContainsFunc(o.inst.Redis.Peers, func(p fleet.PeerProbe) bool {
 		return p.Addr == m.addr && p.ErrorCode() == fleet.CodeUnreachable
 	})
 }
 
-// sees returns a node's vote on m, preferring its sentinel to its servers' links.
-func (v *view) sees(observers []*member, m *member) vote {
+// observerVote returns a node's vote on m, preferring its sentinel to its servers' links.
+func (v *view) observerVote(observers []*member, m *member) vote {
 	byLink := seesNone
 	for _, o := range observers {
 		switch {
 		case o.kind == fleet.KindSentinel:
-			found := bySentinel(o, m)
-			if found == seesDown && (v.cutOff(o) || v.refusedOnly(o, m)) {
+			found := sentinelVote(o, m)
+			if found == seesDown && (v.isPartitioned(o) || v.refusedOnly(o, m)) {
 				continue
 			}
 			if found != seesNone {
 				return found
 			}
 		case o.inst.Redis.Cluster != nil:
-			byLink = cmp.Or(byLink, v.overBus(o, m))
+			byLink = cmp.Or(byLink, v.confirmedBusVote(o, m))
 		case m.kind == fleet.KindRedis:
-			byLink = v.byLink(o, m)
+			byLink = v.linkVote(o, m)
 		}
 	}
 	return byLink
 }
 
-// bySentinel returns sentinel o's vote on m. A peer that has not answered since o started gets no
+// sentinelVote returns sentinel o's vote on m. A peer that has not answered since o started gets no
 // up vote (hazard S21).
 //
 // The sentinel that leads a failover names the promoted replica as master while it still lists that
 // server as a replica. Until the failover ends, MasterFlags describe the old master.
-func bySentinel(o, m *member) vote {
+func sentinelVote(o, m *member) vote {
 	s := o.inst.Sentinel
 	listed := slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == m.addr })
 	if m.kind == fleet.KindRedis && s.Master == m.addr && !listed {
-		return byFlags(s.MasterFlags)
+		return flagsVote(s.MasterFlags)
 	}
 	list := s.Replicas
 	if m.kind == fleet.KindSentinel {
@@ -143,16 +143,16 @@ func bySentinel(o, m *member) vote {
 		if seen.Addr != m.addr {
 			continue
 		}
-		if found := byFlags(seen.Flags); found == seesDown || seen.Reached {
+		if found := flagsVote(seen.Flags); found == seesDown || seen.Reached {
 			return found
 		}
 	}
 	return seesNone
 }
 
-// byFlags converts Sentinel flags to a vote. "disconnected" alone is inconclusive, because
+// flagsVote converts Sentinel flags to a vote. "disconnected" alone is inconclusive, because
 // sentinels reconnect after every failover.
-func byFlags(flags string) vote {
+func flagsVote(flags string) vote {
 	switch {
 	case health.Flagged(flags, "s_down", "o_down"):
 		return seesDown
@@ -162,13 +162,13 @@ func byFlags(flags string) vote {
 	return seesUp
 }
 
-// cutOff reports whether more sentinels fail to reach o than succeed, which suggests that o is
+// isPartitioned reports whether more sentinels fail to reach o than succeed, which suggests that o is
 // partitioned.
-func (v *view) cutOff(o *member) bool {
+func (v *view) isPartitioned(o *member) bool {
 	balance := 0
 	for _, p := range v.sentinels {
-		if p != o && p.claimed() && p.heard() {
-			balance += int(bySentinel(p, o))
+		if p != o && p.reportedUp() && p.agentOnline() {
+			balance += int(sentinelVote(p, o))
 		}
 	}
 	return balance < 0
@@ -177,20 +177,20 @@ func (v *view) cutOff(o *member) bool {
 // refusedOnly reports whether o, which sees sentinel m as down, reaches the server on m's node. The
 // node's agent would then report a failure of m, so the fault may be o's, such as a wrong password.
 func (v *view) refusedOnly(o, m *member) bool {
-	if m.kind != fleet.KindSentinel || !m.heard() {
+	if m.kind != fleet.KindSentinel || !m.agentOnline() {
 		return false
 	}
 	return slices.ContainsFunc(v.servers, func(s *member) bool {
-		return s.node == m.node && bySentinel(o, s) == seesUp
+		return s.node == m.node && sentinelVote(o, s) == seesUp
 	})
 }
 
-// byLink returns o's vote on m according to their replication link. A missing link counts against m
+// linkVote returns o's vote on m according to their replication link. A missing link counts against m
 // only if m's report still shows it: a live server would report the loss, and a syncing replica has
 // no link yet.
-func (v *view) byLink(o, m *member) vote {
+func (v *view) linkVote(o, m *member) vote {
 	mine, other := o.inst.Redis, m.inst.Redis
-	settled := v.w.Now.Sub(o.at) >= settle
+	settled := v.w.Now.Sub(o.at) >= linkLossGrace
 	switch {
 	case mine.Role == fleet.RoleReplica && mine.Master == m.addr:
 		if mine.Link == "up" {

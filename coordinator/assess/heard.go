@@ -7,37 +7,37 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// heard reports whether m's agent is online.
-func (m *member) heard() bool { return m.rec.Alive && m.silence == "" }
+// agentOnline reports whether m's agent is online.
+func (m *member) agentOnline() bool { return m.rec.Alive && m.silence == "" }
 
-// agentGone describes why m's agent is considered offline.
-func (m *member) agentGone() string {
+// whyAgentOffline describes why m's agent is considered offline.
+func (m *member) whyAgentOffline() string {
 	if !m.rec.Alive {
 		return "its agent is offline"
 	}
 	return "its agent " + m.silence
 }
 
-// unheardNodes returns the nodes that have an instance in an unknown state.
-func (v *view) unheardNodes() []string {
+// nodesInUnknownState returns the nodes that have an instance in an unknown state.
+func (v *view) nodesInUnknownState() []string {
 	return slices.DeleteFunc(v.nodes(), func(node string) bool {
-		return !slices.ContainsFunc(v.on(node), func(m *member) bool { return m.unknown })
+		return !slices.ContainsFunc(v.instancesOn(node), func(m *member) bool { return m.unknown })
 	})
 }
 
-// unheard explains that the state of a serving group's master is unknown. It returns "" if the
+// explainUnknownMaster explains that the state of a serving group's master is unknown. It returns "" if the
 // state is known or the agents' sessions have expired.
-func (v *view) unheard() string {
+func (v *view) explainUnknownMaster() string {
 	if v.master != nil || len(v.claims) > 0 {
 		return ""
 	}
 	var last *member
 	for _, m := range v.servers {
-		if len(v.shards) == 0 && m.unknown && m.rec.Alive && m.inst.Redis.Role == fleet.RoleMaster && (last == nil || m.after(last)) {
+		if len(v.shards) == 0 && m.unknown && m.rec.Alive && m.inst.Redis.Role == fleet.RoleMaster && (last == nil || m.reportedAfter(last)) {
 			last = m
 		}
 	}
-	if text := v.nobodyHeard(); text != "" {
+	if text := v.explainAllOffline(); text != "" {
 		if last != nil {
 			text += "; " + last.node + " was the last known master"
 		}
@@ -47,19 +47,19 @@ func (v *view) unheard() string {
 		return ""
 	}
 	return fmt.Sprintf("%s was master in its last report (%s), but its current state is unknown: %s. Check that node.",
-		last.node, ago(v.w.Now.Sub(last.at)), last.agentGone())
+		last.node, ago(v.w.Now.Sub(last.at)), last.whyAgentOffline())
 }
 
-// nobodyHeard describes how long all agents have been offline. It returns "" if any is online or
+// explainAllOffline describes how long all agents have been offline. It returns "" if any is online or
 // all sessions have expired.
-func (v *view) nobodyHeard() string {
+func (v *view) explainAllOffline() string {
 	var newest *member
 	for _, node := range v.nodes() {
-		m := v.on(node)[0]
+		m := v.instancesOn(node)[0]
 		switch {
-		case m.heard():
+		case m.agentOnline():
 			return ""
-		case m.rec.Alive && (newest == nil || m.after(newest)):
+		case m.rec.Alive && (newest == nil || m.reportedAfter(newest)):
 			newest = m
 		}
 	}
@@ -67,25 +67,25 @@ func (v *view) nobodyHeard() string {
 		return ""
 	}
 	return fmt.Sprintf("no node of the group has reported for %s (%s: %s)",
-		span(v.w.Now.Sub(newest.at)), newest.node, newest.agentGone())
+		formatSeconds(v.w.Now.Sub(newest.at)), newest.node, newest.whyAgentOffline())
 }
 
-// notKnown replaces the stale result of an instance check with a failure if all agents are offline.
-func (v *view) notKnown(needs fleet.Kind, f *finding) {
-	if text := v.nobodyHeard(); text != "" && needs != "" {
+// markUnknown replaces the stale result of an instance check with a failure if all agents are offline.
+func (v *view) markUnknown(needs fleet.Kind, f *finding) {
+	if text := v.explainAllOffline(); text != "" && needs != "" {
 		f.bad = []string{text}
-		f.rest(v.servers...)
+		f.relyOn(v.servers...)
 	}
 }
 
-// deadFirst moves the instances check before the reports check if the latter found only
+// instancesCheckFirst moves the instances check before the reports check if the latter found only
 // unresponsive agents.
-func (v *view) deadFirst(missing []fleet.Check) []fleet.Check {
+func (v *view) instancesCheckFirst(missing []fleet.Check) []fleet.Check {
 	if len(missing) < 2 || missing[0].Name != CheckReports || missing[1].Name != CheckInstances {
 		return missing
 	}
 	for _, node := range v.nodes() {
-		if m := v.on(node)[0]; m.silence == "" && v.reportTrouble(m) != "" {
+		if m := v.instancesOn(node)[0]; m.silence == "" && v.reportProblem(m) != "" {
 			return missing
 		}
 	}

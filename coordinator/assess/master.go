@@ -39,7 +39,9 @@ func (v *view) findMaster() {
 // name next. A report whose session expired is always the oldest, because expiry raises its Consul
 // index.
 func (v *view) superseded(old, next *member) bool {
-	later := func(m *member) bool { return !old.rec.Alive || m.after(old) || !old.heard() && m.heard() }
+	later := func(m *member) bool {
+		return !old.rec.Alive || m.reportedAfter(old) || !old.agentOnline() && m.agentOnline()
+	}
 	if !later(next) {
 		return false
 	}
@@ -50,14 +52,14 @@ func (v *view) superseded(old, next *member) bool {
 // stillMaster reports whether old's agent has had time to report a demotion, and a sentinel on
 // another node reaches old.
 func (v *view) stillMaster(old, next *member) bool {
-	return old.heard() && v.w.Now.Sub(next.at) >= settle && slices.ContainsFunc(live(v.sentinels), func(s *member) bool {
-		return s.node != old.node && s.heard() && bySentinel(s, old) == seesUp
+	return old.agentOnline() && v.w.Now.Sub(next.at) >= linkLossGrace && slices.ContainsFunc(live(v.sentinels), func(s *member) bool {
+		return s.node != old.node && s.agentOnline() && sentinelVote(s, old) == seesUp
 	})
 }
 
-// twoMasters describes which master wins a split brain and which writes are lost. It returns "" if
+// explainTwoMasters describes which master wins a split brain and which writes are lost. It returns "" if
 // there is no split or no winner.
-func (v *view) twoMasters() string {
+func (v *view) explainTwoMasters() string {
 	if v.master == nil || len(v.claims) < 2 {
 		return ""
 	}
@@ -66,7 +68,7 @@ func (v *view) twoMasters() string {
 	for i, m := range others {
 		at[i] = fmt.Sprintf("%s (%s)", m.node, m.addr)
 	}
-	if v.g.Topology == fleet.Cluster && v.split() {
+	if v.g.Topology == fleet.Cluster && v.mastersSplitSlots() {
 		return fmt.Sprintf("%s are masters of different slots; the coordinator moves the slots to one of them. "+
 			"If it does not, run redfleet cluster repair %s", health.List(nodesOf(v.claims)), v.g.Name)
 	}
@@ -78,8 +80,8 @@ func (v *view) twoMasters() string {
 		"lost when the sentinels demote it", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
 }
 
-// switchoverWithin is how long a running switchover can explain two masters in the reports.
-const switchoverWithin = 30 * time.Second
+// switchoverGrace is how long a running switchover can explain two masters in the reports.
+const switchoverGrace = 30 * time.Second
 
 // outdatedRole explains two masters in the reports that are not a split: the old master has not reported its
 // demotion yet. It returns an empty string if there is no evidence of that.
@@ -88,7 +90,7 @@ func (v *view) outdatedRole() string {
 		return ""
 	}
 	for _, old := range v.claims {
-		if v.master != nil && v.master.after(old) && slices.Contains(v.master.inst.Redis.Replicas, old.addr) {
+		if v.master != nil && v.master.reportedAfter(old) && slices.Contains(v.master.inst.Redis.Replicas, old.addr) {
 			return fmt.Sprintf("%s replicates from the master %s, and has not reported its new role yet", old.node, v.master.node)
 		}
 	}
@@ -107,22 +109,22 @@ func (v *view) switchesOver(r fleet.Request) bool {
 		return false
 	}
 	age := v.w.Now.Sub(r.Since)
-	return r.Phase == fleet.RequestBegun && age < switchoverWithin || r.Phase == fleet.RequestDone && !r.Refused && age < movesWithin
+	return r.Phase == fleet.RequestBegun && age < switchoverGrace || r.Phase == fleet.RequestDone && !r.Refused && age < roleChangeGrace
 }
 
-// movesWithin is how long a switchover excuses inconsistent roles.
-const movesWithin = 5 * time.Second
+// roleChangeGrace is how long a switchover excuses inconsistent roles.
+const roleChangeGrace = 5 * time.Second
 
-// moves describes a switchover that explains zero or two masters. It returns "" if there is none or
+// explainSwitchover describes a switchover that explains zero or two masters. It returns "" if there is none or
 // the old master is down. Writes are paused during a switchover, so none are lost.
-func (v *view) moves() string {
+func (v *view) explainSwitchover() string {
 	if v.master != nil && len(v.claims) < 2 {
 		return ""
 	}
 	for _, r := range v.w.Requests {
 		// A drill's switchover can complete before the old master's agent reports it.
 		untold := r.Drill != "" && r.Phase == fleet.RequestDone && !r.Refused && len(v.claims) != 0
-		begun := r.Kind == fleet.RequestFailover && (r.Phase == fleet.RequestBegun || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < movesWithin
+		begun := r.Kind == fleet.RequestFailover && (r.Phase == fleet.RequestBegun || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < roleChangeGrace
 		if begun && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == r.Node }) {
 			return fmt.Sprintf("a switchover from %s is in progress.", r.Node)
 		}
@@ -130,8 +132,8 @@ func (v *view) moves() string {
 	return ""
 }
 
-// rivals describes a split brain in a group without sentinels, which only an operator can resolve.
-func (v *view) rivals() string {
+// explainSplitBrain describes a split brain in a group without sentinels, which only an operator can resolve.
+func (v *view) explainSplitBrain() string {
 	if v.votes || len(v.claims) < 2 {
 		return ""
 	}
@@ -178,14 +180,14 @@ func (v *view) lastMaster() *member {
 	return nil
 }
 
-// slow reports whether m's process runs without answering its agent, while all sentinels, or all other servers of its
+// isSlow reports whether m's process runs without answering its agent, while all sentinels, or all other servers of its
 // cluster, still reach it.
-func (v *view) slow(m *member) bool {
-	observers, opinion := live(v.sentinels), bySentinel
+func (v *view) isSlow(m *member) bool {
+	observers, opinion := live(v.sentinels), sentinelVote
 	if v.g.Topology == fleet.Cluster {
-		observers, opinion = filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil }), byBus
+		observers, opinion = filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil }), busVote
 	}
-	timedOut := m.heard() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil &&
+	timedOut := m.agentOnline() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil &&
 		m.inst.ReasonCode() == fleet.CodeTimeout
 	return timedOut && len(observers) > 0 && !slices.ContainsFunc(observers, func(o *member) bool { return opinion(o, m) != seesUp })
 }

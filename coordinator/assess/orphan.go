@@ -38,7 +38,7 @@ func orphans(w fleet.World, spec []string) []string {
 func justRemoved(w fleet.World, name string) bool {
 	for _, r := range w.Requests {
 		down := r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestRemake
-		if down && r.Phase == fleet.RequestDone && !r.Refused && slices.Contains(r.Groups, name) && w.Now.Sub(r.Since) < settle {
+		if down && r.Phase == fleet.RequestDone && !r.Refused && slices.Contains(r.Groups, name) && w.Now.Sub(r.Since) < linkLossGrace {
 			return true
 		}
 	}
@@ -61,7 +61,7 @@ func orphan(w fleet.World, name string) fleet.Assessment {
 			continue
 		}
 		nodes = append(nodes, node)
-		oldest.rest(&member{found: true, rec: r, at: earlier(r.Report.At, w.Now)})
+		oldest.relyOn(&member{found: true, rec: r, at: capAtNow(r.Report.At, w.Now)})
 		for _, i := range here {
 			addOrphan(&a, node, r.Alive && w.Silence(node) == "", i)
 		}

@@ -18,7 +18,7 @@ func orphanShards(a *fleet.Assessment, w fleet.World) {
 		return
 	}
 	v := &view{w: w, g: fleet.GroupSpec{Name: a.Name}}
-	v.seat(l)
+	v.buildShards(l)
 	v.addShards(a)
 	var served fleet.Slots
 	for _, s := range a.Shards {

@@ -11,13 +11,13 @@ func (v *view) lateSentinels() []*member {
 	return slices.DeleteFunc(live(v.sentinels), func(m *member) bool {
 		instances := v.w.Goals[m.node].Instances
 		i := slices.IndexFunc(instances, func(i fleet.InstanceGoal) bool { return i.ID == m.id && i.Monitor != nil })
-		return i < 0 || m.inst.Sentinel.Change >= instances[i].Monitor.Change && !v.yetToRetune(*instances[i].Monitor)
+		return i < 0 || m.inst.Sentinel.Change >= instances[i].Monitor.Change && !v.hasPendingMonitorChange(*instances[i].Monitor)
 	})
 }
 
-// yetToRetune reports whether a pending operation will change the Sentinel settings. A quorum
+// hasPendingMonitorChange reports whether a pending operation will change the Sentinel settings. A quorum
 // change that accompanies a membership change is ignored.
-func (v *view) yetToRetune(has fleet.Monitor) bool {
+func (v *view) hasPendingMonitorChange(has fleet.Monitor) bool {
 	for _, r := range v.w.Requests {
 		if r.Kind != fleet.RequestReshape || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, v.g.Name) {
 			continue

@@ -19,7 +19,7 @@ func TestARolloutThatIsYetToCome(t *testing.T) {
 		"it has come to the group":   {fleet.RequestWaves, &fleet.Settings{Request: "r"}, false},
 		"it has ended":               {fleet.RequestDone, nil, false},
 	} {
-		if got := yetToChange(fleet.Request{ID: "r", Kind: fleet.RequestRollout, Phase: tc.phase}, fleet.Group{Settings: tc.settings}); got != tc.want {
+		if got := isPendingSettingsChange(fleet.Request{ID: "r", Kind: fleet.RequestRollout, Phase: tc.phase}, fleet.Group{Settings: tc.settings}); got != tc.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -71,10 +71,10 @@ func (v *view) checkSite(f *health.Finding) {
 			f.Fail("both sites are active at the same epoch and accept writes: remove the group at one site and recreate it with standby = true")
 			return
 		case s.State.Serves() && r.Detached:
-			f.Fail(m.node, "has no role in the promoted site yet"+because(r.Waits))
+			f.Fail(m.node, "has no role in the promoted site yet"+reasonSuffix(r.Waits))
 		case s.State.Serves():
 		case !r.Link:
-			f.Fail(m.node, "is not replicating from the other site"+because(r.Waits))
+			f.Fail(m.node, "is not replicating from the other site"+reasonSuffix(r.Waits))
 			if s.Link == "down" {
 				return // all servers would report the same
 			}
@@ -99,13 +99,13 @@ func (v *view) neitherSite() string {
 	return ""
 }
 
-// dormant returns the state of a site that is not meant to have a master.
-func (v *view) dormant(checks []fleet.Check) (fleet.GroupState, string) {
-	if why := cmp.Or(v.neitherSite(), v.nobodyHeard()); why != "" {
+// dormantState returns the state of a site that is not meant to have a master.
+func (v *view) dormantState(checks []fleet.Check) (fleet.GroupState, string) {
+	if why := cmp.Or(v.neitherSite(), v.explainAllOffline()); why != "" {
 		return fleet.GroupDown, why + "."
 	}
-	if missing := failing(checks, aside); len(missing) > 0 {
-		return fleet.GroupDegraded, "this site is the standby, but " + health.Summary(v.deadFirst(missing))
+	if missing := failing(checks, isAdvisory); len(missing) > 0 {
+		return fleet.GroupDegraded, "this site is the standby, but " + health.Summary(v.instancesCheckFirst(missing))
 	}
 	lag := "less than 64 KiB"
 	if s := v.siteStatus(); s.LagBytes > 0 {

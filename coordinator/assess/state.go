@@ -13,33 +13,33 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
-// aside reports whether a check can fail without degrading the group. These checks do not affect
+// isAdvisory reports whether a check can fail without degrading the group. These checks do not affect
 // service, and not every caller reads the catalog.
-func aside(name string) bool {
+func isAdvisory(name string) bool {
 	return name == CheckServices || name == CheckDrift || name == CheckSpread
 }
 
 // state returns the group's state and a one-sentence reason.
 func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.rec == nil {
-		return v.unformed()
+		return v.unformedState()
 	}
 	if v.rec.Topology == fleet.Cluster && v.rec.Cluster == nil {
 		return v.withoutLayout()
 	}
 	if v.rec.Phase == fleet.PhaseServing {
-		return v.formed(checks)
+		return v.formedState(checks)
 	}
-	state, reason := v.comingUp(checks)
+	state, reason := v.startingState(checks)
 	if v.onlyLeftBehind() {
 		reason = v.whyNoMaster()
 	}
 	return state, reason
 }
 
-// comingUp returns the state of a group that has not served yet.
-func (v *view) comingUp(checks []fleet.Check) (fleet.GroupState, string) {
-	if waiting := v.notUp(); len(waiting) > 0 && v.rec.Phase == fleet.PhaseStarting {
+// startingState returns the state of a group that has not served yet.
+func (v *view) startingState(checks []fleet.Check) (fleet.GroupState, string) {
+	if waiting := v.describeDown(); len(waiting) > 0 && v.rec.Phase == fleet.PhaseStarting {
 		if same := " (" + v.rec.Looking + ")"; v.rec.Looking != "" && !slices.ContainsFunc(waiting, func(one string) bool { return !strings.HasSuffix(one, same) }) {
 			return fleet.GroupStarting, "no instance can start yet: " + v.rec.Looking + "."
 		}
@@ -52,8 +52,8 @@ func (v *view) comingUp(checks []fleet.Check) (fleet.GroupState, string) {
 	return fleet.GroupVerifying, health.Summary(missing)
 }
 
-// notUp describes the instances that are down, grouped by reason.
-func (v *view) notUp() []string {
+// describeDown describes the instances that are down, grouped by reason.
+func (v *view) describeDown() []string {
 	type same struct {
 		id     fleet.InstanceID
 		reason string
@@ -75,28 +75,28 @@ func (v *view) notUp() []string {
 	}
 	out := make([]string, len(order))
 	for i, s := range order {
-		out[i] = string(s.id) + " on " + health.List(on[s]) + because(s.reason)
+		out[i] = string(s.id) + " on " + health.List(on[s]) + reasonSuffix(s.reason)
 	}
 	return out
 }
 
-// unformed returns the state of a group that is new or has lost its record.
-func (v *view) unformed() (fleet.GroupState, string) {
+// unformedState returns the state of a group that is new or has lost its record.
+func (v *view) unformedState() (fleet.GroupState, string) {
 	if lost := v.lostRecord(); lost != "" {
-		return v.servesStill(), lost
+		return v.stateByMaster(), lost
 	}
 	if marks, adopted := v.w.Spec.Adopt[v.g.Name]; adopted {
 		return v.adopting(marks)
 	}
 	if v.g.Topology == fleet.Cluster {
-		return v.unplaced()
+		return v.unplacedState()
 	}
 	d, err := elect.Initial(v.g, elect.Candidates(v.g, elect.Reports(v.w, v.g)), v.w.Spec.Override(v.g.Name))
 	switch {
 	case errors.Is(err, elect.ErrMissing):
 		return fleet.GroupForming, err.Error() + "."
 	case errors.Is(err, elect.ErrIdentity):
-		return v.servesStill(), err.Error() + "."
+		return v.stateByMaster(), err.Error() + "."
 	case err != nil:
 		return fleet.GroupElecting, err.Error() + "."
 	}
@@ -106,9 +106,9 @@ func (v *view) unformed() (fleet.GroupState, string) {
 	return fleet.GroupElecting, fmt.Sprintf("all nodes are ready; %s will be the initial master: %s", d.Node, d.Reason)
 }
 
-// servesStill returns degraded if a master is running and down otherwise. Servers keep running
+// stateByMaster returns degraded if a master is running and down otherwise. Servers keep running
 // without Consul's records (promise fail-static).
-func (v *view) servesStill() fleet.GroupState {
+func (v *view) stateByMaster() fleet.GroupState {
 	if v.master == nil && (v.g.Topology != fleet.Cluster || len(v.claims) == 0) {
 		return fleet.GroupDown
 	}
@@ -137,50 +137,50 @@ func (v *view) lostRecord() string {
 	return ""
 }
 
-// formed returns the state of a group that has completed bootstrap.
-func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
+// formedState returns the state of a group that has completed bootstrap.
+func (v *view) formedState(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.site.Dormant() {
-		return v.dormant(checks)
+		return v.dormantState(checks)
 	}
-	if nodes := v.notTakenUp(); len(nodes) > 0 {
+	if nodes := v.nodesWithoutNewGoal(); len(nodes) > 0 {
 		return fleet.GroupForming, "adoption is in progress; waiting for " + health.List(nodes) + " to start managing the running instances."
 	}
 	if v.joining() {
 		return fleet.GroupForming, "adoption is in progress: the group's own sentinels are joining the shared ones; see redfleet operations."
 	}
-	if unheard := v.unheard(); unheard != "" {
+	if unheard := v.explainUnknownMaster(); unheard != "" {
 		return fleet.GroupDegraded, unheard
 	}
 	if why := v.unreportedMaster(); why != "" {
 		return fleet.GroupDegraded, why
 	}
 	if own, judges := topology.Of(v.g.Topology).(topology.Judge); judges && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
-		return own.Verdict(v.now, v.deadFirst(failing(checks, aside)))
+		return own.Verdict(v.now, v.instancesCheckFirst(failing(checks, isAdvisory)))
 	}
-	if moves := v.moves(); moves != "" {
+	if moves := v.explainSwitchover(); moves != "" {
 		return fleet.GroupDegraded, moves
 	}
 	if outdated := v.outdatedRole(); outdated != "" {
 		return fleet.GroupDegraded, outdated + "."
 	}
-	if rivals := v.rivals(); rivals != "" {
+	if rivals := v.explainSplitBrain(); rivals != "" {
 		return fleet.GroupDegraded, rivals
 	}
 	if v.master == nil {
-		if m := v.lastMaster(); m != nil && v.slow(m) {
+		if m := v.lastMaster(); m != nil && v.isSlow(m) {
 			return fleet.GroupDegraded, "the master on " + m.node + " is slow or blocked: it is not responding to its agent, but no " +
 				"sentinel considers it down."
 		}
 		return fleet.GroupDown, v.whyNoMaster()
 	}
-	if two := v.twoMasters(); two != "" {
+	if two := v.explainTwoMasters(); two != "" {
 		return fleet.GroupDegraded, v.alsoFailing(two, checks)
 	}
-	if refusal := v.refusal(); refusal != "" {
+	if refusal := v.writeRefusal(); refusal != "" {
 		return fleet.GroupDegraded, v.alsoFailing(refusal, checks)
 	}
-	if missing := failing(checks, aside); len(missing) > 0 {
-		return fleet.GroupDegraded, v.master.node + " is master, but " + health.Summary(v.deadFirst(missing))
+	if missing := failing(checks, isAdvisory); len(missing) > 0 {
+		return fleet.GroupDegraded, v.master.node + " is master, but " + health.Summary(v.instancesCheckFirst(missing))
 	}
 	reason := fmt.Sprintf("%s is master with %s", v.master.node, health.Count(len(v.servers)-1, "replica"))
 	if v.votes {
@@ -218,7 +218,7 @@ func failing(checks []fleet.Check, ignore func(name string) bool) []fleet.Check 
 
 // alsoFailing returns first, followed by the names of the other failed checks.
 func (v *view) alsoFailing(first string, checks []fleet.Check) string {
-	others := failing(checks, func(name string) bool { return aside(name) || name == CheckWritable })
+	others := failing(checks, func(name string) bool { return isAdvisory(name) || name == CheckWritable })
 	return health.Summary(append([]fleet.Check{{Seen: first}}, others...))
 }
 
@@ -233,7 +233,7 @@ func (v *view) whyNoMaster() string {
 	}
 	what := "no server is master"
 	m := v.lastMaster()
-	if m != nil && m.loads() {
+	if m != nil && m.isLoading() {
 		return m.node + ", the last master, is loading its data; writes resume when loading completes."
 	}
 	if m != nil && m.up {
@@ -241,15 +241,15 @@ func (v *view) whyNoMaster() string {
 	} else if m != nil {
 		what = fmt.Sprintf("%s on %s, the last master, %s", m.id, m.node, m.whyDown())
 	}
-	return what + "; " + v.whatNext() + "."
+	return what + "; " + v.recoveryAdvice() + "."
 }
 
-// loads reports whether m is loading its dataset.
-func (m *member) loads() bool {
-	return !m.up && m.heard() && m.inst != nil && m.inst.Redis != nil && m.inst.Redis.Loading
+// isLoading reports whether m is loading its dataset.
+func (m *member) isLoading() bool {
+	return !m.up && m.agentOnline() && m.inst != nil && m.inst.Redis != nil && m.inst.Redis.Loading
 }
 
-func (v *view) whatNext() string {
+func (v *view) recoveryAdvice() string {
 	if !v.votes && len(live(v.servers)) == 0 {
 		return "this topology has no automatic failover: bring that server back. If no server can start, recreate the group from its " +
 			"data: redfleet group remove, then apply"
@@ -259,27 +259,27 @@ func (v *view) whatNext() string {
 	}
 	if q := v.quorum(); !q.OK {
 		return fmt.Sprintf("failover is not possible (%d of %d sentinels reachable, %d needed): %s",
-			q.Reachable, len(v.sentinels), max(q.Required, q.Majority), v.whySilent())
+			q.Reachable, len(v.sentinels), max(q.Required, q.Majority), v.whyUnreachable())
 	}
-	if v.nobodyToPromote() {
+	if v.noPromotableReplica() {
 		return "no replica can be promoted: bring back the last master or a replica that has its data" + cmp.Or(v.leftBehind(),
-			"; if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply") + v.undrainFirst()
+			"; if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply") + v.undrainHint()
 	}
 	return "waiting for the sentinels to promote a replica"
 }
 
-// whySilent explains why sentinels are unreachable, using an agent's reason if there is one.
-func (v *view) whySilent() string {
+// whyUnreachable explains why sentinels are unreachable, using an agent's reason if there is one.
+func (v *view) whyUnreachable() string {
 	for _, m := range v.sentinels {
-		if !m.up && m.gone == "" && m.heard() && m.inst != nil && m.inst.Reason != "" {
+		if !m.up && m.gone == "" && m.agentOnline() && m.inst != nil && m.inst.Reason != "" {
 			return fmt.Sprintf("%s on %s %s", m.id, m.node, m.whyDown())
 		}
 	}
 	return "bring the missing sentinels' nodes back"
 }
 
-// nobodyToPromote reports whether no sentinel sees a promotable replica.
-func (v *view) nobodyToPromote() bool {
+// noPromotableReplica reports whether no sentinel sees a promotable replica.
+func (v *view) noPromotableReplica() bool {
 	return !slices.ContainsFunc(live(v.sentinels), func(m *member) bool { return health.SeesPromotable(m.inst.Sentinel) })
 }
 
@@ -287,5 +287,5 @@ func (v *view) nobodyToPromote() bool {
 // ineligible. This can happen during bootstrap if the master fails before the replicas sync.
 func (v *view) onlyLeftBehind() bool {
 	q := v.quorum()
-	return v.master == nil && q != nil && q.OK && v.nobodyToPromote() && v.leftBehind() != ""
+	return v.master == nil && q != nil && q.OK && v.noPromotableReplica() && v.leftBehind() != ""
 }

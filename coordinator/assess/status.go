@@ -13,7 +13,7 @@ func (v *view) replicas() []fleet.ReplicaStatus {
 		}
 		r := fleet.ReplicaStatus{Node: m.node, Addr: m.addr, Link: "down"}
 		if m.up && m.inst.Redis.Role == fleet.RoleReplica {
-			r.LagBytes = v.behind(m)
+			r.LagBytes = v.lagBytes(m)
 			if m.inst.Redis.Link == "up" && (!v.site.Dormant() || m.site().Link) {
 				r.Link = "up"
 			}
@@ -58,7 +58,7 @@ func (v *view) reachable(m *member) bool {
 			continue
 		}
 		others++
-		if bySentinel(o, m) == seesUp {
+		if sentinelVote(o, m) == seesUp {
 			reach++
 		}
 	}

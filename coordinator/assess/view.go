@@ -68,7 +68,7 @@ func newView(w fleet.World, g fleet.GroupSpec) *view {
 		v.rec = &rec
 	}
 	if l := w.Groups[g.Name].Cluster; l != nil {
-		v.seat(l)
+		v.buildShards(l)
 		return v
 	}
 	for _, part := range topology.Of(g.Topology).Parts(g) {
@@ -90,22 +90,22 @@ func (v *view) member(node string, kind fleet.Kind, port int) *member {
 	m := &member{node: node, kind: kind, id: fleet.NewInstanceID(kind, v.g.Name, port)}
 	m.rec, m.found = v.w.Reports[node]
 	m.inst = m.rec.Report.Instance(m.id)
-	m.at = earlier(m.rec.Report.At, v.w.Now)
+	m.at = capAtNow(m.rec.Report.At, v.w.Now)
 	m.silence = v.w.Silence(node)
 	m.addr, m.myid = v.addressOf(m, port)
 	return m
 }
 
-// after reports whether m's report is newer than o's. It compares Consul indexes, and clocks only
+// reportedAfter reports whether m's report is newer than o's. It compares Consul indexes, and clocks only
 // for records that are not from Consul.
-func (m *member) after(o *member) bool {
-	return cmp.Or(cmp.Compare(said(m.rec), said(o.rec)), m.at.Compare(o.at)) > 0
+func (m *member) reportedAfter(o *member) bool {
+	return cmp.Or(cmp.Compare(reportTime(m.rec), reportTime(o.rec)), m.at.Compare(o.at)) > 0
 }
 
-func said(r fleet.ReportRecord) uint64 { return cmp.Or(r.Said, r.Index) }
+func reportTime(r fleet.ReportRecord) uint64 { return cmp.Or(r.Said, r.Index) }
 
-// earlier caps at to now, since a node's clock may be ahead.
-func earlier(at, now time.Time) time.Time {
+// capAtNow caps at to now, since a node's clock may be ahead.
+func capAtNow(at, now time.Time) time.Time {
 	if at.After(now) {
 		return now
 	}
@@ -138,8 +138,8 @@ func (v *view) addressOf(m *member, port int) (fleet.Addr, string) {
 	return elect.Announced(v.g, m.rec.Report, port), ""
 }
 
-// claimed reports whether m's own report shows it running and responding.
-func (m *member) claimed() bool {
+// reportedUp reports whether m's own report shows it running and responding.
+func (m *member) reportedUp() bool {
 	if m.inst == nil || m.inst.State != fleet.Running {
 		return false
 	}
@@ -202,7 +202,7 @@ func filter(list []*member, want func(*member) bool) []*member {
 // nodes returns the group's sorted node names.
 func (v *view) nodes() []string { return elect.Nodes(v.g) }
 
-// on returns the group's instances on node.
-func (v *view) on(node string) []*member {
+// instancesOn returns the group's instances on node.
+func (v *view) instancesOn(node string) []*member {
 	return filter(slices.Concat(v.servers, v.sentinels), func(m *member) bool { return m.node == node })
 }

@@ -2,10 +2,10 @@ package assess
 
 import "time"
 
-// span formats d in whole seconds.
-func span(d time.Duration) string { return d.Round(time.Second).String() }
+// formatSeconds formats d in whole seconds.
+func formatSeconds(d time.Duration) string { return d.Round(time.Second).String() }
 
-func ago(d time.Duration) string { return span(d) + " old" }
+func ago(d time.Duration) string { return formatSeconds(d) + " old" }
 
 func nodesOf(members []*member) []string {
 	out := make([]string, len(members))

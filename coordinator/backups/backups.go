@@ -24,9 +24,9 @@ import (
 // internal/data/backup.
 const LabelNote effect.Label = "coordinator: note how backups stand"
 
-// atOnce limits concurrent backups. Verifications run one at a time, since each loads a dataset
+// maxConcurrent limits concurrent backups. Verifications run one at a time, since each loads a dataset
 // into memory.
-const atOnce = 2
+const maxConcurrent = 2
 
 // Options configures a Schedule.
 type Options struct {
@@ -55,7 +55,7 @@ type Group struct {
 // goroutine.
 type Schedule struct {
 	o     Options
-	turns map[task]chan struct{}
+	slots map[task]chan struct{}
 
 	workers map[string]*worker
 
@@ -66,7 +66,7 @@ type Schedule struct {
 // New returns an idle Schedule.
 func New(o Options) *Schedule {
 	return &Schedule{o: o, workers: map[string]*worker{},
-		turns: map[task]chan struct{}{take: make(chan struct{}, atOnce), prove: make(chan struct{}, 1)}}
+		slots: map[task]chan struct{}{taskBackup: make(chan struct{}, maxConcurrent), taskVerify: make(chan struct{}, 1)}}
 }
 
 // Hand starts, updates and stops workers to match groups. New workers run until ctx is done.
@@ -78,7 +78,7 @@ func (s *Schedule) Hand(ctx context.Context, groups map[string]Group) {
 			return true
 		}
 		if w.group.Store(&g); g.Spec.Backup != was.Spec.Backup {
-			w.poke()
+			w.wake()
 		}
 		return false
 	})
@@ -95,7 +95,7 @@ func (s *Schedule) Hand(ctx context.Context, groups map[string]Group) {
 // Standing returns the backup status for a group's record, or nil if it has no store.
 func (s *Schedule) Standing(group string) *fleet.Backups {
 	if w := s.workers[group]; w != nil {
-		return w.standing.Load()
+		return w.status.Load()
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (s *Schedule) Events() []fleet.Event {
 	return events
 }
 
-func (s *Schedule) tell(e fleet.Event) {
+func (s *Schedule) addEvent(e fleet.Event) {
 	s.mu.Lock()
 	s.events = append(s.events, e)
 	s.mu.Unlock()

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// logPatience delays reporting a log archiving failure, since every failover causes one.
-	logPatience = 30 * time.Second
-	// noteEvery limits record updates that change only the log position or error text.
-	noteEvery = 5 * time.Minute
-	// longestError limits recorded error text, in runes.
-	longestError = 500
+	// logFailureDelay delays reporting a log archiving failure, since every failover causes one.
+	logFailureDelay = 30 * time.Second
+	// recordInterval limits record updates that change only the log position or error text.
+	recordInterval = 5 * time.Minute
+	// maxErrorRunes limits recorded error text, in runes.
+	maxErrorRunes = 500
 )
 
-// book derives a group's recorded backup status and events. Only the first success emits an event,
+// statusTracker derives a group's recorded backup status and events. Only the first success emits an event,
 // to avoid flooding the history.
-type book struct {
+type statusTracker struct {
 	// written is the status last published, at writtenAt, and cause its kind of failure.
 	written   fleet.Backups
 	writtenAt time.Time
@@ -33,23 +33,23 @@ type book struct {
 	logUntil, logFails, gap time.Time
 }
 
-// openBook resumes from the group's record unless the store has changed.
-func openBook(g Group, now time.Time) book {
-	b := book{written: fleet.Backups{To: g.Spec.Backup.To, Since: now.UTC(), Every: fleet.Period(g.Spec.Backup.Interval())}, writtenAt: now}
+// newStatusTracker resumes from the group's record unless the store has changed.
+func newStatusTracker(g Group, now time.Time) statusTracker {
+	b := statusTracker{written: fleet.Backups{To: g.Spec.Backup.To, Since: now.UTC(), Every: fleet.Period(g.Spec.Backup.Interval())}, writtenAt: now}
 	if known := g.Record.Backups; known != nil && known.To == b.written.To {
 		b.written, b.logUntil, b.inherited = *known, known.LogUntil, known.Error != ""
 	}
 	return b
 }
 
-// note returns the new status, or nil if no update is needed, and any events. log is nil until the
+// update returns the new status, or nil if no update is needed, and any events. log is nil until the
 // archiver first reports.
-func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Backups, events []fleet.Event) {
+func (b *statusTracker) update(f facts, log *backup.LogState, now time.Time) (_ *fleet.Backups, events []fleet.Event) {
 	was, s := b.written, b.written
 	if s.Every = fleet.Period(f.spec.Interval()); was.Every == 0 && s.Every > 0 {
 		s.Since = now.UTC()
 	}
-	if _, blind := f.failed[look]; f.looked.IsZero() && !blind {
+	if _, blind := f.failed[taskList]; f.listedAt.IsZero() && !blind {
 		return nil, nil // a listing is pending
 	} else if !blind {
 		s.Last, s.Proven, s.Count = noteOf(newest(f.own, backup.Entry.Good)), noteOf(newest(f.own, backup.Entry.Proven)), 0
@@ -65,29 +65,29 @@ func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Back
 		events = append(events, fleet.Event{What: "the backup log has a gap", Why: fmt.Sprintf(
 			"archiving could not resume from %s and restarts with a new backup; a larger repl-backlog-size covers longer interruptions", b.logUntil.UTC().Format(time.DateTime+" MST"))})
 	}
-	b.hear(f, log, now)
+	b.observeArchiver(f, log, now)
 	cause, why := b.failing(f, log, now)
 	s.LogUntil, s.Followed = b.logUntil, log != nil && cause != logCause && !f.lacksBase() && !b.logUntil.IsZero()
 	due, _ := f.next(now)
-	pending := due != none || s.Every > 0 && s.Last == nil
+	pending := due != taskNone || s.Every > 0 && s.Last == nil
 	switch b.inherited = b.inherited && cause == "" && pending && reflect.DeepEqual(s.Last, was.Last); {
 	case b.inherited:
 	case cause == "":
 		s.Error, s.Failing = "", time.Time{}
 	default:
 		words := []rune(why)
-		s.Error, s.Failing = cause+": "+string(words[:min(len(words), longestError)]), cmp.Or(s.Failing, now.UTC())
+		s.Error, s.Failing = cause+": "+string(words[:min(len(words), maxErrorRunes)]), cmp.Or(s.Failing, now.UTC())
 	}
 	quiet := s
 	quiet.Error, quiet.LogUntil = was.Error, was.LogUntil
-	if reflect.DeepEqual(s, was) || reflect.DeepEqual(quiet, was) && cause == b.cause && s.LogUntil.IsZero() == was.LogUntil.IsZero() && now.Sub(b.writtenAt) < noteEvery {
+	if reflect.DeepEqual(s, was) || reflect.DeepEqual(quiet, was) && cause == b.cause && s.LogUntil.IsZero() == was.LogUntil.IsZero() && now.Sub(b.writtenAt) < recordInterval {
 		return nil, events
 	}
 	b.written, b.writtenAt, b.cause = s, now, cause
 	return &s, append(events, changes(was, s)...)
 }
 
-func (b *book) hear(f facts, log *backup.LogState, now time.Time) {
+func (b *statusTracker) observeArchiver(f facts, log *backup.LogState, now time.Time) {
 	switch {
 	case !f.spec.Log:
 		b.logUntil, b.logFails = time.Time{}, time.Time{}
@@ -104,8 +104,8 @@ func (b *book) hear(f facts, log *backup.LogState, now time.Time) {
 const logCause = "archiving the backup log"
 
 // failing returns the most serious current failure.
-func (b *book) failing(f facts, log *backup.LogState, now time.Time) (cause, why string) {
-	for _, t := range []task{look, take, prove, expire} {
+func (b *statusTracker) failing(f facts, log *backup.LogState, now time.Time) (cause, why string) {
+	for _, t := range []task{taskList, taskBackup, taskVerify, taskExpire} {
 		if failed, has := f.failed[t]; has {
 			return string(t), failed.why
 		}
@@ -117,7 +117,7 @@ func (b *book) failing(f facts, log *backup.LogState, now time.Time) (cause, why
 		}
 		return "backup " + e.ID + " cannot be restored", why
 	}
-	if log != nil && !b.logFails.IsZero() && now.Sub(b.logFails) >= logPatience {
+	if log != nil && !b.logFails.IsZero() && now.Sub(b.logFails) >= logFailureDelay {
 		return logCause, log.Problem
 	}
 	return "", ""

@@ -12,27 +12,27 @@ import (
 type task string
 
 const (
-	none   task = ""
-	look   task = "checking the backup store"
-	take   task = "creating a backup"
-	prove  task = "verifying a backup"
-	expire task = "removing old backups"
+	taskNone   task = ""
+	taskList   task = "checking the backup store"
+	taskBackup task = "creating a backup"
+	taskVerify task = "verifying a backup"
+	taskExpire task = "removing old backups"
 )
 
 const (
 	day = 24 * time.Hour
-	// The store is polled every lookEvery for changes made by the CLI, plus lookEach per backup
+	// The store is polled every listInterval for changes made by the CLI, plus listIntervalPerBackup per backup
 	// that must be read.
-	lookEvery, lookEach = time.Minute, 2 * time.Second
-	// expireEvery is the retention interval while no new backup arrives.
-	expireEvery = time.Hour
-	// baseGap limits how often log gaps can trigger a backup, which forks a replica.
-	baseGap = 5 * time.Minute
-	// logStart is how long the first backup waits for archiving to start. The log cannot be
+	listInterval, listIntervalPerBackup = time.Minute, 2 * time.Second
+	// expireInterval is the retention interval while no new backup arrives.
+	expireInterval = time.Hour
+	// baseInterval limits how often log gaps can trigger a backup, which forks a replica.
+	baseInterval = 5 * time.Minute
+	// logStartTimeout is how long the first backup waits for archiving to start. The log cannot be
 	// replayed on an older backup.
-	logStart = 10 * time.Second
+	logStartTimeout = 10 * time.Second
 	// Bounds of the exponential retry backoff.
-	firstRetry, longestRetry = 2 * time.Second, 30 * time.Minute
+	firstRetry, maxRetry = 2 * time.Second, 30 * time.Minute
 )
 
 // facts is the input of scheduling decisions.
@@ -43,9 +43,9 @@ type facts struct {
 	listed int
 	// writable is set if the last poll wrote a test file to the store.
 	writable bool
-	// looked and expired are the times of the last poll and retention run, or zero if outdated.
-	looked, expired time.Time
-	failed          map[task]failure
+	// listedAt and expired are the times of the last poll and retention run, or zero if outdated.
+	listedAt, expired time.Time
+	failed            map[task]failure
 	// logBegun is when archiving started, until its first report. needsBase is when it restarted
 	// after a gap, and based when a gap last triggered a backup.
 	logBegun, needsBase, based time.Time
@@ -60,34 +60,34 @@ type failure struct {
 // next returns the due task, or none and the time to check again. Verification and retention come
 // first, so that a tight schedule cannot starve them.
 func (f facts) next(now time.Time) (task, time.Time) {
-	wake := f.after(look, f.looked.Add(lookEvery+time.Duration(f.listed)*lookEach))
+	wake := f.withBackoff(taskList, f.listedAt.Add(listInterval+time.Duration(f.listed)*listIntervalPerBackup))
 	if !wake.After(now) {
-		return look, now
+		return taskList, now
 	}
-	if _, blind := f.failed[look]; blind || f.spec.Interval() == 0 {
-		return none, wake
+	if _, blind := f.failed[taskList]; blind || f.spec.Interval() == 0 {
+		return taskNone, wake
 	}
-	for _, t := range []task{prove, expire, take} {
+	for _, t := range []task{taskVerify, taskExpire, taskBackup} {
 		at, ever := f.due(t)
-		if at = f.after(t, at); ever && !at.After(now) {
+		if at = f.withBackoff(t, at); ever && !at.After(now) {
 			return t, now
 		}
 		if ever && at.Before(wake) {
 			wake = at
 		}
 	}
-	return none, wake
+	return taskNone, wake
 }
 
 func (f facts) due(t task) (_ time.Time, ever bool) {
 	last, proven := newest(f.own, backup.Entry.Good), newest(f.own, backup.Entry.Proven)
 	switch {
-	case t == take:
+	case t == taskBackup:
 		return f.nextBackup(), true
 	case last == nil:
 		return time.Time{}, false
-	case t == expire:
-		return f.expired.Add(expireEvery), true
+	case t == taskExpire:
+		return f.expired.Add(expireInterval), true
 	case last.Proven() || f.spec.Prove == fleet.ProveNever:
 		return time.Time{}, false
 	case proven == nil:
@@ -101,12 +101,12 @@ func (f facts) nextBackup() time.Time {
 	n := len(f.own)
 	switch {
 	case n == 0:
-		return f.logBegun.Add(logStart)
+		return f.logBegun.Add(logStartTimeout)
 	case !f.own[n-1].Good() && (n == 1 || f.own[n-2].Good()): // retry only once: more bad backups would fill the store
 		return time.Time{}
 	}
-	at := following(f.spec, f.own[n-1].At)
-	if base := f.based.Add(baseGap); f.lacksBase() && base.Before(at) {
+	at := nextDueAfter(f.spec, f.own[n-1].At)
+	if base := f.based.Add(baseInterval); f.lacksBase() && base.Before(at) {
 		return base
 	}
 	return at
@@ -118,9 +118,9 @@ func (f facts) lacksBase() bool {
 	return !f.needsBase.IsZero() && (last == nil || !last.At.After(f.needsBase))
 }
 
-// following returns when the backup after last is due. Missed runs result in a single catch-up
+// nextDueAfter returns when the backup after last is due. Missed runs result in a single catch-up
 // backup.
-func following(b fleet.BackupSpec, last time.Time) time.Time {
+func nextDueAfter(b fleet.BackupSpec, last time.Time) time.Time {
 	every := b.Interval()
 	if b.At == "" {
 		return last.Add(every)
@@ -130,15 +130,15 @@ func following(b fleet.BackupSpec, last time.Time) time.Time {
 	return last.Add(-at).Truncate(step).Add(at + every)
 }
 
-// after applies retry backoff to due. Polls retry sooner, since they put no load on the servers.
-func (f facts) after(t task, due time.Time) time.Time {
+// withBackoff applies retry backoff to due. Polls retry sooner, since they put no load on the servers.
+func (f facts) withBackoff(t task, due time.Time) time.Time {
 	failed, has := f.failed[t]
 	if !has {
 		return due
 	}
-	longest := min(longestRetry, max(f.spec.Interval(), firstRetry))
-	if t == look {
-		longest = lookEvery
+	longest := min(maxRetry, max(f.spec.Interval(), firstRetry))
+	if t == taskList {
+		longest = listInterval
 		if every := f.spec.Interval(); every > 0 {
 			longest = min(longest, every)
 		}
@@ -165,6 +165,6 @@ func newest(all []backup.Entry, is func(backup.Entry) bool) *backup.Entry {
 func ownOf(all []backup.Entry, groupID string, now time.Time) []backup.Entry {
 	return slices.DeleteFunc(slices.Clone(all), func(e backup.Entry) bool {
 		foreign := e.Manifest == nil && !e.Unreadable || e.Manifest != nil && e.Manifest.GroupID != groupID
-		return foreign || e.At.After(now.Add(lookEvery))
+		return foreign || e.At.After(now.Add(listInterval))
 	})
 }

@@ -34,7 +34,7 @@ func bad(ago time.Duration) backup.Entry {
 
 // rested returns the facts just after the store was listed and retention applied.
 func rested(own ...backup.Entry) facts {
-	return facts{spec: fleet.BackupSpec{To: "/b", Every: hour}, own: own, looked: noon(), expired: noon(), failed: map[task]failure{}}
+	return facts{spec: fleet.BackupSpec{To: "/b", Every: hour}, own: own, listedAt: noon(), expired: noon(), failed: map[task]failure{}}
 }
 
 func TestWhatIsDue(t *testing.T) {
@@ -47,28 +47,28 @@ func TestWhatIsDue(t *testing.T) {
 		want task
 		in   time.Duration
 	}{
-		{"nothing known", rested(), func(f *facts) { f.looked = time.Time{} }, look, 0},
-		{"an empty store", rested(), nil, take, 0},
-		{"no schedule", rested(), func(f *facts) { f.spec.Every = 0 }, none, minute},
-		{"many take longer to read", rested(proven(minute)), func(f *facts) { f.listed = 30 }, none, 2 * minute},
-		{"soon", rested(proven(time.Hour - time.Second)), nil, none, time.Second},
-		{"long ago", rested(proven(9 * time.Hour)), nil, take, 0},
-		{"a proof comes first", rested(made(9 * time.Hour)), nil, prove, 0},
-		{"then retention", rested(proven(9 * time.Hour)), func(f *facts) { f.expired = time.Time{} }, expire, 0},
-		{"nothing goes without a good one", rested(bad(2*minute), bad(minute)), func(f *facts) { f.expired = time.Time{} }, none, minute},
-		{"no proofs", rested(made(minute)), func(f *facts) { f.spec.Prove = fleet.ProveNever }, none, minute},
-		{"a proof each day", rested(proven(23*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, none, minute},
-		{"and that day", rested(proven(24*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, prove, 0},
-		{"a bad one is made again", rested(proven(time.Hour), bad(minute)), nil, take, 0},
-		{"once", rested(proven(time.Hour), bad(2*minute), bad(minute)), nil, none, minute},
-		{"the first waits for the log", rested(), func(f *facts) { f.logBegun = now }, none, logStart},
-		{"a gap", rested(proven(minute)), func(f *facts) { f.needsBase = now }, take, 0},
-		{"that has its base", rested(proven(minute)), func(f *facts) { f.needsBase = now.Add(-2 * minute) }, none, minute},
-		{"and the next gap", rested(proven(minute)), func(f *facts) { f.needsBase, f.based = now, now.Add(time.Second-baseGap) }, none, time.Second},
-		{"a failure", rested(), func(f *facts) { f.failed[take] = failure{times: 3, at: now} }, none, 8 * time.Second},
-		{"a thousand", rested(), func(f *facts) { f.failed[take] = failure{times: 1000, at: now.Add(-longestRetry)} }, take, 0},
-		{"a proof that fails stops no backup", rested(made(time.Hour)), func(f *facts) { f.failed[prove] = failure{times: 1, at: now} }, take, 0},
-		{"a store that is away does", rested(), func(f *facts) { f.failed[look] = failure{times: 1000, at: now} }, none, minute},
+		{"nothing known", rested(), func(f *facts) { f.listedAt = time.Time{} }, taskList, 0},
+		{"an empty store", rested(), nil, taskBackup, 0},
+		{"no schedule", rested(), func(f *facts) { f.spec.Every = 0 }, taskNone, minute},
+		{"many take longer to read", rested(proven(minute)), func(f *facts) { f.listed = 30 }, taskNone, 2 * minute},
+		{"soon", rested(proven(time.Hour - time.Second)), nil, taskNone, time.Second},
+		{"long ago", rested(proven(9 * time.Hour)), nil, taskBackup, 0},
+		{"a proof comes first", rested(made(9 * time.Hour)), nil, taskVerify, 0},
+		{"then retention", rested(proven(9 * time.Hour)), func(f *facts) { f.expired = time.Time{} }, taskExpire, 0},
+		{"nothing goes without a good one", rested(bad(2*minute), bad(minute)), func(f *facts) { f.expired = time.Time{} }, taskNone, minute},
+		{"no proofs", rested(made(minute)), func(f *facts) { f.spec.Prove = fleet.ProveNever }, taskNone, minute},
+		{"a proof each day", rested(proven(23*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, taskNone, minute},
+		{"and that day", rested(proven(24*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, taskVerify, 0},
+		{"a bad one is made again", rested(proven(time.Hour), bad(minute)), nil, taskBackup, 0},
+		{"once", rested(proven(time.Hour), bad(2*minute), bad(minute)), nil, taskNone, minute},
+		{"the first waits for the log", rested(), func(f *facts) { f.logBegun = now }, taskNone, logStartTimeout},
+		{"a gap", rested(proven(minute)), func(f *facts) { f.needsBase = now }, taskBackup, 0},
+		{"that has its base", rested(proven(minute)), func(f *facts) { f.needsBase = now.Add(-2 * minute) }, taskNone, minute},
+		{"and the next gap", rested(proven(minute)), func(f *facts) { f.needsBase, f.based = now, now.Add(time.Second-baseInterval) }, taskNone, time.Second},
+		{"a failure", rested(), func(f *facts) { f.failed[taskBackup] = failure{times: 3, at: now} }, taskNone, 8 * time.Second},
+		{"a thousand", rested(), func(f *facts) { f.failed[taskBackup] = failure{times: 1000, at: now.Add(-maxRetry)} }, taskBackup, 0},
+		{"a proof that fails stops no backup", rested(made(time.Hour)), func(f *facts) { f.failed[taskVerify] = failure{times: 1, at: now} }, taskBackup, 0},
+		{"a store that is away does", rested(), func(f *facts) { f.failed[taskList] = failure{times: 1000, at: now} }, taskNone, minute},
 	} {
 		if c.edit != nil {
 			c.edit(&c.f)
@@ -89,7 +89,7 @@ func TestTimeOfDay(t *testing.T) {
 		{At: "03:00", Every: 3 * 24 * hour}: "Wed 03:00",
 		{Every: 7 * hour}:                   "Sun 19:00",
 	} {
-		if got := following(b, noon()).Format("Mon 15:04"); got != want {
+		if got := nextDueAfter(b, noon()).Format("Mon 15:04"); got != want {
 			t.Errorf("%+v: the next is due %s, want %s", b, got, want)
 		}
 	}
@@ -104,7 +104,7 @@ func TestOnlyItsOwnBackupsCount(t *testing.T) {
 	}
 	// A store that returns no object must not be filled with backups.
 	denied := backup.Entry{At: noon(), Problem: "access is denied", Unreadable: true}
-	if due, _ := rested(ownOf([]backup.Entry{denied, denied}, "id", noon())...).next(noon()); due != none {
+	if due, _ := rested(ownOf([]backup.Entry{denied, denied}, "id", noon())...).next(noon()); due != taskNone {
 		t.Errorf("after two unreadable backups %q is due", due)
 	}
 }
@@ -114,7 +114,7 @@ func TestOnlyItsOwnBackupsCount(t *testing.T) {
 func TestTheRecordIsSeldomWritten(t *testing.T) {
 	f := rested(proven(time.Minute))
 	f.spec.Log = true
-	b := openBook(Group{Spec: fleet.GroupSpec{Backup: f.spec}}, noon())
+	b := newStatusTracker(Group{Spec: fleet.GroupSpec{Backup: f.spec}}, noon())
 	var writes int
 	var told []string
 	for second := range 3600 {
@@ -126,14 +126,14 @@ func TestTheRecordIsSeldomWritten(t *testing.T) {
 		case second >= 1200 && second < 1920:
 			log.Problem = fmt.Sprint("refused at port ", second)
 		}
-		written, events := b.note(f, &log, now)
+		written, events := b.update(f, &log, now)
 		if written != nil {
 			writes++
 		}
 		for _, e := range events {
 			told = append(told, fmt.Sprint(second, " ", e.What))
 		}
-		if away := second >= 1230 && second < 1920; b.written.Followed == away || (b.written.Error != "") != away || !away && now.Sub(b.written.LogUntil) > noteEvery+logPatience {
+		if away := second >= 1230 && second < 1920; b.written.Followed == away || (b.written.Error != "") != away || !away && now.Sub(b.written.LogUntil) > recordInterval+logFailureDelay {
 			t.Fatalf("after %d s the record says %+v", second, b.written)
 		}
 	}
@@ -145,28 +145,28 @@ func TestTheRecordIsSeldomWritten(t *testing.T) {
 func TestANewLeaderGoesOnFromTheRecord(t *testing.T) {
 	f := rested(proven(time.Hour), bad(2*time.Minute), made(time.Minute))
 	g := Group{Spec: fleet.GroupSpec{Backup: f.spec}}
-	first := openBook(g, noon())
-	g.Record.Backups, _ = first.note(f, nil, noon())
+	first := newStatusTracker(g, noon())
+	g.Record.Backups, _ = first.update(f, nil, noon())
 	if s := g.Record.Backups; s.Count != 2 || s.Last.ID != "1m0s" || s.Proven.ID != "1h0m0s" || s.Error != "backup 2m0s cannot be restored: keys are missing" {
 		t.Fatalf("the record says %+v", s)
 	}
 	later := noon().Add(time.Minute)
-	second, blind := openBook(g, later), rested()
-	blind.looked, blind.failed[look] = time.Time{}, failure{why: strings.Repeat("é", 9000)}
-	s, events := second.note(blind, nil, later)
-	if s.Count != 2 || s.Proven == nil || !s.Since.Equal(noon()) || !s.Failing.Equal(noon()) || len(s.Error) > 3*longestError || len(events) > 0 {
+	second, blind := newStatusTracker(g, later), rested()
+	blind.listedAt, blind.failed[taskList] = time.Time{}, failure{why: strings.Repeat("é", 9000)}
+	s, events := second.update(blind, nil, later)
+	if s.Count != 2 || s.Proven == nil || !s.Since.Equal(noon()) || !s.Failing.Equal(noon()) || len(s.Error) > 3*maxErrorRunes || len(events) > 0 {
 		t.Errorf("without the store the record says %+v, with the events %v", s, events)
 	}
 	g.Record.Backups = &fleet.Backups{To: "/b", Every: hour, Error: "creating a backup: no room", Failing: noon()}
-	third := openBook(g, noon())
-	if s, events := third.note(rested(), nil, noon()); s != nil || len(events) > 0 {
+	third := newStatusTracker(g, noon())
+	if s, events := third.update(rested(), nil, noon()); s != nil || len(events) > 0 {
 		t.Errorf("before it has tried, the record says %+v, with the events %v", s, events)
 	}
-	if s, _ := third.note(rested(made(0)), nil, noon()); s.Error != "" {
+	if s, _ := third.update(rested(made(0)), nil, noon()); s.Error != "" {
 		t.Errorf("with a new backup it says %+v", s)
 	}
 	g.Spec.Backup.To = "/new"
-	if s := openBook(g, later).written; s.Count != 0 || !s.Since.Equal(later) {
+	if s := newStatusTracker(g, later).written; s.Count != 0 || !s.Since.Equal(later) {
 		t.Errorf("of another store it says %+v", s)
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// heirloom is how long a new schedule keeps backups of an earlier group with the same name, or for
+// predecessorRetention is how long a new schedule keeps backups of an earlier group with the same name, or for
 // another key. After a disaster, they hold the only copy of the data.
-const heirloom = 7 * day
+const predecessorRetention = 7 * day
 
 // job is a task with a copy of its worker's state, so that both can run concurrently.
 type job struct {
@@ -44,12 +44,12 @@ type outcome struct {
 }
 
 func (w *worker) job(t task, g Group) job {
-	return job{Schedule: w.Schedule, task: t, group: g, repo: w.repo, own: w.own, known: w.book.written}
+	return job{Schedule: w.Schedule, task: t, group: g, repo: w.repo, own: w.own, known: w.tracker.written}
 }
 
 func (j job) do(ctx context.Context) outcome {
 	o := outcome{task: j.task, group: j.group}
-	if turn := j.turns[j.task]; turn != nil {
+	if turn := j.slots[j.task]; turn != nil {
 		select {
 		case turn <- struct{}{}:
 			defer func() { <-turn }()
@@ -59,19 +59,19 @@ func (j job) do(ctx context.Context) outcome {
 		}
 	}
 	switch j.task {
-	case take:
-		o.said, o.err = j.take(ctx)
-	case prove:
-		o.said, o.err = j.prove(ctx)
-	case expire:
+	case taskBackup:
+		o.said, o.err = j.backup(ctx)
+	case taskVerify:
+		o.said, o.err = j.verify(ctx)
+	case taskExpire:
 		o.said, o.err = j.expire(ctx)
 	default:
-		o.err = j.look(ctx, &o)
+		o.err = j.list(ctx, &o)
 	}
 	return o
 }
 
-func (j job) look(ctx context.Context, o *outcome) (err error) {
+func (j job) list(ctx context.Context, o *outcome) (err error) {
 	g, c := j.group.Spec, j.o.Config
 	s, repo := storage.Store(nil), j.repo
 	if repo == nil {
@@ -97,7 +97,7 @@ func (j job) look(ctx context.Context, o *outcome) (err error) {
 	return err
 }
 
-func (j job) take(ctx context.Context) (string, error) {
+func (j job) backup(ctx context.Context) (string, error) {
 	servers, err := j.group.Servers()
 	if err != nil {
 		return "", err
@@ -109,10 +109,10 @@ func (j job) take(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return fmt.Sprintf("backup %s completed (%d keys)", m.ID, m.Keys()),
-		j.shown(ctx, m.ID, func(e backup.Entry) bool { return e.Manifest != nil || e.Unreadable })
+		j.checkListed(ctx, m.ID, func(e backup.Entry) bool { return e.Manifest != nil || e.Unreadable })
 }
 
-func (j job) prove(ctx context.Context) (string, error) {
+func (j job) verify(ctx context.Context) (string, error) {
 	// The spool directory may not exist if this leader has taken no backup yet.
 	if err := j.o.Effects.Do(ctx, backup.LabelSpool, func(context.Context) error { return os.MkdirAll(j.o.Config.SpoolDir, 0o700) }); err != nil {
 		return "", err
@@ -126,12 +126,12 @@ func (j job) prove(ctx context.Context) (string, error) {
 	if !proof.OK {
 		said = fmt.Sprintf("backup %s failed verification: %s", id, proof.Problem)
 	}
-	return said, j.shown(ctx, id, func(e backup.Entry) bool { return e.Proof != nil })
+	return said, j.checkListed(ctx, id, func(e backup.Entry) bool { return e.Proof != nil })
 }
 
-// shown returns an error if the store does not list the result just written. Otherwise the task
+// checkListed returns an error if the store does not list the result just written. Otherwise the task
 // would repeat without backoff.
-func (j job) shown(ctx context.Context, id string, as func(backup.Entry) bool) error {
+func (j job) checkListed(ctx context.Context, id string, as func(backup.Entry) bool) error {
 	all, err := j.repo.Backups(ctx)
 	if err == nil && !slices.ContainsFunc(all, func(e backup.Entry) bool { return e.ID == id && as(e) }) {
 		return fmt.Errorf("the store does not list the files just written for backup %s; check whether another process deletes files there", id)
@@ -149,7 +149,7 @@ func (j job) expire(ctx context.Context) (string, error) {
 	if err != nil || x.Empty() {
 		return "", err
 	}
-	if until := j.known.Since.Add(heirloom); now.Before(until) && slices.ContainsFunc(x.Backups, foreign) {
+	if until := j.known.Since.Add(predecessorRetention); now.Before(until) && slices.ContainsFunc(x.Backups, foreign) {
 		return "retention is suspended until " + until.Format(time.DateOnly) + ": some backups in the store belong to an earlier group of " +
 			"this name, use another key, or are unreadable", nil
 	}

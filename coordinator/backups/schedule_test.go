@@ -104,7 +104,7 @@ func TestAnEmptyGroupDoesNotPushOutTheOldOnesBackups(t *testing.T) {
 	if s.Record.Backups.Count != 1 || s.stored() != 2 {
 		t.Fatalf("the store has %d backups, and the record says %+v", s.stored(), s.Record.Backups)
 	}
-	s.Record.Backups.Since = time.Now().Add(-heirloom)
+	s.Record.Backups.Since = time.Now().Add(-predecessorRetention)
 	s.lead(func(fleet.Backups) bool { return s.stored() == 1 })
 }
 

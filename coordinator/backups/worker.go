@@ -16,33 +16,33 @@ import (
 // log archiving.
 type worker struct {
 	*Schedule
-	stop     func()
-	poked    chan struct{}
-	group    atomic.Pointer[Group]
-	standing atomic.Pointer[fleet.Backups]
-	// heard is the archiver's latest state.
-	heard atomic.Pointer[backup.LogState]
+	stop   func()
+	wakeup chan struct{}
+	group  atomic.Pointer[Group]
+	status atomic.Pointer[fleet.Backups]
+	// archiverStatus is the archiver's latest state.
+	archiverStatus atomic.Pointer[backup.LogState]
 
 	// The remaining fields are owned by run.
 	facts
-	book  book
-	store storage.Store
-	repo  *backup.Repo
-	// unfollow stops the archiver and waits for it. It is nil if none is running.
-	unfollow func()
+	tracker statusTracker
+	store   storage.Store
+	repo    *backup.Repo
+	// stopArchiver stops the archiver and waits for it. It is nil if none is running.
+	stopArchiver func()
 }
 
 func newWorker(s *Schedule, g Group, stop func()) *worker {
-	w := &worker{Schedule: s, stop: stop, poked: make(chan struct{}, 1), facts: facts{failed: map[task]failure{}}, book: openBook(g, time.Now())}
+	w := &worker{Schedule: s, stop: stop, wakeup: make(chan struct{}, 1), facts: facts{failed: map[task]failure{}}, tracker: newStatusTracker(g, time.Now())}
 	w.group.Store(&g)
-	first := w.book.written
-	w.standing.Store(&first)
+	first := w.tracker.written
+	w.status.Store(&first)
 	return w
 }
 
-func (w *worker) poke() {
+func (w *worker) wake() {
 	select {
-	case w.poked <- struct{}{}:
+	case w.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -51,7 +51,7 @@ func (w *worker) run(ctx context.Context) {
 	var working sync.WaitGroup
 	defer func() {
 		working.Wait()
-		w.follow(ctx, false)
+		w.manageArchiver(ctx, false)
 		if w.store != nil {
 			_ = w.store.Close()
 		}
@@ -60,21 +60,21 @@ func (w *worker) run(ctx context.Context) {
 	for {
 		g, now := *w.group.Load(), time.Now()
 		if g.Spec.Backup != w.spec { // retry now: the change may fix the failure
-			w.spec, w.looked, w.expired = g.Spec.Backup, time.Time{}, time.Time{}
+			w.spec, w.listedAt, w.expired = g.Spec.Backup, time.Time{}, time.Time{}
 			for t, f := range w.failed {
 				w.failed[t] = failure{times: 1, why: f.why}
 			}
 		}
-		w.follow(ctx, w.spec.Log && w.repo != nil)
+		w.manageArchiver(ctx, w.spec.Log && w.repo != nil)
 		w.publish(now)
 		t, wake := w.next(now)
-		if t != none && !busy {
+		if t != taskNone && !busy {
 			job := w.job(t, g)
 			working.Go(func() { ended <- job.do(ctx) })
 			busy = true
 		}
-		wait := logPatience / 3
-		if !busy && (w.unfollow == nil || wake.Sub(now) < wait) {
+		wait := logFailureDelay / 3
+		if !busy && (w.stopArchiver == nil || wake.Sub(now) < wait) {
 			wait = wake.Sub(now)
 		}
 		select {
@@ -82,15 +82,15 @@ func (w *worker) run(ctx context.Context) {
 			return
 		case o := <-ended:
 			busy = false
-			w.learn(ctx, o, time.Now())
-		case <-w.poked:
+			w.recordOutcome(ctx, o, time.Now())
+		case <-w.wakeup:
 		case <-time.After(wait):
 		}
 	}
 }
 
-// learn records a task's outcome.
-func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
+// recordOutcome records a task's outcome.
+func (w *worker) recordOutcome(ctx context.Context, o outcome, now time.Time) {
 	log := w.o.Log.WithField("group", o.group.Spec.Name)
 	if o.store != nil {
 		w.store, w.repo = o.store, o.repo
@@ -103,7 +103,7 @@ func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 			log.WithError(o.err).Warnf("%s failed and will be retried", o.task)
 		}
 		w.failed[o.task] = failure{times: w.failed[o.task].times + 1, at: now, why: o.err.Error()}
-		w.looked = time.Time{}
+		w.listedAt = time.Time{}
 		return
 	}
 	delete(w.failed, o.task)
@@ -111,44 +111,44 @@ func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 		log.Info(o.said)
 	}
 	switch o.task {
-	case look:
-		w.own, w.listed, w.looked = ownOf(o.backups, o.group.Record.ID, now), len(o.backups), now
+	case taskList:
+		w.own, w.listed, w.listedAt = ownOf(o.backups, o.group.Record.ID, now), len(o.backups), now
 		w.writable = o.writable
 		for t := range w.failed { // the CLI may have done the task
 			if at, ever := w.due(t); !ever || at.After(now) || w.spec.Interval() == 0 {
 				delete(w.failed, t)
 			}
 		}
-	case expire:
-		w.looked, w.expired = time.Time{}, now
+	case taskExpire:
+		w.listedAt, w.expired = time.Time{}, now
 	default:
-		if o.task == take && w.lacksBase() && len(w.own) > 0 {
+		if o.task == taskBackup && w.lacksBase() && len(w.own) > 0 {
 			w.based = now
 		}
-		w.looked, w.expired = time.Time{}, time.Time{}
+		w.listedAt, w.expired = time.Time{}, time.Time{}
 	}
 }
 
-// follow starts or stops the archiver and reads its latest state.
-func (w *worker) follow(ctx context.Context, wanted bool) {
+// manageArchiver starts or stops the archiver and reads its latest state.
+func (w *worker) manageArchiver(ctx context.Context, wanted bool) {
 	switch {
-	case wanted && w.unfollow == nil:
+	case wanted && w.stopArchiver == nil:
 		ctx, stop := context.WithCancel(ctx)
 		var following sync.WaitGroup
-		following.Go(func() { w.keepLog(ctx) })
-		w.unfollow, w.logBegun = func() { stop(); following.Wait() }, time.Now()
-	case !wanted && w.unfollow != nil:
-		w.unfollow()
-		w.unfollow, w.logBegun, w.needsBase = nil, time.Time{}, time.Time{}
-		w.heard.Store(nil)
+		following.Go(func() { w.runArchiver(ctx) })
+		w.stopArchiver, w.logBegun = func() { stop(); following.Wait() }, time.Now()
+	case !wanted && w.stopArchiver != nil:
+		w.stopArchiver()
+		w.stopArchiver, w.logBegun, w.needsBase = nil, time.Time{}, time.Time{}
+		w.archiverStatus.Store(nil)
 	}
-	if state := w.heard.Load(); state != nil && state.Problem == "" {
+	if state := w.archiverStatus.Load(); state != nil && state.Problem == "" {
 		w.logBegun, w.needsBase = time.Time{}, state.NeedsBase
 	}
 }
 
-func (w *worker) keepLog(ctx context.Context) {
-	hear := func(state backup.LogState) { w.heard.Store(&state); w.poke() }
+func (w *worker) runArchiver(ctx context.Context) {
+	hear := func(state backup.LogState) { w.archiverStatus.Store(&state); w.wake() }
 	servers := func(context.Context) (shards.Servers, error) { return w.group.Load().Servers() }
 	for {
 		err := w.repo.Follow(ctx, servers, backup.FollowOptions{Spool: w.o.Config.SpoolDir, State: hear})
@@ -158,20 +158,20 @@ func (w *worker) keepLog(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(logPatience):
+		case <-time.After(logFailureDelay):
 		}
 	}
 }
 
 func (w *worker) publish(now time.Time) {
-	standing, events := w.book.note(w.facts, w.heard.Load(), now)
+	standing, events := w.tracker.update(w.facts, w.archiverStatus.Load(), now)
 	for _, e := range events {
 		e.At, e.Group = now, w.group.Load().Spec.Name
 		e.What += " for group " + e.Group
-		w.tell(e)
+		w.addEvent(e)
 	}
 	if standing != nil {
-		w.standing.Store(standing)
+		w.status.Store(standing)
 		w.o.Wake()
 	}
 }

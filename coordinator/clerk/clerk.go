@@ -36,10 +36,10 @@ const (
 )
 
 const (
-	// gap is the minimum interval between rounds, which batches frequent reports.
-	gap = 500 * time.Millisecond
-	// deniedGap is the retry interval after a permission error.
-	deniedGap = time.Minute
+	// roundInterval is the minimum interval between rounds, which batches frequent reports.
+	roundInterval = 500 * time.Millisecond
+	// deniedRetryDelay is the retry interval after a permission error.
+	deniedRetryDelay = time.Minute
 )
 
 // Options configures a Clerk for one leadership term.
@@ -74,8 +74,8 @@ type Clerk struct {
 	changed, back bool
 
 	// names lists the existing keys. filed holds what this term wrote, by key.
-	names []string
-	filed map[string]any
+	names     []string
+	published map[string]any
 	// forming holds the last publication time of each group that has never served.
 	forming map[string]time.Time
 	// answered holds the write time of each receipt that may still exist.
@@ -125,12 +125,12 @@ func (c *Clerk) Run(ctx context.Context) error {
 			return nil
 		case <-c.wake:
 		}
-		err, wait := c.round(ctx), gap
+		err, wait := c.round(ctx), roundInterval
 		switch {
 		case errors.Is(err, consul.ErrDenied) && c.writes > 0:
 			return fmt.Errorf("%w: %w", ErrShutOut, err)
 		case errors.Is(err, consul.ErrDenied):
-			wait = deniedGap
+			wait = deniedRetryDelay
 		case c.mark != 0:
 			watchOnce() // a watch on an empty prefix wakes on every Consul write (hazard K4)
 		}
@@ -189,20 +189,20 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 	parts := r.World.Parts()
 	groups := slices.DeleteFunc(parts.Groups(), func(name string) bool { return !fleet.ValidName(name) })
 	if r != c.done {
-		if err = c.file(ctx, *r, parts, groups); err == nil {
+		if err = c.publishGroups(ctx, *r, parts, groups); err == nil {
 			c.done = r
 		} else if failedAt(err) == "" || c.mark == 0 { // not specific to one group
 			return err
 		}
 	}
-	return errors.Join(err, c.tidy(ctx, r.World, groups))
+	return errors.Join(err, c.processInboxes(ctx, r.World, groups))
 }
 
 // begin locks the root key and clears the cache, so that every key is rewritten.
 func (c *Clerk) begin(ctx context.Context) error {
-	c.mark, c.filed, c.forming, c.done = 0, map[string]any{}, map[string]time.Time{}, nil
+	c.mark, c.published, c.forming, c.done = 0, map[string]any{}, map[string]time.Time{}, nil
 	return c.Effects.Do(ctx, LabelFile, func(ctx context.Context) error {
-		results, err := c.Held.Txn(ctx, c.hold(c.Keys.Folders(), nil)...)
+		results, err := c.Held.Txn(ctx, c.lockOps(c.Keys.Folders(), nil)...)
 		if err == nil {
 			c.mark = results[len(results)-1].Index
 		}
@@ -210,9 +210,9 @@ func (c *Clerk) begin(ctx context.Context) error {
 	})
 }
 
-// hold returns operations that write key and lock it with the lease's session, breaking any other
+// lockOps returns operations that write key and lock it with the lease's session, breaking any other
 // session's lock.
-func (c *Clerk) hold(key string, value []byte) []consul.Op {
+func (c *Clerk) lockOps(key string, value []byte) []consul.Op {
 	return []consul.Op{consul.Delete(key), consul.Lock(key, value, c.Held.Session())}
 }
 
@@ -221,9 +221,9 @@ func (c *Clerk) readNames(ctx context.Context) (err error) {
 	if c.names, err = c.Client.Keys(ctx, c.Keys.Folders()); err != nil {
 		return err
 	}
-	for key := range c.filed {
+	for key := range c.published {
 		if _, there := slices.BinarySearch(c.names, key); !there {
-			delete(c.filed, key)
+			delete(c.published, key)
 			c.done = nil
 		}
 	}

@@ -203,7 +203,7 @@ func TestAGroupThatFormsIsFiledSeldom(t *testing.T) {
 			after time.Duration
 			filed bool
 		}{
-			{fleet.PhaseStarting, 0, true}, {fleet.PhaseVerifying, formingGap - 1, false}, {fleet.PhaseVerifying, 1, true},
+			{fleet.PhaseStarting, 0, true}, {fleet.PhaseVerifying, formingInterval - 1, false}, {fleet.PhaseVerifying, 1, true},
 			{fleet.PhaseStarting, 1, false}, {fleet.PhaseServing, 1, true}, {fleet.PhaseStarting, 1, true},
 		} {
 			rec := o.w.Groups["main1"]
@@ -330,10 +330,10 @@ func TestOneFolderHoldsUpNoOther(t *testing.T) {
 	}{
 		"a long history": {harm: func(o *office) {
 			for _, id := range strings.Fields("1 2 3 4") {
-				o.told = append(o.told, consul.Entry{Key: o.Keys.Event(id), Value: []byte(`{"group":"main1","why":"` + strings.Repeat("<", largest/8) + `"}`)})
+				o.told = append(o.told, consul.Entry{Key: o.Keys.Event(id), Value: []byte(`{"group":"main1","why":"` + strings.Repeat("<", maxTxnBytes/8) + `"}`)})
 			}
 		}},
-		"a long name": {harm: func(o *office) { o.put(consul.Set(o.Keys.Ask("main1", strings.Repeat("<", largest/5)), nil)) }},
+		"a long name": {harm: func(o *office) { o.put(consul.Set(o.Keys.Ask("main1", strings.Repeat("<", maxTxnBytes/5)), nil)) }},
 		"a key that cannot be locked": {fails: true, harm: func(o *office) {
 			session, err := o.Client.CreateSession(t.Context(), "other", time.Minute, time.Minute)
 			o.put(consul.Lock(o.Keys.Excerpt("main1"), nil, session))
@@ -363,7 +363,7 @@ func TestAFolderIsNeverEmpty(t *testing.T) {
 		o.w = assesstest.Many(9)
 		o.work()
 		for node := range o.w.Reports {
-			o.report(node, func(r *fleet.ReportRecord) { r.Report.Problem = strings.Repeat("x", largest/10) })
+			o.report(node, func(r *fleet.ReportRecord) { r.Report.Problem = strings.Repeat("x", maxTxnBytes/10) })
 		}
 		transactions := 0
 		o.cut = func(context.Context, effect.Label, effect.Point) error {
@@ -391,7 +391,7 @@ func TestWhatIsAskedInAFolder(t *testing.T) {
 		"for another group":             {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h","groups":["main2"],"kind":"remove-group"`, true},
 		"of an earlier term":            {id, `"from":"m1n1","term":"other"`, false},
 		"without a node":                {id, `"by":"ann"`, false},
-		"too long":                      {id, `"from":"m1n1","by":"` + strings.Repeat("x", largestAsk) + `"`, false},
+		"too long":                      {id, `"from":"m1n1","by":"` + strings.Repeat("x", maxSubmissionBytes) + `"`, false},
 		"no record":                     {id, `]`, false},
 		"no id":                         {"next", `"from":"m1n1"`, false},
 		"with what is no text or check": {id, `"from":"m1n1","by":"a\nnn\u001b","force":["drift","<>"],"within":"1h"`, true},
@@ -404,7 +404,7 @@ func TestWhatIsAskedInAFolder(t *testing.T) {
 				var want, got []fleet.Request
 				if c.made {
 					want = append(want, fleet.Request{Format: fleet.Format, Ask: id, Kind: fleet.RequestFailover, By: "ann", At: o.w.Now, Node: "m1n1", Force: []string{"drift"},
-						Within: longestWithin, Groups: []string{"main1"}, Phase: fleet.RequestMade})
+						Within: maxTimeout, Groups: []string{"main1"}, Phase: fleet.RequestMade})
 				}
 				for _, r := range records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests {
 					if r.ID < id { // the submitter must not choose the position in the queue

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// atOnce and largest limit the keys and bytes per transaction. largest allows for base64
+	// maxTxnKeys and largest limit the keys and bytes per transaction. largest allows for base64
 	// (hazard K3) and fits a group of about 40 nodes.
-	atOnce  = 32
-	largest = 320 << 10
-	// formingGap is the minimum update interval for a group that has never served. Such groups
+	maxTxnKeys  = 32
+	maxTxnBytes = 320 << 10
+	// formingInterval is the minimum update interval for a group that has never served. Such groups
 	// change with every report, and many bootstrap together.
-	formingGap = 15 * time.Second
+	formingInterval = 15 * time.Second
 )
 
-// filing is a pending write of one key.
-type filing struct {
+// pendingWrite is a pending write of one key.
+type pendingWrite struct {
 	key string
 	// says is cached to detect later changes.
 	says any
@@ -35,13 +35,13 @@ type filing struct {
 	size  int
 }
 
-// file writes the routes, histories and excerpts that have changed.
-func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
-	var due []filing
+// publishGroups writes the routes, histories and excerpts that have changed.
+func (c *Clerk) publishGroups(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
+	var due []pendingWrite
 	histories := c.events.byGroup(c.Keys, r.Entries)
 	entries := sync.OnceValue(func() map[string]consul.Entry { return byKey(r.Entries) })
 	for _, group := range groups {
-		if c.rests(r.World, group) {
+		if c.isDeferred(r.World, group) {
 			continue
 		}
 		if route, ok := parts.Route(group); ok {
@@ -55,35 +55,35 @@ func (c *Clerk) file(ctx context.Context, r Records, parts fleet.Parts, groups [
 			}
 			due = append(due, routed...)
 		}
-		if key, h := c.Keys.History(group), histories[group]; !reflect.DeepEqual(c.filed[key], h) {
+		if key, h := c.Keys.History(group), histories[group]; !reflect.DeepEqual(c.published[key], h) {
 			value, err := encodeHistory(h)
 			if err != nil {
 				return err
 			}
-			due = append(due, filing{key, h, []consul.Op{consul.Set(key, value)}, len(value)})
+			due = append(due, pendingWrite{key, h, []consul.Op{consul.Set(key, value)}, len(value)})
 		}
-		if key, e := c.Keys.Excerpt(group), parts.Excerpt(c.Keys, group, c.Name); !reflect.DeepEqual(c.filed[key], e.Unsigned()) {
-			value, err := encodeExcerpt(e)
+		if key, e := c.Keys.Excerpt(group), parts.Excerpt(c.Keys, group, c.Name); !reflect.DeepEqual(c.published[key], e.Unsigned()) {
+			value, err := encodeGroupView(e)
 			if err != nil {
 				return err
 			}
-			due = append(due, filing{key, e.Unsigned(), c.hold(key, value), len(value)}) // the lock shows readers that the copy is maintained
+			due = append(due, pendingWrite{key, e.Unsigned(), c.lockOps(key, value), len(value)}) // the lock shows readers that the copy is maintained
 		}
 	}
-	return c.fileAll(ctx, due)
+	return c.writePending(ctx, due)
 }
 
-// fileAll writes due in batches. It skips keys that Consul rejects.
-func (c *Clerk) fileAll(ctx context.Context, due []filing) (refused error) {
+// writePending writes due in batches. It skips keys that Consul rejects.
+func (c *Clerk) writePending(ctx context.Context, due []pendingWrite) (refused error) {
 	for len(due) > 0 {
 		var ops []consul.Op
 		n, size := 0, 0
-		for ; n < min(len(due), atOnce) && size+due[n].size <= largest; n++ {
+		for ; n < min(len(due), maxTxnKeys) && size+due[n].size <= maxTxnBytes; n++ {
 			ops, size = append(ops, due[n].steps...), size+due[n].size
-			delete(c.filed, due[n].key) // a write can succeed even if its response is lost
+			delete(c.published, due[n].key) // a write can succeed even if its response is lost
 		}
 		err := c.write(ctx, LabelFile, ops)
-		if i := slices.IndexFunc(due[:n], func(f filing) bool { return f.key == failedAt(err) }); i >= 0 {
+		if i := slices.IndexFunc(due[:n], func(f pendingWrite) bool { return f.key == failedAt(err) }); i >= 0 {
 			due, refused = slices.Delete(due, i, i+1), err
 			continue
 		}
@@ -91,31 +91,31 @@ func (c *Clerk) fileAll(ctx context.Context, due []filing) (refused error) {
 			return errors.Join(err, refused)
 		}
 		for _, f := range due[:n] {
-			c.filed[f.key] = f.says
+			c.published[f.key] = f.says
 		}
 		due = due[n:]
 	}
 	return refused
 }
 
-// rests reports whether formingGap defers a group's update. If not, it restarts the interval.
-func (c *Clerk) rests(w fleet.World, group string) bool {
-	last, filed := c.filed[c.Keys.Excerpt(group)].(fleet.Excerpt)
+// isDeferred reports whether formingInterval defers a group's update. If not, it restarts the interval.
+func (c *Clerk) isDeferred(w fleet.World, group string) bool {
+	last, filed := c.published[c.Keys.Excerpt(group)].(fleet.Excerpt)
 	if w.Groups[group].Phase == fleet.PhaseServing || last.Group != nil && last.Group.Phase == fleet.PhaseServing {
 		delete(c.forming, group)
 		return false
 	}
-	if filed && w.Now.Sub(c.forming[group]) < formingGap {
+	if filed && w.Now.Sub(c.forming[group]) < formingInterval {
 		return true
 	}
 	c.forming[group] = w.Now
 	return false
 }
 
-// encodeExcerpt encodes e, or a TooLarge stub if e exceeds largest.
-func encodeExcerpt(e fleet.Excerpt) ([]byte, error) {
+// encodeGroupView encodes e, or a TooLarge stub if e exceeds largest.
+func encodeGroupView(e fleet.Excerpt) ([]byte, error) {
 	value, err := records.Encode(e)
-	if len(value) > largest {
+	if len(value) > maxTxnBytes {
 		return records.Encode(fleet.Excerpt{Format: fleet.Format, Name: e.Name, By: e.By, TooLarge: true})
 	}
 	return value, err
@@ -125,7 +125,7 @@ func encodeExcerpt(e fleet.Excerpt) ([]byte, error) {
 func encodeHistory(events map[string]fleet.Event) ([]byte, error) {
 	h := fleet.History{Format: fleet.Format, Events: maps.Clone(events)}
 	for {
-		if value, err := records.Encode(h); len(value) <= largest {
+		if value, err := records.Encode(h); len(value) <= maxTxnBytes {
 			return value, err
 		}
 		ids := slices.Sorted(maps.Keys(h.Events))

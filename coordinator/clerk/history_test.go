@@ -21,7 +21,7 @@ func TestMarksGiveWayInAFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	h, err := records.Decode[fleet.History]("events", value)
-	if err != nil || len(value) > largest || h.Events["000"].What == "" || h.Events["300"].Why == "" {
+	if err != nil || len(value) > maxTxnBytes || h.Events["000"].What == "" || h.Events["300"].Why == "" {
 		t.Errorf("%d events in %d bytes, the first %+v (%v)", len(h.Events), len(value), h.Events["000"], err)
 	}
 }

@@ -10,23 +10,23 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// madeOf holds a route's inputs for change detection, since its ciphertext differs on every
+// routeInputs holds a route's inputs for change detection, since its ciphertext differs on every
 // encryption.
-type madeOf struct {
+type routeInputs struct {
 	route fleet.Route
 	// secret is the index of the group's secret, if the route depends on it.
 	secret uint64
 }
 
 // route returns the write for a group's route, or nil if it is unchanged.
-func (c *Clerk) route(route fleet.Route, rotating bool, entries func() map[string]consul.Entry) ([]filing, error) {
+func (c *Clerk) route(route fleet.Route, rotating bool, entries func() map[string]consul.Entry) ([]pendingWrite, error) {
 	var sealed consul.Entry
 	needs := route.TLS.Certified() || route.OwnUsers || rotating
 	if needs {
 		sealed = entries()[c.Keys.Secret(route.Group)]
 	}
-	key, says := c.Keys.Route(route.Group), madeOf{route, sealed.Index} // not locked: proxies need the route even without a leader
-	if reflect.DeepEqual(c.filed[key], says) {
+	key, says := c.Keys.Route(route.Group), routeInputs{route, sealed.Index} // not locked: proxies need the route even without a leader
+	if reflect.DeepEqual(c.published[key], says) {
 		return nil, nil
 	}
 	if needs {
@@ -35,7 +35,7 @@ func (c *Clerk) route(route fleet.Route, rotating bool, entries func() map[strin
 		}
 	}
 	value, err := records.Encode(route)
-	return []filing{{key, says, []consul.Op{consul.Set(key, value)}, len(value)}}, err
+	return []pendingWrite{{key, says, []consul.Op{consul.Set(key, value)}, len(value)}}, err
 }
 
 // forProxies adds the proxy user's passwords and the certificates to route, encrypting the secrets

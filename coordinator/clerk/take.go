@@ -19,57 +19,57 @@ import (
 )
 
 const (
-	// Submission size limits. largestAsk fits a group's spec twice; largestOfFleet lets a fleet
+	// Submission size limits. maxSubmissionBytes fits a group's spec twice; maxFleetSubmissionBytes lets a fleet
 	// operator name all groups.
-	largestAsk     = 32 << 10
-	largestOfFleet = 128 << 10
-	// longestKey is the longest key that always fits a delete transaction. Longer keys are ignored.
-	longestKey = 1 << 10
-	// answerStays is how long an uncollected receipt is kept.
-	answerStays = time.Minute
-	// perDesk limits the submissions read per inbox and round.
-	perDesk = 8
+	maxSubmissionBytes      = 32 << 10
+	maxFleetSubmissionBytes = 128 << 10
+	// maxKeyBytes is the longest key that always fits a delete transaction. Longer keys are ignored.
+	maxKeyBytes = 1 << 10
+	// receiptTTL is how long an uncollected receipt is kept.
+	receiptTTL = time.Minute
+	// maxPerInbox limits the submissions read per inbox and round.
+	maxPerInbox = 8
 )
 
-// tidy processes submissions and deletes stray keys, including those of removed groups. An error in
+// processInboxes processes submissions and deletes stray keys, including those of removed groups. An error in
 // one group does not block the others.
-func (c *Clerk) tidy(ctx context.Context, w fleet.World, groups []string) (err error) {
+func (c *Clerk) processInboxes(ctx context.Context, w fleet.World, groups []string) (err error) {
 	var stray []consul.Op
 	read, taken := map[fleet.Desk]int{}, map[fleet.Desk]bool{}
-	maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return w.Now.Sub(at).Abs() > answerStays })
+	maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return w.Now.Sub(at).Abs() > receiptTTL })
 	known := func(group string) bool { _, found := slices.BinarySearch(groups, group); return found }
 	c.names = slices.DeleteFunc(c.names, func(key string) (done bool) {
 		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.Folders()), "/")
 		desk, onDesk := c.Keys.DeskOf(key)
 		switch {
-		case key == c.Keys.Folders(), len(key) > longestKey, known(group) && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
+		case key == c.Keys.Folders(), len(key) > maxKeyBytes, known(group) && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
 			return false
-		case key == c.Keys.Route(fleet.Base(key)) && c.routed(w, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
+		case key == c.Keys.Route(fleet.Base(key)) && c.keepsRoute(w, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
 			return false
 		case w.Spec == nil: // the set of groups is unknown
 			return false
 		case onDesk && (desk == fleet.Desk{} || known(desk.Group)) && isID(fleet.Base(key)):
-			if !c.answered[key].IsZero() || taken[desk] || read[desk] == perDesk {
+			if !c.answered[key].IsZero() || taken[desk] || read[desk] == maxPerInbox {
 				return false // one per round, so that the next is validated against updated records
 			}
 			read[desk]++
-			waits, failed := c.take(ctx, w, desk, key)
+			waits, failed := c.processSubmission(ctx, w, desk, key)
 			taken[desk], err = !waits, errors.Join(err, failed)
 			return false
 		}
 		stray = append(stray, consul.Delete(key))
-		delete(c.filed, key)
+		delete(c.published, key)
 		return true
 	})
-	for some := range slices.Chunk(stray, 2*atOnce) {
+	for some := range slices.Chunk(stray, 2*maxTxnKeys) {
 		err = errors.Join(err, c.write(ctx, LabelFile, some))
 	}
 	return err
 }
 
-// routed reports whether a group keeps its route: it is serving, or its record is unreadable. A
+// keepsRoute reports whether a group keeps its route: it is serving, or its record is unreadable. A
 // recreated group has no route until it serves again.
-func (c *Clerk) routed(w fleet.World, group string) bool {
+func (c *Clerk) keepsRoute(w fleet.World, group string) bool {
 	return w.Groups[group].Phase == fleet.PhaseServing || w.Problems[c.Keys.Group(group)] != ""
 }
 
@@ -78,8 +78,8 @@ func isID(name string) bool {
 	return err == nil
 }
 
-// moves reports whether the group has an unfinished switchover.
-func moves(w fleet.World, group string) bool {
+// hasOpenSwitchover reports whether the group has an unfinished switchover.
+func hasOpenSwitchover(w fleet.World, group string) bool {
 	return slices.ContainsFunc(operation.Open(w), func(r fleet.Request) bool {
 		return r.Kind == fleet.RequestFailover && slices.Contains(r.Groups, group)
 	})
@@ -88,39 +88,39 @@ func moves(w fleet.World, group string) bool {
 // refusal is an error to return to the submitter rather than a failure of the clerk.
 type refusal struct{ error }
 
-// taking is a submission being processed.
-type taking struct {
+// submission is a submission being processed.
+type submission struct {
 	fleet.Ask
-	desk  fleet.Desk
+	inbox fleet.Desk
 	entry consul.Entry
 	w     fleet.World
 }
 
-// take atomically applies a submission and replaces it with a receipt. It deletes malformed
+// processSubmission atomically applies a submission and replaces it with a receipt. It deletes malformed
 // submissions and those for another term. A switchover waits while its group has another one.
-func (c *Clerk) take(ctx context.Context, w fleet.World, desk fleet.Desk, key string) (waits bool, _ error) {
+func (c *Clerk) processSubmission(ctx context.Context, w fleet.World, desk fleet.Desk, key string) (waits bool, _ error) {
 	e, found, err := c.Client.Get(ctx, key)
 	if err != nil || !found {
 		return err == nil, err
 	}
-	t := taking{desk: desk, entry: e, w: w}
+	t := submission{inbox: desk, entry: e, w: w}
 	t.Ask, err = records.Decode[fleet.Ask](key, e.Value)
 	switch {
-	case err != nil || t.Term != c.Held.Session() || len(e.Value) > largestOfFleet || desk.Group != "" && len(e.Value) > largestAsk:
+	case err != nil || t.Term != c.Held.Session() || len(e.Value) > maxFleetSubmissionBytes || desk.Group != "" && len(e.Value) > maxSubmissionBytes:
 		err = c.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
 	case t.Hold != nil:
-		err = c.takeHold(ctx, t)
+		err = c.applyHold(ctx, t)
 	default:
 		r, refused := requestOf(w, desk, t.Ask, ulid.Make().String())
 		if err = (refusal{refused}); refused == nil {
-			if r.Kind == fleet.RequestFailover && moves(w, r.Groups[0]) {
+			if r.Kind == fleet.RequestFailover && hasOpenSwitchover(w, r.Groups[0]) {
 				return true, nil
 			}
-			err = c.takeRequest(ctx, t, r)
+			err = c.applyOperation(ctx, t, r)
 		}
 	}
 	if errors.As(err, &refusal{}) {
-		err = c.answer(t, fleet.Answer{Refused: printable(err.Error(), longestKey)}, nil, c.taker(ctx))
+		err = c.writeReceipt(t, fleet.Answer{Refused: printable(err.Error(), maxKeyBytes)}, nil, c.handlerFor(ctx))
 	}
 	if failedAt(err) == key {
 		return false, nil // the conflicting write triggers another round
@@ -128,12 +128,12 @@ func (c *Clerk) take(ctx context.Context, w fleet.World, desk fleet.Desk, key st
 	return false, err
 }
 
-func (c *Clerk) taker(ctx context.Context) func([]consul.Op) error {
+func (c *Clerk) handlerFor(ctx context.Context) func([]consul.Op) error {
 	return func(ops []consul.Op) error { return c.write(ctx, LabelTake, ops) }
 }
 
-// answer writes a receipt together with ops. The transaction fails if the submission was withdrawn.
-func (c *Clerk) answer(t taking, a fleet.Answer, ops []consul.Op, write func([]consul.Op) error) error {
+// writeReceipt writes a receipt together with ops. The transaction fails if the submission was withdrawn.
+func (c *Clerk) writeReceipt(t submission, a fleet.Answer, ops []consul.Op, write func([]consul.Op) error) error {
 	a.Format = fleet.Format
 	value, err := records.Encode(a)
 	if err != nil {
@@ -148,8 +148,8 @@ func (c *Clerk) answer(t taking, a fleet.Answer, ops []consul.Op, write func([]c
 	return err
 }
 
-// grant writes r with check-and-set on index, along with its audit entry, events and receipt.
-func (c *Clerk) grant(t taking, r fleet.Request, index uint64, write func([]consul.Op) error, told ...fleet.Event) error {
+// writeOperation writes r with check-and-set on index, along with its audit entry, events and receipt.
+func (c *Clerk) writeOperation(t submission, r fleet.Request, index uint64, write func([]consul.Op) error, told ...fleet.Event) error {
 	var ops []consul.Op
 	var errs []error
 	add := func(key string, record any, index uint64) {
@@ -165,20 +165,20 @@ func (c *Clerk) grant(t taking, r fleet.Request, index uint64, write func([]cons
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return c.answer(t, fleet.Answer{Request: r.ID, Audit: entry.ID}, ops, write)
+	return c.writeReceipt(t, fleet.Answer{Request: r.ID, Audit: entry.ID}, ops, write)
 }
 
-func (c *Clerk) takeRequest(ctx context.Context, t taking, r fleet.Request) error {
+func (c *Clerk) applyOperation(ctx context.Context, t submission, r fleet.Request) error {
 	r.Ask = fleet.Base(t.entry.Key)
 	if t.Settings != nil {
-		return c.takeSettings(ctx, t, r)
+		return c.applySettings(ctx, t, r)
 	}
 	if r.Rotation.Sealed != "" {
 		var recipient string
 		if t.w.Control != nil {
 			recipient = t.w.Control.Recipient
 		}
-		sealed, err := c.Key.SealAnew(r.Rotation.Sealed, c.Key.For(recipient).Recipient(), t.desk.Group)
+		sealed, err := c.Key.SealAnew(r.Rotation.Sealed, c.Key.For(recipient).Recipient(), t.inbox.Group)
 		if err != nil {
 			return refusal{err}
 		}
@@ -186,21 +186,21 @@ func (c *Clerk) takeRequest(ctx context.Context, t taking, r fleet.Request) erro
 	}
 	if r.Kind == fleet.RequestRollout { // so that an admin can abort it
 		upon := operation.Upon(*t.w.Spec, *t.w.Spec, r)
-		if value, err := records.Encode(upon); err == nil && len(value) <= largestOfFleet {
+		if value, err := records.Encode(upon); err == nil && len(value) <= maxFleetSubmissionBytes {
 			r = upon
 		}
 	}
-	return c.grant(t, r, 0, c.taker(ctx))
+	return c.writeOperation(t, r, 0, c.handlerFor(ctx))
 }
 
-// takeHold pauses or resumes an operation. It rereads the record, since the operation can advance
+// applyHold pauses or resumes an operation. It rereads the record, since the operation can advance
 // at any time.
-func (c *Clerk) takeHold(ctx context.Context, t taking) error {
+func (c *Clerk) applyHold(ctx context.Context, t submission) error {
 	unknown := refusal{errors.New("there is no such operation")}
 	if !isID(t.Hold.ID) {
 		return unknown
 	}
-	key, by := c.Keys.Request(t.Hold.ID), printable(t.By, longestBy)
+	key, by := c.Keys.Request(t.Hold.ID), printable(t.By, maxNameRunes)
 	for try := 1; ; try++ {
 		e, _, err := c.Client.Get(ctx, key)
 		if err != nil {
@@ -210,28 +210,28 @@ func (c *Clerk) takeHold(ctx context.Context, t taking) error {
 		if err != nil {
 			return unknown
 		}
-		if r, err = held(t.desk, r, *t.Hold, by); err != nil {
+		if r, err = withHold(t.inbox, r, *t.Hold, by); err != nil {
 			return refusal{err}
 		}
-		err = c.grant(t, r, e.Index, c.taker(ctx), kinds.All().Held(r, map[bool]string{false: "paused", true: "resumed"}[t.Hold.Resume], by, t.w.Now))
-		if failedAt(err) != key || try == perDesk {
+		err = c.writeOperation(t, r, e.Index, c.handlerFor(ctx), kinds.All().Held(r, map[bool]string{false: "paused", true: "resumed"}[t.Hold.Resume], by, t.w.Now))
+		if failedAt(err) != key || try == maxPerInbox {
 			return err
 		}
 	}
 }
 
-// takeSettings applies a group admin's settings. It is the only place where a coordinator writes
+// applySettings applies a group admin's settings. It is the only place where a coordinator writes
 // the spec.
-func (c *Clerk) takeSettings(ctx context.Context, t taking, r fleet.Request) error {
+func (c *Clerk) applySettings(ctx context.Context, t submission, r fleet.Request) error {
 	entries, err := c.Client.List(ctx, c.Keys.Spec())
 	if err != nil {
 		return err
 	}
 	stored, err := records.SpecOf(fleet.NameIn(c.Keys.Spec()), entries)
-	if err != nil || t.w.Groups[t.desk.Group].Phase != fleet.PhaseServing {
-		return refusal{fmt.Errorf("group %s is not serving, or its spec cannot be read", t.desk.Group)}
+	if err != nil || t.w.Groups[t.inbox.Group].Phase != fleet.PhaseServing {
+		return refusal{fmt.Errorf("group %s is not serving, or its spec cannot be read", t.inbox.Group)}
 	}
-	next, err := withSettings(stored.Record, t.desk.Group, *t.Settings)
+	next, err := withSettings(stored.Record, t.inbox.Group, *t.Settings)
 	if err != nil {
 		return refusal{err}
 	}
@@ -239,7 +239,7 @@ func (c *Clerk) takeSettings(ctx context.Context, t taking, r fleet.Request) err
 	if err != nil {
 		return err
 	}
-	err = c.grant(t, operation.Upon(stored.Record, next, r), 0, func(ops []consul.Op) error {
+	err = c.writeOperation(t, operation.Upon(stored.Record, next, r), 0, func(ops []consul.Op) error {
 		return c.Effects.Do(ctx, LabelTake, func(ctx context.Context) error {
 			guard, err := c.Held.Guard()
 			if err == nil {

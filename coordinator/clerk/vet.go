@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// longestBy limits submitted names, in runes, and mostListed the length of submitted lists.
-	longestBy  = 64
-	mostListed = 32
-	// longestWithin is the maximum of `redfleet failover --timeout`.
-	longestWithin = fleet.Duration(time.Hour)
-	// mostOpen limits a group's unfinished submitted operations, which every coordinator must read.
-	mostOpen = 10
+	// maxNameRunes limits submitted names, in runes, and maxListed the length of submitted lists.
+	maxNameRunes = 64
+	maxListed    = 32
+	// maxTimeout is the maximum of `redfleet failover --timeout`.
+	maxTimeout = fleet.Duration(time.Hour)
+	// maxOpen limits a group's unfinished submitted operations, which every coordinator must read.
+	maxOpen = 10
 )
 
 // printable strips unprintable characters and truncates text to most runes.
@@ -31,10 +31,10 @@ func printable(text string, most int) string {
 	return string(kept[:min(len(kept), most)])
 }
 
-// those returns up to mostListed elements that satisfy ok.
-func those[T any](all []T, ok func(T) bool) (out []T) {
+// filterBounded returns up to maxListed elements that satisfy ok.
+func filterBounded[T any](all []T, ok func(T) bool) (out []T) {
 	for _, v := range all {
-		if ok(v) && len(out) < mostListed {
+		if ok(v) && len(out) < maxListed {
 			out = append(out, v)
 		}
 	}
@@ -50,8 +50,8 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 	if ask.Request != nil {
 		asked = *ask.Request
 	}
-	r := operation.New(id, printable(ask.By, longestBy), w.Now, asked.Kind, slices.Compact(slices.Sorted(slices.Values(asked.Groups))))
-	if err := within(w, d, r); err != nil {
+	r := operation.New(id, printable(ask.By, maxNameRunes), w.Now, asked.Kind, slices.Compact(slices.Sorted(slices.Values(asked.Groups))))
+	if err := checkScope(w, d, r); err != nil {
 		return r, err
 	}
 	one := len(r.Groups) == 1
@@ -62,13 +62,13 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 		return failoverOf(w, r, asked)
 	case kind == fleet.RequestRollout && len(r.Groups) > 0:
 		r.Rollout = asked.Rollout
-		r.Rollout.Again, r.Rollout.SkipGates = ask.Settings == nil, those(asked.Rollout.SkipGates, knownGate)
-		return r, canRoll(w, d, r)
+		r.Rollout.Again, r.Rollout.SkipGates = ask.Settings == nil, filterBounded(asked.Rollout.SkipGates, knownGate)
+		return r, checkRollout(w, d, r)
 	case kind == fleet.RequestSettings && ask.Settings != nil:
-		return r, shared(w, d)
+		return r, checkNoSharedOperation(w, d)
 	case kind == fleet.RequestRotate && d.Admin:
 		how := asked.Rotation
-		r.Rotation = fleet.Rotation{Sealed: how.Sealed, Back: how.Back, Grace: max(how.Grace, 0), Without: those(how.Without, fleet.ValidName)}
+		r.Rotation = fleet.Rotation{Sealed: how.Sealed, Back: how.Back, Grace: max(how.Grace, 0), Without: filterBounded(how.Without, fleet.ValidName)}
 		return r, nil
 	case (kind == fleet.RequestDrain || kind == fleet.RequestUndrain) && d.Group == "":
 		if !slices.Contains(w.KnownNodes(), asked.Node) {
@@ -78,26 +78,26 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 		r.Skip = slices.DeleteFunc(asked.Skip, func(group string) bool { return !fleet.ValidName(group) })
 		return r, nil
 	}
-	return r, fmt.Errorf("this role cannot request an operation of kind %q", printable(string(asked.Kind), longestBy))
+	return r, fmt.Errorf("this role cannot request an operation of kind %q", printable(string(asked.Kind), maxNameRunes))
 }
 
-// within rejects an operation that is outside d's scope or exceeds mostOpen.
-func within(w fleet.World, d fleet.Desk, r fleet.Request) error {
+// checkScope rejects an operation that is outside d's scope or exceeds maxOpen.
+func checkScope(w fleet.World, d fleet.Desk, r fleet.Request) error {
 	if d.Group != "" && !slices.Equal(r.Groups, []string{d.Group}) {
 		return fmt.Errorf("a role in group %s can request operations on that group only", d.Group)
 	}
 	if slices.ContainsFunc(r.Groups, func(group string) bool { _, known := w.Groups[group]; return !known }) {
 		return errors.New("the fleet has no such group, or it has not been created yet")
 	}
-	open := those(operation.Open(w), func(other fleet.Request) bool { return other.Ask != "" && slices.Equal(other.Groups, r.Groups) })
-	if d.Group != "" && len(open) >= mostOpen {
+	open := filterBounded(operation.Open(w), func(other fleet.Request) bool { return other.Ask != "" && slices.Equal(other.Groups, r.Groups) })
+	if d.Group != "" && len(open) >= maxOpen {
 		return fmt.Errorf("%d operations of group %s are still unfinished; see: redfleet operations", len(open), d.Group)
 	}
 	return nil
 }
 
 func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
-	r.Node, r.To, r.Force, r.Within = asked.Node, asked.To, those(asked.Force, fleet.ValidName), min(max(asked.Within, 0), longestWithin)
+	r.Node, r.To, r.Force, r.Within = asked.Node, asked.To, filterBounded(asked.Force, fleet.ValidName), min(max(asked.Within, 0), maxTimeout)
 	layout := w.Groups[r.Groups[0]].Cluster
 	if (layout != nil) != (r.Kind == fleet.RequestShardFailover) {
 		return r, errors.New("per-shard switchovers are required for clusters and not supported for other groups")
@@ -115,7 +115,7 @@ func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
 	return r, nil
 }
 
-func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
+func checkRollout(w fleet.World, d fleet.Desk, r fleet.Request) error {
 	if how := r.Rollout; min(how.Soak, how.MastersTogether, how.Notice) < 0 || how.Deadline <= 0 || how.MaxFailures < 0 || how.MaxUnavailable < 1 || how.MaxUnavailable > fleet.MostUnavailable {
 		return errors.New("the request has invalid rollout durations or limits")
 	}
@@ -127,12 +127,12 @@ func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
 			return fmt.Errorf("group %q: %s", g.Name, why)
 		}
 	}
-	return shared(w, d)
+	return checkNoSharedOperation(w, d)
 }
 
-// shared rejects a group's submission during a multi-group operation, whose canary it could
+// checkNoSharedOperation rejects a group's submission during a multi-group operation, whose canary it could
 // otherwise bypass.
-func shared(w fleet.World, d fleet.Desk) error {
+func checkNoSharedOperation(w fleet.World, d fleet.Desk) error {
 	for _, r := range operation.Open(w) {
 		if len(r.Groups) > 1 && slices.Contains(r.Groups, d.Group) && !r.Rotates() {
 			return fmt.Errorf("operation %s covers several groups, including %s; try again when it has completed", r.ID, d.Group)
@@ -141,14 +141,14 @@ func shared(w fleet.World, d fleet.Desk) error {
 	return nil
 }
 
-// held returns r paused or resumed, if inbox d allows that.
-func held(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
+// withHold returns r paused or resumed, if inbox d allows that.
+func withHold(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
 	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Kind == fleet.RequestMachineKeys || r.Part != "" || r.Drill != ""
 	if d.Group != "" && (ofFleet || !slices.Equal(r.Groups, []string{d.Group})) {
 		return r, fmt.Errorf("operation %s is not limited to group %s, so this needs the role operator in the whole fleet", r.ID, d.Group)
 	}
 	if h.Resume {
-		return rollout.Resume(r, those(h.SkipGates, knownGate))
+		return rollout.Resume(r, filterBounded(h.SkipGates, knownGate))
 	}
 	if by == "" { // an empty name would mean not paused
 		by = "an operator"
@@ -184,20 +184,20 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings)
 // auditOf returns the audit entry for an accepted submission. The coordinator sets the command,
 // groups and operation; the other details are the submitter's claims.
 func auditOf(ask fleet.Ask, r fleet.Request, id string, now time.Time) fleet.Audit {
-	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, longestBy), Via: "command line", Verb: verbOf(ask, r),
-		Args: []string{}, Groups: append([]string{}, r.Groups[:min(len(r.Groups), mostListed)]...), Operations: []string{r.ID}}
+	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, maxNameRunes), Via: "command line", Verb: verbOf(ask, r),
+		Args: []string{}, Groups: append([]string{}, r.Groups[:min(len(r.Groups), maxListed)]...), Operations: []string{r.ID}}
 	said := ask.Audit
 	if said == nil {
 		return a
 	}
-	short := func(text string) string { return printable(text, longestBy) }
+	short := func(text string) string { return printable(text, maxNameRunes) }
 	a.Who, a.Accessor, a.From, a.Via, a.Plan = short(said.Who), short(said.Accessor), short(said.From), short(said.Via), short(said.Plan)
-	for _, arg := range said.Args[:min(len(said.Args), mostListed)] {
+	for _, arg := range said.Args[:min(len(said.Args), maxListed)] {
 		a.Args = append(a.Args, short(arg))
 	}
 	if s := ask.Settings; s != nil && ask.Hold == nil {
 		lines := specdiff.Diff(s.Was, s.Next)
-		for _, l := range lines[:min(len(lines), mostListed)] {
+		for _, l := range lines[:min(len(lines), maxListed)] {
 			a.Changes = append(a.Changes, short(r.Groups[0]+": "+l.Change()))
 		}
 	}

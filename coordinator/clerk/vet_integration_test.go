@@ -41,15 +41,15 @@ func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 			t.Errorf("a restart during the fleet's rollout: %+v", answer)
 		}
 		o.w.Requests = map[string]fleet.Request{}
-		for i := range mostOpen + 1 {
+		for i := range maxOpen + 1 {
 			answer, w := o.asked(own, restart)
-			if (answer.Refused == "") != (i < mostOpen) {
+			if (answer.Refused == "") != (i < maxOpen) {
 				t.Fatalf("restart %d: %+v", i, answer)
 			}
 			o.w.Requests[answer.Request] = w.Requests[answer.Request]
 		}
-		o.w.Now = o.w.Now.Add(answerStays + time.Second)
-		for range 2 * mostOpen {
+		o.w.Now = o.w.Now.Add(receiptTTL + time.Second)
+		for range 2 * maxOpen {
 			o.work()
 		}
 		if left := o.list(o.Keys.Desk(own)); len(left) > 0 {

@@ -16,14 +16,14 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// act injects the drill's fault and waits for it to take effect.
-func (c *course) act(ctx context.Context) error {
+// injectFault injects the drill's fault and waits for it to take effect.
+func (c *drillRun) injectFault(ctx context.Context) error {
 	start := c.r.Now()
 	var err error
 	if c.o.Kind == drill.Failover {
 		err = c.failover(ctx, func() { start = c.r.Now() }) // exclude time spent waiting for a coordinator
 	} else {
-		err = c.onMachine(ctx)
+		err = c.runOnNode(ctx)
 	}
 	if err != nil {
 		return err
@@ -49,9 +49,9 @@ func (c *course) act(ctx context.Context) error {
 
 // failover performs a normal switchover, which loses no acknowledged write (hazard S13) and sends
 // one request to one sentinel (hazard S18).
-func (c *course) failover(ctx context.Context, begins func()) error {
+func (c *drillRun) failover(ctx context.Context, begins func()) error {
 	o := c.o
-	o.From, o.Drill, o.begins = c.f.Master.Node, c.session, begins
+	o.From, o.Drill, o.starting = c.f.Master.Node, c.session, begins
 	out, err := o.Move(ctx, o)
 	for _, w := range out.Warnings {
 		c.o.Tell("%s", w)
@@ -75,9 +75,9 @@ func Command(o Options) []string {
 	return argv
 }
 
-// onMachine runs Command through Via, or prompts the operator to run it. The command contains no
+// runOnNode runs Command through Via, or prompts the operator to run it. The command contains no
 // password.
-func (c *course) onMachine(ctx context.Context) error {
+func (c *drillRun) runOnNode(ctx context.Context) error {
 	argv := Command(c.o)
 	if len(c.o.Via) == 0 {
 		c.o.Tell("run this on %s (%s), as root, within %s:\n  %s", c.f.Master.Node, c.f.Master.Addr.Host, c.o.Timeout, strings.Join(argv, " "))
@@ -106,7 +106,7 @@ func (c *course) onMachine(ctx context.Context) error {
 
 // awaitEffect waits until a write fails or the master changes, and returns when that happened. An
 // isolation run through Via may also end unnoticed.
-func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Duration, error) {
+func (c *drillRun) awaitEffect(ctx context.Context, start time.Duration) (time.Duration, error) {
 	limit := c.o.Timeout
 	if c.o.Kind == drill.Isolate && len(c.o.Via) > 0 {
 		limit = c.o.Cut
@@ -124,7 +124,7 @@ func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Dur
 			}
 			return 0, fmt.Errorf("%w (%s): no write failed and the master did not change", ErrNoEffect, limit)
 		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
+		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
 			return 0, err
 		}
 	}

@@ -84,9 +84,9 @@ type Options struct {
 	Drill string
 	// Move performs a drill's switchover by calling planned.Run, locally or on a coordinator.
 	Move func(context.Context, Options) (drill.Switched, error)
-	// begins, if set, is called just before this process pauses writes.
-	begins  func()
-	Effects effect.Runner
+	// starting, if set, is called just before this process pauses writes.
+	starting func()
+	Effects  effect.Runner
 	// Random is replaced by the simulation; nil is crypto/rand.
 	Random io.Reader
 	// Tell reports progress.
@@ -100,7 +100,7 @@ func (o Options) Switchover() planned.Options {
 	return planned.Options{Client: o.Client, Fleet: o.Fleet, Group: o.Group, Kind: o.Kind, Shard: o.Shard, From: o.From,
 		To: o.To, Key: o.Key, Timeout: o.Timeout, Outage: o.Cut, Force: o.Force, Network: o.Network, Who: o.Who,
 		Lease: o.Lease, Shared: o.Shared, Drill: o.Drill, Effects: o.Effects, Random: o.Random, Tell: o.Tell,
-		Starting: o.begins, Moved: o.Moved}
+		Starting: o.starting, Moved: o.Moved}
 }
 
 // Finding is the result of Look.

@@ -9,11 +9,11 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// lookIn is the timeout for reading back the servers' data.
-const lookIn = 5 * time.Second
+// readBackTimeout is the timeout for reading back the servers' data.
+const readBackTimeout = 5 * time.Second
 
-// awaitWhole waits for the group to recover, and records in c.fault when it did or why it did not.
-func (c *course) awaitWhole(ctx context.Context) {
+// awaitRecovery waits for the group to recover, and records in c.fault when it did or why it did not.
+func (c *drillRun) awaitRecovery(ctx context.Context) {
 	deadline := c.fault.Healed + c.o.Timeout
 	if c.o.Kind == drill.Isolate {
 		c.o.Tell("%s is isolated from its peers for %s", c.f.Master.Node, c.o.Cut)
@@ -22,7 +22,7 @@ func (c *course) awaitWhole(ctx context.Context) {
 	for {
 		why := "the partition has not ended yet"
 		if c.r.Now() >= c.fault.Healed {
-			if why = c.missing(ctx); why == "" {
+			if why = c.whyNotRecovered(ctx); why == "" {
 				return
 			}
 		}
@@ -30,16 +30,16 @@ func (c *course) awaitWhole(ctx context.Context) {
 		if c.r.Now() > deadline {
 			return
 		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
+		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
 			c.fault.Why = fmt.Sprintf("stopped waiting (%v); %s", err, why)
 			return
 		}
 	}
 }
 
-// missing returns why the group has not recovered yet. Otherwise it reads back each server's data,
+// whyNotRecovered returns why the group has not recovered yet. Otherwise it reads back each server's data,
 // records the recovery time and returns "".
-func (c *course) missing(ctx context.Context) string {
+func (c *drillRun) whyNotRecovered(ctx context.Context) string {
 	if _, last := c.r.Acknowledged(); last < c.fault.Start || c.r.Now()-last > time.Second {
 		return "writes are not being acknowledged"
 	}
@@ -47,7 +47,7 @@ func (c *course) missing(ctx context.Context) string {
 	if why := c.group.Unsettled(ctx, ""); why != "" {
 		return why
 	}
-	look, cancel := context.WithTimeout(ctx, lookIn)
+	look, cancel := context.WithTimeout(ctx, readBackTimeout)
 	defer cancel()
 	if err := c.r.Look(look); err != nil {
 		return err.Error()

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// calm is the baseline period of writes before the fault.
-	calm = 2 * time.Second
+	// baseline is the baseline period of writes before the fault.
+	baseline = 2 * time.Second
 	// writePause is the delay between a client's writes.
 	writePause = 20 * time.Millisecond
-	// keyLife is the TTL of the drill's keys, in case it is killed.
-	keyLife = time.Hour
-	// cleanIn bounds the removal of the keys.
-	cleanIn = 10 * time.Second
-	// pause is the polling interval.
-	pause = 250 * time.Millisecond
+	// keyTTL is the TTL of the drill's keys, in case it is killed.
+	keyTTL = time.Hour
+	// cleanupTimeout bounds the removal of the keys.
+	cleanupTimeout = 10 * time.Second
+	// pollInterval is the polling interval.
+	pollInterval = 250 * time.Millisecond
 )
 
 // Look checks whether the drill may start. It changes nothing.
@@ -39,14 +39,14 @@ func Run(ctx context.Context, o Options) (out Outcome, err error) {
 	err = planned.WithLock(ctx, lock, func(ctx context.Context, f Finding, session string) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, lock.LockTTL())
 		defer cancel()
-		out, err = carryOut(ctx, o, f, session)
+		out, err = runLocked(ctx, o, f, session)
 		return err
 	})
 	return out, err
 }
 
-// course is a running drill.
-type course struct {
+// drillRun is a running drill.
+type drillRun struct {
 	o     Options
 	f     Finding
 	group planned.Observer
@@ -58,10 +58,10 @@ type course struct {
 	broken []string
 }
 
-func carryOut(ctx context.Context, o Options, f Finding, session string) (Outcome, error) {
+func runLocked(ctx context.Context, o Options, f Finding, session string) (Outcome, error) {
 	password, via := f.Access()
 	at := time.Now()
-	clients := recording(f.Target, password)
+	clients := recorderOptions(f.Target, password)
 	if via.Dialer != nil {
 		clients.Dial = via.Dialer.DialContext
 	}
@@ -69,11 +69,11 @@ func carryOut(ctx context.Context, o Options, f Finding, session string) (Outcom
 	if err != nil {
 		return Outcome{}, err
 	}
-	c := &course{o: o, f: f, group: planned.Observer{Options: o.Switchover(), Finding: f}, session: session, r: r}
-	err = c.calm(ctx)
+	c := &drillRun{o: o, f: f, group: planned.Observer{Options: o.Switchover(), Finding: f}, session: session, r: r}
+	err = c.measureBaseline(ctx)
 	if err == nil {
-		if err = c.act(ctx); err == nil {
-			c.awaitWhole(ctx)
+		if err = c.injectFault(ctx); err == nil {
+			c.awaitRecovery(ctx)
 		}
 	}
 	h := history.History{Title: fmt.Sprintf("drill %s of %s", o.Kind, o.Group), Groups: []history.Group{r.Stop()}, Length: r.Now()}
@@ -85,24 +85,24 @@ func carryOut(ctx context.Context, o Options, f Finding, session string) (Outcom
 	}
 	out := Outcome{History: h, Checked: history.Check(h)}
 	out.Report = drill.Report{Move: c.group.Move(at), Kind: o.Kind}.Fill(h, out.Checked)
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanIn)
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	out.Report.MasterAfter = c.group.MasterNode(ending)
 	cleaning := r.Clean(ending)
 	out.Report.Cleaned = cleaning == nil
 	if cleaning != nil {
-		cleaning = fmt.Errorf("some drill keys may remain (they start with %s and expire after %s): %w", keyPrefix, keyLife, cleaning)
+		cleaning = fmt.Errorf("some drill keys may remain (they start with %s and expire after %s): %w", keyPrefix, keyTTL, cleaning)
 	}
 	return out, errors.Join(err, cleaning)
 }
 
 const keyPrefix = "redfleet:drill"
 
-// recording returns a light workload: two writers at 50 writes per second each, one using WAIT, and
+// recorderOptions returns a light workload: two writers at 50 writes per second each, one using WAIT, and
 // eight probes per second per server.
-func recording(t drill.Target, password secret.Password) recorder.Options {
+func recorderOptions(t drill.Target, password secret.Password) recorder.Options {
 	o := recorder.Options{Group: t.Group, MasterName: t.MasterName, Durability: t.Durability, Password: password.Reveal(), OpenSentinels: t.Open,
-		Servers: map[string]string{}, Prefix: keyPrefix + ":" + ulid.Make().String(), Life: keyLife, Writers: 1, WaitWriters: 1,
+		Servers: map[string]string{}, Prefix: keyPrefix + ":" + ulid.Make().String(), Life: keyTTL, Writers: 1, WaitWriters: 1,
 		WritePause: writePause, ProbePause: 125 * time.Millisecond, ReadPause: 250 * time.Millisecond}
 	for _, m := range t.Servers {
 		o.Servers[m.Node] = m.Addr.String()
@@ -119,10 +119,10 @@ func recording(t drill.Target, password secret.Password) recorder.Options {
 	return o
 }
 
-// calm waits for the baseline period and fails if writes are not acknowledged.
-func (c *course) calm(ctx context.Context) error {
-	c.o.Tell("writing for %s to measure a baseline", calm)
-	if err := ctxtime.Sleep(ctx, calm); err != nil {
+// measureBaseline waits for the baseline period and fails if writes are not acknowledged.
+func (c *drillRun) measureBaseline(ctx context.Context) error {
+	c.o.Tell("writing for %s to measure a baseline", baseline)
+	if err := ctxtime.Sleep(ctx, baseline); err != nil {
 		return err
 	}
 	if n, last := c.r.Acknowledged(); n == 0 || c.r.Now()-last > time.Second {

@@ -87,7 +87,7 @@ func reportsGroup(r fleet.Report, group string) bool {
 func candidate(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool) Candidate {
 	c := Candidate{
 		Node:     node,
-		Out:      outReason(g, node, r, found),
+		Out:      whyExcluded(g, node, r, found),
 		Addr:     Announced(g, r.Report, g.Port),
 		Priority: r.Report.Priority,
 		Zone:     r.Report.Zone,
@@ -130,9 +130,9 @@ func stateOf(s *fleet.SentinelReport) *SentinelState {
 	return out
 }
 
-// outReason returns why a node cannot take part yet, or "". The election waits for offline nodes,
+// whyExcluded returns why a node cannot take part yet, or "". The election waits for offline nodes,
 // since they may have the newest data.
-func outReason(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool) string {
+func whyExcluded(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool) string {
 	switch {
 	case !found:
 		return "no agent has reported"
@@ -168,7 +168,7 @@ func engineProblem(name string, engines []fleet.EngineReport) string {
 	return ""
 }
 
-// is reports whether addr refers to c's server.
-func (c Candidate) is(addr fleet.Addr) bool {
+// hasAddress reports whether addr refers to c's server.
+func (c Candidate) hasAddress(addr fleet.Addr) bool {
 	return addr.Host != "" && (addr == c.Addr || slices.Contains(c.Also, addr))
 }

@@ -20,7 +20,7 @@ const RulePlacement = "placement"
 // *StopError.
 func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, error) {
 	e := newElection(g, Candidates(g, Reports(w, g)))
-	if err := e.refuse(""); err != nil {
+	if err := e.checkPreconditions(""); err != nil {
 		return nil, err
 	}
 	if err := Unfit(w, g, g.Nodes); err != nil {
@@ -54,11 +54,11 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 		version, _ := r.Engine(g.EngineSpec())
 		stop := &StopError{Kind: ErrUnfit, Nodes: []string{node}}
 		member := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool {
-			return f.Redis != nil && f.Redis.Cluster != nil && (takes(g, f.Addr.Port) || takes(g, f.Addr.Port+fleet.BusOffset))
+			return f.Redis != nil && f.Redis.Cluster != nil && (isClusterPort(g, f.Addr.Port) || isClusterPort(g, f.Addr.Port+fleet.BusOffset))
 		})
 		// The agent handles conflicts on the client port, where packages start an unused default
 		// unit.
-		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return takes(g, f.Addr.Port-fleet.BusOffset) })
+		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return isClusterPort(g, f.Addr.Port-fleet.BusOffset) })
 		switch {
 		case r.Cores == 0:
 			stop.Found, stop.Why, stop.Do = "the agent on "+node+" runs an older version", "it does not support clusters", "upgrade it"
@@ -85,8 +85,10 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 	return nil
 }
 
-// takes reports whether port is one of the cluster's client ports.
-func takes(g fleet.GroupSpec, port int) bool { return port >= g.Port && port < g.Port+g.PerNode() }
+// isClusterPort reports whether port is one of the cluster's client ports.
+func isClusterPort(g fleet.GroupSpec, port int) bool {
+	return port >= g.Port && port < g.Port+g.PerNode()
+}
 
 // Placed returns the decision to record for a layout.
 func Placed(w fleet.World, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {

@@ -49,7 +49,7 @@ const (
 // operator.
 func Initial(g fleet.GroupSpec, candidates []Candidate, override string) (fleet.Decision, error) {
 	e := newElection(g, candidates)
-	if err := e.refuse(override); err != nil {
+	if err := e.checkPreconditions(override); err != nil {
 		return fleet.Decision{}, err
 	}
 	if override != "" {
@@ -57,7 +57,7 @@ func Initial(g fleet.GroupSpec, candidates []Candidate, override string) (fleet.
 		if err != nil {
 			return d, err
 		}
-		return e.fits(d)
+		return e.checkMemory(d)
 	}
 	if len(e.data) > 0 {
 		if err := e.checkLineages(); err != nil {
@@ -68,7 +68,7 @@ func Initial(g fleet.GroupSpec, candidates []Candidate, override string) (fleet.
 		e.runningMaster, e.sentinelState, e.mostAdvanced, e.preferred,
 	} {
 		if d, ok := rule(); ok {
-			return e.fits(d)
+			return e.checkMemory(d)
 		}
 	}
 	return e.byOrder(), nil
@@ -80,8 +80,8 @@ type election struct {
 	// all is sorted by name. servers is the subset that will run a server, and data the servers
 	// with data.
 	all, servers, data []Candidate
-	// verdict is the newest sentinel state.
-	verdict verdict
+	// choice is the newest sentinel state.
+	choice sentinelChoice
 }
 
 func newElection(g fleet.GroupSpec, candidates []Candidate) *election {
@@ -96,7 +96,7 @@ func newElection(g fleet.GroupSpec, candidates []Candidate) *election {
 			e.data = append(e.data, c)
 		}
 	}
-	e.verdict = newestState(g, e.all)
+	e.choice = newestState(g, e.all)
 	return e
 }
 
@@ -125,9 +125,9 @@ func (e *election) byOperator(node string) (fleet.Decision, error) {
 // other master may have missed a failover.
 func (e *election) runningMaster() (fleet.Decision, bool) {
 	for _, c := range e.eligible() {
-		if c.RunsMaster && e.verdict.names(c) {
+		if c.RunsMaster && e.choice.names(c) {
 			return decide(c, RuleRunningMaster, fmt.Sprintf(
-				"%s is running as master, and %s confirms it.", c.Node, e.verdict)), true
+				"%s is running as master, and %s confirms it.", c.Node, e.choice)), true
 		}
 	}
 	return fleet.Decision{}, false
@@ -135,9 +135,9 @@ func (e *election) runningMaster() (fleet.Decision, bool) {
 
 func (e *election) sentinelState() (fleet.Decision, bool) {
 	for _, c := range e.data {
-		if e.verdict.names(c) {
+		if e.choice.names(c) {
 			return decide(c, RuleSentinelState, fmt.Sprintf(
-				"%s has data, and %s names it as master.", c.Node, e.verdict)), true
+				"%s has data, and %s names it as master.", c.Node, e.choice)), true
 		}
 	}
 	return fleet.Decision{}, false

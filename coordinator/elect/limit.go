@@ -8,9 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// fits rejects a master that would evict keys as soon as it loads its data files, such as a backup.
+// checkMemory rejects a master that would evict keys as soon as it loads its data files, such as a backup.
 // The memory use recorded in the files may exceed maxmemory by a quarter, to allow for buffers.
-func (e *election) fits(d fleet.Decision) (fleet.Decision, error) {
+func (e *election) checkMemory(d fleet.Decision) (fleet.Decision, error) {
 	limit, _ := redisconf.Size(e.g.Config.Value("maxmemory"))
 	policy := strings.ToLower(e.g.Config.Value("maxmemory-policy"))
 	if limit == 0 || policy == "" || policy == "noeviction" {

@@ -12,20 +12,20 @@ import "slices"
 // The check applies to every rule except operator, including running-master.
 func (e *election) checkLineages() error {
 	root := e.data[0]
-	if i := slices.IndexFunc(e.data, e.verdict.names); i >= 0 {
+	if i := slices.IndexFunc(e.data, e.choice.names); i >= 0 {
 		root = e.data[i]
 	}
 	vouched := map[string]bool{}
 	for _, c := range e.data {
-		if c.Dataset.ReplID != "" && e.vouched(c) {
+		if c.Dataset.ReplID != "" && e.knownToSentinels(c) {
 			vouched[c.Dataset.ReplID] = true
 		}
 	}
-	rootVouched := e.vouched(root) || vouched[root.Dataset.ReplID]
+	rootVouched := e.knownToSentinels(root) || vouched[root.Dataset.ReplID]
 	for _, c := range e.data {
 		switch {
 		case c.Node == root.Node, sameID(c, root):
-		case rootVouched && !c.RunsMaster && (e.vouched(c) || vouched[c.Dataset.ReplID]):
+		case rootVouched && !c.RunsMaster && (e.knownToSentinels(c) || vouched[c.Dataset.ReplID]):
 		case c.Dataset.ReplID != "" && root.Dataset.ReplID != "":
 			return conflict(e.g.Name, root, c)
 		default:
@@ -39,14 +39,14 @@ func sameID(a, b Candidate) bool {
 	return a.Dataset.ReplID != "" && a.Dataset.ReplID == b.Dataset.ReplID
 }
 
-// vouched reports whether sentinel state shows that c belongs to the group. Most states must name
+// knownToSentinels reports whether sentinel state shows that c belongs to the group. Most states must name
 // the same node as master, and c must be that master, name it in its own state, or be listed as its
 // replica.
 //
 // Replacing c's data is then safe, because those sentinels would make c a replica anyway. A second
 // running master never qualifies: Sentinel can list an unrelated master as a replica (hazard S14).
-func (e *election) vouched(c Candidate) bool {
-	v := e.verdict
+func (e *election) knownToSentinels(c Candidate) bool {
+	v := e.choice
 	if v.node == "" || !v.majority() {
 		return false
 	}
@@ -57,6 +57,6 @@ func (e *election) vouched(c Candidate) bool {
 		return false
 	}
 	return slices.ContainsFunc(v.vouching, func(holder Candidate) bool {
-		return holder.Node == c.Node || slices.ContainsFunc(holder.State.Replicas, c.is)
+		return holder.Node == c.Node || slices.ContainsFunc(holder.State.Replicas, c.hasAddress)
 	})
 }

@@ -14,13 +14,13 @@ const defaultPriority = 100
 // byOrder applies the priority, zone, spread and name rules. It needs at least one server.
 func (e *election) byOrder() fleet.Decision {
 	lowest := slices.MinFunc(e.servers, func(a, b Candidate) int { return priority(a) - priority(b) })
-	first := keep(e.servers, func(c Candidate) bool { return priority(c) == priority(lowest) })
+	first := filter(e.servers, func(c Candidate) bool { return priority(c) == priority(lowest) })
 	if len(first) == 1 && len(e.servers) > 1 {
 		return decide(first[0], RulePriority, fmt.Sprintf(
 			"No node has data, and %s has the lowest priority (%d).", first[0].Node, priority(first[0])))
 	}
 	zone, voters := e.largestZone()
-	in := keep(first, func(c Candidate) bool { return zone != "" && c.Zone == zone })
+	in := filter(first, func(c Candidate) bool { return zone != "" && c.Zone == zone })
 	if len(in) > 0 && len(in) < len(first) {
 		in = leastLoaded(in)
 		return decide(in[0], RuleZone, fmt.Sprintf(
@@ -37,7 +37,7 @@ func (e *election) byOrder() fleet.Decision {
 
 func leastLoaded(list []Candidate) []Candidate {
 	least := slices.MinFunc(list, func(a, b Candidate) int { return a.Masters - b.Masters })
-	return keep(list, func(c Candidate) bool { return c.Masters == least.Masters })
+	return filter(list, func(c Candidate) bool { return c.Masters == least.Masters })
 }
 
 func priority(c Candidate) int {
@@ -72,7 +72,7 @@ func (e *election) largestZone() (zone string, voters int) {
 	return zone, voters
 }
 
-func keep(list []Candidate, want func(Candidate) bool) []Candidate {
+func filter(list []Candidate, want func(Candidate) bool) []Candidate {
 	var out []Candidate
 	for _, c := range list {
 		if want(c) {

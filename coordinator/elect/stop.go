@@ -41,9 +41,9 @@ func (s *StopError) Error() string { return s.Found + ": " + s.Why + "; " + s.Do
 // Unwrap returns Kind.
 func (s *StopError) Unwrap() error { return s.Kind }
 
-// refuse checks the preconditions that do not depend on data. Errors that need an operator take
+// checkPreconditions checks the preconditions that do not depend on data. Errors that need an operator take
 // precedence over transient ones.
-func (e *election) refuse(override string) error {
+func (e *election) checkPreconditions(override string) error {
 	if err := e.checkIdentity(); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (e *election) refuse(override string) error {
 			Kind:  ErrOverride,
 			Found: fmt.Sprintf("the operator named %s as the initial master of %s", override, e.g.Name),
 			Why:   "that node is not a server of the group",
-			Do:    fmt.Sprintf("choose one of %s with %s", strings.Join(e.g.Nodes, ", "), command(e.g.Name, "NODE")),
+			Do:    fmt.Sprintf("choose one of %s with %s", strings.Join(e.g.Nodes, ", "), overrideCommand(e.g.Name, "NODE")),
 			Nodes: []string{override},
 		}
 	}
@@ -60,7 +60,7 @@ func (e *election) refuse(override string) error {
 }
 
 func (e *election) checkIdentity() error {
-	carriers := keep(e.all, func(c Candidate) bool { return len(c.GroupIDs) > 0 })
+	carriers := filter(e.all, func(c Candidate) bool { return len(c.GroupIDs) > 0 })
 	if len(carriers) == 0 {
 		return nil
 	}
@@ -109,7 +109,7 @@ func conflict(group string, a, b Candidate) error {
 		Found: fmt.Sprintf("%s and %s have unrelated data (%s; %s)", a.Node, b.Node, describe(a), describe(b)),
 		Why:   "the node that does not become master would lose its data",
 		Do: fmt.Sprintf("choose the data to keep with %s or %s, or move the unwanted data away",
-			command(group, a.Node), command(group, b.Node)),
+			overrideCommand(group, a.Node), overrideCommand(group, b.Node)),
 		Nodes: []string{a.Node, b.Node},
 	}
 }
@@ -120,7 +120,7 @@ func unknownLineage(group string, data []Candidate) error {
 		Found: fmt.Sprintf("%s have data that may be unrelated (%s)",
 			nodeList(data), describeOthers(data, "")),
 		Why:   "the nodes that do not become master would lose their data",
-		Do:    fmt.Sprintf("choose the data to keep with %s", command(group, "NODE")),
+		Do:    fmt.Sprintf("choose the data to keep with %s", overrideCommand(group, "NODE")),
 		Nodes: names(data),
 	}
 }
@@ -131,25 +131,25 @@ func emptyOverride(group string, chosen Candidate, data []Candidate) error {
 		Found: fmt.Sprintf("the operator named %s as the initial master of %s", chosen.Node, group),
 		Why:   fmt.Sprintf("that node is empty and would wipe the data of %s", describeOthers(data, chosen.Node)),
 		Do: fmt.Sprintf("choose a node with data, as in %s, or move the unwanted data away",
-			command(group, data[0].Node)),
+			overrideCommand(group, data[0].Node)),
 		Nodes: append([]string{chosen.Node}, names(data)...),
 	}
 }
 
-// command returns the command line that selects node as master.
-func command(group, node string) string {
+// overrideCommand returns the command line that selects node as master.
+func overrideCommand(group, node string) string {
 	return fmt.Sprintf("`redfleet apply FILE --initial-master %s=%s`", group, node)
 }
 
 // describe formats a node's name, replication ID and offset.
 func describe(c Candidate) string {
 	if c.Dataset.ReplID == "" {
-		return fmt.Sprintf("%s: replid unknown, newest file %s", c.Node, when(c.Dataset.Newest))
+		return fmt.Sprintf("%s: replid unknown, newest file %s", c.Node, formatTime(c.Dataset.Newest))
 	}
 	return fmt.Sprintf("%s: replid %s, offset %d", c.Node, c.Dataset.ReplID, c.Dataset.Offset)
 }
 
-func when(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "of unknown age"
 	}

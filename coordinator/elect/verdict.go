@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// verdict is the master named by the sentinel states with the highest config epoch. Sentinel raises
+// sentinelChoice is the master named by the sentinel states with the highest config epoch. Sentinel raises
 // that epoch with each authorized failover.
-type verdict struct {
+type sentinelChoice struct {
 	master fleet.Addr
 	epoch  uint64
 	// node is the master's node; empty when no candidate has that address.
@@ -21,9 +21,9 @@ type verdict struct {
 }
 
 // newestState combines the members' sentinel states. A tie at the highest epoch yields no master.
-func newestState(g fleet.GroupSpec, all []Candidate) verdict {
+func newestState(g fleet.GroupSpec, all []Candidate) sentinelChoice {
 	members := Nodes(g)
-	holders := keep(all, func(c Candidate) bool { return c.State != nil && slices.Contains(members, c.Node) })
+	holders := filter(all, func(c Candidate) bool { return c.State != nil && slices.Contains(members, c.Node) })
 	var epoch uint64
 	for _, c := range holders {
 		epoch = max(epoch, c.State.Epoch)
@@ -32,7 +32,7 @@ func newestState(g fleet.GroupSpec, all []Candidate) verdict {
 	var best string
 	for _, c := range holders {
 		if c.State.Epoch == epoch {
-			votes[meant(all, c.State.Master)]++
+			votes[canonicalAddr(all, c.State.Master)]++
 		}
 	}
 	for key, n := range votes {
@@ -42,46 +42,46 @@ func newestState(g fleet.GroupSpec, all []Candidate) verdict {
 	}
 	for key, n := range votes {
 		if key != best && n == votes[best] {
-			return verdict{states: len(holders)}
+			return sentinelChoice{states: len(holders)}
 		}
 	}
-	return verdictFor(all, holders, best, epoch)
+	return sentinelChoiceFor(all, holders, best, epoch)
 }
 
-func verdictFor(all, holders []Candidate, key string, epoch uint64) verdict {
-	v := verdict{epoch: epoch, states: len(holders)}
+func sentinelChoiceFor(all, holders []Candidate, key string, epoch uint64) sentinelChoice {
+	v := sentinelChoice{epoch: epoch, states: len(holders)}
 	for _, c := range holders {
-		if meant(all, c.State.Master) != key {
+		if canonicalAddr(all, c.State.Master) != key {
 			continue
 		}
 		v.vouching = append(v.vouching, c)
 		v.master = c.State.Master
 	}
 	for _, c := range all {
-		if c.is(v.master) {
+		if c.hasAddress(v.master) {
 			v.node = c.Node
 		}
 	}
 	return v
 }
 
-// meant returns a canonical key for addr, so that a node's host name and IP address count as one
+// canonicalAddr returns a canonical key for addr, so that a node's host name and IP address count as one
 // master.
-func meant(all []Candidate, addr fleet.Addr) string {
+func canonicalAddr(all []Candidate, addr fleet.Addr) string {
 	for _, c := range all {
-		if c.is(addr) {
+		if c.hasAddress(addr) {
 			return "node " + c.Node
 		}
 	}
 	return addr.String()
 }
 
-func (v verdict) names(c Candidate) bool { return v.node != "" && v.node == c.Node }
+func (v sentinelChoice) names(c Candidate) bool { return v.node != "" && v.node == c.Node }
 
 // majority reports whether most sentinel states name this master.
-func (v verdict) majority() bool { return 2*len(v.vouching) > v.states }
+func (v sentinelChoice) majority() bool { return 2*len(v.vouching) > v.states }
 
 // String describes v as a noun phrase.
-func (v verdict) String() string {
+func (v sentinelChoice) String() string {
 	return fmt.Sprintf("the newest sentinel state (epoch %d, on %s)", v.epoch, nodeList(v.vouching))
 }

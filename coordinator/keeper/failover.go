@@ -16,11 +16,11 @@ import (
 const LabelFailover effect.Label = "cluster.fail-over"
 
 const (
-	// fitWithin limits the wait for a shard to be ready, before writes are paused.
-	fitWithin = 2 * time.Second
-	// electedWithin slightly exceeds the engine's manual failover timeout.
-	electedWithin = 6 * time.Second
-	lookAgain     = 10 * time.Millisecond
+	// readyTimeout limits the wait for a shard to be ready, before writes are paused.
+	readyTimeout = 2 * time.Second
+	// electionTimeout slightly exceeds the engine's manual failover timeout.
+	electionTimeout = 6 * time.Second
+	pollInterval    = 10 * time.Millisecond
 )
 
 // failover promotes a replica and returns an upper bound on the write pause, which lasts until the
@@ -35,12 +35,12 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	var views shardfailover.Views
 	led := false
 	// Instances learn of a new replica by its pings, which are half a node timeout apart at most.
-	fit := soon(ctx, fitWithin+k.Layout.Cluster.NodeTimeout.Std()/2, func() bool {
+	fit := pollUntil(ctx, readyTimeout+k.Layout.Cluster.NodeTimeout.Std()/2, func() bool {
 		views = k.Look(ctx)
 		if led, from = shardfailover.Leads(k.Layout, views, to), views[to].Self().Follows; led {
 			return true
 		}
-		if why = shardfailover.Obstacle(k.Layout, views, to); why == "" && !k.keepsUp(ctx, from, to) {
+		if why = shardfailover.Obstacle(k.Layout, views, to); why == "" && !k.catchesUp(ctx, from, to) {
 			why = seat.Name() + " lags behind its master"
 		}
 		return why == ""
@@ -56,7 +56,7 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 		if err := k.Effects.Do(ctx, LabelFailover, func(ctx context.Context) error { return k.servers[to].Promote(ctx, redis.Planned) }); err != nil {
 			return err
 		}
-		soon(ctx, electedWithin, func() bool {
+		pollUntil(ctx, electionTimeout, func() bool {
 			v, _, err := k.servers[from].Cluster(ctx)
 			return err != nil || v.Self().Replica
 		})
@@ -66,25 +66,25 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 		return 0, err
 	}
 	held = fleet.Duration(time.Since(began).Round(time.Millisecond))
-	if !soon(ctx, fitWithin, func() bool { return shardfailover.Leads(k.Layout, k.Look(ctx), to) }) {
+	if !pollUntil(ctx, readyTimeout, func() bool { return shardfailover.Leads(k.Layout, k.Look(ctx), to) }) {
 		return held, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log", seat.Name(), time.Since(began).Round(time.Second))
 	}
 	return held, nil
 }
 
-// keepsUp reports whether the replica quickly reaches its master's current offset. Any lag would
+// catchesUp reports whether the replica quickly reaches its master's current offset. Any lag would
 // extend the write pause.
-func (k *Keeper) keepsUp(ctx context.Context, master, replica string) bool {
+func (k *Keeper) catchesUp(ctx context.Context, master, replica string) bool {
 	ahead, err := k.servers[master].Observe(ctx)
-	return err == nil && soon(ctx, lookWithin, func() bool {
+	return err == nil && pollUntil(ctx, queryTimeout, func() bool {
 		in, err := k.servers[replica].Observe(ctx)
 		return err == nil && in.LinkUp && in.Offset >= ahead.Offset
 	})
 }
 
-// soon polls a condition and reports whether it became true in time.
-func soon(ctx context.Context, within time.Duration, is func() bool) bool {
-	for end := time.Now().Add(within); !is(); time.Sleep(lookAgain) {
+// pollUntil polls a condition and reports whether it became true in time.
+func pollUntil(ctx context.Context, within time.Duration, is func() bool) bool {
+	for end := time.Now().Add(within); !is(); time.Sleep(pollInterval) {
 		if ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}

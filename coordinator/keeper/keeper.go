@@ -64,18 +64,18 @@ func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	case operation.TaskMove:
 		return k.move(ctx, job.For.Cluster)
 	case operation.TaskProveEmpty:
-		return nil, k.proveEmpty(ctx)
+		return nil, k.verifyEmpty(ctx)
 	default:
 		return nil, fmt.Errorf("unknown task %q", job.Task)
 	}
 }
 
-// lookWithin is the timeout for querying an instance, unless Network sets one.
-const lookWithin = 500 * time.Millisecond
+// queryTimeout is the timeout for querying an instance, unless Network sets one.
+const queryTimeout = 500 * time.Millisecond
 
 // Look queries all instances concurrently and returns the views received, by node ID.
 func (k *Keeper) Look(ctx context.Context) map[string]nodesconf.View {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, lookWithin))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, queryTimeout))
 	defer cancel()
 	views := map[string]nodesconf.View{}
 	var mu sync.Mutex

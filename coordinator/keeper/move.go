@@ -37,18 +37,18 @@ func MoveLabels() []effect.Label {
 }
 
 const (
-	// moveFor is how long a job keeps starting batches.
-	moveFor = 2 * time.Second
-	// preflightFor is how long a job measures keys before the first one moves.
-	preflightFor = 2 * time.Second
-	// answerWithin is the timeout of calls and waits that normally take milliseconds.
-	answerWithin = 5 * time.Second
-	// agreeWithin limits a job's final wait for gossip. The next job updates any stale masters.
-	agreeWithin = time.Second
+	// moveDuration is how long a job keeps starting batches.
+	moveDuration = 2 * time.Second
+	// preflightDuration is how long a job measures keys before the first one moves.
+	preflightDuration = 2 * time.Second
+	// callTimeout is the timeout of calls and waits that normally take milliseconds.
+	callTimeout = 5 * time.Second
+	// agreementTimeout limits a job's final wait for gossip. The next job updates any stale masters.
+	agreementTimeout = time.Second
 )
 
-// moving is the state of one slot migration job.
-type moving struct {
+// migration is the state of one slot migration job.
+type migration struct {
 	*Keeper
 	request fleet.ClusterRequest
 	movers  map[string]redis.Mover
@@ -61,15 +61,15 @@ type moving struct {
 	failures int
 }
 
-func (k *Keeper) moving(r fleet.ClusterRequest) *moving {
-	m := &moving{Keeper: k, request: r, movers: map[string]redis.Mover{}, ways: map[string]redis.WholeSlots{}, began: time.Now()}
+func (k *Keeper) newMigration(r fleet.ClusterRequest) *migration {
+	m := &migration{Keeper: k, request: r, movers: map[string]redis.Mover{}, ways: map[string]redis.WholeSlots{}, began: time.Now()}
 	for _, seat := range k.Layout.Seats() {
 		m.movers[seat.ID] = k.Network.Mover(seat.Addr(), k.Password.Reveal())
 	}
 	return m
 }
 
-func (m *moving) end() {
+func (m *migration) close() {
 	for _, s := range m.movers {
 		_ = s.Close()
 	}
@@ -77,8 +77,8 @@ func (m *moving) end() {
 
 // move runs TaskMove.
 func (k *Keeper) move(ctx context.Context, r fleet.ClusterRequest) (fleet.SlotProgress, error) {
-	m := k.moving(r)
-	defer m.end()
+	m := k.newMigration(r)
+	defer m.close()
 	m.tally.Slots = r.Progress.Slots
 	for _, move := range r.Moves {
 		m.tally.Of += move.Slots.Count()
@@ -88,8 +88,8 @@ func (k *Keeper) move(ctx context.Context, r fleet.ClusterRequest) (fleet.SlotPr
 	return m.tally.After(r.Progress), err
 }
 
-func (m *moving) work(ctx context.Context) error {
-	masters, err := m.survey(ctx)
+func (m *migration) work(ctx context.Context) error {
+	masters, err := m.refreshViews(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,30 +98,30 @@ func (m *moving) work(ctx context.Context) error {
 		ids = append(ids, v.Myself)
 	}
 	slices.Sort(ids)
-	if waited, err := m.endTasks(ctx, leftTaskWithin, ids...); err != nil {
+	if waited, err := m.finishTasks(ctx, orphanTaskGrace, ids...); err != nil {
 		return err
 	} else if waited {
-		if masters, err = m.survey(ctx); err != nil {
+		if masters, err = m.refreshViews(ctx); err != nil {
 			return err
 		}
 	}
 	left := masters.Left(m.request.Moves)
-	if err := m.count(ctx, left); err != nil {
+	if err := m.countKeys(ctx, left); err != nil {
 		return err
 	}
 	if m.request.Progress.Keys == 0 && !slices.ContainsFunc(left, func(w slotmove.Work) bool { return w.Halfway }) {
-		if _, err := m.preflight(ctx, left, preflightFor); err != nil {
+		if _, err := m.preflight(ctx, left, preflightDuration); err != nil {
 			return err
 		}
 	}
-	m.until = time.Now().Add(moveFor)
+	m.until = time.Now().Add(moveDuration)
 	for _, w := range left {
 		if err == nil && time.Now().Before(m.until) || w.Halfway { // continue after an error: later work may fix its cause
-			err = cmp.Or(err, m.between(ctx, w))
+			err = cmp.Or(err, m.migratePair(ctx, w))
 		}
 	}
-	_ = await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) { // only affects reported progress
-		masters, err := m.survey(ctx)
+	_ = await(ctx, agreementTimeout, "", func(ctx context.Context) (bool, error) { // only affects reported progress
+		masters, err := m.refreshViews(ctx)
 		return !slices.ContainsFunc(masters.Left(m.request.Moves), func(w slotmove.Work) bool { return w.Halfway }), err
 	})
 	if err != nil {
@@ -130,8 +130,8 @@ func (m *moving) work(ctx context.Context) error {
 	return m.throttle(ctx)
 }
 
-// survey refreshes the views and counts the migrated slots.
-func (m *moving) survey(ctx context.Context) (slotmove.Masters, error) {
+// refreshViews refreshes the views and counts the migrated slots.
+func (m *migration) refreshViews(ctx context.Context) (slotmove.Masters, error) {
 	m.views = m.Look(ctx)
 	masters, err := slotmove.FindMasters(m.Layout, m.views, m.request.Moves)
 	if err != nil {
@@ -144,8 +144,8 @@ func (m *moving) survey(ctx context.Context) (slotmove.Masters, error) {
 	return masters, nil
 }
 
-// count finds how many keys have to move, unless an earlier job did.
-func (m *moving) count(ctx context.Context, left []slotmove.Work) error {
+// countKeys finds how many keys have to move, unless an earlier job did.
+func (m *migration) countKeys(ctx context.Context, left []slotmove.Work) error {
 	if m.request.Progress.KeysOf > 0 {
 		return nil
 	}
@@ -166,22 +166,22 @@ func (m *moving) count(ctx context.Context, left []slotmove.Work) error {
 // MoveKeys migrates slots between two masters, resuming from any interrupted state. If both have a
 // key, the source's copy wins only while the source claims the slot.
 func (k *Keeper) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID string) error {
-	m := k.moving(fleet.ClusterRequest{})
-	defer m.end()
+	m := k.newMigration(fleet.ClusterRequest{})
+	defer m.close()
 	m.views = k.Look(ctx)
 	for _, id := range []string{fromID, toID} {
 		if _, answers := m.views[id]; !answers {
 			return fmt.Errorf("slots %s cannot move now: %s is not responding", slots.Brief(), m.name(id))
 		}
 	}
-	if _, err := m.endTasks(ctx, leftTaskWithin, fromID, toID); err != nil {
+	if _, err := m.finishTasks(ctx, orphanTaskGrace, fromID, toID); err != nil {
 		return err
 	}
-	return m.between(ctx, slotmove.Work{Slots: slots, From: fromID, To: toID, Halfway: true})
+	return m.migratePair(ctx, slotmove.Work{Slots: slots, From: fromID, To: toID, Halfway: true})
 }
 
-// proveEmpty runs TaskProveEmpty.
-func (k *Keeper) proveEmpty(ctx context.Context) error {
+// verifyEmpty runs TaskProveEmpty.
+func (k *Keeper) verifyEmpty(ctx context.Context) error {
 	views := k.Look(ctx)
 	masters, err := slotmove.FindMasters(k.Layout, views, nil)
 	if err != nil {
@@ -216,7 +216,7 @@ func (k *Keeper) proveEmpty(ctx context.Context) error {
 }
 
 // name returns an instance's display name.
-func (m *moving) name(id string) string {
+func (m *migration) name(id string) string {
 	if seat, _, seated := m.Layout.Seat(id); seated {
 		return seat.Name()
 	}
@@ -224,6 +224,6 @@ func (m *moving) name(id string) string {
 }
 
 // throttle sleeps to enforce the keys-per-second limit.
-func (m *moving) throttle(ctx context.Context) error {
-	return rest(ctx, slotmove.Due(m.tally.Keys, m.request.KeysPerSecond)-time.Since(m.began))
+func (m *migration) throttle(ctx context.Context) error {
+	return sleep(ctx, slotmove.Due(m.tally.Keys, m.request.KeysPerSecond)-time.Since(m.began))
 }

@@ -19,24 +19,24 @@ const roundKeys = 1000
 
 // batch opens slots of the source, moves their keys and hands them over.
 func (p *pair) batch(ctx context.Context, slots fleet.Slots) error {
-	err := inTurn(
+	err := runSteps(
 		func() error { return p.throttle(ctx) },
-		func() error { return p.weigh(ctx, slots) },
-		func() error { return p.outrank(ctx) },
-		func() error { return p.replicasKnow(ctx) },
+		func() error { return p.checkSizes(ctx, slots) },
+		func() error { return p.raiseEpoch(ctx) },
+		func() error { return p.awaitReplicaViews(ctx) },
 	)
 	if err != nil && !p.Halfway {
 		return err
 	}
 	if err == nil {
-		err = inTurn(
-			func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
-			func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
+		err = runSteps(
+			func() error { return p.markSlots(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
+			func() error { return p.markSlots(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
 			func() error { return p.drain(ctx, slots, true) },
 		)
 	}
 	if err != nil {
-		return p.retreat(ctx, slots, err)
+		return p.closeAfterFailure(ctx, slots, err)
 	}
 	return p.handOver(ctx, slots)
 }
@@ -50,7 +50,7 @@ func (p *pair) drain(ctx context.Context, slots fleet.Slots, replace bool) error
 		if err != nil || len(found) == 0 {
 			return err
 		}
-		if err := p.weighNew(ctx, slots, found); err != nil {
+		if err := p.checkNewKeys(ctx, slots, found); err != nil {
 			return err
 		}
 		for _, keys := range found {
@@ -58,7 +58,7 @@ func (p *pair) drain(ctx context.Context, slots fleet.Slots, replace bool) error
 			slices.SortStableFunc(keys, func(a, b string) int { return cmp.Compare(p.size(b), p.size(a)) })
 			for len(keys) > 0 {
 				if unconfirmed >= round {
-					if err := inTurn(func() error { return p.copied(ctx, p.To) }, func() error { return p.throttle(ctx) }); err != nil {
+					if err := runSteps(func() error { return p.awaitReplicas(ctx, p.To) }, func() error { return p.throttle(ctx) }); err != nil {
 						return err
 					}
 					unconfirmed = 0
@@ -81,7 +81,7 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 	}
 	n, bytes := slotmove.Send(keys, p.size)
 	t := redis.Transfer{To: p.target.Addr(), Password: p.Password.Reveal(), Replace: replace, Silence: max(time.Second, p.Layout.Cluster.NodeTimeout.Std()*3/4)}
-	err := p.act(ctx, LabelSlotKeys, answerWithin+3*t.Silence, func(ctx context.Context) error {
+	err := p.runEffect(ctx, LabelSlotKeys, callTimeout+3*t.Silence, func(ctx context.Context) error {
 		began := time.Now()
 		err := p.source.SendKeys(ctx, t, keys[:n])
 		if took := time.Since(began); took >= t.Silence {
@@ -91,10 +91,10 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 	})
 	switch {
 	case err == nil:
-		p.moved(int64(n), bytes)
+		p.countMoved(int64(n), bytes)
 		return n, nil
 	case strings.Contains(err.Error(), "BUSYKEY") && !replace:
-		return n, p.act(ctx, LabelSlotDrop, answerWithin, func(ctx context.Context) error { return p.source.DropKey(ctx, keys[0]) })
+		return n, p.runEffect(ctx, LabelSlotDrop, callTimeout, func(ctx context.Context) error { return p.source.DropKey(ctx, keys[0]) })
 	case strings.Contains(err.Error(), "IOERR"):
 		return 0, cmp.Or(p.tooLarge(ctx, keys[:n]), err)
 	}
@@ -108,17 +108,17 @@ func (p *pair) handOver(ctx context.Context, slots fleet.Slots) error {
 		return nil
 	}
 	changeOwner := func() error {
-		if err := p.mark(ctx, LabelSlotTake, p.take, slots, p.To); err != nil {
+		if err := p.markSlots(ctx, LabelSlotTake, p.take, slots, p.To); err != nil {
 			return err
 		}
 		p.handed = p.handed.With(slots)
-		p.hears(ctx, p.From, p.To, slots) // if it does not, the command has to tell it
-		return p.mark(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To)
+		p.awaitGossip(ctx, p.From, p.To, slots) // if it does not, the command has to tell it
+		return p.markSlots(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To)
 	}
-	return inTurn(
-		func() error { return p.copied(ctx, p.To) },
-		func() error { return p.copied(ctx, p.From) },
-		func() error { return p.outrank(ctx) },
+	return runSteps(
+		func() error { return p.awaitReplicas(ctx, p.To) },
+		func() error { return p.awaitReplicas(ctx, p.From) },
+		func() error { return p.raiseEpoch(ctx) },
 		func() error {
 			if len(p.subscribedSlots(ctx).Common(slots)) == 0 {
 				return changeOwner()
@@ -128,9 +128,9 @@ func (p *pair) handOver(ctx context.Context, slots fleet.Slots) error {
 	)
 }
 
-// retreat closes as many slots as possible after slotmove.ErrCannot. After other errors, the next
+// closeAfterFailure closes as many slots as possible after slotmove.ErrCannot. After other errors, the next
 // job resumes the batch.
-func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) error {
+func (p *pair) closeAfterFailure(ctx context.Context, slots fleet.Slots, cause error) error {
 	if !errors.Is(cause, slotmove.ErrCannot) {
 		return cause
 	}
@@ -144,9 +144,9 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 		on, back, split = slotmove.Sort(slots, source, target)
 		return err
 	}
-	err := inTurn(
-		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
-		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
+	err := runSteps(
+		func() error { return p.markSlots(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
+		func() error { return p.markSlots(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
 		func() error { return p.drop(ctx, p.To, p.unconfirmed) }, // it would reappear once the source's copy is deleted
 		sort,
 		func() error { return p.closeSlots(ctx, p.To, back) }, // stops clients from creating keys on the target
@@ -155,7 +155,7 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 			back, split = back.Without(late), split.With(late)
 			return err
 		},
-		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, split, p.From) },
+		func() error { return p.markSlots(ctx, LabelSlotImport, p.target.ImportSlots, split, p.From) },
 		func() error { return p.closeSlots(ctx, p.From, back) },
 		func() error { return p.handOver(ctx, on) },
 	)
@@ -173,8 +173,8 @@ func (p *pair) retreat(ctx context.Context, slots fleet.Slots, cause error) erro
 // finishTaken completes slots that both masters claim. The source deletes its keys in them once it
 // learns of the target's claim.
 func (p *pair) finishTaken(ctx context.Context, slots fleet.Slots) error {
-	return inTurn(
-		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
+	return runSteps(
+		func() error { return p.markSlots(ctx, LabelSlotExport, p.source.ExportSlots, slots, p.To) },
 		func() error { return p.drain(ctx, slots, true) },
 		func() error { return p.handOver(ctx, slots) },
 	)
@@ -186,10 +186,10 @@ func (p *pair) adopt(ctx context.Context, slots fleet.Slots) error {
 	if len(slots) == 0 {
 		return nil
 	}
-	return inTurn(
-		func() error { return p.outrank(ctx) },
-		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
-		func() error { return p.mark(ctx, LabelSlotTake, p.take, slots, p.To) },
+	return runSteps(
+		func() error { return p.raiseEpoch(ctx) },
+		func() error { return p.markSlots(ctx, LabelSlotImport, p.target.ImportSlots, slots, p.From) },
+		func() error { return p.markSlots(ctx, LabelSlotTake, p.take, slots, p.To) },
 	)
 }
 
@@ -200,9 +200,9 @@ func (p *pair) gather(ctx context.Context, slots, open fleet.Slots) error {
 	if err != nil {
 		return err
 	}
-	return inTurn(
-		func() error { return p.mark(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To) },
-		func() error { return p.mark(ctx, LabelSlotImport, p.source.ImportSlots, astray, p.To) },
+	return runSteps(
+		func() error { return p.markSlots(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To) },
+		func() error { return p.markSlots(ctx, LabelSlotImport, p.source.ImportSlots, astray, p.To) },
 		func() error { return p.drain(ctx, astray, false) },
 		func() error { return p.closeSlots(ctx, p.From, slots.Common(open).With(astray)) },
 	)

@@ -14,7 +14,7 @@ import (
 
 // pair is a migration between two masters.
 type pair struct {
-	*moving
+	*migration
 	slotmove.Work
 	source, target redis.Mover
 	// linked lists the connected replicas by master.
@@ -44,13 +44,13 @@ type pair struct {
 	lacksFunctions bool
 }
 
-func (m *moving) pair(w slotmove.Work) *pair {
-	return &pair{moving: m, Work: w, source: m.movers[w.From], target: m.movers[w.To], linked: map[string][]string{}}
+func (m *migration) pair(w slotmove.Work) *pair {
+	return &pair{migration: m, Work: w, source: m.movers[w.From], target: m.movers[w.To], linked: map[string][]string{}}
 }
 
-// between migrates w's slots. It completes interrupted work and otherwise stops at the job's
+// migratePair migrates w's slots. It completes interrupted work and otherwise stops at the job's
 // deadline.
-func (m *moving) between(ctx context.Context, w slotmove.Work) error {
+func (m *migration) migratePair(ctx context.Context, w slotmove.Work) error {
 	p := m.pair(w)
 	from, err := m.view(ctx, w.From)
 	if err != nil {
@@ -65,18 +65,18 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 	if err != nil {
 		return err
 	}
-	err = inTurn(
+	err = runSteps(
 		func() error { return p.findLinked(ctx, w.From) },
 		func() error { return p.findLinked(ctx, w.To) },
-		func() error { return p.measure(ctx) },
-		func() error { return p.functions(ctx) },
+		func() error { return p.measureTarget(ctx) },
+		func() error { return p.copyFunctions(ctx) },
 		func() error { return m.closeSlots(ctx, w.To, parts.Target.With(parts.Both).Common(to.Open())) },
 		func() error { return p.introduceSource(ctx, parts.Unknown, parts.Unknown.Common(to.Open())) },
 		func() error { return p.finishTaken(ctx, parts.Both) },
-		func() error { return p.portions(ctx, parts.Source) },
+		func() error { return p.migrateBatches(ctx, parts.Source) },
 		func() error { return p.adopt(ctx, parts.Nobody) },
 		func() error { return p.gather(ctx, parts.Target.With(parts.Nobody), from.Open()) },
-		func() error { return p.replicasKnow(ctx) },
+		func() error { return p.awaitReplicaViews(ctx) },
 	)
 	if err != nil && p.stalled != "" && !errors.Is(err, slotmove.ErrCannot) {
 		return fmt.Errorf("%w: %s: %w", slotmove.ErrTimeout, p.stalled, err)
@@ -93,26 +93,26 @@ func (p *pair) introduceSource(ctx context.Context, slots, open fleet.Slots) err
 		return nil
 	}
 	ping := func(ctx context.Context) error { return p.source.Meet(ctx, p.target.Addr()) }
-	return inTurn(
-		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, open, p.To) },
+	return runSteps(
+		func() error { return p.markSlots(ctx, LabelSlotExport, p.source.ExportSlots, open, p.To) },
 		func() error { return p.closeSlots(ctx, p.To, open) },
-		func() error { return p.act(ctx, LabelSlotGive, answerWithin, ping) },
+		func() error { return p.runEffect(ctx, LabelSlotGive, callTimeout, ping) },
 		func() error {
-			if p.hears(ctx, p.To, p.From, slots) {
+			if p.awaitGossip(ctx, p.To, p.From, slots) {
 				return nil
 			}
-			return p.mark(ctx, LabelSlotGive, p.target.AssignSlots, slots, p.From) // it knows an owner with a higher epoch
+			return p.markSlots(ctx, LabelSlotGive, p.target.AssignSlots, slots, p.From) // it knows an owner with a higher epoch
 		},
-		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, open, p.From) },
+		func() error { return p.markSlots(ctx, LabelSlotImport, p.target.ImportSlots, open, p.From) },
 	)
 }
 
-// hears waits briefly until instance id has learned over the cluster bus that owner has slots, and reports whether it has.
+// awaitGossip waits briefly until instance id has learned over the cluster bus that owner has slots, and reports whether it has.
 //
 // If CLUSTER SETSLOT overtakes the owner's earlier packets, Redis 7.0.15 marks the slots as unclaimed. The mark remains
 // when the instance later takes these slots, and one delayed packet then makes it delete their keys (hazard R9).
-func (p *pair) hears(ctx context.Context, id, owner string, slots fleet.Slots) bool {
-	return await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) {
+func (p *pair) awaitGossip(ctx context.Context, id, owner string, slots fleet.Slots) bool {
+	return await(ctx, agreementTimeout, "", func(ctx context.Context) (bool, error) {
 		v, err := p.view(ctx, id)
 		return len(slots.Without(slotmove.Owned(v, owner))) == 0, err
 	}) == nil
@@ -122,7 +122,7 @@ func (p *pair) hears(ctx context.Context, id, owner string, slots fleet.Slots) b
 // be connected, since one could otherwise be promoted without the keys.
 func (p *pair) findLinked(ctx context.Context, master string) error {
 	for _, id := range slotmove.Followers(p.views, master) {
-		role, err := bounded(ctx, p.movers[id].Role)
+		role, err := withTimeout(ctx, p.movers[id].Role)
 		if err == nil && role.LinkState == "connected" {
 			p.linked[master] = append(p.linked[master], id)
 		} else if !p.Halfway {
@@ -132,26 +132,26 @@ func (p *pair) findLinked(ctx context.Context, master string) error {
 	return nil
 }
 
-// functions copies the source's function libraries to a target that has none.
-func (p *pair) functions(ctx context.Context) error {
+// copyFunctions copies the source's function libraries to a target that has none.
+func (p *pair) copyFunctions(ctx context.Context) error {
 	if !p.lacksFunctions || p.Halfway {
 		return nil
 	}
-	return p.act(ctx, LabelSlotFunctions, answerWithin, func(ctx context.Context) error { return p.target.CopyFunctions(ctx, p.source) })
+	return p.runEffect(ctx, LabelSlotFunctions, callTimeout, func(ctx context.Context) error { return p.target.CopyFunctions(ctx, p.source) })
 }
 
-// portions migrates, in batches, slots that only the source claims.
-func (p *pair) portions(ctx context.Context, slots fleet.Slots) error {
+// migrateBatches migrates, in batches, slots that only the source claims.
+func (p *pair) migrateBatches(ctx context.Context, slots fleet.Slots) error {
 	counts, err := p.keyCounts(ctx, p.From, slots)
 	for err == nil && len(slots) > 0 && (p.Halfway || time.Now().Before(p.until)) {
 		var moved fleet.Slots
 		var tried bool
-		if moved, tried, err = p.whole(ctx, slots, counts); !tried && err == nil {
+		if moved, tried, err = p.migrateAtomically(ctx, slots, counts); !tried && err == nil {
 			moved, _ = slotmove.Batch(p.request.KeysPerSecond).Of(slots, counts)
 			err = p.batch(ctx, moved)
 		}
 		if slots = slots.Without(moved); err == nil && p.limited {
-			err = p.measure(ctx)
+			err = p.measureTarget(ctx)
 		}
 	}
 	return err
@@ -164,21 +164,21 @@ func (p *pair) size(key string) int64 {
 	return p.average
 }
 
-// moved accounts for migrated keys.
-func (p *pair) moved(keys, bytes int64) {
+// countMoved accounts for migrated keys.
+func (p *pair) countMoved(keys, bytes int64) {
 	p.tally.Keys, p.tally.Bytes = p.tally.Keys+keys, p.tally.Bytes+bytes
 	p.room.Free, p.held = p.room.Free-bytes, p.held-bytes
 }
 
-// copied waits until master's replicas reach its current offset.
-func (p *pair) copied(ctx context.Context, master string) error {
+// awaitReplicas waits until master's replicas reach its current offset.
+func (p *pair) awaitReplicas(ctx context.Context, master string) error {
 	if len(p.linked[master]) == 0 {
 		return nil
 	}
-	has, err := bounded(ctx, p.movers[master].Role)
+	has, err := withTimeout(ctx, p.movers[master].Role)
 	for _, id := range p.linked[master] {
 		if err == nil {
-			err = await(ctx, answerWithin, fmt.Sprintf("replica %s is not keeping up with %s", p.name(id), p.name(master)), func(ctx context.Context) (bool, error) {
+			err = await(ctx, callTimeout, fmt.Sprintf("replica %s is not keeping up with %s", p.name(id), p.name(master)), func(ctx context.Context) (bool, error) {
 				role, err := p.movers[id].Role(ctx)
 				return role.Offset >= has.Offset, err
 			})
@@ -187,14 +187,14 @@ func (p *pair) copied(ctx context.Context, master string) error {
 	return err
 }
 
-// replicasKnow waits until both masters' replicas know the new slot owner. A stale replica of the
+// awaitReplicaViews waits until both masters' replicas know the new slot owner. A stale replica of the
 // source would reclaim the slots if promoted, and the target would delete their keys.
-func (p *pair) replicasKnow(ctx context.Context) error {
+func (p *pair) awaitReplicaViews(ctx context.Context) error {
 	if len(p.handed) == 0 {
 		return nil
 	}
 	for _, id := range slices.Concat(p.linked[p.From], p.linked[p.To]) {
-		err := await(ctx, answerWithin, fmt.Sprintf("replica %s has not learned that slots moved to %s", p.name(id), p.name(p.To)), func(ctx context.Context) (bool, error) {
+		err := await(ctx, callTimeout, fmt.Sprintf("replica %s has not learned that slots moved to %s", p.name(id), p.name(p.To)), func(ctx context.Context) (bool, error) {
 			v, err := p.view(ctx, id)
 			return len(p.handed.Without(slotmove.Owned(v, p.To))) == 0, err
 		})
@@ -206,11 +206,11 @@ func (p *pair) replicasKnow(ctx context.Context) error {
 	return nil
 }
 
-// outrank raises the target's config epoch above the source's. Otherwise a PING from the source
+// raiseEpoch raises the target's config epoch above the source's. Otherwise a PING from the source
 // would reclaim a slot, and the target would delete its keys. It retries because the target can
 // only exceed epochs that it has seen.
-func (p *pair) outrank(ctx context.Context) error {
-	return await(ctx, answerWithin+p.Layout.Cluster.NodeTimeout.Std(), p.name(p.To)+" has not received the config epoch of "+p.name(p.From), func(ctx context.Context) (bool, error) {
+func (p *pair) raiseEpoch(ctx context.Context) error {
+	return await(ctx, callTimeout+p.Layout.Cluster.NodeTimeout.Std(), p.name(p.To)+" has not received the config epoch of "+p.name(p.From), func(ctx context.Context) (bool, error) {
 		from, err := p.view(ctx, p.From)
 		if err != nil {
 			return false, err
@@ -219,6 +219,6 @@ func (p *pair) outrank(ctx context.Context) error {
 		if err != nil || to.Self().Epoch > from.Self().Epoch {
 			return true, err
 		}
-		return false, p.act(ctx, LabelSlotEpoch, answerWithin, p.target.RaiseEpoch)
+		return false, p.runEffect(ctx, LabelSlotEpoch, callTimeout, p.target.RaiseEpoch)
 	})
 }

@@ -24,7 +24,7 @@ func TestSourceLearnsTheNewOwnerOverTheBus(t *testing.T) {
 			masters[1].Do("CLUSTER", "FORGET", source) // no broadcast reaches the source, only replies to its pings
 			taken = time.Now()
 		case at == effect.Before && l == LabelSlotGive:
-			if given = time.Now(); k.Look(ctx)[source].Self().Slots.Has(1) && given.Sub(taken) < agreeWithin {
+			if given = time.Now(); k.Look(ctx)[source].Self().Slots.Has(1) && given.Sub(taken) < agreementTimeout {
 				t.Error("the source is told of the new owner before it could learn that over the bus")
 			}
 		}

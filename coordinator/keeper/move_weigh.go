@@ -23,14 +23,14 @@ const (
 // slotmove.ErrCannot if a key is too large or a target lacks the memory. It measures keys for about the given time, and
 // returns how many it did not get to.
 func (k *Keeper) Preflight(ctx context.Context, r fleet.ClusterRequest, within time.Duration) (unmeasured int64, err error) {
-	m := k.moving(r)
-	defer m.end()
+	m := k.newMigration(r)
+	defer m.close()
 	masters, err := slotmove.FindMasters(k.Layout, k.Look(ctx), nil)
 	if err != nil {
 		return 0, err
 	}
 	for _, v := range masters {
-		tasks, err := bounded(ctx, m.movers[v.Myself].SlotTasks)
+		tasks, err := withTimeout(ctx, m.movers[v.Myself].SlotTasks)
 		if err != nil {
 			return 0, err
 		}
@@ -48,12 +48,12 @@ func (k *Keeper) Preflight(ctx context.Context, r fleet.ClusterRequest, within t
 
 // preflight refuses work that could not be completed, before any of it is done. Keys are only measured if everything
 // that the sources hold would be too much.
-func (m *moving) preflight(ctx context.Context, works []slotmove.Work, within time.Duration) (unmeasured int64, err error) {
+func (m *migration) preflight(ctx context.Context, works []slotmove.Work, within time.Duration) (unmeasured int64, err error) {
 	var pairs []*pair
 	atMost, need, slots := map[string]int64{}, map[string]int64{}, map[string]fleet.Slots{}
 	for _, w := range works {
 		p := m.pair(w)
-		if err := p.measure(ctx); err != nil {
+		if err := p.measureTarget(ctx); err != nil {
 			return 0, err
 		}
 		if slices.ContainsFunc(works, func(other slotmove.Work) bool { return other.From == w.To }) {
@@ -65,11 +65,11 @@ func (m *moving) preflight(ctx context.Context, works []slotmove.Work, within ti
 		pairs, atMost[w.To], slots[w.To] = append(pairs, p), atMost[w.To]+p.held, slots[w.To].With(w.Slots)
 	}
 	for _, p := range pairs {
-		_, whole := p.chunk()
+		_, whole := p.atomicLimit()
 		if p.room.Holds(atMost[p.To]) && (whole || p.room.Takes(p.held)) {
 			continue
 		}
-		bytes, rest, err := p.scan(ctx, !whole, time.Now().Add(within/time.Duration(len(pairs))))
+		bytes, rest, err := p.estimateSize(ctx, !whole, time.Now().Add(within/time.Duration(len(pairs))))
 		if err != nil {
 			return 0, err
 		}
@@ -81,9 +81,9 @@ func (m *moving) preflight(ctx context.Context, works []slotmove.Work, within ti
 	return unmeasured, err
 }
 
-// scan estimates the size of the pair's slots from the keys that it can measure until the deadline. If they move key by
+// estimateSize estimates the size of the pair's slots from the keys that it can measure until the deadline. If they move key by
 // key, it refuses oversized keys.
-func (p *pair) scan(ctx context.Context, byKeys bool, deadline time.Time) (bytes, unmeasured int64, err error) {
+func (p *pair) estimateSize(ctx context.Context, byKeys bool, deadline time.Time) (bytes, unmeasured int64, err error) {
 	counts, err := p.keyCounts(ctx, p.From, p.Slots)
 	if err != nil {
 		return 0, 0, err
@@ -106,17 +106,17 @@ func (p *pair) scan(ctx context.Context, byKeys bool, deadline time.Time) (bytes
 	return slotmove.Estimate(bytes, measured, all, p.average), max(0, all-measured), nil
 }
 
-// measure updates the target's capacity and counts its evictions since the last call.
-func (p *pair) measure(ctx context.Context) error {
-	source, err := bounded(ctx, p.source.Observe)
+// measureTarget updates the target's capacity and counts its evictions since the last call.
+func (p *pair) measureTarget(ctx context.Context) error {
+	source, err := withTimeout(ctx, p.source.Observe)
 	if err != nil {
 		return err
 	}
-	target, err := bounded(ctx, p.target.Observe)
+	target, err := withTimeout(ctx, p.target.Observe)
 	if err != nil {
 		return err
 	}
-	limits, err := bounded(ctx, func(ctx context.Context) (map[string]string, error) {
+	limits, err := withTimeout(ctx, func(ctx context.Context) (map[string]string, error) {
 		return p.target.ConfigGet(ctx, "proto-max-bulk-len", "client-query-buffer-limit", "repl-backlog-size")
 	})
 	if err != nil {
@@ -144,9 +144,9 @@ func (p *pair) measure(ctx context.Context) error {
 	return nil
 }
 
-// weigh rejects unmovable keys before their slots are opened. It measures nothing if the source's
+// checkSizes rejects unmovable keys before their slots are opened. It measures nothing if the source's
 // entire dataset would fit.
-func (p *pair) weigh(ctx context.Context, slots fleet.Slots) (err error) {
+func (p *pair) checkSizes(ctx context.Context, slots fleet.Slots) (err error) {
 	if p.weighed, p.sizes = slots, nil; p.room.Takes(p.held) {
 		return nil
 	}
@@ -156,8 +156,8 @@ func (p *pair) weigh(ctx context.Context, slots fleet.Slots) (err error) {
 	return cmp.Or(p.refuseLarge(ctx, p.sizes), p.room.Lacks(slots, slotmove.Sum(p.sizes)))
 }
 
-// weighNew checks keys of the batch that weigh has not seen: they are newer, or their slot has too many.
-func (p *pair) weighNew(ctx context.Context, slots fleet.Slots, found [][]string) error {
+// checkNewKeys checks keys of the batch that weigh has not seen: they are newer, or their slot has too many.
+func (p *pair) checkNewKeys(ctx context.Context, slots fleet.Slots, found [][]string) error {
 	if len(slots.Common(p.weighed)) == 0 || p.room.Takes(p.held) { // keys of a slot that the target owns must follow it
 		return nil
 	}
@@ -189,7 +189,7 @@ func (p *pair) sizesOf(ctx context.Context, keys []string, samples int) (map[str
 	const atOnce = 500
 	all := make(map[string]int64, len(keys))
 	for some := range slices.Chunk(keys, atOnce) {
-		sizes, err := bounded(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, some, samples) })
+		sizes, err := withTimeout(ctx, func(ctx context.Context) (map[string]int64, error) { return p.source.KeySizes(ctx, some, samples) })
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +214,7 @@ func (p *pair) refuseLarge(ctx context.Context, sizes map[string]int64) error {
 	}
 	maps.Copy(sizes, closer)
 	for _, key := range large {
-		isString, err := bounded(ctx, func(ctx context.Context) (bool, error) { return p.source.IsString(ctx, key) })
+		isString, err := withTimeout(ctx, func(ctx context.Context) (bool, error) { return p.source.IsString(ctx, key) })
 		if err := cmp.Or(err, p.room.Blocks(key, sizes[key], isString)); err != nil {
 			return err
 		}
@@ -226,7 +226,7 @@ func (p *pair) refuseLarge(ctx context.Context, sizes map[string]int64) error {
 // disconnects silently on a value above its limits, and blocks while it loads a large one.
 func (p *pair) tooLarge(ctx context.Context, keys []string) error {
 	sizes, err := p.sizesOf(ctx, keys, allSamples)
-	if err != nil || p.measure(ctx) != nil {
+	if err != nil || p.measureTarget(ctx) != nil {
 		return nil //nolint:nilerr // then that is the reason
 	}
 	key, size := slotmove.LargestKey(sizes)

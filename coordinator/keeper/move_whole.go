@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// leftTaskWithin is the grace period for an interrupted job's task. Cancelling just before the
+	// orphanTaskGrace is the grace period for an interrupted job's task. Cancelling just before the
 	// handover can lose writes.
-	leftTaskWithin = 3 * time.Second
-	// A task's timeout is taskWithin plus one second per taskBytes.
-	taskWithin = 5 * time.Second
-	taskBytes  = 10 << 20
+	orphanTaskGrace = 3 * time.Second
+	// A task's timeout is taskTimeout plus one second per taskBytes.
+	taskTimeout = 5 * time.Second
+	taskBytes   = 10 << 20
 )
 
-// whole moves some of the slots by atomic slot migration, if possible. It determines success from
+// migrateAtomically moves some of the slots by atomic slot migration, if possible. It determines success from
 // slot ownership afterwards.
-func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int64) (moved fleet.Slots, tried bool, err error) {
-	chunk, possible := p.chunk()
+func (p *pair) migrateAtomically(ctx context.Context, slots fleet.Slots, counts map[int]int64) (moved fleet.Slots, tried bool, err error) {
+	chunk, possible := p.atomicLimit()
 	if !possible {
 		return nil, false, nil
 	}
@@ -36,18 +36,18 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 		return nil, false, err // atomic migration deletes existing keys and ignores maxmemory
 	}
 	asked := p.source
-	if p.way(p.From) == redis.ByTarget {
+	if p.importMode(p.From) == redis.ByTarget {
 		asked = p.target
 	}
 	var refused error
-	err = p.act(ctx, LabelSlotWhole, answerWithin, func(ctx context.Context) error {
-		if refused = asked.BeginSlotTask(ctx, p.way(p.From), slots, p.To); errors.Is(refused, redis.ErrUnreachable) {
+	err = p.runEffect(ctx, LabelSlotWhole, callTimeout, func(ctx context.Context) error {
+		if refused = asked.BeginSlotTask(ctx, p.importMode(p.From), slots, p.To); errors.Is(refused, redis.ErrUnreachable) {
 			return refused
 		}
 		return nil
 	})
 	if err == nil {
-		_, err = p.endTasks(ctx, taskWithin+time.Duration(keys*p.average/taskBytes)*time.Second, p.To, p.From)
+		_, err = p.finishTasks(ctx, taskTimeout+time.Duration(keys*p.average/taskBytes)*time.Second, p.To, p.From)
 	}
 	if err != nil {
 		return nil, true, err
@@ -58,31 +58,31 @@ func (p *pair) whole(ctx context.Context, slots fleet.Slots, counts map[int]int6
 	}
 	if len(slots.Without(to.Self().Slots)) > 0 {
 		p.failures++
-		p.until = time.Now().Add(moveFor) // leave time for the fallback
+		p.until = time.Now().Add(moveDuration) // leave time for the fallback
 		return nil, true, nil
 	}
-	p.moved(keys, keys*p.average)
+	p.countMoved(keys, keys*p.average)
 	p.handed = p.handed.With(slots)
-	return slots, true, p.replicasKnow(ctx)
+	return slots, true, p.awaitReplicaViews(ctx)
 }
 
-// chunk returns the size limit of an atomic migration, or false if slots must move key by key.
-func (p *pair) chunk() (slotmove.Portion, bool) {
+// atomicLimit returns the size limit of an atomic migration, or false if slots must move key by key.
+func (p *pair) atomicLimit() (slotmove.Portion, bool) {
 	chunk, wanted := slotmove.Chunk(p.request, p.failures)
-	return chunk, wanted && !p.Halfway && p.way(p.From) != redis.NoWholeSlots && p.way(p.From) == p.way(p.To)
+	return chunk, wanted && !p.Halfway && p.importMode(p.From) != redis.NoWholeSlots && p.importMode(p.From) == p.importMode(p.To)
 }
 
-func (m *moving) way(id string) redis.WholeSlots { return m.ways[id] }
+func (m *migration) importMode(id string) redis.WholeSlots { return m.ways[id] }
 
-// endTasks waits for the masters' atomic migrations, and cancels them after the timeout.
-func (m *moving) endTasks(ctx context.Context, within time.Duration, ids ...string) (waited bool, err error) {
+// finishTasks waits for the masters' atomic migrations, and cancels them after the timeout.
+func (m *migration) finishTasks(ctx context.Context, within time.Duration, ids ...string) (waited bool, err error) {
 	began := time.Now()
-	err = await(ctx, within+answerWithin, "an atomic slot migration is still running after it was cancelled", func(ctx context.Context) (bool, error) {
+	err = await(ctx, within+callTimeout, "an atomic slot migration is still running after it was cancelled", func(ctx context.Context) (bool, error) {
 		quiet := true
 		for _, id := range ids {
 			tasks, err := m.movers[id].SlotTasks(ctx)
 			if err == nil && tasks.Busy && time.Since(began) > within {
-				err = m.act(ctx, LabelSlotCancel, answerWithin, m.movers[id].CancelSlotTasks)
+				err = m.runEffect(ctx, LabelSlotCancel, callTimeout, m.movers[id].CancelSlotTasks)
 			}
 			if err != nil {
 				return false, err

@@ -51,7 +51,7 @@ func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.V
 	}
 	defer announce(redis.HoldEnd)
 	if announce(redis.HoldBegin) {
-		paused := soon(ctx, k.ProxyTimeout, func() bool {
+		paused := pollUntil(ctx, k.ProxyTimeout, func() bool {
 			counts := k.countProxies(ctx, live)
 			return len(counts) == len(live) && sum(counts) == 0
 		})
@@ -65,9 +65,9 @@ func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.V
 		return err
 	}
 	// A proxy reads the slot map from any instance.
-	soon(ctx, k.ProxyTimeout, func() bool { return k.countAgreeing(ctx, live, slots, owner) == len(live) })
+	pollUntil(ctx, k.ProxyTimeout, func() bool { return k.countAgreeing(ctx, live, slots, owner) == len(live) })
 	if announce(redis.HoldResubscribe) {
-		soon(ctx, 2*k.ProxyTimeout, func() bool { return sum(k.countProxies(ctx, live)) >= proxies })
+		pollUntil(ctx, 2*k.ProxyTimeout, func() bool { return sum(k.countProxies(ctx, live)) >= proxies })
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (p *pair) subscribedSlots(ctx context.Context) fleet.Slots {
 	if len(p.owned) == 0 || sum(p.countProxies(ctx, slices.Collect(maps.Keys(p.views)))) == 0 {
 		return nil
 	}
-	slots, err := bounded(ctx, p.source.SubscribedSlots)
+	slots, err := withTimeout(ctx, p.source.SubscribedSlots)
 	if err != nil {
 		return p.owned
 	}

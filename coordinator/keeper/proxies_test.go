@@ -227,7 +227,7 @@ func changeMasters(t *testing.T, k *Keeper, publishing, subscribing *slowDialer,
 			result, err := k.Do(t.Context(), change.job)
 			progress, _ := result.(fleet.SlotProgress)
 			// A move that has used up its time leaves the rest to the next job.
-			if err != nil || progress.Slots != progress.Of && progress.Took.Std() < moveFor {
+			if err != nil || progress.Slots != progress.Of && progress.Took.Std() < moveDuration {
 				t.Fatalf("%s: %+v, %v", change.job.Task, result, err)
 			}
 			return progress.Slots == progress.Of

@@ -16,8 +16,8 @@ import (
 // LabelMeet is the effect that makes instances exchange their state on the cluster bus.
 const LabelMeet effect.Label = "cluster.meet"
 
-// reconnectWithin bounds the wait for the links of a cluster.
-const reconnectWithin = 10 * time.Second
+// reconnectTimeout bounds the wait for the links of a cluster.
+const reconnectTimeout = 10 * time.Second
 
 // reconnect runs TaskReconnect. An instance closes its links to a peer when it learns that the peer announces other
 // ports. It learns that from the next PING, which gossip can postpone for many seconds, or from a handshake.
@@ -29,7 +29,7 @@ func (k *Keeper) reconnect(ctx context.Context) error {
 		}
 	}
 	var why string
-	if !soon(ctx, reconnectWithin, func() bool { why = k.linkDown(ctx, ids); return why == "" }) {
+	if !pollUntil(ctx, reconnectTimeout, func() bool { why = k.linkDown(ctx, ids); return why == "" }) {
 		return errors.New(why)
 	}
 	return nil

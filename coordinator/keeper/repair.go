@@ -18,16 +18,16 @@ const LabelTakeover effect.Label = "cluster.take-over"
 const (
 	// repairRounds limits the examine-and-fix iterations.
 	repairRounds = 10
-	// spreadsWithin limits the wait for gossip after each round.
-	spreadsWithin = 3 * time.Second
+	// gossipTimeout limits the wait for gossip after each round.
+	gossipTimeout = 3 * time.Second
 	// allKeys is more than any slot has.
 	allKeys = 1 << 30
 )
 
 // repair runs TaskRepair. Findings that persist after their fix are returned in result.Left.
 func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result repair.Result, err error) {
-	m := k.moving(fleet.ClusterRequest{})
-	defer m.end()
+	m := k.newMigration(fleet.ClusterRequest{})
+	defer m.close()
 	k.Layout = k.Layout.Clone()
 	for round := 0; ; round++ {
 		seen, err := m.examine(ctx)
@@ -53,12 +53,12 @@ func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result 
 			}
 			result.Mended = append(result.Mended, f)
 		}
-		soon(ctx, spreadsWithin, func() bool { return m.agree(ctx) })
+		pollUntil(ctx, gossipTimeout, func() bool { return m.slotMapsAgree(ctx) })
 	}
 }
 
-// agree reports whether all reachable instances have the same slot map.
-func (m *moving) agree(ctx context.Context) bool {
+// slotMapsAgree reports whether all reachable instances have the same slot map.
+func (m *migration) slotMapsAgree(ctx context.Context) bool {
 	seen := map[string]bool{}
 	for _, v := range m.Look(ctx) {
 		seen[v.Map()] = true
@@ -67,14 +67,14 @@ func (m *moving) agree(ctx context.Context) bool {
 }
 
 // examine collects every instance's cluster view and key counts.
-func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
+func (m *migration) examine(ctx context.Context) (repair.Seen, error) {
 	m.views = m.Look(ctx)
 	seen := repair.Seen{Layout: m.Layout, Views: m.views, Holds: map[string]fleet.Slots{}, Copies: map[string]repair.Copy{}}
 	for _, id := range slices.Sorted(maps.Keys(m.views)) {
 		if !m.views[id].Self().Replica {
 			continue
 		}
-		in, err := bounded(ctx, m.movers[id].Observe)
+		in, err := withTimeout(ctx, m.movers[id].Observe)
 		if err != nil {
 			return seen, err
 		}
@@ -93,7 +93,7 @@ func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
 		}
 		holds := fleet.SlotsOf(slots...)
 		for other, its := range seen.Holds {
-			if err := m.twice(ctx, holds.Common(its), master.ID, other, func(slot int, _ []string) error {
+			if err := m.forDuplicateKeys(ctx, holds.Common(its), master.ID, other, func(slot int, _ []string) error {
 				seen.Twice = seen.Twice.With(fleet.SlotsOf(slot))
 				return nil
 			}); err != nil {
@@ -105,8 +105,8 @@ func (m *moving) examine(ctx context.Context) (repair.Seen, error) {
 	return seen, nil
 }
 
-// twice calls f for each slot with keys that exist on both a and b.
-func (m *moving) twice(ctx context.Context, slots fleet.Slots, a, b string, f func(slot int, keys []string) error) error {
+// forDuplicateKeys calls f for each slot with keys that exist on both a and b.
+func (m *migration) forDuplicateKeys(ctx context.Context, slots fleet.Slots, a, b string, f func(slot int, keys []string) error) error {
 	for slot := range slots.All() {
 		var sides [2][]string
 		for i, id := range []string{a, b} {
@@ -127,7 +127,7 @@ func (m *moving) twice(ctx context.Context, slots fleet.Slots, a, b string, f fu
 	return nil
 }
 
-func (m *moving) applyRepair(ctx context.Context, act repair.Act, result *repair.Result) error {
+func (m *migration) applyRepair(ctx context.Context, act repair.Act, result *repair.Result) error {
 	switch act.Deed {
 	case repair.Move:
 		return m.MoveKeys(ctx, act.Slots, act.From, act.To)
@@ -136,7 +136,7 @@ func (m *moving) applyRepair(ctx context.Context, act repair.Act, result *repair
 	case repair.Assign:
 		return m.assign(ctx, act.Slots, act.To)
 	case repair.Drop:
-		return m.twice(ctx, act.Slots, act.From, act.To, func(_ int, keys []string) error { return m.drop(ctx, act.From, keys) })
+		return m.forDuplicateKeys(ctx, act.Slots, act.From, act.To, func(_ int, keys []string) error { return m.drop(ctx, act.From, keys) })
 	case repair.Promote:
 		return m.takeOver(ctx, act.To, act.Slots)
 	case repair.Retire:
@@ -145,9 +145,9 @@ func (m *moving) applyRepair(ctx context.Context, act repair.Act, result *repair
 	return nil
 }
 
-func (m *moving) drop(ctx context.Context, id string, keys []string) error {
+func (m *migration) drop(ctx context.Context, id string, keys []string) error {
 	for _, key := range keys {
-		if err := m.act(ctx, LabelSlotDrop, answerWithin, func(ctx context.Context) error { return m.movers[id].DropKey(ctx, key) }); err != nil {
+		if err := m.runEffect(ctx, LabelSlotDrop, callTimeout, func(ctx context.Context) error { return m.movers[id].DropKey(ctx, key) }); err != nil {
 			return err
 		}
 	}
@@ -156,16 +156,16 @@ func (m *moving) drop(ctx context.Context, id string, keys []string) error {
 
 // assign sets the slots' owner on all masters that know that node. Replicas reject the command and
 // follow the higher epoch instead.
-func (m *moving) assign(ctx context.Context, slots fleet.Slots, owner string) error {
-	if err := inTurn(
-		func() error { return m.act(ctx, LabelSlotEpoch, answerWithin, m.movers[owner].RaiseEpoch) },
-		func() error { return m.mark(ctx, LabelSlotTake, m.movers[owner].AssignSlots, slots, owner) },
+func (m *migration) assign(ctx context.Context, slots fleet.Slots, owner string) error {
+	if err := runSteps(
+		func() error { return m.runEffect(ctx, LabelSlotEpoch, callTimeout, m.movers[owner].RaiseEpoch) },
+		func() error { return m.markSlots(ctx, LabelSlotTake, m.movers[owner].AssignSlots, slots, owner) },
 	); err != nil {
 		return err
 	}
 	for _, other := range repair.Masters(m.Layout, m.views) {
 		if n, knows := m.views[other.ID].Node(owner); knows && !n.Replica && other.ID != owner {
-			if err := m.mark(ctx, LabelSlotGive, m.movers[other.ID].AssignSlots, slots, owner); err != nil {
+			if err := m.markSlots(ctx, LabelSlotGive, m.movers[other.ID].AssignSlots, slots, owner); err != nil {
 				return err
 			}
 		}
@@ -173,12 +173,12 @@ func (m *moving) assign(ctx context.Context, slots fleet.Slots, owner string) er
 	return nil
 }
 
-func (m *moving) takeOver(ctx context.Context, id string, unknown fleet.Slots) error {
+func (m *migration) takeOver(ctx context.Context, id string, unknown fleet.Slots) error {
 	promote := func(ctx context.Context) error { return m.movers[id].TakeOver(ctx, unknown, nil) }
-	if err := m.act(ctx, LabelTakeover, answerWithin, promote); err != nil {
+	if err := m.runEffect(ctx, LabelTakeover, callTimeout, promote); err != nil {
 		return err
 	}
-	return await(ctx, answerWithin, fmt.Sprintf("%s has not taken over; check its log", m.name(id)), func(ctx context.Context) (bool, error) {
+	return await(ctx, callTimeout, fmt.Sprintf("%s has not taken over; check its log", m.name(id)), func(ctx context.Context) (bool, error) {
 		v, err := m.view(ctx, id)
 		return len(v.Self().Slots) > 0, err
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
+func writeGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 	s.With("topology", string(a.Topology)).Gauge("redfleet_group_info", "Always 1, labelled with the group's topology.", 1)
 	for _, state := range []fleet.GroupState{fleet.GroupForming, fleet.GroupElecting, fleet.GroupStarting, fleet.GroupVerifying,
 		fleet.GroupServing, fleet.GroupDegraded, fleet.GroupDown} {
@@ -37,12 +37,12 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 		s.Flag("redfleet_group_proxy_ok", "1 if the proxy routes to the group's master.", p.OK)
 		s.Flag("redfleet_group_proxy_expected", "1 unless the proxy was stopped or its node is drained or offline.", trouble.Expected(w, p))
 	}
-	tellCertificates(s, w.Now, a.Certificates)
+	writeCertificates(s, w.Now, a.Certificates)
 	if a.Backup != nil {
-		tellBackups(s, w.Now, *a.Backup)
+		writeBackups(s, w.Now, *a.Backup)
 	}
 	if a.Topology != fleet.Cluster {
-		tellServers(s, "", a.Master, a.Replicas)
+		writeServers(s, "", a.Master, a.Replicas)
 		return
 	}
 	var served fleet.Slots
@@ -50,19 +50,19 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 		number := strconv.Itoa(shard.Shard)
 		served = served.With(shard.Slots)
 		s.With("shard", number).Gauge("redfleet_shard_slots", "Number of slots claimed by the shard's master.", float64(shard.Slots.Count()))
-		tellServers(s, number, shard.Master, shard.Replicas)
+		writeServers(s, number, shard.Master, shard.Replicas)
 	}
 	s.Gauge("redfleet_group_shards", "Number of shards in the cluster.", float64(len(a.Shards)))
 	s.Gauge("redfleet_group_slots_served", "Number of slots, out of 16384, claimed by a running master.", float64(served.Count()))
 }
 
-func tellCertificates(s metrics.Samples, now time.Time, all []fleet.CertificateStatus) {
+func writeCertificates(s metrics.Samples, now time.Time, all []fleet.CertificateStatus) {
 	for _, c := range all {
 		s.With("of", c.Of, "name", c.Name).Gauge("redfleet_certificate_left_seconds", "Time until the certificate expires. The label `of` is instance, client or ca.", c.Ends.Sub(now).Seconds())
 	}
 }
 
-func tellBackups(s metrics.Samples, now time.Time, b fleet.BackupStatus) {
+func writeBackups(s metrics.Samples, now time.Time, b fleet.BackupStatus) {
 	s.Gauge("redfleet_backups", "Number of complete backups in the group's store.", float64(b.Count))
 	s.Flag("redfleet_backup_late", "1 if the newest verified backup is older than the schedule allows.", b.Late)
 	s.Flag("redfleet_backup_failing", "1 if the last attempt to back up, verify, archive the log or apply retention failed.", b.Error != "")
@@ -78,7 +78,7 @@ func tellBackups(s metrics.Samples, now time.Time, b fleet.BackupStatus) {
 	}
 }
 
-func tellServers(s metrics.Samples, shard string, master *fleet.MasterStatus, replicas []fleet.ReplicaStatus) {
+func writeServers(s metrics.Samples, shard string, master *fleet.MasterStatus, replicas []fleet.ReplicaStatus) {
 	s = s.With("shard", shard)
 	s.Flag("redfleet_group_has_master", "1 if the group or shard has a master.", master != nil)
 	if master != nil {

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// old is the age at which a snapshot is no longer exported. Another coordinator may have a
+	// maxSnapshotAge is the age at which a snapshot is no longer exported. Another coordinator may have a
 	// current one.
-	old = 7 * time.Second
-	// firstPicture limits the wait for a snapshot, so that scrapes succeed during a Consul outage.
-	firstPicture = 3 * time.Second
+	maxSnapshotAge = 7 * time.Second
+	// snapshotTimeout limits the wait for a snapshot, so that scrapes succeed during a Consul outage.
+	snapshotTimeout = 3 * time.Second
 )
 
 // Handler serves metrics for the snapshot that now returns.
 func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples)) http.Handler {
 	return metrics.Handler(func(ctx context.Context, s metrics.Samples) {
-		ctx, cancel := context.WithTimeout(ctx, firstPicture)
+		ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 		defer cancel()
 		p, err := now(ctx)
 		if err != nil {
@@ -35,21 +35,21 @@ func Handler(fleet, coordinator string, now func(context.Context) (*picture.Pict
 			tell(s)
 		}
 		age := time.Since(p.AsOf)
-		s.Flag("redfleet_consul_up", "1 if Consul responded within the last 7 seconds. Otherwise the fleet metrics are omitted.", age < old)
+		s.Flag("redfleet_consul_up", "1 if Consul responded within the last 7 seconds. Otherwise the fleet metrics are omitted.", age < maxSnapshotAge)
 		if !p.AsOf.IsZero() {
 			s.Gauge("redfleet_picture_age_seconds", "Time since Consul last confirmed the cached fleet state.", age.Seconds())
 		}
-		if age < old {
-			tell(s, coordinator, p)
+		if age < maxSnapshotAge {
+			writeFleet(s, coordinator, p)
 		}
 	})
 }
 
-func tell(s metrics.Samples, coordinator string, p *picture.Picture) {
+func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
 	w := p.World
 	s.Flag("redfleet_coordinator_leads", "1 if this coordinator is the leader.", w.Leader != nil && *w.Leader == coordinator)
 	for _, a := range p.Groups {
-		tellGroup(s.With("group", a.Name), w, a)
+		writeGroup(s.With("group", a.Name), w, a)
 	}
 	for _, node := range w.KnownNodes() {
 		s := s.With("node", node)

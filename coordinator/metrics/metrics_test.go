@@ -71,7 +71,7 @@ func TestWhatIsTold(t *testing.T) {
 }
 
 func TestAnOldPictureIsNotTold(t *testing.T) {
-	text := scrape(t, lostN3(), old, nil)
+	text := scrape(t, lostN3(), maxSnapshotAge, nil)
 	if has(t, text, "consul_up 0"); strings.Count(text, "\n") != 2 || !strings.Contains(text, "redfleet_picture_age_seconds 7\n") {
 		t.Error(text)
 	}

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// pollEvery is the polling interval for awaited reports that may not update a news key.
-	pollEvery = 10 * time.Second
-	// Every auditEvery, 1/auditParts of the reports are reread to detect agent downgrades and
+	// pollInterval is the polling interval for awaited reports that may not update a news key.
+	pollInterval = 10 * time.Second
+	// Every auditInterval, 1/auditParts of the reports are reread to detect agent downgrades and
 	// manual edits.
-	auditEvery = time.Minute
-	auditParts = 10
+	auditInterval = time.Minute
+	auditParts    = 10
 )
 
 // audit is the state of the periodic reads.
@@ -50,24 +50,24 @@ func (m *Mirror) Expect(w fleet.World) {
 	}
 }
 
-// unannounced returns the nodes whose reports are due for a periodic read.
-func (m *Mirror) unannounced(ctx context.Context, now time.Time) (nodes []string, err error) {
+// reportsDue returns the nodes whose reports are due for a periodic read.
+func (m *Mirror) reportsDue(ctx context.Context, now time.Time) (nodes []string, err error) {
 	a, compare := &m.audit, ""
-	if now.Sub(a.polled) >= pollEvery {
+	if now.Sub(a.polled) >= pollInterval {
 		a.polled, nodes = now, slices.Clone(a.silent)
 		if a.missing {
 			compare = m.keys.Reports()
 		}
 	}
-	if now.Sub(a.audited) >= auditEvery {
+	if now.Sub(a.audited) >= auditInterval {
 		a.audited, a.part = now, (a.part+1)%auditParts
-		part, err := m.part(ctx, a.part, now)
+		part, err := m.auditNodes(ctx, a.part, now)
 		if err != nil {
 			return nil, err
 		}
 		if nodes = append(nodes, part...); a.part == 0 {
 			compare = m.keys.Prefix()
-			m.distrust(now)
+			m.forceReread(now)
 		}
 	}
 	if compare == "" {
@@ -77,9 +77,9 @@ func (m *Mirror) unannounced(ctx context.Context, now time.Time) (nodes []string
 	return append(nodes, newcomers...), err
 }
 
-// part returns the nodes in one audit partition. Reports without a news key are read directly
+// auditNodes returns the nodes in one audit partition. Reports without a news key are read directly
 // instead.
-func (m *Mirror) part(ctx context.Context, part int, now time.Time) (nodes []string, err error) {
+func (m *Mirror) auditNodes(ctx context.Context, part int, now time.Time) (nodes []string, err error) {
 	for i, key := range slices.Sorted(maps.Keys(m.read)) {
 		if i%auditParts != part {
 			continue
@@ -92,15 +92,15 @@ func (m *Mirror) part(ctx context.Context, part int, now time.Time) (nodes []str
 		if err != nil {
 			return nil, err
 		}
-		m.take(entries, now)
+		m.storeEntries(entries, now)
 	}
 	return nodes, nil
 }
 
-// distrust forces a reread of prefixes whose last change was not observed. A watch shows only the
+// forceReread forces a reread of prefixes whose last change was not observed. A watch shows only the
 // last write, so the leader's write can mask a manual one.
-func (m *Mirror) distrust(now time.Time) {
-	for _, s := range m.shelves {
+func (m *Mirror) forceReread(now time.Time) {
+	for _, s := range m.partitions {
 		if now.Sub(s.wroteAt) >= CatchUp {
 			s.has, s.wrote = s.seen, 0
 		}
@@ -114,7 +114,7 @@ func (m *Mirror) compareNames(ctx context.Context, prefix string) (newcomers []s
 	if err != nil {
 		return nil, err
 	}
-	unwatched := shelf{folders: []string{m.keys.Reports(), m.keys.Claims(), m.keys.Recoveries()}}
+	unwatched := partition{prefixes: []string{m.keys.Reports(), m.keys.Claims(), m.keys.Recoveries()}}
 	there := make(map[string]bool, len(names))
 	for _, key := range names {
 		there[key] = true
@@ -122,12 +122,12 @@ func (m *Mirror) compareNames(ctx context.Context, prefix string) (newcomers []s
 		case known:
 		case strings.HasPrefix(key, m.keys.Reports()):
 			newcomers = append(newcomers, fleet.Base(key))
-		case unwatched.holds(key):
+		case unwatched.contains(key):
 			return nil, fmt.Errorf("%s is new", key)
 		}
 	}
 	for key := range m.entries {
-		if !there[key] && strings.HasPrefix(key, prefix) && unwatched.holds(key) {
+		if !there[key] && strings.HasPrefix(key, prefix) && unwatched.contains(key) {
 			return nil, fmt.Errorf("%s was deleted", key)
 		}
 	}

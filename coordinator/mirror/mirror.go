@@ -27,73 +27,73 @@ type Mirror struct {
 	client  *consul.Client
 	entries map[string]consul.Entry
 	// read is when each report was read.
-	read    map[string]time.Time
-	shelves []*shelf
+	read       map[string]time.Time
+	partitions []*partition
 	// spec is the spec's watch index at its last read.
 	spec  uint64
 	inbox inbox
 	audit audit
 }
 
-// shelf is a set of key prefixes that are read in one transaction.
-type shelf struct {
-	folders []string
-	// own is set if only the leader writes here, so its writes need no reread.
-	own bool
+// partition is a set of key prefixes that are read in one transaction.
+type partition struct {
+	prefixes []string
+	// leaderOnly is set if only the leader writes here, so its writes need no reread.
+	leaderOnly bool
 	// seen is the newest index read. has is the index that the cache covers, which is higher after
 	// a deletion. wrote is the index of the leader's last write, made at wroteAt.
 	seen, has, wrote uint64
 	wroteAt          time.Time
 }
 
-func shelves(k fleet.Keys) []*shelf {
-	return []*shelf{
-		{folders: []string{k.Control(), k.Groups(), k.Secret(""), k.Goals()}, own: true},
-		{folders: []string{k.Spec(), k.Requests()}},
-		{folders: []string{k.Events()}},
+func partitions(k fleet.Keys) []*partition {
+	return []*partition{
+		{prefixes: []string{k.Control(), k.Groups(), k.Secret(""), k.Goals()}, leaderOnly: true},
+		{prefixes: []string{k.Spec(), k.Requests()}},
+		{prefixes: []string{k.Events()}},
 	}
 }
 
-func (s *shelf) holds(key string) bool {
-	return slices.ContainsFunc(s.folders, func(folder string) bool { return strings.HasPrefix(key, folder) })
+func (s *partition) contains(key string) bool {
+	return slices.ContainsFunc(s.prefixes, func(folder string) bool { return strings.HasPrefix(key, folder) })
 }
 
-func (s *shelf) newest(entries []consul.Entry) (index uint64) {
-	for _, folder := range s.folders {
+func (s *partition) newest(entries []consul.Entry) (index uint64) {
+	for _, folder := range s.prefixes {
 		index = max(index, consul.Newest(entries, folder))
 	}
 	return index
 }
 
-// goneFor is how long an offline agent that writes no news key prevents mirroring.
-const goneFor = time.Hour
+// offlineAgentGrace is how long an offline agent that writes no news key prevents mirroring.
+const offlineAgentGrace = time.Hour
 
 // Fits reports whether a fleet can be mirrored. Every agent must write a news key, which older
 // agents and tokens cannot. No watched prefix may be empty, since its watch would wake on every
 // Consul write (hazard K4).
 func Fits(k fleet.Keys, entries []consul.Entry, w fleet.World) bool {
 	for _, r := range w.Reports {
-		if r.Alive && r.Said == 0 || r.Report.News == 0 && w.Now.Sub(r.Report.At) < goneFor {
+		if r.Alive && r.Said == 0 || r.Report.News == 0 && w.Now.Sub(r.Report.At) < offlineAgentGrace {
 			return false
 		}
 	}
 	folders := []string{k.Newsroom()}
-	for _, s := range shelves(k) {
-		folders = append(folders, s.folders...)
+	for _, s := range partitions(k) {
+		folders = append(folders, s.prefixes...)
 	}
 	return !slices.ContainsFunc(folders, func(folder string) bool { return consul.Newest(entries, folder) == 0 })
 }
 
 // New returns a Mirror initialized from a consistent snapshot of all records.
 func New(client *consul.Client, keys fleet.Keys, entries []consul.Entry, now time.Time) *Mirror {
-	m := &Mirror{keys: keys, client: client, entries: map[string]consul.Entry{}, read: map[string]time.Time{}, shelves: shelves(keys),
-		inbox: inbox{wake: make(chan struct{}, 1), heard: heard{index: map[string]uint64{}}}, audit: audit{polled: now, audited: now}}
-	m.take(entries, now)
+	m := &Mirror{keys: keys, client: client, entries: map[string]consul.Entry{}, read: map[string]time.Time{}, partitions: partitions(keys),
+		inbox: inbox{wake: make(chan struct{}, 1), watchResults: watchResults{index: map[string]uint64{}}}, audit: audit{polled: now, audited: now}}
+	m.storeEntries(entries, now)
 	m.spec = consul.Newest(entries, keys.Spec())
-	for _, s := range m.shelves {
+	for _, s := range m.partitions {
 		s.seen = s.newest(entries)
 		s.has = s.seen
-		for _, folder := range s.folders {
+		for _, folder := range s.prefixes {
 			m.inbox.index[folder] = consul.Newest(entries, folder)
 		}
 	}
@@ -111,7 +111,7 @@ func (m *Mirror) checkNotOlder(entries []consul.Entry) error {
 	return nil
 }
 
-func (m *Mirror) take(entries []consul.Entry, now time.Time) {
+func (m *Mirror) storeEntries(entries []consul.Entry, now time.Time) {
 	for _, e := range entries {
 		if strings.HasPrefix(e.Key, m.keys.Reports()) {
 			m.read[e.Key] = now
@@ -123,16 +123,16 @@ func (m *Mirror) take(entries []consul.Entry, now time.Time) {
 // Look fetches changes and returns all records, sorted by key. After an error, the mirror must be
 // discarded.
 func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error) {
-	h := m.inbox.empty()
-	if h.back {
+	h := m.inbox.drain()
+	if h.wentBack {
 		return nil, errors.New("Consul's index went backwards")
 	}
-	for _, s := range m.shelves {
-		if err := m.readShelf(ctx, s, h, now); err != nil {
+	for _, s := range m.partitions {
+		if err := m.readPartition(ctx, s, h, now); err != nil {
 			return nil, err
 		}
 	}
-	unannounced, err := m.unannounced(ctx, now)
+	unannounced, err := m.reportsDue(ctx, now)
 	if err != nil {
 		return nil, err
 	}
@@ -146,13 +146,13 @@ func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error
 	return out, nil
 }
 
-// readShelf rereads s if its watches report a newer index.
-func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time) error {
-	heard := h.of(s)
+// readPartition rereads s if its watches report a newer index.
+func (m *Mirror) readPartition(ctx context.Context, s *partition, h watchResults, now time.Time) error {
+	heard := h.indexOf(s)
 	switch {
 	case heard < s.wrote && now.Sub(s.wroteAt) >= CatchUp:
 		return fmt.Errorf("Consul has not returned the write at index %d", s.wrote)
-	case heard <= s.has || s.own && heard <= s.wrote:
+	case heard <= s.has || s.leaderOnly && heard <= s.wrote:
 		return nil
 	}
 	entries, err := m.fetch(ctx, s, h)
@@ -162,11 +162,11 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(m.entries, func(key string, _ consul.Entry) bool { return s.holds(key) })
-	m.take(entries, now)
+	maps.DeleteFunc(m.entries, func(key string, _ consul.Entry) bool { return s.contains(key) })
+	m.storeEntries(entries, now)
 	s.seen = s.newest(entries)
 	s.has = max(heard, s.seen)
-	if s.holds(m.keys.Spec()) {
+	if s.contains(m.keys.Spec()) {
 		m.spec = h.index[m.keys.Spec()]
 	}
 	return nil
@@ -174,10 +174,10 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 
 // fetch returns a shelf's current entries. The large spec shares a shelf with the frequently
 // updated operations, so only its index is checked unless its watch fired.
-func (m *Mirror) fetch(ctx context.Context, s *shelf, h heard) ([]consul.Entry, error) {
+func (m *Mirror) fetch(ctx context.Context, s *partition, h watchResults) ([]consul.Entry, error) {
 	// The recovery prefix is usually empty and so cannot be watched (hazard K4).
-	folders, spec := append([]string{m.keys.Recoveries()}, s.folders...), m.keys.Spec()
-	if s.holds(spec) && h.index[spec] == m.spec {
+	folders, spec := append([]string{m.keys.Recoveries()}, s.prefixes...), m.keys.Spec()
+	if s.contains(spec) && h.index[spec] == m.spec {
 		others := slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return folder == spec })
 		entries, err := m.client.Read(ctx, nil, others, consul.CheckIndex(spec, m.entries[spec].Index))
 		if !errors.Is(err, consul.ErrConflict) {
@@ -212,7 +212,7 @@ func (m *Mirror) readReports(ctx context.Context, news []consul.Entry, nodes []s
 		if err != nil {
 			return err
 		}
-		m.take(entries, now)
+		m.storeEntries(entries, now)
 	}
 	for _, e := range news {
 		if m.entries[e.Key].Index < e.Index {
@@ -233,8 +233,8 @@ func (m *Mirror) Wrote(ops []consul.Op, answers []consul.Entry, now time.Time) {
 			continue
 		}
 		m.entries[e.Key] = e
-		for _, s := range m.shelves {
-			if s.holds(e.Key) && e.Index > s.wrote {
+		for _, s := range m.partitions {
+			if s.contains(e.Key) && e.Index > s.wrote {
 				s.wrote, s.wroteAt = e.Index, now
 			}
 		}
@@ -246,7 +246,7 @@ func (m *Mirror) Wrote(ops []consul.Op, answers []consul.Entry, now time.Time) {
 func (m *Mirror) Unsure() bool {
 	m.inbox.mu.Lock()
 	defer m.inbox.mu.Unlock()
-	return slices.ContainsFunc(m.shelves, func(s *shelf) bool { return m.inbox.of(s) < s.wrote })
+	return slices.ContainsFunc(m.partitions, func(s *partition) bool { return m.inbox.indexOf(s) < s.wrote })
 }
 
 // Sign advances the timestamps of live reports in w to account for periodic rewrites, which the

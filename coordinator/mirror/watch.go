@@ -8,19 +8,19 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 )
 
-// heard holds the watches' results.
-type heard struct {
+// watchResults holds the watches' results.
+type watchResults struct {
 	// news holds the agents' news keys if they changed since the last Look.
 	news []consul.Entry
 	// index is the last index by prefix. back is set if an index decreased, after a restore or
 	// tombstone cleanup.
-	index map[string]uint64
-	back  bool
+	index    map[string]uint64
+	wentBack bool
 }
 
-// of returns the index of a shelf's last change.
-func (h heard) of(s *shelf) (index uint64) {
-	for _, folder := range s.folders {
+// indexOf returns the index of a shelf's last change.
+func (h watchResults) indexOf(s *partition) (index uint64) {
+	for _, folder := range s.prefixes {
 		index = max(index, h.index[folder])
 	}
 	return index
@@ -31,10 +31,10 @@ type inbox struct {
 	wake chan struct{}
 
 	mu sync.Mutex
-	heard
+	watchResults
 }
 
-func (in *inbox) note(edit func()) {
+func (in *inbox) update(edit func()) {
 	in.mu.Lock()
 	edit()
 	in.mu.Unlock()
@@ -44,10 +44,10 @@ func (in *inbox) note(edit func()) {
 	}
 }
 
-func (in *inbox) empty() heard {
+func (in *inbox) drain() watchResults {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	h := heard{news: in.news, index: maps.Clone(in.index), back: in.back}
+	h := watchResults{news: in.news, index: maps.Clone(in.index), wentBack: in.wentBack}
 	in.news = nil
 	return h
 }
@@ -57,13 +57,13 @@ func (in *inbox) empty() heard {
 func (m *Mirror) Watches() []func(context.Context) {
 	in := &m.inbox
 	all := []func(context.Context){func(ctx context.Context) {
-		_ = m.client.WatchPrefix(ctx, m.keys.Newsroom(), func(news []consul.Entry) { in.note(func() { in.news = news }) })
+		_ = m.client.WatchPrefix(ctx, m.keys.Newsroom(), func(news []consul.Entry) { in.update(func() { in.news = news }) })
 	}}
-	for _, s := range m.shelves {
-		for _, folder := range s.folders {
+	for _, s := range m.partitions {
+		for _, folder := range s.prefixes {
 			all = append(all, func(ctx context.Context) {
 				_ = m.client.WatchIndex(ctx, folder, func(index uint64) {
-					in.note(func() { in.back, in.index[folder] = in.back || index < in.index[folder], index })
+					in.update(func() { in.wentBack, in.index[folder] = in.wentBack || index < in.index[folder], index })
 				})
 			})
 		}

@@ -18,8 +18,8 @@ import (
 
 // EX_DATAERR and EX_TEMPFAIL from sysexits.h.
 const (
-	exitRefused = 65
-	exitAway    = 75
+	exitRefused     = 65
+	exitUnavailable = 75
 )
 
 // command runs a program for each event.
@@ -57,10 +57,10 @@ func (c command) send(ctx context.Context, m message) error {
 	case !ended:
 		return fmt.Errorf("cannot run the command: %w", err)
 	}
-	if err = fmt.Errorf("%s: %w%s", c.Command[0], err, said); exit.ExitCode() == exitAway {
+	if err = fmt.Errorf("%s: %w%s", c.Command[0], err, said); exit.ExitCode() == exitUnavailable {
 		return err
 	}
-	return noError{error: err, final: exit.ExitCode() == exitRefused}
+	return rejectedError{error: err, final: exit.ExitCode() == exitRefused}
 }
 
 // runGroup runs cmd in a new process group and kills the group when cmd exits.
@@ -92,7 +92,7 @@ func (t *tail) Write(p []byte) (int, error) {
 }
 
 func (t tail) String() string {
-	if text := strings.TrimSpace(line(string(t))); text != "" {
+	if text := strings.TrimSpace(singleLine(string(t))); text != "" {
 		return ": " + text
 	}
 	return ""

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// fullHistory is the capacity of the event history.
-	fullHistory = 300
-	// remembered is how many IDs are kept for deduplication after a Consul restore.
-	remembered = 5_000
+	// historyCapacity is the capacity of the event history.
+	historyCapacity = 300
+	// maxRememberedIDs is how many IDs are kept for deduplication after a Consul restore.
+	maxRememberedIDs = 5_000
 )
 
 // feed turns successive listings of the history into a stream. It orders events by Consul index,
@@ -55,8 +55,8 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 			}
 		}
 	}
-	if !joins && len(own) >= fullHistory && (f.some || f.lists == 1) {
-		fresh = append(fresh, missed(f.fleet, slices.Min(own)-1, now))
+	if !joins && len(own) >= historyCapacity && (f.some || f.lists == 1) {
+		fresh = append(fresh, missedNotice(f.fleet, slices.Min(own)-1, now))
 	}
 	f.some = f.some || len(own) > 0
 	slices.SortStableFunc(fresh, func(a, b message) int { return cmp.Compare(a.index, b.index) })
@@ -66,7 +66,7 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 
 // forget halves seen once it is too large, always keeping the last listing.
 func (f *feed) forget() {
-	if len(f.seen) <= 2*remembered {
+	if len(f.seen) <= 2*maxRememberedIDs {
 		return
 	}
 	lists := make([]int, 0, len(f.seen))
@@ -75,15 +75,15 @@ func (f *feed) forget() {
 	}
 	slices.Sort(lists)
 	for key, list := range f.seen {
-		if list < lists[len(lists)-remembered] {
+		if list < lists[len(lists)-maxRememberedIDs] {
 			delete(f.seen, key)
 		}
 	}
 }
 
-// missed returns a notice that events may have been evicted unseen.
-func missed(name string, index uint64, now time.Time) message {
+// missedNotice returns a notice that events may have been evicted unseen.
+func missedNotice(name string, index uint64, now time.Time) message {
 	return message{ID: fmt.Sprintf("missed-%d", index), Fleet: name, index: index, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped,
 		What: "events may have been missed", Why: fmt.Sprintf("the history keeps %d events, and at least that many occurred since "+
-			"this coordinator last read it", fullHistory)}}
+			"this coordinator last read it", historyCapacity)}}
 }

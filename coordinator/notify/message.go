@@ -18,8 +18,8 @@ const (
 	kindTest    fleet.EventKind = "test"
 )
 
-// longestField limits environment variables and text lines, in bytes.
-const longestField = 3000
+// maxFieldBytes limits environment variables and text lines, in bytes.
+const maxFieldBytes = 3000
 
 // message is an event awaiting delivery.
 type message struct {
@@ -63,22 +63,22 @@ func (m message) text() string {
 	if m.Why != "" {
 		text += ": " + m.Why
 	}
-	return line(text) + " (" + line(m.Who) + ")"
+	return singleLine(text) + " (" + singleLine(m.Who) + ")"
 }
 
 // fields returns the variables passed to commands and the journal.
 func (m message) fields() map[string]string {
 	return map[string]string{
-		"REDFLEET_ID": line(m.ID), "REDFLEET_FLEET": m.Fleet, "REDFLEET_GROUP": line(strings.Join(m.Groups(), ",")), "REDFLEET_NODE": line(m.Node),
-		"REDFLEET_KIND": line(cmp.Or(string(m.Kind), specfile.OtherKind)), "REDFLEET_WHO": line(m.Who), "REDFLEET_WHAT": line(m.What), "REDFLEET_WHY": line(m.Why),
+		"REDFLEET_ID": singleLine(m.ID), "REDFLEET_FLEET": m.Fleet, "REDFLEET_GROUP": singleLine(strings.Join(m.Groups(), ",")), "REDFLEET_NODE": singleLine(m.Node),
+		"REDFLEET_KIND": singleLine(cmp.Or(string(m.Kind), specfile.OtherKind)), "REDFLEET_WHO": singleLine(m.Who), "REDFLEET_WHAT": singleLine(m.What), "REDFLEET_WHY": singleLine(m.Why),
 		"REDFLEET_AT": m.At.UTC().Format(time.RFC3339Nano),
 	}
 }
 
-// line truncates text and replaces control characters with spaces.
-func line(text string) string {
-	if len(text) > longestField {
-		text = strings.ToValidUTF8(text[:longestField], "") + "…"
+// singleLine truncates text and replaces control characters with spaces.
+func singleLine(text string) string {
+	if len(text) > maxFieldBytes {
+		text = strings.ToValidUTF8(text[:maxFieldBytes], "") + "…"
 	}
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

@@ -44,19 +44,19 @@ type Options struct {
 type limits struct {
 	// events and bytes limit each receiver's queue.
 	events, bytes int
-	// firstWait doubles after each failure, up to longestWait.
-	firstWait, longestWait time.Duration
+	// firstWait doubles after each failure, up to maxWait.
+	firstWait, maxWait time.Duration
 	// doubt is how long to retry a rejection that may be a misconfiguration.
 	doubt time.Duration
-	// noteGap is the minimum interval between progress writes.
-	noteGap time.Duration
-	// deniedGap is the interval for rechecking a missing permission.
-	deniedGap time.Duration
+	// progressInterval is the minimum interval between progress writes.
+	progressInterval time.Duration
+	// deniedRetryDelay is the interval for rechecking a missing permission.
+	deniedRetryDelay time.Duration
 }
 
-func usualLimits() *limits {
-	return &limits{events: 10_000, bytes: 16 << 20, firstWait: time.Second, longestWait: time.Minute, doubt: time.Hour,
-		noteGap: time.Second, deniedGap: time.Minute}
+func defaultLimits() *limits {
+	return &limits{events: 10_000, bytes: 16 << 20, firstWait: time.Second, maxWait: time.Minute, doubt: time.Hour,
+		progressInterval: time.Second, deniedRetryDelay: time.Minute}
 }
 
 // Journaled reports whether this process should write events to the journal.
@@ -68,7 +68,7 @@ func Journaled(c specfile.CoordinatorConfig) bool {
 // only on invalid Consul settings.
 func Run(ctx context.Context, o Options) error {
 	if o.limits == nil {
-		o.limits = usualLimits()
+		o.limits = defaultLimits()
 	}
 	receivers := receiversOf(o)
 	if len(receivers) == 0 {
@@ -87,7 +87,7 @@ func Run(ctx context.Context, o Options) error {
 		tell(what, err)
 		if errors.Is(err, consul.ErrDenied) {
 			for _, r := range receivers {
-				nudge(r.denied)
+				signal(r.denied)
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options) error {
 	// Read progress before the history, so that it cannot refer to an unseen event.
 	for _, r := range receivers {
 		r.client, r.onError = client, access.OnError
-		if !r.recall(ctx, began) {
+		if !r.loadProgress(ctx, began) {
 			return nil
 		}
 	}
@@ -134,8 +134,8 @@ func receiversOf(o Options) (all []*receiver) {
 	return all
 }
 
-// nudge signals c without blocking.
-func nudge(c chan<- struct{}) {
+// signal signals c without blocking.
+func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -85,12 +85,12 @@ func (q *queue) add(fresh []message, newest uint64, now time.Time) {
 		q.remove(1)
 		q.drop()
 	}
-	nudge(q.filled)
-	nudge(q.moved)
+	signal(q.filled)
+	signal(q.moved)
 }
 
-// follow applies the active sender's progress.
-func (q *queue) follow(p progress) {
+// applyProgress applies the active sender's progress.
+func (q *queue) applyProgress(p progress) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.sending {
@@ -125,8 +125,8 @@ func (q *queue) drop() {
 	}
 }
 
-// send sets whether this coordinator is the active sender.
-func (q *queue) send(sending bool) {
+// setSending sets whether this coordinator is the active sender.
+func (q *queue) setSending(sending bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.sending, q.elsewhere.Dropped = sending, q.dropped
@@ -154,7 +154,7 @@ func (q *queue) next(now time.Time) (message, bool) {
 func (q *queue) done(m message, taken bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	defer nudge(q.moved)
+	defer signal(q.moved)
 	if q.unheard = m.Dropped > 0 && !taken; taken {
 		q.counts.sent++
 	}

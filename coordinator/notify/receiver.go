@@ -16,10 +16,10 @@ import (
 const (
 	// lockDelay is Consul's minimum. Overlapping senders only cause duplicates.
 	lockDelay = time.Millisecond
-	// lastNote is the timeout of the final progress write.
-	lastNote = 2 * time.Second
-	// One in toldEvery failed attempts is logged.
-	toldEvery = 10
+	// finalWriteTimeout is the timeout of the final progress write.
+	finalWriteTimeout = 2 * time.Second
+	// One in logEvery failed attempts is logged.
+	logEvery = 10
 )
 
 // receiver delivers events from this coordinator to one target.
@@ -45,9 +45,9 @@ func newReceiver(o Options, name, folder string, t target, wants func(fleet.Even
 		queue: &queue{fleet: o.Config.Fleet, wants: wants, limits: o.limits, filled: make(chan struct{}, 1), moved: make(chan struct{}, 1)}}
 }
 
-// recall loads the stored progress. It returns false if ctx is done first.
-func (r *receiver) recall(ctx context.Context, began time.Time) bool {
-	return r.patiently(ctx, "reading "+r.note, func() error {
+// loadProgress loads the stored progress. It returns false if ctx is done first.
+func (r *receiver) loadProgress(ctx context.Context, began time.Time) bool {
+	return r.withRetry(ctx, "reading "+r.note, func() error {
 		e, found, err := r.client.Get(ctx, r.note)
 		switch {
 		case found:
@@ -69,8 +69,8 @@ func progressOf(e consul.Entry) (p progress) {
 	return p
 }
 
-// patiently retries ask until it succeeds. It returns false if ctx is done first.
-func (r *receiver) patiently(ctx context.Context, what string, ask func() error) bool {
+// withRetry retries ask until it succeeds. It returns false if ctx is done first.
+func (r *receiver) withRetry(ctx context.Context, what string, ask func() error) bool {
 	for failed := false; ; failed = true {
 		err := ask()
 		if ctx.Err() != nil {
@@ -93,7 +93,7 @@ func (r *receiver) run(ctx context.Context) {
 	if err := r.target.ready(); err != nil {
 		r.Log.WithError(err).Error("cannot send to this receiver; its events are queued")
 	}
-	for may := r.may(ctx); ctx.Err() == nil; may = !may {
+	for may := r.hasPermission(ctx); ctx.Err() == nil; may = !may {
 		mode, end := context.WithCancel(ctx)
 		var running sync.WaitGroup
 		running.Go(func() {
@@ -103,12 +103,12 @@ func (r *receiver) run(ctx context.Context) {
 					"`redfleet init --consul …` prints the current policies", r.note)
 				r.deliver(mode)
 			case r.shared:
-				r.share(mode)
+				r.runShared(mode)
 			default:
-				r.deliverAndNote(mode, r.client.Txn)
+				r.deliverAndRecord(mode, r.client.Txn)
 			}
 		})
-		for r.doubts(ctx, may) && r.may(ctx) == may {
+		for r.awaitRecheck(ctx, may) && r.hasPermission(ctx) == may {
 			continue
 		}
 		end()
@@ -116,10 +116,10 @@ func (r *receiver) run(ctx context.Context) {
 	}
 }
 
-// doubts waits until permissions should be rechecked. It returns false if ctx is done first.
-func (r *receiver) doubts(ctx context.Context, may bool) bool {
+// awaitRecheck waits until permissions should be rechecked. It returns false if ctx is done first.
+func (r *receiver) awaitRecheck(ctx context.Context, may bool) bool {
 	if !may {
-		return ctxtime.Sleep(ctx, r.limits.deniedGap) == nil
+		return ctxtime.Sleep(ctx, r.limits.deniedRetryDelay) == nil
 	}
 	select {
 	case <-ctx.Done():
@@ -129,8 +129,8 @@ func (r *receiver) doubts(ctx context.Context, may bool) bool {
 	}
 }
 
-func (r *receiver) may(ctx context.Context) (may bool) {
-	r.patiently(ctx, "checking write permission for "+r.note, func() error {
+func (r *receiver) hasPermission(ctx context.Context) (may bool) {
+	r.withRetry(ctx, "checking write permission for "+r.note, func() error {
 		missing, err := r.client.Missing(ctx, []consul.Right{{Resource: "key", Name: r.note, Access: "write"}})
 		if may = err == nil && len(missing) == 0; errors.Is(err, consul.ErrOut) {
 			return err
@@ -140,13 +140,13 @@ func (r *receiver) may(ctx context.Context) (may bool) {
 	return may
 }
 
-// share sends while holding the lock, and otherwise tracks the holder's progress.
-func (r *receiver) share(ctx context.Context) {
+// runShared sends while holding the lock, and otherwise tracks the holder's progress.
+func (r *receiver) runShared(ctx context.Context) {
 	var following sync.WaitGroup
 	defer following.Wait()
 	follow := func(e consul.Entry, found bool) {
 		if found {
-			r.queue.follow(progressOf(e))
+			r.queue.applyProgress(progressOf(e))
 		}
 	}
 	following.Go(func() { _ = r.client.WatchKey(ctx, r.note, follow) }) // the first sender creates the key (hazard K4)
@@ -154,21 +154,21 @@ func (r *receiver) share(ctx context.Context) {
 	_ = r.effects.Do(ctx, labelLock, func(ctx context.Context) error {
 		return lease.Run(ctx, func(ctx context.Context, held *consul.Held) error {
 			r.client.LookAgain() // Consul may have lost all its state along with the session (hazard K4)
-			if r.patiently(ctx, "reading "+r.note, func() error {
+			if r.withRetry(ctx, "reading "+r.note, func() error {
 				e, found, err := r.client.Get(ctx, r.note)
 				follow(e, found)
 				return err
 			}) {
 				r.Log.Info("this coordinator is now the sender for the receiver")
-				r.deliverAndNote(ctx, held.Txn)
+				r.deliverAndRecord(ctx, held.Txn)
 			}
 			return nil
 		})
 	})
 }
 
-// deliverAndNote delivers events and records progress asynchronously.
-func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Context, ...consul.Op) ([]consul.Entry, error)) {
+// deliverAndRecord delivers events and records progress asynchronously.
+func (r *receiver) deliverAndRecord(ctx context.Context, write func(context.Context, ...consul.Op) ([]consul.Entry, error)) {
 	// Let a write in flight finish. If cancelled, it could still arrive after the final one.
 	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -188,7 +188,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 	}
 	var noting sync.WaitGroup
 	noting.Go(func() {
-		for r.patiently(ctx, "writing "+r.note, note) && ctxtime.Sleep(ctx, r.limits.noteGap) == nil {
+		for r.withRetry(ctx, "writing "+r.note, note) && ctxtime.Sleep(ctx, r.limits.progressInterval) == nil {
 			select {
 			case <-ctx.Done():
 			case <-r.queue.moved:
@@ -196,7 +196,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 		}
 	})
 	r.deliver(ctx)
-	defer time.AfterFunc(lastNote, cancel).Stop()
+	defer time.AfterFunc(finalWriteTimeout, cancel).Stop()
 	noting.Wait()
 	if err := note(); err != nil {
 		r.Log.WithError(err).Info("cannot save the delivery progress, so the next sender may repeat some events")
@@ -205,9 +205,9 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 
 // deliver sends events in order until ctx is done.
 func (r *receiver) deliver(ctx context.Context) {
-	r.queue.send(true)
-	defer r.queue.send(false)
-	t := newTries(r.limits)
+	r.queue.setSending(true)
+	defer r.queue.setSending(false)
+	t := newAttempts(r.limits)
 	for ctx.Err() == nil {
 		m, waits := r.queue.next(time.Now())
 		if !waits {
@@ -223,7 +223,7 @@ func (r *receiver) deliver(ctx context.Context) {
 			if t.failed > 0 {
 				r.Log.Info("the receiver is accepting events again")
 			}
-			t = newTries(r.limits)
+			t = newAttempts(r.limits)
 			continue
 		}
 		if ctx.Err() != nil {
@@ -231,11 +231,11 @@ func (r *receiver) deliver(ctx context.Context) {
 		}
 		r.queue.failed()
 		log := r.Log.WithError(err).WithField("event", m.ID)
-		wait, again := t.after(err, time.Now())
+		wait, again := t.recordFailure(err, time.Now())
 		if !again {
 			log.Warn("dropped an event that the receiver rejected")
 			r.queue.done(m, false)
-		} else if t.failed%toldEvery == 1 {
+		} else if t.failed%logEvery == 1 {
 			log.Warn("event delivery failed and will be retried; later events are queued")
 		}
 		_ = ctxtime.Sleep(ctx, wait) // the loop checks ctx

@@ -30,8 +30,8 @@ import (
 )
 
 func quick() *limits {
-	l := usualLimits()
-	l.firstWait, l.longestWait, l.noteGap, l.deniedGap = 10*time.Millisecond, 80*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond
+	l := defaultLimits()
+	l.firstWait, l.maxWait, l.progressInterval, l.deniedRetryDelay = 10*time.Millisecond, 80*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond
 	return l
 }
 
@@ -99,7 +99,7 @@ func (s *scene) prune() {
 	keys, err := s.client.Keys(s.t.Context(), s.keys.Events())
 	s.must(err)
 	var ops []consul.Op
-	for _, key := range keys[:max(0, len(keys)-fullHistory)] {
+	for _, key := range keys[:max(0, len(keys)-historyCapacity)] {
 		ops = append(ops, consul.Delete(key))
 	}
 	s.txn(ops...)

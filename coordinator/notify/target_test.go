@@ -173,22 +173,22 @@ func TestWhatIsTriedAgain(t *testing.T) {
 		first, tried time.Duration
 	}{
 		{errors.New("away"), time.Second, always},
-		{judge("h", 500, "soon", now), time.Second, always},
-		{judge("h", 408, "", now), time.Second, always},
-		{judge("h", 429, "30", now), 30 * time.Second, always},
-		{judge("h", 503, now.Add(5*time.Minute).Format(http.TimeFormat), now), 5 * time.Minute, always},
-		{judge("h", 503, "4000000000", now), time.Hour, always},
-		{judge("h", 401, "", now), time.Second, time.Hour},
-		{judge("h", 301, "", now), time.Second, time.Hour},
-		{judge("h", 400, "", now), 0, 0},
+		{errorOfStatus("h", 500, "soon", now), time.Second, always},
+		{errorOfStatus("h", 408, "", now), time.Second, always},
+		{errorOfStatus("h", 429, "30", now), 30 * time.Second, always},
+		{errorOfStatus("h", 503, now.Add(5*time.Minute).Format(http.TimeFormat), now), 5 * time.Minute, always},
+		{errorOfStatus("h", 503, "4000000000", now), time.Hour, always},
+		{errorOfStatus("h", 401, "", now), time.Second, time.Hour},
+		{errorOfStatus("h", 301, "", now), time.Second, time.Hour},
+		{errorOfStatus("h", 400, "", now), 0, 0},
 		{exit(1), time.Second, time.Hour},
 		{exit(75), time.Second, always},
 		{exit(65), 0, 0},
 	} {
-		tries, tried, waits := newTries(usualLimits()), time.Duration(0), []time.Duration(nil)
+		tries, tried, waits := newAttempts(defaultLimits()), time.Duration(0), []time.Duration(nil)
 		for again := true; again && tried < always; {
 			var wait time.Duration
-			wait, again = tries.after(tt.err, now.Add(tried))
+			wait, again = tries.recordFailure(tt.err, now.Add(tried))
 			tried, waits = tried+wait, append(waits, wait)
 		}
 		if (waits[0]-tt.first).Abs() > tt.first/5 || (tried-tt.tried).Abs() > 2*time.Minute || len(waits) > 160 {
@@ -199,18 +199,18 @@ func TestWhatIsTriedAgain(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	t.Parallel()
-	f, q := feed{}, queue{limits: usualLimits(), wants: specfile.Receiver{}.Wants}
+	f, q := feed{}, queue{limits: defaultLimits(), wants: specfile.Receiver{}.Wants}
 	q.limits.bytes = 1000
 	var list []consul.Entry
-	const all = 3 * remembered
+	const all = 3 * maxRememberedIDs
 	for i := range all {
 		if list = append(list, consul.Entry{Key: fmt.Sprint(i), Value: []byte(`{"what": "20 bytes"}`), CreateIndex: uint64(i + 1)}); i%200 == 199 {
-			list = list[max(0, len(list)-fullHistory):]
+			list = list[max(0, len(list)-historyCapacity):]
 			fresh, newest := f.read(list, time.Time{})
 			q.add(fresh, newest, time.Time{})
 		}
 	}
-	if len(q.waiting) != 50 || q.dropped != all-50 || len(f.seen) > 2*remembered {
+	if len(q.waiting) != 50 || q.dropped != all-50 || len(f.seen) > 2*maxRememberedIDs {
 		t.Errorf("%d wait, %d were dropped, %d ids are kept", len(q.waiting), q.dropped, len(f.seen))
 	}
 }

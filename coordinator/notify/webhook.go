@@ -23,8 +23,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// longestAnswer limits both the response headers and the body.
-const longestAnswer = 64 << 10
+// maxResponseBytes limits both the response headers and the body.
+const maxResponseBytes = 64 << 10
 
 // webhook posts each event, with the headers of Standard Webhooks (standardwebhooks.com).
 type webhook struct {
@@ -34,7 +34,7 @@ type webhook struct {
 
 func newWebhook(c specfile.Receiver) webhook {
 	return webhook{c, &http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxResponseHeaderBytes: longestAnswer, IdleConnTimeout: 2 * time.Second},
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxResponseHeaderBytes: maxResponseBytes, IdleConnTimeout: 2 * time.Second},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
@@ -47,7 +47,7 @@ func (w webhook) ready() error {
 // request builds the request for m. It rereads the secret files, so that fixing them needs no
 // restart.
 func (w webhook) request(ctx context.Context, m message, now time.Time) (*http.Request, error) {
-	address, err := secretIn("url_file", w.URLFile)
+	address, err := readSecret("url_file", w.URLFile)
 	if err != nil {
 		return nil, err
 	}
@@ -62,14 +62,14 @@ func (w webhook) request(ctx context.Context, m message, now time.Time) (*http.R
 	}
 	id, at := url.PathEscape(m.ID), strconv.FormatInt(now.Unix(), 10)
 	req.Header = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"redfleet"}, "Webhook-Id": {id}, "Webhook-Timestamp": {at}}
-	authorization, err := secretIn("authorization_file", w.AuthorizationFile)
+	authorization, err := readSecret("authorization_file", w.AuthorizationFile)
 	if err != nil {
 		return nil, err
 	}
 	if authorization != "" {
 		req.Header.Set("Authorization", authorizationOf(authorization))
 	}
-	key, err := secretIn("secret_file", w.SecretFile)
+	key, err := readSecret("secret_file", w.SecretFile)
 	if err != nil || key == "" {
 		return req, err
 	}
@@ -81,8 +81,8 @@ func (w webhook) request(ctx context.Context, m message, now time.Time) (*http.R
 	return req, nil
 }
 
-// secretIn reads a one-line secret from file. It returns "" if no file is configured.
-func secretIn(key, file string) (string, error) {
+// readSecret reads a one-line secret from file. It returns "" if no file is configured.
+func readSecret(key, file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
@@ -140,8 +140,8 @@ func (w webhook) send(ctx context.Context, m message) error {
 	defer answer.Body.Close()
 	// Drain the body to reuse the connection. Never show it: it may echo the request.
 	defer time.AfterFunc(100*time.Millisecond, cancel).Stop()
-	_, _ = io.CopyN(io.Discard, answer.Body, longestAnswer)
-	return judge(req.URL.Host, answer.StatusCode, answer.Header.Get("Retry-After"), time.Now())
+	_, _ = io.CopyN(io.Discard, answer.Body, maxResponseBytes)
+	return errorOfStatus(req.URL.Host, answer.StatusCode, answer.Header.Get("Retry-After"), time.Now())
 }
 
 // reason returns err's text without the URL or any quoted malformed response.
@@ -156,24 +156,24 @@ func reason(err error) string {
 	return text
 }
 
-// judge converts an HTTP status to a delivery error, or nil.
-func judge(host string, status int, retryAfter string, now time.Time) error {
+// errorOfStatus converts an HTTP status to a delivery error, or nil.
+func errorOfStatus(host string, status int, retryAfter string, now time.Time) error {
 	err := fmt.Errorf("%s returned %s", host, strings.TrimSpace(fmt.Sprint(status, " ", http.StatusText(status))))
 	switch {
 	case status/100 == 2:
 		return nil
 	case status/100 == 3:
-		return noError{error: fmt.Errorf("%w, and redirects are not followed; configure the final URL", err)}
+		return rejectedError{error: fmt.Errorf("%w, and redirects are not followed; configure the final URL", err)}
 	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
-		return noError{error: err, final: true}
+		return rejectedError{error: err, final: true}
 	case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
-		return noError{error: err}
+		return rejectedError{error: err}
 	}
 	if seconds, bad := strconv.ParseUint(retryAfter, 10, 32); bad == nil {
-		return laterError{err, time.Duration(seconds) * time.Second}
+		return retryAfterError{err, time.Duration(seconds) * time.Second}
 	}
 	if at, bad := http.ParseTime(retryAfter); bad == nil {
-		return laterError{err, at.Sub(now)}
+		return retryAfterError{err, at.Sub(now)}
 	}
 	return err
 }

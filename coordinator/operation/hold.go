@@ -22,7 +22,7 @@ func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 		return r, fmt.Errorf("%s was already paused by %s", r.ID, r.Paused)
 	case r.Halted:
 		return r, fmt.Errorf("%s is already %s", r.ID, r.Waits)
-	case k.brief(r) && Begun(r):
+	case k.isBrief(r) && Begun(r):
 		return r, fmt.Errorf("%s (%s) has already started and will finish shortly", r.ID, k.Words(r))
 	}
 	r.Paused = by
@@ -69,11 +69,11 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 	case r.Halted:
 		return r, spec, fmt.Errorf("%s (%s) has already started and is halted; roll back with redfleet spec revert, or continue with "+
 			"redfleet operations resume %s", r.ID, k.Words(r), r.ID)
-	case r.Paused != "" && (Begun(r) || changed(w, r)):
+	case r.Paused != "" && (Begun(r) || hasChanged(w, r)):
 		return r, spec, fmt.Errorf("%s (%s) has already started; to complete it, run redfleet operations resume %s", r.ID, k.Words(r), r.ID)
-	case k.brief(r) && (Begun(r) || changed(w, r)):
+	case k.isBrief(r) && (Begun(r) || hasChanged(w, r)):
 		return r, spec, fmt.Errorf("%s (%s) has already started and will finish shortly", r.ID, k.Words(r))
-	case Begun(r) || changed(w, r):
+	case Begun(r) || hasChanged(w, r):
 		return r, spec, fmt.Errorf("%s (%s) has already started and must run to completion; to pause it, run redfleet operations pause %s", r.ID, k.Words(r), r.ID)
 	case !known || !kind.KeepsSpec && len(r.Before)+len(r.Added) == 0:
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it did not record the previous spec; apply the spec that you want", r.ID, k.Words(r))
@@ -83,7 +83,7 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 			return r, spec, fmt.Errorf("%s (%s) was requested later; abort that first", other.ID, k.Words(other))
 		}
 	}
-	before := kind.asBefore(w, spec, r)
+	before := kind.reverted(w, spec, r)
 	if wrong := NewlyWrong(spec.Spec, before.Spec); wrong != "" && len(before.Spec.Groups) > 0 { // a new fleet has no groups
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: the previous spec conflicts with later changes to the fleet (%s); apply "+
 			"the spec that you want",
@@ -93,9 +93,9 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 	return s.Requests[0], before, nil
 }
 
-// changed reports whether r has modified a group. A multi-group operation does so before its phase
+// hasChanged reports whether r has modified a group. A multi-group operation does so before its phase
 // advances.
-func changed(w fleet.World, r fleet.Request) bool {
+func hasChanged(w fleet.World, r fleet.Request) bool {
 	return slices.ContainsFunc(r.Groups, func(name string) bool {
 		rec := w.Groups[name]
 		return rec.Members != nil && rec.Members.Request == r.ID || rec.Settings != nil && rec.Settings.Request == r.ID
@@ -125,8 +125,8 @@ func only[V any](m map[string]V, groups []string) map[string]V {
 	return m
 }
 
-// asBefore returns rec with r's changes reverted. An added group is kept if it has been elected.
-func (k Kind) asBefore(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fleet.SpecRecord {
+// reverted returns rec with r's changes reverted. An added group is kept if it has been elected.
+func (k Kind) reverted(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fleet.SpecRecord {
 	for _, name := range r.Added {
 		if _, elected := w.Groups[name]; !elected {
 			rec = Without(rec, name)
@@ -144,16 +144,16 @@ func (k Kind) asBefore(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fle
 			rec.Spec.Groups = append(rec.Spec.Groups, was)
 		}
 		if k.Undo == nil && r.Marks != nil {
-			rec.Passwords = again(rec.Passwords, r.Marks.Passwords, was.Name)
-			rec.InitialMaster = again(rec.InitialMaster, r.Marks.InitialMaster, was.Name)
-			rec.Adopt = again(rec.Adopt, r.Marks.Adopt, was.Name)
+			rec.Passwords = withEntryRestored(rec.Passwords, r.Marks.Passwords, was.Name)
+			rec.InitialMaster = withEntryRestored(rec.InitialMaster, r.Marks.InitialMaster, was.Name)
+			rec.Adopt = withEntryRestored(rec.Adopt, r.Marks.Adopt, was.Name)
 		}
 	}
 	return rec
 }
 
-// again returns a copy of now with group's entry restored from was.
-func again[V any](now, was map[string]V, group string) map[string]V {
+// withEntryRestored returns a copy of now with group's entry restored from was.
+func withEntryRestored[V any](now, was map[string]V, group string) map[string]V {
 	out := map[string]V{}
 	maps.Copy(out, now)
 	delete(out, group)

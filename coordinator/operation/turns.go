@@ -16,7 +16,7 @@ func (k Kinds) Next(w fleet.World, o Options) (Step, bool) {
 		return Step{}, false
 	}
 	open := Open(w)
-	for _, r := range k.inTurn(open) {
+	for _, r := range k.sortByPrecedence(open) {
 		if s, due := k.next(w, r, open, o); due {
 			return s, true
 		}
@@ -53,7 +53,7 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 	if why := w.NeedsMaster(r); why != "" && !Begun(r) {
 		return Finish(w, r, true, why)
 	}
-	if before := k.before(w, r, open); before != nil {
+	if before := k.blockerOf(w, r, open); before != nil {
 		return k.waitFor(r, *before)
 	}
 	if kind.Gate != nil && !Begun(r) {
@@ -84,10 +84,10 @@ func Open(w fleet.World) []fleet.Request {
 // Begun reports whether r has started and not finished.
 func Begun(r fleet.Request) bool { return r.Phase != fleet.RequestMade && r.Phase != fleet.RequestDone }
 
-// inTurn sorts brief operations first, and then unstarted ones, which may supersede others.
-func (k Kinds) inTurn(open []fleet.Request) []fleet.Request {
+// sortByPrecedence sorts brief operations first, and then unstarted ones, which may supersede others.
+func (k Kinds) sortByPrecedence(open []fleet.Request) []fleet.Request {
 	place := func(r fleet.Request) (n int) {
-		if !k.brief(r) {
+		if !k.isBrief(r) {
 			n += 2
 		}
 		if Begun(r) {
@@ -100,18 +100,18 @@ func (k Kinds) inTurn(open []fleet.Request) []fleet.Request {
 	return out
 }
 
-func (k Kinds) brief(r fleet.Request) bool {
+func (k Kinds) isBrief(r fleet.Request) bool {
 	kind, _ := k.Of(r.Kind)
 	return kind.Brief
 }
 
-// before returns the operation that r must wait for, or nil. Conflicting operations never act
+// blockerOf returns the operation that r must wait for, or nil. Conflicting operations never act
 // concurrently.
-func (k Kinds) before(w fleet.World, r fleet.Request, open []fleet.Request) *fleet.Request {
+func (k Kinds) blockerOf(w fleet.World, r fleet.Request, open []fleet.Request) *fleet.Request {
 	kind, _ := k.Of(r.Kind)
 	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Request) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
 	for _, other := range open {
-		passed := other.Halted || k.passesPaused(r, other) || mends && Begun(other) && other.Kind != r.Kind && !k.brief(other)
+		passed := other.Halted || k.overtakesPaused(r, other) || mends && Begun(other) && other.Kind != r.Kind && !k.isBrief(other)
 		if other.ID != r.ID && !passed && touches(other, r) && k.goesFirst(w, other, r) {
 			return &other
 		}
@@ -149,8 +149,8 @@ func (k Kinds) goesFirst(w fleet.World, a, b fleet.Request) bool {
 	switch {
 	case a.Into != b.Into: // a command cannot be made to wait
 		return a.Into != ""
-	case k.brief(a) != k.brief(b):
-		return k.brief(a)
+	case k.isBrief(a) != k.isBrief(b):
+		return k.isBrief(a)
 	case k.yields(w, a, b) != k.yields(w, b, a):
 		return k.yields(w, b, a)
 	case Begun(a) != Begun(b):
@@ -166,9 +166,9 @@ func (k Kinds) yields(w fleet.World, r, other fleet.Request) bool {
 	return kind.Yields != nil && r.Kind != other.Kind && kind.Yields(w, r, other)
 }
 
-// passesPaused reports whether r may overtake an operation that was paused before it began. A switchover may: it
+// overtakesPaused reports whether r may overtake an operation that was paused before it began. A switchover may: it
 // depends on nothing that the other one wrote into the spec.
-func (k Kinds) passesPaused(r, other fleet.Request) bool {
+func (k Kinds) overtakesPaused(r, other fleet.Request) bool {
 	kind, _ := k.Of(r.Kind)
 	return kind.Brief && kind.KeepsSpec && other.Paused != "" && !Begun(other)
 }
@@ -180,6 +180,6 @@ func (k Kinds) waitFor(r, before fleet.Request) (Step, bool) {
 	if before.Paused != "" {
 		why += ", which is paused: redfleet operations resume " + before.ID
 	}
-	r.Resumed = r.Resumed || Begun(r) && !k.brief(before)
+	r.Resumed = r.Resumed || Begun(r) && !k.isBrief(before)
 	return Wait(r, why)
 }

@@ -12,29 +12,29 @@ const (
 	// linger is how long snapshots stay live after the last request. It exceeds a Prometheus scrape
 	// interval.
 	linger = 3 * time.Minute
-	// doze is the poll interval while idle. It avoids a cold read, which takes a second in a large
+	// idleInterval is the poll interval while idle. It avoids a cold read, which takes a second in a large
 	// fleet.
-	doze = 30 * time.Second
+	idleInterval = 30 * time.Second
 )
 
 // Follower produces snapshots of a fleet.
 type Follower struct {
-	client       *consul.Client
-	fleet        string
-	linger, doze time.Duration
-	wanted       chan struct{}
+	client               *consul.Client
+	fleet                string
+	linger, idleInterval time.Duration
+	wanted               chan struct{}
 
 	mu sync.Mutex
 	// newest is nil while idle. changed is closed on each new snapshot.
-	newest   *Picture
-	changed  chan struct{}
-	lookedAt time.Time
-	made     uint64
+	newest      *Picture
+	changed     chan struct{}
+	requestedAt time.Time
+	made        uint64
 }
 
 // Follow returns a Follower. Call Run to start it.
 func Follow(client *consul.Client, fleet string) *Follower {
-	return &Follower{client: client, fleet: fleet, linger: linger, doze: doze, wanted: make(chan struct{}, 1), changed: make(chan struct{})}
+	return &Follower{client: client, fleet: fleet, linger: linger, idleInterval: idleInterval, wanted: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
 // Now returns the newest snapshot, waiting if there is none. It fails only if ctx is done.
@@ -45,7 +45,7 @@ func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
 	for {
 		f.mu.Lock()
 		p, changed := f.newest, f.changed
-		f.lookedAt = time.Now()
+		f.requestedAt = time.Now()
 		f.mu.Unlock()
 		if p != nil && p != after {
 			return p, nil
@@ -71,9 +71,9 @@ func (f *Follower) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-f.wanted:
-		case <-time.After(f.doze):
+		case <-time.After(f.idleInterval):
 		}
-		for ctx.Err() == nil && f.show(r.look(ctx)) {
+		for ctx.Err() == nil && f.publish(r.snapshot(ctx)) {
 			r.wait(ctx)
 		}
 		if r.source.Mirror == nil { // a prefix watch would fetch all records on every write
@@ -82,11 +82,11 @@ func (f *Follower) Run(ctx context.Context) {
 	}
 }
 
-// show publishes p, or returns false if the follower is idle.
-func (f *Follower) show(p *Picture) bool {
+// publish publishes p, or returns false if the follower is idle.
+func (f *Follower) publish(p *Picture) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.lookedAt) > f.linger {
+	if time.Since(f.requestedAt) > f.linger {
 		select {
 		case <-f.wanted: // left by the last request
 		default:

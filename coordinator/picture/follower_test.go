@@ -20,7 +20,7 @@ func TestWhoLooksAfterADozeGetsNoOldPicture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := devconsultest.InProcess(t, devconsul.Options{})
 		f := Follow(client, "shop")
-		f.linger, f.doze = 100*time.Millisecond, 10*time.Millisecond
+		f.linger, f.idleInterval = 100*time.Millisecond, 10*time.Millisecond
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { f.Run(ctx) })
@@ -35,7 +35,7 @@ func TestWhoLooksAfterADozeGetsNoOldPicture(t *testing.T) {
 			if _, err := client.Txn(ctx, consul.Set(fleet.KeysOf("shop").Control(), []byte(`{"format":1,"fleet_id":"`+id+`"}`))); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(5 * f.doze)
+			time.Sleep(5 * f.idleInterval)
 			p, err := f.Now(ctx)
 			if err != nil || p.World.Control == nil || p.World.Control.FleetID != id {
 				t.Fatalf("the picture lacks the %s write: %+v, %v", id, p, err)

@@ -13,15 +13,15 @@ import (
 // agents identify nodes in files by address. A node that took another's address is therefore
 // updated together with that node.
 func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
-	stands := standingHost(w, g, node)
-	if told := toldHost(w, g, node, stands); told == stands || stands == "" {
+	stands := currentHost(w, g, node)
+	if told := announcedHost(w, g, node, stands); told == stands || stands == "" {
 		return told
 	}
 	all := slices.Concat(g.Nodes, g.Sentinel.Nodes)
 	was, will := map[string]string{}, map[string]string{}
 	for _, n := range all {
-		was[n] = standingHost(w, g, n)
-		will[n] = toldHost(w, g, n, was[n])
+		was[n] = currentHost(w, g, n)
+		will[n] = announcedHost(w, g, n, was[n])
 	}
 	for range all { // a node that stays can block another's move
 		next := maps.Clone(will)
@@ -35,11 +35,11 @@ func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
 	return will[node]
 }
 
-// toldHost returns the host that a node announces. It returns stands, the host in the current
+// announcedHost returns the host that a node announces. It returns stands, the host in the current
 // goals, if the node has no report or peers still reach its instances there. In the latter case a
 // second host is using the node's name (hazard M4), and following it would point the group away
 // from a working server. A host that moved or was replaced is down at its old address.
-func toldHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
+func announcedHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
 	r := w.Reports[node].Report
 	if r.Address == "" {
 		return stands
@@ -51,8 +51,8 @@ func toldHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
 	return told
 }
 
-// standingHost returns a node's host in the current goals, or "".
-func standingHost(w fleet.World, g fleet.GroupSpec, node string) string {
+// currentHost returns a node's host in the current goals, or "".
+func currentHost(w fleet.World, g fleet.GroupSpec, node string) string {
 	for _, of := range nodes(w.Goals) {
 		for _, inst := range w.Goals[of].Instances {
 			if inst.Group != g.Name || inst.Assigned != fleet.Running {

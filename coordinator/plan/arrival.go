@@ -7,33 +7,33 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// othersWithin is how long a group without a master waits for offline nodes after one returns at a
+// offlineMemberTimeout is how long a group without a master waits for offline nodes after one returns at a
 // new address. The names of nodes that failed together are released up to a minute apart, and the
 // master's may be last.
-const othersWithin = 90 * time.Second
+const offlineMemberTimeout = 90 * time.Second
 
-// arrivals blocks an instance from starting at a new address while peers could mistake it for the
+// holdAtNewAddress blocks an instance from starting at a new address while peers could mistake it for the
 // previous owner, or still use its old address.
-func arrivals(goals map[string]*fleet.Goal, w fleet.World) {
+func holdAtNewAddress(goals map[string]*fleet.Goal, w fleet.World) {
 	for node, goal := range goals {
 		for i := range goal.Instances {
 			inst := &goal.Instances[i]
-			stands := standingInstance(w, node, *inst)
+			stands := currentInstance(w, node, *inst)
 			if stands == nil || inst.Seed != nil || inst.Assigned != fleet.Running {
 				continue
 			}
 			if inst.Arrived = stands.Arrived; stands.Addr != inst.Addr {
 				inst.Arrived = w.Now
 			}
-			if !inst.Arrived.IsZero() && expected(w, *inst) && !anothers(w, node, inst.Addr) {
+			if !inst.Arrived.IsZero() && expected(w, *inst) && !addressInUse(w, node, inst.Addr) {
 				inst.Arrived = time.Time{}
 			}
 		}
 	}
 }
 
-// standingInstance returns inst as it is in the node's current goal, or nil.
-func standingInstance(w fleet.World, node string, inst fleet.InstanceGoal) *fleet.InstanceGoal {
+// currentInstance returns inst as it is in the node's current goal, or nil.
+func currentInstance(w fleet.World, node string, inst fleet.InstanceGoal) *fleet.InstanceGoal {
 	all := w.Goals[node].Instances
 	for i := range all {
 		if all[i].ID == inst.ID && all[i].GroupID == inst.GroupID {
@@ -68,7 +68,7 @@ func expected(w fleet.World, inst fleet.InstanceGoal) bool {
 	if len(slices.DeleteFunc(slices.Clone(inst.Sentinels), heard)) >= fleet.Majority(len(inst.Sentinels)) {
 		return false
 	}
-	return master || len(slices.DeleteFunc(all, heard)) == 0 || w.Now.Sub(inst.Arrived) > othersWithin
+	return master || len(slices.DeleteFunc(all, heard)) == 0 || w.Now.Sub(inst.Arrived) > offlineMemberTimeout
 }
 
 // renumbered reports whether a node has received and applied the addresses in inst.
@@ -79,9 +79,9 @@ func renumbered(w fleet.World, node string, inst fleet.InstanceGoal) bool {
 		!slices.ContainsFunc(r.Instances, func(i fleet.InstanceReport) bool { return i.GroupID == inst.GroupID && i.Renumbers })
 }
 
-// anothers reports whether another node's current goal has an instance at addr. That includes other
+// addressInUse reports whether another node's current goal has an instance at addr. That includes other
 // groups, whose replicas would follow the wrong master if the passwords match.
-func anothers(w fleet.World, node string, addr fleet.Addr) bool {
+func addressInUse(w fleet.World, node string, addr fleet.Addr) bool {
 	for other, goal := range w.Goals {
 		if other != node && slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.Addr == addr && i.Assigned == fleet.Running }) {
 			return true

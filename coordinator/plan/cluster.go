@@ -49,7 +49,7 @@ func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, 
 			add(goals, seat.Node, inst)
 		}
 	}
-	addUnseated(goals, w, rec)
+	stopRemovedMembers(goals, w, rec)
 	return true
 }
 
@@ -77,9 +77,9 @@ func addressed(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout
 	return l, true
 }
 
-// addUnseated stops the instances that left the layout. Like those of a removed group, they stay in
+// stopRemovedMembers stops the instances that left the layout. Like those of a removed group, they stay in
 // the goals until their agents have moved their directories aside.
-func addUnseated(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
+func stopRemovedMembers(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.GroupID != rec.ID || inst.Removed || inst.Cluster == nil {

@@ -13,7 +13,7 @@ func withEngine(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec 
 	inst.EngineVersion, inst.Fetch = g.EngineVersion, g.EngineSpec().Fetches()
 	stands := w.InstanceGoal(node, rec.Name, inst.Kind)
 	if inst.Kind == fleet.KindRedis {
-		stands = standsFor(w, rec, node, inst.ID)
+		stands = currentServerGoal(w, rec, node, inst.ID)
 	}
 	isNew := stands == nil || stands.ID != inst.ID
 	master, writes := masterOf(w, rec, *inst)
@@ -48,7 +48,7 @@ func withEngineOfTurn(inst *fleet.InstanceGoal, stands fleet.InstanceGoal, s *fl
 // reported. During a failover two can be reported, and the one that was upgraded last counts.
 func masterOf(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) (master *fleet.InstanceGoal, writes fleet.EngineReport) {
 	for _, m := range inst.Servers {
-		goal := standingInstance(w, m.Node, fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, rec.Name, m.Addr.Port), GroupID: rec.ID})
+		goal := currentInstance(w, m.Node, fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, rec.Name, m.Addr.Port), GroupID: rec.ID})
 		if goal != nil && isMaster(w, m.Node, *goal) && (master == nil || goal.Upgrade > master.Upgrade) {
 			report := w.Reports[m.Node].Report
 			master, writes = goal, report.Runs(*goal)

@@ -12,7 +12,7 @@ import (
 // running group's ports, instances or quorum (promises one-at-a-time and sentinel-owns-master).
 func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	named := g.Topology != ""
-	g = withMembers(standingSpec(w, g, rec), rec.Members)
+	g = withMembers(currentSpec(w, g, rec), rec.Members)
 	if rec.Cluster != nil {
 		g = rec.Cluster.Into(g)
 	}
@@ -44,7 +44,7 @@ func Made(w fleet.World) map[string]fleet.GroupSpec {
 	return out
 }
 
-func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
+func currentSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	inst := Standing(w, rec)
 	if inst == nil {
 		return g
@@ -61,7 +61,7 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	}
 	if inst.Kind == fleet.KindRedis {
 		// The goal already includes the durability directives.
-		g.Config, g.Durability, g.MaxLag = proven(w, rec, *inst), fleet.Fast, 0
+		g.Config, g.Durability, g.MaxLag = knownGoodDirectives(w, rec, *inst), fleet.Fast, 0
 	}
 	g.Nodes, g.Port = nil, inst.Servers[0].Addr.Port // Standing guarantees a server
 	for _, m := range inst.Servers {
@@ -70,9 +70,9 @@ func standingSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.Group
 	return topology.Of(g.Topology).AsMade(g, *inst)
 }
 
-// proven returns the directives of inst, or the previous ones if their rollout has not reached
+// knownGoodDirectives returns the directives of inst, or the previous ones if their rollout has not reached
 // every server. They may have halted the rollout, and its record may be lost.
-func proven(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
+func knownGoodDirectives(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
 	for _, node := range nodes(w.Goals) {
 		if other := Server(w, rec, node); other != nil && other.Settings < inst.Restart {
 			return other.Config

@@ -6,9 +6,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mark sets the drain and preference flags in the goals. A drain persists in the goal until an
+// setFlags sets the drain and preference flags in the goals. A drain persists in the goal until an
 // undrain. A server is preferred only during the switchover to it.
-func mark(goals map[string]*fleet.Goal, w fleet.World) {
+func setFlags(goals map[string]*fleet.Goal, w fleet.World) {
 	for node, goal := range goals {
 		goal.Drained = w.Goals[node].Drained
 	}

@@ -42,13 +42,13 @@ func Next(w fleet.World, mint Mint) Plan { return Renewing(w, mint, nil) }
 // Renewing is Next, but also gives the listed nodes a new epoch if their goals are unchanged, which makes them report.
 func Renewing(w fleet.World, mint Mint, renew []string) Plan {
 	var p Plan
-	if reason := strange(w); reason != "" {
+	if reason := whyUnsafe(w); reason != "" {
 		return Plan{Halt: reason}
 	}
 	if w.Spec == nil {
 		return p
 	}
-	fleetID := mintFleet(w, mint, &p)
+	fleetID := newFleetID(w, mint, &p)
 	spec := w.Spec.Spec.WithDefaults()
 	goals := map[string]*fleet.Goal{}
 	leaving, parts := Leaving(w), w.Parts()
@@ -65,16 +65,16 @@ func Renewing(w fleet.World, mint Mint, renew []string) Plan {
 		keepRemoved(goals, own, g.Name)
 	}
 	p.keepOthers(goals, w, parts, leaving)
-	mark(goals, w)
-	arrivals(goals, w)
+	setFlags(goals, w)
+	holdAtNewAddress(goals, w)
 	recertify(goals, w)
 	p.Goals, p.Epoch = changed(w, fleetID, goals, renew)
 	return p
 }
 
-// strange returns why planning is unsafe: a record is unreadable and must not count as missing
+// whyUnsafe returns why planning is unsafe: a record is unreadable and must not count as missing
 // (promise one-election), or agents belong to an unknown fleet (hazards K5, K8).
-func strange(w fleet.World) string {
+func whyUnsafe(w fleet.World) string {
 	for _, key := range nodes(w.Problems) {
 		if !isIn(key, "goal") && !isIn(key, "request") { // the plan rewrites bad goals and skips bad requests
 			return w.Problems[key]
@@ -90,7 +90,7 @@ func isIn(key, folder string) bool {
 	return len(parts) > 3 && parts[len(parts)-2] == folder
 }
 
-func mintFleet(w fleet.World, mint Mint, p *Plan) string {
+func newFleetID(w fleet.World, mint Mint, p *Plan) string {
 	if w.Control != nil {
 		return w.Control.FleetID
 	}
@@ -119,7 +119,7 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 		p.Update = append(p.Update, rec)
 		return rec, true
 	}
-	if settled, moved := settle(w, g, rec, p); moved || settled.Looking != "" {
+	if settled, moved := confirmElection(w, g, rec, p); moved || settled.Looking != "" {
 		return settled, true
 	}
 	a := assess.Group(own, g.Name)
@@ -172,7 +172,7 @@ func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology,
 		Decision: d, Phase: fleet.PhaseStarting, Since: w.Now, CredentialsVersion: 1, Probe: mint(),
-		Fresh: noData(candidates), Looking: lookAgain, TLS: g.FirstWay(),
+		Fresh: noData(candidates), Looking: recheckReason, TLS: g.FirstWay(),
 	}
 	p.Create = append(p.Create, rec)
 	e := fleet.Event{At: w.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}

@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// turnWithin limits how long a settings change waits for earlier servers, since older agents do not
+// settingsTurnTimeout limits how long a settings change waits for earlier servers, since older agents do not
 // apply settings live.
-const turnWithin = 15 * time.Second
+const settingsTurnTimeout = 15 * time.Second
 
 // Servers returns the current goals of the group's servers on a node. Only a cluster can have
 // several.
@@ -30,9 +30,9 @@ func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
 	return nil
 }
 
-// standsFor returns a server's current goal. For a new server it returns another on the node, whose
+// currentServerGoal returns a server's current goal. For a new server it returns another on the node, whose
 // rollout turn it shares.
-func standsFor(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID) *fleet.InstanceGoal {
+func currentServerGoal(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID) *fleet.InstanceGoal {
 	all := Servers(w, rec, node)
 	if len(all) == 0 {
 		return nil
@@ -43,7 +43,7 @@ func standsFor(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID)
 // withSettings sets a server's directives and their change number. During a change, a server keeps
 // its current directives until its turn.
 func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
-	s, stands := rec.Settings, standsFor(w, rec, node, inst.ID)
+	s, stands := rec.Settings, currentServerGoal(w, rec, node, inst.ID)
 	inst.Measure = w.Measures(rec)
 	if stands != nil {
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
@@ -59,7 +59,7 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, re
 		return
 	}
 	if stands != nil && stands.Settings < s.Change {
-		if s.Rolling == nil && !turn(w, rec, node, *stands) || s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) {
+		if s.Rolling == nil && !mayGetSettings(w, rec, node, *stands) || s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) {
 			return
 		}
 		if s.Rolling != nil && Restarts(*s, *stands) {
@@ -81,11 +81,11 @@ func unset(stands fleet.InstanceGoal, next fleet.Directives) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return len(next[name]) > 0 })
 }
 
-// turn reports whether a server may get changed settings now. A larger maxmemory goes to the
+// mayGetSettings reports whether a server may get changed settings now. A larger maxmemory goes to the
 // replicas first and a smaller one to the master, so that a promoted replica always has enough
 // memory for the data.
-func turn(w fleet.World, rec fleet.Group, node string, inst fleet.InstanceGoal) bool {
-	if w.Now.Sub(w.Requests[rec.Settings.Request].Since) > turnWithin {
+func mayGetSettings(w fleet.World, rec fleet.Group, node string, inst fleet.InstanceGoal) bool {
+	if w.Now.Sub(w.Requests[rec.Settings.Request].Since) > settingsTurnTimeout {
 		return true
 	}
 	first := isMaster(w, node, inst) == rec.Settings.MasterFirst

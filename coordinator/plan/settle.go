@@ -10,21 +10,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lookAgain is why instances wait after the election: the reports may be seconds old, and a backup
+// recheckReason is why instances wait after the election: the reports may be seconds old, and a backup
 // may have been copied to a data directory since.
-const lookAgain = "every node of the group is rechecking its disk before the first start"
+const recheckReason = "every node of the group is rechecking its disk before the first start"
 
-// settle repeats the election once every node has rechecked its disk, and lets the instances start
+// confirmElection repeats the election once every node has rechecked its disk, and lets the instances start
 // in the same plan. The decision changes only if no instance can have started (promise
 // one-election). moved reports whether the record changed.
 //
 // A committed goal without the wait comes from an older coordinator. Its instances may have
 // started, so the decision is kept.
-func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fleet.Group, moved bool) {
+func confirmElection(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fleet.Group, moved bool) {
 	if rec.Looking == "" {
 		return rec, false
 	}
-	looked, begun := lookedSince(w, g, rec)
+	looked, begun := recheckedSince(w, g, rec)
 	if !begun && !looked {
 		return rec, false
 	}
@@ -42,7 +42,7 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 			return rec, false
 		case err != nil:
 			next.Looking = err.Error() // until an operator resolves it
-		case (d.Rule == elect.RuleSpread || d.Rule == elect.RuleName) && standing(candidates, rec.Decision):
+		case (d.Rule == elect.RuleSpread || d.Rule == elect.RuleName) && stillCandidate(candidates, rec.Decision):
 			// The first choice is as good.
 		case d.Master != rec.Decision.Master:
 			next.Decision = d
@@ -58,15 +58,15 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 	return next, true
 }
 
-// standing reports whether the elected address is still a candidate. An election fails if any node
+// stillCandidate reports whether the elected address is still a candidate. An election fails if any node
 // cannot take part.
-func standing(candidates []elect.Candidate, d fleet.Decision) bool {
+func stillCandidate(candidates []elect.Candidate, d fleet.Decision) bool {
 	return slices.ContainsFunc(candidates, func(c elect.Candidate) bool { return c.Addr == d.Master })
 }
 
-// lookedSince reports whether every node has reported since it received the goal to wait, and
+// recheckedSince reports whether every node has reported since it received the goal to wait, and
 // whether any instance may have started.
-func lookedSince(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (looked, begun bool) {
+func recheckedSince(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (looked, begun bool) {
 	committed, _ := epochs(w)
 	looked = true
 	for _, node := range elect.Nodes(g) {

@@ -39,7 +39,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 	made := plan.AsMade(w, fleet.GroupSpec{Name: name}, rec)
 	if rec.Cluster == nil { // a cluster's members are its layout
 		rec.Members = membership(p.Control.Committed, p.Goals, made, rec.Phase)
-		underWay(rec.Members, newest)
+		copyPendingChanges(rec.Members, newest)
 	}
 	rec.Adopted = adoption(p.Goals, name)
 	p.Groups = append(p.Groups, rec)
@@ -103,9 +103,9 @@ func membership(committed uint64, goals []fleet.Goal, made fleet.GroupSpec, phas
 	}
 }
 
-// underWay copies to m the changes that some instances may not have applied. It drops waits, since
+// copyPendingChanges copies to m the changes that some instances may not have applied. It drops waits, since
 // no operation remains to end them.
-func underWay(m *fleet.Membership, newest fleet.InstanceGoal) {
+func copyPendingChanges(m *fleet.Membership, newest fleet.InstanceGoal) {
 	if m == nil {
 		return
 	}

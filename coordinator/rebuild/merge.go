@@ -53,7 +53,7 @@ func Merge(w fleet.World, offers map[string]fleet.Recovery, newID func() string)
 			return s
 		}
 	}
-	for _, name := range groupOrder(standing(offered)) {
+	for _, name := range groupOrder(withoutRemoved(offered)) {
 		if s, due := m.addedGroup(name); due {
 			return s
 		}

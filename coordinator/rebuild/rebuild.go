@@ -66,7 +66,7 @@ func Make(f Found) Plan {
 	}
 	p.goals(f)
 	kept := p.Goals
-	p.Goals = standing(kept)
+	p.Goals = withoutRemoved(kept)
 	w := fleet.World{Now: f.Now, Control: &p.Control, Goals: goalsOf(p.Goals), Reports: f.Reports}
 	for _, name := range groupOrder(p.Goals) {
 		p.group(f, w, name)
@@ -78,9 +78,9 @@ func Make(f Found) Plan {
 	return p
 }
 
-// standing returns the goals without the instances of removed groups, which get no record and stay
+// withoutRemoved returns the goals without the instances of removed groups, which get no record and stay
 // stopped.
-func standing(goals []fleet.Goal) []fleet.Goal {
+func withoutRemoved(goals []fleet.Goal) []fleet.Goal {
 	out := slices.Clone(goals)
 	for i := range out {
 		out[i].Instances = slices.DeleteFunc(slices.Clone(out[i].Instances), func(g fleet.InstanceGoal) bool { return g.Removed })
@@ -166,7 +166,7 @@ func (p *Plan) missing(f Found) {
 	}
 	for _, node := range p.Missing {
 		if !slices.Contains(f.Without, node) {
-			p.refuse("%s has sent no recovery record%s: bring its agent back, or exclude it with --without %s", node, because(f.Reports[node]), node)
+			p.refuse("%s has sent no recovery record%s: bring its agent back, or exclude it with --without %s", node, reasonSuffix(f.Reports[node]), node)
 		}
 	}
 	for _, node := range f.Without {
@@ -176,7 +176,7 @@ func (p *Plan) missing(f Found) {
 	}
 }
 
-func because(r fleet.ReportRecord) string {
+func reasonSuffix(r fleet.ReportRecord) string {
 	switch {
 	case !r.Alive:
 		return ", and its agent is offline"

@@ -22,7 +22,7 @@ type update struct {
 	outdated []fleet.RequestKind
 }
 
-func (u *update) took(part string, outdated ...fleet.RequestKind) {
+func (u *update) notePart(part string, outdated ...fleet.RequestKind) {
 	u.parts, u.outdated = append(u.parts, part), append(u.outdated, outdated...)
 }
 
@@ -58,11 +58,11 @@ func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
 func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fleet.Goal) {
 	if u.rec.Phase != fleet.PhaseServing && offered.Phase == fleet.PhaseServing {
 		u.rec.Phase, u.rec.Since, u.rec.WriteProved, u.rec.Looking, u.rec.Probe = fleet.PhaseServing, offered.Since, true, "", ""
-		u.took("its completed bootstrap")
+		u.notePart("its completed bootstrap")
 	}
 	if l := offered.Cluster; l != nil && u.rec.Cluster != nil && l.Change > u.rec.Cluster.Change {
 		u.rec.Cluster, u.spec = l, l.Into(u.spec)
-		u.took("shards and instances", fleet.RequestScale, fleet.RequestReshard, fleet.RequestRepair)
+		u.notePart("shards and instances", fleet.RequestScale, fleet.RequestReshard, fleet.RequestRepair)
 	}
 	was := cmp.Or(u.rec.Members, &fleet.Membership{})
 	if members := offered.Members; members != nil && members.Change > was.Change {
@@ -73,7 +73,7 @@ func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fl
 			spec.Prefer = ""
 		}
 		u.spec = u.spec.WithShapeOf(spec)
-		u.took("members", fleet.RequestReplace, fleet.RequestReshape)
+		u.notePart("members", fleet.RequestReplace, fleet.RequestReshape)
 	}
 }
 
@@ -84,7 +84,7 @@ func (u *update) takeSharing(offered *fleet.Shared) {
 	}
 	adopted := *u.rec.Adopted
 	adopted.Shared, u.rec.Adopted = offered, &adopted
-	u.took("its progress in leaving the shared sentinels", fleet.RequestUnshare) // the coordinator starts another one for the rest
+	u.notePart("its progress in leaving the shared sentinels", fleet.RequestUnshare) // the coordinator starts another one for the rest
 }
 
 // unchangedSinceSnapshot reports whether all of Consul's goals for the group are older than the offers that p was rebuilt from.
@@ -101,11 +101,11 @@ func (m merger) unchangedSinceSnapshot(rec fleet.Group, p Plan) bool {
 func (u *update) takePolicies(offered fleet.GroupSpec) {
 	if cmp.Or(u.spec.OnDrift, fleet.OnDriftLeave) != cmp.Or(offered.OnDrift, fleet.OnDriftLeave) {
 		u.spec.OnDrift = offered.OnDrift
-		u.took("on_drift")
+		u.notePart("on_drift")
 	}
 	if !reflect.DeepEqual(u.spec.Site, offered.Site) {
 		u.spec.Site = offered.Site
-		u.took("the servers of the other site")
+		u.notePart("the servers of the other site")
 	}
 }
 
@@ -121,14 +121,14 @@ func (u *update) retire(goals map[string]fleet.Goal) {
 		}
 		members.Retired = append(slices.Clone(members.Retired), node)
 		u.rec.Members = &members
-		u.took("the removal of " + node)
+		u.notePart("the removal of " + node)
 	}
 }
 
 func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets []fleet.Secret) {
 	if offered.TLS.Step > u.rec.TLS.Step {
 		u.rec.TLS, u.spec = offered.TLS, u.spec.WithTLSOf(spec)
-		u.took("TLS stage "+string(offered.TLS.Stage), fleet.RequestTLS)
+		u.notePart("TLS stage "+string(offered.TLS.Stage), fleet.RequestTLS)
 	}
 	if len(secrets) == 0 || secrets[0].Version <= u.rec.CredentialsVersion {
 		return
@@ -139,7 +139,7 @@ func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets
 		u.spec.Certificates = spec.Certificates
 	}
 	// The coordinator resumes a rotation that the secret shows to be unfinished.
-	u.took("passwords, users and certificates", fleet.RequestUsers, fleet.RequestRotate, fleet.RequestRotateUser)
+	u.notePart("passwords, users and certificates", fleet.RequestUsers, fleet.RequestRotate, fleet.RequestRotateUser)
 }
 
 // currentServers returns the merged goals of the group's servers, from the nodes that are known to follow them.
@@ -179,7 +179,7 @@ func (u *update) takeSettings(servers []fleet.InstanceGoal) {
 	if next.Upgrade > 0 {
 		u.rec.Settings.Upgrade, u.spec = &fleet.Upgrade{Engine: next.EngineSpec(), Told: true}, u.spec.WithEngine(next.EngineSpec())
 	}
-	u.took("settings and engine", fleet.RequestSettings, fleet.RequestRollout)
+	u.notePart("settings and engine", fleet.RequestSettings, fleet.RequestRollout)
 }
 
 func settingsRange(servers []fleet.InstanceGoal) (oldest, newest fleet.InstanceGoal) {

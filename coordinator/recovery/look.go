@@ -79,7 +79,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if len(f.Offers) == 0 || len(f.Plan.Goals) == 0 {
 		return f, nil
 	}
-	f.open(o.Key)
+	f.checkDecryption(o.Key)
 	f.spec(o, w)
 	err = errors.Join(f.compare(keys, entries), f.wantSpec(o.Fleet, entries))
 	slices.Sort(f.Refused)
@@ -107,13 +107,13 @@ func (f *Finding) offers(keys fleet.Keys, entries []consul.Entry) map[string]fle
 	return out
 }
 
-// open checks that key decrypts every secret. That proves ownership of the fleet, and coordinators
+// checkDecryption checks that key decrypts every secret. That proves ownership of the fleet, and coordinators
 // could not work with another key.
-func (f *Finding) open(key secret.Key) {
+func (f *Finding) checkDecryption(key secret.Key) {
 	for _, s := range f.Plan.Secrets {
 		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
 			f.refuse("the password of group %s: %v; use the fleet key that the nodes have", s.Group, err)
-		} else if nodes := f.unvouched(key, s); len(nodes) > 0 {
+		} else if nodes := f.unverifiedNodes(key, s); len(nodes) > 0 {
 			f.refuse("the secret of group %s sent by %s is not signed by a coordinator, and a node with a node key could have forged "+
 				"it; stop that node's agent, remove its recovery record, and exclude it with --without", s.Group, strings.Join(nodes, ", "))
 		} else if s.Recipient == key.Newest() { // the newer of two keys is current once any secret uses it
@@ -122,9 +122,9 @@ func (f *Finding) open(key secret.Key) {
 	}
 }
 
-// unvouched returns the nodes that offer s if it is unsigned and none of them has the fleet key.
+// unverifiedNodes returns the nodes that offer s if it is unsigned and none of them has the fleet key.
 // Ciphertext is not bound to a group.
-func (f *Finding) unvouched(key secret.Key, s fleet.Secret) (nodes []string) {
+func (f *Finding) unverifiedNodes(key secret.Key, s fleet.Secret) (nodes []string) {
 	if key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature) {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (f *Finding) unvouched(key secret.Key, s fleet.Secret) (nodes []string) {
 // compare determines the writes still needed. Matching records come from an interrupted run
 // (promise resumable); other records are never overwritten.
 func (f *Finding) compare(keys fleet.Keys, entries []consul.Entry) error {
-	want, err := f.wanted(keys)
+	want, err := f.wantedRecords(keys)
 	if err != nil {
 		return err
 	}

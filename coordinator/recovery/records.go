@@ -20,9 +20,9 @@ type record struct {
 	same  func(there consul.Entry) bool
 }
 
-// wanted returns all records except spec and control, which are written last. Each group is
+// wantedRecords returns all records except spec and control, which are written last. Each group is
 // adjacent to its secret, so that they are written together.
-func (f *Finding) wanted(keys fleet.Keys) ([]record, error) {
+func (f *Finding) wantedRecords(keys fleet.Keys) ([]record, error) {
 	var out []record
 	add := func(key string, v any, same func(consul.Entry, []byte) bool) error {
 		value, err := records.Encode(v)
@@ -56,8 +56,8 @@ func (f *Finding) wanted(keys fleet.Keys) ([]record, error) {
 	return out, nil
 }
 
-// largestWhole is the largest spec that fits in the last transaction as one record (hazard K3).
-const largestWhole = 320 << 10
+// maxInlineSpec is the largest spec that fits in the last transaction as one record (hazard K3).
+const maxInlineSpec = 320 << 10
 
 // wantSpec adds the spec to the final transaction. A large spec is stored per group.
 func (f *Finding) wantSpec(name string, entries []consul.Entry) error {
@@ -77,7 +77,7 @@ func (f *Finding) wantSpec(name string, entries []consul.Entry) error {
 	if err != nil {
 		return err
 	}
-	stored.ByGroup = len(whole) > largestWhole
+	stored.ByGroup = len(whole) > maxInlineSpec
 	c, err := stored.Change(f.Spec, "recovered") // no existing spec can use this revision
 	f.ops, f.final = append(f.ops, c.Parts...), append(f.final, c.Commit)
 	return err
@@ -106,7 +106,7 @@ func (f *Finding) spec(o Options, w fleet.World) {
 			f.refuse("Consul already has a spec that differs from the given spec: %v", differences(*given, w.Spec.Spec))
 		}
 		f.Spec, f.specThere = *w.Spec, true
-		if f.hold(w.Spec.Spec, "the spec in Consul") {
+		if f.checkSpec(w.Spec.Spec, "the spec in Consul") {
 			f.refuse("to use the agents' goals instead, run consul kv delete %s", fleet.KeysOf(o.Fleet).Spec())
 		}
 		return
@@ -121,7 +121,7 @@ func (f *Finding) spec(o Options, w fleet.World) {
 			full.Groups[i] = specdiff.WithSentinelsOf(g, is)
 		}
 	}
-	f.hold(full, "the given spec")
+	f.checkSpec(full, "the given spec")
 	f.Spec.Spec = full
 	for _, s := range f.Plan.Secrets {
 		g, _ := given.Group(s.Group)
@@ -129,8 +129,8 @@ func (f *Finding) spec(o Options, w fleet.World) {
 	}
 }
 
-// hold refuses a spec that differs from the goals.
-func (f *Finding) hold(given fleet.Spec, what string) (differs bool) {
+// checkSpec refuses a spec that differs from the goals.
+func (f *Finding) checkSpec(given fleet.Spec, what string) (differs bool) {
 	for _, d := range differences(f.Plan.Spec, given) {
 		f.refuse("%s does not match the agents' goals: %s", what, d)
 		differs = true

@@ -288,7 +288,7 @@ func TestASpecTooLargeForOneRecord(t *testing.T) {
 	l := empty(t)
 	l.offer(3)
 	spec := l.look().Spec.Spec
-	spec.Groups[0].Password = fleet.PasswordSpec{File: strings.Repeat("x", largestWhole)} // a field that goals do not carry
+	spec.Groups[0].Password = fleet.PasswordSpec{File: strings.Repeat("x", maxInlineSpec)} // a field that goals do not carry
 	l.o.Spec = &spec
 	cutAt(t, l, LabelCommit, effect.Before)
 	entries, err := l.o.Client.List(t.Context(), l.keys.Spec())

@@ -58,7 +58,7 @@ func Write(ctx context.Context, o Options, shown Finding) error {
 			if !sameFinding(shown, now) {
 				return fmt.Errorf("%w; nothing more was written: run the command again", ErrChanged)
 			}
-			return o.carryOut(ctx, held, now)
+			return o.writeRecords(ctx, held, now)
 		})
 	})
 }
@@ -78,8 +78,8 @@ func undecided(groups []fleet.Group) []fleet.Group {
 	return groups
 }
 
-// carryOut writes in batches, and control with the last one.
-func (o Options) carryOut(ctx context.Context, held *consul.Held, f Finding) error {
+// writeRecords writes in batches, and control with the last one.
+func (o Options) writeRecords(ctx context.Context, held *consul.Held, f Finding) error {
 	missing := consul.CheckMissing(fleet.KeysOf(o.Fleet).Control())
 	guard, err := held.Guard()
 	if err != nil {

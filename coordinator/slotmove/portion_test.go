@@ -86,7 +86,7 @@ func TestEvictionIsAvoided(t *testing.T) {
 	cache, strict := room(1000, "volatile-lru", false), room(1000, "noeviction", true)
 	same(t, "true false true false", cache.Holds(450), cache.Holds(451), strict.Holds(500), strict.Holds(501))
 	same(t, "true true", room(1000, "allkeys-lru", true).Holds(1e6), room(0, "noeviction", false).Holds(1e6))
-	same(t, "cannot be moved: slots 1 take 451 bytes, and n2:6379 has 450 left before it evicts keys: "+makeRoom+allowEviction, cache.Lacks(slots("1"), 451))
+	same(t, "cannot be moved: slots 1 take 451 bytes, and n2:6379 has 450 left before it evicts keys: "+memoryAdvice+evictionAdvice, cache.Lacks(slots("1"), 451))
 	for backlog, fits := range map[int64]int64{100: 400, 1e6: 250} {
 		strict.Backlog = backlog
 		same(t, "true false", strict.Holds(fits), strict.Holds(fits+1))

@@ -15,8 +15,8 @@ var (
 	ErrTimeout = errors.New("a transfer of keys timed out")
 )
 
-// mostTimeouts bounds the transfers that may time out in a row, since each one can cause a failover.
-const mostTimeouts = 3
+// maxTimeouts bounds the transfers that may time out in a row, since each one can cause a failover.
+const maxTimeouts = 3
 
 const timeoutAdvice = "check the load of both masters and the network between them, split or delete large keys, or raise cluster.node_timeout"
 
@@ -49,7 +49,7 @@ func GiveUp(r fleet.ClusterRequest, err string, code fleet.Code, mostFailures in
 	switch {
 	case code == fleet.CodeCannotMove, code == fleet.CodeKeyTooSlow:
 		return err
-	case r.Timeouts >= mostTimeouts && code == fleet.CodeTransferTimeout:
+	case r.Timeouts >= maxTimeouts && code == fleet.CodeTransferTimeout:
 		return fmt.Sprintf("%s (%d timeouts in a row): %s", err, r.Timeouts, timeoutAdvice)
 	case r.Failures >= mostFailures:
 		return fmt.Sprintf("%s (%d attempts failed in a row): fix the cause", err, r.Failures)

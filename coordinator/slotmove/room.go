@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	raiseLimits   = "raise proto-max-bulk-len and client-query-buffer-limit in the group's config, or make the key smaller"
-	makeRoom      = "raise the group's maxmemory, delete keys, or move the slots to another shard"
-	allowEviction = " (to accept evictions instead, run redfleet cluster scale, move or rebalance with --allow-eviction)"
+	limitsAdvice   = "raise proto-max-bulk-len and client-query-buffer-limit in the group's config, or make the key smaller"
+	memoryAdvice   = "raise the group's maxmemory, delete keys, or move the slots to another shard"
+	evictionAdvice = " (to accept evictions instead, run redfleet cluster scale, move or rebalance with --allow-eviction)"
 )
 
 const (
@@ -93,7 +93,7 @@ func (r Room) Refuses(slots fleet.Slots, sizes map[string]int64) error {
 // RefusesValue returns an error if one of the keys is larger than a value may be.
 func (r Room) RefusesValue(sizes map[string]int64) error {
 	if key, size := LargestKey(sizes); size > r.Value {
-		return fmt.Errorf("%w: key %.100q in slot %d takes %d bytes, and %s accepts %d at most: %s", ErrCannot, key, fleet.SlotOf(key), size, r.Target, r.Value, raiseLimits)
+		return fmt.Errorf("%w: key %.100q in slot %d takes %d bytes, and %s accepts %d at most: %s", ErrCannot, key, fleet.SlotOf(key), size, r.Target, r.Value, limitsAdvice)
 	}
 	return nil
 }
@@ -103,9 +103,9 @@ func (r Room) Lacks(slots fleet.Slots, bytes int64) error {
 	if bytes == 0 || r.Holds(bytes) {
 		return nil
 	}
-	left := "left: " + makeRoom
+	left := "left: " + memoryAdvice
 	if r.Evicts {
-		left = "left before it evicts keys: " + makeRoom + allowEviction
+		left = "left before it evicts keys: " + memoryAdvice + evictionAdvice
 	}
 	return fmt.Errorf("%w: slots %s take %d bytes, and %s has %d %s", ErrCannot, slots.Brief(), bytes, r.Target, max(r.usable(), 0), left)
 }
@@ -137,8 +137,8 @@ func Estimate(measuredBytes, measured, all, serverAverage int64) int64 {
 // Refused converts an error from sending a slot's keys to ErrCannot, unless a retry may succeed.
 func (r Room) Refused(keys []string, err error) error {
 	for _, known := range [][3]string{
-		{"error: OOM", "is out of memory", makeRoom},
-		{"Protocol error", "rejects one of its keys as too large", raiseLimits},
+		{"error: OOM", "is out of memory", memoryAdvice},
+		{"Protocol error", "rejects one of its keys as too large", limitsAdvice},
 		{"payload version", "has an older engine, which cannot read its keys", "run the same engine version on all nodes"},
 		{"Bad data format", "cannot read one of its keys", "use the same engine and modules on all nodes"},
 	} {

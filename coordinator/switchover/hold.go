@@ -21,36 +21,36 @@ func (r *run) pause(ctx context.Context) error {
 	}
 	// The new pause began before its reply, and the previous one no earlier than its request. If
 	// that has expired, there may have been a gap.
-	if !r.until.IsZero() && r.left() <= 0 {
+	if !r.until.IsZero() && r.pauseRemaining() <= 0 {
 		r.seen.Late()
 	}
 	r.until = sent.Add(length)
 	return nil
 }
 
-// holdOn renews the pause with a poll's timeout, leaving the rest of the pause for demoting an
+// renewPause renews the pause with a poll's timeout, leaving the rest of the pause for demoting an
 // unresponsive server.
-func (r *run) holdOn(ctx context.Context) error {
+func (r *run) renewPause(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, announce.LookIn)
 	defer cancel()
 	return r.pause(ctx)
 }
 
-// left returns the minimum remaining pause.
-func (r *run) left() time.Duration { return left(r.until, time.Now(), time.Now()) }
+// pauseRemaining returns the minimum remaining pause.
+func (r *run) pauseRemaining() time.Duration { return remaining(r.until, time.Now(), time.Now()) }
 
-// left returns the time remaining by the monotonic clock (now) or the wall clock, whichever is
+// remaining returns the time remaining by the monotonic clock (now) or the wall clock, whichever is
 // less. The monotonic clock stops during a suspend.
-func left(until, now, wall time.Time) time.Duration {
+func remaining(until, now, wall time.Time) time.Duration {
 	return min(until.Sub(now), until.Round(0).Sub(wall.Round(0)))
 }
 
 // since returns the time since t, by whichever clock shows more.
-func since(t time.Time) time.Duration { return -left(t, time.Now(), time.Now()) }
+func since(t time.Time) time.Duration { return -remaining(t, time.Now(), time.Now()) }
 
-// release unpauses writes. If it fails, the pause still expires.
-func (r *run) release(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, releaseIn)
+// unpause unpauses writes. If it fails, the pause still expires.
+func (r *run) unpause(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, unpauseTimeout)
 	defer cancel()
 	err := r.o.Effects.Do(ctx, LabelUnpause, r.old.Unpause)
 	if err != nil {
@@ -67,7 +67,7 @@ func (r *run) demote(ctx context.Context, to fleet.Addr) error {
 	if err := r.o.Effects.Do(ctx, LabelDemote, func(ctx context.Context) error { return r.old.ReplicaOf(ctx, to) }); err != nil {
 		return err
 	}
-	r.seen.Demote(r.left())
+	r.seen.Demote(r.pauseRemaining())
 	if !slices.Contains(r.o.Target.Unmoved, r.o.Master.Node) {
 		return nil
 	}
@@ -80,13 +80,13 @@ func (r *run) demote(ctx context.Context, to fleet.Addr) error {
 // finish unpauses the demoted master, disconnects its clients and waits until it replicates from
 // the new master.
 func (r *run) finish(ctx context.Context) error {
-	if err := r.release(ctx); err != nil {
+	if err := r.unpause(ctx); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
 	if err := r.o.Effects.Do(ctx, LabelClients, r.old.EndClients); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
-	if why := r.inStep(ctx); why != "" {
+	if why := r.awaitOldMasterSync(ctx); why != "" {
 		r.out.Warnings = append(r.out.Warnings, why)
 	}
 	return r.lapsed()
@@ -100,9 +100,9 @@ func (r *run) lapsed() error {
 	return nil
 }
 
-// inStep waits for the old master to sync with the new one, or returns a warning.
-func (r *run) inStep(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, inStepIn)
+// awaitOldMasterSync waits for the old master to sync with the new one, or returns a warning.
+func (r *run) awaitOldMasterSync(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for {
 		old := announce.Ask(ctx, r.o.Master, r.old)
@@ -115,6 +115,6 @@ func (r *run) inStep(ctx context.Context) string {
 		if ctx.Err() != nil {
 			return fmt.Sprintf("the server on %s is not replicating from %s yet", r.o.Master.Node, r.out.To.Node)
 		}
-		time.Sleep(lookEvery)
+		time.Sleep(pollInterval)
 	}
 }

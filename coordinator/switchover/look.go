@@ -15,11 +15,11 @@ func open(via redis.Network, t drill.Target, password secret.Password) *announce
 
 // DialSentinel returns a client for one of the group's sentinels.
 func DialSentinel(via redis.Network, t drill.Target, at fleet.Addr, password secret.Password) *redis.SentinelClient {
-	return via.Sentinel(at, sentinelWord(t, password))
+	return via.Sentinel(at, sentinelPassword(t, password))
 }
 
-// sentinelWord returns the sentinels' password, if any.
-func sentinelWord(t drill.Target, password secret.Password) string {
+// sentinelPassword returns the sentinels' password, if any.
+func sentinelPassword(t drill.Target, password secret.Password) string {
 	if t.Open {
 		return ""
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
-// proxiesIn is how long proxies get to finish their in-flight commands.
-const proxiesIn = 300 * time.Millisecond
+// proxyTimeout is how long proxies get to finish their in-flight commands.
+const proxyTimeout = 300 * time.Millisecond
 
 // holdProxies makes the proxies queue new commands and waits for those in flight. Proxies resume
 // automatically on a new master; release resumes them if there is none.
@@ -16,7 +16,7 @@ const proxiesIn = 300 * time.Millisecond
 // Safety does not depend on this: a command sent anyway is paused, rejected and resent to the new
 // master. But its outcome is in doubt if the old master closes the connection first.
 func (r *run) holdProxies(ctx context.Context) (release func()) {
-	holding, cancel := context.WithTimeout(ctx, proxiesIn)
+	holding, cancel := context.WithTimeout(ctx, proxyTimeout)
 	defer cancel()
 	writing, err := r.old.Proxies(holding)
 	if err != nil || writing == 0 {
@@ -33,10 +33,10 @@ func (r *run) holdProxies(ctx context.Context) (release func()) {
 		}
 	}
 	if writing > 0 {
-		r.o.Tell("%d of %d proxies did not stop sending to the master within %s; continuing anyway", writing, all, proxiesIn)
+		r.o.Tell("%d of %d proxies did not stop sending to the master within %s; continuing anyway", writing, all, proxyTimeout)
 	}
 	return func() {
-		ctx, cancel := context.WithTimeout(ctx, proxiesIn)
+		ctx, cancel := context.WithTimeout(ctx, proxyTimeout)
 		defer cancel()
 		if r.out.To.Node == "" {
 			_ = r.o.Effects.Do(ctx, LabelProxies, r.old.ReleaseProxies) // on failure, the hold expires

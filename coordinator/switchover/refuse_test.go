@@ -60,7 +60,7 @@ func TestUnchanged(t *testing.T) {
 		{"down-after is too short", func(o *Options, _ func()) { o.Target.DownAfter = switchover.ShortestDownAfter - 1 }, false, ""},
 		{"an unknown master", func(o *Options, _ func()) { o.Master.Addr.Port++ }, false, ""},
 		{"canceled at the start", func(_ *Options, cancel func()) { cancel() }, true, ""},
-		{"a short delay", func(o *Options, _ func()) { o.Effects = delay(askIn + 50*time.Millisecond) }, true, "stalled just before requesting"},
+		{"a short delay", func(o *Options, _ func()) { o.Effects = delay(requestDeadline + 50*time.Millisecond) }, true, "stalled just before requesting"},
 		{"a delay beyond the pause", func(o *Options, _ func()) { o.Effects = delay(switchover.Pause(downAfter) + 100*time.Millisecond) }, true, ""},
 		{"blocked output", func(o *Options, _ func()) {
 			o.Tell = func(string, ...any) { time.Sleep(switchover.Pause(downAfter)) }

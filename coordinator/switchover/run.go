@@ -12,39 +12,39 @@ import (
 )
 
 const (
-	// lookEvery is the poll interval; readyEvery applies before writes are paused.
-	lookEvery, readyEvery = 20 * time.Millisecond, 100 * time.Millisecond
-	// lookDue is the poll interval from dueFrom to dueUntil after the request. A sentinel promotes
+	// pollInterval is the poll interval; readyInterval applies before writes are paused.
+	pollInterval, readyInterval = 20 * time.Millisecond, 100 * time.Millisecond
+	// fastPollInterval is the poll interval from dueFrom to dueUntil after the request. A sentinel promotes
 	// on its third tick, and ticks are 50 to 100 ms apart.
-	lookDue, dueFrom, dueUntil = 3 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond
-	// inStepIn is how long the old master may take to follow the new one.
-	inStepIn = 15 * time.Second
-	// askIn limits the time from the last successful command to the master to the failover request.
+	fastPollInterval, dueFrom, dueUntil = 3 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond
+	// syncTimeout is how long the old master may take to follow the new one.
+	syncTimeout = 15 * time.Second
+	// requestDeadline limits the time from the last successful command to the master to the failover request.
 	// No sentinel replaces a crashed master that quickly.
-	askIn = 200 * time.Millisecond
-	// readyIn is how long to wait for the replicas before pausing writes.
-	readyIn = 10 * time.Second
-	// sendIn is the timeout for sending the failover request.
-	sendIn = 500 * time.Millisecond
-	// releaseIn is the timeout for an unpause; the pause also expires.
-	releaseIn = 2 * time.Second
+	requestDeadline = 200 * time.Millisecond
+	// readyTimeout is how long to wait for the replicas before pausing writes.
+	readyTimeout = 10 * time.Second
+	// sendTimeout is the timeout for sending the failover request.
+	sendTimeout = 500 * time.Millisecond
+	// unpauseTimeout is the timeout for an unpause; the pause also expires.
+	unpauseTimeout = 2 * time.Second
 )
 
 // Run performs the switchover. On return, writes are unpaused unless that would lose them, in which
 // case the pause is left to expire. Errors wrap ErrUnchanged, ErrLeft, ErrLapsed or ErrAstray. Once
 // the failover is requested, Run ignores cancellation and finishes in bounded time.
 func Run(ctx context.Context, o Options) (Outcome, error) {
-	return newRun(o).carryOut(ctx)
+	return newRun(o).execute(ctx)
 }
 
 func newRun(o Options) *run {
 	e := open(o.Via, o.Target, o.Password)
-	return &run{o: o, eyes: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, rest: time.Sleep,
+	return &run{o: o, group: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, rest: time.Sleep,
 		course: switchover.Course{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
 }
 
-func (r *run) carryOut(ctx context.Context) (Outcome, error) {
-	defer r.eyes.Close()
+func (r *run) execute(ctx context.Context) (Outcome, error) {
+	defer r.group.Close()
 	o := r.o
 	if r.old == nil {
 		return r.out, fmt.Errorf("%w: %s is not a server of group %q", ErrUnchanged, o.Master.Addr, o.Target.Group)
@@ -65,7 +65,7 @@ func (r *run) carryOut(ctx context.Context) (Outcome, error) {
 // run is the state of a switchover.
 type run struct {
 	o      Options
-	eyes   *announce.Group
+	group  *announce.Group
 	old    *redis.Server
 	course switchover.Course
 	out    Outcome
@@ -83,7 +83,7 @@ type run struct {
 }
 
 func (r *run) all(ctx context.Context) error {
-	if why := r.ready(ctx); why != "" {
+	if why := r.awaitReady(ctx); why != "" {
 		return fmt.Errorf("%w: %s", ErrUnchanged, why)
 	}
 	defer r.holdProxies(ctx)()
@@ -91,7 +91,7 @@ func (r *run) all(ctx context.Context) error {
 	r.out.HeldAt = r.first
 	if err := r.begin(ctx); err != nil {
 		r.out.Held = since(r.first)
-		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.release(ctx))
+		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.unpause(ctx))
 	}
 	for {
 		f := r.facts(ctx)
@@ -99,34 +99,34 @@ func (r *run) all(ctx context.Context) error {
 		if step.Do == switchover.Done {
 			r.greet(ctx, step.Master.Addr, f)
 		}
-		if end, err := r.do(ctx, step); end {
+		if end, err := r.executeStep(ctx, step); end {
 			return err
 		}
-		if !r.goOn(ctx, step, f) {
-			r.rest(restAfter(f))
+		if !r.renewAndAnnounce(ctx, step, f) {
+			r.rest(pollDelay(f))
 		}
 	}
 }
 
-// restAfter returns the delay before the next poll. It is short around the expected promotion and
+// pollDelay returns the delay before the next poll. It is short around the expected promotion and
 // demotion, because clients are waiting.
-func restAfter(f switchover.Facts) time.Duration {
+func pollDelay(f switchover.Facts) time.Duration {
 	if f.SinceAsked > dueFrom && f.SinceAsked < dueUntil {
-		return lookDue
+		return fastPollInterval
 	}
-	return lookEvery
+	return pollInterval
 }
 
-// ready waits until a failover can succeed, or returns what prevents it.
-func (r *run) ready(ctx context.Context) (why string) {
-	for began := time.Now(); ; r.rest(readyEvery) {
+// awaitReady waits until a failover can succeed, or returns what prevents it.
+func (r *run) awaitReady(ctx context.Context) (why string) {
+	for began := time.Now(); ; r.rest(readyInterval) {
 		var f switchover.Facts
-		f.Servers, f.Sentinels = r.eyes.Look(ctx)
+		f.Servers, f.Sentinels = r.group.Look(ctx)
 		for _, s := range f.Sentinels {
 			r.course.Epoch = max(r.course.Epoch, s.Report.ConfigEpoch)
 		}
 		last := why
-		if why = switchover.InVain(r.course, f); why == "" || since(began) > readyIn {
+		if why = switchover.InVain(r.course, f); why == "" || since(began) > readyTimeout {
 			return why
 		}
 		if why != last {
@@ -140,15 +140,15 @@ func (r *run) ready(ctx context.Context) (why string) {
 	}
 }
 
-// goOn renews the pause if due, and only then announces a promotion, which can be slow. It reports
+// renewAndAnnounce renews the pause if due, and only then announces a promotion, which can be slow. It reports
 // whether it announced anything.
-func (r *run) goOn(ctx context.Context, step switchover.Step, f switchover.Facts) (spread bool) {
-	if f.Left = r.left(); switchover.HoldOn(r.course, f) {
-		if err := r.holdOn(ctx); err != nil {
+func (r *run) renewAndAnnounce(ctx context.Context, step switchover.Step, f switchover.Facts) (spread bool) {
+	if f.Left = r.pauseRemaining(); switchover.HoldOn(r.course, f) {
+		if err := r.renewPause(ctx); err != nil {
 			r.o.Tell("extending the write pause: %v", err)
 		}
 	}
-	return step.Do == switchover.Wait && f.Promoted && r.spread(ctx, f)
+	return step.Do == switchover.Wait && f.Promoted && r.announce(ctx, f)
 }
 
 // begin pauses writes and records the master's final offset.
@@ -165,8 +165,8 @@ func (r *run) begin(ctx context.Context) error {
 }
 
 func (r *run) facts(ctx context.Context) switchover.Facts {
-	servers, sentinels := r.eyes.Look(ctx)
-	f := switchover.Facts{Since: since(r.first), Left: r.left(), Asked: !r.askedAt.IsZero(), Refused: r.refused, Late: r.late,
+	servers, sentinels := r.group.Look(ctx)
+	f := switchover.Facts{Since: since(r.first), Left: r.pauseRemaining(), Asked: !r.askedAt.IsZero(), Refused: r.refused, Late: r.late,
 		Servers: servers, Sentinels: sentinels}
 	if f.Asked {
 		f.SinceAsked = since(r.askedAt)
@@ -179,14 +179,14 @@ func (r *run) facts(ctx context.Context) switchover.Facts {
 	return r.seen.Add(r.course, f)
 }
 
-// do executes a step and reports whether it was the last.
-func (r *run) do(ctx context.Context, step switchover.Step) (end bool, err error) {
+// executeStep executes a step and reports whether it was the last.
+func (r *run) executeStep(ctx context.Context, step switchover.Step) (end bool, err error) {
 	if step.Master.Node != "" {
 		r.out.To = step.Master
 	}
 	switch step.Do {
 	case switchover.Ask:
-		r.ask(ctx)
+		r.requestFailover(ctx)
 		return false, nil
 	case switchover.Demote:
 		if err := r.demote(ctx, step.Master.Addr); err != nil {
@@ -197,12 +197,12 @@ func (r *run) do(ctx context.Context, step switchover.Step) (end bool, err error
 		return false, nil
 	}
 	r.out.Held = since(r.first)
-	return true, r.end(ctx, step)
+	return true, r.executeLastStep(ctx, step)
 }
 
-// end executes the last step. After a promotion, an old master that is not known to be demoted
+// executeLastStep executes the last step. After a promotion, an old master that is not known to be demoted
 // stays paused until the pause expires.
-func (r *run) end(ctx context.Context, step switchover.Step) error {
+func (r *run) executeLastStep(ctx context.Context, step switchover.Step) error {
 	switch step.Do {
 	case switchover.Done:
 		return r.finish(ctx)
@@ -220,14 +220,14 @@ func (r *run) end(ctx context.Context, step switchover.Step) error {
 	if step.Hold {
 		return err
 	}
-	return errors.Join(err, r.release(ctx))
+	return errors.Join(err, r.unpause(ctx))
 }
 
-// ask renews the pause and sends one failover request. If the renewal fails or the master is
+// requestFailover renews the pause and sends one failover request. If the renewal fails or the master is
 // shutting down, it leaves the decision to the next poll. It also sends nothing after a stall: the
 // master may have crashed and been replaced, and the sentinel would then fail over a master that is
 // not paused.
-func (r *run) ask(ctx context.Context) {
+func (r *run) requestFailover(ctx context.Context) {
 	r.o.Tell("all replicas have caught up with %s; requesting a failover from the sentinel on %s", r.o.Master.Node, r.o.Ask.Node)
 	held := time.Now()
 	if err := r.pause(ctx); err != nil || r.seen.Lapsed {
@@ -237,13 +237,13 @@ func (r *run) ask(ctx context.Context) {
 		return
 	}
 	err := r.o.Effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
-		if r.late = since(held) > askIn; r.late {
+		if r.late = since(held) > requestDeadline; r.late {
 			return nil
 		}
 		r.askedAt = time.Now()
-		ctx, cancel := context.WithTimeout(ctx, sendIn)
+		ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
-		return r.o.Via.AskFailover(ctx, r.o.Ask.Addr, sentinelWord(r.o.Target, r.o.Password), r.o.Target.MasterName)
+		return r.o.Via.AskFailover(ctx, r.o.Ask.Addr, sentinelPassword(r.o.Target, r.o.Password), r.o.Target.MasterName)
 	})
 	switch {
 	case r.askedAt.IsZero():

@@ -122,7 +122,7 @@ func TestFrozenBetweenLooksLong(t *testing.T) {
 		}
 		time.Sleep(d)
 	}
-	out, err := r.carryOut(t.Context())
+	out, err := r.execute(t.Context())
 	if !errors.Is(err, ErrLapsed) || out.To.Node == "" {
 		t.Errorf("%+v, %v", out, err)
 	}

@@ -69,7 +69,7 @@ func TestClocks(t *testing.T) {
 	now := time.Now()
 	until := now.Add(2 * time.Second)
 	for wall, want := range map[time.Duration]time.Duration{0: 2 * time.Second, 15 * time.Second: -13 * time.Second, -time.Hour: 2 * time.Second} {
-		if got := left(until, now, now.Round(0).Add(wall)); got != want {
+		if got := remaining(until, now, now.Round(0).Add(wall)); got != want {
 			t.Errorf("%s later on the wall: %s are left, want %s", wall, got, want)
 		}
 	}
@@ -107,9 +107,9 @@ func TestHeldOnFirst(t *testing.T) {
 			return errors.New("the master is not asked")
 		}),
 	})
-	defer r.eyes.Close()
+	defer r.group.Close()
 	r.until = time.Now()
-	r.goOn(t.Context(), switchover.Step{Do: switchover.Wait}, switchover.Facts{Asked: true, Promoted: true, Sentinels: []switchover.Sentinel{{Member: at}}})
+	r.renewAndAnnounce(t.Context(), switchover.Step{Do: switchover.Wait}, switchover.Facts{Asked: true, Promoted: true, Sentinels: []switchover.Sentinel{{Member: at}}})
 	if !held || !asked.Load() {
 		t.Errorf("held on first: %v, and then asked for its vote: %v", held, asked.Load())
 	}

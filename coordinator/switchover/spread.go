@@ -9,19 +9,19 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
-// spread announces a promotion to the group, since writes stay paused until most sentinels know the
+// announce announces a promotion to the group, since writes stay paused until most sentinels know the
 // new master. It returns true if it acted and the caller should poll again immediately.
-func (r *run) spread(ctx context.Context, f switchover.Facts) bool {
+func (r *run) announce(ctx context.Context, f switchover.Facts) bool {
 	ctx, cancel := context.WithTimeout(ctx, announce.LookIn) // do not announce stale state
 	defer cancel()
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
-	w := r.eyes.Decide(ctx, asked, f.Servers, f.Sentinels)
+	w := r.group.Decide(ctx, asked, f.Servers, f.Sentinels)
 	var err error
 	switch w.Do {
 	case switchover.Follow:
-		err = r.o.Effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return r.eyes.Repoint(ctx, w) })
+		err = r.o.Effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return r.group.Repoint(ctx, w) })
 	case switchover.Tell:
-		err = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.eyes.TellSentinels(ctx, asked, w) })
+		err = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.TellSentinels(ctx, asked, w) })
 	default:
 		return false
 	}
@@ -39,12 +39,12 @@ func (r *run) greet(ctx context.Context, master fleet.Addr, f switchover.Facts) 
 	if w.Do != switchover.Tell {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, greetIn)
+	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
 	defer cancel()
 	asked.Of = from
 	// On failure, the sentinel still detects the promotion.
-	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.eyes.TellSentinels(ctx, asked, w) })
+	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.TellSentinels(ctx, asked, w) })
 }
 
-// greetIn limits how long greet prolongs the pause.
-const greetIn = 100 * time.Millisecond
+// greetTimeout limits how long greet prolongs the pause.
+const greetTimeout = 100 * time.Millisecond

@@ -42,8 +42,8 @@ func (g *group) at(kind Kind, i *health.Instance) Trouble {
 	return Trouble{Kind: kind, Group: g.a.Name, Node: i.Node, Unit: "redfleet-" + strings.Replace(string(id), "-", "@", 1)}
 }
 
-// telling returns the running servers with current reports.
-func (g *group) telling() []*health.Instance {
+// reportingServers returns the running servers with current reports.
+func (g *group) reportingServers() []*health.Instance {
 	return slices.DeleteFunc(health.Live(g.now.Servers), func(i *health.Instance) bool { return !Heard(g.w, i.Node) })
 }
 
@@ -74,21 +74,21 @@ func (g *group) quorumLost() (out []Trouble) {
 		return nil
 	}
 	for n, i := range g.now.Sentinels {
-		if !g.a.Sentinels[n].OK && !g.coming(i) {
+		if !g.a.Sentinels[n].OK && !g.isJoining(i) {
 			out = append(out, g.at(QuorumLost, i))
 		}
 	}
 	return out
 }
 
-// coming reports whether i is being added and has not run yet.
-func (g *group) coming(i *health.Instance) bool {
+// isJoining reports whether i is being added and has not run yet.
+func (g *group) isJoining(i *health.Instance) bool {
 	return g.work.open && Heard(g.w, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
 }
 
 // storage returns persistence and memory troubles, which nothing else explains.
 func (g *group) storage() (out []Trouble) {
-	for _, i := range g.telling() {
+	for _, i := range g.reportingServers() {
 		switch r := i.Report.Redis; {
 		case r.AOFError || r.SaveError:
 			out = append(out, Trouble{Kind: PersistenceFailing, Group: g.a.Name, Node: i.Node})
@@ -100,7 +100,7 @@ func (g *group) storage() (out []Trouble) {
 }
 
 func (g *group) writesRefused() (out []Trouble) {
-	for _, i := range g.telling() {
+	for _, i := range g.reportingServers() {
 		r := i.Report.Redis
 		alone := r.GoodReplicas < r.MinReplicas
 		if g.masterOf(i) == i && (alone || r.NoClients || r.Barred != "") {
@@ -119,9 +119,9 @@ func (g *group) members() (out []Trouble) {
 		case slices.Contains(g.work.away, i.Node), slices.Contains(out, gone):
 		case !Heard(g.w, i.Node):
 			out = append(out, gone)
-		case slices.Contains(g.work.restarted, i.Node), g.coming(i):
+		case slices.Contains(g.work.restarted, i.Node), g.isJoining(i):
 		default:
-			if kind := g.ailment(i); kind != "" {
+			if kind := g.troubleOf(i); kind != "" {
 				out = append(out, g.at(kind, i))
 			}
 		}
@@ -129,7 +129,7 @@ func (g *group) members() (out []Trouble) {
 	return out
 }
 
-func (g *group) ailment(i *health.Instance) Kind {
+func (g *group) troubleOf(i *health.Instance) Kind {
 	if n := slices.Index(g.now.Sentinels, i); n >= 0 {
 		if !i.Up || !g.a.Sentinels[n].OK && !g.work.busy {
 			return SentinelDown
@@ -138,7 +138,7 @@ func (g *group) ailment(i *health.Instance) Kind {
 	}
 	master := g.masterOf(i)
 	switch {
-	case loads(i):
+	case isLoading(i):
 		return ""
 	case !i.Up:
 		return ServerDown
@@ -152,8 +152,8 @@ func (g *group) ailment(i *health.Instance) Kind {
 	return ""
 }
 
-// loads reports whether i is loading data, which a restart would only repeat.
-func loads(i *health.Instance) bool {
+// isLoading reports whether i is loading data, which a restart would only repeat.
+func isLoading(i *health.Instance) bool {
 	return i.Report != nil && i.Report.Redis != nil && i.Report.Redis.Loading
 }
 
@@ -165,7 +165,7 @@ func (g *group) openSlots() []Trouble {
 }
 
 func (g *group) drift() (out []Trouble) {
-	for _, i := range g.telling() {
+	for _, i := range g.reportingServers() {
 		if len(i.Report.Redis.Drift) > 0 && !g.work.open {
 			out = append(out, Trouble{Kind: Drift, Group: g.a.Name, Node: i.Node})
 		}
@@ -173,14 +173,14 @@ func (g *group) drift() (out []Trouble) {
 	return out
 }
 
-// unsettled reports whether the group is expected to be degraded.
-func (g *group) unsettled() bool {
-	return g.work.open || len(g.work.away) > 0 || slices.ContainsFunc(g.now.Servers, loads)
+// expectedDegraded reports whether the group is expected to be degraded.
+func (g *group) expectedDegraded() bool {
+	return g.work.open || len(g.work.away) > 0 || slices.ContainsFunc(g.now.Servers, isLoading)
 }
 
-// together returns a trouble per node with half of a cluster's masters.
-func (g *group) together() (out []Trouble) {
-	if g.unsettled() || !g.fails(cluster.CheckMasters) {
+// colocatedMasters returns a trouble per node with half of a cluster's masters.
+func (g *group) colocatedMasters() (out []Trouble) {
+	if g.expectedDegraded() || !g.fails(cluster.CheckMasters) {
 		return nil
 	}
 	for _, node := range cluster.Crowded(g.now) {
@@ -190,7 +190,7 @@ func (g *group) together() (out []Trouble) {
 }
 
 func (g *group) otherChecks() []Trouble {
-	if g.unsettled() {
+	if g.expectedDegraded() {
 		return nil
 	}
 	return g.whole(CheckFails)

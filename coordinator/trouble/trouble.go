@@ -101,7 +101,7 @@ func ofGroup(w fleet.World, parts fleet.Parts, a fleet.Assessment, open []fleet.
 	}
 	out := append(g.storage(), first(g.writesRefused, g.members)...)
 	if len(out) == 0 {
-		out = first(g.openSlots, g.drift, g.together, g.otherChecks)
+		out = first(g.openSlots, g.drift, g.colocatedMasters, g.otherChecks)
 	}
 	return append(out, g.proxies()...)
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// patience is how long one phase of an operation excuses an out-of-sync replica. Most operations
+// phaseGrace is how long one phase of an operation excuses an out-of-sync replica. Most operations
 // have no deadline, and a stuck one must not hide its cause.
-const patience = time.Hour
+const phaseGrace = time.Hour
 
 // work is the disruption expected from a group's operations.
 type work struct {
@@ -33,12 +33,12 @@ func workIn(w fleet.World, name string, open []fleet.Request) (out work) {
 			out.open = true
 			// A stuck rollout halts, which is reported. A paused one would hide a dead server
 			// indefinitely.
-			if turn := rolling(w, name, r); turn != nil && (r.Paused == "" || w.Now.Sub(turn.Since) < patience) {
+			if turn := rolling(w, name, r); turn != nil && (r.Paused == "" || w.Now.Sub(turn.Since) < phaseGrace) {
 				out.busy, out.restarted = out.busy || goes, append(out.restarted, turn.Awaited...)
 			}
 			continue
 		}
-		inTime := r.Phase == fleet.RequestMoving || w.Now.Sub(cmp.Or(r.Since, r.At)) < patience
+		inTime := r.Phase == fleet.RequestMoving || w.Now.Sub(cmp.Or(r.Since, r.At)) < phaseGrace
 		out.open, out.busy = out.open || inTime || !goes, out.busy || inTime && goes
 		if inTime && (r.Kind == fleet.RequestUndrain || r.Kind == fleet.RequestReplace) {
 			out.away = append(out.away, r.Node)

@@ -69,7 +69,7 @@ func TargetOf(w fleet.World, name, group string, kind Kind) (Target, bool) {
 				continue
 			}
 			t := Target{Fleet: name, Group: group, Kind: kind, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
-				DownAfter: quickest(w, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels}
+				DownAfter: shortestDownAfter(w, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels}
 			if w.Spec != nil {
 				spec, _ := w.Spec.Spec.Group(group)
 				t.Durability = string(spec.Durability)

@@ -83,10 +83,10 @@ func Judge(t Target, f Facts, force []string) Judgement {
 		refuse(ReasonHold, "down_after is %s; below %s, writes cannot be paused long enough for Sentinel to fail over (hazard S13)",
 			t.DownAfter, switchover.ShortestDownAfter)
 	}
-	agreeing := largest(f.Sentinels)
+	agreeing := largestAgreeing(f.Sentinels)
 	if len(agreeing) < t.Majority() {
 		refuse(ReasonMajority, "%d of %d sentinels respond and agree on a healthy master, but %d are needed: %s",
-			len(agreeing), len(t.Sentinels), t.Majority(), views(f.Sentinels))
+			len(agreeing), len(t.Sentinels), t.Majority(), describeViews(f.Sentinels))
 		return j
 	}
 	if tilted := inTilt(agreeing); len(tilted) > 0 {
@@ -129,8 +129,8 @@ func InTheWay(kind Kind, group string, open []fleet.Request) (out []fleet.Reques
 	return out
 }
 
-// largest returns the largest set of sentinels that report the same healthy master.
-func largest(all []switchover.Sentinel) (best []switchover.Sentinel) {
+// largestAgreeing returns the largest set of sentinels that report the same healthy master.
+func largestAgreeing(all []switchover.Sentinel) (best []switchover.Sentinel) {
 	byMaster := map[fleet.Addr][]switchover.Sentinel{}
 	for _, s := range all {
 		if s.Error != "" || s.Report.Master == (fleet.Addr{}) || s.Report.MasterFlags != "master" {
@@ -145,7 +145,7 @@ func largest(all []switchover.Sentinel) (best []switchover.Sentinel) {
 	return best
 }
 
-func views(all []switchover.Sentinel) string {
+func describeViews(all []switchover.Sentinel) string {
 	var out []string
 	for _, s := range all {
 		switch {

@@ -6,9 +6,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// quickest returns the shortest current or pending down-after among the group's sentinels. Writes
+// shortestDownAfter returns the shortest current or pending down-after among the group's sentinels. Writes
 // must not be paused long enough for any sentinel to consider the master down.
-func quickest(w fleet.World, g fleet.InstanceGoal) fleet.Duration {
+func shortestDownAfter(w fleet.World, g fleet.InstanceGoal) fleet.Duration {
 	least := g.Monitor.DownAfter
 	for _, m := range g.Sentinels {
 		report := w.Reports[m.Node].Report

@@ -100,14 +100,14 @@ func (r Report) Fill(h history.History, checked history.Result) Report {
 // Summary returns the report as human-readable lines.
 func (r Report) Summary() []string {
 	if !r.Done {
-		return []string{fmt.Sprintf("nothing was changed; the master is on %s", orNobody(r.MasterAfter))}
+		return []string{fmt.Sprintf("nothing was changed; the master is on %s", orNone(r.MasterAfter))}
 	}
 	lost := fmt.Sprintf("%d acknowledged writes were lost, of which %d had reached every replica", r.Lost, r.LostWaited)
 	if !r.Looked {
 		lost = "the servers' data could not be compared, so the number of lost writes is unknown"
 	}
 	out := []string{
-		fmt.Sprintf("the master was on %s and is now on %s", r.MasterBefore, orNobody(r.MasterAfter)),
+		fmt.Sprintf("the master was on %s and is now on %s", r.MasterBefore, orNone(r.MasterAfter)),
 		fmt.Sprintf("no writes were acknowledged for %d ms (at most %d ms before the drill); %d writes failed", r.GapMS, r.CalmGapMS, r.Failed),
 		lost,
 	}
@@ -120,7 +120,7 @@ func (r Report) Summary() []string {
 	return append(out, "the group did not become healthy before the timeout: "+r.Why)
 }
 
-func orNobody(node string) string {
+func orNone(node string) string {
 	if node == "" {
 		return "an unknown node (no sentinel majority)"
 	}

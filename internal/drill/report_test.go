@@ -70,7 +70,7 @@ func TestViews(t *testing.T) {
 	t.Parallel()
 	all := sound().Sentinels[:2]
 	all[1] = switchover.Sentinel{Member: all[1].Member, Error: "refused"}
-	if text := views(all); text != "n1 reports master "+addr(1).String()+" (master); n2 is not responding (refused)" {
+	if text := describeViews(all); text != "n1 reports master "+addr(1).String()+" (master); n2 is not responding (refused)" {
 		t.Error(text)
 	}
 }

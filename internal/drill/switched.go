@@ -24,7 +24,7 @@ func (s Switched) Summary() []string {
 	if s.MasterAfter == s.MasterBefore {
 		return []string{fmt.Sprintf("the master is still on %s; writes were paused for %d ms", s.MasterBefore, s.HeldMS)}
 	}
-	out := append([]string{fmt.Sprintf("the master was on %s and is now on %s; writes were paused for %d ms", s.MasterBefore, orNobody(s.MasterAfter), s.HeldMS)}, s.Warnings...)
+	out := append([]string{fmt.Sprintf("the master was on %s and is now on %s; writes were paused for %d ms", s.MasterBefore, orNone(s.MasterAfter), s.HeldMS)}, s.Warnings...)
 	if s.Whole {
 		return append(out, fmt.Sprintf("the group was healthy again after %d ms", s.WholeMS))
 	}

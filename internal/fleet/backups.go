@@ -43,8 +43,8 @@ type BackupStatus struct {
 	Now time.Time `json:"-"`
 }
 
-// leastGrace allows for taking and verifying a backup, even across a change of leader.
-const leastGrace = 10 * time.Minute
+// minGrace allows for taking and verifying a backup, even across a change of leader.
+const minGrace = 10 * time.Minute
 
 // Status computes the backup status from the group record, ignoring data about other stores. It
 // returns nil if no store is configured.
@@ -67,6 +67,6 @@ func (b BackupSpec) Status(rec Group, now time.Time) *BackupStatus {
 		from = counts.At
 	}
 	gap, _ := b.ProofGap()
-	s.Late = s.Every > 0 && rec.Phase == PhaseServing && now.Sub(from) > b.Interval()+gap+max(b.Interval()/2, leastGrace)
+	s.Late = s.Every > 0 && rec.Phase == PhaseServing && now.Sub(from) > b.Interval()+gap+max(b.Interval()/2, minGrace)
 	return s
 }

@@ -41,8 +41,8 @@ type NodeExcerpt struct {
 	Signs bool `json:"signs,omitempty"`
 }
 
-// doneInExcerpt is the number of completed operations in an excerpt.
-const doneInExcerpt = 5
+// keepDoneOperations is the number of completed operations in an excerpt.
+const keepDoneOperations = 5
 
 // Groups returns the sorted names of all groups in the spec or the group records.
 func (p Parts) Groups() []string {
@@ -129,7 +129,7 @@ func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt)
 	return n
 }
 
-func those[T any](all []T, want func(*T) bool) (out []T) {
+func filter[T any](all []T, want func(*T) bool) (out []T) {
 	for i := range all {
 		if want(&all[i]) {
 			out = append(out, all[i])
@@ -146,7 +146,7 @@ func requestsOf(w World, group string) (out []Request) {
 		}
 	}
 	slices.SortFunc(out, func(a, b Request) int { return strings.Compare(a.ID, b.ID) })
-	old := len(those(out, func(r *Request) bool { return r.Phase == RequestDone })) - doneInExcerpt
+	old := len(filter(out, func(r *Request) bool { return r.Phase == RequestDone })) - keepDoneOperations
 	return slices.DeleteFunc(out, func(r Request) bool {
 		if r.Phase == RequestDone {
 			old--

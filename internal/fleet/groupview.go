@@ -26,8 +26,8 @@ func (c Control) visibleUpTo(epoch uint64) Control {
 // visibleTo returns a node's goal with only the given group's instances and purges.
 func (g Goal) visibleTo(group string) Goal {
 	return Goal{Format: g.Format, FleetID: g.FleetID, Node: g.Node, Epoch: g.Epoch, Drained: g.Drained,
-		Instances: those(g.Instances, func(i *InstanceGoal) bool { return i.Group == group }),
-		Purge:     those(g.Purge, func(p *Purge) bool { return p.Group == group })}
+		Instances: filter(g.Instances, func(i *InstanceGoal) bool { return i.Group == group }),
+		Purge:     filter(g.Purge, func(p *Purge) bool { return p.Group == group })}
 }
 
 // visibleTo returns the facts about a node, and only those of its instances that the group runs or adopts.
@@ -36,8 +36,8 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, DeletedBinary: r.DeletedBinary,
-		Instances: those(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
-		Foreign: those(r.Foreign, func(f *Foreign) bool {
+		Instances: filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
+		Foreign: filter(r.Foreign, func(f *Foreign) bool {
 			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == f.Unit })
 		})}
 }
@@ -111,5 +111,5 @@ func actionOf(what string, hidden []string) string {
 func (a Audit) visibleTo(group string) Audit {
 	return Audit{ID: a.ID, At: a.At, Who: a.Who, From: a.From, Via: a.Via, Witness: a.Witness, Verb: a.Verb,
 		Args: []string{}, Groups: []string{group}, Operations: []string{},
-		Changes: those(a.Changes, func(line *string) bool { return strings.HasPrefix(*line, group+": ") })}
+		Changes: filter(a.Changes, func(line *string) bool { return strings.HasPrefix(*line, group+": ") })}
 }

@@ -117,9 +117,9 @@ func Host(text string) string {
 // Length and last character are checked apart, so that matching needs no backtracking.
 var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
 
-const longestLabel = 63
+const maxLabelLength = 63
 
 // ValidName reports whether s can name a fleet, a group or a node.
 func ValidName(s string) bool {
-	return len(s) <= longestLabel && namePattern.MatchString(s) && s[len(s)-1] != '-'
+	return len(s) <= maxLabelLength && namePattern.MatchString(s) && s[len(s)-1] != '-'
 }

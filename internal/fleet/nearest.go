@@ -2,8 +2,8 @@ package fleet
 
 import "strings"
 
-// longestSuggested limits the words that are compared by edit distance, which takes quadratic time. Names have at most 63 letters.
-const longestSuggested = 64
+// maxSuggestedLength limits the words that are compared by edit distance, which takes quadratic time. Names have at most 63 letters.
+const maxSuggestedLength = 64
 
 // Nearest returns the known word that word most likely misspells, ignoring case and treating "_" as
 // "-". It allows one edit per three letters, and falls back to a unique prefix match. Ties go to
@@ -12,7 +12,7 @@ func Nearest(word string, known []string) (string, bool) {
 	w := foldName(word)
 	best, bestDistance := "", len(w)/3+1
 	for _, k := range known {
-		if len(w) > longestSuggested || max(len(w)-len(k), len(k)-len(w)) >= bestDistance {
+		if len(w) > maxSuggestedLength || max(len(w)-len(k), len(k)-len(w)) >= bestDistance {
 			continue
 		}
 		if d := editDistance(w, foldName(k)); d < bestDistance {

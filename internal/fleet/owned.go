@@ -14,30 +14,30 @@ type ownedDirective struct {
 const notOffered = "not supported: "
 
 const (
-	insteadPort      = "set port in the [[group]] instead"
-	insteadAddress   = "set address and bind in the node's agent.toml instead"
-	insteadPassword  = "set password in the [[group]] instead, which applies to every node"
-	insteadRole      = "the sentinels choose the master; use prefer in the [[group]] to select the first one"
-	insteadAnnounce  = "set announce in [group.sentinel] and address in the node's agent.toml instead"
-	insteadDataDir   = "set data_dir in the node's agent.toml instead"
-	insteadDataNames = "it cannot be changed, because redfleet expects the engine's default file names"
-	insteadProtected = "it is always on, and does not affect clients that have the group password"
-	insteadProcess   = "it cannot be changed, because redfleet starts and supervises the process"
-	insteadACL       = notOffered + "redfleet manages the users, so that no node is locked out"
-	insteadUsers     = notOffered + "redfleet manages the users; define each one in a [[group.user]] table instead"
-	insteadCluster   = "set topology = \"cluster\" in the [[group]] instead"
-	insteadTimeout   = "set node_timeout in [group.cluster] instead"
-	insteadEndpoint  = "set announce in [group.cluster], and address or announce_hostname in the node's agent.toml instead"
-	insteadSeats     = "it cannot be changed, because each replica must stay in its assigned shard"
-	insteadNoHeir    = notOffered + "every cluster replica must be eligible for promotion"
-	insteadTLS       = "set tls and tls_port in the [[group]] instead"
-	insteadSocket    = notOffered + "agent.toml has no socket setting; clients connect to the node's address or bind addresses"
-	insteadLog       = "to log to a file, set instance_log = \"file\" in the node's agent.toml instead"
-	insteadInclude   = notOffered + "an included file would bypass validation; put the directives in [group.config]"
-	insteadRename    = notOffered + "redfleet, its checks and Sentinel call commands by their standard names"
-	insteadAnnounced = notOffered + "clients discover replicas through the sentinels, and would not find this one"
-	insteadReplica   = "it cannot be changed: replicas are read-only, and a new one is not promoted until it is in sync"
-	insteadSentinel  = "set the keys of [group.sentinel] instead"
+	insteadPort       = "set port in the [[group]] instead"
+	insteadAddress    = "set address and bind in the node's agent.toml instead"
+	insteadPassword   = "set password in the [[group]] instead, which applies to every node"
+	insteadRole       = "the sentinels choose the master; use prefer in the [[group]] to select the first one"
+	insteadAnnounce   = "set announce in [group.sentinel] and address in the node's agent.toml instead"
+	insteadDataDir    = "set data_dir in the node's agent.toml instead"
+	insteadDataNames  = "it cannot be changed, because redfleet expects the engine's default file names"
+	insteadProtected  = "it is always on, and does not affect clients that have the group password"
+	insteadProcess    = "it cannot be changed, because redfleet starts and supervises the process"
+	insteadACL        = notOffered + "redfleet manages the users, so that no node is locked out"
+	insteadUsers      = notOffered + "redfleet manages the users; define each one in a [[group.user]] table instead"
+	insteadCluster    = "set topology = \"cluster\" in the [[group]] instead"
+	insteadTimeout    = "set node_timeout in [group.cluster] instead"
+	insteadEndpoint   = "set announce in [group.cluster], and address or announce_hostname in the node's agent.toml instead"
+	insteadLayout     = "it cannot be changed, because each replica must stay in its assigned shard"
+	insteadNoFailover = notOffered + "every cluster replica must be eligible for promotion"
+	insteadTLS        = "set tls and tls_port in the [[group]] instead"
+	insteadSocket     = notOffered + "agent.toml has no socket setting; clients connect to the node's address or bind addresses"
+	insteadLog        = "to log to a file, set instance_log = \"file\" in the node's agent.toml instead"
+	insteadInclude    = notOffered + "an included file would bypass validation; put the directives in [group.config]"
+	insteadRename     = notOffered + "redfleet, its checks and Sentinel call commands by their standard names"
+	insteadAnnounced  = notOffered + "clients discover replicas through the sentinels, and would not find this one"
+	insteadReplica    = "it cannot be changed: replicas are read-only, and a new one is not promoted until it is in sync"
+	insteadSentinel   = "set the keys of [group.sentinel] instead"
 )
 
 // ownedDirectives returns the directives that [group.config] may not set, with all aliases in Redis
@@ -86,9 +86,9 @@ func ownedDirectives() []ownedDirective {
 		{"cluster-port", insteadPort},
 		{"cluster-announce*", insteadEndpoint},
 		{"cluster-preferred-endpoint-type", insteadEndpoint},
-		{"cluster-allow-replica-migration", insteadSeats},
-		{"cluster-replica-no-failover", insteadNoHeir},
-		{"cluster-slave-no-failover", insteadNoHeir},
+		{"cluster-allow-replica-migration", insteadLayout},
+		{"cluster-replica-no-failover", insteadNoFailover},
+		{"cluster-slave-no-failover", insteadNoFailover},
 		{"tls-*", insteadTLS},
 	}
 }

@@ -49,5 +49,5 @@ func (p Parts) newestGoal(group string) (newest *InstanceGoal) {
 // arrivedVoters returns Voters without the joining sentinels, which could otherwise deny the others
 // a majority.
 func (g *InstanceGoal) arrivedVoters() []Member {
-	return those(g.Voters(), func(m *Member) bool { return g.Joining == nil || !slices.Contains(g.Joining.Sentinels, m.Node) })
+	return filter(g.Voters(), func(m *Member) bool { return g.Joining == nil || !slices.Contains(g.Joining.Sentinels, m.Node) })
 }

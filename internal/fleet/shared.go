@@ -35,7 +35,7 @@ func (s *Shared) Watching() []Member {
 	if s == nil {
 		return nil
 	}
-	return those(s.Sentinels, func(m *Member) bool { return !slices.Contains(s.Left, m.Node) })
+	return filter(s.Sentinels, func(m *Member) bool { return !slices.Contains(s.Left, m.Node) })
 }
 
 // Voters returns the sentinels that vote on a failover, including shared ones that still monitor
@@ -44,7 +44,7 @@ func (g *InstanceGoal) Voters() []Member {
 	if g.Shared == nil {
 		return g.Sentinels
 	}
-	return append(those(g.Sentinels, func(m *Member) bool { return !g.Shared.Awaits(m.Node) }), g.Shared.Watching()...)
+	return append(filter(g.Sentinels, func(m *Member) bool { return !g.Shared.Awaits(m.Node) }), g.Shared.Watching()...)
 }
 
 // Beside returns the shared sentinel on the same node as sentinel g.

@@ -38,7 +38,7 @@ func (v *validator) users(path string, g GroupSpec) {
 		switch {
 		case u.Name == "":
 			v.errorf(at+".name", "the user has no name; set one, as in name = \"shop\"")
-		case len(u.Name) > longestLabel || !userName.MatchString(u.Name):
+		case len(u.Name) > maxLabelLength || !userName.MatchString(u.Name):
 			v.errorf(at+".name", "%q is not a valid user name; use 1 to 63 letters, digits, dots, hyphens and underscores, starting "+
 				"with a letter or digit", u.Name)
 		case strings.EqualFold(u.Name, "default"):

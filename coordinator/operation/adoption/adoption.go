@@ -15,7 +15,7 @@ import (
 // Kind returns the adoption operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestAdopt, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Gate: notAsShown, Next: next,
+		Name: fleet.RequestAdopt, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Gate: differsFromShown, Next: next,
 		Words: func(r fleet.Request) string { return "adoption of group " + group(r) },
 	}
 }
@@ -29,8 +29,8 @@ func Made(id, by string, now time.Time, group string) fleet.Request {
 
 func group(r fleet.Request) string { return strings.Join(r.Groups, ", ") }
 
-// notAsShown describes how the group differs from what the operator confirmed, if at all.
-func notAsShown(w fleet.World, r fleet.Request) string {
+// differsFromShown describes how the group differs from what the operator confirmed, if at all.
+func differsFromShown(w fleet.World, r fleet.Request) string {
 	name := group(r)
 	marks, marked := w.Spec.Adopt[name]
 	if _, recorded := w.Groups[name]; recorded || !marked {

@@ -70,7 +70,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 		return operation.Wait(r, fmt.Sprintf("point clients at the sentinels on port %d, then run redfleet adopt %s --leave-shared", v.goal.Sentinels[0].Addr.Port, rec.Name))
 	}
 	if waits == "" {
-		waits = v.unsettled()
+		waits = v.whyUnsettled()
 	}
 	if waits != "" {
 		return operation.Wait(r, waits)
@@ -78,7 +78,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	shared := *rec.Adopted.Shared
 	switch {
 	case shared.Joining():
-		nodes := v.inTurn(shared.Joined)
+		nodes := v.orderedSharedNodes(shared.Joined)
 		node := nodes[len(nodes)-1]
 		shared.Joined = append(slices.Clone(shared.Joined), node)
 		return change(w, r, rec, &shared, "adding a dedicated sentinel on "+node+" alongside the shared ones")
@@ -87,7 +87,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	case r.Phase != Parting:
 		return operation.Advance(w, r, Parting, "")
 	case len(shared.Watching()) > 0:
-		node := v.inTurn(shared.Left)[0]
+		node := v.orderedSharedNodes(shared.Left)[0]
 		shared.Left = append(slices.Clone(shared.Left), node)
 		return change(w, r, rec, &shared, "detaching the shared sentinel on "+node)
 	}

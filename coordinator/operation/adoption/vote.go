@@ -60,10 +60,10 @@ func (v vote) report(node string) fleet.InstanceReport {
 
 func (v vote) sharedView(node string) *fleet.SentinelReport { return v.report(node).Shared }
 
-// out reports whether a voter can be skipped: no peer reaches it, and it is a stopped shared
+// canSkip reports whether a voter can be skipped: no peer reaches it, and it is a stopped shared
 // sentinel or on an offline node. The group's own sentinels on live nodes must be able to vote
 // before shared ones leave.
-func (v vote) out(one voter) bool {
+func (v vote) canSkip(one voter) bool {
 	if one.view != nil || !one.shared && v.w.Reports[one.Node].Alive {
 		return false
 	}
@@ -74,13 +74,13 @@ func reaches(view *fleet.SentinelReport, m fleet.Member) bool {
 	return slices.ContainsFunc(view.Peers, func(p fleet.SeenInstance) bool { return p.ID == m.ID && p.Reached && health.Reached(p.Flags) })
 }
 
-// unsettled returns why the voters cannot change yet, or "" if all agree on a healthy master and on
+// whyUnsettled returns why the voters cannot change yet, or "" if all agree on a healthy master and on
 // the voter list.
-func (v vote) unsettled() string {
-	present := slices.DeleteFunc(slices.Clone(v.voters), v.out)
+func (v vote) whyUnsettled() string {
+	present := slices.DeleteFunc(slices.Clone(v.voters), v.canSkip)
 	for _, one := range present {
 		if one.view == nil {
-			return "waiting for " + one.String() + because(v.report(one.Node).Reason, !one.shared)
+			return "waiting for " + one.String() + reasonSuffix(v.report(one.Node).Reason, !one.shared)
 		}
 	}
 	alive := slices.DeleteFunc(slices.Clone(v.goal.Sentinels), func(m fleet.Member) bool { return !v.w.Reports[m.Node].Alive })
@@ -93,22 +93,22 @@ func (v vote) unsettled() string {
 		}
 	}
 	for _, one := range present {
-		if waits := v.unsure(one, present); waits != "" {
+		if waits := v.unmetCondition(one, present); waits != "" {
 			return "waiting for " + one.String() + " " + waits
 		}
 	}
 	return ""
 }
 
-func because(reason string, told bool) string {
+func reasonSuffix(reason string, told bool) string {
 	if reason == "" || !told {
 		return ""
 	}
 	return ": " + reason
 }
 
-// unsure returns the condition that a voter has yet to meet, or "".
-func (v vote) unsure(one voter, present []voter) string {
+// unmetCondition returns the condition that a voter has yet to meet, or "".
+func (v vote) unmetCondition(one voter, present []voter) string {
 	view := one.view
 	switch {
 	case view.Tilt:
@@ -133,10 +133,10 @@ func (v vote) unsure(one voter, present []voter) string {
 	return ""
 }
 
-// inTurn returns the shared sentinels' nodes, except those in but, in leaving order; the group's
+// orderedSharedNodes returns the shared sentinels' nodes, except those in but, in leaving order; the group's
 // own join in reverse. Unreachable nodes come first, since they count but cannot vote. The master's
 // node is next, so that it never has two of four votes.
-func (v vote) inTurn(but []string) (nodes []string) {
+func (v vote) orderedSharedNodes(but []string) (nodes []string) {
 	i := slices.IndexFunc(v.voters, func(one voter) bool { return one.view != nil })
 	var gone, masters []string
 	for _, m := range v.goal.Shared.Sentinels {

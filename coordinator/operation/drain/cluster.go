@@ -41,8 +41,8 @@ func (g group) shardLost() string {
 	return ""
 }
 
-// leads reports whether the node has a master of the group.
-func (g group) leads() bool {
+// hasMaster reports whether the node has a master of the group.
+func (g group) hasMaster() bool {
 	if g.isCluster() {
 		return slices.ContainsFunc(g.shards(), func(s health.Shard) bool { return s.Master.Node == g.node })
 	}
@@ -51,8 +51,8 @@ func (g group) leads() bool {
 
 func (g group) isCluster() bool { return len(g.cluster.Shards) > 0 }
 
-// shardAway describes a replica on the node that is not in sync yet, if any.
-func (g group) shardAway() string {
+// replicaOutOfSync describes a replica on the node that is not in sync yet, if any.
+func (g group) replicaOutOfSync() string {
 	for _, s := range g.shards() {
 		for _, i := range s.Servers {
 			if i.Node == g.node && i != s.Master && !cluster.InStep(s, i) {

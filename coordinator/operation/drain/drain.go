@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// movesAtOnce limits a drain's concurrent switchovers, each of which pauses writes.
-	movesAtOnce = 5
-	// moveAgain is the delay between a group's switchovers, which lets reports catch up.
-	moveAgain = 5 * time.Second
+	// maxConcurrentSwitchovers limits a drain's concurrent switchovers, each of which pauses writes.
+	maxConcurrentSwitchovers = 5
+	// switchoverDelay is the delay between a group's switchovers, which lets reports catch up.
+	switchoverDelay = 5 * time.Second
 )
 
 // Kinds returns the drain and undrain operations.
@@ -44,7 +44,7 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	groups := groupsOn(w, r.Node, r.Skip)
 	if r.Phase == fleet.RequestMade {
 		if refused := Refusals(w, r.Node, r.Skip); len(refused) > 0 {
-			return operation.Finish(w, r, true, told(refused)+"; nothing was changed")
+			return operation.Finish(w, r, true, listGroups(refused)+"; nothing was changed")
 		}
 		return begin(w, r, groups, fleet.RequestUndrain, r.Node+" is drained")
 	}
@@ -55,7 +55,7 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	var waits []string
 	var due *group
 	for i, g := range groups {
-		why, move := g.pending(moves)
+		why, move := g.whyPending(moves)
 		if why != "" {
 			waits = append(waits, g.name+": "+why)
 		}
@@ -67,13 +67,13 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	case len(waits) == 0:
 		return operation.Finish(w, r, false, outcome(r, groups, moves))
 	case overdue(w, r):
-		return fail(w, r, Result{Late: true}, fmt.Sprintf("after %s, %s is still not safe to shut down: %s; %s", r.Within, r.Node, told(waits), stays(r)))
-	case due != nil && len(slices.DeleteFunc(moves, done)) < movesAtOnce:
+		return fail(w, r, Result{Late: true}, fmt.Sprintf("after %s, %s is still not safe to shut down: %s; %s", r.Within, r.Node, listGroups(waits), stays(r)))
+	case due != nil && len(slices.DeleteFunc(moves, done)) < maxConcurrentSwitchovers:
 		ask := failover.For(w, r, o.ID(), due.name, r.Node, failover.Soft()...)
 		ask.Within = failover.Briefly
 		return operation.Step{Requests: []fleet.Request{r, ask}}, true // include r, so that a concurrent pause fails the write
 	}
-	return operation.Wait(r, told(waits))
+	return operation.Wait(r, listGroups(waits))
 }
 
 // begin starts r and cancels running operations of the opposite kind on the node.
@@ -108,36 +108,36 @@ func done(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
 func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
 	var moved, alone []string
 	for _, g := range groups {
-		if last := lastMove(moves, g.name); last != nil && g.isCluster() {
+		if last := lastSwitchover(moves, g.name); last != nil && g.isCluster() {
 			moved = append(moved, "shards of "+g.name)
 		} else if last != nil {
 			moved = append(moved, g.name+" to "+g.a.Master.Node)
 		}
-		if g.a.Quorum != nil && g.heirs() == 0 {
+		if g.a.Quorum != nil && g.promotableCount() == 0 {
 			alone = append(alone, g.name)
 		}
 	}
 	text := r.Node + " is safe to shut down"
 	if len(moved) > 0 {
-		text += "; masters moved: " + some(moved, ", ")
+		text += "; masters moved: " + abbreviate(moved, ", ")
 	}
 	if len(alone) > 0 {
-		text += "; groups that cannot fail over until it returns: " + some(alone, ", ")
+		text += "; groups that cannot fail over until it returns: " + abbreviate(alone, ", ")
 	}
 	if len(r.Skip) > 0 {
-		text += "; skipped: " + some(r.Skip, ", ")
+		text += "; skipped: " + abbreviate(r.Skip, ", ")
 	}
 	return text
 }
 
-// mostTold limits the groups listed in a message.
-const mostTold = 5
+// maxListed limits the groups listed in a message.
+const maxListed = 5
 
-func told(reasons []string) string { return some(reasons, "; ") }
+func listGroups(reasons []string) string { return abbreviate(reasons, "; ") }
 
-func some(list []string, between string) string {
-	if len(list) > mostTold {
-		return fmt.Sprintf("%s%sand %d more", strings.Join(list[:mostTold], between), between, len(list)-mostTold)
+func abbreviate(list []string, between string) string {
+	if len(list) > maxListed {
+		return fmt.Sprintf("%s%sand %d more", strings.Join(list[:maxListed], between), between, len(list)-maxListed)
 	}
 	return strings.Join(list, between)
 }

@@ -52,37 +52,37 @@ func names(groups []group) (out []string) {
 	return out
 }
 
-// here returns the node's instance in list, or nil.
-func (g group) here(list []failover.Instance) *failover.Instance {
+// instanceOnNode returns the node's instance in list, or nil.
+func (g group) instanceOnNode(list []failover.Instance) *failover.Instance {
 	if i := slices.IndexFunc(list, func(in failover.Instance) bool { return in.Node == g.node }); i >= 0 {
 		return &list[i]
 	}
 	return nil
 }
 
-// pending returns why the node cannot go down yet, and whether to request a switchover now.
-func (g group) pending(moves []fleet.Request) (why string, move bool) {
-	last := lastMove(moves, g.name)
+// whyPending returns why the node cannot go down yet, and whether to request a switchover now.
+func (g group) whyPending(moves []fleet.Request) (why string, move bool) {
+	last := lastSwitchover(moves, g.name)
 	if last != nil && !done(*last) {
 		return "switchover in progress", false
 	}
 	if why := g.objection(); why != "" {
 		return why, false
 	}
-	if other := g.atWork(); other != "" {
+	if other := g.disruptingOperation(); other != "" {
 		return "waiting for operation " + other, false
 	}
-	if !g.leads() {
-		return g.unsettled(), false
+	if !g.hasMaster() {
+		return g.whyPromotable(), false
 	}
 	why = "the master is still on " + g.node
 	if last != nil && last.Refused {
 		why += " (" + last.Outcome + ")"
 	}
-	return why, last == nil || g.w.Now.Sub(last.Since) >= moveAgain
+	return why, last == nil || g.w.Now.Sub(last.Since) >= switchoverDelay
 }
 
-func lastMove(moves []fleet.Request, group string) (last *fleet.Request) {
+func lastSwitchover(moves []fleet.Request, group string) (last *fleet.Request) {
 	for i := range moves {
 		if slices.Contains(moves[i].Groups, group) {
 			last = &moves[i]
@@ -91,8 +91,8 @@ func lastMove(moves []fleet.Request, group string) (last *fleet.Request) {
 	return last
 }
 
-// atWork returns the ID of an operation that may have an instance down, or "".
-func (g group) atWork() string {
+// disruptingOperation returns the ID of an operation that may have an instance down, or "".
+func (g group) disruptingOperation() string {
 	for _, r := range operation.Open(g.w) {
 		if operation.Begun(r) && !r.Halted && slices.Contains(r.Groups, g.name) && g.disturbedBy(r) {
 			return r.ID
@@ -124,13 +124,13 @@ func (g group) disturbedBy(r fleet.Request) bool {
 	})
 }
 
-// unsettled returns a reason to wait if the node could still be promoted or a failover is
+// whyPromotable returns a reason to wait if the node could still be promoted or a failover is
 // incomplete.
-func (g group) unsettled() string {
+func (g group) whyPromotable() string {
 	if g.isCluster() {
 		return ""
 	}
-	server := g.here(g.servers)
+	server := g.instanceOnNode(g.servers)
 	if server != nil && server.Redis != nil && server.Redis.ReplicaPriority != 0 {
 		return "waiting for the replica on " + g.node + " to become ineligible for promotion"
 	}

@@ -43,10 +43,10 @@ func (g group) objection() string {
 	if why := cmp.Or(g.quorumLost(), g.copiesLost()); why != "" {
 		return why + g.alsoDrained()
 	}
-	if why := g.noReturn(); why != "" && g.leads() {
+	if why := g.noReturn(); why != "" && g.hasMaster() {
 		return why
 	}
-	if server := g.here(g.servers); server != nil {
+	if server := g.instanceOnNode(g.servers); server != nil {
 		return server.Fixed
 	}
 	return ""
@@ -71,7 +71,7 @@ func (g group) alsoDrained() string {
 }
 
 func (g group) quorumLost() string {
-	if g.here(g.sentinels) == nil {
+	if g.instanceOnNode(g.sentinels) == nil {
 		return ""
 	}
 	left := 0
@@ -87,7 +87,7 @@ func (g group) quorumLost() string {
 }
 
 func (g group) copiesLost() string {
-	server := g.here(g.servers)
+	server := g.instanceOnNode(g.servers)
 	if server == nil {
 		return ""
 	}
@@ -98,7 +98,7 @@ func (g group) copiesLost() string {
 			return "no copy of its data would be left"
 		case g.a.Quorum == nil:
 			return "the group has no sentinels, so no replica can replace the master on " + g.a.Master.Node
-		case g.heirs() == 0:
+		case g.promotableCount() == 0:
 			return "no remaining replica can be promoted yet"
 		case server.Goal.Monitor.DownAfter.Std() < switchover.ShortestDownAfter:
 			return fmt.Sprintf("a switchover could lose writes while down_after is below %s", switchover.ShortestDownAfter)
@@ -115,8 +115,8 @@ func tooFew(config fleet.Directives, replicas int) string {
 	return ""
 }
 
-// heirs counts the remaining promotable replicas.
-func (g group) heirs() int { return g.count(failover.Instance.Promotable) }
+// promotableCount counts the remaining promotable replicas.
+func (g group) promotableCount() int { return g.count(failover.Instance.Promotable) }
 
 func (g group) count(is func(failover.Instance, fleet.Assessment) bool) (n int) {
 	for _, s := range g.servers {

@@ -17,7 +17,7 @@ func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	}
 	var waits []string
 	for _, g := range groups {
-		if why := g.away(); why != "" {
+		if why := g.whyNotRejoined(); why != "" {
 			waits = append(waits, g.name+": "+why)
 		}
 	}
@@ -25,17 +25,17 @@ func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	case len(waits) == 0:
 		return operation.Finish(w, r, false, r.Node+" is back in service")
 	case overdue(w, r):
-		return fail(w, r, Result{Late: true}, fmt.Sprintf("%s is no longer drained, but has not rejoined its groups after %s: %s", r.Node, r.Within, told(waits)))
+		return fail(w, r, Result{Late: true}, fmt.Sprintf("%s is no longer drained, but has not rejoined its groups after %s: %s", r.Node, r.Within, listGroups(waits)))
 	}
-	return operation.Wait(r, told(waits))
+	return operation.Wait(r, listGroups(waits))
 }
 
-// away returns why the node has not fully rejoined the group, or "".
-func (g group) away() string {
+// whyNotRejoined returns why the node has not fully rejoined the group, or "".
+func (g group) whyNotRejoined() string {
 	if g.isCluster() {
-		return g.shardAway()
+		return g.replicaOutOfSync()
 	}
-	server := g.here(g.servers)
+	server := g.instanceOnNode(g.servers)
 	switch {
 	case slices.ContainsFunc(g.a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == g.node && !s.OK }):
 		return "the sentinel on " + g.node + " is down or unreachable"

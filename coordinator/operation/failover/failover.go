@@ -13,18 +13,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// patience limits the wait to start. An operator does not expect a switchover to run much later.
-const patience = time.Minute
+// queueTimeout limits the wait to start. An operator does not expect a switchover to run much later.
+const queueTimeout = time.Minute
 
 // Kind returns the switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestSteering, fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: patience, Limit: patience, Own: yields,
-		Words: words,
+		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestSteering, fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: queueTimeout, Limit: queueTimeout, Own: switchoverForStoppingMaster,
+		Words: describe,
 	}
 }
 
-func words(r fleet.Request) string {
+func describe(r fleet.Request) string {
 	if r.To != "" {
 		return "switchover of " + group(r) + " to " + r.To
 	}
@@ -72,7 +72,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case r.Phase == fleet.RequestMade:
 		return begin(w, r)
 	}
-	return takenOver(w, r, o.Late || w.Missed(r))
+	return resumeInherited(w, r, o.Late || w.Missed(r))
 }
 
 const waitsForOther = "waiting for the switchover of another group"
@@ -83,9 +83,9 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, due
 }
 
-// takenOver resumes a switchover started by a previous leader. If the master has already moved, for
+// resumeInherited resumes a switchover started by a previous leader. If the master has already moved, for
 // any reason, the operation completes.
-func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
+func resumeInherited(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
 	switch {
 	case a.Master == nil && !late:
@@ -98,11 +98,11 @@ func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool)
 		return operation.Step{Move: &operation.Move{For: r, Group: group(r), From: r.Node}}, true
 	}
 	said := "the coordinator leader changed during the switchover, so the length of the write pause is unknown"
-	return found(w, r, a, said)
+	return finishAsFound(w, r, a, said)
 }
 
-// found completes a switchover whose master was not moved by this coordinator.
-func found(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (operation.Step, bool) {
+// finishAsFound completes a switchover whose master was not moved by this coordinator.
+func finishAsFound(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (operation.Step, bool) {
 	d := drill.Switched{Move: drill.Move{Group: group(r), MasterBefore: cmp.Or(r.Node, a.Master.Node), MasterAfter: a.Master.Node, At: r.At, Forced: append([]string{}, r.Force...)},
 		Whole: assess.Verified(a), Why: a.Reason, Warnings: []string{said}}
 	if w.Spec != nil {

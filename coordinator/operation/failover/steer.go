@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
-// steerIn is how long the sentinels may take to prefer a replica. They read its priority every 10 s.
-const steerIn = 30 * time.Second
+// steerTimeout is how long the sentinels may take to prefer a replica. They read its priority every 10 s.
+const steerTimeout = 30 * time.Second
 
 // steer prepares a switchover to a specific node. Package plan gives that node's server the
 // preferred priority from RequestSteering until the operation ends, so no cleanup is needed. The
@@ -20,7 +20,7 @@ const steerIn = 30 * time.Second
 func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
 	if a.Master != nil && (a.Master.Node == r.To || r.Node != "" && a.Master.Node != r.Node) {
-		return found(w, r, a, "this operation did not move it")
+		return finishAsFound(w, r, a, "this operation did not move it")
 	}
 	if why := CannotLead(w, group(r), r.To); why != "" {
 		return refuse(w, r, why)
@@ -29,9 +29,9 @@ func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, boo
 		r.Node = a.Master.Node
 		return operation.Advance(w, r, fleet.RequestSteering, "")
 	}
-	switch node := unconvinced(w, group(r), r.To); {
-	case node != "" && w.Now.Sub(r.Since) >= steerIn:
-		return refuse(w, r, fmt.Sprintf("after %s, the sentinel on %s still does not prefer %s", steerIn, node, r.To))
+	switch node := dissentingSentinel(w, group(r), r.To); {
+	case node != "" && w.Now.Sub(r.Since) >= steerTimeout:
+		return refuse(w, r, fmt.Sprintf("after %s, the sentinel on %s still does not prefer %s", steerTimeout, node, r.To))
 	case node != "":
 		return operation.Wait(r, "waiting up to 10 s for the sentinels to prefer "+r.To+"; writes continue")
 	case busy && late:
@@ -46,8 +46,8 @@ func refuse(w fleet.World, r fleet.Request, why string) (operation.Step, bool) {
 	return operation.Finish(w, r, true, why+"; the master was not moved")
 }
 
-// unconvinced returns a node whose sentinel might promote another replica, or "".
-func unconvinced(w fleet.World, group, to string) string {
+// dissentingSentinel returns a node whose sentinel might promote another replica, or "".
+func dissentingSentinel(w fleet.World, group, to string) string {
 	for _, s := range Instances(w, group, fleet.KindSentinel) {
 		if server, _ := s.Goal.Server(to); s.Sentinel != nil && !switchover.Chooses(*s.Sentinel, server.Addr) {
 			return s.Node
@@ -77,11 +77,11 @@ func CannotLead(w fleet.World, group, to string) string {
 	case !servers[i].Promotable(a):
 		return fmt.Sprintf("the server on %s is not in sync with its master, or still has replica-priority 0; see: redfleet status %s", to, group)
 	}
-	return rival(servers, servers[i], a)
+	return whyNotPreferred(servers, servers[i], a)
 }
 
-// rival returns why a replica cannot be preferred to all others, or "".
-func rival(servers []Instance, to Instance, a fleet.Assessment) string {
+// whyNotPreferred returns why a replica cannot be preferred to all others, or "".
+func whyNotPreferred(servers []Instance, to Instance, a fleet.Assessment) string {
 	best := fleet.PreferredPriority
 	if to.Fixed != "" {
 		best = to.Redis.ReplicaPriority

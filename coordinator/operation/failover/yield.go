@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// yieldAgain is the retry delay after an attempt was left to Sentinel. The stopping server has
+	// yieldRetryAfterLeft is the retry delay after an attempt was left to Sentinel. The stopping server has
 	// exited by then.
-	yieldAgain = time.Minute
-	// yieldRetry is the delay after an attempt that changed nothing. yieldTold lets reports catch
+	yieldRetryAfterLeft = time.Minute
+	// yieldRetry is the delay after an attempt that changed nothing. yieldReportDelay lets reports catch
 	// up after a success.
-	yieldRetry, yieldTold = time.Second, 5 * time.Second
-	// yieldsWhole skips the wait for recovery: the old master is exiting, and the node's other
+	yieldRetry, yieldReportDelay = time.Second, 5 * time.Second
+	// yieldRecoveryTimeout skips the wait for recovery: the old master is exiting, and the node's other
 	// masters are queued.
-	yieldsWhole = time.Millisecond
+	yieldRecoveryTimeout = time.Millisecond
 )
 
 // Soft returns the checks that a switchover ignores when the master is about to stop.
@@ -31,30 +31,30 @@ func Soft() []string {
 		assess.CheckWritable, assess.CheckPersistence, assess.CheckServices, assess.CheckDrift, assess.CheckSpread, sentinel.CheckPeers, sentinel.CheckReach}
 }
 
-// yields starts a switchover away from a master that systemd is stopping. The unit keeps serving
+// switchoverForStoppingMaster starts a switchover away from a master that systemd is stopping. The unit keeps serving
 // while `redfleet yield` waits for it.
-func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
+func switchoverForStoppingMaster(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if !topology.Has(g.Topology, fleet.KindSentinel) || w.Groups[g.Name].Phase != fleet.PhaseServing {
 			continue
 		}
 		for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
-			id, stopped := stops(w, node, g.Name)
-			if !stopped || !able(w, g.Name) || inUse(w, g.Name, node) {
+			id, stopped := stoppingMaster(w, node, g.Name)
+			if !stopped || !hasUsableReplica(w, g.Name) || inUse(w, g.Name, node) {
 				continue
 			}
 			r := operation.New(o.ID(), fleet.BySystemd+node+", which is to stop "+string(id), w.Now, fleet.RequestFailover, []string{g.Name})
 			r.Code = fleet.CodeUnitStopping
-			r.Node, r.Within, r.Force = node, fleet.Duration(yieldsWhole), append(Soft(), fleet.ForceNoReturn)
+			r.Node, r.Within, r.Force = node, fleet.Duration(yieldRecoveryTimeout), append(Soft(), fleet.ForceNoReturn)
 			return operation.Step{Requests: []fleet.Request{r}}, true
 		}
 	}
 	return operation.Step{}, false
 }
 
-// stops returns the group's master on node if something other than redfleet is stopping it. If it
+// stoppingMaster returns the group's master on node if something other than redfleet is stopping it. If it
 // is already shutting down, its agent requests the failover.
-func stops(w fleet.World, node, group string) (fleet.InstanceID, bool) {
+func stoppingMaster(w fleet.World, node, group string) (fleet.InstanceID, bool) {
 	rec := w.Reports[node]
 	for _, i := range rec.Report.Instances {
 		if !rec.Alive || i.Group != group || !i.Unit.Stopping || i.Redis == nil || i.Redis.Role != fleet.RoleMaster || i.Redis.Ending {
@@ -65,8 +65,8 @@ func stops(w fleet.World, node, group string) (fleet.InstanceID, bool) {
 	return "", false
 }
 
-// able reports whether the group has a connected replica that is not stopping too.
-func able(w fleet.World, group string) bool {
+// hasUsableReplica reports whether the group has a connected replica that is not stopping too.
+func hasUsableReplica(w fleet.World, group string) bool {
 	for _, rec := range w.Reports {
 		for _, i := range rec.Report.Instances {
 			if rec.Alive && i.Group == group && !i.Unit.Stopping && i.Redis != nil && i.Redis.Role == fleet.RoleReplica && i.Redis.Link == "up" {
@@ -91,26 +91,26 @@ func inUse(w fleet.World, group, node string) bool {
 		case r.Node != node:
 			continue
 		}
-		if r.Refused && w.Now.Sub(r.Since) < yieldAgain {
+		if r.Refused && w.Now.Sub(r.Since) < yieldRetryAfterLeft {
 			refused++
 		}
 		if r.Since.After(last.Since) {
 			last = r
 		}
 	}
-	return last.ID != "" && w.Now.Sub(last.Since) < gapAfter(last, refused)
+	return last.ID != "" && w.Now.Sub(last.Since) < delayAfter(last, refused)
 }
 
-// gapAfter returns the minimum delay after switchover r. It doubles with each refusal in the last
+// delayAfter returns the minimum delay after switchover r. It doubles with each refusal in the last
 // minute.
-func gapAfter(r fleet.Request, refused int) time.Duration {
+func delayAfter(r fleet.Request, refused int) time.Duration {
 	var told Result
 	_ = json.Unmarshal(r.Result, &told) // empty if never started
 	switch {
 	case told.Lossy:
-		return yieldAgain
+		return yieldRetryAfterLeft
 	case r.Refused:
 		return yieldRetry << max(0, refused-1)
 	}
-	return yieldTold
+	return yieldReportDelay
 }

@@ -17,14 +17,14 @@ import (
 // Dwell is the minimum duration of a stage, so that proxies receive its route.
 const Dwell = 2 * time.Second
 
-// retryFor is how long an agent may fail to apply a stage before the operation halts.
-const retryFor = time.Minute
+// retryTimeout is how long an agent may fail to apply a stage before the operation halts.
+const retryTimeout = time.Minute
 
 // Kind returns the TLS change operation. It targets the current spec, so a later spec can reverse
 // it.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryFor,
+		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryTimeout,
 		Words: func(r fleet.Request) string { return "TLS change of " + strings.Join(r.Groups, ", ") },
 	}
 }
@@ -47,18 +47,18 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 			continue // removed in the meantime
 		}
 		to := rec.TLS.Stage.Towards(g.TLS)
-		switch why := held(w, r, rec, to, o); {
+		switch why := whyHeld(w, r, rec, to, o); {
 		case jobs.due(w, rec, to):
 			return jobs.run(w, r, name, o)
 		case why != "":
 			waits = append(waits, fmt.Sprintf("%s is at stage %s: %s", name, stage(rec.TLS), why))
-			if o.Late && o.Known(Token(rec)) >= retryFor {
+			if o.Late && o.Known(Token(rec)) >= retryTimeout {
 				failures = append(failures, failing(w, rec)...)
 			}
 		case to == stage(rec.TLS):
 			done = append(done, fmt.Sprintf("%s has tls = %q", name, to))
 		default:
-			rec.TLS = stepped(rec.TLS, to, g)
+			rec.TLS = withStage(rec.TLS, to, g)
 			s.Groups = append(s.Groups, rec)
 			s.Events = append(s.Events, operation.Event(w, name, r, fmt.Sprintf("group %s is moving to TLS stage %s", name, to), "requested by an operator: operation "+r.ID))
 		}
@@ -83,7 +83,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 // failing lists the running instances whose agents report an error for the group's stage.
 func failing(w fleet.World, rec fleet.Group) (failures []string) {
 	for _, i := range instances(w, rec) {
-		if why := i.report.TLS.Waits; !i.away && i.report.State == fleet.Running && why != "" && i.report.TLS.WaitsCode() != fleet.CodeWaitsForMaster {
+		if why := i.report.TLS.Waits; !i.offline && i.report.State == fleet.Running && why != "" && i.report.TLS.WaitsCode() != fleet.CodeWaitsForMaster {
 			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", i.name, stage(rec.TLS), why))
 		}
 	}
@@ -104,9 +104,9 @@ func superseded(w fleet.World, r fleet.Request) (ended []fleet.Request) {
 
 func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }
 
-// stepped advances way to a stage, adopting the spec's second port if none is in use. A spec
+// withStage advances way to a stage, adopting the spec's second port if none is in use. A spec
 // without TLS has no validated second port, so disabling TLS reuses the previous one.
-func stepped(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
+func withStage(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
 	if !way.HasSecond() && (g.UsesTLS() || g.TLSPort != 0) {
 		way.Shift = g.SecondPort() - g.Port
 	}
@@ -114,35 +114,35 @@ func stepped(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
 	return way
 }
 
-// held returns why a group cannot leave its stage or has not completed the final one, or "".
-func held(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o operation.Options) string {
+// whyHeld returns why a group cannot leave its stage or has not completed the final one, or "".
+func whyHeld(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o operation.Options) string {
 	all := instances(w, rec)
-	if why := behind(all, rec, to); why != "" || to == stage(rec.TLS) {
+	if why := whyBehind(all, rec, to); why != "" || to == stage(rec.TLS) {
 		return why
 	}
 	if o.Known(Token(rec)) < Dwell && rec.TLS.Step > 0 {
 		return "waiting for the proxies to receive their routes"
 	}
 	if !rec.TLS.Certified() {
-		return cmp.Or(uncertified(all, rec), busy(w, r, rec.Name))
+		return cmp.Or(whyUncertified(all, rec), whyBusy(w, r, rec.Name))
 	}
 	if to.From(fleet.TLSSwitched) == rec.TLS.Switched() || turnsBack(all, rec) {
 		return ""
 	}
-	if why := clearClients(all); why != "" && !slices.Contains(r.Force, fleet.ForceClearClients) {
+	if why := plaintextClients(all); why != "" && !slices.Contains(r.Force, fleet.ForceClearClients) {
 		return why
 	}
 	if a := assess.Group(w, rec.Name); a.State != fleet.GroupServing {
 		return "waiting for the group to become healthy before switching ports: " + a.Reason
 	}
-	return busy(w, r, rec.Name)
+	return whyBusy(w, r, rec.Name)
 }
 
 // instance is an instance that should be running, with its last report.
 type instance struct {
-	name   string
-	report fleet.InstanceReport
-	away   bool
+	name    string
+	report  fleet.InstanceReport
+	offline bool
 }
 
 func instances(w fleet.World, rec fleet.Group) (all []instance) {
@@ -152,7 +152,7 @@ func instances(w fleet.World, rec fleet.Group) (all []instance) {
 			if g.GroupID != rec.ID || g.Assigned != fleet.Running {
 				continue
 			}
-			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), away: !heard.Alive || w.Silence(node) != ""}
+			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), offline: !heard.Alive || w.Silence(node) != ""}
 			if rep := heard.Report.Instance(g.ID); rep != nil {
 				i.report = *rep
 			}
@@ -162,13 +162,13 @@ func instances(w fleet.World, rec fleet.Group) (all []instance) {
 	return all
 }
 
-// behind returns a reason to wait if the next step could leave an instance two stages from the
+// whyBehind returns a reason to wait if the next step could leave an instance two stages from the
 // others. When reversing, an instance still at the target stage is safe.
-func behind(all []instance, rec fleet.Group, to fleet.Stage) string {
+func whyBehind(all []instance, rec fleet.Group, to fleet.Stage) string {
 	for _, i := range all {
 		switch has := i.report.TLS; {
 		case has.Step == rec.TLS.Step, to != stage(rec.TLS) && stage(has.Way) == to:
-		case i.away:
+		case i.offline:
 			return "waiting for " + i.name + ", whose agent is not reporting; if the node is permanently lost, run redfleet node remove"
 		default:
 			return strings.TrimSuffix("waiting for "+i.name+": "+cmp.Or(has.Waits, i.report.Reason), ": ")
@@ -183,9 +183,9 @@ func turnsBack(all []instance, rec fleet.Group) bool {
 	return slices.ContainsFunc(all, func(i instance) bool { return i.report.TLS.Step != rec.TLS.Step })
 }
 
-// uncertified returns a reason to wait until every instance has the issuer. A TLS server needs it
+// whyUncertified returns a reason to wait until every instance has the issuer. A TLS server needs it
 // to start, possibly during a Consul outage.
-func uncertified(all []instance, rec fleet.Group) string {
+func whyUncertified(all []instance, rec fleet.Group) string {
 	if rec.Certified == nil {
 		return "waiting for the group's issuer; see redfleet events"
 	}
@@ -197,7 +197,7 @@ func uncertified(all []instance, rec fleet.Group) string {
 	return ""
 }
 
-func clearClients(all []instance) string {
+func plaintextClients(all []instance) string {
 	var found []string
 	for _, i := range all {
 		if hosts := i.report.TLS.ClearClients; len(hosts) > 0 {
@@ -211,9 +211,9 @@ func clearClients(all []instance) string {
 		". Move them to TLS or to a proxy, or apply the spec with --end-clear-clients"
 }
 
-// busy returns a reason to wait if another operation is active in the group. Others never wait for
+// whyBusy returns a reason to wait if another operation is active in the group. Others never wait for
 // a TLS change, which may depend on a node replacement.
-func busy(w fleet.World, r fleet.Request, group string) string {
+func whyBusy(w fleet.World, r fleet.Request, group string) string {
 	for _, other := range operation.Open(w) {
 		if other.Kind != r.Kind && operation.Begun(other) && !other.Halted && other.Paused == "" && !other.Rotates() && slices.Contains(other.Groups, group) {
 			return "waiting for operation " + other.ID

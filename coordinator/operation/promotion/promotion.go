@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
-// serversIn is how long a phase waits for nonessential servers.
-const serversIn = 10 * time.Second
+// serverTimeout is how long a phase waits for nonessential servers.
+const serverTimeout = 10 * time.Second
 
 // Kind returns the site operation, whose phases are the site states.
 func Kind() operation.Kind {
@@ -79,7 +79,7 @@ func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, 
 	case r.Phase == fleet.RequestMade && u.is != r.Site.From:
 		return operation.Finish(w, r, true, fmt.Sprintf("the group is now %s at epoch %d; nothing was changed", u.is.State, u.is.Epoch))
 	case r.Phase == fleet.RequestMade:
-		return u.bring(r.Site.To)
+		return u.advance(r.Site.To)
 	case u.is.Turn != r.Site.To.Turn:
 		return operation.Finish(w, r, true, "a later promote or demote has taken over")
 	}
@@ -93,18 +93,18 @@ func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, 
 	case fleet.SiteDemoting:
 		return u.demote()
 	case fleet.SiteActive, fleet.SiteStandby: // a Consul restore revived the completed operation
-		return u.end(u.is.State, "the group is "+string(u.is.State))
+		return u.finish(u.is.State, "the group is "+string(u.is.State))
 	default:
 		return operation.Finish(w, r, true, fmt.Sprintf("the group is now %s at epoch %d", u.is.State, u.is.Epoch))
 	}
 }
 
-func (u run) bring(to fleet.Site) (operation.Step, bool) {
+func (u run) advance(to fleet.Site) (operation.Step, bool) {
 	s, due := operation.Advance(u.w, u.r, phase(to.State), "")
 	return u.with(s, to, "requested by an operator: operation "+u.r.ID), due
 }
 
-func (u run) end(state fleet.SiteState, outcome string) (operation.Step, bool) {
+func (u run) finish(state fleet.SiteState, outcome string) (operation.Step, bool) {
 	s, due := operation.Finish(u.w, u.r, false, "done: "+outcome)
 	return u.with(s, fleet.Site{Epoch: u.is.Epoch, Turn: u.is.Turn, State: state}, outcome), due
 }
@@ -116,15 +116,15 @@ func (u run) with(s operation.Step, to fleet.Site, why string) operation.Step {
 	return s
 }
 
-// told is an instance that has reported the current site state.
-type told struct {
+// reportedInstance is an instance that has reported the current site state.
+type reportedInstance struct {
 	node string
 	*fleet.InstanceReport
 }
 
 // instances returns the instances of a kind that have reported the current state, the online nodes
 // that have not, and the total.
-func (u run) instances(kind fleet.Kind) (have []told, late []string, all int) {
+func (u run) instances(kind fleet.Kind) (have []reportedInstance, late []string, all int) {
 	for _, node := range slices.Sorted(maps.Keys(u.w.Goals)) {
 		for _, g := range u.w.Goals[node].Instances {
 			if g.GroupID != u.rec.ID || g.Kind != kind || g.Assigned != fleet.Running {
@@ -135,7 +135,7 @@ func (u run) instances(kind fleet.Kind) (have []told, late []string, all int) {
 			switch in := r.Report.Instance(g.ID); {
 			case !r.Alive || u.w.Silence(node) != "":
 			case in != nil && in.Site != nil && in.Site.Site == u.is:
-				have = append(have, told{node, in})
+				have = append(have, reportedInstance{node, in})
 			default:
 				late = append(late, node)
 			}
@@ -161,12 +161,12 @@ func (u run) claim() (operation.Step, bool) {
 		return operation.Wait(u.r, "waiting briefly for the other site's last writes")
 	}
 	u.is.State = fleet.SiteChoosing
-	return u.bring(u.is)
+	return u.advance(u.is)
 }
 
 func (u run) choose() (operation.Step, bool) {
 	servers, late, all := u.instances(fleet.KindRedis)
-	slices.SortStableFunc(servers, func(a, b told) int { return cmp.Compare(u.rank(a.node), u.rank(b.node)) })
+	slices.SortStableFunc(servers, func(a, b reportedInstance) int { return cmp.Compare(u.rank(a.node), u.rank(b.node)) })
 	var nodes []string
 	var data []fleet.SiteData
 	for _, s := range servers {
@@ -179,7 +179,7 @@ func (u run) choose() (operation.Step, bool) {
 	switch {
 	case len(data) == 0:
 		return operation.Wait(u.r, "waiting for a server to report its data; start one of the group's nodes at this site")
-	case len(late) > 0 && u.since < serversIn:
+	case len(late) > 0 && u.since < serverTimeout:
 		return operation.Wait(u.r, "waiting for "+late[0]+" to report its data")
 	}
 	best, least := site.Furthest(data), u.r.Site.Least
@@ -191,7 +191,7 @@ func (u run) choose() (operation.Step, bool) {
 			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, nodes[best], data[best].Offset, u.rec.Name))
 	}
 	u.is.State, u.is.First, u.r.Site.Least = fleet.SiteStarting, nodes[best], data[best]
-	return u.bring(u.is)
+	return u.advance(u.is)
 }
 
 // rank breaks ties between servers with equal data; lower wins.
@@ -221,23 +221,23 @@ func (u run) start() (operation.Step, bool) {
 		}
 	}
 	sentinels, _, all := u.instances(fleet.KindSentinel)
-	sentinels = slices.DeleteFunc(sentinels, func(s told) bool { return s.Sentinel == nil || s.Site.Detached })
+	sentinels = slices.DeleteFunc(sentinels, func(s reportedInstance) bool { return s.Sentinel == nil || s.Site.Detached })
 	switch {
 	case master == "":
 		return operation.Wait(u.r, "waiting for "+u.is.First+" to become master"+waits+"; to choose again, run redfleet site promote "+u.rec.Name)
 	case all > 0 && len(sentinels) < fleet.Majority(all):
 		return operation.Wait(u.r, "waiting for a majority of sentinels to start; start their nodes, or see redfleet status "+u.rec.Name)
-	case len(late) > 0 && u.since < serversIn:
+	case len(late) > 0 && u.since < serverTimeout:
 		return operation.Wait(u.r, "waiting for "+late[0]+" to replicate from "+master)
 	}
 	if u.r.Site.Least.ReplID == "" { // see resumeLost
-		return u.end(fleet.SiteActive, master+" is the master")
+		return u.finish(fleet.SiteActive, master+" is the master")
 	}
 	lost := "any later writes at the other site were not replicated"
 	if u.r.Site.Whole {
 		lost = "nothing was lost"
 	}
-	return u.end(fleet.SiteActive, fmt.Sprintf("%s is the master, from offset %d; %s", master, u.r.Site.Least.Offset, lost))
+	return u.finish(fleet.SiteActive, fmt.Sprintf("%s is the master, from offset %d; %s", master, u.r.Site.Least.Offset, lost))
 }
 
 // demote completes once one server replicates from the other site. The rest follow its lead.
@@ -246,7 +246,7 @@ func (u run) demote() (operation.Step, bool) {
 	waits := ""
 	for _, s := range servers {
 		if s.Site.Link {
-			return u.end(fleet.SiteStandby, s.node+" is replicating from the other site")
+			return u.finish(fleet.SiteStandby, s.node+" is replicating from the other site")
 		}
 		if waits == "" && s.Site.Waits != "" {
 			waits = "; " + s.node + ": " + s.Site.Waits

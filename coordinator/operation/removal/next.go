@@ -15,12 +15,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// stopWithin is how long the instances may take to stop before the operation halts.
-const stopWithin = 10 * time.Minute
+// stopTimeout is how long the instances may take to stop before the operation halts.
+const stopTimeout = 10 * time.Minute
 
 // Kinds returns the remove and remake operations.
 func Kinds() []operation.Kind {
-	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: stopWithin}
+	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: stopTimeout}
 	remove, remake := kind, kind
 	remove.Name = fleet.RequestRemove
 	remove.Words = func(r fleet.Request) string { return "removal of group " + strings.Join(r.Groups, ", ") }
@@ -35,7 +35,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	if r.Phase == fleet.RequestMade {
 		return begin(w, r)
 	}
-	return leaveFleet(w, r, o.Late && o.Known != nil && o.Known(r.ID) >= stopWithin)
+	return leaveFleet(w, r, o.Late && o.Known != nil && o.Known(r.ID) >= stopTimeout)
 }
 
 // begin starts the removal. A remake skips groups that have started serving since the operator
@@ -53,7 +53,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		}
 		r.Groups = append(r.Groups, name)
 		if recorded {
-			events = append(events, operation.Event(w, name, r, removalInWords(r, name), "requested by an operator: operation "+r.ID))
+			events = append(events, operation.Event(w, name, r, describeRemoval(r, name), "requested by an operator: operation "+r.ID))
 		}
 	}
 	if len(r.Groups) == 0 {
@@ -123,7 +123,7 @@ func haltOnStop(r fleet.Request, node string, id fleet.InstanceID, report fleet.
 	if rep := report.Instance(id); rep != nil {
 		why = cmp.Or(rep.Reason, why)
 	}
-	return operation.Halt(r, fmt.Sprintf("%s on %s has not stopped within %s (%s). Stop it there, then run redfleet operations resume %s", id, node, stopWithin, why, r.ID))
+	return operation.Halt(r, fmt.Sprintf("%s on %s has not stopped within %s (%s). Stop it there, then run redfleet operations resume %s", id, node, stopTimeout, why, r.ID))
 }
 
 // leftData lists the existing data directories of a group that has no record.
@@ -139,7 +139,7 @@ func leftData(w fleet.World, name string) []string {
 	return found
 }
 
-func removalInWords(r fleet.Request, group string) string {
+func describeRemoval(r fleet.Request, group string) string {
 	if r.Kind == fleet.RequestRemake {
 		return "tearing down group " + group + ", which never served"
 	}

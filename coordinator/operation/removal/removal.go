@@ -63,7 +63,7 @@ func RemoveGroup(w fleet.World, name string) Removal {
 			p.Warnings = append(p.Warnings, node+" is not reporting; its instances of the group will stop as soon as its agent reaches Consul")
 		}
 	}
-	if why := adopting(w, name); why != "" && len(p.Refused) == 0 {
+	if why := refuseWhileAdopting(w, name); why != "" && len(p.Refused) == 0 {
 		p.Refused = append(p.Refused, why)
 	}
 	if data := leftData(w, name); !recorded && len(data) > 0 {
@@ -72,8 +72,8 @@ func RemoveGroup(w fleet.World, name string) Removal {
 	return p
 }
 
-// adopting returns a refusal for a group whose adoption is too recent to show in the reports, or "".
-func adopting(w fleet.World, name string) string {
+// refuseWhileAdopting returns a refusal for a group whose adoption is too recent to show in the reports, or "".
+func refuseWhileAdopting(w fleet.World, name string) string {
 	for _, r := range operation.Open(w) {
 		if r.Kind == fleet.RequestAdopt && operation.Begun(r) && r.Paused == "" && r.Waits == "" && slices.Contains(r.Groups, name) {
 			return "operation " + r.ID + " is adopting it"

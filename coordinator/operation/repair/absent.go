@@ -26,14 +26,14 @@ func (f finder) absent() (found []Finding) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(owned)) {
-		found = append(found, f.without(id, owned[id]))
+		found = append(found, f.absentOwner(id, owned[id]))
 	}
 	slices.SortFunc(found, func(a, b Finding) int { return cmp.Compare(a.What, b.What) })
 	return found
 }
 
-// without returns the finding for one absent owner.
-func (f finder) without(id string, slots fleet.Slots) Finding {
+// absentOwner returns the finding for one absent owner.
+func (f finder) absentOwner(id string, slots fleet.Slots) Finding {
 	s := f.shardOf(id)
 	if s.Number == 0 {
 		out := Finding{What: fmt.Sprintf("%s is not a member of this cluster but owns slots %s", f.name(id), slots.Brief())}
@@ -49,7 +49,7 @@ func (f finder) without(id string, slots fleet.Slots) Finding {
 		out.What += " to the coordinator, but not all instances consider it failed: try again after the node timeout"
 		return out
 	}
-	heirs := f.heirs(id)
+	heirs := f.successors(id)
 	// A replica promoted before it learned of these slots still has their keys.
 	if next, _ := f.masterOf(id); len(heirs) == 0 && len(f.Holds[next.ID].Common(slots)) > 0 {
 		out.Mend = "the slots were assigned to " + f.name(next.ID) + ", which has replaced it and has their keys"
@@ -81,8 +81,8 @@ func (f finder) giveAway(out Finding, slots fleet.Slots) Finding {
 	return f.assign(out, slots)
 }
 
-// heirs returns a master's reachable replicas, highest offset first.
-func (f finder) heirs(master string) (ids []string) {
+// successors returns a master's reachable replicas, highest offset first.
+func (f finder) successors(master string) (ids []string) {
 	for _, seat := range f.shardOf(master).Seats {
 		if f.Views[seat.ID].Self().Follows == master {
 			ids = append(ids, seat.ID)
@@ -119,8 +119,8 @@ func (f finder) promote(out Finding, master string, slots fleet.Slots, heirs []s
 	return out
 }
 
-// strangers finds reachable non-members, which the agents do not remove.
-func (f finder) strangers() (found []Finding) {
+// nonMembers finds reachable non-members, which the agents do not remove.
+func (f finder) nonMembers() (found []Finding) {
 	var told []string
 	for _, n := range f.others() {
 		if f.shardOf(n.ID).Number != 0 || n.Failing || n.NoAddr || slices.Contains(f.Layout.Retired, n.ID) || slices.Contains(told, n.ID) {

@@ -93,10 +93,10 @@ func Find(seen Seen, choice fleet.RepairChoice) []Finding {
 	}
 	for _, stage := range []func() []Finding{f.open, f.split, f.disagreed} {
 		if found := stage(); len(found) > 0 {
-			return append(found, f.strangers()...)
+			return append(found, f.nonMembers()...)
 		}
 	}
-	return f.strangers()
+	return f.nonMembers()
 }
 
 // Masters returns each shard's slot owners or, if it has none, all its masters.

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// lasts is how long a fault must stay unchanged. Gossip and active migrations change the
+	// minFaultAge is how long a fault must stay unchanged. Gossip and active migrations change the
 	// reports sooner.
-	lasts = 3 * time.Second
+	minFaultAge = 3 * time.Second
 	// backOff is the delay between repairs. It doubles after each ineffective one, up to doublings
 	// times.
-	backOff   = 3 * time.Second
-	doublings = 6
-	// mostFailures is how many automatic repairs of one fault may fail in a row.
-	mostFailures = 8
+	backOff      = 3 * time.Second
+	maxDoublings = 6
+	// maxFailures is how many automatic repairs of one fault may fail in a row.
+	maxFailures = 8
 )
 
-// own starts an automatic repair if a fault persists and no job is running in the cluster.
-func own(w fleet.World, o operation.Options) (operation.Step, bool) {
+// startAutomatic starts an automatic repair if a fault persists and no job is running in the cluster.
+func startAutomatic(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if rec := w.Groups[g.Name]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing || o.Shown == nil {
 			continue
@@ -35,12 +35,12 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 		r := New("", fleet.ByAutoRepair, w.Now, g.Name, fleet.RepairChoice{})
 		r.Code = fleet.CodeAutoRepair
 		_, busy := o.Job(r)
-		slots, sign := fault(assess.Cluster(w, g.Name), uncheckedMove(w, g.Name))
-		if o.Shown(g.Name, sign) < lasts || sign == "" || busy || !rested(w, g.Name) {
+		slots, sign := faultFingerprint(assess.Cluster(w, g.Name), uncheckedMove(w, g.Name))
+		if o.Shown(g.Name, sign) < minFaultAge || sign == "" || busy || !backoffElapsed(w, g.Name) {
 			continue
 		}
 		var allowed bool
-		if r.Cluster, allowed = attempt(w, g.Name, slots); allowed {
+		if r.Cluster, allowed = nextAttempt(w, g.Name, slots); allowed {
 			r.ID = o.ID()
 			return operation.Step{Requests: []fleet.Request{r}}, true
 		}
@@ -48,10 +48,10 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-// fault returns a fingerprint of the automatically repairable faults, or "". Lost masters and unmet
+// faultFingerprint returns a fingerprint of the automatically repairable faults, or "". Lost masters and unmet
 // peers are left to Redis Cluster and the agents. slots is the part that a failover does not
 // change.
-func fault(g health.Group, unchecked bool) (slots faultySlots, sign string) {
+func faultFingerprint(g health.Group, unchecked bool) (slots faultySlots, sign string) {
 	rest, seen := fleet.AllSlots(), map[string]bool{}
 	var open fleet.Slots
 	for _, i := range health.Live(g.Servers) {
@@ -98,9 +98,9 @@ func hasTwoOwners(s health.Shard) bool {
 // faultySlots are the slots without an owner, and the open ones.
 type faultySlots struct{ unowned, open fleet.Slots }
 
-// attempt returns the counters for the next automatic repair of a fault. It returns false if the last repair gave up on
+// nextAttempt returns the counters for the next automatic repair of a fault. It returns false if the last repair gave up on
 // that fault, or if a move has halted after a timeout: finishing its open slots would block the masters again.
-func attempt(w fleet.World, group string, slots faultySlots) (next fleet.ClusterRequest, allowed bool) {
+func nextAttempt(w fleet.World, group string, slots faultySlots) (next fleet.ClusterRequest, allowed bool) {
 	next.Fault = slots.unowned.Brief() + "/" + slots.open.Brief()
 	var last fleet.Request
 	for _, r := range w.Requests {
@@ -117,11 +117,11 @@ func attempt(w fleet.World, group string, slots faultySlots) (next fleet.Cluster
 	}
 	next.Failures, next.Timeouts = last.Cluster.Failures, last.Cluster.Timeouts
 	result := ResultOf(last)
-	return next, slotmove.GiveUp(next, result.Error, result.Code, mostFailures) == ""
+	return next, slotmove.GiveUp(next, result.Error, result.Code, maxFailures) == ""
 }
 
-// rested reports whether no repair is pending and the backoff has elapsed.
-func rested(w fleet.World, group string) bool {
+// backoffElapsed reports whether no repair is pending and the backoff has elapsed.
+func backoffElapsed(w fleet.World, group string) bool {
 	var until time.Time
 	vain := 0
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
@@ -136,7 +136,7 @@ func rested(w fleet.World, group string) bool {
 		case r.ByCode() == fleet.CodeAutoRepair:
 			vain++
 		}
-		until = r.Since.Add(backOff << min(vain, doublings))
+		until = r.Since.Add(backOff << min(vain, maxDoublings))
 	}
 	return !w.Now.Before(until)
 }

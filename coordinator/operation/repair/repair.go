@@ -15,14 +15,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// patience is how long a repair may wait to start.
-const patience = 2 * time.Minute
+// queueTimeout is how long a repair may wait to start.
+const queueTimeout = 2 * time.Minute
 
 // Kind returns the cluster repair operation. Repairs are short, so they may run between the jobs of
 // other operations.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestRepair, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Own: own, Brief: true, KeepsSpec: true, Patience: patience,
+		Name: fleet.RequestRepair, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
 		Words: func(r fleet.Request) string { return "repair of cluster " + strings.Join(r.Groups, ", ") },
 	}
 }
@@ -86,7 +86,7 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 		told = append(told, "not repaired: "+f.What)
 	}
 	failed := len(result.Left) > 0 || done.Err != ""
-	why := slotmove.GiveUp(r.Cluster, done.Err, done.Code, mostFailures)
+	why := slotmove.GiveUp(r.Cluster, done.Err, done.Code, maxFailures)
 	if why != "" && r.ByCode() == fleet.CodeAutoRepair {
 		why += "; then run redfleet cluster repair " + rec.Name
 		told, events = append(told, "automatic repair has stopped: "+why), append(events, operation.Event(w, rec.Name, r, "automatic repair of cluster "+rec.Name+" has stopped", why))

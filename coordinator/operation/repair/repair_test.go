@@ -147,11 +147,11 @@ func TestOwn(t *testing.T) {
 		w.Requests = map[string]fleet.Request{}
 		w.Spec.Spec.Groups = append([]fleet.GroupSpec{{Name: "first"}}, w.Spec.Spec.Groups...)
 		c.harm(w)
-		if s, due := own(w, options(nil, false, 3*time.Second)); due != c.due || due && (s.Requests[0].ID != "new" || s.Requests[0].Kind != fleet.RequestRepair) {
+		if s, due := startAutomatic(w, options(nil, false, 3*time.Second)); due != c.due || due && (s.Requests[0].ID != "new" || s.Requests[0].Kind != fleet.RequestRepair) {
 			t.Errorf("case %d: %v, %+v", i, due, s)
 		}
 		for _, o := range []operation.Options{options(nil, true, time.Hour), options(nil, false, 3*time.Second-1), {}} {
-			if _, due := own(w, o); due {
+			if _, due := startAutomatic(w, o); due {
 				t.Errorf("case %d: beside a job, or too soon", i)
 			}
 		}
@@ -169,7 +169,7 @@ func TestAutomaticRepairStops(t *testing.T) {
 		says.Open = set("1")
 		due := func() (operation.Step, bool) {
 			w.Now = w.Now.Add(time.Hour)
-			return own(w, options(nil, false, time.Hour))
+			return startAutomatic(w, options(nil, false, time.Hour))
 		}
 		end := func(r fleet.Request, err string) operation.Step {
 			r.ID = fmt.Sprintf("%02d", len(w.Requests))
@@ -217,7 +217,7 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 	}{{true, 1, faultySlots{open: open}, false}, {false, 1, faultySlots{open: open}, true}, {true, 0, faultySlots{open: open}, true},
 		{true, 1, faultySlots{set("2"), open}, true}, {true, 1, faultySlots{}, true}} {
 		move := fleet.Request{Kind: fleet.RequestReshard, Groups: []string{at.Group}, Halted: c.halted, Cluster: fleet.ClusterRequest{Timeouts: c.timeouts}}
-		if _, allowed := attempt(fleet.World{Requests: map[string]fleet.Request{"a": move}}, at.Group, c.slots); allowed != c.allowed {
+		if _, allowed := nextAttempt(fleet.World{Requests: map[string]fleet.Request{"a": move}}, at.Group, c.slots); allowed != c.allowed {
 			t.Errorf("case %d: %t", i, allowed)
 		}
 	}
@@ -226,7 +226,7 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 func TestTimeoutsBlockRepairsOfTheirGroupOnly(t *testing.T) {
 	for group, want := range map[string]bool{at.Group: false, "other": true} {
 		r := fleet.Request{ID: "a", Kind: fleet.RequestRepair, By: fleet.ByAutoRepair, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterRequest{Timeouts: 1}}
-		if _, allowed := attempt(fleet.World{Requests: map[string]fleet.Request{"a": r}}, at.Group, faultySlots{open: set("1")}); allowed != want {
+		if _, allowed := nextAttempt(fleet.World{Requests: map[string]fleet.Request{"a": r}}, at.Group, faultySlots{open: set("1")}); allowed != want {
 			t.Errorf("halted in %s: allowed is %t", group, allowed)
 		}
 	}

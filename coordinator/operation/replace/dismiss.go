@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// moveAgain is the delay between switchovers, which lets reports catch up.
-	moveAgain = 10 * time.Second
-	// mostMoves limits switchover attempts, since each can pause writes.
-	mostMoves = 3
+	// switchoverDelay is the delay between switchovers, which lets reports catch up.
+	switchoverDelay = 10 * time.Second
+	// maxSwitchovers limits switchover attempts, since each can pause writes.
+	maxSwitchovers = 3
 )
 
-// dismiss removes one node's unwanted instances under the rules of `node remove`, once previously
+// removeNode removes one node's unwanted instances under the rules of `node remove`, once previously
 // removed ones are down.
-func (g shape) dismiss() *verdict {
+func (g shape) removeNode() *decision {
 	if why := leaving(g.w, fleet.Request{Groups: []string{g.rec.Name}}); why != "" {
-		return &verdict{waits: why}
+		return &decision{waits: why}
 	}
-	node := g.leaver()
+	node := g.nextLeaver()
 	if node == "" {
 		return nil
 	}
-	next, what := g.less(node)
+	next, what := g.withoutNode(node)
 	p := Plan{Node: node, Groups: []Change{{Before: g.is, After: next}}}
-	p.judge(g.w, p.Groups[0])
+	p.checkGroup(g.w, p.Groups[0])
 	why := cmp.Or(strings.TrimPrefix(strings.Join(p.Refused, "; "), "group "+g.rec.Name+": "), promoting(g.w, p))
 	if why == "" && len(p.Moves) == 0 {
 		return g.write(next, g.joining, "removing "+what+" on "+node+"; the files are kept")
@@ -42,14 +42,14 @@ func (g shape) dismiss() *verdict {
 	case forgetting != nil && (why == "" || forgetting.waits == ""):
 		return forgetting
 	case why != "":
-		return &verdict{waits: what + " on " + node + " cannot be removed yet: " + why}
+		return &decision{waits: what + " on " + node + " cannot be removed yet: " + why}
 	}
-	return g.move(node)
+	return g.requestSwitchover(node)
 }
 
-// leaver returns the next node to lose an instance. Down nodes come first and the master last, so
+// nextLeaver returns the next node to lose an instance. Down nodes come first and the master last, so
 // that it moves only once.
-func (g shape) leaver() string {
+func (g shape) nextLeaver() string {
 	var down, up, master []string
 	for _, s := range slices.Concat(g.servers, g.sentinels) {
 		server := find(g.servers, s.Addr) != nil
@@ -66,8 +66,8 @@ func (g shape) leaver() string {
 	return cmp.Or(slices.Concat(without(slices.Concat(down, up), master...), master)...)
 }
 
-// less returns the group without node's unwanted instances, and a description of them.
-func (g shape) less(node string) (next fleet.GroupSpec, what string) {
+// withoutNode returns the group without node's unwanted instances, and a description of them.
+func (g shape) withoutNode(node string) (next fleet.GroupSpec, what string) {
 	next = g.is
 	var parts []string
 	if slices.Contains(without(next.Nodes, g.want.Nodes...), node) {
@@ -80,8 +80,8 @@ func (g shape) less(node string) (next fleet.GroupSpec, what string) {
 	return next, strings.Join(parts, " and ")
 }
 
-// unfit names a failed check other than drift, which does not reduce fault tolerance.
-func (g shape) unfit() string {
+// failedCheck names a failed check other than drift, which does not reduce fault tolerance.
+func (g shape) failedCheck() string {
 	for _, c := range assess.Group(g.w, g.rec.Name).Checks {
 		if !c.OK && c.Name != assess.CheckDrift {
 			return "check " + c.Name + " is failing"
@@ -90,8 +90,8 @@ func (g shape) unfit() string {
 	return ""
 }
 
-// move requests a switchover as a separate operation.
-func (g shape) move(from string) *verdict {
+// requestSwitchover requests a switchover as a separate operation.
+func (g shape) requestSwitchover(from string) *decision {
 	tries := 0
 	var last fleet.Request
 	for _, r := range failover.AskedBy(g.w, g.r) {
@@ -99,36 +99,36 @@ func (g shape) move(from string) *verdict {
 			tries, last = tries+1, r
 		}
 	}
-	switch why := g.unfit(); {
+	switch why := g.failedCheck(); {
 	case failover.Lossy(last):
-		return &verdict{failed: failover.Loss(last)}
-	case g.w.Now.Sub(last.Since) < moveAgain:
-		return &verdict{waits: "waiting for the master to move away from " + from}
-	case tries >= mostMoves:
-		return &verdict{failed: fmt.Sprintf("after %d attempts, the master has not moved away from %s (%s)", tries, from, last.Outcome)}
+		return &decision{failed: failover.Loss(last)}
+	case g.w.Now.Sub(last.Since) < switchoverDelay:
+		return &decision{waits: "waiting for the master to move away from " + from}
+	case tries >= maxSwitchovers:
+		return &decision{failed: fmt.Sprintf("after %d attempts, the master has not moved away from %s (%s)", tries, from, last.Outcome)}
 	case why != "":
-		return &verdict{waits: "its master cannot be moved away from " + from + " yet: " + why}
+		return &decision{waits: "its master cannot be moved away from " + from + " yet: " + why}
 	}
 	ask := failover.For(g.w, g.r, g.o.ID(), g.rec.Name, from, assess.CheckDrift)
-	return &verdict{step: operation.Step{Requests: []fleet.Request{ask}}}
+	return &decision{step: operation.Step{Requests: []fleet.Request{ask}}}
 }
 
 // forgetLeavers resets the sentinels one at a time to drop former members. It defers to a pending
 // `node remove`, which does the same and may remove a sentinel that this would wait for.
-func (g shape) forgetLeavers() *verdict {
+func (g shape) forgetLeavers() *decision {
 	if node, _ := g.returned(g.w); node == "" && lastToken(g.rec) == nil {
 		return nil
 	}
 	if g.is.SameMembers(g.want) && len(open(g.w, fleet.RequestReplace, g.rec.Name)) > 0 {
 		return nil
 	}
-	switch t := g.turn("", g.o); {
+	switch t := g.nextResetNow("", g.o); {
 	case t.node != "":
 		counted, failed := g.countReset(g.r)
-		return &verdict{failed: failed, result: counted.Result,
-			step: operation.Step{Groups: []fleet.Group{withToken(g.circle, t.node, g.r)}, Events: []fleet.Event{toForget(g.w, g.rec.Name, t.node, g.r)}}}
+		return &decision{failed: failed, result: counted.Result,
+			step: operation.Step{Groups: []fleet.Group{withToken(g.memberSet, t.node, g.r)}, Events: []fleet.Event{toForget(g.w, g.rec.Name, t.node, g.r)}}}
 	case t.waits != "":
-		return &verdict{waits: t.waits}
+		return &decision{waits: t.waits}
 	}
-	return &verdict{step: operation.Step{Groups: []fleet.Group{withoutToken(g.rec)}}}
+	return &decision{step: operation.Step{Groups: []fleet.Group{withoutToken(g.rec)}}}
 }

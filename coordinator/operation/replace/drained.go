@@ -6,16 +6,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// judgeDrained refuses to remove a live node while another is drained and may go down. Removing a
+// checkDrained refuses to remove a live node while another is drained and may go down. Removing a
 // dead node costs no redundancy.
-func (p *Plan) judgeDrained(w fleet.World, group string, refuse func(string, ...any)) {
+func (p *Plan) checkDrained(w fleet.World, group string, refuse func(string, ...any)) {
 	drained := slices.DeleteFunc(w.DrainedIn(group), func(node string) bool { return node == p.Node })
 	if len(drained) > 0 && w.Reports[p.Node].Alive && w.Silence(p.Node) == "" {
 		refuse("%s is drained and could go down during the change; run redfleet undrain %[1]s first", drained[0])
 	}
 }
 
-func judgeDrainedNewcomer(w fleet.World, node string, refuse func(string, ...any)) {
+func checkDrainedNewcomer(w fleet.World, node string, refuse func(string, ...any)) {
 	if w.Drained(node) {
 		refuse("%s is drained and accepts no new instances; run redfleet undrain %[1]s first", node)
 	}

@@ -10,18 +10,18 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
-// leastSentinels is the fewest sentinels that tolerate one failure.
-const leastSentinels = 3
+// minSentinels is the fewest sentinels that tolerate one failure.
+const minSentinels = 3
 
 // Foresee returns the reasons to refuse reshaping a serving group, and the node that its master
 // must leave, if any. Transient problems are ignored, since the operation waits for them.
 func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string) {
 	refuse := func(format string, args ...any) { refused = append(refused, fmt.Sprintf(format, args...)) }
-	c, _ := circleOf(w, is.Name)
+	c, _ := memberSetOf(w, is.Name)
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(want.Nodes, want.Sentinel.Nodes))))
 	for _, node := range all {
 		comes := slices.Contains(without(want.Nodes, is.Nodes...), node) || slices.Contains(without(want.Sentinel.Nodes, is.Sentinel.Nodes...), node)
-		foreseeNode(w, is, node, comes, refuse)
+		precheckNode(w, is, node, comes, refuse)
 	}
 	for _, s := range slices.Concat(c.servers, c.sentinels) {
 		if s.inst != nil && s.inst.Under != "" {
@@ -30,7 +30,7 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 			break
 		}
 	}
-	c.foreseeLosses(c.withoutIdle(is, want), want, refuse)
+	c.precheckLosses(c.withoutIdle(is, want), want, refuse)
 	if is.SameMembers(want) {
 		return refused, ""
 	}
@@ -38,7 +38,7 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 	case w.Dormant(is.Name) != "":
 		refuse("%s", w.Dormant(is.Name))
 	case a.Master == nil:
-		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(is.Name))
+		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), recreateAdvice(is.Name))
 	case slices.Contains(want.Nodes, a.Master.Node):
 	case want.Topology != fleet.Sentinel:
 		refuse("%s is its master, and topology %q has no automatic failover; make another server the master first, or add sentinels", a.Master.Node, want.Topology)
@@ -50,27 +50,27 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 	return refused, moves
 }
 
-func foreseeNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refuse func(string, ...any)) {
+func precheckNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refuse func(string, ...any)) {
 	switch r, reported := w.Reports[node]; {
 	case comes && !r.Alive:
 		refuse("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", node, node)
 	case reported && !r.Report.TellsSettings():
 		refuse("the agent on %s runs version 0.1.0, which does not support this change; upgrade it", node)
 	case comes:
-		judgeDrainedNewcomer(w, node, refuse)
-		judgeNewcomer(r.Report, g, w.Groups[g.Name], refuse)
+		checkDrainedNewcomer(w, node, refuse)
+		checkNewcomer(r.Report, g, w.Groups[g.Name], refuse)
 	}
 }
 
-// foreseeLosses refuses changes that leave a group unable to fail over. An operator can still use
+// precheckLosses refuses changes that leave a group unable to fail over. An operator can still use
 // `node remove`.
-func (c circle) foreseeLosses(is, want fleet.GroupSpec, refuse func(string, ...any)) {
+func (c memberSet) precheckLosses(is, want fleet.GroupSpec, refuse func(string, ...any)) {
 	if len(want.Nodes) == 1 && len(is.Nodes) > 1 {
 		refuse("this removes the last replica and leaves the only copy of the data on %s; keep a replica, or remove each one "+
 			"explicitly: redfleet node remove NODE", want.Nodes[0])
 	}
-	if n := len(want.Sentinel.Nodes); n < leastSentinels && len(without(is.Sentinel.Nodes, want.Sentinel.Nodes...)) > 0 {
-		refuse("this reduces the sentinels to %d, so losing one node would leave no quorum for a failover; list %d or more in sentinel.nodes", n, leastSentinels)
+	if n := len(want.Sentinel.Nodes); n < minSentinels && len(without(is.Sentinel.Nodes, want.Sentinel.Nodes...)) > 0 {
+		refuse("this reduces the sentinels to %d, so losing one node would leave no quorum for a failover; list %d or more in sentinel.nodes", n, minSentinels)
 	}
 	var down []string
 	for _, s := range c.sentinels {

@@ -9,46 +9,46 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// turn is the next step in resetting a group's sentinels.
-type turn struct {
+// resetStep is the next step in resetting a group's sentinels.
+type resetStep struct {
 	// node is the sentinel to reset now, if any.
 	node string
 	// waits is the reason to wait, or empty if all resets are done.
 	waits string
 }
 
-// forget picks the next sentinel to reset. After SENTINEL RESET, a sentinel cannot promote a
+// nextReset picks the next sentinel to reset. After SENTINEL RESET, a sentinel cannot promote a
 // replica for up to 10 s (hazard S5). A reset therefore requires a healthy master, no failover in
 // progress, other sentinels that can promote, and a previous reset that is complete and at least
 // gap old.
 //
 // newcomer is a node whose instances need not be running yet. sinceLast is the time since this
 // coordinator first saw the last token.
-func (c circle) forget(newcomer string, sinceLast, gap time.Duration) turn {
+func (c memberSet) nextReset(newcomer string, sinceLast, gap time.Duration) resetStep {
 	checks := []func() string{
-		func() string { return c.missing(newcomer) }, c.unheard, c.unsettled, c.incomplete, c.alive,
+		func() string { return c.whyMissing(newcomer) }, c.whyResetPending, c.whyUnsettled, c.whyIncomplete, c.whyFormerAlive,
 		func() string { return tooSoon(c.rec, sinceLast, gap) },
 	}
 	for _, check := range checks {
 		if why := check(); why != "" {
-			return turn{waits: why}
+			return resetStep{waits: why}
 		}
 	}
 	for _, s := range c.sentinels {
-		if len(c.foreign(s)) == 0 {
+		if len(c.nonMembers(s)) == 0 {
 			continue
 		}
-		if why := c.lonely(s); why != "" {
-			return turn{waits: why}
+		if why := c.whyReplicaUnknown(s); why != "" {
+			return resetStep{waits: why}
 		}
-		return turn{node: s.Node, waits: "waiting for the sentinel on " + s.Node + " to complete its reset"}
+		return resetStep{node: s.Node, waits: "waiting for the sentinel on " + s.Node + " to complete its reset"}
 	}
-	return turn{}
+	return resetStep{}
 }
 
-// missing returns a reason to wait if a sentinel is down: it is a voter and may remember former
+// whyMissing returns a reason to wait if a sentinel is down: it is a voter and may remember former
 // members.
-func (c circle) missing(newcomer string) string {
+func (c memberSet) whyMissing(newcomer string) string {
 	for _, s := range c.sentinels {
 		if !s.up && s.Node != newcomer {
 			return "waiting for the sentinel on " + s.Node + ", which is down or not reporting"
@@ -57,9 +57,9 @@ func (c circle) missing(newcomer string) string {
 	return ""
 }
 
-// unheard returns a reason to wait if the last reset is pending. Tokens of removed or unstarted
+// whyResetPending returns a reason to wait if the last reset is pending. Tokens of removed or unstarted
 // sentinels are ignored.
-func (c circle) unheard() string {
+func (c memberSet) whyResetPending() string {
 	last := lastToken(c.rec)
 	if last == nil {
 		return ""
@@ -79,8 +79,8 @@ func lastToken(rec fleet.Group) *fleet.Forget {
 	return rec.Members.Forget
 }
 
-// unsettled returns a reason to wait unless the sentinels agree on a healthy master.
-func (c circle) unsettled() string {
+// whyUnsettled returns a reason to wait unless the sentinels agree on a healthy master.
+func (c memberSet) whyUnsettled() string {
 	var master fleet.Addr
 	for _, s := range c.sentinels {
 		if !s.up {
@@ -104,19 +104,19 @@ func (c circle) unsettled() string {
 	return ""
 }
 
-// incomplete returns a reason to wait if a sentinel does not reach a running member.
-func (c circle) incomplete() string {
+// whyIncomplete returns a reason to wait if a sentinel does not reach a running member.
+func (c memberSet) whyIncomplete() string {
 	for _, s := range c.sentinels {
 		if !s.up {
 			continue
 		}
 		for _, p := range c.sentinels {
-			if e, ok := entry(s.inst.Sentinel.Peers, p.Addr); p.up && p.Node != s.Node && (!ok || !wellSeen(e)) {
+			if e, ok := entry(s.inst.Sentinel.Peers, p.Addr); p.up && p.Node != s.Node && (!ok || !isReached(e)) {
 				return fmt.Sprintf("waiting for the sentinel on %s to reach the sentinel on %s", s.Node, p.Node)
 			}
 		}
 		for _, r := range c.servers {
-			if e, ok := entry(s.inst.Sentinel.Replicas, r.Addr); r.up && r.Addr != s.inst.Sentinel.Master && (!ok || !wellSeen(e)) {
+			if e, ok := entry(s.inst.Sentinel.Replicas, r.Addr); r.up && r.Addr != s.inst.Sentinel.Master && (!ok || !isReached(e)) {
 				return fmt.Sprintf("waiting for the sentinel on %s to reach the replica on %s", s.Node, r.Node)
 			}
 		}
@@ -124,12 +124,12 @@ func (c circle) incomplete() string {
 	return ""
 }
 
-// alive returns a reason to wait if a former member would be rediscovered immediately: it still
+// whyFormerAlive returns a reason to wait if a former member would be rediscovered immediately: it still
 // responds, or the master lists it as a replica. After a power loss, that lasts until repl-timeout
 // (60 s).
-func (c circle) alive() string {
+func (c memberSet) whyFormerAlive() string {
 	for _, s := range c.sentinels {
-		for _, e := range c.foreign(s) {
+		for _, e := range c.nonMembers(s) {
 			if m := find(c.servers, s.inst.Sentinel.Master); m != nil && m.up && slices.Contains(m.inst.Redis.Replicas, e.Addr) {
 				return fmt.Sprintf("waiting for the master on %s to drop removed replica %s", m.Node, e.Addr)
 			}
@@ -148,10 +148,10 @@ func tooSoon(rec fleet.Group, since, gap time.Duration) string {
 	return ""
 }
 
-// lonely returns a reason to wait if a replica is in sync but another sentinel sees none to
+// whyReplicaUnknown returns a reason to wait if a replica is in sync but another sentinel sees none to
 // promote.
-func (c circle) lonely(forgetting seat) string {
-	inStep := slices.ContainsFunc(c.servers, func(s seat) bool {
+func (c memberSet) whyReplicaUnknown(forgetting member) string {
+	inStep := slices.ContainsFunc(c.servers, func(s member) bool {
 		return s.up && s.inst.Redis.Role == fleet.RoleReplica && s.inst.Redis.Link == "up" && s.inst.Redis.ReplicaPriority > 0
 	})
 	if !inStep {

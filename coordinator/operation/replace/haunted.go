@@ -8,32 +8,32 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// haunted starts automatic sentinel resets if a former member was rediscovered (hazard S4). That
+// resetStalePeers starts automatic sentinel resets if a former member was rediscovered (hazard S4). That
 // happens when a removed node restarts its old instances before its agent reaches Consul. After
 // records were rebuilt, it also covers unrecorded former members.
-func haunted(w fleet.World, _ operation.Options) (operation.Step, bool) {
+func resetStalePeers(w fleet.World, _ operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		rec := w.Groups[g.Name]
 		if rec.Members == nil || rec.Phase != fleet.PhaseServing || slices.ContainsFunc(Reshapes(w, g.Name), operation.Begun) {
 			continue
 		}
-		c, _ := circleOf(w, g.Name)
+		c, _ := memberSetOf(w, g.Name)
 		if node, addr := c.returned(w); node != "" {
-			return forgetAgain(w, g.Name, node, addr, node+" reappeared after its removal; resetting the sentinels again")
+			return newResetOperation(w, g.Name, node, addr, node+" reappeared after its removal; resetting the sentinels again")
 		}
 		if addr, ok := unrecorded(w, g, rec); ok {
-			return forgetAgain(w, g.Name, addr.Host, addr, "resetting the sentinels to forget members removed before the records were rebuilt")
+			return newResetOperation(w, g.Name, addr.Host, addr, "resetting the sentinels to forget members removed before the records were rebuilt")
 		}
 	}
 	return operation.Step{}, false
 }
 
 // returned finds a removed instance that a sentinel still lists.
-func (c circle) returned(w fleet.World) (node string, addr fleet.Addr) {
+func (c memberSet) returned(w fleet.World) (node string, addr fleet.Addr) {
 	if c.rec.Members == nil {
 		return "", addr
 	}
-	known := c.ghosts()
+	known := c.stalePeers()
 	for _, node := range c.rec.Members.Nodes() {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.GroupID == c.rec.ID && inst.Assigned == fleet.Held && slices.Contains(known, inst.Addr) {
@@ -44,8 +44,8 @@ func (c circle) returned(w fleet.World) (node string, addr fleet.Addr) {
 	return "", addr
 }
 
-// forgetAgain creates an operation that starts in the forgetting phase.
-func forgetAgain(w fleet.World, group, node string, addr fleet.Addr, what string) (operation.Step, bool) {
+// newResetOperation creates an operation that starts in the forgetting phase.
+func newResetOperation(w fleet.World, group, node string, addr fleet.Addr, what string) (operation.Step, bool) {
 	m := w.Groups[group].Members
 	r := fleet.Request{Format: fleet.Format, ID: fmt.Sprintf("%s-%d", m.Request, m.Forgets),
 		Kind: fleet.RequestReplace, By: "coordinator", At: w.Now, Node: node, Groups: []string{group},
@@ -57,13 +57,13 @@ func forgetAgain(w fleet.World, group, node string, addr fleet.Addr, what string
 // unrecorded finds a non-member that the sentinels see as down, in a group whose records were
 // rebuilt. Reachable unknown instances are left to the operator.
 func unrecorded(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (fleet.Addr, bool) {
-	c, ok := circleOf(w, g.Name)
+	c, ok := memberSetOf(w, g.Name)
 	if !ok || !rec.Members.Rebuilt {
 		return fleet.Addr{}, false
 	}
 	var found []fleet.Addr
 	for _, s := range c.sentinels {
-		for _, e := range c.foreign(s) {
+		for _, e := range c.nonMembers(s) {
 			if !down(e.Flags) {
 				return fleet.Addr{}, false
 			}

@@ -20,7 +20,7 @@ const ForgetGap = 30 * time.Second
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestReplace, Phases: []fleet.RequestPhase{fleet.RequestLeaving, fleet.RequestForgetting, fleet.RequestSettling},
-		Words: words, Next: next, Inherits: true, Own: haunted, Undo: undo,
+		Words: describe, Next: next, Inherits: true, Own: resetStalePeers, Undo: undo,
 	}
 }
 
@@ -45,7 +45,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	if len(p.Groups) == 0 {
 		return operation.Finish(w, r, true, strings.Join(p.Refused, "; "))
 	}
-	if why := unlikeSpec(w, p); why != "" {
+	if why := differsFromSpec(w, p); why != "" {
 		return operation.Finish(w, r, true, why)
 	}
 	if len(p.Refused) > 0 {
@@ -62,7 +62,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	for _, c := range p.Groups {
 		rec := w.Groups[c.Before.Name]
 		next, changed := withChange(rec, c, r)
-		if !changed && leftBy(rec, r) {
+		if !changed && changedBy(rec, r) {
 			continue // an earlier step emitted the event
 		}
 		if changed && len(s.Groups) == operation.AtOnce {
@@ -72,7 +72,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		if changed {
 			s.Groups = append(s.Groups, next)
 		}
-		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, words(r)+" started", "requested by an operator: operation "+r.ID))
+		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, describe(r)+" started", "requested by an operator: operation "+r.ID))
 	}
 	for _, other := range operation.Open(w) {
 		shared := slices.ContainsFunc(other.Groups, func(group string) bool { return slices.Contains(groups, group) })
@@ -91,8 +91,8 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, true
 }
 
-// leftBy reports whether r has already changed the group's members.
-func leftBy(rec fleet.Group, r fleet.Request) bool {
+// changedBy reports whether r has already changed the group's members.
+func changedBy(rec fleet.Group, r fleet.Request) bool {
 	return rec.Members != nil && rec.Members.Request == r.ID
 }
 
@@ -101,7 +101,7 @@ func leftBy(rec fleet.Group, r fleet.Request) bool {
 // down and the sentinel restarts (hazard S22).
 func promoting(w fleet.World, p Plan) string {
 	for _, c := range p.Groups {
-		in, _ := circleOf(w, c.Before.Name)
+		in, _ := memberSetOf(w, c.Before.Name)
 		for _, s := range in.sentinels {
 			if s.up && s.Node != p.Node && w.Reports[p.Node].Alive && strings.Contains(s.inst.Sentinel.MasterFlags, "failover_in_progress") {
 				return fmt.Sprintf("group %s: the sentinel on %s is running a failover that may promote %s", c.Before.Name, s.Node, p.Node)
@@ -111,8 +111,8 @@ func promoting(w fleet.World, p Plan) string {
 	return ""
 }
 
-// unlikeSpec returns a reason to refuse p if the spec no longer matches it.
-func unlikeSpec(w fleet.World, p Plan) string {
+// differsFromSpec returns a reason to refuse p if the spec no longer matches it.
+func differsFromSpec(w fleet.World, p Plan) string {
 	spec := w.Spec.Spec.WithDefaults()
 	for _, c := range p.Groups {
 		g, ok := spec.Group(c.Before.Name)
@@ -151,7 +151,7 @@ func leaving(w fleet.World, r fleet.Request) string {
 		if _, recorded := w.Groups[group]; !recorded {
 			continue // the group was removed meanwhile
 		}
-		c, ok := circleOf(w, group)
+		c, ok := memberSetOf(w, group)
 		if !ok {
 			return "waiting for the goals of group " + group + " to be written"
 		}
@@ -171,7 +171,7 @@ func leaving(w fleet.World, r fleet.Request) string {
 // agent's report. For an offline node, forget later checks the sentinels' view; without sentinels,
 // the master's replica list is used. A session outlives a power loss by minutes, so a report is
 // ignored if it predates the goal and all sentinels see the instance down.
-func stillRuns(w fleet.World, c circle, node string) string {
+func stillRuns(w fleet.World, c memberSet, node string) string {
 	rec, goal := w.Reports[node], w.Goals[node]
 	for _, inst := range goal.Instances {
 		if inst.GroupID != c.rec.ID || inst.Assigned != fleet.Held {
@@ -202,11 +202,11 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	waits := ""
 	var s operation.Step
 	for _, group := range r.Groups {
-		c, ok := circleOf(w, group)
+		c, ok := memberSetOf(w, group)
 		if !ok || c.monitor == nil || w.Site(group).Dormant() { // a promotion starts the sentinels with new files
 			continue
 		}
-		t := c.turn(r.With, o)
+		t := c.nextResetNow(r.With, o)
 		if t.node != "" && len(s.Groups) < operation.AtOnce {
 			var failed string
 			if r, failed = c.countReset(r); failed != "" {
@@ -240,13 +240,13 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	return s, true
 }
 
-// turn calls forget with the last token's age on the coordinator's clock.
-func (c circle) turn(newcomer string, o operation.Options) turn {
+// nextResetNow calls forget with the last token's age on the coordinator's clock.
+func (c memberSet) nextResetNow(newcomer string, o operation.Options) resetStep {
 	var since time.Duration
 	if last := lastToken(c.rec); last != nil {
 		since = o.Known(last.Token)
 	}
-	return c.forget(newcomer, since, cmp.Or(o.Gap, ForgetGap))
+	return c.nextReset(newcomer, since, cmp.Or(o.Gap, ForgetGap))
 }
 
 func toForget(w fleet.World, group, node string, r fleet.Request) fleet.Event {
@@ -260,7 +260,7 @@ func withoutToken(rec fleet.Group) fleet.Group {
 }
 
 // withToken returns the record with a new single-use reset token for node.
-func withToken(c circle, node string, r fleet.Request) fleet.Group {
+func withToken(c memberSet, node string, r fleet.Request) fleet.Group {
 	rec, m := c.rec, fleet.Membership{Request: r.ID, Servers: names(c.servers), Sentinels: names(c.sentinels), Quorum: c.monitor.Quorum}
 	if rec.Members != nil {
 		m = *rec.Members
@@ -271,7 +271,7 @@ func withToken(c circle, node string, r fleet.Request) fleet.Group {
 	return rec
 }
 
-func names(list []seat) []string {
+func names(list []member) []string {
 	out := make([]string, len(list))
 	for i, s := range list {
 		out[i] = s.Node
@@ -283,7 +283,7 @@ func names(list []seat) []string {
 func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	for _, group := range r.Groups {
 		// A removed instance came back briefly.
-		if c, ok := circleOf(w, group); ok && len(c.ghosts()) > 0 {
+		if c, ok := memberSetOf(w, group); ok && len(c.stalePeers()) > 0 {
 			return operation.Advance(w, r, fleet.RequestForgetting, "")
 		}
 	}
@@ -295,14 +295,14 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 			return operation.Wait(r, "waiting for group "+group+" to become healthy; see redfleet verify")
 		}
 	}
-	s, ok := operation.Finish(w, r, false, "done: "+words(r)+" completed in "+strings.Join(r.Groups, ", "))
+	s, ok := operation.Finish(w, r, false, "done: "+describe(r)+" completed in "+strings.Join(r.Groups, ", "))
 	for _, group := range r.Groups {
-		s.Events = append(s.Events, operation.Completed(w, group, r, "membership change", words(r)))
+		s.Events = append(s.Events, operation.Completed(w, group, r, "membership change", describe(r)))
 	}
 	return s, ok
 }
 
-func words(r fleet.Request) string {
+func describe(r fleet.Request) string {
 	switch r.With {
 	case "":
 		return "removal of " + r.Node

@@ -61,19 +61,19 @@ func (p Plan) Touched() []string {
 // address. The same applies to a removed node that they have rediscovered (hazard S4).
 func Replace(w fleet.World, node, with string) Plan {
 	p := Plan{Node: node, With: with}
-	now := asItIs(w)
+	now := withActualSpecs(w)
 	for _, g := range now.Spec.Spec.Groups {
 		if g.Topology == fleet.Cluster { // handled by package scaling
 			continue
 		}
-		c := Change{Before: g, After: substitute(g, node, with), Ghosts: ghosts(now, g)}
+		c := Change{Before: g, After: substitute(g, node, with), Ghosts: stalePeers(now, g)}
 		member := slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)
 		switch {
 		case member && node != with:
-			p.judge(now, c)
+			p.checkGroup(now, c)
 		case len(c.Ghosts) == 0:
 			continue
-		case !member && !left(now, g, node):
+		case !member && !isFormerMember(now, g, node):
 			continue
 		default:
 			if c.After = g; !member && with != "" && with != node && !slices.Contains(g.Nodes, with) {
@@ -83,15 +83,15 @@ func Replace(w fleet.World, node, with string) Plan {
 		p.Groups = append(p.Groups, c)
 	}
 	if with != "" && with != node {
-		p.judgeSpec(w)
+		p.checkSpec(w)
 	}
-	p.judgeNodes(now)
+	p.checkNodes(now)
 	return p
 }
 
-// judgeSpec refuses a replacement that makes the spec invalid, such as by a port conflict with a
+// checkSpec refuses a replacement that makes the spec invalid, such as by a port conflict with a
 // current or pending group.
-func (p *Plan) judgeSpec(w fleet.World) {
+func (p *Plan) checkSpec(w fleet.World) {
 	if w.Spec == nil {
 		return
 	}
@@ -100,8 +100,8 @@ func (p *Plan) judgeSpec(w fleet.World) {
 	}
 }
 
-// asItIs returns w with each group's spec replaced by its actual membership.
-func asItIs(w fleet.World) fleet.World {
+// withActualSpecs returns w with each group's spec replaced by its actual membership.
+func withActualSpecs(w fleet.World) fleet.World {
 	rec := fleet.SpecRecord{}
 	if w.Spec != nil {
 		rec = *w.Spec
@@ -116,8 +116,8 @@ func asItIs(w fleet.World) fleet.World {
 	return w
 }
 
-// left reports whether node is a former member.
-func left(w fleet.World, g fleet.GroupSpec, node string) bool {
+// isFormerMember reports whether node is a former member.
+func isFormerMember(w fleet.World, g fleet.GroupSpec, node string) bool {
 	m := w.Groups[g.Name].Members
 	return m != nil && slices.Contains(m.Retired, node)
 }
@@ -156,8 +156,8 @@ func quorum(was, before, after int) int {
 	return min(was, after)
 }
 
-// judge adds the refusals, warnings and switchover for one group's change.
-func (p *Plan) judge(w fleet.World, c Change) {
+// checkGroup adds the refusals, warnings and switchover for one group's change.
+func (p *Plan) checkGroup(w fleet.World, c Change) {
 	name := c.Before.Name
 	refuse := func(format string, args ...any) {
 		p.Refused = append(p.Refused, "group "+name+": "+fmt.Sprintf(format, args...))
@@ -179,7 +179,7 @@ func (p *Plan) judge(w fleet.World, c Change) {
 		refuse("%s", plan.Unmoved(w, name))
 		return
 	case a.Master == nil:
-		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(name))
+		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), recreateAdvice(name))
 		return
 	case slices.Contains(c.After.Nodes, a.Master.Node):
 	case !topology.Of(c.Before.Topology).FailsOver():
@@ -188,11 +188,11 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	default:
 		p.Moves = append(p.Moves, name)
 	}
-	p.judgeCopies(a, c, refuse)
-	p.judgeWrites(c, refuse)
-	p.judgeDrained(w, name, refuse)
+	p.checkCopies(a, c, refuse)
+	p.checkWrites(c, refuse)
+	p.checkDrained(w, name, refuse)
 	if len(c.Before.Sentinel.Nodes) > 0 {
-		p.judgeSentinels(w, a, c, refuse)
+		p.checkSentinels(w, a, c, refuse)
 	}
 	if len(c.After.Nodes) == 1 {
 		p.warn("group %s: %s will be the only server, with no replica to promote if it fails", name, c.After.Nodes[0])
@@ -201,20 +201,20 @@ func (p *Plan) judge(w fleet.World, c Change) {
 		refuse("%s is already a member; choose another node", p.With)
 	}
 	if p.With != p.Node {
-		judgeDrainedNewcomer(w, p.With, refuse)
+		checkDrainedNewcomer(w, p.With, refuse)
 	}
-	judgeNewcomer(w.Reports[p.With].Report, c.Before, rec, refuse)
+	checkNewcomer(w.Reports[p.With].Report, c.Before, rec, refuse)
 }
 
-// madeAgain returns recovery advice for a group that has permanently lost its majority.
-func madeAgain(group string) string {
+// recreateAdvice returns recovery advice for a group that has permanently lost its majority.
+func recreateAdvice(group string) string {
 	return fmt.Sprintf("if the nodes are permanently lost, recreate the group from the remaining data: run redfleet group remove %s, "+
 		"then redfleet apply FILE with a spec that lists a node with the data and the new nodes", group)
 }
 
-// judgeCopies refuses to remove the only in-sync replica while others are behind. Losing the master
+// checkCopies refuses to remove the only in-sync replica while others are behind. Losing the master
 // would then lose acknowledged writes (promise data-wins).
-func (p *Plan) judgeCopies(a fleet.Assessment, c Change, refuse func(string, ...any)) {
+func (p *Plan) checkCopies(a fleet.Assessment, c Change, refuse func(string, ...any)) {
 	var leaves, stays, behind []string
 	for _, r := range a.Replicas {
 		switch {
@@ -233,9 +233,9 @@ func (p *Plan) judgeCopies(a fleet.Assessment, c Change, refuse func(string, ...
 	}
 }
 
-// judgeWrites refuses to leave fewer replicas than min-replicas-to-write, which would block writes
+// checkWrites refuses to leave fewer replicas than min-replicas-to-write, which would block writes
 // (hazard D4).
-func (p *Plan) judgeWrites(c Change, refuse func(string, ...any)) {
+func (p *Plan) checkWrites(c Change, refuse func(string, ...any)) {
 	n, _ := strconv.Atoi(c.Before.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
 	switch left := len(c.After.Nodes) - 1; {
 	case n > left:
@@ -246,15 +246,15 @@ func (p *Plan) judgeWrites(c Change, refuse func(string, ...any)) {
 	}
 }
 
-// judgeSentinels requires the remaining sentinels to be a majority of all voters, which include
+// checkSentinels requires the remaining sentinels to be a majority of all voters, which include
 // former members until they are forgotten. Removing a working or joining sentinel could otherwise
 // make failover impossible (promise one-at-a-time).
-func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refuse func(string, ...any)) {
+func (p *Plan) checkSentinels(w fleet.World, a fleet.Assessment, c Change, refuse func(string, ...any)) {
 	ok, works := 0, false
 	for _, s := range a.Sentinels {
 		switch {
 		case !slices.Contains(c.After.Sentinel.Nodes, s.Node):
-			works = s.OK || onItsWayIn(w, c.Before, s.Node)
+			works = s.OK || isJoining(w, c.Before, s.Node)
 		case s.OK:
 			ok++
 		}
@@ -270,7 +270,7 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 		refuse("it has %d sentinels, and removing one would leave no majority for a failover. First add more to sentinel.nodes and apply the spec", known)
 	case ok < need:
 		refuse("%d of its other sentinels can be reached, but a failover needs %d: bring their nodes back first; %s%s",
-			ok, need, heldSentinel(w, c.Before.Name), madeAgain(c.Before.Name))
+			ok, need, heldSentinel(w, c.Before.Name), recreateAdvice(c.Before.Name))
 	case after < 3:
 		p.warn("group %s: %d sentinels cannot tolerate the loss of one, and no node could then be replaced; use 3 (--replace-with NODE)", c.Before.Name, after)
 	case after%2 == 0:
@@ -278,7 +278,7 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 	}
 }
 
-func judgeNewcomer(r fleet.Report, g fleet.GroupSpec, rec fleet.Group, refuse func(string, ...any)) {
+func checkNewcomer(r fleet.Report, g fleet.GroupSpec, rec fleet.Group, refuse func(string, ...any)) {
 	for _, inst := range r.Instances {
 		if inst.Group == g.Name && inst.GroupID != "" && inst.GroupID != rec.ID {
 			refuse("%s has a directory of another group with the same name (%s, identity %s): move it away first", r.Node, inst.ID, inst.GroupID)
@@ -296,8 +296,8 @@ func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-// judgeNodes adds the refusals and warnings about the old and new node.
-func (p *Plan) judgeNodes(w fleet.World) {
+// checkNodes adds the refusals and warnings about the old and new node.
+func (p *Plan) checkNodes(w fleet.World) {
 	gone := !w.Reports[p.Node].Alive || w.Silence(p.Node) != ""
 	switch {
 	case p.With != "" && !w.Reports[p.With].Alive:

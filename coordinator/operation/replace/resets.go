@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mostResets is how often, on average, each sentinel is reset for one change of members before the operation halts.
+// maxResets is how often, on average, each sentinel is reset for one change of members before the operation halts.
 // A sentinel cannot promote a replica for some seconds after each reset (hazard S5).
-const mostResets = 3
+const maxResets = 3
 
 // resets counts the sentinel resets for one change of a group's members. A request's Result holds them by group.
 type resets struct {
@@ -22,7 +22,7 @@ type resets struct {
 
 // countReset returns the request with one more reset for the group. Above the limit it returns the reason to halt, and
 // starts the count again for a resume.
-func (c circle) countReset(r fleet.Request) (_ fleet.Request, failed string) {
+func (c memberSet) countReset(r fleet.Request) (_ fleet.Request, failed string) {
 	all := map[string]resets{}
 	_ = json.Unmarshal(r.Result, &all) // empty before the first reset
 	now := resets{Count: 1}
@@ -32,9 +32,9 @@ func (c circle) countReset(r fleet.Request) (_ fleet.Request, failed string) {
 	if before := all[c.rec.Name]; before.Change == now.Change {
 		now.Count += before.Count
 	}
-	if most := mostResets * len(c.sentinels); now.Count > most {
+	if most := maxResets * len(c.sentinels); now.Count > most {
 		var known []string
-		for _, addr := range c.ghosts() {
+		for _, addr := range c.stalePeers() {
 			known = append(known, addr.String())
 		}
 		now.Count = 0

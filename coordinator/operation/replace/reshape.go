@@ -49,7 +49,7 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		}
 		switch {
 		case v == nil:
-			away = append(away, g.away()...)
+			away = append(away, g.offlineSentinels()...)
 		case v.failed != "":
 			return operation.Halt(r, "group "+name+": "+v.failed+"; roll back with redfleet spec revert, or continue with redfleet operations resume")
 		case v.waits != "":

@@ -10,46 +10,46 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
-// circle holds a group's members according to the goals, with their reports.
-type circle struct {
+// memberSet holds a group's members according to the goals, with their reports.
+type memberSet struct {
 	rec       fleet.Group
 	monitor   *fleet.Monitor
-	servers   []seat
-	sentinels []seat
+	servers   []member
+	sentinels []member
 }
 
-// seat is one member.
-type seat struct {
+// member is one member.
+type member struct {
 	fleet.Member
 	// up is set if a live agent reports the instance running.
 	up   bool
 	inst *fleet.InstanceReport
 }
 
-// circleOf returns a group's members, or false until the last change's goals are committed.
-func circleOf(w fleet.World, name string) (circle, bool) {
+// memberSetOf returns a group's members, or false until the last change's goals are committed.
+func memberSetOf(w fleet.World, name string) (memberSet, bool) {
 	rec := w.Groups[name]
 	goal := plan.Standing(w, rec)
 	if goal == nil || rec.Members != nil && goal.Change != rec.Members.Change {
-		return circle{}, false
+		return memberSet{}, false
 	}
-	c := circle{rec: rec, monitor: goal.Monitor}
+	c := memberSet{rec: rec, monitor: goal.Monitor}
 	for _, m := range goal.Servers {
-		s := seatOf(w, m, fleet.NewInstanceID(fleet.KindRedis, name, m.Addr.Port))
+		s := memberOf(w, m, fleet.NewInstanceID(fleet.KindRedis, name, m.Addr.Port))
 		s.up = s.up && s.inst.Redis != nil && !s.inst.Redis.Loading
 		c.servers = append(c.servers, s)
 	}
 	for _, m := range goal.Sentinels {
-		s := seatOf(w, m, fleet.NewInstanceID(fleet.KindSentinel, name, m.Addr.Port))
+		s := memberOf(w, m, fleet.NewInstanceID(fleet.KindSentinel, name, m.Addr.Port))
 		s.up = s.up && s.inst.Sentinel != nil
 		c.sentinels = append(c.sentinels, s)
 	}
 	return c, true
 }
 
-func seatOf(w fleet.World, m fleet.Member, id fleet.InstanceID) seat {
+func memberOf(w fleet.World, m fleet.Member, id fleet.InstanceID) member {
 	r := w.Reports[m.Node]
-	s := seat{Member: m, inst: r.Report.Instance(id)}
+	s := member{Member: m, inst: r.Report.Instance(id)}
 	s.up = r.Alive && s.inst != nil && s.inst.State == fleet.Running
 	return s
 }
@@ -57,7 +57,7 @@ func seatOf(w fleet.World, m fleet.Member, id fleet.InstanceID) seat {
 // heldSentinel explains how to start a sentinel that is waiting for a majority, as when another
 // node fails during a replacement. It returns "" if there is none.
 func heldSentinel(w fleet.World, group string) string {
-	c, _ := circleOf(w, group)
+	c, _ := memberSetOf(w, group)
 	for _, s := range c.sentinels {
 		if w.Reports[s.Node].Alive && s.inst != nil && s.inst.State == fleet.Prepared {
 			return fmt.Sprintf("or force the waiting sentinel on %s to start: redfleet fence %s --force %s; ", s.Node, s.inst.ID, fence.RuleNoMajority)
@@ -66,19 +66,19 @@ func heldSentinel(w fleet.World, group string) string {
 	return ""
 }
 
-// ghosts returns the non-members listed by any of the group's sentinels.
-func ghosts(w fleet.World, g fleet.GroupSpec) []fleet.Addr {
-	c, ok := circleOf(w, g.Name)
+// stalePeers returns the non-members listed by any of the group's sentinels.
+func stalePeers(w fleet.World, g fleet.GroupSpec) []fleet.Addr {
+	c, ok := memberSetOf(w, g.Name)
 	if !ok {
 		return nil
 	}
-	return c.ghosts()
+	return c.stalePeers()
 }
 
-func (c circle) ghosts() []fleet.Addr {
+func (c memberSet) stalePeers() []fleet.Addr {
 	var out []fleet.Addr
 	for _, s := range c.sentinels {
-		for _, seen := range c.foreign(s) {
+		for _, seen := range c.nonMembers(s) {
 			if !slices.Contains(out, seen.Addr) {
 				out = append(out, seen.Addr)
 			}
@@ -91,7 +91,7 @@ func (c circle) ghosts() []fleet.Addr {
 // includes former members not yet forgotten, and running members about to be discovered.
 func voters(w fleet.World, g fleet.GroupSpec) int {
 	n := len(g.Sentinel.Nodes)
-	c, _ := circleOf(w, g.Name)
+	c, _ := memberSetOf(w, g.Name)
 	for _, s := range c.sentinels {
 		if !s.up {
 			continue
@@ -107,15 +107,15 @@ func voters(w fleet.World, g fleet.GroupSpec) int {
 	return n
 }
 
-// onItsWayIn reports whether node's sentinel is joining: it reaches a peer, and at least one peer
+// isJoining reports whether node's sentinel is joining: it reaches a peer, and at least one peer
 // has not marked it down.
-func onItsWayIn(w fleet.World, g fleet.GroupSpec, node string) bool {
-	c, _ := circleOf(w, g.Name)
-	i := slices.IndexFunc(c.sentinels, func(s seat) bool { return s.Node == node && s.up })
-	if i < 0 || w.Silence(node) != "" || !slices.ContainsFunc(c.sentinels[i].inst.Sentinel.Peers, wellSeen) {
+func isJoining(w fleet.World, g fleet.GroupSpec, node string) bool {
+	c, _ := memberSetOf(w, g.Name)
+	i := slices.IndexFunc(c.sentinels, func(s member) bool { return s.Node == node && s.up })
+	if i < 0 || w.Silence(node) != "" || !slices.ContainsFunc(c.sentinels[i].inst.Sentinel.Peers, isReached) {
 		return false
 	}
-	return slices.ContainsFunc(c.sentinels, func(s seat) bool {
+	return slices.ContainsFunc(c.sentinels, func(s member) bool {
 		if s.Node == node || !s.up {
 			return false
 		}
@@ -125,14 +125,14 @@ func onItsWayIn(w fleet.World, g fleet.GroupSpec, node string) bool {
 }
 
 // knows reports whether s lists other with its current ID.
-func (s seat) knows(other seat) bool {
+func (s member) knows(other member) bool {
 	e, ok := entry(s.inst.Sentinel.Peers, other.Addr)
 	return ok && e.ID == other.ID
 }
 
-// foreign returns the non-members that s lists. This includes a peer with an outdated ID, which
+// nonMembers returns the non-members that s lists. This includes a peer with an outdated ID, which
 // counts as a voter (hazard S4).
-func (c circle) foreign(s seat) []fleet.SeenInstance {
+func (c memberSet) nonMembers(s member) []fleet.SeenInstance {
 	if !s.up {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (c circle) foreign(s seat) []fleet.SeenInstance {
 }
 
 // countedOut reports whether a majority of sentinels is running and none sees inst as up.
-func (c circle) countedOut(inst fleet.InstanceGoal) bool {
+func (c memberSet) countedOut(inst fleet.InstanceGoal) bool {
 	asked := 0
 	for _, s := range c.sentinels {
 		if !s.up {
@@ -169,7 +169,7 @@ func (c circle) countedOut(inst fleet.InstanceGoal) bool {
 	return asked >= fleet.Majority(len(c.sentinels))
 }
 
-func find(list []seat, addr fleet.Addr) *seat {
+func find(list []member, addr fleet.Addr) *member {
 	for i := range list {
 		if list[i].Addr == addr {
 			return &list[i]
@@ -193,7 +193,7 @@ func down(flags string) bool {
 	return slices.Contains(words, "s_down") || slices.Contains(words, "o_down")
 }
 
-// wellSeen reports whether the sentinel reaches e.
-func wellSeen(e fleet.SeenInstance) bool {
+// isReached reports whether the sentinel reaches e.
+func isReached(e fleet.SeenInstance) bool {
 	return e.Reached && !down(e.Flags) && !slices.Contains(strings.Split(e.Flags, ","), "disconnected")
 }

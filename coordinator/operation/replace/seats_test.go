@@ -9,7 +9,7 @@ import (
 )
 
 func TestResetsAreCountedPerChange(t *testing.T) {
-	c := circle{rec: fleet.Group{Name: "main"}, sentinels: make([]seat, 3)}
+	c := memberSet{rec: fleet.Group{Name: "main"}, sentinels: make([]member, 3)}
 	r := fleet.Request{Result: []byte(`{"main":{"change":1,"count":2}}`)}
 	for change, want := range map[int]string{1: `{"main":{"change":1,"count":3}}`, 2: `{"main":{"change":2,"count":1}}`} {
 		c.rec.Members = &fleet.Membership{Change: change}

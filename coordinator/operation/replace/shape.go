@@ -14,7 +14,7 @@ import (
 
 // shape holds a group's current and desired spec during a reshape.
 type shape struct {
-	circle
+	memberSet
 	w        fleet.World
 	r        fleet.Request
 	o        operation.Options
@@ -25,8 +25,8 @@ type shape struct {
 	written bool
 }
 
-// verdict is a step, a reason to wait, or a failure.
-type verdict struct {
+// decision is a step, a reason to wait, or a failure.
+type decision struct {
 	step          operation.Step
 	waits, failed string
 	// result replaces the request's Result, if it is set.
@@ -40,7 +40,7 @@ func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (
 	spec := w.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(name)
 	g := shape{w: w, r: r, o: o, want: want, is: plan.AsMade(w, want, w.Groups[name])}
-	g.circle, g.written = circleOf(w, name)
+	g.memberSet, g.written = memberSetOf(w, name)
 	if m := g.rec.Members; m != nil && m.Joining != nil {
 		g.joining = *m.Joining
 	}
@@ -49,12 +49,12 @@ func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (
 
 // next returns the next change, or nil if none is left. New members are ready before old ones
 // leave, so fault tolerance never dips during the change (promise one-at-a-time).
-func (g shape) next() *verdict {
+func (g shape) next() *decision {
 	if !g.written {
-		return &verdict{waits: "waiting for the group's goals to be written"}
+		return &decision{waits: "waiting for the group's goals to be written"}
 	}
-	for _, stage := range []func() *verdict{
-		g.retune, g.dropIdle, g.addSentinels, g.startSentinels, g.awaitSentinels, g.addServers, g.awaitServers, g.awaitSettings, g.dismiss, g.forgetLeavers,
+	for _, stage := range []func() *decision{
+		g.applyMonitorSettings, g.dropIdle, g.addSentinels, g.startSentinels, g.awaitSentinels, g.addServers, g.awaitServers, g.awaitSettings, g.removeNode, g.forgetLeavers,
 	} {
 		if v := stage(); v != nil {
 			return v
@@ -64,7 +64,7 @@ func (g shape) next() *verdict {
 }
 
 // write returns the step that records next as the group's membership and settings.
-func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *verdict {
+func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *decision {
 	rec := withMembers(g.rec, g.is, next, g.r)
 	m := rec.Members
 	for _, s := range g.sentinels {
@@ -83,13 +83,13 @@ func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *
 		watch.Change = m.Change
 		m.Monitor, m.SentinelPort = &watch, next.Sentinel.Port
 	}
-	return &verdict{step: operation.Step{Groups: []fleet.Group{rec},
+	return &decision{step: operation.Step{Groups: []fleet.Group{rec},
 		Events: []fleet.Event{operation.Event(g.w, rec.Name, g.r, "group "+rec.Name+": "+what, "requested by an operator: operation "+g.r.ID)}}}
 }
 
-// retune applies the service name and Sentinel settings. The quorum changes only once the final
+// applyMonitorSettings applies the service name and Sentinel settings. The quorum changes only once the final
 // sentinels have joined.
-func (g shape) retune() *verdict {
+func (g shape) applyMonitorSettings() *decision {
 	next := g.is
 	if next.Service = g.want.Service; next.Service != g.is.Service {
 		return g.write(next, g.joining, "service renamed to "+next.Service)
@@ -98,7 +98,7 @@ func (g shape) retune() *verdict {
 		return nil
 	}
 	if g.want.Topology != fleet.Sentinel {
-		return &verdict{failed: "sentinels were added just before a spec without them was applied, and cannot be removed"}
+		return &decision{failed: "sentinels were added just before a spec without them was applied, and cannot be removed"}
 	}
 	s, want := &next.Sentinel, g.want.Sentinel
 	next.OnCrash, s.DownAfter, s.FailoverTimeout, s.ParallelSyncs = g.want.OnCrash, want.DownAfter, want.FailoverTimeout, want.ParallelSyncs
@@ -112,29 +112,29 @@ func (g shape) retune() *verdict {
 }
 
 // awaitSettings waits until the online sentinels have the new settings.
-func (g shape) awaitSettings() *verdict {
+func (g shape) awaitSettings() *decision {
 	for _, s := range g.sentinels {
-		if g.heard(s) && s.inst.Sentinel.Change < g.monitor.Change {
-			return &verdict{waits: "waiting for the sentinel on " + s.Node + " to apply the new settings"}
+		if g.liveReport(s) && s.inst.Sentinel.Change < g.monitor.Change {
+			return &decision{waits: "waiting for the sentinel on " + s.Node + " to apply the new settings"}
 		}
 	}
 	return nil
 }
 
-// away lists the offline sentinels, which get their settings later.
-func (g shape) away() (out []string) {
+// offlineSentinels lists the offline sentinels, which get their settings later.
+func (g shape) offlineSentinels() (out []string) {
 	for _, s := range g.sentinels {
-		if !g.heard(s) && g.monitor.Change > 0 {
+		if !g.liveReport(s) && g.monitor.Change > 0 {
 			out = append(out, "the sentinel of "+g.rec.Name+" on "+s.Node)
 		}
 	}
 	return out
 }
 
-func (g shape) heard(s seat) bool { return s.up && g.w.Silence(s.Node) == "" }
+func (g shape) liveReport(s member) bool { return s.up && g.w.Silence(s.Node) == "" }
 
 // dropIdle removes added members that never started and are no longer in the spec.
-func (g shape) dropIdle() *verdict {
+func (g shape) dropIdle() *decision {
 	next := g.withoutIdle(g.is, g.want)
 	if len(next.Sentinel.Nodes) == 0 { // add the desired sentinels first
 		next.Sentinel = g.is.Sentinel
@@ -147,7 +147,7 @@ func (g shape) dropIdle() *verdict {
 }
 
 // withoutIdle returns the group without the unwanted joining members that never started.
-func (c circle) withoutIdle(is, want fleet.GroupSpec) fleet.GroupSpec {
+func (c memberSet) withoutIdle(is, want fleet.GroupSpec) fleet.GroupSpec {
 	if c.rec.Members == nil || c.rec.Members.Joining == nil {
 		return is
 	}
@@ -158,7 +158,7 @@ func (c circle) withoutIdle(is, want fleet.GroupSpec) fleet.GroupSpec {
 }
 
 // idle returns the nodes in among whose instance has never started, according to its report.
-func idle(seats []seat, among []string) (nodes []string) {
+func idle(seats []member, among []string) (nodes []string) {
 	for _, s := range seats {
 		if slices.Contains(among, s.Node) && (s.inst == nil || s.inst.State == fleet.Absent || s.inst.State == fleet.Prepared) {
 			nodes = append(nodes, s.Node)
@@ -167,7 +167,7 @@ func idle(seats []seat, among []string) (nodes []string) {
 	return nodes
 }
 
-func (g shape) addServers() *verdict {
+func (g shape) addServers() *decision {
 	more := without(g.want.Nodes, g.is.Nodes...)
 	if len(more) == 0 {
 		return nil
@@ -178,21 +178,21 @@ func (g shape) addServers() *verdict {
 }
 
 // awaitServers waits until every new server is promotable.
-func (g shape) awaitServers() *verdict {
+func (g shape) awaitServers() *decision {
 	joining := g.joining
 	if len(joining.Servers) == 0 {
 		return nil
 	}
-	if why := cmp.Or(g.outOfStep(joining.Servers), g.incomplete()); why != "" {
-		return &verdict{waits: why}
+	if why := cmp.Or(g.whyOutOfSync(joining.Servers), g.whyIncomplete()); why != "" {
+		return &decision{waits: why}
 	}
 	joining.Servers = nil
 	return g.write(g.is, joining, "the new replicas are in sync")
 }
 
-// outOfStep returns a reason to wait if a remaining server on nodes is neither the master nor
+// whyOutOfSync returns a reason to wait if a remaining server on nodes is neither the master nor
 // promotable.
-func (g shape) outOfStep(nodes []string) string {
+func (g shape) whyOutOfSync(nodes []string) string {
 	master := assess.Group(g.w, g.rec.Name).Master
 	if master == nil {
 		return "waiting for the group to have a master"
@@ -210,7 +210,7 @@ func (g shape) outOfStep(nodes []string) string {
 }
 
 // why returns the agent's reason for the instance's state as a message suffix.
-func (s seat) why() string {
+func (s member) why() string {
 	if s.inst == nil || s.inst.Reason == "" {
 		return ""
 	}
@@ -219,15 +219,15 @@ func (s seat) why() string {
 
 // addSentinels adds sentinels without changing the quorum. A group's first sentinels require all
 // servers to be in sync, since the master can then start only with their approval.
-func (g shape) addSentinels() *verdict {
+func (g shape) addSentinels() *decision {
 	more := without(g.want.Sentinel.Nodes, g.is.Sentinel.Nodes...)
 	if len(more) == 0 {
 		return nil
 	}
 	next, joining := g.is, g.joining
 	if g.monitor == nil {
-		if why := g.outOfStep(g.is.Nodes); why != "" {
-			return &verdict{waits: why}
+		if why := g.whyOutOfSync(g.is.Nodes); why != "" {
+			return &decision{waits: why}
 		}
 		next.Topology, next.Sentinel, next.OnCrash, joining.Await = g.want.Topology, g.want.Sentinel, g.want.OnCrash, true
 	}
@@ -237,7 +237,7 @@ func (g shape) addSentinels() *verdict {
 
 // startSentinels lets the first sentinels start once every server would query them before
 // restarting.
-func (g shape) startSentinels() *verdict {
+func (g shape) startSentinels() *decision {
 	joining := g.joining
 	if !joining.Await {
 		return nil
@@ -245,7 +245,7 @@ func (g shape) startSentinels() *verdict {
 	for _, s := range g.servers {
 		goal := plan.Server(g.w, g.rec, s.Node)
 		if slices.Contains(g.want.Nodes, s.Node) && (goal == nil || goal.Monitor == nil || g.w.Reports[s.Node].Report.Epoch < g.w.Goals[s.Node].Epoch) {
-			return &verdict{waits: "waiting for the agent on " + s.Node + " to learn about the sentinels"}
+			return &decision{waits: "waiting for the agent on " + s.Node + " to learn about the sentinels"}
 		}
 	}
 	joining.Await = false
@@ -253,18 +253,18 @@ func (g shape) startSentinels() *verdict {
 }
 
 // awaitSentinels waits until the new and existing sentinels reach each other.
-func (g shape) awaitSentinels() *verdict {
+func (g shape) awaitSentinels() *decision {
 	joining := g.joining
 	if len(joining.Sentinels) == 0 {
 		return nil
 	}
 	for _, s := range g.sentinels {
 		if !s.up && slices.Contains(joining.Sentinels, s.Node) && slices.Contains(g.want.Sentinel.Nodes, s.Node) {
-			return &verdict{waits: "waiting for the new sentinel on " + s.Node + s.why()}
+			return &decision{waits: "waiting for the new sentinel on " + s.Node + s.why()}
 		}
 	}
-	if why := g.incomplete(); why != "" {
-		return &verdict{waits: why}
+	if why := g.whyIncomplete(); why != "" {
+		return &decision{waits: why}
 	}
 	joining.Sentinels = nil
 	return g.write(g.is, joining, "the new sentinels have joined")

@@ -23,25 +23,25 @@ const (
 type faults map[fleet.Gate]string
 
 // A judge derives a server's faults from its measurements.
-type judge func(fleet.Vitals) faults
+type faultFinder func(fleet.Vitals) faults
 
-// before describes the gate that blocks a node's restart, if any. A restart can cause a full sync,
+// gateBeforeRestart describes the gate that blocks a node's restart, if any. A restart can cause a full sync,
 // for which the master forks and either side may write to disk.
-func (g group) before(serversAndMasters []instance) string {
+func (g group) gateBeforeRestart(serversAndMasters []instance) string {
 	for _, at := range serversAndMasters {
-		judge := room
+		judge := memoryFaults
 		if slices.Contains(g.rec.Settings.Rolling.Tried, at.node) { // must not block a rollback
 			judge = func(fleet.Vitals) faults { return nil }
 		}
-		if _, closed := g.closed(at, judge, fleet.Gates()...); closed != "" {
+		if _, closed := g.closedGate(at, judge, fleet.Gates()...); closed != "" {
 			return closed
 		}
 	}
 	return ""
 }
 
-func room(v fleet.Vitals) faults {
-	f := saving(v)
+func memoryFaults(v fleet.Vitals) faults {
+	f := saveFaults(v)
 	if v.FreeDisk < v.Used {
 		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
 	}
@@ -54,7 +54,7 @@ func room(v fleet.Vitals) faults {
 	return f
 }
 
-func saving(v fleet.Vitals) faults {
+func saveFaults(v fleet.Vitals) faults {
 	if v.Saving {
 		return faults{fleet.GateSave: "is saving a snapshot or rewriting its append-only file"}
 	}
@@ -63,31 +63,31 @@ func saving(v fleet.Vitals) faults {
 
 func mib(bytes int64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
-// after returns the first gate at which the node's restarted servers or the masters, which serve
+// gateAfterRestart returns the first gate at which the node's restarted servers or the masters, which serve
 // the clients, are worse than their baseline. A master may have moved, so its disk is not compared.
-func (g group) after(node string) (_ fleet.Gate, closed string) {
+func (g group) gateAfterRestart(node string) (_ fleet.Gate, closed string) {
 	rolling := g.rec.Settings.Rolling
-	for _, i := range g.on(node) {
-		if gate, closed := g.closed(i, asBefore(rolling.Before), fleet.GateSave, fleet.GateFsync, fleet.GateErrors, fleet.GateLatency); closed != "" {
+	for _, i := range g.serversOn(node) {
+		if gate, closed := g.closedGate(i, compareToBaseline(rolling.Before), fleet.GateSave, fleet.GateFsync, fleet.GateErrors, fleet.GateLatency); closed != "" {
 			return gate, closed
 		}
 	}
-	masters := slices.DeleteFunc(g.on(g.nodes()...), func(i instance) bool { return g.says(i).Role != fleet.RoleMaster })
+	masters := slices.DeleteFunc(g.serversOn(g.nodes()...), func(i instance) bool { return g.reportedState(i).Role != fleet.RoleMaster })
 	if len(masters) == 0 {
 		return "", noMaster
 	}
 	for _, i := range masters {
-		if gate, closed := g.closed(i, asBefore(*cmp.Or(rolling.Master, &fleet.Pace{})), fleet.GateErrors, fleet.GateLatency); closed != "" {
+		if gate, closed := g.closedGate(i, compareToBaseline(*cmp.Or(rolling.Master, &fleet.Pace{})), fleet.GateErrors, fleet.GateLatency); closed != "" {
 			return gate, closed
 		}
 	}
 	return "", ""
 }
 
-func asBefore(was fleet.Pace) judge {
+func compareToBaseline(was fleet.Pace) faultFinder {
 	fsync, latency := max(was.Fsync.Std(), fleet.QuickFsync), max(was.Latency.Std(), fleet.QuickAnswer)
 	return func(v fleet.Vitals) faults {
-		f := saving(v)
+		f := saveFaults(v)
 		if v.Fsync.Std() > slowerBy*fsync {
 			f[fleet.GateFsync] = fmt.Sprintf("has an fsync latency of up to %s, compared with %s before", v.Fsync, fsync)
 		}
@@ -101,9 +101,9 @@ func asBefore(was fleet.Pace) judge {
 	}
 }
 
-// closed returns the first of gates that is neither skipped nor known to be open for the server.
-func (g group) closed(i instance, j judge, gates ...fleet.Gate) (_ fleet.Gate, why string) {
-	v := g.says(i).Vitals
+// closedGate returns the first of gates that is neither skipped nor known to be open for the server.
+func (g group) closedGate(i instance, j faultFinder, gates ...fleet.Gate) (_ fleet.Gate, why string) {
+	v := g.reportedState(i).Vitals
 	for _, gate := range gates {
 		switch {
 		case slices.Contains(g.r.Rollout.SkipGates, gate):
@@ -122,11 +122,11 @@ func (g group) closed(i instance, j judge, gates ...fleet.Gate) (_ fleet.Gate, w
 	return "", ""
 }
 
-// pace returns the worst measurements of the servers. Missing ones count as zero, which happens
+// worstLatency returns the worst measurements of the servers. Missing ones count as zero, which happens
 // only if all gates are skipped.
-func (g group) pace(servers []instance) (worst fleet.Pace) {
+func (g group) worstLatency(servers []instance) (worst fleet.Pace) {
 	for _, i := range servers {
-		v := cmp.Or(g.says(i).Vitals, &fleet.Vitals{})
+		v := cmp.Or(g.reportedState(i).Vitals, &fleet.Vitals{})
 		worst = fleet.Pace{Fsync: max(worst.Fsync, v.Fsync), Errors: max(worst.Errors, v.Errors), Latency: max(worst.Latency, v.Latency)}
 	}
 	return worst

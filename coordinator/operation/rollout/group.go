@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// rest is the pause between two restarts in a group, in which the other agents report the
+	// restartDelay is the pause between two restarts in a group, in which the other agents report the
 	// effects of the first.
-	rest = 3 * time.Second
-	// moveAgain is the pause between two switchovers, in which reports may still show the old
+	restartDelay = 3 * time.Second
+	// switchoverDelay is the pause between two switchovers, in which reports may still show the old
 	// master.
-	moveAgain = 10 * time.Second
+	switchoverDelay = 10 * time.Second
 )
 
 const noMaster = "the group has no known master"
@@ -32,16 +32,16 @@ type group struct {
 	rec fleet.Group
 }
 
-// verdict holds a step, a reason to wait, or a reason for failure.
-type verdict struct {
+// decision holds a step, a reason to wait, or a reason for failure.
+type decision struct {
 	step          operation.Step
 	waits, failed string
 }
 
-// takeUp returns the group's record with the spec's directives. Servers that need no restart get
+// withNewDirectives returns the group's record with the spec's directives. Servers that need no restart get
 // them immediately, as do servers that an earlier rollout broke, since stopping those loses
 // nothing.
-func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
+func withNewDirectives(w fleet.World, r fleet.Request, name string) fleet.Group {
 	was := group{w: w, r: r, rec: w.Groups[name]}
 	spec, _ := w.Spec.Spec.Group(name)
 	spec = fleet.Spec{Groups: []fleet.GroupSpec{spec}}.WithDefaults().Groups[0]
@@ -50,11 +50,11 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: spec.WithDurability(), Rolling: rolling}
 	rec.Settings.Upgrade = was.upgradeTo(spec.EngineSpec())
 	for _, node := range was.nodes() {
-		if was.tried(node) {
+		if was.hasTriedDirectives(node) {
 			rolling.Tried = append(rolling.Tried, node)
 		}
-		restarts := slices.ContainsFunc(was.on(node), func(i instance) bool { return plan.Restarts(*rec.Settings, i.goal) })
-		if !restarts || was.leftIll(node) {
+		restarts := slices.ContainsFunc(was.serversOn(node), func(i instance) bool { return plan.Restarts(*rec.Settings, i.goal) })
+		if !restarts || was.brokenByRollout(node) {
 			rolling.Given = append(rolling.Given, node)
 		}
 	}
@@ -62,22 +62,22 @@ func takeUp(w fleet.World, r fleet.Request, name string) fleet.Group {
 	return rec
 }
 
-// tried reports whether the node has the directives of an unfinished rollout.
-func (g group) tried(node string) bool {
+// hasTriedDirectives reports whether the node has the directives of an unfinished rollout.
+func (g group) hasTriedDirectives(node string) bool {
 	s := g.rec.Settings
 	return s != nil && s.Rolling != nil && plan.Server(g.w, g.rec, node).Settings >= s.Change
 }
 
-// leftIll reports whether an unfinished rollout broke the node: its restart is still awaited, or a
+// brokenByRollout reports whether an unfinished rollout broke the node: its restart is still awaited, or a
 // server is known to be unusable. A missing report is not enough, as the node may be the group's
 // last working one.
-func (g group) leftIll(node string) bool {
-	if !g.tried(node) {
+func (g group) brokenByRollout(node string) bool {
+	if !g.hasTriedDirectives(node) {
 		return false
 	}
-	ill, _ := g.ill(node)
-	return ill != "" && g.restarts() && g.rec.Settings.Rolling.Awaited[0] == node || slices.ContainsFunc(g.on(node), func(i instance) bool {
-		rep := g.heard(i)
+	ill, _ := g.whyUnhealthy(node)
+	return ill != "" && g.restarts() && g.rec.Settings.Rolling.Awaited[0] == node || slices.ContainsFunc(g.serversOn(node), func(i instance) bool {
+		rep := g.liveReport(i)
 		return rep != nil && (rep.Redis == nil || rep.Redis.Link == "down")
 	})
 }
@@ -88,7 +88,7 @@ func (g group) restarts() bool {
 }
 
 // next decides the group's next step. It restarts a server only if mayEnd is set.
-func (g group) next(o operation.Options, mayEnd bool) verdict {
+func (g group) next(o operation.Options, mayEnd bool) decision {
 	if why := g.w.Dormant(g.rec.Name); why != "" {
 		return g.wait(why, "")
 	}
@@ -103,10 +103,10 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 	if len(left) == 0 {
 		s := g.write(nil)
 		s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "all servers of group "+g.rec.Name+" are running with the settings in the spec", "operation "+g.r.ID)}
-		return verdict{step: s}
+		return decision{step: s}
 	}
 	if !mayEnd {
-		return verdict{waits: "waiting for the canary"}
+		return decision{waits: "waiting for the canary"}
 	}
 	if v, waits := g.drained(); waits {
 		return v
@@ -116,29 +116,29 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 		return v
 	}
 	masters := g.masters(a)
-	node, hasMaster := due(left, masters)
-	switch closed := g.before(append(g.on(node), copiedTo(masters, node)...)); {
+	node, hasMaster := nextToRestart(left, masters)
+	switch closed := g.gateBeforeRestart(append(g.serversOn(node), copiedTo(masters, node)...)); {
 	case closed != "":
 		return g.wait(closed, "")
 	case !hasMaster:
-		return verdict{step: g.turn(node, masters)}
+		return decision{step: g.restartNode(node, masters)}
 	case g.r.Rollout.MastersTogether > 0 && g.rec.Cluster == nil:
-		return verdict{step: g.park(true)}
+		return decision{step: g.park(true)}
 	}
-	return g.move(o, node)
+	return g.requestSwitchover(o, node)
 }
 
-// turn restarts a node's servers and records the baseline for the gates.
-func (g group) turn(node string, masters []instance) operation.Step {
-	rolling := g.onward()
+// restartNode restarts a node's servers and records the baseline for the gates.
+func (g group) restartNode(node string, masters []instance) operation.Step {
+	rolling := g.withWaitReset()
 	rolling.Given, rolling.Awaited = append(slices.Clone(rolling.Given), node), []string{node}
-	pace := g.pace(masters)
-	rolling.Before, rolling.Master = g.pace(g.on(node)), cmp.Or(rolling.Master, &pace)
+	pace := g.worstLatency(masters)
+	rolling.Before, rolling.Master = g.worstLatency(g.serversOn(node)), cmp.Or(rolling.Master, &pace)
 	return g.write(rolling)
 }
 
-// onward returns the group's progress with its wait state reset.
-func (g group) onward() *fleet.Rolling {
+// withWaitReset returns the group's progress with its wait state reset.
+func (g group) withWaitReset() *fleet.Rolling {
 	rolling := *g.rec.Settings.Rolling
 	rolling.Awaited, rolling.AtOnce, rolling.Move, rolling.Since = nil, false, "", g.w.Now
 	return &rolling
@@ -146,54 +146,54 @@ func (g group) onward() *fleet.Rolling {
 
 // await waits until the servers that received the settings are healthy. It skips nodes that have
 // left the group.
-func (g group) await(o operation.Options, servers []string) verdict {
+func (g group) await(o operation.Options, servers []string) decision {
 	rolling := *g.rec.Settings.Rolling
 	awaited := slices.DeleteFunc(slices.Clone(rolling.Awaited), func(node string) bool { return !slices.Contains(servers, node) })
 	for _, node := range awaited {
-		ill, final := g.ill(node)
+		ill, final := g.whyUnhealthy(node)
 		switch {
 		case ill == "":
 		case final && !rolling.AtOnce: // with AtOnce, the failure may predate the settings
-			return verdict{failed: ill}
+			return decision{failed: ill}
 		case g.promoted(node):
 			if v, closed := g.gate(assess.Group(g.w, g.rec.Name)); closed {
 				return v
 			}
-			return g.move(o, node)
+			return g.requestSwitchover(o, node)
 		default:
 			return g.wait(ill, "")
 		}
 	}
-	s := g.write(g.onward())
+	s := g.write(g.withWaitReset())
 	if rolling.AtOnce || len(awaited) == 0 {
-		return verdict{step: s}
+		return decision{step: s}
 	}
-	if _, closed := g.after(awaited[0]); closed != "" {
+	if _, closed := g.gateAfterRestart(awaited[0]); closed != "" {
 		return g.wait(closed, "")
 	}
 	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary {
 		r.Phase, r.Since, r.Waits = fleet.RequestSoak, g.w.Now, ""
-		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.starts(awaited[0])}
+		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.invocationIDs(awaited[0])}
 	}
-	return verdict{step: s}
+	return decision{step: s}
 }
 
 // promoted reports whether a server on node became master before its restart. Agents do not restart
 // masters.
 func (g group) promoted(node string) bool {
-	return slices.ContainsFunc(g.on(node), func(i instance) bool {
-		says := g.says(i)
+	return slices.ContainsFunc(g.serversOn(node), func(i instance) bool {
+		says := g.reportedState(i)
 		return says.Role == fleet.RoleMaster && i.goal.Restart > says.Settings
 	})
 }
 
 // gate waits until the group can lose a server. All checks must pass except drift, which the
 // rollout fixes, and the spread of a cluster's masters, which the rollout itself disturbs.
-func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
+func (g group) gate(a fleet.Assessment) (_ decision, closed bool) {
 	if why, detail := unfit(a); why != "" {
 		return g.wait(why, detail), true
 	}
-	return verdict{waits: "waiting before the next server"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < rest
+	return decision{waits: "waiting before the next server"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < restartDelay
 }
 
 func unfit(a fleet.Assessment) (why, detail string) {
@@ -208,21 +208,21 @@ func unfit(a fleet.Assessment) (why, detail string) {
 	return "", ""
 }
 
-// move requests a switchover as a separate operation.
-func (g group) move(o operation.Options, from string) verdict {
+// requestSwitchover requests a switchover as a separate operation.
+func (g group) requestSwitchover(o operation.Options, from string) decision {
 	rolling := *g.rec.Settings.Rolling
 	last, asked := g.w.Requests[rolling.Move]
 	if failover.Lossy(last) && last.Since.After(g.r.Since) {
-		return verdict{failed: failover.Loss(last)}
+		return decision{failed: failover.Loss(last)}
 	}
-	if v := g.wait("the master has not moved away from "+from, last.Outcome); v.failed != "" || asked && g.w.Now.Sub(last.Since) < moveAgain {
+	if v := g.wait("the master has not moved away from "+from, last.Outcome); v.failed != "" || asked && g.w.Now.Sub(last.Since) < switchoverDelay {
 		return v
 	}
 	ask := g.failover(o, from)
 	rolling.Move = ask.ID
 	s := g.write(&rolling)
 	s.Requests = append(s.Requests, ask)
-	return verdict{step: s}
+	return decision{step: s}
 }
 
 func (g group) failover(o operation.Options, from string) fleet.Request {
@@ -233,15 +233,15 @@ func (g group) failover(o operation.Options, from string) fleet.Request {
 
 // wait waits until the deadline, which a resume resets, and then fails. Only the failure includes
 // detail, which can change on every poll.
-func (g group) wait(why, detail string) verdict {
+func (g group) wait(why, detail string) decision {
 	deadline := g.r.Rollout.Deadline
 	if min(g.w.Now.Sub(g.rec.Settings.Rolling.Since), g.w.Now.Sub(g.r.Since)) < deadline.Std() {
-		return verdict{waits: why}
+		return decision{waits: why}
 	}
 	if detail != "" {
 		why += " (" + detail + ")"
 	}
-	return verdict{failed: fmt.Sprintf("timed out after %s: %s", deadline, why)}
+	return decision{failed: fmt.Sprintf("timed out after %s: %s", deadline, why)}
 }
 
 // write stores the group's progress. The step includes the request, so that it fails if an operator

@@ -18,23 +18,23 @@ import (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestRollout, Phases: []fleet.RequestPhase{fleet.RequestCanary, fleet.RequestSoak, fleet.RequestWaves},
-		Next: next, Inherits: true, Mends: true, Yields: yields, Undo: fleet.GroupSpec.WithSettingsOf,
-		Words: func(r fleet.Request) string { return words(r) + togetherWords(r) },
+		Next: next, Inherits: true, Mends: true, Yields: yieldsToMembership, Undo: fleet.GroupSpec.WithSettingsOf,
+		Words: func(r fleet.Request) string { return describe(r) + describeTogether(r) },
 	}
 }
 
-func words(r fleet.Request) string {
+func describe(r fleet.Request) string {
 	if r.Rollout.Again {
-		return "rolling restart of " + named(r.Groups)
+		return "rolling restart of " + listNames(r.Groups)
 	}
-	return "rollout of new settings to " + named(r.Groups)
+	return "rollout of new settings to " + listNames(r.Groups)
 }
 
-// mostNamed limits the groups listed in a message.
-const mostNamed = 5
+// maxNamed limits the groups listed in a message.
+const maxNamed = 5
 
-func named(groups []string) string {
-	if len(groups) > mostNamed {
+func listNames(groups []string) string {
+	if len(groups) > maxNamed {
 		return fmt.Sprintf("%d groups", len(groups))
 	}
 	return strings.Join(groups, ", ")
@@ -73,7 +73,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return soak(w, r)
 	}
 	if win, announced := r.Window(); announced {
-		return together(w, r, o, win, p.parked)
+		return runWindow(w, r, o, win, p.parked)
 	}
 	if p.left() == 0 {
 		return finish(w, r, p)
@@ -108,21 +108,21 @@ func waves(w fleet.World, r fleet.Request, o operation.Options, p progress) (ope
 	case len(due) > 0:
 		return due[0], true
 	case len(p.waiting) > 0 && len(p.active) < most:
-		return operation.Step{Requests: []fleet.Request{r}, Groups: []fleet.Group{takeUp(w, r, p.waiting[0])}}, true
+		return operation.Step{Requests: []fleet.Request{r}, Groups: []fleet.Group{withNewDirectives(w, r, p.waiting[0])}}, true
 	}
 	unready := slices.IndexFunc(p.parked, func(g group) bool { return !g.ready() })
 	switch {
 	case unready >= 0 && len(p.active) < most:
 		return p.parked[unready].park(false), true
 	case len(waits) > 0:
-		return operation.Wait(r, p.told(waits[0], len(failed)))
+		return operation.Wait(r, p.describe(waits[0], len(failed)))
 	case unready < 0 && len(p.parked) > 0 && len(p.waiting) == 0:
 		return announce(w, r, p.parked)
 	}
 	return halt(w, r, failed) // failed groups block all remaining ones
 }
 
-func (p progress) told(waits string, failed int) string {
+func (p progress) describe(waits string, failed int) string {
 	all := len(p.done) + p.left()
 	if all == 1 {
 		return waits
@@ -155,7 +155,7 @@ func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
 	s.Requests = append(s.Requests, earlier...)
 	for _, name := range p.waiting {
 		if was := w.Groups[name].Settings; was != nil && was.Rolling != nil && !was.Rolling.Parked && len(s.Groups) < operation.AtOnce {
-			s.Groups = append(s.Groups, takeUp(w, r, name))
+			s.Groups = append(s.Groups, withNewDirectives(w, r, name))
 		}
 	}
 	return s, due
@@ -170,16 +170,16 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		return operation.Advance(w, r, fleet.RequestCanary, "")
 	}
 	g := group{w: w, r: r, rec: w.Groups[c.Group]}
-	ill, _ := g.ill(c.Node)
-	if ill == "" && g.starts(c.Node) != c.Invocation {
+	ill, _ := g.whyUnhealthy(c.Node)
+	if ill == "" && g.invocationIDs(c.Node) != c.Invocation {
 		ill = "the server on " + c.Node + " restarted unexpectedly"
 	}
 	if ill != "" {
 		r.Phase, r.Canary = fleet.RequestCanary, fleet.Canary{}
 		return halt(w, r, []string{c.Group + ": " + ill})
 	}
-	if gate, closed := g.after(c.Node); closed != "" {
-		return worse(w, r, gate, closed)
+	if gate, closed := g.gateAfterRestart(c.Node); closed != "" {
+		return extendSoak(w, r, gate, closed)
 	}
 	if !c.Worse.IsZero() {
 		r.Canary.Worse = time.Time{}
@@ -192,16 +192,16 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return operation.Advance(w, r, fleet.RequestWaves, "")
 }
 
-// worseFor is how long a gate may stay closed during the soak. It spans a few measurements.
-const worseFor = 15 * time.Second
+// soakGateTimeout is how long a gate may stay closed during the soak. It spans a few measurements.
+const soakGateTimeout = 15 * time.Second
 
-// worse extends the soak while a gate is closed, and halts if that persists; a resume then soaks
-// the same canary again. A save is exempt from worseFor, because it is normal work and slows any
+// extendSoak extends the soak while a gate is closed, and halts if that persists; a resume then soaks
+// the same canary again. A save is exempt from soakGateTimeout, because it is normal work and slows any
 // disk.
-func worse(w fleet.World, r fleet.Request, gate fleet.Gate, closed string) (operation.Step, bool) {
+func extendSoak(w fleet.World, r fleet.Request, gate fleet.Gate, closed string) (operation.Step, bool) {
 	was, why := r.Canary.Worse, r.Canary.Group+": "+closed
 	r.Canary.Worse = cmp.Or(was, w.Now)
-	lasts := w.Now.Sub(r.Canary.Worse) >= worseFor
+	lasts := w.Now.Sub(r.Canary.Worse) >= soakGateTimeout
 	if gate == fleet.GateSave {
 		r.Canary.Worse, lasts = time.Time{}, false
 	}
@@ -216,9 +216,9 @@ func worse(w fleet.World, r fleet.Request, gate fleet.Gate, closed string) (oper
 
 func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool) {
 	r.Canary.Worse = time.Time{}
-	why := strings.Join(failed[:min(len(failed), mostNamed)], "; ")
-	if len(failed) > mostNamed {
-		why += fmt.Sprintf("; and %d more (see redfleet events)", len(failed)-mostNamed)
+	why := strings.Join(failed[:min(len(failed), maxNamed)], "; ")
+	if len(failed) > maxNamed {
+		why += fmt.Sprintf("; and %d more (see redfleet events)", len(failed)-maxNamed)
 	}
 	back := "; roll back with redfleet spec revert, or"
 	if r.Rollout.Again {
@@ -235,9 +235,9 @@ func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool
 }
 
 func finish(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
-	outcome := "done: the servers of " + cmp.Or(named(p.done), "no group") + " are running with the settings in the spec"
+	outcome := "done: the servers of " + cmp.Or(listNames(p.done), "no group") + " are running with the settings in the spec"
 	if left := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return slices.Contains(p.done, name) }); len(left) > 0 {
-		outcome += "; skipped, no longer serving: " + named(left)
+		outcome += "; skipped, no longer serving: " + listNames(left)
 	}
-	return operation.Finish(w, r, len(p.done) == 0, outcome+switchedWords(r))
+	return operation.Finish(w, r, len(p.done) == 0, outcome+describeSwitched(r))
 }

@@ -25,8 +25,8 @@ func (i instance) String() string {
 	return "the server on " + i.node
 }
 
-// on returns the servers assigned to the nodes.
-func (g group) on(nodes ...string) (out []instance) {
+// serversOn returns the servers assigned to the nodes.
+func (g group) serversOn(nodes ...string) (out []instance) {
 	for _, node := range nodes {
 		for _, goal := range plan.Servers(g.w, g.rec, node) {
 			out = append(out, instance{node, goal})
@@ -37,11 +37,11 @@ func (g group) on(nodes ...string) (out []instance) {
 
 // nodes returns the nodes that are assigned a server.
 func (g group) nodes() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.w.Goals)), func(node string) bool { return len(g.on(node)) == 0 })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.w.Goals)), func(node string) bool { return len(g.serversOn(node)) == 0 })
 }
 
-// heard returns the instance's report, or nil if there is none or its agent is offline.
-func (g group) heard(i instance) *fleet.InstanceReport {
+// liveReport returns the instance's report, or nil if there is none or its agent is offline.
+func (g group) liveReport(i instance) *fleet.InstanceReport {
 	r := g.w.Reports[i.node]
 	if !r.Alive || g.w.Silence(i.node) != "" {
 		return nil
@@ -49,9 +49,9 @@ func (g group) heard(i instance) *fleet.InstanceReport {
 	return r.Report.Instance(i.goal.ID)
 }
 
-// says returns the server's reported state, or the zero value if unknown.
-func (g group) says(i instance) fleet.RedisReport {
-	if rep := g.heard(i); rep != nil && rep.Redis != nil {
+// reportedState returns the server's reported state, or the zero value if unknown.
+func (g group) reportedState(i instance) fleet.RedisReport {
+	if rep := g.liveReport(i); rep != nil && rep.Redis != nil {
 		return *rep.Redis
 	}
 	return fleet.RedisReport{}
@@ -65,7 +65,7 @@ func (g group) masters(a fleet.Assessment) (out []instance) {
 	}
 	for _, m := range known {
 		if m != nil {
-			out = append(out, slices.DeleteFunc(g.on(m.Node), func(i instance) bool { return i.goal.Addr.Port != m.Addr.Port })...)
+			out = append(out, slices.DeleteFunc(g.serversOn(m.Node), func(i instance) bool { return i.goal.Addr.Port != m.Addr.Port })...)
 		}
 	}
 	return out
@@ -76,8 +76,8 @@ func copiedTo(masters []instance, node string) []instance {
 	return slices.DeleteFunc(slices.Clone(masters), func(m instance) bool { _, has := m.goal.Server(node); return !has })
 }
 
-// due returns the node to restart next: the first with the fewest masters.
-func due(left []string, masters []instance) (_ string, hasMaster bool) {
+// nextToRestart returns the node to restart next: the first with the fewest masters.
+func nextToRestart(left []string, masters []instance) (_ string, hasMaster bool) {
 	count := map[string]int{}
 	for _, m := range masters {
 		count[m.node]++
@@ -86,11 +86,11 @@ func due(left []string, masters []instance) (_ string, hasMaster bool) {
 	return node, count[node] > 0
 }
 
-// ill returns why a node's servers are not known to be healthy with the group's settings. If final
+// whyUnhealthy returns why a node's servers are not known to be healthy with the group's settings. If final
 // is set, waiting will not help.
-func (g group) ill(node string) (why string, final bool) {
-	for _, i := range g.on(node) {
-		ill, final := g.illness(i)
+func (g group) whyUnhealthy(node string) (why string, final bool) {
+	for _, i := range g.serversOn(node) {
+		ill, final := g.whyServerUnhealthy(i)
 		if final {
 			return ill, true
 		}
@@ -99,8 +99,8 @@ func (g group) ill(node string) (why string, final bool) {
 	return why, false
 }
 
-func (g group) illness(i instance) (why string, final bool) {
-	switch on, rep := i.String(), g.heard(i); {
+func (g group) whyServerUnhealthy(i instance) (why string, final bool) {
+	switch on, rep := i.String(), g.liveReport(i); {
 	case rep == nil:
 		return "there is no report for " + on, false
 	case rep.State != fleet.Running || rep.Redis == nil:
@@ -115,11 +115,11 @@ func (g group) illness(i instance) (why string, final bool) {
 	return "", false
 }
 
-// starts returns the invocation IDs of a node's servers, which must all have a report.
-func (g group) starts(node string) string {
+// invocationIDs returns the invocation IDs of a node's servers, which must all have a report.
+func (g group) invocationIDs(node string) string {
 	var all []string
-	for _, i := range g.on(node) {
-		all = append(all, g.heard(i).Unit.Invocation)
+	for _, i := range g.serversOn(node) {
+		all = append(all, g.liveReport(i).Unit.Invocation)
 	}
 	return strings.Join(all, " ")
 }

@@ -16,7 +16,7 @@ import (
 // park suspends a group until the shared switchover window, or reactivates it. A parked group has
 // no deadline and does not count as active.
 func (g group) park(parked bool) operation.Step {
-	rolling := g.onward()
+	rolling := g.withWaitReset()
 	rolling.Parked = parked
 	return g.write(rolling)
 }
@@ -37,33 +37,33 @@ func (g group) ready() bool {
 func announce(w fleet.World, r fleet.Request, parked []group) (operation.Step, bool) {
 	opens := w.Now.Add(r.Rollout.Notice.Std()).UTC()
 	win := fleet.Window{Opens: opens, Closes: opens.Add(r.Rollout.MastersTogether.Std())}
-	r.Windows, r.Waits = append(slices.Clone(r.Windows), win), coming(win, parked)
+	r.Windows, r.Waits = append(slices.Clone(r.Windows), win), describeUpcoming(win, parked)
 	s := operation.Step{Requests: []fleet.Request{r}}
 	for _, g := range parked {
-		s.Events = append(s.Events, operation.Event(w, g.rec.Name, r, "the master of group "+g.rec.Name+" will switch "+when(win), "operation "+r.ID))
+		s.Events = append(s.Events, operation.Event(w, g.rec.Name, r, "the master of group "+g.rec.Name+" will switch "+describeWindow(win), "operation "+r.ID))
 	}
 	return s, true
 }
 
-func when(win fleet.Window) string {
+func describeWindow(win fleet.Window) string {
 	return fmt.Sprintf("within %s from %s UTC", fleet.Duration(win.Closes.Sub(win.Opens)), win.Opens.Format(time.DateTime))
 }
 
-func coming(win fleet.Window, parked []group) string {
+func describeUpcoming(win fleet.Window, parked []group) string {
 	var names []string
 	for _, g := range parked {
 		names = append(names, g.rec.Name)
 	}
-	return "the masters of " + named(names) + " will switch " + when(win)
+	return "the masters of " + listNames(names) + " will switch " + describeWindow(win)
 }
 
-// together requests the switchovers of a window, and nothing else until the window ends. The
+// runWindow requests the switchovers of a window, and nothing else until the window ends. The
 // rollout does not run while a switchover is open, so it sees only completed ones.
-func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
+func runWindow(w fleet.World, r fleet.Request, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
 	if w.Now.Before(win.Opens) {
-		return operation.Wait(r, coming(win, parked))
+		return operation.Wait(r, describeUpcoming(win, parked))
 	}
-	moves, open := movesOf(w, r, win), w.Now.Before(win.Closes)
+	moves, open := switchoversOf(w, r, win), w.Now.Before(win.Closes)
 	var asks []fleet.Request
 	var lost, left []string
 	for _, g := range parked {
@@ -76,7 +76,7 @@ func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Win
 			continue
 		}
 		why, _ := unfit(a)
-		if open && why == "" && len(asks) < operation.AtOnce && (!asked || last.Refused && w.Now.Sub(last.Since) >= rest) {
+		if open && why == "" && len(asks) < operation.AtOnce && (!asked || last.Refused && w.Now.Sub(last.Since) >= restartDelay) {
 			ask := g.failover(o, a.Master.Node)
 			ask.Part = r.ID
 			asks = append(asks, ask)
@@ -85,19 +85,19 @@ func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Win
 	}
 	switch {
 	case len(lost) > 0:
-		return halt(w, over(r, moves), lost)
+		return halt(w, finishWindow(r, moves), lost)
 	case len(asks) > 0:
 		return operation.Step{Requests: append(asks, r)}, true
 	case len(left) == 0, !open && len(moves) == 0: // an unused window, as after a pause, is rescheduled
-		return operation.Step{Requests: []fleet.Request{over(r, moves)}}, true
-	case w.Now.Sub(win.Closes) >= moveAgain:
-		return halt(w, over(r, moves), left)
+		return operation.Step{Requests: []fleet.Request{finishWindow(r, moves)}}, true
+	case w.Now.Sub(win.Closes) >= switchoverDelay:
+		return halt(w, finishWindow(r, moves), left)
 	}
 	return operation.Wait(r, fmt.Sprintf("%d of %d masters have switched; %s", len(parked)-len(left), len(parked), left[0]))
 }
 
-// movesOf returns each group's last switchover in the window.
-func movesOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.Request {
+// switchoversOf returns each group's last switchover in the window.
+func switchoversOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.Request {
 	moves := map[string]fleet.Request{}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if move := w.Requests[id]; move.Part == r.ID && !move.At.Before(win.Opens) {
@@ -107,8 +107,8 @@ func movesOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.
 	return moves
 }
 
-// over records the window's result.
-func over(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
+// finishWindow records the window's result.
+func finishWindow(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
 	var at []time.Time
 	for _, move := range moves {
 		if !move.Refused {
@@ -123,14 +123,14 @@ func over(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
 	return r
 }
 
-func togetherWords(r fleet.Request) string {
+func describeTogether(r fleet.Request) string {
 	if r.Rollout.MastersTogether == 0 {
 		return ""
 	}
 	return fmt.Sprintf(", all masters in a window of %s", r.Rollout.MastersTogether)
 }
 
-func switchedWords(r fleet.Request) (text string) {
+func describeSwitched(r fleet.Request) (text string) {
 	for _, win := range r.Windows {
 		switch at := win.Opens.Format(time.DateTime); win.Switched {
 		case 0:

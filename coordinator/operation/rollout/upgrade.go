@@ -31,7 +31,7 @@ func (g group) upgradeTo(e fleet.EngineSpec) *fleet.Upgrade {
 	}
 	up := &fleet.Upgrade{Engine: e}
 	for _, i := range g.instances(fleet.KindSentinel) {
-		if rep := g.heard(i); i.goal.Upgrade > 0 && rep != nil && rep.Sentinel == nil {
+		if rep := g.liveReport(i); i.goal.Upgrade > 0 && rep != nil && rep.Sentinel == nil {
 			up.Sentinels = append(up.Sentinels, i.node)
 		}
 	}
@@ -40,17 +40,17 @@ func (g group) upgradeTo(e fleet.EngineSpec) *fleet.Upgrade {
 
 // upgrade decides the extra steps of an engine change while no server is awaited. left lists the
 // nodes not yet restarted. If decided is false, the rollout proceeds normally.
-func (g group) upgrade(left []string) (_ verdict, decided bool) {
+func (g group) upgrade(left []string) (_ decision, decided bool) {
 	s := g.rec.Settings
 	if s.Upgrade == nil {
-		return verdict{}, false
+		return decision{}, false
 	}
 	for _, i := range g.instances(fleet.KindRedis, fleet.KindSentinel) {
-		if _, problem := g.gets(i.node); problem != "" {
+		if _, problem := g.targetEngine(i.node); problem != "" {
 			return g.wait(fmt.Sprintf("%s does not have %s yet: %s", i.node, s.Upgrade.Engine, problem), ""), true
 		}
 		if runs := g.version(i); runs != "" && i.goal.Upgrade == s.Change && !s.Upgrade.Engine.Takes(i.goal.Engine, runs) {
-			return verdict{failed: fmt.Sprintf("%s on %s was restarted but runs %s, not %s (check whether a custom drop-in sets ExecStart)",
+			return decision{failed: fmt.Sprintf("%s on %s was restarted but runs %s, not %s (check whether a custom drop-in sets ExecStart)",
 				i.goal.ID, i.node, runs, s.Upgrade.Engine)}, true
 		}
 	}
@@ -61,11 +61,11 @@ func (g group) upgrade(left []string) (_ verdict, decided bool) {
 	if len(left) == 0 {
 		return g.nextSentinel(a)
 	}
-	return g.byData(a, left)
+	return g.checkDataFormats(a, left)
 }
 
-// gets returns the engine that a node will use after the upgrade.
-func (g group) gets(node string) (_ fleet.EngineReport, problem string) {
+// targetEngine returns the engine that a node will use after the upgrade.
+func (g group) targetEngine(node string) (_ fleet.EngineReport, problem string) {
 	want, r := g.rec.Settings.Upgrade.Engine, g.w.Reports[node].Report
 	version, problem := r.Engine(want)
 	return fleet.EngineReport{Name: want.Name, Version: version}, problem
@@ -74,7 +74,7 @@ func (g group) gets(node string) (_ fleet.EngineReport, problem string) {
 // version returns an instance's running version, or "" if it is unknown or it has yet to
 // restart.
 func (g group) version(i instance) string {
-	switch rep := g.heard(i); {
+	switch rep := g.liveReport(i); {
 	case rep == nil:
 	case rep.Redis != nil && rep.Redis.Settings >= i.goal.Restart:
 		return rep.Redis.Version
@@ -84,42 +84,42 @@ func (g group) version(i instance) string {
 	return ""
 }
 
-// byData checks that the remaining nodes can read their masters' data format.
-func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided bool) {
-	masters := slices.DeleteFunc(g.masters(a), func(m instance) bool { return g.runs(m).Version == "" })
+// checkDataFormats checks that the remaining nodes can read their masters' data format.
+func (g group) checkDataFormats(a fleet.Assessment, left []string) (_ decision, decided bool) {
+	masters := slices.DeleteFunc(g.masters(a), func(m instance) bool { return g.runningEngine(m).Version == "" })
 	for _, node := range left {
 		for _, m := range copiedTo(masters, node) {
-			writes := g.runs(m)
-			if gets, _ := g.gets(node); !gets.Reads(writes) {
-				return verdict{failed: fmt.Sprintf("the master on %s now runs %s, whose data %s cannot read; apply a spec with the master's engine", m.node, writes, gets)}, true
+			writes := g.runningEngine(m)
+			if gets, _ := g.targetEngine(node); !gets.Reads(writes) {
+				return decision{failed: fmt.Sprintf("the master on %s now runs %s, whose data %s cannot read; apply a spec with the master's engine", m.node, writes, gets)}, true
 			}
 			// A failover has passed the point of no return, so the checks will fail until this node
 			// is upgraded too.
-			if slices.ContainsFunc(g.on(node), func(i instance) bool { return g.says(i).Link == "down" && !g.runs(i).Reads(writes) }) {
-				return verdict{step: g.turn(node, masters)}, true
+			if slices.ContainsFunc(g.serversOn(node), func(i instance) bool { return g.reportedState(i).Link == "down" && !g.runningEngine(i).Reads(writes) }) {
+				return decision{step: g.restartNode(node, masters)}, true
 			}
 		}
 	}
-	node, hasMaster := due(left, masters)
+	node, hasMaster := nextToRestart(left, masters)
 	old, _ := g.w.Runs(node, g.rec.Name)
-	if passed := slices.ContainsFunc(masters, func(m instance) bool { return !old.Reads(g.runs(m)) }); passed || !hasMaster {
-		return verdict{}, false
+	if passed := slices.ContainsFunc(masters, func(m instance) bool { return !old.Reads(g.runningEngine(m)) }); passed || !hasMaster {
+		return decision{}, false
 	}
-	return g.noReturn(node, old)
+	return g.announceNoReturn(node, old)
 }
 
-// runs returns the engine last reported for a server.
-func (g group) runs(i instance) fleet.EngineReport {
+// runningEngine returns the engine last reported for a server.
+func (g group) runningEngine(i instance) fleet.EngineReport {
 	report := g.w.Reports[i.node].Report
 	return report.Runs(i.goal)
 }
 
-// noReturn announces the point of no return one soak time before the master moves. A switchover
+// announceNoReturn announces the point of no return one soak time before the master moves. A switchover
 // window uses its own notice period instead.
-func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decided bool) {
+func (g group) announceNoReturn(master string, old fleet.EngineReport) (_ decision, decided bool) {
 	up, soak := *g.rec.Settings.Upgrade, g.r.Rollout.Soak
 	if !slices.ContainsFunc(g.rec.Settings.Rolling.Given, func(node string) bool { runs, _ := g.w.Runs(node, g.rec.Name); return !old.Reads(runs) }) {
-		return verdict{}, false
+		return decision{}, false
 	}
 	point := fmt.Sprintf("the point of no return is next: the master moves from %s to a server with %s, whose data %s cannot read; "+
 		"until then you can pause with redfleet operations pause, or roll back with redfleet spec revert", master, up.Engine, old)
@@ -128,33 +128,33 @@ func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decid
 		when = "in the switchover window, which has not been announced yet"
 	}
 	if up.Told {
-		return verdict{waits: point}, !together && g.w.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
+		return decision{waits: point}, !together && g.w.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
 	}
 	up.Told = true
 	s := g.writeUpgrade(up)
 	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "the upgrade of group "+g.rec.Name+" will pass its point of no return "+when, point)}
-	return verdict{step: s}, true
+	return decision{step: s}, true
 }
 
 // awaitSentinels waits until the sentinels being upgraded have restarted.
-func (g group) awaitSentinels() (_ verdict, waits bool) {
+func (g group) awaitSentinels() (_ decision, waits bool) {
 	for _, i := range g.instances(fleet.KindSentinel) {
 		if !slices.Contains(g.rec.Settings.Upgrade.Sentinels, i.node) || !plan.Upgrades(*g.rec.Settings, i.goal) && g.version(i) != "" {
 			continue
 		}
 		why := "the sentinel on " + i.node + " is not running " + g.rec.Settings.Upgrade.Engine.String() + " yet"
-		rep := cmp.Or(g.heard(i), &fleet.InstanceReport{Reason: "no report received"})
+		rep := cmp.Or(g.liveReport(i), &fleet.InstanceReport{Reason: "no report received"})
 		return g.wait(why, rep.Reason), true
 	}
-	return verdict{}, false
+	return decision{}, false
 }
 
 // nextSentinel upgrades one sentinel. All servers must be done.
-func (g group) nextSentinel(a fleet.Assessment) (_ verdict, decided bool) {
+func (g group) nextSentinel(a fleet.Assessment) (_ decision, decided bool) {
 	all := g.instances(fleet.KindSentinel)
 	i := slices.IndexFunc(all, func(i instance) bool { return plan.Upgrades(*g.rec.Settings, i.goal) })
 	if i < 0 {
-		return verdict{}, false
+		return decision{}, false
 	}
 	if v, waits := g.drained(); waits {
 		return v, true
@@ -164,7 +164,7 @@ func (g group) nextSentinel(a fleet.Assessment) (_ verdict, decided bool) {
 	}
 	up := *g.rec.Settings.Upgrade
 	up.Sentinels = append(slices.Clone(up.Sentinels), all[i].node)
-	return verdict{step: g.writeUpgrade(up)}, true
+	return decision{step: g.writeUpgrade(up)}, true
 }
 
 // writeUpgrade stores up and resets the group's timer.

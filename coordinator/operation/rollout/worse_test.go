@@ -11,11 +11,11 @@ import (
 func TestWorseIsSaidOnce(t *testing.T) {
 	w := fleet.World{Now: time.Unix(1000, 0)}
 	r := fleet.Request{Since: w.Now, Rollout: fleet.Rollout{Soak: fleet.Duration(time.Minute)}, Canary: fleet.Canary{Group: "main", Worse: w.Now}}
-	s, due := worse(w, r, "", "it is slow")
+	s, due := extendSoak(w, r, "", "it is slow")
 	if !due || s.Requests[0].Waits != "main: it is slow" {
 		t.Fatalf("the first look gives %+v, %v", s, due)
 	}
-	if s, due = worse(w, s.Requests[0], "", "it is slow"); due {
+	if s, due = extendSoak(w, s.Requests[0], "", "it is slow"); due {
 		t.Errorf("the second look writes %+v", s)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// yields lets a change of members go first if it has begun, or if a node of the group is lost. A rollout needs a healthy
+// yieldsToMembership lets a change of members go first if it has begun, or if a node of the group is lost. A rollout needs a healthy
 // group, which it would not get while the change that repairs the group waits for it.
-func yields(w fleet.World, r, other fleet.Request) bool {
+func yieldsToMembership(w fleet.World, r, other fleet.Request) bool {
 	if !slices.Contains([]fleet.RequestKind{fleet.RequestReplace, fleet.RequestReshape, fleet.RequestScale}, other.Kind) {
 		return false
 	}

@@ -24,7 +24,7 @@ func TestYieldsToAChangeOfMembers(t *testing.T) {
 	} {
 		w, groups := at.Healthy(fleet.Sentinel, 3), []string{at.Group}
 		c.edit(w)
-		if got := yields(w, fleet.Request{Groups: groups}, fleet.Request{Kind: c.kind, Phase: c.phase, Groups: groups}); got != c.want {
+		if got := yieldsToMembership(w, fleet.Request{Groups: groups}, fleet.Request{Kind: c.kind, Phase: c.phase, Groups: groups}); got != c.want {
 			t.Errorf("%s: %t, want %t", name, got, c.want)
 		}
 	}

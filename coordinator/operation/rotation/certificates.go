@@ -14,7 +14,7 @@ import (
 // CertificateKinds returns the operations that change a group's certificates.
 func CertificateKinds() operation.Kinds {
 	return operation.Kinds{{
-		Name: fleet.RequestCertify, Next: certify, Own: followSpec, Words: certifyWords, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+		Name: fleet.RequestCertify, Next: certify, Own: followSpec, Words: describeCertify, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
 	}, {
 		Name: fleet.RequestNewIssuer, Next: newIssuer, Own: resumeIssuer, KeepsSpec: true,
 		Phases: []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing},
@@ -24,7 +24,7 @@ func CertificateKinds() operation.Kinds {
 	}}
 }
 
-func certifyWords(r fleet.Request) string {
+func describeCertify(r fleet.Request) string {
 	groups := strings.Join(r.Groups, ", ")
 	switch c := r.Certify; {
 	case c.Authority.Chain != "":
@@ -45,7 +45,7 @@ func secretOf(w fleet.World, group string, o operation.Options) (sec fleet.Secre
 		return sec, err.Error()
 	}
 	sec.TLS = sec.TLS.Clone()
-	return sec, ahead(w, only(group))
+	return sec, whyAhead(w, only(group))
 }
 
 // putCertificates writes the next version of a secret. Set withdraws if the change does more than
@@ -85,7 +85,7 @@ func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
 
 func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o operation.Options) (s operation.Step, due bool) {
 	was, waits := secretOf(w, rec.Name, o)
-	if waits != "" || was.TLS == nil && rec.TLS.Certified() { // the instances would reject a new issuer; see giveBack
+	if waits != "" || was.TLS == nil && rec.TLS.Certified() { // the instances would reject a new issuer; see recoverSecretParts
 		return s, false
 	}
 	if was.TLS != nil && o.Certifier.Later(was.TLS.Authority) {
@@ -123,16 +123,16 @@ func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		if c := w.Groups[group].Certified; c != nil && err == nil && c.Authority != ca && serves(w, group) {
 			return operation.Wait(r, "waiting for the CA to sign the issuer of group "+group)
 		}
-		for _, node := range lacking(w, group) {
-			if heard(w, node) {
+		for _, node := range nodesLacking(w, group) {
+			if isOnline(w, node) {
 				return operation.Wait(r, waitsFor(w, group, node))
 			}
 			away = append(away, node)
 		}
 	}
-	outcome := "done: " + certifyWords(r)
+	outcome := "done: " + describeCertify(r)
 	if len(away) > 0 {
-		outcome += "; still pending on nodes that are not reporting: " + some(slices.Compact(slices.Sorted(slices.Values(away))))
+		outcome += "; still pending on nodes that are not reporting: " + listNames(slices.Compact(slices.Sorted(slices.Values(away))))
 	}
 	return operation.Finish(w, r, false, outcome)
 }
@@ -144,7 +144,7 @@ func takeAuthority(w fleet.World, r fleet.Request, o operation.Options) (operati
 	}
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	s.Authority = &record
-	s.Events = append(s.Events, operation.Event(w, "", r, certifyWords(r), r.By+" requested operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, "", r, describeCertify(r), r.By+" requested operation "+r.ID))
 	return s, due
 }
 
@@ -178,12 +178,12 @@ func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operati
 	if err := putCertificates(&s, w, sec, len(r.Certify.Revoke) > 0, o); err != nil {
 		return operation.Finish(w, r, true, err.Error()+"; nothing was changed")
 	}
-	s.Events = append(s.Events, operation.Event(w, group, r, certifyWords(r), r.By+" requested operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, group, r, describeCertify(r), r.By+" requested operation "+r.ID))
 	return s, due
 }
 
-// mostClients keeps a secret small enough for an agent's report and recovery offer.
-const mostClients = 100
+// maxClients keeps a secret small enough for an agent's report and recovery offer.
+const maxClients = 100
 
 // RefusedClients returns why the change to the client certificates in sec is not allowed, or "".
 func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
@@ -196,16 +196,16 @@ func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
 			valid++
 		}
 	}
-	if how.Add.PEM != "" && valid >= mostClients {
+	if how.Add.PEM != "" && valid >= maxClients {
 		return fmt.Sprintf("group %s has reached the limit of %d client certificates; revoke one: redfleet tls list %s", sec.Group, valid, sec.Group)
 	}
 	return ""
 }
 
-// lacking returns the nodes with an instance that lacks the group's newest certificates. A stopped
+// nodesLacking returns the nodes with an instance that lacks the group's newest certificates. A stopped
 // instance is up to date once its node has the secret, since its files are written before it
 // starts.
-func lacking(w fleet.World, group string) []string {
+func nodesLacking(w fleet.World, group string) []string {
 	c := w.Groups[group].Certified
 	if c == nil {
 		return nil
@@ -249,7 +249,7 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		return beginIssuer(w, r, sec, o)
 	}
 	if waits := awaitedIssuer(w, r, group); waits != "" {
-		return waitForNodes(w, r, waits, lacking(w, group))
+		return waitForNodes(w, r, waits, nodesLacking(w, group))
 	}
 	c, phase := sec.TLS, fleet.RequestSwitching
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
@@ -297,9 +297,9 @@ func beginIssuer(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.O
 }
 
 func awaitedIssuer(w fleet.World, r fleet.Request, group string) string {
-	for _, node := range lacking(w, group) {
+	for _, node := range nodesLacking(w, group) {
 		switch {
-		case heard(w, node):
+		case isOnline(w, node):
 			return waitsFor(w, group, node)
 		case !slices.Contains(r.Rotation.Without, node):
 			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it: redfleet tls new-issuer %s --without %s", node, group, node)

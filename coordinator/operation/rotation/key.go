@@ -9,12 +9,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// machines returns the nodes that need the fleet key: those with an assigned instance or a live
+// nodesNeedingKey returns the nodes that need the fleet key: those with an assigned instance or a live
 // agent.
-func machines(w fleet.World) []string {
+func nodesNeedingKey(w fleet.World) []string {
 	nodes := nodesWith(w, all, func(instance) bool { return true })
 	for node := range w.Reports {
-		if heard(w, node) {
+		if isOnline(w, node) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -24,21 +24,21 @@ func machines(w fleet.World) []string {
 
 // Older returns the nodes whose agents cannot read a file with two keys.
 func Older(w fleet.World, without []string) []string {
-	return slices.DeleteFunc(outside(machines(w), without), func(node string) bool { return !older(w, node) })
+	return slices.DeleteFunc(outside(nodesNeedingKey(w), without), func(node string) bool { return !hasOldAgent(w, node) })
 }
 
 // Lacking returns a message naming the nodes without the private key for recipient, or "" if all
 // have it.
 func Lacking(w fleet.World, recipient string, without []string) string {
-	nodes := slices.DeleteFunc(outside(machines(w), without), func(node string) bool { return slices.Contains(w.Reports[node].Report.Keys, recipient) })
+	nodes := slices.DeleteFunc(outside(nodesNeedingKey(w), without), func(node string) bool { return slices.Contains(w.Reports[node].Report.Keys, recipient) })
 	if len(nodes) == 0 {
 		return ""
 	}
 	how := ""
-	if own := keyed(w, nodes, nil); len(own) > 0 {
-		how = "; " + some(own) + " must get a node key instead, created from that file with redfleet key machine"
+	if own := nodesWithKey(w, nodes, nil); len(own) > 0 {
+		how = "; " + listNames(own) + " must get a node key instead, created from that file with redfleet key machine"
 	}
-	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent" + how
+	return "the new key is missing on " + listNames(nodes) + "; copy the key file there, and restart the agent" + how
 }
 
 // Needed returns why a key other than recipient is still needed, or "".
@@ -46,19 +46,19 @@ func Needed(w fleet.World, secrets []fleet.Secret, recipient string, without []s
 	if w.Control.Recipient != recipient || slices.ContainsFunc(secrets, func(s fleet.Secret) bool { return s.Recipient != recipient }) {
 		return "secrets in Consul are still encrypted with it; first run redfleet key rotate"
 	}
-	if nodes := outside(behind(w, all), without); len(nodes) > 0 {
-		return "a secret on the disk of " + some(nodes) + " may still be encrypted with it, so servers there could not start without " +
+	if nodes := outside(nodesBehind(w, all), without); len(nodes) > 0 {
+		return "a secret on the disk of " + listNames(nodes) + " may still be encrypted with it, so servers there could not start without " +
 			"Consul; start the agent there, or exclude the node with --without"
 	}
 	return ""
 }
 
-// mostNamed limits the names in a message, to keep records small.
-const mostNamed = 10
+// maxNamed limits the names in a message, to keep records small.
+const maxNamed = 10
 
-func some(nodes []string) string {
-	if len(nodes) > mostNamed {
-		return strings.Join(nodes[:mostNamed], ", ") + " and others"
+func listNames(nodes []string) string {
+	if len(nodes) > maxNamed {
+		return strings.Join(nodes[:maxNamed], ", ") + " and others"
 	}
 	return strings.Join(nodes, ", ")
 }
@@ -79,7 +79,7 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 		s.Requests, s.Recipient = append(s.Requests, ended...), to
 		return s, due
 	}
-	if waits := ahead(w, all); waits != "" {
+	if waits := whyAhead(w, all); waits != "" {
 		return operation.Wait(r, waits)
 	}
 	s, err := reseal(w, to, o)
@@ -89,11 +89,11 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	if len(s.Secrets) > 0 {
 		return s, true
 	}
-	if nodes := outside(behind(w, all), r.Rotation.Without); len(nodes) > 0 {
-		if at := slices.IndexFunc(nodes, func(node string) bool { return !heard(w, node) }); at >= 0 {
+	if nodes := outside(nodesBehind(w, all), r.Rotation.Without); len(nodes) > 0 {
+		if at := slices.IndexFunc(nodes, func(node string) bool { return !isOnline(w, node) }); at >= 0 {
 			return operation.Wait(r, "waiting for "+nodes[at]+", whose agent is not reporting; start it, or run: redfleet key rotate --without "+nodes[at])
 		}
-		return operation.Wait(r, "waiting for "+some(nodes))
+		return operation.Wait(r, "waiting for "+listNames(nodes))
 	}
 	s, _ = operation.Finish(w, r, false, "done: all secrets are encrypted with the new key; run redfleet key drop to remove the old key from the file")
 	s.Requests = append(s.Requests, withoutMarks(w)...)

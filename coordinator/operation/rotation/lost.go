@@ -9,13 +9,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// own recovers rotation state that Consul has lost.
-func own(w fleet.World, o operation.Options) (operation.Step, bool) {
+// recoverLostState recovers rotation state that Consul has lost.
+func recoverLostState(w fleet.World, o operation.Options) (operation.Step, bool) {
 	kept := offers(w, o)
-	if s, due := takeBack(w, kept, o); due {
+	if s, due := recoverSecret(w, kept, o); due {
 		return s, true
 	}
-	if s, due := giveBack(w, kept, o); due {
+	if s, due := recoverSecretParts(w, kept, o); due {
 		return s, true
 	}
 	if s, due := followKey(w, o); due {
@@ -61,13 +61,13 @@ func offers(w fleet.World, o operation.Options) (found []offer) {
 	return slices.DeleteFunc(found, func(kept offer) bool {
 		id := w.Groups[kept.Group].ID
 		member := slices.ContainsFunc(w.Goals[kept.node].Instances, func(g fleet.InstanceGoal) bool { return g.GroupID == id && g.Assigned == fleet.Running })
-		return !member || kept.GroupID != id || (len(kept.Machines) > 0 || ownKey(w, kept.node)) && !o.Secrets.Signed(kept.Secret)
+		return !member || kept.GroupID != id || (len(kept.Machines) > 0 || hasNodeKey(w, kept.node)) && !o.Secrets.Signed(kept.Secret)
 	})
 }
 
-// takeBack stores an offered secret that is newer than Consul's, as happens after a restore from a
+// recoverSecret stores an offered secret that is newer than Consul's, as happens after a restore from a
 // snapshot that predates a rotation.
-func takeBack(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
+func recoverSecret(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
 	for _, kept := range offered {
 		if kept.Version <= w.Groups[kept.Group].CredentialsVersion {
 			continue
@@ -81,9 +81,9 @@ func takeBack(w fleet.World, offered []offer, o operation.Options) (operation.St
 	return operation.Step{}, false
 }
 
-// giveBack restores a secret's lost certificates and users from the newest offer. It keeps the
+// recoverSecretParts restores a secret's lost certificates and users from the newest offer. It keeps the
 // passwords, so that a rotation can continue.
-func giveBack(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
+func recoverSecretParts(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
 	slices.SortStableFunc(offered, func(a, b offer) int { return cmp.Compare(b.Version, a.Version) })
 	for _, kept := range offered {
 		sec, waits := secretOf(w, kept.Group, o)

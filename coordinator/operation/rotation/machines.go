@@ -28,15 +28,15 @@ func members(w fleet.World) map[string][]string {
 	return of
 }
 
-// keyed returns the nodes that have a node key or are listed in named.
-func keyed(w fleet.World, nodes, named []string) []string {
+// nodesWithKey returns the nodes that have a node key or are listed in named.
+func nodesWithKey(w fleet.World, nodes, named []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !w.Reports[node].Report.OwnKey && !slices.Contains(named, node) })
 }
 
 // Machines returns the nodes for whose node keys a new group's secret is encrypted, or nil.
 func Machines(w fleet.World, group string) []string {
 	g, _ := w.Spec.Spec.Group(group)
-	return slices.Compact(slices.Sorted(slices.Values(keyed(w, slices.Concat(g.Nodes, g.Sentinel.Nodes), nil))))
+	return slices.Compact(slices.Sorted(slices.Values(nodesWithKey(w, slices.Concat(g.Nodes, g.Sentinel.Nodes), nil))))
 }
 
 // Unready returns the nodes' groups whose secrets, in Consul or on disk, cannot yet be decrypted
@@ -52,9 +52,9 @@ func Unready(w fleet.World, nodes []string) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// ownKey reports whether the node has or is about to get a node key, according to its report or any
+// hasNodeKey reports whether the node has or is about to get a node key, according to its report or any
 // group record.
-func ownKey(w fleet.World, node string) bool {
+func hasNodeKey(w fleet.World, node string) bool {
 	for _, rec := range w.Groups {
 		if slices.Contains(rec.Machines, node) {
 			return true
@@ -78,20 +78,20 @@ func AnyOwnKey(w fleet.World) bool {
 	return false
 }
 
-// share encrypts each secret for exactly those members of its group that have or are about to get a
+// sealForMembers encrypts each secret for exactly those members of its group that have or are about to get a
 // node key. A node stays a recipient while it is a member, because its report can be lost. A group
 // that cannot be updated is skipped, with the reason in waits.
-func share(w fleet.World, o operation.Options, about []string) (s operation.Step, waits string) {
+func sealForMembers(w fleet.World, o operation.Options, about []string) (s operation.Step, waits string) {
 	if len(about) == 0 && !AnyOwnKey(w) {
 		return s, ""
 	}
 	of := members(w)
 	for _, group := range slices.Sorted(maps.Keys(w.Groups)) {
 		rec := w.Groups[group]
-		if s.Full() || slices.Equal(rec.Machines, keyed(w, of[group], slices.Concat(rec.Machines, about))) {
+		if s.Full() || slices.Equal(rec.Machines, nodesWithKey(w, of[group], slices.Concat(rec.Machines, about))) {
 			continue
 		}
-		if lost := ahead(w, only(group)); lost != "" {
+		if lost := whyAhead(w, only(group)); lost != "" {
 			waits = lost
 			continue
 		}
@@ -100,7 +100,7 @@ func share(w fleet.World, o operation.Options, about []string) (s operation.Step
 			waits = err.Error()
 			continue
 		}
-		wanted := keyed(w, of[group], slices.Concat(sec.Machines, about))
+		wanted := nodesWithKey(w, of[group], slices.Concat(sec.Machines, about))
 		if slices.Equal(wanted, sec.Machines) { // the secret was created with these recipients
 			rec.Machines = wanted
 			s.Groups = append(s.Groups, rec)
@@ -117,10 +117,10 @@ func share(w fleet.World, o operation.Options, about []string) (s operation.Step
 	return s, waits
 }
 
-// ownShare runs share and opens an operation for any new version, so that briefly lacking it is not
+// startSealing runs share and opens an operation for any new version, so that briefly lacking it is not
 // a fault.
-func ownShare(w fleet.World, o operation.Options) (operation.Step, bool) {
-	s, _ := share(w, o, nil)
+func startSealing(w fleet.World, o operation.Options) (operation.Step, bool) {
+	s, _ := sealForMembers(w, o, nil)
 	var groups []string
 	for _, sec := range s.Secrets {
 		groups = append(groups, sec.Group)
@@ -139,28 +139,28 @@ func prepare(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		return operation.Advance(w, r, fleet.RequestBegun, "")
 	}
 	nodes := r.Rotation.Machines
-	s, waits := share(w, o, nodes)
+	s, waits := sealForMembers(w, o, nodes)
 	if len(s.Groups) > 0 {
 		return s, true
 	}
 	late := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return len(Unready(w, []string{node})) == 0 })
-	for _, node := range behind(w, func(group string) bool { return slices.Contains(r.Groups, group) }) {
-		if heard(w, node) && !older(w, node) && !slices.Contains(late, node) {
+	for _, node := range nodesBehind(w, func(group string) bool { return slices.Contains(r.Groups, group) }) {
+		if isOnline(w, node) && !hasOldAgent(w, node) && !slices.Contains(late, node) {
 			late = append(late, node)
 		}
 	}
 	switch {
 	case len(late) == 0:
-		return operation.Finish(w, r, false, "done: "+machineWords(r))
+		return operation.Finish(w, r, false, "done: "+describeNodeKeys(r))
 	case waits == "":
-		waits = "waiting for " + some(late)
+		waits = "waiting for " + listNames(late)
 	}
 	return operation.Wait(r, waits)
 }
 
-func machineWords(r fleet.Request) string {
+func describeNodeKeys(r fleet.Request) string {
 	if len(r.Rotation.Machines) == 0 {
 		return "encryption of secrets for the current nodes of each group"
 	}
-	return "encryption of secrets for the node keys of " + some(r.Rotation.Machines)
+	return "encryption of secrets for the node keys of " + listNames(r.Rotation.Machines)
 }

@@ -52,19 +52,19 @@ func nodesWith(w fleet.World, of groups, such func(instance) bool) (nodes []stri
 	return slices.Compact(nodes)
 }
 
-// older reports whether the node's agent predates rotation. Such an agent fetches and reports a
+// hasOldAgent reports whether the node's agent predates rotation. Such an agent fetches and reports a
 // secret without applying it.
-func older(w fleet.World, node string) bool { return len(w.Reports[node].Report.Keys) == 0 }
+func hasOldAgent(w fleet.World, node string) bool { return len(w.Reports[node].Report.Keys) == 0 }
 
-// behind returns the nodes with an instance that lacks its group's newest secret.
-func behind(w fleet.World, of groups) []string {
+// nodesBehind returns the nodes with an instance that lacks its group's newest secret.
+func nodesBehind(w fleet.World, of groups) []string {
 	return nodesWith(w, of, func(i instance) bool {
-		return i.seen.SecretVersion < w.Groups[i.goal.Group].CredentialsVersion || older(w, i.node)
+		return i.seen.SecretVersion < w.Groups[i.goal.Group].CredentialsVersion || hasOldAgent(w, i.node)
 	})
 }
 
-// ahead returns a reason to wait if a node has a secret that Consul has lost. See own.
-func ahead(w fleet.World, of groups) string {
+// whyAhead returns a reason to wait if a node has a secret that Consul has lost. See own.
+func whyAhead(w fleet.World, of groups) string {
 	nodes := nodesWith(w, of, func(i instance) bool { return i.seen.SecretVersion > w.Groups[i.goal.Group].CredentialsVersion })
 	if len(nodes) == 0 {
 		return ""
@@ -72,7 +72,7 @@ func ahead(w fleet.World, of groups) string {
 	return "waiting to recover a secret from " + nodes[0] + " that Consul has lost"
 }
 
-func heard(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
+func isOnline(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
 
 func outside(nodes, without []string) []string {
 	return slices.DeleteFunc(nodes, func(node string) bool { return slices.Contains(without, node) })
@@ -85,13 +85,13 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 			return "waiting for switchover " + other.ID // it logged in with the current password
 		}
 	}
-	for _, node := range behind(w, only(group)) {
+	for _, node := range nodesBehind(w, only(group)) {
 		named := slices.Contains(r.Rotation.Without, node)
 		switch {
 		case named && !runs(assess.Group(w, group), node):
-		case older(w, node) && heard(w, node):
+		case hasOldAgent(w, node) && isOnline(w, node):
 			return "waiting for " + node + ", whose agent is too old to support rotation; upgrade redfleet there"
-		case heard(w, node):
+		case isOnline(w, node):
 			return "waiting for " + node
 		case named:
 			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
@@ -145,12 +145,12 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 		return "group " + group + " has no user " + how.User + " with a password"
 	}
 	if how.Sealed == "" {
-		return cannotGoOn(w, sec, how)
+		return whyCannotContinue(w, sec, how)
 	}
 	if sec.Second() != "" {
 		return how.Whose(group) + " already has two passwords; first run redfleet credentials finish " + how.Args(group)
 	}
-	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return older(w, i.node) }), how.Without); len(nodes) > 0 {
+	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return hasOldAgent(w, i.node) }), how.Without); len(nodes) > 0 {
 		return "no agent that supports rotation has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or exclude an offline node with --without"
 	}
 	if nodes := nodesWith(w, only(group), logsPasswords); len(nodes) > 0 {
@@ -167,8 +167,8 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	return ""
 }
 
-// cannotGoOn returns why there is no rotation to finish or revert, or "".
-func cannotGoOn(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
+// whyCannotContinue returns why there is no rotation to finish or revert, or "".
+func whyCannotContinue(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	whose, args := how.Whose(sec.Group), how.Args(sec.Group)
 	if sec.Second() != "" {
 		if how.Back && sec.Back {
@@ -179,7 +179,7 @@ func cannotGoOn(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	if how.Back {
 		return whose + " has one password, and previous passwords are not stored; if you have the old one: redfleet credentials rotate " + args + " --password-file FILE"
 	}
-	if len(earlier(w, how.Kind(), []string{sec.Group}, how.User)) == 0 {
+	if len(earlierRotations(w, how.Kind(), []string{sec.Group}, how.User)) == 0 {
 		return whose + " has one password, and no rotation is in progress"
 	}
 	return ""

@@ -15,32 +15,32 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// shortestUserGrace lets proxies receive a user's new password, which the route carries only while the old one is valid.
+// minUserGrace lets proxies receive a user's new password, which the route carries only while the old one is valid.
 // Filing a route and watching it can each be delayed, by 2 s in all.
-const shortestUserGrace = 3 * time.Second
+const minUserGrace = 3 * time.Second
 
-// watchFor is how long a rotation watches for failed logins before it completes. Agents keep
+// watchDuration is how long a rotation watches for failed logins before it completes. Agents keep
 // watching.
-const watchFor = 5 * time.Second
+const watchDuration = 5 * time.Second
 
 // Kinds returns the operations that rotate passwords and the fleet key, change users, and encrypt
 // secrets for node keys.
 func Kinds() operation.Kinds {
 	phases := []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestGrace, fleet.RequestClosing, fleet.RequestWatching}
 	return operation.Kinds{usersKind(), {
-		Name: fleet.RequestRotate, Next: next, Own: own, Words: words, KeepsSpec: true, Phases: phases,
+		Name: fleet.RequestRotate, Next: next, Own: recoverLostState, Words: describe, KeepsSpec: true, Phases: phases,
 	}, {
-		Name: fleet.RequestRotateUser, Next: next, Words: words, KeepsSpec: true, Phases: phases,
+		Name: fleet.RequestRotateUser, Next: next, Words: describe, KeepsSpec: true, Phases: phases,
 	}, {
 		Name: fleet.RequestRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
 		Words: func(r fleet.Request) string { return "fleet key rotation to " + r.Rotation.Recipient },
 	}, {
-		Name: fleet.RequestMachineKeys, Next: prepare, Own: ownShare, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
-		Words: machineWords,
+		Name: fleet.RequestMachineKeys, Next: prepare, Own: startSealing, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+		Words: describeNodeKeys,
 	}}
 }
 
-func words(r fleet.Request) string {
+func describe(r fleet.Request) string {
 	whose := r.Rotation.Whose(strings.Join(r.Groups, ", "))
 	if r.Rotation.Back {
 		return "password rollback for " + whose
@@ -62,7 +62,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	if err != nil {
 		return operation.Wait(r, err.Error())
 	}
-	if waits := ahead(w, only(group)); waits != "" {
+	if waits := whyAhead(w, only(group)); waits != "" {
 		return operation.Wait(r, waits)
 	}
 	if !operation.Begun(r) {
@@ -74,11 +74,11 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return operation.Finish(w, r, false, r.Rotation.Whose(group)+" no longer has a password")
 	}
 	if waits := awaited(w, r, group); waits != "" {
-		return waitForNodes(w, r, waits, behind(w, only(group)))
+		return waitForNodes(w, r, waits, nodesBehind(w, only(group)))
 	}
 	grace := r.Rotation.Grace.Std()
 	if r.Rotation.User != "" {
-		grace = max(grace, shortestUserGrace)
+		grace = max(grace, minUserGrace)
 	}
 	switch until := r.Since.Add(grace); {
 	case sec.Next != "":
@@ -96,7 +96,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return change(w, r, fleet.RequestClosing, whole.WithUser(r.Rotation.User, sec))
 	case r.Phase != fleet.RequestWatching:
 		return operation.Advance(w, r, fleet.RequestWatching, "")
-	case w.Now.Sub(r.Since) < watchFor:
+	case w.Now.Sub(r.Since) < watchDuration:
 		return operation.Wait(r, "watching for failed logins")
 	}
 	return finish(w, r, group)
@@ -129,7 +129,7 @@ func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Optio
 		s.Requests[0].Rotation.Back = sec.Back
 	}
 	s.Requests = append(s.Requests, ended...)
-	s.Events = append(s.Events, operation.Event(w, sec.Group, r, words(s.Requests[0])+" started", r.By+" requested operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, sec.Group, r, describe(s.Requests[0])+" started", r.By+" requested operation "+r.ID))
 	return s, true
 }
 
@@ -149,8 +149,8 @@ func phaseOf(sec fleet.Secret) fleet.RequestPhase {
 	return fleet.RequestSwitching
 }
 
-// earlier returns the running rotations of the same kind and the same password or key.
-func earlier(w fleet.World, kind fleet.RequestKind, groups []string, user string) []fleet.Request {
+// earlierRotations returns the running rotations of the same kind and the same password or key.
+func earlierRotations(w fleet.World, kind fleet.RequestKind, groups []string, user string) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
 		return r.Kind != kind || !operation.Begun(r) || kind != fleet.RequestRekey && !slices.Equal(r.Groups, groups) || r.Rotation.User != user
 	})
@@ -158,7 +158,7 @@ func earlier(w fleet.World, kind fleet.RequestKind, groups []string, user string
 
 // takeOver ends the earlier rotations and adds the nodes that they excluded to r.
 func takeOver(w fleet.World, r fleet.Request) (_ fleet.Request, ended []fleet.Request) {
-	for _, other := range earlier(w, r.Kind, r.Groups, r.Rotation.User) {
+	for _, other := range earlierRotations(w, r.Kind, r.Groups, r.Rotation.User) {
 		r.Rotation.Without = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rotation.Without, other.Rotation.Without))))
 		s, _ := operation.Finish(w, other, false, "operation "+r.ID+" took over")
 		ended = append(ended, s.Requests...)
@@ -188,10 +188,10 @@ func finish(w fleet.World, r fleet.Request, group string) (operation.Step, bool)
 	if hosts := failedLogins(w, group); len(hosts) > 0 {
 		outcome = r.Rotation.Whose(group) + " has one password; logins have since failed from " + strings.Join(hosts, ", ")
 	}
-	if away := behind(w, only(group)); len(away) > 0 {
+	if away := nodesBehind(w, only(group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)
-	s.Events = append(s.Events, operation.Event(w, group, r, words(r)+" completed (operation "+r.ID+")", outcome))
+	s.Events = append(s.Events, operation.Event(w, group, r, describe(r)+" completed (operation "+r.ID+")", outcome))
 	return s, due
 }

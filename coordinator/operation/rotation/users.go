@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mostGone limits the names of removed users that a secret keeps.
-const mostGone = 5 * fleet.MostUsers
+// maxRemovedUsers limits the names of removed users that a secret keeps.
+const maxRemovedUsers = 5 * fleet.MostUsers
 
 // usersKind returns the operation that applies the spec's users. One version of the secret proposes
 // them, changing no instance. The next applies them, unless a node's engine rejected them.
@@ -42,11 +42,11 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	if why := w.CannotHaveUsers(want); why != "" && want.NeedsUsers() && !operation.Begun(r) {
 		return operation.Finish(w, r, true, why+"; nothing was changed")
 	}
-	if waits := ahead(w, only(group)); waits != "" {
+	if waits := whyAhead(w, only(group)); waits != "" {
 		return operation.Wait(r, waits)
 	}
 	if waits := awaited(w, r, group); waits != "" {
-		return waitForNodes(w, r, waits, behind(w, only(group)))
+		return waitForNodes(w, r, waits, nodesBehind(w, only(group)))
 	}
 	own := want.WantsOwnUsers()
 	sec.Users = sec.Users.Copy()
@@ -56,7 +56,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		sec.Users.Proposed, sec.Users.Proposal = want.Users, sec.Version
 		s, due := operation.Advance(w, r, fleet.RequestJudging, "")
 		put(&s, w, sec)
-		for _, other := range earlier(w, r.Kind, r.Groups, "") { // a halted operation would stay open
+		for _, other := range earlierRotations(w, r.Kind, r.Groups, "") { // a halted operation would stay open
 			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over")
 			s.Requests = append(s.Requests, ended.Requests...)
 		}
@@ -65,10 +65,10 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 		return decide(w, r, sec, own, o)
 	}
 	if sec.Users.Own != own { // every instance has the previous step
-		return setting(w, r, sec, own)
+		return applyUsers(w, r, sec, own)
 	}
-	for _, node := range lacking(w, group) {
-		if heard(w, node) {
+	for _, node := range nodesLacking(w, group) {
+		if isOnline(w, node) {
 			return operation.Wait(r, waitsFor(w, group, node))
 		}
 	}
@@ -77,7 +77,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 
 // decide accepts or discards the proposed users.
 func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
-	waits, refused := verdicts(w, sec)
+	waits, refused := validationResults(w, sec)
 	if refused == "" && len(waits) > 0 {
 		return operation.Wait(r, "waiting for the engine on "+waits[0]+" to validate the users")
 	}
@@ -95,7 +95,7 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 		return s, due
 	}
 	if sec.TLS == nil || next.Users.Roster().ByCertificate() == sec.Users.Roster().ByCertificate() {
-		return setting(w, r, next, own)
+		return applyUsers(w, r, next, own)
 	}
 	// Enabling or disabling certificate logins needs a sentinel restart, as a revocation does.
 	next.TLS = next.TLS.Clone()
@@ -104,25 +104,25 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 	if err != nil {
 		return operation.Wait(r, err.Error())
 	}
-	s, due := setting(w, r, next, own)
+	s, due := applyUsers(w, r, next, own)
 	s.Groups[0].Certified = summary
 	return s, due
 }
 
-// setting applies the secret's users and moves redfleet's internal users one step toward own.
-func setting(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
+// applyUsers applies the secret's users and moves redfleet's internal users one step toward own.
+func applyUsers(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
 	sec.Users.Own, sec.Users.Change = sec.Users.Own.Towards(own), sec.Version+1
 	return change(w, r, fleet.RequestSetting, sec)
 }
 
-// verdicts returns the nodes that have yet to validate the proposal, and any rejection. Nodes that
+// validationResults returns the nodes that have yet to validate the proposal, and any rejection. Nodes that
 // lack the proposal were excluded and are ignored.
-func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) {
+func validationResults(w fleet.World, sec fleet.Secret) (waits []string, refused string) {
 	if sec.Users.Proposal == 0 {
 		return nil, "Consul has lost the proposed users; apply the spec again"
 	}
 	var why []string
-	away := behind(w, only(sec.Group))
+	away := nodesBehind(w, only(sec.Group))
 	judged := func(i instance) bool { return i.seen.Users != nil && i.seen.Users.Judged == sec.Users.Proposal }
 	refuse := nodesWith(w, only(sec.Group), func(i instance) bool {
 		refuses := judged(i) && i.seen.Users.Refused != ""
@@ -132,7 +132,7 @@ func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) 
 		return refuses
 	})
 	if len(refuse) > 0 {
-		refused = "the users were rejected by " + some(refuse) + " (" + slices.Min(why) + ")"
+		refused = "the users were rejected by " + listNames(refuse) + " (" + slices.Min(why) + ")"
 	}
 	return outside(nodesWith(w, only(sec.Group), func(i instance) bool { return !judged(i) }), away), refused
 }
@@ -162,19 +162,19 @@ func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string
 		sec.Users.All = append(sec.Users.All, u)
 	}
 	gone := slices.DeleteFunc(slices.Concat(was.Gone, fleet.UserNames(was.Roster().Users)), func(name string) bool { return sec.Users.Find(name) != nil })
-	sec.Users.Gone = gone[max(0, len(gone)-mostGone):]
+	sec.Users.Gone = gone[max(0, len(gone)-maxRemovedUsers):]
 	return secrets.Reseal(sec, sec.Recipient) // a given password may predate a key rotation
 }
 
 func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.Step, bool) {
 	outcome := "group " + sec.Group + " has no application users"
 	if names := fleet.UserNames(sec.Users.Roster().Users); len(names) > 0 {
-		outcome = "each instance of group " + sec.Group + " has the users " + some(names)
+		outcome = "each instance of group " + sec.Group + " has the users " + listNames(names)
 	}
 	if sec.Users.Own == fleet.OwnUsersUsed {
 		outcome += "; redfleet logs in with its own users"
 	}
-	if away := behind(w, only(sec.Group)); len(away) > 0 {
+	if away := nodesBehind(w, only(sec.Group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)

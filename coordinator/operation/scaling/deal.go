@@ -74,8 +74,8 @@ const (
 	// tolerance is the fraction of the mean by which shards may differ, to allow for measurement
 	// noise.
 	tolerance = 0.05
-	// gap is the longest run of zero-weight slots that is moved along to keep a range contiguous.
-	gap = 64
+	// maxZeroRun is the longest run of zero-weight slots that is moved along to keep a range contiguous.
+	maxZeroRun = 64
 )
 
 // Balance returns moves that roughly equalize the shards' weights, moving slots from the heaviest
@@ -119,7 +119,7 @@ func (w Weights) part(own fleet.Slots, amount float64) fleet.Slots {
 	for slot := range own.All() {
 		switch {
 		case w[slot] > 0 && w[slot] < 2*amount:
-			if from < 0 || slot-from > gap {
+			if from < 0 || slot-from > maxZeroRun {
 				from = slot
 			}
 			ranges, from, amount = append(ranges, fleet.SlotRange{First: from, Last: slot}), slot, amount-w[slot]

@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// moment is the delay before a job is repeated, so that a fault can clear or reports can catch
+	// retryDelay is the delay before a job is repeated, so that a fault can clear or reports can catch
 	// up.
-	moment = time.Second
-	// reportsWithin is how long to wait for reports of completed moves before querying the servers
+	retryDelay = time.Second
+	// reportTimeout is how long to wait for reports of completed moves before querying the servers
 	// again.
-	reportsWithin = 10 * time.Second
-	// mostFailures is how many jobs may fail in a row before the operation halts. That outlasts a failover and a reboot.
-	mostFailures = 300
-	// mostFailedSwitchovers is lower, because a switchover can pause a shard's writes even if it fails.
-	mostFailedSwitchovers = 20
+	reportTimeout = 10 * time.Second
+	// maxFailures is how many jobs may fail in a row before the operation halts. That outlasts a failover and a reboot.
+	maxFailures = 300
+	// maxFailedSwitchovers is lower, because a switchover can pause a shard's writes even if it fails.
+	maxFailedSwitchovers = 20
 )
 
 // since returns the absolute time since the last job ended. Another coordinator's clock may have
 // been ahead (hazard M6).
 func (c run) since() time.Duration { return c.w.Now.Sub(c.r.Cluster.Ended).Abs() }
 
-// job starts a job, leaving the previous job's error visible.
-func (c run) job(task operation.Task, to, says string) (operation.Step, bool) {
+// startJob starts a job, leaving the previous job's error visible.
+func (c run) startJob(task operation.Task, to, says string) (operation.Step, bool) {
 	failed := c.r.Cluster.Failures > 0
-	if (failed || task == operation.TaskFailover) && c.since() < moment {
+	if (failed || task == operation.TaskFailover) && c.since() < retryDelay {
 		return operation.Step{}, false
 	}
 	var s operation.Step
@@ -42,7 +42,7 @@ func (c run) job(task operation.Task, to, says string) (operation.Step, bool) {
 	return s, true
 }
 
-func (c run) takeUp(done operation.Done) (operation.Step, bool) {
+func (c run) applyJobResult(done operation.Done) (operation.Step, bool) {
 	at := &c.r.Cluster
 	at.Round, at.Ended = at.Round+1, c.w.Now
 	var p fleet.SlotProgress
@@ -51,9 +51,9 @@ func (c run) takeUp(done operation.Done) (operation.Step, bool) {
 		c.r.SetWaits(progress(p))
 	}
 	*at = slotmove.Count(*at, done.Err, done.Code)
-	most := mostFailures
+	most := maxFailures
 	if done.Task == operation.TaskFailover {
-		most = mostFailedSwitchovers
+		most = maxFailedSwitchovers
 	}
 	switch why := slotmove.GiveUp(*at, done.Err, done.Code, most); {
 	case why != "":
@@ -65,7 +65,7 @@ func (c run) takeUp(done operation.Done) (operation.Step, bool) {
 	case done.Err != "":
 		c.r.SetWaits(fmt.Sprintf("%s (attempt %d of %d)", done.Err, at.Failures, most))
 	case done.Task == operation.TaskProveEmpty:
-		return c.unseat(c.leavers(func(s health.Shard) bool { return s.Leaves }))
+		return c.removeMembers(c.leavers(func(s health.Shard) bool { return s.Leaves }))
 	}
 	return operation.Step{Requests: []fleet.Request{c.r}}, true
 }
@@ -80,15 +80,15 @@ func (c run) move(then func() (operation.Step, bool)) (operation.Step, bool) {
 	p.Of = Count(c.r.Cluster.Moves)
 	switch {
 	case p.Slots < p.Of:
-	case arrived == p.Of && c.unsettled() == "":
+	case arrived == p.Of && c.whyUnsettled() == "":
 		return then()
-	case c.since() < reportsWithin:
+	case c.since() < reportTimeout:
 		return c.wait(progress(p) + "; waiting for all masters to confirm")
 	}
 	if s, due, first := c.beforeMove(); first {
 		return s, due
 	}
-	return c.job(operation.TaskMove, "", progress(p))
+	return c.startJob(operation.TaskMove, "", progress(p))
 }
 
 func progress(p fleet.SlotProgress) string {

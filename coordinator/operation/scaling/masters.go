@@ -22,11 +22,11 @@ func (v view) emptyTargets(r fleet.Request) []health.Shard {
 // one node throughout. first is false if nothing has to.
 func (c run) beforeMove() (s operation.Step, due, first bool) {
 	empty := c.emptyTargets(c.r)
-	recent := c.since() < reportsWithin
+	recent := c.since() < reportTimeout
 	open := slices.ContainsFunc(c.now.Shards, func(s health.Shard) bool { return len(cluster.Says(s.Master).Open) > 0 })
 	drained := slices.IndexFunc(empty, func(s health.Shard) bool { return c.w.Drained(s.Master.Node) })
 	switchover, crowded, possible := shardfailover.Look(c.w, c.rec.Name).Separation(empty)
-	settled := c.unsettled() == ""
+	settled := c.whyUnsettled() == ""
 	switch {
 	case drained >= 0 && !open && !recent:
 		s, due = c.awaitUndrain(empty[drained].Master.Node)
@@ -58,7 +58,7 @@ func CanPlaceMasterOn(w fleet.World, r fleet.Request, node string) bool {
 	if r.AwaitsUndrain == node {
 		return false
 	}
-	v, _ := look(w, r.Groups[0]) // on failure, v has no shards
+	v, _ := viewOf(w, r.Groups[0]) // on failure, v has no shards
 	return r.Phase == fleet.RequestParting ||
 		r.Phase == fleet.RequestMoving && slices.ContainsFunc(v.emptyTargets(r), func(s health.Shard) bool { return s.Master.Node == node })
 }

@@ -56,7 +56,7 @@ func (p Plan) Changes() bool {
 // Scale plans the changes that make a cluster match want. leave lists shards to remove, which must
 // own no slots.
 func Scale(w fleet.World, want fleet.GroupSpec, leave ...int) Plan {
-	v, why := look(w, want.Name)
+	v, why := viewOf(w, want.Name)
 	if why != "" {
 		return newPlan(want.Name).refuse("%s", why)
 	}
@@ -69,21 +69,21 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 		return p.refuse("%s", why)
 	}
 	want.Port, want.Cluster = old.Port, old.Cluster
-	l, err := cluster.Relay(v.rec.ID+request, old, want, v.machines(want), v.emptyFirst(want, leave)...)
+	l, err := cluster.Relay(v.rec.ID+request, old, want, v.nodes(want), v.emptyFirst(want, leave)...)
 	if errors.Is(err, cluster.ErrNoRoom) {
-		err = fmt.Errorf("%w; %s", err, moreRoom(want))
+		err = fmt.Errorf("%w; %s", err, capacityAdvice(want))
 	}
 	if err == nil {
-		err = v.unfit(want, l)
+		err = v.checkNewNodes(want, l)
 	}
 	if err != nil {
 		return p.refuse("%s", err)
 	}
-	if l.Request = request; v.evens(l) {
+	if l.Request = request; v.needsRebalance(l) {
 		p.Moves = Even(l, owners)
 	}
 	p.show(v, l)
-	if why := v.unsettled(); why != "" {
+	if why := v.whyUnsettled(); why != "" {
 		p.Warnings = append(p.Warnings, why+"; the slots to move will be recalculated once that is resolved")
 	}
 	if size := want.Config.Value("maxmemory"); want.Shards < old.Into(want).Shards && maxmemory(want.Config) > 0 {
@@ -95,9 +95,9 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 	return p
 }
 
-// evens reports whether to rebalance the slots because the set of shards changes, now or in an
+// needsRebalance reports whether to rebalance the slots because the set of shards changes, now or in an
 // unfinished operation. Otherwise manual slot placement is kept.
-func (v view) evens(l *fleet.Layout) bool {
+func (v view) needsRebalance(l *fleet.Layout) bool {
 	owners := v.owners()
 	for _, s := range l.Shards {
 		if was, had := v.rec.Cluster.Shard(s.Number); !had || was.Leaves && !s.Leaves || s.Leaves && len(owners[s.Number]) > 0 {
@@ -125,8 +125,8 @@ func (v view) stillOwn(leave []int) string {
 		switch {
 		case !known:
 			return v.noShard(number)
-		case v.unsettled() != "":
-			return fmt.Sprintf("shard %d may still own slots: %s", number, v.unsettled())
+		case v.whyUnsettled() != "":
+			return fmt.Sprintf("shard %d may still own slots: %s", number, v.whyUnsettled())
 		case len(own) > 0:
 			return fmt.Sprintf("shard %d still owns %s; move them first (redfleet cluster move %s --slots %s --to SHARD), or empty and "+
 				"remove the last shard: redfleet cluster scale %[3]s --shards N",
@@ -158,7 +158,7 @@ func (v view) absent(want fleet.GroupSpec) string {
 	for _, node := range want.Nodes {
 		switch {
 		case slices.Contains(v.rec.Cluster.Nodes, node):
-		case !v.heard(node):
+		case !v.isOnline(node):
 			return fmt.Sprintf("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %[1]s", node)
 		case v.w.Drained(node):
 			return fmt.Sprintf("%s is drained and accepts no new instances; run redfleet undrain %[1]s first", node)
@@ -167,9 +167,9 @@ func (v view) absent(want fleet.GroupSpec) string {
 	return ""
 }
 
-// unfit checks that the nodes new to the cluster can join it, comparing them with a node that has a
+// checkNewNodes checks that the nodes new to the cluster can join it, comparing them with a node that has a
 // live server.
-func (v view) unfit(want fleet.GroupSpec, l *fleet.Layout) error {
+func (v view) checkNewNodes(want fleet.GroupSpec, l *fleet.Layout) error {
 	first := slices.DeleteFunc(l.Seated(), func(node string) bool { return slices.Contains(v.rec.Cluster.Seated(), node) })
 	for _, node := range first {
 		if why := v.rec.CannotJoin(want, v.w.Reports[node].Report); why != "" {

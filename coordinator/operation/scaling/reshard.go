@@ -10,13 +10,13 @@ import (
 // Reshard plans the moves that choose returns. It calls choose only if slot ownership is known.
 func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) Plan {
 	p := newPlan(group)
-	v, why := look(w, group)
+	v, why := viewOf(w, group)
 	if why == "" {
-		why = v.unready()
+		why = v.whyNotReady()
 	}
 	if why == "" {
 		p.Moves = append(p.Moves, choose(v.owners())...)
-		why = v.misled(p.Moves)
+		why = v.whyInvalid(p.Moves)
 	}
 	if why != "" {
 		return newPlan(group).refuse("%s", why)
@@ -25,16 +25,16 @@ func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) 
 	return p
 }
 
-// unready returns why slots cannot be chosen now, or "".
-func (v view) unready() string {
+// whyNotReady returns why slots cannot be chosen now, or "".
+func (v view) whyNotReady() string {
 	if slices.ContainsFunc(v.rec.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.Leaves }) {
 		return "the cluster is being scaled; wait for that, or complete it: redfleet cluster scale " + v.rec.Name
 	}
-	return v.unsettled()
+	return v.whyUnsettled()
 }
 
-// misled returns why moves are invalid for the current cluster, or "".
-func (v view) misled(moves []fleet.SlotMove) string {
+// whyInvalid returns why moves are invalid for the current cluster, or "".
+func (v view) whyInvalid(moves []fleet.SlotMove) string {
 	owners := v.owners()
 	for _, m := range moves {
 		if _, known := owners[m.To]; !known {
@@ -55,7 +55,7 @@ func (v view) misled(moves []fleet.SlotMove) string {
 }
 
 func (c run) reshard() (operation.Step, bool) {
-	stuck := c.r.Cluster.Failures > 0 || !operation.Begun(c.r) && c.unready() != ""
+	stuck := c.r.Cluster.Failures > 0 || !operation.Begun(c.r) && c.whyNotReady() != ""
 	for _, r := range c.others(fleet.RequestScale) { // the scale may be removing a dead node
 		if stuck && !operation.Begun(r) {
 			return operation.Finish(c.w, c.r, true, "made no progress and was superseded by operation "+r.ID)
@@ -67,9 +67,9 @@ func (c run) reshard() (operation.Step, bool) {
 		})
 	}
 	if stuck {
-		return c.wait(c.unready())
+		return c.wait(c.whyNotReady())
 	}
-	if why := c.misled(c.r.Cluster.Moves); why != "" {
+	if why := c.whyInvalid(c.r.Cluster.Moves); why != "" {
 		return operation.Finish(c.w, c.r, true, why)
 	}
 	return c.begin(fleet.RequestMoving, fleet.RequestReshard), true

@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
-// machines returns the current state of the nodes in want.
-func (v view) machines(want fleet.GroupSpec) (out []cluster.Machine) {
+// nodes returns the current state of the nodes in want.
+func (v view) nodes(want fleet.GroupSpec) (out []cluster.Machine) {
 	for _, node := range want.Nodes {
-		m, has := cluster.Machine{Name: node, Zone: v.w.Reports[node].Report.Zone, Taken: v.taken(node)}, 0
+		m, has := cluster.Machine{Name: node, Zone: v.w.Reports[node].Report.Zone, Taken: v.usedPorts(node)}, 0
 		for _, s := range v.now.Shards {
 			for _, i := range s.Servers {
 				if i.Node != node {
@@ -28,17 +28,17 @@ func (v view) machines(want fleet.GroupSpec) (out []cluster.Machine) {
 				}
 			}
 		}
-		m.Room = v.room(want, node, has)
+		m.Room = v.capacity(want, node, has)
 		out = append(out, m)
 	}
 	return out
 }
 
-// room returns how many instances a node may run. Unless the spec sets a limit, each server needs
+// capacity returns how many instances a node may run. Unless the spec sets a limit, each server needs
 // one core and its maxmemory.
-func (v view) room(want fleet.GroupSpec, node string, has int) int {
+func (v view) capacity(want fleet.GroupSpec, node string, has int) int {
 	switch {
-	case !v.heard(node) || v.w.Drained(node):
+	case !v.isOnline(node) || v.w.Drained(node):
 		return has
 	case want.Instances > 0:
 		return want.Instances
@@ -61,7 +61,7 @@ func maxmemory(config fleet.Directives) int64 {
 	return size
 }
 
-func moreRoom(want fleet.GroupSpec) string {
+func capacityAdvice(want fleet.GroupSpec) string {
 	if want.Instances > 0 {
 		return "a node that is drained or not reporting gets no new instances; bring it back, add nodes, or raise instances"
 	}
@@ -69,9 +69,9 @@ func moreRoom(want fleet.GroupSpec) string {
 		"number per node: instances = %d (--instances %[1]d)", want.PerNode())
 }
 
-// taken returns the ports that a node's goal or report uses, or that the spec assigns to another
+// usedPorts returns the ports that a node's goal or report uses, or that the spec assigns to another
 // group.
-func (v view) taken(node string) (ports []int) {
+func (v view) usedPorts(node string) (ports []int) {
 	r := v.w.Reports[node].Report
 	for _, i := range v.w.Goals[node].Instances {
 		if ports = append(ports, i.Addr.Port); i.Cluster != nil {

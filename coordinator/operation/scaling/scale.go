@@ -14,25 +14,25 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
-// mostRetired limits the retired IDs in the goals. An instance that missed older IDs forgets them
+// maxRetired limits the retired IDs in the goals. An instance that missed older IDs forgets them
 // because they do not respond.
-const mostRetired = 64
+const maxRetired = 64
 
 // linger is how long leaving servers keep replying MOVED after the last job. A client that cannot
 // reach its master may not refresh its slot map for a minute.
 const linger = 10 * time.Second
 
-// startsWithin is how long after the beginning of a phase failed starts are tolerated.
-const startsWithin = 2 * time.Minute
+// startTimeout is how long after the beginning of a phase failed starts are tolerated.
+const startTimeout = 2 * time.Minute
 
 // scale returns the next step. New instances sync before any slot moves or instance leaves (promise
 // one-at-a-time).
 func (c run) scale() (operation.Step, bool) {
 	if !operation.Begun(c.r) {
-		return c.relay()
+		return c.writeLayout()
 	}
 	for _, newer := range c.others(fleet.RequestScale) { // newer may be queued behind an operation that waits for this one
-		if s, _ := (run{c.view, newer, c.o}).relay(); !operation.Begun(newer) && newer.Paused == "" && len(s.Groups) > 0 {
+		if s, _ := (run{c.view, newer, c.o}).writeLayout(); !operation.Begun(newer) && newer.Paused == "" && len(s.Groups) > 0 {
 			return s, true
 		}
 	}
@@ -42,12 +42,12 @@ func (c run) scale() (operation.Step, bool) {
 	case fleet.RequestMoving:
 		return c.move(func() (operation.Step, bool) { return c.advance(fleet.RequestParting) })
 	}
-	return c.part()
+	return c.removeLeavers()
 }
 
-// relay writes the next layout. While the plan is refused, the operation has not begun and can be
+// writeLayout writes the next layout. While the plan is refused, the operation has not begun and can be
 // aborted.
-func (c run) relay() (operation.Step, bool) {
+func (c run) writeLayout() (operation.Step, bool) {
 	spec := c.w.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(c.rec.Name)
 	p := c.plan(want, c.r.ID, c.r.Cluster.Shards)
@@ -73,12 +73,12 @@ func (c run) advance(to fleet.RequestPhase) (operation.Step, bool) {
 
 // join waits for new instances, then recomputes the moves from the current slots.
 func (c run) join() (operation.Step, bool) {
-	unsettled := c.unsettled()
+	unsettled := c.whyUnsettled()
 	// A shard without slots does not fail over, so its lost master must be removed explicitly.
 	if gone := c.leavers(func(s health.Shard) bool { return unsettled == "" && s.Master == nil && !s.Leaves }); len(gone) > 0 {
-		return c.unseat(gone)
+		return c.removeMembers(gone)
 	}
-	if why := cmp.Or(c.unwhole(), unsettled); why != "" {
+	if why := cmp.Or(c.whyUnhealthy(), unsettled); why != "" {
 		return c.waitForInstances(why)
 	}
 	if len(c.r.Cluster.Moves) > 0 || c.leaversOwn() {
@@ -93,7 +93,7 @@ func (c run) join() (operation.Step, bool) {
 // waitForInstances waits, or halts if an instance that stays in the cluster keeps failing to start.
 func (c run) waitForInstances(why string) (operation.Step, bool) {
 	for _, i := range c.staying() {
-		if i.Up || i.Report == nil || !c.heard(i.Node) || c.w.Now.Sub(c.r.Since) < startsWithin {
+		if i.Up || i.Report == nil || !c.isOnline(i.Node) || c.w.Now.Sub(c.r.Since) < startTimeout {
 			continue
 		}
 		if i.Report.Failure.Error != "" || i.Report.ReasonCode() == fleet.CodeCrashLoop {
@@ -120,40 +120,40 @@ func (c run) leavers(such func(health.Shard) bool) (out []fleet.Seat) {
 	return out
 }
 
-func (c run) part() (operation.Step, bool) {
+func (c run) removeLeavers() (operation.Step, bool) {
 	if len(c.leavers(func(health.Shard) bool { return true })) == 0 {
 		return c.forget()
 	}
-	if why := cmp.Or(c.unwhole(), c.unsettled()); why != "" {
+	if why := cmp.Or(c.whyUnhealthy(), c.whyUnsettled()); why != "" {
 		return c.waitForInstances(why)
 	}
 	if c.leaversOwn() {
 		return c.advance(fleet.RequestJoining)
 	}
 	for _, s := range c.now.Shards {
-		if len(slots(s)) > 0 && !slices.Contains(stay(s), s.Master) {
-			heir := c.heir(s)
+		if len(slots(s)) > 0 && !slices.Contains(stayingInstances(s), s.Master) {
+			heir := c.successor(s)
 			if c.w.Drained(heir.Node) {
 				return c.awaitUndrain(heir.Node)
 			}
 			if cluster.Says(heir).Stood || cluster.Says(s.Master).Replaced {
 				return c.wait(fmt.Sprintf("shard %d failed over recently, and the engine does not allow another election yet", s.Number))
 			}
-			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s is taking over from %s as master of shard %d", heir.Name(), s.Master.Name(), s.Number))
+			return c.startJob(operation.TaskFailover, heir.ID, fmt.Sprintf("%s is taking over from %s as master of shard %d", heir.Name(), s.Master.Name(), s.Number))
 		}
 	}
 	if c.r.Cluster.Failures == 0 && c.since() < cmp.Or(c.o.Gap, linger) {
 		return c.wait("departing instances are redirecting their remaining clients")
 	}
 	if spare := c.leavers(func(s health.Shard) bool { return !s.Leaves || s.Master == nil }); len(spare) > 0 {
-		return c.unseat(spare)
+		return c.removeMembers(spare)
 	}
-	return c.job(operation.TaskProveEmpty, "", "verifying that the departing shards are empty")
+	return c.startJob(operation.TaskProveEmpty, "", "verifying that the departing shards are empty")
 }
 
-// heir returns the replica to promote. It prefers one that can win an election now (hazard R4),
+// successor returns the replica to promote. It prefers one that can win an election now (hazard R4),
 // then the node with the fewest masters.
-func (c run) heir(s health.Shard) *health.Instance {
+func (c run) successor(s health.Shard) *health.Instance {
 	burden := func(i *health.Instance) (n int) {
 		for _, other := range c.now.Shards {
 			if len(slots(other)) > 0 && other.Master.Node == i.Node {
@@ -168,11 +168,11 @@ func (c run) heir(s health.Shard) *health.Instance {
 		}
 		return n
 	}
-	return slices.MinFunc(stay(s), func(a, b *health.Instance) int { return burden(a) - burden(b) })
+	return slices.MinFunc(stayingInstances(s), func(a, b *health.Instance) int { return burden(a) - burden(b) })
 }
 
-// unseat removes members from the layout, and any shard left empty.
-func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
+// removeMembers removes members from the layout, and any shard left empty.
+func (c run) removeMembers(seats []fleet.Seat) (operation.Step, bool) {
 	l := c.rec.Cluster.Clone()
 	l.Change++
 	var names []string
@@ -186,7 +186,7 @@ func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
 		}
 	}
 	l.Shards = slices.DeleteFunc(l.Shards, func(s fleet.Shard) bool { return len(s.Seats) == 0 })
-	l.Retired = l.Retired[max(0, len(l.Retired)-max(mostRetired, len(seats))):]
+	l.Retired = l.Retired[max(0, len(l.Retired)-max(maxRetired, len(seats))):]
 	c.rec.Cluster = l
 	return operation.Step{Requests: []fleet.Request{c.r}, Groups: []fleet.Group{c.rec},
 		Events: []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "removed from the cluster: "+health.List(names), "operation "+c.r.ID+"; their directories are set aside")}}, true
@@ -197,7 +197,7 @@ func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
 func (c run) forget() (operation.Step, bool) {
 	for _, node := range slices.Sorted(maps.Keys(c.w.Goals)) {
 		for _, i := range c.w.Reports[node].Report.Instances {
-			if why := c.remembers(node, i); why != "" && i.GroupID == c.rec.ID && c.heard(node) {
+			if why := c.remembers(node, i); why != "" && i.GroupID == c.rec.ID && c.isOnline(node) {
 				return c.wait(why)
 			}
 		}

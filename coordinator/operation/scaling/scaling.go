@@ -39,13 +39,13 @@ type run struct {
 // ofCluster wraps next so that it runs only if the cluster exists and has no running job.
 func ofCluster(next func(run) (operation.Step, bool)) func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
 	return func(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
-		v, why := look(w, strings.Join(r.Groups, ", "))
+		v, why := viewOf(w, strings.Join(r.Groups, ", "))
 		if why != "" {
 			return operation.Finish(w, r, true, why)
 		}
 		switch done, busy := o.Job(r); {
 		case done != nil:
-			return run{v, r, o}.takeUp(*done)
+			return run{v, r, o}.applyJobResult(*done)
 		case busy:
 			return operation.Step{}, false
 		}

@@ -17,8 +17,8 @@ type view struct {
 	now health.Group
 }
 
-// look returns the group's view, or why it is not a serving cluster.
-func look(w fleet.World, group string) (_ view, why string) {
+// viewOf returns the group's view, or why it is not a serving cluster.
+func viewOf(w fleet.World, group string) (_ view, why string) {
 	rec := w.Groups[group]
 	switch g, named := w.Spec.Spec.Group(group); {
 	case !named:
@@ -44,8 +44,8 @@ func (v view) owners() Owners {
 
 func slots(s health.Shard) fleet.Slots { return cluster.Says(s.Master).Slots }
 
-// unsettled returns why the masters' reports leave slot ownership unclear, or "".
-func (v view) unsettled() string {
+// whyUnsettled returns why the masters' reports leave slot ownership unclear, or "".
+func (v view) whyUnsettled() string {
 	rest, view := fleet.AllSlots(), ""
 	for _, s := range v.now.Shards {
 		switch says := cluster.Says(s.Master); {
@@ -64,8 +64,8 @@ func (v view) unsettled() string {
 	return ""
 }
 
-// stay returns the shard's instances that are not leaving.
-func stay(s health.Shard) (out []*health.Instance) {
+// stayingInstances returns the shard's instances that are not leaving.
+func stayingInstances(s health.Shard) (out []*health.Instance) {
 	for n, i := range s.Servers {
 		if !s.Seats[n].Leaves {
 			out = append(out, i)
@@ -76,14 +76,14 @@ func stay(s health.Shard) (out []*health.Instance) {
 
 func (v view) staying() (out []*health.Instance) {
 	for _, s := range v.now.Shards {
-		out = append(out, stay(s)...)
+		out = append(out, stayingInstances(s)...)
 	}
 	return out
 }
 
-// unwhole returns a reason to wait unless every remaining instance is running, known to its peers
+// whyUnhealthy returns a reason to wait unless every remaining instance is running, known to its peers
 // and in sync.
-func (v view) unwhole() string {
+func (v view) whyUnhealthy() string {
 	all := v.staying()
 	for _, i := range all {
 		if !i.Up {
@@ -91,7 +91,7 @@ func (v view) unwhole() string {
 		}
 	}
 	for _, s := range v.now.Shards {
-		for _, i := range stay(s) {
+		for _, i := range stayingInstances(s) {
 			says := cluster.Says(i)
 			unknown := slices.Concat(says.Missing, says.Unreached)
 			at := slices.IndexFunc(all, func(o *health.Instance) bool { return slices.Contains(unknown, o.ID) })
@@ -116,11 +116,11 @@ func (v view) behind(node string) bool {
 	return l == nil || l.Change != v.rec.Cluster.Change || v.w.Reports[node].Report.Epoch < v.w.Goals[node].Epoch
 }
 
-func (v view) heard(node string) bool { return v.w.Reports[node].Alive && v.w.Silence(node) == "" }
+func (v view) isOnline(node string) bool { return v.w.Reports[node].Alive && v.w.Silence(node) == "" }
 
 func (v view) whyDown(i *health.Instance) string {
 	switch {
-	case !v.heard(i.Node):
+	case !v.isOnline(i.Node):
 		return fmt.Sprintf(": its node is not reporting; if it is permanently lost, run redfleet node remove %s", i.Node)
 	case i.Report != nil && i.Report.Reason != "":
 		return ": " + i.Report.Reason

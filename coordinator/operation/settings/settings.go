@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// settlesWithin is how long the operation waits for servers to apply the settings. Late servers
+// applyTimeout is how long the operation waits for servers to apply the settings. Late servers
 // still get them, and the outcome states when.
-const settlesWithin = 30 * time.Second
+const applyTimeout = 30 * time.Second
 
 // Kind returns the settings operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: settlesWithin,
+		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: applyTimeout,
 		Undo: fleet.GroupSpec.WithSettingsOf,
 		Words: func(r fleet.Request) string {
 			return "new settings for " + strings.Join(r.Groups, ", ")
@@ -38,7 +38,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case r.Phase == fleet.RequestMade:
 		return beginChange(w, r, groups)
 	default:
-		return settled(w, r, groups, others, o.Late)
+		return finishWhenApplied(w, r, groups, others, o.Late)
 	}
 }
 
@@ -84,8 +84,8 @@ func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Ste
 	return s, due
 }
 
-// settled completes the operation once every running server has applied or rejected the settings.
-func settled(w fleet.World, r fleet.Request, groups, others []string, late bool) (operation.Step, bool) {
+// finishWhenApplied completes the operation once every running server has applied or rejected the settings.
+func finishWhenApplied(w fleet.World, r fleet.Request, groups, others []string, late bool) (operation.Step, bool) {
 	var asked, waits, refused []string // asked: the goal is already updated
 	later := map[string][]string{}
 	for _, name := range groups {
@@ -108,7 +108,7 @@ func settled(w fleet.World, r fleet.Request, groups, others []string, late bool)
 				report := w.Reports[node].Report
 				switch rep := report.Instance(i.ID); {
 				case rep == nil || rep.Redis == nil || rep.Redis.Settings < rec.Settings.Change:
-					when := gets(w, node, rep)
+					when := describeWhenApplied(w, node, rep)
 					later[when] = append(later[when], server)
 				case rep.Redis.SettingsError != "":
 					refused = append(refused, server+": "+rep.Redis.SettingsError)
@@ -140,9 +140,9 @@ func settled(w fleet.World, r fleet.Request, groups, others []string, late bool)
 	return s, due
 }
 
-// gets describes when a server will get the settings that it lacks. A live change needs an agent
+// describeWhenApplied describes when a server will get the settings that it lacks. A live change needs an agent
 // that supports it, and an adopted server must have moved to redfleet's unit.
-func gets(w fleet.World, node string, rep *fleet.InstanceReport) string {
+func describeWhenApplied(w fleet.World, node string, rep *fleet.InstanceReport) string {
 	report := w.Reports[node]
 	switch {
 	case !report.Alive || w.Silence(node) != "":

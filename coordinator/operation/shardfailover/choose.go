@@ -11,9 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
-// standsAgain is the number of node timeouts after which any replica can win an election again
+// electionCooldown is the number of node timeouts after which any replica can win an election again
 // (hazard R4).
-const standsAgain = 4
+const electionCooldown = 4
 
 // Cluster is the reported state of a cluster.
 type Cluster struct {
@@ -72,7 +72,7 @@ func (c Cluster) Due(r fleet.Request) (numbers []int) {
 func (c Cluster) Heirs(s health.Shard) []*health.Instance {
 	heirs := slices.DeleteFunc(slices.Clone(s.Servers), func(i *health.Instance) bool {
 		leaves := slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool { return seat.ID == i.ID && seat.Leaves })
-		return leaves && !s.Leaves || c.unfit(s, i) != ""
+		return leaves && !s.Leaves || c.whyUnfit(s, i) != ""
 	})
 	rank := func(i *health.Instance) (n int) {
 		if cluster.Says(i).Stood {
@@ -89,7 +89,7 @@ func (c Cluster) Heirs(s health.Shard) []*health.Instance {
 	return heirs
 }
 
-func (c Cluster) unfit(s health.Shard, i *health.Instance) string {
+func (c Cluster) whyUnfit(s health.Shard, i *health.Instance) string {
 	switch {
 	case c.w.Drained(i.Node):
 		return fmt.Sprintf("%s is drained; run redfleet undrain %[1]s first", i.Node)
@@ -101,8 +101,8 @@ func (c Cluster) unfit(s health.Shard, i *health.Instance) string {
 	return ""
 }
 
-// heir returns the replica to promote for r, or why there is none.
-func (c Cluster) heir(r fleet.Request, s health.Shard) (*health.Instance, string) {
+// successor returns the replica to promote for r, or why there is none.
+func (c Cluster) successor(r fleet.Request, s health.Shard) (*health.Instance, string) {
 	if r.To == "" && r.Cluster.To == "" {
 		if heirs := c.Heirs(s); len(heirs) > 0 {
 			return heirs[0], ""
@@ -111,7 +111,7 @@ func (c Cluster) heir(r fleet.Request, s health.Shard) (*health.Instance, string
 	}
 	for _, i := range s.Servers {
 		if i.ID == r.Cluster.To || i.Node == r.To {
-			return i, c.unfit(s, i)
+			return i, c.whyUnfit(s, i)
 		}
 	}
 	return nil, "it has no replica at " + r.To + r.Cluster.To
@@ -135,12 +135,12 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 	if why := c.w.NoReturn(c.Spec.Name, s.Master.Node); why != "" && !slices.Contains(r.Force, fleet.ForceNoReturn) {
 		return not(why), 0
 	}
-	to, why := c.heir(r, s)
+	to, why := c.successor(r, s)
 	if why != "" {
 		return not(why), 0
 	}
 	if cluster.Says(to).Stood || cluster.Says(s.Master).Replaced {
-		return not("it failed over recently, and the engine does not allow another election yet"), standsAgain * c.Spec.Cluster.NodeTimeout.Std()
+		return not("it failed over recently, and the engine does not allow another election yet"), electionCooldown * c.Spec.Cluster.NodeTimeout.Std()
 	}
 	return Move{Shard: number, From: s.Master.Name(), To: to.Name(), ID: to.ID}, 0
 }

@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// patience is how long the operation may stay queued.
-	patience = time.Minute
-	// toldWithin is how long reports may lag.
-	toldWithin = 5 * time.Second
+	// queueTimeout is how long the operation may stay queued.
+	queueTimeout = time.Minute
+	// reportTimeout is how long reports may lag.
+	reportTimeout = 5 * time.Second
 )
 
 // Kind returns the shard switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestShardFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Words: words, Own: own,
-		Brief: true, KeepsSpec: true, Patience: patience,
+		Name: fleet.RequestShardFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Words: describe, Own: startAutomatic,
+		Brief: true, KeepsSpec: true, Patience: queueTimeout,
 	}
 }
 
@@ -67,7 +67,7 @@ func with(r fleet.Request, moves []Move) fleet.Request {
 	return r
 }
 
-func words(r fleet.Request) string {
+func describe(r fleet.Request) string {
 	group := strings.Join(r.Groups, ", ")
 	var numbers []string
 	for _, n := range r.Cluster.Shards {
@@ -95,10 +95,10 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	}
 	switch {
 	case last.ID != "" && !last.Moved:
-		return follow(w, r, moves, done, busy)
+		return recordResult(w, r, moves, done, busy)
 	case busy:
 		return operation.Wait(r, "waiting for the current cluster job to finish")
-	case last.Moved && !c.shows(last) && w.Now.Sub(r.Since) < toldWithin:
+	case last.Moved && !c.shows(last) && w.Now.Sub(r.Since) < reportTimeout:
 		return operation.Step{}, false // later steps rely on the reports
 	}
 	for _, number := range c.Due(r) {
@@ -115,7 +115,7 @@ func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step
 	switch {
 	case m.Error != "" && r.Phase == fleet.RequestMade:
 		return operation.Advance(c.w, r, fleet.RequestBegun, "")
-	case m.Error != "" && c.w.Now.Sub(r.Since) < lasts+toldWithin:
+	case m.Error != "" && c.w.Now.Sub(r.Since) < lasts+reportTimeout:
 		return operation.Wait(r, fmt.Sprintf("shard %d: %s", number, m.Error))
 	}
 	s, due := operation.Advance(c.w, with(r, append(moves, m)), fleet.RequestBegun, "")
@@ -125,9 +125,9 @@ func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step
 	return s, due
 }
 
-// follow records the last job's result. A failure ends the operation, because even failed attempts
+// recordResult records the last job's result. A failure ends the operation, because even failed attempts
 // pause writes.
-func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, busy bool) (operation.Step, bool) {
+func recordResult(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, busy bool) (operation.Step, bool) {
 	m := &moves[len(moves)-1]
 	switch {
 	case busy:
@@ -162,9 +162,9 @@ func finish(w fleet.World, r fleet.Request, moves []Move) (operation.Step, bool)
 		told = append(told, m.String())
 	}
 	failed := slices.ContainsFunc(moves, func(m Move) bool { return !m.Moved })
-	if failed && r.Cluster.Failures+1 == mostAttempts {
+	if failed && r.Cluster.Failures+1 == maxAttempts {
 		told = append(told, fmt.Sprintf("the coordinator stops trying after %d attempts: fix the cause, then run redfleet failover %s --shard %d --to %s",
-			mostAttempts, r.Groups[0], moves[0].Shard, r.To))
+			maxAttempts, r.Groups[0], moves[0].Shard, r.To))
 	}
 	return operation.Finish(w, r, failed, cmp.Or(strings.Join(told, "; "), "no master had to move"))
 }

@@ -116,7 +116,7 @@ func TestDue(t *testing.T) {
 	due := func(node, toNode, toID string, shards ...int) string {
 		r := New("r", "ann", to.Now, at.Group, shards...)
 		r.Node, r.To, r.Cluster.To = node, toNode, toID
-		return fmt.Sprint(Look(to.World, at.Group).Due(r), " ", words(r))
+		return fmt.Sprint(Look(to.World, at.Group).Due(r), " ", describe(r))
 	}
 	for got, want := range map[string]string{
 		due("n2", "n1", ""):                 "[1 2] switchover of the masters of main from n2",
@@ -155,7 +155,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	if s := to.step(&r, 0); len(s.Events) != 1 || r.Cluster.Round != 1 || Moves(r)[0].Held != fleet.Duration(7*time.Millisecond) {
 		t.Fatalf("%+v", s)
 	}
-	want("old reports", to.step(&r, toldWithin-1), "", "")
+	want("old reports", to.step(&r, reportTimeout-1), "", "")
 	beside := r
 	to.busy = true
 	if to.step(&beside, 0); beside.Waits == "" {
@@ -163,7 +163,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	}
 	to.busy = false
 	late := r
-	want("reports that stay so", to.step(&late, toldWithin), to.seat(2, 1).ID, "")
+	want("reports that stay so", to.step(&late, reportTimeout), to.seat(2, 1).ID, "")
 	at.StopSeat(to.World, to.seat(1, 0))
 	want("no master reported", to.step(&r, 0), "", "")
 	to.move(1, 1)

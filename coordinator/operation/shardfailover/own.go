@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// respect is how long an operator's placement of masters is always kept.
-	respect = time.Minute
+	// placementGrace is how long an operator's placement of masters is always kept.
+	placementGrace = time.Minute
 	// backOff is the delay after a failed attempt. It doubles with each further one.
 	backOff = 30 * time.Second
-	// mostAttempts bounds the automatic switchovers that may fail in a row, since each one pauses writes.
-	mostAttempts = 5
+	// maxAttempts bounds the automatic switchovers that may fail in a row, since each one pauses writes.
+	maxAttempts = 5
 )
 
-func own(w fleet.World, o operation.Options) (operation.Step, bool) {
+func startAutomatic(w fleet.World, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		c := Look(w, g.Name)
 		if len(c.Shards) == 0 {
 			continue
 		}
-		r, due := c.yields()
+		r, due := c.forStoppingMaster()
 		if !due {
-			r, due = c.apart()
+			r, due = c.forSpreading()
 		}
 		if due {
 			r.ID = o.ID()
@@ -38,8 +38,8 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-// past returns the cluster's switchovers, oldest first.
-func (c Cluster) past() (list []fleet.Request) {
+// pastSwitchovers returns the cluster's switchovers, oldest first.
+func (c Cluster) pastSwitchovers() (list []fleet.Request) {
 	for _, r := range c.w.Requests {
 		if r.Kind == fleet.RequestShardFailover && slices.Contains(r.Groups, c.Spec.Name) {
 			list = append(list, r)
@@ -49,17 +49,17 @@ func (c Cluster) past() (list []fleet.Request) {
 	return list
 }
 
-// can reports whether the switchover r could start now.
-func (c Cluster) can(r fleet.Request) bool {
+// canStart reports whether the switchover r could start now.
+func (c Cluster) canStart(r fleet.Request) bool {
 	m, _ := c.Plan(r, r.Cluster.Shards[0])
 	return m.Error == ""
 }
 
-// yields returns a switchover for a master that systemd is stopping. The master serves while its
+// forStoppingMaster returns a switchover for a master that systemd is stopping. The master serves while its
 // unit waits in `redfleet yield`.
-func (c Cluster) yields() (fleet.Request, bool) {
-	for _, r := range c.past() {
-		if r.Phase != fleet.RequestDone || r.Refused && c.w.Now.Sub(r.Since) < toldWithin {
+func (c Cluster) forStoppingMaster() (fleet.Request, bool) {
+	for _, r := range c.pastSwitchovers() {
+		if r.Phase != fleet.RequestDone || r.Refused && c.w.Now.Sub(r.Since) < reportTimeout {
 			return fleet.Request{}, false
 		}
 	}
@@ -69,22 +69,22 @@ func (c Cluster) yields() (fleet.Request, bool) {
 		}
 		r := New("", fleet.BySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.w.Now, c.Spec.Name, s.Number)
 		r.Code = fleet.CodeUnitStopping
-		if r.Node, r.Force = s.Master.Node, []string{fleet.ForceNoReturn}; c.can(r) { // the unit's stop timeout bounds the attempts
+		if r.Node, r.Force = s.Master.Node, []string{fleet.ForceNoReturn}; c.canStart(r) { // the unit's stop timeout bounds the attempts
 			return r, true
 		}
 	}
 	return fleet.Request{}, false
 }
 
-// apart returns the next safe switchover that spreads the masters. It overrides an operator's
+// forSpreading returns the next safe switchover that spreads the masters. It overrides an operator's
 // choice only as a last resort.
-func (c Cluster) apart() (fleet.Request, bool) {
-	chosen, waits := c.recalls()
-	if waits || !c.calm() || slices.ContainsFunc(c.Shards, c.awaitsOldMaster) {
+func (c Cluster) forSpreading() (fleet.Request, bool) {
+	chosen, waits := c.operatorChoices()
+	if waits || !c.isStable() || slices.ContainsFunc(c.Shards, c.awaitsOldMaster) {
 		return fleet.Request{}, false
 	}
-	r, due := c.nextApart(c.choices(chosen), c.choices(nil))
-	return r, due && c.can(r)
+	r, due := c.nextSpreading(c.choices(chosen), c.choices(nil))
+	return r, due && c.canStart(r)
 }
 
 // awaitsOldMaster reports whether a shard's previous master is about to be in sync again, as after a reboot of its
@@ -100,20 +100,20 @@ func (c Cluster) awaitsOldMaster(s health.Shard) bool {
 	})
 }
 
-// nextApart returns the next switchover that spreads the masters, by the preferred choices if they allow one.
-func (c Cluster) nextApart(preferred, all []cluster.Choice) (fleet.Request, bool) {
+// nextSpreading returns the next switchover that spreads the masters, by the preferred choices if they allow one.
+func (c Cluster) nextSpreading(preferred, all []cluster.Choice) (fleet.Request, bool) {
 	shard, to, due := cluster.Apart(preferred)
 	if !due {
 		shard, to, due = cluster.Apart(all)
 	}
 	r := New("", fleet.BySpreadMasters, c.w.Now, c.Spec.Name, shard)
 	r.Code, r.To, r.Cluster.Failures = fleet.CodeSpreadMasters, to, c.failures()
-	return r, due && r.Cluster.Failures < mostAttempts
+	return r, due && r.Cluster.Failures < maxAttempts
 }
 
 // failures counts the failed switchovers that were to separate masters, since the last successful switchover.
 func (c Cluster) failures() (n int) {
-	for _, r := range c.past() {
+	for _, r := range c.pastSwitchovers() {
 		if !r.Refused {
 			n = 0
 		} else if r.ByCode() == fleet.CodeSpreadMasters {
@@ -123,21 +123,21 @@ func (c Cluster) failures() (n int) {
 	return n
 }
 
-// recalls returns the masters that operators chose, by shard, and whether a recent choice or
+// operatorChoices returns the masters that operators chose, by shard, and whether a recent choice or
 // failure requires a delay.
-func (c Cluster) recalls() (chosen map[int]string, waits bool) {
+func (c Cluster) operatorChoices() (chosen map[int]string, waits bool) {
 	chosen = map[int]string{}
 	var failures int
 	var until time.Time
-	for _, r := range c.past() {
+	for _, r := range c.pastSwitchovers() {
 		switch {
 		case r.ByCode() == fleet.CodeSpreadMasters && r.Refused:
-			until = r.Since.Add(backOff << min(failures, mostAttempts))
+			until = r.Since.Add(backOff << min(failures, maxAttempts))
 			failures++
 		case r.ByCode() == fleet.CodeSpreadMasters:
 			failures = 0
 		case r.ByCode() != fleet.CodeUnitStopping && r.ParentID() == "":
-			waits = waits || c.w.Now.Sub(r.Since) < respect
+			waits = waits || c.w.Now.Sub(r.Since) < placementGrace
 			for _, m := range Moves(r) {
 				chosen[m.Shard] = m.ID
 			}
@@ -146,10 +146,10 @@ func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 	return chosen, waits || c.w.Now.Before(until)
 }
 
-// calm reports whether all slots are served, the masters agree and no other operation is open. It
+// isStable reports whether all slots are served, the masters agree and no other operation is open. It
 // ignores rotations and halted operations, which can last days, and TLS changes, which wait for the
 // masters to be spread.
-func (c Cluster) calm() bool {
+func (c Cluster) isStable() bool {
 	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool {
 		return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted && r.Kind != fleet.RequestTLS
 	}) {

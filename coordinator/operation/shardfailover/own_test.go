@@ -27,7 +27,7 @@ func (to *town) open(r fleet.Request) {
 
 func (to *town) own() string {
 	to.Spec.Spec.Groups = append([]fleet.GroupSpec{{Name: "first"}}, to.Spec.Spec.Groups...)
-	s, due := own(to.World, to.options())
+	s, due := startAutomatic(to.World, to.options())
 	if !due {
 		return ""
 	}
@@ -133,8 +133,8 @@ func TestYields(t *testing.T) {
 		{func(to *town) { to.at(2, 0).Redis.Ending = true }, ""},
 		{func(to *town) { to.at(2, 1).Unit.Stopping = true }, ""},
 		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestShardFailover}) }, ""},
-		{func(to *town) { to.was("ann", true, toldWithin-1) }, ""},
-		{func(to *town) { to.was("ann", true, toldWithin); to.was("ann", false, 0) }, away},
+		{func(to *town) { to.was("ann", true, reportTimeout-1) }, ""},
+		{func(to *town) { to.was("ann", true, reportTimeout); to.was("ann", false, 0) }, away},
 	} {
 		to := newTown(1)
 		to.at(2, 0).Unit.Stopping = true
@@ -148,11 +148,11 @@ func TestYields(t *testing.T) {
 func TestTheLastAutomaticAttemptSaysSo(t *testing.T) {
 	to := newTown(1)
 	to.move(1, 1)
-	for attempt := 1; attempt <= mostAttempts; attempt++ {
-		r, _ := Look(to.World, at.Group).apart()
+	for attempt := 1; attempt <= maxAttempts; attempt++ {
+		r, _ := Look(to.World, at.Group).forSpreading()
 		for _, moved := range []bool{true, false} {
 			s, _ := finish(to.World, r, []Move{{Shard: 1, Moved: moved}})
-			if got := s.Requests[0].Outcome; strings.HasSuffix(got, "run redfleet failover main --shard 1 --to n1") != (attempt == mostAttempts && !moved) {
+			if got := s.Requests[0].Outcome; strings.HasSuffix(got, "run redfleet failover main --shard 1 --to n1") != (attempt == maxAttempts && !moved) {
 				t.Errorf("attempt %d: %s", attempt, got)
 			}
 		}

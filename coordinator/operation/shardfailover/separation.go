@@ -19,8 +19,8 @@ func (c Cluster) Separation(joining []health.Shard) (r fleet.Request, due, possi
 		}
 		return all
 	}
-	chosen, waits := c.recalls()
-	r, due = c.nextApart(choices(chosen), choices(nil))
+	chosen, waits := c.operatorChoices()
+	r, due = c.nextSpreading(choices(chosen), choices(nil))
 	if !due || !crowded(choices(nil)) {
 		return r, false, false
 	}

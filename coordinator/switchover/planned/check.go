@@ -49,17 +49,17 @@ func Check(ctx context.Context, o Options) (Finding, error) {
 		return Finding{}, fmt.Errorf("%w: %s", ErrRefused, why)
 	}
 	if o.Shard != 0 {
-		return lookAtShard(ctx, o, w)
+		return checkShard(ctx, o, w)
 	}
 	t, found := drill.TargetOf(w, o.Fleet, o.Group, o.kind())
 	if !found {
 		return Finding{}, fmt.Errorf("%w: group %q cannot fail over because it has no sentinels or no running server yet; see: redfleet status", ErrRefused, o.Group)
 	}
-	password, via, err := enter(ctx, o, w)
+	password, via, err := loadCredentials(ctx, o, w)
 	if err != nil {
 		return Finding{}, err
 	}
-	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group), Sentinels: sentinels(ctx, via, t, password, true)}
+	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group), Sentinels: querySentinels(ctx, via, t, password, true)}
 	for _, r := range drill.InTheWay(o.kind(), o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
@@ -118,8 +118,8 @@ func (f Finding) Nodes() []string {
 	return names
 }
 
-// sentinels queries the group's sentinels concurrently.
-func sentinels(ctx context.Context, via redis.Network, t drill.Target, password secret.Password, quorum bool) []pure.Sentinel {
+// querySentinels queries the group's sentinels concurrently.
+func querySentinels(ctx context.Context, via redis.Network, t drill.Target, password secret.Password, quorum bool) []pure.Sentinel {
 	out := make([]pure.Sentinel, len(t.Sentinels))
 	var all sync.WaitGroup
 	for i, m := range t.Sentinels {
@@ -139,8 +139,8 @@ func sentinels(ctx context.Context, via redis.Network, t drill.Target, password 
 	return out
 }
 
-// enter decrypts the group's secret and returns its password and connection settings.
-func enter(ctx context.Context, o Options, w fleet.World) (password secret.Password, via redis.Network, _ error) {
+// loadCredentials decrypts the group's secret and returns its password and connection settings.
+func loadCredentials(ctx context.Context, o Options, w fleet.World) (password secret.Password, via redis.Network, _ error) {
 	at := fleet.KeysOf(o.Fleet).Secret(o.Group)
 	entry, found, err := o.Client.Get(ctx, at)
 	if err != nil {

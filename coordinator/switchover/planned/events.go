@@ -14,20 +14,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// noteAsked records who requested a switchover. Failure is only a warning, since older operator
+// recordRequest records who requested a switchover. Failure is only a warning, since older operator
 // tokens cannot write events.
-func noteAsked(ctx context.Context, o Options, from string) {
-	if err := note(ctx, o, fleet.PlannedFailover(time.Now(), o.Who, o.commandName(), o.Group, from)); err != nil && !errors.Is(err, context.Canceled) {
+func recordRequest(ctx context.Context, o Options, from string) {
+	if err := recordEvent(ctx, o, fleet.PlannedFailover(time.Now(), o.Who, o.commandName(), o.Group, from)); err != nil && !errors.Is(err, context.Canceled) {
 		o.Tell("cannot record the requester in the event history: %v", err)
 	}
 }
 
-// noteIn bounds the wait for Consul after a failover.
-const noteIn = 2 * time.Second
+// recordTimeout bounds the wait for Consul after a failover.
+const recordTimeout = 2 * time.Second
 
-// noteHeld records for `redfleet replay` how long writes were paused. Errors are ignored; the
+// recordPause records for `redfleet replay` how long writes were paused. Errors are ignored; the
 // replay notes the missing event.
-func noteHeld(ctx context.Context, o Options, out switchover.Outcome, failed error) {
+func recordPause(ctx context.Context, o Options, out switchover.Outcome, failed error) {
 	if out.To.Node == "" {
 		return
 	}
@@ -35,13 +35,13 @@ func noteHeld(ctx context.Context, o Options, out switchover.Outcome, failed err
 	if failed != nil && !errors.Is(failed, switchover.ErrAstray) {
 		m.Text = failed.Error()
 	}
-	ctx, cancel := context.WithTimeout(ctx, noteIn)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	_ = note(ctx, o, fleet.Event{At: m.At, Who: o.Who, Group: o.Group, Node: m.Of, Kind: fleet.EventTrace,
+	_ = recordEvent(ctx, o, fleet.Event{At: m.At, Who: o.Who, Group: o.Group, Node: m.Of, Kind: fleet.EventTrace,
 		What: "writes on " + m.Of + " were paused for " + m.For.String(), Why: m.Text, Marks: []fleet.Mark{m}})
 }
 
-func note(ctx context.Context, o Options, e fleet.Event) error {
+func recordEvent(ctx context.Context, o Options, e fleet.Event) error {
 	b, err := records.Encode(e)
 	if err == nil {
 		random := o.Random

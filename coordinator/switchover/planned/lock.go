@@ -22,8 +22,8 @@ type Store interface {
 }
 
 const (
-	// giveUpIn is the timeout for unlocking after cancellation.
-	giveUpIn = 2 * time.Second
+	// unlockTimeout is the timeout for unlocking after cancellation.
+	unlockTimeout = 2 * time.Second
 	// unlockPause is the delay between unlock attempts, each of which retries internally.
 	unlockPause = time.Second
 )
@@ -119,7 +119,7 @@ func unlock(ctx context.Context, goesOn bool, try func(ctx context.Context) erro
 		case <-time.After(unlockPause):
 		}
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpIn)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 	defer cancel()
 	_ = try(last) // on failure, the lock expires
 }

@@ -25,9 +25,9 @@ type Observer struct {
 // Master returns the master named by most sentinels or cluster instances.
 func (ob Observer) Master(ctx context.Context) (fleet.Addr, bool) {
 	if ob.Options.Shard != 0 {
-		return drill.ShardMaster(ob.Finding.Target, views(ctx, ob.Finding.via, ob.Finding.Target, ob.Finding.password))
+		return drill.ShardMaster(ob.Finding.Target, queryCluster(ctx, ob.Finding.via, ob.Finding.Target, ob.Finding.password))
 	}
-	return drill.NewMaster(ob.Finding.Target, sentinels(ctx, ob.Finding.via, ob.Finding.Target, ob.Finding.password, false))
+	return drill.NewMaster(ob.Finding.Target, querySentinels(ctx, ob.Finding.via, ob.Finding.Target, ob.Finding.password, false))
 }
 
 // voters returns the noun for the voters in messages.

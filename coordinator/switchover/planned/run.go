@@ -33,7 +33,7 @@ func Run(ctx context.Context, o Options) (d drill.Switched, err error) {
 		if o.Lease == "" && o.To != "" && len(f.Target.Servers) > 2 {
 			return fmt.Errorf("%w: a switchover to %s needs a coordinator, and none picked up the request; start one, or omit --to", ErrRefused, o.To)
 		}
-		noteAsked(ctx, o, f.Master.Node)
+		recordRequest(ctx, o, f.Master.Node)
 		if o.Starting != nil {
 			o.Starting()
 		}
@@ -49,7 +49,7 @@ func Run(ctx context.Context, o Options) (d drill.Switched, err error) {
 	if o.Moved != nil {
 		o.Moved()
 	}
-	noteHeld(ctx, o, out, failed)
+	recordPause(ctx, o, out, failed)
 	if o.Drill == "" && !errors.Is(err, switchover.ErrUnchanged) { // a drill does its own waiting
 		o.Tell("waiting for the group to become healthy")
 		err = errors.Join(err, ob.awaitHealthy(ctx, &d, out.To.Node, began))

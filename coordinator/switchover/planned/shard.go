@@ -17,13 +17,13 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// lookAtShard is Check for a shard of a cluster.
-func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error) {
+// checkShard is Check for a shard of a cluster.
+func checkShard(ctx context.Context, o Options, w fleet.World) (Finding, error) {
 	t, found := drill.ShardOf(w, assess.Group(w, o.Group), o.Fleet, o.Shard, o.kind())
 	if !found {
 		return Finding{}, fmt.Errorf("%w: shard %d of %q has no master with slots; see: redfleet status %[3]s", ErrRefused, o.Shard, o.Group)
 	}
-	password, via, err := enter(ctx, o, w)
+	password, via, err := loadCredentials(ctx, o, w)
 	if err != nil {
 		return Finding{}, err
 	}
@@ -31,11 +31,11 @@ func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error)
 	for _, r := range drill.InTheWay(o.kind(), o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
-	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, views(ctx, via, t, password), o.Force), password: password, via: via}, nil
+	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, queryCluster(ctx, via, t, password), o.Force), password: password, via: via}, nil
 }
 
-// views queries all cluster instances concurrently and returns the responses.
-func views(ctx context.Context, via redis.Network, t drill.Target, password secret.Password) []nodesconf.View {
+// queryCluster queries all cluster instances concurrently and returns the responses.
+func queryCluster(ctx context.Context, via redis.Network, t drill.Target, password secret.Password) []nodesconf.View {
 	out := make([]nodesconf.View, len(t.Shard.Cluster))
 	var all sync.WaitGroup
 	for i, addr := range t.Shard.Cluster {

@@ -72,7 +72,7 @@ func Check(h History) Result {
 	}
 	for i, w := range windows {
 		row := Row{Fault: w.fault, From: w.from, To: w.to, Groups: map[string]Found{}}
-		row.Restarts = unasked(h.Units, w)
+		row.Restarts = unexpectedRestarts(h.Units, w)
 		for _, g := range h.Groups {
 			found := Found{Proxied: proxied[g.Name][i]}
 			countWrites(g, w, &found)

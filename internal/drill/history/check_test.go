@@ -207,7 +207,7 @@ func TestDualTakesAnOrder(t *testing.T) {
 		old := Probe{Node: "n1", From: ms, FirstEnd: 2 * ms, LastStart: lastStart, To: 1005 * ms}
 		next := Probe{Node: "n2", From: 1000 * ms, FirstEnd: 1002 * ms, LastStart: 2000 * ms, To: 2001 * ms}
 		for _, probes := range [][]Probe{{old, next}, {next, old}} {
-			if got := dual(probes, window{to: time.Minute}); got != want {
+			if got := dualMasterTime(probes, window{to: time.Minute}); got != want {
 				t.Errorf("the old one was last asked at %s: %s, want %s", lastStart, got, want)
 			}
 		}

@@ -13,15 +13,15 @@ func countProbes(g Group, w window, found *Found) {
 			found.Credentials += p.Tries
 		}
 	}
-	found.Dual = dual(g.Probes, w)
+	found.Dual = dualMasterTime(g.Probes, w)
 	if w.fault != nil && w.fault.Isolated != "" {
 		found.Isolated = lastAccepted(g, *w.fault)
 	}
 }
 
-// dual returns how long two servers accepted writes in the window. It sums over all pairs of nodes,
+// dualMasterTime returns how long two servers accepted writes in the window. It sums over all pairs of nodes,
 // since three masters are worse than two.
-func dual(probes []Probe, w window) (sum time.Duration) {
+func dualMasterTime(probes []Probe, w window) (sum time.Duration) {
 	var accepted []Probe
 	for _, p := range probes {
 		if p.Accepted() && overlap(p.From, p.To, w.from, w.to) > 0 {

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// unasked returns the distinct units that restarted or stopped in the window and are not in
+// unexpectedRestarts returns the distinct units that restarted or stopped in the window and are not in
 // Fault.Touches.
-func unasked(units []Unit, w window) (found []string) {
+func unexpectedRestarts(units []Unit, w window) (found []string) {
 	type key struct{ node, unit string }
 	last := map[key]Unit{}
 	for _, u := range units {

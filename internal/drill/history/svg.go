@@ -29,19 +29,19 @@ const (
 
 // Colours for a light background, as listed in the legend.
 const (
-	colourMaster   = "#1f5fbf"
-	colourReplica  = "#a9cdf2"
-	colourUnlinked = "#f2b134"
-	colourLoading  = "#a884d6"
-	colourSilent   = "#dcdcdc"
-	colourWritten  = "#3a9d5d"
-	colourGap      = "#d7263d"
-	colourError    = "#7a1020"
-	colourDual     = "#d7263d"
-	colourFault    = "#f7c9a0"
-	colourRecovery = "#fdf0dc"
-	colourText     = "#222222"
-	colourFaint    = "#777777"
+	colorMaster   = "#1f5fbf"
+	colorReplica  = "#a9cdf2"
+	colorUnlinked = "#f2b134"
+	colorLoading  = "#a884d6"
+	colorSilent   = "#dcdcdc"
+	colorWritten  = "#3a9d5d"
+	colorGap      = "#d7263d"
+	colorError    = "#7a1020"
+	colorDual     = "#d7263d"
+	colorFault    = "#f7c9a0"
+	colorRecovery = "#fdf0dc"
+	colorText     = "#222222"
+	colorFaint    = "#777777"
 )
 
 // SVG draws the timeline of a history: a lane for each group's server with its role,
@@ -103,19 +103,19 @@ func violated(r Result) map[int]bool {
 
 // head draws the title, totals and legend.
 func (d *drawing) head(r Result) {
-	d.text(12, 26, 17, colourText, "start", d.h.Title)
+	d.text(12, 26, 17, colorText, "start", d.h.Title)
 	t := r.Total
-	d.text(12, 47, 12, colourText, "start", fmt.Sprintf("faults: %d in %.0f s · %d writes acknowledged, %d lost (%d confirmed by all "+
+	d.text(12, 47, 12, colorText, "start", fmt.Sprintf("faults: %d in %.0f s · %d writes acknowledged, %d lost (%d confirmed by all "+
 		"replicas) · longest without a master %.1f s · two masters for at most %d ms · %d violations (faults with "+
 		"violations are labeled in red)",
 		len(d.h.Faults), d.h.Length.Seconds(), t.Acknowledged, t.Lost, t.LostWaited, t.Gap.Seconds(), t.Dual.Milliseconds(), len(r.Violations)))
 	x := 12
-	for _, entry := range [][2]string{{colourMaster, "master"}, {colourReplica, "replica"}, {colourUnlinked, "replica without a link"},
-		{colourLoading, "loading"}, {colourSilent, "not responding"}, {colourWritten, "clients write"},
-		{colourGap, "no write acknowledged for 250 ms; above a lane: two writable masters"}, {colourError, "client error"},
-		{colourFault, "fault"}, {colourRecovery, "recovery"}} {
+	for _, entry := range [][2]string{{colorMaster, "master"}, {colorReplica, "replica"}, {colorUnlinked, "replica without a link"},
+		{colorLoading, "loading"}, {colorSilent, "not responding"}, {colorWritten, "clients write"},
+		{colorGap, "no write acknowledged for 250 ms; above a lane: two writable masters"}, {colorError, "client error"},
+		{colorFault, "fault"}, {colorRecovery, "recovery"}} {
 		d.put(`<rect x="%d" y="62" width="14" height="11" fill="%s" stroke="#999999" stroke-width="0.5"/>`, x, entry[0])
-		d.text(x+19, 72, 11, colourText, "start", entry[1])
+		d.text(x+19, 72, 11, colorText, "start", entry[1])
 		x += 19 + 6*len([]rune(entry[1])) + 18
 	}
 }

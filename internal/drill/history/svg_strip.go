@@ -31,7 +31,7 @@ func (d *drawing) strip(i, top int) {
 	for at := s.from; at <= s.to; at += 5 * time.Second {
 		x := int(s.x(at))
 		d.put(`<line x1="%d" y1="%d" x2="%d" y2="%d" stroke="#bbbbbb" stroke-width="1"/>`, x, y, x, y+4)
-		d.text(x, y+16, 10, colourFaint, "middle", fmt.Sprintf("%d:%02d", int(at.Minutes()), int(at.Seconds())%60))
+		d.text(x, y+16, 10, colorFaint, "middle", fmt.Sprintf("%d:%02d", int(at.Minutes()), int(at.Seconds())%60))
 	}
 }
 
@@ -48,8 +48,8 @@ func (d *drawing) faultBands(s strip, top int) {
 		}
 		name := fmt.Sprintf("%d %s", f.Number, f.Kind)
 		meaning := fmt.Sprintf("%s, %s: %.1f s, recovered after %.1f s", name, f.Target, (f.Healed - f.Start).Seconds(), (end - f.Start).Seconds())
-		d.bar(s, f.Healed, end, top, height, colourRecovery, meaning)
-		d.bar(s, f.Start, max(f.Healed, f.Start+50*time.Millisecond), top, height, colourFault, meaning)
+		d.bar(s, f.Healed, end, top, height, colorRecovery, meaning)
+		d.bar(s, f.Start, max(f.Healed, f.Start+50*time.Millisecond), top, height, colorFault, meaning)
 		next := s.to
 		if i+1 < len(d.h.Faults) {
 			next = min(next, d.h.Faults[i+1].Start)
@@ -64,48 +64,48 @@ func (d *drawing) faultBands(s strip, top int) {
 		} else if room <= 2 {
 			name = fmt.Sprint(f.Number)
 		}
-		colour := colourText
+		colour := colorText
 		if d.bad[f.Number] {
-			colour = colourGap
+			colour = colorGap
 		}
 		d.put(`<text x="%.1f" y="%d" font-size="11" font-weight="bold" fill="%s"><title>%s</title>%s</text>`, s.x(from)+2, top+14, colour, escape(meaning), escape(name))
 	}
 }
 
-func colourOf(role string) string {
+func colorOf(role string) string {
 	switch role {
 	case RoleMaster:
-		return colourMaster
+		return colorMaster
 	case RoleReplica:
-		return colourReplica
+		return colorReplica
 	case RoleUnlinked:
-		return colourUnlinked
+		return colorUnlinked
 	case RoleLoading:
-		return colourLoading
+		return colorLoading
 	}
-	return colourSilent
+	return colorSilent
 }
 
 // group draws the lanes of one group.
 func (d *drawing) group(s strip, g Group, top int) {
-	d.text(12, top+10, 12, colourText, "start", g.Name)
+	d.text(12, top+10, 12, colorText, "start", g.Name)
 	duals := dualSpans(g.Probes)
 	for i, node := range d.h.Nodes {
 		y := top + i*(laneHeight+laneGap)
-		d.text(gutter-8, y+9, 10, colourText, "end", node)
+		d.text(gutter-8, y+9, 10, colorText, "end", node)
 		for _, r := range g.Roles {
 			if r.Node == node {
-				d.bar(s, r.From, r.To, y, laneHeight, colourOf(r.Role), fmt.Sprintf("%s of %s is %s, %.2f to %.2f s", node, g.Name, r.Role, r.From.Seconds(), r.To.Seconds()))
+				d.bar(s, r.From, r.To, y, laneHeight, colorOf(r.Role), fmt.Sprintf("%s of %s is %s, %.2f to %.2f s", node, g.Name, r.Role, r.From.Seconds(), r.To.Seconds()))
 			}
 		}
 		for _, dual := range duals {
 			if dual.Node == node {
-				d.bar(s, dual.From, dual.To, y-1, 4, colourDual, fmt.Sprintf("one of two writable masters for %d ms", (dual.To-dual.From).Milliseconds()))
+				d.bar(s, dual.From, dual.To, y-1, 4, colorDual, fmt.Sprintf("one of two writable masters for %d ms", (dual.To-dual.From).Milliseconds()))
 			}
 		}
 	}
 	y := top + len(d.h.Nodes)*(laneHeight+laneGap)
-	d.text(gutter-8, y+10, 10, colourText, "end", "clients")
+	d.text(gutter-8, y+10, 10, colorText, "end", "clients")
 	d.clients(s, g, y)
 }
 
@@ -135,20 +135,20 @@ func (d *drawing) clients(s strip, g Group, y int) {
 	from, before := time.Duration(0), time.Duration(0)
 	for _, end := range ends {
 		if end-before >= visibleGap {
-			d.bar(s, from, before, y+3, clientRow-5, colourWritten, "writes were acknowledged")
-			d.bar(s, before, end, y+3, clientRow-5, colourGap, fmt.Sprintf("no write was acknowledged for %.2f s", (end-before).Seconds()))
+			d.bar(s, from, before, y+3, clientRow-5, colorWritten, "writes were acknowledged")
+			d.bar(s, before, end, y+3, clientRow-5, colorGap, fmt.Sprintf("no write was acknowledged for %.2f s", (end-before).Seconds()))
 			from = end
 		}
 		before = end
 	}
-	d.bar(s, from, before, y+3, clientRow-5, colourWritten, "writes were acknowledged")
+	d.bar(s, from, before, y+3, clientRow-5, colorWritten, "writes were acknowledged")
 	last := -1.0
 	for _, w := range g.Writes {
 		if w.Acknowledged() || w.End < s.from || w.End >= s.to {
 			continue
 		}
 		if x := s.x(w.End); x-last >= 2 { // merge nearby marks
-			d.put(`<rect x="%.1f" y="%d" width="1" height="4" fill="%s"><title>%s at %.2f s</title></rect>`, x, y, colourError, escape(string(w.Class)), w.End.Seconds())
+			d.put(`<rect x="%.1f" y="%d" width="1" height="4" fill="%s"><title>%s at %.2f s</title></rect>`, x, y, colorError, escape(string(w.Class)), w.End.Seconds())
 			last = x
 		}
 	}

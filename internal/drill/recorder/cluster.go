@@ -8,11 +8,11 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// throughCluster returns a client that finds the master in the slot map. Commands bypass the
+// newClusterClient returns a client that finds the master in the slot map. Commands bypass the
 // cluster client, which would retry them.
-func (r *Recorder) throughCluster() *through {
+func (r *Recorder) newClusterClient() *masterClient {
 	first := slices.Min(slices.Collect(maps.Keys(r.o.Servers)))
-	t := &through{first: r.client(r.o.Servers[first], 0, nil), node: first}
+	t := &masterClient{first: r.client(r.o.Servers[first], 0, nil), node: first}
 	t.Client = t.first
 	t.cluster = goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: slices.Clone(r.o.Cluster), // go-redis appends to Addrs
 		NewClient: func(o *goredis.Options) *goredis.Client { return r.client(o.Addr, 0, nil) }})
@@ -20,7 +20,7 @@ func (r *Recorder) throughCluster() *through {
 }
 
 // route points t at the master in the slot map, if a map is available.
-func (r *Recorder) route(ctx context.Context, t *through) {
+func (r *Recorder) route(ctx context.Context, t *masterClient) {
 	if t.cluster == nil {
 		return
 	}
@@ -30,13 +30,13 @@ func (r *Recorder) route(ctx context.Context, t *through) {
 }
 
 // failed reloads the slot map, as cluster clients do after an error.
-func (t *through) failed(ctx context.Context) {
+func (t *masterClient) failed(ctx context.Context) {
 	if t.cluster != nil {
 		t.cluster.ReloadState(ctx)
 	}
 }
 
-func (t *through) close() {
+func (t *masterClient) close() {
 	if t.cluster == nil {
 		_ = t.Close()
 		return

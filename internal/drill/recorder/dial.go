@@ -11,19 +11,19 @@ import (
 func (r *Recorder) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := r.o.Dial(ctx, network, address)
 	if err != nil {
-		return failed{err: err}, nil
+		return failedConn{err: err}, nil
 	}
 	return c, nil
 }
 
-// failed is a net.Conn whose reads and writes return a dial error.
-type failed struct{ err error }
+// failedConn is a net.Conn whose reads and writes return a dial error.
+type failedConn struct{ err error }
 
-func (c failed) Read([]byte) (int, error)       { return 0, c.err }
-func (c failed) Write([]byte) (int, error)      { return 0, c.err }
-func (failed) Close() error                     { return nil }
-func (failed) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (failed) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (failed) SetDeadline(time.Time) error      { return nil }
-func (failed) SetReadDeadline(time.Time) error  { return nil }
-func (failed) SetWriteDeadline(time.Time) error { return nil }
+func (c failedConn) Read([]byte) (int, error)       { return 0, c.err }
+func (c failedConn) Write([]byte) (int, error)      { return 0, c.err }
+func (failedConn) Close() error                     { return nil }
+func (failedConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
+func (failedConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (failedConn) SetDeadline(time.Time) error      { return nil }
+func (failedConn) SetReadDeadline(time.Time) error  { return nil }
+func (failedConn) SetWriteDeadline(time.Time) error { return nil }

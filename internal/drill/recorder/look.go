@@ -78,7 +78,7 @@ func (r *Recorder) barrier(ctx context.Context) error {
 	for {
 		var wait *goredis.Cmd
 		_, err := r.servers[master].Pipelined(ctx, func(p goredis.Pipeliner) error {
-			p.Set(ctx, r.probeKey(), 1, probeLife)
+			p.Set(ctx, r.probeKey(), 1, probeTTL)
 			wait = p.Do(ctx, "WAIT", want, r.o.Limit.Milliseconds()/2)
 			return nil
 		})

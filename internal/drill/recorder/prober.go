@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
-// probeLife is the TTL of the probe key.
-const probeLife = 10 * time.Second
+// probeTTL is the TTL of the probe key.
+const probeTTL = 10 * time.Second
 
 // probe repeatedly writes a short-lived key directly to one server, and records the outcome and the
 // server's role.
@@ -44,7 +44,7 @@ func (r *Recorder) probeOne(ctx context.Context, client *goredis.Client) (histor
 	var set *goredis.StatusCmd
 	var role *goredis.Cmd
 	_, err := client.Pipelined(ctx, func(p goredis.Pipeliner) error {
-		set = p.Set(ctx, r.probeKey(), 1, probeLife)
+		set = p.Set(ctx, r.probeKey(), 1, probeTTL)
 		role = p.Do(ctx, "ROLE")
 		return nil
 	})

@@ -32,7 +32,7 @@ func (r *Recorder) startProxied(ctx context.Context) {
 func (r *Recorder) writeProxied(ctx context.Context, w history.Writer, node string) {
 	plain := r.client(r.o.Proxies[node], 0, nil)
 	defer func() { _ = plain.Close() }()
-	client, seq := &through{Client: plain.WithTimeout(r.o.ProxyLimit), node: node}, 0
+	client, seq := &masterClient{Client: plain.WithTimeout(r.o.ProxyLimit), node: node}, 0
 	every(ctx, r.o.ProxyPause, func() {
 		entry := r.writeOne(context.WithoutCancel(ctx), client, w, seq)
 		seq++

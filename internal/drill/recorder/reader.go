@@ -12,7 +12,7 @@ import (
 
 // readMaster repeatedly reads from the master named by Sentinel or the slot map.
 func (r *Recorder) readMaster(ctx context.Context) {
-	client := r.through()
+	client := r.newMasterClient()
 	defer client.close()
 	every(ctx, r.o.ReadPause, func() {
 		r.route(ctx, client)

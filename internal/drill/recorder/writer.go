@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
-// through is a client that discovers the master. It uses one connection at a time, so each call
+// masterClient is a client that discovers the master. It uses one connection at a time, so each call
 // goes to the server dialed last.
-type through struct {
+type masterClient struct {
 	*goredis.Client
 	mu   sync.Mutex
 	node string // node dialed last, if any
@@ -21,11 +21,11 @@ type through struct {
 	first   *goredis.Client
 }
 
-func (r *Recorder) through() *through {
+func (r *Recorder) newMasterClient() *masterClient {
 	if len(r.o.Cluster) > 0 {
-		return r.throughCluster()
+		return r.newClusterClient()
 	}
-	t := &through{}
+	t := &masterClient{}
 	sentinels := r.o.Password
 	if r.o.OpenSentinels {
 		sentinels = ""
@@ -47,7 +47,7 @@ func (r *Recorder) through() *through {
 	return t
 }
 
-func (t *through) server() string {
+func (t *masterClient) server() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.node
@@ -55,7 +55,7 @@ func (t *through) server() string {
 
 // write appends sequence numbers until ctx is done.
 func (r *Recorder) write(ctx context.Context, w history.Writer) {
-	client := r.through()
+	client := r.newMasterClient()
 	defer client.close()
 	seq := 0
 	every(ctx, r.o.WritePause, func() {
@@ -73,7 +73,7 @@ func (r *Recorder) write(ctx context.Context, w history.Writer) {
 	})
 }
 
-func (r *Recorder) writeOne(ctx context.Context, client *through, w history.Writer, seq int) history.Write {
+func (r *Recorder) writeOne(ctx context.Context, client *masterClient, w history.Writer, seq int) history.Write {
 	r.route(ctx, client)
 	entry := history.Write{Writer: w.Name, Seq: seq, Start: r.now()}
 	var push *goredis.IntCmd

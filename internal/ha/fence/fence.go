@@ -221,7 +221,7 @@ type Rules interface {
 
 // First decides for an instance that never ran on this node.
 func First(r Rules, c Case) Decision {
-	if d, held := foreign(c); held {
+	if d, held := holdIfUnrelated(c); held {
 		return d
 	}
 	return r.First(c)
@@ -230,7 +230,7 @@ func First(r Rules, c Case) Decision {
 // Return decides for an instance that ran on this node before. When in doubt it holds the instance,
 // because a second master would lose data.
 func Return(r Rules, c Case) Decision {
-	if d, held := foreign(c); held {
+	if d, held := holdIfUnrelated(c); held {
 		return d
 	}
 	return r.Return(c)

@@ -7,14 +7,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// foreign holds an instance whose files have a replication ID unrelated to the group's, as after a
+// holdIfUnrelated holds an instance whose files have a replication ID unrelated to the group's, as after a
 // disk swap or with another group's backup. A sync would wipe either the instance or its replicas
 // (hazard S14; seen on Redis 7.0.15), so it is held before any sentinel can see it.
 //
 // This requires evidence: a responding server with data and a replication ID that the instance once
 // had, or a master if the instance never ran here. Otherwise the files may be the newest, because a
 // server with an AOF returns from a power loss with a new ID.
-func foreign(c Case) (Decision, bool) {
+func holdIfUnrelated(c Case) (Decision, bool) {
 	s := c.Self
 	if c.Seed != nil || !s.HasData || s.Lineage == "" || s.Lineage == s.ReplID || slices.Contains(s.Lineages, s.Lineage) {
 		return Decision{}, false

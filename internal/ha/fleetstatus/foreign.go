@@ -28,18 +28,18 @@ func Foreign(w fleet.World) string {
 				"was changed. Restore a Consul snapshot, or rebuild the records from the agents with redfleet recover", node, id)
 		case id == w.Control.FleetID:
 		case r.Alive:
-			return ofAnother(node, id, w) + fmt.Sprintf("Changes are blocked while the node's agent is running. If %s does not belong "+
+			return ofAnotherFleet(node, id, w) + fmt.Sprintf("Changes are blocked while the node's agent is running. If %s does not belong "+
 				"here, run systemctl disable --now redfleet-agent on it; Consul notices within 4 minutes. If it should join "+
 				"this fleet, also move its /var/lib/redfleet away and run redfleet join --key FILE", node)
-		case named(w, node):
-			return ofAnother(node, id, w) + fmt.Sprintf("Changes are blocked while a group lists the node. Move /var/lib/redfleet away "+
+		case isInSpec(w, node):
+			return ofAnotherFleet(node, id, w) + fmt.Sprintf("Changes are blocked while a group lists the node. Move /var/lib/redfleet away "+
 				"on %s and join it again, or run redfleet node remove %[1]s", node)
 		}
 	}
 	return ""
 }
 
-func ofAnother(node, id string, w fleet.World) string {
+func ofAnotherFleet(node, id string, w fleet.World) string {
 	return fmt.Sprintf("node %s belongs to fleet %s, but Consul's records belong to fleet %s: two fleets share this key prefix, the "+
 		"node was in another fleet before, or Consul was rebuilt and its snapshot must be restored. ", node, id, w.Control.FleetID)
 }
@@ -54,8 +54,8 @@ func damaged(w fleet.World) bool {
 	return false
 }
 
-// named reports whether the spec places any group on node.
-func named(w fleet.World, node string) bool {
+// isInSpec reports whether the spec places any group on node.
+func isInSpec(w fleet.World, node string) bool {
 	return w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.WithDefaults().Groups, func(g fleet.GroupSpec) bool {
 		return slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)
 	})

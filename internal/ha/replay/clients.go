@@ -116,7 +116,7 @@ func (s *scene) lost() *Lost {
 	return &Lost{Bytes: max(0, last.Offset-s.promoted.Offset), Exact: last.Word == fleet.MarkEnding && last.Offset <= s.promoted.Offset}
 }
 
-func ms(n int64) string { return length(time.Duration(n) * time.Millisecond) }
+func ms(n int64) string { return formatDuration(time.Duration(n) * time.Millisecond) }
 
 func (s *scene) summary(r Replay) []Fact {
 	facts := []Fact{}
@@ -146,14 +146,14 @@ func (s *scene) summary(r Replay) []Fact {
 		add("writes", "unavailable for at most %s", ms(g.MostMS))
 	}
 	if s.held.known() {
-		add("held", "writes to %s were paused for %s", r.From, length(s.held.For.Std()))
+		add("held", "writes to %s were paused for %s", r.From, formatDuration(s.held.For.Std()))
 	} else if c.HeldMS != nil {
 		add("held", "writes to %s were paused for at most %s", r.From, ms(*c.HeldMS))
 	}
 	if last := s.lastOffset(); s.held.Text != "" {
 		add("warning", "%s", s.held.Text)
 	} else if !s.held.known() && !s.planned.known() && last.Word == fleet.MarkLastSeen && last.At.After(s.moved) {
-		add("warning", "%s was still a master %s after the promotion; writes that it accepted in that time are lost", r.From, length(last.At.Sub(s.moved)))
+		add("warning", "%s was still a master %s after the promotion; writes that it accepted in that time are lost", r.From, formatDuration(last.At.Sub(s.moved)))
 	}
 	switch l := c.Lost; {
 	case l == nil:

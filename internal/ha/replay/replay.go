@@ -76,8 +76,8 @@ const (
 	LaneOperator = "(operator)"
 )
 
-// toldTwice is the window for merging agent and coordinator events of one failover.
-const toldTwice = time.Minute
+// mergeWindow is the window for merging agent and coordinator events of one failover.
+const mergeWindow = time.Minute
 
 // List returns the failovers in a group's events, oldest first.
 func List(events map[string]fleet.Event) []Failover {
@@ -91,7 +91,7 @@ func List(events map[string]fleet.Event) []Failover {
 	slices.SortStableFunc(all, func(a, b Failover) int { return a.At.Compare(b.At) })
 	list, last := all[:0], map[int]int{}
 	for _, f := range all {
-		if i, ok := last[f.Shard]; ok && list[i].To == f.To && f.At.Sub(list[i].At) < toldTwice {
+		if i, ok := last[f.Shard]; ok && list[i].To == f.To && f.At.Sub(list[i].At) < mergeWindow {
 			list[i].also = append(list[i].also, f.Event)
 			continue
 		}
@@ -105,8 +105,8 @@ func Nearest(list []Failover, at time.Time) Failover {
 	return slices.MinFunc(list, func(a, b Failover) int { return cmp.Compare(a.At.Sub(at).Abs(), b.At.Sub(at).Abs()) })
 }
 
-// toldIn is how long marks may take to reach the history.
-const toldIn = 10 * time.Second
+// markDelay is how long marks may take to reach the history.
+const markDelay = 10 * time.Second
 
 // Build returns the replay of f, which must come from List(events).
 func Build(fleetName, group string, events map[string]fleet.Event, f Failover, now time.Time) Replay {
@@ -115,7 +115,7 @@ func Build(fleetName, group string, events map[string]fleet.Event, f Failover, n
 	r.Steps = s.steps()
 	r.Lanes = lanes(r)
 	r.Summary, r.Unknown = s.summary(r), s.unknown(r)
-	if now.Sub(f.At) < toldIn {
+	if now.Sub(f.At) < markDelay {
 		r.Unknown = slices.Insert(r.Unknown, 0, "The failover has just happened, so some nodes may not have reported yet.")
 	}
 	return r
@@ -123,9 +123,9 @@ func Build(fleetName, group string, events map[string]fleet.Event, f Failover, n
 
 // lanes returns the lanes in order: clients, nodes (n2 before n10), operator.
 func lanes(r Replay) []string {
-	all := []string{machine(r.To)}
+	all := []string{nodeOf(r.To)}
 	if r.From != "" {
-		all = append(all, machine(r.From))
+		all = append(all, nodeOf(r.From))
 	}
 	var operator []string
 	for _, s := range r.Steps {
@@ -154,7 +154,7 @@ func (r Replay) Title() string {
 // Offset formats the step's time since the start.
 func (s Step) Offset() string {
 	if d := time.Duration(s.MS) * time.Millisecond; d >= 100*time.Second {
-		return "+" + length(d)
+		return "+" + formatDuration(d)
 	}
 	return fmt.Sprintf("+%.3f s", float64(s.MS)/1000)
 }

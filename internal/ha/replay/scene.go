@@ -188,8 +188,8 @@ func earliest(t time.Time, ms ...mark) time.Time {
 	return t
 }
 
-// machine returns the node of a name such as n1 or n1:6380.
-func machine(server string) string {
+// nodeOf returns the node of a name such as n1 or n1:6380.
+func nodeOf(server string) string {
 	node, _, _ := strings.Cut(server, ":")
 	return node
 }
@@ -221,11 +221,11 @@ func (s *scene) steps() []Step {
 	}
 	told, returned := s.marks, s.returned()
 	if !s.promoted.known() { // use the failover event instead
-		told = append(slices.Clone(told), mark{fleet.Mark{At: s.At, Word: fleet.MarkPromoted, Of: s.To}, machine(s.To)})
+		told = append(slices.Clone(told), mark{fleet.Mark{At: s.At, Word: fleet.MarkPromoted, Of: s.To}, nodeOf(s.To)})
 		slices.SortStableFunc(told, func(a, b mark) int { return a.At.Compare(b.At) })
 	}
 	for _, m := range told {
-		text, n := say(m.Mark), len(steps)
+		text, n := describe(m.Mark), len(steps)
 		switch {
 		case !s.shown(m, returned):
 		case m.Word == fleet.MarkServes && n > 0 && steps[n-1].Word == fleet.MarkPromoted && steps[n-1].At.Equal(m.At):

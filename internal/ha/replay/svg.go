@@ -75,7 +75,7 @@ func SVG(w io.Writer, r Replay, zone *time.Location) error {
 	d.scale()
 	d.heads()
 	d.timeLine()
-	d.legend(d.laneColours())
+	d.legend(d.laneColors())
 	d.y += line / 2
 	d.paragraph(margin, dim(), bold, "Unknown")
 	for _, words := range r.Unknown {
@@ -152,7 +152,7 @@ func (d *drawing) timeLine() {
 	for i, s := range d.Steps {
 		if i > 0 && s.At.Sub(at) >= pause {
 			d.y += 2
-			d.paragraph(x, dim(), ` font-style="italic" font-size="12"`, length(s.At.Sub(at))+" later")
+			d.paragraph(x, dim(), ` font-style="italic" font-size="12"`, formatDuration(s.At.Sub(at))+" later")
 			d.y += rowGap + 2
 		}
 		y := d.y + rowMiddle + 1
@@ -197,9 +197,9 @@ func (d *drawing) lanes(top, bottom int, at time.Time) {
 // role returns the color of a node's server just after at.
 func (d *drawing) role(lane string, at time.Time) paint {
 	server, p := d.To, idle()
-	if lane == machine(d.From) {
+	if lane == nodeOf(d.From) {
 		server, p = d.From, good()
-	} else if lane != machine(d.To) {
+	} else if lane != nodeOf(d.To) {
 		return p
 	} else if g := d.Clients.Gap; g != nil && !at.Before(g.Until) {
 		return good()

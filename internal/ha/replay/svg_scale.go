@@ -60,7 +60,7 @@ func (d *drawing) scale() {
 		took := p.until.Sub(from)
 		width := least + int(float64(room)*took.Seconds()/g.Until.Sub(g.From).Seconds())
 		rect(&d.front, x, d.y, width-1, 12, p.paint)
-		entries = append(entries, entry{p.paint, p.name + " " + length(took)})
+		entries = append(entries, entry{p.paint, p.name + " " + formatDuration(took)})
 		x, from = x+width, p.until
 	}
 	d.y += 8
@@ -83,8 +83,8 @@ func (d *drawing) legend(entries []entry) {
 	}
 }
 
-// laneColours returns the legend for the colors in use.
-func (d *drawing) laneColours() []entry {
+// laneColors returns the legend for the colors in use.
+func (d *drawing) laneColors() []entry {
 	all := []entry{{good(), "accepts writes"}, {bad(), "unavailable"}}
 	if slices.ContainsFunc(d.Steps, func(s Step) bool { return s.Word == fleet.MarkHeld }) {
 		all = append(all, entry{wait(), "paused"})

@@ -21,7 +21,7 @@ func Told(group, node string, marks []fleet.Mark) fleet.Event {
 		}
 	}
 	for _, m := range marks {
-		if text := say(m); (m.BySentinel() || len(words) == 0 || m.Word == fleet.MarkDropped) && !slices.Contains(said, text) {
+		if text := describe(m); (m.BySentinel() || len(words) == 0 || m.Word == fleet.MarkDropped) && !slices.Contains(said, text) {
 			said = append(said, text)
 		}
 	}
@@ -31,10 +31,10 @@ func Told(group, node string, marks []fleet.Mark) fleet.Event {
 	return e
 }
 
-// say describes a mark. Sentinel marks omit the subject.
-func say(m fleet.Mark) string {
+// describe describes a mark. Sentinel marks omit the subject.
+func describe(m fleet.Mark) string {
 	if m.BySentinel() {
-		return sentinelSays(m)
+		return sentinelTemplate(m)
 	}
 	switch m.Word {
 	case fleet.MarkEnded:
@@ -52,7 +52,7 @@ func say(m fleet.Mark) string {
 	case fleet.MarkPlanned:
 		return "switchover requested: " + m.Text
 	case fleet.MarkHeld:
-		return "writes to " + m.Of + " are paused for " + length(m.For.Std())
+		return "writes to " + m.Of + " are paused for " + formatDuration(m.For.Std())
 	case fleet.MarkWaited:
 		return "proxy " + m.Of + " routes to the new master: " + Waits(m)
 	case fleet.MarkDropped:
@@ -76,7 +76,7 @@ func say(m fleet.Mark) string {
 	})
 }
 
-func sentinelSays(m fleet.Mark) string {
+func sentinelTemplate(m fleet.Mark) string {
 	if m.Role == "sentinel" {
 		m.Of = "sentinel " + m.Of
 	}
@@ -127,7 +127,7 @@ func fill(m fleet.Mark, sentences map[string]string) string {
 func Waits(m fleet.Mark) string {
 	waited, failed := "no command waited", "no errors"
 	if m.Count > 0 {
-		waited = fmt.Sprintf("%s waited up to %s", health.Count(m.Count, "command"), length(m.For.Std()))
+		waited = fmt.Sprintf("%s waited up to %s", health.Count(m.Count, "command"), formatDuration(m.For.Std()))
 	}
 	if m.Errors > 0 {
 		failed = health.Count(m.Errors, "error")
@@ -142,8 +142,8 @@ func aside(text string) string {
 	return " (" + text + ")"
 }
 
-// length formats a duration.
-func length(d time.Duration) string {
+// formatDuration formats a duration.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return fmt.Sprintf("%d ms", d.Milliseconds())

@@ -26,7 +26,7 @@ func (c Case) follow() ([]Step, string) {
 	}
 	best := c.upstreams()
 	if !c.Self.Parked() {
-		return c.stay(best)
+		return c.keepUpstream(best)
 	}
 	if len(best) == 0 {
 		return nil, c.whyNone()
@@ -38,19 +38,19 @@ func (c Case) follow() ([]Step, string) {
 	if lost := c.lostData(to); lost != "" {
 		return c.step(Stop, to, lost), ""
 	}
-	if steps := c.keep(to, c.Memory.Own || 2*to.Keys < c.Self.Keys); steps != nil {
+	if steps := c.saveData(to, c.Memory.Own || 2*to.Keys < c.Self.Keys); steps != nil {
 		return steps, "saving its data to a file"
 	}
-	if before := c.before(); to.Node == "" && !to.Continues(c.Self.SiteData) && len(before) > 0 &&
+	if before := c.earlierPeers(); to.Node == "" && !to.Continues(c.Self.SiteData) && len(before) > 0 &&
 		(c.Same < headStart || before.has(func(s Server) bool { return s.Syncing })) {
 		return nil, "waiting for another local server to sync from the other site first"
 	}
 	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's replication stream"), ""
 }
 
-// before returns the local peers ordered before this server. Replicating only from them prevents
+// earlierPeers returns the local peers ordered before this server. Replicating only from them prevents
 // cycles.
-func (c Case) before() Servers {
+func (c Case) earlierPeers() Servers {
 	return c.Own[:max(0, slices.IndexFunc(c.Own, func(s Server) bool { return s.Node == c.Self.Node }))]
 }
 
@@ -63,7 +63,7 @@ func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.
 func (c Case) upstreams() Servers {
 	active := c.Others.Those(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
 	for _, class := range []Servers{
-		c.before().Those(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
+		c.earlierPeers().Those(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
 		active.Those(func(s Server) bool { return s.Link && !s.Hidden }),
 		active.Those(func(s Server) bool { return s.Master && !s.Counts }),
 	} {
@@ -74,19 +74,19 @@ func (c Case) upstreams() Servers {
 	return nil
 }
 
-// stay decides whether a server keeps its upstream. A working link is dropped only for a better
+// keepUpstream decides whether a server keeps its upstream. A working link is dropped only for a better
 // one, because the other site may be sending its last writes.
-func (c Case) stay(best Servers) ([]Step, string) {
+func (c Case) keepUpstream(best Servers) ([]Step, string) {
 	self := c.Self
 	at := func(s Server) bool { return s.Addr == self.Follows }
-	up, answers := slices.Concat(c.before(), c.Others).Any(at)
+	up, answers := slices.Concat(c.earlierPeers(), c.Others).Any(at)
 	name := self.Follows.String()
 	switch {
 	case answers && up.Master && up.Counts:
 		return c.park(name + " would count it for min-replicas-to-write"), ""
 	case self.Syncing && answers:
 		return nil, "receiving a full sync from " + name
-	case !slices.ContainsFunc(c.before(), at) && !slices.ContainsFunc(c.Others, at):
+	case !slices.ContainsFunc(c.earlierPeers(), at) && !slices.ContainsFunc(c.Others, at):
 		return c.park(name + " is not a valid upstream"), ""
 	case !self.Link && !self.Syncing && (!answers || c.Same >= stuckAfter):
 		return c.park("no replication link to " + name), ""

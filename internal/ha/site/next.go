@@ -145,7 +145,7 @@ func (c Case) attach() ([]Step, string) {
 		if steps := c.park("it will replicate from " + to.Node); c.Self.Follows != to.Addr && steps != nil {
 			return steps, ""
 		}
-		if steps := c.keep(to, c.Self.Parked()); steps != nil {
+		if steps := c.saveData(to, c.Self.Parked()); steps != nil {
 			return steps, "saving its data to a file"
 		}
 		return c.step(Attach, to, "its site was promoted, and "+to.Node+" is the master"), ""
@@ -167,9 +167,9 @@ func (c Case) fellBack() bool {
 	return c.Self.Silent < 0 && (Furthest(data) != 0 || c.Self.Keys == 0 && len(data) > 1)
 }
 
-// keep returns a step that saves the data a full sync would replace, or nil if it is already saved
+// saveData returns a step that saves the data a full sync would replace, or nil if it is already saved
 // or not worth saving.
-func (c Case) keep(from Server, worth bool) []Step {
+func (c Case) saveData(from Server, worth bool) []Step {
 	if !worth || c.Self.Keys == 0 || from.Continues(c.Self.SiteData) || c.Memory.Kept == c.Self.Name() {
 		return nil
 	}

@@ -13,14 +13,14 @@ import (
 func Chooses(s fleet.SentinelReport, replica fleet.Addr) bool {
 	i := slices.IndexFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == replica && r.Promotable })
 	return i >= 0 && !slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool {
-		return r.Addr != replica && r.Priority != 0 && !has(r.Flags, "s_down") && r.Priority <= s.Replicas[i].Priority
+		return r.Addr != replica && r.Priority != 0 && !hasFlag(r.Flags, "s_down") && r.Priority <= s.Replicas[i].Priority
 	})
 }
 
-// astray explains why a replica other than Course.To could be promoted, or returns "". On a
+// whyNotTarget explains why a replica other than Course.To could be promoted, or returns "". On a
 // failover request, Sentinel refreshes priorities older than a second but may choose before the
 // replies arrive. Both its cached priorities and the current ones must therefore favor the target.
-func astray(c Course, f Facts) string {
+func whyNotTarget(c Course, f Facts) string {
 	if c.To == "" {
 		return ""
 	}

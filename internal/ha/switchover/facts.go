@@ -116,23 +116,23 @@ const (
 	// ShortestDownAfter is the lowest down-after that allows a switchover. Sentinel takes a second
 	// to notice a promotion, and considers a master down once it has been paused for down-after.
 	ShortestDownAfter = 3 * time.Second
-	// longestPause limits how long writes stay paused if the caller dies.
-	longestPause = 5 * time.Second
+	// maxPause limits how long writes stay paused if the caller dies.
+	maxPause = 5 * time.Second
 	// HoldAfterAsk limits the pause after the request while no replica has been promoted.
 	HoldAfterAsk = 12 * time.Second
-	// demoteIn limits the pause and the demotion attempts once a replica has been promoted. It
+	// demoteTimeout limits the pause and the demotion attempts once a replica has been promoted. It
 	// allows for a second failover if the new master, or the only sentinel that names it, is lost.
-	demoteIn = 20 * time.Second
-	// settle is how long a sentinel may take to show a requested failover.
-	settle = 500 * time.Millisecond
-	// gaveUpIn is the time within which an aborted failover cannot have promoted a replica.
+	demoteTimeout = 20 * time.Second
+	// requestVisibleAfter is how long a sentinel may take to show a requested failover.
+	requestVisibleAfter = 500 * time.Millisecond
+	// abortWindow is the time within which an aborted failover cannot have promoted a replica.
 	// Sentinel aborts immediately if it has no candidate, and otherwise after failover-timeout (at
 	// least 1 s).
-	gaveUpIn = time.Second
+	abortWindow = time.Second
 )
 
 // Pause returns the length of one write pause: three fifths of down-after, at most 5 s.
-func Pause(downAfter time.Duration) time.Duration { return min(downAfter*3/5, longestPause) }
+func Pause(downAfter time.Duration) time.Duration { return min(downAfter*3/5, maxPause) }
 
 // CatchUp returns how long replicas may take to receive all acknowledged writes. If the caller dies
 // after the request, writes are paused for at most 90% of down-after: half a pause before the

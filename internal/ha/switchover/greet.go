@@ -13,7 +13,7 @@ import (
 func Greet(a Asked, master fleet.Addr, servers []Server, sentinels []Sentinel) (from fleet.Member, w Word) {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	lead, m := f.sentinel(a.Of.Addr), f.server(master)
-	if lead.Report.Master != a.Old || following(a, lead, m, servers).Do != "" {
+	if lead.Report.Master != a.Old || repointReplicas(a, lead, m, servers).Do != "" {
 		return from, w
 	}
 	for _, s := range sentinels {

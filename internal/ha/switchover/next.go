@@ -55,17 +55,17 @@ func step(do Action, format string, args ...any) Step {
 // itself as master, and that has all acknowledged writes (promise sentinel-owns-master).
 func Next(c Course, f Facts) Step {
 	if f.Asked {
-		return asked(c, f)
+		return afterRequest(c, f)
 	}
 	if f.server(c.Master.Addr).Ending { // two requests would create two masters (hazard S18)
 		s := step(Back, "the server on %s is shutting down, and its agent is handling the failover", c.Master.Node)
 		s.Hold = true // its agent has paused writes too
 		return s
 	}
-	if why := unfit(c, f); why != "" {
+	if why := whyUnfit(c, f); why != "" {
 		return Step{Do: Back, Why: why}
 	}
-	missing := behind(c, f)
+	missing := whyBehind(c, f)
 	switch {
 	case missing == "":
 		return step(Ask, "all promotable replicas have reached the master's offset %d", c.Offset)
@@ -75,8 +75,8 @@ func Next(c Course, f Facts) Step {
 	return Step{Do: Wait, Why: missing}
 }
 
-// unfit returns a reason not to request the failover, or "".
-func unfit(c Course, f Facts) string {
+// whyUnfit returns a reason not to request the failover, or "".
+func whyUnfit(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
 	case f.Stop:
@@ -117,14 +117,14 @@ func InVain(c Course, f Facts) string {
 			return fmt.Sprintf("the replica on %s has no link to its master", s.Node)
 		}
 	}
-	return behind(c, f)
+	return whyBehind(c, f)
 }
 
-// behind describes what the request is waiting for: a response, or a promotable replica that lacks
+// whyBehind describes what the request is waiting for: a response, or a promotable replica that lacks
 // acknowledged writes. All such replicas must catch up, because Sentinel chooses by offsets up to
 // 10 s old. A replica with priority 0 or without a response is ignored once the sentinel excludes
 // it too.
-func behind(c Course, f Facts) string {
+func whyBehind(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
 	case m.Error != "":
@@ -158,7 +158,7 @@ func behind(c Course, f Facts) string {
 		return fmt.Sprintf("the sentinel on %s sees no promotable replica", c.Ask.Node)
 	}
 	if lacking == nil {
-		return astray(c, f)
+		return whyNotTarget(c, f)
 	}
 	return strings.Join(lacking, "; ")
 }
@@ -175,83 +175,83 @@ func promotable(s Sentinel, addr fleet.Addr) bool {
 	return slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == addr && r.Promotable })
 }
 
-// asked returns the next step after the failover request.
-func asked(c Course, f Facts) Step {
+// afterRequest returns the next step after the failover request.
+func afterRequest(c Course, f Facts) Step {
 	masters := promotedOf(c, f)
 	switch len(masters) {
 	case 0:
-		return unpromoted(c, f)
+		return beforePromotion(c, f)
 	case 1:
-		return took(c, f, masters[0])
+		return afterPromotion(c, f, masters[0])
 	}
 	for _, m := range masters {
-		if named(c, f, m.Addr) {
-			return took(c, f, m)
+		if namedByMajority(c, f, m.Addr) {
+			return afterPromotion(c, f, m)
 		}
 	}
-	return patiently(f, "the servers on %s and %s both report the master role", masters[0].Node, masters[1].Node)
+	return awaitSentinels(f, "the servers on %s and %s both report the master role", masters[0].Node, masters[1].Node)
 }
 
-// patiently waits for the sentinels after a promotion, and defers to them after demoteIn.
-func patiently(f Facts, format string, args ...any) Step {
-	if f.SinceAsked < demoteIn {
+// awaitSentinels waits for the sentinels after a promotion, and defers to them after demoteTimeout.
+func awaitSentinels(f Facts, format string, args ...any) Step {
+	if f.SinceAsked < demoteTimeout {
 		return step(Wait, format, args...)
 	}
-	return held(format, args...)
+	return leavePaused(format, args...)
 }
 
-// held returns a Leave step that keeps writes paused.
-func held(format string, args ...any) Step {
+// leavePaused returns a Leave step that keeps writes paused.
+func leavePaused(format string, args ...any) Step {
 	s := step(Leave, format, args...)
 	s.Hold = true
 	return s
 }
 
-// took returns the next step after m was promoted.
-func took(c Course, f Facts, m Server) Step {
-	if !inherits(c, f, m) {
-		return held("the server on %s was promoted without all writes acknowledged by the master on %s (offset %d of %.8s, expected %d of %.8s)",
+// afterPromotion returns the next step after m was promoted.
+func afterPromotion(c Course, f Facts, m Server) Step {
+	if !hasAllWrites(c, f, m) {
+		return leavePaused("the server on %s was promoted without all writes acknowledged by the master on %s (offset %d of %.8s, expected %d of %.8s)",
 			m.Node, c.Master.Node, m.SecondOffset-1, m.ReplID2, c.Offset, c.ReplID)
 	}
-	if !named(c, f, m.Addr) {
-		return patiently(f, "the server on %s was promoted, and %d of %d sentinels report it as master", m.Node, naming(c, f, m.Addr), len(f.Sentinels))
+	if !namedByMajority(c, f, m.Addr) {
+		return awaitSentinels(f, "the server on %s was promoted, and %d of %d sentinels report it as master", m.Node, countNaming(c, f, m.Addr), len(f.Sentinels))
 	}
-	s := give(c, f, m)
+	s := demoteStep(c, f, m)
 	s.Master = m.Member
 	return s
 }
 
-// give returns the next step in demoting the old master in favor of m. An unresponsive old master
+// demoteStep returns the next step in demoting the old master in favor of m. An unresponsive old master
 // may only be stalled, so demotion is retried until it is confirmed or the port is closed.
-func give(c Course, f Facts, m Server) Step {
+func demoteStep(c Course, f Facts, m Server) Step {
 	switch old := f.server(c.Master.Addr); {
 	case old.Follows(m.Addr):
 		return step(Done, "the server on %s is the master", m.Node)
 	case old.Gone:
 		return step(Gone, "the server on %s is the master; the old master on %s has exited (%s), so none of its paused writes were acknowledged", m.Node, c.Master.Node, old.Error)
-	case f.SinceAsked < demoteIn:
+	case f.SinceAsked < demoteTimeout:
 		return step(Demote, "the server on %s is the master", m.Node)
 	case f.Demoted:
 		return step(Gone, "the server on %s was made a replica of %s and has not responded since (%s)", c.Master.Node, m.Node, old.Error)
 	default:
 		return step(Lapse, "the server on %s is the master, but the old master on %s could not be demoted within %s: any writes it "+
 			"accepts until Sentinel demotes it are lost",
-			m.Node, c.Master.Node, demoteIn)
+			m.Node, c.Master.Node, demoteTimeout)
 	}
 }
 
-// inherits reports whether m was promoted with all of the old master's acknowledged writes.
-func inherits(c Course, f Facts, m Server) bool {
+// hasAllWrites reports whether m was promoted with all of the old master's acknowledged writes.
+func hasAllWrites(c Course, f Facts, m Server) bool {
 	return (m.ReplID2 == c.ReplID || slices.Contains(f.Heirs, m.ReplID2)) && m.SecondOffset > c.Offset
 }
 
-// named reports whether most sentinels name master in an epoch above c.Epoch.
-func named(c Course, f Facts, master fleet.Addr) bool {
-	return naming(c, f, master) > len(f.Sentinels)/2
+// namedByMajority reports whether most sentinels name master in an epoch above c.Epoch.
+func namedByMajority(c Course, f Facts, master fleet.Addr) bool {
+	return countNaming(c, f, master) > len(f.Sentinels)/2
 }
 
-// naming counts the sentinels that name master in an epoch above c.Epoch.
-func naming(c Course, f Facts, master fleet.Addr) (n int) {
+// countNaming counts the sentinels that name master in an epoch above c.Epoch.
+func countNaming(c Course, f Facts, master fleet.Addr) (n int) {
 	for _, s := range f.Sentinels {
 		if s.Error == "" && s.Report.Master == master && s.Report.ConfigEpoch > c.Epoch {
 			n++
@@ -260,14 +260,14 @@ func naming(c Course, f Facts, master fleet.Addr) (n int) {
 	return n
 }
 
-// unpromoted returns the next step while no other server reports being master. Writes stay paused
+// beforePromotion returns the next step while no other server reports being master. Writes stay paused
 // while the failover runs or a promoted server is unresponsive.
-func unpromoted(c Course, f Facts) Step {
+func beforePromotion(c Course, f Facts) Step {
 	ask := f.sentinel(c.Ask.Addr)
 	patient := f.SinceAsked < HoldAfterAsk
 	switch {
 	case f.Promoted:
-		return patiently(f, "a server was promoted but is not responding as master")
+		return awaitSentinels(f, "a server was promoted but is not responding as master")
 	case f.Refused != "":
 		return step(Back, "the sentinel on %s refused: %s", c.Ask.Node, f.Refused)
 	case ask.Error == "" && ask.UnderWay():
@@ -275,10 +275,10 @@ func unpromoted(c Course, f Facts) Step {
 			return step(Wait, "the sentinel on %s is running the failover", c.Ask.Node)
 		}
 	case ask.Error == "":
-		if f.SinceAsked < settle {
+		if f.SinceAsked < requestVisibleAfter {
 			return step(Wait, "requested a failover from the sentinel on %s", c.Ask.Node)
 		}
-		if f.SinceAsked < gaveUpIn {
+		if f.SinceAsked < abortWindow {
 			return step(Back, "the sentinel on %s aborted the failover", c.Ask.Node)
 		}
 	case patient && f.Silent < Pause(c.DownAfter):

@@ -196,7 +196,7 @@ func TestNextAfterAsking(t *testing.T) {
 		"one sentinel names it":            {promoted, func(f *Facts) { f.Sentinels[0].Report.Master = at(1).Addr }, Wait, "1 of 3"},
 		"one names it, one is silent":      {promoted, func(f *Facts) { f.Sentinels[0].Error = "x" }, Wait, "1 of 3"},
 		"one names it by the old epoch":    {promoted, func(f *Facts) { f.Sentinels[0].Report.ConfigEpoch = 7 }, Wait, "1 of 3"},
-		"named by few for too long":        {promoted, func(f *Facts) { f.Sentinels[0].Error = "x"; f.SinceAsked = demoteIn }, Leave, "1 of 3"},
+		"named by few for too long":        {promoted, func(f *Facts) { f.Sentinels[0].Error = "x"; f.SinceAsked = demoteTimeout }, Leave, "1 of 3"},
 		"it lacks the last write":          {promoted, func(f *Facts) { f.Servers[1].SecondOffset = offset }, Leave, "without all"},
 		"it lacks it, and one names it":    {promoted, func(f *Facts) { f.Servers[1].SecondOffset, f.Sentinels[0].Error = offset, "x" }, Leave, "without all"},
 		"it is of another lineage":         {promoted, func(f *Facts) { f.Servers[1].ReplID2 = "other" }, Leave, "without all"},
@@ -205,16 +205,16 @@ func TestNextAfterAsking(t *testing.T) {
 			f.Servers[2].Role, f.Sentinels[0].Error = fleet.RoleMaster, "x"
 		}, Wait, "n2 and n3 both"},
 		"two are master for too long": {promoted, func(f *Facts) {
-			f.Servers[2].Role, f.Sentinels[0].Error, f.SinceAsked = fleet.RoleMaster, "x", demoteIn
+			f.Servers[2].Role, f.Sentinels[0].Error, f.SinceAsked = fleet.RoleMaster, "x", demoteTimeout
 		}, Leave, "n2 and n3 both"},
 		"promoted after another one":       {promoted, func(f *Facts) { f.Servers[1].ReplID2, f.Heirs = "c", []string{"c"} }, Demote, ""},
 		"the same, and it lacks something": {promoted, func(f *Facts) { f.Servers[1].ReplID2, f.Servers[1].SecondOffset, f.Heirs = "c", offset, []string{"c"} }, Leave, "without all"},
 		"the old one follows it":           {promoted, func(f *Facts) { f.Servers[0].Role, f.Servers[0].Master = fleet.RoleReplica, at(2).Addr }, Done, ""},
 		"the old one follows another":      {promoted, func(f *Facts) { f.Servers[0].Role, f.Servers[0].Master = fleet.RoleReplica, at(3).Addr }, Demote, ""},
 		"the old one is silent":            {promoted, func(f *Facts) { f.Servers[0] = Server{Member: at(1), Error: "timeout"} }, Demote, "n2 is the master"},
-		"it is silent for long":            {promoted, func(f *Facts) { f.Servers[0].Error, f.SinceAsked = "timeout", demoteIn-1 }, Demote, ""},
-		"it is silent for too long":        {promoted, func(f *Facts) { f.Servers[0].Error, f.SinceAsked = "timeout", demoteIn }, Lapse, "could not be demoted within 20s"},
-		"silent since it was demoted":      {promoted, func(f *Facts) { f.Servers[0].Error, f.SinceAsked, f.Demoted = "timeout", demoteIn, true }, Gone, "not responded since (timeout)"},
+		"it is silent for long":            {promoted, func(f *Facts) { f.Servers[0].Error, f.SinceAsked = "timeout", demoteTimeout-1 }, Demote, ""},
+		"it is silent for too long":        {promoted, func(f *Facts) { f.Servers[0].Error, f.SinceAsked = "timeout", demoteTimeout }, Lapse, "could not be demoted within 20s"},
+		"silent since it was demoted":      {promoted, func(f *Facts) { f.Servers[0].Error, f.SinceAsked, f.Demoted = "timeout", demoteTimeout, true }, Gone, "not responded since (timeout)"},
 		"just silent since it was demoted": {promoted, func(f *Facts) { f.Servers[0].Error, f.Demoted = "timeout", true }, Demote, ""},
 		"nobody listens there any more":    {promoted, func(f *Facts) { f.Servers[0] = Server{Member: at(1), Error: "refused", Gone: true} }, Gone, "has exited (refused)"},
 		"nobody listens, and few name it":  {promoted, func(f *Facts) { f.Servers[0].Gone, f.Sentinels[0].Error = true, "x" }, Wait, "1 of 3"},
@@ -223,17 +223,17 @@ func TestNextAfterAsking(t *testing.T) {
 		"it is at it":                      {busy, func(*Facts) {}, Wait, "is running the failover"},
 		"at it for longer than a pause":    {busy, func(f *Facts) { f.SinceAsked = 2 * Pause(downAfter) }, Wait, "is running the failover"},
 		"at it for too long":               {busy, func(f *Facts) { f.SinceAsked = HoldAfterAsk }, Leave, "S13"},
-		"it does not show it yet":          {busy, func(f *Facts) { f.Sentinels[1].Report.MasterFlags, f.SinceAsked = "master", settle-1 }, Wait, "requested a failover"},
-		"it gave it up":                    {busy, func(f *Facts) { f.Sentinels[1].Report.MasterFlags, f.SinceAsked = "master", settle }, Back, "aborted the failover"},
-		"it gave it up late":               {busy, func(f *Facts) { f.Sentinels[1].Report.MasterFlags, f.SinceAsked = "master", gaveUpIn }, Leave, "may still promote one"},
+		"it does not show it yet":          {busy, func(f *Facts) { f.Sentinels[1].Report.MasterFlags, f.SinceAsked = "master", requestVisibleAfter-1 }, Wait, "requested a failover"},
+		"it gave it up":                    {busy, func(f *Facts) { f.Sentinels[1].Report.MasterFlags, f.SinceAsked = "master", requestVisibleAfter }, Back, "aborted the failover"},
+		"it gave it up late":               {busy, func(f *Facts) { f.Sentinels[1].Report.MasterFlags, f.SinceAsked = "master", abortWindow }, Leave, "may still promote one"},
 		"the asked one is silent":          {busy, func(f *Facts) { f.Sentinels[1].Error = "x" }, Wait, "is not responding after the failover request (x)"},
 		"silent, and was at it just now": {busy, func(f *Facts) {
 			f.Sentinels[1].Error, f.SinceAsked, f.Silent = "x", 2*Pause(downAfter), Pause(downAfter)-1
 		}, Wait, "is not responding"},
 		"it is silent for a pause":         {busy, func(f *Facts) { f.Sentinels[1].Error, f.Silent = "x", Pause(downAfter) }, Leave, "may still promote one"},
 		"silent, and for too long in all":  {busy, func(f *Facts) { f.Sentinels[1].Error, f.SinceAsked = "x", HoldAfterAsk }, Leave, "may still promote one"},
-		"the promoted one fell silent":     {busy, func(f *Facts) { f.Promoted, f.SinceAsked = true, demoteIn-1 }, Wait, "is not responding as master"},
-		"it fell silent for too long":      {busy, func(f *Facts) { f.Promoted, f.SinceAsked = true, demoteIn }, Leave, "is not responding as master"},
+		"the promoted one fell silent":     {busy, func(f *Facts) { f.Promoted, f.SinceAsked = true, demoteTimeout-1 }, Wait, "is not responding as master"},
+		"it fell silent for too long":      {busy, func(f *Facts) { f.Promoted, f.SinceAsked = true, demoteTimeout }, Leave, "is not responding as master"},
 		"refused, and another is promoted": {promoted, func(f *Facts) { f.Refused = "INPROG" }, Demote, ""},
 		"refused, and one was promoted":    {busy, func(f *Facts) { f.Refused, f.Promoted = "INPROG", true }, Wait, ""},
 		"the pause ran out meanwhile":      {promoted, func(f *Facts) { f.Left = 0 }, Demote, ""},
@@ -282,7 +282,7 @@ func TestNeverALoss(t *testing.T) {
 				t.Fatalf("done, and the old master is %+v", old)
 			}
 			m := f.server(got.Master.Addr)
-			if !f.Asked || m.Role != fleet.RoleMaster || m.SecondOffset <= offset || m.ReplID2 != lineage || naming(course(), f, m.Addr) < 2 || m.Addr == at(1).Addr {
+			if !f.Asked || m.Role != fleet.RoleMaster || m.SecondOffset <= offset || m.ReplID2 != lineage || countNaming(course(), f, m.Addr) < 2 || m.Addr == at(1).Addr {
 				t.Fatalf("%+v upon %+v", got, f)
 			}
 		case Back, Leave:
@@ -343,7 +343,7 @@ func generated(random *rand.Rand) Facts {
 func TestBounds(t *testing.T) {
 	t.Parallel()
 	for _, d := range []time.Duration{ShortestDownAfter, downAfter, 30 * time.Second, time.Hour} {
-		if p := Pause(d); p/2+p > d*9/10 || CatchUp(d) >= p/2 || p > longestPause || p < 1800*time.Millisecond {
+		if p := Pause(d); p/2+p > d*9/10 || CatchUp(d) >= p/2 || p > maxPause || p < 1800*time.Millisecond {
 			t.Errorf("down-after %s: held for %s, asked after %s", d, p, CatchUp(d))
 		}
 	}

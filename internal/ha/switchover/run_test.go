@@ -283,7 +283,7 @@ func (g *simulated) end(step Step) (how, bad string) {
 		return how, "writes go on that are lost"
 	case step.Do == Back && g.promoted < g.now:
 		return how, "nothing was changed, it says"
-	case g.now > g.asked+demoteIn+2*aCall+2*aLook+g.runner.to-g.runner.from:
+	case g.now > g.asked+demoteTimeout+2*aCall+2*aLook+g.runner.to-g.runner.from:
 		return how, fmt.Sprintf("it took %s", g.now)
 	}
 	return how, ""

@@ -15,7 +15,7 @@ type Seen struct {
 	// safe is set once the old master was seen to accept no more writes.
 	safe              bool
 	demoted, promoted bool
-	heirs             []string
+	successors        []string
 	// answered is the Facts.Since of the last response from Course.Ask.
 	answered time.Duration
 }
@@ -43,17 +43,17 @@ func (s *Seen) Add(c Course, f Facts) Facts {
 	}
 	s.safe = s.safe || old.Gone || old.Role == fleet.RoleReplica
 	s.promoted = s.promoted || len(promotedOf(c, f)) > 0 || elsewhere(c, f)
-	f.Heirs = s.heirs
+	f.Heirs = s.successors
 	for _, m := range f.Servers { // replicas also reveal an unresponsive new master
-		if m.Error == "" && m.Addr != c.Master.Addr && inherits(c, f, m) && !slices.Contains(s.heirs, m.ReplID) {
-			s.heirs = append(s.heirs, m.ReplID)
+		if m.Error == "" && m.Addr != c.Master.Addr && hasAllWrites(c, f, m) && !slices.Contains(s.successors, m.ReplID) {
+			s.successors = append(s.successors, m.ReplID)
 		}
 	}
 	s.answered = max(s.answered, f.Since-f.SinceAsked)
 	if f.sentinel(c.Ask.Addr).Error == "" {
 		s.answered = f.Since
 	}
-	f.Demoted, f.Promoted, f.Silent, f.Heirs = s.demoted, s.promoted, f.Since-s.answered, s.heirs
+	f.Demoted, f.Promoted, f.Silent, f.Heirs = s.demoted, s.promoted, f.Since-s.answered, s.successors
 	if s.Lapsed {
 		f.Left = 0
 	}

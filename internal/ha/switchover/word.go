@@ -44,7 +44,7 @@ type Word struct {
 	Why  string
 }
 
-func word(do Action, format string, args ...any) Word {
+func announcement(do Action, format string, args ...any) Word {
 	return Word{Do: do, Why: fmt.Sprintf(format, args...)}
 }
 
@@ -62,30 +62,30 @@ func Spread(a Asked, v Vote, servers []Server, sentinels []Sentinel) Word {
 	lead := f.sentinel(a.Of.Addr)
 	switch {
 	case lead.Error != "":
-		return word(Wait, "the sentinel on %s is not responding (%s)", a.Of.Node, lead.Error)
+		return announcement(Wait, "the sentinel on %s is not responding (%s)", a.Of.Node, lead.Error)
 	case lead.Report.Master != a.Old:
-		return word(Over, "the sentinel on %s already reports master %s and will notify the others", a.Of.Node, lead.Report.Master)
+		return announcement(Over, "the sentinel on %s already reports master %s and will notify the others", a.Of.Node, lead.Report.Master)
 	case !lead.UnderWay():
-		return word(Wait, "the sentinel on %s shows no failover", a.Of.Node)
+		return announcement(Wait, "the sentinel on %s shows no failover", a.Of.Node)
 	}
-	i := slices.IndexFunc(lead.Report.Replicas, func(r fleet.SeenInstance) bool { return has(r.Flags, "promoted") })
+	i := slices.IndexFunc(lead.Report.Replicas, func(r fleet.SeenInstance) bool { return hasFlag(r.Flags, "promoted") })
 	if i < 0 {
-		return word(Wait, "the sentinel on %s has not chosen a replica yet", a.Of.Node)
+		return announcement(Wait, "the sentinel on %s has not chosen a replica yet", a.Of.Node)
 	}
 	m := f.server(lead.Report.Replicas[i].Addr)
 	switch {
 	case m.Node == "":
-		return word(Over, "the sentinel on %s is promoting %s, which is not a server of the group (hazard S14)", a.Of.Node, lead.Report.Replicas[i].Addr)
+		return announcement(Over, "the sentinel on %s is promoting %s, which is not a server of the group (hazard S14)", a.Of.Node, lead.Report.Replicas[i].Addr)
 	case m.Error != "" || m.Role != fleet.RoleMaster:
-		w := word(Wait, "the replica on %s is not promoted yet", m.Node)
+		w := announcement(Wait, "the replica on %s is not promoted yet", m.Node)
 		w.Soon = true
 		return w
 	case v.ID != lead.Report.MyID || v.Epoch <= newest(a.Old, sentinels):
-		return word(Wait, "the sentinel on %s has not reported a vote for itself in a new epoch", a.Of.Node)
+		return announcement(Wait, "the sentinel on %s has not reported a vote for itself in a new epoch", a.Of.Node)
 	}
-	w := following(a, lead, m, servers)
+	w := repointReplicas(a, lead, m, servers)
 	if w.Do == "" {
-		w = unaware(a, lead, m, v, sentinels)
+		w = notifySentinels(a, lead, m, v, sentinels)
 	}
 	w.Master, w.Epoch, w.ID = m.Member, v.Epoch, v.ID
 	return w
@@ -101,20 +101,20 @@ func newest(master fleet.Addr, sentinels []Sentinel) (epoch uint64) {
 	return epoch
 }
 
-// following returns the step that points the other replicas at m, or a zero Word if none is left.
+// repointReplicas returns the step that points the other replicas at m, or a zero Word if none is left.
 // Like Sentinel, it skips unresponsive replicas that the leader considers down.
-func following(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
+func repointReplicas(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
 	for _, s := range servers {
 		switch {
 		case s.Addr == a.Old, s.Addr == m.Addr, s.Follows(m.Addr):
 		case s.Error != "":
 			if !countedOut(lead, s.Addr) {
-				return word(Wait, "the replica on %s is not responding (%s)", s.Node, s.Error)
+				return announcement(Wait, "the replica on %s is not responding (%s)", s.Node, s.Error)
 			}
 		case !s.Follows(a.Old):
-			return word(Over, "the server on %s is not a replica of the old master", s.Node)
+			return announcement(Over, "the server on %s is not a replica of the old master", s.Node)
 		case s.ReplID != m.ReplID2 || s.Offset >= m.SecondOffset:
-			return word(Over, "the replica on %s would need a full sync with the server on %s", s.Node, m.Node)
+			return announcement(Over, "the replica on %s would need a full sync with the server on %s", s.Node, m.Node)
 		default:
 			w.Do, w.To = Follow, append(w.To, s.Member)
 		}
@@ -125,26 +125,26 @@ func following(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
 // countedOut reports whether the sentinel considers the replica down or does not know it.
 func countedOut(s Sentinel, replica fleet.Addr) bool {
 	i := slices.IndexFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == replica })
-	return i < 0 || has(s.Report.Replicas[i].Flags, "s_down")
+	return i < 0 || hasFlag(s.Report.Replicas[i].Flags, "s_down")
 }
 
-// unaware returns the step that notifies sentinels that still name the old master. If one runs its
+// notifySentinels returns the step that notifies sentinels that still name the old master. If one runs its
 // own failover or names a third server, the conflict is left to Sentinel.
-func unaware(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w Word) {
+func notifySentinels(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w Word) {
 	for _, s := range sentinels {
 		switch {
 		case s.Addr == a.Of.Addr, s.Error != "", s.Report.Master == m.Addr:
 		case s.Report.Master != a.Old || s.UnderWay():
-			return word(Over, "the sentinel on %s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
+			return announcement(Over, "the sentinel on %s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
 		case slices.ContainsFunc(s.Report.Peers, func(p fleet.SeenInstance) bool { return p.ID == v.ID && p.Addr == a.Of.Addr }):
 			w.Do, w.To = Tell, append(w.To, s.Member)
 		}
 	}
 	if w.Do == "" {
-		return word(Over, "all sentinels that could be notified report the master on %s, except the sentinel on %s", m.Node, lead.Node)
+		return announcement(Over, "all sentinels that could be notified report the master on %s, except the sentinel on %s", m.Node, lead.Node)
 	}
 	return w
 }
 
-// has reports whether Sentinel's comma-separated flags include one.
-func has(flags, one string) bool { return slices.Contains(strings.Split(flags, ","), one) }
+// hasFlag reports whether Sentinel's comma-separated flags include one.
+func hasFlag(flags, one string) bool { return slices.Contains(strings.Split(flags, ","), one) }

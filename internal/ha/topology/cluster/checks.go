@@ -84,13 +84,13 @@ func unserved(g health.Group) fleet.Slots {
 func lost(g health.Group) bool {
 	live := health.Live(g.Servers)
 	inFlux := g.Moving || g.Changing && slices.ContainsFunc(live, func(i *health.Instance) bool { return Says(i).Map != Says(live[0]).Map })
-	return len(unserved(g)) > 0 && (!inFlux || len(headless(g)) > 0)
+	return len(unserved(g)) > 0 && (!inFlux || len(masterlessShards(g)) > 0)
 }
 
-// headless returns the shards that may own slots but have no master. It excludes new shards that
+// masterlessShards returns the shards that may own slots but have no master. It excludes new shards that
 // have not started, and healthy departing shards, whose master became a replica after losing its
 // last slot.
-func headless(g health.Group) []health.Shard {
+func masterlessShards(g health.Group) []health.Shard {
 	started := func(i *health.Instance) bool {
 		return i.Report != nil && (i.Report.State == fleet.Running || i.Report.State == fleet.Held)
 	}

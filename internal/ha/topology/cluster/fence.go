@@ -14,10 +14,10 @@ import (
 const (
 	// linkMargin allows for replicas reporting link downtime in whole seconds.
 	linkMargin = 2 * time.Second
-	// votesWithin is how long a replica may wait for votes before taking over without them.
-	votesWithin = 2 * time.Second
-	// failoverWithin is how long past two node timeouts a master with data awaits a failover.
-	failoverWithin = 10 * time.Second
+	// voteTimeout is how long a replica may wait for votes before taking over without them.
+	voteTimeout = 2 * time.Second
+	// failoverGrace is how long past two node timeouts a master with data awaits a failover.
+	failoverGrace = 10 * time.Second
 )
 
 // First is like Return, but blocks an instance whose data did not come from this cluster.
@@ -53,7 +53,7 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil:
 		return fence.Hold("no-view", "its previous role is unknown, and no other instance of the cluster is responding: bring one back")
 	}
-	v := known(c)
+	v := knownView(c)
 	_, shard := cl.Goal.Own()
 	if n, found := unlistedSuccessor(cl, v); found {
 		reason := fmt.Sprintf("%s has taken over shard %d, and this node's goal does not list it yet", n.Addr, shard.Number)
@@ -147,8 +147,8 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	inStep := func(s fence.ServerView) bool {
 		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
 	}
-	_, able := heir(c, inStep)
-	waits := c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin
+	_, able := bestReplica(c, inStep)
+	waits := c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverGrace
 	switch {
 	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
 		return fence.Start("open-slots", fleet.Addr{}, "it stopped during a slot move; its files have all keys and the state of the "+
@@ -195,21 +195,21 @@ func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
 // TAKEOVER is not used if the replica would claim slots that its shard gave away, which voters
 // would reject.
 func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.ServerView) bool) fence.Decision {
-	says, found := heir(c, fit)
+	says, found := bestReplica(c, fit)
 	if !found {
 		return d
 	}
 	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
 	claims, _ := says.Node(v.Myself)
-	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
+	votes := len(claims.Slots) > 0 && c.DownFor < voteTimeout && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
 		mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
 	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
 	d.Migrating, d.UnknownSlots = v.Migrating, v.Self().Slots.Without(claims.Slots)
 	return d
 }
 
-// heir returns the view of the most advanced replica that satisfies fit.
-func heir(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, found bool) {
+// bestReplica returns the view of the most advanced replica that satisfies fit.
+func bestReplica(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, found bool) {
 	_, shard := c.Cluster.Goal.Own()
 	servers := slices.Clone(c.Servers)
 	slices.SortStableFunc(servers, func(a, b fence.ServerView) int {

@@ -233,7 +233,7 @@ func TestClusterFence(t *testing.T) {
 		"an unlisted master of another shard": {downCase(d1, newcomer+" d1 d2>d1"), false, "no-slots", "a1 a2>a1" + others + " d1 d2>d1 x:4=" + slotsA},
 
 		"a replica takes over":             {downCase(a1, asMade, all), false, "await-failover a2", ""},
-		"the votes do not come":            {downCase(a1, asMade, all, downFor(votesWithin)), false, "await-failover a2 takeover", ""},
+		"the votes do not come":            {downCase(a1, asMade, all, downFor(voteTimeout)), false, "await-failover a2 takeover", ""},
 		"it was just promoted":             {downCase(a1, asMade, all, func(c *fence.Case) { c.Cluster.Promoted = true }), false, "await-failover a2 takeover", ""},
 		"the replica knows of no slots":    {downCase(a1, asMade, voters, answer("a1>a2 a2>a1"+others, "a2")), false, "await-failover a2 takeover with " + slotsA, ""},
 		"too few voters":                   {downCase(a1, asMade, answer(asMade, "a2", "b1", "c2")), false, "await-failover a2 takeover", ""},
@@ -334,17 +334,17 @@ func TestClusterKnown(t *testing.T) {
 		"of two owners the newer":         {downCase(seatGoal("a1", "a3"), "a1:1=0 a2:1=1 a3>a2"+others), "a1:1=0 a2:1=1 a3>a1" + others},
 		"an owner without an epoch":       {downCase(a1, "a1>a2 a2=0"+others, answer("a1 c2>c1 a2=0", "c2"), answer("b2", "b2")), "a1>a2 a2=0" + others},
 	} {
-		if got := written(known(c.Case)); got != c.want {
+		if got := written(knownView(c.Case)); got != c.want {
 			t.Errorf("%s: %s\nwant %s", name, got, c.want)
 		}
 	}
 	c := downCase(a1, asMade, answer(failedOver, "a2"))
 	c.Cluster.Own.CurrentEpoch, c.Cluster.Own.LastVote = 2, 1
-	if v := known(c); v.CurrentEpoch != 4 || v.LastVote != 1 {
+	if v := knownView(c); v.CurrentEpoch != 4 || v.LastVote != 1 {
 		t.Errorf("the epoch is %d, the last vote %d", v.CurrentEpoch, v.LastVote)
 	}
 	c.Cluster.Own.CurrentEpoch, c.Cluster.FromFile = 9, false
-	if v := known(c); v.CurrentEpoch != 9 || v.LastVote != 9 {
+	if v := knownView(c); v.CurrentEpoch != 9 || v.LastVote != 9 {
 		t.Errorf("without a file the epoch is %d, the last vote %d", v.CurrentEpoch, v.LastVote)
 	}
 }

@@ -19,12 +19,12 @@ func seedView(l *fleet.Layout) (v nodesconf.View) {
 	return v
 }
 
-// known builds a stopped instance's view from its nodes.conf, its responding peers and, during
+// knownView builds a stopped instance's view from its nodes.conf, its responding peers and, during
 // bootstrap, the seed. As in Redis, the highest epoch wins a contested slot.
-func known(c fence.Case) nodesconf.View {
+func knownView(c fence.Case) nodesconf.View {
 	goal, own := c.Cluster.Goal, c.Cluster.Own
 	out := nodesconf.View{Myself: goal.ID, CurrentEpoch: own.CurrentEpoch}
-	words := wordsOf(c)
+	words := masterEntries(c)
 	for _, seat := range goal.Seats() {
 		out.Nodes = append(out.Nodes, nodesconf.Node{ID: seat.ID, Addr: seat.Addr()})
 	}
@@ -57,11 +57,11 @@ func known(c fence.Case) nodesconf.View {
 	return out
 }
 
-// wordsOf returns the master entries of all views, highest epoch first. A responding peer is
+// masterEntries returns the master entries of all views, highest epoch first. A responding peer is
 // authoritative about itself. So is the local file, unless peers know the instance in a higher
 // epoch. Within an epoch, an instance's own claim comes before what others say about a silent one: a replica
 // advertises its master's epoch, so a delayed packet can leave a demoted master as the owner in its successor's epoch.
-func wordsOf(c fence.Case) (words []nodesconf.Node) {
+func masterEntries(c fence.Case) (words []nodesconf.Node) {
 	var secondhand []nodesconf.Node
 	own := c.Cluster.Own
 	views := append([]nodesconf.View{own}, c.Cluster.Peers...)

@@ -57,19 +57,19 @@ func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine
 	l := old.Clone()
 	l.Change++
 	l.Nodes, l.Port, l.Replicas, l.Instances, l.Cluster = slices.Clone(g.Nodes), g.Port, g.Copies()-1, g.Instances, g.Cluster
-	p := placing{l: l, machines: machines, copies: g.Copies()}
+	p := placing{l: l, nodes: machines, copies: g.Copies()}
 	p.countShards(g.Shards, leave)
-	p.dropSeats()
+	p.dropSurplus()
 	p.fill()
-	for p.even() {
+	for p.rebalanceOne() {
 	}
 	if at := slices.IndexFunc(machines, p.crowded); at >= 0 {
-		return nil, fmt.Errorf("%w: %s would run %d, but its limit is %d", ErrNoRoom, machines[at].Name, p.seatsOn(machines[at].Name), machines[at].Room)
+		return nil, fmt.Errorf("%w: %s would run %d, but its limit is %d", ErrNoRoom, machines[at].Name, p.membersOn(machines[at].Name), machines[at].Room)
 	}
 	if !Spreads(l) {
 		return nil, fmt.Errorf("%w: one node would have at least half of the masters, so no failover would be possible after its loss", ErrNoRoom)
 	}
-	return l, p.name(salt)
+	return l, p.assignIDs(salt)
 }
 
 // ErrNoRoom indicates that placement needs more nodes or more instances per node.
@@ -77,9 +77,9 @@ var ErrNoRoom = errors.New("the instances do not fit on the nodes")
 
 // placing is a layout under construction.
 type placing struct {
-	l        *fleet.Layout
-	machines []Machine
-	copies   int
+	l      *fleet.Layout
+	nodes  []Machine
+	copies int
 }
 
 func (p *placing) countShards(want int, leave []int) {
@@ -102,8 +102,8 @@ func (p *placing) countShards(want int, leave []int) {
 	}
 }
 
-// dropSeats marks surplus instances and those on removed nodes as leaving.
-func (p *placing) dropSeats() {
+// dropSurplus marks surplus instances and those on removed nodes as leaving.
+func (p *placing) dropSurplus() {
 	for _, s := range p.l.Shards {
 		for i := range s.Seats {
 			s.Seats[i].Leaves = s.Leaves || !slices.Contains(p.l.Nodes, s.Seats[i].Node)
@@ -111,50 +111,50 @@ func (p *placing) dropSeats() {
 	}
 	for _, s := range p.l.Shards {
 		for len(staying(s)) > p.copies {
-			spare := slices.MaxFunc(staying(s), func(a, b fleet.Seat) int { return slices.Compare(p.spare(s, a), p.spare(s, b)) })
+			spare := slices.MaxFunc(staying(s), func(a, b fleet.Seat) int { return slices.Compare(p.removalScore(s, a), p.removalScore(s, b)) })
 			s.Seats[slices.Index(s.Seats, spare)].Leaves = true
 		}
 	}
 }
 
-// spare scores an instance for removal, highest first. The criteria, in order, are: down, sharing a
+// removalScore scores an instance for removal, highest first. The criteria, in order, are: down, sharing a
 // zone, not a master, on a fuller node, and newer.
-func (p *placing) spare(s fleet.Shard, seat fleet.Seat) []int {
-	m := p.machine(seat.Node)
-	return []int{one(slices.Contains(m.Down, seat.Port)), p.inZone(s, m.Zone), one(!slices.Contains(m.Masters, seat.Port)), p.seatsOn(m.Name), slices.Index(s.Seats, seat)}
+func (p *placing) removalScore(s fleet.Shard, seat fleet.Seat) []int {
+	m := p.node(seat.Node)
+	return []int{boolToInt(slices.Contains(m.Down, seat.Port)), p.inZone(s, m.Zone), boolToInt(!slices.Contains(m.Masters, seat.Port)), p.membersOn(m.Name), slices.Index(s.Seats, seat)}
 }
 
-func one(holds bool) int {
+func boolToInt(holds bool) int {
 	if holds {
 		return 1
 	}
 	return 0
 }
 
-func (p *placing) crowded(m Machine) bool { return p.seatsOn(m.Name) > m.Room }
+func (p *placing) crowded(m Machine) bool { return p.membersOn(m.Name) > m.Room }
 
-// even moves one instance off a node that is over capacity or has two more than another. It reports
+// rebalanceOne moves one instance off a node that is over capacity or has two more than another. It reports
 // whether it moved any.
-func (p *placing) even() bool {
+func (p *placing) rebalanceOne() bool {
 	var best []int
 	var move func()
 	seats := map[string]int{}
-	for _, m := range p.machines {
-		seats[m.Name] = p.seatsOn(m.Name)
+	for _, m := range p.nodes {
+		seats[m.Name] = p.membersOn(m.Name)
 	}
 	for i := range p.l.Shards {
 		s := &p.l.Shards[i]
 		for _, seat := range staying(*s) {
-			from := p.machine(seat.Node)
+			from := p.node(seat.Node)
 			has := seats[from.Name]
-			for _, to := range p.machines {
+			for _, to := range p.nodes {
 				gets := seats[to.Name] + 1
 				if gets > to.Room || has <= from.Room && gets >= has || on(staying(*s), to.Name) >= 0 {
 					continue
 				}
 				// Worsen the shard's zone spread only if the node is over capacity.
 				worse := to.Zone != from.Zone && p.inZone(*s, to.Zone) >= p.inZone(*s, from.Zone)
-				cost := []int{one(worse), one(seat.ID != "" && on(s.Seats, to.Name) < 0), -has, gets, one(slices.Contains(from.Masters, seat.Port)), -slices.Index(s.Seats, seat)}
+				cost := []int{boolToInt(worse), boolToInt(seat.ID != "" && on(s.Seats, to.Name) < 0), -has, gets, boolToInt(slices.Contains(from.Masters, seat.Port)), -slices.Index(s.Seats, seat)}
 				if (!worse || has > from.Room) && (best == nil || slices.Compare(cost, best) < 0) {
 					best, move = cost, func() { shift(s, seat, to.Name) }
 				}
@@ -197,7 +197,7 @@ func (p *placing) fill() {
 			if s.Leaves || len(staying(*s)) > has {
 				continue
 			}
-			free := slices.DeleteFunc(slices.Clone(p.machines), func(m Machine) bool { return on(s.Seats, m.Name) >= 0 })
+			free := slices.DeleteFunc(slices.Clone(p.nodes), func(m Machine) bool { return on(s.Seats, m.Name) >= 0 })
 			best := slices.MinFunc(free, func(a, b Machine) int { return slices.Compare(p.rank(*s, a), p.rank(*s, b)) })
 			s.Seats = append(s.Seats, fleet.Seat{Node: best.Name})
 		}
@@ -208,31 +208,31 @@ func (p *placing) fill() {
 // masters on the node, then in the zone. A replica prefers another zone, then an emptier node, then
 // the node after its master's, which staggers the replicas.
 func (p *placing) rank(s fleet.Shard, m Machine) []int {
-	own, seats := staying(s), p.seatsOn(m.Name)
+	own, seats := staying(s), p.membersOn(m.Name)
 	if len(own) == 0 {
-		return []int{one(seats >= m.Room), p.homes(func(o Machine) bool { return o.Name == m.Name }), p.homes(func(o Machine) bool { return o.Zone == m.Zone }), seats}
+		return []int{boolToInt(seats >= m.Room), p.firstInstancesOn(func(o Machine) bool { return o.Name == m.Name }), p.firstInstancesOn(func(o Machine) bool { return o.Zone == m.Zone }), seats}
 	}
-	return []int{p.inZone(s, m.Zone), seats, (p.index(m.Name) - p.index(own[0].Node) + len(p.machines)) % len(p.machines)}
+	return []int{p.inZone(s, m.Zone), seats, (p.index(m.Name) - p.index(own[0].Node) + len(p.nodes)) % len(p.nodes)}
 }
 
 func (p *placing) index(node string) int {
-	return slices.IndexFunc(p.machines, func(m Machine) bool { return m.Name == node })
+	return slices.IndexFunc(p.nodes, func(m Machine) bool { return m.Name == node })
 }
 
-// machine returns the named node, which must be in the spec.
-func (p *placing) machine(node string) Machine { return p.machines[p.index(node)] }
+// node returns the named node, which must be in the spec.
+func (p *placing) node(node string) Machine { return p.nodes[p.index(node)] }
 
-// homes counts the shards whose first instance is on a node that satisfies such.
-func (p *placing) homes(such func(Machine) bool) (n int) {
+// firstInstancesOn counts the shards whose first instance is on a node that satisfies such.
+func (p *placing) firstInstancesOn(such func(Machine) bool) (n int) {
 	for _, s := range p.l.Shards {
-		if own := staying(s); len(own) > 0 && such(p.machine(own[0].Node)) {
+		if own := staying(s); len(own) > 0 && such(p.node(own[0].Node)) {
 			n++
 		}
 	}
 	return n
 }
 
-func (p *placing) seatsOn(node string) (n int) {
+func (p *placing) membersOn(node string) (n int) {
 	for _, s := range p.l.Shards {
 		for _, seat := range s.Seats {
 			if seat.Node == node && !seat.Leaves {
@@ -245,15 +245,15 @@ func (p *placing) seatsOn(node string) (n int) {
 
 func (p *placing) inZone(s fleet.Shard, zone string) (n int) {
 	for _, seat := range staying(s) {
-		if p.machine(seat.Node).Zone == zone {
+		if p.node(seat.Node).Zone == zone {
 			n++
 		}
 	}
 	return n
 }
 
-// name assigns each new instance a unique ID and the lowest free port whose bus port is free.
-func (p *placing) name(salt string) error {
+// assignIDs assigns each new instance a unique ID and the lowest free port whose bus port is free.
+func (p *placing) assignIDs(salt string) error {
 	for place := range len(p.l.Seats()) { // the masters first, so that they have the spec's port
 		for _, s := range p.l.Shards {
 			if place >= len(s.Seats) || s.Seats[place].ID != "" {
@@ -273,7 +273,7 @@ func (p *placing) name(salt string) error {
 }
 
 func (p *placing) taken(node string, port int) bool {
-	others := p.machine(node).Taken
+	others := p.node(node).Taken
 	return slices.Contains(others, port) || slices.Contains(others, port+fleet.BusOffset) ||
 		slices.ContainsFunc(p.l.Seats(), func(o fleet.Seat) bool { return o.Node == node && o.Port == port })
 }

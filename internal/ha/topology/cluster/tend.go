@@ -28,7 +28,7 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	if self.ID != goal.ID {
 		return Care{Restart: !Foreign(goal, v) && (self.Replica || !keys), Reason: "it does not have its assigned cluster node ID, possibly after a hard reset"}
 	}
-	if ghosts := ghostsOf(goal, v); len(ghosts) > 0 {
+	if ghosts := stalePeersOf(goal, v); len(ghosts) > 0 {
 		return Care{Forget: ghosts, Reason: "it still lists instances that have left the cluster"}
 	}
 	_, shard := goal.Own()
@@ -68,9 +68,9 @@ func Foreign(goal *fleet.ClusterGoal, v nodesconf.View) bool {
 	return len(v.Self().Slots) > 0 || seated(v.Self()) || len(v.Nodes) > 1 && !slices.ContainsFunc(v.Nodes, seated)
 }
 
-// ghostsOf returns the retired or unresponsive peers that have no slots and are not in the layout.
+// stalePeersOf returns the retired or unresponsive peers that have no slots and are not in the layout.
 // A responding peer may be a new member that the goal does not list yet.
-func ghostsOf(goal *fleet.ClusterGoal, v nodesconf.View) (ids []string) {
+func stalePeersOf(goal *fleet.ClusterGoal, v nodesconf.View) (ids []string) {
 	for _, n := range v.Nodes {
 		_, _, seated := goal.Seat(n.ID)
 		needed := seated || n.Handshake || len(n.Slots) > 0 || n.ID == v.Self().Follows

@@ -53,7 +53,7 @@ func numbers(shards []health.Shard) string {
 }
 
 func whyLost(g health.Group) string {
-	slots, without := unserved(g).Brief(), headless(g)
+	slots, without := unserved(g).Brief(), masterlessShards(g)
 	if len(without) == 0 {
 		return "slots " + slots + " have no owner; waiting for the coordinator to assign them to a shard."
 	}

@@ -75,12 +75,12 @@ func checkMaster(g health.Group, f *health.Finding) {
 			f.Fail("the sentinel on", s.Node, "flags its master as", r.MasterFlags)
 		}
 		if !slices.Equal(r.Monitored, []string{g.Spec.Sentinel.MasterName}) {
-			f.Fail("the sentinel on", s.Node, "monitors", orNobody(r.Monitored))
+			f.Fail("the sentinel on", s.Node, "monitors", orNone(r.Monitored))
 		}
 	}
 }
 
-func orNobody(names []string) string {
+func orNone(names []string) string {
 	if len(names) == 0 {
 		return "nothing"
 	}

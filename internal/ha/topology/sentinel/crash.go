@@ -31,7 +31,7 @@ func gaveUp(c fence.Case, d fence.Decision) fence.Decision {
 	}
 	wait, why := askMargin, "its agent is about to request a failover"
 	if c.Self.Asked != "" {
-		downAfter, failoverTimeout := slowest(c)
+		downAfter, failoverTimeout := longestTimeouts(c)
 		wait = downAfter + settleMargin
 		why = fmt.Sprintf("its agent requested a failover from the sentinel on %s", c.Self.Asked)
 		if !answers(c.Sentinels, c.Self.Asked) {

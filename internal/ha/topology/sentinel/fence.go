@@ -139,11 +139,11 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 		return fence.Hold("await-failover", fmt.Sprintf(
 			"it was the master, but its replica %s has been promoted: waiting for the sentinels to confirm the new master", other))
 	}
-	if young(c.Sentinels, c.DownAfter) >= need && !survived(c) {
+	if countRecentlyStarted(c.Sentinels, c.DownAfter) >= need && !survived(c) {
 		return fence.Start("young-sentinels", fleet.Addr{},
 			"a majority of the sentinels names this node as master and has run for less than down-after, too briefly to have marked it as down")
 	}
-	downAfter, _ := slowest(c)
+	downAfter, _ := longestTimeouts(c)
 	unsure := watchedFor(c, need) < downAfter+settleMargin
 	if other, ok := mayBeFurther(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(
@@ -155,17 +155,17 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 	}
 	if node, replica, ok := promotable(c.Sentinels, need); ok {
 		return fence.Hold("await-failover", fmt.Sprintf(
-			"it was the master; the sentinel on %s can promote %s: waiting for the failover before restarting as a replica%s", node, replica, byLot(c, node)))
+			"it was the master; the sentinel on %s can promote %s: waiting for the failover before restarting as a replica%s", node, replica, splitVoteAdvice(c, node)))
 	}
 	if other, ok := replicaAnswers(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(
 			"it was the master; no sentinel can promote a replica now, but %s is responding: waiting %s for a possible failover", other, downAfter+settleMargin))
 	}
-	if other, ok := replicaAnswers(c); ok && awake(c.Sentinels) < need {
+	if other, ok := replicaAnswers(c); ok && countResponsive(c.Sentinels) < need {
 		return fence.Hold("await-tilt", fmt.Sprintf(
 			"it was the master; %s is responding, but only %d of %d sentinels are out of TILT mode: waiting up to 30 s for TILT to end, "+
 				"since a failover may follow",
-			other, awake(c.Sentinels), len(c.Sentinels)))
+			other, countResponsive(c.Sentinels), len(c.Sentinels)))
 	}
 	if other, ok := fence.MayHaveMore(c); ok {
 		return fence.Hold("maybe-newer-data", fmt.Sprintf("it was the master, and its files lack the writes since its last full sync; "+
@@ -203,8 +203,8 @@ func switching(views []fence.SentinelView) (fence.SentinelView, bool) {
 	return fence.SentinelView{}, false
 }
 
-// awake counts the sentinels that answered and are not in TILT (hazard S16).
-func awake(views []fence.SentinelView) int {
+// countResponsive counts the sentinels that answered and are not in TILT (hazard S16).
+func countResponsive(views []fence.SentinelView) int {
 	n := 0
 	for _, v := range views {
 		if v.Answered && !v.Tilt {
@@ -214,9 +214,9 @@ func awake(views []fence.SentinelView) int {
 	return n
 }
 
-// young counts the responding sentinels whose uptime is too short to have seen this master down for
+// countRecentlyStarted counts the responding sentinels whose uptime is too short to have seen this master down for
 // down-after. Sentinels in TILT are excluded, because a clock jump distorts their uptime.
-func young(views []fence.SentinelView, downAfter time.Duration) int {
+func countRecentlyStarted(views []fence.SentinelView, downAfter time.Duration) int {
 	n := 0
 	for _, v := range views {
 		if v.Answered && !v.Tilt && v.Uptime >= 0 && v.Uptime+youngMargin < downAfter && !strings.Contains(v.Flags, "down") {
@@ -239,23 +239,23 @@ const heardMargin = 1500 * time.Millisecond
 // marks the master down.
 func survived(c fence.Case) bool {
 	return slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
-		lived := livedOn(c) || c.Self.Renumbered && c.Self.Rebooted && s.LinkDownFor >= 0
+		lived := runningSinceContact(c) || c.Self.Renumbered && c.Self.Rebooted && s.LinkDownFor >= 0
 		return lived && s.Answered && s.Role == fleet.RoleReplica && (s.Keys > 0 || s.Loading)
 	})
 }
 
-// livedOn reports whether a sentinel has been running since it last reached this master. A young
+// runningSinceContact reports whether a sentinel has been running since it last reached this master. A young
 // sentinel counts only if this host rebooted, because a process crash loses nothing on disk.
-func livedOn(c fence.Case) bool {
+func runningSinceContact(c fence.Case) bool {
 	return slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
 		old := v.Uptime+youngMargin >= c.DownAfter
-		return v.Answered && (old && heard(v) || v.Heard && c.Self.Rebooted)
+		return v.Answered && (old && masterReplied(v) || v.Heard && c.Self.Rebooted)
 	})
 }
 
-// heard reports whether the master has replied to the sentinel, or exited before replying to a
+// masterReplied reports whether the master has replied to the sentinel, or exited before replying to a
 // sentinel that was already running when it became master.
-func heard(v fence.SentinelView) bool { return v.Heard || v.Uptime > v.Silence+heardMargin }
+func masterReplied(v fence.SentinelView) bool { return v.Heard || v.Uptime > v.Silence+heardMargin }
 
 // watchedFor returns how long a majority has observed this instance as down. Restarted sentinels
 // must observe the outage themselves before they promote a replica.

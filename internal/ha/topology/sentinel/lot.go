@@ -7,10 +7,10 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
-// byLot returns advice for a failover that is a full round overdue when only some sentinels can
+// splitVoteAdvice returns advice for a failover that is a full round overdue when only some sentinels can
 // promote a replica (hazard S23). Each round has a random leader, which gives up if it has no
 // candidate. The master stays blocked, because the capable sentinel could be elected at any moment.
-func byLot(c fence.Case, able string) string {
+func splitVoteAdvice(c fence.Case, able string) string {
 	i := slices.IndexFunc(c.Sentinels, func(v fence.SentinelView) bool { return v.Answered && !v.Tilt && len(v.Promotable) == 0 })
 	if i < 0 || c.DownFor <= 2*c.FailoverTimeout {
 		return ""

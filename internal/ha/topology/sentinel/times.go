@@ -18,8 +18,8 @@ func Quickest(m fleet.Monitor, views []fence.SentinelView) fleet.Monitor {
 	return m
 }
 
-// slowest returns the longest timeouts of any sentinel, for callers that must outwait them all.
-func slowest(c fence.Case) (downAfter, failoverTimeout time.Duration) {
+// longestTimeouts returns the longest timeouts of any sentinel, for callers that must outwait them all.
+func longestTimeouts(c fence.Case) (downAfter, failoverTimeout time.Duration) {
 	downAfter, failoverTimeout = c.DownAfter, c.FailoverTimeout
 	for _, v := range c.Sentinels {
 		downAfter, failoverTimeout = max(downAfter, v.DownAfter), max(failoverTimeout, v.FailoverTimeout)
