@@ -29,7 +29,7 @@ const (
 // still shows running instances. Its peers notice within seconds. An instance is therefore down if
 // more of the nodes that reported later fail to reach it than succeed. A report newer than all
 // contrary evidence is trusted. If an agent is offline or does not answer Consul's checks
-// (heard.go), its instances are up only while peers reach them, and unknown if no peer reports on
+// (offline.go), its instances are up only while peers reach them, and unknown if no peer reports on
 // them.
 //
 // A dead node has no vote, and a node that most peers cannot reach has no down vote. Marking one

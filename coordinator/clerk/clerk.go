@@ -6,7 +6,7 @@
 // access to a prefix allows only operating that group and misleading its readers.
 //
 // Fleet operators and group admins have separate inboxes. A submission's location proves the
-// submitter's role, and vet.go accepts only what that role allows.
+// submitter's role, and validate.go accepts only what that role allows.
 //
 // The clerk also publishes each group's route, which is all that a proxy reads about the group. It
 // never blocks the coordinator's loop.
