@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// maxReasonBytes limits the reason of an event, which can quote the spec. An event that Consul refuses would block later ones.
+// maxReasonBytes limits the reason of an event, which can quote the spec. An event that Consul refuses would
+// block later ones.
 const maxReasonBytes = 8 << 10
 
 // eventLog writes a term's events, and prunes the fleet's history.

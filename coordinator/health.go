@@ -43,7 +43,9 @@ func (h *healthTracker) update(w fleet.World, now time.Time) []fleet.Event {
 		before, known := previous[a.Name]
 		lostMaster := before.Master != nil && a.Master == nil
 		explained := before.State == fleet.GroupServing && a.State == fleet.GroupDegraded && !lostMaster &&
-			slices.ContainsFunc(headlines, func(e fleet.Event) bool { return h.offline[e.Node] && slices.Contains(e.Groups(), a.Name) })
+			slices.ContainsFunc(headlines, func(e fleet.Event) bool {
+				return h.offline[e.Node] && slices.Contains(e.Groups(), a.Name)
+			})
 		e := fleet.Event{At: now, Group: a.Name, Why: a.Reason}
 		switch {
 		case !known || explained:
@@ -69,7 +71,7 @@ func (h *healthTracker) nodeEvents(w fleet.World, now time.Time) (events []fleet
 			continue
 		}
 		groups := assignedGroups(w, node)
-		e := fleet.Event{At: now, Node: node, Group: strings.Join(groups, ","), What: "node " + node + " is back online"}
+		e := fleet.Event{At: now, Node: node, Group: strings.Join(groups, ",")}
 		var states []string
 		for _, name := range groups {
 			if a, known := h.groups[name]; known && a.State != fleet.GroupServing {
@@ -79,6 +81,7 @@ func (h *healthTracker) nodeEvents(w fleet.World, now time.Time) (events []fleet
 		switch {
 		case h.offline[node]:
 			delete(h.offline, node)
+			e.What = "node " + node + " is back online"
 		case len(states) > 0:
 			h.offline[node] = true
 			e.What, e.Why = "node "+node+" is offline", "its agent does not respond; "+strings.Join(states, ", ")

@@ -30,7 +30,8 @@ func (t *term) startSwitchover(ctx context.Context, m operation.Move) {
 	var movedAt time.Time
 	o := planned.Options{Client: t.client, Fleet: t.fleet, Group: m.Group, From: m.From, To: m.For.To, Key: t.key,
 		Timeout: cmp.Or(max(m.For.Within.Std(), 0), defaultRecoveryTimeout), Network: t.network, Random: t.random,
-		Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.lease.Session(), Effects: t.effects, Shared: t.jobs.lock}
+		Force: m.For.Force, Who: m.For.By, Drill: m.For.Drill, Lease: t.lease.Session(),
+		Effects: t.effects, Shared: t.jobs.lock}
 	o.Moved = func() {
 		movedAt = t.now()
 		t.jobs.update(func() { j.active = false })

@@ -98,7 +98,8 @@ type term struct {
 // newTerm returns a new term.
 func (d *daemon) newTerm(held *consul.Held) *term {
 	s := &store{daemon: d, lease: held, source: mirror.Source{Client: d.client, Keys: d.keys}}
-	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now}, jobs: newJobRunner(),
+	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now},
+		jobs:  newJobRunner(),
 		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
 	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.jobs.wake, Running: &d.background})
 	return t

@@ -31,8 +31,9 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w 
 	t.jobs.forgetClosed(operation.Open(w))
 	maps.DeleteFunc(t.timers.faults, func(group string, _ fault) bool { return w.Groups[group].Cluster == nil })
 	secrets := &secretStore{t: t, w: w, entries: entries}
-	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.timers.tokenAge, Moved: t.jobs.switchoverOf, Job: t.jobs.clusterJobOf,
-		Shown: t.timers.faultAge, ID: t.newID, Secrets: secrets, Certifier: secrets})
+	step, due := kinds.All().Next(w, operation.Options{Gap: t.forgetGap, Known: t.timers.tokenAge,
+		Moved: t.jobs.switchoverOf, Job: t.jobs.clusterJobOf, Shown: t.timers.faultAge,
+		ID: t.newID, Secrets: secrets, Certifier: secrets})
 	if !due {
 		return t.haltFrozen(ctx, entries, w)
 	}

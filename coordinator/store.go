@@ -82,7 +82,8 @@ func (s *store) rereadAll(ctx context.Context) ([]consul.Entry, error) {
 
 // beginPass records the indexes that the pass's writes check.
 func (s *store) beginPass(entries []consul.Entry, w fleet.World) {
-	s.controlIndex, s.specIndex, s.basis = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec()), consul.Entry{}
+	s.controlIndex, s.specIndex = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec())
+	s.basis = consul.Entry{}
 	s.advanceBasis(entries)
 	s.adoptions = map[string][]consul.Op{}
 	for _, r := range operation.Open(w) {

@@ -67,7 +67,8 @@ func (e *Event) WhatCode() Code {
 // ByCode returns the code of r.By.
 func (r Request) ByCode() Code {
 	return cmp.Or(r.Code, codeIf(r.By == ByAutoRepair, CodeAutoRepair),
-		codeIf(r.By == BySpreadMasters, CodeSpreadMasters), codeIf(strings.HasPrefix(r.By, BySystemd), CodeUnitStopping))
+		codeIf(r.By == BySpreadMasters, CodeSpreadMasters),
+		codeIf(strings.HasPrefix(r.By, BySystemd), CodeUnitStopping))
 }
 
 // ParentID returns the ID of the operation that requested r, if any.

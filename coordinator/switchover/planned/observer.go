@@ -24,10 +24,11 @@ type Observer struct {
 
 // Master returns the master named by most sentinels or cluster instances.
 func (ob Observer) Master(ctx context.Context) (fleet.Addr, bool) {
+	f := ob.Finding
 	if ob.Options.Shard != 0 {
-		return drill.ShardMaster(ob.Finding.Target, queryCluster(ctx, ob.Finding.via, ob.Finding.Target, ob.Finding.password))
+		return drill.ShardMaster(f.Target, queryCluster(ctx, f.via, f.Target, f.password))
 	}
-	return drill.NewMaster(ob.Finding.Target, querySentinels(ctx, ob.Finding.via, ob.Finding.Target, ob.Finding.password, false))
+	return drill.NewMaster(f.Target, querySentinels(ctx, f.via, f.Target, f.password, false))
 }
 
 // voters returns the noun for the voters in messages.
@@ -62,7 +63,8 @@ func (ob Observer) MasterNode(ctx context.Context) string {
 // Move returns the result fields known before the master moves.
 func (ob Observer) Move(at time.Time) drill.Move {
 	o, f := ob.Options, ob.Finding
-	m := drill.Move{Fleet: o.Fleet, Group: o.Group, Shard: o.Shard, MasterBefore: f.Master.Node, At: at.UTC().Round(time.Second), Forced: []string{}}
+	m := drill.Move{Fleet: o.Fleet, Group: o.Group, Shard: o.Shard, MasterBefore: f.Master.Node,
+		At: at.UTC().Round(time.Second), Forced: []string{}}
 	for _, r := range f.Refusals {
 		if r.Forced {
 			m.Forced = append(m.Forced, r.Name)

@@ -60,7 +60,10 @@ func Run(ctx context.Context, o Options) (d drill.Switched, err error) {
 
 // awaitHealthy waits until the group is healthy with its master on the given node.
 func (ob Observer) awaitHealthy(ctx context.Context, d *drill.Switched, master string, began time.Time) error {
-	for d.Why = ob.Unsettled(ctx, master); d.Why != "" && time.Since(began) < ob.Options.Timeout; d.Why = ob.Unsettled(ctx, master) {
+	for {
+		if d.Why = ob.Unsettled(ctx, master); d.Why == "" || time.Since(began) >= ob.Options.Timeout {
+			break
+		}
 		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
 			return fmt.Errorf("stopped waiting: %w", err)
 		}
