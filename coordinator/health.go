@@ -51,7 +51,7 @@ func (h *healthTracker) update(w fleet.World, now time.Time) []fleet.Event {
 		case !known || explained:
 			continue
 		case before.State != a.State:
-			e.What = "state is " + string(a.State) + ", was " + string(before.State)
+			e.What = "group " + a.Name + ": state is " + string(a.State) + ", was " + string(before.State)
 		case lostMaster:
 			e.What = "no server is known to be the master of group " + a.Name
 		default:

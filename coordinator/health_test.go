@@ -21,10 +21,12 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 		want   []string
 	}{
 		"a replica's node": {[]func(fleet.World){healthy, lost("n3"), lost("n3"), healthy}, []string{
-			"main@n3 node n3 is offline", "main@n3 node n3 is back online", "main@ state is serving, was degraded"}},
+			"main@n3 node n3 is offline", "main@n3 node n3 is back online",
+			"main@ group main: state is serving, was degraded"}},
 		"the master's node": {[]func(fleet.World){healthy, lost("n1")}, []string{
-			"main@n1 node n1 is offline", "main@ state is down, was serving"}},
-		"only a server":        {[]func(fleet.World){healthy, stopped}, []string{"main@ state is degraded, was serving"}},
+			"main@n1 node n1 is offline", "main@ group main: state is down, was serving"}},
+		"only a server": {[]func(fleet.World){healthy, stopped}, []string{
+			"main@ group main: state is degraded, was serving"}},
 		"lost before the term": {[]func(fleet.World){lost("n3"), lost("n3")}, nil},
 	} {
 		h := newHealthTracker()
