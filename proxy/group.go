@@ -88,7 +88,7 @@ func (p *proxy) startGroup(ctx context.Context, route fleet.Route) *group {
 		if password, err := secret.ReadPasswordFile(settings.PasswordFile); err != nil {
 			g.Log.WithError(err).Warn("ignoring password_file; the proxy will learn the password when a client logs in with it")
 		} else {
-			g.watcher.Learn(password.Reveal())
+			g.watcher.AddPassword(password.Reveal())
 			g.report.PasswordFile = true
 		}
 	}

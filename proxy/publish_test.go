@@ -11,13 +11,14 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestLateReportIsOverwritten covers a write that times out in a partition and reaches Consul after a newer one.
 func TestLateReportIsOverwritten(t *testing.T) {
-	stand := devconsul.New(devconsul.Options{})
+	stand := devconsultest.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())
 	defer server.Close()
 	defer stand.Close()

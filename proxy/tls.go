@@ -31,7 +31,7 @@ func (g *group) applyTLS(route fleet.Route) {
 			}
 		}
 	}
-	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Only: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
+	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Required: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
 	if g.issuer != nil {
 		t.ToClients = g.issuer.ServerConfig(g.p.certificateNames()...)
 	}

@@ -114,8 +114,8 @@ func (w *Watcher) Refresh() {
 	}
 }
 
-// Learn implements relay.Watcher.
-func (w *Watcher) Learn(password string) {
+// AddPassword implements relay.Watcher.
+func (w *Watcher) AddPassword(password string) {
 	if w.keys.add(password, false) {
 		w.Refresh()
 	}
@@ -146,7 +146,7 @@ func (w *Watcher) State() (k State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	k.Passwords, _ = w.keys.all()
-	// the next proxy reads those from the route
+	// The next proxy reads the proxy user's passwords from the route.
 	k.Passwords = slices.DeleteFunc(slices.Clone(k.Passwords), fleet.ForProxy.Gave)
 	k.Memory = w.memory
 	return k

@@ -120,8 +120,8 @@ func newGroup(t *testing.T) group {
 // promote promotes the replica and points two of the sentinels at it.
 func (g group) promote() {
 	g.replica.Do("REPLICAOF", "NO", "ONE")
-	g.sentinels[1].Name(g.replica)
-	g.sentinels[2].Name(g.replica)
+	g.sentinels[1].PointAt(g.replica)
+	g.sentinels[2].PointAt(g.replica)
 }
 
 // TestPartitionFencesOldMaster leaves one proxy with the old master and a sentinel, and another with the rest.

@@ -66,8 +66,8 @@ func Sentinel(t testing.TB, master Server) Server {
 	return start(t, "sentinel.conf", []string{fmt.Sprintf("sentinel monitor main %s %d 9", Host, master.Addr.Port)}, "--sentinel")
 }
 
-// Name points the sentinel at another master.
-func (s Server) Name(master Server) {
+// PointAt points the sentinel at another master.
+func (s Server) PointAt(master Server) {
 	s.Do("SENTINEL", "REMOVE", "main")
 	s.Do("SENTINEL", "MONITOR", "main", Host, master.Addr.Port, 9)
 }

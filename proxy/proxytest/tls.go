@@ -13,15 +13,15 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// Certified holds the certificates of a test group "main".
-type Certified struct {
+// Certificates holds the certificates of a test group "main".
+type Certificates struct {
 	*pki.Issuer
 	Key    secret.Key
 	Secret fleet.Secret
 }
 
-// Certify generates a fleet key, CA and group issuer.
-func Certify(t testing.TB) Certified {
+// NewCertificates generates a fleet key, CA and group issuer.
+func NewCertificates(t testing.TB) Certificates {
 	t.Helper()
 	must := func(err error) {
 		if t.Helper(); err != nil {
@@ -32,7 +32,7 @@ func Certify(t testing.TB) Certified {
 	must(err)
 	ca, err := pki.NewAuthority(key, pki.FleetName("shop"), time.Now())
 	must(err)
-	c := Certified{Key: key, Secret: fleet.Secret{Group: "main", Recipient: key.Recipient(),
+	c := Certificates{Key: key, Secret: fleet.Secret{Group: "main", Recipient: key.Recipient(),
 		TLS: &fleet.Certificates{CertificatesSpec: fleet.CertificatesSpec{Life: fleet.DefaultCertificateLife}, Authority: ca.Record}}}
 	c.Secret.TLS.Issuer, err = ca.NewIssuer("main", key.Recipient(), time.Now())
 	must(err)
@@ -42,7 +42,7 @@ func Certify(t testing.TB) Certified {
 }
 
 // Start starts a server with TLS on a second port, and returns its TLS mode.
-func (c Certified) Start(t testing.TB) (Server, fleet.Way) {
+func (c Certificates) Start(t testing.TB) (Server, fleet.Way) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t, Host)
 	if err := c.Write(pki.Holder{Kind: fleet.KindRedis, Dir: dir, Hosts: []string{Host}}, time.Now()); err != nil {

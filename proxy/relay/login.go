@@ -135,7 +135,7 @@ func (s *session) checkPassword(raw []byte, user, password string, then func() [
 		as := s.Login
 		if as.In, as.User, as.Password = true, user, password; user == "default" {
 			as.User, as.Password, s.relay.auth.lastAccepted = "", "", password
-			s.relay.Watcher.Learn(password)
+			s.relay.Watcher.AddPassword(password)
 		}
 		as.Password = s.relay.currentPassword(as)
 		s.setLogin(as)

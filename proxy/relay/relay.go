@@ -57,8 +57,8 @@ type Limits struct {
 type Watcher interface {
 	// Refresh requests a new route because commands are waiting or the current one is wrong.
 	Refresh()
-	// Learn reports a valid password of the default user.
-	Learn(password string)
+	// AddPassword reports a valid password of the default user.
+	AddPassword(password string)
 	// PasswordRejected reports that a server rejected the route's password.
 	PasswordRejected()
 }

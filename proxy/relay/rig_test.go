@@ -33,7 +33,7 @@ type rig struct {
 }
 
 func (*rig) Refresh()            {}
-func (*rig) Learn(string)        {}
+func (*rig) AddPassword(string)  {}
 func (r *rig) PasswordRejected() { r.refusals.Add(1) }
 
 func newRig(t *testing.T, limits relay.Limits) *rig {

@@ -21,9 +21,9 @@ type TLS struct {
 	// Way is the servers' TLS mode. ToServers is used if it is secure.
 	Way       fleet.Way
 	ToServers *tls.Config
-	// ToClients serves TLS clients; nil rejects them. Only rejects plaintext clients, except on a Unix socket.
+	// ToClients serves TLS clients; nil rejects them. Required rejects plaintext clients, except on a Unix socket.
 	ToClients *tls.Config
-	Only      bool
+	Required  bool
 }
 
 // tlsState is the current TLS configuration. secure caches Way.Secure.
@@ -89,7 +89,7 @@ func (s *session) detectTLS(first []byte) bool {
 		s.push([]byte(tlsRefusal))
 		s.closing = true
 		r.rejectTLSClient(nil, errors.New("the client used TLS, but the proxy has no certificate for this group"))
-	case r.tls.Only && !s.Socket:
+	case r.tls.Required && !s.Socket:
 		s.closeWithReply(resp.Error("ERR redfleet proxy: this port requires TLS"))
 		r.rejectTLSClient(nil, errors.New("the client used plaintext"))
 	default:

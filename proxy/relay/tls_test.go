@@ -20,13 +20,13 @@ import (
 // securedRig has TLS on both sides.
 type securedRig struct {
 	*rig
-	group proxytest.Certified
+	group proxytest.Certificates
 	tls   relay.TLS
 }
 
 func newSecuredRig(t *testing.T, limits relay.Limits) securedRig {
 	t.Helper()
-	r := securedRig{group: proxytest.Certify(t)}
+	r := securedRig{group: proxytest.NewCertificates(t)}
 	master, way := r.group.Start(t)
 	r.tls = relay.TLS{Way: way, ToServers: r.group.ClientConfig(), ToClients: r.group.ServerConfig(proxytest.Host)}
 	r.rig = newRigFor(t, master, relay.Options{Limits: limits})
@@ -94,7 +94,7 @@ func TestTLSPartialWrites(t *testing.T) {
 func TestTLSRejectsClients(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{Clients: 3})
-	strangers := proxytest.Certify(t)
+	strangers := proxytest.NewCertificates(t)
 	other, none := r.group.ClientConfig(), r.group.ClientConfig()
 	other.GetClientCertificate, none.GetClientCertificate = strangers.ClientConfig().GetClientCertificate, nil
 	for _, config := range []*tls.Config{other, none} {
@@ -105,7 +105,7 @@ func TestTLSRejectsClients(t *testing.T) {
 		t.Errorf("the server has checked %d passwords", n)
 	}
 
-	r.tls.Only = true
+	r.tls.Required = true
 	r.SetTLS(r.tls)
 	proxytest.Connect(t, r.Writes).Want("PING", "-ERR redfleet proxy: this port requires TLS", "closed")
 	r.secured().Want("PING", "+PONG")
@@ -121,7 +121,7 @@ func TestTLSRejectsClients(t *testing.T) {
 func TestServerOfAnotherGroupGetsNoPassword(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{Wait: waittest.Limit})
-	r.master, r.tls.Way = proxytest.Certify(t).Start(t)
+	r.master, r.tls.Way = proxytest.NewCertificates(t).Start(t)
 	r.SetTLS(r.tls)
 	r.routeTo(r.master, relay.Open)
 	before := calls(r.master, "auth")
