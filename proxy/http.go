@@ -37,7 +37,7 @@ func (p *proxy) serveHTTP() (err error) {
 	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collectMetrics)))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
-	// returns when the listener closes
+	// Serve returns when the listener closes.
 	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.httpsConfig())) })
 	return nil
 }

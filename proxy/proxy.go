@@ -106,7 +106,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	p.publisher.addEvent("", "proxy "+o.Config.Name+" started, version "+o.Version, p.inherited.summary())
 	p.inherited.close()
 	go p.publisher.run(serving)
-	// returns only when canceled
+	// WatchPrefix returns only when canceled.
 	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.receiveRoutes, p.keys.Routes()) }()
 	go func() { _ = p.client.WatchPrefix(serving, p.keys.Proxies(), p.receiveReports, p.keys.Proxies()) }()
 	p.notify.Ready()

@@ -216,7 +216,7 @@ func (l *link) handleReply(reply []byte) {
 		reply = resp.Error(fmt.Sprintf("ERR redfleet proxy: the command was executed, but its reply is larger than client_buffer_mb (%d)", l.relay.Limits.ClientBuffer>>20))
 	}
 	if l.owner == nil && reply[0] == '>' || l.owner != nil && l.handlePush(reply) {
-		// a client can have its pushes redirected to any link
+		// A client can have its pushes redirected to any link.
 		return
 	}
 	r := l.head

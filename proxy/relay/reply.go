@@ -125,7 +125,7 @@ func (s *session) finishAttempt(r *request) {
 	}
 	s.queue.refused++
 	if r.refusal == demoted && r.link.server.master {
-		// a late refusal by the previous master says nothing about this route
+		// The lease ends only for the current master: a late refusal by the previous one does not affect it.
 		s.relay.route.Until, s.relay.leased, s.relay.needsRefresh = s.relay.now, false, true
 	}
 }

@@ -26,7 +26,7 @@ type TLS struct {
 	Required  bool
 }
 
-// tlsState is the current TLS configuration. secure caches Way.Secure.
+// tlsState is the current TLS configuration. secure is true if links use TLS.
 type tlsState struct {
 	TLS
 	secure bool
