@@ -3,12 +3,12 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"testing"
 
 	"github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/daemon"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
@@ -19,10 +19,9 @@ import (
 // serveAPI serves the API of the site's fleet, and returns its address.
 func (s *site) serveAPI() string {
 	s.t.Helper()
-	address, root := consultest.FreeAddr(s.t), newRoot(io.Discard, io.Discard)
-	root.SetContext(s.t.Context())
+	address := consultest.FreeAddr(s.t)
 	log, _ := test.NewNullLogger()
-	stop, err := besideCoordinator(root, specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: s.keyFile, HTTP: address, Metrics: specfile.Off,
+	stop, err := daemon.StartServices(s.t.Context(), newApp(), specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: s.keyFile, HTTP: address, Metrics: specfile.Off,
 		Consul: specfile.ConsulConfig{Address: s.address}}, log)
 	must(s.t, err)
 	s.t.Cleanup(stop)

@@ -17,6 +17,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/jsonschema-go/jsonschema"
 
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/dcs/audit"
@@ -96,11 +99,8 @@ func described(t *testing.T, description, path string, c called) {
 func answering(t *testing.T, answer string, args ...string) outcome {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	root := newRoot(&stdout, &stderr)
-	root.SetIn(strings.NewReader(answer))
-	root.SetArgs(args)
-	end := endOf(root.ExecuteContextC(t.Context()))
-	return outcome{end.Exit, stdout.String(), stderr.String() + end.Error}
+	code := cli.Run(t.Context(), release, args, strings.NewReader(answer), &stdout, &stderr)
+	return outcome{code, stdout.String(), stderr.String()}
 }
 
 // TestAPIOfALab changes a real group over HTTP and with --api, and checks that each change is in
@@ -157,7 +157,7 @@ func TestAPIOfALab(t *testing.T) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
 	l.command("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[eventsDocument](t, l.command("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
+	if events := decoded[admin.EventList](t, l.command("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e admin.Event) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
 }
@@ -167,7 +167,9 @@ func TestACallLeavesNothing(t *testing.T) {
 	t.Parallel()
 	out := &bytes.Buffer{}
 	kept := weak.Make(out)
-	if end := (apiCall{}).run(t.Context(), api.Call{Words: []string{"status", "--help"}, Out: out, Err: io.Discard}); end.Exit != exitGood || out.Len() == 0 {
+	status := newApp().Verbs(cmdutil.Coordinator{})[0]
+	t.Cleanup(func() { runtime.KeepAlive(status) })
+	if end := status.Handle(t.Context(), api.Call{Fleet: "shop", Client: newSite(t).client, Out: out, Err: io.Discard}); end.Exit != exitGood || out.Len() == 0 {
 		t.Fatalf("%+v", end)
 	}
 	waittest.For(t, waittest.Limit, "the call's output is released", func() bool {

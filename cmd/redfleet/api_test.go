@@ -6,6 +6,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/cmd/redfleet/cli"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 )
 
 // TestOffered compares the API with testdata/api.txt, which later releases must keep supporting.
@@ -13,10 +16,10 @@ import (
 // coordinator.
 func TestOffered(t *testing.T) {
 	t.Parallel()
-	root := newRoot(io.Discard, io.Discard)
+	root, app := cli.New(release, io.Discard, io.Discard)
 	var b strings.Builder
-	for _, v := range offered(root) {
-		cmd := verbNamed(root, v.Name)
+	for _, v := range app.Verbs(cmdutil.Coordinator{}) {
+		cmd, _, _ := root.Find(strings.Fields(v.Name))
 		if cmd.CommandPath() != "redfleet "+v.Name || (cmd.Flags().Lookup("output") != nil) != (len(v.Documents) > 0) {
 			t.Errorf("%s is %q, and has %d documents", v.Name, cmd.CommandPath(), len(v.Documents))
 		}

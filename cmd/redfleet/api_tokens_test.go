@@ -16,6 +16,7 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/daemon"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/audit"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -32,10 +33,8 @@ import (
 func guardedAPI(t *testing.T, acl *consultest.ACL) (base string) {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(consultest.FreeAddr(t))
-	root := newRoot(io.Discard, io.Discard)
-	root.SetContext(t.Context())
 	log, _ := test.NewNullLogger()
-	stop, err := besideCoordinator(root, specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: newSite(t).keyFile, HTTP: "0.0.0.0:" + port, Metrics: specfile.Off,
+	stop, err := daemon.StartServices(t.Context(), newApp(), specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: newSite(t).keyFile, HTTP: "0.0.0.0:" + port, Metrics: specfile.Off,
 		Consul: specfile.ConsulConfig{Address: acl.Addr, TokenFile: acl.RootFile(t)}}, log)
 	must(t, err)
 	t.Cleanup(stop)

@@ -1,14 +1,11 @@
 package main
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -20,7 +17,7 @@ func TestApplyChangesMembers(t *testing.T) {
 	spec := func(nodes, more string) string {
 		return file(t, "spec.toml", "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\nnodes = ["+nodes+"]\n[group.sentinel]\nnodes = [\"n1\", \"n2\", \"n3\"]\n"+more)
 	}
-	open := func() []fleet.Request { return operation.Open(s.editor().now) }
+	open := func() []fleet.Request { return operation.Open(s.records()) }
 	less, saved, before := spec(`"n2", "n3"`, ""), file(t, "less.plan", ""), s.raw()
 	s.run("plan", less, "--out", saved).want(t, exitGood, "switch over the master", "saved")
 	s.run("apply", less).want(t, exitPending, "~ main", "on n1: remove a replica")
@@ -47,19 +44,5 @@ func TestApplyChangesMembers(t *testing.T) {
 	s.run("spec", "revert", "1", "--yes").want(t, exitGood, "~ main", "")
 	if g := s.spec().Spec.Groups[0]; g.Sentinel.DownAfter != fleet.DefaultDownAfter || len(open()) != 2 {
 		t.Errorf("after the revert the spec is %+v", g)
-	}
-}
-
-// TestMembersAndRolloutsInOrder checks that members change before a rollout, unless the rollout
-// supersedes an open one.
-func TestMembersAndRolloutsInOrder(t *testing.T) {
-	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
-	p := specdiff.Plan{Set: []specdiff.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []specdiff.Reshape{{Group: a, Rolled: true}, {Group: b}}}
-	var got []string
-	for _, r := range admin.Requests(p, specdiff.Asked{}, requestsBy("ann")) {
-		got = append(got, string(r.Kind)+" "+strings.Join(r.Groups, ","))
-	}
-	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {
-		t.Error(diff)
 	}
 }

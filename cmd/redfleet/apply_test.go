@@ -1,19 +1,13 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/redfleet/redfleet/admin"
-	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -178,82 +172,6 @@ func TestInitialMasterAfterAnElectionThatStopped(t *testing.T) {
 	s.run("apply", file(t, "spec.toml", shopSpec), "--initial-master", "n2").want(t, exitGood, "n2", "")
 	if got := s.spec().InitialMaster["main"]; got != "n2" {
 		t.Errorf("the answer in Consul is %q", got)
-	}
-}
-
-// TestManyGroupsInOneApply checks that operations are split to fit in a Consul transaction.
-func TestManyGroupsInOneApply(t *testing.T) {
-	var p specdiff.Plan
-	for i := range 60 {
-		p.Drop = append(p.Drop, fmt.Sprint("g", i))
-		p.Set = append(p.Set, specdiff.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
-	}
-	groups := 0
-	for _, r := range admin.Requests(p, specdiff.Asked{}, requestsBy("ann")) {
-		if len(r.Groups) > 31 { // 128 operations, four for a group
-			t.Errorf("a request has %d groups", len(r.Groups))
-		}
-		groups += len(r.Groups)
-	}
-	if groups != 120 {
-		t.Errorf("%d groups are asked for, want 120", groups)
-	}
-}
-
-// editor returns an editor with the current records.
-func (s *site) editor() *editor {
-	s.t.Helper()
-	e := &editor{conn: &connection{}, name: "shop", client: s.client, warn: io.Discard}
-	must(s.t, e.read(s.t.Context()))
-	return e
-}
-
-// TestApplyLosesTheRace checks that a concurrently written spec is not overwritten.
-func TestApplyLosesTheRace(t *testing.T) {
-	s := newSite(t)
-	e := s.editor()
-	applied(s)
-	err := e.write(t.Context(), shopRecord())
-	if exitCode(err) != exitLocked {
-		t.Errorf("creating: error %v with exit code %d", err, exitCode(err))
-	}
-	e = s.editor()
-	rec := shopRecord()
-	rec.InitialMaster = map[string]string{"main": "n3"}
-	s.put(s.keys.Spec(), rec)
-	if err = e.write(t.Context(), shopRecord()); exitCode(err) != exitLocked {
-		t.Errorf("changing: error %v with exit code %d", err, exitCode(err))
-	}
-	if s.spec().InitialMaster["main"] != "n3" {
-		t.Error("the other one's spec is gone")
-	}
-}
-
-// TestACorrectionLosesTheRace checks that a correction fails if the group started serving after the
-// plan.
-func TestACorrectionLosesTheRace(t *testing.T) {
-	s := newSite(t)
-	applied(s)
-	forms := fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Topology: fleet.Sentinel, Phase: fleet.PhaseVerifying}
-	s.put(s.keys.Group("main"), forms)
-	e := s.editor()
-	next := shopRecord()
-	next.Spec.Groups[0].Port = 6390
-	asked := []fleet.Request{operation.New("r", "me", time.Now(), fleet.RequestRemake, []string{"main"})}
-	seen, err := stillForming(t.Context(), s.client, "shop", asked)
-	if err != nil || len(seen) != 1 {
-		t.Fatalf("%v: %+v", err, seen)
-	}
-	elected(s)
-	if err := e.writeIf(t.Context(), next, seen, asked...); exitCode(err) != exitLocked {
-		t.Errorf("it served when the spec was written: %v", err)
-	}
-	if err := e.writeWhileForming(t.Context(), next, asked); exitCode(err) != exitLocked || !strings.Contains(err.Error(), "has just started serving") {
-		t.Errorf("it serves: %v", err)
-	}
-	s.put(s.keys.Group("main"), forms)
-	if err := e.writeWhileForming(t.Context(), next, asked); err != nil || s.spec().Spec.Groups[0].Port != 6390 {
-		t.Errorf("it forms: %v", err)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/admin"
 	machine "github.com/redfleet/redfleet/agent/drill"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/drill"
@@ -150,7 +151,7 @@ func TestClusterChoicesLong(t *testing.T) {
 
 	c.off(s[1].Servers[1])
 	c.offers("--give-up 2")
-	var report repairReport
+	var report admin.RepairResult
 	if o := c.run("cluster repair main --give-up 2 --yes -o json"); json.Unmarshal([]byte(o.stdout), &report) != nil || o.code != exitGood || len(report.Mended) == 0 {
 		t.Fatalf("%+v", o)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -65,7 +66,7 @@ func TestScalingCommandsPrompt(t *testing.T) {
 	// asked returns the only open operation and its spec, then aborts it to restore the spec.
 	asked := func(kind fleet.RequestKind) (fleet.ClusterRequest, fleet.GroupSpec) {
 		t.Helper()
-		open, g := operation.Open(s.editor().now), s.spec().Spec.Groups[0]
+		open, g := operation.Open(s.records()), s.spec().Spec.Groups[0]
 		if len(open) != 1 || open[0].Kind != kind {
 			t.Fatalf("%+v", open)
 		}
@@ -84,7 +85,7 @@ func TestScalingCommandsPrompt(t *testing.T) {
 	if c, g := asked(fleet.RequestScale); !slices.Equal(c.Shards, []int{4}) || g.Shards != 3 {
 		t.Errorf("%+v %+v", c, g)
 	}
-	var doc scalingDocument
+	var doc admin.ScalingResult
 	out := s.run("cluster", "move", "main", "--slots", "4000-4199", "--to", "4", "--by-keys", "--allow-eviction", "--yes", "-o", "json")
 	if c, _ := asked(fleet.RequestReshard); json.Unmarshal([]byte(out.stdout), &doc) != nil || doc.ID == "" || len(doc.Moves) != 2 || len(c.Moves) != 2 || !c.ByKeys ||
 		!c.AllowEviction || len(doc.Warnings) != 1 { // there is no key to check the servers with

@@ -5,21 +5,16 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 func TestNodes(t *testing.T) {
@@ -67,29 +62,9 @@ func TestWaitForAFleet(t *testing.T) {
 	}
 	out.await(t, "FAILED")
 	s.put(s.keys.Lease(), map[string]string{}) // left by a dead coordinator
-	s.run("verify", "--wait", "--timeout", "300ms").want(t, exitCheckFailed, "", nobodyLeads)
+	s.run("verify", "--wait", "--timeout", "300ms").want(t, exitCheckFailed, "", admin.NoLeader)
 	for _, args := range [][]string{{"apply", spec}, {"verify"}, {"node", "remove", "n1"}, {"group", "remove", "main"}} {
 		s.run(append(args, "--wait", "--timeout", "0s")...).want(t, exitUsage, "", "--timeout is 0s")
-	}
-}
-
-// TestWaitForAGroupThatGoes checks that a wait fails if its group is removed.
-func TestWaitForAGroupThatGoes(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	s.run("apply", file(t, "spec.toml", shopSpec)).want(t, exitGood, "+ main", "")
-	c, err := consul.New(consul.Options{Address: s.address})
-	must(t, err)
-	t.Cleanup(c.Close)
-	conn := &connection{opened: c, fleet: "shop"}
-	w, err := conn.load(t.Context())
-	must(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit)
-	defer cancel()
-	_, err = c.Txn(ctx, consul.Delete(s.keys.Spec()))
-	must(t, err)
-	if v, err := verified(ctx, conn, w, false, io.Discard, "main"); err == nil || !strings.Contains(err.Error(), `no group "main"`) {
-		t.Errorf("%v, %+v", err, v)
 	}
 }
 
@@ -115,44 +90,6 @@ func TestWaitWithATokenFromAPipe(t *testing.T) {
 		s.run(append(args, "--wait", "--timeout", "300ms", "--token-file", fmt.Sprintf("/dev/fd/%d", r.Fd()))...).
 			want(t, exitCheckFailed, "", "main: forming")
 		_ = r.Close()
-	}
-}
-
-// TestApplyWaitsForItsRequests checks that one --timeout covers operations and verification, and
-// that the error states that the spec was applied.
-func TestApplyWaitsForItsRequests(t *testing.T) {
-	for name, tc := range map[string]struct {
-		after time.Duration
-		want  string
-	}{
-		"a request that is done late": {3 * time.Minute, "checks still fail after 5m0s"},
-		"a request that is not done":  {time.Hour, "has not completed after 5m0s"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				stand := devconsul.New(devconsul.Options{})
-				defer stand.Close()
-				client, err := consul.New(consul.Options{Address: "consul", Transport: devconsultest.Direct{Handler: stand.Handler()}})
-				must(t, err)
-				s := &site{t: t, client: client, keys: fleet.KeysOf("shop")}
-				r := fleet.Request{Format: fleet.Format, ID: "01", Kind: fleet.RequestSettings, Phase: fleet.RequestMade}
-				s.put(s.keys.Spec(), shopRecord())
-				s.put(s.keys.Request(r.ID), r)
-				done := r
-				done.Phase = fleet.RequestDone
-				late := time.AfterFunc(tc.after, func() { s.put(s.keys.Request(r.ID), done) })
-				defer late.Stop()
-				a := application{conn: &connection{opened: client}, editor: &editor{client: client}, out: io.Discard, ask: io.Discard, patience: patience{true, 5 * time.Minute}}
-				began := time.Now()
-				err = a.await(t.Context(), shopRecord().Spec, r)
-				if exitCode(err) != exitCheckFailed || !strings.HasPrefix(err.Error(), "the spec was applied but not verified: ") || !strings.Contains(err.Error(), tc.want) {
-					t.Errorf("exit code %d, error %v; want %q", exitCode(err), err, tc.want)
-				}
-				if took := time.Since(began); took != 5*time.Minute {
-					t.Errorf("it took %s", took)
-				}
-			})
-		})
 	}
 }
 

@@ -22,19 +22,6 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// TestForetold checks that a drill's prompt describes the client impact, including writes lost on
-// an isolated master.
-func TestForetold(t *testing.T) {
-	t.Parallel()
-	const wait = "Clients cannot write"
-	for kind, want := range map[drill.Kind]string{drill.Failover: wait, drill.Kill: wait, drill.Isolate: "for 20s. Clients can still reach it, and the writes that it accepts are lost"} {
-		got := foretold(rehearsal.Options{Kind: kind, Cut: 20 * time.Second}, "n2")
-		if !strings.Contains(got, want) || kind == drill.Isolate && strings.Contains(got, wait) {
-			t.Errorf("%s: %q", kind, got)
-		}
-	}
-}
-
 // removeMaster removes the master's node, which requires a switchover first.
 func (l *labSite) removeMaster() {
 	l.t.Helper()
@@ -175,29 +162,5 @@ func TestDrillLock(t *testing.T) {
 	}
 	if err := under(func(context.Context) error { return nil }); err != nil {
 		t.Errorf("after it: %v", err)
-	}
-}
-
-// TestDrillEnds checks the precedence of exit codes: violation, unhealthy group, leftover keys.
-func TestDrillEnds(t *testing.T) {
-	t.Parallel()
-	keys := errors.New("keys of the drill may be left")
-	for name, tt := range map[string]struct {
-		report drill.Report
-		err    error
-		want   int
-	}{
-		"good":                            {drill.Report{Done: true, Whole: true}, nil, exitGood},
-		"keys stay":                       {drill.Report{Done: true, Whole: true}, keys, exitOther},
-		"not whole":                       {drill.Report{Done: true}, nil, exitUnreachable},
-		"not whole, and keys stay":        {drill.Report{Done: true}, keys, exitUnreachable},
-		"a violation":                     {drill.Report{Done: true, Whole: true, Violations: []string{"x"}}, nil, exitCheckFailed},
-		"a violation, and keys stay":      {drill.Report{Done: true, Whole: true, Violations: []string{"x"}}, keys, exitCheckFailed},
-		"a violation, and it's not whole": {drill.Report{Done: true, Violations: []string{"x"}}, nil, exitCheckFailed},
-		"nothing was done":                {drill.Report{}, rehearsal.ErrNoEffect, exitOther},
-	} {
-		if got := exitCode(errors.Join(tt.err, ended(tt.report))); got != tt.want {
-			t.Errorf("%s: exit code %d, want %d", name, got, tt.want)
-		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/setup"
 )
 
 func TestEachCommandHasHelpWithExamples(t *testing.T) {
@@ -35,7 +37,7 @@ func TestAloneItShowsItsHelp(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
-	redfleet(t, "help").want(t, exitGood, "Available Commands:", "")
+	redfleet(t, "help").want(t, exitGood, "Inspect a fleet:", "")
 	redfleet(t, "help", "lab", "up").want(t, exitGood, "redfleet lab up [flags]", "")
 	redfleet(t, "help", "statsu").want(t, exitUsage, "", `did you mean "status"?`)
 	redfleet(t, "help", "completion", "bsh").want(t, exitUsage, "", `did you mean "bash"?`)
@@ -44,7 +46,7 @@ func TestHelp(t *testing.T) {
 
 func TestVersion(t *testing.T) {
 	redfleet(t, "version").want(t, exitGood, "redfleet ", "")
-	var b build
+	var b setup.Build
 	must(t, json.Unmarshal([]byte(redfleet(t, "version", "-o", "json").stdout), &b))
 	if b.Version == "" || !strings.HasPrefix(b.Go, "go") || !strings.Contains(b.Platform, "/") {
 		t.Errorf("version: %+v", b)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/setup"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -24,6 +25,12 @@ func moreGroups(t *testing.T, name string) string {
 	text := strings.Replace(shopSpec, `"shop"`, `"`+name+`"`, 1)
 	return file(t, "spec.toml", text+"\n[[group]]\nname = \"b\"\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 7000\n[group.sentinel]\nport = 27000\n")
 }
+
+// labUpDocument and labStatusDocument are the JSON of `lab up` and `lab status`.
+type (
+	labUpDocument     = setup.LabUpDocument
+	labStatusDocument = setup.LabStatusDocument
+)
 
 func (l *labSite) keyFile() string { return filepath.Join(l.dir, "fleet.key") }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"net/http/httptest"
 	"os"
 	"os/signal"
@@ -11,8 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
 	"go.uber.org/goleak"
 
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
@@ -26,13 +31,39 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
 		case "agent", "coordinator", "proxy", "devconsul", "drill":
-			ctx, stop := signal.NotifyContext(context.Background(), ends()...)
+			ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
 			code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 			stop()
 			os.Exit(code)
 		}
 	}
 	goleak.VerifyTestMain(m)
+}
+
+const (
+	exitGood        = admin.ExitOK
+	exitOther       = admin.ExitFailed
+	exitPending     = admin.ExitPending
+	exitCheckFailed = admin.ExitCheckFailed
+	exitHalted      = admin.ExitHalted
+	exitLocked      = admin.ExitLocked
+	exitUnreachable = admin.ExitUnreachable
+	exitUsage       = admin.ExitUsage
+)
+
+// run executes a command line whose prompts get no answer.
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	return cli.Run(ctx, release, args, strings.NewReader(""), stdout, stderr)
+}
+
+func newRoot(stdout, stderr io.Writer) *cobra.Command {
+	root, _ := cli.New(release, stdout, stderr)
+	return root
+}
+
+func newApp() *cmdutil.App {
+	_, app := cli.New(release, io.Discard, io.Discard)
+	return app
 }
 
 // outcome is the result of running redfleet.
@@ -128,6 +159,13 @@ func (s *site) spec() fleet.SpecRecord {
 	rec, err := records.Decode[fleet.SpecRecord](entry.Key, entry.Value)
 	must(s.t, err)
 	return rec
+}
+
+func (s *site) records() fleet.World {
+	s.t.Helper()
+	w, err := records.LoadWorld(s.t.Context(), s.client, "shop", time.Now(), false)
+	must(s.t, err)
+	return w
 }
 
 // raw returns all keys and values in Consul.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -27,10 +28,10 @@ func TestOperations(t *testing.T) {
 	s.run("operations", "pause", "a", "b").want(t, exitUsage, "", "usage: redfleet operations pause [ID]")
 	s.run("operations", "resume").want(t, exitOther, "", id+" is not paused")
 	s.run("operations", "pause", strings.ToLower(id)).want(t, exitGood, "paused: removal of n3 ("+id+")", "")
-	if r := onlyRequest(t, s); r.Paused != who(t.Context()) {
+	if r := onlyRequest(t, s); r.Paused != cmdutil.Username() {
 		t.Errorf("the request is %+v", r)
 	}
-	s.run("operations").want(t, exitGood, "removal of n3: made, paused by "+who(t.Context()), "")
+	s.run("operations").want(t, exitGood, "removal of n3: made, paused by "+cmdutil.Username(), "")
 	s.run("operations", "pause").want(t, exitOther, "", "already paused")
 	s.run("operations", "resume").want(t, exitGood, "resumed: removal of n3 ("+id+")", "")
 	s.run("operations", "abort").want(t, exitGood, "aborted: removal of n3", "")
@@ -41,7 +42,7 @@ func TestOperations(t *testing.T) {
 	s.run("operations", "abort", id).want(t, exitOther, "", id+" has already finished")
 	var l operation.List
 	out := s.run("operations", "--all", "-o", "json")
-	if err := json.Unmarshal([]byte(out.stdout), &l); err != nil || len(l.Operations) != 1 || !l.Operations[0].Refused || l.Operations[0].By != who(t.Context()) {
+	if err := json.Unmarshal([]byte(out.stdout), &l); err != nil || len(l.Operations) != 1 || !l.Operations[0].Refused || l.Operations[0].By != cmdutil.Username() {
 		t.Errorf("%v: %+v", err, out)
 	}
 	s.run("events").want(t, exitGood, "aborted: removal of n3", "")

@@ -33,19 +33,6 @@ func (s *site) offering() {
 	s.put(s.keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", FleetID: "F", Epoch: 4, Address: addr.Host})
 }
 
-// TestSpecOutAgain checks that the file left by an interrupted run does not block a rerun.
-func TestSpecOutAgain(t *testing.T) {
-	r := recoverFlags{specOut: filepath.Join(t.TempDir(), "fleet.toml")}
-	found := recovery.Finding{Spec: shopRecord()}
-	for range 2 {
-		must(t, r.specOutFree(found))
-		must(t, r.writeSpec(found))
-	}
-	if err := r.specOutFree(recovery.Finding{}); err == nil {
-		t.Error("another file would be written over")
-	}
-}
-
 // TestRecoverAsks checks that recover shows its findings, writes only after confirmation, and is
 // idempotent.
 func TestRecoverAsks(t *testing.T) {

@@ -18,7 +18,7 @@ var referenceSections = map[string][]string{
 	"configure": {"spec", "plan", "apply", "operations", "group"},
 	"maintain":  {"failover", "restart", "drain", "undrain", "node", "drill", "cluster"},
 	"recover":   {"backup", "restore", "adopt", "import", "site", "recover"},
-	"security":  {"credentials", "tls", "key", "role"},
+	"security":  {"credentials", "user", "tls", "key", "role"},
 	"install":   {"init", "preflight", "join", "fleet", "lab", "agent", "coordinator", "proxy", "fence", "yield", "version", "completion", "man"},
 }
 
@@ -27,7 +27,7 @@ func TestReferenceCommands(t *testing.T) {
 	blocks, unlisted := map[string]string{}, map[string]*cobra.Command{}
 	root := newRoot(io.Discard, io.Discard)
 	for _, cmd := range root.Commands() {
-		if hasManPage(cmd) {
+		if manpage.Documented(cmd) {
 			unlisted[cmd.Name()] = cmd
 		}
 	}
@@ -56,7 +56,7 @@ func TestReferenceCommands(t *testing.T) {
 
 // documentedCommands returns cmd and its visible descendants, except those that only group others.
 func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
-	if !hasManPage(cmd) {
+	if !manpage.Documented(cmd) {
 		return nil
 	}
 	if !cmd.HasSubCommands() || cmd.LocalNonPersistentFlags().HasAvailableFlags() {
@@ -69,7 +69,7 @@ func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
 }
 
 func documentedFlags(cmd *cobra.Command) []manpage.Item {
-	return slices.Concat(manOptions("", cmd.NonInheritedFlags()).Items, manOptions("", cmd.InheritedFlags()).Items)
+	return slices.Concat(manpage.Options("", cmd.NonInheritedFlags()).Items, manpage.Options("", cmd.InheritedFlags()).Items)
 }
 
 // flagReference returns the section on cmd's flags, or "" if it has none. Common flags are only

@@ -13,6 +13,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/replay"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -45,9 +46,9 @@ func TestReplayThroughAProxy(t *testing.T) {
 	l.command("failover", "main", "--yes").want(t, exitGood, "", "")
 	var r replay.Replay
 	waittest.NoError(t, waittest.Limit, func() error {
-		var doc eventsDocument
+		var doc admin.EventList
 		_ = json.Unmarshal([]byte(l.command("events", "main", "-o", "json").stdout), &doc)
-		i := slices.IndexFunc(doc.Events, func(e shownEvent) bool { return e.Kind == fleet.EventFailover })
+		i := slices.IndexFunc(doc.Events, func(e admin.Event) bool { return e.Kind == fleet.EventFailover })
 		if i < 0 {
 			return errors.New("no event of a failover")
 		}

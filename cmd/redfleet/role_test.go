@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
@@ -39,7 +40,7 @@ func withFolders(t *testing.T) (*consultest.ACL, *consul.Client) {
 
 func roleIn(t *testing.T, got outcome) string {
 	t.Helper()
-	var doc roleDocument
+	var doc security.RoleDocument
 	if err := json.Unmarshal([]byte(got.stdout), &doc); err != nil {
 		t.Fatalf("%+v", got)
 	}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 )
 
 func TestRepeatedFlags(t *testing.T) {
@@ -46,11 +49,11 @@ func TestEveryRepeatedFlagIsReported(t *testing.T) {
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			stderr.Reset()
-			err := checkRepeatedFlags(cmd, []string{"--" + f.Name + "=1", "--" + f.Name + "=0"})
-			if reported := err != nil || stderr.Len() > 0; reported == takesList(f) {
+			err := cmdutil.CheckRepeatedFlags(cmd, []string{"--" + f.Name + "=1", "--" + f.Name + "=0"})
+			if reported := err != nil || stderr.Len() > 0; reported == param.IsList(f) {
 				t.Errorf("%s --%s: %v %s", cmd.CommandPath(), f.Name, err, &stderr)
 			}
-			if strings.HasSuffix(f.Name, "-file") && !takesList(f) && err == nil {
+			if strings.HasSuffix(f.Name, "-file") && !param.IsList(f) && err == nil {
 				t.Errorf("%s --%s names an input, and is not refused", cmd.CommandPath(), f.Name)
 			}
 		})

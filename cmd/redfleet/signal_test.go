@@ -17,7 +17,7 @@ import (
 // terminal is lost. Under nohup, the signal stays ignored.
 func TestHangup(t *testing.T) {
 	t.Parallel()
-	cmd := daemon(t, "exec env --default-signal=HUP") // the tests may run under nohup themselves
+	cmd := startDaemon(t, "exec env --default-signal=HUP") // the tests may run under nohup themselves
 	if ignores(t, cmd, syscall.SIGHUP) {
 		t.Fatal("it ignores a hangup")
 	}
@@ -25,7 +25,7 @@ func TestHangup(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("upon a hangup: %v", err)
 	}
-	cmd = daemon(t, `trap "" HUP; exec`)
+	cmd = startDaemon(t, `trap "" HUP; exec`)
 	if !ignores(t, cmd, syscall.SIGHUP) {
 		t.Fatal("under nohup it does not ignore a hangup")
 	}
@@ -35,9 +35,9 @@ func TestHangup(t *testing.T) {
 	}
 }
 
-// daemon starts redfleet devconsul with the shell prefix by and waits until it listens. It is
+// startDaemon starts redfleet devconsul with the shell prefix by and waits until it listens. It is
 // killed when the test ends.
-func daemon(t *testing.T, by string) *exec.Cmd {
+func startDaemon(t *testing.T, by string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
 	must(t, err)

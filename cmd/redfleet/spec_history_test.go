@@ -9,7 +9,6 @@ import (
 
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // history returns one line per revision.
@@ -56,22 +55,4 @@ func TestSpecHistory(t *testing.T) {
 	}
 	s.run("spec", "history").want(t, exitGood, "group remove", "")
 	s.run("spec", "revert", "2").want(t, exitOther, "", "revision 2 cannot be read")
-}
-
-// TestRevisionsAreBounded checks that the oldest revisions are pruned, and that one recorded late
-// keeps its position.
-func TestRevisionsAreBounded(t *testing.T) {
-	s := newSite(t)
-	on := func(port int) fleet.SpecRecord {
-		rec := shopRecord()
-		rec.Spec.Groups[0].Port = port
-		return rec
-	}
-	for port := range revisions.Kept + 2 {
-		must(t, s.editor().write(t.Context(), on(7000+port)))
-	}
-	must(t, revisions.Keep(t.Context(), s.client, on(1).Spec, revisions.Revision{Spec: on(2).Spec}, 1))
-	if got := s.history(); len(got) != revisions.Kept || got[0] != "3 : main port" {
-		t.Errorf("%d: %q", len(got), got)
-	}
 }

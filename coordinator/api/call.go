@@ -21,9 +21,15 @@ import (
 
 // Call is one invocation of a command.
 type Call struct {
-	// Words are the command-line arguments. Files are the only files that the command may read.
+	// Values are the parameters, all of which the command declares. Files are the only files that it may read.
+	Values map[string][]string
+	Files  map[string]string
+	// Streamed is set if the caller sees the output as it is written, and can answer prompts.
+	Streamed bool
+	// Words are the parameters as command-line arguments. They are set only for Options.Run.
+	//
+	// Deprecated: use Values.
 	Words []string
-	Files map[string]string
 	// Client uses the caller's token and is not shared with other calls.
 	Client *consul.Client
 	Fleet  string
@@ -62,12 +68,15 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 		return p
 	}
 	followed := strings.Contains(r.Header.Get("Accept"), typeLines)
-	if _, has := v.param("output"); has && !followed && g.last("output") == "" {
+	if _, has := v.param("output"); has && !followed && !v.TextByDefault && g.last("output") == "" {
 		g.Values["output"] = []string{"json"}
 	}
-	call := Call{Files: g.Files, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
-	if call.Words, p = v.words(g); p != nil {
+	if p := v.check(g); p != nil {
 		return p
+	}
+	call := Call{Values: g.Values, Files: g.Files, Streamed: followed, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
+	if v.Handle == nil {
+		v.Handle, call.Words = s.o.Run, v.words(g)
 	}
 	watches := g.says("watch")
 	if watches && !followed {
@@ -84,21 +93,13 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	}
 	defer leave()
 	if followed {
-		s.follow(w, r, c, call)
+		s.follow(w, r, c, v, call)
 		return nil
 	}
 	output := g.last("output")
-	t, end := s.once(r.Context(), call, output)
-	if _, asks := v.param("yes"); asks && !g.says("yes") && end.Exit == exitUsage && output == "json" {
-		// Some commands do not prompt with JSON output. Run again with table output to capture the
-		// prompt.
-		g.Values["output"] = []string{"table"}
-		call.Words, _ = v.words(g)
-		if again, ended := s.once(r.Context(), call, "table"); ended.Error != "" {
-			t, end = again, ended
-		}
-	}
-	return t.send(w, end, output)
+	t := &transcript{text: output != "json"}
+	call.In, call.Out, call.Err = t, t.to(true), t.to(false)
+	return t.send(w, v.Handle(r.Context(), call), output)
 }
 
 // allowed rejects a call that Consul would deny, and names the missing role. If g is nil or the
@@ -180,13 +181,6 @@ func (t *transcript) Read([]byte) (int, error) {
 	defer t.mu.Unlock()
 	t.question = cmp.Or(t.question, strings.TrimSpace(t.all.String()))
 	return 0, io.EOF
-}
-
-// once runs a command non-interactively.
-func (s *Server) once(ctx context.Context, call Call, output string) (*transcript, End) {
-	t := &transcript{text: output != "json"}
-	call.In, call.Out, call.Err = t, t.to(true), t.to(false)
-	return t, s.o.Run(ctx, call)
 }
 
 // send writes the command's output as the response.

@@ -73,7 +73,7 @@ func (o *outbox) take() (text []byte, ended bool) {
 }
 
 // follow runs a command interactively and streams its output.
-func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call Call) {
+func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Verb, call Call) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	box := &outbox{wake: make(chan struct{}, 1)}
@@ -94,7 +94,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call C
 	}()
 	last := Line{Exit: new(exitOther), Error: "the command ended unexpectedly"}
 	defer func() { say(last); <-sent }()
-	end := s.o.Run(ctx, call)
+	end := v.Handle(ctx, call)
 	last = Line{Exit: &end.Exit, Error: end.Error, Do: end.Do}
 }
 

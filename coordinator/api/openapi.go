@@ -62,6 +62,9 @@ func (d *describer) operation(id, summary, description string, content object) o
 }
 
 func (d *describer) verb(v Verb) object {
+	if v.TextByDefault {
+		v.Documents = append([]any{Text{}}, v.Documents...)
+	}
 	content := d.content(v.Documents...)
 	content[typeLines] = object{"schema": d.schema(Line{})}
 	needs := fmt.Sprintf("Needs the role %s in the fleet", v.Needs)
@@ -112,7 +115,7 @@ func (d *describer) schema(doc any) object {
 		reflect.TypeFor[fleet.Addr](): text, reflect.TypeFor[fleet.Duration](): text, reflect.TypeFor[fleet.Slots](): text, reflect.TypeFor[json.RawMessage](): {},
 		reflect.TypeFor[fleet.Period](): text, reflect.TypeFor[fleet.Rate](): text,
 	}})
-	name := strings.TrimPrefix(t.String(), "main.")
+	name := t.String()
 	d.schemas[name], d.err = open(s), errors.Join(d.err, err)
 	return object{"$ref": "#/components/schemas/" + name}
 }

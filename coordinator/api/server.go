@@ -26,7 +26,9 @@ type Options struct {
 	Client   *consul.Client
 	Pictures *picture.Follower
 	Verbs    []Verb
-	// Run executes a command.
+	// Run executes the commands that have no Handle.
+	//
+	// Deprecated: set Verb.Handle.
 	Run func(context.Context, Call) End
 	// Page serves all paths outside /v1/.
 	Page http.Handler

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -28,6 +29,10 @@ type Verb struct {
 	Params []Param
 	// Documents holds a value of each type written with -o json.
 	Documents []any
+	// TextByDefault is set if the response is a Text unless the call asks for another output.
+	TextByDefault bool
+	// Handle runs the command.
+	Handle func(context.Context, Call) End
 }
 
 // Param is an argument or a flag.
@@ -178,42 +183,46 @@ func valuesOf(raw json.RawMessage) (values []string, _ error) {
 	return values, nil
 }
 
-// words converts g to command-line arguments in which no value can be parsed as a flag.
-func (v Verb) words(g Given) ([]string, *Problem) {
+// check rejects parameters that the command does not declare, and arguments that follow a missing one.
+func (v Verb) check(g Given) *Problem {
 	if g.parameterBytes() > maxParameterBytes {
-		return nil, problemf(http.StatusRequestEntityTooLarge, `send file contents in "files", or split the request`, "the parameters exceed %d KiB", maxParameterBytes>>10)
+		return problemf(http.StatusRequestEntityTooLarge, `send file contents in "files", or split the request`,
+			"the parameters exceed %d KiB", maxParameterBytes>>10)
 	}
-	words := strings.Fields(v.Name)
 	for _, name := range slices.Sorted(maps.Keys(g.Values)) {
-		p, known := v.param(name)
-		switch values := g.Values[name]; {
-		case !known:
-			return nil, v.unknown(name)
-		case len(values) > 1 && !p.List:
-			return nil, problemf(http.StatusBadRequest, "specify it once", "%q has %d values", name, len(values))
-		case !p.Arg:
-			for _, value := range values {
-				if p.Type == "boolean" {
-					value = cmp.Or(value, "true")
-				}
-				words = append(words, "--"+name+"="+value)
+		if p, known := v.param(name); !known {
+			return v.unknown(name)
+		} else if n := len(g.Values[name]); n > 1 && !p.List {
+			return problemf(http.StatusBadRequest, "specify it once", "%q has %d values", name, n)
+		}
+	}
+	missing := ""
+	for _, p := range v.Params {
+		if p.Arg && len(g.Values[p.Name]) == 0 {
+			missing = p.Name
+		} else if p.Arg && missing != "" {
+			return problemf(http.StatusBadRequest, fmt.Sprintf("also specify %q", missing), "%q requires %q, which is missing", p.Name, missing)
+		}
+	}
+	return nil
+}
+
+// words returns Call.Words, in which no value can be parsed as a flag.
+func (v Verb) words(g Given) []string {
+	var flags, args []string
+	for _, p := range v.Params {
+		for _, value := range g.Values[p.Name] {
+			if p.Type == "boolean" {
+				value = cmp.Or(value, "true")
+			}
+			if p.Arg {
+				args = append(args, value)
+			} else {
+				flags = append(flags, "--"+p.Name+"="+value)
 			}
 		}
 	}
-	words = append(words, "--")
-	before := ""
-	for _, p := range v.Params {
-		switch values := g.Values[p.Name]; {
-		case !p.Arg:
-		case len(values) == 0:
-			before = p.Name
-		case before != "":
-			return nil, problemf(http.StatusBadRequest, fmt.Sprintf("also specify %q", before), "%q requires %q, which is missing", p.Name, before)
-		default:
-			words = append(words, values...)
-		}
-	}
-	return words, nil
+	return slices.Concat(strings.Fields(v.Name), flags, []string{"--"}, args)
 }
 
 func (v Verb) unknown(name string) *Problem {

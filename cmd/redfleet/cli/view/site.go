@@ -7,42 +7,12 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
-// Sites is the output of `site status`.
-type Sites struct {
-	Fleet   string          `json:"fleet"`
-	Group   string          `json:"group"`
-	State   fleet.SiteState `json:"state"`
-	Epoch   int             `json:"epoch"`
-	Reason  string          `json:"reason"`
-	Servers []SiteServer    `json:"servers"`
-	// Promote and Demote are nil if the command would be refused.
-	Promote *site.Promotion `json:"promote"`
-	Demote  *site.Demotion  `json:"demote"`
-}
-
-// SiteServer is a server of either site. An unreachable server has an Error and no Role.
-type SiteServer struct {
-	Here bool `json:"here"`
-	// Node is empty at the other site. Error is empty if the server reported the fields below.
-	Node    string          `json:"node"`
-	Addr    fleet.Addr      `json:"addr"`
-	Error   string          `json:"error"`
-	State   fleet.SiteState `json:"state"`
-	Epoch   int             `json:"epoch"`
-	Role    string          `json:"role"`
-	Follows fleet.Addr      `json:"follows"`
-	Link    bool            `json:"link"`
-	ReplID  string          `json:"replid"`
-	Offset  int64           `json:"offset"`
-	Keys    int64           `json:"keys"`
-}
-
 // SiteStatus writes d as text.
-func SiteStatus(w io.Writer, d Sites, s Style) error {
+func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.either(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
 		d.Epoch, text.WrapSoft(d.Reason, s.room(0)))
 	if err := writeLines(w, "", head); err != nil {
@@ -82,7 +52,7 @@ func SiteStatus(w io.Writer, d Sites, s Style) error {
 	return nil
 }
 
-func siteRole(v SiteServer, s Style) string {
+func siteRole(v admin.SiteServer, s Style) string {
 	switch {
 	case v.Role == string(fleet.RoleMaster):
 		return v.Role

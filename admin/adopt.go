@@ -1,0 +1,242 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// AdoptRequest is the request of [Client.Adopt].
+type AdoptRequest struct {
+	Group         string   `arg:"group,optional"`
+	All           bool     `flag:"all" help:"adopt every cluster and every master that a sentinel monitors"`
+	MasterName    string   `flag:"master-name" help:"master <NAME> of the group, if the sentinels monitor several"`
+	Server        string   `flag:"server" help:"<ADDRESS:PORT> of one of the group's servers, if there are several clusters"`
+	PasswordFiles []string `flag:"password-file,file" help:"<FILE> with the group's current password; with --all, repeat for each password"`
+	SentinelPort  int      `flag:"sentinel-port" help:"first <PORT> for the new sentinels of groups with shared ones (default: the next after the shared port)"`
+	LeaveShared   bool     `flag:"leave-shared" help:"remove an adopted group from the shared sentinels, once its clients use the new ones"`
+	IgnoreClients bool     `flag:"ignore-clients" help:"with --leave-shared: continue even if clients are connected to the shared sentinels"`
+	DryRun        bool     `flag:"dry-run" help:"show what was found and what would be done, without changing anything"`
+	Confirmation
+	Waiting `timeout.default:"10m"`
+}
+
+// Prompts reports whether the request needs an answer.
+func (r AdoptRequest) Prompts() bool { return !r.Yes && !r.DryRun }
+
+// AdoptResult has one document set: for a group, for All, or for LeaveShared.
+type AdoptResult struct {
+	Fleet   string
+	Finding *adopt.Finding
+	Survey  *adopt.Survey
+	Shared  *SharedSentinels
+	// Submitted is true if the coordinator was given the work.
+	Submitted bool
+}
+
+// MarshalJSON encodes the document that is set.
+func (r AdoptResult) MarshalJSON() ([]byte, error) {
+	return marshalFirst(r.Finding, r.Survey, r.Shared)
+}
+
+func (r AdoptRequest) check() error {
+	_, err := netip.ParseAddrPort(r.Server)
+	switch {
+	case r.All && r.Group+r.MasterName != "":
+		return Usagef("--all adopts every master under its own name; omit GROUP and --master-name")
+	case !r.All && r.Group == "":
+		return Usagef("GROUP is missing; usage: redfleet adopt GROUP [flags]")
+	case r.Server != "" && (r.All || r.LeaveShared):
+		return Usagef("--server selects a single group to adopt; it cannot be combined with --all or --leave-shared")
+	case r.Server != "" && err != nil:
+		return Usagef("--server is %q; use the address and port of a server, such as 10.0.0.11:7000", r.Server)
+	case r.LeaveShared && (len(r.PasswordFiles) > 0 || r.MasterName != "" || r.SentinelPort != 0):
+		return Usagef("--leave-shared is a separate step after adoption; it cannot be combined with --password-file, --master-name or --sentinel-port")
+	case r.IgnoreClients && !r.LeaveShared:
+		return Usagef("--ignore-clients requires --leave-shared")
+	case r.SentinelPort < 0 || r.SentinelPort > 65535:
+		return Usagef("--sentinel-port is %d; use a valid port, such as 26400", r.SentinelPort)
+	case !r.DryRun && !r.LeaveShared && len(r.PasswordFiles) == 0:
+		return Usagef("--password-file is missing: the group keeps its password, which is stored encrypted with the fleet key; for a " +
+			"preview, use --dry-run")
+	}
+	return r.validate()
+}
+
+// adopter is one run of Adopt.
+type adopter struct {
+	AdoptRequest
+	*editor
+	result AdoptResult
+	// key and passwords are set by readPasswords. passwords is keyed by digest.
+	key       secret.Key
+	passwords map[string]givenPassword
+}
+
+type givenPassword struct {
+	file     string
+	password secret.Password
+}
+
+// Adopt takes over running deployments without restarting them.
+func (c *Client) Adopt(ctx context.Context, r AdoptRequest, ui UI) (_ *AdoptResult, err error) {
+	s := c.Begin("adopt", ui)
+	defer s.end(&err)
+	s.dryRun = r.DryRun
+	a := &adopter{AdoptRequest: r, passwords: map[string]givenPassword{}}
+	if a.editor, err = s.editAfter(ctx, r.check()); err != nil {
+		return nil, err
+	}
+	if a.result.Fleet = s.name; r.LeaveShared {
+		shared, err := sharedSentinels(s.name, a.now, r.Group)
+		if err != nil {
+			return nil, err
+		}
+		a.result.Shared = &shared
+		return &a.result, a.leaveShared(ctx, shared)
+	}
+	digests, err := a.readPasswords(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := a.find(digests)
+	refused := refusedAdoption(found, r.All)
+	found = slices.DeleteFunc(slices.Clone(found), func(f adopt.Finding) bool { return len(f.Refused) > 0 })
+	if err == nil && !r.DryRun && len(found) > 0 {
+		err = a.adopt(ctx, found)
+	}
+	return &a.result, errors.Join(err, refused)
+}
+
+func (a *adopter) readPasswords(ctx context.Context) (digests []string, err error) {
+	if len(a.PasswordFiles) > 0 {
+		if a.key, err = a.s.sealingKey(ctx, a.now); err != nil {
+			return nil, err
+		}
+	}
+	for _, file := range a.PasswordFiles {
+		var p givenPassword
+		if p.password, err = a.s.files.Password(file); err != nil {
+			return nil, err
+		}
+		if p.file, err = filepath.Abs(file); err != nil {
+			return nil, err
+		}
+		digest := a.key.Digest(p.password)
+		digests, a.passwords[digest] = append(digests, digest), p
+	}
+	return digests, nil
+}
+
+// find evaluates the requested groups and shows the findings.
+func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
+	ask := adopt.Ask{Fleet: a.s.name, Group: a.Group, MasterName: a.MasterName, SentinelPort: a.SentinelPort, Passwords: digests}
+	if at, err := netip.ParseAddrPort(a.Server); err == nil {
+		ask.Server = fleet.Addr{Host: fleet.Host(at.Addr().String()), Port: int(at.Port())}
+	}
+	if !a.All {
+		f := adopt.Find(a.now, ask)
+		f.Spec.Password.File, a.result.Finding = a.passwords[f.Password].file, &f
+		return []adopt.Finding{f}, a.s.ui.Show(a.result)
+	}
+	survey := adopt.All(a.now, ask)
+	for i, f := range survey.Groups {
+		survey.Groups[i].Spec.Password.File = a.passwords[f.Password].file
+	}
+	a.result.Survey = &survey
+	err := a.s.ui.Show(a.result)
+	if err == nil && len(survey.Groups)+len(survey.Adopted) == 0 {
+		err = errors.New("no agent reports a cluster instance or a sentinel that monitors a master; install and join redfleet on every " +
+			"node: the agents scan the units named redis*, valkey* and sentinel* every 30 s")
+	}
+	return survey.Groups, err
+}
+
+func (a *adopter) adopt(ctx context.Context, found []adopt.Finding) error {
+	if err := requireAdoptionSupport(ctx, a.s.client, a.s.name, found); err != nil {
+		return err
+	}
+	question := "Adopt this group?"
+	if a.All {
+		question = fmt.Sprintf("Adopt %s?", health.Count(len(found), "group"))
+	}
+	if a.s.confirm(ctx, a.Yes, question) != nil {
+		return errors.New("nothing was changed")
+	}
+	operations, err := a.addGroups(ctx, found)
+	if err != nil {
+		return err
+	}
+	return a.await(ctx, operations)
+}
+
+// addGroups adds the groups to the spec with their adoption operations, in batches that fit a
+// transaction.
+func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked []fleet.Request, err error) {
+	for some := range slices.Chunk(found, GroupsPerRequest) {
+		if len(asked) > 0 {
+			if err := a.read(ctx); err != nil {
+				return asked, err
+			}
+		}
+		rec := a.now.Spec
+		var requests []fleet.Request
+		for _, f := range some {
+			sealed, err := secret.Seal(a.key.Recipient(), a.passwords[f.Password].password)
+			if err != nil {
+				return asked, err
+			}
+			next := adopt.Record(rec, a.s.name, f, sealed)
+			rec, requests = &next, append(requests, adoption.Made(ulid.Make().String(), a.s.caller.Name, time.Now(), f.Group))
+		}
+		if err := a.write(ctx, *rec, requests...); err != nil {
+			return asked, err
+		}
+		asked = append(asked, requests...)
+	}
+	return asked, nil
+}
+
+func refusedAdoption(found []adopt.Finding, all bool) error {
+	var errs []error
+	for _, f := range found {
+		switch {
+		case len(f.Refused) == 0:
+		case all:
+			errs = append(errs, fmt.Errorf("group %s cannot be adopted and was skipped:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
+		default:
+			errs = append(errs, fmt.Errorf("group %s cannot be adopted; nothing was changed:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// requireAdoptionSupport rejects groups with fields that a 0.1.0 coordinator would drop, if one may be the
+// leader. Later versions are recognized by their per-group records.
+func requireAdoptionSupport(ctx context.Context, client *consul.Client, name string, found []adopt.Finding) error {
+	i := slices.IndexFunc(found, func(f adopt.Finding) bool {
+		return f.Layout != nil || f.Adoption.Shared != nil || slices.ContainsFunc(f.Adoption.Instances, func(i fleet.AdoptedInstance) bool { return i.Alias+i.From.Socket.Path != "" })
+	})
+	if i < 0 {
+		return nil
+	}
+	if err := requireGroupRecords(ctx, client, name); err != nil {
+		return fmt.Errorf("group %s is a cluster, or has shared sentinels, a unix socket or host names, which require a coordinator "+
+			"newer than version 0.1.0: %w", found[i].Group, err)
+	}
+	return nil
+}

@@ -1,0 +1,291 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/config/placement"
+	"github.com/redfleet/redfleet/internal/config/revisions"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// applier holds the state of apply, or of a command that plans the same way.
+type applier struct {
+	s       *Session
+	options ApplyOptions
+	// asked holds the options that are stored in a saved plan.
+	asked specdiff.Asked
+	where speccheck.Options
+	// unseen is set if the spec is not from the operator's own file.
+	unseen bool
+	// newFleetWarning is reported if the spec creates the fleet.
+	newFleetWarning string
+	// editor is set once the fleet is read; failed is the read error.
+	*editor
+	failed error
+}
+
+func (s *Session) newApplier(o ApplyOptions) *applier {
+	return &applier{s: s, options: o,
+		where: speccheck.Options{RedisServer: o.RedisServer, ValkeyServer: o.ValkeyServer, Files: s.files},
+		asked: specdiff.Asked{InitialMaster: o.InitialMaster, Settings: o.Settings, Rollout: o.rollout(),
+			Without: o.Without, EndClearClients: o.EndClearClients}}
+}
+
+// specPlan is the result of planning a spec.
+type specPlan struct {
+	specdiff.Plan
+	initial map[string]string
+	// record is what apply would write. It is zero if anything is refused.
+	record fleet.SpecRecord
+	saved  specdiff.Saved
+}
+
+// open reads the named fleet, or the default fleet, once for both validation and the write.
+func (a *applier) open(ctx context.Context, name string) error {
+	if a.editor == nil && a.failed == nil {
+		a.s.name = name
+		a.editor, a.failed = a.s.edit(ctx)
+	}
+	return a.failed
+}
+
+// checkSpec parses and validates a spec. Problems are rechecked against the live fleet if Consul is
+// reachable: settings already in use are not errors, and the nodes may have a different engine.
+func (a *applier) checkSpec(ctx context.Context, source string, text []byte) (fleet.Spec, error) {
+	if err := a.checkGroupAdminFirst(ctx, source, text); err != nil {
+		return fleet.Spec{}, err
+	}
+	r, err := speccheck.Text(ctx, source, text, a.where)
+	if err != nil {
+		return r.Spec, err
+	}
+	name := r.Spec.Fleet.Name
+	if len(r.Spec.Groups) == 1 {
+		a.s.group = r.Spec.Groups[0].Name
+	}
+	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(ctx, name) == nil {
+		r.Beside(a.now)
+	}
+	if a.s.groupScoped() { // a group admin's spec cannot change the password, so the file is optional
+		r.Errors = slices.DeleteFunc(r.Errors, func(p fleet.Problem) bool { return strings.HasSuffix(p.Path, "password.file") })
+	}
+	if r.Stopped && r.OK() { // checking stopped at errors that were then dismissed
+		a.where.Exhaustive = true
+		return a.checkSpec(ctx, source, text)
+	}
+	a.s.reportProblems(source, r)
+	if !r.OK() {
+		return r.Spec, fmt.Errorf("%s cannot be used: %s; nothing was changed", source, health.Count(len(r.Errors), "error"))
+	}
+	if a.newFleetWarning, err = a.s.target.CheckSpecFleet(name, source); err != nil {
+		return r.Spec, err
+	}
+	return r.Spec, a.open(ctx, name)
+}
+
+// plan compares the spec in text with the fleet.
+func (a *applier) plan(ctx context.Context, source string, text []byte) (p specPlan, err error) {
+	if err := checkRollout(a.asked.Rollout); err != nil {
+		return p, err
+	}
+	next, err := a.checkSpec(ctx, source, text)
+	if err != nil {
+		return p, err
+	}
+	now := a.now
+	next, choices, err := placeGroups(next, now)
+	if err != nil {
+		return p, err
+	}
+	if err := a.checkNames(next, now); err != nil {
+		return p, err
+	}
+	if halt := fleetstatus.Foreign(now); now.Control == nil && halt != "" {
+		return p, fmt.Errorf("nothing was changed: %s", halt)
+	}
+	if a.s.groupScoped() {
+		if err := checkGroupAdminChange(specdiff.InUse(next, now, specfile.NamingSentinels(text)).Groups[0], now); err != nil {
+			return p, err
+		}
+	} else if err := a.passwordsInUse(ctx, next, now); err != nil {
+		return p, err
+	}
+	next = specdiff.InUse(next, now, specfile.NamingSentinels(text))
+	if p.initial, err = specdiff.InitialMasters(a.asked.InitialMaster, next, now); err != nil {
+		return p, WithCode(ExitUsage, err)
+	}
+	for _, text := range now.ProxyWarnings(next) {
+		a.s.progressf("warning: %s", text)
+	}
+	if err := ctx.Err(); err != nil {
+		return p, err
+	}
+	engines := a.where.Engines()
+	key := func() (secret.Key, error) { return a.s.sealingKey(ctx, now) }
+	if p.Plan, err = (Planner{Judge: engines.Judge, Usual: engines.Usual, Key: key, Files: a.where.Files}).Plan(ctx, next, now, a.asked); err != nil {
+		return p, err
+	}
+	changes := false
+	if len(p.Refused) == 0 {
+		if p.record, changes, err = specdiff.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
+			return p, err
+		}
+		if err := a.sealUsers(ctx, &p, key); err != nil {
+			return p, err
+		}
+	}
+	text, err = specfile.SpecText(next)
+	a.asked.Spec = string(text)
+	p.saved = specdiff.Save(a.s.name, p.Plan, now, p.initial, a.asked, changes)
+	p.saved.Placement = choices
+	if len(p.saved.Lines) > 0 && !a.unseen {
+		p.saved.Undoes = a.warnOfOutdatedFile(ctx, next)
+	}
+	return p, err
+}
+
+// warnOfOutdatedFile prints and returns the earlier changes that a spec would undo.
+func (a *applier) warnOfOutdatedFile(ctx context.Context, next fleet.Spec) []string {
+	var history []revisions.Revision
+	if !a.s.groupScoped() && a.now.Spec != nil {
+		history, _ = a.revisions(ctx) // a token with an older policy cannot read it; the groups' records still name removed nodes
+	}
+	undone := revisions.Undone(history, a.now, next)
+	for _, text := range undone {
+		a.s.progressf("warning: %s", text)
+	}
+	if len(undone) > 0 {
+		a.s.ui.Progress("If that is not intended, the file is out of date. " +
+			"redfleet spec history lists the revisions, and redfleet spec show REVISION prints one.")
+	}
+	return undone
+}
+
+// sealUsers encrypts the users' passwords. It is skipped for a group admin, who has no key and
+// cannot change users.
+func (a *applier) sealUsers(ctx context.Context, p *specPlan, key specdiff.Key) error {
+	if a.s.groupScoped() {
+		p.Users = nil
+		return nil
+	}
+	return p.SealUsers(&p.record, a.now, key, func(group string) (fleet.Secret, error) { return a.servingSecret(ctx, group) })
+}
+
+// passwordsInUse adds generated or rotated passwords, encrypted, to now.Spec for the groups that
+// name a password file in next. The file must hold the same password.
+func (a *applier) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.World) error {
+	for _, g := range next.Groups {
+		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" && now.Groups[g.Name].CredentialsVersion < 2 || now.Groups[g.Name].Phase != fleet.PhaseServing {
+			continue
+		}
+		at := fleet.KeysOf(next.Fleet.Name).Secret(g.Name)
+		entry, found, err := a.s.client.Get(ctx, at)
+		if err != nil {
+			return err
+		}
+		if !found {
+			continue
+		}
+		rec, err := records.Decode[fleet.Secret](at, entry.Value)
+		if err != nil {
+			return err
+		}
+		if now.Spec.Passwords == nil {
+			now.Spec.Passwords = map[string]string{}
+		}
+		now.Spec.Passwords[g.Name] = rec.Sealed
+	}
+	return nil
+}
+
+// checkNames rejects flags that name an unknown group or node, which would otherwise be ignored
+// silently.
+func (a *applier) checkNames(next fleet.Spec, now fleet.World) error {
+	var names []string
+	for _, g := range next.Groups {
+		names = append(names, g.Name)
+	}
+	for _, name := range a.asked.Settings {
+		if !slices.Contains(names, name) {
+			return Usagef("--settings %s: the spec has no group %q%s", name, name, DidYouMean(name, names))
+		}
+		if rec, recorded := now.Groups[name]; recorded && rec.Phase != fleet.PhaseServing {
+			return fmt.Errorf("--settings %s: the group is not serving yet, and its servers will get their settings from the spec; nothing was changed", name)
+		}
+	}
+	for _, node := range a.asked.Without {
+		if !slices.Contains(now.KnownNodes(), node) {
+			return Usagef("--without: the fleet has no node %q%s", node, DidYouMean(node, now.KnownNodes()))
+		}
+	}
+	if now.Spec != nil {
+		for _, g := range now.Spec.Spec.Groups {
+			names = append(names, g.Name)
+		}
+	}
+	for _, name := range a.options.Remake {
+		if !slices.Contains(names, name) {
+			return Usagef("--remake %s: there is no group %q%s", name, name, DidYouMean(name, names))
+		}
+	}
+	return nil
+}
+
+// placeGroups resolves automatic placement, so that every group lists its nodes.
+func placeGroups(s fleet.Spec, now fleet.World) (fleet.Spec, []fleet.Choice, error) {
+	s, choices, err := placement.Spec(s, now, func(group string) string {
+		if master := assess.Group(now, group).Master; master != nil {
+			return master.Node
+		}
+		return ""
+	})
+	if err != nil {
+		return s, nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return s, choices, nil
+}
+
+// checkGroupAdminChange rejects changes that the coordinator would deny a group admin.
+func checkGroupAdminChange(next fleet.GroupSpec, now fleet.World) error {
+	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
+		return fmt.Errorf("nothing was changed: group %s is not serving yet, so changing its spec needs the role admin in the whole fleet", next.Name)
+	}
+	if why := specdiff.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
+		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "), TokenCommand(rbac.Admin, ""))
+	}
+	return nil
+}
+
+// checkGroupAdminFirst checks a group admin's API call first, so that directives outside that role never
+// reach the coordinator's engine for validation.
+func (a *applier) checkGroupAdminFirst(ctx context.Context, source string, text []byte) error {
+	remote := a.s.caller.Remote
+	if remote == nil || remote.Holder.Fleet == rbac.Admin {
+		return nil
+	}
+	spec, _, err := specfile.ParseSpec(source, text)
+	if err != nil {
+		return nil //nolint:nilerr // the spec check reports it without running an engine
+	}
+	if len(spec.Groups) != 1 || remote.Holder.In(spec.Groups[0].Name) != rbac.Admin {
+		return cmp.Or(a.s.connect(), a.s.needsFleetRole(remote.Holder))
+	}
+	a.s.group = spec.Groups[0].Name
+	if err := a.open(ctx, spec.Fleet.Name); err != nil {
+		return err
+	}
+	return checkGroupAdminChange(specdiff.InUse(spec, a.now, specfile.NamingSentinels(text)).Groups[0], a.now)
+}

@@ -1,0 +1,153 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// auditEntry is the audit entry for one command run. It is written right after the command's first write, so it exists
+// even if the command then waits for hours or is killed.
+type auditEntry struct {
+	mu      sync.Mutex
+	entry   fleet.Audit
+	written bool
+}
+
+func (c Caller) auditEntry(command string) fleet.Audit {
+	a := fleet.Audit{Verb: command, Args: Abbreviate(c.Args), Who: c.Name, From: c.From, Via: c.Via}
+	if c.Remote != nil {
+		a.Accessor, a.Witness = c.Remote.Holder.Accessor, c.Remote.Coordinator
+	} else if c.SudoUser != "" {
+		a.Who = c.SudoUser + " as " + c.Name
+	}
+	return a
+}
+
+// AuditGroup adds a group to the pending audit entry. The groups of submitted operations are added automatically.
+func (s *Session) AuditGroup(group string) {
+	s.audit.entry.Groups = append(s.audit.entry.Groups, group)
+}
+
+// auditPlan adds the plan to the pending audit entry.
+func (s *Session) auditPlan(plan specdiff.Saved) {
+	var lines []string
+	for _, l := range plan.Lines {
+		lines = append(lines, l.Group+": "+l.Change())
+		s.AuditGroup(l.Group)
+	}
+	s.audit.entry.Plan, s.audit.entry.Changes = plan.ID, Abbreviate(lines)
+}
+
+// auditWrite records the entry if ops is the command's first change.
+func (s *Session) auditWrite(ctx context.Context, ops []consul.Op) {
+	entry, keys, first := s.audit.complete(ops)
+	if !first {
+		return
+	}
+	ctx = context.WithoutCancel(ctx)
+	var err error
+	if remote := s.caller.Remote; remote != nil {
+		err = audit.Witness(ctx, remote.Consul, keys, entry)
+	} else {
+		if token, err := s.client.OwnToken(ctx); err == nil {
+			entry.Accessor, entry.Who = token.Accessor, strings.TrimSpace(entry.Who+" ("+token.Description+")")
+		}
+		err = audit.Tell(ctx, s.client, keys, entry)
+	}
+	if err != nil && !errors.Is(err, consul.ErrDenied) {
+		s.progressf("warning: the change was made, but may be missing from redfleet audit: %v", err)
+	}
+}
+
+// complete completes the entry if ops contains the command's first change. Spec parts do not count
+// until their index is written.
+func (t *auditEntry) complete(ops []consul.Op) (a fleet.Audit, keys fleet.Keys, first bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.written {
+		return a, keys, false
+	}
+	a = t.entry
+	for _, op := range ops {
+		if keys = fleet.KeysOf(fleet.NameIn(op.Key())); !op.Changes() || strings.HasPrefix(op.Key(), keys.SpecPart("")) {
+			continue
+		}
+		t.written = true
+		if e, _, _ := op.After(consul.Entry{Key: op.Key()}); strings.HasPrefix(op.Key(), keys.Requests()) {
+			r, _ := records.Decode[fleet.Request](e.Key, e.Value) // it was encoded just now
+			a.Operations, a.Groups = append(a.Operations, r.ID), slices.Concat(a.Groups, r.Groups)
+		}
+	}
+	a.Groups = slices.Compact(slices.Sorted(slices.Values(a.Groups)))
+	a.ID, a.At, a.Operations, a.Groups = ulid.Make().String(), time.Now(), Abbreviate(a.Operations), append([]string{}, a.Groups[:min(len(a.Groups), 2*maxListed)]...)
+	return a, keys, t.written
+}
+
+// takeAuditEntry returns the entry for a submission and marks it written, because the coordinator writes it with the
+// operation.
+func (s *Session) takeAuditEntry(h rbac.Holder) *fleet.Audit {
+	s.audit.mu.Lock()
+	defer s.audit.mu.Unlock()
+	a := s.audit.entry
+	if s.audit.written = true; s.caller.Remote == nil {
+		a.Accessor, a.Who = h.Accessor, strings.TrimSpace(a.Who+" ("+h.Name+")")
+	}
+	return &a
+}
+
+// attest attests to audit entry id in the name of the coordinator that served the API call.
+func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, r fleet.Request) {
+	remote, keys := s.caller.Remote, fleet.KeysOf(s.name)
+	if remote == nil {
+		return
+	}
+	a.ID, a.At, a.Operations, a.Groups = id, time.Now(), []string{r.ID}, Abbreviate(r.Groups)
+	// A submitter can forge the receipt, and must not get to choose which entry is overwritten.
+	if event, _, err := remote.Consul.Get(ctx, keys.Event(id)); err != nil || !describesEntry(event, a) {
+		a.ID = ulid.Make().String()
+	}
+	if err := audit.Witness(context.WithoutCancel(ctx), remote.Consul, keys, a); err != nil && !errors.Is(err, consul.ErrDenied) {
+		s.progressf("warning: the change was made, but its entry in redfleet audit may have no witness: %v", err)
+	}
+}
+
+func describesEntry(event consul.Entry, a fleet.Audit) bool {
+	e, err := records.Decode[fleet.Event](event.Key, event.Value)
+	return err == nil && e.Audit != nil && e.Audit.Witness == "" && e.Audit.Accessor == a.Accessor && e.Audit.Verb == a.Verb && slices.Equal(e.Audit.Operations, a.Operations)
+}
+
+// maxListed and maxListedLength keep an entry short.
+const (
+	maxListed       = 20
+	maxListedLength = 80
+)
+
+// Abbreviate limits the length of a list and of its items.
+
+func Abbreviate(all []string) []string {
+	out := []string{}
+	for _, text := range all[:min(len(all), maxListed)] {
+		if len(text) > maxListedLength {
+			text = strings.ToValidUTF8(text[:maxListedLength], "") + "…"
+		}
+		out = append(out, text)
+	}
+	if more := len(all) - len(out); more > 0 {
+		out = append(out, fmt.Sprintf("(%d more)", more))
+	}
+	return out
+}

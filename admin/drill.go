@@ -1,0 +1,182 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/google/renameio/v2"
+	"github.com/oklog/ulid/v2"
+
+	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
+	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/drill/history"
+)
+
+// DrillRequest is the request of [Client.Drill]. Via and Partition apply only to some kinds.
+type DrillRequest struct {
+	Kind    drill.Kind
+	Group   string `arg:"group"`
+	Shard   *int   `flag:"shard" help:"<NUMBER> of the target shard, in a cluster"`
+	SVG     string `flag:"svg,local" help:"write a timeline diagram to <FILE>"`
+	History string `flag:"history,local" help:"write the full recording to <FILE>, as JSON"`
+	FaultOptions
+	// Via is a command prefix for running as root on the master's node. Partition is how long an isolation lasts.
+	Via       string
+	Partition time.Duration
+}
+
+// DrillResult is the report of a drill, with the analysis of its clients' writes.
+type DrillResult struct {
+	drill.Report
+	Checked history.Result `json:"-"`
+}
+
+// Drill rehearses a failure on a live group.
+func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResult, err error) {
+	s := c.Begin("drill "+string(r.Kind), ui)
+	defer s.end(&err)
+	if err = r.validate(); err == nil && r.Kind == drill.Isolate {
+		err = CheckPartition(r.Partition)
+	}
+	if err = cmp.Or(err, s.connect()); err != nil {
+		return nil, err
+	}
+	s.AuditGroup(r.Group)
+	o := s.faultOptions(r.Kind, r.Group, r.FaultOptions)
+	o.Cut, o.Via = r.Partition, strings.Fields(r.Via)
+	if o.Key, err = s.target.FleetKey(ctx); err != nil {
+		return nil, err
+	}
+	w, err := s.Load(ctx)
+	if err = cmp.Or(err, w.CheckGroup(r.Group)); err != nil {
+		return nil, err
+	}
+	if o.Shard, err = r.shard(w); err != nil {
+		return nil, err
+	}
+	found, err := inspectGroup(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.confirmFault(ctx, r.Yes, &o, found); err != nil {
+		return nil, err
+	}
+	o.Move = func(ctx context.Context, o rehearsal.Options) (drill.Switched, error) {
+		if o.Shard == 0 {
+			return s.moveMaster(ctx, o)
+		}
+		op := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, o.Shard)
+		op.Node, op.Force = o.From, o.Force
+		_, err := s.runOperation(ctx, w, op, o.Timeout+switchoverTimeout)
+		return drill.Switched{}, err
+	}
+	out, err := rehearsal.Run(ctx, o)
+	switch {
+	case errors.Is(err, rehearsal.ErrLocked):
+		return nil, WithCode(ExitLocked, err)
+	case out.Report.Kind == "":
+		return nil, err
+	}
+	return &DrillResult{out.Report, out.Checked}, errors.Join(r.save(out), err, drillError(out.Report))
+}
+
+// shard requires a shard for a cluster and rejects it otherwise.
+func (r DrillRequest) shard(w State) (int, error) {
+	switch l := w.World.Groups[r.Group].Cluster; {
+	case r.Shard != nil && l != nil:
+		return *r.Shard, checkShardExists(l, r.Group, "shard", *r.Shard)
+	case l != nil:
+		return 0, Usagef("%s is a cluster: select a master with --shard N; redfleet status %[1]s shows the shards", r.Group)
+	case r.Shard != nil:
+		return 0, Usagef("group %s is not a cluster, or has not been created yet; omit --shard", r.Group)
+	}
+	return 0, nil
+}
+
+// save writes the requested files.
+func (r DrillRequest) save(out rehearsal.Outcome) (err error) {
+	if r.History != "" {
+		text, encoding := json.MarshalIndent(out.History, "", "  ")
+		err = cmp.Or(encoding, renameio.WriteFile(r.History, append(text, '\n'), 0o644))
+	}
+	if r.SVG != "" {
+		var svg bytes.Buffer
+		err = errors.Join(err, history.SVG(&svg, out.History, out.Checked), renameio.WriteFile(r.SVG, svg.Bytes(), 0o644))
+	}
+	return err
+}
+
+// inspectGroup inspects the group and returns an error if it is unsafe to proceed.
+func inspectGroup(ctx context.Context, o rehearsal.Options) (rehearsal.Finding, error) {
+	found, err := rehearsal.Look(ctx, o)
+	if err != nil {
+		return rehearsal.Finding{}, err
+	}
+	return found, found.Refused()
+}
+
+// confirmFault describes the action and prompts for confirmation. It pins o.From, so nothing is done if
+// the master moves in the meantime.
+func (s *Session) confirmFault(ctx context.Context, yes bool, o *rehearsal.Options, found rehearsal.Finding) error {
+	o.From = found.Master.Node
+	of := o.Group
+	if o.Shard != 0 {
+		of = fmt.Sprintf("shard %d of %s", o.Shard, o.Group)
+	}
+	return s.confirm(ctx, yes, fmt.Sprintf("The master of %s is on %s (%s). %s\nContinue?",
+		of, found.Master.Node, found.Master.Addr, describeImpact(*o, found.Ask.Node)))
+}
+
+// describeImpact describes the action and its impact on clients.
+func describeImpact(o rehearsal.Options, asked string) string {
+	const wait = " Clients cannot write until another server is master or this one is back."
+	switch o.Kind {
+	case drill.Failover:
+		if o.Shard != 0 {
+			return "Writes will be paused, and a replica will take over." + wait
+		}
+		if o.To != "" {
+			return "Once the sentinels prefer " + o.To + " as master, writes will be paused and that server will take over." + wait
+		}
+		return "Writes will be paused, and the sentinel on " + asked + " will be asked to start a failover." + wait
+	case drill.Kill:
+		return "The master process will be killed." + wait
+	case drill.Isolate:
+	}
+	if o.Shard != 0 {
+		return fmt.Sprintf("The master's node and all its instances will be partitioned from the other cluster nodes for %s. Clients "+
+			"can still reach it, and the writes that it accepts until the node timeout are lost once another server is master.", o.Cut)
+	}
+	return fmt.Sprintf("The master's node will be partitioned from its peers for %s. Clients can still reach it, and the writes that it "+
+		"accepts are lost once another server is master. With durability = \"fast\", it accepts writes until about 10 "+
+		"s after the partition ends; otherwise, until max_lag after it starts.", o.Cut)
+}
+
+// CheckPartition validates the duration of an isolation.
+
+func CheckPartition(cut time.Duration) error {
+	if cut < drill.ShortestCut || cut > drill.LongestCut {
+		return Usagef("--for is %s; it must be %s to %s", cut, drill.ShortestCut, drill.LongestCut)
+	}
+	return nil
+}
+
+// drillError returns the exit error for a completed drill. Leftover test keys do not affect it.
+func drillError(r drill.Report) error {
+	switch {
+	case !r.Done:
+		return nil
+	case len(r.Violations) > 0:
+		return WithCode(ExitCheckFailed, nil)
+	case !r.Whole:
+		return WithCode(ExitUnreachable, fmt.Errorf("group %s did not become healthy within --timeout: %s", r.Group, r.Why))
+	}
+	return nil
+}

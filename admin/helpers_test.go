@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// site is fleet "shop" on an in-memory Consul, without daemons.
+type site struct {
+	t      *testing.T
+	client *consul.Client
+	keys   fleet.Keys
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	_, client := devconsultest.Connect(t, devconsul.Options{})
+	return &site{t: t, client: client, keys: fleet.KeysOf("shop")}
+}
+
+func (s *site) admin() *Client {
+	return &Client{Target: Fleet{Name: "shop", Client: s.client}, Caller: Caller{Name: "ann"}}
+}
+
+func (s *site) session() *Session {
+	s.t.Helper()
+	session := s.admin().Begin("", Unattended{})
+	must(s.t, session.connect())
+	return session
+}
+
+func (s *site) editor() *editor {
+	s.t.Helper()
+	e, err := s.session().edit(s.t.Context())
+	must(s.t, err)
+	return e
+}
+
+func (s *site) put(key string, record any) {
+	s.t.Helper()
+	value, err := records.Encode(record)
+	must(s.t, err)
+	if _, err := s.client.Txn(s.t.Context(), consul.Set(key, value)); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) spec() fleet.SpecRecord {
+	s.t.Helper()
+	entry, found, err := s.client.Get(s.t.Context(), s.keys.Spec())
+	if err != nil || !found {
+		s.t.Fatalf("no spec in Consul (%v)", err)
+	}
+	rec, err := records.Decode[fleet.SpecRecord](entry.Key, entry.Value)
+	must(s.t, err)
+	return rec
+}
+
+func shopRecord() fleet.SpecRecord {
+	return fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{
+		Fleet:  fleet.FleetSpec{Name: "shop"},
+		Groups: []fleet.GroupSpec{{Name: "main", Nodes: []string{"n1", "n2", "n3"}}},
+	}.WithDefaults()}
+}
+
+func applied(s *site) { s.put(s.keys.Spec(), shopRecord()) }
+
+func elected(s *site) {
+	s.put(s.keys.Group("main"), fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Topology: fleet.Sentinel,
+		Decision: fleet.Decision{Node: "n1", Reason: "first by name"}, Phase: fleet.PhaseServing})
+}
+
+// keepsFolders locks keys to simulate a leading coordinator.
+func keepsFolders(t *testing.T, client *consul.Client, name string, keys ...string) {
+	t.Helper()
+	session, err := client.CreateSession(t.Context(), name, time.Hour, 0)
+	must(t, err)
+	for _, key := range keys {
+		if _, err := client.Txn(t.Context(), consul.Delete(key), consul.Lock(key, []byte("c1"), session)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

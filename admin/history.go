@@ -1,0 +1,246 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/replay"
+)
+
+// EventList is the JSON of `events`; docs/reference/json.md describes it.
+type EventList struct {
+	Fleet  string  `json:"fleet"`
+	Events []Event `json:"events"`
+}
+
+// Event is an event with the ID that `replay` accepts.
+type Event struct {
+	// ID sorts by the time at which the event was stored.
+	ID string `json:"id"`
+	fleet.Event
+}
+
+// NewEvents are the events that a watch has not shown yet.
+type NewEvents []Event
+
+// EventsRequest is the request of [Client.Events].
+type EventsRequest struct {
+	Group string        `arg:"group,optional"`
+	Watch bool          `flag:"watch,w" help:"keep running and print new events (with -o json, one per line)"`
+	Since time.Duration `flag:"since" help:"show only events newer than this, such as 10m or 24h"`
+}
+
+// Events returns the retained events. With Watch, it shows them as [NewEvents] until ctx is canceled instead.
+func (c *Client) Events(ctx context.Context, r EventsRequest, ui UI) (_ *EventList, err error) {
+	s := c.Begin("events", ui)
+	defer s.end(&err)
+	entries, source, err := s.readEvents(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	filter := &eventFilter{keys: fleet.KeysOf(s.name), group: r.Group}
+	if r.Since != 0 {
+		filter.from = time.Now().Add(-r.Since.Abs()) // accept journalctl's negative form
+	}
+	if !r.Watch {
+		return &EventList{Fleet: s.name, Events: filter.fresh(entries)}, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var failed error
+	show := func(entries []consul.Entry) {
+		if err := ui.Show(NewEvents(filter.fresh(entries))); err != nil {
+			failed = err
+			cancel()
+		}
+	}
+	show(entries)
+	if err := s.client.WatchPrefix(ctx, source, show); !errors.Is(err, context.Canceled) {
+		return nil, err
+	}
+	return nil, failed
+}
+
+// readEvents reads the fleet's events, falling back to the group's own copy if access is denied. source is the prefix
+// that was read.
+func (s *Session) readEvents(ctx context.Context, group string) (entries []consul.Entry, source string, err error) {
+	if err := s.connect(); err != nil {
+		return nil, "", err
+	}
+	keys := fleet.KeysOf(s.name)
+	err = s.withRetry(ctx, func(ctx context.Context) (err error) {
+		source = keys.Events()
+		if entries, err = s.client.List(ctx, source); errors.Is(err, consul.ErrDenied) && fleet.ValidName(group) {
+			if own, ownErr := s.client.List(ctx, keys.History(group)); !errors.Is(ownErr, consul.ErrDenied) {
+				entries, source, err = own, keys.History(group), ownErr
+			}
+		}
+		return err
+	})
+	if err == nil && group != "" && len(records.Events(keys, group, entries)) == 0 { // a removed group still has events
+		_, err = s.LoadGroup(ctx, group)
+	}
+	return entries, source, err
+}
+
+// eventFilter selects each event once. Keys are ULIDs, so they sort by when they were written.
+type eventFilter struct {
+	keys fleet.Keys
+	// group, if set, filters the events.
+	group string
+	from  time.Time
+	// seen are the events of the previous call. Their IDs come from several clocks, so a new one can sort first.
+	seen map[string]fleet.Event
+}
+
+// fresh returns the unseen events sorted by event time, which can differ from write order.
+func (p *eventFilter) fresh(entries []consul.Entry) []Event {
+	events := []Event{}
+	all := records.Events(p.keys, p.group, entries)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if _, seen := p.seen[id]; !seen && !all[id].At.Before(p.from) {
+			events = append(events, Event{id, all[id]})
+		}
+	}
+	p.seen = all
+	slices.SortStableFunc(events, func(a, b Event) int { return a.At.Compare(b.At) })
+	return events
+}
+
+// AuditRequest is the request of [Client.Audit].
+type AuditRequest struct {
+	Group string        `arg:"group,optional"`
+	Since time.Duration `flag:"since" help:"show only entries newer than this, such as 10m or 24h"`
+}
+
+// Audit returns the audit log.
+func (c *Client) Audit(ctx context.Context, r AuditRequest, ui UI) (_ *audit.Log, err error) {
+	s := c.Begin("audit", ui)
+	defer s.end(&err)
+	if err := s.connect(); err != nil {
+		return nil, err
+	}
+	var log audit.Log
+	if err := s.withRetry(ctx, func(ctx context.Context) (err error) {
+		log, err = audit.Read(ctx, s.client, s.name)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	log.Entries = slices.DeleteFunc(log.Entries, func(a fleet.Audit) bool {
+		return r.Group != "" && !slices.Contains(a.Groups, r.Group) || r.Since != 0 && time.Since(a.At) > r.Since.Abs()
+	})
+	return &log, nil
+}
+
+// ReplayRequest is the request of [Client.Replay].
+type ReplayRequest struct {
+	Group string `arg:"group"`
+	Event string `flag:"event" help:"show the failover that includes the event with this <ID>"`
+	At    string `flag:"at" help:"show the failover nearest to this <TIME>, such as 03:12, \"2026-01-02 03:12\" or 2h (ago)"`
+	List  bool   `flag:"list" help:"list the group's failovers"`
+}
+
+// ReplayResult has either a timeline or, with List, the failovers.
+type ReplayResult struct {
+	Timeline *replay.Replay
+	List     *FailoverList
+}
+
+// MarshalJSON encodes the field that is set.
+func (r ReplayResult) MarshalJSON() ([]byte, error) { return marshalFirst(r.Timeline, r.List) }
+
+// marshalFirst encodes the first pointer that is not nil.
+func marshalFirst(pointers ...any) ([]byte, error) {
+	i := slices.IndexFunc(pointers, func(p any) bool { return !reflect.ValueOf(p).IsNil() })
+	return json.Marshal(pointers[max(i, 0)])
+}
+
+// FailoverList is the JSON of `replay --list`; docs/reference/json.md describes it.
+type FailoverList struct {
+	Fleet     string            `json:"fleet"`
+	Group     string            `json:"group"`
+	Failovers []replay.Failover `json:"failovers"`
+}
+
+// Replay reconstructs a failover from the event history.
+func (c *Client) Replay(ctx context.Context, r ReplayRequest, ui UI) (_ *ReplayResult, err error) {
+	s := c.Begin("replay", ui)
+	defer s.end(&err)
+	now := time.Now()
+	when, err := parseTime(r.At, now)
+	switch {
+	case r.Event != "" && r.At != "", r.List && r.Event+r.At != "":
+		return nil, Usagef("use only one of --event, --at and --list")
+	case r.Group == "":
+		return nil, Usagef("the group name is empty; redfleet status lists the groups")
+	case err != nil:
+		return nil, err
+	}
+	entries, _, err := s.readEvents(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	events := records.Events(fleet.KeysOf(s.name), r.Group, entries)
+	all := replay.List(events)
+	if r.List {
+		return &ReplayResult{List: &FailoverList{s.name, r.Group, all}}, nil
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("the history has no failover of group %s; see: redfleet events %[1]s", r.Group)
+	}
+	f, err := chooseFailover(all, r.Group, r.Event, when)
+	if err != nil {
+		return nil, err
+	}
+	return &ReplayResult{Timeline: new(replay.Build(s.name, r.Group, events, f, now))}, nil
+}
+
+func chooseFailover(all []replay.Failover, group, event string, when time.Time) (replay.Failover, error) {
+	id := strings.ToUpper(strings.TrimSpace(event))
+	switch i := slices.IndexFunc(all, func(f replay.Failover) bool { return f.Is(id) }); {
+	case i >= 0:
+		return all[i], nil
+	case event != "":
+		return replay.Failover{}, fmt.Errorf("no recorded failover of group %s includes the event %q; see: redfleet replay %[1]s --list", group, event)
+	case !when.IsZero():
+		return replay.Nearest(all, when), nil
+	}
+	return all[len(all)-1], nil
+}
+
+// parseTime parses a full or partial timestamp as printed by `events`, in now's zone, or a duration
+// before now. A time of day means its latest occurrence. Empty text yields the zero time.
+func parseTime(text string, now time.Time) (time.Time, error) {
+	if text = strings.TrimSpace(text); text == "" {
+		return time.Time{}, nil
+	}
+	if ago, err := time.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+		return now.Add(-ago.Abs()), nil
+	}
+	for _, layout := range []string{"2006-01-02 15:04:05Z07:00", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, "T", " ", 1), now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
+		if t, err := time.ParseInLocation(layout, now.Format(time.DateOnly)+" "+text, now.Location()); err == nil {
+			if t.Sub(now) > time.Minute {
+				t = t.AddDate(0, 0, -1)
+			}
+			return t, nil
+		}
+	}
+	return time.Time{}, Usagef("--at %q is not a valid time; use 03:12, \"2026-01-02 03:12:45\", 2026-01-02T03:12:45Z, or 2h for two hours ago", text)
+}

@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// FleetMigrateRequest is the request of [Client.FleetMigrate].
+type FleetMigrateRequest struct {
+	Fleet string `arg:"fleet"`
+	Back  bool   `flag:"back" help:"convert back to a single record, which version 0.1.0 can read"`
+	Confirmation
+}
+
+// Prompts returns false, because the result is useful without confirmation too.
+func (FleetMigrateRequest) Prompts() bool { return false }
+
+// Migration is the JSON of `fleet migrate`; docs/reference/json.md describes it.
+type Migration struct {
+	Fleet  string `json:"fleet"`
+	Groups int    `json:"groups"`
+	// ByGroup is true if the spec is now stored by group. Changed is true if this run converted it.
+	ByGroup bool `json:"by_group"`
+	Changed bool `json:"changed"`
+}
+
+// FleetMigrate stores the spec as one record per group, or as a single record again.
+func (c *Client) FleetMigrate(ctx context.Context, r FleetMigrateRequest, ui UI) (_ *Migration, err error) {
+	s := c.Begin("fleet migrate", ui)
+	defer s.end(&err)
+	if own, _ := s.target.FleetName(); s.caller.Remote != nil && r.Fleet != "" && own != r.Fleet {
+		return nil, Usagef("this coordinator belongs to fleet %q, not %q", own, r.Fleet)
+	}
+	if s.name = r.Fleet; r.Fleet != "" {
+		err = CheckName("fleet", r.Fleet)
+	}
+	e, err := s.editAfter(ctx, err)
+	if err != nil {
+		return nil, err
+	}
+	m := &Migration{Fleet: s.name, Groups: len(e.stored.Record.Spec.Groups), ByGroup: e.stored.ByGroup}
+	if m.ByGroup != r.Back {
+		return m, nil
+	}
+	if halt := fleetstatus.Foreign(e.now); e.now.Control == nil && halt != "" {
+		return nil, fmt.Errorf("nothing was changed: %s", halt)
+	}
+	effect := "as a single record again."
+	if !r.Back {
+		if err := requireGroupRecords(ctx, s.client, s.name); err != nil {
+			return nil, err
+		}
+		effect = "per group. Coordinators and command-line binaries of version 0.1.0,\n" +
+			"including any that are not running now, will be unable to read it; --back reverts this."
+	}
+	question := fmt.Sprintf("The spec of fleet %s (%s) will be stored %s\nContinue?", s.name, health.Count(m.Groups, "group"), effect)
+	if err := s.confirm(ctx, r.Yes, question); err != nil {
+		return m, err
+	}
+	rec := e.stored.Record
+	rec.Format, rec.Spec.Fleet.Name, e.stored.ByGroup = fleet.Format, s.name, !r.Back // even if there is no spec yet
+	if err := e.write(ctx, rec); errors.Is(err, consul.ErrTooLarge) {
+		return nil, fmt.Errorf("a spec with %s is too large for that format; nothing was changed", health.Count(m.Groups, "group"))
+	} else if err != nil {
+		return nil, err
+	}
+	m.ByGroup, m.Changed = e.stored.ByGroup, true
+	return m, nil
+}
+
+// requireGroupRecords returns an error unless the leader can read a per-group spec. Such a leader maintains
+// the per-group records, which also shows that its ACL policy is current.
+func requireGroupRecords(ctx context.Context, client *consul.Client, name string) error {
+	keys := fleet.KeysOf(name)
+	lease, _, err := client.Get(ctx, keys.Lease())
+	if err != nil {
+		return err
+	}
+	folders, _, err := client.Get(ctx, keys.Folders())
+	switch {
+	case err != nil:
+		return err
+	case lease.Session == "":
+		return fmt.Errorf("no coordinator is leader in fleet %q, so support for per-group records cannot be checked; nothing was "+
+			"changed; start a coordinator", name)
+	case folders.Session != lease.Session:
+		return fmt.Errorf("coordinator %s does not maintain the per-group records; nothing was changed. If it runs version 0.1.0, "+
+			"upgrade all coordinators. If its ACL policy is from that version, `redfleet init --consul ADDRESS` prints how "+
+			"to update the policies. If it has just become leader, try again", lease.Value)
+	}
+	return nil
+}

@@ -1,0 +1,244 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// NodeRemoveRequest is the request of [Client.NodeRemove].
+type NodeRemoveRequest struct {
+	Node        string `arg:"node"`
+	ReplaceWith string `flag:"replace-with" help:"replacement <NODE>"`
+	Failover    bool   `flag:"failover" help:"switch over any masters on the node first (requires the fleet key)"`
+	Confirmation
+	Waiting
+}
+
+// NodeRemovalPreview is what the removal of a node changes in its groups and clusters.
+type NodeRemovalPreview struct {
+	Plan     replace.Plan
+	Clusters []scaling.Plan
+}
+
+// NodeRemoval is what node remove -o json writes.
+type NodeRemoval struct {
+	replace.Document
+	// Clusters lists the plans for the affected clusters, each of which gets its own operation.
+	Clusters []scaling.Plan `json:"clusters,omitempty"`
+}
+
+// NodeRemove removes a node from all its groups, or replaces it.
+func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ *NodeRemoval, err error) {
+	s := c.Begin("node remove", ui)
+	defer s.end(&err)
+	e, err := s.editAfter(ctx, r.validate())
+	if err != nil {
+		return nil, err
+	}
+	p, clusters := replace.Replace(e.now, r.Node, r.ReplaceWith), clustersWithout(e.now, r.Node, r.ReplaceWith)
+	if len(p.Groups) == 0 && len(clusters) > 0 {
+		p = replace.Plan{Node: r.Node, With: r.ReplaceWith}
+	}
+	if r.Node == r.ReplaceWith && len(p.Groups) == 0 && e.now.Reports[r.Node].Alive { // the agents may have handled it already
+		doc := &NodeRemoval{Document: p.Document()}
+		doc.Refused, doc.Phase = []string{}, fleet.RequestDone
+		doc.Outcome = "no sentinel knows an old address of " + r.Node + ": there is nothing to do"
+		return doc, nil
+	}
+	objections := p.Objections()
+	if r.Failover {
+		objections = p.Refused
+	}
+	if err := cmp.Or(ui.Show(NodeRemovalPreview{p, clusters.plans()}), lockedError(Reshaping(e.now, p)),
+		refusal(append(objections, clusters.refused()...)), lockedError(Queued(e.now))); err != nil {
+		return nil, err
+	}
+	if r.Failover && len(p.Moves) > 0 {
+		s.progressf("%s is the master of %s: a switchover will run first, pausing writes for about 0.3 s.", r.Node, strings.Join(p.Moves, ", "))
+	}
+	if s.confirm(ctx, r.Yes, "Continue?") != nil {
+		return nil, errors.New("nothing was changed")
+	}
+	moves, err := s.switchoversOff(ctx, r.Node, p.Moves)
+	if err != nil {
+		return nil, err
+	}
+	if len(moves) > 0 && (e.now.Leader == nil || leaderless(e.now)) {
+		if p, err = e.switchLocally(ctx, r, moves); err != nil {
+			return nil, err
+		}
+		moves = nil
+	}
+	return e.submitRemoval(ctx, p, clusters, moves, r.Waiting)
+}
+
+// switchoversOff returns the switchovers that precede the removal of node.
+func (s *Session) switchoversOff(ctx context.Context, node string, groups []string) (moves []rehearsal.Options, err error) {
+	var key secret.Key
+	if len(groups) > 0 {
+		key, err = s.target.FleetKey(ctx)
+	}
+	for _, group := range groups {
+		o := s.faultOptions(drill.Failover, group, FaultOptions{Timeout: healthyTimeout})
+		o.From, o.Key = node, key
+		moves = append(moves, o)
+	}
+	return moves, err
+}
+
+// switchLocally performs the switchovers without a coordinator, and plans the removal again.
+func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves []rehearsal.Options) (p replace.Plan, _ error) {
+	for _, o := range moves {
+		d, err := rehearsal.Failover(ctx, o)
+		if err := e.s.reportSwitchover(o, d, err); err != nil {
+			return p, err
+		}
+	}
+	if err := e.s.withRetry(ctx, e.read); err != nil {
+		return p, err
+	}
+	p = replace.Replace(e.now, r.Node, r.ReplaceWith)
+	if err := cmp.Or(refusal(p.Objections()), lockedError(Queued(e.now))); err != nil {
+		return p, fmt.Errorf("the masters were switched over, but no node was removed: %w", err)
+	}
+	return p, nil
+}
+
+// submitRemoval writes the spec with the operations and follows them. The result reports the first operation.
+func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters resized, moves []rehearsal.Options, w Waiting) (*NodeRemoval, error) {
+	s, rec := e.s, replace.NewSpec(*e.now.Spec, p)
+	var switchovers, removals []fleet.Request
+	for _, o := range moves {
+		switchovers = append(switchovers, switchoverRequest(o))
+	}
+	if len(p.Groups) > 0 {
+		removals = append(removals, replace.Made(ulid.Make().String(), s.caller.Name, time.Now(), p))
+	}
+	for _, c := range clusters {
+		rec, removals = withSize(rec, c.want), append(removals, s.newOperation(fleet.RequestScale, []string{c.want.Name}))
+	}
+	err := e.write(ctx, rec, slices.Concat(switchovers, removals)...)
+	for i := 0; err == nil && i < len(removals); i++ {
+		err = s.ui.Show(Submitted{s.name, removals[i]})
+	}
+	if err == nil {
+		err = s.followMoves(ctx, moves, switchovers, removals[0])
+	}
+	for i := 0; err == nil && w.Wait && i < len(removals); i++ {
+		removals[i], err = s.await(ctx, removals[i], w.Timeout)
+	}
+	if err != nil {
+		return nil, err
+	}
+	doc := &NodeRemoval{p.Document(), clusters.plans()}
+	doc.ID, doc.Phase, doc.Outcome = removals[0].ID, removals[0].Phase, removals[0].Outcome
+	return doc, nil
+}
+
+// followMoves waits for the switchovers and aborts removal r if one is refused. The coordinator
+// completes the switchovers and the removal even if the terminal closes.
+func (s *Session) followMoves(ctx context.Context, moves []rehearsal.Options, requests []fleet.Request, r fleet.Request) error {
+	for i, o := range moves {
+		d, err := s.followFailover(ctx, o, requests[i])
+		if ctx.Err() != nil {
+			return err
+		}
+		if err := s.reportSwitchover(o, d, err); err != nil {
+			for j := i + 1; j < len(moves); j++ {
+				_ = s.withdraw(ctx, requests[j]) // if it has started, letting it finish is harmless
+			}
+			_, aborted := s.abort(ctx, r.ID)
+			return errors.Join(err, aborted)
+		}
+	}
+	return nil
+}
+
+// reportSwitchover reports a switchover's result. It returns an error if the master is still on the node or the
+// group is unhealthy.
+func (s *Session) reportSwitchover(o rehearsal.Options, d drill.Switched, err error) error {
+	switch {
+	case errors.Is(err, rehearsal.ErrElsewhere):
+		s.ui.Progress(err.Error())
+		return nil
+	case errors.Is(err, rehearsal.ErrLocked):
+		return WithCode(ExitLocked, err)
+	case err == nil && !d.Whole:
+		err = fmt.Errorf("the group is not healthy after %s: %s", healthyTimeout, d.Why)
+	}
+	if err != nil {
+		return fmt.Errorf("switchover of group %s did not complete; no node was removed: %w", o.Group, err)
+	}
+	s.progressf("group %s: %s", o.Group, strings.Join(d.Summary(), "; "))
+	return nil
+}
+
+// healthyTimeout is how long a group may take to become healthy after a switchover.
+const healthyTimeout = 2 * time.Minute
+
+// lockedError maps a conflict with another operation to exitLocked.
+func lockedError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return WithCode(ExitLocked, err)
+}
+
+// resized lists clusters with their target sizes.
+type resized []struct {
+	want fleet.GroupSpec
+	plan scaling.Plan
+}
+
+// clustersWithout plans to remove node from its clusters, replacing it if with is set. A new host
+// with the same name needs no plan, because its instances resume their places.
+func clustersWithout(now fleet.World, node, with string) (out resized) {
+	if now.Spec == nil || node == with {
+		return nil
+	}
+	for _, g := range now.Spec.Spec.WithDefaults().Groups {
+		at := slices.Index(g.Nodes, node)
+		if g.Topology != fleet.Cluster || at < 0 {
+			continue
+		}
+		twice := slices.Contains(g.Nodes, with)
+		if g.Nodes = slices.Replace(slices.Clone(g.Nodes), at, at+1, with); with == "" || twice {
+			g.Nodes = slices.Delete(g.Nodes, at, at+1)
+		}
+		out = append(out, resized{{g, planScale(now, g).Plan}}...)
+		if twice {
+			out[len(out)-1].plan = scaling.Plan{Refused: []string{with + " is already a member; choose another node"}}
+		}
+	}
+	return out
+}
+
+func (r resized) plans() (out []scaling.Plan) {
+	for _, c := range r {
+		out = append(out, c.plan)
+	}
+	return out
+}
+
+func (r resized) refused() (out []string) {
+	for _, c := range r {
+		for _, why := range c.plan.Refused {
+			out = append(out, "cluster "+c.want.Name+": "+why)
+		}
+	}
+	return out
+}

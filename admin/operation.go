@@ -1,0 +1,224 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func (s *Session) newOperation(kind fleet.RequestKind, groups []string) fleet.Request {
+	return operation.New(ulid.Make().String(), s.caller.Name, time.Now(), kind, groups)
+}
+
+// submit creates an operation that does not change the spec, and returns it with its final ID.
+func (s *Session) submit(ctx context.Context, r fleet.Request) (fleet.Request, error) {
+	return s.access.submit(ctx, r, fleet.Ask{Request: &r}, func() error {
+		value, err := records.Encode(r)
+		if err == nil {
+			_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Request(r.ID), value))
+		}
+		return err
+	})
+}
+
+// track announces a submitted operation and, if requested, waits for it.
+func (s *Session) track(ctx context.Context, r fleet.Request, w Waiting) (fleet.Request, error) {
+	if err := s.ui.Show(Submitted{s.name, r}); err != nil || !w.Wait {
+		return r, err
+	}
+	return s.await(ctx, r, w.Timeout)
+}
+
+// submitOnly submits an operation for a caller that does not wait. It requires a leader, because nobody would withdraw
+// the operation, and masters must not move unexpectedly later.
+func (s *Session) submitOnly(ctx context.Context, w State, r fleet.Request) (*operation.Entry, error) {
+	err := requireLeader(w)
+	if err == nil {
+		r, err = s.submit(ctx, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return new(kinds.All().Entry(r)), s.ui.Show(Submitted{s.name, r})
+}
+
+// runOperation submits r to the leader and waits for it.
+func (s *Session) runOperation(ctx context.Context, w State, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
+	err := requireLeader(w)
+	if err == nil {
+		r, err = s.submit(ctx, r)
+	}
+	if err != nil {
+		return r, err
+	}
+	return s.awaitOrWithdraw(ctx, r, timeout, func(r fleet.Request) bool { return r.Waits != "" })
+}
+
+func requireLeader(w State) error {
+	if leaderless(w.World) {
+		return WithCode(ExitUnreachable, errors.New("no coordinator is leader, and this command requires one; "+
+			"nothing was changed; start a coordinator"))
+	}
+	return nil
+}
+
+// leaderless reports whether the fleet is known to have no leader.
+func leaderless(w fleet.World) bool { return w.Leader != nil && *w.Leader == "" }
+
+// NoLeader explains a wait that cannot progress.
+const NoLeader = "no coordinator is leader; start one so that pending work can continue"
+
+// phaseTest is a condition on the state of an operation.
+type phaseTest func(fleet.Request) bool
+
+func isDone(r fleet.Request) bool    { return r.Phase == fleet.RequestDone }
+func isOpen(r fleet.Request) bool    { return !isDone(r) }
+func isStarted(r fleet.Request) bool { return r.Phase != fleet.RequestMade }
+
+// await reports an operation's progress until it is done. A refusal or halt is returned as the error instead.
+func (s *Session) await(ctx context.Context, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
+	return s.follow(ctx, r, timeout, func(r fleet.Request) bool { return !r.Refused && !r.Halted }, isDone)
+}
+
+var errWithdrawn = errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")
+
+// awaitOrWithdraw waits for r. It withdraws an operation that has not started in time, so that masters do not move
+// unexpectedly later.
+func (s *Session) awaitOrWithdraw(ctx context.Context, r fleet.Request, timeout time.Duration, report phaseTest) (fleet.Request, error) {
+	r, err := s.follow(ctx, r, timeout, report, isDone)
+	if !isStarted(r) && s.withdraw(ctx, r) == nil {
+		return r, WithCode(ExitUnreachable, errWithdrawn)
+	}
+	return r, err
+}
+
+// follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
+
+func (s *Session) follow(ctx context.Context, r fleet.Request, timeout time.Duration, report, enough phaseTest) (fleet.Request, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	keys := fleet.KeysOf(s.name)
+	last := ""
+	var bad error
+	err := watchRequest(ctx, s.client, s.name, r, func(w fleet.World) {
+		if problem := w.Problems[keys.Request(r.ID)]; problem != "" {
+			bad = errors.New(problem)
+			cancel()
+			return
+		}
+		if next, found := w.Requests[r.ID]; found {
+			r = next
+		}
+		words := kinds.All().InWords(r)
+		if leaderless(w) {
+			words += "; " + NoLeader
+		}
+		if words != last && report(r) {
+			s.ui.Progress(words)
+		}
+		last = words
+		if r.Phase == fleet.RequestDone || r.Halted || enough(r) {
+			cancel()
+		}
+	})
+	switch {
+	case bad != nil:
+		return r, bad
+	case r.Halted:
+		return r, fmt.Errorf("operation %s has %s", r.ID, r.Waits)
+	case r.Phase == fleet.RequestDone && r.Refused:
+		return r, fmt.Errorf("operation %s was not carried out: %s", r.ID, r.Outcome)
+	case r.Phase == fleet.RequestDone || enough(r):
+		return r, nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return r, WithCode(ExitUnreachable, fmt.Errorf("operation %s has not completed after %s and continues in the background; see: "+
+			"redfleet operations", r.ID, timeout))
+	}
+	if errors.Is(err, context.Canceled) {
+		err = WithCode(ExitUnreachable, fmt.Errorf("stopped waiting; operation %s continues in the background; see: redfleet operations", r.ID))
+	}
+	return r, err
+}
+
+// watchRequest calls fn with records containing the request until ctx is done. With a group-scoped
+// token, it polls the per-group records.
+func watchRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, fn func(fleet.World)) error {
+	keys := fleet.KeysOf(name)
+	if r.Ask != "" && len(r.Groups) == 1 {
+		_, _, err := client.Get(ctx, keys.Request(r.ID))
+		for errors.Is(err, consul.ErrDenied) && ctx.Err() == nil {
+			if f, err := records.LoadFolder(ctx, client, name, r.Groups[0], time.Now()); err == nil {
+				fn(f.World)
+			} else if errors.Is(err, consul.ErrDenied) {
+				return err
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(groupPollInterval):
+			}
+		}
+	}
+	return watchKeys(ctx, client, []string{keys.Lease(), keys.Request(r.ID)}, func(entries []consul.Entry) { fn(records.WorldOf(name, entries, time.Now())) })
+}
+
+// watchKeys calls fn serially with the latest entries for keys until ctx is done. A missing key has
+// an empty entry.
+func watchKeys(ctx context.Context, client *consul.Client, keys []string, fn func([]consul.Entry)) error {
+	var mu sync.Mutex
+	var watches sync.WaitGroup
+	entries := make([]consul.Entry, len(keys))
+	for i, key := range keys {
+		watches.Go(func() {
+			_ = client.WatchKey(ctx, key, func(e consul.Entry, _ bool) {
+				mu.Lock()
+				defer mu.Unlock()
+				e.Key = key
+				if entries[i] = e; ctx.Err() == nil {
+					fn(entries)
+				}
+			})
+		})
+	}
+	watches.Wait()
+	return ctx.Err()
+}
+
+// errStarted means the coordinator has already started the request.
+var errStarted = errors.New("the operation has already started")
+
+// withdraw cancels a request that has not started.
+func (s *Session) withdraw(ctx context.Context, r fleet.Request) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	for {
+		e, found, err := s.client.Get(ctx, fleet.KeysOf(s.name).Request(r.ID))
+		if err != nil || !found {
+			return err
+		}
+		now, err := records.Decode[fleet.Request](e.Key, e.Value)
+		switch {
+		case err != nil:
+			return err
+		case now.Phase != fleet.RequestMade:
+			return errStarted
+		}
+		now.Phase, now.Refused, now.Outcome = fleet.RequestDone, true, "withdrawn because no coordinator started it in time"
+		b, err := records.Encode(now)
+		if err != nil {
+			return err
+		}
+		if _, err = s.client.Txn(ctx, consul.CAS(e.Key, b, e.Index)); !errors.Is(err, consul.ErrConflict) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,203 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/rollout"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// OperationsRequest is the request of [Client.Operations].
+type OperationsRequest struct {
+	Watch bool `flag:"watch,w" help:"watch for changes (with -o json, one document per line)"`
+	All   bool `flag:"all,a" help:"include finished operations that are still retained"`
+}
+
+// Operations lists the operations. With Watch, it shows an [Update] for each change and returns no result.
+func (c *Client) Operations(ctx context.Context, r OperationsRequest, ui UI) (_ *operation.List, err error) {
+	s := c.Begin("operations", ui)
+	defer s.end(&err)
+	s.anyGroup = true
+	w, err := s.Load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := func(w State) *operation.List { return new(kinds.All().List(w.Name, w.World, r.All)) }
+	if r.Watch {
+		return nil, showUpdates(ctx, s, w, list)
+	}
+	return list(w), nil
+}
+
+// OperationRequest selects an operation. ID is optional if only one is in progress.
+type OperationRequest struct {
+	ID string `arg:"id,optional"`
+}
+
+// ResumeRequest is the request of [Client.Resume].
+type ResumeRequest struct {
+	OperationRequest
+	GateOptions
+}
+
+// Pause stops an operation from starting further steps.
+func (c *Client) Pause(ctx context.Context, r OperationRequest, ui UI) (_ *operation.Entry, err error) {
+	s := c.Begin("operations pause", ui)
+	defer s.end(&err)
+	s.anyGroup = true
+	return entryOf(s.changeOperation(ctx, r.ID, "paused", &fleet.Hold{}, func(_ fleet.World, op fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		op, err := kinds.All().Pause(op, s.caller.Name)
+		return op, nil, err
+	}))
+}
+
+// Resume continues a paused or halted operation.
+func (c *Client) Resume(ctx context.Context, r ResumeRequest, ui UI) (_ *operation.Entry, err error) {
+	s := c.Begin("operations resume", ui)
+	defer s.end(&err)
+	s.anyGroup = true
+	ask := &fleet.Hold{Resume: true, SkipGates: r.SkipGates}
+	return entryOf(s.changeOperation(ctx, r.ID, "resumed", ask, func(_ fleet.World, op fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		op, err := rollout.Resume(op, r.SkipGates)
+		return op, nil, err
+	}))
+}
+
+// Abort cancels an operation that has not changed anything, and restores the previous spec.
+func (c *Client) Abort(ctx context.Context, r OperationRequest, ui UI) (_ *operation.Entry, err error) {
+	s := c.Begin("operations abort", ui)
+	defer s.end(&err)
+	return entryOf(s.abort(ctx, r.ID))
+}
+
+func (s *Session) abort(ctx context.Context, id string) (fleet.Request, error) {
+	return s.changeOperation(ctx, id, "aborted", nil, func(w fleet.World, op fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		op, spec, err := kinds.All().Abort(w, op, s.caller.Name)
+		return op, &spec, err
+	})
+}
+
+func entryOf(r fleet.Request, err error) (*operation.Entry, error) {
+	if err != nil {
+		return nil, err
+	}
+	return new(kinds.All().Entry(r)), nil
+}
+
+// operationChange returns a modified operation and, if that changes too, the spec record.
+type operationChange func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)
+
+// conflictRetries limits the attempts to change an operation that is advancing concurrently.
+const conflictRetries = 5
+
+// changeOperation applies change to an operation and records the event, retrying on conflicts. ask is the equivalent
+// submission to the coordinator, or nil if only an admin can make the change.
+func (s *Session) changeOperation(ctx context.Context, id, event string, ask *fleet.Hold, change operationChange) (fleet.Request, error) {
+	if err := s.connect(); err != nil {
+		return fleet.Request{}, err
+	}
+	for try := 1; ; try++ {
+		r, err := s.tryChange(ctx, id, event, ask, change)
+		if !errors.Is(err, consul.ErrConflict) || try == conflictRetries {
+			return r, err
+		}
+	}
+}
+
+func (s *Session) tryChange(ctx context.Context, id, event string, ask *fleet.Hold, change operationChange) (fleet.Request, error) {
+	e, keys := &editor{s: s, action: s.command}, fleet.KeysOf(s.name)
+	var entries []consul.Entry
+	err := s.withRetry(ctx, func(ctx context.Context) (err error) {
+		e.now, err = s.read(ctx, func() (_ fleet.World, err error) {
+			entries, err = s.client.List(ctx, keys.Prefix(), keys.Open()...)
+			return records.WorldOf(s.name, entries, time.Now()), err
+		})
+		return err
+	})
+	if err != nil {
+		return fleet.Request{}, err
+	}
+	r, err := selectOperation(e.now, id)
+	if h := s.delegate(); err != nil && id != "" && h != nil && s.groupScoped() {
+		return r, fmt.Errorf("%s is not an operation of %s; for other operations, %w",
+			id, strings.Join(s.access.scope(), " or "), s.needsFleetRole(*h))
+	} else if err != nil {
+		return r, err
+	}
+	next, spec, err := change(e.now, r)
+	if err != nil {
+		return r, err
+	}
+	if ask != nil {
+		ask.ID = r.ID
+	}
+	return s.access.submit(ctx, next, fleet.Ask{Hold: ask}, func() error {
+		return e.writeChange(ctx, entries, next, spec, kinds.All().Held(next, event, s.caller.Name, e.now.Now))
+	})
+}
+
+// writeChange writes next and its event, with check-and-set against entries.
+func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next fleet.Request, spec *fleet.SpecRecord, event fleet.Event) error {
+	var ops []consul.Op
+	add := func(key string, record any) error {
+		b, err := records.Encode(record)
+		ops = append(ops, consul.CAS(key, b, indexOf(entries, key)))
+		return err
+	}
+	keys := fleet.KeysOf(e.s.name)
+	err := errors.Join(add(keys.Request(next.ID), next), add(keys.Event(ulid.Make().String()), event))
+	if err != nil {
+		return err
+	}
+	if spec == nil || e.now.Spec == nil {
+		_, err = e.s.client.Txn(ctx, ops...)
+		return err
+	}
+	if e.stored, err = records.SpecOf(e.s.name, entries); err != nil {
+		return err
+	}
+	return e.put(ctx, *spec, ops...)
+}
+
+func indexOf(entries []consul.Entry, key string) uint64 {
+	for _, e := range entries {
+		if e.Key == key {
+			return e.Index
+		}
+	}
+	return 0
+}
+
+// selectOperation returns the operation with id, or the only open operation if id is empty.
+func selectOperation(w fleet.World, id string) (fleet.Request, error) {
+	open := operation.Open(w)
+	if id != "" {
+		for _, r := range w.Requests {
+			if strings.EqualFold(r.ID, id) {
+				return r, nil
+			}
+		}
+		return fleet.Request{}, Usagef("there is no operation %s; redfleet operations lists them", id)
+	}
+	switch len(open) {
+	case 0:
+		return fleet.Request{}, errors.New("nothing is under way")
+	case 1:
+		return open[0], nil
+	}
+	var lines []string
+	for _, r := range open {
+		lines = append(lines, r.ID+"  "+kinds.All().InWords(r))
+	}
+	return fleet.Request{}, Usagef("%d operations are in progress; specify an ID:\n  %s", len(open), strings.Join(lines, "\n  "))
+}

@@ -1,0 +1,171 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
+)
+
+// Engines selects the local binaries that validate directives or load data.
+type Engines struct {
+	RedisServer  string `flag:"redis-server,local" help:"<PATH> of redis-server (default: found in PATH)"`
+	ValkeyServer string `flag:"valkey-server,local" help:"<PATH> of valkey-server (default: found in PATH)"`
+}
+
+// PlanOptions are the parameters that determine a plan. A saved plan stores all but Engines.
+type PlanOptions struct {
+	Engines
+	RolloutOptions
+	InitialMaster   []string `flag:"initial-master" help:"<[GROUP=]NODE> to use as the first master of a new group, unless existing data determines it"`
+	EndClearClients bool     `flag:"end-clear-clients" help:"switch to tls = \"on\" even if plaintext clients are connected, which locks them out"`
+	Settings        []string `flag:"settings" help:"reapply the settings of <GROUP> to its servers, reverting manual changes"`
+	Without         []string `flag:"without,csv" help:"offline <NODE> to skip when changing users; it is updated when it reconnects to Consul"`
+}
+
+// Source is the spec of a request.
+type Source struct {
+	File string `arg:"file,file"`
+	// Spec, if set, is used instead of the content of File, which then only names it in messages.
+	Spec *fleet.Spec
+}
+
+func (s *Session) readSource(source Source) (name string, text []byte, err error) {
+	switch {
+	case source.Spec != nil:
+		text, err = specfile.SpecText(*source.Spec)
+		return cmp.Or(source.File, "the spec"), text, err
+	case s.files != nil:
+		text, err = s.files(source.File)
+	default:
+		text, err = textfile.Read(source.File)
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("cannot read the file: %w", err)
+	}
+	return source.File, text, nil
+}
+
+// PlanRequest is the request of [Client.Plan].
+type PlanRequest struct {
+	Source
+	PlanOptions
+	Out              string `flag:"out,local" help:"save the plan to <FILE>, for redfleet apply"`
+	DetailedExitCode bool   `flag:"detailed-exitcode" help:"exit with code 2 if the plan contains changes"`
+}
+
+// Plan returns what applying a spec would change. If the spec is refused, it returns the plan and an error.
+func (c *Client) Plan(ctx context.Context, r PlanRequest, ui UI) (_ *specdiff.Saved, err error) {
+	s := c.Begin("plan", ui)
+	defer s.end(&err)
+	if err := checkPlanFile(r.Out, r.File); err != nil {
+		return nil, err
+	}
+	source, text, err := s.readSource(r.Source)
+	if err != nil {
+		return nil, err
+	}
+	if specdiff.IsSaved(text) {
+		return nil, fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", source)
+	}
+	p, err := s.newApplier(ApplyOptions{PlanOptions: r.PlanOptions}).plan(ctx, source, text)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(p.Refused) > 0:
+		err = fmt.Errorf("the spec cannot be applied: %s", health.Count(len(p.Refused), "refusal"))
+	case r.Out != "":
+		err = s.savePlan(p.saved, r.Out)
+	}
+	if err == nil && r.DetailedExitCode && p.saved.Changes {
+		err = WithCode(ExitPending, nil)
+	}
+	return &p.saved, err
+}
+
+// checkPlanFile prevents --out from overwriting the spec file.
+func checkPlanFile(out, spec string) error {
+	a, errOut := os.Stat(textfile.Path(out))
+	b, errSpec := os.Stat(textfile.Path(spec))
+	if out != "" && errors.Join(errOut, errSpec) == nil && os.SameFile(a, b) {
+		return Usagef("--out %s is the spec itself; choose another file", out)
+	}
+	return nil
+}
+
+func (s *Session) savePlan(plan specdiff.Saved, file string) error {
+	text, err := json.MarshalIndent(plan, "", "  ")
+	if err != nil {
+		return err
+	}
+	if text = append(text, '\n'); len(text) > textfile.MaxSize {
+		return fmt.Errorf("the plan was not saved: it has %d bytes, and redfleet apply reads at most %d; apply the spec itself",
+			len(text), textfile.MaxSize)
+	}
+	if err := os.WriteFile(textfile.Path(file), text, 0o600); err != nil {
+		return fmt.Errorf("saving the plan: %w", err)
+	}
+	s.progressf("plan saved; apply it with: redfleet apply %s", file)
+	return nil
+}
+
+// SpecCheckRequest is the request of [Client.SpecCheck].
+type SpecCheckRequest struct {
+	File string `arg:"file"`
+	Engines
+}
+
+// SpecCheck is the JSON of `spec check`.
+type SpecCheck struct {
+	File string `json:"file"`
+	// Valid is true if there are no errors.
+	Valid bool   `json:"valid"`
+	Fleet string `json:"fleet"`
+	// Groups is the number of groups. Engines lists the engines that validated the directives.
+	Groups  int      `json:"groups"`
+	Engines []string `json:"engines"`
+	// Errors and Warnings start with the position in the file.
+	Errors   []string `json:"errors"`
+	Warnings []string `json:"warnings"`
+	// Unchecked lists what could not be checked on this host.
+	Unchecked []string `json:"unchecked"`
+}
+
+// SpecCheck validates a spec file on this host, without Consul.
+func (c *Client) SpecCheck(ctx context.Context, r SpecCheckRequest, ui UI) (_ *SpecCheck, err error) {
+	s := c.Begin("spec check", ui)
+	defer s.end(&err)
+	found, err := speccheck.File(ctx, r.File, speccheck.Options{RedisServer: r.RedisServer, ValkeyServer: r.ValkeyServer})
+	if err != nil {
+		return nil, err
+	}
+	if s.reportProblems(r.File, found); !found.OK() {
+		err = fmt.Errorf("%s cannot be used: %s", r.File, health.Count(len(found.Errors), "error"))
+	}
+	list := func(items []string) []string { return append([]string{}, items...) }
+	return &SpecCheck{File: r.File, Valid: found.OK(), Fleet: found.Spec.Fleet.Name, Groups: len(found.Spec.Groups),
+		Engines: list(found.Asked), Errors: list(specfile.FormatAll(r.File, found.Errors)),
+		Warnings: list(specfile.FormatAll(r.File, found.Warnings)), Unchecked: list(found.Unchecked)}, err
+}
+
+// reportProblems reports problems with file:line: positions that editors recognize.
+func (s *Session) reportProblems(file string, r speccheck.Result) {
+	for _, line := range specfile.FormatAll(file, r.Errors) {
+		s.progressf("error: %s", line)
+	}
+	for _, line := range specfile.FormatAll(file, r.Warnings) {
+		s.progressf("warning: %s", line)
+	}
+	for _, text := range r.Unchecked {
+		s.progressf("not checked: %s", text)
+	}
+}

@@ -1,0 +1,134 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// GroupsPerRequest is the maximum number of groups in one operation. Each step is one Consul
+// transaction, which is limited to 128 operations, and a group needs up to four.
+const GroupsPerRequest = 25
+
+// Planner holds the dependencies of planning.
+type Planner struct {
+	Judge specdiff.Judge
+	Usual specdiff.Usual
+	Key   specdiff.Key
+	Files secret.Files
+}
+
+// Plan compares a spec with the fleet and returns what applying it would do.
+func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, asked specdiff.Asked) (specdiff.Plan, error) {
+	made := plan.Made(now)
+	p := specdiff.Compare(next, now, made, asked.Settings...)
+	if asked.EndClearClients {
+		p.EndClearClients(now, next)
+	}
+	p.Files = pl.Files
+	p.JudgeSettings(ctx, now, pl.Judge, pl.Usual)
+	p.JudgeRollout(asked.Rollout)
+	if err := p.ComparePasswords(now, pl.Key); err != nil {
+		return p, err
+	}
+	p.JudgeShapes(now, made, replace.Foresee)
+	p.JudgeScales(func(want fleet.GroupSpec) specdiff.Scaling { return scalingOf(scaling.Scale(now, want)) })
+	return p, refuseDuringAdoption(p, next, now)
+}
+
+// refuseDuringAdoption refuses the changes that adopted instances accept only after moving to redfleet's units. Package change
+// refuses them too, but only once the agents report those instances.
+func refuseDuringAdoption(p specdiff.Plan, next fleet.Spec, now fleet.World) error {
+	if now.Spec == nil || len(p.Refused) > 0 {
+		return nil
+	}
+	for _, g := range next.Groups {
+		old, _ := now.Spec.Spec.Group(g.Name)
+		needsMove := old.EngineVersion != g.EngineVersion || slices.Contains(p.Users, g.Name) || slices.Contains(ChangedGroups(p, true), g.Name) ||
+			slices.ContainsFunc(p.TLS, func(l specdiff.Line) bool { return l.Group == g.Name })
+		if needsMove && beingAdopted(now, g.Name) {
+			return fmt.Errorf("group %q is still being adopted; this change is possible once its instances have moved to redfleet's units", g.Name)
+		}
+	}
+	return nil
+}
+
+// beingAdopted reports whether a group is marked for adoption, and lacks its record or the report of an instance on a live node.
+func beingAdopted(now fleet.World, group string) bool {
+	if _, marked := now.Spec.Adopt[group]; !marked {
+		return false
+	}
+	rec, recorded := now.Groups[group]
+	return !recorded || rec.Adopted != nil && slices.ContainsFunc(rec.Adopted.Instances, func(i fleet.AdoptedInstance) bool {
+		r := now.Reports[i.Node]
+		return !i.From.Moved && r.Alive && r.Report.Instance(fleet.NewInstanceID(i.Kind, group, i.Addr.Port)) == nil
+	})
+}
+
+// scalingOf summarizes a scaling plan for the plan of an apply.
+func scalingOf(p scaling.Plan) specdiff.Scaling {
+	does := specdiff.Scaling{Refused: p.Refused, Slots: scaling.Count(p.Moves)}
+	for _, s := range p.Shards {
+		if does.Come, does.Go = append(does.Come, s.Come...), append(does.Go, s.Go...); s.Failover {
+			does.Failovers++
+		}
+	}
+	return does
+}
+
+// NewRequest creates the record of an operation. Successive calls must return ascending ids.
+type NewRequest func(kind fleet.RequestKind, groups []string) fleet.Request
+
+// Requests returns the operations that carry out a plan, in the order in which they are to run.
+func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Request) {
+	add := func(kind fleet.RequestKind, groups []string, atOnce int) []fleet.Request {
+		first := len(out)
+		for some := range slices.Chunk(groups, max(1, atOnce)) {
+			out = append(out, create(kind, some))
+		}
+		return out[first:]
+	}
+	reshape := func(rolled bool) {
+		add(fleet.RequestReshape, names(p.Reshape, func(r specdiff.Reshape) (string, bool) { return r.Group.Name, r.Rolled == rolled }), GroupsPerRequest)
+		add(fleet.RequestScale, names(p.Scale, func(s specdiff.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
+	}
+	users := add(fleet.RequestUsers, p.Users, 1)
+	for i := range users {
+		users[i].Rotation.Without = asked.Without
+	}
+	add(fleet.RequestRemake, slices.Concat(p.Drop, names(p.Remake, func(g fleet.GroupSpec) (string, bool) { return g.Name, true })), GroupsPerRequest)
+	add(fleet.RequestSettings, ChangedGroups(p, false), GroupsPerRequest)
+	reshape(false) // first, so that the rollout includes the new members
+	rolled := ChangedGroups(p, true)
+	if rollout := add(fleet.RequestRollout, rolled, len(rolled)); len(rollout) > 0 {
+		rollout[0].Rollout = asked.Rollout
+	}
+	reshape(true)
+	tls := add(fleet.RequestTLS, names(p.TLS, func(l specdiff.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
+	for i := 0; asked.EndClearClients && i < len(tls); i++ {
+		tls[i].Force = []string{fleet.ForceClearClients}
+	}
+	return out
+}
+
+// ChangedGroups returns the groups with changed directives that need a rollout or, if rolls is
+// false, that need none.
+func ChangedGroups(p specdiff.Plan, rolls bool) []string {
+	return names(p.Set, func(s specdiff.Set) (string, bool) { return s.Group.Name, s.Rolls == rolls })
+}
+
+func names[T any](list []T, name func(T) (string, bool)) (out []string) {
+	for _, item := range list {
+		if n, wanted := name(item); wanted {
+			out = append(out, n)
+		}
+	}
+	return out
+}

@@ -1,0 +1,45 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestMembersAndRolloutsInOrder checks that members change before a rollout, unless the rollout
+// supersedes an open one.
+func TestMembersAndRolloutsInOrder(t *testing.T) {
+	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
+	p := specdiff.Plan{Set: []specdiff.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []specdiff.Reshape{{Group: a, Rolled: true}, {Group: b}}}
+	var got []string
+	for _, r := range Requests(p, specdiff.Asked{}, new(Session).newOperation) {
+		got = append(got, string(r.Kind)+" "+strings.Join(r.Groups, ","))
+	}
+	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// TestManyGroupsInOneApply checks that operations are split to fit in a Consul transaction.
+func TestManyGroupsInOneApply(t *testing.T) {
+	var p specdiff.Plan
+	for i := range 60 {
+		p.Drop = append(p.Drop, fmt.Sprint("g", i))
+		p.Set = append(p.Set, specdiff.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
+	}
+	groups := 0
+	for _, r := range Requests(p, specdiff.Asked{}, new(Session).newOperation) {
+		if len(r.Groups) > 31 { // 128 operations, four for a group
+			t.Errorf("a request has %d groups", len(r.Groups))
+		}
+		groups += len(r.Groups)
+	}
+	if groups != 120 {
+		t.Errorf("%d groups are asked for, want 120", groups)
+	}
+}

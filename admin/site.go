@@ -1,0 +1,134 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/coordinator/trouble"
+	"github.com/redfleet/redfleet/internal/fleet"
+	twin "github.com/redfleet/redfleet/internal/ha/site"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// SiteRequest selects a group that has a second site.
+type SiteRequest struct {
+	Group string `arg:"group"`
+}
+
+// SiteStatus is the output of `site status`.
+type SiteStatus struct {
+	Fleet   string          `json:"fleet"`
+	Group   string          `json:"group"`
+	State   fleet.SiteState `json:"state"`
+	Epoch   int             `json:"epoch"`
+	Reason  string          `json:"reason"`
+	Servers []SiteServer    `json:"servers"`
+	// Promote and Demote are nil if the command would be refused.
+	Promote *twin.Promotion `json:"promote"`
+	Demote  *twin.Demotion  `json:"demote"`
+}
+
+// SiteServer is a server of either site. An unreachable server has an Error and no Role.
+type SiteServer struct {
+	Here bool `json:"here"`
+	// Node is empty at the other site. Error is empty if the server reported the fields below.
+	Node    string          `json:"node"`
+	Addr    fleet.Addr      `json:"addr"`
+	Error   string          `json:"error"`
+	State   fleet.SiteState `json:"state"`
+	Epoch   int             `json:"epoch"`
+	Role    string          `json:"role"`
+	Follows fleet.Addr      `json:"follows"`
+	Link    bool            `json:"link"`
+	ReplID  string          `json:"replid"`
+	Offset  int64           `json:"offset"`
+	Keys    int64           `json:"keys"`
+}
+
+// SiteStatus queries the servers of both sites.
+func (c *Client) SiteStatus(ctx context.Context, r SiteRequest, ui UI) (_ *SiteStatus, err error) {
+	s := c.Begin("site status", ui)
+	defer s.end(&err)
+	pair, err := s.loadSites(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	d := pair.status()
+	if p, err := pair.promotion(); err == nil {
+		d.Promote = &p
+	}
+	if p, err := twin.Demote(pair.local, pair.own, pair.others); err == nil {
+		d.Demote = &p
+	}
+	return &d, nil
+}
+
+// sites is a group with the live state of the servers at both sites.
+type sites struct {
+	State
+	group       string
+	local       fleet.Site
+	own, others twin.Servers
+}
+
+// siteTimeout allows for a long-distance link.
+const siteTimeout = 2 * time.Second
+
+func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err error) {
+	g, err := s.OpenGroup(ctx, group)
+	if err != nil {
+		return pair, err
+	}
+	w := g.World
+	current, goal := w.Site(group), plan.Standing(w, g.Record)
+	if current == nil || goal == nil || len(current.Spec.Servers) == 0 && !current.Dormant() {
+		return pair, fmt.Errorf("group %q has no second site; list the other site's servers under [group.site] in the spec", group)
+	}
+	pair = sites{State: g.State, group: group, local: current.Site}
+	for _, m := range goal.Servers {
+		pair.own = append(pair.own, twin.Server{Node: m.Node, Addr: m.Addr})
+	}
+	for _, addr := range (&fleet.InstanceGoal{Site: current, Servers: goal.Servers}).Others() {
+		pair.others = append(pair.others, twin.Server{Addr: addr})
+	}
+	var wg sync.WaitGroup
+	for _, all := range []twin.Servers{pair.own, pair.others} {
+		for i, v := range all {
+			wg.Go(func() {
+				client := redis.DialTimeout(v.Addr, g.Servers.Password, siteTimeout)
+				all[i] = client.Site(ctx, group)
+				all[i].Node = v.Node
+			})
+		}
+	}
+	wg.Wait()
+	return pair, ctx.Err()
+}
+
+// promotion plans a promotion. Only servers whose agents are reporting can become master.
+func (pair sites) promotion() (twin.Promotion, error) {
+	return twin.Promote(pair.local, pair.own.Those(func(v twin.Server) bool { return trouble.Heard(pair.World, v.Node) }), pair.others)
+}
+
+func (pair sites) status() SiteStatus {
+	d := SiteStatus{Fleet: pair.Name, Group: pair.group, State: pair.local.State, Epoch: pair.local.Epoch, Servers: []SiteServer{}}
+	for _, v := range slices.Concat(pair.own, pair.others) {
+		role := map[bool]string{true: string(fleet.RoleMaster), false: string(fleet.RoleReplica)}[v.Master]
+		if !v.Answered {
+			role = ""
+		}
+		d.Servers = append(d.Servers, SiteServer{Here: v.Node != "", Node: v.Node, Addr: v.Addr, Error: v.Error, State: v.Mark.State, Epoch: v.Mark.Epoch,
+			Role: role, Follows: v.Follows, Link: v.Link, ReplID: v.ReplID, Offset: v.Offset, Keys: v.Keys})
+	}
+	for _, a := range pair.Groups {
+		if a.Name == pair.group {
+			d.Reason = cmp.Or(d.Reason, a.Reason)
+		}
+	}
+	return d
+}

@@ -1,0 +1,247 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// State is a snapshot of a fleet with its groups' health.
+type State struct {
+	Name   string
+	World  fleet.World
+	Groups []fleet.Assessment
+}
+
+func newState(name string, w fleet.World) State {
+	return State{Name: name, World: w, Groups: assess.Fleet(w)}
+}
+
+// Load reads the whole fleet, retrying while Consul has no leader. It never writes (hazard K6).
+func (s *Session) Load(ctx context.Context) (out State, err error) {
+	err = s.withRetry(ctx, func(ctx context.Context) (err error) {
+		out, err = s.LoadOnce(ctx)
+		return err
+	})
+	return out, err
+}
+
+// LoadGroup is like Load, but fails if group is set and does not exist. A token scoped to that
+// group is sufficient.
+func (s *Session) LoadGroup(ctx context.Context, group string) (State, error) {
+	s.group = group
+	w, err := s.Load(ctx)
+	if err != nil || group == "" {
+		return w, err
+	}
+	return w, w.CheckGroup(group)
+}
+
+// LoadOnce is like Load, but does not retry.
+func (s *Session) LoadOnce(ctx context.Context) (State, error) {
+	if err := s.connect(); err != nil {
+		return State{}, err
+	}
+	w, err := s.read(ctx, func() (fleet.World, error) { return records.LoadWorld(ctx, s.client, s.name, time.Now(), true) })
+	return newState(s.name, w), err
+}
+
+// CheckGroup returns a usage error if the fleet has no such group.
+func (w State) CheckGroup(name string) error {
+	var known []string
+	for _, g := range w.Groups {
+		if g.Name == name {
+			return nil
+		}
+		known = append(known, g.Name)
+	}
+	return Usagef("fleet %q has no group %q%s", w.Name, name, DidYouMean(name, known))
+}
+
+// withProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.
+func (w State) withProxies() State {
+	w.Groups = fleetstatus.WithProxies(w.World, w.Groups)
+	return w
+}
+
+// only limits the assessments and requests to group, unless it is empty.
+func (w State) only(group string) State {
+	if group == "" {
+		return w
+	}
+	w.Groups = slices.DeleteFunc(slices.Clone(w.Groups), func(a fleet.Assessment) bool { return a.Name != group })
+	w.World.Requests = maps.Clone(w.World.Requests)
+	maps.DeleteFunc(w.World.Requests, func(_ string, r fleet.Request) bool { return !slices.Contains(r.Groups, group) })
+	return w
+}
+
+func (w State) isCluster(group string) bool {
+	if w.World.Spec == nil {
+		return false
+	}
+	g, _ := w.World.Spec.Spec.Group(group)
+	return g.Topology == fleet.Cluster
+}
+
+// Service returns a group's Consul service name.
+func (w State) Service(group string) string {
+	if spec := w.World.Parts().Of(group).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
+		return spec.Spec.Groups[0].Service
+	}
+	return w.Name + "-" + group // the group is being removed
+}
+
+// LiveGroup is a serving group, for commands that connect to its servers directly.
+type LiveGroup struct {
+	State
+	Spec    fleet.GroupSpec
+	Record  fleet.Group
+	Key     secret.Key
+	Servers shards.Servers
+}
+
+// OpenGroup loads a serving group. It needs the fleet key and read access to the group's secret.
+func (s *Session) OpenGroup(ctx context.Context, group string) (g LiveGroup, err error) {
+	if g.State, err = s.LoadGroup(ctx, group); err != nil {
+		return g, err
+	}
+	w := g.World
+	if g.Key, err = s.sealingKey(ctx, w); err != nil {
+		return g, err
+	}
+	if g.Record = w.Groups[group]; g.Record.Phase != fleet.PhaseServing || w.Spec == nil {
+		return g, fmt.Errorf("group %q is not serving yet; see: redfleet status %s", group, group)
+	}
+	spec := w.Spec.Spec.WithDefaults()
+	g.Spec, _ = spec.Group(group)
+	g.Servers, err = s.servers(ctx, w, g.Key, group)
+	return g, err
+}
+
+// servers returns the connection details for a serving group.
+func (s *Session) servers(ctx context.Context, w fleet.World, key secret.Key, group string) (shards.Servers, error) {
+	sec, found, err := s.readSecret(ctx, group)
+	if err == nil && !found {
+		err = fmt.Errorf("group %q has no password in Consul; see: redfleet status %s", group, group)
+	}
+	if err != nil {
+		return shards.Servers{}, err
+	}
+	return shards.Open(w, key, sec, redis.Network{})
+}
+
+// readSecret reads a group's encrypted secret.
+
+func (s *Session) readSecret(ctx context.Context, group string) (rec fleet.Secret, found bool, _ error) {
+	if err := s.connect(); err != nil {
+		return rec, false, err
+	}
+	at := fleet.KeysOf(s.name).Secret(group)
+	var entry consul.Entry
+	err := s.withRetry(ctx, func(ctx context.Context) (err error) {
+		entry, found, err = s.client.Get(ctx, at)
+		return err
+	})
+	if err != nil {
+		return rec, false, fmt.Errorf("reading the secret of group %q: %w", group, err)
+	}
+	if found {
+		rec, err = records.Decode[fleet.Secret](at, entry.Value)
+	}
+	return rec, found, err
+}
+
+// sealingKey loads the key for encryption. It rejects another fleet's key, which this fleet's nodes
+// would lack, unless the control record shows that this fleet uses it too.
+func (s *Session) sealingKey(ctx context.Context, now fleet.World) (secret.Key, error) {
+	key, err := s.target.FleetKey(ctx)
+	if now.Control != nil { // during a key rotation, the file holds two keys
+		key = key.For(now.Control.Recipient)
+	}
+	if err != nil || key.Fleet() == "" || key.Fleet() == s.name {
+		return key, err
+	}
+	if now.Control != nil && now.Control.Recipient == key.Recipient() {
+		return key, nil
+	}
+	return secret.Key{}, fmt.Errorf("the key belongs to fleet %q, not %q: pass the right key with --key, or correct the fleet name", key.Fleet(), s.name)
+}
+
+// RecordEvent records a change to a group's data as an event, and so in the audit log, even if ctx is
+// canceled.
+func (s *Session) RecordEvent(ctx context.Context, group, what, why string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	if err := s.connect(); err != nil {
+		return err
+	}
+	s.AuditGroup(group)
+	event, err := records.Encode(fleet.Event{At: time.Now(), Who: s.caller.Name, Group: group, What: what, Why: why})
+	if err == nil {
+		_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Event(ulid.Make().String()), event))
+	}
+	return err
+}
+
+// BeginCopy records a restore or import as an operation, and renews the record until end is called
+// with the result. Failing to write the record is only a warning, because the copy may be repairing
+// an outage.
+func (s *Session) BeginCopy(ctx context.Context, kind fleet.RequestKind, group string) (end func(error), _ error) {
+	now, err := s.LoadGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	r, err := datacopy.New(now.World, s.newOperation(kind, nil), group)
+	if err != nil {
+		return nil, err
+	}
+	write := func() error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), datacopy.RenewEvery/2)
+		defer cancel()
+		value, err := records.Encode(r)
+		if err == nil {
+			_, err = s.client.Txn(ctx, consul.Set(fleet.KeysOf(s.name).Request(r.ID), value))
+		}
+		return err
+	}
+	if err := write(); err != nil {
+		s.ui.Progress("warning: other operations will not wait for this " + string(kind) + ": " + err.Error())
+	}
+	ended := make(chan struct{})
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for {
+			select {
+			case <-ended:
+				return
+			case <-time.After(datacopy.RenewEvery):
+				r.Renewals++
+				_ = write() // the next renewal may succeed
+			}
+		}
+	})
+	return func(failure error) {
+		close(ended)
+		renewing.Wait()
+		r.Phase, r.Since, r.Outcome = fleet.RequestDone, time.Now(), "done"
+		if failure != nil {
+			r.Refused, r.Outcome = true, "the command failed or was interrupted; see its output"
+		}
+		_ = write() // on failure, the record expires
+	}, nil
+}

@@ -1,0 +1,48 @@
+// Package data defines the commands that back up, restore, import and adopt data, and that recover Consul's records.
+//
+// It is not a supported Go API.
+package data
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/coordinator/adopt"
+)
+
+// Commands returns the top-level commands of this group.
+func Commands(app *cmdutil.App) []*cobra.Command {
+	return []*cobra.Command{newBackup(), newRestore(), newImport(), newAdopt(app), newRecover()}
+}
+
+func newAdopt(app *cmdutil.App) *cobra.Command {
+	options := cmdutil.Options{Key: true, Documents: []any{adopt.Finding{}, adopt.Survey{}, admin.SharedSentinels{}}}
+	return cmdutil.Define(app, (*admin.Client).Adopt, cmdutil.Nothing[admin.AdoptResult], options, &cobra.Command{
+		Use:   "adopt GROUP",
+		Short: "Take over a running Redis deployment that was set up manually or by Ansible",
+		Long: `Takes over a master, its replicas and its sentinels from their existing systemd units, without restarting them or
+dropping connections. redfleet must be installed and joined on each of their nodes, because the agents discover the
+instances. --dry-run shows what was found, any reasons for refusal and the group's spec, without changing anything.
+--all adopts every cluster and every master that a sentinel monitors. It skips refused groups and is safe to repeat.
+
+A group keeps its password (pass it with --password-file), master name and settings. Each instance moves to redfleet's
+own unit and directory at its next restart, whatever the cause; "redfleet status" shows which have moved. Restart one
+at a time: replicas and sentinels first, the master last.
+
+A Redis Cluster is adopted in the same way, and keeps its IDs, ports and slots. If the nodes run several groups, select
+one by passing any of its instances with --server.
+
+Sentinels that monitor several masters are not adopted. Each group gets its own sentinels on another port, and both
+sets answer clients. Point the clients at the new port, then use --leave-shared to remove the group from the shared set.
+
+Exit codes: 0 adopted, or the dry run found no problems · 1 refused (with --all, at least one group) · 5 the spec was
+changed concurrently · 6 not completed within --timeout, or Consul is unreachable.`,
+		Example: `  redfleet adopt sessions --dry-run
+  redfleet adopt sessions --master-name mymaster --password-file /root/redis.password
+  redfleet adopt carts --server 10.0.0.11:7000 --password-file /root/redis.password
+  redfleet adopt --all --password-file /root/cache.password --password-file /root/queue.password --wait
+  redfleet adopt --all --leave-shared --wait
+  systemctl restart redis-server          # on one node: moves its server to a redfleet unit`,
+	})
+}

@@ -1,0 +1,22 @@
+package data
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/recovery"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestSpecOutAgain checks that the file left by an interrupted run does not block a rerun.
+func TestSpecOutAgain(t *testing.T) {
+	r := recoverFlags{specOut: filepath.Join(t.TempDir(), "fleet.toml")}
+	found := recovery.Finding{Spec: fleet.SpecRecord{Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}}}}
+	for range 2 {
+		must(t, r.specOutFree(found))
+		must(t, r.writeSpec(found))
+	}
+	if err := r.specOutFree(recovery.Finding{}); err == nil {
+		t.Error("another file would be written over")
+	}
+}

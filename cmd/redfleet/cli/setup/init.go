@@ -1,0 +1,187 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/join"
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// initDocument is the JSON of `init`.
+type initDocument struct {
+	Fleet string `json:"fleet"`
+	// Dir is the directory with the files. Policies lists the names of the Consul ACL policies.
+	Dir      string   `json:"dir"`
+	Policies []string `json:"policies"`
+	// Tokens is true if the policies and tokens exist in Consul.
+	Tokens bool `json:"tokens"`
+}
+
+func newInit() *cobra.Command {
+	var conn cmdutil.Connection
+	var out cmdutil.Format
+	var nodes []string
+	plan := setup.Plan{}
+	topology := ""
+	cmd := &cobra.Command{
+		Use:   "init --fleet NAME --nodes NAME=ADDRESS,…",
+		Short: "Generate the key, configuration files, and Consul policies and tokens for a new fleet",
+		Long: `Creates a directory with the files for a new fleet: the fleet key, a commented fleet.toml (the spec), agent.toml,
+coordinator.toml, and least-privilege Consul ACL policies for each agent, the coordinators, operators and viewers.
+
+With --consul and a token with the "acl write" permission, also creates the policies and a token for each in Consul,
+and saves the tokens in files that only you can read. Without --consul, prints the commands that create them.
+
+If Consul uses TLS or a reverse proxy, set its environment variables: CONSUL_CACERT, CONSUL_CLIENT_CERT,
+CONSUL_CLIENT_KEY, CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
+
+Existing files, policies and tokens are never changed. Running init again creates only the missing ones.
+
+Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
+		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13
+  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --consul 127.0.0.1:8500 --token-file management.token`,
+		Args: cmdutil.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var err error
+			if plan.Fleet, err = conn.FleetName(); err != nil {
+				return err
+			}
+			if plan.Nodes, err = parseNodes(nodes); err != nil {
+				return err
+			}
+			plan.Topology = fleet.Topology(topology)
+			if plan.Dir == "" {
+				plan.Dir = plan.Fleet
+			}
+			doc := &initDocument{Fleet: plan.Fleet, Dir: plan.Dir}
+			if err := initFleet(cmd.Context(), plan, &conn, out.Text(cmd), doc); err != nil {
+				return err
+			}
+			return out.Print(cmd, doc, nil)
+		},
+	}
+	conn.AddFlags(cmd)
+	out.AddFlag(cmd)
+	f := cmd.Flags()
+	f.StringSliceVar(&nodes, "nodes", nil, "nodes as `NAME=ADDRESS`,… where each address is reachable from the other nodes")
+	f.StringVar(&plan.Dir, "dir", "", "`FOLDER` to create (default: the fleet name)")
+	f.StringVar(&plan.Engine, "engine", fleet.EngineRedis, "the `ENGINE` of the first group: redis or valkey")
+	f.StringVar(&topology, "topology", string(fleet.Sentinel), "the first group's `TOPOLOGY`: sentinel, replication or cluster")
+	cmdutil.Choices(cmd, "engine", fleet.Engines())
+	cmdutil.Choices(cmd, "topology", fleet.Topologies())
+	_ = cmd.MarkFlagDirname("dir")
+	return cmd
+}
+
+// parseNodes parses entries such as n1=10.0.0.11.
+func parseNodes(given []string) ([]setup.Node, error) {
+	var out []setup.Node
+	for _, text := range given {
+		name, address, found := strings.Cut(strings.TrimSpace(text), "=")
+		if !found {
+			return nil, admin.Usagef("--nodes: %q has no address; write it as %s=10.0.0.11", text, text)
+		}
+		if !fleet.ValidName(name) {
+			return nil, admin.Usagef("--nodes: %q is not a valid node name; use lower-case letters, digits and hyphens", name)
+		}
+		addr, err := netip.ParseAddr(address)
+		if err != nil {
+			return nil, admin.Usagef("--nodes: address %q of node %s is not an IP address", address, name)
+		}
+		out = append(out, setup.Node{Name: name, Address: addr.Unmap()})
+	}
+	if len(out) == 0 {
+		return nil, admin.Usagef("no nodes specified; list them with --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13")
+	}
+	return out, nil
+}
+
+// initFleet creates a fleet's files, policies and tokens. It checks the token first, so that a
+// denial leaves nothing behind.
+func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w io.Writer, doc *initDocument) error {
+	if err := plan.Check(); err != nil {
+		return err
+	}
+	env, err := consul.ReadEnvironment()
+	if err != nil {
+		return err
+	}
+	address := cmp.Or(conn.Address, os.Getenv("CONSUL_HTTP_ADDR"))
+	plan.Consul, plan.Environment = join.Kept(env), env // the daemons do not inherit this environment
+	next := view.Next{Consul: address, Environment: env}
+	if machines := next.MachinesConsul(); machines != specfile.DefaultConsul {
+		plan.Consul.Address = machines
+	}
+	next.Plan = plan
+	if conn.Address == "" {
+		policies, err := writeSetup(w, doc, plan, nil)
+		if err != nil {
+			return err
+		}
+		return errors.Join(view.TokenCommands(w, plan, policies), view.AfterInit(w, next))
+	}
+	client, err := conn.Consul()
+	if err != nil {
+		return err
+	}
+	// A token that may only write ACLs cannot read the version. join checks it too.
+	self, err := client.Self(ctx)
+	if err != nil && !errors.Is(err, consul.ErrDenied) {
+		return err
+	}
+	if err := self.Require(consul.MinVersion); err != nil {
+		return err
+	}
+	// Probe ACL access before writing anything.
+	_, _, err = client.FindToken(ctx, "redfleet")
+	without := errors.Is(err, consul.ErrNoACL)
+	if err != nil && !without {
+		return err
+	}
+	if err := self.Require(consul.MinVersionForACLSetup); err != nil && !without {
+		return fmt.Errorf("cannot create policies and tokens: %w, or run init without --consul to print the commands that create them", err)
+	}
+	known, err := client.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	policies, err := writeSetup(w, doc, plan, known)
+	if err != nil {
+		return err
+	}
+	if without {
+		_, err := fmt.Fprintf(w, "\nConsul at %s has ACLs disabled, so no policies or tokens are needed.\n", conn.Address)
+		return errors.Join(err, view.AfterInit(w, next))
+	}
+	grants, err := plan.Grant(ctx, client, policies)
+	if err != nil {
+		return err
+	}
+	next.Tokens, doc.Tokens = true, true
+	return errors.Join(view.Grants(w, plan, grants), view.AfterInit(w, next))
+}
+
+func writeSetup(w io.Writer, doc *initDocument, plan setup.Plan, known map[netip.Addr]string) ([]policy.Policy, error) {
+	policies := policy.All(plan.Fleet, plan.PolicyNodes(known))
+	for _, p := range policies {
+		doc.Policies = append(doc.Policies, p.Name())
+	}
+	outcomes, err := plan.Write(policies)
+	return policies, errors.Join(view.SetupFiles(w, outcomes), err)
+}

@@ -1,0 +1,164 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+)
+
+func newLab() *cobra.Command {
+	return cmdutil.Parent(&cobra.Command{
+		Use:   "lab",
+		Short: "Run a local test fleet on loopback addresses",
+		Long: `Runs a complete fleet on this host: nodes n1, n2 … on 127.0.0.11, .12 …, Redis and Sentinel on their standard ports,
+one process for each agent and coordinator, and a built-in substitute for Consul. Root is not required.
+The fleet is named "lab" and its group "main". All files are kept in one directory.`,
+		Example: `  redfleet lab up
+  redfleet lab kill n1             # simulate a crash of n1
+  redfleet lab start n1
+  redfleet lab down`,
+	}, newLabUp(), newLabStatus(), newLabKill(), newLabStart(), newLabDown())
+}
+
+type labFlags struct{ dir string }
+
+func (l *labFlags) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&l.dir, "dir", "", "the lab's `FOLDER` (default: $REDFLEET_LAB_DIR or .lab)")
+	_ = cmd.MarkFlagDirname("dir") // fails only for an undefined flag
+}
+
+// options returns the lab's options. Progress goes to stderr.
+func (l *labFlags) options(cmd *cobra.Command) (lab.Options, error) {
+	program, err := os.Executable()
+	if err != nil {
+		return lab.Options{}, fmt.Errorf("finding the path of this binary: %w", err)
+	}
+	log := logrus.New()
+	log.SetOutput(cmd.ErrOrStderr())
+	log.SetLevel(logrus.WarnLevel)
+	s := cmdutil.Style(cmd.ErrOrStderr())
+	return lab.Options{
+		Dir: cmp.Or(l.dir, os.Getenv("REDFLEET_LAB_DIR"), ".lab"), Program: program, Log: log,
+		Assess:   func(w fleet.World) []fleet.Assessment { return fleetstatus.WithProxies(w, assess.Fleet(w)) },
+		Progress: func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), view.Progress(text, s)) },
+	}, nil
+}
+
+// with opens the lab, calls fn and closes the lab.
+func (l *labFlags) with(cmd *cobra.Command, fn func(*lab.Lab) error) error {
+	o, err := l.options(cmd)
+	if err != nil {
+		return err
+	}
+	opened, err := lab.Open(o)
+	if err != nil {
+		return err
+	}
+	err = fn(opened)
+	if closing := opened.Close(); err == nil {
+		err = closing
+	}
+	return err
+}
+
+// completeNodes offers the lab's nodes as the first argument.
+func (l *labFlags) completeNodes(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	var nodes []cobra.Completion
+	if len(args) == 0 {
+		_ = l.with(cmd, func(opened *lab.Lab) error { nodes = opened.Nodes(); return nil })
+	}
+	return nodes, cobra.ShellCompDirectiveNoFileComp
+}
+
+// LabStatusDocument is the JSON of `lab status`; docs/reference/json.md describes it.
+type LabStatusDocument struct {
+	Processes []lab.Process `json:"processes"`
+	// Status is null while the lab's Consul does not answer.
+	Status *fleetstatus.Status `json:"status"`
+}
+
+func newLabStatus() *cobra.Command {
+	var flags labFlags
+	var out cmdutil.Format
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the lab's processes and its group",
+		Example: `  redfleet lab status
+  redfleet lab status -o json | jq '.processes[] | select(.state != "active")'`,
+		Args: cmdutil.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.with(cmd, func(l *lab.Lab) error {
+				var doc LabStatusDocument
+				var err error
+				if doc.Processes, err = l.Processes(cmd.Context()); err != nil {
+					return err
+				}
+				w, failed := l.World(cmd.Context(), time.Now())
+				if failed == nil {
+					st := fleetstatus.NewStatus(lab.Fleet, l.Assess(w))
+					doc.Status = &st
+				}
+				if out.JSON() {
+					return cmdutil.WriteJSON(cmd.OutOrStdout(), doc)
+				}
+				s := cmdutil.Style(cmd.OutOrStdout())
+				if err := view.Processes(cmd.OutOrStdout(), doc.Processes, s); err != nil {
+					return err
+				}
+				fmt.Fprintln(cmd.OutOrStdout())
+				if failed != nil {
+					return failed
+				}
+				return view.Status(cmd.OutOrStdout(), *doc.Status, s)
+			})
+		},
+	}
+	flags.flags(cmd)
+	out.AddFlag(cmd)
+	return cmd
+}
+
+func newLabDown() *cobra.Command {
+	var flags labFlags
+	var keepData bool
+	cmd := &cobra.Command{
+		Use:   "down",
+		Short: "Stop the lab and delete its files",
+		Example: `  redfleet lab down
+  redfleet lab down --keep-data    # redfleet lab up resumes with the same data`,
+		Args: cmdutil.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			err := flags.with(cmd, func(l *lab.Lab) error {
+				if err := l.Down(cmd.Context(), keepData); err != nil {
+					return err
+				}
+				text := "the lab was removed"
+				if keepData {
+					text = "the lab is stopped; its data is in " + l.Dir
+				}
+				_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
+				return err
+			})
+			if errors.Is(err, lab.ErrNoLab) { // already down
+				fmt.Fprintln(cmd.ErrOrStderr(), err)
+				return nil
+			}
+			return err
+		},
+	}
+	flags.flags(cmd)
+	cmd.Flags().BoolVar(&keepData, "keep-data", false, "keep the files for the next lab up")
+	return cmd
+}
