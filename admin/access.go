@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
@@ -168,4 +171,183 @@ func (s *Session) delegate() *rbac.Holder {
 func (s *Session) needsFleetRole(h rbac.Holder) error {
 	command, _ := rbac.Named(s.command)
 	return MissingRole(h, s.name, command, "", nil)
+}
+
+// delegated is the access of a token that relies on the coordinator. It reads the per-group records that the leader
+// maintains if it is limited to groups, and submits operations to the leader's inbox.
+type delegated struct {
+	direct
+	groups []string
+	// holder is nil if the token's roles are unknown. Consul then decides about any write.
+	holder *rbac.Holder
+}
+
+func (d delegated) scope() []string { return d.groups }
+
+// load merges only the specs and operations of several groups.
+
+func (d delegated) load(ctx context.Context, readAll func() (fleet.World, error)) (all fleet.World, _ error) {
+	if len(d.groups) == 0 {
+		return readAll()
+	}
+	for i, group := range d.groups {
+		f, err := records.LoadFolder(ctx, d.s.client, d.s.name, group, time.Now())
+		if i == 0 || err != nil {
+			if all = f.World; err != nil {
+				return all, err
+			}
+			continue
+		}
+		maps.Copy(all.Requests, f.World.Requests)
+		if all.Spec != nil && f.World.Spec != nil {
+			all.Spec.Spec.Groups = append(all.Spec.Spec.Groups, f.World.Spec.Spec.Groups...)
+		}
+	}
+	return all, nil
+}
+
+// groupPollInterval is the poll interval for per-group records, matching the coordinator's write rate.
+const groupPollInterval = 500 * time.Millisecond
+
+// watch polls the per-group records. While Consul is unavailable or no coordinator maintains them, it reports that once.
+
+func (d delegated) watch(ctx context.Context, first State, show func(State) error) error {
+	if len(d.groups) == 0 {
+		return d.direct.watch(ctx, first, show)
+	}
+	if err := show(first); err != nil {
+		return err
+	}
+	for out := false; ; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(groupPollInterval):
+		}
+		w, err := d.s.LoadOnce(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err == nil:
+			err = show(w)
+		case errors.Is(err, consul.ErrOut) && !out:
+			d.s.ui.Progress(err.Error())
+		}
+		if out = errors.Is(err, consul.ErrOut); err != nil && !out {
+			return err
+		}
+	}
+}
+
+func (d delegated) submit(ctx context.Context, r fleet.Request, ask fleet.Ask, write func() error) (fleet.Request, error) {
+	if d.holder == nil {
+		return r, write()
+	}
+	s := d.s
+	command, _ := rbac.Named(s.command)
+	group := ""
+	if len(r.Groups) > 0 {
+		group = r.Groups[0]
+	}
+	a := submission{client: s.client, name: s.name, keys: fleet.KeysOf(s.name),
+		desk: d.holder.Desk(command, group), id: ulid.Make().String()}
+	entry := s.takeAuditEntry(*d.holder)
+	ask.Format, ask.By, ask.Audit = fleet.Format, s.caller.Name, entry
+	if ask.Hold == nil && r.Kind == fleet.RequestFailover { // for coordinators that predate roles
+		ask.From, ask.To, ask.Force, ask.Within = r.Node, r.To, r.Force, r.Within
+	}
+	answer, err := a.send(ctx, ask)
+	switch {
+	case err != nil:
+		return r, err
+	case answer.Refused != "":
+		return r, fmt.Errorf("nothing was changed: %s", answer.Refused)
+	case ask.Hold == nil:
+		r.ID, r.Ask = answer.Request, a.id
+	}
+	s.attest(ctx, *entry, answer.Audit, r)
+	return r, nil
+}
+
+// submission is one submission to a coordinator's inbox.
+type submission struct {
+	client   *consul.Client
+	name, id string
+	keys     fleet.Keys
+	desk     fleet.Desk
+}
+
+// receiptInterval is the poll interval for the answer.
+const receiptInterval = 50 * time.Millisecond
+
+// send writes a submission and waits for the leader's answer, withdrawing it if not picked up in
+// time.
+func (a submission) send(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, err error) {
+	leaseKey, key := a.keys.Lease(), a.keys.Desk(a.desk)+a.id
+	if a.desk.Group != "" {
+		leaseKey = a.keys.Excerpt(a.desk.Group)
+	}
+	lease, _, err := a.client.Get(ctx, leaseKey)
+	if err != nil {
+		return answer, err
+	}
+	if ask.Term = lease.Session; ask.Term == "" {
+		return answer, WithCode(ExitUnreachable, errors.New("no coordinator is leader, and this token's role requires one; nothing "+
+			"was changed. Start a coordinator or use an admin token"))
+	}
+	value, err := records.Encode(ask)
+	if err != nil {
+		return answer, err
+	}
+	written, err := a.client.Txn(ctx, consul.Create(key, value))
+	if err != nil {
+		return answer, err
+	}
+	settle, stop := context.WithTimeout(context.WithoutCancel(ctx), startTimeout+resultTimeout)
+	defer stop()
+	for end := time.Now().Add(startTimeout); settle.Err() == nil; time.Sleep(receiptInterval) {
+		e, found, err := a.client.Get(settle, key)
+		switch {
+		case err != nil:
+		case !found:
+			return a.findOperation(settle)
+		case e.Index != written[0].Index:
+			_, _ = a.client.Txn(settle, consul.Delete(key)) // otherwise the coordinator deletes it
+			return records.Decode[fleet.Answer](key, e.Value)
+		case ctx.Err() != nil || time.Now().After(end):
+			if _, err := a.client.Txn(settle, consul.CheckIndex(key, e.Index), consul.Delete(key)); err == nil {
+				return fleet.Answer{Refused: "no coordinator accepted the request, so it was withdrawn; a switchover must wait for any " +
+					"other in the same group, see: redfleet operations"}, nil
+			}
+		}
+	}
+	return answer, WithCode(ExitUnreachable, errors.New("the request was submitted, but its result cannot be read from Consul; see: "+
+		"redfleet operations"))
+}
+
+// findOperation finds the request for a deleted submission. Coordinators that predate roles create a
+// failover request without answering.
+func (a submission) findOperation(ctx context.Context) (fleet.Answer, error) {
+	for range 4 {
+		time.Sleep(groupPollInterval)
+		w, err := a.load(ctx)
+		if err != nil {
+			return fleet.Answer{}, err
+		}
+		for _, r := range w.Requests {
+			if r.Ask == a.id {
+				return fleet.Answer{Request: r.ID}, nil
+			}
+		}
+	}
+	return fleet.Answer{}, errors.New("the coordinator dropped the request: either the leader changed, or it is too old to support " +
+		"roles; check redfleet operations and try again")
+}
+
+func (a submission) load(ctx context.Context) (fleet.World, error) {
+	if a.desk.Group == "" {
+		return records.LoadWorld(ctx, a.client, a.name, time.Now(), false)
+	}
+	f, err := records.LoadFolder(ctx, a.client, a.name, a.desk.Group, time.Now())
+	return f.World, err
 }

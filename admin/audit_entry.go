@@ -39,6 +39,8 @@ func (c Caller) auditEntry(command string) fleet.Audit {
 
 // AuditGroup adds a group to the pending audit entry. The groups of submitted operations are added automatically.
 func (s *Session) AuditGroup(group string) {
+	s.audit.mu.Lock()
+	defer s.audit.mu.Unlock()
 	s.audit.entry.Groups = append(s.audit.entry.Groups, group)
 }
 

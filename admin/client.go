@@ -209,9 +209,7 @@ func (s *Session) Consul() (*consul.Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		own := *shared // the callback must not see the writes of other sessions
-		own.OnWrite(s.auditWrite)
-		s.client = &own
+		s.client = shared.WithOnWrite(s.auditWrite)
 	}
 	return s.client, nil
 }

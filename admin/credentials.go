@@ -2,13 +2,21 @@ package admin
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // CredentialsShowRequest is the request of [Client.CredentialsShow].
@@ -129,4 +137,233 @@ func (c *Client) UserList(ctx context.Context, r UserListRequest, ui UI) (_ *Use
 		}
 	}
 	return list, nil
+}
+
+// Skipping names the offline nodes that a rotation does not wait for.
+type Skipping struct {
+	Without []string `flag:"without,csv" help:"do not wait for this <NODE> while it is offline; it needs Consul to rejoin"`
+}
+
+// RotationOptions are the parameters of the commands that change a password.
+type RotationOptions struct {
+	Group string         `arg:"group"`
+	User  string         `flag:"user" help:"use the password of the ACL user <NAME> instead of the group password"`
+	Grace fleet.Duration `flag:"grace" help:"how long both passwords stay valid, so that clients can switch"`
+	Skipping
+	Confirmation
+	Waiting `wait.help:"wait until the grace period starts or, with --grace 0, until the rotation completes"`
+}
+
+func (o RotationOptions) rotation() fleet.Rotation {
+	return fleet.Rotation{User: o.User, Grace: o.Grace, Without: o.Without}
+}
+
+// CredentialsRotateRequest is the request of [Client.CredentialsRotate].
+type CredentialsRotateRequest struct {
+	RotationOptions `grace.default:"24h"`
+	PasswordFile    string `flag:"password-file,file" help:"<FILE> with the new password (default: generate one)"`
+}
+
+// CredentialsRevertRequest is the request of [Client.CredentialsRevert].
+type CredentialsRevertRequest struct {
+	RotationOptions `grace.default:"24h"`
+}
+
+// RotationResult is the operation that changes a password, key or certificate.
+type RotationResult struct {
+	operation.Entry
+	// Next, during a grace period, is the command that prints the password for the clients.
+	Next string `json:"-"`
+}
+
+// CredentialsRotate gives a group or user a new password.
+func (c *Client) CredentialsRotate(ctx context.Context, r CredentialsRotateRequest, ui UI) (*RotationResult, error) {
+	s := c.Begin("credentials rotate", ui)
+	return s.changePassword(ctx, r.RotationOptions, func(e *editor, sec fleet.Secret, how *fleet.Rotation) (_ string, err error) {
+		if site := e.now.Site(sec.Group); site != nil && len(site.Spec.Servers) > 0 && (r.PasswordFile == "" || r.Grace == 0) {
+			return "", fmt.Errorf("nothing was changed: group %s shares its password with another site; rotate it at both sites with "+
+				"the same --password-file, starting the second within the --grace of the first", sec.Group)
+		}
+		how.Sealed, err = s.newPassword(ctx, e, sec, *how, r.PasswordFile)
+		return capitalize(how.Whose(sec.Group)) + " will get a new password, and the old one", err
+	})
+}
+
+// CredentialsFinish ends or restarts the grace period of a rotation.
+func (c *Client) CredentialsFinish(ctx context.Context, r RotationOptions, ui UI) (*RotationResult, error) {
+	return c.Begin("credentials finish", ui).changePassword(ctx, r, func(_ *editor, sec fleet.Secret, how *fleet.Rotation) (string, error) {
+		if sec.Back {
+			return "The new password of " + how.Whose(sec.Group), nil
+		}
+		return "The old password of " + how.Whose(sec.Group), nil
+	})
+}
+
+// CredentialsRevert rolls back a rotation during its grace period.
+func (c *Client) CredentialsRevert(ctx context.Context, r CredentialsRevertRequest, ui UI) (*RotationResult, error) {
+	s := c.Begin("credentials revert", ui)
+	return s.changePassword(ctx, r.RotationOptions, func(_ *editor, sec fleet.Secret, how *fleet.Rotation) (string, error) {
+		how.Back = true
+		return capitalize(how.Whose(sec.Group)) + " will return to its old password, and the new one", nil
+	})
+}
+
+// changePassword submits a rotation. prepare completes it, and returns the prompt's words for what will be removed.
+func (s *Session) changePassword(ctx context.Context, o RotationOptions,
+	prepare func(*editor, fleet.Secret, *fleet.Rotation) (string, error)) (_ *RotationResult, err error) {
+	defer s.end(&err)
+	if o.Grace < 0 {
+		return nil, Usagef("--grace is %s; use 0 or more, such as 1h", o.Grace)
+	}
+	s.group = o.Group
+	e, err := s.editSecrets(ctx, o.validate(), o.Without)
+	if err != nil {
+		return nil, err
+	}
+	if o.User != "" && s.groupScoped() {
+		return nil, errors.New("nothing was changed: changing a user's password needs the role admin in the whole fleet")
+	}
+	sec, err := e.servingSecret(ctx, o.Group)
+	if err != nil {
+		return nil, err
+	}
+	own, err := userSecret(sec, o.User)
+	if err != nil {
+		return nil, err
+	}
+	how := o.rotation()
+	removed, err := prepare(e, own, &how)
+	if err != nil {
+		return nil, err
+	}
+	if why := rotation.Refused(e.now, sec, how); why != "" {
+		return nil, errors.New("nothing was changed: " + why)
+	}
+	if err := s.confirm(ctx, o.Yes, removed+" will be removed "+afterGrace(o.Grace)+". Continue?"); err != nil {
+		return nil, err
+	}
+	op := s.newOperation(how.Kind(), []string{o.Group})
+	op.Rotation = how
+	return e.rotate(ctx, op, nil, o.Waiting)
+}
+
+// rotate submits op, with spec if it is not nil. It waits until op is done or its grace period starts.
+func (e *editor) rotate(ctx context.Context, op fleet.Request, spec *fleet.SpecRecord, w Waiting) (_ *RotationResult, err error) {
+	s, how := e.s, op.Rotation
+	if spec == nil {
+		op, err = s.submit(ctx, op)
+	} else {
+		err = e.writeRekey(ctx, *spec, op)
+	}
+	if err == nil {
+		err = s.ui.Show(Submitted{s.name, op})
+	}
+	inGrace := func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace && r.Waits != "" && how.Grace > 0 }
+	if err == nil && w.Wait {
+		op, err = s.follow(ctx, op, w.Timeout, func(r fleet.Request) bool { return isOpen(r) && !inGrace(r) }, inGrace)
+	}
+	if err != nil {
+		return nil, err
+	}
+	result := &RotationResult{Entry: kinds.All().Entry(op)}
+	if op.Phase == fleet.RequestGrace {
+		result.Next = fmt.Sprintf("redfleet credentials show %s --fleet %s", how.Args(op.Groups[0]), s.name)
+	}
+	return result, nil
+}
+
+// writeRekey is like write, but keeps no copy of the previous spec, whose passwords the old key decrypts.
+func (e *editor) writeRekey(ctx context.Context, spec fleet.SpecRecord, op fleet.Request) error {
+	value, err := records.Encode(op)
+	if err == nil {
+		err = e.put(ctx, spec, consul.Create(fleet.KeysOf(e.s.name).Request(op.ID), value))
+	}
+	if errors.Is(err, consul.ErrConflict) {
+		return WithCode(ExitLocked, errors.New("the spec was changed concurrently; nothing was changed; try again"))
+	}
+	return err
+}
+
+func capitalize(words string) string { return strings.ToUpper(words[:1]) + words[1:] }
+
+func afterGrace(grace fleet.Duration) string {
+	if grace == 0 {
+		return "immediately: clients that still use it are locked out when they reconnect"
+	}
+	return "after " + grace.String()
+}
+
+// editSecrets reads a fleet that has had a group and validates the --without nodes.
+func (s *Session) editSecrets(ctx context.Context, invalid error, without []string) (*editor, error) {
+	e, err := s.editAfter(ctx, invalid)
+	if err != nil {
+		return nil, err
+	}
+	if e.now.Control == nil || e.now.Spec == nil {
+		err = fmt.Errorf("fleet %q has no groups in Consul; see: redfleet status", e.s.name)
+	}
+	known := slices.Sorted(maps.Keys(e.now.Goals))
+	for _, node := range without {
+		if _, reports := e.now.Reports[node]; err == nil && !reports && !slices.Contains(known, node) {
+			err = Usagef("--without: fleet %q has no node %q%s", e.s.name, node, DidYouMean(node, known))
+		}
+	}
+	return e, err
+}
+
+func (e *editor) servingSecret(ctx context.Context, group string) (fleet.Secret, error) {
+	if _, named := e.now.Spec.Spec.Group(group); !named {
+		return fleet.Secret{}, Usagef("fleet %q has no group %q%s", e.s.name, group, DidYouMean(group, slices.Sorted(maps.Keys(e.now.Groups))))
+	}
+	if e.now.Groups[group].Phase != fleet.PhaseServing {
+		return fleet.Secret{}, fmt.Errorf("nothing was changed: group %q is not serving yet; see: redfleet status", group)
+	}
+	at := fleet.KeysOf(e.s.name).Secret(group)
+	entry, _, err := e.s.client.Get(ctx, at)
+	if err != nil {
+		return fleet.Secret{}, fmt.Errorf("reading the secret of group %q: %w", group, err)
+	}
+	return records.Decode[fleet.Secret](at, entry.Value)
+}
+
+// newPassword reads or generates a password and encrypts it for the same key as sec.
+func (s *Session) newPassword(ctx context.Context, e *editor, sec fleet.Secret, how fleet.Rotation, file string) (string, error) {
+	g, _ := e.now.Spec.Spec.Group(sec.Group)
+	from, whose := g.Password.File, fmt.Sprintf("group %q", sec.Group)
+	if u := sec.Users.Find(how.User); u != nil {
+		from, whose = u.Password.File, fmt.Sprintf("user %q", how.User)
+	}
+	if file == "" && from != "" {
+		return "", fmt.Errorf("nothing was changed: the spec reads the password of %s from %s; write the new one to that file and pass "+
+			"it with --password-file", whose, from)
+	}
+	if s.groupScoped() { // a group admin lacks the fleet key, which decrypts every group's secrets
+		if file == "" {
+			return "", errors.New("you cannot read a generated password without the fleet key; pass the new password with --password-file")
+		}
+		next, err := s.files.Password(file)
+		if err != nil {
+			return "", err
+		}
+		return secret.SealFor(sec.Recipient, sec.Group, next)
+	}
+	key, err := s.target.FleetKey(ctx)
+	if err != nil {
+		return "", err
+	}
+	now, err := key.Open(sec.Sealed, sec.Recipient)
+	if err != nil {
+		return "", fmt.Errorf("cannot decrypt the password of group %q: %w", sec.Group, err)
+	}
+	next, err := secret.GeneratePassword(rand.Reader)
+	if file != "" {
+		next, err = s.files.Password(file)
+	}
+	if err != nil {
+		return "", err
+	}
+	if next.Equal(now) {
+		return "", fmt.Errorf("nothing was changed: %s contains the current password of %s", file, whose)
+	}
+	return secret.Seal(key.For(sec.Recipient).Recipient(), next)
 }

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -136,9 +136,13 @@ func (w State) checks(daemons bool, groups []string) fleetstatus.Verdict {
 
 var errVerified = errors.New("all checks pass")
 
+// startupGrace is how long an apply names only the stage of a new group. Until then, failing checks are normal.
+const startupGrace = 10 * time.Second
+
 // awaitChecks watches the fleet, starting from first, until the checks pass or ctx is done, and returns the last result.
 func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, groups ...string) (v fleetstatus.Verdict, err error) {
-	last := ""
+	var last []string
+	began := time.Now()
 	err = s.access.watch(ctx, first, func(w State) error {
 		for _, name := range groups { // a group can be removed during the wait
 			if err := w.CheckGroup(name); err != nil {
@@ -148,12 +152,14 @@ func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, gr
 		if v = w.checks(daemons, groups); v.OK && !aboutToServe(w.World, groups) {
 			return errVerified
 		}
-		now := describeFailures(v, w.Groups, groups)
+		now := describeFailures(v, w.Groups, groups, !daemons && time.Since(began) < startupGrace)
 		if leaderless(w.World) {
-			now += NoLeader + "\n"
+			now = append(now, NoLeader)
 		}
-		if now != last && now != "" {
-			s.ui.Progress(strings.TrimSuffix(now, "\n"))
+		for _, line := range now {
+			if !slices.Contains(last, line) {
+				s.ui.Progress(line)
+			}
 		}
 		last = now
 		return nil
@@ -179,22 +185,26 @@ func aboutToServe(w fleet.World, only []string) bool {
 }
 
 // describeFailures returns a line for each failed fleet-level check, followed by the reason for each
-// unhealthy group.
-func describeFailures(v fleetstatus.Verdict, all []fleet.Assessment, only []string) string {
-	var b strings.Builder
+// unhealthy group. With brief, a group that is starting or verifying gets only that stage.
+func describeFailures(v fleetstatus.Verdict, all []fleet.Assessment, only []string, brief bool) (lines []string) {
 	for _, c := range v.Failed() {
 		switch {
 		case c.Group == "":
-			fmt.Fprintf(&b, "%s: %s\n", c.Name, c.Seen)
-		case c.Name == fleetstatus.CheckProxies, c.Name == fleetstatus.CheckVirtualAddress, c.Name == fleetstatus.CheckBackups: // not covered by the group's reason
-			fmt.Fprintf(&b, "%s: %s: %s\n", c.Group, c.Name, c.Seen)
+			lines = append(lines, c.Name+": "+c.Seen)
+		case c.Name == fleetstatus.CheckProxies, c.Name == fleetstatus.CheckVirtualAddress, c.Name == fleetstatus.CheckBackups:
+			lines = append(lines, c.Group+": "+c.Name+": "+c.Seen) // not covered by the group's reason
 		}
 	}
 	for _, g := range all {
-		failed := slices.ContainsFunc(g.Checks, func(c fleet.Check) bool { return !c.OK })
-		if failed && (len(only) == 0 || slices.Contains(only, g.Name)) {
-			fmt.Fprintf(&b, "%s: %s: %s\n", g.Name, g.State, g.Reason)
+		switch failed := slices.ContainsFunc(g.Checks, func(c fleet.Check) bool { return !c.OK }); {
+		case !failed || len(only) > 0 && !slices.Contains(only, g.Name):
+		case brief && g.State == fleet.GroupStarting:
+			lines = append(lines, g.Name+": starting its instances")
+		case brief && g.State == fleet.GroupVerifying:
+			lines = append(lines, g.Name+": verifying its health")
+		default:
+			lines = append(lines, fmt.Sprintf("%s: %s: %s", g.Name, g.State, g.Reason))
 		}
 	}
-	return b.String()
+	return lines
 }

@@ -63,7 +63,7 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				stand := devconsul.New(devconsul.Options{})
+				stand := devconsultest.New(devconsul.Options{})
 				defer stand.Close()
 				client, err := consul.New(consul.Options{Address: "consul", Transport: devconsultest.Direct{Handler: stand.Handler()}})
 				must(t, err)

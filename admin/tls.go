@@ -3,12 +3,20 @@ package admin
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -158,4 +166,161 @@ func (c *Client) TLSUseCA(ctx context.Context, r TLSUseCARequest, ui UI) (_ *Rot
 	op := s.newOperation(fleet.RequestCertify, groups)
 	op.Certify.Authority = ca.Record
 	return e.rotate(ctx, op, nil, r.Waiting)
+}
+
+// TLSIssueRequest is the request of [Client.TLSIssue].
+type TLSIssueRequest struct {
+	Group string `arg:"group"`
+	Name  string `arg:"name"`
+	Out   string `flag:"out,local" help:"new or empty <DIR> for the files (default GROUP-NAME)"`
+	For   string `flag:"for" default:"90d" help:"certificate lifetime, such as 12h or 30d"`
+	CertificateWaiting
+}
+
+// TLSIssue writes a client certificate, and makes the group trust it.
+func (c *Client) TLSIssue(ctx context.Context, r TLSIssueRequest, ui UI) (_ *RotationResult, err error) {
+	s := c.Begin("tls issue", ui)
+	defer s.end(&err)
+	e, sec, err := s.editCertificates(ctx, r.validate(), r.Group, nil)
+	if err != nil {
+		return nil, err
+	}
+	valid, err := parseClientLifetime(r.Name, r.For)
+	if err != nil {
+		return nil, err
+	}
+	trust, err := pki.Read(sec)
+	if err != nil {
+		return nil, err
+	}
+	op, key := s.newOperation(fleet.RequestCertify, []string{r.Group}), ""
+	if op.Certify.Add, key, err = trust.NewClient(r.Name, valid, time.Now()); err != nil {
+		return nil, err
+	}
+	if why := rotation.RefusedClients(sec, op.Certify, e.now); why != "" {
+		return nil, errors.New("nothing was changed: " + why)
+	}
+	dir, cert := textfile.Path(cmp.Or(r.Out, r.Group+"-"+r.Name)), op.Certify.Add
+	if err := writeClient(dir, map[string]string{"key.pem": key, "cert.pem": cert.PEM, "ca.pem": sec.TLS.Authority.Chain}); err != nil {
+		return nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	s.progressf("wrote cert.pem, key.pem and ca.pem to %s; certificate %s expires at %s UTC", dir, cert.ID, cert.Ends.UTC().Format(time.DateTime))
+	return e.rotate(ctx, op, nil, r.Waiting)
+}
+
+// parseClientLifetime validates a client name and parses the certificate lifetime. Built-in user names are
+// rejected, because an engine can authenticate a user by certificate alone.
+func parseClientLifetime(name, life string) (time.Duration, error) {
+	var p fleet.Period
+	switch err := p.UnmarshalText([]byte(life)); {
+	case !regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@:-]{0,63}$`).MatchString(name):
+		return 0, Usagef("%q is not a valid client name; use up to 64 letters, digits and . _ @ : -", name)
+	case name == "default" || strings.HasPrefix(name, "redfleet"):
+		return 0, Usagef("%q is reserved for built-in users; name the client after its application", name)
+	case err != nil:
+		return 0, Usagef("--for: %w", err)
+	case p.Std() < time.Second || p > 10*fleet.MostCertificateLife:
+		return 0, Usagef("--for is %s; it must be between 1s and %s", p, 10*fleet.MostCertificateLife)
+	}
+	return p.Std(), nil
+}
+
+// writeClient writes files to dir, which must be empty because an existing key may be in use.
+func writeClient(dir string, files map[string]string) error {
+	if there, err := os.ReadDir(dir); len(there) > 0 {
+		return fmt.Errorf("%s is not empty; choose another directory with --out", dir)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	err := os.MkdirAll(dir, 0o700)
+	for name, text := range files {
+		err = cmp.Or(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	return err
+}
+
+// TLSRevokeRequest is the request of [Client.TLSRevoke].
+type TLSRevokeRequest struct {
+	Group  string `arg:"group"`
+	Client string `arg:"name|id"`
+	Confirmation
+	CertificateWaiting
+}
+
+// TLSRevoke revokes the certificate with an ID, or all with a name.
+func (c *Client) TLSRevoke(ctx context.Context, r TLSRevokeRequest, ui UI) (_ *RotationResult, err error) {
+	s := c.Begin("tls revoke", ui)
+	defer s.end(&err)
+	e, sec, err := s.editCertificates(ctx, r.validate(), r.Group, nil)
+	if err != nil {
+		return nil, err
+	}
+	op := s.newOperation(fleet.RequestCertify, []string{r.Group})
+	var others, revoked []string
+	for _, cert := range sec.TLS.Clients {
+		if cert.Revoked.IsZero() && (cert.Name == r.Client || strings.EqualFold(cert.ID, r.Client)) {
+			op.Certify.Revoke, revoked = append(op.Certify.Revoke, cert.ID), append(revoked, cert.ID+" of "+cert.Name)
+		} else if cert.Name != r.Client {
+			others = append(others, cert.Name)
+		}
+	}
+	if len(revoked) == 0 {
+		return nil, fmt.Errorf("nothing was changed: group %s has no unrevoked certificate %q%s; see: redfleet tls list %[1]s",
+			r.Group, r.Client, DidYouMean(r.Client, others))
+	}
+	question := fmt.Sprintf("Group %s will reject the certificate %s from now on. Continue?", r.Group, strings.Join(revoked, ", "))
+	if err := s.confirm(ctx, r.Yes, question); err != nil {
+		return nil, err
+	}
+	return e.rotate(ctx, op, nil, r.Waiting)
+}
+
+// TLSListRequest is the request of [Client.TLSList].
+type TLSListRequest struct {
+	Group string `arg:"group"`
+}
+
+// ClientCertificates is the JSON of `tls list`.
+type ClientCertificates struct {
+	Group   string                    `json:"-"`
+	Clients []fleet.ClientCertificate `json:"clients"`
+}
+
+// TLSList lists a group's client certificates.
+func (c *Client) TLSList(ctx context.Context, r TLSListRequest, ui UI) (_ *ClientCertificates, err error) {
+	s := c.Begin("tls list", ui)
+	defer s.end(&err)
+	sec, _, err := s.readTrust(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	return &ClientCertificates{r.Group, append([]fleet.ClientCertificate{}, sec.TLS.Clients...)}, nil
+}
+
+// checkCertificateFile passes when the group accepts the client certificate given with
+// `--certificate`.
+// See: docs/operations/troubleshooting.md#a-certificate-is-refused-or-expiring
+const checkCertificateFile = "certificate-file"
+
+// checkCertificate checks whether the group accepts the client certificate in file, for `verify
+// --certificate`.
+func (s *Session) checkCertificate(ctx context.Context, group, file string) (check fleet.Check, _ error) {
+	text, err := textfile.Read(file)
+	if err != nil {
+		return check, err
+	}
+	found, err := pki.Parse(string(text))
+	if err != nil {
+		return check, Usagef("--certificate %s: %w", file, err)
+	}
+	_, trust, err := s.readTrust(ctx, group)
+	if err != nil {
+		return check, err
+	}
+	check = fleet.Check{Name: checkCertificateFile, Group: group, OK: true, Want: "a client certificate that the group accepts",
+		Seen: fmt.Sprintf("%s is accepted until %s UTC", file, found[0].NotAfter.UTC().Format(time.DateTime))}
+	if why := trust.Judge(found[0], x509.ExtKeyUsageClientAuth, time.Now()); why != nil {
+		check.OK, check.Seen = false, file+" "+why.Says
+	}
+	return check, nil
 }

@@ -8,17 +8,17 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // devFaults returns faults that fail all requests under path, if it is set.
-func devFaults(path string) devconsul.Faults {
+func devFaults(path string) devconsultest.Faults {
 	if path == "" {
-		return devconsul.Faults{}
+		return devconsultest.Faults{}
 	}
-	return devconsul.Faults{Path: path, Error: 500}
+	return devconsultest.Faults{Path: path, Error: 500}
 }
 
 const planted = "planted-Secret_42"

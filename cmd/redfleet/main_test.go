@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -98,7 +99,7 @@ func (o outcome) want(t *testing.T, code int, stdout, stderr string) {
 // site is fleet "shop" on an in-memory Consul, without daemons.
 type site struct {
 	t       *testing.T
-	stand   *devconsul.Server
+	stand   *devconsultest.Server
 	address string
 	client  *consul.Client
 	keyFile string
@@ -108,7 +109,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t, stand: devconsul.New(devconsul.Options{}), keys: fleet.KeysOf("shop")}
+	s := &site{t: t, stand: devconsultest.New(devconsul.Options{}), keys: fleet.KeysOf("shop")}
 	server := httptest.NewServer(s.stand.Handler())
 	s.address = strings.TrimPrefix(server.URL, "http://")
 	var err error

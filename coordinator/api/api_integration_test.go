@@ -56,11 +56,11 @@ func TestManyAndSlowClients(t *testing.T) {
 	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK {
 		t.Errorf("a call beside slow ones: %d", resp.StatusCode)
 	}
-	waittest.For(t, 4*slowest, "the stalled stream is closed", func() bool {
+	waittest.For(t, 4*ioTimeout, "the stalled stream is closed", func() bool {
 		return len(s.server.streams) == 0
 	})
 	for name, c := range slow {
-		_ = c.SetReadDeadline(time.Now().Add(2 * slowest))
+		_ = c.SetReadDeadline(time.Now().Add(2 * ioTimeout))
 		if _, err := io.Copy(io.Discard, c); err != nil {
 			t.Errorf("%s: the connection was not closed: %v", name, err)
 		}

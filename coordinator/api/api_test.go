@@ -32,7 +32,7 @@ import (
 // arguments, and prompts unless "yes" is set.
 type site struct {
 	t      *testing.T
-	stand  *devconsul.Server
+	stand  *devconsultest.Server
 	client *consul.Client
 	server *Server
 	base   string
@@ -134,7 +134,7 @@ func TestCalls(t *testing.T) {
 		"null":                   {"POST", "/v1/do/it", `{"group": null}`, nil, 400, "invalid value for"},
 		"no object":              {"POST", "/v1/do/it", `[1]`, nil, 400, "one JSON object"},
 		"a query":                {"POST", "/v1/do/it?yes=true", ``, nil, 400, "do not accept query parameters"},
-		"too large":              {"POST", "/v1/do/it", strings.Repeat(" ", largestCall+1), nil, 413, "exceeds 8 MiB"},
+		"too large":              {"POST", "/v1/do/it", strings.Repeat(" ", maxBodySize+1), nil, 413, "exceeds 8 MiB"},
 		"a link changes nothing": {"GET", "/v1/do/it?yes=true", ``, nil, 405, "use POST"},
 		"unknown path":           {"GET", "/v1/slef", ``, nil, 404, "did you mean /v1/self"},
 		"a form":                 {"POST", "/v1/do/it", yes, []string{"Content-Type", "text/plain"}, 415, "content type is not JSON"},
@@ -193,7 +193,7 @@ func TestQuestions(t *testing.T) {
 		}
 	}
 	_ = left.Body.Close()
-	waittest.For(t, waittest.Limit, "the command stops after its client disconnects", func() bool { return len(s.server.acts) == 0 })
+	waittest.For(t, waittest.Limit, "the command stops after its client disconnects", func() bool { return len(s.server.writes) == 0 })
 }
 
 // pictures reads snapshots from /v1/stream.

@@ -57,14 +57,14 @@ const ViaHeader = "Redfleet-Via"
 const ExitHeader = "Redfleet-Exit"
 
 func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) *Problem {
-	if p := s.allowed(r, c, v, nil); p != nil { // before buffering the body
+	if p := s.authorize(r, c, v, nil); p != nil { // before buffering the body
 		return p
 	}
-	g, p := givenIn(w, r)
+	g, p := readParameters(w, r)
 	if p != nil {
 		return p
 	}
-	if p := s.allowed(r, c, v, &g); p != nil {
+	if p := s.authorize(r, c, v, &g); p != nil {
 		return p
 	}
 	followed := strings.Contains(r.Header.Get("Accept"), typeLines)
@@ -78,7 +78,7 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	if v.Handle == nil {
 		v.Handle, call.Words = s.o.Run, v.words(g)
 	}
-	watches := g.says("watch")
+	watches := g.isTrue("watch")
 	if watches && !followed {
 		return problemf(http.StatusBadRequest, "send Accept: "+typeLines+", or use /v1/stream", "watch requires a streaming response")
 	}
@@ -87,7 +87,7 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 		call.Via = via
 	}
 	call.Client, _ = s.o.Client.As(c.token) // the token was already accepted
-	leave, p := s.enter(r.Context(), c, v, watches || g.says("wait"))
+	leave, p := s.enter(r.Context(), c, v, watches || g.isTrue("wait"))
 	if p != nil {
 		return p
 	}
@@ -102,9 +102,9 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	return t.send(w, v.Handle(r.Context(), call), output)
 }
 
-// allowed rejects a call that Consul would deny, and names the missing role. If g is nil or the
+// authorize rejects a call that Consul would deny, and names the missing role. If g is nil or the
 // command has no group parameter, the role in any group is sufficient.
-func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
+func (s *Server) authorize(r *http.Request, c caller, v Verb, g *Given) *Problem {
 	_, names := v.param("group")
 	var groups []string
 	if g != nil && names {
@@ -138,13 +138,13 @@ func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
 func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(), *Problem) {
 	switch {
 	case !c.Fleet.Covers(v.Needs) && (v.Needs != rbac.Viewer || waits):
-		return s.ofGroups.enter(ctx, "group-scoped commands")
+		return s.groupCalls.enter(ctx, "group-scoped commands")
 	case v.Needs != rbac.Viewer:
-		return s.acts.enter(ctx, "write commands")
+		return s.writes.enter(ctx, "write commands")
 	case waits:
 		return s.watches.enter(ctx, "watch commands")
 	}
-	return s.looks.enter(ctx, "read commands")
+	return s.reads.enter(ctx, "read commands")
 }
 
 // transcript buffers the output of a non-interactive command. Prompts read EOF.

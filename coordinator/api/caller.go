@@ -24,13 +24,13 @@ type caller struct {
 	rbac.Holder
 	token  string
 	client *consul.Client
-	// askedAt is when the token was resolved.
-	askedAt time.Time
+	// resolvedAt is when the token was resolved.
+	resolvedAt time.Time
 }
 
 func (c caller) anonymous() bool { return c.token == consul.Anonymous || c.Accessor == "" }
 
-const nameToken = "send a Consul token as Authorization: Bearer TOKEN; create one with `redfleet role policy ROLE --create FILE`"
+const tokenAdvice = "send a Consul token as Authorization: Bearer TOKEN; create one with `redfleet role policy ROLE --create FILE`"
 
 func tokenOf(r *http.Request) string {
 	token := r.Header.Get("X-Consul-Token")
@@ -43,28 +43,28 @@ func tokenOf(r *http.Request) string {
 // caller authenticates r and rejects tokens that have no role.
 func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	c, err := s.tokens.holder(r.Context(), tokenOf(r))
-	if errors.Is(err, consul.ErrOut) && s.hadThisPicture(r.Context(), c) {
+	if errors.Is(err, consul.ErrOut) && s.authorizedForSnapshot(r.Context(), c) {
 		err = nil
 	}
 	switch {
 	case errors.Is(err, consul.ErrDenied):
-		return c, problemf(http.StatusUnauthorized, nameToken, "the token is unknown to Consul or has expired")
+		return c, problemf(http.StatusUnauthorized, tokenAdvice, "the token is unknown to Consul or has expired")
 	case errors.Is(err, errNoToken):
-		return c, problemf(http.StatusUnauthorized, nameToken, "%v", err)
+		return c, problemf(http.StatusUnauthorized, tokenAdvice, "%v", err)
 	case err != nil:
 		return c, problemf(http.StatusServiceUnavailable, "try again when Consul is back; Redis and Sentinel keep running without it", "cannot verify the token: %v", err)
 	case c.Stranger() && c.anonymous():
-		return c, problemf(http.StatusUnauthorized, nameToken, "a token is required to access fleet %q", s.o.Fleet)
+		return c, problemf(http.StatusUnauthorized, tokenAdvice, "a token is required to access fleet %q", s.o.Fleet)
 	case c.Stranger():
-		return c, problemf(http.StatusForbidden, nameToken, "this token has no role in fleet %q", s.o.Fleet)
-	case c.anonymous() && acts(c.Holder):
-		return c, fromThisMachine(r)
+		return c, problemf(http.StatusForbidden, tokenAdvice, "this token has no role in fleet %q", s.o.Fleet)
+	case c.anonymous() && canWrite(c.Holder):
+		return c, requireLoopback(r)
 	}
 	return c, nil
 }
 
-// acts reports whether h has more than read access to the fleet or any group.
-func acts(h rbac.Holder) bool {
+// canWrite reports whether h has more than read access to the fleet or any group.
+func canWrite(h rbac.Holder) bool {
 	for group := range h.Groups {
 		if h.In(group).Covers(rbac.Operator) {
 			return true
@@ -73,9 +73,9 @@ func acts(h rbac.Holder) bool {
 	return h.Fleet.Covers(rbac.Operator)
 }
 
-// fromThisMachine accepts only loopback requests, the sole protection of a fleet that allows
+// requireLoopback accepts only loopback requests, the sole protection of a fleet that allows
 // anonymous changes. It also checks the Host header to prevent DNS rebinding.
-func fromThisMachine(r *http.Request) *Problem {
+func requireLoopback(r *http.Request) *Problem {
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err != nil || !from.Addr().IsLoopback() {
 		return problemf(http.StatusForbidden, "connect from the coordinator's host, or through ssh -L", "Consul's ACLs allow anonymous changes to this fleet, so the "+
 			"API accepts only local requests")
@@ -91,46 +91,46 @@ func fromThisMachine(r *http.Request) *Problem {
 	return nil
 }
 
-// hadThisPicture reports whether c was authorized at about the time of the current snapshot. Such a
+// authorizedForSnapshot reports whether c was authorized at about the time of the current snapshot. Such a
 // caller may keep reading during a Consul outage, when no changes are possible.
-func (s *Server) hadThisPicture(ctx context.Context, c caller) bool {
-	if c.askedAt.IsZero() {
+func (s *Server) authorizedForSnapshot(ctx context.Context, c caller) bool {
+	if c.resolvedAt.IsZero() {
 		return false
 	}
 	if c.Accessor == "" {
 		return true
 	}
 	p, err := s.o.Pictures.Now(ctx)
-	return err == nil && p.AsOf.Sub(c.askedAt) < 2*askAgain
+	return err == nil && p.AsOf.Sub(c.resolvedAt) < 2*reauthorizeInterval
 }
 
 const (
-	// believed is the token cache lifetime for new calls, and askAgain for streams. Consul still
+	// tokenTTL is the token cache lifetime for new calls, and reauthorizeInterval for streams. Consul still
 	// authorizes each read and write of a command.
-	believed = time.Second
-	askAgain = 5 * time.Second
-	// mostAsked limits concurrent token lookups. They share Consul's 200 connections per address
+	tokenTTL            = time.Second
+	reauthorizeInterval = 5 * time.Second
+	// maxLookups limits concurrent token lookups. They share Consul's 200 connections per address
 	// with the coordinator.
-	mostAsked = 8
-	// mostTokens limits the size of the token cache.
-	mostTokens = 2 * mostStreams
+	maxLookups = 8
+	// maxTokens limits the size of the token cache.
+	maxTokens = 2 * maxStreams
 )
 
 var errNoToken = errors.New("malformed token: a token contains only letters, digits and hyphens")
 
 // tokens caches token lookups.
 type tokens struct {
-	client *consul.Client
-	fleet  string
-	asking singleflight.Group
-	room   room
+	client  *consul.Client
+	fleet   string
+	lookups singleflight.Group
+	limit   semaphore
 
 	mu    sync.Mutex
 	known map[[sha256.Size]byte]caller
 }
 
 func newTokens(client *consul.Client, fleet string) *tokens {
-	return &tokens{client: client, fleet: fleet, room: make(room, mostAsked), known: map[[sha256.Size]byte]caller{}}
+	return &tokens{client: client, fleet: fleet, limit: make(semaphore, maxLookups), known: map[[sha256.Size]byte]caller{}}
 }
 
 // holder resolves a token. With consul.ErrOut, it returns the last cached result.
@@ -139,11 +139,11 @@ func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
 	t.mu.Lock()
 	before := t.known[key]
 	t.mu.Unlock()
-	if time.Since(before.askedAt) < believed {
+	if time.Since(before.resolvedAt) < tokenTTL {
 		return before, nil
 	}
-	c, err, _ := t.asking.Do(string(key[:]), func() (any, error) {
-		c, err := t.ask(context.WithoutCancel(ctx), token) // other requests share this lookup
+	c, err, _ := t.lookups.Do(string(key[:]), func() (any, error) {
+		c, err := t.lookUp(context.WithoutCancel(ctx), token) // other requests share this lookup
 		if !errors.Is(err, consul.ErrOut) {
 			t.remember(key, c, err == nil)
 		}
@@ -156,27 +156,27 @@ func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
 	return found, err
 }
 
-func (t *tokens) ask(ctx context.Context, token string) (c caller, err error) {
+func (t *tokens) lookUp(ctx context.Context, token string) (c caller, err error) {
 	if c.client, err = t.client.As(token); err != nil {
 		return c, errNoToken
 	}
-	leave, full := t.room.enter(ctx, "Consul token lookups")
+	leave, full := t.limit.enter(ctx, "Consul token lookups")
 	if full != nil {
 		return c, errors.Join(consul.ErrOut, errors.New(full.Error))
 	}
 	defer leave()
 	c.Holder, err = rbac.Of(ctx, c.client, t.fleet)
-	c.token, c.askedAt = token, time.Now()
+	c.token, c.resolvedAt = token, time.Now()
 	return c, err
 }
 
 func (t *tokens) remember(key [sha256.Size]byte, c caller, good bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.known) >= mostTokens {
-		maps.DeleteFunc(t.known, func(_ [sha256.Size]byte, c caller) bool { return time.Since(c.askedAt) > 2*askAgain })
+	if len(t.known) >= maxTokens {
+		maps.DeleteFunc(t.known, func(_ [sha256.Size]byte, c caller) bool { return time.Since(c.resolvedAt) > 2*reauthorizeInterval })
 	}
-	if delete(t.known, key); good && len(t.known) < mostTokens {
+	if delete(t.known, key); good && len(t.known) < maxTokens {
 		t.known[key] = c
 	}
 }

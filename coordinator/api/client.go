@@ -54,12 +54,12 @@ func NewClient(address, token string, roots *x509.CertPool) (*Client, error) {
 	}}, nil
 }
 
-// silent is the idle timeout of a response.
-const silent = 4 * quietest
+// idleTimeout is the idle timeout of a response.
+const idleTimeout = 4 * keepaliveInterval
 
 // Self returns the token's identity and the coordinator's fleet.
 func (c *Client) Self(ctx context.Context) (self Self, end End) {
-	ctx, cancel := context.WithTimeout(ctx, silent)
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	body, end := c.send(ctx, http.MethodGet, "/v1/self", nil)
 	if body == nil {
@@ -67,7 +67,7 @@ func (c *Client) Self(ctx context.Context) (self Self, end End) {
 	}
 	defer func() { _ = body.Close() }()
 	if json.NewDecoder(body).Decode(&self) != nil || self.Fleet == "" {
-		return self, c.stranger("an unexpected response")
+		return self, c.notACoordinator("an unexpected response")
 	}
 	return self, End{}
 }
@@ -84,17 +84,17 @@ func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.
 	fields["files"] = g.Files
 	calling, cancel := context.WithCancel(ctx)
 	defer cancel()
-	gone := time.AfterFunc(silent, cancel)
+	gone := time.AfterFunc(idleTimeout, cancel)
 	defer gone.Stop()
 	body, end := c.send(calling, v.Method(), path, fields)
 	if body == nil {
 		return end
 	}
 	defer func() { _ = body.Close() }()
-	for lines := json.NewDecoder(bufio.NewReader(body)); ; gone.Reset(silent) {
+	for lines := json.NewDecoder(bufio.NewReader(body)); ; gone.Reset(idleTimeout) {
 		var l Line
 		switch err := lines.Decode(&l); {
-		case err != nil && ctx.Err() != nil && g.says("watch"):
+		case err != nil && ctx.Err() != nil && g.isTrue("watch"):
 			return End{}
 		case err != nil:
 			return End{Exit: exitUnreachable, Error: "the connection closed before the command completed; operations that have started continue", Do: "redfleet operations"}
@@ -115,7 +115,7 @@ func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.
 }
 
 func (c *Client) answer(ctx context.Context, id, answer string) End {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silent)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idleTimeout)
 	defer cancel()
 	body, end := c.send(ctx, http.MethodPost, answersPath+url.PathEscape(id), Answer{answer})
 	if body != nil {
@@ -153,11 +153,11 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // net/http's response to plaintext on a TLS port
 			return nil, End{Exit: exitUnreachable, Error: "the server at this address requires TLS", Do: "set REDFLEET_API_CA to a file with the output of redfleet tls ca"}
 		}
-		return nil, c.stranger(resp.Status)
+		return nil, c.notACoordinator(resp.Status)
 	}
 	return nil, End{Exit: p.Exit, Error: p.Error, Do: p.Do}
 }
 
-func (c *Client) stranger(answer string) End {
+func (c *Client) notACoordinator(answer string) End {
 	return End{Exit: exitUnreachable, Error: "the server at this address is not a redfleet coordinator: it returned " + answer, Do: fmt.Sprintf("use the address of a coordinator (default port %d)", fleet.PagePort)}
 }

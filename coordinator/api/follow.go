@@ -29,13 +29,13 @@ type Answer struct {
 }
 
 const (
-	// quietest is the keepalive interval, which stops HTTP proxies from closing an idle response.
-	quietest = 5 * time.Second
-	// answeredIn is the timeout of a prompt, whose content becomes outdated.
-	answeredIn = 10 * time.Minute
-	// mostUnsent limits the bytes buffered for a slow client. A command must not block on output,
+	// keepaliveInterval is the keepalive interval, which stops HTTP proxies from closing an idle response.
+	keepaliveInterval = 5 * time.Second
+	// promptTimeout is the timeout of a prompt, whose content becomes outdated.
+	promptTimeout = 10 * time.Minute
+	// maxUnsent limits the bytes buffered for a slow client. A command must not block on output,
 	// because it may have paused a master's writes.
-	mostUnsent = 32 << 20
+	maxUnsent = 32 << 20
 )
 
 // outbox buffers unsent lines and drops any after the exit line.
@@ -54,7 +54,7 @@ func (o *outbox) put(l Line) bool {
 	if o.ended {
 		return false
 	}
-	if len(o.text) > mostUnsent {
+	if len(o.text) > maxUnsent {
 		l = Line{Exit: new(exitUnreachable), Error: "the output was read too slowly and is incomplete; the command was interrupted", Do: "check redfleet operations for operations still in progress"}
 	}
 	o.text, o.ended = append(append(o.text, mustJSON(l)...), '\n'), l.Exit != nil
@@ -90,7 +90,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Verb
 	go func() {
 		defer close(sent)
 		defer cancel()
-		s.pass(w, r, box)
+		s.sendLines(w, r, box)
 	}()
 	last := Line{Exit: new(exitOther), Error: "the command ended unexpectedly"}
 	defer func() { say(last); <-sent }()
@@ -98,9 +98,9 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Verb
 	last = Line{Exit: &end.Exit, Error: end.Error, Do: end.Do}
 }
 
-// pass sends lines until the command exits, the client disconnects or its token becomes invalid.
-func (s *Server) pass(w http.ResponseWriter, r *http.Request, box *outbox) {
-	tick := time.NewTicker(quietest)
+// sendLines sends lines until the command exits, the client disconnects or its token becomes invalid.
+func (s *Server) sendLines(w http.ResponseWriter, r *http.Request, box *outbox) {
+	tick := time.NewTicker(keepaliveInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -149,7 +149,7 @@ func (q *questions) ask(ctx context.Context, token string, say func(Line)) (stri
 	q.open.Store(key, answer)
 	defer q.open.Delete(key)
 	say(Line{Question: key.id})
-	ctx, cancel := context.WithTimeout(ctx, answeredIn)
+	ctx, cancel := context.WithTimeout(ctx, promptTimeout)
 	defer cancel()
 	select {
 	case text := <-answer:
@@ -161,7 +161,7 @@ func (q *questions) ask(ctx context.Context, token string, say func(Line)) (stri
 
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, c caller) *Problem {
 	key := question{path.Base(r.URL.Path), c.token}
-	none := problemf(http.StatusNotFound, "run the command again, and answer at the same coordinator within "+answeredIn.String(), "no prompt with this ID is pending for this token")
+	none := problemf(http.StatusNotFound, "run the command again, and answer at the same coordinator within "+promptTimeout.String(), "no prompt with this ID is pending for this token")
 	if _, waits := s.questions.open.Load(key); !waits {
 		return none
 	}

@@ -31,7 +31,7 @@ func describe(version string, verbs []Verb) ([]byte, error) {
 			"requestBody", object{"required": true, "content": d.content(Answer{})})},
 	}
 	for _, v := range verbs {
-		paths[v.Path()] = object{strings.ToLower(v.Method()): d.verb(v)}
+		paths[v.Path()] = object{strings.ToLower(v.Method()): d.command(v)}
 	}
 	doc, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
@@ -61,7 +61,7 @@ func (d *describer) operation(id, summary, description string, content object) o
 	}}
 }
 
-func (d *describer) verb(v Verb) object {
+func (d *describer) command(v Verb) object {
 	if v.TextByDefault {
 		v.Documents = append([]any{Text{}}, v.Documents...)
 	}
@@ -116,22 +116,22 @@ func (d *describer) schema(doc any) object {
 		reflect.TypeFor[fleet.Period](): text, reflect.TypeFor[fleet.Rate](): text,
 	}})
 	name := t.String()
-	d.schemas[name], d.err = open(s), errors.Join(d.err, err)
+	d.schemas[name], d.err = allowExtraFields(s), errors.Join(d.err, err)
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-// open allows additional properties in s, since later releases may add fields.
-func open(s *jsonschema.Schema) *jsonschema.Schema {
+// allowExtraFields allows additional properties in s, since later releases may add fields.
+func allowExtraFields(s *jsonschema.Schema) *jsonschema.Schema {
 	if s == nil {
 		return nil
 	}
 	if s.AdditionalProperties != nil && s.AdditionalProperties.Not != nil {
 		s.AdditionalProperties = nil
 	}
-	open(s.AdditionalProperties)
-	open(s.Items)
+	allowExtraFields(s.AdditionalProperties)
+	allowExtraFields(s.Items)
 	for _, field := range s.Properties {
-		open(field)
+		allowExtraFields(field)
 	}
 	return s
 }

@@ -68,30 +68,30 @@ func send(w http.ResponseWriter, status int, kind string, body []byte) {
 }
 
 const (
-	// slowest is the timeout for reading a request and for writing each piece of a response.
-	slowest = httpd.Slowest
-	piece   = 64 << 10
+	// ioTimeout is the timeout for reading a request and for writing each piece of a response.
+	ioTimeout = httpd.Slowest
+	chunkSize = 64 << 10
 )
 
-// patience renews the write deadline. The error is ignored because test recorders have no
+// extendWriteDeadline renews the write deadline. The error is ignored because test recorders have no
 // deadlines.
-func patience(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowest))
+func extendWriteDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(ioTimeout))
 }
 
 // write writes and flushes b, with a timeout.
 func write(w http.ResponseWriter, b []byte) error {
-	if err := writeOn(w, b); err != nil {
+	if err := writeUnflushed(w, b); err != nil {
 		return err
 	}
 	return http.NewResponseController(w).Flush()
 }
 
-// writeOn is like write but does not flush.
-func writeOn(w http.ResponseWriter, b []byte) error {
+// writeUnflushed is like write but does not flush.
+func writeUnflushed(w http.ResponseWriter, b []byte) error {
 	for len(b) > 0 {
-		patience(w)
-		n, err := w.Write(b[:min(len(b), piece)])
+		extendWriteDeadline(w)
+		n, err := w.Write(b[:min(len(b), chunkSize)])
 		if err != nil {
 			return err
 		}
@@ -100,15 +100,15 @@ func writeOn(w http.ResponseWriter, b []byte) error {
 	return nil
 }
 
-// room is a counting semaphore.
-type room chan struct{}
+// semaphore is a counting semaphore.
+type semaphore chan struct{}
 
-// queue is the timeout of [room.enter].
-const queue = 2 * time.Second
+// queueTimeout is the timeout of [semaphore.enter].
+const queueTimeout = 2 * time.Second
 
 // enter acquires the semaphore and returns an idempotent release function.
-func (r room) enter(ctx context.Context, what string) (leave func(), _ *Problem) {
-	ctx, cancel := context.WithTimeout(ctx, queue)
+func (r semaphore) enter(ctx context.Context, what string) (leave func(), _ *Problem) {
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	select {
 	case r <- struct{}{}:

@@ -7,9 +7,12 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/sirupsen/logrus"
 
@@ -17,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/httpd"
 )
 
 // Options configures a Server.
@@ -41,29 +45,29 @@ type Options struct {
 // fleet roles. A waiting command has two requests open, and Consul accepts 200 connections per
 // address.
 const (
-	mostStreams  = 2000
-	mostLooks    = 8
-	mostWatches  = 16
-	mostActs     = 24
-	mostOfGroups = 16
+	maxStreams    = 2000
+	maxReads      = 8
+	maxWatches    = 16
+	maxWrites     = 24
+	maxGroupCalls = 16
 )
 
 // Server is the API of one coordinator.
 type Server struct {
-	o         Options
-	foreign   *http.CrossOriginProtection
-	tokens    *tokens
-	sheets    *sheets
-	questions questions
-	openAPI   func() ([]byte, error)
+	o           Options
+	crossOrigin *http.CrossOriginProtection
+	tokens      *tokens
+	snapshots   *snapshotCache
+	questions   questions
+	openAPI     func() ([]byte, error)
 
-	streams, looks, watches, acts, ofGroups room
+	streams, reads, watches, writes, groupCalls semaphore
 }
 
 // New returns a Server configured by o.
 func New(o Options) *Server {
-	s := &Server{o: o, foreign: http.NewCrossOriginProtection(), tokens: newTokens(o.Client, o.Fleet), sheets: &sheets{fleet: o.Fleet, coordinator: o.Coordinator},
-		streams: make(room, mostStreams), looks: make(room, mostLooks), watches: make(room, mostWatches), acts: make(room, mostActs), ofGroups: make(room, mostOfGroups)}
+	s := &Server{o: o, crossOrigin: http.NewCrossOriginProtection(), tokens: newTokens(o.Client, o.Fleet), snapshots: &snapshotCache{fleet: o.Fleet, coordinator: o.Coordinator},
+		streams: make(semaphore, maxStreams), reads: make(semaphore, maxReads), watches: make(semaphore, maxWatches), writes: make(semaphore, maxWrites), groupCalls: make(semaphore, maxGroupCalls)}
 	s.openAPI = sync.OnceValues(func() ([]byte, error) { return describe(o.Version, o.Verbs) })
 	return s
 }
@@ -92,7 +96,7 @@ func (s *Server) routes() map[string]route {
 func (s *Server) Handler() http.Handler {
 	routes := s.routes()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		patience(w)
+		extendWriteDeadline(w)
 		if r.URL.Path != "/v1" && !strings.HasPrefix(r.URL.Path, "/v1/") {
 			s.o.Page.ServeHTTP(w, r)
 			return
@@ -122,7 +126,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, routes map[string
 	case r.Method != to.method:
 		w.Header().Set("Allow", to.method)
 		return problemf(http.StatusMethodNotAllowed, "use "+to.method, "%s does not support %s", path, r.Method)
-	case s.foreign.Check(r) != nil:
+	case s.crossOrigin.Check(r) != nil:
 		return problemf(http.StatusForbidden, "use the coordinator's own web UI", "cross-origin requests are not allowed")
 	}
 	c, p := s.caller(r)
@@ -187,4 +191,38 @@ func (s *Server) self(w http.ResponseWriter, _ *http.Request, c caller) *Problem
 func mustJSON(v any) []byte {
 	b, _ := json.Marshal(v)
 	return b
+}
+
+// Serve serves the API and web UI until ctx is done. It binds to 127.0.0.1 instead of the host in
+// address unless Consul ACLs deny anonymous changes.
+func (s *Server) Serve(ctx context.Context, address string) {
+	host, port, _ := net.SplitHostPort(address) // validated with the settings
+	where, told := func() (string, bool) { return address, true }, false
+	if ip, err := netip.ParseAddr(host); err != nil || !ip.IsLoopback() {
+		where = func() (string, bool) {
+			loopback := net.JoinHostPort("127.0.0.1", port)
+			c, err := s.tokens.holder(ctx, consul.Anonymous)
+			switch known := err == nil || !c.resolvedAt.IsZero(); {
+			case !known:
+				return loopback, false
+			case !canWrite(c.Holder):
+				return address, true
+			case !told:
+				told = true
+				s.o.Log.Infof("the web UI and API listen on %s instead of %s, because Consul's ACLs allow anonymous changes to the fleet", loopback, address)
+			}
+			return loopback, true
+		}
+	}
+	httpd.Serve(ctx, "the web UI and API", s.Handler(), s.o.TLS, where, s.o.Log)
+}
+
+// ServeMetrics serves /metrics without authentication until ctx is done.
+func ServeMetrics(ctx context.Context, address string, metrics http.Handler, secure *tls.Config, log logrus.FieldLogger) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Minute))
+		metrics.ServeHTTP(w, r)
+	})
+	httpd.Serve(ctx, "the metrics", mux, secure, func() (string, bool) { return address, true }, log)
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/redfleet/redfleet/coordinator/picture"
 )
 
-// pulse is the keepalive interval of a stream.
-const pulse = 2 * time.Second
+// streamKeepalive is the keepalive interval of a stream.
+const streamKeepalive = 2 * time.Second
 
 // streamPictures sends a full snapshot followed by deltas.
 func (s *Server) streamPictures(w http.ResponseWriter, r *http.Request, c caller) *Problem {
-	return s.stream(w, r, c, func(now, before *sheet) error {
+	return s.stream(w, r, c, func(now, before *encodedSnapshot) error {
 		head := now.fleet
 		head.Now = time.Now()
 		// The large part is shared by all streams, and not copied.
 		if _, err := w.Write(slices.Concat([]byte("event: picture\ndata: {\"fleet\":"), mustJSON(head))); err != nil {
 			return err
 		}
-		if err := writeOn(w, now.since(before)); err != nil {
+		if err := writeUnflushed(w, now.since(before)); err != nil {
 			return err
 		}
 		return write(w, []byte("\n\n"))
@@ -32,7 +32,7 @@ func (s *Server) streamPictures(w http.ResponseWriter, r *http.Request, c caller
 // streamEvents sends the stored events after Last-Event-ID, and then each new event.
 func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request, c caller) *Problem {
 	after := r.Header.Get("Last-Event-ID")
-	return s.stream(w, r, c, func(now, before *sheet) error {
+	return s.stream(w, r, c, func(now, before *encodedSnapshot) error {
 		text, events := []byte(":\n\n"), now.parts["events"]
 		for _, id := range slices.Sorted(maps.Keys(events)) {
 			if before == nil && id > after || before != nil && before.parts["events"][id] == nil {
@@ -49,9 +49,9 @@ func printable(id string) string {
 	return string(quoted[1 : len(quoted)-1])
 }
 
-// stream calls send with each sheet that the caller may see. A slow client skips to the newest
-// sheet.
-func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send func(now, before *sheet) error) *Problem {
+// stream calls send with each snapshot that the caller may see. A slow client skips to the newest
+// snapshot.
+func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send func(now, before *encodedSnapshot) error) *Problem {
 	leave, full := s.streams.enter(r.Context(), "streams")
 	if full != nil {
 		return full
@@ -60,13 +60,13 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 	w.Header().Set("Content-Type", typeEvents)
 	w.Header().Set("X-Accel-Buffering", "no")
 	var p *picture.Picture
-	var before *sheet
+	var before *encodedSnapshot
 	for asked := time.Now(); ; {
 		if p = s.next(r.Context(), p); r.Context().Err() != nil {
 			return nil
 		}
 		// Skip reauthorization during a Consul outage: the snapshot does not change.
-		if time.Since(asked) >= askAgain && p.Away == "" {
+		if time.Since(asked) >= reauthorizeInterval && p.Away == "" {
 			now, problem := s.caller(r)
 			if problem != nil {
 				_ = write(w, slices.Concat([]byte("event: error\ndata: "), mustJSON(problem), []byte("\n\n")))
@@ -77,8 +77,8 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 			}
 			c, asked = now, time.Now()
 		}
-		now := s.sheets.sheet(p, scope(c.Holder))
-		patience(w)
+		now := s.snapshots.get(p, scope(c.Holder))
+		extendWriteDeadline(w)
 		if send(now, before) != nil {
 			return nil
 		}
@@ -86,11 +86,11 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 	}
 }
 
-// next returns the next snapshot, or last if none arrives within pulse.
+// next returns the next snapshot, or last if none arrives within streamKeepalive.
 func (s *Server) next(ctx context.Context, last *picture.Picture) *picture.Picture {
 	if last != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, pulse)
+		ctx, cancel = context.WithTimeout(ctx, streamKeepalive)
 		defer cancel()
 	}
 	if p, err := s.o.Pictures.Next(ctx, last); err == nil {

@@ -91,15 +91,15 @@ func (g Given) parameterBytes() (n int) {
 	return n
 }
 
-// says reports whether a boolean parameter is true. An empty value, as in ?all, is true.
-func (g Given) says(name string) bool {
+// isTrue reports whether a boolean parameter is true. An empty value, as in ?all, is true.
+func (g Given) isTrue(name string) bool {
 	yes, _ := strconv.ParseBool(cmp.Or(g.last(name), "true"))
 	return yes && len(g.Values[name]) > 0
 }
 
-// largestCall limits a request body. It fits the largest spec with escaped newlines, plus
+// maxBodySize limits a request body. It fits the largest spec with escaped newlines, plus
 // passwords.
-const largestCall = 2 * textfile.MaxSize
+const maxBodySize = 2 * textfile.MaxSize
 
 // maxValues limits the JSON values of a call, and maxParameterBytes the total size of its parameters other than files.
 const (
@@ -107,7 +107,7 @@ const (
 	maxParameterBytes = 256 << 10
 )
 
-func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
+func readParameters(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
 	g := Given{Values: r.URL.Query()}
 	if r.Method == http.MethodGet {
 		return g, nil
@@ -140,13 +140,13 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 		return problemf(http.StatusUnsupportedMediaType, "send it with Content-Type: "+typeJSON, "the request's content type is not JSON")
 	}
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(slowest))
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, largestCall))
+	_ = control.SetReadDeadline(time.Now().Add(ioTimeout))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodySize))
 	if large := new(http.MaxBytesError); errors.As(err, &large) {
-		return problemf(http.StatusRequestEntityTooLarge, "for files this large, use the command line with direct access to Consul", "the request exceeds %d MiB", largestCall>>20)
+		return problemf(http.StatusRequestEntityTooLarge, "for files this large, use the command line with direct access to Consul", "the request exceeds %d MiB", maxBodySize>>20)
 	}
 	if err != nil {
-		return problemf(http.StatusBadRequest, "retry the request", "the request body was not fully received within %s", slowest)
+		return problemf(http.StatusBadRequest, "retry the request", "the request body was not fully received within %s", ioTimeout)
 	}
 	_ = control.SetReadDeadline(time.Time{}) // the deadline would cancel the command
 	body, err = textfile.Text(body)
@@ -222,6 +222,7 @@ func (v Verb) words(g Given) []string {
 			}
 		}
 	}
+	slices.SortStableFunc(flags, func(a, b string) int { return cmp.Compare(a[:strings.Index(a, "=")], b[:strings.Index(b, "=")]) })
 	return slices.Concat(strings.Fields(v.Name), flags, []string{"--"}, args)
 }
 

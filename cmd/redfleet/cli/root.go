@@ -102,14 +102,14 @@ func addGroup(root *cobra.Command, id, title string, commands []*cobra.Command) 
 
 // addAliases adds the NOUN VERB spellings that an operator would guess.
 func addAliases(root *cobra.Command) {
-	for _, a := range []struct{ parent, name, target string }{
-		{"group", "list", "status"},
-		{"node", "list", "nodes"},
-		{"node", "drain", "drain"},
-		{"node", "undrain", "undrain"},
-		{"operations", "list", "operations"},
+	for _, a := range []struct{ parent, name, target, short string }{
+		{"group", "list", "status", "List the groups and their state"},
+		{"node", "list", "nodes", "List the nodes and their instances"},
+		{"node", "drain", "drain", "Prepare a node for maintenance"},
+		{"node", "undrain", "undrain", "Return a drained node to service"},
+		{"operations", "list", "operations", "List the operations in progress"},
 	} {
-		find(root, a.parent).AddCommand(cmdutil.Alias(a.name, find(root, a.target)))
+		find(root, a.parent).AddCommand(cmdutil.Alias(a.name, a.short, find(root, a.target)))
 	}
 }
 

@@ -167,10 +167,10 @@ func Name(cmd *cobra.Command) string {
 }
 
 // Alias returns a command with another name that has the flags and behaviour of target, which Define has completed.
-func Alias(name string, target *cobra.Command) *cobra.Command {
+func Alias(name, short string, target *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               name + strings.TrimPrefix(target.Use, target.Name()),
-		Short:             target.Short,
+		Short:             short,
 		Long:              strings.TrimSpace(fmt.Sprintf("The same as %s.\n\n%s", target.CommandPath(), target.Long)),
 		Example:           target.Example,
 		RunE:              target.RunE,

@@ -5,13 +5,17 @@ package inspect
 
 import (
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // Commands returns the top-level commands of this group.
@@ -77,4 +81,73 @@ instances. This command is read-only.`,
 		Example: `  redfleet nodes
   redfleet nodes -o json | jq -r '.nodes[] | select(.ok | not) | .name'`,
 	})
+}
+
+func newEvents(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).Events, printEvents, cmdutil.Options{}, &cobra.Command{
+		Use:   "events [GROUP]",
+		Short: "Show the event history of a fleet",
+		Long: `Shows the fleet's retained events, oldest first. This command is read-only.
+
+With GROUP, only the events of that group are shown, and a token scoped to that group is sufficient.`,
+		Example: `  redfleet events
+  redfleet events sessions --since 10m
+  redfleet events --watch -o json`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
+
+func printEvents(t *cmdutil.Terminal, list *admin.EventList) error {
+	var events []fleet.Event
+	for _, e := range list.Events {
+		events = append(events, e.Event)
+	}
+	return view.Events(t.Out, events, time.Local, t.Style())
+}
+
+func newAudit(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).Audit, printAudit, cmdutil.Options{}, &cobra.Command{
+		Use:   "audit [GROUP]",
+		Short: "Show the audit log: who changed the fleet, when, from where and how",
+		Long: `Shows the audit log, oldest first. It lists every command that made a change, whether from the web UI, the API or the
+command line. With GROUP, only the entries for that group are shown. This command is read-only.`,
+		Example: `  redfleet audit --since 24h
+  redfleet audit sessions -o json | jq -r '.entries[] | [.at, .who, .verb] | @tsv'`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
+
+func printAudit(t *cmdutil.Terminal, log *audit.Log) error {
+	return view.Audit(t.Out, log.Entries, time.Local, t.Style())
+}
+
+func newReplay(app *cmdutil.App) *cobra.Command {
+	options := cmdutil.Options{SVG: true, Documents: []any{replay.Replay{}, admin.FailoverList{}}}
+	return cmdutil.Define(app, (*admin.Client).Replay, printReplay, options, &cobra.Command{
+		Use:   "replay GROUP",
+		Short: "Show the timeline of a failover and its impact on clients",
+		Long: `Shows the timeline of the group's latest failover, or an earlier one from the event history: when the old master was
+last seen, who requested the failover, each sentinel's report and vote, the promotion and the replicas. It reports the
+write outage, possible data loss, the impact on proxy clients, and any missing information.
+
+This command is read-only and works with a group-scoped token.`,
+		Example: `  redfleet replay sessions
+  redfleet replay sessions --list
+  redfleet replay sessions --at 03:12 -o svg > failover.svg`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
+
+func printReplay(t *cmdutil.Terminal, r *admin.ReplayResult) error {
+	switch {
+	case r.Timeline != nil && t.Format == "svg":
+		return replay.SVG(t.Out, *r.Timeline, time.Local)
+	case r.Timeline != nil:
+		return view.Replay(t.Out, *r.Timeline, time.Local, t.Style())
+	case t.Format == "svg":
+		return admin.Usagef("-o svg draws a single failover and cannot be combined with --list")
+	case len(r.List.Failovers) == 0:
+		return t.Printf("the history has no failover of group %s\n", r.List.Group)
+	}
+	return view.Failovers(t.Out, r.List.Failovers, time.Local, t.Style())
 }

@@ -4,11 +4,14 @@
 package ops
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/drill"
 )
 
 // Commands returns the top-level commands of this group.
@@ -37,4 +40,77 @@ concurrently · 6 --timeout expired, or cannot reach Consul.`,
   redfleet restart --all --masters-together 30s --notice 10m`,
 		ValidArgsFunction: cmdutil.CompleteGroups,
 	})
+}
+
+func newFailover(app *cmdutil.App) *cobra.Command {
+	options := cmdutil.Options{Key: true, Documents: []any{drill.Switched{}, admin.ShardFailover{}, operation.Entry{}}}
+	cmd := cmdutil.Define(app, (*admin.Client).Failover, printFailover, options, &cobra.Command{
+		Use:   "failover GROUP",
+		Short: "Perform a switchover without losing acknowledged writes",
+		Long: `Performs a switchover (planned failover): moves a group's master to another node, for example before maintenance. No
+acknowledged write is lost. Writes are paused for about 0.3 s, until every promotable replica has caught up, one
+sentinel has started the failover, a majority of sentinels report the new master, and the old master is its replica.
+
+Sentinel chooses the new master unless you pass --to NODE. That node's replica is then given priority, and writes
+continue for up to 10 s until the sentinels notice. NODE must have a replica that is in sync, and must not be drained.
+If it already has the master, nothing is done.
+
+The coordinator does the work, even if this command exits. If no coordinator is leader, the command performs the
+switchover itself, except with --to. With a leader, you need no key, only the role operator in the fleet or in this
+group (see redfleet role policy).
+
+With --from NODE, the master moves only if it is on NODE. If it is already elsewhere and the group is healthy, the
+command succeeds without changes, and maintenance on NODE can begin.
+
+The switchover is refused if a check of redfleet verify fails (--force CHECK ignores it), no majority of sentinels
+agrees, a sentinel is in TILT mode, a promotable replica is lagging or not responding, or down_after is below 3 s.
+
+In a cluster, select the masters with --shard N, --from NODE or --all. They move one at a time, and a coordinator is
+required. A shard that has just failed over waits for up to four node timeouts.
+
+Exit codes: 0 completed and healthy again, nothing to do, or submitted with --wait=false · 1 refused, nothing was
+changed, or the new master is not the --to node · 2 not confirmed · 3 writes may have been lost, or Sentinel was left to
+finish · 5 a drill or switchover is in progress · 6 not healthy in time, interrupted while the switchover continues,
+or Consul is unreachable.`,
+		Example: `  redfleet failover sessions
+  redfleet failover sessions --to n2
+  redfleet failover shop --shard 2
+  redfleet failover sessions --from n1 --yes && ssh root@n1 systemctl reboot`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+	for _, name := range []string{"from", "to"} {
+		_ = cmd.RegisterFlagCompletionFunc(name, cmdutil.Complete(serverNodes)) // the flag exists
+	}
+	return cmd
+}
+
+// serverNodes returns the server nodes of the group named by the first argument.
+func serverNodes(w admin.State, args []string) (nodes []cobra.Completion) {
+	if len(args) > 0 {
+		t, _ := drill.TargetOf(w.World, w.Name, args[0], drill.Failover)
+		for _, m := range t.Servers {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+func printFailover(t *cmdutil.Terminal, r *admin.FailoverResult) error {
+	var lines []string
+	switch {
+	case r.Group != nil:
+		return t.Lines(r.Group.Summary()...)
+	case r.Cluster == nil:
+		return nil
+	case r.Cluster.Operation == "":
+		lines = []string{"no master needs to move; nothing was changed"}
+	}
+	for _, m := range r.Cluster.Shards {
+		if m.Moved && m.Held > 0 {
+			lines = append(lines, fmt.Sprintf("%s; writes were paused for at most %d ms", m, m.Held.Std().Milliseconds()))
+		} else if m.Moved {
+			lines = append(lines, m.String())
+		}
+	}
+	return t.Lines(append(lines, r.Cluster.Warnings...)...)
 }

@@ -53,23 +53,8 @@ After a host reboot, the lab has the groups saved by the last lab up or lab down
 				return err
 			}
 			asked.DownAfter = fleet.Duration(downAfter)
-			for _, path := range []*string{&asked.RedisServer, &asked.TokenFile} {
-				if *path == "" {
-					continue
-				}
-				if *path, err = filepath.Abs(textfile.Path(*path)); err != nil {
-					return err
-				}
-			}
-			if asked.Consul != "" {
-				if asked.Consul, err = consul.Address(asked.Consul); err != nil {
-					return admin.WithCode(admin.ExitUsage, err)
-				}
-				env, err := consul.ReadEnvironment()
-				if err != nil {
-					return err
-				}
-				asked.TLS = env.TLS
+			if err := resolveLabPlan(&asked); err != nil {
+				return err
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
@@ -105,6 +90,27 @@ After a host reboot, the lab has the groups saved by the last lab up or lab down
 	f.DurationVar(&timeout, "timeout", time.Minute, "maximum time to wait; the lab keeps running after a timeout")
 	cmdutil.Choices(cmd, "topology", fleet.Topologies())
 	return cmd
+}
+
+// resolveLabPlan makes the paths absolute, and adds the environment's TLS settings for a real Consul.
+func resolveLabPlan(asked *lab.Plan) (err error) {
+	for _, path := range []*string{&asked.RedisServer, &asked.TokenFile} {
+		if *path == "" {
+			continue
+		}
+		if *path, err = filepath.Abs(textfile.Path(*path)); err != nil {
+			return err
+		}
+	}
+	if asked.Consul == "" {
+		return nil
+	}
+	if asked.Consul, err = consul.Address(asked.Consul); err != nil {
+		return admin.WithCode(admin.ExitUsage, err)
+	}
+	env, err := consul.ReadEnvironment()
+	asked.TLS = env.TLS
+	return err
 }
 
 // rejectZeroCounts rejects an explicit count below 1, because package lab treats 0 as unset. It allows

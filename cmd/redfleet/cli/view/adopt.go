@@ -38,7 +38,7 @@ func Adoption(w io.Writer, f adopt.Finding, s Style) error {
 	if err := finding(w, f, s); err != nil {
 		return err
 	}
-	return adopting(w, []adopt.Finding{f})
+	return writeAdoptionEffects(w, []adopt.Finding{f})
 }
 
 // Survey is like Adoption, for all discovered groups.
@@ -55,7 +55,7 @@ func Survey(w io.Writer, all adopt.Survey, s Style) error {
 	if len(all.Adopted) > 0 {
 		fmt.Fprintln(w, "already adopted:", strings.Join(all.Adopted, ", "))
 	}
-	return adopting(w, all.Groups)
+	return writeAdoptionEffects(w, all.Groups)
 }
 
 func finding(w io.Writer, f adopt.Finding, s Style) error {
@@ -99,8 +99,8 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 	return err
 }
 
-// adopting writes the effects of adoption and the spec entries of the accepted groups.
-func adopting(w io.Writer, found []adopt.Finding) error {
+// writeAdoptionEffects writes the effects of adoption and the spec entries of the accepted groups.
+func writeAdoptionEffects(w io.Writer, found []adopt.Finding) error {
 	var groups []string
 	shared := ""
 	for _, f := range found {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // reasonWidth is the width at which reasons are wrapped.
@@ -20,7 +21,7 @@ func Changes(w io.Writer, p specdiff.Saved, s Style) error {
 	if err := changeLines(w, p, s); err != nil {
 		return err
 	}
-	return byHand(w, p.ByHand, s)
+	return writeDrift(w, p.ByHand, s)
 }
 
 func changeLines(w io.Writer, p specdiff.Saved, s Style) error {
@@ -84,4 +85,42 @@ func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s St
 		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Verb), r.Summary})
 	}
 	return write(w, "", t)
+}
+
+// writeDrift writes the configuration drift of servers and sentinels.
+func writeDrift(w io.Writer, all []specdiff.ByHand, s Style) error {
+	if len(all) == 0 {
+		return nil
+	}
+	t := newTable(s, "group", "node", "kind", "setting", "actual", "expected", "action")
+	wrap(t, reasonWidth, 7)
+	for _, h := range all {
+		t.AppendRow(table.Row{h.Group, h.Node, h.Kind, h.Name, orDash(h.Is), orDash(h.Want), h.Then})
+	}
+	if _, err := fmt.Fprintln(w, s.warn("changed manually")); err != nil {
+		return err
+	}
+	return write(w, "  ", t)
+}
+
+// Placement writes why each node was chosen, for the placed groups whose nodes change.
+func Placement(w io.Writer, choices []fleet.Choice, s Style) error {
+	changes := map[string]bool{}
+	for _, c := range choices {
+		changes[c.Group] = changes[c.Group] || c.Does != fleet.Stays
+	}
+	t := newTable(s, "group", "node", "zone", "placement", "why")
+	wrap(t, reasonWidth, 5)
+	for _, c := range choices {
+		if changes[c.Group] {
+			t.AppendRow(table.Row{c.Group, c.Node, orDash(c.Zone), c.Does, c.Reason})
+		}
+	}
+	if t.Length() == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprintln(w); err != nil {
+		return err
+	}
+	return write(w, "  ", t)
 }

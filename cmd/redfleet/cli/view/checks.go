@@ -3,21 +3,24 @@ package view
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// besideSeen is the total width of the columns before "seen".
-const besideSeen = 46
+// widthBeforeSeen is the total width of the columns before "seen".
+const widthBeforeSeen = 46
 
 // Verdict writes a table of checks and a summary line. Only failed checks show the expected state.
 func Verdict(w io.Writer, v fleetstatus.Verdict, s Style) error {
 	t := newTable(s, "check", "group", "result", "age", "seen")
-	wrap(t, s.room(besideSeen), 5)
+	wrap(t, s.remainingWidth(widthBeforeSeen), 5)
 	for _, c := range v.Checks {
 		t.AppendRow(table.Row{c.Name, orDash(c.Group), result(c, s), Age(seconds(c.AgeS)), c.Seen})
 		if !c.OK {
@@ -50,4 +53,75 @@ func orDash(t string) string {
 		return "-"
 	}
 	return t
+}
+
+// widthBeforeFound is the width of the longest check name and of "ignored warning", plus padding.
+const widthBeforeFound = 31
+
+// Preflight writes a table of checks and a summary line. Only warnings and errors include an
+// explanation and a fix.
+func Preflight(w io.Writer, d preflight.Document, s Style) error {
+	t := newTable(s, "check", "result", "found")
+	wrap(t, s.remainingWidth(widthBeforeFound), 3)
+	for _, c := range d.Checks {
+		t.AppendRow(table.Row{c.Name, formatCheckStatus(c, s), c.Found})
+		if c.Status != preflight.Warning && c.Status != preflight.Error {
+			continue
+		}
+		t.AppendRow(table.Row{"", "", s.dim("why: " + c.Why)})
+		if c.Do != "" {
+			t.AppendRow(table.Row{"", "", "fix: " + c.Do})
+		}
+	}
+	if err := write(w, "", t); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(w, preflightSum(d, s))
+	return err
+}
+
+func formatCheckStatus(c preflight.Result, s Style) string {
+	switch c.Status {
+	case preflight.OK:
+		return s.good("ok")
+	case preflight.Warning:
+		return s.warn("warning")
+	case preflight.Error:
+		return s.bad("ERROR")
+	case preflight.Ignored:
+		return s.dim("ignored " + string(c.Was))
+	default:
+		return s.dim("not applicable")
+	}
+}
+
+func preflightSum(d preflight.Document, s Style) string {
+	who := strings.Trim(d.Fleet+"/"+d.Node, "/")
+	if d.Spec != "" {
+		who += ", based on " + d.Spec
+	}
+	text := fmt.Sprintf("%s: %s, %s in %d checks", who, health.Count(d.Errors, "error"), health.Count(d.Warnings, "warning"), len(d.Checks))
+	switch {
+	case d.Errors > 0:
+		return s.bad(text) + "; no new instances can be installed on this node"
+	case d.Warnings > 0:
+		return s.warn(text)
+	}
+	return s.good(text)
+}
+
+// Fix writes a preview of a fix for confirmation.
+func Fix(w io.Writer, f preflight.Fix, s Style) error {
+	var b strings.Builder
+	for _, file := range f.Files {
+		fmt.Fprintf(&b, "%s\n", s.bold("would write "+file.Path))
+		for line := range strings.Lines(file.Content) {
+			b.WriteString("  " + line)
+		}
+	}
+	b.WriteString(s.bold("would run") + "\n")
+	for _, argv := range f.Commands {
+		b.WriteString("  " + strings.Join(argv, " ") + "\n")
+	}
+	return writeLines(w, "", strings.TrimRight(b.String(), "\n"))
 }

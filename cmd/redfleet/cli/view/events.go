@@ -3,12 +3,16 @@ package view
 import (
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
+	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // Events writes one line per event, oldest first. It uses fixed columns and no header, so that
@@ -21,15 +25,15 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 		if e.Why != "" {
 			said += ": " + e.Why
 		}
-		if _, err := fmt.Fprintln(w, s.dim(e.At.In(zone).Format(stamp))+beside(head, said, s)); err != nil {
+		if _, err := fmt.Fprintln(w, s.dim(e.At.In(zone).Format(stamp))+wrapNextTo(head, said, s)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// beside wraps said next to head, or below it if space is short. Piped output is not wrapped.
-func beside(head, said string, s Style) string {
+// wrapNextTo wraps said next to head, or below it if space is short. Piped output is not wrapped.
+func wrapNextTo(head, said string, s Style) string {
 	const least, below = 40, 4
 	if s.Width <= 0 {
 		return head + said
@@ -38,9 +42,94 @@ func beside(head, said string, s Style) string {
 	if s.Width-indent < least {
 		indent, begin = below, strings.TrimRight(head, " ")+"\n"+strings.Repeat(" ", below)
 	}
-	wrapped := text.WrapSoft(said, s.room(indent))
+	wrapped := text.WrapSoft(said, s.remainingWidth(indent))
 	return begin + strings.ReplaceAll(wrapped, "\n", "\n"+strings.Repeat(" ", indent))
 }
 
 // stamp is the time layout for events.
 const stamp = "2006-01-02 15:04:05.000"
+
+// Audit writes the audit log, oldest first. It marks entries that no coordinator witnessed.
+func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) error {
+	if len(entries) == 0 {
+		_, err := fmt.Fprintln(w, "no matching audit log entries")
+		return err
+	}
+	t, told := newTable(s, "when", "who", "from", "via", "what"), false
+	for _, a := range entries {
+		what, via := s.bold(plainText(a.Command())), plainText(a.Via)
+		if a.Plan != "" {
+			what += "\nplan " + plainText(a.Plan)
+		}
+		for _, line := range a.Changes {
+			what += "\n  " + plainText(line)
+		}
+		if len(a.Operations) > 0 {
+			what += "\n" + s.dim("operation "+plainText(strings.Join(a.Operations, " ")))
+		}
+		if a.Witness == "" {
+			via, told = via+"*", true
+		}
+		t.AppendRow(table.Row{a.At.In(zone).Format(time.DateTime), plainText(a.Who), plainText(a.From), via, what})
+	}
+	if err := write(w, "", t); err != nil || !told {
+		return err
+	}
+	_, err := fmt.Fprintln(w, s.dim("* reported by the command itself; not verified by a coordinator"))
+	return err
+}
+
+// plainText replaces unprintable characters, which could forge lines or control the terminal.
+func plainText(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return '?'
+	}, text)
+}
+
+// Replay writes a failover's summary, its timeline and the gaps in the evidence.
+func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
+	var b strings.Builder
+	hang := func(head, words string) {
+		for line := range strings.Lines(text.WrapSoft(words, s.remainingWidth(len(head)))) {
+			fmt.Fprintln(&b, head+strings.TrimSpace(line))
+			head = strings.Repeat(" ", len(head))
+		}
+	}
+	fmt.Fprintf(&b, "%s  %s\n", s.bold(r.Title()), s.dim(r.Began.In(zone).Format(stamp)))
+	for _, f := range r.Summary {
+		hang(fmt.Sprintf("  %-9s", f.About), f.Text)
+	}
+	t := newTable(s, "after", "where", "what", "event")
+	t.SetColumnConfigs([]table.ColumnConfig{{Number: 1, Align: text.AlignRight, AlignHeader: text.AlignRight}, {Number: 3, WidthMax: s.remainingWidth(56), WidthMaxEnforcer: text.WrapSoft}})
+	for _, step := range r.Steps {
+		t.AppendRow(table.Row{step.Offset(), strings.Trim(step.Lane, "()"), step.Text, s.dim(step.Word)})
+	}
+	b.WriteString("\n")
+	for line := range strings.Lines(t.Render()) {
+		fmt.Fprintln(&b, "  "+strings.TrimRight(line, " \n"))
+	}
+	b.WriteString("\nUnknown:\n")
+	for _, words := range r.Unknown {
+		hang("  - ", words)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Failovers writes one line per failover. list must not be empty.
+func Failovers(w io.Writer, list []replay.Failover, zone *time.Location, s Style) error {
+	t := newTable(s, "event", "at", "shard", "from", "to", "why")
+	t.SetColumnConfigs([]table.ColumnConfig{{Number: 3, Hidden: list[0].Shard == 0}})
+	for _, f := range list {
+		t.AppendRow(table.Row{f.Event, f.At.In(zone).Format(stamp), strconv.Itoa(f.Shard), orDash(f.From), f.To, f.Why})
+	}
+	for line := range strings.Lines(t.Render()) {
+		if _, err := fmt.Fprintln(w, strings.TrimRight(line, " \n")); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -35,7 +35,7 @@ func Plan(w io.Writer, fleetName string, p specdiff.Plan, initial map[string]str
 		t.AppendRow(table.Row{s.warn("~ ") + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "", "recreated (never served)"})
 	}
 	for _, g := range p.Set {
-		changes := reshaped(p, g.Group.Name)
+		changes := describeReshape(p, g.Group.Name)
 		for _, d := range g.Changes {
 			changes = append(changes, d.String())
 		}
@@ -56,7 +56,7 @@ func Plan(w io.Writer, fleetName string, p specdiff.Plan, initial map[string]str
 			begin = n
 		}
 		mark := "  "
-		if changes := reshaped(p, g.Name); len(changes) > 0 {
+		if changes := describeReshape(p, g.Name); len(changes) > 0 {
 			mark, begin = s.warn("~ "), strings.Join(changes, "; ")
 		}
 		t.AppendRow(table.Row{mark + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "unchanged", begin})
@@ -70,8 +70,8 @@ func Plan(w io.Writer, fleetName string, p specdiff.Plan, initial map[string]str
 	return waitingFor(w, p.Missing, s)
 }
 
-// reshaped describes the changes to a group's backups, TLS, users, members and sentinels.
-func reshaped(p specdiff.Plan, group string) (changes []string) {
+// describeReshape describes the changes to a group's backups, TLS, users, members and sentinels.
+func describeReshape(p specdiff.Plan, group string) (changes []string) {
 	for _, l := range slices.Concat(p.BackupLines(group), p.CertificateLines(group), p.UserLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())
 	}

@@ -5,10 +5,17 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/jedib0t/go-pretty/v6/table"
+
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator/operation/removal"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Preview writes what a command is about to do, or has just submitted.
@@ -82,4 +89,94 @@ func Users(w io.Writer, users []admin.User, s Style) error {
 		t.AppendRow([]any{u.Group, u.Name, u.Login, strings.Join(u.Rules, " ")})
 	}
 	return writeLines(w, "", t.Render())
+}
+
+// Removal writes the plan for removing a group.
+func Removal(w io.Writer, p removal.Removal, s Style) error {
+	if len(p.Instances) > 0 {
+		t := newTable(s, "instance to stop", "node", "address", "role", "data kept in")
+		for _, i := range p.Instances {
+			t.AppendRow(table.Row{string(i.ID), i.Node, i.Addr.String(), i.Role, i.Folder})
+		}
+		if err := write(w, "  ", t); err != nil {
+			return err
+		}
+	}
+	for _, text := range p.Warnings {
+		if _, err := fmt.Fprintln(w, s.warn("note:"), text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Replacement writes the plan for removing or replacing a node.
+func Replacement(w io.Writer, p replace.Plan, s Style) error {
+	t := newTable(s, "group", "", "nodes", "sentinels", "sentinels will forget")
+	for _, c := range p.Groups {
+		var ghosts []string
+		for _, a := range c.Ghosts {
+			ghosts = append(ghosts, a.String())
+		}
+		t.AppendRow(table.Row{c.Before.Name, "now", strings.Join(c.Before.Nodes, " "), sentinels(c.Before), strings.Join(ghosts, " ")})
+		t.AppendRow(table.Row{"", "then", strings.Join(c.After.Nodes, " "), sentinels(c.After), ""})
+	}
+	if len(p.Groups) > 0 {
+		if err := write(w, "  ", t); err != nil {
+			return err
+		}
+	}
+	for _, text := range p.Warnings {
+		if _, err := fmt.Fprintln(w, s.warn("note:"), text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Scaling writes the planned changes to a cluster's shards and slots. If shares is not nil, it
+// describes each shard's measurements.
+func Scaling(w io.Writer, p scaling.Plan, shares func(shard int) string, s Style) error {
+	if len(p.Shards) == 0 {
+		return nil
+	}
+	t := newTable(s, "shard", "slots", "instances", "")
+	for _, one := range p.Shards {
+		seats, slots := strings.Join(one.Stay, " "), strconv.Itoa(one.Slots.Count())
+		for _, name := range one.Come {
+			seats += s.good(" +" + name)
+		}
+		for _, name := range one.Go {
+			seats += s.bad(" -" + name)
+		}
+		if one.Then.Count() != one.Slots.Count() {
+			slots += " → " + strconv.Itoa(one.Then.Count())
+		}
+		t.AppendRow(table.Row{strconv.Itoa(one.Shard), slots, strings.TrimSpace(seats), describeShardChange(one, shares)})
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "cluster %s\n", s.bold(p.Group))
+	_ = write(&b, "  ", t) // cannot fail
+	for _, m := range p.Moves {
+		fmt.Fprintf(&b, "  %s from shard %d to shard %d: %s\n", health.Count(m.Slots.Count(), "slot"), m.From, m.To, m.Slots.Brief())
+	}
+	for _, text := range p.Warnings {
+		fmt.Fprintln(&b, s.warn("note:"), text)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func describeShardChange(s scaling.ShardPlan, shares func(int) string) string {
+	switch {
+	case shares != nil:
+		return shares(s.Shard)
+	case s.Leaves:
+		return "to be removed"
+	case s.Failover:
+		return "its master moves with a switchover"
+	case len(s.Stay)+len(s.Go) == 0:
+		return "new"
+	}
+	return ""
 }

@@ -13,8 +13,8 @@ import (
 
 // SiteStatus writes d as text.
 func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
-	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.either(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
-		d.Epoch, text.WrapSoft(d.Reason, s.room(0)))
+	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.greenIf(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
+		d.Epoch, text.WrapSoft(d.Reason, s.remainingWidth(0)))
 	if err := writeLines(w, "", head); err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 		notes = append(notes, s.bold("promote:")+" "+d.Promote.Says)
 	}
 	for _, note := range notes {
-		if err := writeLines(w, "  ", text.WrapSoft(note, s.room(2))); err != nil {
+		if err := writeLines(w, "  ", text.WrapSoft(note, s.remainingWidth(2))); err != nil {
 			return err
 		}
 	}

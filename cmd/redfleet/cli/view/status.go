@@ -36,7 +36,7 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 // requests writes the unfinished operations.
 func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 	for _, r := range list {
-		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, asked(r), s.warn(string(r.Phase)))
+		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, describeOperation(r), s.warn(string(r.Phase)))
 		if r.Waits != "" {
 			line += "; " + r.Waits
 		}
@@ -47,8 +47,8 @@ func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 	return nil
 }
 
-// asked describes an operation.
-func asked(r fleetstatus.Request) string {
+// describeOperation describes an operation.
+func describeOperation(r fleetstatus.Request) string {
 	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
 	if r.Kind == fleet.RequestReplace {
 		words += " in " + strings.Join(r.Groups, ", ")
@@ -58,10 +58,10 @@ func asked(r fleetstatus.Request) string {
 
 func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	head := fmt.Sprintf("%s/%s  %s", fleetName, s.bold(g.Name), state(g.State, s))
-	if used := len(fleetName) + len(g.Name) + len(g.State) + 5; used+len(g.Reason) <= s.room(0) {
+	if used := len(fleetName) + len(g.Name) + len(g.State) + 5; used+len(g.Reason) <= s.remainingWidth(0) {
 		head += "  " + g.Reason
 	} else {
-		head += "\n  " + strings.ReplaceAll(text.WrapSoft(g.Reason, s.room(2)), "\n", "\n  ")
+		head += "\n  " + strings.ReplaceAll(text.WrapSoft(g.Reason, s.remainingWidth(2)), "\n", "\n  ")
 	}
 	if err := writeLines(w, "", head); err != nil {
 		return err
@@ -110,13 +110,13 @@ func members(g fleet.Assessment, s Style) table.Writer {
 		t.AppendRow(table.Row{"replica", r.Node, r.Addr.String(), link(g, r, s)})
 	}
 	for _, n := range g.Sentinels {
-		t.AppendRow(table.Row{"sentinel", n.Node, n.Addr.String(), s.either(n.OK, sentinelWord(g, n))})
+		t.AppendRow(table.Row{"sentinel", n.Node, n.Addr.String(), s.greenIf(n.OK, describeSentinel(g, n))})
 	}
 	return t
 }
 
 func link(g fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
-	words := s.either(r.Link == "up", "link "+r.Link)
+	words := s.greenIf(r.Link == "up", "link "+r.Link)
 	if r.Link != "up" && slices.Contains(g.Unheard, r.Node) {
 		words = s.warn("not reporting")
 	}
@@ -126,7 +126,7 @@ func link(g fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
 	return words
 }
 
-func sentinelWord(g fleet.Assessment, n fleet.SentinelStatus) string {
+func describeSentinel(g fleet.Assessment, n fleet.SentinelStatus) string {
 	switch {
 	case n.OK:
 		return "ok"

@@ -73,7 +73,7 @@ func rowsOf(g fleet.Assessment) (rows [][]box) {
 	}
 	var sentinels []box
 	for _, n := range g.Sentinels {
-		sentinels = append(sentinels, box{n.Node, fmt.Sprintf("sentinel :%d", n.Addr.Port), sentinelWord(g, n), false, n.OK})
+		sentinels = append(sentinels, box{n.Node, fmt.Sprintf("sentinel :%d", n.Addr.Port), describeSentinel(g, n), false, n.OK})
 	}
 	return slices.DeleteFunc(append(rows, sentinels), func(row []box) bool { return len(row) == 0 })
 }

@@ -22,8 +22,8 @@ type Style struct {
 	Width int
 }
 
-// room returns the width left after used characters.
-func (s Style) room(used int) int {
+// remainingWidth returns the width left after used characters.
+func (s Style) remainingWidth(used int) int {
 	width := s.Width
 	if width <= 0 {
 		width = 120
@@ -44,8 +44,8 @@ func (s Style) warn(t string) string { return s.paint(t, text.FgYellow) }
 func (s Style) bold(t string) string { return s.paint(t, text.Bold) }
 func (s Style) dim(t string) string  { return s.paint(t, text.Faint) }
 
-// either colors t green if ok, and red otherwise.
-func (s Style) either(ok bool, t string) string {
+// greenIf colors t green if ok, and red otherwise.
+func (s Style) greenIf(ok bool, t string) string {
 	if ok {
 		return s.good(t)
 	}

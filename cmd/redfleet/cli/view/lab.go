@@ -1,8 +1,15 @@
 package view
 
 import (
+	"io"
+	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Hint is a suggested next command with a short description.
@@ -31,3 +38,20 @@ func Hints(list []Hint, s Style) string {
 
 // Progress formats a progress message.
 func Progress(text string, s Style) string { return s.dim("· " + text) }
+
+// Processes writes the processes of a lab, node by node.
+func Processes(w io.Writer, procs []lab.Process, s Style) error {
+	t := newTable(s, "node", "process", "pid", "state")
+	for _, p := range procs {
+		pid := "-"
+		if p.PID > 0 {
+			pid = strconv.Itoa(p.PID)
+		}
+		state := s.greenIf(p.State == fleet.UnitActive, string(p.State))
+		if p.State != fleet.UnitActive && p.Exit != "" {
+			state += " (" + p.Exit + ")"
+		}
+		t.AppendRow(table.Row{orDash(p.Node), string(p.Name), pid, state})
+	}
+	return write(w, "", t)
+}

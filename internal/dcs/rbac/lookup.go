@@ -47,11 +47,11 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	if h.Fleet == Admin {
 		return h, nil
 	}
-	return h, h.inGroups(ctx, c, k)
+	return h, h.readGroupRoles(ctx, c, k)
 }
 
-// inGroups fills in the per-group roles. Consul lists only the groups that the token can read.
-func (h Holder) inGroups(ctx context.Context, c *consul.Client, k fleet.Keys) error {
+// readGroupRoles fills in the per-group roles. Consul lists only the groups that the token can read.
+func (h Holder) readGroupRoles(ctx context.Context, c *consul.Client, k fleet.Keys) error {
 	keys, err := c.OpenKeys(ctx, k.Folders())
 	if err != nil {
 		return err

@@ -55,9 +55,9 @@ type Node struct {
 	SaidAt time.Time `json:"said_at,omitzero"`
 }
 
-// draw returns the snapshot for a caller with fleet-wide access.
-func draw(name string, p *picture.Picture) Picture {
-	d := blank(p)
+// fleetSnapshot returns the snapshot for a caller with fleet-wide access.
+func fleetSnapshot(name string, p *picture.Picture) Picture {
+	d := emptySnapshot(p)
 	if p.AsOf.IsZero() {
 		return d
 	}
@@ -69,9 +69,9 @@ func draw(name string, p *picture.Picture) Picture {
 	return d
 }
 
-// drawGroups returns a snapshot limited to what the groups' key prefixes in Consul expose.
-func drawGroups(name string, p *picture.Picture, groups []string) Picture {
-	d, parts := blank(p), p.World.Parts()
+// groupsSnapshot returns a snapshot limited to what the groups' key prefixes in Consul expose.
+func groupsSnapshot(name string, p *picture.Picture, groups []string) Picture {
+	d, parts := emptySnapshot(p), p.World.Parts()
 	known := parts.Groups()
 	for _, group := range groups {
 		if !slices.Contains(known, group) {
@@ -88,7 +88,7 @@ func drawGroups(name string, p *picture.Picture, groups []string) Picture {
 	return d
 }
 
-func blank(p *picture.Picture) Picture {
+func emptySnapshot(p *picture.Picture) Picture {
 	return Picture{Fleet: Fleet{Leader: p.World.Leader, Failed: []fleet.Check{}, AsOf: p.AsOf, Away: p.Away},
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
 }
@@ -116,9 +116,9 @@ func (d Picture) add(name string, w fleet.World, groups []fleet.Assessment, said
 	}
 }
 
-// sheet is a JSON-encoded snapshot. Callers with the same scope share the sheet and its cached
+// encodedSnapshot is a JSON-encoded snapshot. Callers with the same scope share the snapshot and its cached
 // deltas.
-type sheet struct {
+type encodedSnapshot struct {
 	number uint64
 	fleet  Fleet
 	parts  map[string]part
@@ -155,9 +155,9 @@ func (p part) since(before part) part {
 
 // since returns the encoded delta from before, or the full Picture if before is nil. The opening
 // brace and Fleet are omitted.
-func (s *sheet) since(before *sheet) []byte {
+func (s *encodedSnapshot) since(before *encodedSnapshot) []byte {
 	if before == nil {
-		before = &sheet{}
+		before = &encodedSnapshot{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,14 +177,14 @@ func (s *sheet) since(before *sheet) []byte {
 	return s.changes[before.number]
 }
 
-// sheets caches one sheet per scope for the newest requested snapshot.
-type sheets struct {
+// snapshotCache caches one snapshot per scope for the newest requested snapshot.
+type snapshotCache struct {
 	fleet, coordinator string
 
 	mu   sync.Mutex
 	made uint64
 	of   *picture.Picture
-	by   map[string]func() *sheet
+	by   map[string]func() *encodedSnapshot
 }
 
 // scope returns the comma-separated groups that h may see, or "" for all.
@@ -195,29 +195,29 @@ func scope(h rbac.Holder) string {
 	return strings.Join(slices.Sorted(maps.Keys(h.Groups)), ",")
 }
 
-func (s *sheets) sheet(p *picture.Picture, scope string) *sheet {
+func (s *snapshotCache) get(p *picture.Picture, scope string) *encodedSnapshot {
 	s.mu.Lock()
 	if s.of == nil || p.Number > s.of.Number {
-		s.of, s.by = p, map[string]func() *sheet{}
+		s.of, s.by = p, map[string]func() *encodedSnapshot{}
 	}
 	if s.by[scope] == nil {
 		s.made++
 		newest, number := s.of, s.made
-		s.by[scope] = sync.OnceValue(func() *sheet { return s.make(newest, scope, number) })
+		s.by[scope] = sync.OnceValue(func() *encodedSnapshot { return s.encode(newest, scope, number) })
 	}
 	get := s.by[scope]
 	s.mu.Unlock()
 	return get()
 }
 
-func (s *sheets) make(p *picture.Picture, scope string, number uint64) *sheet {
+func (s *snapshotCache) encode(p *picture.Picture, scope string, number uint64) *encodedSnapshot {
 	var d Picture
 	if scope == "" {
-		d = draw(s.fleet, p)
+		d = fleetSnapshot(s.fleet, p)
 	} else {
-		d = drawGroups(s.fleet, p, strings.Split(scope, ","))
+		d = groupsSnapshot(s.fleet, p, strings.Split(scope, ","))
 	}
 	d.Fleet.Name, d.Fleet.Coordinator = s.fleet, s.coordinator
-	return &sheet{number: number, fleet: d.Fleet, changes: map[uint64][]byte{},
+	return &encodedSnapshot{number: number, fleet: d.Fleet, changes: map[uint64][]byte{},
 		parts: map[string]part{"groups": partOf(d.Groups), "nodes": partOf(d.Nodes), "operations": partOf(d.Operations), "events": partOf(d.Events)}}
 }
