@@ -3,21 +3,26 @@ package data
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
@@ -141,4 +146,126 @@ func (a *archive) spec(ctx context.Context, group string) (fleet.BackupSpec, err
 	}
 	g, _ := w.World.Spec.Spec.Group(group)
 	return g.Backup, nil
+}
+
+func newBackupList() *cobra.Command {
+	var a archive
+	var out cmdutil.Format
+	cmd := &cobra.Command{
+		Use:   "list GROUP",
+		Short: "List a group's backups and its point-in-time recovery ranges",
+		Long: `Reads the manifest of each backup and checks that its chunks exist. Only a restore or redfleet backup verify checks
+their contents. With --from, only the store and the fleet key are needed.`,
+		Example: `  redfleet backup list main
+  redfleet backup list main --from /mnt/backups --fleet shop --key fleet.key -o json`,
+		Args: cmdutil.ExactArgs("GROUP"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			b, err := a.open(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			defer b.store.Close()
+			l, err := b.List(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return out.Print(cmd, l, func(w io.Writer) error {
+				return view.Backups(w, b.fleet+"/"+args[0], b.store.String(), l, time.Now(), cmdutil.Style(w))
+			})
+		},
+	}
+	a.flags(cmd)
+	out.AddFlag(cmd)
+	return cmd
+}
+
+// expiry implements `redfleet backup expire`.
+type expiry struct {
+	archive
+	out  cmdutil.Format
+	rule fleet.BackupSpec
+	yes  bool
+}
+
+func newBackupExpire() *cobra.Command {
+	var e expiry
+	cmd := &cobra.Command{
+		Use:   "expire GROUP",
+		Short: "Delete backups that are past their retention",
+		Long: `A backup is kept while it is among the newest --keep good backups or is younger than --keep-for. If neither flag is
+set, the retention in the spec applies. The last good backup, the last verified backup and the point-in-time recovery
+log since the oldest backup are always kept. Files left by an interrupted backup are deleted after 24 hours.
+
+Exit codes: 0 deleted, or nothing to delete · 1 failed · 2 not confirmed.`,
+		Example: `  redfleet backup expire main
+  redfleet backup expire main --from /mnt/backups --keep 3 --keep-for 14d --yes`,
+		Args: cmdutil.ExactArgs("GROUP"),
+		RunE: func(cmd *cobra.Command, args []string) error { return e.run(cmd, args[0]) },
+	}
+	e.flags(cmd)
+	e.out.AddFlag(cmd)
+	cmd.Flags().IntVar(&e.rule.Keep, "keep", 0, "keep the newest `N` good backups")
+	cmd.Flags().Var(textValue{&e.rule.KeepFor}, "keep-for", "keep each backup for this `TIME`, such as 36h or 14d")
+	cmdutil.YesFlag(cmd, &e.yes)
+	return cmd
+}
+
+func (e *expiry) run(cmd *cobra.Command, group string) error {
+	ctx := cmd.Context()
+	switch {
+	case e.out.JSON() && !e.yes:
+		return cmdutil.CannotPrompt()
+	case cmd.Flags().Changed("keep") && e.rule.Keep < 1:
+		return admin.Usagef("--keep is %d, but the last good backup is always kept; use 1 or more", e.rule.Keep)
+	case cmd.Flags().Changed("keep-for") && e.rule.KeepFor == 0:
+		e.rule.Keep = max(e.rule.Keep, 1)
+	}
+	b, err := e.open(ctx, group)
+	if err != nil {
+		return err
+	}
+	defer b.store.Close()
+	keep, err := e.keep(ctx, group)
+	if err != nil {
+		return err
+	}
+	x, err := b.Expiring(ctx, keep, time.Now())
+	if err != nil {
+		return err
+	}
+	if !x.Empty() && !e.yes && !cmdutil.Confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), fmt.Sprintf("This permanently deletes from %s: %s. Continue?", b.store, describeExpired(x))) {
+		return admin.WithCode(admin.ExitPending, errors.New("nothing was removed; use --yes to skip the confirmation prompt"))
+	}
+	switch err = b.Remove(ctx, x); {
+	case err != nil:
+		return err
+	case x.Empty():
+		return e.out.Printf(cmd, x, "nothing to remove; kept: %s\n", health.Count(x.Kept, "backup"))
+	}
+	return e.out.Printf(cmd, x, "removed %s\n", describeExpired(x))
+}
+
+// keep returns the retention rule from the flags, or else the spec.
+func (e *expiry) keep(ctx context.Context, group string) (k backup.Keep, err error) {
+	if e.rule == (fleet.BackupSpec{}) {
+		if e.rule, err = e.spec(ctx, group); err != nil {
+			return k, fmt.Errorf("%w; with --keep or --keep-for no spec is needed", err)
+		}
+	}
+	k.Count, k.For = e.rule.Retention()
+	return k, nil
+}
+
+func describeExpired(x backup.Expired) string {
+	var what []string
+	if len(x.Backups) > 0 {
+		what = append(what, fmt.Sprintf("%s (%s)", health.Count(len(x.Backups), "backup"), strings.Join(admin.Abbreviate(x.Backups), ", ")))
+	}
+	if len(x.Unfinished) > 0 {
+		what = append(what, "the files of "+health.Count(len(x.Unfinished), "interrupted backup"))
+	}
+	if x.LogParts > 0 {
+		what = append(what, health.Count(x.LogParts, "part")+" of the log")
+	}
+	return fmt.Sprintf("%s, %s in total; kept: %s", strings.Join(what, ", "), view.Bytes(x.Size), health.Count(x.Kept, "backup"))
 }

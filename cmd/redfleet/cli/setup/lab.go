@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -114,18 +115,13 @@ func newLabStatus() *cobra.Command {
 					st := fleetstatus.NewStatus(lab.Fleet, l.Assess(w))
 					doc.Status = &st
 				}
-				if out.JSON() {
-					return cmdutil.WriteJSON(cmd.OutOrStdout(), doc)
-				}
-				s := cmdutil.Style(cmd.OutOrStdout())
-				if err := view.Processes(cmd.OutOrStdout(), doc.Processes, s); err != nil {
-					return err
-				}
-				fmt.Fprintln(cmd.OutOrStdout())
-				if failed != nil {
-					return failed
-				}
-				return view.Status(cmd.OutOrStdout(), *doc.Status, s)
+				return out.Print(cmd, doc, func(w io.Writer) error {
+					err := view.Processes(w, doc.Processes, cmdutil.Style(w))
+					if fmt.Fprintln(w); err != nil || failed != nil {
+						return cmp.Or(err, failed)
+					}
+					return view.Status(w, *doc.Status, cmdutil.Style(w))
+				})
 			})
 		},
 	}

@@ -13,7 +13,9 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -126,5 +128,136 @@ since that revision is recreated over its existing data, with a new password unl
 Exit codes: the same as for redfleet apply.`,
 		Example: `  redfleet spec revert --wait
   redfleet spec revert 12 --yes`,
+	})
+}
+
+func newPlan(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).Plan, cmdutil.Table(view.Changes), cmdutil.Options{Key: true}, &cobra.Command{
+		Use:   "plan FILE",
+		Short: "Preview the changes that applying a spec would make (dry run)",
+		Long: `Compares a spec with the running fleet, and prints each difference with its effect on clients:
+
+  live        no serving process is stopped
+  restart     rolling restart, one server at a time
+  failover    switchover of the master to another node
+  moves data  keys may be evicted, a new replica syncs, slots migrate, or a group is created over existing data
+  refused     the change is not possible, and no part of the spec is applied
+
+--out saves the plan and the state it is based on, in the format of -o json. "redfleet apply PLAN" applies exactly that
+plan, or refuses and reports what has changed since. Plans contain no passwords; apply reads the password files.
+
+Exit codes: 0 the spec can be applied, or there are no changes · 1 refused · 6 cannot reach Consul. With
+--detailed-exitcode, 2 means that the plan contains changes.`,
+		Example: `  redfleet plan spec.toml
+  redfleet plan spec.toml --out friday.plan && redfleet apply friday.plan
+  redfleet plan spec.toml --detailed-exitcode -o json`,
+		ValidArgsFunction: cmdutil.CompleteSpecFile,
+	})
+}
+
+func newApply(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).Apply, printApplied, cmdutil.Options{Key: true, TextInAPI: true}, &cobra.Command{
+		Use:   "apply FILE|PLAN",
+		Short: "Apply a spec or a saved plan to a fleet",
+		Long: `Validates a spec like "redfleet spec check", shows the plan and writes the spec to Consul. The coordinator then carries
+out the changes. Passwords from files are encrypted with the fleet key before they leave this host.
+
+Directives and durability are changed online on all servers of a serving group, if the engine supports it; an offline
+server is updated when it returns. Otherwise, a rolling restart updates one server at a time, and the master last,
+after a switchover. Restarts need confirmation, as do changes that can evict keys, such as a smaller maxmemory.
+
+Replicas, sentinels and their settings also change online, and a group with topology replication can gain sentinels.
+New replicas sync before old ones are removed, a departing master is switched over first, and no files are deleted.
+Changing a cluster's shards, replicas, instances or nodes scales it like "redfleet cluster scale". Scaling and changes
+to the members or the service need confirmation.
+
+Changing tls moves a serving group from plaintext to TLS, or back, in stages, after confirmation. Before the port
+becomes TLS-only, the operation lists the plaintext clients and waits for them to disconnect.
+
+ACL users are applied to every server and sentinel, or to none if any node's engine rejects a rule. The change waits
+for offline nodes unless you name them with --without. Removing a user needs confirmation.
+
+A plan saved by "redfleet plan --out" is applied as shown, without these prompts. It is refused if the fleet has
+changed since it was saved.
+
+A group that has never served is recreated from the new spec, or removed if the spec omits it. If it has data, you must
+type its name or pass it with --remake; the data is kept and reused if a group with that name is created again. To
+remove a group that has served, use redfleet group remove.
+
+A group admin applies a spec with only that group, as printed by redfleet spec show for that token, and can change
+only the durability and the directives that have no effect outside the group.
+
+If the election of the first master cannot decide, select the node with --initial-master.
+
+Exit codes: 0 applied or nothing to change (with --wait, also verified) · 1 refused · 2 not confirmed · 3 applied, but
+not verified within --timeout, a rollout halted, or the wait failed · 5 the spec was changed concurrently or since the
+plan was saved · 6 Consul is unreachable.`,
+		Example: `  redfleet apply spec.toml
+  redfleet apply spec.toml --wait                       # until every group is verified
+  redfleet apply spec.toml --initial-master sessions=n2
+  redfleet apply spec.toml --yes                        # a smaller maxmemory, from a script
+  redfleet apply spec.toml --soak 10m                   # observe the canary of a rolling restart for 10 minutes
+  redfleet apply friday.plan
+  redfleet apply spec.toml --remake sessions            # recreate a group that has data but never served`,
+		ValidArgsFunction: cobra.FixedCompletions([]cobra.Completion{"toml", "plan", "json"}, cobra.ShellCompDirectiveFilterFileExt),
+	})
+}
+
+func printApplied(t *cmdutil.Terminal, r *admin.ApplyResult) error {
+	switch {
+	case r.Verified:
+		return t.Printf("fleet %s is verified: %s\n", r.Fleet, strings.Join(r.Groups, ", "))
+	case r.Changed && !t.Failed:
+		return t.Printf("applied; follow it with: redfleet status --fleet %s --watch\n", r.Fleet)
+	}
+	return nil
+}
+
+func newGroup(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Parent(&cobra.Command{
+		Use:   "group",
+		Short: "List groups, print a group's ACL policy, remove a group, or purge its data",
+		Example: `  redfleet group policy sessions
+  redfleet group remove sessions`,
+	}, security.GroupPolicy(), newGroupRemove(app), newGroupPurge(app))
+}
+
+func newGroupRemove(app *cmdutil.App) *cobra.Command {
+	render := func(t *cmdutil.Terminal, r *removal.Removal) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, (*admin.Client).GroupRemove, render, cmdutil.Options{}, &cobra.Command{
+		Use:   "remove GROUP",
+		Short: "Stop a group and remove it from the fleet, keeping its data files",
+		Long: `Stops all instances of a group, sentinels and replicas first and the master last, and removes the group from the Consul
+catalog and the spec. The command shows what it will stop and prompts for confirmation.
+
+The data directories are kept and listed. A later group with the same name reuses that data. To start empty, run
+redfleet group purge first, or choose another name. A generated password is deleted with the group, so clients of a
+recreated group need the new one. A cluster keeps its slots and masters, so it must be recreated with the same number
+of shards and the nodes that have its data.
+
+The coordinator does the work, even if this command exits. An offline node applies the removal when it returns.
+
+Exit codes: 0 submitted (with --wait, completed) · 1 refused · 2 not confirmed · 5 the spec was changed concurrently ·
+6 Consul is unreachable, or --timeout expired.`,
+		Example: `  redfleet group remove sessions --wait
+  redfleet group remove sessions --yes -o json`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
+
+func newGroupPurge(app *cmdutil.App) *cobra.Command {
+	render := func(t *cmdutil.Terminal, r *admin.PurgeResult) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, (*admin.Client).GroupPurge, render, cmdutil.Options{}, &cobra.Command{
+		Use:   "purge GROUP",
+		Short: "Delete the data files of a removed group",
+		Long: `Deletes the data directories of a group that was removed with redfleet group remove. This cannot be undone. The command
+lists the nodes that have data, and prompts you to type the group's name.
+
+An offline node keeps its copy; run the command again when its agent is back.
+
+Exit codes: 0 submitted (with --wait, completed), or nothing to delete · 1 refused · 2 not confirmed ·
+6 Consul is unreachable, or --timeout expired.`,
+		Example: `  redfleet group purge sessions --wait
+  redfleet group purge sessions --yes -o json`,
 	})
 }
