@@ -13,8 +13,8 @@ import (
 var (
 	//go:embed suite.txt
 	suiteExceptions string
-	//go:embed login.tcl
-	suiteLogin string
+	//go:embed client.tcl
+	suiteClient string
 )
 
 // suiteUnits returns the units of Redis's test suite that support an external server.
@@ -103,7 +103,7 @@ func readExceptions(text string) map[string]exceptions {
 	return units
 }
 
-// copySuite makes a writable copy of the suite and patches its client to authenticate.
+// copySuite makes a writable copy of the suite and appends client.tcl to its client.
 func copySuite(ctx context.Context, dir string) error {
 	source, err := command(ctx, ".ci/redis-suite")
 	if err != nil {
@@ -117,5 +117,5 @@ func copySuite(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(file, append(client, suiteLogin...), 0o600)
+	return os.WriteFile(file, append(client, suiteClient...), 0o600)
 }

@@ -13,13 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-const (
-	// suiteSilence is the suite's inactivity timeout, in seconds.
-	suiteSilence = 20
-	// suiteTries allows retries, because some tests depend on the order of writes across two
-	// connections, which no proxy guarantees.
-	suiteTries = 3
-)
+// suiteSilence is the suite's inactivity timeout, in seconds.
+const suiteSilence = 20
 
 // suiteUnit is one file of Redis's suite, which is in dir.
 type suiteUnit struct {
@@ -28,31 +23,13 @@ type suiteUnit struct {
 	exceptions
 }
 
-// compare returns in differ the tests that pass directly but fail every try through a proxy.
+// compare returns in differ the tests that pass directly but not through a proxy.
 func (u suiteUnit) compare(ctx context.Context) (direct, proxied outcome, differ []string, err error) {
 	if direct, err = u.run(ctx, false); err != nil {
 		return direct, proxied, nil, err
 	}
-	for try := range suiteTries {
-		if proxied, err = u.run(ctx, true); err != nil {
-			break
-		}
-		lost := direct.lostIn(proxied)
-		if try == 0 {
-			differ = lost
-		}
-		differ = slices.DeleteFunc(differ, func(test string) bool {
-			passed := !slices.Contains(lost, test)
-			if passed {
-				progress("%s: %q passed through the proxy on attempt %d", u.name, test, try+1)
-			}
-			return passed
-		})
-		if !slices.ContainsFunc(differ, func(test string) bool { return u.why[test] == "" }) {
-			break
-		}
-	}
-	return direct, proxied, differ, err
+	proxied, err = u.run(ctx, true)
+	return direct, proxied, direct.lostIn(proxied), err
 }
 
 // run runs the unit against a new server, and a new proxy if proxied. A hung test aborts the unit,
