@@ -11,8 +11,8 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -73,7 +73,7 @@ func TestReplayOfASwitchoverLong(t *testing.T) {
 	s := newWriteProbe(t, c.Fleet, "n", threeServers(c.Fleet))
 	key, err := secret.LoadKey(c.KeyFile())
 	Must(t, err)
-	d, err := drill.Failover(t.Context(), drill.Options{Client: c.Client, Fleet: c.Name, Group: "main", Key: key, Timeout: failoverTimeout, Who: "Ann", Tell: t.Logf})
+	d, err := planned.Run(t.Context(), planned.Options{Client: c.Client, Fleet: c.Name, Group: "main", Key: key, Timeout: failoverTimeout, Who: "Ann", Tell: t.Logf})
 	Must(t, err)
 	r := waitReplay(t, c.Fleet, fleet.MarkPlanned, fleet.MarkHeld, "+elected-leader", "+switch-master", fleet.MarkDemoted)
 	checkElection(t, c.Fleet, r)
