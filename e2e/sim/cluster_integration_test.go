@@ -152,6 +152,11 @@ func TestClusterSchedules(t *testing.T) {
 			at 15.872404384s: kill-and-restart-redis target=replica other=1 for=2ms
 			at 24.240590633s: kill-redis target=master other=1 for=1.132s
 			at 24.416593041s: lose-nodes-conf target=master other=1 for=3.935s`},
+		"a master returns from a power loss while its replica is frozen": {shows: "takes over from 10.0.0.1:6379", schedule: `seed 700894 plain=false persist=true evidence=true
+			cluster nodes=6
+			at 730.198864ms: apply target=main other= for=0s
+			at 12.509779466s: power-off target=master other=1 for=3.301s
+			at 13.441770807s: freeze-redis target=replica other=1 for=3.803s`},
 		"a scale takes over from one that was cut with open slots": {shows: "repair of cluster main", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s

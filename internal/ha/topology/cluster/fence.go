@@ -164,7 +164,8 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	if other, may := fence.MayHaveMore(c); may {
 		return behind(c, v, other)
 	}
-	if c.Self.Volatile && !allAnswer(c) && waits { // starting now would reset that replica to the old files
+	// Starting now would reset that replica to these files. After a power loss, even an AOF lacks the last second.
+	if (c.Self.Volatile || c.Self.Rebooted) && !allAnswer(c) && waits {
 		return fence.Hold("maybe-newer-data", "its data files may be outdated: waiting a limited time for a replica that is not responding")
 	}
 	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
