@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/switchover/planned"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
@@ -18,7 +19,14 @@ type Shared = planned.Shared
 // Deprecated: Only the coordinator runs concurrent switchovers.
 func NewShared() *Shared { return planned.NewShared() }
 
-type store interface{ planned.Store }
+// store is spelled out because it is part of the released signature of Locked.
+type store interface {
+	CreateSession(ctx context.Context, name string, ttl, lockDelay time.Duration) (string, error)
+	DestroySession(ctx context.Context, id string) error
+	Acquire(ctx context.Context, key string, val []byte, session string) (bool, error)
+	Release(ctx context.Context, key string, val []byte, session string) (bool, error)
+	Get(ctx context.Context, key string) (consul.Entry, bool, error)
+}
 
 // Locked runs f while holding the fleet's lock.
 //
