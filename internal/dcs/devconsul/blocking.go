@@ -31,7 +31,6 @@ func (s *Server) blocking(r *http.Request, query func(st *state) queryResult) re
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	_, faults := s.faults.get()
 	missing := false
 	var began *state
 	for {
@@ -50,7 +49,7 @@ func (s *Server) blocking(r *http.Request, query func(st *state) queryResult) re
 		if least == 0 || a.index > least {
 			return a.reply().at(a.index)
 		}
-		if !s.await(r, changed, faults, timer.C) {
+		if !s.await(r, changed, timer.C) {
 			return a.reply().at(a.index)
 		}
 	}
@@ -58,14 +57,13 @@ func (s *Server) blocking(r *http.Request, query func(st *state) queryResult) re
 
 // await waits for a state change. It returns false if the query must respond with its current
 // result.
-func (s *Server) await(r *http.Request, changed, faults <-chan struct{}, timeout <-chan time.Time) bool {
+func (s *Server) await(r *http.Request, changed <-chan struct{}, timeout <-chan time.Time) bool {
 	s.waiting.Add(1)
 	defer s.waiting.Add(-1)
 	select {
 	case <-changed:
 		return true
 	case <-timeout:
-	case <-faults:
 	case <-r.Context().Done():
 	case <-s.done:
 	}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// reply is a response, buffered so that a fault can still replace it.
+// reply is a response.
 type reply struct {
 	status int
 	// index is sent as X-Consul-Index unless it is 0.

@@ -6,7 +6,7 @@
 // internal/dcs/consul/consultest runs against both this server and Consul. Responses follow Consul
 // 1.20. Gossip, Raft and ACLs are not implemented; tokens are ignored.
 //
-// Tests can inject failures; see Faults.
+// Package devconsultest adds fault injection.
 package devconsul
 
 import (
@@ -66,7 +66,6 @@ type Server struct {
 	// withheld maps check IDs to results withheld from the catalog. It is nil unless HoldChecks is on.
 	withheld map[string]result
 
-	faults *faultBox
 	// waiting counts the blocked queries.
 	waiting atomic.Int64
 	done    chan struct{}
@@ -81,7 +80,6 @@ func New(o Options) *Server {
 		changed: make(chan struct{}),
 		timers:  map[string]*time.Timer{},
 		runners: map[string]*checkRunner{},
-		faults:  newFaultBox(),
 		done:    make(chan struct{}),
 	}
 }
@@ -96,9 +94,6 @@ func (s *Server) Close() {
 		r.wait()
 	}
 }
-
-// Waiting returns the number of blocked queries, so tests can wait for a watch to start.
-func (s *Server) Waiting() int { return int(s.waiting.Load()) }
 
 // stopAll stops all timers and cancels all check runners. The caller holds mu and must release it
 // before waiting for the returned runners, which also lock it.
@@ -126,7 +121,7 @@ func (s *Server) wake() {
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	api := func(pattern string, h func(*http.Request) reply) {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, h) })
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h(r).write(w) })
 	}
 	api("GET /v1/kv/{key...}", s.kvGet)
 	api("PUT /v1/kv/{key...}", s.kvPut)
@@ -149,18 +144,6 @@ func (s *Server) Handler() http.Handler {
 	api("POST /v1/internal/acl/authorize", s.noACL)
 	api("GET /v1/status/leader", s.statusLeader)
 	return mux
-}
-
-// serve handles a request, applying faults before and after h.
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, h func(*http.Request) reply) {
-	if !s.faults.before(w, r, s.done) {
-		return
-	}
-	answer := h(r)
-	if !s.faults.after(w, r, s.done) {
-		return
-	}
-	answer.write(w)
 }
 
 // Serve runs a Server with default options on listen (host:port) until ctx is done.

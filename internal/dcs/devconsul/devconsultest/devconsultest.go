@@ -1,4 +1,4 @@
-// Package devconsultest runs a devconsul server inside a test.
+// Package devconsultest runs a devconsul server inside a test, and injects faults into it.
 package devconsultest
 
 import (
@@ -11,19 +11,10 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 )
 
-// Server is an in-memory Consul with fault injection.
-type Server = devconsul.Server
-
-// Faults describes the failures to inject.
-type Faults = devconsul.Faults
-
-// New returns an empty Server. The caller must call Close.
-func New(o devconsul.Options) *Server { return devconsul.New(o) }
-
 // Start runs a server until the test ends and returns it with its address (host:port).
-func Start(t testing.TB, o devconsul.Options) (server *devconsul.Server, addr string) {
+func Start(t testing.TB, o devconsul.Options) (server *Server, addr string) {
 	t.Helper()
-	s := devconsul.New(o)
+	s := New(o)
 	srv := httptest.NewServer(s.Handler())
 	t.Cleanup(func() {
 		// Unblock waiting requests first, or srv.Close would wait for them.
@@ -34,7 +25,7 @@ func Start(t testing.TB, o devconsul.Options) (server *devconsul.Server, addr st
 }
 
 // Connect is like Start, but returns a client instead of the address.
-func Connect(t testing.TB, o devconsul.Options) (*devconsul.Server, *consul.Client) {
+func Connect(t testing.TB, o devconsul.Options) (*Server, *consul.Client) {
 	t.Helper()
 	s, addr := Start(t, o)
 	return s, Client(t, consul.Options{Address: addr})
@@ -55,7 +46,7 @@ func Client(t testing.TB, o consul.Options) *consul.Client {
 // works under synctest.
 func InProcess(t testing.TB, o devconsul.Options) *consul.Client {
 	t.Helper()
-	s := devconsul.New(o)
+	s := New(o)
 	t.Cleanup(s.Close)
 	return Client(t, consul.Options{Address: "consul", Transport: Direct{Handler: s.Handler()}})
 }
