@@ -52,7 +52,7 @@ type agent struct {
 
 	node    state.Node
 	goal    *fleet.Goal
-	problem string
+	problem message
 	// passwords holds the secrets by group ID.
 	passwords map[string]groupSecret
 	instances instanceStates

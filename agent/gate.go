@@ -76,9 +76,9 @@ func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
 }
 
 // blockNew removes the steps of new instances from out until preflight passes, and returns the reason.
-// To limit events, tell is true only if the set of failed checks changed; their details may differ
+// To limit events, changed is true only if the set of failed checks changed; their details may differ
 // on every run.
-func (g *preflightGate) blockNew(ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome) (reason string, tell bool) {
+func (g *preflightGate) blockNew(ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome) (reason string, changed bool) {
 	if g == nil {
 		return "", false
 	}
@@ -95,13 +95,13 @@ func (g *preflightGate) blockNew(ctx context.Context, goal fleet.Goal, facts con
 		return "", false
 	}
 	g.start(ctx, goal)
-	reason = g.reason
+	reason, code := g.reason, fleet.CodePreflightFailed
 	if reason == "" {
-		reason = "preflight checks are in progress"
+		reason, code = "preflight checks are in progress", ""
 	}
 	out.Steps = slices.DeleteFunc(out.Steps, func(s converge.Step) bool { return fresh[s.Instance] })
 	for id := range fresh {
-		out.Reasons[id] = reason
+		out.Reasons[id], out.Codes[id] = reason, code
 	}
 	return reason, g.names != "" && g.names != before
 }

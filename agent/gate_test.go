@@ -22,6 +22,8 @@ type gateRig struct {
 	ends  chan preflight.Document
 	woken chan struct{}
 	now   time.Time
+	// code is the new instance's code in the last pass.
+	code fleet.Code
 }
 
 func newGateRig(t *testing.T) *gateRig {
@@ -46,10 +48,11 @@ func (r *gateRig) pass(ctx context.Context, epoch uint64) (through, reason strin
 	facts := converge.Facts{Instances: map[fleet.InstanceID]converge.Instance{
 		newOne: {}, oldOne: {Memory: converge.Memory{Started: true}},
 	}}
-	out := converge.Outcome{Reasons: map[fleet.InstanceID]string{}, Steps: []converge.Step{
+	out := converge.Outcome{Reasons: map[fleet.InstanceID]string{}, Codes: map[fleet.InstanceID]fleet.Code{}, Steps: []converge.Step{
 		{Kind: converge.Install, Instance: newOne}, {Kind: converge.StartRedis, Instance: oldOne},
 	}}
 	_, tell = r.gate.blockNew(ctx, fleet.Goal{Epoch: epoch}, facts, &out)
+	r.code = out.Codes[newOne]
 	for _, s := range out.Steps {
 		through += " " + string(s.Instance)
 	}
@@ -109,4 +112,15 @@ func TestNoGate(t *testing.T) {
 		t.Errorf("%d steps are left, tell %v", len(out.Steps), tell)
 	}
 	none.close()
+}
+
+func TestOnlyAFailedPreflightHasACode(t *testing.T) {
+	r := newGateRig(t)
+	if r.pass(t.Context(), 1); r.code != "" {
+		t.Errorf("during the check: %q", r.code)
+	}
+	r.end("disk")
+	if r.pass(t.Context(), 1); r.code != fleet.CodePreflightFailed {
+		t.Errorf("after the check: %q", r.code)
+	}
 }

@@ -97,12 +97,13 @@ func (a *agent) reviewGoal(ctx context.Context) {
 	o := a.updates.get()
 	if a.diverged(o) {
 		a.rejectGoal(fleet.GoalDiverged)
+		a.problem.code = fleet.CodeGoalDiverged
 		return
 	}
 	if !o.goal.present || !o.control.present {
 		// An emptied Consul looks like a restored one until the control record is found missing too.
-		if a.problem == fleet.GoalDiverged {
-			a.problem = ""
+		if a.problem.code == fleet.CodeGoalDiverged {
+			a.problem = message{}
 		}
 		return // not written yet, or Consul is empty: keep the last goal (K5)
 	}
@@ -132,9 +133,9 @@ func (a *agent) reviewGoal(ctx context.Context) {
 	case state.Refuse:
 		a.rejectGoal(reason)
 	case state.Wait:
-		a.problem = ""
+		a.problem = message{}
 	case state.Take:
-		a.problem = ""
+		a.problem = message{}
 		// Store the goal again if a crash came between writing the goal and node files, or if an
 		// older agent stored it without the fields it did not know.
 		if a.goal != nil && reflect.DeepEqual(*a.goal, goal) && a.node.Epoch == goal.Epoch && a.node.FleetID == goal.FleetID {
@@ -147,10 +148,10 @@ func (a *agent) reviewGoal(ctx context.Context) {
 }
 
 func (a *agent) rejectGoal(reason string) {
-	if a.problem != reason {
+	if a.problem.text != reason {
 		a.log.Error(reason)
 	}
-	a.problem = reason
+	a.problem = message{text: reason}
 }
 
 // acceptGoal persists the goal and its epoch, and then makes it current.

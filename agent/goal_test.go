@@ -72,7 +72,7 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	})
 	a.reviewGoal(t.Context())
 	onDisk, _, err := store.Goal()
-	if err != nil || a.problem != "" {
+	if err != nil || a.problem != (message{}) {
 		t.Fatalf("%v, %s", err, a.problem)
 	}
 	for where, got := range map[string]fleet.Goal{"follows": *a.goal, "keeps": onDisk} {

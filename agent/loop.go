@@ -120,7 +120,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.scanExtraEngines(ctx)
 	a.fetchEngines(ctx)
 	if a.goal == nil {
-		a.publish(nil, nil)
+		a.publish(nil, converge.Outcome{})
 		return pollIdle, nil
 	}
 	a.purge(ctx)
@@ -141,7 +141,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	}
 	a.handleClaims(ctx, seen)
 	a.publishTrace()
-	a.publish(seen, outcome.Reasons)
+	a.publish(seen, outcome)
 	a.demoteReplacedMasters(ctx, seen) // queries the whole group, which must not delay the Consul tag
 	if a.promotionImminent(seen) {
 		return pollFailover, nil
@@ -151,8 +151,8 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 
 // applyPreflightGate blocks new instances until the node passes preflight.
 func (a *agent) applyPreflightGate(ctx context.Context, facts converge.Facts, out *converge.Outcome) {
-	reason, told := a.gate.blockNew(ctx, *a.goal, facts, out)
-	if told {
+	reason, changed := a.gate.blockNew(ctx, *a.goal, facts, out)
+	if changed {
 		a.log.Error(reason)
 		a.pub.Tell(fleet.Event{What: a.cfg.Node + " is blocked from installing new instances", Why: reason})
 	}

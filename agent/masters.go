@@ -35,7 +35,7 @@ func (a *agent) watchMasters(ctx context.Context, seen map[fleet.InstanceID]obse
 		if r, ended := a.updateMasterTerm(g, s); ended {
 			r.endedAt, tried = a.now(), true
 			if !r.shuttingDown { // during a shutdown, the report could make a coordinator request one too
-				a.publish(seen, nil) // stop directing clients to the master
+				a.publish(seen, converge.Outcome{}) // stop directing clients to the master
 			}
 			a.attemptFailover(ctx, g, r, s)
 		}

@@ -2,8 +2,10 @@ package agent
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math/bits"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -23,12 +25,19 @@ const rejoinedAfter = 3 * time.Second
 // maxRulesBytes limits the ACL rules in a report, in bytes.
 const maxRulesBytes = 200
 
+// message is a text for a report, and its code if it has one.
+type message struct {
+	text string
+	code fleet.Code
+}
+
 // publish passes the latest observations to the publisher and the role checks.
-func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[fleet.InstanceID]string) {
+func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Outcome) {
 	r := fleet.Report{
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
-		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines.reports, KnowsTLS: true,
+		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
+		Engines: a.engines.reports, KnowsTLS: true,
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Machine() != ""
@@ -38,7 +47,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 		r.Newer = a.newerSecret()
 		for _, g := range a.goal.Instances {
 			assigned[g.ID] = true
-			r.Instances = append(r.Instances, a.instanceReport(g, seen[g.ID], reasons[g.ID]))
+			r.Instances = append(r.Instances, a.instanceReport(g, seen[g.ID], plan))
 		}
 	}
 	a.notify.Status(statusLine(r, len(assigned)))
@@ -46,18 +55,19 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	r.Foreign = a.unmanaged.notAdopted(a.goal)
 	a.updateExporter(seen)
 	a.pub.Offer(a.recovery())
-	a.pub.Publish(r, a.services(seen, reasons))
+	a.pub.Publish(r, a.services(seen, plan.Reasons))
 }
 
-func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason string) fleet.InstanceReport {
+func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan converge.Outcome) fleet.InstanceReport {
 	in := a.instances.of(g.ID)
-	failed := in.failure.String()
+	failed, planned := in.failure.String(), message{plan.Reasons[g.ID], plan.Codes[g.ID]}
+	reason := cmp.Or(message{text: failed}, message{text: s.Facts.Problem}, notServingReason(g, s), planned)
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
 		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: in.logins.reported(),
-		Reason: cmp.Or(failed, s.Facts.Problem, notServingReason(g, s), reason), Retired: converge.Retired(&g, s.Facts),
+		Reason: reason.text, Code: reason.code, Retired: converge.Retired(&g, s.Facts),
 	}
-	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, reason))
+	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, planned.text))
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {
 		r.Under = g.Adopted.Unit
 	}
@@ -66,7 +76,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	r.ByHand, r.TLS = driftReport(g, s), tlsReport(g, s, failed)
 	r.Users, r.Failure = in.users.reported(), in.failure.reported()
 	if r.State == fleet.Running {
-		r.Reason = s.Facts.Problem // an unreadable file would block the next start
+		r.Reason, r.Code = s.Facts.Problem, "" // an unreadable file would block the next start
 	}
 	switch {
 	case s.Info != nil:
@@ -87,16 +97,19 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	return r
 }
 
-// notServingReason returns why a running process is not serving. It returns "" if the directory belongs to
-// another group, so that this root cause is reported instead.
-func notServingReason(g fleet.InstanceGoal, s observe.Seen) string {
+// notServingReason returns why a running process is not serving. It returns nothing if the directory
+// belongs to another group, so that this root cause is reported instead.
+func notServingReason(g fleet.InstanceGoal, s observe.Seen) message {
+	var network net.Error
 	switch {
 	case s.Facts.Identity != "" && s.Facts.Identity != g.GroupID:
-		return ""
+		return message{}
 	case s.Info != nil && s.Info.Loading:
-		return "it is loading its data"
+		return message{text: "it is loading its data"}
+	case errors.As(s.Err, &network) && network.Timeout():
+		return message{s.Answer, fleet.CodeTimeout}
 	}
-	return s.Answer
+	return message{text: s.Answer}
 }
 
 func redisReport(s observe.Seen) *fleet.RedisReport {

@@ -1,7 +1,10 @@
 package agent
 
 import (
+	"fmt"
+	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -32,7 +35,7 @@ func TestWhyARunningServerDoesNotServe(t *testing.T) {
 		if c.want == "" {
 			c.want = plan.Reasons[g.ID]
 		}
-		if r := (&agent{}).instanceReport(g, c.seen, plan.Reasons[g.ID]); r.State != fleet.Held || r.Reason != c.want {
+		if r := (&agent{}).instanceReport(g, c.seen, plan); r.State != fleet.Held || r.Reason != c.want {
 			t.Errorf("%s: %s, %q; want %q", name, r.State, r.Reason, c.want)
 		}
 	}
@@ -55,5 +58,31 @@ func TestSentinelDrift(t *testing.T) {
 	}
 	if got := sentinelDrift(want, redis.Instance{}); got != nil {
 		t.Errorf("a sentinel that does not know the master: %q", got)
+	}
+}
+
+// TestCodeMatchesReason checks that a report has the code of the reason that it shows, and not of one that is hidden.
+func TestCodeMatchesReason(t *testing.T) {
+	g := fleet.InstanceGoal{ID: "redis-main-6379", Kind: fleet.KindRedis}
+	plan := converge.Outcome{
+		Reasons: map[fleet.InstanceID]string{g.ID: "planned"},
+		Codes:   map[fleet.InstanceID]fleet.Code{g.ID: fleet.CodeCrashLoop},
+	}
+	timeout := fmt.Errorf("%w: %w", redis.ErrUnreachable, os.ErrDeadlineExceeded)
+	refused := fmt.Errorf("%w: %w", redis.ErrUnreachable, syscall.ECONNREFUSED)
+	running := converge.Instance{Identity: "a", Unit: fleet.UnitStatus{State: fleet.UnitActive}, Redis: &converge.Redis{}}
+	for name, c := range map[string]struct {
+		seen observe.Seen
+		want message
+	}{
+		"planned":         {observe.Seen{}, message{"planned", fleet.CodeCrashLoop}},
+		"timeout":         {observe.Seen{Err: timeout, Answer: "slow"}, message{"slow", fleet.CodeTimeout}},
+		"refused":         {observe.Seen{Err: refused, Answer: "refused"}, message{text: "refused"}},
+		"unreadable file": {observe.Seen{Facts: converge.Instance{Problem: "damaged"}}, message{text: "damaged"}},
+		"running":         {observe.Seen{Facts: running}, message{}},
+	} {
+		if r := (&agent{}).instanceReport(g, c.seen, plan); (message{r.Reason, r.Code}) != c.want {
+			t.Errorf("%s: %q with code %q, want %+v", name, r.Reason, r.Code, c.want)
+		}
 	}
 }

@@ -25,7 +25,7 @@ func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSRep
 	if g.TLS.Step > 0 && !s.AtStage {
 		r.Waits = cmp.Or(failed, s.Answer)
 		if s.Facts.TLS.MasterBehind {
-			r.Waits = fleet.WaitsForMaster
+			r.Waits, r.Code = fleet.WaitsForMaster, fleet.CodeWaitsForMaster
 		}
 	}
 	return r

@@ -63,5 +63,8 @@ func TestAStartOfASeriesWaits(t *testing.T) {
 		if begins := len(out.Steps) == 1; begins != tc.begins || out.Rules[id] != tc.rule {
 			t.Errorf("%s: %+v, by the rule %q", name, out.Steps, out.Rules[id])
 		}
+		if coded := out.Codes[id] == fleet.CodeCrashLoop; coded != (tc.rule == RuleEndsAtStart) {
+			t.Errorf("%s: the code is %q", name, out.Codes[id])
+		}
 	}
 }

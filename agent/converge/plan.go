@@ -39,7 +39,10 @@ func answers(kind fleet.Kind, in Instance) bool {
 //   - changes that the goal requests: members, addresses, settings, TLS and passwords;
 //   - certificate renewal, drift reverts, cluster repairs and standby sites.
 func Plan(goal fleet.Goal, f Facts) Outcome {
-	out := Outcome{Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{}}
+	out := Outcome{
+		Reasons: map[fleet.InstanceID]string{}, Rules: map[fleet.InstanceID]string{},
+		Codes: map[fleet.InstanceID]fleet.Code{},
+	}
 	for i := range goal.Instances {
 		g := &goal.Instances[i]
 		in, ok := f.Instances[g.ID]
@@ -54,6 +57,9 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 		}
 		if why.rule != "" {
 			out.Rules[g.ID] = why.rule
+		}
+		if why.rule == RuleEndsAtStart {
+			out.Codes[g.ID] = fleet.CodeCrashLoop
 		}
 	}
 	return out

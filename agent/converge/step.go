@@ -164,4 +164,6 @@ type Outcome struct {
 	Steps   []Step
 	Reasons map[fleet.InstanceID]string
 	Rules   map[fleet.InstanceID]string
+	// Codes holds the code of each reason that has one.
+	Codes map[fleet.InstanceID]fleet.Code
 }

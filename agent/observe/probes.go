@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -82,6 +83,9 @@ func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceG
 		wg.Go(func() {
 			if err := via.Probe(ctx, results[i].Addr, password); err != nil {
 				results[i].Error = err.Error()
+				if errors.Is(err, redis.ErrUnreachable) {
+					results[i].Code = fleet.CodeUnreachable
+				}
 			}
 		})
 	}
