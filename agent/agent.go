@@ -116,7 +116,8 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 			platform: host, outside: o.Outside.withDefaults(host),
 		},
-		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{}, subscriber: newSentinelSubscriber(o.Config.Node), passwords: map[string]groupSecret{},
+		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{},
+		subscriber: newSentinelSubscriber(o.Config.Node), passwords: map[string]groupSecret{},
 	}
 	a.claims, a.exported.version = newClaims(a.updates.wakeUp), o.Version
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)

@@ -57,7 +57,9 @@ func (a *agent) checkCertificate(ctx context.Context, g fleet.InstanceGoal, s *o
 	s.Facts.Certificate = c.report
 }
 
-func (a *agent) renewCertificate(ctx context.Context, t apply.Target, s observe.Seen, was certificateCheck) certificateCheck {
+func (a *agent) renewCertificate(
+	ctx context.Context, t apply.Target, s observe.Seen, was certificateCheck,
+) certificateCheck {
 	trust, holder := t.Issuer.Trust(), a.applier.Holder(t.Goal)
 	err := a.applier.Certify(ctx, t)
 	shown, unseen := a.presentedCertificate(ctx, t, s)
@@ -71,7 +73,8 @@ func (a *agent) renewCertificate(ctx context.Context, t apply.Target, s observe.
 			shown, unseen = a.presentedCertificate(ctx, t, s)
 		}
 	}
-	c, filed := certificateCheck{until: a.now().Add(certificateRetry), unloaded: was.unloaded, unloadedBy: was.unloadedBy}, trust.Filed(holder, a.now())
+	c := certificateCheck{until: a.now().Add(certificateRetry), unloaded: was.unloaded, unloadedBy: was.unloadedBy}
+	filed := trust.Filed(holder, a.now())
 	if err == nil && unseen == nil && filed != nil {
 		c.until = a.nextRenewal(filed, shown)
 	}

@@ -136,7 +136,8 @@ func (a *agent) handleClaims(ctx context.Context, seen map[fleet.InstanceID]obse
 		if s.Info != nil && s.Info.Role == fleet.RoleReplica {
 			a.instances.of(g.ID).lastMaster = s.Info.Master
 		}
-		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() && (claimObsolete(g, s) || s.Info != nil && a.now().Sub(claim.At) > fastPollFor) {
+		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() &&
+			(claimObsolete(g, s) || s.Info != nil && a.now().Sub(claim.At) > fastPollFor) {
 			a.releaseClaim(ctx, g, entry)
 		}
 	}

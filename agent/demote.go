@@ -28,8 +28,9 @@ type masterCheck struct {
 	replicas int
 }
 
-// demoteReplacedMasters demotes a master that Sentinel has replaced. Sentinel does the same about ten seconds later, and writes
-// accepted until then are lost. The agents of both masters do this, because either agent may be down.
+// demoteReplacedMasters demotes a master that Sentinel has replaced. Sentinel does the same about ten seconds
+// later, and writes accepted until then are lost. The agents of both masters do this, because either agent may
+// be down.
 func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]
@@ -53,7 +54,8 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Depose(ctx, old.Addr, by.Addr) }); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
-				a.instances.of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node + ", so its agent made it a replica of that server"
+				a.instances.of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +
+					", so its agent made it a replica of that server"
 			} else {
 				a.pub.Tell(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it with the server on " + by.Node})
 			}
@@ -62,9 +64,9 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 	}
 }
 
-// shouldCheckMasters reports whether to query the group for a second master. It does so on every pass if the local Sentinel names
-// another master. If a replica is missing, and the local Sentinel is silent or lists a reachable second master, it backs
-// off, because that can last for hours.
+// shouldCheckMasters reports whether to query the group for a second master. It does so on every pass if the
+// local Sentinel names another master. If a replica is missing, and the local Sentinel is silent or lists a
+// reachable second master, it backs off, because that can last for hours.
 func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, other := range a.goal.Instances {
 		s := seen[other.ID].Sentinel
@@ -77,7 +79,8 @@ func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.Instance
 			}
 		}
 	}
-	last, next := &a.instances.of(g.ID).masterCheck, masterCheck{at: a.now(), gap: masterCheckMin, replicas: len(seen[g.ID].Info.Replicas)}
+	last := &a.instances.of(g.ID).masterCheck
+	next := masterCheck{at: a.now(), gap: masterCheckMin, replicas: len(seen[g.ID].Info.Replicas)}
 	if next.replicas >= len(g.Servers)-1 {
 		return false
 	}

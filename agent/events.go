@@ -11,10 +11,16 @@ import (
 // recordMemberEvent records an event for a successful membership, renumbering or restart step.
 func (a *agent) recordMemberEvent(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
-		converge.Renumber: "was configured with the new addresses and starts with them", converge.Repoint: "uses the new addresses",
-		converge.Retire: "was stopped and stays down; its files are kept", converge.Release: releasedText(g, s), converge.Forget: "was reset to rediscover its peers",
-		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was assigned to a master", converge.ResetReplica: "was reset to an empty master",
-		converge.EndStranded: "was stopped for a restart", converge.Restart: "was stopped for a restart",
+		converge.Renumber:     "was configured with the new addresses and starts with them",
+		converge.Repoint:      "uses the new addresses",
+		converge.Retire:       "was stopped and stays down; its files are kept",
+		converge.Release:      releasedText(g, s),
+		converge.Forget:       "was reset to rediscover its peers",
+		converge.Promote:      "is down, and " + s.Master.String() + " was asked to take over",
+		converge.Replicate:    "was assigned to a master",
+		converge.ResetReplica: "was reset to an empty master",
+		converge.EndStranded:  "was stopped for a restart",
+		converge.Restart:      "was stopped for a restart",
 	}[s.Kind]
 	if what != "" && err == nil && !s.Again {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})
@@ -63,7 +69,8 @@ func (a *agent) reportBlocked(seen map[fleet.InstanceID]observe.Seen, out conver
 			continue
 		}
 		if a.applier.UnitsFence && s.Facts.Unit.State == fleet.UnitActive {
-			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "systemd started it, and the boot fence allowed the start"})
+			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again",
+				Why: "systemd started it, and the boot fence allowed the start"})
 		}
 		in.blockedReason = why
 		if why != "" {
@@ -79,10 +86,12 @@ func (a *agent) reportCrashLoop(g fleet.InstanceGoal, s observe.Seen, out conver
 	switch {
 	case in.crashLooping && s.Facts.Memory.Tries == converge.Tries{}:
 		in.crashLooping, in.blockedReason = false, ""
-		a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "it no longer exits at startup"})
+		a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again",
+			Why: "it no longer exits at startup"})
 	case !in.crashLooping && out.Rules[g.ID] == converge.RuleEndsAtStart:
 		in.crashLooping = true
-		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s keeps exiting at startup%s", g.ID, a.cfg.Node, exitSuffix(s)), Why: out.Reasons[g.ID]})
+		a.pub.Tell(fleet.Event{Group: g.Group, Why: out.Reasons[g.ID],
+			What: fmt.Sprintf("%s on %s keeps exiting at startup%s", g.ID, a.cfg.Node, exitSuffix(s))})
 	}
 	return in.crashLooping
 }
@@ -95,7 +104,9 @@ func keyLossEvent(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Ev
 	if s.Info.Role != fleet.RoleMaster || was.Keys-has <= was.Keys/100 {
 		return e, false
 	}
-	return fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s restarted as the master with %d keys, but its replica %s had %d", g.ID, node, has, was.Addr, was.Keys),
+	return fleet.Event{Group: g.Group,
+		What: fmt.Sprintf("%s on %s restarted as the master with %d keys, but its replica %s had %d", g.ID, node, has,
+			was.Addr, was.Keys),
 		Why: "the other keys were not on its disk; those that had not expired are lost when the replicas sync"}, true
 }
 

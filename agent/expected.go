@@ -12,7 +12,9 @@ import (
 
 // serverDrift compares a running server with its rendered configuration. Template errors are left for the
 // next start to report.
-func (a *agent) serverDrift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []fleet.Drifted {
+func (a *agent) serverDrift(
+	ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password,
+) []fleet.Drifted {
 	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
 		return nil
 	}

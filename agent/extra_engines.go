@@ -79,7 +79,9 @@ func (a *agent) fetchEngines(ctx context.Context) {
 	}
 	lacking := a.missingEngines()
 	maps.DeleteFunc(b.failed, func(e fleet.EngineSpec, _ failedFetch) bool { return !slices.Contains(lacking, e) })
-	i := slices.IndexFunc(lacking, func(e fleet.EngineSpec) bool { return a.now().Sub(b.failed[e].at) >= b.failed[e].backoff })
+	i := slices.IndexFunc(lacking, func(e fleet.EngineSpec) bool {
+		return a.now().Sub(b.failed[e].at) >= b.failed[e].backoff
+	})
 	if i < 0 {
 		return
 	}
@@ -133,7 +135,8 @@ func (a *agent) afterFetch(ctx context.Context, err error) {
 	if b.failed == nil {
 		b.failed = map[fleet.EngineSpec]failedFetch{}
 	}
-	b.failed[b.fetching] = failedFetch{reason: why, at: a.now(), backoff: min(max(fetchBackoffMin, 2*was.backoff), fetchBackoffMax)}
+	b.failed[b.fetching] = failedFetch{reason: why, at: a.now(),
+		backoff: min(max(fetchBackoffMin, 2*was.backoff), fetchBackoffMax)}
 }
 
 // extraEnginesReport lists the usable engines, newest first, followed by the others and their errors.
@@ -142,7 +145,9 @@ func (a *agent) extraEnginesReport() (out []fleet.EngineReport) {
 		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version.String()})
 	}
 	out = append(out, a.engines.extra.unusable...)
-	for _, e := range slices.SortedFunc(maps.Keys(a.engines.extra.failed), func(x, y fleet.EngineSpec) int { return strings.Compare(x.String(), y.String()) }) {
+	for _, e := range slices.SortedFunc(maps.Keys(a.engines.extra.failed), func(x, y fleet.EngineSpec) int {
+		return strings.Compare(x.String(), y.String())
+	}) {
 		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version, Problem: a.engines.extra.failed[e].reason})
 	}
 	return out

@@ -59,7 +59,8 @@ func (a *agent) attemptFailover(ctx context.Context, g fleet.InstanceGoal, r mas
 		return
 	}
 	x := &failoverAttempt{a: a, g: g, term: r, password: password, via: a.observer.Via(g)}
-	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers, Listening: s.Facts.PortOwner != "" || s.Facts.WrongAddress != ""}
+	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers,
+		Listening: s.Facts.PortOwner != "" || s.Facts.WrongAddress != ""}
 	if r.shuttingDown { // the observer queries peers only if the server is down
 		found = x.observeGroup(ctx)
 	}
@@ -118,7 +119,8 @@ func (x *failoverAttempt) awaitDecision(ctx context.Context, seen evidence.Case)
 
 func (x *failoverAttempt) decide(seen evidence.Case) evidence.Decision {
 	seen.Node, seen.Self, seen.Last = x.a.cfg.Node, x.g.Addr, x.term.last
-	seen.Monitor, seen.SinceEnd, seen.Claimed = sentinel.Quickest(*x.g.Monitor, seen.Sentinels), x.a.now().Sub(x.term.endedAt), x.claim.Sentinel
+	seen.Monitor = sentinel.Quickest(*x.g.Monitor, seen.Sentinels)
+	seen.SinceEnd, seen.Claimed = x.a.now().Sub(x.term.endedAt), x.claim.Sentinel
 	return evidence.Decide(seen)
 }
 
@@ -199,7 +201,8 @@ func (x *failoverAttempt) guardAndRecheck(ctx context.Context) (evidence.Decisio
 			return d, err
 		case x.term.shuttingDown != ending: // the master exited meanwhile
 		case ending && x.pauseErr != nil:
-			return d, &declinedError{"not-held", "the server could accept writes again while another is promoted: " + x.pauseErr.Error()}
+			return d, &declinedError{"not-held",
+				"the server could accept writes again while another is promoted: " + x.pauseErr.Error()}
 		default:
 			return d, nil
 		}
@@ -248,7 +251,8 @@ func (x *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 		why += "; its reply was lost: " + err.Error()
 	}
 	x.a.log.WithField("instance", x.g.ID).Infof("asked the sentinel on %s for a failover, %s after detecting the process exit", d.Sentinel, x.a.now().Sub(x.term.endedAt).Round(time.Millisecond))
-	x.a.pub.Tell(fleet.Event{Group: x.g.Group, What: "the sentinel on " + d.Sentinel + " was asked for a failover", Why: why})
+	x.a.pub.Tell(fleet.Event{Group: x.g.Group, What: "the sentinel on " + d.Sentinel + " was asked for a failover",
+		Why: why})
 	return nil
 }
 

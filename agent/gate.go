@@ -78,7 +78,9 @@ func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
 // blockNew removes the steps of new instances from out until preflight passes, and returns the reason.
 // To limit events, changed is true only if the set of failed checks changed; their details may differ
 // on every run.
-func (g *preflightGate) blockNew(ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome) (reason string, changed bool) {
+func (g *preflightGate) blockNew(
+	ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome,
+) (reason string, changed bool) {
 	if g == nil {
 		return "", false
 	}

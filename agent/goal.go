@@ -48,7 +48,8 @@ func (o goalUpdate) committed() bool {
 	if o.control.err != nil || o.controlGone || o.control.record.FleetID == "" {
 		return false
 	}
-	return !o.goal.present || o.goal.err == nil && o.goal.record.FleetID == o.control.record.FleetID && o.goal.record.Epoch <= o.control.record.Committed
+	return !o.goal.present || o.goal.err == nil && o.goal.record.FleetID == o.control.record.FleetID &&
+		o.goal.record.Epoch <= o.control.record.Committed
 }
 
 // goalMayBeLost reports whether the control record commits the goal although it was written neither with nor after

@@ -31,7 +31,8 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 	l := &a.instances.of(g.ID).logins
 	p, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
 	rotated := p.Changed != 0 && (p.Users == nil || p.Users.Change != p.Changed)
-	if !rotated || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginWatchPeriod {
+	if !rotated || p.Second() != "" || m.Passwords != p.Changed ||
+		now.Sub(time.Unix(m.PasswordsAt, 0)) > loginWatchPeriod {
 		*l = failedLogins{}
 		return
 	}

@@ -158,7 +158,9 @@ func (a *agent) applyPreflightGate(ctx context.Context, facts converge.Facts, ou
 	}
 }
 
-func (a *agent) nextPollDelay(acted bool, seen map[fleet.InstanceID]observe.Seen, outcome converge.Outcome) time.Duration {
+func (a *agent) nextPollDelay(
+	acted bool, seen map[fleet.InstanceID]observe.Seen, outcome converge.Outcome,
+) time.Duration {
 	forming := false
 	for _, g := range a.goal.Instances {
 		forming = forming || g.Seed != nil
@@ -231,7 +233,8 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 // dropExpiredFailures drops the expired failures of instances with no pending step.
 func (a *agent) dropExpiredFailures(steps []converge.Step) {
 	for id, in := range a.instances {
-		if !a.now().Before(in.failure.until) && !slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Instance == id }) {
+		planned := slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Instance == id })
+		if !planned && !a.now().Before(in.failure.until) {
 			in.failure = failure{}
 		}
 	}

@@ -56,7 +56,8 @@ func (a *agent) collectMetrics(ctx context.Context, out metrics.Samples) {
 	e := &a.exported
 	out = out.With("fleet", a.cfg.Fleet, "node", a.cfg.Node)
 	out.With("version", e.version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
-	out.Flag("redfleet_agent_consul_up", "1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", e.consulUp.Load())
+	out.Flag("redfleet_agent_consul_up",
+		"1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", e.consulUp.Load())
 	if looked := e.polledAt.Load(); looked != 0 {
 		out.Gauge("redfleet_agent_last_look_timestamp_seconds", "Unix time of the agent's last poll of its instances. An idle agent polls every second.", float64(looked)/1e3)
 	}

@@ -57,7 +57,8 @@ func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Pass
 			return secret.Password{}, err
 		}
 	}
-	if (p.Version < g.SecretVersion || p.Version == g.SecretVersion && a.secretIncomplete(g, p)) && a.now().Sub(p.failedAt) > secretRetry {
+	if (p.Version < g.SecretVersion || p.Version == g.SecretVersion && a.secretIncomplete(g, p)) &&
+		a.now().Sub(p.failedAt) > secretRetry {
 		p = a.refreshSecret(ctx, g, p)
 	}
 	a.passwords[g.GroupID] = p

@@ -26,7 +26,8 @@ func problemsOf(s observe.Seen) map[string]serverProblem {
 			"accepts writes again"}
 	}
 	if s.Full != nil {
-		out["memory"] = serverProblem{"refuses writes (OOM)", "its memory is full and no keys can be evicted", "has memory for writes again"}
+		out["memory"] = serverProblem{"refuses writes (OOM)", "its memory is full and no keys can be evicted",
+			"has memory for writes again"}
 	}
 	if i := s.Info; i != nil && (i.AOF && !i.AOFOK || !i.SaveOK) {
 		why := "until it can, it refuses writes as the master (MISCONF) and refuses to shut down (D2)"
@@ -36,7 +37,8 @@ func problemsOf(s observe.Seen) map[string]serverProblem {
 		out["disk"] = serverProblem{"cannot write its data to disk", why, "can write its data again"}
 	}
 	if s.Lingers && !awaitsSwitchover(s) {
-		out["stop"] = serverProblem{"was asked to stop but has not exited", "Redis refuses to exit if it cannot write its data (D2); the process was not killed", ""}
+		out["stop"] = serverProblem{"was asked to stop but has not exited",
+			"Redis refuses to exit if it cannot write its data (D2); the process was not killed", ""}
 	}
 	return out
 }

@@ -64,8 +64,9 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	reason := cmp.Or(message{text: failed}, message{text: s.Facts.Problem}, notServingReason(g, s), planned)
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
-		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: in.logins.reported(),
-		Reason: reason.text, Code: reason.code, Retired: converge.Retired(&g, s.Facts),
+		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s),
+		FailedLogins: in.logins.reported(), Reason: reason.text, Code: reason.code,
+		Retired: converge.Retired(&g, s.Facts),
 	}
 	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, planned.text))
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {

@@ -41,7 +41,8 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 		case before == "":
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			seat, shard := g.Cluster.Own()
-			e := fleet.Move{From: a.tracedMaster(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group, "it was a replica and took over")
+			e := fleet.Move{From: a.tracedMaster(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group,
+				"it was a replica and took over")
 			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil
 			}
@@ -72,7 +73,9 @@ func (a *agent) sentinelSawDown(g fleet.InstanceGoal, addr fleet.Addr, seen map[
 
 // reportFailover records a failover event, finding the cause in the background if necessary. The uptime
 // is the new master's.
-func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, uptime time.Duration, countedOut bool) {
+func (a *agent) reportFailover(
+	ctx context.Context, g fleet.InstanceGoal, from fleet.Member, uptime time.Duration, countedOut bool,
+) {
 	e := fleet.Move{From: from.Node, To: a.cfg.Node}.Event(g.Group, "")
 	claim, _, held := a.claims.active(g)
 	if held && claim.Master == from.Addr {

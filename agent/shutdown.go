@@ -75,7 +75,8 @@ func (x *failoverAttempt) keepWritesPaused(ctx context.Context) {
 			return
 		}
 		info, err := server.Observe(ctx)
-		if errors.Is(err, syscall.ECONNREFUSED) || err == nil && (info.Role != fleet.RoleMaster || !info.Ending && x.noFailoverSeen(ctx)) {
+		if errors.Is(err, syscall.ECONNREFUSED) ||
+			err == nil && (info.Role != fleet.RoleMaster || !info.Ending && x.noFailoverSeen(ctx)) {
 			return
 		}
 		if again = half; x.pauseWrites(ctx, server) != nil { // the master is saving, and resumes writes if that fails

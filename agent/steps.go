@@ -28,9 +28,12 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 		return a.revertDrift(ctx, s, t)
 	}
 	switch s.Kind {
-	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer, converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.EndSyncLoop, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
+	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer,
+		converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.EndSyncLoop,
+		converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
 		converge.Promote, converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica,
-		converge.SetTLS, converge.EndClear, converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
+		converge.SetTLS, converge.EndClear, converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget,
+		converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a unit's fence detects the engine itself
@@ -39,7 +42,8 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	}
 	began := a.now()
 	err = explainReadOnly(a.applier.Do(ctx, s, t), a.cfg.DataDir)
-	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.instances.of(g.ID).crashLooping { // reportBlocked reports starts by systemd
+	// reportBlocked reports starts by systemd
+	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.instances.of(g.ID).crashLooping {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: restartedText(g, s), Why: s.Reason})
 	}
 	a.recordMemberEvent(g, s, err)
@@ -51,8 +55,9 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 		a.reportSiteStep(g, s.Site)
 	}
 	if err == nil && s.Kind == converge.MaskOrigin {
-		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
-			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is disabled"})
+		a.pub.Tell(fleet.Event{Group: g.Group,
+			What: fmt.Sprintf("%s on %s moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
+			Why:  "it was restarted after the adoption; " + g.Adopted.Unit + " is disabled"})
 	}
 	switch s.Kind {
 	case converge.TryRewrite:

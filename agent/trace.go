@@ -39,13 +39,16 @@ func newSentinelSubscriber(node string) *sentinelSubscriber {
 
 // traceObservation records an observation for replay, and subscribes to a sentinel that has just accepted
 // password.
-func (a *agent) traceObservation(ctx context.Context, g fleet.InstanceGoal, password secret.Password, began time.Time, s observe.Seen) {
+func (a *agent) traceObservation(
+	ctx context.Context, g fleet.InstanceGoal, password secret.Password, began time.Time, s observe.Seen,
+) {
 	a.subscriber.mu.Lock()
 	defer a.subscriber.mu.Unlock()
 	switch {
 	case s.Sentinel != nil:
 		m := s.Sentinel.Master
-		a.subscriber.buffer.SeePings(g.ID, witness.Pings{Began: began, Ended: a.now(), Master: m.Addr, Answer: m.LastAnswer, Pending: m.PingPending})
+		a.subscriber.buffer.SeePings(g.ID,
+			witness.Pings{Began: began, Ended: a.now(), Master: m.Addr, Answer: m.LastAnswer, Pending: m.PingPending})
 		a.subscribe(ctx, g, password)
 	case g.Kind == fleet.KindRedis && s.Facts.Unit.State != "" && ctx.Err() == nil:
 		a.subscriber.buffer.See(&g, traceSample(began, a.now(), s))
@@ -59,7 +62,8 @@ func traceSample(began, ended time.Time, s observe.Seen) witness.Look {
 	}
 	if i := s.Info; i != nil {
 		l.Role, l.Offset, l.Inherited, l.Master, l.LinkUp = i.Role, i.Offset, max(0, i.SecondOffset-1), i.Master, i.LinkUp
-		l.Ending, l.Refuses, l.Needs = i.Ending, i.Loading || i.RefusesWrites() || s.Cluster != nil && !s.Cluster.OK, i.MinReplicas
+		l.Ending, l.Needs = i.Ending, i.MinReplicas
+		l.Refuses = i.Loading || i.RefusesWrites() || s.Cluster != nil && !s.Cluster.OK
 	}
 	if s.Facts.Cluster != nil && s.Cluster != nil {
 		l.Cluster = s.Facts.Cluster.View
@@ -112,7 +116,9 @@ func (a *agent) publishTrace() {
 	a.subscriber.mu.Lock()
 	defer a.subscriber.mu.Unlock()
 	for id, e := range a.subscriber.subscriptions {
-		if !slices.ContainsFunc(a.goal.Instances, func(g fleet.InstanceGoal) bool { return g.ID == id && g.Addr == e.goal.Addr }) {
+		if !slices.ContainsFunc(a.goal.Instances, func(g fleet.InstanceGoal) bool {
+			return g.ID == id && g.Addr == e.goal.Addr
+		}) {
 			if delete(a.subscriber.subscriptions, id); e.stop != nil {
 				e.stop()
 			}

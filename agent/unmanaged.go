@@ -85,7 +85,8 @@ func (a *agent) survey(ctx context.Context) error {
 	if a.outside.Units == nil {
 		return nil
 	}
-	engines := &engineCache{find: a.findEngine, defaults: map[string]map[string]string{}, verdicts: map[string]engine.Verdict{}}
+	engines := &engineCache{find: a.findEngine, defaults: map[string]map[string]string{},
+		verdicts: map[string]engine.Verdict{}}
 	look := distro.Surveyor{
 		Units: a.outside.Units, Network: redis.Network{Dialer: a.outside.Network},
 		Host: a.cfg.Address, Bind: a.cfg.Bind, DataDir: a.cfg.DataDir, Digest: a.key.Digest, Shared: a.unmanaged.isShared,

@@ -66,7 +66,9 @@ func (a *agent) liveUsers(ctx context.Context, g fleet.InstanceGoal) (map[string
 
 // validateUsers validates proposed users with the engine of the instance's next start, and returns the
 // reason for a rejection. It changes nothing.
-func (a *agent) validateUsers(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec) (string, error) {
+func (a *agent) validateUsers(
+	ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec,
+) (string, error) {
 	if len(proposed) == 0 {
 		return "", nil
 	}

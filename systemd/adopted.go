@@ -45,7 +45,8 @@ func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) 
 	st := stateOf(p)
 	return Foreign{
 		Status: st.status(), Missing: st.load == "not-found", Masked: st.load == "masked",
-		Disabled: st.fragment == filepath.Join(unitDir, unit) && !strings.HasPrefix(get[string](p, "UnitFileState"), "enabled"),
+		Disabled: st.fragment == filepath.Join(unitDir, unit) &&
+			!strings.HasPrefix(get[string](p, "UnitFileState"), "enabled"),
 		GivesWay: !st.stale && slices.Contains(get[[]string](p, "DropInPaths"), giveWayPath(unit)),
 	}, nil
 }

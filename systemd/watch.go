@@ -32,7 +32,8 @@ type lastSeen struct {
 // restart. The caller must hold s.mu.
 func (s *Supervisor) noticeLocked(name fleet.InstanceID, st unitState) {
 	before, known := s.units[name]
-	now := lastSeen{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation, stopping: st.status().Stopping, runsSince: st.runsSince}
+	now := lastSeen{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation,
+		stopping: st.status().Stopping, runsSince: st.runsSince}
 	switch {
 	case !known:
 	case before.pid > 0 && st.pid != before.pid, st.exitAt > before.exitAt:

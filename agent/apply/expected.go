@@ -68,7 +68,9 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 // addOtherDirectives adds to out the directives that are neither owned by redfleet nor in known, with values
 // from the built-in template or else the engine's defaults. It omits values from a custom template,
 // which may have changed since the server was created.
-func (a *Applier) addOtherDirectives(ctx context.Context, t Target, rendered *redisconf.File, backlog string, known map[string]bool, out map[string]string) error {
+func (a *Applier) addOtherDirectives(
+	ctx context.Context, t Target, rendered *redisconf.File, backlog string, known map[string]bool, out map[string]string,
+) error {
 	defaults, err := a.engineDefaults(ctx, t)
 	if err != nil || len(defaults) == 0 {
 		return err
@@ -118,7 +120,9 @@ func (a *Applier) Upgraded(own map[string]engine.Engine, beside []engine.Engine)
 
 // normalized returns config as normalized by the local engine. Results are cached, because each query
 // starts a temporary server.
-func (a *Applier) normalized(ctx context.Context, t Target, config fleet.Directives) (map[string]engine.Setting, error) {
+func (a *Applier) normalized(
+	ctx context.Context, t Target, config fleet.Directives,
+) (map[string]engine.Setting, error) {
 	if len(config) == 0 {
 		return nil, nil
 	}

@@ -168,13 +168,16 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf
 	if err != nil {
 		return made, err
 	}
-	return made, a.rotateServer(ctx, t, had, t.Rotated.Own != fleet.NoOwnUsers || lastArg(conf, "masteruser") == string(fleet.ForReplication))
+	return made, a.rotateServer(ctx, t, had,
+		t.Rotated.Own != fleet.NoOwnUsers || lastArg(conf, "masteruser") == string(fleet.ForReplication))
 }
 
 // rotateServer rotates a running server's passwords. The agent logged in with had. If named is set,
 // masteruser is updated too.
 func (a *Applier) rotateServer(ctx context.Context, t Target, had string, named bool) error {
-	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.validPasswords()...) }); err != nil {
+	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
+		return t.Redis.AcceptAlso(ctx, t.validPasswords()...)
+	}); err != nil {
 		return err
 	}
 	err := a.Effects.Do(ctx, LabelShow, func(ctx context.Context) (err error) {
@@ -257,8 +260,10 @@ func (a *Applier) setSentinelCredentials(ctx context.Context, t Target, path str
 		return err
 	}
 	user, password := t.peerCredentials()
-	master, named := t.Goal.Monitor.MasterName, user+lastArg(conf, "sentinel auth-user")+lastArg(conf, "sentinel sentinel-user") != ""
-	servers, peers := lastArg(conf, "sentinel auth-pass") != password, !t.unauthenticated() && lastArg(conf, "sentinel sentinel-pass") != password
+	master := t.Goal.Monitor.MasterName
+	named := user+lastArg(conf, "sentinel auth-user")+lastArg(conf, "sentinel sentinel-user") != ""
+	servers := lastArg(conf, "sentinel auth-pass") != password
+	peers := !t.unauthenticated() && lastArg(conf, "sentinel sentinel-pass") != password
 	if !servers && !peers {
 		return nil
 	}

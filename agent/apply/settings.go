@@ -101,9 +101,10 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 func drifted(usual map[string]string, config fleet.Directives, live map[string]string) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(usual)) {
-		if got, known := live[name]; known && got != usual[name] && !writesDirective(name) && !slices.ContainsFunc(config.Names(), func(n string) bool {
-			return redisconf.Canonical(n) == redisconf.Canonical(name)
-		}) {
+		if got, known := live[name]; known && got != usual[name] && !writesDirective(name) &&
+			!slices.ContainsFunc(config.Names(), func(n string) bool {
+				return redisconf.Canonical(n) == redisconf.Canonical(name)
+			}) {
 			out = append(out, name)
 		}
 	}

@@ -78,7 +78,8 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	if err := note(last); err != nil || up {
 		return err
 	}
-	return a.recordPlaintextClients(ctx, s, func(c *converge.Clear) { c.Upto = 0 }) // in case of a rollback before they were closed
+	// in case of a rollback before they were closed
+	return a.recordPlaintextClients(ctx, s, func(c *converge.Clear) { c.Upto = 0 })
 }
 
 // lastBefore returns a conservative estimate of the last client ID before an upcoming switch.

@@ -170,8 +170,9 @@ type ruledStep struct {
 // decide observes and plans once. With a *Held, it may also return a cluster Promote step.
 func (m nodeState) decide(ctx context.Context, observer *observe.Observer) (ruledStep, *Held) {
 	if m.instance.Assigned != fleet.Running {
-		return ruledStep{}, &Held{Instance: m.instance.ID, Rule: ruleRetired, Reason: "this node left the group " + m.instance.Group +
-			"; its files are kept, and the agent disables the unit"}
+		return ruledStep{}, &Held{Instance: m.instance.ID, Rule: ruleRetired,
+			Reason: "this node left the group " + m.instance.Group +
+				"; its files are kept, and the agent disables the unit"}
 	}
 	seen := observer.Look(ctx, m.instance, m.password)
 	id := m.instance.ID

@@ -58,7 +58,8 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(RaisePriority, "the replica has caught up")
 	}
 	// Settings come last: they fail while redis.conf is unwritable, which would block later steps.
-	return slices.Concat(steps, prefer(g, in), planProbe(g, r), endStranded(g, r), planClusterRepair(g, in), planTLS(g, in), planSettings(g, in))
+	return slices.Concat(steps, prefer(g, in), planProbe(g, r), endStranded(g, r), planClusterRepair(g, in),
+		planTLS(g, in), planSettings(g, in))
 }
 
 // planSettings plans applying the goal's directives to a running server. Goals can arrive late, so it

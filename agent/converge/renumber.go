@@ -88,7 +88,8 @@ func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, b
 		reason := wrongAddressReason(g, in)
 		return nil, why{RuleAddress, reason}, reason != "" && !runs
 	}
-	s := Step{Kind: Renumber, Instance: g.ID, Master: r.Master, Follow: masterAddress(g, in), Reason: "members of its group have new addresses"}
+	s := Step{Kind: Renumber, Instance: g.ID, Master: r.Master, Follow: masterAddress(g, in),
+		Reason: "members of its group have new addresses"}
 	if s.Follow != s.Master {
 		s.Reason = fmt.Sprintf("its master on %s is now at %s, was at %s", r.Node, s.Follow, s.Master)
 	}

@@ -36,7 +36,8 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	if i := slices.IndexFunc(in.Servers, func(v fence.ServerView) bool { return v.Answered && v.Addr == d.Follow }); i >= 0 {
 		s.Lineage, s.Synced = in.Servers[i].ReplID, in.Servers[i].Keys > 0
 	}
-	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !emptySinceElection(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) || in.Detached() {
+	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !emptySinceElection(g, in, d.Follow) &&
+		(lacksData(g, in) || leftBehind(g, in, c, d.Follow)) || in.Detached() {
 		s.Priority = 0
 	}
 	if d.Follow == (fleet.Addr{}) && g.Seed == nil {
@@ -150,8 +151,9 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	c := fence.Case{
 		Self: fence.Self{
 			Addr: g.Addr, Follows: in.Disk.Follows, NoRole: in.Disk.NoRole,
-			HasData: in.Disk.Dataset.Present, HadData: hadData(g, in) || neverObserved(in) || lostFiles(g, in), ReplID: in.Memory.ReplID,
-			Ran: in.Memory.ReplID != "", Volatile: !g.Config.Persistent() || in.Disk.Behind || in.Disk.PassedOver || in.Memory.AOFWasOff, Lineages: in.Memory.Lineages.List(),
+			HasData: in.Disk.Dataset.Present, ReplID: in.Memory.ReplID,
+			HadData: hadData(g, in) || neverObserved(in) || lostFiles(g, in),
+			Ran:     in.Memory.ReplID != "", Volatile: !g.Config.Persistent() || in.Disk.Behind || in.Disk.PassedOver || in.Memory.AOFWasOff, Lineages: in.Memory.Lineages.List(),
 			Behind: in.Disk.Behind, Outlived: in.Disk.Outlived && !in.Disk.PassedOver, Restored: in.Disk.Restored,
 			Placed:  in.Disk.PassedOver && (in.Disk.AOFIsEmpty && !in.Memory.AOFWasOff || !in.Memory.Knows(in.Disk.Dataset.ReplID)),
 			Lineage: in.Disk.Dataset.ReplID, Offset: in.Disk.Dataset.Offset,

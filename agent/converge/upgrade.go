@@ -17,7 +17,8 @@ func upgrade(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
 		return slices.DeleteFunc(append([]Step{set}, steps...), func(s Step) bool { return s.Kind == Restart })
 	}
 	// Stop a crash-looping sentinel too, so that the agent restarts it with a compatible file.
-	if g.Kind == fleet.KindSentinel && g.Restart > in.Memory.Restarted && (in.Unit.State == fleet.UnitActivating || canSpareSentinel(g, in.Sentinel)) {
+	if g.Kind == fleet.KindSentinel && g.Restart > in.Memory.Restarted &&
+		(in.Unit.State == fleet.UnitActivating || canSpareSentinel(g, in.Sentinel)) {
 		return []Step{{Kind: Restart, Instance: g.ID, Reason: "it is next in an upgrade"}}
 	}
 	return steps

@@ -13,8 +13,10 @@ import (
 // emit emits an instance's metrics, or only the scrape status if the query failed.
 func (a scrapeResult) emit(out metrics.Samples) {
 	out.Flag("redis_up", "1 if the instance responded to this scrape.", a.err == nil)
-	out.With("err", errorLabel(a.err)).Flag("redis_exporter_last_scrape_error", "1 if the scrape of the instance failed; the err label has the reason.", a.err != nil)
-	out.Gauge("redis_exporter_last_scrape_duration_seconds", "Duration of the scrape of the instance.", a.duration.Seconds())
+	out.With("err", errorLabel(a.err)).Flag("redis_exporter_last_scrape_error",
+		"1 if the scrape of the instance failed; the err label has the reason.", a.err != nil)
+	out.Gauge("redis_exporter_last_scrape_duration_seconds", "Duration of the scrape of the instance.",
+		a.duration.Seconds())
 	if a.err != nil {
 		return
 	}

@@ -64,8 +64,9 @@ func (o *Observer) lacksKeys(ctx context.Context, w *instanceState, info *redis.
 		return false
 	}
 	after, err := w.server.Observe(ctx) // bracket the master's offset, which moves under load
-	w.keys.lacking = w.keys.lacking || err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
-		info.Offset <= master.Offset && master.Offset <= after.Offset && 2*after.Keys < master.Keys
+	w.keys.lacking = w.keys.lacking ||
+		err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
+			info.Offset <= master.Offset && master.Offset <= after.Offset && 2*after.Keys < master.Keys
 	if !w.keys.lacking { // the replica lagged, if only by a hello: retry at the next poll
 		w.keys.comparedAt = time.Time{}
 	}
@@ -78,7 +79,8 @@ const divergenceInterval = 3 * time.Second
 // branchedOff evaluates converge.BranchedOff for a replica awaiting its first sync.
 func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *instanceState, info redis.Info) bool {
 	waits := info.Role == fleet.RoleReplica && !info.Loading && (info.SyncInProgress || info.LinkDownFor < 0)
-	if !waits || info.ReplicaPriority == 0 || g.Seed != nil || g.Monitor == nil || o.Now().Sub(w.branchesAt) < divergenceInterval {
+	if !waits || info.ReplicaPriority == 0 || g.Seed != nil || g.Monitor == nil ||
+		o.Now().Sub(w.branchesAt) < divergenceInterval {
 		return false
 	}
 	w.branchesAt = o.Now()

@@ -184,7 +184,9 @@ func (o *Observer) Listens(ctx context.Context, a fleet.Addr) bool {
 	return err == nil
 }
 
-func querySentinels(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) []fence.SentinelView {
+func querySentinels(
+	ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string,
+) []fence.SentinelView {
 	voters := g.Voters()
 	views := make([]fence.SentinelView, len(voters))
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

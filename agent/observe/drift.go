@@ -87,7 +87,8 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 	}
 	w.drift.at, w.drift.found = o.Now(), nil
 	for name, want := range expected {
-		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) && !limitedByOpenFiles(name, got, w.pid) && !olderBacklog(name, got) {
+		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) &&
+			!limitedByOpenFiles(name, got, w.pid) && !olderBacklog(name, got) {
 			w.drift.found = append(w.drift.found, fleet.Drifted{Name: name, Is: got, Want: want})
 		}
 	}

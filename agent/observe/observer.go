@@ -134,8 +134,8 @@ type Seen struct {
 
 // New returns an Observer, which connects on demand.
 func New(dataDir string, store *state.Store, units Units, now func() time.Time) *Observer {
-	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor, instances: map[fleet.InstanceID]*instanceState{},
-		sites: map[string]*sitePoller{}}
+	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor,
+		instances: map[fleet.InstanceID]*instanceState{}, sites: map[string]*sitePoller{}}
 }
 
 // Close closes the connections and stops the probes.
@@ -191,7 +191,8 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	if w.invocation != unit.Invocation {
 		w.close()
-		*w = instanceState{connection: w.connection, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
+		*w = instanceState{connection: w.connection, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince,
+			terms: w.terms}
 	}
 	s.Lingers = w.lingers(unit, o.Now())
 	if g.Kind == fleet.KindSentinel {

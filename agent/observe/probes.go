@@ -33,7 +33,9 @@ type probes struct {
 
 // poll returns the latest results and starts a round if one is due. In a serving group it waits for
 // the first round, so that a restarted agent does not report its peers as unchecked.
-func (p *probes) poll(ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password) []fleet.PeerProbe {
+func (p *probes) poll(
+	ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password,
+) []fleet.PeerProbe {
 	if p.start(ctx, via, now, g, password) && g.Seed == nil {
 		p.wg.Wait() // bounded by probeTimeout
 	}

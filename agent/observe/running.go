@@ -53,7 +53,8 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *instance
 		AOF: info.AOF, Loading: info.Loading, ProbeSeen: s.ProbeSeen, WriteTried: w.writeRefused,
 		RefusesWrites: info.RefusesWrites(),
 		Master:        info.Master, DiskError: info.AOF && !info.AOFOK || !info.SaveOK,
-		RewriteDue: w.rewrite.at.IsZero() || o.Now().Sub(w.rewrite.at) >= rewriteInterval || w.rewrite.file != o.fingerprintConf(g.ID),
+		RewriteDue: w.rewrite.at.IsZero() || o.Now().Sub(w.rewrite.at) >= rewriteInterval ||
+			w.rewrite.file != o.fingerprintConf(g.ID),
 	}
 	s.Facts.Redis.SharedBase = o.sharedBase(g, w, &info)
 	s.Facts.Redis.AOFIsGone, s.Facts.Redis.AOFErrorIsStale = o.aofIsGone(g, w, &info), w.aofErrorIsStale(&info)

@@ -83,7 +83,9 @@ func (o *Observer) behind(ctx context.Context, g *fleet.InstanceGoal, master fle
 
 // plaintextClients returns hosts with plaintext clients, excluding replicas and sentinels. redfleet and
 // its proxies use the second port.
-func plaintextClients(ctx context.Context, g *fleet.InstanceGoal, server *redis.Server, inClear converge.Clear) (hosts []string, _ error) {
+func plaintextClients(
+	ctx context.Context, g *fleet.InstanceGoal, server *redis.Server, inClear converge.Clear,
+) (hosts []string, _ error) {
 	all, err := server.Connections(ctx)
 	for _, c := range all {
 		if c.Port == g.Addr.Port && inClear.Has(c.ID) && !c.Replica && !c.Sentinel {

@@ -131,7 +131,8 @@ func checkDisk(in *Input, facts []diskFact) Finding {
 		case f.denied != nil:
 			return fail("run as root, or check the directory's owner and mode", "%s is not writable: %v", f.at, f.denied)
 		case f.free < minFreeBytes:
-			return fail("free some space, or set another data_dir in agent.toml", "%s has %s free; the minimum is %s", f.dir, mib(f.free), mib(minFreeBytes))
+			return fail("free some space, or set another data_dir in agent.toml", "%s has %s free; the minimum is %s", f.dir,
+				mib(f.free), mib(minFreeBytes))
 		case 0 <= f.files && f.files < minFreeInodes:
 			return fail("delete some files; df -i shows inode usage", "the file system of %s has only %d free inodes", f.dir, f.files)
 		case f.memory:

@@ -78,7 +78,9 @@ type check struct {
 
 // combine combines gather and judge into a check. If gather fails, the check is inconclusive and yields
 // a warning rather than a pass.
-func combine[F any](gather func(context.Context, *Input) (F, error), judge func(*Input, F) Finding) func(context.Context, *Input) Finding {
+func combine[F any](
+	gather func(context.Context, *Input) (F, error), judge func(*Input, F) Finding,
+) func(context.Context, *Input) Finding {
 	return func(ctx context.Context, in *Input) Finding {
 		facts, err := gather(ctx, in)
 		switch {

@@ -45,7 +45,8 @@ func checkSystemd(in *Input, f systemdFacts) Finding {
 	case err != nil:
 		return warn("see systemctl --version", "%v", err)
 	case major < minSystemd:
-		return fail("upgrade the distribution to Debian 11, Ubuntu 22.04 or later", "systemd is version %s; the minimum is %d", f.version, minSystemd)
+		return fail("upgrade the distribution to Debian 11, Ubuntu 22.04 or later",
+			"systemd is version %s; the minimum is %d", f.version, minSystemd)
 	}
 	return ok("systemd %s", f.version)
 }

@@ -120,8 +120,8 @@ type Publisher struct {
 
 // New returns a Publisher. It writes nothing until Run is called.
 func New(o Options) *Publisher {
-	return &Publisher{Options: o, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1), republish: make(chan struct{}, 1),
-		names: ulid.Monotonic(o.Random, 0), session: o.Session, live: o.Session}
+	return &Publisher{Options: o, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1),
+		republish: make(chan struct{}, 1), names: ulid.Monotonic(o.Random, 0), session: o.Session, live: o.Session}
 }
 
 // Publish queues the report and services, replacing any not yet written.

@@ -65,7 +65,8 @@ func (p systemdPlatform) DownloadEngine(ctx context.Context, e fleet.EngineSpec,
 	for i := range argv {
 		argv[i] = strings.ReplaceAll(argv[i], "$", "$$") // escape systemd's variable expansion
 	}
-	err = units.RunJob(ctx, systemd.Job{Unit: unit, Description: "Download " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
+	err = units.RunJob(ctx, systemd.Job{Unit: unit, Description: "Download " + e.String() + " for redfleet", Argv: argv},
+		func(time.Duration) {})
 	var failed *systemd.JobError
 	switch {
 	case !errors.As(err, &failed):

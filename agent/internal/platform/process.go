@@ -32,7 +32,9 @@ func (p processPlatform) NewSupervisor(_ string, log logrus.FieldLogger) (Superv
 	return process.New(state.RunDir(p.cfg.StateDir), log), nil
 }
 
-func (p processPlatform) Kill(ctx context.Context, g fleet.InstanceGoal, effects effect.Runner, label effect.Label) (int, error) {
+func (p processPlatform) Kill(
+	ctx context.Context, g fleet.InstanceGoal, effects effect.Runner, label effect.Label,
+) (int, error) {
 	units := process.New(state.RunDir(p.cfg.StateDir), logrus.StandardLogger())
 	defer func() { _ = units.Close() }()
 	pid, err := runningPID(g.ID, func() (fleet.UnitStatus, error) { return units.Status(ctx, g.ID) })

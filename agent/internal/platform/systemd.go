@@ -49,7 +49,9 @@ func (p systemdPlatform) NewSupervisor(configFile string, log logrus.FieldLogger
 	return units, nil
 }
 
-func (p systemdPlatform) Kill(ctx context.Context, g fleet.InstanceGoal, effects effect.Runner, label effect.Label) (int, error) {
+func (p systemdPlatform) Kill(
+	ctx context.Context, g fleet.InstanceGoal, effects effect.Runner, label effect.Label,
+) (int, error) {
 	units := systemd.New(systemd.Options{User: p.cfg.User, Log: logrus.StandardLogger()})
 	defer func() { _ = units.Close() }()
 	status := func() (fleet.UnitStatus, error) {
@@ -74,7 +76,9 @@ func (p systemdPlatform) Kill(ctx context.Context, g fleet.InstanceGoal, effects
 	if again, err := runningPID(g.ID, status); err != nil || again != pid {
 		return 0, errors.Join(err, fmt.Errorf("%s has just restarted; nothing was changed", g.ID))
 	}
-	return pid, effects.Do(ctx, label, func(context.Context) error { return unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0) })
+	return pid, effects.Do(ctx, label, func(context.Context) error {
+		return unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
+	})
 }
 
 func (p systemdPlatform) LogTail(ctx context.Context, id fleet.InstanceID, path string) []byte {
