@@ -19,8 +19,8 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 	for next, want := range map[fleet.BackupSpec]string{
 		was:                               "",
 		{To: "/a", Every: every, Keep: 8}: `backup.keep: not set → 8 live: the coordinator applies it`,
-		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: ` + RemovesBackups,
-		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: ` + RemovesBackups + "; backups in the old store are kept",
+		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: ` + removesBackups,
+		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: ` + removesBackups + "; backups in the old store are kept",
 		{}:                                `backup.every: "1h" → not set live: scheduled backups stop`,
 	} {
 		for _, phase := range []fleet.Phase{fleet.PhaseServing, fleet.PhaseStarting} {
@@ -39,7 +39,7 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 			got := ""
 			for _, l := range p.Lines(w, nil) {
 				got += fmt.Sprintf("%s %s: %s\n", l.Change(), l.Effect, l.Reason)
-				if l.Destructive != strings.HasPrefix(l.Reason, RemovesBackups) {
+				if l.Destructive != strings.HasPrefix(l.Reason, removesBackups) {
 					t.Errorf("%s, %+v: Destructive is %v for %s", phase, next, l.Destructive, got)
 				}
 			}

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// RemovesBackups is the reason of a line that enables or tightens retention.
-const RemovesBackups = "backups not covered by keep and keep_for are deleted immediately"
+// removesBackups is the reason of a line that enables or tightens retention.
+const removesBackups = "backups not covered by keep and keep_for are deleted immediately"
 
 // onBackup records backup changes and returns next without them. They need no operation, since the
 // coordinator reads them from the spec.
@@ -19,7 +19,7 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 		case next.Backup.To == "":
 			l.Reason = "scheduled backups stop; existing backups stay in the store"
 		case tightensRetention(l.Key, old.Backup, next.Backup):
-			l.Reason, l.Destructive = RemovesBackups, true
+			l.Reason, l.Destructive = removesBackups, true
 		}
 		if l.Key == "backup.to" && l.From != "" && next.Backup.To != "" {
 			l.Reason += "; backups in the old store are kept but no longer tracked"

@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// EndsUser is the reason of a line that removes a user.
-const EndsUser = "its connections are closed and its password is deleted"
+// removesUser is the reason of a line that removes a user.
+const removesUser = "its connections are closed and its password is deleted"
 
 const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
 
@@ -70,7 +70,7 @@ func userLines(old, next []fleet.UserSpec) (lines []Line) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(was)) {
 		rules := strings.Join(was[name].Rules(), " ")
-		lines = append(lines, Line{Key: "user." + name, From: rules, Reason: EndsUser, Destructive: true})
+		lines = append(lines, Line{Key: "user." + name, From: rules, Reason: removesUser, Destructive: true})
 	}
 	return lines
 }

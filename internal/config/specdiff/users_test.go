@@ -43,7 +43,7 @@ func TestUsersAreHeldAgainstTheServers(t *testing.T) {
 	}{
 		"in another order":    {users{a, b}, users{a, b}, users{b, a}, false, ""},
 		"one comes":           {users{a}, users{a}, users{a, b}, true, "user.b: not set → +set (applied with ACL"},
-		"one goes":            {users{a, b}, users{a, b}, users{a}, true, "user.b: +set → not set (" + EndsUser},
+		"one goes":            {users{a, b}, users{a, b}, users{a}, true, "user.b: +set → not set (" + removesUser},
 		"never created":       {users{a, b}, users{a}, users{a}, false, "user.b: +set → not set (only the spec"},
 		"other rights":        {users{a}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
 		"refused, once more":  {users{other}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
@@ -55,7 +55,7 @@ func TestUsersAreHeldAgainstTheServers(t *testing.T) {
 		p, got := Compare(spec, w, plan.Made(w)), ""
 		for _, l := range p.Lines(w, nil) {
 			got += fmt.Sprintf("%s (%s)\n", l.Change(), l.Reason)
-			if l.Destructive != (l.Reason == EndsUser) {
+			if l.Destructive != (l.Reason == removesUser) {
 				t.Errorf("%s: Destructive is %v for %s", name, l.Destructive, got)
 			}
 		}

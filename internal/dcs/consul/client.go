@@ -207,9 +207,6 @@ func (c *Client) WithOnWrite(fn func(context.Context, []Op)) *Client {
 	}
 }
 
-// OnWrite sets a callback for each committed transaction. Call it before using the client.
-func (c *Client) OnWrite(fn func(context.Context, []Op)) { c.onWrite = fn }
-
 // Leader returns the address of Consul's leader, or ErrOut if there is none. It is the cheapest
 // check that Consul accepts writes.
 func (c *Client) Leader(ctx context.Context) (string, error) {
