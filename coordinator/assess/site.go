@@ -11,7 +11,7 @@ import (
 
 // CheckSite passes when exactly one site is active, and the other site's servers are in sync with
 // it. Listed for groups with two sites.
-// See: docs/guides/standby-site.md
+// See: docs/operations/troubleshooting.md#the-standby-site-is-not-in-sync
 const CheckSite = "site"
 
 // withSite adds the site check. For a dormant site, it drops the checks that need a master.
