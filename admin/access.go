@@ -45,7 +45,6 @@ func (direct) submit(_ context.Context, r fleet.Request, _ fleet.Ask, write func
 }
 
 // watch also reassesses the cached records every second without querying Consul, because reports age.
-
 func (d direct) watch(ctx context.Context, first State, show func(State) error) error {
 	client := d.s.client
 	ctx, cancel := context.WithCancel(ctx)
@@ -185,7 +184,6 @@ type delegated struct {
 func (d delegated) scope() []string { return d.groups }
 
 // load merges only the specs and operations of several groups.
-
 func (d delegated) load(ctx context.Context, readAll func() (fleet.World, error)) (all fleet.World, _ error) {
 	if len(d.groups) == 0 {
 		return readAll()
@@ -210,7 +208,6 @@ func (d delegated) load(ctx context.Context, readAll func() (fleet.World, error)
 const groupPollInterval = 500 * time.Millisecond
 
 // watch polls the per-group records. While Consul is unavailable or no coordinator maintains them, it reports that once.
-
 func (d delegated) watch(ctx context.Context, first State, show func(State) error) error {
 	if len(d.groups) == 0 {
 		return d.direct.watch(ctx, first, show)

@@ -252,6 +252,7 @@ type SharedSentinels struct {
 	Clients []string `json:"clients"`
 }
 
+// SharedGroup is a group that still uses shared sentinels.
 type SharedGroup struct {
 	Group      string `json:"group"`
 	MasterName string `json:"master_name"`

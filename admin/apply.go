@@ -230,7 +230,6 @@ func (a *applier) submitSpec(ctx context.Context, rec fleet.SpecRecord, asked []
 
 // awaitApplied blocks until the operations are done and the groups are verified. Every failure has ExitCheckFailed,
 // because other codes would suggest to a script that the spec was not applied.
-
 func (s *Session) awaitApplied(ctx context.Context, timeout time.Duration, groups []string, asked ...fleet.Request) (err error) {
 	defer func() {
 		if err != nil {

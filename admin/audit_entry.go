@@ -139,7 +139,6 @@ const (
 )
 
 // Abbreviate limits the length of a list and of its items.
-
 func Abbreviate(all []string) []string {
 	out := []string{}
 	for _, text := range all[:min(len(all), maxListed)] {

@@ -66,7 +66,7 @@ func TestADeclinedQuestionChangesNothing(t *testing.T) {
 	request := param.Defaults[GroupRemoveRequest]()
 	request.Group = "main"
 	_, err := s.admin().GroupRemove(t.Context(), request, ui)
-	if !errors.Is(err, ErrNotConfirmed) || ExitCode(err) != ExitPending || len(ui.questions) != 1 || len(s.spec().Spec.Groups) != 1 {
+	if ExitCode(err) != ExitPending || len(ui.questions) != 1 || len(s.spec().Spec.Groups) != 1 {
 		t.Errorf("error %v after the questions %+v", err, ui.questions)
 	}
 	ui.answer = true

@@ -15,8 +15,10 @@ import (
 
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // DrillRequest is the request of [Client.Drill]. Via and Partition apply only to some kinds.
@@ -49,8 +51,8 @@ func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResu
 		return nil, err
 	}
 	s.AuditGroup(r.Group)
-	o := s.faultOptions(r.Kind, r.Group, r.FaultOptions)
-	o.Cut, o.Via = r.Partition, strings.Fields(r.Via)
+	o := rehearsal.Options{Client: s.client, Fleet: s.name, Group: r.Group, Kind: r.Kind, Timeout: r.Timeout, Force: r.Force,
+		Cut: r.Partition, Via: strings.Fields(r.Via), Who: s.caller.Name, Effects: effect.New(nil), Tell: s.progressf}
 	if o.Key, err = s.target.FleetKey(ctx); err != nil {
 		return nil, err
 	}
@@ -61,16 +63,17 @@ func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResu
 	if o.Shard, err = r.shard(w); err != nil {
 		return nil, err
 	}
-	found, err := inspectGroup(ctx, o)
+	found, err := inspectGroup(ctx, o.Switchover())
 	if err != nil {
 		return nil, err
 	}
-	if err := s.confirmFault(ctx, r.Yes, &o, found); err != nil {
+	o.From = found.Master.Node // nothing is done if the master moves in the meantime
+	if err := s.confirm(ctx, r.Yes, faultQuestion(o, found)); err != nil {
 		return nil, err
 	}
 	o.Move = func(ctx context.Context, o rehearsal.Options) (drill.Switched, error) {
 		if o.Shard == 0 {
-			return s.moveMaster(ctx, o)
+			return s.moveMaster(ctx, o.Switchover())
 		}
 		op := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, o.Shard)
 		op.Node, op.Force = o.From, o.Force
@@ -79,7 +82,7 @@ func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResu
 	}
 	out, err := rehearsal.Run(ctx, o)
 	switch {
-	case errors.Is(err, rehearsal.ErrLocked):
+	case errors.Is(err, planned.ErrLocked):
 		return nil, WithCode(ExitLocked, err)
 	case out.Report.Kind == "":
 		return nil, err
@@ -114,24 +117,22 @@ func (r DrillRequest) save(out rehearsal.Outcome) (err error) {
 }
 
 // inspectGroup inspects the group and returns an error if it is unsafe to proceed.
-func inspectGroup(ctx context.Context, o rehearsal.Options) (rehearsal.Finding, error) {
-	found, err := rehearsal.Look(ctx, o)
+func inspectGroup(ctx context.Context, o planned.Options) (planned.Finding, error) {
+	found, err := planned.Check(ctx, o)
 	if err != nil {
-		return rehearsal.Finding{}, err
+		return planned.Finding{}, err
 	}
 	return found, found.Refused()
 }
 
-// confirmFault describes the action and prompts for confirmation. It pins o.From, so nothing is done if
-// the master moves in the meantime.
-func (s *Session) confirmFault(ctx context.Context, yes bool, o *rehearsal.Options, found rehearsal.Finding) error {
-	o.From = found.Master.Node
+// faultQuestion returns the prompt for a drill or switchover.
+func faultQuestion(o rehearsal.Options, found planned.Finding) string {
 	of := o.Group
 	if o.Shard != 0 {
 		of = fmt.Sprintf("shard %d of %s", o.Shard, o.Group)
 	}
-	return s.confirm(ctx, yes, fmt.Sprintf("The master of %s is on %s (%s). %s\nContinue?",
-		of, found.Master.Node, found.Master.Addr, describeImpact(*o, found.Ask.Node)))
+	return fmt.Sprintf("The master of %s is on %s (%s). %s\nContinue?",
+		of, found.Master.Node, found.Master.Addr, describeImpact(o, found.Ask.Node))
 }
 
 // describeImpact describes the action and its impact on clients.
@@ -160,7 +161,6 @@ func describeImpact(o rehearsal.Options, asked string) string {
 }
 
 // CheckPartition validates the duration of an isolation.
-
 func CheckPartition(cut time.Duration) error {
 	if cut < drill.ShortestCut || cut > drill.LongestCut {
 		return Usagef("--for is %s; it must be %s to %s", cut, drill.ShortestCut, drill.LongestCut)

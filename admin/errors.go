@@ -146,7 +146,6 @@ type roleError struct {
 }
 
 // MissingRole returns the error for a token that may not run v in group. denied is Consul's own error, if any.
-
 func MissingRole(h rbac.Holder, name string, v rbac.Verb, group string, denied error) error {
 	if !v.OfGroup {
 		group = ""
@@ -201,7 +200,6 @@ func CheckName(kind string, names ...string) error {
 }
 
 // DidYouMean returns a suggestion to append to an error about an unknown word, or "".
-
 func DidYouMean(word string, known []string) string {
 	if near, ok := fleet.Nearest(word, known); ok {
 		return fmt.Sprintf("; did you mean %q?", near)

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/drill"
@@ -44,8 +45,8 @@ func (o FaultOptions) validate() error {
 	return nil
 }
 
-func (s *Session) faultOptions(kind drill.Kind, group string, o FaultOptions) rehearsal.Options {
-	return rehearsal.Options{Client: s.client, Fleet: s.name, Group: group, Kind: kind, Timeout: o.Timeout, Force: o.Force,
+func (s *Session) switchoverOptions(group string, o FaultOptions) planned.Options {
+	return planned.Options{Client: s.client, Fleet: s.name, Group: group, Kind: drill.Failover, Timeout: o.Timeout, Force: o.Force,
 		Who: s.caller.Name, Effects: effect.New(nil), Tell: s.progressf}
 }
 
@@ -87,7 +88,7 @@ func (c *Client) Failover(ctx context.Context, r FailoverRequest, ui UI) (_ *Fai
 		return nil, err
 	}
 	s.AuditGroup(r.Group)
-	f := &failoverRun{s: s, FailoverRequest: r, o: s.faultOptions(drill.Failover, r.Group, r.FaultOptions)}
+	f := &failoverRun{s: s, FailoverRequest: r, o: s.switchoverOptions(r.Group, r.FaultOptions)}
 	f.o.To = r.To
 	f.state, err = s.LoadGroup(ctx, r.Group)
 	switch {
@@ -107,14 +108,14 @@ func (c *Client) Failover(ctx context.Context, r FailoverRequest, ui UI) (_ *Fai
 type failoverRun struct {
 	FailoverRequest
 	s     *Session
-	o     rehearsal.Options
+	o     planned.Options
 	state State
 }
 
 // switchWithKey inspects the group itself, so it also works without a coordinator.
 func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error) {
 	var noKey error
-	var found rehearsal.Finding
+	var found planned.Finding
 	f.o.Key, noKey = f.s.target.FleetKey(ctx)
 	err := cmp.Or(noKey, f.checkTarget())
 	if err == nil {
@@ -131,9 +132,10 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 		return nil, err
 	}
 	if found.Elsewhere(f.From) != nil || found.Master.Node == f.To {
-		return &FailoverResult{Group: new(rehearsal.Idle(f.o, found))}, nil
+		return &FailoverResult{Group: new(planned.Idle(f.o, found))}, nil
 	}
-	if err := f.s.confirmFault(ctx, f.Yes, &f.o, found); err != nil {
+	f.o.From = found.Master.Node // nothing is done if the master moves in the meantime
+	if err := f.s.confirm(ctx, f.Yes, faultQuestion(rehearsal.Options{Kind: drill.Failover, Group: f.Group, To: f.To}, found)); err != nil {
 		return nil, err
 	}
 	if !f.Wait {
@@ -141,13 +143,13 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 	}
 	d, err := f.s.moveMaster(ctx, f.o)
 	switch {
-	case errors.Is(err, rehearsal.ErrLocked):
+	case errors.Is(err, planned.ErrLocked):
 		return nil, WithCode(ExitLocked, err)
-	case f.From != "" && errors.Is(err, rehearsal.ErrElsewhere): // the master has already moved
-		if found, err = rehearsal.Look(ctx, f.o); err != nil {
+	case f.From != "" && errors.Is(err, planned.ErrElsewhere): // the master has already moved
+		if found, err = planned.Check(ctx, f.o); err != nil {
 			return nil, err
 		}
-		return &FailoverResult{Group: new(rehearsal.Idle(f.o, found))}, nil
+		return &FailoverResult{Group: new(planned.Idle(f.o, found))}, nil
 	case d.Group == "":
 		return nil, err
 	}
@@ -159,7 +161,7 @@ func (f *failoverRun) switchWithoutKey(ctx context.Context) (*FailoverResult, er
 	f.state = f.state.only(f.Group)
 	a := f.state.Groups[0]
 	if a.Master == nil {
-		return nil, fmt.Errorf("%w: group %q has no known master: %s", rehearsal.ErrRefused, f.Group, a.Reason)
+		return nil, fmt.Errorf("%w: group %q has no known master: %s", planned.ErrRefused, f.Group, a.Reason)
 	}
 	nodes := []string{a.Master.Node}
 	for _, r := range a.Replicas {
@@ -203,7 +205,7 @@ func (f *failoverRun) unchanged() (*FailoverResult, error) {
 	for _, c := range fleetstatus.New(f.state.World, f.state.Groups).Failed() {
 		if !slices.Contains(f.Force, c.Name) {
 			return nil, fmt.Errorf("%w: group %q is not healthy:\n  %s: %s; expected: %s",
-				rehearsal.ErrRefused, f.Group, c.Name, c.Seen, c.Want)
+				planned.ErrRefused, f.Group, c.Name, c.Seen, c.Want)
 		}
 	}
 	return &FailoverResult{Group: &drill.Switched{Whole: true, Warnings: []string{}, Move: drill.Move{
@@ -223,7 +225,7 @@ func (f *failoverRun) checkTarget() error {
 		return Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, f.Group, strings.Join(nodes, ", "))
 	}
 	if why := failover.CannotLead(f.state.World, f.Group, f.To); why != "" {
-		return fmt.Errorf("%w: %s", rehearsal.ErrRefused, why)
+		return fmt.Errorf("%w: %s", planned.ErrRefused, why)
 	}
 	return nil
 }
@@ -257,13 +259,13 @@ const switchoverTimeout = time.Minute
 
 // moveMaster requests a switchover from the coordinator, so that it completes even if the terminal
 // closes. Without a leader, it runs the switchover locally.
-func (s *Session) moveMaster(ctx context.Context, o rehearsal.Options) (drill.Switched, error) {
+func (s *Session) moveMaster(ctx context.Context, o planned.Options) (drill.Switched, error) {
 	lease, _, err := o.Client.Get(ctx, fleet.KeysOf(o.Fleet).Lease())
 	if err != nil {
 		return drill.Switched{}, err
 	}
 	if lease.Session == "" {
-		return rehearsal.Failover(ctx, o)
+		return planned.Run(ctx, o)
 	}
 	r, err := s.submit(ctx, switchoverRequest(o))
 	if err != nil {
@@ -277,7 +279,7 @@ func (s *Session) moveMaster(ctx context.Context, o rehearsal.Options) (drill.Sw
 }
 
 // switchoverRequest returns the switchover request for o.
-func switchoverRequest(o rehearsal.Options) fleet.Request {
+func switchoverRequest(o planned.Options) fleet.Request {
 	r := operation.New(ulid.Make().String(), o.Who, time.Now(), fleet.RequestFailover, []string{o.Group})
 	r.Node, r.To, r.Force, r.Within, r.Drill = o.From, o.To, o.Force, fleet.Duration(o.Timeout), o.Drill
 	return r
@@ -286,11 +288,11 @@ func switchoverRequest(o rehearsal.Options) fleet.Request {
 // followFailover waits for a requested switchover. If the coordinator does not start it (it may be
 // too old, lack a permission or be unable to reach the group), the switchover runs locally, with
 // fresh checks and under the same lock.
-func (s *Session) followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request) (drill.Switched, error) {
+func (s *Session) followFailover(ctx context.Context, o planned.Options, r fleet.Request) (drill.Switched, error) {
 	r, err := s.follow(ctx, r, startTimeout, func(fleet.Request) bool { return false }, isStarted)
 	if !isStarted(r) && ctx.Err() == nil {
 		if err := s.withdraw(ctx, r); err == nil {
-			return rehearsal.Failover(ctx, o)
+			return planned.Run(ctx, o)
 		} else if !errors.Is(err, errStarted) {
 			return drill.Switched{}, err
 		}
@@ -313,7 +315,7 @@ func (s *Session) followFailover(ctx context.Context, o rehearsal.Options, r fle
 	}
 	d, err := switchoverResult(r)
 	if d.Group == "" && err == nil {
-		return rehearsal.Failover(ctx, o)
+		return planned.Run(ctx, o)
 	}
 	return d, err
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
@@ -39,7 +39,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 	o, w := f.o, f.state
 	c := shardfailover.Look(w.World, o.Group)
 	if len(c.Shards) == 0 {
-		return nil, fmt.Errorf("%w: the cluster is not serving yet; see: redfleet status %s", rehearsal.ErrRefused, o.Group)
+		return nil, fmt.Errorf("%w: the cluster is not serving yet; see: redfleet status %s", planned.ErrRefused, o.Group)
 	}
 	r, err := f.shardRequest(o, w.World.Groups[o.Group].Cluster, c)
 	if err != nil {
@@ -52,7 +52,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 		c = shardfailover.Look(w.World, o.Group)
 	}
 	if why := f.failedChecks(w, o.Group); why != "" {
-		return nil, fmt.Errorf("%w: group %q is not healthy (--force CHECK ignores a check):\n  %s", rehearsal.ErrRefused, o.Group, why)
+		return nil, fmt.Errorf("%w: group %q is not healthy (--force CHECK ignores a check):\n  %s", planned.ErrRefused, o.Group, why)
 	}
 	d := ShardFailover{Fleet: o.Fleet, Group: o.Group, Shards: []shardfailover.Move{}, Whole: true, Warnings: []string{}}
 	if len(c.Due(r)) == 0 {
@@ -77,7 +77,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 }
 
 // shardRequest builds the request from the flags.
-func (f *failoverRun) shardRequest(o rehearsal.Options, l *fleet.Layout, c shardfailover.Cluster) (fleet.Request, error) {
+func (f *failoverRun) shardRequest(o planned.Options, l *fleet.Layout, c shardfailover.Cluster) (fleet.Request, error) {
 	r := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, slices.Compact(slices.Sorted(slices.Values(f.Shards)))...)
 	r.Node, r.To, r.Force = f.From, f.To, o.Force
 	switch {
@@ -123,7 +123,7 @@ func (f *failoverRun) confirmShards(ctx context.Context, c shardfailover.Cluster
 		case lasts > 0:
 			lines = append(lines, fmt.Sprintf("  shard %d: within %s, because %s", number, lasts, m.Error))
 		default:
-			return fmt.Errorf("%w: shard %d: %s", rehearsal.ErrRefused, number, m.Error)
+			return fmt.Errorf("%w: shard %d: %s", planned.ErrRefused, number, m.Error)
 		}
 	}
 	question := fmt.Sprintf("These masters of %s will be switched over one at a time, briefly pausing each shard's writes.\n%s\nContinue?", c.Spec.Name, strings.Join(lines, "\n"))
@@ -135,7 +135,7 @@ func (f *failoverRun) confirmShards(ctx context.Context, c shardfailover.Cluster
 func (f *failoverRun) failedChecks(w State, group string) string {
 	var lines []string
 	for _, c := range fleetstatus.New(w.World, w.Groups, group).Failed() {
-		if c.Name != cluster.CheckMasters && !slices.Contains(rehearsal.Tolerated(w.World, group, f.Force), c.Name) {
+		if c.Name != cluster.CheckMasters && !slices.Contains(planned.Tolerated(w.World, group, f.Force), c.Name) {
 			lines = append(lines, fmt.Sprintf("%s: %s; expected: %s", c.Name, c.Seen, c.Want))
 		}
 	}
@@ -152,7 +152,7 @@ func (f *failoverRun) awaitHealthy(ctx context.Context, group string, timeout ti
 }
 
 // awaitShards waits until the cluster is healthy and warns if masters are poorly spread.
-func (f *failoverRun) awaitShards(ctx context.Context, o rehearsal.Options, d *ShardFailover) error {
+func (f *failoverRun) awaitShards(ctx context.Context, o planned.Options, d *ShardFailover) error {
 	w, err := f.awaitHealthy(ctx, o.Group, o.Timeout)
 	if err != nil {
 		return err

@@ -22,7 +22,6 @@ import (
 )
 
 // KeepOldKey is reported before the old key is retired, because backups are not re-encrypted.
-
 const KeepOldKey = "existing backups remain encrypted with the old key: keep a copy of it as long as you keep them, and pass it with --old-key"
 
 // KeyFileRequest is the request of [Client.KeyNew] and [Client.KeyDrop].
@@ -104,7 +103,6 @@ type KeyRotateRequest struct {
 }
 
 // KeyRotate re-encrypts all secrets with the newer key of the fleet key file.
-
 func (c *Client) KeyRotate(ctx context.Context, r KeyRotateRequest, ui UI) (_ *RotationResult, err error) {
 	s := c.Begin("key rotate", ui)
 	defer s.end(&err)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -184,13 +184,13 @@ func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ 
 }
 
 // switchoversOff returns the switchovers that precede the removal of node.
-func (s *Session) switchoversOff(ctx context.Context, node string, groups []string) (moves []rehearsal.Options, err error) {
+func (s *Session) switchoversOff(ctx context.Context, node string, groups []string) (moves []planned.Options, err error) {
 	var key secret.Key
 	if len(groups) > 0 {
 		key, err = s.target.FleetKey(ctx)
 	}
 	for _, group := range groups {
-		o := s.faultOptions(drill.Failover, group, FaultOptions{Timeout: healthyTimeout})
+		o := s.switchoverOptions(group, FaultOptions{Timeout: healthyTimeout})
 		o.From, o.Key = node, key
 		moves = append(moves, o)
 	}
@@ -198,9 +198,9 @@ func (s *Session) switchoversOff(ctx context.Context, node string, groups []stri
 }
 
 // switchLocally performs the switchovers without a coordinator, and plans the removal again.
-func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves []rehearsal.Options) (p replace.Plan, _ error) {
+func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves []planned.Options) (p replace.Plan, _ error) {
 	for _, o := range moves {
-		d, err := rehearsal.Failover(ctx, o)
+		d, err := planned.Run(ctx, o)
 		if err := e.s.reportSwitchover(o, d, err); err != nil {
 			return p, err
 		}
@@ -216,7 +216,7 @@ func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves [
 }
 
 // submitRemoval writes the spec with the operations and follows them. The result reports the first operation.
-func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters resized, moves []rehearsal.Options, w Waiting) (*NodeRemoval, error) {
+func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters resized, moves []planned.Options, w Waiting) (*NodeRemoval, error) {
 	s, rec := e.s, replace.NewSpec(*e.now.Spec, p)
 	var switchovers, removals []fleet.Request
 	for _, o := range moves {
@@ -248,7 +248,7 @@ func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters res
 
 // followMoves waits for the switchovers and aborts removal r if one is refused. The coordinator
 // completes the switchovers and the removal even if the terminal closes.
-func (s *Session) followMoves(ctx context.Context, moves []rehearsal.Options, requests []fleet.Request, r fleet.Request) error {
+func (s *Session) followMoves(ctx context.Context, moves []planned.Options, requests []fleet.Request, r fleet.Request) error {
 	for i, o := range moves {
 		d, err := s.followFailover(ctx, o, requests[i])
 		if ctx.Err() != nil {
@@ -267,12 +267,12 @@ func (s *Session) followMoves(ctx context.Context, moves []rehearsal.Options, re
 
 // reportSwitchover reports a switchover's result. It returns an error if the master is still on the node or the
 // group is unhealthy.
-func (s *Session) reportSwitchover(o rehearsal.Options, d drill.Switched, err error) error {
+func (s *Session) reportSwitchover(o planned.Options, d drill.Switched, err error) error {
 	switch {
-	case errors.Is(err, rehearsal.ErrElsewhere):
+	case errors.Is(err, planned.ErrElsewhere):
 		s.ui.Progress(err.Error())
 		return nil
-	case errors.Is(err, rehearsal.ErrLocked):
+	case errors.Is(err, planned.ErrLocked):
 		return WithCode(ExitLocked, err)
 	case err == nil && !d.Whole:
 		err = fmt.Errorf("the group is not healthy after %s: %s", healthyTimeout, d.Why)
@@ -287,7 +287,7 @@ func (s *Session) reportSwitchover(o rehearsal.Options, d drill.Switched, err er
 // healthyTimeout is how long a group may take to become healthy after a switchover.
 const healthyTimeout = 2 * time.Minute
 
-// lockedError maps a conflict with another operation to exitLocked.
+// lockedError maps a conflict with another operation to ExitLocked.
 func lockedError(err error) error {
 	if err == nil {
 		return nil

@@ -103,7 +103,6 @@ func (s *Session) awaitOrWithdraw(ctx context.Context, r fleet.Request, timeout 
 }
 
 // follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
-
 func (s *Session) follow(ctx context.Context, r fleet.Request, timeout time.Duration, report, enough phaseTest) (fleet.Request, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

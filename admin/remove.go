@@ -34,8 +34,8 @@ func (c *Client) GroupRemove(ctx context.Context, r GroupRemoveRequest, ui UI) (
 	if err := cmp.Or(ui.Show(GroupRemovalPreview{p}), refusal(p.Refused)); err != nil {
 		return nil, err
 	}
-	if err := s.confirm(ctx, r.Yes, "Stop this group and remove it from the fleet?"); err != nil {
-		return nil, err
+	if s.confirm(ctx, r.Yes, "Stop this group and remove it from the fleet?") != nil {
+		return nil, WithCode(ExitPending, errors.New("nothing was changed"))
 	}
 	spec := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: s.name}}}
 	if e.now.Spec != nil {

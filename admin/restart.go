@@ -27,7 +27,6 @@ func (*Gates) Type() string { return "gates" }
 func (l *Gates) String() string { return strings.Join(gateNames(*l), ",") }
 
 // Set adds the gates in a comma-separated list.
-
 func (l *Gates) Set(text string) error {
 	all := gateNames(fleet.Gates())
 	for name := range strings.SplitSeq(strings.ToLower(text), ",") {

@@ -146,7 +146,6 @@ func (s *Session) servers(ctx context.Context, w fleet.World, key secret.Key, gr
 }
 
 // readSecret reads a group's encrypted secret.
-
 func (s *Session) readSecret(ctx context.Context, group string) (rec fleet.Secret, found bool, _ error) {
 	if err := s.connect(); err != nil {
 		return rec, false, err

@@ -58,7 +58,6 @@ func (c *Client) TLSCA(ctx context.Context, r TLSCARequest, ui UI) (_ *CA, err e
 }
 
 // ReadAuthority returns the record of the fleet CA.
-
 func ReadAuthority(ctx context.Context, client *consul.Client, name string) (fleet.Authority, error) {
 	at := fleet.KeysOf(name).Authority()
 	entry, found, err := client.Get(ctx, at)

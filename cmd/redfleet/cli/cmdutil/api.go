@@ -101,7 +101,6 @@ func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) er
 }
 
 // sentFiles returns a reader for the files of an API call.
-
 func sentFiles(files map[string]string) secret.Files {
 	return func(name string) ([]byte, error) {
 		text, sent := files[name]

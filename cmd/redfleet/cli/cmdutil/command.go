@@ -43,7 +43,7 @@ type Options struct {
 type command struct {
 	Options
 	cobra *cobra.Command
-	// verb is set by App.Finish. Its Handle is nil.
+	// verb describes the command to the API. App.Finish completes it.
 	verb api.Verb
 	bind func(*pflag.FlagSet) *invocation
 }
@@ -88,7 +88,7 @@ func Define[Request, Result any](app *App, method Method[Request, Result],
 			}
 			return result, err
 		}
-		call.render = func(t *Terminal, result any) error { return render(t, result.(*Result)) } //nolint:errcheck // see run
+		call.render = func(t *Terminal, result any) error { return render(t, result.(*Result)) }
 		return call
 	}}
 	app.commands = append(app.commands, c)
@@ -208,7 +208,6 @@ func NoSubcommand(cmd *cobra.Command, args []string) error {
 }
 
 // UsageArgs wraps check so that it returns usage errors.
-
 func UsageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {

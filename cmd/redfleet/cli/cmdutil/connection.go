@@ -176,7 +176,6 @@ func (c *Connection) FleetKey(ctx context.Context) (secret.Key, error) {
 
 // CheckSpecFleet rejects a spec that contradicts --fleet. It warns if the spec differs from the fleet of this host or
 // shell, since that may be a typo.
-
 func (c *Connection) CheckSpecFleet(name, spec string) (string, error) {
 	if c.Fleet != "" && c.Fleet != name {
 		return "", admin.Usagef("--fleet is %q, but %s is the spec of fleet %q", c.Fleet, spec, name)

@@ -31,7 +31,6 @@ func completeChoices(cmd *cobra.Command) {
 }
 
 // CompleteSpecFile offers TOML files.
-
 func CompleteSpecFile(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return []cobra.Completion{"toml"}, cobra.ShellCompDirectiveFilterFileExt
 }
@@ -57,7 +56,6 @@ func CompleteFirst(names func(admin.State) []cobra.Completion) cobra.CompletionF
 }
 
 // Complete offers names from the fleet, or nothing if Consul is unreachable or the command uses the API.
-
 func Complete(names func(w admin.State, args []string) []cobra.Completion) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if apiAddress(cmd) != "" {

@@ -183,7 +183,6 @@ func pageOf(cmd *cobra.Command) Page {
 func pageName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
 // Options returns a section that describes the visible flags.
-
 func Options(title string, flags *pflag.FlagSet) Section {
 	s := Section{Title: title}
 	flags.VisitAll(func(f *pflag.Flag) {

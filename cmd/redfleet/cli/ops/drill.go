@@ -44,7 +44,7 @@ The failure also affects your applications.`,
 func newDrillOf(app *cmdutil.App, kind drill.Kind) *cobra.Command {
 	var via string
 	var partition time.Duration
-	method := func(c *admin.Client, ctx context.Context, r admin.DrillRequest, ui admin.UI) (*admin.DrillResult, error) { //nolint:revive // the order of a method expression
+	method := func(c *admin.Client, ctx context.Context, r admin.DrillRequest, ui admin.UI) (*admin.DrillResult, error) {
 		r.Kind, r.Via, r.Partition = kind, via, partition
 		return c.Drill(ctx, r, ui)
 	}

@@ -192,7 +192,6 @@ func printOrGrant(cmd *cobra.Command, conn *cmdutil.Connection, out cmdutil.Form
 }
 
 // GroupPolicy returns the command `group policy`.
-
 func GroupPolicy() *cobra.Command {
 	var conn cmdutil.Connection
 	var out cmdutil.Format
@@ -229,7 +228,6 @@ coordinator is leader, it shows nothing, whereas a fleet-wide token still works.
 }
 
 // ProxyPolicy returns the command `proxy policy`.
-
 func ProxyPolicy() *cobra.Command {
 	var conn cmdutil.Connection
 	var out cmdutil.Format

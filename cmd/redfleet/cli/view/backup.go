@@ -79,23 +79,23 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 // backupStatus returns the backup lines of `status`.
 func backupStatus(b fleet.BackupStatus, s Style) string {
 	ago := func(t time.Time) string { return Age(b.Now.Sub(t)) + " ago" }
-	var said []string
+	var summary []string
 	switch {
 	case b.Since.IsZero():
-		said = append(said, "no coordinator has checked the store yet")
+		summary = append(summary, "no coordinator has checked the store yet")
 	case b.Last == nil:
-		said = append(said, "none known")
+		summary = append(summary, "none known")
 	case b.Proven == nil:
-		said = append(said, "last "+ago(b.Last.At), "none verified")
+		summary = append(summary, "last "+ago(b.Last.At), "none verified")
 	case b.Proven.ID == b.Last.ID:
-		said = append(said, "last "+ago(b.Last.At), "verified")
+		summary = append(summary, "last "+ago(b.Last.At), "verified")
 	default:
-		said = append(said, "last "+ago(b.Last.At), "last verified backup "+ago(b.Proven.At))
+		summary = append(summary, "last "+ago(b.Last.At), "last verified backup "+ago(b.Proven.At))
 	}
 	if b.Followed {
-		said = append(said, "log streaming")
+		summary = append(summary, "log streaming")
 	} else if !b.LogUntil.IsZero() {
-		said = append(said, s.warn("log stopped "+ago(b.LogUntil)))
+		summary = append(summary, s.warn("log stopped "+ago(b.LogUntil)))
 	}
 	schedule := "no schedule"
 	if b.Every > 0 {
@@ -105,7 +105,7 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 	if b.Late {
 		head = s.bad("backups are late") + ": "
 	}
-	lines := head + strings.Join(said, ", ") + s.dim("; "+schedule+", to "+b.To)
+	lines := head + strings.Join(summary, ", ") + s.dim("; "+schedule+", to "+b.To)
 	if b.Error != "" {
 		for line := range strings.Lines(text.WrapSoft(s.warn("failing")+" for "+Age(b.Now.Sub(b.Failing))+": "+b.Error, s.remainingWidth(4))) {
 			lines += "\n  " + strings.TrimSpace(line)

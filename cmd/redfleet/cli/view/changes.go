@@ -26,11 +26,11 @@ func Changes(w io.Writer, p specdiff.Saved, s Style) error {
 
 func changeLines(w io.Writer, p specdiff.Saved, s Style) error {
 	if len(p.Lines) == 0 {
-		said := "already has this spec; nothing to change"
+		summary := "already has this spec; nothing to change"
 		if p.Changes {
-			said = "will use this spec; no group changes"
+			summary = "will use this spec; no group changes"
 		}
-		_, err := fmt.Fprintf(w, "fleet %s %s\n", s.bold(p.Fleet), said)
+		_, err := fmt.Fprintf(w, "fleet %s %s\n", s.bold(p.Fleet), summary)
 		return err
 	}
 	t := newTable(s, "group", "nodes", "change", "effect", "why")

@@ -21,28 +21,28 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 	for _, e := range events {
 		about := strings.Trim(e.Group+"@"+e.Node, "@")
 		head := fmt.Sprintf("  %-14s %-10s ", e.Who, orDash(about))
-		said := s.bold(e.What)
+		summary := s.bold(e.What)
 		if e.Why != "" {
-			said += ": " + e.Why
+			summary += ": " + e.Why
 		}
-		if _, err := fmt.Fprintln(w, s.dim(e.At.In(zone).Format(stamp))+wrapNextTo(head, said, s)); err != nil {
+		if _, err := fmt.Fprintln(w, s.dim(e.At.In(zone).Format(stamp))+wrapNextTo(head, summary, s)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// wrapNextTo wraps said next to head, or below it if space is short. Piped output is not wrapped.
-func wrapNextTo(head, said string, s Style) string {
+// wrapNextTo wraps summary next to head, or below it if space is short. Piped output is not wrapped.
+func wrapNextTo(head, summary string, s Style) string {
 	const least, below = 40, 4
 	if s.Width <= 0 {
-		return head + said
+		return head + summary
 	}
 	indent, begin := len(stamp)+len(head), head
 	if s.Width-indent < least {
 		indent, begin = below, strings.TrimRight(head, " ")+"\n"+strings.Repeat(" ", below)
 	}
-	wrapped := text.WrapSoft(said, s.remainingWidth(indent))
+	wrapped := text.WrapSoft(summary, s.remainingWidth(indent))
 	return begin + strings.ReplaceAll(wrapped, "\n", "\n"+strings.Repeat(" ", indent))
 }
 

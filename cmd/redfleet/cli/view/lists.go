@@ -73,11 +73,11 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 	open := false
 	for _, o := range l.Operations {
 		open = open || o.Phase != fleet.RequestDone
-		said := fmt.Sprintf("%s: %s", s.bold(o.What), progress(o, s))
+		summary := fmt.Sprintf("%s: %s", s.bold(o.What), progress(o, s))
 		if reason := strings.TrimPrefix(o.Waits+o.Outcome, "done: "); reason != "" && o.Paused == "" {
-			said += "; " + reason
+			summary += "; " + reason
 		}
-		if err := writeLines(w, "", said); err != nil {
+		if err := writeLines(w, "", summary); err != nil {
 			return err
 		}
 		if _, err := fmt.Fprintln(w, s.dim(fmt.Sprintf("  %s  requested by %s at %s", o.ID, orDash(o.By), o.At.In(zone).Format("2006-01-02 15:04:05")))); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view/viewtest"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -80,7 +81,7 @@ no.  fault     target       took   no master  acked  failed  lost  two masters  
      all                           2100 ms    15     3       1     40 ms        -         -      0        1
 violated: fault 1: something
 `},
-		"history by kind": {func(b *strings.Builder) error { return HistoryKinds(b, ofTwoGroups(), Style{}) }, `
+		"history by kind": {func(b *strings.Builder) error { return viewtest.HistoryKinds(b, ofTwoGroups()) }, `
 fault  n  recovery time   lost with WAIT  lost, a  lost, b  two masters     two masters     isolated ms, a  isolated ms, b
                                                             ms, a           ms, b
 cut    3  8.0 s, 1 never  1 ≤ 0           3        0 ≤ 0    1200            700 ≤ 2000      -               2500 ≤ 4000
