@@ -55,7 +55,7 @@ func All() []Bug {
 			{"coordinator/plan/goals.go", "highest = max(highest, r.Report.Epoch)", "_ = r.Report.Epoch"},
 		}},
 		{"a Consul that was rebuilt is taken for a new fleet, by plan, election and agents", "one-election", "consul-loss", []Edit{
-			{"coordinator/plan/plan.go", "if reason := strange(w); reason != \"\" {", "if reason := strange(w); reason != \"\" && false {"},
+			{"coordinator/plan/plan.go", "if reason := whyUnsafe(w); reason != \"\" {", "if reason := whyUnsafe(w); reason != \"\" && false {"},
 			{"agent/state/accept.go", "case n.FleetID != \"\" && control.FleetID != n.FleetID:", "case n.FleetID != \"\" && control.FleetID != n.FleetID && false:"},
 			{"coordinator/elect/stop.go", "	if len(carriers) == 0 {", "	if len(carriers) >= 0 {"},
 		}},
@@ -91,7 +91,7 @@ func All() []Bug {
 			{"internal/format/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
 		}},
 		{"nobody looks at a disk again between the election and the first start", "data-wins", "restore-dump", []Edit{
-			{"coordinator/plan/plan.go", "Looking: lookAgain,", "Looking: lookAgain[:0],"},
+			{"coordinator/plan/plan.go", "Looking: recheckReason,", "Looking: recheckReason[:0],"},
 			{"internal/ha/fence/forming.go", "if c.Seed == nil || !c.Seed.Fresh ||", "if true || c.Seed == nil || !c.Seed.Fresh ||"},
 		}},
 		{"a synced replica starts with its append-only file of before", "data-wins", "end-in-sync", []Edit{
@@ -103,19 +103,19 @@ func All() []Bug {
 		{"the election overwrites, and is repeated without a look after a lost answer", "one-election", "consul-answers-lost", []Edit{
 			{"coordinator/write.go", "consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)", "consul.Set(t.keys.Group(g.Name), b), consul.Set(t.keys.Secret(g.Name), sealed)"},
 			{"coordinator/write.go", "ops = append(ops, consul.Create(t.keys.Control(), b))", "ops = append(ops, consul.Set(t.keys.Control(), b))"},
-			{"coordinator/lead.go", "t.doubt, wait = true, retryGap", "wait = retryGap"},
+			{"coordinator/lead.go", "t.writeInDoubt, wait = true, retryDelay", "wait = retryDelay"},
 		}},
 		{"a proxy opens a new master without the wait for the fence", "proxy-fence", InProxies, []Edit{
-			{"proxy/routing/lead.go", "!harmless && waited < Fence", "!harmless && waited < 0"},
+			{"proxy/routing/routing.go", "!harmless && waited < Fence", "!harmless && waited < 0"},
 		}},
 		{"a proxy leaves to the kernel what it has not delivered", "proxy-lease, proxy-fence", InProxies, []Edit{
 			{"proxy/relay/link.go", "l.socket.Abort()", "l.socket.Close()"},
 		}},
 		{"a proxy sends again what is in doubt", "proxy-once", InProxies, []Edit{
-			{"proxy/relay/refusal.go", "case !written ||", "case true || !written ||"},
+			{"proxy/relay/reply.go", "case !written ||", "case true || !written ||"},
 		}},
 		{"a proxy says of what is in doubt that it was not sent", "proxy-refused", InProxies, []Edit{
-			{"proxy/relay/refusal.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsent(""))`},
+			{"proxy/relay/reply.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsentError(""))`},
 		}},
 	}
 }
