@@ -46,14 +46,14 @@ func targets() []target {
 		"internal/drill", "internal/ha/switchover",
 	}
 	// The simulation does not reach these packages, or reaches only their messages.
-	words := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
+	unsimulated := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
 		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "coordinator/operation/drain", "coordinator/operation/rotation",
 		"coordinator/operation/scaling",
 		"internal/drill", "internal/ha/switchover"}
 	var out []target
 	for _, dir := range deciding {
 		depths := []depth{unit(dir)}
-		if !slices.Contains(words, dir) {
+		if !slices.Contains(unsimulated, dir) {
 			depths = append(depths, simulated())
 		}
 		out = append(out, target{dir: dir, depths: depths})
@@ -72,7 +72,7 @@ func targets() []target {
 		target{dir: "internal/ha/topology/cluster", files: []string{"fence.go", "known.go", "place.go", "tend.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
 		target{dir: "proxy/routing", depths: []depth{unit("proxy/routing")}},
 		target{dir: "internal/format/nodesconf", depths: []depth{unit("internal/format/nodesconf")}},
-		target{dir: "internal/ha/topology/cluster", files: []string{"apart.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
+		target{dir: "internal/ha/topology/cluster", files: []string{"spread.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
 		target{dir: "coordinator/operation/shardfailover", depths: []depth{unit("coordinator/operation/shardfailover")}},
 		target{dir: "coordinator/operation/repair", depths: []depth{unit("coordinator/operation/repair")}},
 		target{dir: "coordinator/operation/ladder", depths: []depth{unit("coordinator/operation/ladder")}},
@@ -82,11 +82,13 @@ func targets() []target {
 		target{dir: "internal/ha/topology/sentinel", files: []string{"checks.go"}, depths: checks},
 		target{dir: "internal/ha/topology/replication", depths: append([]depth{unit("internal/ha/topology/replication")}, goals...)},
 		target{dir: "internal/ha/health", depths: checks},
-		target{dir: "internal/ha/topology/cluster", files: []string{"cluster.go", "checks.go", "verdict.go"}, depths: []depth{unit("coordinator/assess"), unit("coordinator/plan")}},
+		target{dir: "internal/ha/topology/cluster", files: []string{"cluster.go", "checks.go", "state.go"}, depths: []depth{unit("coordinator/assess"), unit("coordinator/plan")}},
 		target{dir: "agent/state", files: []string{"accept.go", "secret.go", "instance.go"}, depths: []depth{unit("agent/state")}},
 		target{dir: "internal/security/secret", depths: []depth{unit("internal/security/secret")}},
 		target{dir: "internal/dcs/consul", files: []string{"lease.go", "held.go", "campaign.go"}, depths: lease},
 		target{dir: "coordinator", files: []string{"write.go"}, depths: writes},
+		// The store also rereads after a failed write, which the rest of the package's tests cover.
+		target{dir: "coordinator", files: []string{"store.go"}, depths: append(slices.Clone(writes), depth{name: "near", dir: "coordinator"})},
 	)
 }
 
