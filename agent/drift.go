@@ -21,7 +21,7 @@ const (
 	maxValueBytes = 60
 )
 
-// revertDrift is one attempt to revert a setting.
+// revertAttempt is one attempt to revert a setting.
 type revertAttempt struct {
 	name    string
 	at      time.Time

@@ -21,7 +21,7 @@ type store struct {
 	// writtenIndex is the highest Consul index of this term's writes. Older snapshots are not used for
 	// planning.
 	writtenIndex uint64
-	// wroteAt is when written last changed.
+	// wroteAt is when writtenIndex last changed.
 	wroteAt time.Time
 	// controlIndex is the control record's index in the current pass.
 	controlIndex uint64
@@ -61,7 +61,7 @@ func (s *store) current(ctx context.Context, entries []consul.Entry) (_ []consul
 	return entries, err == nil, err
 }
 
-// rereadAll reads all records directly and resets s.written. It is needed after a failed write,
+// rereadAll reads all records directly and resets s.writtenIndex. It is needed after a failed write,
 // which may have been applied, and when the watch is slow to show this term's last write, which
 // never appears if a restore lowered the indexes (hazard K4).
 func (s *store) rereadAll(ctx context.Context) ([]consul.Entry, error) {

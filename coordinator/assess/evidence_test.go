@@ -267,7 +267,7 @@ func killAgain(w fleet.World, dead string, witnesses ...string) {
 	}
 }
 
-// isPartitioned partitions node from others in both directions. All agents still report.
+// cutOff partitions node from others in both directions. All agents still report.
 func cutOff(w fleet.World, node string, others ...string) {
 	mine := at.SentinelOn(w, node).Sentinel
 	mine.MasterFlags = "master,s_down"

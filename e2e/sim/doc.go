@@ -40,4 +40,27 @@
 //	proxy*.go      two proxies in some seeds, their clients and checks
 //	poller.go      relay polling on the modelled network; pipe.go connects clients
 //	coverage.go    counts of faults, labels and transitions
+//
+// # Gaps
+//
+//   - Consul health checks, ACLs and leader elections, preflight, file ownership, HTTP role checks
+//     and node keys are not simulated.
+//   - No seed covers the replication topology, elections among nodes with data, drills, replacing a
+//     node under its own name, moving an adopted instance to a new unit, per-group spec storage, or
+//     killing or freezing only a proxy.
+//   - Power loss discards only unsynced Redis data. A frozen daemon stops at its next external
+//     call, and its timers continue.
+//   - Random schedules change settings and recreate or remove groups only if Consul loses no data.
+//   - Concurrent masters are not checked in runs with partitions, freezes, disk faults, total power
+//     loss, duplicate agents or membership changes.
+//   - Recovery is not expected if disk losses leave no Sentinel majority that knows the master, or
+//     a disk is lost during a node replacement. Nor is it expected without "redfleet recover" if
+//     Consul loses data together with a disk or while a group forms.
+//   - Cluster seeds omit the commands "recover" and "node remove", and the flags --promote and
+//     --give-up. After Consul loses data, they check only the servers. A shard that loses every
+//     copy is not expected to recover.
+//   - The overlap table omits site switches, which table tests and a test on real servers cover.
+//     Operations that need adopted instances to move are checked only for their refusal. A simple
+//     writer replaces restores and imports, an upgrade changes only the version that the models
+//     report, and all halts except those of rollouts are injected.
 package sim

@@ -1,6 +1,6 @@
 // Package redismodel simulates Redis 7.0, including Cluster and Sentinel, in virtual time. It
-// models only the behavior that redfleet's promises depend on; docs/development/testing.md lists
-// the omissions. Conformance tests run the same scripts on the models and on real Redis.
+// models only the behavior that redfleet's promises depend on. Conformance tests run the same
+// scripts on the models and on real Redis.
 //
 // A World is a simulated network of hosts and processes. Its behavior depends only on the seed, the
 // order of calls and the clock of package time, which is virtual in a testing/synctest bubble.
@@ -20,4 +20,22 @@
 // Instances are state machines without goroutines that handle messages and timers in one global
 // order. Links behave like TCP: they preserve order, retransmit after a partition, close when the
 // peer process exits, and go silent when the peer host is off.
+//
+// # Gaps
+//
+// The models follow Redis 7.0.15, with strings in database 0, RESP2, ACL users and TLS. They omit:
+//
+//   - Commands: expiry, eviction, scripts, functions, modules, keyspace events, blocking commands
+//     except WAIT.
+//   - Resources: memory, CPU, fork cost, client limits and timeouts; saves and syncs take a
+//     configured time.
+//   - Replication: gradual loading of a full sync, repl-diskless-load, FAILOVER, backlog TTL.
+//   - Persistence: checksums, compression, automatic rewrites, orphaned children and their
+//     temporary files, torn pages, and full, slow or corrupt disks.
+//   - Sentinel: scripts, host names, shared links, the exact file layout, CONFIG, DEBUG,
+//     SIMULATE-FAILURE, INFO-CACHE.
+//   - Cluster: host names, Pub/Sub over the bus, atomic slot migration, a nodes.conf reverted by
+//     power loss.
+//   - Network: Unix sockets, bandwidth, keepalives except after power loss; packet loss appears as
+//     delay.
 package redismodel
