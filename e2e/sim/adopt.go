@@ -24,8 +24,8 @@ func (s Schedule) has(k Kind) bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool { return e.Kind == k })
 }
 
-// unadoptable returns why `redfleet adopt` would refuse the group, or "".
-func (w *World) unadoptable() string {
+// whyNotAdoptable returns why `redfleet adopt` would refuse the group, or "".
+func (w *World) whyNotAdoptable() string {
 	now, _ := w.records()
 	if _, _, err := w.adoption(now, ""); err != nil {
 		return err.Error()
@@ -35,7 +35,7 @@ func (w *World) unadoptable() string {
 
 // adoption returns the operation and the spec that `redfleet adopt` would write.
 func (w *World) adoption(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
-	password, err := secret.NewPassword(handPassword)
+	password, err := secret.NewPassword(manualPassword)
 	if err != nil {
 		return fleet.Request{}, nil, err
 	}

@@ -68,7 +68,7 @@ func TestAsItRan(t *testing.T) {
 			return nil
 		}, []string{"fail-static", "on n1 has ended"}},
 		"another master": {func(_ *testing.T, w *World) error {
-			server(w, 1).process = server(w, handMaster).process
+			server(w, 1).process = server(w, manualMaster).process
 			return nil
 		}, []string{"sentinel-owns-master", "on n1"}},
 		"another file": {func(_ *testing.T, w *World) error {
@@ -80,7 +80,7 @@ func TestAsItRan(t *testing.T) {
 		}, []string{"one-election"}},
 		"the password in a file": {func(_ *testing.T, w *World) error {
 			dir := w.nodes[0].stateDir()
-			return errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "goal"), []byte(handPassword), 0o600))
+			return errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "goal"), []byte(manualPassword), 0o600))
 		}, []string{"secrets-stay-secret", "n1/state/goal"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -92,8 +92,8 @@ func TestAsItRan(t *testing.T) {
 			if err := tc.happens(t, w); err != nil {
 				t.Fatal(err)
 			}
-			w.judge.asItRan()
-			w.broke(t, tc.want...)
+			w.checker.checkAdopted()
+			w.expectViolation(t, tc.want...)
 		})
 	}
 }

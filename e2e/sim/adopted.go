@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// unadopted returns why the adoption is incomplete, or "". The operation must be done, the group
+// whyNotAdopted returns why the adoption is incomplete, or "". The operation must be done, the group
 // verified, and each distribution unit set to hand over at its next start.
-func (w *World) unadopted() string {
+func (w *World) whyNotAdopted() string {
 	if !w.schedule.adopts() {
 		return ""
 	}
@@ -32,15 +32,15 @@ func (w *World) unadopted() string {
 		return "group main is not verified: " + a.Reason
 	}
 	for _, n := range w.nodes {
-		if unit := w.systemd[n.host].inTheWay(); unit != "" {
+		if unit := w.systemd[n.host].blockingUnit(); unit != "" {
 			return unit + " on " + n.name + " does not give way at its next start"
 		}
 	}
 	return ""
 }
 
-// inTheWay returns a distribution unit that would not hand over, or "".
-func (s *systemd) inTheWay() string {
+// blockingUnit returns a distribution unit that would not hand over, or "".
+func (s *systemd) blockingUnit() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, u := range s.packaged {
@@ -51,9 +51,9 @@ func (s *systemd) inTheWay() string {
 	return ""
 }
 
-// asItRan checks that an adopted group had no election (one-election), kept its processes
+// checkAdopted checks that an adopted group had no election (one-election), kept its processes
 // (fail-static), and has its password in no redfleet file (secrets-stay-secret).
-func (j *judge) asItRan() {
+func (j *checker) checkAdopted() {
 	w := j.w
 	if !w.schedule.adopts() {
 		return
@@ -64,17 +64,17 @@ func (j *judge) asItRan() {
 	}
 	for _, n := range w.nodes {
 		for _, u := range w.systemd[n.host].packaged {
-			j.untouched(n, u)
+			j.checkUntouched(n, u)
 		}
-		j.secretsBelow(n.stateDir())
-		j.secretsBelow(n.dataDir())
+		j.checkSecretsBelow(n.stateDir())
+		j.checkSecretsBelow(n.dataDir())
 	}
 }
 
-// untouched checks that an instance still runs and, unless the schedule allows a failover, that a
+// checkUntouched checks that an instance still runs and, unless the schedule allows a failover, that a
 // server's role (sentinel-owns-master) and file are unchanged. The file reveals even a reverted
 // role change.
-func (j *judge) untouched(n *node, u *packaged) {
+func (j *checker) checkUntouched(n *node, u *packaged) {
 	w := j.w
 	if w.isOff(n.host) {
 		return
@@ -87,7 +87,7 @@ func (j *judge) untouched(n *node, u *packaged) {
 	if failsOver || !strings.HasPrefix(string(u.instance), "redis-") {
 		return
 	}
-	if _, master := u.process.Peek(); master != (n.host == nodeHost(handMaster)) {
+	if _, master := u.process.Peek(); master != (n.host == nodeHost(manualMaster)) {
 		w.fail("sentinel-owns-master", "%s on %s has changed its role", u.name, n.name)
 	}
 	if b, err := os.ReadFile(u.conf); err != nil || string(b) != u.written {
@@ -95,10 +95,10 @@ func (j *judge) untouched(n *node, u *packaged) {
 	}
 }
 
-func (j *judge) secretsBelow(dir string) {
+func (j *checker) checkSecretsBelow(dir string) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
 		if b, err := os.ReadFile(path); err == nil { // skip directories and deleted files
-			j.secrets(strings.TrimPrefix(path, j.w.dir), b)
+			j.checkNoSecrets(strings.TrimPrefix(path, j.w.dir), b)
 		}
 		return nil
 	})

@@ -49,10 +49,10 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 		return nil, nil, errors.New(wrong)
 	}
 	asked := specdiff.Asked{Rollout: rolloutFlags()}
-	planner := admin.Planner{Judge: judgeDirectives, Key: func() (secret.Key, error) { return w.key, nil },
-		Files: func(string) ([]byte, error) { return []byte(handPassword), nil }, // only an adopted group has a password file
+	planner := admin.Planner{Judge: validateDirectives, Key: func() (secret.Key, error) { return w.key, nil },
+		Files: func(string) ([]byte, error) { return []byte(manualPassword), nil }, // only an adopted group has a password file
 		Usual: func(context.Context, string) (map[string]string, error) { return map[string]string{}, nil }}
-	p, err := planner.Plan(w.judge.ctx, next, now, asked)
+	p, err := planner.Plan(w.checker.ctx, next, now, asked)
 	if err != nil || len(p.Refused) > 0 {
 		return nil, nil, errors.Join(err, refusal(p.Refused))
 	}
@@ -60,11 +60,11 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 	if err == nil && !changed {
 		err = errUnchanged
 	}
-	return upon(now, rec, admin.Requests(p, asked, create)...), &rec, err
+	return withPreviousSpec(now, rec, admin.Requests(p, asked, create)...), &rec, err
 }
 
-// upon records the previous spec in each operation, for use by an abort.
-func upon(now fleet.World, next fleet.SpecRecord, requests ...fleet.Request) []fleet.Request {
+// withPreviousSpec records the previous spec in each operation, for use by an abort.
+func withPreviousSpec(now fleet.World, next fleet.SpecRecord, requests ...fleet.Request) []fleet.Request {
 	for i, r := range requests {
 		if r.Kind != fleet.RequestFailover {
 			requests[i] = operation.Upon(*now.Spec, next, r)
@@ -80,9 +80,9 @@ func refusal(reasons []string) error {
 	return errors.New(strings.Join(reasons, "; "))
 }
 
-// judgeDirectives stubs directive validation by the operator's local engine. Only restartDirective
+// validateDirectives stubs directive validation by the operator's local engine. Only restartDirective
 // needs a restart.
-func judgeDirectives(_ context.Context, _ string, configs ...fleet.Directives) (verdicts []engine.Verdict, _ error) {
+func validateDirectives(_ context.Context, _ string, configs ...fleet.Directives) (verdicts []engine.Verdict, _ error) {
 	for _, config := range configs {
 		v := engine.Verdict{Settings: map[string]engine.Setting{}}
 		for name, values := range config {

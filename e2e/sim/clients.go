@@ -49,12 +49,12 @@ func (c *clients) lostSoFar() int {
 // run writes until ctx is done.
 func (c *clients) run(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
-		pause(ctx, c.w.chance.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
+		pause(ctx, c.w.random.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
 		if c.secret() == "" {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, time.Second)
-		master, err := c.ask(limited, c.w.nodes[n%len(c.w.nodes)].host)
+		master, err := c.queryMaster(limited, c.w.nodes[n%len(c.w.nodes)].host)
 		if err == nil {
 			err = c.write(limited, master, n)
 		}
@@ -81,7 +81,7 @@ func (c *clients) secret() string {
 // password reads an instance's password from the first node that has its redis.conf.
 func (w *World) password(instance fleet.InstanceID) string {
 	for _, n := range w.nodes {
-		b, err := safefile.Read(filepath.Join(n.folder(instance), "redis.conf"))
+		b, err := safefile.Read(filepath.Join(n.instanceDir(instance), "redis.conf"))
 		if err != nil {
 			continue
 		}
@@ -94,8 +94,8 @@ func (w *World) password(instance fleet.InstanceID) string {
 	return ""
 }
 
-func (c *clients) ask(ctx context.Context, host string) (fleet.Addr, error) {
-	replies, err := c.talk(ctx, net.JoinHostPort(host, "26379"), "SENTINEL GET-MASTER-ADDR-BY-NAME main")
+func (c *clients) queryMaster(ctx context.Context, host string) (fleet.Addr, error) {
+	replies, err := c.sendCommands(ctx, net.JoinHostPort(host, "26379"), "SENTINEL GET-MASTER-ADDR-BY-NAME main")
 	if err != nil {
 		return fleet.Addr{}, err
 	}
@@ -114,7 +114,7 @@ func (c *clients) ask(ctx context.Context, host string) (fleet.Addr, error) {
 func (c *clients) write(ctx context.Context, master fleet.Addr, n int) error {
 	key := fmt.Sprintf("k%d", n)
 	in, before := c.w.members(), c.lostSoFar()
-	replies, err := c.talk(ctx, master.String(), "SET "+key+" v", "WAIT "+strconv.Itoa(len(in)-1)+" 100")
+	replies, err := c.sendCommands(ctx, master.String(), "SET "+key+" v", "WAIT "+strconv.Itoa(len(in)-1)+" 100")
 	if err != nil {
 		return err
 	}
@@ -125,35 +125,35 @@ func (c *clients) write(ctx context.Context, master fleet.Addr, n int) error {
 	defer c.mu.Unlock()
 	c.written++
 	// A loss while the reply was in flight may have included this key.
-	if copies, _ := replies[1].(string); number("k"+copies) >= len(in)-1 && c.losses == before && c.w.allHold(key, in) {
-		c.everywhere(n, in)
+	if copies, _ := replies[1].(string); number("k"+copies) >= len(in)-1 && c.losses == before && c.w.allHaveKey(key, in) {
+		c.markReplicated(n, in)
 	}
 	return nil
 }
 
-// copies lists the nodes on which no fault has destroyed a key. torn is set if a server lost power
+// copies lists the nodes on which no fault has destroyed a key. truncated is set if a server lost power
 // before syncing the key.
 type copies struct {
-	at    time.Duration
-	nodes map[string]bool
-	torn  bool
+	at        time.Duration
+	nodes     map[string]bool
+	truncated bool
 }
 
-// everywhere records that key n, and so every earlier key, reached all servers. The caller holds
+// markReplicated records that key n, and so every earlier key, reached all servers. The caller holds
 // mu.
-func (c *clients) everywhere(n int, in []*node) {
+func (c *clients) markReplicated(n int, in []*node) {
 	c.safe[n] = &copies{at: c.w.now()}
 	for _, k := range c.safe {
-		k.nodes, k.torn = map[string]bool{}, false
+		k.nodes, k.truncated = map[string]bool{}, false
 		for _, node := range in {
 			k.nodes[node.name] = true
 		}
 	}
 }
 
-// lost records that a node lost the keys written within the given period. Keys with no copy left
+// recordLoss records that a node lost the keys written within the given period. Keys with no copy left
 // are no longer checked.
-func (c *clients) lost(node string, within time.Duration) {
+func (c *clients) recordLoss(node string, within time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.losses++
@@ -179,7 +179,7 @@ func (c *clients) missing(ctx context.Context, at fleet.Addr) (gone []int, safe 
 	if len(keys) == 0 {
 		return nil, 0, nil
 	}
-	replies, err := c.talk(ctx, at.String(), commands...)
+	replies, err := c.sendCommands(ctx, at.String(), commands...)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -191,8 +191,8 @@ func (c *clients) missing(ctx context.Context, at fleet.Addr) (gone []int, safe 
 	return gone, len(keys), nil
 }
 
-// talk sends commands on a new connection.
-func (c *clients) talk(ctx context.Context, addr string, commands ...string) ([]any, error) {
+// sendCommands sends commands on a new connection.
+func (c *clients) sendCommands(ctx context.Context, addr string, commands ...string) ([]any, error) {
 	conn, err := c.w.redis.DialTrusted(ctx, clientHost, "tcp", addr)
 	if err != nil {
 		return nil, err
@@ -269,7 +269,7 @@ func (c *clients) apply(kind Kind) {
 		c.w.fail("simulation", "%v", err)
 		return
 	}
-	c.w.consul.ask("PUT", "/v1/kv/"+fleet.KeysOf(fleetName).Spec(), b)
+	c.w.consul.request("PUT", "/v1/kv/"+fleet.KeysOf(fleetName).Spec(), b)
 }
 
 // specOf returns the spec that the operator applies.

@@ -10,23 +10,23 @@ import (
 	"time"
 )
 
-// keysAtOnce is how many keys a client writes to a cluster in each round.
-const keysAtOnce = 8
+// keysPerRound is how many keys a client writes to a cluster in each round.
+const keysPerRound = 8
 
 // writeToCluster writes new keys until ctx is done, starting each round at a different instance.
 func (c *clients) writeToCluster(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
-		pause(ctx, c.w.chance.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
-		seats := c.w.seated()
-		if c.secret() == "" || len(seats) == 0 || c.w.now() > c.w.schedule.end()+writesOn {
+		pause(ctx, c.w.random.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
+		members := c.w.clusterMembers()
+		if c.secret() == "" || len(members) == 0 || c.w.now() > c.w.schedule.end()+writeAfterFaults {
 			continue
 		}
 		var commands []string
-		for i := range keysAtOnce {
-			commands = append(commands, fmt.Sprintf("SET k%d v", n*keysAtOnce+i))
+		for i := range keysPerRound {
+			commands = append(commands, fmt.Sprintf("SET k%d v", n*keysPerRound+i))
 		}
 		limited, cancel := context.WithTimeout(ctx, time.Second)
-		answers := c.route(limited, seats[n%len(seats)].addr.String(), commands)
+		answers := c.route(limited, members[n%len(members)].addr.String(), commands)
 		cancel()
 		var refusals []string
 		for _, command := range commands {
@@ -42,8 +42,8 @@ func (c *clients) writeToCluster(ctx context.Context) {
 	}
 }
 
-// writesOn is how long clients keep writing after the last fault.
-const writesOn = 10 * time.Second
+// writeAfterFaults is how long clients keep writing after the last fault.
+const writeAfterFaults = 10 * time.Second
 
 // route sends commands, follows MOVED and ASK redirects, and returns the last reply to each.
 func (c *clients) route(ctx context.Context, first string, commands []string) map[string]string {
@@ -53,7 +53,7 @@ func (c *clients) route(ctx context.Context, first string, commands []string) ma
 		now := next
 		next = map[string][]string{}
 		for _, addr := range slices.Sorted(maps.Keys(now)) {
-			replies, err := c.talk(ctx, addr, now[addr]...)
+			replies, err := c.sendCommands(ctx, addr, now[addr]...)
 			for i, command := range now[addr] {
 				if err != nil {
 					answers[command] = err.Error()

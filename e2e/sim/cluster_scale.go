@@ -28,7 +28,7 @@ func moveLabels() []effect.Label {
 // scales adds a fourth shard, its removal and migration faults to some schedules. It skips
 // schedules in which Consul loses the spec, because the operator can reapply only the initial one.
 func (s *Schedule) scales() {
-	r := chance(s.Seed).source("scales")
+	r := seededRand(s.Seed).source("scales")
 	if r.IntN(3) != 0 || s.has(Rollback) || s.has(LoseConsul) {
 		return
 	}
@@ -82,14 +82,14 @@ func (w *World) scale(e Event) requestFunc {
 	}
 }
 
-// unscaled describes how the cluster's size differs from the spec, or returns "".
-func (w *World) unscaled() string {
+// whyNotScaled describes how the cluster's size differs from the spec, or returns "".
+func (w *World) whyNotScaled() string {
 	now, _ := w.records()
 	if now.Spec == nil {
 		return "there is no spec"
 	}
-	if seats, want := w.seated(), now.Spec.Spec.Groups[0].Shards; len(seats) != want*clusterCopies {
-		return "it has " + strconv.Itoa(len(seats)) + " seats, for " + strconv.Itoa(want) + " shards"
+	if members, want := w.clusterMembers(), now.Spec.Spec.Groups[0].Shards; len(members) != want*clusterCopies {
+		return "it has " + strconv.Itoa(len(members)) + " seats, for " + strconv.Itoa(want) + " shards"
 	}
 	return ""
 }

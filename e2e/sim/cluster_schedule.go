@@ -35,7 +35,7 @@ func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), keepe
 // NewClusterSchedule generates a seed's schedule for a cluster of three nodes with two instances
 // each, or six nodes with one.
 func NewClusterSchedule(seed uint64) Schedule {
-	r := chance(seed).source("cluster")
+	r := seededRand(seed).source("cluster")
 	s := Schedule{Seed: seed, Cluster: 3 + 3*r.IntN(2), Plain: r.IntN(4) == 0, Persist: r.IntN(5) != 0, Evidence: r.IntN(2) == 0}
 	s.Events = append(s.Events, Event{At: 500*time.Millisecond + random(r, time.Second), Kind: Apply, Target: "main"})
 	for range 1 + r.IntN(6) {
@@ -51,18 +51,18 @@ func NewClusterSchedule(seed uint64) Schedule {
 		}
 		s.Events = append(s.Events, e)
 	}
-	s.blows()
+	s.addRepeatedFaults()
 	s.scales()
-	s.maintenance()
-	s.security()
-	s.proxies()
+	s.addMaintenance()
+	s.addSecurityChange()
+	s.addProxies()
 	s.sort()
 	return s
 }
 
-// blows adds to some schedules two or three faults that hit one shard before it can recover.
-func (s *Schedule) blows() {
-	r := chance(s.Seed).source("blows")
+// addRepeatedFaults adds to some schedules two or three faults that hit one shard before it can recover.
+func (s *Schedule) addRepeatedFaults() {
+	r := seededRand(s.Seed).source("blows")
 	if r.IntN(3) != 0 {
 		return
 	}

@@ -21,18 +21,18 @@ func (w *World) settleCluster(ctx context.Context) {
 	if !w.hasSpec() {
 		w.clients.apply(ApplyAgain)
 	}
-	w.judge.mu.Lock()
-	excused := w.judge.lostConsul
-	w.judge.mu.Unlock()
-	most, beyond := settleMost, w.judge.beyond() || len(w.ledger.bereft()) > 0
+	w.checker.mu.Lock()
+	excused := w.checker.lostConsul
+	w.checker.mu.Unlock()
+	most, beyond := settleTimeout, w.checker.needsOperator() || len(w.ledger.shardsWithoutData()) > 0
 	if beyond {
 		most = 20 * time.Second
 	}
 	why := "nobody has looked"
 	for why != "" && w.now() < w.schedule.end()+most && ctx.Err() == nil {
 		pause(ctx, time.Second)
-		if why = whole(w.seated()); why == "" && !excused {
-			why = cmp.Or(w.unmaintained(ctx), w.unfinished())
+		if why = whyUnhealthy(w.clusterMembers()); why == "" && !excused {
+			why = cmp.Or(w.finishMaintenance(ctx), w.remainingWork())
 		} else {
 			w.undrainAsAdvised(ctx)
 		}
@@ -40,17 +40,17 @@ func (w *World) settleCluster(ctx context.Context) {
 	}
 	w.noteRequests()
 	switch {
-	case why != "" && w.judge.beyond():
+	case why != "" && w.checker.needsOperator():
 		w.cover.rule("a cluster that is not expected back: Consul lost what it was to be")
 	case why != "" && beyond:
 		w.cover.rule("a cluster that is not expected back: a shard lost every copy")
 	case why != "":
-		w.fail("resumable", "not whole %v after the last fault: %s; status: %s", most, why, w.verdict())
+		w.fail("resumable", "not whole %v after the last fault: %s; status: %s", most, why, w.verifyProblem())
 	default:
 		w.trace("judge", "settled at %v", w.now())
 		w.cover.rule(wholeAtLast)
-		w.keptInCluster(ctx)
-		w.passage.lead(ctx)
+		w.checkClusterWrites(ctx)
+		w.proxyChecker.checkRouting(ctx)
 	}
 }
 
@@ -66,9 +66,9 @@ func (w *World) keepOwners() {
 		!strings.Contains(kinds.All().InWords(last), "duplicate keys") {
 		return
 	}
-	seats := w.seated()
-	for _, owner := range seats {
-		if !slices.ContainsFunc(seats, func(s seated) bool { return s.id != owner.id && len(s.is.Open.Common(owner.is.Slots)) > 0 }) {
+	members := w.clusterMembers()
+	for _, owner := range members {
+		if !slices.ContainsFunc(members, func(s clusterMember) bool { return s.id != owner.id && len(s.state.Open.Common(owner.state.Slots)) > 0 }) {
 			continue
 		}
 		err := w.runRequest(func(_ fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
@@ -80,25 +80,25 @@ func (w *World) keepOwners() {
 	}
 }
 
-// whole returns why the cluster is unhealthy, or "". All members must serve, each shard must have
+// whyUnhealthy returns why the cluster is unhealthy, or "". All members must serve, each shard must have
 // one master with connected replicas, and each slot must be stable with one owner.
-func whole(seats []seated) string {
+func whyUnhealthy(members []clusterMember) string {
 	var owned fleet.Slots
-	for _, s := range seats {
-		master := slices.IndexFunc(seats, func(o seated) bool { return o.shard == s.shard && len(o.is.Slots) > 0 })
+	for _, s := range members {
+		master := slices.IndexFunc(members, func(o clusterMember) bool { return o.shard == s.shard && len(o.state.Slots) > 0 })
 		switch {
-		case !s.is.Serves:
+		case !s.state.Serves:
 			return s.name + " does not serve"
-		case s.is.ID != s.id:
+		case s.state.ID != s.id:
 			return s.name + " has another id than its seat"
-		case len(s.is.Open) > 0:
-			return s.name + " has the open slots " + s.is.Open.Brief()
-		case len(owned.Common(s.is.Slots)) > 0:
+		case len(s.state.Open) > 0:
+			return s.name + " has the open slots " + s.state.Open.Brief()
+		case len(owned.Common(s.state.Slots)) > 0:
 			return s.name + " claims slots that another one claims"
-		case master >= 0 && seats[master].id != s.id && (s.is.Follows != seats[master].id || !s.is.Linked):
-			return s.name + " has no link to " + seats[master].name
+		case master >= 0 && members[master].id != s.id && (s.state.Follows != members[master].id || !s.state.Linked):
+			return s.name + " has no link to " + members[master].name
 		}
-		owned = owned.With(s.is.Slots)
+		owned = owned.With(s.state.Slots)
 	}
 	if rest := fleet.AllSlots().Without(owned); len(rest) > 0 {
 		return "nobody owns the slots " + rest.Brief()
@@ -106,12 +106,12 @@ func whole(seats []seated) string {
 	return ""
 }
 
-// unfinished describes the coordinator's remaining work: colocated masters, an open operation or a
+// remainingWork describes the coordinator's remaining work: colocated masters, an open operation or a
 // failing check.
-func (w *World) unfinished() string {
+func (w *World) remainingWork() string {
 	on, masters := map[*node]int{}, 0
-	for _, s := range w.seated() {
-		if len(s.is.Slots) > 0 {
+	for _, s := range w.clusterMembers() {
+		if len(s.state.Slots) > 0 {
 			on[s.node]++
 			masters++
 		}
@@ -126,11 +126,11 @@ func (w *World) unfinished() string {
 			return kinds.All().InWords(r)
 		}
 	}
-	return cmp.Or(w.unscaled(), w.unsecured(), w.verdict())
+	return cmp.Or(w.whyNotScaled(), w.pendingSecurityChange(), w.verifyProblem())
 }
 
-// keptInCluster checks that a client can read every settled key (data-wins).
-func (w *World) keptInCluster(ctx context.Context) {
+// checkClusterWrites checks that a client can read every settled key (data-wins).
+func (w *World) checkClusterWrites(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var commands []string
@@ -138,7 +138,7 @@ func (w *World) keptInCluster(ctx context.Context) {
 		commands = append(commands, "GET "+key)
 	}
 	w.cover.safe(len(commands))
-	answers := w.clients.route(ctx, w.seated()[0].addr.String(), commands)
+	answers := w.clients.route(ctx, w.clusterMembers()[0].addr.String(), commands)
 	if gone := slices.DeleteFunc(slices.Clone(commands), func(c string) bool { return answers[c] == "v" }); len(gone) > 0 {
 		w.fail("data-wins", "%d of %d keys that every server of their shard had are gone: %s gives %q", len(gone), len(commands), gone[0], answers[gone[0]])
 	}

@@ -28,11 +28,13 @@ func (v requestFunc) command() command {
 	}
 }
 
-// insist retries v for up to e.For and reports whether it was accepted.
-func (w *World) insist(e Event, v requestFunc) bool { return w.insistOn(e, v.command()) }
+// retryCommand retries v for up to e.For and reports whether it was accepted.
+func (w *World) retryCommand(e Event, v requestFunc) bool {
+	return w.retryUntilAccepted(e, v.command())
+}
 
-func (w *World) insistOn(e Event, c command) bool {
-	for until := w.now() + e.For; w.now() <= until && w.judge.ctx.Err() == nil; pause(w.judge.ctx, time.Second) {
+func (w *World) retryUntilAccepted(e Event, c command) bool {
+	for until := w.now() + e.For; w.now() <= until && w.checker.ctx.Err() == nil; pause(w.checker.ctx, time.Second) {
 		if _, err := w.runCommand(c); err != nil {
 			w.trace(operatorName, "%s: %v", e, err)
 			continue
@@ -51,7 +53,7 @@ func (w *World) runRequest(v requestFunc) error {
 
 // runCommand runs c and writes its result in one check-and-set transaction.
 func (w *World) runCommand(c command) ([]fleet.Request, error) {
-	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(w.checker.ctx, 10*time.Second)
 	defer cancel()
 	p, client, err := w.command(ctx)
 	if err != nil {

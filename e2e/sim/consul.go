@@ -53,7 +53,7 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	// Derive latencies from the request and the time, so that they do not depend on goroutine
 	// order.
 	at := strconv.FormatInt(time.Now().UnixNano(), 10)
-	names := []string{p.name, strconv.Itoa(p.life), req.Method, req.URL.Path, req.URL.RawQuery, at, about(req, body)}
+	names := []string{p.name, strconv.Itoa(p.life), req.Method, req.URL.Path, req.URL.RawQuery, at, requestKey(req, body)}
 	mode, _ := p.w.consulPath(p.host)
 	switch mode {
 	case consulRefused:
@@ -62,9 +62,9 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 		return answer(req, http.StatusInternalServerError, nil, []byte("No cluster leader")), nil
 	}
 	c := p.w.consul
-	there := p.w.chance.between(100*time.Microsecond, 2*time.Millisecond, append(names, "there")...)
+	there := p.w.random.between(100*time.Microsecond, 2*time.Millisecond, append(names, "there")...)
 	if mode == consulLate {
-		there += p.w.chance.between(0, 7*time.Second, append(names, "late")...)
+		there += p.w.random.between(0, 7*time.Second, append(names, "late")...)
 	}
 	done := make(chan *httptest.ResponseRecorder, 1)
 	isWrite := req.Method != http.MethodGet
@@ -72,9 +72,9 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 		// A write in flight arrives even if its sender gave up or died.
 		gone := req.Context().Done()
 		if isWrite {
-			gone = p.w.judge.ctx.Done()
+			gone = p.w.checker.ctx.Done()
 		}
-		if !p.w.wayFree(p.host, gone, consulLost) {
+		if !p.w.awaitConsulPath(p.host, gone, consulLost) {
 			return
 		}
 		select {
@@ -99,11 +99,11 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 			return nil, errKilled
 		}
 	}
-	back := p.w.chance.between(100*time.Microsecond, 2*time.Millisecond, append(names, "back")...)
+	back := p.w.random.between(100*time.Microsecond, 2*time.Millisecond, append(names, "back")...)
 	if err := p.wait(req, time.After(back)); err != nil {
 		return nil, err
 	}
-	if !p.w.wayFree(p.host, req.Context().Done(), consulLost, consulMute) {
+	if !p.w.awaitConsulPath(p.host, req.Context().Done(), consulLost, consulMute) {
 		return nil, req.Context().Err()
 	}
 	if err := p.gate(); err != nil {
@@ -112,9 +112,9 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	return answer(req, rec.Code, rec.Header(), rec.Body.Bytes()), nil
 }
 
-// about identifies a request by its body, or a transaction by its sorted keys, because ciphertexts
+// requestKey identifies a request by its body, or a transaction by its sorted keys, because ciphertexts
 // and operation order vary between runs.
-func about(req *http.Request, body []byte) string {
+func requestKey(req *http.Request, body []byte) string {
 	var ops []op
 	if !strings.HasSuffix(req.URL.Path, "/txn") || json.Unmarshal(body, &ops) != nil {
 		return string(body)
@@ -131,9 +131,9 @@ func about(req *http.Request, body []byte) string {
 	return strings.Join(all, "\n")
 }
 
-// wayFree waits until the host's Consul connection is in none of the given modes. It returns false
+// awaitConsulPath waits until the host's Consul connection is in none of the given modes. It returns false
 // if gone is closed first.
-func (w *World) wayFree(host string, gone <-chan struct{}, broken ...consulMode) bool {
+func (w *World) awaitConsulPath(host string, gone <-chan struct{}, broken ...consulMode) bool {
 	for {
 		mode, changed := w.consulPath(host)
 		if !slices.Contains(broken, mode) {
@@ -178,8 +178,8 @@ type consulModel struct {
 
 func newConsul(w *World) *consulModel {
 	s := devconsul.New(devconsul.Options{
-		TTLFactor: 1 + w.chance.source("consul ttl").IntN(2), NoChecks: true,
-		Random: &stream{r: w.chance.source("consul ids")},
+		TTLFactor: 1 + w.random.source("consul ttl").IntN(2), NoChecks: true,
+		Random: &stream{r: w.random.source("consul ids")},
 	})
 	return &consulModel{w: w, server: s, handler: s.Handler()}
 }
@@ -189,17 +189,17 @@ func (c *consulModel) serve(p *process, req *http.Request, body []byte) *httptes
 	// A write that has arrived is always executed.
 	r := httptest.NewRequestWithContext(req.Context(), req.Method, (&url.URL{Path: req.URL.Path, RawQuery: req.URL.RawQuery}).String(), bytes.NewReader(body))
 	rec := httptest.NewRecorder()
-	before := c.w.judge.beforeConsul(p, req, body)
+	before := c.w.checker.beforeConsul(p, req, body)
 	c.handler.ServeHTTP(rec, r)
-	c.w.judge.afterConsul(before, rec)
+	c.w.checker.afterConsul(before, rec)
 	if req.Method != http.MethodGet {
 		c.w.trace(p.name, "consul %s %s %d", req.Method, strings.TrimPrefix(req.URL.Path, "/v1/"), rec.Code)
 	}
 	return rec
 }
 
-// ask sends a request for the harness itself, unaffected by faults.
-func (c *consulModel) ask(method, path string, body []byte) *httptest.ResponseRecorder {
+// request sends a request for the harness itself, unaffected by faults.
+func (c *consulModel) request(method, path string, body []byte) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()
 	c.handler.ServeHTTP(rec, httptest.NewRequest(method, path, bytes.NewReader(body)))
 	return rec

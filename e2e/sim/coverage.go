@@ -133,7 +133,7 @@ func Unreached() map[string]string {
 
 // Kinds returns the event kinds that coverage expects.
 func Kinds() []Kind {
-	all := slices.Concat(drawn, atLabels, asked, groupKinds(), drawnSecurity(), []Kind{Apply, RollOut, DrainNode, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
+	all := slices.Concat(drawn, atLabels, retriedKinds, groupKinds(), drawnSecurity(), []Kind{Apply, RollOut, DrainNode, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
 	slices.Sort(all)
 	return slices.Compact(all)
 }

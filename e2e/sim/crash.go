@@ -18,10 +18,10 @@ const KillRestart Kind = "kill-and-restart-redis"
 // may have begun.
 const StopAbort Kind = "stop-and-abort-redis"
 
-// crashes adds master crashes and faults during the resulting failover to some schedules with
+// addCrashes adds master crashes and faults during the resulting failover to some schedules with
 // Evidence. It uses its own random stream.
-func (s *Schedule) crashes() {
-	r := chance(s.Seed).source("crashes")
+func (s *Schedule) addCrashes() {
+	r := seededRand(s.Seed).source("crashes")
 	if !s.Evidence || r.IntN(2) == 0 {
 		return
 	}

@@ -1,7 +1,7 @@
 package sim
 
 // decisions maps a group and node to the group ID in the node's last stored goal, to check
-// one-election. It must be initialized, and is guarded by judge.mu.
+// one-election. It must be initialized, and is guarded by checker.mu.
 type decisions map[string]map[string]string
 
 // follows records that a node stored a goal with the group ID. It reports whether any node,

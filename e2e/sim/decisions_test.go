@@ -35,9 +35,9 @@ func TestTwoDecisions(t *testing.T) {
 func TestDecidedAgain(t *testing.T) {
 	w := court(t)
 	n := w.nodes[0]
-	w.judge.acted.follows("main", n.name, "g1")
-	w.judge.wiped(n, nil)
-	if w.judge.acted.follows("main", n.name, "g2") {
+	w.checker.acted.follows("main", n.name, "g1")
+	w.checker.recordWipe(n, nil)
+	if w.checker.acted.follows("main", n.name, "g2") {
 		t.Error("what the disk held before it went counts as followed")
 	}
 }

@@ -6,40 +6,40 @@
 // Each message's latency is derived, to the nanosecond, from the seed and the message, so events
 // rarely coincide. This makes runs reproducible with GOMAXPROCS=1 and without the race detector.
 //
-//	schedule.go    schedule generation and text format; see also shrink.go
-//	world.go       hosts and their processes
-//	process.go     one run of an agent, coordinator or fence
-//	consul.go      Consul transport and its faults
-//	systemd.go     systemd model
-//	packaged.go    distribution units that run a manually built group
-//	adopt.go       operator: adoption
-//	hold.go        operator: pause, resume and abort
-//	command.go     atomic writes of an operation and the spec
-//	faults.go      execution of events
-//	restore.go     RDB files copied into a data directory
-//	resync.go      save durations, and exits during a save
-//	clients.go     writing clients
-//	overtaken.go   operator: hazard S22
-//	twin.go        operator: stale Sentinel entries of a cloned node
-//	unannounced.go unannounced promotions
-//	word.go        faults and checks during a promotion announcement
-//	behind.go      operator: no promotable replica (S19)
-//	invariants.go  the promise checker, judge
-//	written.go     checks of Consul writes
-//	turns.go       checks of concurrent operations in a group
-//	adopted.go     checks of adoption
-//	files.go       checks of files on nodes
-//	members.go     checks of membership
-//	recover.go     checks of recovered records
-//	writable.go    checks of which servers accept writes
-//	settled.go     checks of the final state
-//	folders.go     checks of the final per-group records
-//	minority.go    which sentinels still know the master
-//	excused.go     losses that exempt a run from checks
-//	cluster_*.go   cluster schedules, members, clients and checks
-//	proxy*.go      two proxies in some seeds, their clients and checks
-//	poller.go      relay polling on the modelled network; pipe.go connects clients
-//	coverage.go    counts of faults, labels and transitions
+//	schedule.go      schedule generation and text format; see also shrink.go
+//	world.go         hosts and their processes
+//	process.go       one run of an agent, coordinator or fence
+//	consul.go        Consul transport and its faults
+//	systemd.go       systemd model
+//	packaged.go      distribution units that run a manually built group
+//	adopt.go         operator: adoption
+//	hold.go          operator: pause, resume and abort
+//	command.go       atomic writes of an operation and the spec
+//	faults.go        execution of events
+//	restore.go       RDB files copied into a data directory
+//	resync.go        save durations, and exits during a save
+//	clients.go       writing clients
+//	overtaken.go     operator: hazard S22
+//	twin.go          operator: stale Sentinel entries of a cloned node
+//	unannounced.go   unannounced promotions
+//	announcement.go  faults and checks during a promotion announcement
+//	lagging.go       operator: no promotable replica (S19)
+//	invariants.go    the promise checker
+//	written.go       checks of Consul writes
+//	turns.go         checks of concurrent operations in a group
+//	adopted.go       checks of adoption
+//	files.go         checks of files on nodes
+//	members.go       checks of membership
+//	recover.go       checks of recovered records
+//	writable.go      checks of which servers accept writes
+//	settled.go       checks of the final state
+//	group_records.go checks of the final per-group records
+//	minority.go      which sentinels still know the master
+//	excused.go       losses that exempt a run from checks
+//	cluster_*.go     cluster schedules, members, clients and checks
+//	proxy*.go        two proxies in some seeds, their clients and checks
+//	poller.go        relay polling on the modelled network; pipe.go connects clients
+//	coverage.go      counts of faults, labels and transitions
 //
 // # Gaps
 //

@@ -12,18 +12,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// carryOut executes an event and undoes it after e.For, or at the end of the schedule. self is the
+// execute executes an event and undoes it after e.For, or at the end of the schedule. self is the
 // process that reached the event's label.
-func (w *World) carryOut(e Event, self *process) {
+func (w *World) execute(e Event, self *process) {
 	switch {
 	case e.Kind == MoveMaster:
 		w.waits.Go(func() { w.moveMaster(e) })
 		return
-	case slices.Contains(asked, e.Kind), e.Kind == LeaveMaster:
+	case slices.Contains(retriedKinds, e.Kind), e.Kind == LeaveMaster:
 		w.waits.Go(func() { w.operate(e) })
 		return
 	case e.Kind == RollOut:
-		w.waits.Go(func() { w.insistOn(e, w.rollOut()) })
+		w.waits.Go(func() { w.retryUntilAccepted(e, w.rollOut()) })
 		return
 	case e.Kind == DrainNode:
 		w.waits.Go(func() { w.drainAndReboot(e) })
@@ -32,13 +32,13 @@ func (w *World) carryOut(e Event, self *process) {
 		w.waits.Go(func() { w.changeGroup(e) })
 		return
 	case e.Kind == ScaleCluster:
-		w.waits.Go(func() { w.insist(e, w.scale(e)) })
+		w.waits.Go(func() { w.retryCommand(e, w.scale(e)) })
 		return
 	case slices.Contains(securityKinds(), e.Kind):
-		w.waits.Go(func() { w.insistOn(e, w.securityCommand(e)) })
+		w.waits.Go(func() { w.retryUntilAccepted(e, w.securityCommand(e)) })
 		return
 	case e.Kind == AdoptGroup:
-		w.waits.Go(func() { w.insist(e, w.adoption) })
+		w.waits.Go(func() { w.retryCommand(e, w.adoption) })
 		return
 	case e.Kind == PauseOperation, e.Kind == AbortOperation:
 		w.waits.Go(func() { w.hold(e) })
@@ -47,28 +47,28 @@ func (w *World) carryOut(e Event, self *process) {
 		w.waits.Go(func() { w.recoverFleet(e) })
 		return
 	}
-	w.ledger.look()
-	undo, happened := w.do(e, self)
+	w.ledger.poll()
+	undo, happened := w.inject(e, self)
 	if !happened {
 		w.trace("fault", "%s finds nothing", e)
 		return
 	}
 	w.cover.fault(e.Kind)
-	w.roster.doubts(w, e)
+	w.roster.markStale(w, e)
 	w.trace("fault", "%s", e)
 	if undo == nil {
 		return
 	}
 	left := min(e.For, w.schedule.end()-w.now())
 	w.waits.Go(func() {
-		pause(w.judge.ctx, left)
+		pause(w.checker.ctx, left)
 		w.trace("healed", "%s", e)
 		undo()
 	})
 }
 
-// do injects a fault and reports whether it found a target. undo may be nil.
-func (w *World) do(e Event, self *process) (undo func(), happened bool) {
+// inject injects a fault and reports whether it found a target. undo may be nil.
+func (w *World) inject(e Event, self *process) (undo func(), happened bool) {
 	if w.now() >= w.schedule.end() {
 		return nil, false
 	}
@@ -112,7 +112,7 @@ func (w *World) hitDaemon(e Event, self *process) (func(), bool) {
 	switch e.Kind {
 	case FreezeSelf, FreezeAgent, FreezeLeader:
 		p.freeze()
-		return p.goOn, true
+		return p.resume, true
 	}
 	p.kill()
 	return nil, true
@@ -120,7 +120,7 @@ func (w *World) hitDaemon(e Event, self *process) (func(), bool) {
 
 // nodeOf returns the node that e targets.
 func (w *World) nodeOf(e Event, self *process) *node {
-	if s, found := w.aimedAt(e); found {
+	if s, found := w.targetOf(e); found {
 		return s.node
 	}
 	name := e.Target
@@ -128,14 +128,14 @@ func (w *World) nodeOf(e Event, self *process) *node {
 	case name == "self" && self != nil:
 		name, _, _ = strings.Cut(self.name, "/")
 	case name == "master":
-		name = w.judge.masterNode()
+		name = w.checker.masterNode()
 	}
 	for _, n := range w.nodes {
 		if n.name == name {
 			return n
 		}
 	}
-	return w.nodes[int(w.chance.source("any node", e.String()).Uint32())%nodeCount]
+	return w.nodes[int(w.random.source("any node", e.String()).Uint32())%nodeCount]
 }
 
 func (w *World) hitInstance(e Event, self *process) (func(), bool) {
@@ -152,7 +152,7 @@ func (w *World) hitInstance(e Event, self *process) (func(), bool) {
 	}
 	switch e.Kind {
 	case StopRedis:
-		w.ledger.terminates(n, fleet.InstanceID(kind))
+		w.ledger.recordSIGTERM(n, fleet.InstanceID(kind))
 		p.PingReplicas()
 		p.Signal(syscall.SIGTERM)
 	case StopAbort:
@@ -244,10 +244,10 @@ func (w *World) powerOffAll(e Event) func() {
 		}
 	}
 	return func() {
-		for i, at := range w.chance.source("boot order", e.String()).Perm(len(off)) {
+		for i, at := range w.random.source("boot order", e.String()).Perm(len(off)) {
 			n := off[at]
 			w.waits.Go(func() {
-				pause(w.judge.ctx, time.Duration(i)*w.chance.between(0, 4*time.Second, "boot gap", n.name))
+				pause(w.checker.ctx, time.Duration(i)*w.random.between(0, 4*time.Second, "boot gap", n.name))
 				w.powerOn(n)
 			})
 		}
@@ -317,7 +317,7 @@ func (w *World) hitNode(e Event, self *process) (func(), bool) {
 	n, id := w.nodeOf(e, self), w.instanceOf(e)
 	switch e.Kind {
 	case ReadOnly:
-		dir := n.folder(id)
+		dir := n.instanceDir(id)
 		w.redis.ReadOnly(dir, true)
 		w.clients.syncsNothing(n.name, true)
 		return func() {
@@ -331,8 +331,8 @@ func (w *World) hitNode(e Event, self *process) (func(), bool) {
 		return nil, false
 	}
 	w.powerOff(n)
-	w.judge.lost(n)
-	w.ledger.wiped(n, id, e.Kind == LoseDisk)
+	w.checker.recordDataLoss(n)
+	w.ledger.recordWipe(n, id, e.Kind == LoseDisk)
 	return func() {
 		w.loseFiles(e, n, id)
 		w.powerOn(n)
@@ -342,19 +342,19 @@ func (w *World) hitNode(e Event, self *process) (func(), bool) {
 // loseFiles wipes the disk, or one instance's data, of a powered-off node.
 func (w *World) loseFiles(e Event, n *node, id fleet.InstanceID) {
 	if e.Kind == LoseDisk {
-		unaware := behind(w.members())
+		unaware := staleSentinels(w.members())
 		for _, dir := range []string{n.dataDir(), n.stateDir()} {
 			if err := wipe(dir); err != nil {
 				w.fail("simulation", "%v", err)
 			}
 		}
-		w.judge.wiped(n, unaware)
+		w.checker.recordWipe(n, unaware)
 		if err := w.systemd[n.host].forget(); err != nil {
 			w.fail("simulation", "%v", err)
 		}
 	} else {
 		for _, name := range []string{"dump.rdb", "appendonlydir"} {
-			_ = os.RemoveAll(filepath.Join(n.folder(id), name))
+			_ = os.RemoveAll(filepath.Join(n.instanceDir(id), name))
 		}
 	}
 }

@@ -11,21 +11,21 @@ func (w *World) hitConsul(e Event, self *process) (func(), bool) {
 		// Take the snapshot now and restore it when the fault ends.
 		saved := c.server.Snapshot()
 		return func() {
-			c.w.judge.forgets()
-			c.w.judge.rolledBack()
+			c.w.checker.saveLostState()
+			c.w.checker.recordRollback()
 			decided, members := c.w.hasControl(), c.w.members()
 			c.server.Restore(saved)
-			c.w.judge.isBack()
+			c.w.checker.recordSnapshotRestore()
 			if decided && !c.w.hasControl() {
-				c.w.judge.untold(members)
+				c.w.checker.recordUndeliveredGoals(members)
 			}
 			c.w.roster.reread(c.w)
 		}, true
 	case LoseConsul:
-		c.w.judge.forgets()
-		c.w.judge.rolledBack()
-		if w.verdict() != "" {
-			w.judge.lostForming()
+		c.w.checker.saveLostState()
+		c.w.checker.recordRollback()
+		if w.verifyProblem() != "" {
+			w.checker.lostForming()
 		}
 		c.server.LoseAll()
 		return nil, true
@@ -69,6 +69,6 @@ func (c *consulModel) expire(e Event) bool {
 	if session == "" {
 		return false
 	}
-	c.ask("PUT", "/v1/session/destroy/"+session, nil)
+	c.request("PUT", "/v1/session/destroy/"+session, nil)
 	return true
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
-// label inspects a node's files around the effects that write them.
-func (j *judge) label(p *process, l effect.Label, at effect.Point) {
+// checkFilesAtLabel inspects a node's files around the effects that write them.
+func (j *checker) checkFilesAtLabel(p *process, l effect.Label, at effect.Point) {
 	name, _, _ := strings.Cut(p.name, "/")
 	i := slices.IndexFunc(j.w.nodes, func(n *node) bool { return n.name == name })
 	if i < 0 || j.w.nodes[i].host != p.host {
@@ -27,14 +27,14 @@ func (j *judge) label(p *process, l effect.Label, at effect.Point) {
 	case l == apply.LabelSentinel:
 		j.sentinelConf(n, at)
 	case l == agent.LabelGoal && at == effect.After:
-		j.followed(n)
+		j.checkEpoch(n)
 	case l == agent.LabelSecret && at == effect.After:
 		j.keepsSecret(n)
 	}
 }
 
 // sentinelConf checks that Sentinel's state survives a render (sentinel-state-kept).
-func (j *judge) sentinelConf(n *node, at effect.Point) {
+func (j *checker) sentinelConf(n *node, at effect.Point) {
 	paths, _ := filepath.Glob(filepath.Join(n.dataDir(), "sentinel-*", "sentinel.conf"))
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -65,7 +65,7 @@ func readSentinel(path string) (redisconf.SentinelState, error) {
 	return redisconf.ReadSentinelState(f)
 }
 
-func (j *judge) compare(path string, before, now redisconf.SentinelState) {
+func (j *checker) compare(path string, before, now redisconf.SentinelState) {
 	path = strings.TrimPrefix(path, j.w.dir)
 	if before.MyID != "" && before.MyID != now.MyID {
 		j.w.fail("sentinel-state-kept", "%s: myid was changed", path)
@@ -81,8 +81,8 @@ func (j *judge) compare(path string, before, now redisconf.SentinelState) {
 	}
 }
 
-// followed checks that a node's epoch never decreases and that each epoch identifies one goal.
-func (j *judge) followed(n *node) {
+// checkEpoch checks that a node's epoch never decreases and that each epoch identifies one goal.
+func (j *checker) checkEpoch(n *node) {
 	store, err := state.OpenExisting(n.stateDir())
 	if err != nil {
 		return
@@ -98,10 +98,10 @@ func (j *judge) followed(n *node) {
 		j.w.fail("resumable", "%s follows goal %d after goal %d", n.name, g.Epoch, j.epochs[n.name])
 	}
 	j.epochs[n.name], j.assigned[n.name] = g.Epoch, map[fleet.InstanceID]fleet.State{}
-	j.looking[n.name] = false
+	j.confirming[n.name] = false
 	for _, i := range g.Instances {
 		looks := i.Seed != nil && i.Seed.Await != ""
-		j.looking[n.name] = j.looking[n.name] || i.Group == "main" && looks
+		j.confirming[n.name] = j.confirming[n.name] || i.Group == "main" && looks
 		j.assigned[n.name][i.ID] = i.Assigned
 		j.acted.named(i.Group)
 		// A goal that starts nothing yet does not count as a decision.

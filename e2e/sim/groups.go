@@ -33,10 +33,10 @@ func groupKinds() []Kind { return []Kind{ChangeSettings, RemoveGroup, RemakeGrou
 
 const changedTimeout = "300"
 
-// groups adds a group command to some schedules. It skips schedules that reapply or lose the spec,
+// addGroupCommands adds a group command to some schedules. It skips schedules that reapply or lose the spec,
 // because the operator knows only the initial one.
-func (s *Schedule) groups() {
-	r := chance(s.Seed).source("groups")
+func (s *Schedule) addGroupCommands() {
+	r := seededRand(s.Seed).source("groups")
 	if r.IntN(3) != 0 || slices.ContainsFunc(s.Events, func(e Event) bool {
 		return slices.Contains([]Kind{ApplyMore, ApplyAgain, Rollback, LoseConsul, Duplicate}, e.Kind)
 	}) {
@@ -62,7 +62,7 @@ func (w *World) changeGroup(e Event) {
 	switch e.Kind {
 	case ChangeSettings:
 		if w.schedule.has(RollOut) { // let apply choose the operation
-			w.insistOn(e, w.applyEdit(func(g *fleet.GroupSpec) { g.Config["timeout"] = []string{changedTimeout} }))
+			w.retryUntilAccepted(e, w.applyEdit(func(g *fleet.GroupSpec) { g.Config["timeout"] = []string{changedTimeout} }))
 			return
 		}
 		group, edit = "main", func(rec *fleet.SpecRecord) { rec.Spec.Groups[0].Config["timeout"] = []string{changedTimeout} }
@@ -74,8 +74,8 @@ func (w *World) changeGroup(e Event) {
 		}
 		edit = func(rec *fleet.SpecRecord) { rec.Spec.Groups[1] = more }
 	}
-	for until := w.now() + e.For; w.now() < until && w.judge.ctx.Err() == nil; {
-		pause(w.judge.ctx, time.Second)
+	for until := w.now() + e.For; w.now() < until && w.checker.ctx.Err() == nil; {
+		pause(w.checker.ctx, time.Second)
 		var rec fleet.Group
 		if read(w, keys.Group(group), &rec); group == "main" && rec.Phase != fleet.PhaseServing {
 			continue
@@ -93,7 +93,7 @@ func (w *World) changeGroup(e Event) {
 
 // editSpec writes the edited spec and its operations in one transaction, as the CLI does.
 func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request) error {
-	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(w.checker.ctx, 10*time.Second)
 	defer cancel()
 	p, client, err := w.command(ctx)
 	if err != nil {
@@ -126,8 +126,8 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request
 	return err
 }
 
-// undone describes a requested group change that has not taken effect, or returns "".
-func (w *World) undone(ctx context.Context) string {
+// pendingGroupChange describes a requested group change that has not taken effect, or returns "".
+func (w *World) pendingGroupChange(ctx context.Context) string {
 	for _, r := range w.requests() {
 		if !slices.Contains(groupKinds(), Kind(r.Kind)) {
 			continue
@@ -136,7 +136,7 @@ func (w *World) undone(ctx context.Context) string {
 			return kinds.All().InWords(r)
 		}
 		for _, n := range w.members() {
-			if why := w.undoneOn(ctx, n, Kind(r.Kind)); why != "" {
+			if why := w.pendingGroupChangeOn(ctx, n, Kind(r.Kind)); why != "" {
 				return n.name + " " + why
 			}
 		}
@@ -144,7 +144,7 @@ func (w *World) undone(ctx context.Context) string {
 	return ""
 }
 
-func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
+func (w *World) pendingGroupChangeOn(ctx context.Context, n *node, kind Kind) string {
 	switch kind {
 	case ChangeSettings:
 		if w.schedule.adopts() {
@@ -152,7 +152,7 @@ func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if got, err := w.clients.talk(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET timeout"); fmt.Sprint(got) != "[[timeout "+changedTimeout+"]]" {
+		if got, err := w.clients.sendCommands(ctx, net.JoinHostPort(n.host, "6379"), "CONFIG GET timeout"); fmt.Sprint(got) != "[[timeout "+changedTimeout+"]]" {
 			return fmt.Sprintf("lacks its changed setting: %v, %v", got, err)
 		}
 	case RemoveGroup:

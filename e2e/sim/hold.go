@@ -19,20 +19,20 @@ const (
 // hold executes a PauseOperation or AbortOperation.
 func (w *World) hold(e Event) {
 	if e.Kind == AbortOperation {
-		w.insist(e, onOldest(func(now fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		w.retryCommand(e, onOldest(func(now fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
 			r, spec, err := kinds.All().Abort(now, r, operatorName)
 			return r, &spec, err
 		}))
 		return
 	}
-	if !w.insist(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+	if !w.retryCommand(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
 		r, err := kinds.All().Pause(r, operatorName)
 		return r, nil, err
 	})) {
 		return
 	}
-	pause(w.judge.ctx, e.For)
-	w.insist(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+	pause(w.checker.ctx, e.For)
+	w.retryCommand(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
 		r, err := operation.Resume(r)
 		return r, nil, err
 	}))

@@ -13,14 +13,14 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// judge checks the promises by directly observing Consul writes, files and network traffic.
-type judge struct {
+// checker checks the promises by directly observing Consul writes, files and network traffic.
+type checker struct {
 	w   *World
 	ctx context.Context
 
 	mu sync.Mutex
-	// makers maps each session to the process that created it.
-	makers map[string]*process
+	// sessionOwners maps each session to the process that created it.
+	sessionOwners map[string]*process
 	// elected holds each group's recorded decisions since the last recovery, if any.
 	elected map[string]map[string]string
 	// goals holds the committed goals by goalKey. epochs holds the highest epoch that each node
@@ -33,10 +33,10 @@ type judge struct {
 	// assigned holds the instance states in each node's goal.
 	assigned map[string]map[fleet.InstanceID]fleet.State
 	epochs   map[string]uint64
-	// keeps marks nodes that have stored their group password.
-	keeps map[string]bool
-	// looking marks nodes that await the confirmation step of main's bootstrap.
-	looking map[string]bool
+	// storedPassword marks nodes that have stored their group password.
+	storedPassword map[string]bool
+	// confirming marks nodes that await the confirmation step of main's bootstrap.
+	confirming map[string]bool
 	// sentinels holds the state of each sentinel.conf before a render.
 	sentinels  map[string]redisconf.SentinelState
 	states     map[fleet.InstanceID]map[string]fleet.State
@@ -44,40 +44,42 @@ type judge struct {
 	// before is Consul's state before its last data loss. recoveries counts the rebuilds.
 	before     *lostState
 	recoveries int
-	// takenBack marks groups that nodes still run but that Consul dropped before its total loss.
+	// droppedGroups marks groups that nodes still run but that Consul dropped before its total loss.
 	// Recovery does not restore them.
-	takenBack  map[string]bool
-	halfFormed bool
-	backAt     time.Duration
-	lostDisk   map[string]bool
-	wipedEver  map[string]bool
-	seats      seats
-	duplicates map[string]bool
-	nameTaken  bool
-	stoodFor   []string
+	droppedGroups   map[string]bool
+	halfFormed      bool
+	restoredAt      time.Duration
+	lostDisk        map[string]bool
+	wipedEver       map[string]bool
+	sentinelHistory sentinelHistory
+	duplicates      map[string]bool
+	nameTaken       bool
+	cloned          []string
 }
 
-func newJudge(ctx context.Context, w *World) *judge {
-	return &judge{
-		w: w, ctx: ctx, makers: map[string]*process{}, elected: map[string]map[string]string{}, goals: map[string]string{}, planners: map[string]*process{}, unknowable: map[string]bool{},
-		assigned: map[string]map[fleet.InstanceID]fleet.State{}, acted: decisions{}, takenBack: map[string]bool{},
-		epochs: map[string]uint64{}, keeps: map[string]bool{}, looking: map[string]bool{}, sentinels: map[string]redisconf.SentinelState{},
+func newChecker(ctx context.Context, w *World) *checker {
+	return &checker{
+		w: w, ctx: ctx, sessionOwners: map[string]*process{}, elected: map[string]map[string]string{}, goals: map[string]string{}, planners: map[string]*process{}, unknowable: map[string]bool{},
+		assigned: map[string]map[fleet.InstanceID]fleet.State{}, acted: decisions{}, droppedGroups: map[string]bool{},
+		epochs: map[string]uint64{}, storedPassword: map[string]bool{}, confirming: map[string]bool{}, sentinels: map[string]redisconf.SentinelState{},
 		states: map[fleet.InstanceID]map[string]fleet.State{}, duplicates: map[string]bool{}, lostDisk: map[string]bool{}, wipedEver: map[string]bool{},
 	}
 }
 
-// secrets checks that text contains no plaintext password (secrets-stay-secret).
-func (j *judge) secrets(where string, text []byte) {
-	if p := j.w.clients.known(); p != "" && bytes.Contains(text, []byte(p)) || j.w.clients.logins.leaked(text) {
+// checkNoSecrets checks that text contains no plaintext password (secrets-stay-secret).
+func (j *checker) checkNoSecrets(where string, text []byte) {
+	if p := j.w.clients.knownPassword(); p != "" && bytes.Contains(text, []byte(p)) || j.w.clients.logins.leaked(text) {
 		j.w.fail("secrets-stay-secret", "the password is in plaintext in %s", where)
 	}
 }
 
-func (j *judge) argv(argv []string) { j.secrets("an argument list", []byte(strings.Join(argv, " "))) }
+func (j *checker) checkArgv(argv []string) {
+	j.checkNoSecrets("an argument list", []byte(strings.Join(argv, " ")))
+}
 
-// sent checks that redfleet's commands assign only roles chosen by Sentinel (sentinel-owns-master),
+// checkCommand checks that redfleet's commands assign only roles chosen by Sentinel (sentinel-owns-master),
 // and never shut down or flush an instance (fail-static, data-wins).
-func (j *judge) sent(p *process, b []byte) {
+func (j *checker) checkCommand(p *process, b []byte) {
 	words := bytes.Split(b, []byte("\r\n"))
 	for i, word := range words {
 		if len(word) < len("SLAVEOF") || len(word) > len("REPLICAOF") {
@@ -89,15 +91,15 @@ func (j *judge) sent(p *process, b []byte) {
 			}
 		}
 		if bytes.EqualFold(word, []byte("REPLICAOF")) || bytes.EqualFold(word, []byte("SLAVEOF")) {
-			j.pointed(p, words[i:])
+			j.checkRoleChange(p, words[i:])
 		}
 	}
 }
 
-func (w *World) sent(p *process, b []byte) { w.judge.sent(p, b) }
+func (w *World) sent(p *process, b []byte) { w.checker.checkCommand(p, b) }
 
-// ended checks that a daemon exits only over a name conflict.
-func (j *judge) ended(p *process, err error) {
+// checkDaemonExit checks that a daemon exits only over a name conflict.
+func (j *checker) checkDaemonExit(p *process, err error) {
 	j.mu.Lock()
 	node, _, _ := strings.Cut(p.name, "/")
 	twins := j.duplicates[strings.TrimPrefix(node, "twin-")]
@@ -109,19 +111,19 @@ func (j *judge) ended(p *process, err error) {
 	j.w.fail("fail-static", "%s ended: %v", p.name, err)
 }
 
-// exit records the data lost by a server's exit.
-func (j *judge) exit(n *node, id fleet.InstanceID) {
+// recordServerExit records the data lost by a server's exit.
+func (j *checker) recordServerExit(n *node, id fleet.InstanceID) {
 	switch {
 	case !strings.HasPrefix(string(id), "redis-main"):
 	case !j.w.schedule.Persist:
-		j.lost(n)
+		j.recordDataLoss(n)
 	case !n.twin:
 		j.w.clients.kept(n)
 	}
 }
 
 // masterNode returns the node last reported to clients as master.
-func (j *judge) masterNode() string {
+func (j *checker) masterNode() string {
 	j.w.clients.mu.Lock()
 	defer j.w.clients.mu.Unlock()
 	for _, n := range j.w.nodes {
@@ -132,8 +134,8 @@ func (j *judge) masterNode() string {
 	return ""
 }
 
-// known returns the cached password, or "".
-func (c *clients) known() string {
+// knownPassword returns the cached password, or "".
+func (c *clients) knownPassword() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.password

@@ -16,7 +16,7 @@ func (w *World) restartLeader() {
 	if w.restarted || w.now() < w.schedule.end()+leaderFor {
 		return
 	}
-	name, found := leaderToRestart(w.verdict())
+	name, found := leaderToRestart(w.verifyProblem())
 	if !found {
 		return
 	}

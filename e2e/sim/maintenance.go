@@ -29,10 +29,10 @@ const (
 // restartDirective cannot be changed at runtime.
 const restartDirective = "tcp-backlog"
 
-// maintenance adds a rollout or drain, with a fault at one step, to some schedules. Both need a
+// addMaintenance adds a rollout or drain, with a fault at one step, to some schedules. Both need a
 // down-after that allows a switchover. It skips schedules that reapply the initial spec.
-func (s *Schedule) maintenance() {
-	r := chance(s.Seed).source("maintenance")
+func (s *Schedule) addMaintenance() {
+	r := seededRand(s.Seed).source("maintenance")
 	if r.IntN(4) != 0 || !s.Evidence || s.has(ApplyMore) || s.has(ApplyAgain) || s.has(Duplicate) {
 		return
 	}
@@ -62,24 +62,24 @@ func drainCommand(kind fleet.RequestKind, node string) command {
 }
 
 func (w *World) drainAndReboot(e Event) {
-	if !w.insistOn(e, drainCommand(fleet.RequestDrain, e.Target)) {
+	if !w.retryUntilAccepted(e, drainCommand(fleet.RequestDrain, e.Target)) {
 		return
 	}
 	const off = 3 * time.Second
-	for w.now() < w.schedule.end()-off && w.judge.ctx.Err() == nil {
-		pause(w.judge.ctx, time.Second)
+	for w.now() < w.schedule.end()-off && w.checker.ctx.Err() == nil {
+		pause(w.checker.ctx, time.Second)
 		if slices.ContainsFunc(w.requests(), func(r fleet.Request) bool {
 			return r.Kind == fleet.RequestDrain && r.Phase == fleet.RequestDone && !r.Refused
 		}) {
-			w.carryOut(Event{Kind: PowerOff, Target: e.Target, For: off}, nil)
+			w.execute(Event{Kind: PowerOff, Target: e.Target, For: off}, nil)
 			return
 		}
 	}
 }
 
-// unmaintained undrains nodes and resumes halted operations after the last fault, as status
+// finishMaintenance undrains nodes and resumes halted operations after the last fault, as status
 // advises. It describes any remaining work or a server that lacks a setting.
-func (w *World) unmaintained(ctx context.Context) string {
+func (w *World) finishMaintenance(ctx context.Context) string {
 	if !w.schedule.has(RollOut) && !w.schedule.has(DrainNode) {
 		return ""
 	}
@@ -91,7 +91,7 @@ func (w *World) unmaintained(ctx context.Context) string {
 		}
 	}
 	if slices.ContainsFunc(open, advisesFailover) {
-		_, err := w.askFailover(w.judge.masterNode())
+		_, err := w.requestFailover(w.checker.masterNode())
 		w.trace(operatorName, "moves the master: %v", err)
 	}
 	// A node that was drained before the group formed counts too.
@@ -131,7 +131,7 @@ func (w *World) lacksSettings(ctx context.Context, now fleet.World) string {
 			if want == "" {
 				break
 			}
-			if got, err := w.clients.talk(ctx, addr.String(), "CONFIG GET "+name); fmt.Sprint(got) != "[["+name+" "+want+"]]" {
+			if got, err := w.clients.sendCommands(ctx, addr.String(), "CONFIG GET "+name); fmt.Sprint(got) != "[["+name+" "+want+"]]" {
 				return fmt.Sprintf("%s lacks %s %s: %v, %v", addr, name, want, got, err)
 			}
 		}
@@ -141,7 +141,7 @@ func (w *World) lacksSettings(ctx context.Context, now fleet.World) string {
 
 // servers returns the server addresses of group main.
 func (w *World) servers() (all []fleet.Addr) {
-	for _, s := range w.seated() {
+	for _, s := range w.clusterMembers() {
 		all = append(all, s.addr)
 	}
 	if w.schedule.Cluster > 0 {
@@ -155,7 +155,7 @@ func (w *World) servers() (all []fleet.Addr) {
 
 // undrainAsAdvised undrains a node if status advises it, also while the group is not healthy.
 func (w *World) undrainAsAdvised(ctx context.Context) {
-	if w.schedule.has(DrainNode) && strings.Contains(w.verdict(), "redfleet undrain") {
-		w.unmaintained(ctx)
+	if w.schedule.has(DrainNode) && strings.Contains(w.verifyProblem(), "redfleet undrain") {
+		w.finishMaintenance(ctx)
 	}
 }

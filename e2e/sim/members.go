@@ -13,13 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// told is how long a coordinator may take to learn of a node failure if agents and Consul are
+// failureDetectionTime is how long a coordinator may take to learn of a node failure if agents and Consul are
 // healthy: down-after, one poll and one report.
-const told = 20 * time.Second
+const failureDetectionTime = 20 * time.Second
 
-// crowned is how long a coordinator may take to learn of a new master. Agents poll every second,
+// masterDetectionTime is how long a coordinator may take to learn of a new master. Agents poll every second,
 // and polling a slow server takes seconds.
-const crowned = 8 * time.Second
+const masterDetectionTime = 8 * time.Second
 
 // checksFailWithin is how long Consul checks and sentinels take to detect a dead host.
 const checksFailWithin = 6 * time.Second
@@ -34,12 +34,12 @@ type roster struct {
 	doubt time.Duration
 	// diskLoss is the time until which a disk loss may go undetected.
 	diskLoss time.Duration
-	// well is when each node's sentinel was last healthy, and reign when its server became master.
-	well, reign map[string]time.Duration
+	// healthyAt is when each node's sentinel was last healthy, and masterSince when its server became master.
+	healthyAt, masterSince map[string]time.Duration
 }
 
 func newRoster() *roster {
-	return &roster{well: map[string]time.Duration{}, reign: map[string]time.Duration{}}
+	return &roster{healthyAt: map[string]time.Duration{}, masterSince: map[string]time.Duration{}}
 }
 
 // members returns the current nodes of group main.
@@ -62,8 +62,8 @@ func (w *World) membersOf(g fleet.Group) []*node {
 	return out
 }
 
-// recorded checks a coordinator's write of main's group record.
-func (j *judge) recorded(g fleet.Group) {
+// checkMembership checks a coordinator's write of main's group record.
+func (j *checker) checkMembership(g fleet.Group) {
 	w, r := j.w, j.w.roster
 	r.mu.Lock()
 	before := r.record
@@ -80,20 +80,20 @@ func (j *judge) recorded(g fleet.Group) {
 	}
 	for _, n := range left {
 		w.trace("judge", "%s leaves", n.name)
-		w.roster.look(w, n)
-		j.mayLeave(n, w.membersOf(before))
-		w.clients.left(n, stay)
+		w.roster.sampleRole(w, n)
+		j.checkRemoval(n, w.membersOf(before))
+		w.clients.dropNode(n, stay)
 	}
 	for _, n := range stay {
 		if !slices.Contains(w.membersOf(before), n) {
-			j.joins(n, stay)
+			j.recordJoin(n, stay)
 		}
 	}
 }
 
-// mayLeave checks that a removed member is not the master and that the other sentinels form a
+// checkRemoval checks that a removed member is not the master and that the other sentinels form a
 // majority (one-at-a-time), unless the coordinator's view may be stale.
-func (j *judge) mayLeave(gone *node, before []*node) {
+func (j *checker) checkRemoval(gone *node, before []*node) {
 	r := j.w.roster
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,12 +101,12 @@ func (j *judge) mayLeave(gone *node, before []*node) {
 	if now < r.doubt {
 		return
 	}
-	if since, is := r.reign[gone.name]; is && now-since > crowned {
+	if since, is := r.masterSince[gone.name]; is && now-since > masterDetectionTime {
 		j.w.fail("one-at-a-time", "%s was taken out, which has been the master for %v", gone.name, now-since)
 	}
 	well := 0
 	for _, n := range before {
-		if n != gone && now-r.well[n.name] <= told {
+		if n != gone && now-r.healthyAt[n.name] <= failureDetectionTime {
 			well++
 		}
 	}
@@ -115,8 +115,8 @@ func (j *judge) mayLeave(gone *node, before []*node) {
 	}
 }
 
-// doubtful reports whether the coordinator's view may be stale.
-func (r *roster) doubtful(w *World) bool {
+// mayBeStale reports whether the coordinator's view may be stale.
+func (r *roster) mayBeStale(w *World) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return w.now() < r.doubt
@@ -129,25 +129,25 @@ func (r *roster) watch(w *World) {
 	for _, n := range w.nodes {
 		if p := w.systemd[n.host].find("sentinel-main"); p != nil {
 			if _, well := p.Running(); well {
-				r.well[n.name] = w.now()
+				r.healthyAt[n.name] = w.now()
 			}
 		}
 		r.note(w, n)
 	}
 }
 
-// look samples the role of one node's server.
-func (r *roster) look(w *World, n *node) {
+// sampleRole samples the role of one node's server.
+func (r *roster) sampleRole(w *World, n *node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.note(w, n)
 }
 
 func (r *roster) note(w *World, n *node) {
-	if _, was := r.reign[n.name]; !w.isMaster(n) {
-		delete(r.reign, n.name)
+	if _, was := r.masterSince[n.name]; !w.isMaster(n) {
+		delete(r.masterSince, n.name)
 	} else if !was {
-		r.reign[n.name] = w.now()
+		r.masterSince[n.name] = w.now()
 	}
 }
 
@@ -163,8 +163,8 @@ func (w *World) isMaster(n *node) bool {
 	return master && well
 }
 
-// doubts records how long e may leave the coordinator's view stale.
-func (r *roster) doubts(w *World, e Event) {
+// markStale records how long e may leave the coordinator's view stale.
+func (r *roster) markStale(w *World, e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch e.Kind {
@@ -172,7 +172,7 @@ func (r *roster) doubts(w *World, e Event) {
 		r.diskLoss = w.now() + checksFailWithin
 	case RestoreDump, EndInSync, KillRedis, KillRestart, KillSentinel, StopRedis, StopAbort, FreezeRedis, PowerOff, LoseData, ReadOnly, Apply, ApplyAgain, ApplyMore, RemoveNode, ReplaceNode:
 	default:
-		r.doubt = max(r.doubt, w.now()+e.For+told)
+		r.doubt = max(r.doubt, w.now()+e.For+failureDetectionTime)
 	}
 }
 
@@ -184,7 +184,7 @@ func (r *roster) diskJustLost(w *World) bool {
 
 // reread reloads the group record after a Consul restore or recovery.
 func (r *roster) reread(w *World) {
-	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Group("main")+"?raw", nil)
+	rec := w.consul.request(http.MethodGet, "/v1/kv/"+keys.Group("main")+"?raw", nil)
 	var g fleet.Group
 	if rec.Code != http.StatusOK || json.Unmarshal(rec.Body.Bytes(), &g) != nil {
 		return
@@ -194,12 +194,12 @@ func (r *roster) reread(w *World) {
 	r.record = g
 }
 
-// left drops a removed node's copies and checks that none was the last copy of a key (data-wins).
+// dropNode drops a removed node's copies and checks that none was the last copy of a key (data-wins).
 // If all other nodes just lost power, only their disks count. Two losses are excused: the others
 // had no persistence and a fault hid their exit, or another disk was lost too recently to be
 // detected. The removed node keeps its data directory.
-func (c *clients) left(gone *node, stay []*node) {
-	c.tear(stay)
+func (c *clients) dropNode(gone *node, stay []*node) {
+	c.excuseUnsynced(stay)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var alone []string
@@ -222,7 +222,7 @@ func (c *clients) left(gone *node, stay []*node) {
 			return holds[key]
 		})
 	}
-	if len(alone) > 0 && !c.w.roster.diskJustLost(c.w) && (c.w.schedule.Persist || !c.w.roster.doubtful(c.w)) {
+	if len(alone) > 0 && !c.w.roster.diskJustLost(c.w) && (c.w.schedule.Persist || !c.w.roster.mayBeStale(c.w)) {
 		c.w.fail("data-wins", "%s was taken out with the last copy of %d writes that every server had", gone.name, len(alone))
 	}
 }
@@ -233,9 +233,9 @@ func number(key string) int {
 	return n
 }
 
-// strangers describes a running instance or Sentinel entry left by a non-member (hazard S4), or
+// leftoverInstance describes a running instance or Sentinel entry left by a non-member (hazard S4), or
 // returns "".
-func (w *World) strangers(ctx context.Context) string {
+func (w *World) leftoverInstance(ctx context.Context) string {
 	in := w.members()
 	for _, n := range w.nodes {
 		for _, kind := range []string{"redis-main", "sentinel-main"} {
@@ -250,15 +250,15 @@ func (w *World) strangers(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, n := range in {
-		if why := w.ghosts(ctx, n, in); why != "" {
+		if why := w.stalePeer(ctx, n, in); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-// ghosts describes a non-member address that a sentinel lists, or returns "".
-func (w *World) ghosts(ctx context.Context, of *node, in []*node) string {
+// stalePeer describes a non-member address that a sentinel lists, or returns "".
+func (w *World) stalePeer(ctx context.Context, of *node, in []*node) string {
 	c := redis.Network{Dialer: dialer{w}}.Sentinel(fleet.Addr{Host: of.host, Port: 26379}, w.clients.secret())
 	defer c.Close()
 	peers, err := c.Sentinels(ctx, "main")
@@ -290,9 +290,9 @@ func (w *World) watchMembers(ctx context.Context) {
 	})
 }
 
-// allHold reports whether all given servers have the key. WAIT is not sufficient after a membership
+// allHaveKey reports whether all given servers have the key. WAIT is not sufficient after a membership
 // change, because it may count a non-member.
-func (w *World) allHold(key string, in []*node) bool {
+func (w *World) allHaveKey(key string, in []*node) bool {
 	if !w.schedule.operated() {
 		return true
 	}
@@ -322,7 +322,7 @@ func (w *World) withMembers(spec fleet.Spec) fleet.Spec {
 
 // sameMembers copies the nodes of the stored spec into spec, because apply refuses any others.
 func (w *World) sameMembers(spec fleet.Spec) fleet.Spec {
-	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Spec()+"?raw", nil)
+	rec := w.consul.request(http.MethodGet, "/v1/kv/"+keys.Spec()+"?raw", nil)
 	var now fleet.SpecRecord
 	if rec.Code != http.StatusOK || json.Unmarshal(rec.Body.Bytes(), &now) != nil {
 		return w.withMembers(spec)
@@ -341,7 +341,7 @@ func (w *World) sameMembers(spec fleet.Spec) fleet.Spec {
 // which the survivor is not; `node remove` warns of this.
 func (w *World) tooSmall() bool {
 	in := w.members()
-	w.judge.mu.Lock()
-	defer w.judge.mu.Unlock()
-	return len(in) < 3 && slices.ContainsFunc(in, func(n *node) bool { return w.judge.wipedEver[n.name] })
+	w.checker.mu.Lock()
+	defer w.checker.mu.Unlock()
+	return len(in) < 3 && slices.ContainsFunc(in, func(n *node) bool { return w.checker.wipedEver[n.name] })
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// seats tracks the sentinels that have not run since their node lost its disk or joined the group.
-// The zero value is ready to use. It is guarded by judge.mu.
-type seats struct {
+// sentinelHistory tracks the sentinels that have not run since their node lost its disk or joined the group.
+// The zero value is ready to use. It is guarded by checker.mu.
+type sentinelHistory struct {
 	ran, blank map[string]bool
 	// minority is true if the informed sentinels were ever fewer than a majority.
 	minority bool
 }
 
-// runs records that a node's sentinel started and so knows the master.
-func (s *seats) runs(node string) {
+// recordStart records that a node's sentinel started and so knows the master.
+func (s *sentinelHistory) recordStart(node string) {
 	if s.ran == nil {
 		s.ran, s.blank = map[string]bool{}, map[string]bool{}
 	}
@@ -25,49 +25,49 @@ func (s *seats) runs(node string) {
 	delete(s.blank, node)
 }
 
-// wiped records a disk loss. behind lists the members whose sentinels missed the last failover.
-func (s *seats) wiped(node string, members, behind []string) {
+// recordWipe records a disk loss. behind lists the members whose sentinels missed the last failover.
+func (s *sentinelHistory) recordWipe(node string, members, behind []string) {
 	if !s.ran[node] {
 		return // no state to lose
 	}
-	s.unknowing(node, members, behind...)
+	s.markUninformed(node, members, behind...)
 }
 
-// joins records that a node joined or rejoined the group.
-func (s *seats) joins(node string, members []string) {
+// recordJoin records that a node joined or rejoined the group.
+func (s *sentinelHistory) recordJoin(node string, members []string) {
 	if s.blank != nil && !s.ran[node] {
-		s.unknowing(node, members)
+		s.markUninformed(node, members)
 	}
 }
 
-func (s *seats) unknowing(node string, members []string, behind ...string) {
+func (s *sentinelHistory) markUninformed(node string, members []string, behind ...string) {
 	s.blank[node] = true
 	knowing := len(slices.DeleteFunc(slices.Clone(members), func(m string) bool { return s.blank[m] || slices.Contains(behind, m) }))
 	s.minority = s.minority || knowing < fleet.Majority(len(members))
 }
 
-func (j *judge) sentinelRuns(n *node) {
+func (j *checker) sentinelRuns(n *node) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.seats.runs(n.name)
+	j.sentinelHistory.recordStart(n.name)
 }
 
-// joins records that a node joined group main.
-func (j *judge) joins(n *node, members []*node) {
+// recordJoin records that a node joined group main.
+func (j *checker) recordJoin(n *node, members []*node) {
 	var names []string
 	for _, m := range members {
 		names = append(names, m.name)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.seats.joins(n.name, names)
+	j.sentinelHistory.recordJoin(n.name, names)
 }
 
-// behind returns the members whose sentinel.conf predates the last failover of group main.
-func behind(members []*node) (names []string) {
+// staleSentinels returns the members whose sentinel.conf predates the last failover of group main.
+func staleSentinels(members []*node) (names []string) {
 	named, last := map[string]redisconf.MonitoredMaster{}, redisconf.MonitoredMaster{}
 	for _, n := range members {
-		kept, err := readSentinel(filepath.Join(n.folder("sentinel-main-26379"), "sentinel.conf"))
+		kept, err := readSentinel(filepath.Join(n.instanceDir("sentinel-main-26379"), "sentinel.conf"))
 		if err != nil {
 			continue // never ran, or lost its disk
 		}
@@ -89,8 +89,8 @@ func behind(members []*node) (names []string) {
 // minority reports whether disk losses, replacements or missed failovers ever left no majority of
 // sentinels that knew the master. A new sentinel trusts only a majority, so the group cannot
 // recover automatically (docs/operations/guarantees.md).
-func (j *judge) minority() bool {
+func (j *checker) minority() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.seats.minority
+	return j.sentinelHistory.minority
 }

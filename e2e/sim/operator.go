@@ -23,8 +23,8 @@ const (
 	ReplaceNode Kind = "node-replace"
 )
 
-// asked lists the operator events that are retried while refused.
-var asked = []Kind{RemoveNode, ReplaceNode}
+// retriedKinds lists the operator events that are retried while refused.
+var retriedKinds = []Kind{RemoveNode, ReplaceNode}
 
 // operatorName is the process name of operator commands.
 const operatorName = "operator"
@@ -39,7 +39,7 @@ func (w *World) command(ctx context.Context) (*process, *consul.Client, error) {
 // operate retries `redfleet node remove` until it is accepted or e.For has passed.
 func (w *World) operate(e Event) {
 	node := w.nodeOf(e, nil).name
-	for again, until := 0, w.now()+e.For; w.now() < until && w.judge.ctx.Err() == nil; again++ {
+	for again, until := 0, w.now()+e.For; w.now() < until && w.checker.ctx.Err() == nil; again++ {
 		why, err := w.nodeRemove(node, e.with(), e.Kind == LeaveMaster)
 		switch {
 		case err != nil:
@@ -50,10 +50,10 @@ func (w *World) operate(e Event) {
 			w.trace("fault", "%s", e)
 			return
 		default:
-			w.cover.rule("node remove refused: " + class(why))
+			w.cover.rule("node remove refused: " + refusalClass(why))
 			w.trace(operatorName, "%s of %s is refused: %s", e.Kind, node, why)
 		}
-		pause(w.judge.ctx, w.chance.between(time.Second, 2*time.Second, "operator", e.String(), fmt.Sprint(again)))
+		pause(w.checker.ctx, w.random.between(time.Second, 2*time.Second, "operator", e.String(), fmt.Sprint(again)))
 	}
 }
 
@@ -67,7 +67,7 @@ func (e Event) with() string {
 // nodeRemove models `redfleet node remove`. It returns the reasons for a refusal, or writes the
 // operation and spec atomically.
 func (w *World) nodeRemove(node, with string, failover bool) (refused string, err error) {
-	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(w.checker.ctx, 10*time.Second)
 	defer cancel()
 	p, client, err := w.command(ctx)
 	if err != nil {
@@ -129,8 +129,8 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 	return "", err
 }
 
-// class reduces a refusal to its constant part.
-func class(why string) string {
+// refusalClass reduces a refusal to its constant part.
+func refusalClass(why string) string {
 	for _, words := range []string{
 		"still forming", "no server would be left", "it has no master", "is its master", "but a failover needs", "is already a member", "has a directory",
 		"no usable", "no agent is reporting", "no sentinel lists it", "has not begun", "changed just now", "there is no spec",

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// overlapMost is how long a cell's operations may take once unblocked.
-	overlapMost = 8 * time.Minute
-	// quietMost is how long an open operation may stall without reporting why.
-	quietMost = 45 * time.Second
-	// standsStill is how long the second operation must stall to count as waiting for the first.
-	standsStill = 12 * time.Second
+	// overlapTimeout is how long a cell's operations may take once unblocked.
+	overlapTimeout = 8 * time.Minute
+	// quietTimeout is how long an open operation may stall without reporting why.
+	quietTimeout = 45 * time.Second
+	// stallTime is how long the second operation must stall to count as waiting for the first.
+	stallTime   = 12 * time.Second
 	overlapPoll = 500*time.Millisecond + 31*time.Nanosecond
 )
 
@@ -108,7 +108,7 @@ func (o *overlap) play(ctx context.Context) {
 		slices.Reverse(pending)
 	}
 	for _, s := range pending {
-		o.askAgain(ctx, s)
+		o.resubmit(ctx, s)
 	}
 	o.checkEnd(ctx)
 }
@@ -117,16 +117,16 @@ func (o *overlap) play(ctx context.Context) {
 func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 	pause(ctx, 8*time.Second)
 	if o.schedule.adopts() {
-		return o.await(ctx, settleMost, func() string { return cmp.Or(o.verdict(), o.unadoptable()) })
+		return o.await(ctx, settleTimeout, func() string { return cmp.Or(o.verifyProblem(), o.whyNotAdoptable()) })
 	}
 	for _, a := range actions {
-		if o.await(ctx, settleMost, o.verdict); a.prepare != nil {
+		if o.await(ctx, settleTimeout, o.verifyProblem); a.prepare != nil {
 			o.submit(&submission{command: a.prepare(o.World)})
 			o.finish(ctx)
 		}
 	}
 	o.wanted = o.mainSpec()
-	return o.await(ctx, settleMost, o.verdict)
+	return o.await(ctx, settleTimeout, o.verifyProblem)
 }
 
 // begin brings the first operation to the cell's state. An operation that cannot be paused while
@@ -148,7 +148,7 @@ func (o *overlap) begin(ctx context.Context, a action) *submission {
 	}
 	id := s.ids[len(s.ids)-1]
 	r := o.request(id)
-	for until := o.now() + overlapMost; !operation.Begun(r) || a.midway != "" && r.Phase != a.midway; r = o.request(id) {
+	for until := o.now() + overlapTimeout; !operation.Begun(r) || a.midway != "" && r.Phase != a.midway; r = o.request(id) {
 		if r.Phase == fleet.RequestDone || o.now() > until {
 			o.end(Stuck, "it was not seen under way: "+kinds.All().InWords(r))
 			return s
@@ -202,7 +202,7 @@ func (o *overlap) submit(s *submission) *submission {
 		s.ids = append(s.ids, r.ID)
 		o.trace(operatorName, "requests %s: %s", r.ID, kinds.All().Words(r))
 		if r.Into != "" {
-			o.waits.Go(func() { o.copyKeys(o.judge.ctx, r) })
+			o.waits.Go(func() { o.copyKeys(o.checker.ctx, r) })
 		}
 	}
 	o.wanted = o.mainSpec()
@@ -216,14 +216,14 @@ func (o *overlap) watchSecond(ctx context.Context, first, second *submission) {
 		o.end(Refused, second.err.Error())
 		return
 	}
-	o.await(ctx, overlapMost, func() string {
+	o.await(ctx, overlapTimeout, func() string {
 		for _, id := range second.ids {
 			r := o.request(id)
 			if r.Phase == fleet.RequestDone {
 				continue
 			}
-			still := o.now()-o.seen[id].since > standsStill
-			if slices.ContainsFunc(first.ids, func(other string) bool { return strings.Contains(r.Waits, other) }) || still && r.Waits != "" && (o.heldUp() || advisesFailover(r)) {
+			still := o.now()-o.seen[id].since > stallTime
+			if slices.ContainsFunc(first.ids, func(other string) bool { return strings.Contains(r.Waits, other) }) || still && r.Waits != "" && (o.awaitsOperator() || advisesFailover(r)) {
 				o.end(Waits, r.Waits)
 				if r.Kind == fleet.RequestDrain && still && actionNamed(o.cell.First).midway == fleet.RequestMoving {
 					o.end(Stuck, "a drain waits for slots to move: "+r.Waits)
@@ -236,8 +236,8 @@ func (o *overlap) watchSecond(ctx context.Context, first, second *submission) {
 	})
 }
 
-// heldUp reports whether something waits for the operator.
-func (o *overlap) heldUp() bool {
+// awaitsOperator reports whether something waits for the operator.
+func (o *overlap) awaitsOperator() bool {
 	now, _ := o.records()
 	return len(now.DrainedIn("main")) > 0 || slices.ContainsFunc(operation.Open(now), func(r fleet.Request) bool { return r.Paused != "" || r.Halted })
 }
@@ -262,7 +262,7 @@ func (o *overlap) loseRecords(ctx context.Context, restore func()) {
 	reached := func(r fleet.Request) bool {
 		return r.Phase != fleet.RequestMade && r.Into == "" && o.request(r.ID).ID == ""
 	}
-	if slices.ContainsFunc(before, reached) && !o.poll(ctx, settleMost, func() bool {
+	if slices.ContainsFunc(before, reached) && !o.poll(ctx, settleTimeout, func() bool {
 		return slices.ContainsFunc(listed[fleet.Event](o.World, keys.Events()), func(e fleet.Event) bool {
 			return e.At.After(began) && mentionsLoss.MatchString(e.What+e.Why)
 		})
@@ -276,7 +276,7 @@ func (o *overlap) loseRecords(ctx context.Context, restore func()) {
 // finish resumes what is paused or halted, undrains nodes, and waits until no operation is open.
 func (o *overlap) finish(ctx context.Context) {
 	const mostResumes = 3
-	o.await(ctx, overlapMost, func() string {
+	o.await(ctx, overlapTimeout, func() string {
 		now, _ := o.records()
 		open := operation.Open(now)
 		for _, r := range open {
@@ -295,9 +295,9 @@ func (o *overlap) finish(ctx context.Context) {
 			if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Node == node && len(r.Groups) == 0 }) {
 				_, _ = o.runCommand(drainCommand(fleet.RequestUndrain, node)) // the next poll shows whether it was written
 			}
-			return node + " is drained; " + inWords(open)
+			return node + " is drained; " + describeRequests(open)
 		}
-		return inWords(open)
+		return describeRequests(open)
 	})
 }
 
@@ -329,7 +329,7 @@ func advisesFailover(r fleet.Request) bool {
 	return strings.HasSuffix(r.Waits, "redfleet failover main")
 }
 
-func inWords(requests []fleet.Request) string {
+func describeRequests(requests []fleet.Request) string {
 	var all []string
 	for _, r := range requests {
 		all = append(all, kinds.All().InWords(r))
@@ -356,13 +356,13 @@ func (o *overlap) incomplete(s *submission) string {
 	return ""
 }
 
-// askAgain repeats a command that was refused or lost. With nothing else under way it has to succeed.
-func (o *overlap) askAgain(ctx context.Context, s *submission) {
+// resubmit repeats a command that was refused or lost. With nothing else under way it has to succeed.
+func (o *overlap) resubmit(ctx context.Context, s *submission) {
 	if o.failed() || o.incomplete(s) == "" || o.cell.removes() && o.mainSpec().Name == "" {
 		return
 	}
 	if o.cell.Second != deadNodeAction {
-		o.await(ctx, settleMost, func() string { return cmp.Or(o.verdict(), o.unreported()) })
+		o.await(ctx, settleTimeout, func() string { return cmp.Or(o.verifyProblem(), o.unreported()) })
 	}
 	if why := o.incomplete(o.submit(s)); why == "" {
 		o.finish(ctx)
@@ -376,11 +376,11 @@ func (o *overlap) askAgain(ctx context.Context, s *submission) {
 // cell ends when the adoption is complete and the operation is refused for that reason.
 func (o *overlap) requireRefusal(ctx context.Context, adoption, second *submission) {
 	if o.cell.Second == removeAction && o.mainSpec().Name == "" { // it cancelled the adoption
-		o.await(ctx, settleMost, func() string { return o.dataPlane(ctx) })
+		o.await(ctx, settleTimeout, func() string { return o.dataPlane(ctx) })
 	} else {
-		o.askAgain(ctx, adoption)
+		o.resubmit(ctx, adoption)
 		if o.cell.Second != deadNodeAction { // a group with a dead node does not pass verification
-			o.await(ctx, settleMost, o.unadopted)
+			o.await(ctx, settleTimeout, o.whyNotAdopted)
 		}
 		if why := o.incomplete(o.submit(second)); !strings.Contains(why, "was adopted") && !strings.Contains(why, "an adopted group cannot") {
 			o.end(Stuck, "it is not refused until the instances have moved: "+why)

@@ -9,7 +9,7 @@ import (
 // write writes new keys until ctx is done. No cell may lose an acknowledged key.
 func (o *overlap) write(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
-		pause(ctx, o.chance.between(300*time.Millisecond, 700*time.Millisecond, "overlap client", strconv.Itoa(n)))
+		pause(ctx, o.random.between(300*time.Millisecond, 700*time.Millisecond, "overlap client", strconv.Itoa(n)))
 		o.set(ctx, "o", n)
 	}
 }
@@ -35,7 +35,7 @@ func (o *overlap) send(ctx context.Context, limit time.Duration, nth int, comman
 	at := servers[nth%len(servers)]
 	if o.schedule.Cluster == 0 {
 		var err error
-		if at, err = o.clients.ask(ctx, at.Host); err != nil {
+		if at, err = o.clients.queryMaster(ctx, at.Host); err != nil {
 			return nil
 		}
 	}

@@ -144,7 +144,7 @@ func switchOver(w *World) command {
 		})
 	}
 	return requestOnly(fleet.RequestFailover, func(_ fleet.World, r *fleet.Request) error {
-		r.Node, r.Within = w.judge.masterNode(), fleet.Duration(30*time.Second)
+		r.Node, r.Within = w.checker.masterNode(), fleet.Duration(30*time.Second)
 		return nil
 	})
 }
@@ -153,7 +153,7 @@ func drainMaster(w *World) command {
 	if w.schedule.Cluster > 0 {
 		return drainCommand(fleet.RequestDrain, "n1")
 	}
-	return drainCommand(fleet.RequestDrain, w.judge.masterNode())
+	return drainCommand(fleet.RequestDrain, w.checker.masterNode())
 }
 
 func addReplica(w *World) command {
@@ -187,12 +187,12 @@ func replaceNode(w *World) command { return w.replaceCommand(w.lastReplica(), w.
 // replace it.
 func replaceDeadNode(w *World) command {
 	name := w.lastReplica()
-	w.ledger.look()
+	w.ledger.poll()
 	dead := w.nodeOf(Event{Target: name}, nil)
 	w.powerOff(dead)
-	pause(w.judge.ctx, checksFailWithin)
+	pause(w.checker.ctx, checksFailWithin)
 	w.consul.server.FailChecksOf(dead.host)
-	pause(w.judge.ctx, 9*time.Second)
+	pause(w.checker.ctx, 9*time.Second)
 	return w.replaceCommand(name, w.unusedNode())
 }
 
@@ -220,7 +220,7 @@ func (w *World) replaceCommand(node, with string) command {
 			requests = append(requests, r)
 		}
 		rec := replace.NewSpec(*now.Spec, p)
-		return upon(now, rec, append(requests, replace.Made(create("", nil).ID, operatorName, time.Now(), p))...), &rec, nil
+		return withPreviousSpec(now, rec, append(requests, replace.Made(create("", nil).ID, operatorName, time.Now(), p))...), &rec, nil
 	}
 }
 
@@ -255,7 +255,7 @@ func scaleCommand(edit func(*fleet.GroupSpec)) command {
 		}
 		r := create(fleet.RequestScale, []string{"main"})
 		r.Cluster.KeysPerSecond = throttledKeysPS
-		return upon(now, rec, r), &rec, refusal(p.Refused)
+		return withPreviousSpec(now, rec, r), &rec, refusal(p.Refused)
 	}
 }
 
@@ -306,7 +306,7 @@ func toggleTLS(w *World) command {
 func removeGroup(*World) command {
 	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		rec := removal.WithoutGroup(*now.Spec, "main")
-		return upon(now, rec, create(fleet.RequestRemove, []string{"main"})), &rec, refusal(removal.RemoveGroup(now, "main").Refused)
+		return withPreviousSpec(now, rec, create(fleet.RequestRemove, []string{"main"})), &rec, refusal(removal.RemoveGroup(now, "main").Refused)
 	}
 }
 
@@ -320,7 +320,7 @@ func killCanary(w *World, r fleet.Request) {
 // haltRecord halts an operation directly, simulating a failure that the models lack, such as an
 // oversized key.
 func haltRecord(w *World, r fleet.Request) {
-	w.insist(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+	w.retryCommand(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 		s, _ := operation.Halt(now.Requests[r.ID], "a simulated failure")
 		return s.Requests[0], nil, nil
 	})

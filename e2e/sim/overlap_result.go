@@ -18,19 +18,19 @@ import (
 // checkEnd checks that the fleet matches the last accepted spec and has every acknowledged write.
 func (o *overlap) checkEnd(ctx context.Context) {
 	if o.cell.removes() {
-		o.await(ctx, settleMost, func() string {
+		o.await(ctx, settleTimeout, func() string {
 			return unless(!slices.ContainsFunc(o.nodes, func(n *node) bool { return o.systemd[n.host].find("") != nil }), "the group was removed and still runs")
 		})
 		return
 	}
-	if !o.await(ctx, settleMost, func() string { return o.unhealthy(ctx) }) {
+	if !o.await(ctx, settleTimeout, func() string { return o.unhealthy(ctx) }) {
 		return
 	}
 	if differs := specdiff.Differences(o.mainSpec(), o.wanted); len(differs) > 0 {
 		o.end(Silent, "the spec is not the one that was accepted: "+strings.Join(differs, "; "))
 	}
 	if _, err := o.runCommand(o.applyEdit(func(*fleet.GroupSpec) {})); !errors.Is(err, errUnchanged) {
-		o.end(Silent, fmt.Sprintf("nothing is under way, and the group differs from its spec: %v; %s", err, inWords(o.requests())))
+		o.end(Silent, fmt.Sprintf("nothing is under way, and the group differs from its spec: %v; %s", err, describeRequests(o.requests())))
 	}
 	for _, e := range listed[fleet.Event](o.World, keys.Events()) {
 		if strings.Contains(e.What, "state is "+string(fleet.GroupDown)) && o.cell.Second != deadNodeAction && o.cell.State != Halted {
@@ -46,16 +46,16 @@ func (o *overlap) checkEnd(ctx context.Context) {
 
 // checkData checks that adopted instances are untouched, and counts the lost writes.
 func (o *overlap) checkData(ctx context.Context) {
-	o.judge.asItRan()
+	o.checker.checkAdopted()
 	o.cell.Lost = o.lostWrites(ctx)
 }
 
 func (o *overlap) unhealthy(ctx context.Context) string {
 	now, _ := o.records()
 	if o.schedule.Cluster > 0 {
-		return cmp.Or(whole(o.seated()), o.unfinished(), o.lacksSettings(ctx, now), o.wrongEngine(now))
+		return cmp.Or(whyUnhealthy(o.clusterMembers()), o.remainingWork(), o.lacksSettings(ctx, now), o.wrongEngine(now))
 	}
-	return cmp.Or(o.dataPlane(ctx), o.verdict(), o.strangers(ctx), o.unsecured(), o.lacksSettings(ctx, now), o.wrongEngine(now))
+	return cmp.Or(o.dataPlane(ctx), o.verifyProblem(), o.leftoverInstance(ctx), o.pendingSecurityChange(), o.lacksSettings(ctx, now), o.wrongEngine(now))
 }
 
 func (o *overlap) request(id string) (r fleet.Request) {
@@ -80,7 +80,7 @@ func (o *overlap) poll(ctx context.Context, most time.Duration, done func() bool
 			if !reflect.DeepEqual(o.seen[r.ID].request, r) {
 				o.seen[r.ID] = seenRequest{r, o.now()}
 				o.note(operatorName, r.ID+" "+kinds.All().InWords(r))
-			} else if r.Phase != fleet.RequestDone && r.Waits == "" && o.now()-o.seen[r.ID].since > quietMost {
+			} else if r.Phase != fleet.RequestDone && r.Waits == "" && o.now()-o.seen[r.ID].since > quietTimeout {
 				o.end(Silent, "it stands still and does not say why: "+kinds.All().InWords(r))
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// overtakenFor is how long the operator waits before intervening.
-const overtakenFor = 20 * time.Second
+// overtakenWait is how long the operator waits before intervening.
+const overtakenWait = 20 * time.Second
 
 // repairOvertaken applies the manual fix for hazard S22, once per run. A sentinel whose failover was
 // overtaken names a former master under the current epoch, so its peers never correct it. verify
@@ -20,25 +20,25 @@ const overtakenFor = 20 * time.Second
 // explains the state, the overlap must have been observed, as when the new master is killed during
 // the first failover. All checks still apply.
 func (w *World) repairOvertaken(ctx context.Context) {
-	if w.overtaken.Load() || w.now() < w.schedule.end()+overtakenFor {
+	if w.overtaken.Load() || w.now() < w.schedule.end()+overtakenWait {
 		return
 	}
-	right, wrong := w.beside(ctx)
+	right, wrong := w.disagreeingSentinels(ctx)
 	if len(wrong) == 0 || w.schedule.oneMaster() && !w.failovers.overtook(wrong) {
 		return
 	}
 	w.overtaken.Store(true) // set first: unlike a switchover, this does not pause the old master's writes
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	replies, err := w.clients.talk(ctx, right.String(), "SENTINEL FAILOVER main")
+	replies, err := w.clients.sendCommands(ctx, right.String(), "SENTINEL FAILOVER main")
 	w.trace("operator", "a failover was overtaken by another (S22); asks %s for the next: %v %v", right, replies, err)
 	w.cover.rule("overtaken failover (S22)")
 }
 
-// beside returns a sentinel that names the master, and those that name a replica or unreachable
+// disagreeingSentinels returns a sentinel that names the master, and those that name a replica or unreachable
 // server under the same epoch. It returns none during a failover. Unreachable sentinels are
 // skipped, because a wiped node does not start while its peers disagree.
-func (w *World) beside(ctx context.Context) (right fleet.Addr, wrong []fleet.Addr) {
+func (w *World) disagreeingSentinels(ctx context.Context) (right fleet.Addr, wrong []fleet.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	via, password := redis.Network{Dialer: dialer{w}}, w.clients.secret()
@@ -89,8 +89,8 @@ type failovers struct {
 	overtaken map[string]bool
 }
 
-// told processes one Sentinel log event.
-func (f *failovers) told(sentinel, event string) {
+// handleEvent processes one Sentinel log event.
+func (f *failovers) handleEvent(sentinel, event string) {
 	name, of, _ := strings.Cut(event, " ")
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -32,7 +32,7 @@ func TestOvertook(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var f failovers
 			for _, e := range tc.events {
-				f.told(e.sentinel, e.event)
+				f.handleEvent(e.sentinel, e.event)
 			}
 			at := func(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 26379} }
 			if f.overtook([]fleet.Addr{at("10.0.0.1")}) != tc.one || f.overtook([]fleet.Addr{at("10.0.0.2")}) != tc.two {

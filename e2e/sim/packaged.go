@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// handPassword is the password of the manually built group.
-	handPassword = "chosen-by-hand-long-before-redfleet"
-	// handMaster is that group's master node, which an election would not choose.
-	handMaster = 2
+	// manualPassword is the password of the manually built group.
+	manualPassword = "chosen-by-hand-long-before-redfleet"
+	// manualMaster is that group's master node, which an election would not choose.
+	manualMaster = 2
 )
 
 // errNoMove reports an attempt to move an adopted instance. The model never restarts distribution
@@ -42,40 +42,40 @@ func (u *packaged) runs() bool {
 	return running
 }
 
-// buildByHand starts group main under distribution units and sets the clients' password.
-func (w *World) buildByHand() error {
-	w.clients.password = handPassword
+// buildManually starts group main under distribution units and sets the clients' password.
+func (w *World) buildManually() error {
+	w.clients.password = manualPassword
 	for _, n := range w.nodes[:nodeCount] {
 		s := w.systemd[n.host]
-		if err := s.install("redis-server", "redis-main-6379", w.handServer(n)); err != nil {
+		if err := s.install("redis-server", "redis-main-6379", w.manualServer(n)); err != nil {
 			return err
 		}
-		if err := s.install("redis-sentinel", "sentinel-main-26379", w.handSentinel()); err != nil {
+		if err := s.install("redis-sentinel", "sentinel-main-26379", w.manualSentinel()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *World) handServer(n *node) string {
-	conf := "port 6379\nmasterauth " + handPassword + "\nrepl-diskless-sync-delay 0\n"
+func (w *World) manualServer(n *node) string {
+	conf := "port 6379\nmasterauth " + manualPassword + "\nrepl-diskless-sync-delay 0\n"
 	if w.schedule.Persist {
 		conf += "appendonly yes\n"
 	} else {
 		conf += "save \"\"\n"
 	}
-	if master := nodeHost(handMaster); n.host != master {
+	if master := nodeHost(manualMaster); n.host != master {
 		conf += "replicaof " + master + " 6379\n"
 	}
 	return conf
 }
 
-// handSentinel returns a sentinel.conf that already lists the replicas.
-func (w *World) handSentinel() string {
-	spec, master := specOf(w.schedule, false).Groups[0].Sentinel, nodeHost(handMaster)
+// manualSentinel returns a sentinel.conf that already lists the replicas.
+func (w *World) manualSentinel() string {
+	spec, master := specOf(w.schedule, false).Groups[0].Sentinel, nodeHost(manualMaster)
 	conf := fmt.Sprintf("port 26379\nsentinel monitor main %s 6379 2\nsentinel auth-pass main %s\n"+
 		"sentinel down-after-milliseconds main %d\nsentinel failover-timeout main %d\n",
-		master, handPassword, spec.DownAfter.Std().Milliseconds(), spec.FailoverTimeout.Std().Milliseconds())
+		master, manualPassword, spec.DownAfter.Std().Milliseconds(), spec.FailoverTimeout.Std().Milliseconds())
 	for _, n := range w.nodes[:nodeCount] {
 		if n.host != master {
 			conf += "sentinel known-replica main " + n.host + " 6379\n"
@@ -89,7 +89,7 @@ func (s *systemd) install(name string, instance fleet.InstanceID, conf string) (
 	dir := filepath.Join(s.node.dir, name)
 	u := &packaged{
 		name: name + ".service", instance: instance, conf: filepath.Join(dir, name+".conf"),
-		written: fmt.Sprintf("bind %s\ndir %s\nrequirepass %s\n%s", s.node.host, dir, handPassword, conf),
+		written: fmt.Sprintf("bind %s\ndir %s\nrequirepass %s\n%s", s.node.host, dir, manualPassword, conf),
 	}
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(u.conf, []byte(u.written), 0o600)); err != nil {
 		return err
@@ -109,12 +109,12 @@ func (s *systemd) packagedUnit(name string) *packaged {
 }
 
 var (
-	_ observe.Foreigners = (*hand)(nil)
-	_ apply.Adopter      = (*hand)(nil)
+	_ observe.Foreigners = (*supervisor)(nil)
+	_ apply.Adopter      = (*supervisor)(nil)
 )
 
 // Units lists the distribution units.
-func (h *hand) Units(context.Context, ...string) (all []unitfiles.Unit, err error) {
+func (h *supervisor) Units(context.Context, ...string) (all []unitfiles.Unit, err error) {
 	if err := h.p.gate(); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (h *hand) Units(context.Context, ...string) (all []unitfiles.Unit, err erro
 }
 
 // Foreign returns the status of a distribution unit.
-func (h *hand) Foreign(_ context.Context, name string) (unitfiles.Foreign, error) {
+func (h *supervisor) Foreign(_ context.Context, name string) (unitfiles.Foreign, error) {
 	if err := h.p.gate(); err != nil {
 		return unitfiles.Foreign{}, err
 	}
@@ -146,7 +146,7 @@ func (h *hand) Foreign(_ context.Context, name string) (unitfiles.Foreign, error
 }
 
 // GiveWay models the drop-in that hands over the instance at the unit's next start.
-func (h *hand) GiveWay(_ context.Context, g fleet.InstanceGoal, _ string) error {
+func (h *supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, _ string) error {
 	name, id := g.Adopted.Unit, g.ID
 	if err := h.p.gate(); err != nil {
 		return err
@@ -162,12 +162,12 @@ func (h *hand) GiveWay(_ context.Context, g fleet.InstanceGoal, _ string) error 
 }
 
 // Nudge fails the run, because starting the unit is not modelled.
-func (h *hand) Nudge(_ context.Context, name string) error { return h.noMove("start", name) }
+func (h *supervisor) Nudge(_ context.Context, name string) error { return h.noMove("start", name) }
 
 // MaskOrigin fails the run, because masking is not modelled.
-func (h *hand) MaskOrigin(_ context.Context, name string) error { return h.noMove("mask", name) }
+func (h *supervisor) MaskOrigin(_ context.Context, name string) error { return h.noMove("mask", name) }
 
-func (h *hand) noMove(action, name string) error {
+func (h *supervisor) noMove(action, name string) error {
 	h.s.w.fail("fail-static", "%s is to %s %s: %v", h.p.name, action, name, errNoMove)
 	return errNoMove
 }

@@ -9,12 +9,12 @@ import (
 // pipe is one end of a local connection between a proxy and its client. It has no deadlines.
 type pipe struct {
 	net.Conn
-	mu    *sync.Mutex // shared by both ends
-	other *pipe
-	in    []byte
-	ended bool
-	came  chan struct{}
-	tell  func()
+	mu     *sync.Mutex // shared by both ends
+	other  *pipe
+	in     []byte
+	ended  bool
+	came   chan struct{}
+	notify func()
 }
 
 func newPipe() (one, other *pipe) {
@@ -45,7 +45,7 @@ func (p *pipe) Write(b []byte) (int, error) {
 		return 0, io.ErrClosedPipe
 	}
 	p.other.in = append(p.other.in, b...)
-	p.other.stir()
+	p.other.wake()
 	return len(b), nil
 }
 
@@ -53,14 +53,14 @@ func (p *pipe) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended, p.other.ended = true, true
-	p.stir()
-	p.other.stir()
+	p.wake()
+	p.other.wake()
 	return nil
 }
 
-func (p *pipe) stir() {
-	if stir(p.came); p.tell != nil {
-		p.tell()
+func (p *pipe) wake() {
+	if signal(p.came); p.notify != nil {
+		p.notify()
 	}
 }
 
@@ -71,7 +71,7 @@ func (p *pipe) RemoteAddr() net.Addr { return &net.UnixAddr{} }
 func (p *pipe) Notify(tell func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tell = tell
+	p.notify = tell
 }
 
 func (p *pipe) Readable() (readable, ended bool) {

@@ -15,12 +15,12 @@ type poller struct {
 	p *process
 	// late is a scheduling delay that keeps the relay's and watcher's timers from coinciding.
 	late    time.Duration
-	stirred chan struct{}
+	woken   chan struct{}
 	sockets []*socket
 }
 
 func newPoller(p *process) *poller {
-	return &poller{p: p, late: p.w.chance.between(20*time.Microsecond, 80*time.Microsecond, "poller", p.name), stirred: make(chan struct{}, 1)}
+	return &poller{p: p, late: p.w.random.between(20*time.Microsecond, 80*time.Microsecond, "poller", p.name), woken: make(chan struct{}, 1)}
 }
 
 // Attach implements poll.Poller.
@@ -43,7 +43,7 @@ func (o *poller) Wait(d time.Duration) []poll.Event {
 	if d > 0 && len(o.events()) == 0 {
 		timer := time.NewTimer(d)
 		select {
-		case <-o.stirred:
+		case <-o.woken:
 		case <-timer.C:
 		}
 		timer.Stop()
@@ -53,7 +53,7 @@ func (o *poller) Wait(d time.Duration) []poll.Event {
 		return nil
 	}
 	select {
-	case <-o.stirred:
+	case <-o.woken:
 	default:
 	}
 	return o.events()
@@ -71,12 +71,12 @@ func (o *poller) events() (events []poll.Event) {
 }
 
 // Wake implements poll.Poller.
-func (o *poller) Wake() { stir(o.stirred) }
+func (o *poller) Wake() { signal(o.woken) }
 
 // Close implements poll.Poller.
 func (o *poller) Close() {}
 
-func stir(c chan<- struct{}) {
+func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

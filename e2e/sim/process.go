@@ -43,7 +43,7 @@ func (w *World) process(ctx context.Context, name, host string) *process {
 	defer w.mu.Unlock()
 	w.lives[name]++
 	p := &process{w: w, name: name, host: host, life: w.lives[name], conns: map[net.Conn]struct{}{}, asked: map[string]int{}}
-	p.stream.r = w.chance.source("process", name, strconv.Itoa(p.life))
+	p.stream.r = w.random.source("process", name, strconv.Itoa(p.life))
 	p.ctx, p.kill = context.WithCancel(ctx)
 	context.AfterFunc(p.ctx, p.hangUp)
 	w.processes[name] = p
@@ -94,7 +94,7 @@ func (p *process) freeze() {
 	}
 }
 
-func (p *process) goOn() {
+func (p *process) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.thaw != nil {
@@ -123,7 +123,7 @@ func (p *process) count(what string) int {
 // jitter returns a random delay keyed by purpose, because two waits can start simultaneously.
 func (p *process) jitter(what string, most time.Duration) time.Duration {
 	n := strconv.Itoa(p.count("jitter " + what))
-	return p.w.chance.between(0, most, p.name, strconv.Itoa(p.life), "jitter", what, n)
+	return p.w.random.between(0, most, p.name, strconv.Itoa(p.life), "jitter", what, n)
 }
 
 // DialContext connects over the modelled network.

@@ -18,28 +18,28 @@ import (
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
-// apart places a proxy on its own host, which partitions and power losses never affect.
-const apart = "apart"
+// ownHost places a proxy on its own host, which partitions and power losses never affect.
+const ownHost = "apart"
 
-// proxies adds two proxies to some schedules. A proxy on a node is partitioned with it. Proxies on
+// addProxies adds two proxies to some schedules. A proxy on a node is partitioned with it. Proxies on
 // their own hosts both still reach an isolated master, so writes to its successor must wait for the
 // fence.
-func (s *Schedule) proxies() {
-	r := chance(s.Seed).source("proxies")
+func (s *Schedule) addProxies() {
+	r := seededRand(s.Seed).source("proxies")
 	if r.IntN(4) != 0 {
 		return
 	}
 	s.Proxy = "n" + strconv.Itoa(1+r.IntN(nodeCount))
 	if s.has(Isolate) && r.IntN(2) == 0 {
-		s.Proxy = apart
+		s.Proxy = ownHost
 	}
 }
 
 // NewProxySchedule generates a partition of the initial master in a group with proxies, which is
 // rare in ordinary schedules.
 func NewProxySchedule(seed uint64) Schedule {
-	r := chance(seed).source("proxies")
-	s := Schedule{Seed: seed, Persist: true, Proxy: []string{apart, "n1", "n2"}[r.IntN(3)]}
+	r := seededRand(seed).source("proxies")
+	s := Schedule{Seed: seed, Persist: true, Proxy: []string{ownHost, "n1", "n2"}[r.IntN(3)]}
 	cut := Event{At: 8*time.Second + random(r, 2*time.Second), Kind: Isolate, Target: "n1", Other: "n2", For: 2*time.Second + random(r, 6*time.Second)}
 	if s.Proxy == "n2" && r.IntN(2) == 0 {
 		cut.Kind = CutOneWay
@@ -57,7 +57,7 @@ type proxy struct {
 }
 
 func (w *World) newProxies() (all []*proxy) {
-	for i, place := range []string{w.schedule.Proxy, apart} {
+	for i, place := range []string{w.schedule.Proxy, ownHost} {
 		x := &proxy{w: w, name: fmt.Sprintf("p%d/proxy", i+1), host: fmt.Sprintf("10.0.0.%d", 31+i)}
 		if at := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == place }); at >= 0 {
 			x.name, x.host = place+"/proxy", w.nodes[at].host
@@ -80,7 +80,7 @@ func (x *proxy) run(ctx context.Context, p *process) error {
 	defer end()
 	news := make(chan struct{}, 1)
 	tasks.Go(func() {
-		_ = client.WatchPrefix(ctx, keys.Routes(), func(entries []consul.Entry) { x.learn(entries); stir(news) }, keys.Routes())
+		_ = client.WatchPrefix(ctx, keys.Routes(), func(entries []consul.Entry) { x.learn(entries); signal(news) }, keys.Routes())
 	})
 	var served *serving
 	for group := ""; ctx.Err() == nil; {

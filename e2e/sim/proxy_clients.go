@@ -28,7 +28,7 @@ type writer struct {
 
 func (c *writer) run(ctx context.Context) {
 	w := c.x.w
-	r := w.chance.source("writer", c.name)
+	r := w.random.source("writer", c.name)
 	rest := func() { pause(ctx, 20*time.Millisecond+random(r, 300*time.Millisecond)) }
 	for rest(); ctx.Err() == nil; rest() {
 		conn, other := newPipe()
@@ -42,7 +42,7 @@ func (c *writer) run(ctx context.Context) {
 			err = c.write(conn, replies, 1+r.IntN(3), r.IntN(proxiedKeys))
 		}
 		if ctx.Err() == nil {
-			w.passage.failed(c.name, fmt.Sprintf("its connection ends, after %v to AUTH", got))
+			w.proxyChecker.failed(c.name, fmt.Sprintf("its connection ends, after %v to AUTH", got))
 		}
 		stop()
 		_ = conn.Close()
@@ -58,7 +58,7 @@ func (c *writer) write(conn *pipe, replies *bufio.Reader, n, key int) error {
 	var writes []*write
 	for range n {
 		c.sent++
-		one := c.x.w.passage.begin(c, c.sent)
+		one := c.x.w.proxyChecker.begin(c, c.sent)
 		writes, pipeline = append(writes, one), append(pipeline, resp.Command("SET", proxiedKey+strconv.Itoa(key), one.value)...)
 	}
 	if _, err := conn.Write(pipeline); err != nil {
@@ -69,7 +69,7 @@ func (c *writer) write(conn *pipe, replies *bufio.Reader, n, key int) error {
 		if err != nil {
 			return err
 		}
-		c.x.w.passage.answered(one, fmt.Sprint(got))
+		c.x.w.proxyChecker.checkReply(one, fmt.Sprint(got))
 	}
 	return nil
 }

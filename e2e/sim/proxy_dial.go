@@ -12,7 +12,7 @@ type lateDialer struct{ p *process }
 
 // DialContext dials through the process.
 func (d lateDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	late := d.p.w.chance.between(time.Microsecond, 20*time.Microsecond, "error", d.p.name, addr, d.p.w.now().String())
+	late := d.p.w.random.between(time.Microsecond, 20*time.Microsecond, "error", d.p.name, addr, d.p.w.now().String())
 	c, err := d.p.DialContext(ctx, network, addr)
 	if err != nil {
 		time.Sleep(late)

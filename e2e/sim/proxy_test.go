@@ -22,7 +22,7 @@ func TestProxies(t *testing.T) {
 			}
 			r := run(t, s, false)
 			if len(r.Violations) > 0 || r.Coverage.Rules[c.meets] == 0 || r.Coverage.Rules[proxiesLead] == 0 {
-				t.Errorf("it broke %q, and came to %v", r.Violations, r.Coverage.Rules)
+				t.Errorf("violations: %q; rules reached: %v", r.Violations, r.Coverage.Rules)
 			}
 		})
 	}

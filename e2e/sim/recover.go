@@ -21,20 +21,20 @@ import (
 // RecoverFleet retries `redfleet recover` until the records are rebuilt.
 const RecoverFleet Kind = "recover"
 
-// reoffer is how long the operator waits after a Consul restore before recovering
+// offerWait is how long the operator waits after a Consul restore before recovering
 // (docs/operations/disaster-recovery.md). The offers date from the snapshot until each agent renews
 // its session.
-const reoffer = 45 * time.Second
+const offerWait = 45 * time.Second
 
 // recoverFleet retries the recovery for up to e.For.
 func (w *World) recoverFleet(e Event) {
-	for again, until := 0, w.now()+e.For; w.now() < until && w.judge.ctx.Err() == nil; again++ {
+	for again, until := 0, w.now()+e.For; w.now() < until && w.checker.ctx.Err() == nil; again++ {
 		if done, _ := w.recoverOnce(nil); done {
 			w.cover.fault(e.Kind)
 			w.trace("fault", "%s", e)
 			return
 		}
-		pause(w.judge.ctx, w.chance.between(time.Second, 3*time.Second, "recover", e.String(), fmt.Sprint(again)))
+		pause(w.checker.ctx, w.random.between(time.Second, 3*time.Second, "recover", e.String(), fmt.Sprint(again)))
 	}
 }
 
@@ -44,7 +44,7 @@ func (w *World) recoverAtLast(ctx context.Context) {
 	for again, began := 0, w.now(); w.now()-began < 90*time.Second && ctx.Err() == nil; again++ {
 		var without []string
 		if w.now()-began > 30*time.Second {
-			without = w.judge.keepNothing()
+			without = w.checker.nodesWithoutGoal()
 		}
 		if w.hasControl() {
 			return
@@ -56,45 +56,45 @@ func (w *World) recoverAtLast(ctx context.Context) {
 		if w.now()-began > 30*time.Second {
 			w.remove(keys.Spec()) // a spec applied meanwhile may conflict; it is reapplied later
 			for _, why := range refused {
-				if m := inTheWay.FindStringSubmatch(why); m != nil {
+				if m := blockingRecord.FindStringSubmatch(why); m != nil {
 					w.remove(m[1])
 				}
 			}
 		}
-		pause(ctx, w.chance.between(time.Second, 3*time.Second, "recover at last", fmt.Sprint(again)))
+		pause(ctx, w.random.between(time.Second, 3*time.Second, "recover at last", fmt.Sprint(again)))
 	}
 }
 
-// recoverWhereTold runs a recovery, once per run, if the servers do not stabilize and status
+// recoverIfAdvised runs a recovery, once per run, if the servers do not stabilize and status
 // advises it. Only afterwards can status show what they wait for.
-func (w *World) recoverWhereTold(ctx context.Context) {
-	if w.told || w.now() < w.schedule.end()+behindFor || !strings.Contains(w.verdict(), "redfleet recover") {
+func (w *World) recoverIfAdvised(ctx context.Context) {
+	if w.recoveredAsAdvised || w.now() < w.schedule.end()+stalledReplicaWait || !strings.Contains(w.verifyProblem(), "redfleet recover") {
 		return
 	}
-	w.told = true
+	w.recoveredAsAdvised = true
 	w.recoverAtLast(ctx)
 }
 
-// inTheWay matches a refusal that names a record to delete, left by restoring a snapshot of an
+// blockingRecord matches a refusal that names a record to delete, left by restoring a snapshot of an
 // unfinished recovery.
-var inTheWay = regexp.MustCompile(`^Consul is not empty: (\S+) exists\b.* delete it if it is not needed$`)
+var blockingRecord = regexp.MustCompile(`^Consul is not empty: (\S+) exists\b.* delete it if it is not needed$`)
 
 // remove deletes a record directly from Consul.
 func (w *World) remove(key string) {
-	w.consul.ask(http.MethodPut, "/v1/txn", []byte(`[{"KV":{"Verb":"delete","Key":"`+key+`"}}]`))
+	w.consul.request(http.MethodPut, "/v1/txn", []byte(`[{"KV":{"Verb":"delete","Key":"`+key+`"}}]`))
 }
 
 func (w *World) hasControl() bool {
-	return w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Control(), nil).Code == http.StatusOK
+	return w.consul.request(http.MethodGet, "/v1/kv/"+keys.Control(), nil).Code == http.StatusOK
 }
 
 // recoverOnce plans a recovery and writes it unless it is refused.
 func (w *World) recoverOnce(without []string) (done bool, refused []string) {
-	if at := w.judge.setBack(); at > 0 && w.now() < at+reoffer {
+	if at := w.checker.snapshotRestoredAt(); at > 0 && w.now() < at+offerWait {
 		w.note(operatorName, "waits before a recovery: Consul was just set back")
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(w.judge.ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(w.checker.ctx, time.Minute)
 	defer cancel()
 	p, client, err := w.command(ctx)
 	if err != nil {
@@ -142,8 +142,8 @@ type lostState struct {
 	secrets map[string]fleet.Secret
 }
 
-// forgets saves Consul's content before a loss.
-func (j *judge) forgets() {
+// saveLostState saves Consul's content before a loss.
+func (j *checker) saveLostState() {
 	was := lostState{groups: map[string]fleet.Group{}, secrets: map[string]fleet.Secret{}}
 	read(j.w, keys.Control(), &was.control)
 	for _, name := range []string{"main", "more"} {
@@ -166,7 +166,7 @@ func (j *judge) forgets() {
 
 // read decodes a record from Consul and reports whether it succeeded.
 func read(w *World, key string, into any) bool {
-	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+key+"?raw", nil)
+	rec := w.consul.request(http.MethodGet, "/v1/kv/"+key+"?raw", nil)
 	return rec.Code == http.StatusOK && json.Unmarshal(rec.Body.Bytes(), into) == nil
 }
 
@@ -179,9 +179,9 @@ func rebuilds(p *process, ops []op) bool {
 	})
 }
 
-// recovered checks that the fleet, groups, passwords and goals match those that were lost
+// checkRecovered checks that the fleet, groups, passwords and goals match those that were lost
 // (one-election, resumable, hazard K8). Afterwards the loss no longer excuses anything.
-func (j *judge) recovered() {
+func (j *checker) checkRecovered() {
 	var control fleet.Control
 	read(j.w, keys.Control(), &control)
 	j.mu.Lock()
@@ -215,17 +215,17 @@ func (j *judge) recovered() {
 	}
 	for name := range j.acted {
 		if _, held := was.groups[name]; !held {
-			j.takenBack[name] = true
+			j.droppedGroups[name] = true
 		}
 	}
-	j.decidedAgain()
+	j.resetDecisions()
 	j.lostConsul, j.halfFormed, j.recoveries = false, false, j.recoveries+1
 	clear(j.lostDisk)
 }
 
-// decidedAgain resets the recorded decisions to the recovered ones. An earlier decision may have
+// resetDecisions resets the recorded decisions to the recovered ones. An earlier decision may have
 // been lost and replaced before any node followed it.
-func (j *judge) decidedAgain() {
+func (j *checker) resetDecisions() {
 	clear(j.elected)
 	for _, name := range []string{"main", "more"} {
 		var g fleet.Group
@@ -238,11 +238,11 @@ func (j *judge) decidedAgain() {
 // unnamed reports whether a snapshot restore dropped the group before Consul's total loss and it
 // has not been reapplied. Recovery restores only the state just before the loss, so status keeps
 // reporting such a group.
-func (j *judge) unnamed(group string) bool {
+func (j *checker) unnamed(group string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var g fleet.Group
-	return j.takenBack[group] && !read(j.w, keys.Group(group), &g)
+	return j.droppedGroups[group] && !read(j.w, keys.Group(group), &g)
 }
 
 // recoveredGoal returns what is wrong with a node's recovered goal, or "". followed is the goal
@@ -260,7 +260,7 @@ func recoveredGoal(recovered, followed string, epoch, last uint64, keeps bool) s
 }
 
 // sameGroup checks that a group that any node follows is recovered with the same ID and password.
-func (j *judge) sameGroup(name string, before fleet.Group, secret fleet.Secret) {
+func (j *checker) sameGroup(name string, before fleet.Group, secret fleet.Secret) {
 	var now fleet.Group
 	switch there := read(j.w, keys.Group(name), &now); {
 	case !there && len(j.acted[name]) > 0:
@@ -295,9 +295,9 @@ func (w *World) newestStoredSecret(group string) (newest fleet.Secret) {
 	return newest
 }
 
-// keepNothing returns the nodes with no goal to offer, because they lost their disk or never
+// nodesWithoutGoal returns the nodes with no goal to offer, because they lost their disk or never
 // received one.
-func (j *judge) keepNothing() []string {
+func (j *checker) nodesWithoutGoal() []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var out []string

@@ -11,18 +11,18 @@ import (
 func TestKeepNothing(t *testing.T) {
 	w := court(t)
 	for _, n := range w.nodes[:2] {
-		w.judge.epochs[n.name] = 1
+		w.checker.epochs[n.name] = 1
 	}
-	w.judge.wiped(w.nodes[1], nil)
+	w.checker.recordWipe(w.nodes[1], nil)
 	want := []string{}
 	for _, n := range w.nodes[1:] { // the wiped node, and those without a goal
 		want = append(want, n.name)
 	}
-	if got := w.judge.keepNothing(); !slices.Equal(got, want) {
+	if got := w.checker.nodesWithoutGoal(); !slices.Equal(got, want) {
 		t.Errorf("left out: %v, want %v", got, want)
 	}
-	w.judge.epochs[w.nodes[1].name] = 2 // a new goal does not restore the lost state
-	if got := w.judge.keepNothing(); !slices.Equal(got, want) {
+	w.checker.epochs[w.nodes[1].name] = 2 // a new goal does not restore the lost state
+	if got := w.checker.nodesWithoutGoal(); !slices.Equal(got, want) {
 		t.Errorf("left out: %v, want %v", got, want)
 	}
 }
@@ -47,7 +47,7 @@ func TestSetBackWhileForming(t *testing.T) {
 			w := court(t)
 			decide := func(yes bool) {
 				if yes {
-					w.consul.ask(http.MethodPut, "/v1/kv/"+keys.Control(), []byte(`{}`))
+					w.consul.request(http.MethodPut, "/v1/kv/"+keys.Control(), []byte(`{}`))
 				}
 			}
 			decide(tc.before)
@@ -57,14 +57,14 @@ func TestSetBackWhileForming(t *testing.T) {
 			}
 			decide(tc.after)
 			for _, n := range w.nodes[:tc.told] {
-				w.judge.epochs[n.name] = 1
+				w.checker.epochs[n.name] = 1
 			}
 			for _, n := range w.nodes[:tc.secrets] {
-				w.judge.keepsSecret(n)
+				w.checker.keepsSecret(n)
 			}
-			w.judge.looking[w.nodes[0].name] = tc.looking
+			w.checker.confirming[w.nodes[0].name] = tc.looking
 			undo()
-			if got := w.judge.beyond(); got != tc.want {
+			if got := w.checker.needsOperator(); got != tc.want {
 				t.Errorf("beyond what comes back by itself: %v, want %v", got, tc.want)
 			}
 		})

@@ -27,10 +27,10 @@ const (
 	restoredFor = 20 * time.Second
 )
 
-// restores adds a RestoreDump to some schedules, and sometimes a crash while the server writes its
+// addRestore adds a RestoreDump to some schedules, and sometimes a crash while the server writes its
 // first AOF.
-func (s *Schedule) restores() {
-	r := chance(s.Seed).source("restores")
+func (s *Schedule) addRestore() {
+	r := seededRand(s.Seed).source("restores")
 	if r.IntN(4) != 0 {
 		return
 	}
@@ -55,7 +55,7 @@ func (s Schedule) applied() time.Duration {
 // restore copies the RDB file if the server has never started.
 func (w *World) restore(n *node) bool {
 	const id = "redis-main-6379"
-	decided := w.judge.decided("main")
+	decided := w.checker.decided("main")
 	s := w.systemd[n.host]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +74,7 @@ func (w *World) copyDump(n *node) bool {
 	for i := range restoredKeys {
 		data[fmt.Sprintf("k%d", restored+i)] = "v"
 	}
-	dir := n.folder("redis-main-6379")
+	dir := n.instanceDir("redis-main-6379")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		w.fail("simulation", "%v", err)
 		return false
@@ -97,32 +97,32 @@ func (c *clients) restored(n *node) {
 	}
 }
 
-// mindRestored follows the advice of status, once per run, for a server held because of the RDB
+// handleRestoredFile follows the advice of status, once per run, for a server held because of the RDB
 // file.
-func (w *World) mindRestored() {
-	if w.minded || w.now() < w.schedule.end()+restoredFor {
+func (w *World) handleRestoredFile() {
+	if w.handledRestoredFile || w.now() < w.schedule.end()+restoredFor {
 		return
 	}
 	for _, e := range w.schedule.Events {
 		if e.Kind != RestoreDump {
 			continue
 		}
-		switch n, says := w.nodeOf(e, nil), w.verdict(); {
-		case (n == w.late.Load() || w.judge.stoodIn(n.name)) && heldOverRestored(says, n.name):
-			w.takeRestored(n)
-		case heldWithoutRestored(says, n.name) && !w.clients.holdRestored():
+		switch n, says := w.nodeOf(e, nil), w.verifyProblem(); {
+		case (n == w.late.Load() || w.checker.wasCloned(n.name)) && heldOverRestored(says, n.name):
+			w.removeRestoredFile(n)
+		case heldWithoutRestored(says, n.name) && !w.clients.haveRestoredKeys():
 			w.restoreAgain(n)
 		}
 	}
 }
 
-// takeRestored removes an RDB file that the election could not see, because it arrived too late or
+// removeRestoredFile removes an RDB file that the election could not see, because it arrived too late or
 // a clone reported for the node. The operator keeps the file, so its keys are no longer checked.
 // This excuse does not apply to a file that the election could see.
-func (w *World) takeRestored(n *node) {
-	w.minded = true
+func (w *World) removeRestoredFile(n *node) {
+	w.handledRestoredFile = true
 	w.trace(operatorName, "takes the snapshot away on %s, which the election could not see", n.name)
-	if err := os.Remove(filepath.Join(n.folder("redis-main-6379"), "dump.rdb")); err != nil {
+	if err := os.Remove(filepath.Join(n.instanceDir("redis-main-6379"), "dump.rdb")); err != nil {
 		w.fail("data-wins", "a held server's snapshot is gone: %v", err)
 	}
 	w.clients.forget(func(key int) bool { return key >= restored })
@@ -131,7 +131,7 @@ func (w *World) takeRestored(n *node) {
 
 // restoreAgain recopies an RDB file that decided the election but was lost before the first start.
 func (w *World) restoreAgain(n *node) {
-	w.minded = true
+	w.handledRestoredFile = true
 	w.trace(operatorName, "copies the snapshot to %s again, whose disk lost it", n.name)
 	if w.copyDump(n) {
 		w.cover.rule("held without the snapshot that it was elected for, which an operator copied again")
@@ -157,8 +157,8 @@ func heldSince(says, node, reason string) bool {
 	return named && strings.HasPrefix(why, "(") && strings.HasPrefix(says, "group main is ") && strings.Contains(why, reason)
 }
 
-// holdRestored reports whether the restored keys survived the faults.
-func (c *clients) holdRestored() bool {
+// haveRestoredKeys reports whether the restored keys survived the faults.
+func (c *clients) haveRestoredKeys() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.safe[restored] != nil
@@ -176,7 +176,7 @@ func (c *clients) forget(which func(key int) bool) {
 
 // kept reduces a node's copies to the keys on its disk after its server exits.
 func (c *clients) kept(n *node) {
-	on := redismodel.Kept(n.folder("redis-main-6379"))
+	on := redismodel.Kept(n.instanceDir("redis-main-6379"))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, k := range c.safe {

@@ -15,19 +15,19 @@ const EndInSync Kind = "end-in-sync"
 const inSyncFor = 15 * time.Second
 
 // slowSaves reports whether saves can take seconds, as in half of all runs.
-func (s Schedule) slowSaves() bool { return chance(s.Seed).source("slow saves").IntN(2) == 0 }
+func (s Schedule) slowSaves() bool { return seededRand(s.Seed).source("slow saves").IntN(2) == 0 }
 
 // saveTime returns the extra duration of a background save.
 func (w *World) saveTime(host string) time.Duration {
 	if !w.schedule.slowSaves() {
 		return 0
 	}
-	return w.chance.between(0, 6*time.Second, "save", host, fmt.Sprint(w.now()))
+	return w.random.between(0, 6*time.Second, "save", host, fmt.Sprint(w.now()))
 }
 
-// resyncs adds an EndInSync to some schedules with slow saves.
-func (s *Schedule) resyncs() {
-	r := chance(s.Seed).source("resyncs")
+// addResync adds an EndInSync to some schedules with slow saves.
+func (s *Schedule) addResync() {
+	r := seededRand(s.Seed).source("resyncs")
 	if !s.Persist || !s.slowSaves() || r.IntN(2) == 0 {
 		return
 	}
@@ -45,20 +45,20 @@ func (w *World) endInSync(e Event) (happened bool) {
 	}
 	p.Signal(syscall.SIGKILL)
 	w.waits.Go(func() {
-		for until := w.now() + inSyncFor; w.now() < until && w.judge.ctx.Err() == nil; pause(w.judge.ctx, 50*time.Millisecond+23*time.Nanosecond) {
+		for until := w.now() + inSyncFor; w.now() < until && w.checker.ctx.Err() == nil; pause(w.checker.ctx, 50*time.Millisecond+23*time.Nanosecond) {
 			if p := w.systemd[n.host].find("redis-main"); p == nil || !p.FirstAOF() {
 				continue
 			}
-			pause(w.judge.ctx, w.chance.between(0, 5*time.Second, "end in sync", e.String()))
-			if w.chance.source("ends in sync", e.String()).IntN(4) == 0 {
-				w.carryOut(Event{Kind: KillRedis, Target: e.Target}, nil)
+			pause(w.checker.ctx, w.random.between(0, 5*time.Second, "end in sync", e.String()))
+			if w.random.source("ends in sync", e.String()).IntN(4) == 0 {
+				w.execute(Event{Kind: KillRedis, Target: e.Target}, nil)
 				return
 			}
 			// Power off all nodes. The master returns last.
-			w.carryOut(Event{Kind: PowerOff, Target: "master", For: e.For}, nil)
+			w.execute(Event{Kind: PowerOff, Target: "master", For: e.For}, nil)
 			for _, n := range w.nodes {
 				if !w.isOff(n.host) {
-					w.carryOut(Event{Kind: PowerOff, Target: n.name, For: time.Second}, nil)
+					w.execute(Event{Kind: PowerOff, Target: n.name, For: time.Second}, nil)
 				}
 			}
 			return

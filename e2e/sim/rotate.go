@@ -33,7 +33,7 @@ func (w *World) rotate(e Event) requestFunc {
 			how.User = appUser
 		}
 		if !how.Back && e.Target != finishRotation {
-			next, err := secret.GeneratePassword(&stream{r: w.chance.source("password", r.ID)})
+			next, err := secret.GeneratePassword(&stream{r: w.random.source("password", r.ID)})
 			if err != nil {
 				return err
 			}

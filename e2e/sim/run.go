@@ -72,7 +72,7 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 
 func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*World, error) {
 	w := &World{
-		chance: chance(s.Seed), schedule: s, dir: dir, keyFile: filepath.Join(dir, "fleet.key"), began: time.Now(), cover: NewCoverage(),
+		random: seededRand(s.Seed), schedule: s, dir: dir, keyFile: filepath.Join(dir, "fleet.key"), began: time.Now(), cover: NewCoverage(),
 		systemd: map[string]*systemd{}, lives: map[string]int{}, processes: map[string]*process{}, hosts: map[string]*host{},
 		bound: map[string]*process{}, keepTrace: keepTrace, labels: map[labelAt]int{}, cuts: map[string]int{},
 	}
@@ -80,7 +80,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 	if s.Cluster > 0 {
 		w.ledger = newLedger(w)
 	}
-	w.judge, w.clients = newJudge(ctx, w), &clients{w: w, safe: map[int]*copies{}, stuck: map[string]stuck{}}
+	w.checker, w.clients = newChecker(ctx, w), &clients{w: w, safe: map[int]*copies{}, stuck: map[string]stuck{}}
 	var err error
 	if w.key, err = secret.GenerateKey(); err == nil && s.Overlap.includes(rotateKeyAction) {
 		w.key, err = w.key.Renewed()
@@ -93,16 +93,16 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 	}
 	var witness redismodel.Witness
 	if s.Proxy != "" {
-		w.passage = newPassage(w)
-		witness = w.passage
+		w.proxyChecker = newProxyChecker(w)
+		witness = w.proxyChecker
 	}
 	w.redis = redismodel.New(redismodel.Options{
 		Seed: s.Seed, Witness: witness, Delay: w.delay, SaveTime: func(a fleet.Addr, _ int) time.Duration { return w.saveTime(a.Host) },
 		Trace: func(_ time.Time, who, what string) {
 			w.trace(who, "%s", what)
-			w.failovers.told(who, what)
-			w.unannounced.told(who, what)
-			w.promotions.told(what)
+			w.failovers.handleEvent(who, what)
+			w.unannounced.handleEvent(who, what)
+			w.promotions.handleEvent(what)
 			w.ledger.observeModel(who, what)
 		},
 	})
@@ -113,7 +113,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 			return nil, err
 		}
 		w.nodes = append(w.nodes, n)
-		w.systemd[n.host] = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, hands: map[*hand]struct{}{}}
+		w.systemd[n.host] = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, supervisors: map[*supervisor]struct{}{}}
 	}
 	if s.Overlap.includes(upgradeAction) {
 		if err := w.installEngines(); err != nil {
@@ -121,7 +121,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		}
 	}
 	if s.adopts() {
-		if err := w.buildByHand(); err != nil {
+		if err := w.buildManually(); err != nil {
 			return nil, err
 		}
 	}
@@ -158,8 +158,8 @@ func (w *World) start(ctx context.Context) {
 	}
 	begin := func(name, at string, run func(ctx context.Context, p *process) error) {
 		w.waits.Go(func() {
-			pause(ctx, w.chance.between(0, 700*time.Millisecond, "begin", name))
-			w.keep(ctx, name, at, run)
+			pause(ctx, w.random.between(0, 700*time.Millisecond, "begin", name))
+			w.keepRunning(ctx, name, at, run)
 		})
 	}
 	for _, n := range w.nodes {
@@ -168,15 +168,15 @@ func (w *World) start(ctx context.Context) {
 	for i := range coordinatorCount {
 		begin(fmt.Sprintf("c%d", i+1), coordinatorHost(i+1), w.runCoordinator)
 	}
-	if w.passage == nil {
+	if w.proxyChecker == nil {
 		return
 	}
-	w.passage.proxies = w.newProxies()
-	for _, x := range w.passage.proxies {
+	w.proxyChecker.proxies = w.newProxies()
+	for _, x := range w.proxyChecker.proxies {
 		begin(x.name, x.host, x.run)
 	}
 	if w.schedule.Cluster == 0 {
-		w.waits.Go(func() { w.passage.watch(ctx) })
+		w.waits.Go(func() { w.proxyChecker.watch(ctx) })
 	}
 }
 
@@ -187,7 +187,7 @@ func (w *World) play(ctx context.Context) {
 			continue
 		}
 		pause(ctx, e.At-w.now())
-		w.carryOut(e, nil)
+		w.execute(e, nil)
 	}
 	// Wait slightly past the end, so that the last faults are undone.
 	pause(ctx, w.schedule.end()+time.Millisecond-w.now())
@@ -207,9 +207,9 @@ func (w *World) agentConfig(n *node) specfile.AgentConfig {
 func (w *World) runAgent(ctx context.Context, p *process, n *node) error {
 	s := w.systemd[n.host]
 	if s == nil {
-		s = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, hands: map[*hand]struct{}{}}
+		s = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, supervisors: map[*supervisor]struct{}{}}
 	}
-	by := s.hand(p)
+	by := s.newSupervisor(p)
 	var units distro.Units
 	if w.schedule.adopts() { // otherwise the agent skips unit discovery
 		units = by.Units
@@ -237,10 +237,10 @@ func (w *World) duplicate(of *node) bool {
 	if w.consul.sessionOf(keys.Report(of.name)) == "" {
 		return false // the original has not registered yet
 	}
-	w.judge.mu.Lock()
-	again := w.judge.duplicates[of.name]
-	w.judge.duplicates[of.name] = true
-	w.judge.mu.Unlock()
+	w.checker.mu.Lock()
+	again := w.checker.duplicates[of.name]
+	w.checker.duplicates[of.name] = true
+	w.checker.mu.Unlock()
 	if again {
 		return false
 	}
@@ -249,9 +249,9 @@ func (w *World) duplicate(of *node) bool {
 		w.fail("simulation", "%v", err)
 		return false
 	}
-	ctx, cancel := context.WithCancel(w.judge.ctx)
+	ctx, cancel := context.WithCancel(w.checker.ctx)
 	w.waits.Go(func() {
-		w.keep(ctx, "twin-"+of.name+"/agent", twin.host, func(ctx context.Context, p *process) error { return w.runAgent(ctx, p, twin) })
+		w.keepRunning(ctx, "twin-"+of.name+"/agent", twin.host, func(ctx context.Context, p *process) error { return w.runAgent(ctx, p, twin) })
 	})
 	w.waits.Go(func() {
 		pause(ctx, w.schedule.end()-w.now())
@@ -284,7 +284,7 @@ func (h logHook) Fire(e *logrus.Entry) error {
 	if err, ok := e.Data[logrus.ErrorKey].(error); ok && !errors.Is(err, errKilled) {
 		line += ": " + err.Error()
 	}
-	h.w.judge.secrets("the log of "+h.p.name, []byte(line))
+	h.w.checker.checkNoSecrets("the log of "+h.p.name, []byte(line))
 	h.w.note(h.p.name, line)
 	return nil
 }

@@ -99,8 +99,8 @@ const (
 	coordinatorCount = 2
 	// faultsEnd is when all faults are undone.
 	faultsEnd = 30 * time.Second
-	// settleMost is how long the fleet may then take to recover.
-	settleMost = 150 * time.Second
+	// settleTimeout is how long the fleet may then take to recover.
+	settleTimeout = 150 * time.Second
 )
 
 // Labels returns the effect labels that a run can reach.
@@ -112,8 +112,8 @@ func Labels() []effect.Label {
 
 // NewSchedule generates the schedule for a seed. Each optional scenario uses its own random stream.
 func NewSchedule(seed uint64) Schedule {
-	r := chance(seed).source("schedule")
-	s := Schedule{Seed: seed, Plain: r.IntN(4) == 0, Persist: r.IntN(4) != 0, Evidence: chance(seed).source("evidence").IntN(2) == 0}
+	r := seededRand(seed).source("schedule")
+	s := Schedule{Seed: seed, Plain: r.IntN(4) == 0, Persist: r.IntN(4) != 0, Evidence: seededRand(seed).source("evidence").IntN(2) == 0}
 	s.Events = append(s.Events, Event{At: 500*time.Millisecond + random(r, time.Second), Kind: Apply, Target: "main"})
 	for range 1 + r.IntN(7) {
 		s.Events = append(s.Events, draw(r))
@@ -121,17 +121,17 @@ func NewSchedule(seed uint64) Schedule {
 	for range 1 + r.IntN(4) {
 		s.Events = append(s.Events, drawAtLabel(r))
 	}
-	s.operators()
-	s.recoveries()
-	s.crashes()
-	s.words()
-	s.restores()
-	s.resyncs()
-	s.planned()
-	s.groups()
-	s.maintenance()
-	s.security()
-	s.proxies()
+	s.addMembershipChanges()
+	s.addRecovery()
+	s.addCrashes()
+	s.addAnnouncementFaults()
+	s.addRestore()
+	s.addResync()
+	s.addSwitchovers()
+	s.addGroupCommands()
+	s.addMaintenance()
+	s.addSecurityChange()
+	s.addProxies()
 	s.sort()
 	return s
 }

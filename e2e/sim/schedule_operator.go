@@ -16,7 +16,7 @@ const spare = "n4"
 
 // operated reports whether the schedule changes membership.
 func (s Schedule) operated() bool {
-	return slices.ContainsFunc(s.Events, func(e Event) bool { return slices.Contains(asked, e.Kind) || e.Kind == LeaveMaster })
+	return slices.ContainsFunc(s.Events, func(e Event) bool { return slices.Contains(retriedKinds, e.Kind) || e.Kind == LeaveMaster })
 }
 
 // nodes returns the number of nodes.
@@ -48,32 +48,32 @@ func (s Schedule) end() time.Duration {
 	return faultsEnd
 }
 
-// patience returns the extra settling time after a membership change. The master drops a dead
+// extraSettleTime returns the extra settling time after a membership change. The master drops a dead
 // replica after 60 s, and sentinels are reset 30 s apart.
-func (s Schedule) patience() time.Duration {
+func (s Schedule) extraSettleTime() time.Duration {
 	if s.operated() {
 		return 300 * time.Second
 	}
 	return 0
 }
 
-// operators adds membership changes and concurrent faults to some schedules.
-func (s *Schedule) operators() {
-	r := chance(s.Seed).source("operators")
+// addMembershipChanges adds membership changes and concurrent faults to some schedules.
+func (s *Schedule) addMembershipChanges() {
+	r := seededRand(s.Seed).source("operators")
 	if r.IntN(3) != 0 {
 		return
 	}
 	at := 6*time.Second + random(r, 14*time.Second)
-	first, shape := drawAsked(r, at), r.IntN(3)
+	first, shape := drawOperatorEvent(r, at), r.IntN(3)
 	if shape == 0 {
 		first.Kind, first.Other = ReplaceNode, spare
 	}
 	s.Events = append(s.Events, first)
 	switch shape {
 	case 0:
-		s.takeBack(r, first)
+		s.addUndoneReplace(r, first)
 	case 1: // a second change, which may revert the first
-		next := drawAsked(r, at+random(r, 20*time.Second))
+		next := drawOperatorEvent(r, at+random(r, 20*time.Second))
 		if first.Kind == ReplaceNode && r.IntN(2) == 0 {
 			next.At = at + random(r, 4*time.Second)
 			next.Target = spare
@@ -101,9 +101,9 @@ func (s *Schedule) operators() {
 	}
 }
 
-// takeBack removes the new node before it runs anything, by partitioning it from Consul or from its
+// addUndoneReplace removes the new node before it runs anything, by partitioning it from Consul or from its
 // peers.
-func (s *Schedule) takeBack(r *rand.Rand, first Event) {
+func (s *Schedule) addUndoneReplace(r *rand.Rand, first Event) {
 	from, back := first.At-500*time.Millisecond, first
 	back.At, back.Target = first.At+time.Second+random(r, 3*time.Second), spare
 	if back.Other = first.Target; back.Other == "master" {
@@ -125,8 +125,8 @@ var memberLabels = []effect.Label{
 	apply.LabelFolder, apply.LabelStart, coordinator.LabelCommit,
 }
 
-func drawAsked(r *rand.Rand, at time.Duration) Event {
-	e := Event{At: at, Kind: asked[r.IntN(len(asked))], Target: "n" + string(rune('1'+r.IntN(nodeCount))), For: 20 * time.Second}
+func drawOperatorEvent(r *rand.Rand, at time.Duration) Event {
+	e := Event{At: at, Kind: retriedKinds[r.IntN(len(retriedKinds))], Target: "n" + string(rune('1'+r.IntN(nodeCount))), For: 20 * time.Second}
 	if r.IntN(5) == 0 {
 		e.Target = "master" // refused while the node is master
 	}
@@ -141,9 +141,9 @@ func (s Schedule) recovers() bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool { return e.Kind == RecoverFleet })
 }
 
-// recoveries adds RecoverFleet to most schedules with LoseConsul, and both events to some others.
-func (s *Schedule) recoveries() {
-	r := chance(s.Seed).source("recoveries")
+// addRecovery adds RecoverFleet to most schedules with LoseConsul, and both events to some others.
+func (s *Schedule) addRecovery() {
+	r := seededRand(s.Seed).source("recoveries")
 	loses := slices.ContainsFunc(s.Events, func(e Event) bool { return e.Kind == LoseConsul })
 	at := 6*time.Second + random(r, 14*time.Second)
 	if more := r.IntN(8) == 0; more {

@@ -23,10 +23,10 @@ func securityKinds() []Kind {
 	return []Kind{RotatePassword, RotateUser, ChangeUsers, ChangeTLS, RotateIssuer, IssueCertificate, RevokeCertificate}
 }
 
-// security adds a rotation or a user or TLS change, with a fault at one step, to some schedules. It
+// addSecurityChange adds a rotation or a user or TLS change, with a fault at one step, to some schedules. It
 // skips schedules that reapply the initial spec.
-func (s *Schedule) security() {
-	r := chance(s.Seed).source("security")
+func (s *Schedule) addSecurityChange() {
+	r := seededRand(s.Seed).source("security")
 	if r.IntN(5) != 0 || s.has(ApplyMore) || s.has(ApplyAgain) || s.has(Duplicate) {
 		return
 	}
@@ -51,9 +51,10 @@ func (w *World) securityCommand(e Event) command {
 	return w.certify(e).command()
 }
 
-// unsecured names an open change of passwords, users or TLS, or an instance of the group "main" whose users, passwords,
-// ports or certificates differ from the spec and the secret. It returns "" if there is none.
-func (w *World) unsecured() string {
+// pendingSecurityChange names an open change of passwords, users or TLS, or an instance of the
+// group "main" whose users, passwords, ports or certificates differ from the spec and the secret.
+// It returns "" if there is none.
+func (w *World) pendingSecurityChange() string {
 	if !slices.ContainsFunc(securityKinds(), w.schedule.has) {
 		return ""
 	}

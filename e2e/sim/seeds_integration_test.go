@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSeeds checks a few seeds and prints the shrunk schedule of any that fail. `make sim` runs
+// TestSeeds checks a few seeds and prints the minimized schedule of any that fail. `make sim` runs
 // many more.
 func TestSeeds(t *testing.T) {
 	n := 12
@@ -19,7 +19,7 @@ func TestSeeds(t *testing.T) {
 		l := runSeed(t, *firstFlag+uint64(i))
 		cover.Add(l.Coverage)
 		if len(l.Violations) > 0 {
-			t.Fatalf("seed %d broke:\n%s\nshrunk schedule:\n%s", l.Seed, strings.Join(l.Violations, "\n"), l.Schedule)
+			t.Fatalf("seed %d failed:\n%s\nminimized schedule:\n%s", l.Seed, strings.Join(l.Violations, "\n"), l.Schedule)
 		}
 	}
 	if cover.States["prepared to running"] == 0 || cover.Safe == 0 {

@@ -12,7 +12,7 @@ import (
 // shrinkMost limits the runs spent shrinking a failing schedule.
 const shrinkMost = 60
 
-// TestWorker is a worker process of `make sim`. It prints one Line per seed, and runs one seed by
+// TestWorker is a worker process of `make sim`. It prints one SeedReport per seed, and runs one seed by
 // default.
 func TestWorker(t *testing.T) {
 	for i := range max(*seedsFlag, 1) {
@@ -32,17 +32,17 @@ func TestWorker(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(os.Stdout, "%s%s\n", LinePrefix, b)
+		fmt.Fprintf(os.Stdout, "%s%s\n", ReportPrefix, b)
 		if l.Failed() {
 			t.Fail()
 		}
 	}
 }
 
-func runSeed(t *testing.T, seed uint64) Line {
+func runSeed(t *testing.T, seed uint64) SeedReport {
 	s := scheduleOf(seed)
 	r := run(t, s, false)
-	l := Line{Seed: seed, Steps: r.Steps, Violations: r.Violations, Coverage: r.Coverage, Cell: r.Cell}
+	l := SeedReport{Seed: seed, Steps: r.Steps, Violations: r.Violations, Coverage: r.Coverage, Cell: r.Cell}
 	if len(r.Violations) == 0 || *noShrinkFlag || s.Overlap != nil {
 		return l
 	}

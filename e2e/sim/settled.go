@@ -25,12 +25,12 @@ func (w *World) settle(ctx context.Context) {
 	if !w.hasSpec() { // the operator reapplies a lost spec
 		w.clients.apply(ApplyAgain)
 	}
-	w.judge.mu.Lock()
-	excused := w.judge.lostConsul
-	w.judge.mu.Unlock()
-	beyond := w.judge.beyond() || w.judge.minority() || w.tooSmall()
-	most := settleMost + w.schedule.patience()
-	if w.judge.twins() { // wait for the clone's session to expire
+	w.checker.mu.Lock()
+	excused := w.checker.lostConsul
+	w.checker.mu.Unlock()
+	beyond := w.checker.needsOperator() || w.checker.minority() || w.tooSmall()
+	most := settleTimeout + w.schedule.extraSettleTime()
+	if w.checker.hadDuplicates() { // wait for the clone's session to expire
 		most += 250 * time.Second
 	}
 	var data, verdict string
@@ -42,16 +42,16 @@ func (w *World) settle(ctx context.Context) {
 		}
 		if data != "" {
 			w.repairOvertaken(ctx)
-			w.recoverWhereTold(ctx)
-			w.promoteBehind(ctx)
+			w.recoverIfAdvised(ctx)
+			w.promoteLaggingReplica(ctx)
 			w.restartLeader()
-			w.askAble(ctx)
-			w.mindRestored()
+			w.failOverViaEligibleSentinel(ctx)
+			w.handleRestoredFile()
 			w.undrainAsAdvised(ctx)
 			continue
 		}
-		if verdict = w.verdict(); verdict == "" && !excused {
-			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unmaintained(ctx), w.unsecured(), w.unadopted(), w.misfiled())
+		if verdict = w.verifyProblem(); verdict == "" && !excused {
+			verdict = cmp.Or(w.leftoverInstance(ctx), w.pendingGroupChange(ctx), w.finishMaintenance(ctx), w.pendingSecurityChange(), w.whyNotAdopted(), w.groupRecordMismatch())
 		}
 		w.undrainAsAdvised(ctx)
 		w.finishTLS()
@@ -63,7 +63,7 @@ func (w *World) settle(ctx context.Context) {
 		}
 	}
 	w.noteRequests()
-	w.judge.asItRan()
+	w.checker.checkAdopted()
 	switch {
 	case data != "" && beyond:
 		return
@@ -74,12 +74,12 @@ func (w *World) settle(ctx context.Context) {
 		w.fail("resumable", "not serving %v after the last fault: %s", most, verdict)
 	}
 	w.trace("judge", "settled at %v: %s", w.now(), verdict)
-	w.kept(ctx)
-	w.passage.lead(ctx)
+	w.checkWritesKept(ctx)
+	w.proxyChecker.checkRouting(ctx)
 }
 
 func (w *World) hasSpec() bool {
-	return w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Spec(), nil).Code == http.StatusOK
+	return w.consul.request(http.MethodGet, "/v1/kv/"+keys.Spec(), nil).Code == http.StatusOK
 }
 
 // dataPlane queries main's instances directly and returns the first problem, or "".
@@ -127,13 +127,13 @@ type dialer struct{ w *World }
 func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(d.w.judge.ctx, cancel)()
+	defer context.AfterFunc(d.w.checker.ctx, cancel)()
 	return d.w.redis.DialTrusted(ctx, clientHost, network, addr)
 }
 
 // records returns the fleet's records, or false if Consul has none.
 func (w *World) records() (fleet.World, bool) {
-	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Prefix()+"?recurse", nil)
+	rec := w.consul.request(http.MethodGet, "/v1/kv/"+keys.Prefix()+"?recurse", nil)
 	var pairs []struct {
 		Key, Session             string
 		Value                    []byte
@@ -149,8 +149,8 @@ func (w *World) records() (fleet.World, bool) {
 	return records.WorldOf(fleetName, entries, time.Now()), true
 }
 
-// verdict returns the problem that `redfleet verify` would report, or "" if all groups serve.
-func (w *World) verdict() string {
+// verifyProblem returns the problem that `redfleet verify` would report, or "" if all groups serve.
+func (w *World) verifyProblem() string {
 	now, some := w.records()
 	if !some {
 		return "Consul holds nothing"
@@ -160,15 +160,15 @@ func (w *World) verdict() string {
 		return "there is no group"
 	}
 	for _, a := range groups {
-		if a.State != fleet.GroupServing && !w.judge.unnamed(a.Name) {
+		if a.State != fleet.GroupServing && !w.checker.unnamed(a.Name) {
 			return fmt.Sprintf("group %s is %s: %s", a.Name, a.State, a.Reason)
 		}
 	}
 	return ""
 }
 
-// kept checks that all fully replicated writes survived (data-wins, no-empty-master).
-func (w *World) kept(ctx context.Context) {
+// checkWritesKept checks that all fully replicated writes survived (data-wins, no-empty-master).
+func (w *World) checkWritesKept(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	in := w.members()
@@ -176,7 +176,7 @@ func (w *World) kept(ctx context.Context) {
 		w.fail("data-wins", "the record of group main names no server")
 		return
 	}
-	master, err := w.clients.ask(ctx, in[0].host)
+	master, err := w.clients.queryMaster(ctx, in[0].host)
 	if err != nil {
 		w.fail("simulation", "%v", err)
 		return
@@ -187,7 +187,7 @@ func (w *World) kept(ctx context.Context) {
 		return
 	}
 	w.cover.safe(safe)
-	if len(gone) > 0 && w.judge.twoAsOne() {
+	if len(gone) > 0 && w.checker.hasSharedIdentity() {
 		w.cover.rule("writes lost to a second machine under one name")
 		return
 	}

@@ -18,9 +18,9 @@ const strayFor = 20 * time.Second
 // node, or stops only those instances if another group uses it
 // (docs/operations/troubleshooting.md). The sentinels must then forget it.
 func (w *World) stopStrays(ctx context.Context, says string) {
-	w.judge.mu.Lock()
-	rebuilt := w.judge.recoveries > 0
-	w.judge.mu.Unlock()
+	w.checker.mu.Lock()
+	rebuilt := w.checker.recoveries > 0
+	w.checker.mu.Unlock()
 	if !rebuilt || w.now() < w.schedule.end()+strayFor {
 		return
 	}
@@ -31,7 +31,7 @@ func (w *World) stopStrays(ctx context.Context, says string) {
 		}
 		if w.systemd[n.host].find("redis-more") != nil {
 			w.trace(operatorName, "takes the instances of main off %s, which has no place for them", n.name)
-			w.takeOff(ctx, n, "sentinel-main-26379", "redis-main-6379")
+			w.disableUnits(ctx, n, "sentinel-main-26379", "redis-main-6379")
 			w.cover.rule("instances of a group that has no place for them, taken away")
 			continue
 		}
@@ -41,11 +41,11 @@ func (w *World) stopStrays(ctx context.Context, says string) {
 	}
 }
 
-// takeOff models `systemctl disable --now`.
-func (w *World) takeOff(ctx context.Context, n *node, ids ...fleet.InstanceID) {
+// disableUnits models `systemctl disable --now`.
+func (w *World) disableUnits(ctx context.Context, n *node, ids ...fleet.InstanceID) {
 	p := w.process(ctx, operatorName, n.host)
 	defer p.kill()
-	by := w.systemd[n.host].hand(p)
+	by := w.systemd[n.host].newSupervisor(p)
 	defer by.Close()
 	for _, id := range ids {
 		if err := by.Retire(ctx, id); err != nil {

@@ -12,36 +12,36 @@ import (
 	unitfiles "github.com/redfleet/redfleet/systemd"
 )
 
-// hand implements agent.Supervisor for one agent process.
-type hand struct {
+// supervisor implements agent.Supervisor for one agent process.
+type supervisor struct {
 	s     *systemd
 	p     *process
 	exits chan fleet.InstanceID
 }
 
-func (s *systemd) hand(p *process) *hand {
-	h := &hand{s: s, p: p, exits: make(chan fleet.InstanceID, 16)}
+func (s *systemd) newSupervisor(p *process) *supervisor {
+	h := &supervisor{s: s, p: p, exits: make(chan fleet.InstanceID, 16)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hands[h] = struct{}{}
+	s.supervisors[h] = struct{}{}
 	return h
 }
 
-var _ agent.Supervisor = (*hand)(nil)
+var _ agent.Supervisor = (*supervisor)(nil)
 
 // Exits returns the channel of exit notifications.
-func (h *hand) Exits() <-chan fleet.InstanceID { return h.exits }
+func (h *supervisor) Exits() <-chan fleet.InstanceID { return h.exits }
 
 // Close stops notifications and leaves the units running.
-func (h *hand) Close() error {
+func (h *supervisor) Close() error {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
-	delete(h.s.hands, h)
+	delete(h.s.supervisors, h)
 	return nil
 }
 
 // Status models `systemctl show`.
-func (h *hand) Status(_ context.Context, id fleet.InstanceID) (fleet.UnitStatus, error) {
+func (h *supervisor) Status(_ context.Context, id fleet.InstanceID) (fleet.UnitStatus, error) {
 	if err := h.p.gate(); err != nil {
 		return fleet.UnitStatus{}, err
 	}
@@ -59,12 +59,12 @@ func (h *hand) Status(_ context.Context, id fleet.InstanceID) (fleet.UnitStatus,
 }
 
 // Start starts a unit and waits until it is active or ctx is done.
-func (h *hand) Start(ctx context.Context, def fleet.Unit) error {
+func (h *supervisor) Start(ctx context.Context, def fleet.Unit) error {
 	if err := h.p.gate(); err != nil {
 		return err
 	}
 	s := h.s
-	s.w.judge.argv(def.Argv)
+	s.w.checker.checkArgv(def.Argv)
 	s.mu.Lock()
 	u := s.units[def.Name]
 	if u == nil {
@@ -89,7 +89,7 @@ func (h *hand) Start(ctx context.Context, def fleet.Unit) error {
 		return s.launch(u)
 	}
 	if begin {
-		s.w.waits.Go(func() { s.bring(u, 0) })
+		s.w.waits.Go(func() { s.startWithRetry(u, 0) })
 	}
 	for {
 		s.mu.Lock()
@@ -108,16 +108,16 @@ func (h *hand) Start(ctx context.Context, def fleet.Unit) error {
 
 // Stop stops a unit, even during its boot fence or restart delay, and waits until it is down or ctx
 // is done.
-func (h *hand) Stop(ctx context.Context, id fleet.InstanceID) error {
+func (h *supervisor) Stop(ctx context.Context, id fleet.InstanceID) error {
 	return h.stop(ctx, id, func(u *unit) { u.stopped = true })
 }
 
 // Retire stops and disables a unit.
-func (h *hand) Retire(ctx context.Context, id fleet.InstanceID) error {
+func (h *supervisor) Retire(ctx context.Context, id fleet.InstanceID) error {
 	return h.stop(ctx, id, func(u *unit) { u.retired = true })
 }
 
-func (h *hand) stop(ctx context.Context, id fleet.InstanceID, note func(*unit)) error {
+func (h *supervisor) stop(ctx context.Context, id fleet.InstanceID, note func(*unit)) error {
 	if err := h.p.gate(); err != nil {
 		return err
 	}

@@ -27,9 +27,9 @@ type systemd struct {
 	// ctx ends with the run.
 	ctx context.Context
 
-	mu    sync.Mutex
-	units map[fleet.InstanceID]*unit
-	hands map[*hand]struct{}
+	mu          sync.Mutex
+	units       map[fleet.InstanceID]*unit
+	supervisors map[*supervisor]struct{}
 	// packaged are the distribution's units.
 	packaged []*packaged
 }
@@ -52,13 +52,13 @@ type unit struct {
 	fence *process
 }
 
-// bring starts a unit and retries like Restart=always.
-func (s *systemd) bring(u *unit, wait time.Duration) {
+// startWithRetry starts a unit and retries like Restart=always.
+func (s *systemd) startWithRetry(u *unit, wait time.Duration) {
 	s.mu.Lock()
 	name := u.Name
 	s.mu.Unlock()
 	for ; s.ctx.Err() == nil; wait = time.Second {
-		wait += s.w.chance.between(time.Millisecond, 4*time.Millisecond, "systemd", s.node.host, string(name), fmt.Sprint(s.w.now()))
+		wait += s.w.random.between(time.Millisecond, 4*time.Millisecond, "systemd", s.node.host, string(name), fmt.Sprint(s.w.now()))
 		if !s.restartSec(u, wait) {
 			break
 		}
@@ -84,7 +84,7 @@ func (s *systemd) bring(u *unit, wait time.Duration) {
 				if ended {
 					break
 				}
-				s.tell(name)
+				s.notifyAgents(name)
 				continue
 			}
 		}
@@ -157,7 +157,7 @@ func (s *systemd) launch(u *unit) error {
 	name, at := u.Name, u.invocation
 	p, err := s.w.redis.Start(redismodel.Program{
 		Path: u.Argv[0], Conf: u.Argv[1], Sentinel: slices.Contains(u.Argv, "--sentinel"),
-		Exited: func(e redismodel.Exit) { s.exited(name, at, e) }, Stopping: func() { s.tell(name) },
+		Exited: func(e redismodel.Exit) { s.exited(name, at, e) }, Stopping: func() { s.notifyAgents(name) },
 	})
 	if err != nil {
 		u.state, u.exit = fleet.UnitFailed, "exit status 1"
@@ -167,7 +167,7 @@ func (s *systemd) launch(u *unit) error {
 	u.process, u.state, u.exit = p, fleet.UnitActive, ""
 	s.w.trace(s.node.name+"/systemd", "%s runs", name)
 	if name == "sentinel-main-26379" && !s.node.twin {
-		s.w.judge.sentinelRuns(s.node)
+		s.w.checker.sentinelRuns(s.node)
 	}
 	return nil
 }
@@ -187,11 +187,11 @@ func (s *systemd) exited(id fleet.InstanceID, invocation int, e redismodel.Exit)
 		u.busy = true
 	}
 	s.mu.Unlock()
-	s.w.judge.exit(s.node, id)
-	s.w.ledger.ended(s.node, id, e)
-	s.tell(id)
+	s.w.checker.recordServerExit(s.node, id)
+	s.w.ledger.recordExit(s.node, id, e)
+	s.notifyAgents(id)
 	if again {
-		s.w.waits.Go(func() { s.bring(u, time.Second) })
+		s.w.waits.Go(func() { s.startWithRetry(u, time.Second) })
 	}
 }
 
@@ -202,11 +202,11 @@ func exitText(e redismodel.Exit) string {
 	return fmt.Sprintf("exit status %d", e.Status)
 }
 
-// tell notifies the listening agents without blocking.
-func (s *systemd) tell(id fleet.InstanceID) {
+// notifyAgents notifies the listening agents without blocking.
+func (s *systemd) notifyAgents(id fleet.InstanceID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for h := range s.hands {
+	for h := range s.supervisors {
 		select {
 		case h.exits <- id:
 		default:
@@ -225,7 +225,7 @@ func (s *systemd) boots() {
 		u := s.units[id]
 		if u.state != fleet.UnitActive && !u.busy && !u.retired {
 			u.busy, u.stopped = true, false
-			s.w.waits.Go(func() { s.bring(u, 0) })
+			s.w.waits.Go(func() { s.startWithRetry(u, 0) })
 		}
 	}
 }

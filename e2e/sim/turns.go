@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// turns checks that at most one brief operation runs per group (one-at-a-time).
-func (j *judge) turns() {
+// checkTurns checks that at most one brief operation runs per group (one-at-a-time).
+func (j *checker) checkTurns() {
 	busy := map[string]fleet.RequestKind{}
 	for _, r := range j.w.requests() {
 		if !brief(r) || !operation.Begun(r) {
@@ -38,7 +38,7 @@ func brief(r fleet.Request) bool {
 // inTurn checks a coordinator's transaction for one-at-a-time. An operation must not act while
 // paused or while another runs in its group, except that long operations yield to brief ones, and
 // rollouts to membership changes.
-func (j *judge) inTurn(before, after *standing) {
+func (j *checker) inTurn(before, after *operationSnapshot) {
 	for _, r := range after.requests {
 		for _, group := range actsIn(r, before, after) {
 			if r.Paused != "" {
@@ -55,7 +55,7 @@ func (j *judge) inTurn(before, after *standing) {
 
 // actsIn returns the groups that an operation affected: its own if it changed phase, and any whose
 // record gained one of its marks. Being created, waiting and completing do not count.
-func actsIn(r fleet.Request, before, after *standing) (groups []string) {
+func actsIn(r fleet.Request, before, after *operationSnapshot) (groups []string) {
 	for _, was := range before.requests {
 		if was.ID == r.ID && was.Phase != fleet.RequestDone && was.Phase != r.Phase && operation.Begun(r) {
 			groups = slices.Clone(was.Groups)
@@ -89,17 +89,17 @@ func marks(r fleet.Request, g fleet.Group) (all []string) {
 	return all
 }
 
-// standing is a snapshot of the operations and groups in Consul.
-type standing struct {
+// operationSnapshot is a snapshot of the operations and groups in Consul.
+type operationSnapshot struct {
 	requests []fleet.Request
 	groups   []fleet.Group
 }
 
-func (w *World) standing() *standing {
-	return &standing{requests: w.requests(), groups: listed[fleet.Group](w, keys.Groups())}
+func (w *World) snapshotOperations() *operationSnapshot {
+	return &operationSnapshot{requests: w.requests(), groups: listed[fleet.Group](w, keys.Groups())}
 }
 
-func (s *standing) group(name string) fleet.Group {
+func (s *operationSnapshot) group(name string) fleet.Group {
 	for _, g := range s.groups {
 		if g.Name == name {
 			return g
@@ -114,7 +114,7 @@ func (w *World) requests() []fleet.Request { return listed[fleet.Request](w, key
 // listed returns the records under a Consul prefix.
 func listed[T any](w *World, prefix string) (all []T) {
 	var pairs []struct{ Value []byte }
-	_ = json.Unmarshal(w.consul.ask(http.MethodGet, "/v1/kv/"+prefix+"?recurse", nil).Body.Bytes(), &pairs) // fails if there are none
+	_ = json.Unmarshal(w.consul.request(http.MethodGet, "/v1/kv/"+prefix+"?recurse", nil).Body.Bytes(), &pairs) // fails if there are none
 	for _, p := range pairs {
 		var record T
 		if json.Unmarshal(p.Value, &record) == nil {

@@ -60,9 +60,9 @@ func TestTurns(t *testing.T) {
 			w.step(t, tc.step)
 			w.failures = slices.DeleteFunc(w.failures, func(text string) bool { return strings.HasPrefix(text, "fenced-leader") }) // this test has no lease
 			if tc.want == "" {
-				w.broke(t)
+				w.expectViolation(t)
 			} else {
-				w.broke(t, "one-at-a-time", tc.want)
+				w.expectViolation(t, "one-at-a-time", tc.want)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ const (
 // record mentions it, and redfleet does not reset a forming group. The group must become healthy
 // afterwards.
 func (w *World) forgetTwin(ctx context.Context, says string) {
-	if !w.judge.twins() || w.now() < max(w.schedule.end()+twinFor, w.resetAt+resetGap) {
+	if !w.checker.hadDuplicates() || w.now() < max(w.schedule.end()+twinFor, w.resetAt+resetGap) {
 		return
 	}
 	for _, n := range w.members() {
@@ -32,7 +32,7 @@ func (w *World) forgetTwin(ctx context.Context, says string) {
 		w.resetAt = w.now()
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		replies, err := w.clients.talk(ctx, fmt.Sprintf("%s:2%s", n.host, port), "AUTH "+w.password(fleet.InstanceID("redis-"+group+"-"+port)), "SENTINEL RESET "+group)
+		replies, err := w.clients.sendCommands(ctx, fmt.Sprintf("%s:2%s", n.host, port), "AUTH "+w.password(fleet.InstanceID("redis-"+group+"-"+port)), "SENTINEL RESET "+group)
 		w.trace(operatorName, "has the sentinel on %s forget a second machine that is gone: %v %v", n.name, replies, err)
 		w.cover.rule("a second machine under one name, forgotten by hand")
 		return

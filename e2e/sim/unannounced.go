@@ -18,8 +18,8 @@ type unannounced struct {
 	servers  map[string]bool
 }
 
-// told processes one log event or process exit.
-func (u *unannounced) told(sentinel, event string) {
+// handleEvent processes one log event or process exit.
+func (u *unannounced) handleEvent(sentinel, event string) {
 	words := strings.Fields(event)
 	u.mu.Lock()
 	defer u.mu.Unlock()

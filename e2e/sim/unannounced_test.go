@@ -36,7 +36,7 @@ func TestUnannounced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var u unannounced
 			for _, e := range tc.events {
-				u.told(e.sentinel, e.event)
+				u.handleEvent(e.sentinel, e.event)
 			}
 			if got := u.has(fleet.Addr{Host: "10.0.0.3", Port: 6379}); got != tc.want {
 				t.Errorf("%v, want %v", got, tc.want)

@@ -48,22 +48,22 @@ func (c *clients) lostPower(n *node) {
 		within += c.w.now() - s.since
 	}
 	for _, k := range c.safe {
-		k.torn = k.torn || c.w.now()-k.at <= within
+		k.truncated = k.truncated || c.w.now()-k.at <= within
 	}
 	c.mu.Unlock()
-	c.lost(n.name, within)
-	c.tear(c.w.members())
+	c.recordLoss(n.name, within)
+	c.excuseUnsynced(c.w.members())
 }
 
-// tear excuses the loss of unsynced writes if none of the given servers can take over.
-func (c *clients) tear(in []*node) {
-	if slices.ContainsFunc(in, func(m *node) bool { return !c.w.isOff(m.host) && !c.w.keptBack(m) && !c.w.crashedMaster(m) }) {
+// excuseUnsynced excuses the loss of unsynced writes if none of the given servers can take over.
+func (c *clients) excuseUnsynced(in []*node) {
+	if slices.ContainsFunc(in, func(m *node) bool { return !c.w.isOff(m.host) && !c.w.isIneligible(m) && !c.w.crashedMaster(m) }) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, k := range c.safe {
-		if k.torn {
+		if k.truncated {
 			delete(c.safe, key)
 		}
 	}
@@ -87,8 +87,8 @@ func (w *World) unwritten(n *node) time.Duration {
 	return server.FirstAOFFor()
 }
 
-// keptBack reports whether the node's server is running but not promotable.
-func (w *World) keptBack(n *node) bool {
+// isIneligible reports whether the node's server is running but not promotable.
+func (w *World) isIneligible(n *node) bool {
 	s := w.systemd[n.host]
 	if s == nil {
 		return false
@@ -103,7 +103,7 @@ func (w *World) crashedMaster(n *node) bool {
 	if s := w.systemd[n.host]; s == nil || s.find("redis-main") != nil {
 		return false
 	}
-	b, err := safefile.Read(filepath.Join(n.folder("redis-main-6379"), "redis.conf"))
+	b, err := safefile.Read(filepath.Join(n.instanceDir("redis-main-6379"), "redis.conf"))
 	if err != nil {
 		return false
 	}

@@ -41,11 +41,11 @@ func TestUnsynced(t *testing.T) {
 		}, []int{3, 8, 20}},
 		"two of three, and the third is taken out": {func(w *World, off func(...int)) {
 			off(0, 1)
-			w.clients.left(w.nodes[2], w.nodes[:2])
+			w.clients.dropNode(w.nodes[2], w.nodes[:2])
 		}, []int{3, 8, 20}},
 		"one of three, and another is taken out": {func(w *World, off func(...int)) {
 			off(0)
-			w.clients.left(w.nodes[2], w.nodes[:2])
+			w.clients.dropNode(w.nodes[2], w.nodes[:2])
 		}, all},
 		"two of three, and the third is a master that crashed": {func(w *World, off func(...int)) {
 			w.crashedAs(t, 2, "port 6379\n")
@@ -59,7 +59,7 @@ func TestUnsynced(t *testing.T) {
 			w.crashedAs(t, 2, "port 6379\n")
 			off(0)
 		}, all},
-		"one had lost its data before": {func(w *World, off func(...int)) { w.judge.lost(w.nodes[0]); off(0, 1, 2) }, []int{3, 8, 20}},
+		"one had lost its data before": {func(w *World, off func(...int)) { w.checker.recordDataLoss(w.nodes[0]); off(0, 1, 2) }, []int{3, 8, 20}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := court(t)
@@ -69,7 +69,7 @@ func TestUnsynced(t *testing.T) {
 				w.systemd[n.host] = &systemd{}
 			}
 			for _, age := range all {
-				w.clients.everywhere(age, w.nodes)
+				w.clients.markReplicated(age, w.nodes)
 			}
 			for age, k := range w.clients.safe {
 				k.at = w.now() - time.Duration(age)*time.Second
@@ -80,7 +80,7 @@ func TestUnsynced(t *testing.T) {
 					w.clients.lostPower(w.nodes[n])
 				}
 			})
-			w.broke(t)
+			w.expectViolation(t)
 			if got := slices.Sorted(maps.Keys(w.clients.safe)); !slices.Equal(got, tc.kept) {
 				t.Errorf("still looked for: %v, want %v", got, tc.kept)
 			}
@@ -91,7 +91,7 @@ func TestUnsynced(t *testing.T) {
 // crashedAs writes the redis.conf of a node's stopped server.
 func (w *World) crashedAs(t *testing.T, node int, conf string) {
 	w.nodes[node].dir = t.TempDir()
-	dir := w.nodes[node].folder("redis-main-6379")
+	dir := w.nodes[node].instanceDir("redis-main-6379")
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "redis.conf"), []byte(conf), 0o600)); err != nil {
 		t.Error(err)
 	}

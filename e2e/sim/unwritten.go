@@ -29,7 +29,7 @@ func (w *World) flushUnwritten(says string) {
 		}
 		w.flushed = append(w.flushed, name)
 		for _, file := range []string{"dump.rdb", "appendonlydir"} {
-			if err := os.RemoveAll(filepath.Join(n.folder("redis-more-6380"), file)); err != nil {
+			if err := os.RemoveAll(filepath.Join(n.instanceDir("redis-more-6380"), file)); err != nil {
 				w.fail("simulation", "%v", err)
 			}
 		}

@@ -38,8 +38,8 @@ func TestFlushUnwritten(t *testing.T) {
 			for _, n := range w.nodes {
 				n.dir = filepath.Join(w.dir, n.name)
 				for _, id := range []fleet.InstanceID{"redis-main-6379", "redis-more-6380"} {
-					file := filepath.Join(n.folder(id), "dump.rdb")
-					if err := os.MkdirAll(n.folder(id), 0o755); err != nil {
+					file := filepath.Join(n.instanceDir(id), "dump.rdb")
+					if err := os.MkdirAll(n.instanceDir(id), 0o755); err != nil {
 						t.Fatal(err)
 					}
 					if err := safefile.Write(file, []byte("data"), 0o644); err != nil {
@@ -52,12 +52,12 @@ func TestFlushUnwritten(t *testing.T) {
 			w.flushUnwritten(tc.says)
 			for _, file := range there {
 				_, err := os.Stat(file)
-				if wanted := !tc.flushed || file != filepath.Join(w.nodes[1].folder("redis-more-6380"), "dump.rdb"); (err == nil) != wanted {
+				if wanted := !tc.flushed || file != filepath.Join(w.nodes[1].instanceDir("redis-more-6380"), "dump.rdb"); (err == nil) != wanted {
 					t.Errorf("%s is there: %t, want %t", file, err == nil, wanted)
 				}
 			}
 			if tc.flushed {
-				file := filepath.Join(w.nodes[1].folder("redis-more-6380"), "dump.rdb")
+				file := filepath.Join(w.nodes[1].instanceDir("redis-more-6380"), "dump.rdb")
 				if err := safefile.Write(file, []byte("data"), 0o644); err != nil {
 					t.Fatal(err)
 				}

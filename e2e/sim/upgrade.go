@@ -40,7 +40,7 @@ func upgradeEngine(w *World) command {
 }
 
 // Rewrite changes the command line for the next start of a unit.
-func (h *hand) Rewrite(_ context.Context, def fleet.Unit) error {
+func (h *supervisor) Rewrite(_ context.Context, def fleet.Unit) error {
 	if err := h.p.gate(); err != nil {
 		return err
 	}

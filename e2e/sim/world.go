@@ -26,7 +26,7 @@ const fleetName = "sim"
 
 // World is the state of one simulation run.
 type World struct {
-	chance   chance
+	random   seededRand
 	schedule Schedule
 	dir      string
 	keyFile  string
@@ -35,7 +35,7 @@ type World struct {
 
 	redis   *redismodel.World
 	consul  *consulModel
-	judge   *judge
+	checker *checker
 	cover   *Coverage
 	systemd map[string]*systemd // by host
 	nodes   []*node
@@ -43,8 +43,8 @@ type World struct {
 	roster  *roster
 	// ledger is nil unless the group is a cluster.
 	ledger *ledger
-	// passage is nil if there are no proxies.
-	passage *passage
+	// proxyChecker is nil if there are no proxies.
+	proxyChecker *proxyChecker
 
 	mu        sync.Mutex
 	lives     map[string]int
@@ -69,15 +69,15 @@ type World struct {
 	promotions  promotions
 	// promoted is set once the operator has made a stranded replica promotable.
 	promoted bool
-	// told is set once the operator has rebuilt the records, as status advised.
-	told bool
+	// recoveredAsAdvised is set once the operator has rebuilt the records, as status advised.
+	recoveredAsAdvised bool
 	// restarted is set once the operator has restarted a sentinel stuck awaiting a promotion.
 	restarted bool
-	// askedAble is set once the operator has requested a failover from the sentinel that can
+	// askedEligibleSentinel is set once the operator has requested a failover from the sentinel that can
 	// promote a replica.
-	askedAble bool
-	// minded is set once the operator has handled a copied snapshot.
-	minded bool
+	askedEligibleSentinel bool
+	// handledRestoredFile is set once the operator has handled a copied snapshot.
+	handledRestoredFile bool
 	// late is the node that received a snapshot after the election.
 	late atomic.Pointer[node]
 	// resetAt is when the operator reset a sentinel.
@@ -247,12 +247,12 @@ func (w *World) reached(p *process, l effect.Label, at effect.Point) {
 	}
 	w.mu.Unlock()
 	w.trace(p.name, "label %s %s", at, l)
-	w.judge.label(p, l, at)
+	w.checker.checkFilesAtLabel(p, l, at)
 	if l == apply.LabelRestart && at == effect.Before { // the server may have become a replica since the last poll
-		w.ledger.look()
+		w.ledger.poll()
 	}
 	for _, a := range hit {
-		w.carryOut(a.event, p)
+		w.execute(a.event, p)
 	}
 }
 
@@ -263,11 +263,11 @@ type armed struct {
 	done  bool
 }
 
-// keep restarts a daemon whenever it exits, like systemd's Restart=always.
-func (w *World) keep(ctx context.Context, name, at string, run func(ctx context.Context, p *process) error) {
+// keepRunning restarts a daemon whenever it exits, like systemd's Restart=always.
+func (w *World) keepRunning(ctx context.Context, name, at string, run func(ctx context.Context, p *process) error) {
 	for life := 1; ctx.Err() == nil; life++ {
 		for w.isOff(at) && ctx.Err() == nil {
-			pause(ctx, w.chance.between(50*time.Millisecond, 150*time.Millisecond, "off", name, fmt.Sprint(life)))
+			pause(ctx, w.random.between(50*time.Millisecond, 150*time.Millisecond, "off", name, fmt.Sprint(life)))
 		}
 		p := w.process(ctx, name, at)
 		w.trace(name, "starts (life %d)", p.life)
@@ -276,9 +276,9 @@ func (w *World) keep(ctx context.Context, name, at string, run func(ctx context.
 		p.kill()
 		if err != nil && !killed {
 			w.trace(name, "ends: %v", err)
-			w.judge.ended(p, err)
+			w.checker.checkDaemonExit(p, err)
 		}
-		pause(ctx, w.chance.between(time.Second, 1100*time.Millisecond, "again", name, fmt.Sprint(life)))
+		pause(ctx, w.random.between(time.Second, 1100*time.Millisecond, "again", name, fmt.Sprint(life)))
 	}
 }
 
@@ -306,4 +306,4 @@ func wipe(dir string) error {
 func (n *node) dataDir() string  { return filepath.Join(n.dir, "data") }
 func (n *node) stateDir() string { return filepath.Join(n.dir, "state") }
 
-func (n *node) folder(id fleet.InstanceID) string { return filepath.Join(n.dataDir(), string(id)) }
+func (n *node) instanceDir(id fleet.InstanceID) string { return filepath.Join(n.dataDir(), string(id)) }

@@ -10,9 +10,9 @@ import (
 
 // twoMasters is how long two servers may appear writable without a partition or freeze. It is only
 // two polls, because a restarted master must become a replica before it accepts a write.
-const twoMasters = 2 * lookForMasters
+const twoMasters = 2 * masterPollInterval
 
-const lookForMasters = 50*time.Millisecond + 17*time.Nanosecond
+const masterPollInterval = 50*time.Millisecond + 17*time.Nanosecond
 
 // watchMasters fails the run if two servers accept writes at the same time
 // (docs/operations/guarantees.md, "Two masters"). It skips schedules with faults that allow this,
@@ -23,9 +23,9 @@ func (w *World) watchMasters(ctx context.Context) {
 		return
 	}
 	w.waits.Go(func() {
-		var l lookout
+		var l twoMastersTimer
 		for ctx.Err() == nil {
-			pause(ctx, lookForMasters)
+			pause(ctx, masterPollInterval)
 			masters := slices.DeleteFunc(w.takesWrites(), w.promotedUnannounced)
 			if w.overtaken.Load() {
 				return
@@ -44,11 +44,11 @@ func (w *World) promotedUnannounced(name string) bool {
 	})
 }
 
-// lookout records since when two masters have been seen, or 0.
-type lookout struct{ since time.Duration }
+// twoMastersTimer records since when two masters have been seen, or 0.
+type twoMastersTimer struct{ since time.Duration }
 
 // tooLong records a poll and reports whether twoMasters is exceeded.
-func (l *lookout) tooLong(now time.Duration, masters []string) bool {
+func (l *twoMastersTimer) tooLong(now time.Duration, masters []string) bool {
 	switch {
 	case len(masters) < 2:
 		l.since = 0

@@ -21,19 +21,19 @@ type request struct {
 	// holder is the session that held the lease before the write.
 	holder string
 	// before is the prior state of the operations, if the write can advance one.
-	before *standing
+	before *operationSnapshot
 }
 
-func (j *judge) beforeConsul(p *process, req *http.Request, body []byte) *request {
+func (j *checker) beforeConsul(p *process, req *http.Request, body []byte) *request {
 	if req.Method == http.MethodGet {
 		return nil
 	}
-	j.secrets(p.name+" to Consul", body)
+	j.checkNoSecrets(p.name+" to Consul", body)
 	r := &request{p: p, req: req, body: body}
 	if isCoordinator(p) {
 		r.holder = j.w.consul.sessionOf(keys.Lease())
 		if bytes.Contains(body, []byte(keys.Requests())) || bytes.Contains(body, []byte(keys.Groups())) {
-			r.before = j.w.standing()
+			r.before = j.w.snapshotOperations()
 		}
 	}
 	return r
@@ -52,7 +52,7 @@ type op struct {
 	}
 }
 
-func (j *judge) afterConsul(r *request, rec *httptest.ResponseRecorder) {
+func (j *checker) afterConsul(r *request, rec *httptest.ResponseRecorder) {
 	if r == nil || rec.Code != http.StatusOK {
 		return
 	}
@@ -61,7 +61,7 @@ func (j *judge) afterConsul(r *request, rec *httptest.ResponseRecorder) {
 		var made struct{ ID string }
 		if json.Unmarshal(rec.Body.Bytes(), &made) == nil {
 			j.mu.Lock()
-			j.makers[made.ID] = r.p
+			j.sessionOwners[made.ID] = r.p
 			j.mu.Unlock()
 		}
 	case strings.HasSuffix(r.req.URL.Path, "/txn"):
@@ -78,7 +78,7 @@ func (o op) writes() bool {
 	return !strings.HasPrefix(o.KV.Verb, "check") && !strings.HasPrefix(o.KV.Verb, "get")
 }
 
-func (j *judge) transaction(r *request, ops []op) {
+func (j *checker) transaction(r *request, ops []op) {
 	writes := 0
 	for _, o := range ops {
 		if !o.writes() {
@@ -86,42 +86,42 @@ func (j *judge) transaction(r *request, ops []op) {
 		}
 		writes++
 		value, _ := base64.StdEncoding.DecodeString(o.KV.Value)
-		j.secrets(o.KV.Key, value)
+		j.checkNoSecrets(o.KV.Key, value)
 		switch {
 		case strings.HasPrefix(o.KV.Key, keys.Requests()):
-			j.turns()
+			j.checkTurns()
 		case o.KV.Key == keys.Secret("main"):
 			j.w.secretWritten(value)
 		case (o.KV.Key == keys.Group("more") || j.w.schedule.Overlap.removes()) && o.KV.Verb == "delete": // no other group is ever removed
 		case strings.HasPrefix(o.KV.Key, keys.Groups()):
-			j.group(o.KV.Key, value)
+			j.checkGroupWrite(o.KV.Key, value)
 		case strings.HasPrefix(o.KV.Key, keys.Goals()) && len(value) > 0:
-			j.goal(o.KV.Key, value)
-			j.planned(r.p, value)
+			j.checkGoalWrite(o.KV.Key, value)
+			j.recordPlanner(r.p, value)
 		case strings.HasPrefix(o.KV.Key, keys.Reports()):
-			j.report(value)
+			j.recordReport(value)
 			if strings.HasPrefix(r.p.name, "twin-") { // the operator let the twin take over the name
-				j.rolledBack()
-				j.tookName(strings.TrimSuffix(strings.TrimPrefix(r.p.name, "twin-"), "/agent"))
+				j.recordRollback()
+				j.recordClone(strings.TrimSuffix(strings.TrimPrefix(r.p.name, "twin-"), "/agent"))
 			}
 		}
 	}
 	if writes > 0 && isCoordinator(r.p) {
-		j.fenced(r)
+		j.checkFenced(r)
 	}
 	if r.before != nil {
-		j.inTurn(r.before, j.w.standing())
+		j.inTurn(r.before, j.w.snapshotOperations())
 	}
 	if rebuilds(r.p, ops) {
 		j.w.roster.reread(j.w)
-		j.recovered()
+		j.checkRecovered()
 	}
 }
 
-// fenced checks that a writing coordinator holds the lease (fenced-leader).
-func (j *judge) fenced(r *request) {
+// checkFenced checks that a writing coordinator holds the lease (fenced-leader).
+func (j *checker) checkFenced(r *request) {
 	j.mu.Lock()
-	maker := j.makers[r.holder]
+	maker := j.sessionOwners[r.holder]
 	j.mu.Unlock()
 	if maker != r.p {
 		held := "nobody"
@@ -132,15 +132,15 @@ func (j *judge) fenced(r *request) {
 	}
 }
 
-// group checks that each group has only one election (one-election).
-func (j *judge) group(key string, value []byte) {
+// checkGroupWrite checks that each group has only one election (one-election).
+func (j *checker) checkGroupWrite(key string, value []byte) {
 	var g fleet.Group
 	if err := json.Unmarshal(value, &g); err != nil {
 		j.w.fail("simulation", "%s: %v", key, err)
 		return
 	}
 	if key == keys.Group("main") {
-		j.recorded(g)
+		j.checkMembership(g)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -156,22 +156,22 @@ func (j *judge) group(key string, value []byte) {
 }
 
 // decided reports whether the group has an initial master.
-func (j *judge) decided(group string) bool {
+func (j *checker) decided(group string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return len(j.elected[keys.Group(group)]) > 0
 }
 
-// goal checks that a goal record can be decoded.
-func (j *judge) goal(key string, value []byte) {
+// checkGoalWrite checks that a goal record can be decoded.
+func (j *checker) checkGoalWrite(key string, value []byte) {
 	var g fleet.Goal
 	if err := json.Unmarshal(value, &g); err != nil {
 		j.w.fail("simulation", "%s: %v", key, err)
 	}
 }
 
-// report records instance state transitions for coverage.
-func (j *judge) report(value []byte) {
+// recordReport records instance state transitions for coverage.
+func (j *checker) recordReport(value []byte) {
 	var r fleet.Report
 	if json.Unmarshal(value, &r) != nil {
 		return
@@ -197,7 +197,7 @@ func (j *judge) report(value []byte) {
 
 // sessionOf returns the session that holds key.
 func (c *consulModel) sessionOf(key string) string {
-	rec := c.ask(http.MethodGet, "/v1/kv/"+key, nil)
+	rec := c.request(http.MethodGet, "/v1/kv/"+key, nil)
 	var pairs []struct{ Session string }
 	if json.Unmarshal(rec.Body.Bytes(), &pairs) != nil || len(pairs) == 0 {
 		return ""

@@ -150,7 +150,7 @@ func (a *access) getUser() value {
 		str("channels"), str(strings.Join(a.channels, " ")), str("selectors"), items())
 }
 
-func (d *desk) aclCommand(s *session, args []string) (value, bool) {
+func (d *frontend) aclCommand(s *session, args []string) (value, bool) {
 	if len(args) == 0 {
 		return value{}, false
 	}
@@ -182,7 +182,7 @@ func (d *desk) aclCommand(s *session, args []string) (value, bool) {
 }
 
 // deleteUsers deletes users and closes their connections.
-func (d *desk) deleteUsers(names []string) value {
+func (d *frontend) deleteUsers(names []string) value {
 	if slices.Contains(names, defaultUser) {
 		return fail("ERR The 'default' user cannot be removed")
 	}
@@ -197,7 +197,7 @@ func (d *desk) deleteUsers(names []string) value {
 }
 
 // aclLog returns the ACL LOG reply, with only the last failed login.
-func (d *desk) aclLog() value {
+func (d *frontend) aclLog() value {
 	if d.failedAt.IsZero() {
 		return items()
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-func (d *desk) client(s *session, args []string) (value, bool) {
+func (d *frontend) client(s *session, args []string) (value, bool) {
 	if len(args) == 0 {
 		return value{}, false
 	}
@@ -38,7 +38,7 @@ func (d *desk) client(s *session, args []string) (value, bool) {
 	return value{}, false
 }
 
-func (d *desk) list() string {
+func (d *frontend) list() string {
 	var b strings.Builder
 	for _, s := range d.sessions {
 		flags := map[string]string{"replica": "S", "pubsub": "P", "normal": "N"}[s.kind()]
@@ -52,7 +52,7 @@ func (d *desk) list() string {
 func secondsSince(t time.Time) int64 { return int64(time.Since(t) / time.Second) }
 
 // kill implements CLIENT KILL with TYPE, ID and SKIPME yes.
-func (d *desk) kill(caller *session, args []string) (value, bool) {
+func (d *frontend) kill(caller *session, args []string) (value, bool) {
 	match := func(*session) bool { return true }
 	for i := 0; i+1 < len(args); i += 2 {
 		value, before := strings.ToLower(args[i+1]), match

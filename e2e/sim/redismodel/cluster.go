@@ -66,8 +66,8 @@ type member struct {
 
 func (m *member) master() bool { return !m.replica && !m.handshake }
 
-// lead returns the master whose slots and epoch m advertises.
-func (m *member) lead() *member {
+// effectiveMaster returns the master whose slots and epoch m advertises.
+func (m *member) effectiveMaster() *member {
 	if m.replica && m.follows != nil {
 		return m.follows
 	}
@@ -129,7 +129,7 @@ func (c *cluster) load(v nodesconf.View) {
 		if m.failedAt = time.Now(); n.Follows == "" {
 			m.epoch = n.Epoch
 		}
-		c.give(n.Slots, m)
+		c.assignSlots(n.Slots, m)
 	}
 	for _, n := range v.Nodes {
 		c.find(n.ID).follows = c.find(n.Follows)
@@ -152,7 +152,7 @@ func (c *cluster) begin() error {
 		switch slot := fleet.SlotOf(key); {
 		case c.myself.replica, c.myself.slots.Has(slot), c.importing[slot] != nil:
 		case c.owner(slot) == nil:
-			c.give(fleet.SlotsOf(slot), c.myself)
+			c.assignSlots(fleet.SlotsOf(slot), c.myself)
 		default:
 			c.importing[slot] = c.owner(slot)
 		}
@@ -207,8 +207,8 @@ func (c *cluster) owner(slot int) *member {
 	return nil
 }
 
-// give assigns slots to an instance, or unassigns them if to is nil.
-func (c *cluster) give(slots fleet.Slots, to *member) {
+// assignSlots assigns slots to an instance, or unassigns them if to is nil.
+func (c *cluster) assignSlots(slots fleet.Slots, to *member) {
 	for _, m := range c.members {
 		m.slots = m.slots.Without(slots)
 	}
@@ -225,8 +225,8 @@ func (c *cluster) highestEpoch() uint64 {
 	return highest
 }
 
-// bump takes a new config epoch without a vote, unless the server already has the highest.
-func (c *cluster) bump() bool {
+// bumpEpoch takes a new config epoch without a vote, unless the server already has the highest.
+func (c *cluster) bumpEpoch() bool {
 	if c.myself.epoch != 0 && c.myself.epoch == c.highestEpoch() {
 		return false
 	}
@@ -261,7 +261,7 @@ func (c *cluster) soon() {
 
 func (c *cluster) beforeSleep() {
 	c.due = false
-	c.stand()
+	c.advanceElection()
 	c.updateState()
 	if !c.unsaved {
 		return
@@ -280,7 +280,7 @@ func (c *cluster) save() error {
 // updateState recomputes cluster_state, which is ok if all slots are served and a majority of
 // masters is reachable.
 func (c *cluster) updateState() {
-	if c.myself.master() && !c.ok && time.Since(c.s.desk.boot) < writableDelay {
+	if c.myself.master() && !c.ok && time.Since(c.s.frontend.boot) < writableDelay {
 		return
 	}
 	served, reached := 0, 0
@@ -334,7 +334,7 @@ func (c *cluster) describe(handshakes bool) string {
 		if m.noAddr {
 			bus = 0
 		}
-		fmt.Fprintf(&b, "%s %s:%d@%d %s %s %d %d %d %s", m.id, m.addr.Host, m.addr.Port, bus, c.flags(m), follows, unixMilli(m.pinged), unixMilli(m.ponged), m.lead().epoch, link)
+		fmt.Fprintf(&b, "%s %s:%d@%d %s %s %d %d %d %s", m.id, m.addr.Host, m.addr.Port, bus, c.flags(m), follows, unixMilli(m.pinged), unixMilli(m.ponged), m.effectiveMaster().epoch, link)
 		if len(m.slots) > 0 {
 			b.WriteString(" " + strings.ReplaceAll(m.slots.String(), ",", " "))
 		}

@@ -37,13 +37,13 @@ type packet struct {
 	// manual means that a master has paused writes or, in a vote request, that the master need not
 	// have failed.
 	manual bool
-	gossip []rumour
+	gossip []gossipEntry
 	// about is the subject of a FAIL or UPDATE.
-	about rumour
+	about gossipEntry
 }
 
-// rumour is a gossip entry.
-type rumour struct {
+// gossipEntry is a gossip entry.
+type gossipEntry struct {
 	id                       string
 	addr                     fleet.Addr
 	replica, failing, failed bool
@@ -52,8 +52,8 @@ type rumour struct {
 	slots                    fleet.Slots
 }
 
-func (m *member) rumour() rumour {
-	return rumour{m.id, m.addr, m.replica, m.failing, m.failed, m.ponged.Truncate(time.Second), m.epoch, m.slots}
+func (m *member) gossipEntry() gossipEntry {
+	return gossipEntry{m.id, m.addr, m.replica, m.failing, m.failed, m.ponged.Truncate(time.Second), m.epoch, m.slots}
 }
 
 func (m *member) unlink() {
@@ -65,7 +65,7 @@ func (m *member) unlink() {
 
 func (c *cluster) packet(kind packetKind) *packet {
 	me := c.myself
-	p := &packet{kind: kind, from: me.id, addr: me.addr, current: c.epoch, epoch: me.lead().epoch, slots: me.lead().slots,
+	p := &packet{kind: kind, from: me.id, addr: me.addr, current: c.epoch, epoch: me.effectiveMaster().epoch, slots: me.effectiveMaster().slots,
 		offset: c.offset(), manual: !c.manual.until.IsZero() && (me.master() || kind == voteRequest)}
 	if me.follows != nil {
 		p.follows = me.follows.id
@@ -93,8 +93,8 @@ func (c *cluster) offset() int64 {
 	return c.s.offset
 }
 
-// greet sends PING, PONG or MEET, with gossip about random instances and all in PFAIL.
-func (c *cluster) greet(link *conn, kind packetKind) {
+// sendPing sends PING, PONG or MEET, with gossip about random instances and all in PFAIL.
+func (c *cluster) sendPing(link *conn, kind packetKind) {
 	if to := link.state.(busLink).to; to != nil && kind == pingPacket {
 		to.pinged = time.Now()
 	}
@@ -102,20 +102,20 @@ func (c *cluster) greet(link *conn, kind packetKind) {
 	wanted := min(max(3, len(c.members)/10), len(c.members)-2)
 	for tries := 3 * wanted; tries > 0 && len(p.gossip) < wanted; tries-- {
 		m := c.anyMember()
-		told := slices.ContainsFunc(p.gossip, func(r rumour) bool { return r.id == m.id })
+		told := slices.ContainsFunc(p.gossip, func(r gossipEntry) bool { return r.id == m.id })
 		if m != c.myself && !told && !m.failing && !m.handshake && !m.noAddr && (m.link != nil || len(m.slots) > 0) {
-			p.gossip = append(p.gossip, m.rumour())
+			p.gossip = append(p.gossip, m.gossipEntry())
 		}
 	}
 	for _, m := range c.members {
 		if m.failing && !m.handshake && !m.noAddr {
-			p.gossip = append(p.gossip, m.rumour())
+			p.gossip = append(p.gossip, m.gossipEntry())
 		}
 	}
 	link.send(p)
 }
 
-func (c *cluster) anyMember() *member { return c.members[c.s.p.chance.IntN(len(c.members))] }
+func (c *cluster) anyMember() *member { return c.members[c.s.p.random.IntN(len(c.members))] }
 
 // linked returns the peers with an open or pending link.
 func (c *cluster) linked() []*member {
@@ -131,7 +131,7 @@ func (c *cluster) broadcast(p *packet) {
 // announce broadcasts a PONG with the current configuration.
 func (c *cluster) announce() {
 	for _, m := range c.linked() {
-		c.greet(m.link, pongPacket)
+		c.sendPing(m.link, pongPacket)
 	}
 }
 
@@ -140,7 +140,7 @@ func (c *cluster) opened(link *conn, to *member) {
 	if to.meet {
 		kind, to.meet = meetPacket, false
 	}
-	if c.greet(link, kind); !waits.IsZero() {
+	if c.sendPing(link, kind); !waits.IsZero() {
 		to.pinged = waits
 	}
 }
@@ -166,7 +166,7 @@ func (c *cluster) cron() {
 		c.trace("manual failover timed out")
 		c.endManual()
 	}
-	c.stand()
+	c.advanceElection()
 	c.updateState()
 }
 
@@ -190,7 +190,7 @@ func (c *cluster) pingOne() {
 		}
 	}
 	if oldest != nil {
-		c.greet(oldest.link, pingPacket)
+		c.sendPing(oldest.link, pingPacket)
 	}
 }
 
@@ -203,8 +203,8 @@ func (c *cluster) watch(m *member) {
 		m.unlink()
 	}
 	switch {
-	case m.link != nil && (!waits && time.Since(m.ponged) > timeout/2 || c.manual.heir == m):
-		c.greet(m.link, pingPacket)
+	case m.link != nil && (!waits && time.Since(m.ponged) > timeout/2 || c.manual.successor == m):
+		c.sendPing(m.link, pingPacket)
 	case waits && silent > timeout && !m.failing && !m.failed:
 		m.failing = true
 	}
@@ -217,11 +217,11 @@ func (c *cluster) received(link *conn, to *member, p *packet) {
 		sender = c.find(p.from)
 	}
 	if sender != nil {
-		c.hear(sender, p)
+		c.processHeader(sender, p)
 	}
 	switch {
 	case p.kind <= meetPacket:
-		c.greeted(link, to, sender, p)
+		c.handlePing(link, to, sender, p)
 	case sender == nil:
 	case p.kind == failPacket:
 		if m := c.find(p.about.id); m != nil && m != c.myself && !m.failed {
@@ -242,8 +242,8 @@ func (c *cluster) received(link *conn, to *member, p *packet) {
 	}
 }
 
-// hear updates sender from the packet header.
-func (c *cluster) hear(sender *member, p *packet) {
+// processHeader updates sender from the packet header.
+func (c *cluster) processHeader(sender *member, p *packet) {
 	sender.heard, sender.offset, c.epoch = time.Now(), p.offset, max(c.epoch, p.current)
 	if p.epoch > sender.epoch {
 		sender.epoch = p.epoch
@@ -255,29 +255,29 @@ func (c *cluster) hear(sender *member, p *packet) {
 	}
 }
 
-// greeted handles PING, PONG and MEET.
-func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
+// handlePing handles PING, PONG and MEET.
+func (c *cluster) handlePing(link *conn, to, sender *member, p *packet) {
 	if sender == nil && p.kind == meetPacket {
 		c.add(c.s.p.hex40(), p.addr).handshake = true
 		c.gossip(nil, p)
 	}
 	if p.kind != pongPacket {
-		c.greet(link, pongPacket)
+		c.sendPing(link, pongPacket)
 	}
-	if to != nil && !c.answered(to, sender, p) || sender == nil {
+	if to != nil && !c.handleReply(to, sender, p) || sender == nil {
 		return
 	}
 	if to == nil && p.kind == pingPacket {
 		c.moved(sender, p)
 	}
 	c.role(sender, p)
-	if lead := sender.lead(); lead.master() && !slices.Equal(lead.slots, p.slots) {
+	if lead := sender.effectiveMaster(); lead.master() && !slices.Equal(lead.slots, p.slots) {
 		if sender.master() {
 			c.claims(sender, p.epoch, p.slots)
 		}
 		if newer := c.newer(p); newer != nil && newer != sender && sender.link != nil {
 			update := c.packet(updatePacket)
-			update.about = newer.rumour()
+			update.about = newer.gossipEntry()
 			sender.link.send(update)
 		}
 	}
@@ -289,9 +289,9 @@ func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
 	c.gossip(sender, p)
 }
 
-// answered handles a packet on an outbound link, and reports whether it came from the expected
+// handleReply handles a packet on an outbound link, and reports whether it came from the expected
 // instance.
-func (c *cluster) answered(to, sender *member, p *packet) bool {
+func (c *cluster) handleReply(to, sender *member, p *packet) bool {
 	switch {
 	case to.handshake && sender != nil:
 		c.moved(sender, p)
@@ -360,7 +360,7 @@ func (c *cluster) newer(p *packet) *member {
 // replica. If it loses only some, it deletes their keys without propagating that to replicas or the
 // AOF.
 func (c *cluster) claims(sender *member, epoch uint64, slots fleet.Slots) {
-	me, lead := c.myself, c.myself.lead()
+	me, lead := c.myself, c.myself.effectiveMaster()
 	if sender == me {
 		return
 	}
@@ -372,7 +372,7 @@ func (c *cluster) claims(sender *member, epoch uint64, slots fleet.Slots) {
 	}
 	ours, mine := lead.slots.Common(gets), me.slots.Common(gets)
 	if len(gets) > 0 {
-		c.give(gets, sender)
+		c.assignSlots(gets, sender)
 		c.changed()
 	}
 	c.disowned = c.disowned.Without(sender.slots).With(sender.slots.Without(slots))
@@ -395,7 +395,7 @@ func (c *cluster) gossip(sender *member, p *packet) {
 		m := c.find(r.id)
 		switch {
 		case m != nil:
-			c.rumoured(sender, m, r)
+			c.handleGossipEntry(sender, m, r)
 		case sender != nil && time.Now().After(c.banned[r.id]):
 			m = c.add(r.id, r.addr)
 			m.replica, m.failing, m.failed = r.replica, r.failing, r.failed
@@ -403,12 +403,12 @@ func (c *cluster) gossip(sender *member, p *packet) {
 	}
 }
 
-func (c *cluster) rumoured(sender, m *member, r rumour) {
+func (c *cluster) handleGossipEntry(sender, m *member, r gossipEntry) {
 	bad := r.failing || r.failed
 	if sender != nil && sender.master() && m != c.myself {
 		if delete(m.reports, sender); bad {
 			m.reports[sender] = time.Now()
-			c.judge(m)
+			c.markFailingIfNeeded(m)
 		}
 	}
 	if bad {
@@ -428,8 +428,8 @@ func (c *cluster) reports(m *member) int {
 	return len(m.reports)
 }
 
-// judge turns PFAIL into FAIL and broadcasts it if a majority of masters agree.
-func (c *cluster) judge(m *member) {
+// markFailingIfNeeded turns PFAIL into FAIL and broadcasts it if a majority of masters agree.
+func (c *cluster) markFailingIfNeeded(m *member) {
 	doubts := c.reports(m)
 	if c.myself.master() {
 		doubts++
@@ -440,7 +440,7 @@ func (c *cluster) judge(m *member) {
 	c.trace("marks %s as failed", m.addr)
 	c.fails(m)
 	p := c.packet(failPacket)
-	p.about = m.rumour()
+	p.about = m.gossipEntry()
 	c.broadcast(p)
 }
 

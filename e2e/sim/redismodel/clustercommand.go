@@ -72,7 +72,7 @@ func (c *cluster) change(sub string, args []string) value {
 	case "ADDSLOTS", "DELSLOTS", "ADDSLOTSRANGE", "DELSLOTSRANGE":
 		return c.assign(sub, args)
 	case "BUMPEPOCH":
-		if c.bump() {
+		if c.bumpEpoch() {
 			return status(fmt.Sprint("BUMPED ", c.myself.epoch))
 		}
 		return status(fmt.Sprint("STILL ", c.myself.epoch))
@@ -88,7 +88,7 @@ func (c *cluster) info() string {
 		assigned += m.slots.Count()
 	}
 	return fmt.Sprintf("cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_known_nodes:%d\r\ncluster_size:%d\r\ncluster_current_epoch:%d\r\ncluster_my_epoch:%d\r\n",
-		c.state(), assigned, len(c.members), c.size, c.epoch, c.myself.lead().epoch)
+		c.state(), assigned, len(c.members), c.size, c.epoch, c.myself.effectiveMaster().epoch)
 }
 
 // index caches the keys by slot, because one pipeline can query thousands of slots.
@@ -209,7 +209,7 @@ func (c *cluster) assign(sub string, args []string) value {
 	for slot := range slotsOf(c.importing).Common(slots).All() {
 		delete(c.importing, slot)
 	}
-	c.give(slots, to)
+	c.assignSlots(slots, to)
 	return ok()
 }
 
@@ -264,12 +264,12 @@ func (c *cluster) handOver(slot int, to *member) value {
 	if !keys {
 		delete(c.migrating, slot)
 	}
-	c.give(fleet.SlotsOf(slot), to)
+	c.assignSlots(fleet.SlotsOf(slot), to)
 	if gives && len(me.slots) == 0 && c.s.yes("cluster-allow-replica-migration") {
 		c.follow(to)
 	}
 	if to == me && c.importing[slot] != nil {
-		c.bump()
+		c.bumpEpoch()
 		delete(c.importing, slot)
 		c.announce()
 	}

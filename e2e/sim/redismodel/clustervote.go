@@ -16,8 +16,8 @@ type election struct {
 // manual is the state of CLUSTER FAILOVER. until is zero if none is in progress.
 type manual struct {
 	until time.Time
-	// heir is the replica for which the master has paused writes.
-	heir *member
+	// successor is the replica for which the master has paused writes.
+	successor *member
 	// told is true once the master has sent its offset, and ready once the replica has reached it
 	// or is forced.
 	told, ready bool
@@ -43,7 +43,7 @@ func (c *cluster) failover(args []string) value {
 	c.manual = manual{until: time.Now().Add(manualTimeout), ready: how == "FORCE"}
 	switch how {
 	case "TAKEOVER":
-		c.bump()
+		c.bumpEpoch()
 		c.takeOver()
 	case "":
 		master.link.send(c.packet(manualStart))
@@ -51,16 +51,16 @@ func (c *cluster) failover(args []string) value {
 	return ok()
 }
 
-// giveWay pauses the master's writes for a manual failover to heir.
-func (c *cluster) giveWay(link *conn, heir *member) {
-	if heir.follows != c.myself {
+// giveWay pauses the master's writes for a manual failover to successor.
+func (c *cluster) giveWay(link *conn, successor *member) {
+	if successor.follows != c.myself {
 		return
 	}
-	c.manual = manual{until: time.Now().Add(manualTimeout), heir: heir}
-	c.greet(link, pingPacket)
+	c.manual = manual{until: time.Now().Add(manualTimeout), successor: successor}
+	c.sendPing(link, pingPacket)
 }
 
-func (c *cluster) holdsWrites() bool { return c != nil && c.manual.heir != nil }
+func (c *cluster) holdsWrites() bool { return c != nil && c.manual.successor != nil }
 
 func (c *cluster) endManual() {
 	if c.holdsWrites() {
@@ -76,12 +76,12 @@ func (c *cluster) streamed() {
 	}
 }
 
-// stand advances a replica's election by one step.
-func (c *cluster) stand() {
+// advanceElection advances a replica's election by one step.
+func (c *cluster) advanceElection() {
 	if m := &c.manual; m.told && m.offset == c.offset() {
 		m.ready = true
 	}
-	if !c.mayStand() {
+	if !c.mayFailOver() {
 		return
 	}
 	e, within := &c.election, max(2*c.timeout(), 2*time.Second)
@@ -107,9 +107,9 @@ func (c *cluster) stand() {
 	}
 }
 
-// mayStand reports whether a manual failover is ready, or the master has failed and the replica's
+// mayFailOver reports whether a manual failover is ready, or the master has failed and the replica's
 // data is recent enough. Data counts as too old if the replica has not connected since startup.
-func (c *cluster) mayStand() bool {
+func (c *cluster) mayFailOver() bool {
 	master, s := c.myself.follows, c.s
 	switch {
 	case master == nil || len(master.slots) == 0:
@@ -132,12 +132,12 @@ func (c *cluster) schedule() {
 	c.election = election{at: time.Now()}
 	if e := &c.election; c.manual.until.IsZero() {
 		e.rank = c.rank()
-		e.at = e.at.Add(time.Duration(500+c.s.p.chance.IntN(500)+1000*e.rank) * time.Millisecond)
+		e.at = e.at.Add(time.Duration(500+c.s.p.random.IntN(500)+1000*e.rank) * time.Millisecond)
 	}
 	c.soon()
 	for _, m := range c.linked() {
 		if m.follows == c.myself.follows {
-			c.greet(m.link, pongPacket)
+			c.sendPing(m.link, pongPacket)
 		}
 	}
 }
@@ -153,15 +153,15 @@ func (c *cluster) rank() (ahead int) {
 
 // vote handles a vote request. A master with slots votes at most once per epoch, and once per two
 // node timeouts to replace a given master.
-func (c *cluster) vote(heir *member, p *packet) {
-	switch master := heir.follows; {
+func (c *cluster) vote(successor *member, p *packet) {
+	switch master := successor.follows; {
 	case len(c.myself.slots) == 0, p.current < c.epoch, c.lastVote == c.epoch:
 	case master == nil, !master.failed && !p.manual:
 	case time.Since(master.votedAt) < 2*c.timeout(), c.newer(p) != nil:
 	default:
 		c.lastVote, master.votedAt = c.epoch, time.Now()
-		if c.changed(); heir.link != nil {
-			heir.link.send(c.packet(voteGranted))
+		if c.changed(); successor.link != nil {
+			successor.link.send(c.packet(voteGranted))
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (c *cluster) takeOver() {
 	me, old := c.myself, c.myself.follows
 	me.replica, me.follows = false, nil
 	c.s.promote()
-	c.give(old.slots, me)
+	c.assignSlots(old.slots, me)
 	c.trace("takes over from %s in epoch %d", old.addr, me.epoch)
 	c.updateState()
 	c.changed()

@@ -102,11 +102,11 @@ func (s *server) refusal(client *session, name string, args []string, flags int,
 	if refusal := s.denied(client, args); refusal != "" {
 		return refusal
 	}
-	return cmp.Or(s.cluster.redirect(client, name, args), s.unable(client, name, flags, isWrite))
+	return cmp.Or(s.cluster.redirect(client, name, args), s.stateError(client, name, flags, isWrite))
 }
 
-// unable returns an error if the server's state prevents the command, or "".
-func (s *server) unable(client *session, name string, flags int, isWrite bool) string {
+// stateError returns an error if the server's state prevents the command, or "".
+func (s *server) stateError(client *session, name string, flags int, isWrite bool) string {
 	outside := client.replica == nil
 	switch {
 	case (isWrite || name == "PING") && s.diskError() != "":
@@ -306,7 +306,7 @@ func (s *server) shutdownCommand(client *session, args []string) (value, bool) {
 		if s.shutdown == nil {
 			return fail("ERR No shutdown in progress."), true
 		}
-		s.goOn()
+		s.cancelShutdown()
 		return ok(), true
 	}
 	how := &shutdown{asks: []*session{client}}

@@ -6,7 +6,7 @@ import (
 )
 
 // checkSDown updates whether an instance is subjectively down.
-func (s *sentinel) checkSDown(i *watched) {
+func (s *sentinel) checkSDown(i *monitored) {
 	now := time.Now()
 	downAfter := i.group().downAfter
 	var silent time.Duration
@@ -17,10 +17,10 @@ func (s *sentinel) checkSDown(i *watched) {
 	}
 	if i.cc != nil && now.Sub(i.ccSince) > minReconnect && !i.pingWaits.IsZero() &&
 		now.Sub(i.pingWaits) > downAfter/2 && now.Sub(i.lastPong) > downAfter/2 {
-		i.hang(i.cc)
+		i.closeConn(i.cc)
 	}
 	if i.pc != nil && now.Sub(i.pcSince) > minReconnect && now.Sub(i.pcHeard) > 3*publishPeriod {
-		i.hang(i.pc)
+		i.closeConn(i.pc)
 	}
 	wrongRole := i.kind == roleMaster && i.reported == roleReplica && now.Sub(i.reportedAt) > downAfter+2*infoPeriod
 	reloading := i.rebooted && now.Sub(i.rebootSince) > i.rebootDownAfter
@@ -35,7 +35,7 @@ func (s *sentinel) checkSDown(i *watched) {
 }
 
 // checkODown updates whether a master is objectively down.
-func (s *sentinel) checkODown(m *watched) {
+func (s *sentinel) checkODown(m *monitored) {
 	down := false
 	if m.sDown {
 		n := 1
@@ -58,7 +58,7 @@ func (s *sentinel) checkODown(m *watched) {
 
 // askPeers sends is-master-down-by-addr for a master in SDOWN. During a failover, this also
 // requests votes.
-func (s *sentinel) askPeers(m *watched, force bool) {
+func (s *sentinel) askPeers(m *monitored, force bool) {
 	now := time.Now()
 	for _, peer := range m.peers {
 		age := now.Sub(peer.answeredAt)
@@ -72,12 +72,12 @@ func (s *sentinel) askPeers(m *watched, force bool) {
 		if m.phase > phaseNone {
 			who = s.myID
 		}
-		peer.ask(func(v value) { s.peerSays(peer, v) }, "SENTINEL", "is-master-down-by-addr",
+		peer.send(func(v value) { s.handlePeerReply(peer, v) }, "SENTINEL", "is-master-down-by-addr",
 			m.addr.Host, strconv.Itoa(m.addr.Port), strconv.FormatUint(s.epoch, 10), who)
 	}
 }
 
-func (s *sentinel) peerSays(peer *watched, v value) {
+func (s *sentinel) handlePeerReply(peer *monitored, v value) {
 	if v.kind != array || len(v.list) != 3 {
 		return
 	}

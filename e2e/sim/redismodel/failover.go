@@ -26,10 +26,10 @@ func (p failoverPhase) String() string {
 	return [...]string{"none", "wait_start", "select_slave", "send_slaveof_noone", "wait_promotion", "reconf_slaves", "update_config"}[p]
 }
 
-func (s *sentinel) enter(m *watched, p failoverPhase) { m.phase, m.phaseSince = p, time.Now() }
+func (s *sentinel) enter(m *monitored, p failoverPhase) { m.phase, m.phaseSince = p, time.Now() }
 
 // vote grants this sentinel's vote in an epoch to the first requester.
-func (s *sentinel) vote(m *watched, epoch uint64, who string) (string, uint64) {
+func (s *sentinel) vote(m *monitored, epoch uint64, who string) (string, uint64) {
 	if epoch > s.epoch {
 		s.newEpoch(m, epoch)
 	}
@@ -45,11 +45,11 @@ func (s *sentinel) vote(m *watched, epoch uint64, who string) (string, uint64) {
 }
 
 func (s *sentinel) desync() time.Duration {
-	return time.Duration(s.p.chance.IntN(int(maxDesync/time.Millisecond))) * time.Millisecond
+	return time.Duration(s.p.random.IntN(int(maxDesync/time.Millisecond))) * time.Millisecond
 }
 
 // leader returns the winner of an epoch, or "" if no candidate has both a majority and the quorum.
-func (s *sentinel) leader(m *watched, epoch uint64) string {
+func (s *sentinel) leader(m *monitored, epoch uint64) string {
 	votes := map[string]int{}
 	winner := ""
 	count := func(who string) {
@@ -76,7 +76,7 @@ func (s *sentinel) leader(m *watched, epoch uint64) string {
 
 // startIfNeeded begins a failover of a master that is objectively down, not
 // sooner than 2 × failover-timeout after the last attempt or vote (hazard S12).
-func (s *sentinel) startIfNeeded(m *watched) bool {
+func (s *sentinel) startIfNeeded(m *monitored) bool {
 	if !m.oDown || m.failing || time.Since(m.failoverStart) < 2*m.failoverTimeout {
 		return false
 	}
@@ -84,7 +84,7 @@ func (s *sentinel) startIfNeeded(m *watched) bool {
 	return true
 }
 
-func (s *sentinel) start(m *watched) {
+func (s *sentinel) start(m *monitored) {
 	s.enter(m, phaseWaitStart)
 	m.failing = true
 	s.epoch++
@@ -95,7 +95,7 @@ func (s *sentinel) start(m *watched) {
 }
 
 // advance runs one step of the failover state machine.
-func (s *sentinel) advance(m *watched) {
+func (s *sentinel) advance(m *monitored) {
 	if !m.failing {
 		return
 	}
@@ -116,7 +116,7 @@ func (s *sentinel) advance(m *watched) {
 	}
 }
 
-func (s *sentinel) waitStart(m *watched) {
+func (s *sentinel) waitStart(m *monitored) {
 	if s.leader(m, m.failoverEpoch) != s.myID && !m.forced {
 		if time.Since(m.failoverStart) > min(electionTimeout, m.failoverTimeout) {
 			s.event("-failover-abort-not-elected", m, "")
@@ -129,7 +129,7 @@ func (s *sentinel) waitStart(m *watched) {
 	s.event("+failover-state-select-slave", m, "")
 }
 
-func (s *sentinel) choose(m *watched) {
+func (s *sentinel) choose(m *monitored) {
 	r := s.best(m)
 	if r == nil {
 		s.event("-failover-abort-no-good-slave", m, "")
@@ -144,14 +144,14 @@ func (s *sentinel) choose(m *watched) {
 
 // best returns the replica to promote, by lowest nonzero priority, highest offset and lowest run
 // ID. It requires neither a link nor a matching replication ID (hazard S19).
-func (s *sentinel) best(m *watched) *watched {
+func (s *sentinel) best(m *monitored) *monitored {
 	now := time.Now()
 	fresh, longest := 3*infoPeriod, 10*m.downAfter
 	if m.sDown {
 		fresh = 5 * pingPeriod
 		longest += now.Sub(m.sDownSince)
 	}
-	var good []*watched
+	var good []*monitored
 	for _, r := range m.replicas {
 		if r.sDown || r.oDown || r.disconnected || now.Sub(r.lastGood) > 5*pingPeriod || r.priority == 0 ||
 			now.Sub(r.infoAt) > fresh || r.linkDownFor > longest {
@@ -162,12 +162,12 @@ func (s *sentinel) best(m *watched) *watched {
 	if len(good) == 0 {
 		return nil
 	}
-	return slices.MinFunc(good, func(a, b *watched) int {
+	return slices.MinFunc(good, func(a, b *monitored) int {
 		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(b.offset, a.offset), cmp.Compare(a.runID, b.runID))
 	})
 }
 
-func (s *sentinel) promote(m *watched) {
+func (s *sentinel) promote(m *monitored) {
 	if m.promoted.disconnected {
 		if time.Since(m.phaseSince) > m.failoverTimeout {
 			s.event("-failover-abort-slave-timeout", m, "")
@@ -183,7 +183,7 @@ func (s *sentinel) promote(m *watched) {
 
 // sendReplicaOf changes a server's role in one transaction and ignores all replies, including that
 // of CONFIG REWRITE (hazard S15). The zero Addr means NO ONE.
-func (s *sentinel) sendReplicaOf(i *watched, master fleet.Addr) bool {
+func (s *sentinel) sendReplicaOf(i *monitored, master fleet.Addr) bool {
 	if i.cc == nil {
 		return false
 	}
@@ -191,17 +191,17 @@ func (s *sentinel) sendReplicaOf(i *watched, master fleet.Addr) bool {
 	if master != (fleet.Addr{}) {
 		host, port = master.Host, strconv.Itoa(master.Port)
 	}
-	i.ask(nil, "MULTI")
-	i.ask(nil, "SLAVEOF", host, port)
-	i.ask(nil, "CONFIG", "REWRITE")
-	i.ask(nil, "CLIENT", "KILL", "TYPE", "normal")
-	i.ask(nil, "CLIENT", "KILL", "TYPE", "pubsub")
-	i.ask(nil, "EXEC")
+	i.send(nil, "MULTI")
+	i.send(nil, "SLAVEOF", host, port)
+	i.send(nil, "CONFIG", "REWRITE")
+	i.send(nil, "CLIENT", "KILL", "TYPE", "normal")
+	i.send(nil, "CLIENT", "KILL", "TYPE", "pubsub")
+	i.send(nil, "EXEC")
 	return true
 }
 
 // reconfigure points the other replicas at the new master, parallel-syncs at a time.
-func (s *sentinel) reconfigure(m *watched) {
+func (s *sentinel) reconfigure(m *monitored) {
 	busy := 0
 	for _, r := range m.replicas {
 		if r.reconfSent || r.reconfInprog {
@@ -233,7 +233,7 @@ func (s *sentinel) reconfigure(m *watched) {
 
 // detectEnd ends the failover once all reachable replicas are reconfigured or failover-timeout
 // expires (hazard S22).
-func (s *sentinel) detectEnd(m *watched) {
+func (s *sentinel) detectEnd(m *monitored) {
 	if m.promoted == nil || m.promoted.sDown {
 		return
 	}
@@ -264,7 +264,7 @@ func (s *sentinel) detectEnd(m *watched) {
 	}
 }
 
-func (s *sentinel) abort(m *watched) {
+func (s *sentinel) abort(m *monitored) {
 	m.failing, m.forced = false, false
 	s.enter(m, phaseNone)
 	if m.promoted != nil {
@@ -272,7 +272,7 @@ func (s *sentinel) abort(m *watched) {
 	}
 }
 
-func (s *sentinel) switchToPromoted(m *watched) {
+func (s *sentinel) switchToPromoted(m *monitored) {
 	to := m.addr
 	if m.promoted != nil {
 		to = m.promoted.addr
@@ -281,7 +281,7 @@ func (s *sentinel) switchToPromoted(m *watched) {
 }
 
 // changeAddress switches to a new master, lists the old one as a replica and resets their state.
-func (s *sentinel) changeAddress(m *watched, to fleet.Addr) {
+func (s *sentinel) changeAddress(m *monitored, to fleet.Addr) {
 	var addrs []fleet.Addr
 	for _, r := range m.replicas {
 		if r.addr != to {
@@ -296,7 +296,7 @@ func (s *sentinel) changeAddress(m *watched, to fleet.Addr) {
 	m.sDownSince, m.oDownSince = time.Time{}, time.Time{}
 	for _, addr := range addrs {
 		if byAddr(m.replicas, addr) == nil {
-			r := s.newWatched(roleReplica, addr, m)
+			r := s.newMonitored(roleReplica, addr, m)
 			m.replicas = append(m.replicas, r)
 			s.event("+slave", r, "")
 		}
@@ -306,11 +306,11 @@ func (s *sentinel) changeAddress(m *watched, to fleet.Addr) {
 
 // reset clears a master's state and forgets its replicas and, unless keepPeers is set, its
 // sentinels (hazard S5).
-func (s *sentinel) reset(m *watched, keepPeers bool) {
+func (s *sentinel) reset(m *monitored, keepPeers bool) {
 	now := time.Now()
-	for _, i := range slices.Concat([]*watched{m}, m.replicas) {
-		i.hang(i.cc)
-		i.hang(i.pc)
+	for _, i := range slices.Concat([]*monitored{m}, m.replicas) {
+		i.closeConn(i.cc)
+		i.closeConn(i.pc)
 	}
 	m.replicas = nil
 	if !keepPeers {

@@ -46,7 +46,7 @@ func (w *World) dropClientsOf(host string, boots int) {
 		for _, c := range slices.Clone(p.conns) {
 			if _, client := c.state.(*session); client && !c.gone && c.peer != nil && c.peer.host == host && c.peer.boots < boots {
 				c.drop()
-				c.tell()
+				c.notifyOwner()
 			}
 		}
 	}

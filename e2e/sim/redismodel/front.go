@@ -69,9 +69,9 @@ type front struct {
 	out      []byte // incomplete command from the client
 	eof      bool
 	deadline time.Time
-	// unheard is true if the return path was blocked at the last write. tell is set by Notify.
-	unheard bool
-	tell    func()
+	// unheard is true if the return path was blocked at the last write. onChange is set by Notify.
+	unheard  bool
+	onChange func()
 	// tls is nil until the client starts a handshake. tap is set by Tap.
 	tls *terminator
 	tap func([]byte)
@@ -105,8 +105,8 @@ func (f *front) received(m message) {
 }
 
 func (f *front) notify() {
-	if f.tell != nil {
-		f.tell()
+	if f.onChange != nil {
+		f.onChange()
 	}
 	select {
 	case f.changed <- struct{}{}:
@@ -188,7 +188,7 @@ func (f *front) write(b []byte) ([]byte, error) {
 		f.c.send(clientHello{})
 		return nil, nil
 	}
-	f.out, f.unheard = append(f.out, b...), f.deaf()
+	f.out, f.unheard = append(f.out, b...), f.returnPathCut()
 	used := 0
 	for {
 		args, n, err := readCommand(f.out[used:])

@@ -13,12 +13,12 @@ import (
 const helloChannel = "__sentinel__:hello"
 
 // sendHello publishes this sentinel's hello message on an instance.
-func (s *sentinel) sendHello(i *watched) {
+func (s *sentinel) sendHello(i *monitored) {
 	m := i.group()
 	at := m.current()
 	text := fmt.Sprintf("%s,%d,%s,%d,%s,%s,%d,%d", s.announce.Host, s.announce.Port, s.myID, s.epoch,
 		m.name, at.Host, at.Port, m.configEpoch)
-	i.ask(func(v value) {
+	i.send(func(v value) {
 		if v.kind != failure {
 			i.lastHelloSent = time.Now()
 		}
@@ -26,14 +26,14 @@ func (s *sentinel) sendHello(i *watched) {
 }
 
 // hurryHello makes the next hello due immediately on all instances.
-func (s *sentinel) hurryHello(m *watched) {
-	for _, i := range slices.Concat([]*watched{m}, m.replicas, m.peers) {
+func (s *sentinel) hurryHello(m *monitored) {
+	for _, i := range slices.Concat([]*monitored{m}, m.replicas, m.peers) {
 		i.lastHelloSent = i.lastHelloSent.Add(-publishPeriod - time.Millisecond)
 	}
 }
 
-// heard handles a message on a server's hello channel.
-func (s *sentinel) heard(i *watched, v value) {
+// handleMessage handles a message on a server's hello channel.
+func (s *sentinel) handleMessage(i *monitored, v value) {
 	i.pcHeard = time.Now()
 	if v.kind == array && len(v.list) == 3 && v.list[0].text == "message" && !strings.Contains(v.list[2].text, s.myID) {
 		s.hello(v.list[2].text)
@@ -68,14 +68,14 @@ func (s *sentinel) hello(text string) {
 }
 
 // moved emits +switch-master and changes the master's address.
-func (s *sentinel) moved(m *watched, to fleet.Addr) {
+func (s *sentinel) moved(m *monitored, to fleet.Addr) {
 	s.event("+switch-master", nil, fmt.Sprintf("%s %s %d %s %d", m.name, m.addr.Host, m.addr.Port, to.Host, to.Port))
 	s.changeAddress(m, to)
 }
 
 // peerOf finds or adds the sender of a hello. A known ID at a new address has moved. A new ID at a
 // known address invalidates the old peer's address (hazard S4).
-func (s *sentinel) peerOf(m *watched, addr fleet.Addr, runID string) *watched {
+func (s *sentinel) peerOf(m *monitored, addr fleet.Addr, runID string) *monitored {
 	for _, peer := range m.peers {
 		if peer.addr == addr && peer.runID == runID {
 			return peer
@@ -88,7 +88,7 @@ func (s *sentinel) peerOf(m *watched, addr fleet.Addr, runID string) *watched {
 			s.forget(m, peer)
 		}
 	}
-	peer := s.newWatched(rolePeer, addr, m)
+	peer := s.newMonitored(rolePeer, addr, m)
 	peer.runID = runID
 	if known {
 		s.event("+sentinel-address-switch", m, " "+runID)
@@ -104,13 +104,13 @@ func (s *sentinel) peerOf(m *watched, addr fleet.Addr, runID string) *watched {
 	return peer
 }
 
-func (s *sentinel) forget(m, peer *watched) {
-	peer.hang(peer.cc)
-	peer.hang(peer.pc)
-	m.peers = slices.DeleteFunc(m.peers, func(other *watched) bool { return other == peer })
+func (s *sentinel) forget(m, peer *monitored) {
+	peer.closeConn(peer.cc)
+	peer.closeConn(peer.pc)
+	m.peers = slices.DeleteFunc(m.peers, func(other *monitored) bool { return other == peer })
 }
 
-func (s *sentinel) newEpoch(m *watched, epoch uint64) {
+func (s *sentinel) newEpoch(m *monitored, epoch uint64) {
 	s.epoch = epoch
 	s.flush()
 	s.event("+new-epoch", m, " "+strconv.FormatUint(epoch, 10))

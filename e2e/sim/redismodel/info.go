@@ -31,7 +31,7 @@ func (s *server) info(section string) string {
 	return b.String()
 }
 
-func (d *desk) infoServer(mode string) string {
+func (d *frontend) infoServer(mode string) string {
 	return fmt.Sprintf("redis_version:%s\nredis_mode:%s\nprocess_id:%d\nrun_id:%s\ntcp_port:%d\nserver_time_usec:%d\nuptime_in_seconds:%d\nuptime_in_days:%d\n",
 		d.p.Version(), mode, d.p.id, d.runID, d.p.addr.Port, time.Now().UnixMicro(), secondsSince(d.boot), secondsSince(d.boot)/86400)
 }
@@ -44,7 +44,7 @@ func (s *server) infoShutdown() string {
 }
 
 // clients counts connections, excluding replicas.
-func (d *desk) clients() int {
+func (d *frontend) clients() int {
 	n := 0
 	for _, s := range d.sessions {
 		if s.replica == nil {

@@ -130,11 +130,11 @@ func (c *conn) fails() {
 		return
 	}
 	c.drop()
-	c.tell()
+	c.notifyOwner()
 }
 
-// tell notifies the owner that the connection is closed.
-func (c *conn) tell() {
+// notifyOwner notifies the owner that the connection is closed.
+func (c *conn) notifyOwner() {
 	if c.owner != nil {
 		c.do(func() { c.owner.body.closed(c) })
 		return
@@ -199,7 +199,7 @@ func (c *conn) arrive(m message) {
 		}
 	case m == message(fin{}):
 		c.drop()
-		c.tell()
+		c.notifyOwner()
 	case c.owner != nil:
 		c.witness(m)
 		c.do(func() {
@@ -221,7 +221,7 @@ func (c *conn) reset() {
 	c.w.after(delay, func() {
 		if !c.gone {
 			c.drop()
-			c.tell()
+			c.notifyOwner()
 		}
 	})
 }

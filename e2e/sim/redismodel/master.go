@@ -196,7 +196,7 @@ func online(served []*replica) {
 // lingers returns how long a full sync's child lives after its last byte. An ACK in that time is
 // too early to start the stream, which then waits a second for the next one.
 func (s *server) lingers() time.Duration {
-	if s.p.chance.IntN(4) == 0 {
+	if s.p.random.IntN(4) == 0 {
 		return 5 * time.Millisecond
 	}
 	return 50 * time.Microsecond

@@ -12,7 +12,7 @@ import (
 // Kept returns the keys in the RDB file and in the AOF files listed in the manifest. It does not
 // modify dir.
 func Kept(dir string) map[string]bool {
-	s := &server{desk: desk{p: &Process{w: &World{disk: newDisk()}}}, set: maps.Clone(serverDefaults), data: map[string]string{}}
+	s := &server{frontend: frontend{p: &Process{w: &World{disk: newDisk()}}}, set: maps.Clone(serverDefaults), data: map[string]string{}}
 	s.set["dir"] = dir
 	paths := []string{s.rdbPath()}
 	if s.readManifest() == nil {
@@ -103,7 +103,7 @@ func (p *Process) AbortShutdown() {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	if s, isServer := p.body.(*server); isServer && p.running && s.shutdown != nil {
-		s.goOn()
+		s.cancelShutdown()
 	}
 }
 
@@ -182,4 +182,4 @@ func (p *Process) Security() Security {
 	return s
 }
 
-func (d *desk) acl() acl { return d.users }
+func (d *frontend) acl() acl { return d.users }

@@ -55,7 +55,7 @@ type Process struct {
 	awaits  *conn
 	awaited []func()
 	conns   []*conn
-	chance  *rand.Rand
+	random  *rand.Rand
 }
 
 // body implements a server or sentinel. Its methods are called with the World's lock held.
@@ -88,7 +88,7 @@ func (w *World) Start(prog Program) (*Process, error) {
 		running: true, done: make(chan struct{}),
 	}
 	p.name = p.addr.String()
-	p.chance = w.source(fmt.Sprintf("process %s %t", p.name, prog.Sentinel))
+	p.random = w.source(fmt.Sprintf("process %s %t", p.name, prog.Sentinel))
 	if w.host(p.host).off {
 		return nil, fmt.Errorf("host %s is off", p.host)
 	}

@@ -103,11 +103,11 @@ func (s *server) connect() {
 // linkOpened begins the handshake.
 func (s *server) linkOpened() {
 	s.link.phase, s.link.heard = linkHandshake, time.Now()
-	s.ask("PING")
+	s.sendHandshake("PING")
 }
 
-// ask sends one command of the handshake.
-func (s *server) ask(args ...string) {
+// sendHandshake sends one command of the handshake.
+func (s *server) sendHandshake(args ...string) {
 	s.link.expect = append(s.link.expect, strings.ToUpper(args[0]))
 	s.link.c.send(args)
 }
@@ -151,7 +151,7 @@ func (s *server) answered(v value) {
 	s.link.expect = s.link.expect[1:]
 	switch {
 	case asked == "PING":
-		s.greeted(v)
+		s.continueHandshake(v)
 	case asked == "AUTH" && v.kind == failure:
 		s.p.w.trace(s.p.name, "unable to AUTH to master: %s", v.text)
 		s.retryLink()
@@ -160,25 +160,25 @@ func (s *server) answered(v value) {
 	}
 }
 
-// greeted continues the handshake after the reply to PING, which may be NOAUTH.
-func (s *server) greeted(v value) {
+// continueHandshake continues the handshake after the reply to PING, which may be NOAUTH.
+func (s *server) continueHandshake(v value) {
 	if v.kind == failure && !strings.HasPrefix(v.text, "NOAUTH") {
 		s.retryLink()
 		return
 	}
 	if s.set["masterauth"] != "" {
-		s.ask(authCommand(s.set["masteruser"], s.set["masterauth"])...)
+		s.sendHandshake(authCommand(s.set["masteruser"], s.set["masterauth"])...)
 	}
 	own := s.announced()
-	s.ask("REPLCONF", "listening-port", strconv.Itoa(own.Port))
+	s.sendHandshake("REPLCONF", "listening-port", strconv.Itoa(own.Port))
 	if s.set["replica-announce-ip"] != "" {
-		s.ask("REPLCONF", "ip-address", own.Host)
+		s.sendHandshake("REPLCONF", "ip-address", own.Host)
 	}
-	s.ask("REPLCONF", "capa", "eof", "capa", "psync2")
+	s.sendHandshake("REPLCONF", "capa", "eof", "capa", "psync2")
 	if s.link.cached {
-		s.ask("PSYNC", s.replid, strconv.FormatInt(s.offset+1, 10))
+		s.sendHandshake("PSYNC", s.replid, strconv.FormatInt(s.offset+1, 10))
 	} else {
-		s.ask("PSYNC", "?", "-1")
+		s.sendHandshake("PSYNC", "?", "-1")
 	}
 }
 

@@ -45,8 +45,8 @@ func (s *server) save() error {
 	return nil
 }
 
-// saveBehind implements BGSAVE. Unlike with SAVE, a failure blocks writes.
-func (s *server) saveBehind() {
+// backgroundSave implements BGSAVE. Unlike with SAVE, a failure blocks writes.
+func (s *server) backgroundSave() {
 	content, dirty := s.dump(), s.dirty
 	s.triedSave = time.Now()
 	s.fork(saves, func() {
@@ -65,7 +65,7 @@ func (s *server) saveCommand(name string) value {
 	case name == "BGSAVE" && s.child != nil:
 		return fail("ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in order to schedule a BGSAVE whenever possible.")
 	case name == "BGSAVE":
-		s.saveBehind()
+		s.backgroundSave()
 		return status("Background saving started")
 	}
 	if err := s.save(); err != nil {
@@ -81,7 +81,7 @@ func (s *server) saveCron() {
 		every, changes := time.Duration(atoi(points[i]))*time.Second, int64(atoi(points[i+1]))
 		again := !s.saveFailed || time.Since(s.triedSave) > saveRetry
 		if s.dirty >= changes && time.Since(s.saved) > every && again {
-			s.saveBehind()
+			s.backgroundSave()
 		}
 	}
 }
@@ -112,12 +112,12 @@ func (s *server) loadRDB() error {
 	if s.data, err = readRDB(b); err != nil {
 		return fmt.Errorf("fatal error loading the DB, check server logs: %w", err)
 	}
-	return s.recall()
+	return s.restoreReplication()
 }
 
-// recall restores the replication ID and offset from the RDB file to allow partial resyncs. A
+// restoreReplication restores the replication ID and offset from the RDB file to allow partial resyncs. A
 // master keeps the ID as replid2.
-func (s *server) recall() error {
+func (s *server) restoreReplication() error {
 	aux, err := rdb.ReadAux(s.rdbPath())
 	if err != nil || aux.ReplID == "" {
 		return err

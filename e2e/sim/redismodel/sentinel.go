@@ -26,7 +26,7 @@ const (
 
 // sentinel models redis-sentinel.
 type sentinel struct {
-	desk
+	frontend
 	conf  *conf
 	myID  string
 	epoch uint64
@@ -37,7 +37,7 @@ type sentinel struct {
 	// secure is tls-replication, which applies to all outgoing connections.
 	secure bool
 
-	masters []*watched
+	masters []*monitored
 
 	lastTick  time.Time
 	tilt      bool
@@ -55,13 +55,13 @@ const (
 
 func (r role) String() string { return [...]string{"master", "slave", "sentinel"}[r] }
 
-// watched is a sentinel's view of a master, replica or peer.
-type watched struct {
+// monitored is a sentinel's view of a master, replica or peer.
+type monitored struct {
 	kind   role
 	name   string // masters only
 	addr   fleet.Addr
 	runID  string
-	master *watched // replicas and peers only
+	master *monitored // replicas and peers only
 	link
 
 	sDown, oDown           bool
@@ -78,7 +78,7 @@ type watched struct {
 }
 
 type masterState struct {
-	replicas, peers []*watched
+	replicas, peers []*monitored
 	quorum          int
 	downAfter       time.Duration
 	failoverTimeout time.Duration
@@ -98,7 +98,7 @@ type masterState struct {
 	phase         failoverPhase
 	phaseSince    time.Time
 	failoverStart time.Time
-	promoted      *watched
+	promoted      *monitored
 }
 
 // followerState holds the fields specific to replicas.
@@ -124,7 +124,7 @@ type peerState struct {
 }
 
 func newSentinel(p *Process, c *conf) body {
-	return &sentinel{desk: newDesk(p), conf: c, secure: c.get("tls-replication", "") == "yes"}
+	return &sentinel{frontend: newFrontend(p), conf: c, secure: c.get("tls-replication", "") == "yes"}
 }
 
 func (s *sentinel) boot() error {
@@ -144,10 +144,10 @@ func (s *sentinel) boot() error {
 	return nil
 }
 
-// newWatched returns an instance whose timers all start now.
-func (s *sentinel) newWatched(kind role, addr fleet.Addr, master *watched) *watched {
+// newMonitored returns an instance whose timers all start now.
+func (s *sentinel) newMonitored(kind role, addr fleet.Addr, master *monitored) *monitored {
 	now := time.Now()
-	i := &watched{kind: kind, addr: addr, master: master, reported: kind, reportedAt: now}
+	i := &monitored{kind: kind, addr: addr, master: master, reported: kind, reportedAt: now}
 	i.link = newLink(now)
 	i.lastHelloSent, i.lastHello = now, now
 	i.answeredAt = now
@@ -159,7 +159,7 @@ func (s *sentinel) newWatched(kind role, addr fleet.Addr, master *watched) *watc
 
 // tickTime returns a random interval, which desynchronizes the sentinels.
 func (s *sentinel) tickTime() time.Duration {
-	return time.Second / time.Duration(10+s.p.chance.IntN(10))
+	return time.Second / time.Duration(10+s.p.random.IntN(10))
 }
 
 // tick models sentinelTimer, which runs 10 to 19 times a second.
@@ -191,7 +191,7 @@ func (s *sentinel) checkTilt() {
 }
 
 // handle runs the periodic tasks for one instance.
-func (s *sentinel) handle(i *watched) {
+func (s *sentinel) handle(i *monitored) {
 	s.reconnect(i)
 	s.periodic(i)
 	if s.tilt {
@@ -213,7 +213,7 @@ func (s *sentinel) handle(i *watched) {
 	s.askPeers(i, false)
 }
 
-func (s *sentinel) accepted(c *conn) { s.desk.accepted(c) }
+func (s *sentinel) accepted(c *conn) { s.frontend.accepted(c) }
 
 func (s *sentinel) opened(*conn) {}
 
@@ -245,7 +245,7 @@ func (s *sentinel) received(c *conn, m message) {
 func (s *sentinel) terminate() { s.p.end(Exit{Reason: "bye bye"}) }
 
 // event publishes and traces a Sentinel event.
-func (s *sentinel) event(name string, i *watched, text string) {
+func (s *sentinel) event(name string, i *monitored, text string) {
 	if i != nil {
 		text = i.describe() + text
 	}
@@ -253,7 +253,7 @@ func (s *sentinel) event(name string, i *watched, text string) {
 	s.publish(name, text)
 }
 
-func (i *watched) describe() string {
+func (i *monitored) describe() string {
 	if i.kind == roleMaster {
 		return fmt.Sprintf("master %s %s %d", i.name, i.addr.Host, i.addr.Port)
 	}
@@ -265,7 +265,7 @@ func (i *watched) describe() string {
 		i.master.name, i.master.addr.Host, i.master.addr.Port)
 }
 
-func (s *sentinel) byName(name string) *watched {
+func (s *sentinel) byName(name string) *monitored {
 	for _, m := range s.masters {
 		if m.name == name {
 			return m
@@ -274,7 +274,7 @@ func (s *sentinel) byName(name string) *watched {
 	return nil
 }
 
-func byAddr(list []*watched, addr fleet.Addr) *watched {
+func byAddr(list []*monitored, addr fleet.Addr) *monitored {
 	for _, i := range list {
 		if i.addr == addr {
 			return i
@@ -285,7 +285,7 @@ func byAddr(list []*watched, addr fleet.Addr) *watched {
 
 // current returns the master address reported to clients, which changes as soon as a replica is
 // promoted.
-func (m *watched) current() fleet.Addr {
+func (m *monitored) current() fleet.Addr {
 	if m.failing && m.promoted != nil && m.phase >= phaseReconf {
 		return m.promoted.addr
 	}

@@ -124,7 +124,7 @@ func (s *sentinel) sentinelCommand(sub string, args []string) value {
 	return s.ofMaster(m, sub, args[1:])
 }
 
-func (s *sentinel) ofMaster(m *watched, sub string, args []string) value {
+func (s *sentinel) ofMaster(m *monitored, sub string, args []string) value {
 	switch sub {
 	case "GET-MASTER-ADDR-BY-NAME":
 		at := m.current()
@@ -144,7 +144,7 @@ func (s *sentinel) ofMaster(m *watched, sub string, args []string) value {
 	case "REMOVE":
 		s.event("-monitor", m, "")
 		s.reset(m, false)
-		s.masters = slices.DeleteFunc(s.masters, func(other *watched) bool { return other == m })
+		s.masters = slices.DeleteFunc(s.masters, func(other *monitored) bool { return other == m })
 		s.flush()
 		return ok()
 	}
@@ -152,7 +152,7 @@ func (s *sentinel) ofMaster(m *watched, sub string, args []string) value {
 }
 
 // failoverCommand starts a failover without quorum or vote (hazard S18).
-func (s *sentinel) failoverCommand(m *watched) value {
+func (s *sentinel) failoverCommand(m *monitored) value {
 	if m.failing {
 		return fail("INPROG Failover already in progress")
 	}
@@ -214,7 +214,7 @@ func (s *sentinel) isMasterDown(args []string) value {
 	return items(num(int64(atoi(flag(down)))), str(leader), num(int64(leaderEpoch)))
 }
 
-func (m *watched) ckquorum() value {
+func (m *monitored) ckquorum() value {
 	usable, voters := 1, len(m.peers)+1
 	for _, peer := range m.peers {
 		if !peer.sDown && !peer.oDown {
@@ -239,7 +239,7 @@ func (m *watched) ckquorum() value {
 }
 
 // setCommand implements SENTINEL SET. A new password drops the links (hazard S7).
-func (s *sentinel) setCommand(m *watched, args []string) value {
+func (s *sentinel) setCommand(m *monitored, args []string) value {
 	if len(args) == 0 || len(args)%2 != 0 {
 		return fail("ERR wrong number of arguments for 'sentinel|set' command")
 	}
@@ -249,10 +249,10 @@ func (s *sentinel) setCommand(m *watched, args []string) value {
 		switch name := strings.ToLower(args[n]); {
 		case name == "auth-pass":
 			m.password = v
-			disconnect(append([]*watched{m}, m.replicas...))
+			disconnect(append([]*monitored{m}, m.replicas...))
 		case name == "auth-user":
 			m.user = v
-			disconnect(append([]*watched{m}, m.replicas...))
+			disconnect(append([]*monitored{m}, m.replicas...))
 		case name == "down-after-milliseconds" && positive:
 			m.downAfter = time.Duration(atoi(v)) * time.Millisecond
 		case name == "failover-timeout" && positive:
@@ -294,9 +294,9 @@ func (s *sentinel) configCommand(args []string) value {
 	return ok()
 }
 
-func disconnect(instances []*watched) {
+func disconnect(instances []*monitored) {
 	for _, i := range instances {
-		i.hang(i.cc)
-		i.hang(i.pc)
+		i.closeConn(i.cc)
+		i.closeConn(i.pc)
 	}
 }

@@ -28,7 +28,7 @@ func (s *sentinel) load() error {
 	return nil
 }
 
-func (s *sentinel) loadMaster(file *redisconf.File, from redisconf.MonitoredMaster) *watched {
+func (s *sentinel) loadMaster(file *redisconf.File, from redisconf.MonitoredMaster) *monitored {
 	m := s.newMaster(from.Name, from.Addr, from.Quorum)
 	m.configEpoch, m.votedEpoch = from.ConfigEpoch, from.LeaderEpoch
 	s.epoch = max(s.epoch, m.configEpoch)
@@ -48,19 +48,19 @@ func (s *sentinel) loadMaster(file *redisconf.File, from redisconf.MonitoredMast
 	m.password, _ = perMaster(file, "auth-pass", m.name)
 	for _, addr := range from.KnownReplicas {
 		if byAddr(m.replicas, addr) == nil {
-			m.replicas = append(m.replicas, s.newWatched(roleReplica, addr, m))
+			m.replicas = append(m.replicas, s.newMonitored(roleReplica, addr, m))
 		}
 	}
 	for _, known := range from.KnownSentinels {
-		peer := s.newWatched(rolePeer, known.Addr, m)
+		peer := s.newMonitored(rolePeer, known.Addr, m)
 		peer.runID = known.ID
 		m.peers = append(m.peers, peer)
 	}
 	return m
 }
 
-func (s *sentinel) newMaster(name string, addr fleet.Addr, quorum int) *watched {
-	m := s.newWatched(roleMaster, addr, nil)
+func (s *sentinel) newMaster(name string, addr fleet.Addr, quorum int) *monitored {
+	m := s.newMonitored(roleMaster, addr, nil)
 	m.name, m.quorum = name, quorum
 	m.downAfter, m.failoverTimeout, m.parallelSyncs = 30*time.Second, 180*time.Second, 1
 	return m
@@ -112,7 +112,7 @@ func (s *sentinel) write(file *redisconf.File) {
 	file.Add("sentinel current-epoch", strconv.FormatUint(s.epoch, 10))
 }
 
-func (m *watched) write(file *redisconf.File) {
+func (m *monitored) write(file *redisconf.File) {
 	now := m.current()
 	number := func(name string, v, otherwise int64) {
 		if v != otherwise {

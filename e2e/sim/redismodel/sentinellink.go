@@ -26,16 +26,16 @@ func newLink(now time.Time) link {
 
 // line tracks the pending commands of one connection.
 type line struct {
-	of     *watched
-	pubsub bool
-	expect []func(value)
-	hear   func(value)
+	of        *monitored
+	pubsub    bool
+	expect    []func(value)
+	onMessage func(value)
 }
 
 func (l *line) answer(v value) {
 	if len(l.expect) == 0 {
-		if l.hear != nil {
-			l.hear(v)
+		if l.onMessage != nil {
+			l.onMessage(v)
 		}
 		return
 	}
@@ -49,15 +49,15 @@ func (l *line) answer(v value) {
 	}
 }
 
-// ask sends a command and passes the reply to f, which may be nil.
-func (i *watched) ask(f func(value), args ...string) {
+// send sends a command and passes the reply to f, which may be nil.
+func (i *monitored) send(f func(value), args ...string) {
 	i.cc.state.(*line).expect = append(i.cc.state.(*line).expect, f)
 	i.pending++
 	i.cc.send(args)
 }
 
 // broken records that c was closed.
-func (i *watched) broken(c *conn) {
+func (i *monitored) broken(c *conn) {
 	switch c {
 	case i.cc:
 		i.cc, i.pending = nil, 0
@@ -69,8 +69,8 @@ func (i *watched) broken(c *conn) {
 	i.disconnected = true
 }
 
-// hang closes a connection from this side.
-func (i *watched) hang(c *conn) {
+// closeConn closes a connection from this side.
+func (i *monitored) closeConn(c *conn) {
 	if c == nil {
 		return
 	}
@@ -79,7 +79,7 @@ func (i *watched) hang(c *conn) {
 }
 
 // reconnect opens missing connections, at most once a second.
-func (s *sentinel) reconnect(i *watched) {
+func (s *sentinel) reconnect(i *monitored) {
 	now := time.Now()
 	if !i.disconnected || i.addr.Port == 0 || now.Sub(i.reconnectAt) < pingPeriod {
 		return
@@ -89,7 +89,7 @@ func (s *sentinel) reconnect(i *watched) {
 		i.cc = s.p.dial(i.addr, s.secure)
 		i.cc.state = &line{of: i}
 		i.pending, i.ccSince = 0, now
-		s.introduce(i, "cmd", func(args ...string) { i.ask(nil, args...) })
+		s.introduce(i, "cmd", func(args ...string) { i.send(nil, args...) })
 		s.ping(i)
 	}
 	if i.kind != rolePeer && i.pc == nil {
@@ -103,13 +103,13 @@ func (s *sentinel) reconnect(i *watched) {
 		}
 		s.introduce(i, "pubsub", say)
 		say("SUBSCRIBE", helloChannel)
-		l.hear = func(v value) { s.heard(i, v) }
+		l.onMessage = func(v value) { s.handleMessage(i, v) }
 	}
 	i.disconnected = false
 }
 
 // introduce sends AUTH, if a password is set, and CLIENT SETNAME.
-func (s *sentinel) introduce(i *watched, what string, say func(...string)) {
+func (s *sentinel) introduce(i *monitored, what string, say func(...string)) {
 	user, password := s.peerUser, s.peerPassword
 	switch {
 	case i.kind != rolePeer:
@@ -124,7 +124,7 @@ func (s *sentinel) introduce(i *watched, what string, say func(...string)) {
 }
 
 // group returns the master that i belongs to.
-func (i *watched) group() *watched {
+func (i *monitored) group() *monitored {
 	if i.kind == roleMaster {
 		return i
 	}
@@ -132,7 +132,7 @@ func (i *watched) group() *watched {
 }
 
 // periodic sends PING, INFO and hello when they are due.
-func (s *sentinel) periodic(i *watched) {
+func (s *sentinel) periodic(i *monitored) {
 	if i.disconnected || i.pending >= maxPending {
 		return
 	}
@@ -142,9 +142,9 @@ func (s *sentinel) periodic(i *watched) {
 		every = time.Second
 	}
 	if i.kind != rolePeer && (i.infoAt.IsZero() || now.Sub(i.infoAt) > every) {
-		i.ask(func(v value) {
+		i.send(func(v value) {
 			if v.kind == bulk {
-				s.learn(i, v.text)
+				s.processInfo(i, v.text)
 			}
 		}, "INFO")
 	}
@@ -160,18 +160,18 @@ func (s *sentinel) periodic(i *watched) {
 	}
 }
 
-func (s *sentinel) ping(i *watched) {
+func (s *sentinel) ping(i *monitored) {
 	now := time.Now()
 	i.lastPing = now
 	if i.pingWaits.IsZero() {
 		i.pingWaits = now
 	}
-	i.ask(func(v value) { s.pong(i, v) }, "PING")
+	i.send(func(v value) { s.pong(i, v) }, "PING")
 }
 
 // pong handles a PING reply. LOADING and MASTERDOWN count as valid, but an authentication error
 // does not (hazard S8).
-func (s *sentinel) pong(i *watched, v value) {
+func (s *sentinel) pong(i *monitored, v value) {
 	now := time.Now()
 	if v.kind != simple && v.kind != failure {
 		return

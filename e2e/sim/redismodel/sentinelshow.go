@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-func (s *sentinel) describeAll(list []*watched) value {
+func (s *sentinel) describeAll(list []*monitored) value {
 	v := items()
 	for _, i := range list {
 		v.list = append(v.list, s.describe(i))
@@ -17,7 +17,7 @@ func (s *sentinel) describeAll(list []*watched) value {
 }
 
 // flags returns the instance's flags in the order Redis uses.
-func (i *watched) flags() string {
+func (i *monitored) flags() string {
 	var words []string
 	add := func(yes bool, word string) {
 		if yes {
@@ -40,7 +40,7 @@ func (i *watched) flags() string {
 }
 
 // describe returns one entry of SENTINEL MASTER, REPLICAS or SENTINELS.
-func (s *sentinel) describe(i *watched) value {
+func (s *sentinel) describe(i *monitored) value {
 	e := &entry{words: make([]string, 0, 64)}
 	name := i.name
 	switch i.kind {
@@ -106,7 +106,7 @@ func (e *entry) age(name string, t time.Time) {
 	e.number(name, time.Since(t).Milliseconds())
 }
 
-func (e *entry) ofMaster(m *watched) {
+func (e *entry) ofMaster(m *monitored) {
 	e.add("config-epoch", strconv.FormatUint(m.configEpoch, 10))
 	e.number("num-slaves", int64(len(m.replicas)))
 	e.number("num-other-sentinels", int64(len(m.peers)))
@@ -115,7 +115,7 @@ func (e *entry) ofMaster(m *watched) {
 	e.number("parallel-syncs", int64(m.parallelSyncs))
 }
 
-func (e *entry) ofReplica(r *watched) {
+func (e *entry) ofReplica(r *monitored) {
 	e.number("master-link-down-time", r.linkDownFor.Milliseconds())
 	word := "err"
 	if r.linkOK {

@@ -11,7 +11,7 @@ import (
 
 // server models redis-server.
 type server struct {
-	desk
+	frontend
 	conf *conf
 	// set holds the directives as CONFIG GET shows them.
 	set map[string]string
@@ -71,20 +71,20 @@ var serverDefaults = map[string]string{
 }
 
 func newServer(p *Process, c *conf) body {
-	s := &server{desk: newDesk(p), conf: c, set: map[string]string{}, data: map[string]string{}, saved: time.Now()}
+	s := &server{frontend: newFrontend(p), conf: c, set: map[string]string{}, data: map[string]string{}, saved: time.Now()}
 	for name, v := range serverDefaults {
 		s.set[name] = v
 	}
 	for _, d := range c.file.Directives() {
-		s.take(d.Name, d.Args)
+		s.applyDirective(d.Name, d.Args)
 	}
 	s.set["dir"] = c.dir()
 	s.history = newHistory(p.hex40())
 	return s
 }
 
-// take applies one directive from the configuration file.
-func (s *server) take(name string, args []string) {
+// applyDirective applies one directive from the configuration file.
+func (s *server) applyDirective(name string, args []string) {
 	switch name {
 	case "replicaof":
 		if len(args) == 2 && !strings.EqualFold(args[0], "no") {
@@ -167,7 +167,7 @@ func (s *server) accepted(c *conn) {
 		c.state = busLink{}
 		return
 	}
-	s.desk.accepted(c)
+	s.frontend.accepted(c)
 }
 
 func (s *server) opened(c *conn) {
@@ -268,7 +268,7 @@ func (s *server) tryStop() {
 	}
 	behind := slices.ContainsFunc(s.replicas, func(r *replica) bool { return r.acked != s.offset })
 	if behind && time.Now().Before(s.shutdown.deadline) {
-		s.p.after(cron-time.Since(s.desk.boot)%cron, s.tryStop)
+		s.p.after(cron-time.Since(s.frontend.boot)%cron, s.tryStop)
 		return
 	}
 	s.finishStop()
@@ -279,14 +279,14 @@ func (s *server) finishStop() {
 	how := s.shutdown
 	if err := s.lastWrites(how); err != nil && !how.force {
 		s.p.w.trace(s.p.name, "cannot exit: %v", err)
-		s.goOn()
+		s.cancelShutdown()
 		return
 	}
 	s.p.end(Exit{Reason: "bye bye"})
 }
 
-// goOn cancels the pending shutdown.
-func (s *server) goOn() {
+// cancelShutdown cancels the pending shutdown.
+func (s *server) cancelShutdown() {
 	how := s.shutdown
 	s.shutdown = nil
 	for _, client := range how.asks {

@@ -45,8 +45,8 @@ func (s *session) kind() string {
 
 func (s *session) reply(v value) { s.c.send(v) }
 
-// desk is the client handling shared by servers and sentinels.
-type desk struct {
+// frontend is the client handling shared by servers and sentinels.
+type frontend struct {
 	p        *Process
 	users    acl
 	sessions []*session
@@ -57,13 +57,13 @@ type desk struct {
 	failedAt   time.Time
 }
 
-func newDesk(p *Process) desk {
+func newFrontend(p *Process) frontend {
 	open := &access{on: true, nopass: true, commands: []string{"+@all"}, keys: []string{"~*"}, channels: []string{"&*"}}
-	return desk{p: p, users: acl{defaultUser: open}, boot: time.Now(), runID: p.hex40()}
+	return frontend{p: p, users: acl{defaultUser: open}, boot: time.Now(), runID: p.hex40()}
 }
 
 // loadACL applies requirepass and the user directives, which take precedence (hazard C4).
-func (d *desk) loadACL(c *conf) error {
+func (d *frontend) loadACL(c *conf) error {
 	d.users[defaultUser].setPassword(c.get("requirepass", ""))
 	declared := map[string]bool{}
 	for _, line := range c.file.Get("user") {
@@ -82,12 +82,12 @@ func (d *desk) loadACL(c *conf) error {
 func (p *Process) hex40() string {
 	b := make([]byte, 20)
 	for i := range b {
-		b[i] = byte(p.chance.IntN(256))
+		b[i] = byte(p.random.IntN(256))
 	}
 	return hex.EncodeToString(b)
 }
 
-func (d *desk) accepted(c *conn) {
+func (d *frontend) accepted(c *conn) {
 	s := &session{c: c, since: time.Now(), last: time.Now()}
 	if u := d.users[defaultUser]; u.nopass && u.on {
 		s.user = defaultUser
@@ -96,14 +96,14 @@ func (d *desk) accepted(c *conn) {
 	d.sessions = append(d.sessions, s)
 }
 
-func (d *desk) leave(s *session) {
+func (d *frontend) leave(s *session) {
 	if at := slices.Index(d.sessions, s); at >= 0 {
 		d.sessions = slices.Delete(d.sessions, at, at+1)
 	}
 }
 
 // drop closes a client's connection from this side.
-func (d *desk) drop(s *session) {
+func (d *frontend) drop(s *session) {
 	d.leave(s)
 	s.c.close()
 }
@@ -112,7 +112,7 @@ const noAuth = "NOAUTH Authentication required."
 
 // entry handles AUTH, HELLO and QUIT, and rejects other commands from unauthenticated clients. It
 // reports whether it replied.
-func (d *desk) entry(s *session, args []string) (done bool) {
+func (d *frontend) entry(s *session, args []string) (done bool) {
 	switch strings.ToUpper(args[0]) {
 	case "AUTH":
 		s.reply(d.auth(s, args[1:]))
@@ -131,7 +131,7 @@ func (d *desk) entry(s *session, args []string) (done bool) {
 }
 
 // denied returns the NOPERM error for a command that the session's user may not run, or "".
-func (d *desk) denied(s *session, args []string) string {
+func (d *frontend) denied(s *session, args []string) string {
 	refusal := d.users[s.user].denied(args)
 	if witness := d.p.w.opt.Denied; refusal != "" && witness != nil {
 		witness(d.p.addr, s.user, refusal)
@@ -139,7 +139,7 @@ func (d *desk) denied(s *session, args []string) string {
 	return refusal
 }
 
-func (d *desk) auth(s *session, args []string) value {
+func (d *frontend) auth(s *session, args []string) value {
 	user, password := defaultUser, ""
 	switch len(args) {
 	case 1:
@@ -160,7 +160,7 @@ func (d *desk) auth(s *session, args []string) value {
 	return ok()
 }
 
-func (d *desk) hello(s *session, args []string) value {
+func (d *frontend) hello(s *session, args []string) value {
 	if len(args) > 0 && args[0] != "2" {
 		return fail("NOPROTO unsupported protocol version")
 	}
@@ -199,7 +199,7 @@ func (d *desk) hello(s *session, args []string) value {
 const Version = "7.0.15"
 
 // common handles the commands shared by servers and sentinels.
-func (d *desk) common(s *session, args []string) (value, bool) {
+func (d *frontend) common(s *session, args []string) (value, bool) {
 	switch strings.ToUpper(args[0]) {
 	case "PING":
 		if len(args) > 1 {
@@ -222,7 +222,7 @@ func (d *desk) common(s *session, args []string) (value, bool) {
 	return value{}, false
 }
 
-func (d *desk) subscribe(s *session, channels []string) (last value) {
+func (d *frontend) subscribe(s *session, channels []string) (last value) {
 	for i, ch := range channels {
 		if !slices.Contains(s.subs, ch) {
 			s.subs = append(s.subs, ch)
@@ -236,7 +236,7 @@ func (d *desk) subscribe(s *session, channels []string) (last value) {
 }
 
 // unsubscribe leaves the given channels, or all if none is given.
-func (d *desk) unsubscribe(s *session, channels []string) value {
+func (d *frontend) unsubscribe(s *session, channels []string) value {
 	if len(channels) == 0 {
 		channels = slices.Clone(s.subs)
 	}
@@ -252,7 +252,7 @@ func (d *desk) unsubscribe(s *session, channels []string) value {
 }
 
 // pubsub implements only PUBSUB NUMSUB.
-func (d *desk) pubsub(sub string, channels []string) value {
+func (d *frontend) pubsub(sub string, channels []string) value {
 	if !strings.EqualFold(sub, "NUMSUB") {
 		return fail("ERR unknown subcommand '" + sub + "'. Try PUBSUB HELP.")
 	}
@@ -265,7 +265,7 @@ func (d *desk) pubsub(sub string, channels []string) value {
 }
 
 // publish delivers a message to the local subscribers.
-func (d *desk) publish(channel, text string) int64 {
+func (d *frontend) publish(channel, text string) int64 {
 	var n int64
 	for _, s := range d.sessions {
 		if slices.Contains(s.subs, channel) {

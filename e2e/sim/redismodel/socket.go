@@ -29,7 +29,7 @@ func (f *front) Tap(tap func([]byte)) { f.tap = tap }
 func (f *front) Notify(tell func()) {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
-	f.tell = tell
+	f.onChange = tell
 }
 
 // Readable implements Socket.
@@ -43,11 +43,11 @@ func (f *front) Readable() (readable, ended bool) {
 func (f *front) Undelivered() bool {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
-	return len(f.c.out) > 0 || f.c.last.After(time.Now()) || f.unheard && f.deaf()
+	return len(f.c.out) > 0 || f.c.last.After(time.Now()) || f.unheard && f.returnPathCut()
 }
 
-// deaf reports whether the return path is partitioned.
-func (f *front) deaf() bool { return f.c.w.path(f.c.to.Host, f.c.host).cut }
+// returnPathCut reports whether the return path is partitioned.
+func (f *front) returnPathCut() bool { return f.c.w.path(f.c.to.Host, f.c.host).cut }
 
 // Abort implements Socket.
 func (f *front) Abort() {

@@ -45,7 +45,7 @@ type World struct {
 	hosts map[string]*host
 	procs []*Process
 	bound map[fleet.Addr]*Process
-	paths map[way]*pathState
+	paths map[direction]*pathState
 	disk  disk
 	ids   int64
 	pids  int
@@ -59,7 +59,7 @@ type host struct {
 	boots int
 }
 
-type way struct{ from, to string }
+type direction struct{ from, to string }
 
 // pathState is one direction between two hosts.
 type pathState struct{ cut bool }
@@ -73,7 +73,7 @@ func New(opt Options) *World {
 	}
 	return &World{
 		opt: opt, wake: make(chan struct{}, 1),
-		hosts: map[string]*host{}, bound: map[fleet.Addr]*Process{}, paths: map[way]*pathState{},
+		hosts: map[string]*host{}, bound: map[fleet.Addr]*Process{}, paths: map[direction]*pathState{},
 		disk: newDisk(), chaos: map[string]*rand.Rand{},
 	}
 }
@@ -151,7 +151,7 @@ func (w *World) host(name string) *host {
 }
 
 func (w *World) path(from, to string) *pathState {
-	k := way{from, to}
+	k := direction{from, to}
 	p, ok := w.paths[k]
 	if !ok {
 		p = &pathState{}

@@ -35,14 +35,14 @@ import (
 const pkg = "./e2e/sim"
 
 func main() {
-	seeds := flag.Int("seeds", 300, "how many seeds")
-	first := flag.Uint64("first", 1, "the first of them")
-	known := flag.String("known", "", "seeds that break a promise and are not fixed yet: they are printed and counted, and do not fail the run; as 1,2")
-	seed := flag.Uint64("seed", 0, "this one alone, with all that happens")
-	schedule := flag.String("schedule", "", "this schedule alone, with all that happens")
-	withBugs := flag.Bool("bugs", false, "plant each bug and look for it")
-	only := flag.String("only", "", "with --bugs: those whose name contains this")
-	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, or proxies for cuts around the master of a group with proxies; each has seeds of its own")
+	seeds := flag.Int("seeds", 300, "number of seeds to run")
+	first := flag.Uint64("first", 1, "first seed")
+	known := flag.String("known", "", "known failing seeds, such as 1,2; they are reported but do not fail the run")
+	seed := flag.Uint64("seed", 0, "run only this seed and print its trace")
+	schedule := flag.String("schedule", "", "replay this schedule file and print its trace")
+	withBugs := flag.Bool("bugs", false, "check that the simulation detects each deliberate bug")
+	only := flag.String("only", "", "with --bugs: only bugs whose name contains this text")
+	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, proxies or overlap; each has its own seeds")
 	cells := flag.String("cells", "", "with --topology overlap: only the cells that match this regular expression")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -97,8 +97,8 @@ func build(dir, overlay string) (string, error) {
 // total accumulates the results of all seeds.
 type total struct {
 	seeds, steps int
-	bad          []sim.Line
-	unlike       []sim.Line
+	bad          []sim.SeedReport
+	unlike       []sim.SeedReport
 	cover        *sim.Coverage
 }
 
@@ -110,9 +110,9 @@ type search struct {
 	// with selects the seeds that schedule a fault with this name prefix.
 	with string
 	// each, if set, is called after each seed with the running total.
-	each func(t *total, l sim.Line)
+	each func(t *total, l sim.SeedReport)
 	// enough, if set, reports whether a failing seed ends the search.
-	enough func(sim.Line) bool
+	enough func(sim.SeedReport) bool
 }
 
 // runSeeds distributes seeds over GOMAXPROCS processes. It returns partial results if ctx is done
@@ -132,7 +132,7 @@ func runSeeds(ctx context.Context, program string, s search) (total, error) {
 	defer stop()
 	for worker := range workers {
 		group.Go(func() {
-			err := work(ctx, program, runs, s, worker, workers, func(l sim.Line) {
+			err := work(ctx, program, runs, s, worker, workers, func(l sim.SeedReport) {
 				mu.Lock()
 				defer mu.Unlock()
 				t.seeds++
@@ -164,7 +164,7 @@ func runSeeds(ctx context.Context, program string, s search) (total, error) {
 }
 
 // work runs one worker's share of the seeds in a process that prints one JSON line per seed.
-func work(ctx context.Context, program, runs string, s search, worker, workers int, each func(sim.Line)) error {
+func work(ctx context.Context, program, runs string, s search, worker, workers int, each func(sim.SeedReport)) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	cmd := exec.CommandContext(ctx, program, "-test.run=^TestWorker$", "-test.timeout=0", "-sim.dir="+runs, fmt.Sprintf("-sim.first=%d", s.first+uint64(worker)),
@@ -186,11 +186,11 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	lines, failed := bufio.NewScanner(out), false
 	lines.Buffer(nil, 64<<20)
 	for lines.Scan() {
-		text, ok := strings.CutPrefix(lines.Text(), sim.LinePrefix)
+		text, ok := strings.CutPrefix(lines.Text(), sim.ReportPrefix)
 		if !ok {
 			continue
 		}
-		l := sim.Line{}
+		l := sim.SeedReport{}
 		if err := json.Unmarshal([]byte(text), &l); err != nil && ctx.Err() == nil {
 			end() // or the worker blocks on the pipe
 			return errors.Join(err, cmd.Wait())
@@ -221,9 +221,9 @@ func many(ctx context.Context, topology string, first uint64, seeds int, known [
 		return err
 	}
 	began := time.Now()
-	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, each: func(t *total, l sim.Line) {
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, each: func(t *total, l sim.SeedReport) {
 		if len(l.Violations) > 0 {
-			fmt.Printf("\nseed %d broke:\n  %s\nthe shrunk schedule, to replay with make sim SCHEDULE=file:\n%s", l.Seed, strings.Join(l.Violations, "\n  "), l.Schedule)
+			fmt.Printf("\nseed %d failed:\n  %s\nminimized schedule; replay it with make sim SCHEDULE=file:\n%s", l.Seed, strings.Join(l.Violations, "\n  "), l.Schedule)
 		}
 		if t.seeds%progressEvery == 0 {
 			fmt.Printf("%d of %d seeds after %s\n", t.seeds, seeds, time.Since(began).Round(time.Second))
@@ -234,24 +234,24 @@ func many(ctx context.Context, topology string, first uint64, seeds int, known [
 	}
 	fmt.Print(t.cover)
 	for _, l := range t.unlike {
-		fmt.Printf("\nseed %d gave another run the second time:\n%s", l.Seed, l.Unlike)
+		fmt.Printf("\nseed %d ran differently the second time:\n%s", l.Seed, l.Unlike)
 	}
 	fmt.Printf("sim seeds=%d steps=%d violations=%d seeds_per_s=%.1f\n", t.seeds, t.steps, len(t.bad), float64(t.seeds)/time.Since(began).Seconds())
-	return t.judge(topology, seeds, known)
+	return t.failures(topology, seeds, known)
 }
 
-// judge returns all failures of the run, except violations by the known seeds.
-func (t total) judge(topology string, seeds int, known []string) error {
+// failures returns all failures of the run, except violations by the known seeds.
+func (t total) failures(topology string, seeds int, known []string) error {
 	var errs []error
 	if t.seeds < seeds {
 		errs = append(errs, fmt.Errorf("only %d of %d seeds were run", t.seeds, seeds))
 	}
-	bad := slices.DeleteFunc(slices.Clone(t.bad), func(l sim.Line) bool { return slices.Contains(known, strconv.FormatUint(l.Seed, 10)) })
+	bad := slices.DeleteFunc(slices.Clone(t.bad), func(l sim.SeedReport) bool { return slices.Contains(known, strconv.FormatUint(l.Seed, 10)) })
 	if len(bad) > 0 {
-		errs = append(errs, fmt.Errorf("%d of %d seeds broke a promise", len(bad), t.seeds))
+		errs = append(errs, fmt.Errorf("%d of %d seeds failed", len(bad), t.seeds))
 	}
 	if len(t.unlike) > 0 {
-		errs = append(errs, fmt.Errorf("%d seeds gave two different runs, so a seed that fails may not fail again", len(t.unlike)))
+		errs = append(errs, fmt.Errorf("%d seeds were not reproducible, so a failing seed may not fail again", len(t.unlike)))
 	}
 	missing := t.cover.Missing(seeds)
 	if topology == string(fleet.Cluster) {
@@ -260,7 +260,7 @@ func (t total) judge(topology string, seeds int, known []string) error {
 		missing = nil
 	}
 	if len(missing) > 0 {
-		errs = append(errs, fmt.Errorf("never came up in %d seeds: %s", seeds, strings.Join(missing, "; ")))
+		errs = append(errs, fmt.Errorf("not covered by %d seeds: %s", seeds, strings.Join(missing, "; ")))
 	}
 	return errors.Join(errs...)
 }
@@ -306,7 +306,7 @@ func findBugs(ctx context.Context, only string, first uint64, seeds int) error {
 	return nil
 }
 
-func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64, seeds int) (*sim.Line, int, error) {
+func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64, seeds int) (*sim.SeedReport, int, error) {
 	dir, err := os.MkdirTemp("", "redfleet-sim-bug-")
 	if err != nil {
 		return nil, 0, err
@@ -325,8 +325,8 @@ func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64,
 	if with == bugs.InCluster || with == bugs.InProxies {
 		topology, with = with, ""
 	}
-	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, enough: func(l sim.Line) bool {
-		without, err := runSeeds(ctx, asItIs, search{topology: topology, first: l.Seed, seeds: 1, enough: func(sim.Line) bool { return true }})
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, enough: func(l sim.SeedReport) bool {
+		without, err := runSeeds(ctx, asItIs, search{topology: topology, first: l.Seed, seeds: 1, enough: func(sim.SeedReport) bool { return true }})
 		errs = errors.Join(errs, err)
 		return err == nil && without.seeds > 0 && len(without.bad) == 0
 	}})

@@ -37,7 +37,7 @@ func overlap(ctx context.Context, matching string) error {
 		return err
 	}
 	began, bySeed := time.Now(), make([]*sim.Cell, len(sim.Cells())+1)
-	_, err = runSeeds(ctx, program, search{topology: overlapTable, first: 1, seeds: len(sim.Cells()), with: matching, each: func(t *total, l sim.Line) {
+	_, err = runSeeds(ctx, program, search{topology: overlapTable, first: 1, seeds: len(sim.Cells()), with: matching, each: func(t *total, l sim.SeedReport) {
 		if bySeed[l.Seed] = l.Cell; failed(*l.Cell) {
 			fmt.Printf("%s is %s, lost=%d: %s\n  make sim TOPOLOGY=overlap SEED=%d\n", l.Cell, l.Cell.Result, l.Cell.Lost, l.Cell.Reason, l.Seed)
 		}

@@ -10,19 +10,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// behindFor is how long the operator waits before intervening.
-const behindFor = 20 * time.Second
+// stalledReplicaWait is how long the operator waits before intervening.
+const stalledReplicaWait = 20 * time.Second
 
-// promoteBehind follows the advice of status, once per run, if the group is deliberately waiting
+// promoteLaggingReplica follows the advice of status, once per run, if the group is deliberately waiting
 // for an operator (hazard S19): the last master's data is lost, and every replica with data has
 // priority 0 because it was not seen to catch up. Status must report both facts and name the
 // replicas. The result is still checked for data-wins.
-func (w *World) promoteBehind(ctx context.Context) {
-	if w.promoted || w.now() < w.schedule.end()+behindFor {
+func (w *World) promoteLaggingReplica(ctx context.Context) {
+	if w.promoted || w.now() < w.schedule.end()+stalledReplicaWait {
 		return
 	}
-	says := w.verdict()
-	names, found := heldBack(says)
+	says := w.verifyProblem()
+	names, found := ineligibleReplicas(says)
 	if !found {
 		return
 	}
@@ -41,7 +41,7 @@ func (w *World) promoteBehind(ctx context.Context) {
 			continue
 		}
 		at := fleet.Addr{Host: n.host, Port: 6379}
-		replies, err := w.clients.talk(ctx, at.String(), "CONFIG SET replica-priority 100")
+		replies, err := w.clients.sendCommands(ctx, at.String(), "CONFIG SET replica-priority 100")
 		w.trace("operator", "the last master's data is gone (S19); lets %s be promoted: %v %v", n.name, replies, err)
 	}
 	w.cover.rule("left behind, promoted by hand (S19)")
@@ -50,9 +50,9 @@ func (w *World) promoteBehind(ctx context.Context) {
 // withoutMaster matches the status of group main without a master, even if it never served.
 var withoutMaster = regexp.MustCompile("^group main is (down|starting|verifying): ")
 
-// heldBack returns the nodes whose replicas status lists as ineligible for promotion, provided it
+// ineligibleReplicas returns the nodes whose replicas status lists as ineligible for promotion, provided it
 // also reports that main's last master cannot supply their missing writes.
-func heldBack(says string) (nodes []string, found bool) {
+func ineligibleReplicas(says string) (nodes []string, found bool) {
 	head, tail, kept := strings.Cut(says, " had not caught up, so promotion would lose the missing writes; to promote ")
 	lost := strings.Contains(head, "its data is missing") || strings.Contains(head, "its data is now missing") || strings.Contains(head, "has only snapshots") ||
 		strings.Contains(head, "its files lack the writes since")

@@ -14,18 +14,18 @@ import (
 // court returns an idle, hour-old World for testing the checks against constructed histories.
 func court(t *testing.T) *World {
 	t.Helper()
-	w := &World{chance: 1, began: time.Now().Add(-time.Hour), cover: NewCoverage(), roster: newRoster()}
+	w := &World{random: 1, began: time.Now().Add(-time.Hour), cover: NewCoverage(), roster: newRoster()}
 	for i := range nodeCount {
 		n := &node{name: string(rune('a' + i)), host: nodeHost(i + 1)}
 		w.nodes = append(w.nodes, n)
 	}
-	w.judge, w.consul = newJudge(t.Context(), w), newConsul(w)
+	w.checker, w.consul = newChecker(t.Context(), w), newConsul(w)
 	t.Cleanup(w.consul.server.Close)
 	return w
 }
 
-// broke checks for a violation that contains all the words, or for no violation if none are given.
-func (w *World) broke(t *testing.T, words ...string) {
+// expectViolation checks for a violation that contains all the words, or for no violation if none are given.
+func (w *World) expectViolation(t *testing.T, words ...string) {
 	t.Helper()
 	if len(words) == 0 {
 		if len(w.failures) > 0 {
@@ -40,30 +40,30 @@ func (w *World) broke(t *testing.T, words ...string) {
 	}
 }
 
-// TestMayLeave checks that removing the master, or a member needed for the sentinel majority,
+// TestCheckRemoval checks that removing the master, or a member needed for the sentinel majority,
 // violates one-at-a-time unless the coordinator could not know.
-func TestMayLeave(t *testing.T) {
+func TestCheckRemoval(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(w *World, r *roster)
 		want []string
 	}{
 		"a replica of a group that is well":      {func(*World, *roster) {}, nil},
-		"the master":                             {func(w *World, r *roster) { r.reign["a"] = w.now() - crowned - time.Second }, []string{"one-at-a-time", "has been the master"}},
-		"the master, since a moment":             {func(w *World, r *roster) { r.reign["a"] = w.now() - time.Second }, nil},
-		"another one is the master":              {func(w *World, r *roster) { r.reign["b"] = w.now() - time.Minute }, nil},
-		"one of two others has no sentinel":      {func(w *World, r *roster) { delete(r.well, "b") }, []string{"one-at-a-time", "1 other sentinels", "2 must agree"}},
-		"one of two others was well long ago":    {func(w *World, r *roster) { r.well["b"] = w.now() - told - time.Second }, []string{"1 other sentinels"}},
-		"its own sentinel is down":               {func(w *World, r *roster) { delete(r.well, "a") }, nil},
-		"the master, and nobody could know that": {func(w *World, r *roster) { r.reign["a"], r.doubt = 0, w.now()+time.Minute }, nil},
+		"the master":                             {func(w *World, r *roster) { r.masterSince["a"] = w.now() - masterDetectionTime - time.Second }, []string{"one-at-a-time", "has been the master"}},
+		"the master, since a moment":             {func(w *World, r *roster) { r.masterSince["a"] = w.now() - time.Second }, nil},
+		"another one is the master":              {func(w *World, r *roster) { r.masterSince["b"] = w.now() - time.Minute }, nil},
+		"one of two others has no sentinel":      {func(w *World, r *roster) { delete(r.healthyAt, "b") }, []string{"one-at-a-time", "1 other sentinels", "2 must agree"}},
+		"one of two others was well long ago":    {func(w *World, r *roster) { r.healthyAt["b"] = w.now() - failureDetectionTime - time.Second }, []string{"1 other sentinels"}},
+		"its own sentinel is down":               {func(w *World, r *roster) { delete(r.healthyAt, "a") }, nil},
+		"the master, and nobody could know that": {func(w *World, r *roster) { r.masterSince["a"], r.doubt = 0, w.now()+time.Minute }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := court(t)
 			for _, n := range w.nodes {
-				w.roster.well[n.name] = w.now()
+				w.roster.healthyAt[n.name] = w.now()
 			}
 			tc.edit(w, w.roster)
-			w.judge.mayLeave(w.nodes[0], w.nodes)
-			w.broke(t, tc.want...)
+			w.checker.checkRemoval(w.nodes[0], w.nodes)
+			w.expectViolation(t, tc.want...)
 		})
 	}
 }
@@ -75,7 +75,7 @@ func (w *World) put(t *testing.T, key string, record any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rec := w.consul.ask(http.MethodPut, "/v1/kv/"+key, b); rec.Code != http.StatusOK {
+	if rec := w.consul.request(http.MethodPut, "/v1/kv/"+key, b); rec.Code != http.StatusOK {
 		t.Fatal(rec.Code, rec.Body)
 	}
 }
@@ -128,16 +128,16 @@ func TestRecoveredIsWhatThereWas(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.judge.epochs["a"] = 3
-			w.judge.acted.follows("main", "a", "g1")
-			w.judge.goals["a f1 3"] = string(goal)
-			w.judge.forgets()
+			w.checker.epochs["a"] = 3
+			w.checker.acted.follows("main", "a", "g1")
+			w.checker.goals["a f1 3"] = string(goal)
+			w.checker.saveLostState()
 			w.consul.server.LoseAll()
 			after := was()
 			tc.edit(&after)
 			write(t, w, after)
-			w.judge.recovered()
-			w.broke(t, tc.want...)
+			w.checker.checkRecovered()
+			w.expectViolation(t, tc.want...)
 		})
 	}
 }
@@ -158,11 +158,11 @@ func TestDecidedAfterARecovery(t *testing.T) {
 			record := func(id string) {
 				w.put(t, keys.Control(), &fleet.Control{FleetID: "f1"})
 				w.put(t, keys.Group("main"), &fleet.Group{Name: "main", ID: id})
-				w.judge.group(keys.Group("main"), []byte(`{"id":"`+id+`"}`))
+				w.checker.checkGroupWrite(keys.Group("main"), []byte(`{"id":"`+id+`"}`))
 			}
 			lose := func() {
-				w.judge.forgets()
-				w.judge.rolledBack()
+				w.checker.saveLostState()
+				w.checker.recordRollback()
 				w.consul.server.LoseAll()
 			}
 			record("g1")
@@ -171,36 +171,36 @@ func TestDecidedAfterARecovery(t *testing.T) {
 			lose()
 			record("g2")
 			w.put(t, keys.Secret("main"), &fleet.Secret{})
-			w.judge.recovered()
-			w.judge.group(keys.Group("main"), []byte(`{"id":"`+tc.next+`"}`))
-			w.broke(t, tc.want...)
+			w.checker.checkRecovered()
+			w.checker.checkGroupWrite(keys.Group("main"), []byte(`{"id":"`+tc.next+`"}`))
+			w.expectViolation(t, tc.want...)
 		})
 	}
 }
 
-// TestTakenBack checks that a group dropped before Consul's total loss need not serve after
+// TestDroppedGroups checks that a group dropped before Consul's total loss need not serve after
 // recovery, unless it is reapplied.
-func TestTakenBack(t *testing.T) {
+func TestDroppedGroups(t *testing.T) {
 	w := court(t)
-	w.judge.acted.follows("main", "a", "g1")
-	w.judge.acted.named("more")
+	w.checker.acted.follows("main", "a", "g1")
+	w.checker.acted.named("more")
 	write := func(group string) {
 		w.put(t, keys.Control(), &fleet.Control{FleetID: "f1"})
 		w.put(t, keys.Group(group), &fleet.Group{Name: group, ID: "g1"})
 	}
 	write("main")
 	w.put(t, keys.Secret("main"), &fleet.Secret{})
-	w.judge.forgets()
+	w.checker.saveLostState()
 	w.consul.server.LoseAll()
 	write("main")
 	w.put(t, keys.Secret("main"), &fleet.Secret{})
-	w.judge.recovered()
-	w.broke(t)
-	if !w.judge.unnamed("more") || w.judge.unnamed("main") {
-		t.Errorf("taken back: more %v, main %v", w.judge.unnamed("more"), w.judge.unnamed("main"))
+	w.checker.checkRecovered()
+	w.expectViolation(t)
+	if !w.checker.unnamed("more") || w.checker.unnamed("main") {
+		t.Errorf("taken back: more %v, main %v", w.checker.unnamed("more"), w.checker.unnamed("main"))
 	}
 	write("more")
-	if w.judge.unnamed("more") {
+	if w.checker.unnamed("more") {
 		t.Error("a group that was applied again counts as taken back")
 	}
 }
@@ -208,13 +208,13 @@ func TestTakenBack(t *testing.T) {
 // TestRecoveredOutOfNothing checks that a recovery without a loss is a violation.
 func TestRecoveredOutOfNothing(t *testing.T) {
 	w := court(t)
-	w.judge.recovered()
-	w.broke(t, "what Consul had not held was recovered")
+	w.checker.checkRecovered()
+	w.expectViolation(t, "what Consul had not held was recovered")
 }
 
-// TestLookout checks that two writable masters are reported only if they overlap for several
+// TestTwoMastersTimer checks that two writable masters are reported only if they overlap for several
 // consecutive polls.
-func TestLookout(t *testing.T) {
+func TestTwoMastersTimer(t *testing.T) {
 	a, b, both := []string{"a"}, []string{"b"}, []string{"a", "b"}
 	for name, tc := range map[string]struct {
 		seen [][]string
@@ -230,10 +230,10 @@ func TestLookout(t *testing.T) {
 		"two from the first look on": {[][]string{both, both, both, both}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var l lookout
+			var l twoMastersTimer
 			found := false
 			for i, masters := range tc.seen {
-				found = l.tooLong(time.Second+time.Duration(i)*lookForMasters, masters) || found
+				found = l.tooLong(time.Second+time.Duration(i)*masterPollInterval, masters) || found
 			}
 			if found != tc.want {
 				t.Errorf("found: %v, want %v", found, tc.want)
@@ -247,32 +247,48 @@ func TestLookout(t *testing.T) {
 func TestMinority(t *testing.T) {
 	all := []string{"a", "b", "c"}
 	for name, tc := range map[string]struct {
-		happens func(s *seats)
+		happens func(s *sentinelHistory)
 		want    bool
 	}{
-		"one disk":                        {func(s *seats) { s.wiped("a", all, nil) }, false},
-		"one while another one is behind": {func(s *seats) { s.wiped("a", all, []string{"b"}) }, true},
-		"one that is behind":              {func(s *seats) { s.wiped("a", all, []string{"a"}) }, false},
-		"two at once":                     {func(s *seats) { s.wiped("a", all, nil); s.wiped("b", all, nil) }, true},
-		"the second when the first knows": {func(s *seats) { s.wiped("a", all, nil); s.runs("a"); s.wiped("b", all, nil) }, false},
-		"the same one twice":              {func(s *seats) { s.wiped("a", all, nil); s.wiped("a", all, nil) }, false},
-		"one that is no member":           {func(s *seats) { s.runs("d"); s.wiped("d", all, nil); s.wiped("a", all, nil) }, false},
-		"one that never knew":             {func(s *seats) { s.wiped("d", all, nil); s.wiped("a", []string{"a", "b", "c", "d"}, nil) }, false},
-		"two of four are too many":        {func(s *seats) { s.runs("d"); s.wiped("d", all, nil); s.wiped("a", append(all, "d"), nil) }, true},
-		"one while another was replaced":  {func(s *seats) { s.wiped("a", all, nil); s.joins("d", []string{"a", "b", "d"}) }, true},
-		"one when the new one knows": {func(s *seats) {
-			s.joins("d", []string{"a", "b", "d"})
-			s.runs("d")
-			s.wiped("a", []string{"a", "b", "d"}, nil)
+		"one disk":                        {func(s *sentinelHistory) { s.recordWipe("a", all, nil) }, false},
+		"one while another one is behind": {func(s *sentinelHistory) { s.recordWipe("a", all, []string{"b"}) }, true},
+		"one that is behind":              {func(s *sentinelHistory) { s.recordWipe("a", all, []string{"a"}) }, false},
+		"two at once":                     {func(s *sentinelHistory) { s.recordWipe("a", all, nil); s.recordWipe("b", all, nil) }, true},
+		"the second when the first knows": {func(s *sentinelHistory) { s.recordWipe("a", all, nil); s.recordStart("a"); s.recordWipe("b", all, nil) }, false},
+		"the same one twice":              {func(s *sentinelHistory) { s.recordWipe("a", all, nil); s.recordWipe("a", all, nil) }, false},
+		"one that is no member":           {func(s *sentinelHistory) { s.recordStart("d"); s.recordWipe("d", all, nil); s.recordWipe("a", all, nil) }, false},
+		"one that never knew": {func(s *sentinelHistory) {
+			s.recordWipe("d", all, nil)
+			s.recordWipe("a", []string{"a", "b", "c", "d"}, nil)
 		}, false},
-		"one that was a member before joins":  {func(s *seats) { s.runs("d"); s.wiped("a", all, nil); s.joins("d", []string{"a", "b", "d"}) }, false},
-		"one is replaced":                     {func(s *seats) { s.joins("d", []string{"a", "b", "d"}) }, false},
-		"what was lost stays lost for judges": {func(s *seats) { s.wiped("a", all, nil); s.wiped("b", all, nil); s.runs("a"); s.runs("b") }, true},
+		"two of four are too many": {func(s *sentinelHistory) {
+			s.recordStart("d")
+			s.recordWipe("d", all, nil)
+			s.recordWipe("a", append(all, "d"), nil)
+		}, true},
+		"one while another was replaced": {func(s *sentinelHistory) { s.recordWipe("a", all, nil); s.recordJoin("d", []string{"a", "b", "d"}) }, true},
+		"one when the new one knows": {func(s *sentinelHistory) {
+			s.recordJoin("d", []string{"a", "b", "d"})
+			s.recordStart("d")
+			s.recordWipe("a", []string{"a", "b", "d"}, nil)
+		}, false},
+		"one that was a member before joins": {func(s *sentinelHistory) {
+			s.recordStart("d")
+			s.recordWipe("a", all, nil)
+			s.recordJoin("d", []string{"a", "b", "d"})
+		}, false},
+		"one is replaced": {func(s *sentinelHistory) { s.recordJoin("d", []string{"a", "b", "d"}) }, false},
+		"what was lost stays lost for judges": {func(s *sentinelHistory) {
+			s.recordWipe("a", all, nil)
+			s.recordWipe("b", all, nil)
+			s.recordStart("a")
+			s.recordStart("b")
+		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var s seats
+			var s sentinelHistory
 			for _, node := range all {
-				s.runs(node)
+				s.recordStart(node)
 			}
 			if tc.happens(&s); s.minority != tc.want {
 				t.Errorf("a minority is left: %t, want %t", s.minority, tc.want)

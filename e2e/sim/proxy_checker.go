@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// passage checks the outcome of proxied writes. It implements redismodel.Witness.
-type passage struct {
+// proxyChecker checks the outcome of proxied writes. It implements redismodel.Witness.
+type proxyChecker struct {
 	w       *World
 	proxies []*proxy
 
@@ -43,11 +43,11 @@ type write struct {
 	refusal string
 }
 
-func newPassage(w *World) *passage {
-	return &passage{w: w, writes: map[string]*write{}, named: map[naming]time.Duration{}, passed: map[*proxy]*write{}, newest: map[*writer]int{}}
+func newProxyChecker(w *World) *proxyChecker {
+	return &proxyChecker{w: w, writes: map[string]*write{}, named: map[naming]time.Duration{}, passed: map[*proxy]*write{}, newest: map[*writer]int{}}
 }
 
-func (s *passage) begin(by *writer, number int) *write {
+func (s *proxyChecker) begin(by *writer, number int) *write {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := &write{by: by, number: number, value: fmt.Sprintf("%s#%d", by.name, number), began: s.w.now()}
@@ -56,7 +56,7 @@ func (s *passage) begin(by *writer, number int) *write {
 }
 
 // find returns the proxied write for a command, or nil. The caller holds mu.
-func (s *passage) find(args []string) *write {
+func (s *proxyChecker) find(args []string) *write {
 	if len(args) != 3 || !strings.HasPrefix(args[1], proxiedKey) {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (s *passage) find(args []string) *write {
 }
 
 // Reached records a write for the lease and fence checks, which do not apply to clusters.
-func (s *passage) Reached(master fleet.Addr, args []string) {
+func (s *proxyChecker) Reached(master fleet.Addr, args []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if one := s.find(args); one != nil && s.w.schedule.Cluster == 0 {
@@ -73,7 +73,7 @@ func (s *passage) Reached(master fleet.Addr, args []string) {
 }
 
 // Wrote checks that no write executes twice or after a refusal.
-func (s *passage) Wrote(server fleet.Addr, args []string) {
+func (s *proxyChecker) Wrote(server fleet.Addr, args []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.find(args)
@@ -89,8 +89,8 @@ func (s *passage) Wrote(server fleet.Addr, args []string) {
 	s.newest[one.by] = max(s.newest[one.by], one.number)
 }
 
-// answered checks a client's reply against the actual outcome.
-func (s *passage) answered(one *write, answer string) {
+// checkReply checks a client's reply against the actual outcome.
+func (s *proxyChecker) checkReply(one *write, answer string) {
 	code, _, _ := strings.Cut(answer, " ")
 	if code != "OK" {
 		s.w.cover.rule("through a proxy: " + code)
@@ -115,7 +115,7 @@ func (s *passage) answered(one *write, answer string) {
 }
 
 // failed records a client-visible error, which is a violation in a fault-free run.
-func (s *passage) failed(who, what string) {
+func (s *proxyChecker) failed(who, what string) {
 	s.w.trace("writer", "%s: %s", who, what)
 	if s.w.schedule.calm() {
 		s.w.fail("proxy-unnoticed", "without any fault, %s: %s", who, what)

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// lookAtSentinels is the interval for polling the sentinels.
-	lookAtSentinels = 20*time.Millisecond + 13*time.Nanosecond
-	// proxiesIn is how long proxies may take to route to the master of a stable group.
-	proxiesIn = 5 * time.Second
+	// sentinelPollInterval is the interval for polling the sentinels.
+	sentinelPollInterval = 20*time.Millisecond + 13*time.Nanosecond
+	// proxyRouteTimeout is how long proxies may take to route to the master of a stable group.
+	proxyRouteTimeout = 5 * time.Second
 )
 
 // Coverage rules that runs with proxies must reach.
@@ -38,22 +38,22 @@ type arrival struct {
 }
 
 // watch polls the sentinels until ctx is done.
-func (s *passage) watch(ctx context.Context) {
-	for ; ctx.Err() == nil; pause(ctx, lookAtSentinels) {
+func (s *proxyChecker) watch(ctx context.Context) {
+	for ; ctx.Err() == nil; pause(ctx, sentinelPollInterval) {
 		for _, x := range s.proxies {
 			if route := x.known.Load(); route != nil {
-				s.look(x, x.host, route)
+				s.poll(x, x.host, route)
 			}
 		}
 		// Only fleet-wide faults separate the second proxy from Consul.
 		if route := s.proxies[1].known.Load(); route != nil {
-			s.look(nil, "", route)
+			s.poll(nil, "", route)
 		}
-		s.judgeArrivals()
+		s.checkArrivals()
 	}
 }
 
-func (s *passage) look(to *proxy, host string, route *fleet.Route) {
+func (s *proxyChecker) poll(to *proxy, host string, route *fleet.Route) {
 	votes := map[fleet.Addr]int{}
 	for _, m := range route.Sentinels {
 		master := s.w.redis.Names(host, m.Addr, route.MasterName)
@@ -65,13 +65,13 @@ func (s *passage) look(to *proxy, host string, route *fleet.Route) {
 	}
 }
 
-// judgeArrivals checks the lease and fence for recent writes. It runs after a poll, because a proxy
+// checkArrivals checks the lease and fence for recent writes. It runs after a poll, because a proxy
 // can find a new master between polls.
-func (s *passage) judgeArrivals() {
+func (s *proxyChecker) checkArrivals() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.arrivals {
-		if late := a.when - s.named[naming{a.by.x, a.master}] - lookAtSentinels; late > routing.Fence {
+		if late := a.when - s.named[naming{a.by.x, a.master}] - sentinelPollInterval; late > routing.Fence {
 			s.w.fail("proxy-lease", "%s reaches %s %v after most sentinels named that to its proxy", a.value, a.master, late)
 		}
 		switch {
@@ -88,14 +88,14 @@ func (s *passage) judgeArrivals() {
 	s.arrivals = s.arrivals[:0]
 }
 
-// lead checks that a new write through each proxy reaches the master of the stable group. A nil
-// passage does nothing.
-func (s *passage) lead(ctx context.Context) {
+// checkRouting checks that a new write through each proxy reaches the master of the stable group. A nil
+// proxyChecker does nothing.
+func (s *proxyChecker) checkRouting(ctx context.Context) {
 	if s == nil {
 		return
 	}
 	routeless := func(x *proxy) bool { return x.known.Load() == nil }
-	if slices.ContainsFunc(s.proxies, routeless) && s.w.verdict() != "" {
+	if slices.ContainsFunc(s.proxies, routeless) && s.w.verifyProblem() != "" {
 		s.w.cover.rule("through a proxy: nothing, since Consul never had the group as one that serves")
 		return
 	}
@@ -103,9 +103,9 @@ func (s *passage) lead(ctx context.Context) {
 		pause(ctx, 25*time.Second) // only a leader writes the first route, and a restored lease has to expire first
 	}
 	since := s.w.now()
-	for why := s.astray(since); why != ""; why = s.astray(since) {
-		if s.w.now() > since+proxiesIn {
-			s.w.fail("proxy-leads", "%v after the group came to rest %s", proxiesIn, why)
+	for why := s.misrouted(since); why != ""; why = s.misrouted(since) {
+		if s.w.now() > since+proxyRouteTimeout {
+			s.w.fail("proxy-leads", "%v after the group came to rest %s", proxyRouteTimeout, why)
 			return
 		}
 		pause(ctx, 100*time.Millisecond)
@@ -113,7 +113,7 @@ func (s *passage) lead(ctx context.Context) {
 	s.w.cover.rule(proxiesLead)
 }
 
-func (s *passage) astray(since time.Duration) string {
+func (s *proxyChecker) misrouted(since time.Duration) string {
 	for _, x := range s.proxies {
 		s.mu.Lock()
 		var last write

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// learn processes an instance's INFO reply.
-func (s *sentinel) learn(i *watched, info string) {
+// processInfo processes an instance's INFO reply.
+func (s *sentinel) processInfo(i *monitored, info string) {
 	before := i.following
 	i.linkDownFor = 0
 	said := i.kind
@@ -53,7 +53,7 @@ func (s *sentinel) learn(i *watched, info string) {
 	}
 }
 
-func (s *sentinel) learnRunID(i *watched, id string) {
+func (s *sentinel) learnRunID(i *monitored, id string) {
 	switch {
 	case i.runID == "":
 	case i.runID != id:
@@ -65,7 +65,7 @@ func (s *sentinel) learnRunID(i *watched, id string) {
 	i.runID = id
 }
 
-func (s *sentinel) learnField(i *watched, said role, key, v string) {
+func (s *sentinel) learnField(i *monitored, said role, key, v string) {
 	if said == roleMaster {
 		if i.kind == roleMaster && strings.HasPrefix(key, "slave") && strings.Contains(v, "ip=") {
 			s.learnReplica(i, v)
@@ -87,7 +87,7 @@ func (s *sentinel) learnField(i *watched, said role, key, v string) {
 }
 
 // learnReplica reads "ip=…,port=…,state=…".
-func (s *sentinel) learnReplica(m *watched, list string) {
+func (s *sentinel) learnReplica(m *monitored, list string) {
 	var addr fleet.Addr
 	for pair := range strings.SplitSeq(list, ",") {
 		switch key, v, _ := strings.Cut(pair, "="); key {
@@ -100,7 +100,7 @@ func (s *sentinel) learnReplica(m *watched, list string) {
 	if byAddr(m.replicas, addr) != nil {
 		return
 	}
-	r := s.newWatched(roleReplica, addr, m)
+	r := s.newMonitored(roleReplica, addr, m)
 	m.replicas = append(m.replicas, r)
 	s.event("+slave", r, "")
 	s.flush()
@@ -108,7 +108,7 @@ func (s *sentinel) learnReplica(m *watched, list string) {
 
 // replicaIsMaster handles a replica that reports the master role. Unless this sentinel promoted it,
 // it is converted back after a delay (hazards S12, S14).
-func (s *sentinel) replicaIsMaster(i *watched) {
+func (s *sentinel) replicaIsMaster(i *monitored) {
 	m := i.master
 	if i.isPromoted && m.failing && m.phase == phaseWaitPromotion {
 		m.configEpoch = m.failoverEpoch
@@ -128,7 +128,7 @@ func (s *sentinel) replicaIsMaster(i *watched) {
 
 // replicaIsReplica corrects a replica of the wrong master, and tracks its reconfiguration during a
 // failover.
-func (s *sentinel) replicaIsReplica(i *watched) {
+func (s *sentinel) replicaIsReplica(i *monitored) {
 	m := i.master
 	if i.following != m.addr && s.looksSane(m) && i.notDownFor(m.failoverTimeout) &&
 		time.Since(i.followingAt) > m.failoverTimeout {
@@ -146,11 +146,11 @@ func (s *sentinel) replicaIsReplica(i *watched) {
 	}
 }
 
-func (s *sentinel) looksSane(m *watched) bool {
+func (s *sentinel) looksSane(m *monitored) bool {
 	return m.reported == roleMaster && !m.sDown && !m.oDown && time.Since(m.infoAt) < 2*infoPeriod
 }
 
-func (i *watched) notDownFor(d time.Duration) bool {
+func (i *monitored) notDownFor(d time.Duration) bool {
 	latest := i.sDownSince
 	if i.oDownSince.After(latest) {
 		latest = i.oDownSince

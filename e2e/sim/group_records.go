@@ -11,9 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// misfiled describes how the per-group records differ from the fleet's. It returns "" if the leader
+// groupRecordMismatch describes how the per-group records differ from the fleet's. It returns "" if the leader
 // holds each copy and both yield the same status.
-func (w *World) misfiled() string {
+func (w *World) groupRecordMismatch() string {
 	now, _ := w.records()
 	fromSecret := cmpopts.IgnoreFields(fleet.Route{}, "Certificates", "Logins", "Successors") // the proxies' clients depend on these
 	for _, group := range now.Parts().Groups() {

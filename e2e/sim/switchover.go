@@ -25,10 +25,10 @@ const (
 	LeaveMaster Kind = "node-remove-failover"
 )
 
-// planned adds switchovers, and faults during them, to some schedules. It usually removes the other
+// addSwitchovers adds switchovers, and faults during them, to some schedules. It usually removes the other
 // faults, because an unhealthy group refuses a switchover.
-func (s *Schedule) planned() {
-	r := chance(s.Seed).source("planned")
+func (s *Schedule) addSwitchovers() {
+	r := seededRand(s.Seed).source("planned")
 	if !s.Evidence || r.IntN(3) != 0 { // without Evidence, down-after is too short
 		return
 	}
@@ -65,21 +65,21 @@ func (s *Schedule) planned() {
 
 // moveMaster retries a switchover until it completes or e.For has passed.
 func (w *World) moveMaster(e Event) {
-	for again, until := 0, w.now()+e.For; w.now() < until && w.judge.ctx.Err() == nil; again++ {
-		why, err := w.askFailover(w.nodeOf(e, nil).name)
+	for again, until := 0, w.now()+e.For; w.now() < until && w.checker.ctx.Err() == nil; again++ {
+		why, err := w.requestFailover(w.nodeOf(e, nil).name)
 		if err == nil && why == "" {
 			w.cover.fault(e.Kind)
 			w.trace("fault", "%s", e)
 			return
 		}
 		w.trace(operatorName, "%s: %s %v", e, why, err)
-		pause(w.judge.ctx, w.chance.between(time.Second, 2*time.Second, "operator", e.String(), fmt.Sprint(again)))
+		pause(w.checker.ctx, w.random.between(time.Second, 2*time.Second, "operator", e.String(), fmt.Sprint(again)))
 	}
 }
 
-// askFailover requests a switchover and waits up to a minute for the result.
-func (w *World) askFailover(from string) (refused string, err error) {
-	ctx, cancel := context.WithTimeout(w.judge.ctx, time.Minute)
+// requestFailover requests a switchover and waits up to a minute for the result.
+func (w *World) requestFailover(from string) (refused string, err error) {
+	ctx, cancel := context.WithTimeout(w.checker.ctx, time.Minute)
 	defer cancel()
 	p, client, err := w.command(ctx)
 	if err != nil {

@@ -21,19 +21,19 @@ const (
 	theTarget = "target"
 )
 
-// seated is a member of cluster main with its actual state.
-type seated struct {
+// clusterMember is a member of cluster main with its actual state.
+type clusterMember struct {
 	node     *node
 	instance fleet.InstanceID
 	id, name string
 	addr     fleet.Addr
 	shard    int
-	runs     bool
-	is       redismodel.Seat
+	running  bool
+	state    redismodel.Seat
 }
 
-// seated returns the members of the layout last written to Consul.
-func (w *World) seated() (all []seated) {
+// clusterMembers returns the members of the layout last written to Consul.
+func (w *World) clusterMembers() (all []clusterMember) {
 	w.roster.mu.Lock()
 	layout := w.roster.record.Cluster
 	w.roster.mu.Unlock()
@@ -43,9 +43,9 @@ func (w *World) seated() (all []seated) {
 	for _, shard := range layout.Shards {
 		for _, seat := range shard.Seats {
 			n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == seat.Node })]
-			s := seated{node: n, instance: seat.Instance("main"), id: seat.ID, name: seat.Name(), addr: fleet.Addr{Host: n.host, Port: seat.Port}, shard: shard.Number}
+			s := clusterMember{node: n, instance: seat.Instance("main"), id: seat.ID, name: seat.Name(), addr: fleet.Addr{Host: n.host, Port: seat.Port}, shard: shard.Number}
 			if p := w.systemd[n.host].find(string(s.instance)); p != nil {
-				s.is, s.runs = p.Seat()
+				s.state, s.running = p.Seat()
 			}
 			all = append(all, s)
 		}
@@ -53,23 +53,23 @@ func (w *World) seated() (all []seated) {
 	return all
 }
 
-// aimedAt returns the member that e targets, or false if e names a node or no member matches.
-func (w *World) aimedAt(e Event) (seated, bool) {
-	for _, s := range w.seated() {
-		ofShard, gives := strconv.Itoa(s.shard) == e.Other, len(s.is.Open.Common(s.is.Slots)) > 0
+// targetOf returns the member that e targets, or false if e names a node or no member matches.
+func (w *World) targetOf(e Event) (clusterMember, bool) {
+	for _, s := range w.clusterMembers() {
+		ofShard, gives := strconv.Itoa(s.shard) == e.Other, len(s.state.Open.Common(s.state.Slots)) > 0
 		if map[string]bool{
-			theMaster: ofShard && len(s.is.Slots) > 0, aReplica: ofShard && s.is.Follows != "",
-			theSource: gives, theTarget: len(s.is.Open) > 0 && !gives,
+			theMaster: ofShard && len(s.state.Slots) > 0, aReplica: ofShard && s.state.Follows != "",
+			theSource: gives, theTarget: len(s.state.Open) > 0 && !gives,
 		}[e.Target] {
 			return s, true
 		}
 	}
-	return seated{}, false
+	return clusterMember{}, false
 }
 
 // instanceOf returns the server of group main that e targets.
 func (w *World) instanceOf(e Event) fleet.InstanceID {
-	if s, found := w.aimedAt(e); found {
+	if s, found := w.targetOf(e); found {
 		return s.instance
 	}
 	return "redis-main-6379"
@@ -79,7 +79,7 @@ func (w *World) instanceOf(e Event) fleet.InstanceID {
 // deletion.
 func (w *World) loseNodesConf(e Event, n *node) bool {
 	id := w.instanceOf(e)
-	p, path := w.systemd[n.host].find(string(id)), filepath.Join(n.folder(id), nodesconf.File)
+	p, path := w.systemd[n.host].find(string(id)), filepath.Join(n.instanceDir(id), nodesconf.File)
 	info, err := os.Stat(path)
 	if p == nil || err != nil {
 		return false

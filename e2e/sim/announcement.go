@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// words may schedule a master crash plus a fault while the promotion is announced. The fault hits
+// addAnnouncementFaults may schedule a master crash plus a fault while the promotion is announced. The fault hits
 // the announcing agent, a sentinel, a server or a whole node. It uses its own random source.
-func (s *Schedule) words() {
-	r := chance(s.Seed).source("words")
+func (s *Schedule) addAnnouncementFaults() {
+	r := seededRand(s.Seed).source("words")
 	if !s.Evidence || r.IntN(2) == 0 {
 		return
 	}
@@ -47,7 +47,7 @@ type promotions struct {
 	all map[string]bool
 }
 
-func (p *promotions) told(event string) {
+func (p *promotions) handleEvent(event string) {
 	if !strings.HasPrefix(event, "+failover-state-wait-promotion slave ") {
 		return
 	}
@@ -65,10 +65,10 @@ func (p *promotions) has(server fleet.Addr) bool {
 	return p.all[server.String()]
 }
 
-// pointed checks a role change sent by redfleet against sentinel-owns-master. The target must have
+// checkRoleChange checks a role change sent by redfleet against sentinel-owns-master. The target must have
 // been promoted by a sentinel and still be master, unless it just exited. words holds the command's
 // RESP lines, starting at its name.
-func (j *judge) pointed(p *process, words [][]byte) {
+func (j *checker) checkRoleChange(p *process, words [][]byte) {
 	var to fleet.Addr
 	if len(words) > 4 && bytes.EqualFold(words[0], []byte("REPLICAOF")) {
 		to.Host = string(words[2])
@@ -92,7 +92,7 @@ func (j *judge) pointed(p *process, words [][]byte) {
 
 // followsMovedMember reports whether an agent points its replica at a second host that took over a
 // node's name. That changes an address, not a role.
-func (j *judge) followsMovedMember(p *process, to fleet.Addr) bool {
+func (j *checker) followsMovedMember(p *process, to fleet.Addr) bool {
 	s := j.w.systemd[p.host]
 	if s == nil || !slices.ContainsFunc(j.w.nodes, func(n *node) bool { return n.twinHost() == to.Host }) {
 		return false

@@ -32,7 +32,7 @@ func TestHeldBack(t *testing.T) {
 		"another group":              {"group more is down: x" + gone + next + one, nil},
 		"a group that serves poorly": {"group main is degraded: x" + gone + next + one, nil},
 	} {
-		if got, found := heldBack(tc.says); found != (tc.want != nil) || !slices.Equal(got, tc.want) {
+		if got, found := ineligibleReplicas(tc.says); found != (tc.want != nil) || !slices.Equal(got, tc.want) {
 			t.Errorf("%s: %v %v, want %v", name, got, found, tc.want)
 		}
 	}

@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// chance derives random values from a seed and names, so that draws are independent.
-type chance uint64
+// seededRand derives random values from a seed and names, so that draws are independent.
+type seededRand uint64
 
-func (c chance) source(names ...string) *rand.Rand {
-	return rand.New(rand.NewPCG(uint64(c), mix(names)))
+func (c seededRand) source(names ...string) *rand.Rand {
+	return rand.New(rand.NewPCG(uint64(c), hashNames(names)))
 }
 
 // between returns a random duration in [least, most). Its nanosecond resolution makes simultaneous
 // events rare.
-func (c chance) between(least, most time.Duration, names ...string) time.Duration {
+func (c seededRand) between(least, most time.Duration, names ...string) time.Duration {
 	return least + time.Duration(c.source(names...).Int64N(int64(most-least)))
 }
 
-func mix(names []string) uint64 {
+func hashNames(names []string) uint64 {
 	h := fnv.New64a()
 	for _, n := range names {
 		_, _ = io.WriteString(h, n)

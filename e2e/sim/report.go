@@ -2,15 +2,15 @@ package sim
 
 import "os"
 
-// LinePrefix precedes the JSON-encoded Line that a worker prints for each seed.
-const LinePrefix = "sim-seed "
+// ReportPrefix precedes the JSON-encoded SeedReport that a worker prints for each seed.
+const ReportPrefix = "sim-seed "
 
-// Line is the result of one seed.
-type Line struct {
+// SeedReport is the result of one seed.
+type SeedReport struct {
 	Seed       uint64
 	Steps      int
 	Violations []string `json:",omitempty"`
-	// Schedule is the shrunk schedule, if a promise was violated.
+	// Schedule is the minimized schedule, if a promise was violated.
 	Schedule string `json:",omitempty"`
 	Coverage *Coverage
 	Cell     *Cell `json:",omitempty"`
@@ -27,4 +27,4 @@ func TempRoot() string {
 }
 
 // Failed reports whether the seed violated a guarantee, could not be repeated, or is a failed cell.
-func (l Line) Failed() bool { return len(l.Violations) > 0 || l.Unlike != "" || l.Cell.Failed() }
+func (l SeedReport) Failed() bool { return len(l.Violations) > 0 || l.Unlike != "" || l.Cell.Failed() }
