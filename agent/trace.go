@@ -71,7 +71,7 @@ func traceSample(began, ended time.Time, s observe.Seen) witness.Look {
 	return l
 }
 
-// subscribe subscribes to a sentinel if necessary. The caller must hold a.ears.mu.
+// subscribe subscribes to a sentinel if necessary. The caller must hold a.subscriber.mu.
 func (a *agent) subscribe(ctx context.Context, g fleet.InstanceGoal, password secret.Password) {
 	if e := a.subscriber.subscriptions[g.ID]; e != nil && (e.stop != nil || a.now().Sub(e.since) < resubscribeInterval) {
 		e.goal = g
