@@ -24,11 +24,11 @@ type access interface {
 	// scope returns the groups to which reads are limited, or nil.
 	scope() []string
 	// load returns the records in scope. readAll reads those of the whole fleet.
-	load(ctx context.Context, readAll func() (fleet.World, error)) (fleet.World, error)
+	load(ctx context.Context, readAll func() (fleet.State, error)) (fleet.State, error)
 	// watch calls show with first and after each change, until ctx is done or show fails.
 	watch(ctx context.Context, first State, show func(State) error) error
 	// submit stores r, either by calling write or by sending ask to the coordinator, which assigns the final ID.
-	submit(ctx context.Context, r fleet.Request, ask fleet.Ask, write func() error) (fleet.Request, error)
+	submit(ctx context.Context, r fleet.Operation, ask fleet.Submission, write func() error) (fleet.Operation, error)
 }
 
 // direct is the access of a token that reads and writes the fleet's records itself.
@@ -36,11 +36,11 @@ type direct struct{ s *Session }
 
 func (direct) scope() []string { return nil }
 
-func (direct) load(_ context.Context, readAll func() (fleet.World, error)) (fleet.World, error) {
+func (direct) load(_ context.Context, readAll func() (fleet.State, error)) (fleet.State, error) {
 	return readAll()
 }
 
-func (direct) submit(_ context.Context, r fleet.Request, _ fleet.Ask, write func() error) (fleet.Request, error) {
+func (direct) submit(_ context.Context, r fleet.Operation, _ fleet.Submission, write func() error) (fleet.Operation, error) {
 	return r, write()
 }
 
@@ -61,7 +61,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 		}, keys.Open()...)
 	})
 	watches.Go(func() {
-		_ = client.WatchSilent(ctx, first.Name, func(map[string]fleet.Silence) {
+		_ = client.WatchSilent(ctx, first.Name, func(map[string]fleet.MissedCheck) {
 			select {
 			case checks <- struct{}{}:
 			default:
@@ -83,7 +83,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 		case <-tick.C:
 			now.Now = time.Now()
 		case entries := <-changes:
-			next := records.WithLeader(ctx, client, first.Name, records.WorldOf(first.Name, entries, time.Now()))
+			next := records.WithLeader(ctx, client, first.Name, records.StateOf(first.Name, entries, time.Now()))
 			now = withServices(ctx, client, first.Name, next, now)
 		case <-checks: // a dead node changes no record
 			now.Now = time.Now()
@@ -93,7 +93,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 }
 
 // withServices adds the catalog to w, reusing that of last on error.
-func withServices(ctx context.Context, client *consul.Client, name string, w, last fleet.World) fleet.World {
+func withServices(ctx context.Context, client *consul.Client, name string, w, last fleet.State) fleet.State {
 	services, err := records.Services(ctx, client, w.Spec)
 	if err != nil {
 		w.Services, w.Silent = last.Services, last.Silent
@@ -106,7 +106,7 @@ func withServices(ctx context.Context, client *consul.Client, name string, w, la
 func (s *Session) groupScoped() bool { return len(s.access.scope()) > 0 }
 
 // read loads the records that the token may read, and selects the access on first use.
-func (s *Session) read(ctx context.Context, readAll func() (fleet.World, error)) (fleet.World, error) {
+func (s *Session) read(ctx context.Context, readAll func() (fleet.State, error)) (fleet.State, error) {
 	w, err := s.access.load(ctx, readAll)
 	if s.groupScoped() || err != nil && !errors.Is(err, consul.ErrDenied) {
 		return w, err
@@ -184,12 +184,12 @@ type delegated struct {
 func (d delegated) scope() []string { return d.groups }
 
 // load merges only the specs and operations of several groups.
-func (d delegated) load(ctx context.Context, readAll func() (fleet.World, error)) (all fleet.World, _ error) {
+func (d delegated) load(ctx context.Context, readAll func() (fleet.State, error)) (all fleet.State, _ error) {
 	if len(d.groups) == 0 {
 		return readAll()
 	}
 	for i, group := range d.groups {
-		f, err := records.LoadFolder(ctx, d.s.client, d.s.name, group, time.Now())
+		f, err := records.LoadGroupState(ctx, d.s.client, d.s.name, group, time.Now())
 		if i == 0 || err != nil {
 			if all = f.World; err != nil {
 				return all, err
@@ -227,16 +227,16 @@ func (d delegated) watch(ctx context.Context, first State, show func(State) erro
 			return ctx.Err()
 		case err == nil:
 			err = show(w)
-		case errors.Is(err, consul.ErrOut) && !out:
+		case errors.Is(err, consul.ErrUnavailable) && !out:
 			d.s.ui.Progress(err.Error())
 		}
-		if out = errors.Is(err, consul.ErrOut); err != nil && !out {
+		if out = errors.Is(err, consul.ErrUnavailable); err != nil && !out {
 			return err
 		}
 	}
 }
 
-func (d delegated) submit(ctx context.Context, r fleet.Request, ask fleet.Ask, write func() error) (fleet.Request, error) {
+func (d delegated) submit(ctx context.Context, r fleet.Operation, ask fleet.Submission, write func() error) (fleet.Operation, error) {
 	if d.holder == nil {
 		return r, write()
 	}
@@ -250,7 +250,7 @@ func (d delegated) submit(ctx context.Context, r fleet.Request, ask fleet.Ask, w
 		desk: d.holder.Desk(command, group), id: ulid.Make().String()}
 	entry := s.takeAuditEntry(*d.holder)
 	ask.Format, ask.By, ask.Audit = fleet.Format, s.caller.Name, entry
-	if ask.Hold == nil && r.Kind == fleet.RequestFailover { // for coordinators that predate roles
+	if ask.Hold == nil && r.Kind == fleet.OperationFailover { // for coordinators that predate roles
 		ask.From, ask.To, ask.Force, ask.Within = r.Node, r.To, r.Force, r.Within
 	}
 	answer, err := a.send(ctx, ask)
@@ -271,7 +271,7 @@ type submission struct {
 	client   *consul.Client
 	name, id string
 	keys     fleet.Keys
-	desk     fleet.Desk
+	desk     fleet.Inbox
 }
 
 // receiptInterval is the poll interval for the answer.
@@ -279,10 +279,10 @@ const receiptInterval = 50 * time.Millisecond
 
 // send writes a submission and waits for the leader's answer, withdrawing it if not picked up in
 // time.
-func (a submission) send(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, err error) {
-	leaseKey, key := a.keys.Lease(), a.keys.Desk(a.desk)+a.id
+func (a submission) send(ctx context.Context, ask fleet.Submission) (answer fleet.Receipt, err error) {
+	leaseKey, key := a.keys.Lease(), a.keys.Inbox(a.desk)+a.id
 	if a.desk.Group != "" {
-		leaseKey = a.keys.Excerpt(a.desk.Group)
+		leaseKey = a.keys.GroupView(a.desk.Group)
 	}
 	lease, _, err := a.client.Get(ctx, leaseKey)
 	if err != nil {
@@ -310,10 +310,10 @@ func (a submission) send(ctx context.Context, ask fleet.Ask) (answer fleet.Answe
 			return a.findOperation(settle)
 		case e.Index != written[0].Index:
 			_, _ = a.client.Txn(settle, consul.Delete(key)) // otherwise the coordinator deletes it
-			return records.Decode[fleet.Answer](key, e.Value)
+			return records.Decode[fleet.Receipt](key, e.Value)
 		case ctx.Err() != nil || time.Now().After(end):
 			if _, err := a.client.Txn(settle, consul.CheckIndex(key, e.Index), consul.Delete(key)); err == nil {
-				return fleet.Answer{Refused: "no coordinator accepted the request, so it was withdrawn; a switchover must wait for any " +
+				return fleet.Receipt{Refused: "no coordinator accepted the request, so it was withdrawn; a switchover must wait for any " +
 					"other in the same group, see: redfleet operations"}, nil
 			}
 		}
@@ -324,27 +324,27 @@ func (a submission) send(ctx context.Context, ask fleet.Ask) (answer fleet.Answe
 
 // findOperation finds the request for a deleted submission. Coordinators that predate roles create a
 // failover request without answering.
-func (a submission) findOperation(ctx context.Context) (fleet.Answer, error) {
+func (a submission) findOperation(ctx context.Context) (fleet.Receipt, error) {
 	for range 4 {
 		time.Sleep(groupPollInterval)
 		w, err := a.load(ctx)
 		if err != nil {
-			return fleet.Answer{}, err
+			return fleet.Receipt{}, err
 		}
 		for _, r := range w.Requests {
 			if r.Ask == a.id {
-				return fleet.Answer{Request: r.ID}, nil
+				return fleet.Receipt{Request: r.ID}, nil
 			}
 		}
 	}
-	return fleet.Answer{}, errors.New("the coordinator dropped the request: either the leader changed, or it is too old to support " +
+	return fleet.Receipt{}, errors.New("the coordinator dropped the request: either the leader changed, or it is too old to support " +
 		"roles; check redfleet operations and try again")
 }
 
-func (a submission) load(ctx context.Context) (fleet.World, error) {
+func (a submission) load(ctx context.Context) (fleet.State, error) {
 	if a.desk.Group == "" {
-		return records.LoadWorld(ctx, a.client, a.name, time.Now(), false)
+		return records.LoadState(ctx, a.client, a.name, time.Now(), false)
 	}
-	f, err := records.LoadFolder(ctx, a.client, a.name, a.desk.Group, time.Now())
+	f, err := records.LoadGroupState(ctx, a.client, a.name, a.desk.Group, time.Now())
 	return f.World, err
 }

@@ -189,7 +189,7 @@ func (a *adopter) adopt(ctx context.Context, found []adopt.Finding) error {
 
 // addGroups adds the groups to the spec with their adoption operations, in batches that fit a
 // transaction.
-func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked []fleet.Request, err error) {
+func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked []fleet.Operation, err error) {
 	for some := range slices.Chunk(found, GroupsPerRequest) {
 		if len(asked) > 0 {
 			if err := a.read(ctx); err != nil {
@@ -197,9 +197,9 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 			}
 		}
 		rec := a.now.Spec
-		var requests []fleet.Request
+		var requests []fleet.Operation
 		for _, f := range some {
-			sealed, err := secret.Seal(a.key.Recipient(), a.passwords[f.Password].password)
+			sealed, err := secret.Encrypt(a.key.Recipient(), a.passwords[f.Password].password)
 			if err != nil {
 				return asked, err
 			}
@@ -263,7 +263,7 @@ type SharedGroup struct {
 }
 
 // sharedSentinels returns the groups that still use shared sentinels, limited to group if it is not empty.
-func sharedSentinels(name string, w fleet.World, group string) (SharedSentinels, error) {
+func sharedSentinels(name string, w fleet.State, group string) (SharedSentinels, error) {
 	l := SharedSentinels{Fleet: name, Groups: []SharedGroup{}, Clients: []string{}}
 	marked := adopt.Marked(w)
 	if _, known := marked[group]; !known && group != "" {
@@ -305,9 +305,9 @@ func (a *adopter) leaveShared(ctx context.Context, l SharedSentinels) error {
 	case a.s.confirm(ctx, a.Yes, question) != nil:
 		return errors.New("nothing was changed")
 	}
-	var asked []fleet.Request
+	var asked []fleet.Operation
 	for _, g := range l.Groups {
-		r, err := a.s.changeOperation(ctx, g.Operation, "agreed", nil, func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		r, err := a.s.changeOperation(ctx, g.Operation, "agreed", nil, func(_ fleet.State, r fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 			r.Agreed = a.s.caller.Name
 			r.SetWaits("")
 			return r, nil, nil
@@ -326,7 +326,7 @@ const adoptPollInterval = time.Second
 
 // await announces the operations and, if requested, polls until each is done or waits for the operator. That
 // includes the follow-up operation that the coordinator starts for shared sentinels.
-func (a *adopter) await(ctx context.Context, asked []fleet.Request) error {
+func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
 	a.result.Submitted = true
 	if err := a.s.ui.Show(a.result); err != nil || !a.Wait {
 		return err
@@ -368,13 +368,13 @@ func (a *adopter) await(ctx context.Context, asked []fleet.Request) error {
 
 // currentAdoption returns the current state of asked or its follow-up. settled is true if the coordinator has
 // nothing left to do.
-func currentAdoption(w fleet.World, asked fleet.Request) (r fleet.Request, settled bool) {
+func currentAdoption(w fleet.State, asked fleet.Operation) (r fleet.Operation, settled bool) {
 	r, kept := w.Requests[asked.ID]
 	if !kept { // older completed operations are pruned
 		r = asked
-		r.Phase, r.Waits = fleet.RequestDone, ""
+		r.Phase, r.Waits = fleet.OperationDone, ""
 	}
-	if r.Phase != fleet.RequestDone || r.Refused {
+	if r.Phase != fleet.OperationDone || r.Refused {
 		return r, false
 	}
 	if next, open := adoption.Unsharing(w, r.Groups[0]); open {

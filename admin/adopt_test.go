@@ -16,8 +16,8 @@ func TestSharing(t *testing.T) {
 	w := adopttest.Shared()
 	rec := adopt.Record(nil, "shop", adopt.All(w, adopt.Ask{Fleet: "shop"}).Groups[0], "sealed")
 	w.Spec, w.Reports["n2"].Report.Foreign[1].Sentinel.Clients = &rec, []string{"192.0.2.50"}
-	r := fleet.Request{ID: "a", Kind: fleet.RequestUnshare, Groups: []string{"mymaster"}, Phase: adoption.Joining}
-	w.Requests = map[string]fleet.Request{"a": r}
+	r := fleet.Operation{ID: "a", Kind: fleet.OperationUnshare, Groups: []string{"mymaster"}, Phase: adoption.Joining}
+	w.Requests = map[string]fleet.Operation{"a": r}
 	for group, want := range map[string]string{"": "are not all running yet", "mymastr": `"mymaster"`} {
 		if _, err := sharedSentinels("shop", w, group); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", group, err, want)
@@ -40,7 +40,7 @@ func TestLeaderAdopts(t *testing.T) {
 	}
 	socket := marked(fleet.AdoptedInstance{From: fleet.Origin{Socket: fleet.Socket{Path: "/s"}}})
 	keepsFolders(t, s.client, "old", fleet.KeysOf("old").Lease())
-	keepsFolders(t, s.client, "new", fleet.KeysOf("new").Lease(), fleet.KeysOf("new").Folders())
+	keepsFolders(t, s.client, "new", fleet.KeysOf("new").Lease(), fleet.KeysOf("new").GroupPrefixes())
 	for name, tc := range map[string]struct {
 		fleet   string
 		found   []adopt.Finding

@@ -77,7 +77,7 @@ func (a *applier) checkSpec(ctx context.Context, source string, text []byte) (fl
 		a.s.group = r.Spec.Groups[0].Name
 	}
 	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(ctx, name) == nil {
-		r.Beside(a.now)
+		r.ForRunningFleet(a.now)
 	}
 	if a.s.groupScoped() { // a group admin's spec cannot change the password, so the file is optional
 		r.Errors = slices.DeleteFunc(r.Errors, func(p fleet.Problem) bool { return strings.HasSuffix(p.Path, "password.file") })
@@ -113,7 +113,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if err := a.checkNames(next, now); err != nil {
 		return p, err
 	}
-	if halt := fleetstatus.Foreign(now); now.Control == nil && halt != "" {
+	if halt := fleetstatus.WhyHalted(now); now.Control == nil && halt != "" {
 		return p, fmt.Errorf("nothing was changed: %s", halt)
 	}
 	if a.s.groupScoped() {
@@ -135,7 +135,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	}
 	engines := a.where.Engines()
 	key := func() (secret.Key, error) { return a.s.sealingKey(ctx, now) }
-	if p.Plan, err = (Planner{Judge: engines.Judge, Usual: engines.Usual, Key: key, Files: a.where.Files}).Plan(ctx, next, now, a.asked); err != nil {
+	if p.Plan, err = (Planner{Judge: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files}).Plan(ctx, next, now, a.asked); err != nil {
 		return p, err
 	}
 	changes := false
@@ -181,12 +181,12 @@ func (a *applier) sealUsers(ctx context.Context, p *specPlan, key specdiff.Key) 
 		p.Users = nil
 		return nil
 	}
-	return p.SealUsers(&p.record, a.now, key, func(group string) (fleet.Secret, error) { return a.servingSecret(ctx, group) })
+	return p.EncryptUserPasswords(&p.record, a.now, key, func(group string) (fleet.Secret, error) { return a.servingSecret(ctx, group) })
 }
 
 // passwordsInUse adds generated or rotated passwords, encrypted, to now.Spec for the groups that
 // name a password file in next. The file must hold the same password.
-func (a *applier) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.World) error {
+func (a *applier) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.State) error {
 	for _, g := range next.Groups {
 		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" && now.Groups[g.Name].CredentialsVersion < 2 || now.Groups[g.Name].Phase != fleet.PhaseServing {
 			continue
@@ -213,7 +213,7 @@ func (a *applier) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet
 
 // checkNames rejects flags that name an unknown group or node, which would otherwise be ignored
 // silently.
-func (a *applier) checkNames(next fleet.Spec, now fleet.World) error {
+func (a *applier) checkNames(next fleet.Spec, now fleet.State) error {
 	var names []string
 	for _, g := range next.Groups {
 		names = append(names, g.Name)
@@ -245,7 +245,7 @@ func (a *applier) checkNames(next fleet.Spec, now fleet.World) error {
 }
 
 // placeGroups resolves automatic placement, so that every group lists its nodes.
-func placeGroups(s fleet.Spec, now fleet.World) (fleet.Spec, []fleet.Choice, error) {
+func placeGroups(s fleet.Spec, now fleet.State) (fleet.Spec, []fleet.Choice, error) {
 	s, choices, err := placement.Spec(s, now, func(group string) string {
 		if master := assess.Group(now, group).Master; master != nil {
 			return master.Node
@@ -259,7 +259,7 @@ func placeGroups(s fleet.Spec, now fleet.World) (fleet.Spec, []fleet.Choice, err
 }
 
 // checkGroupAdminChange rejects changes that the coordinator would deny a group admin.
-func checkGroupAdminChange(next fleet.GroupSpec, now fleet.World) error {
+func checkGroupAdminChange(next fleet.GroupSpec, now fleet.State) error {
 	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
 		return fmt.Errorf("nothing was changed: group %s is not serving yet, so changing its spec needs the role admin in the whole fleet", next.Name)
 	}

@@ -99,7 +99,7 @@ func (a *applier) applySaved(ctx context.Context, source string, text []byte, gi
 	if err != nil {
 		return nil, err
 	}
-	if moved := saved.Moved(a.now, p.saved.Lines); len(moved) > 0 {
+	if moved := saved.Outdated(a.now, p.saved.Lines); len(moved) > 0 {
 		return nil, WithCode(ExitLocked, fmt.Errorf("fleet %s has changed since %s was saved; nothing was changed; run redfleet plan again:\n  %s", a.s.name, source, strings.Join(moved, "\n  ")))
 	}
 	return a.execute(ctx, p)
@@ -145,9 +145,9 @@ func groupNames(spec fleet.Spec) []string {
 }
 
 // pendingChanges returns the unfinished operations that reapplying the same spec waits for.
-func pendingChanges(w fleet.World) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != fleet.RequestRollout && r.Kind != fleet.RequestReshape && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS
+func pendingChanges(w fleet.State) []fleet.Operation {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Operation) bool {
+		return r.Kind != fleet.OperationRollout && r.Kind != fleet.OperationReshape && r.Kind != fleet.OperationScale && r.Kind != fleet.OperationTLS
 	})
 }
 
@@ -215,7 +215,7 @@ func describeRisks(p specdiff.Plan) (risks []string) {
 
 // submitSpec writes a spec and its requests. For a group admin, it submits them to the coordinator,
 // which assigns the request ID.
-func (a *applier) submitSpec(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Request) (err error) {
+func (a *applier) submitSpec(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Operation) (err error) {
 	write := func() error { return a.writeWhileForming(ctx, rec, asked) }
 	switch {
 	case !a.s.groupScoped():
@@ -223,14 +223,14 @@ func (a *applier) submitSpec(ctx context.Context, rec fleet.SpecRecord, asked []
 	case len(asked) != 1:
 		return errors.New("nothing was changed: this changes more than the group's settings, and needs the role admin in the whole fleet")
 	}
-	r, settings := asked[0], fleet.AskedSettings{Was: a.now.Spec.Spec.Groups[0], Next: rec.Spec.Groups[0]}
-	asked[0], err = a.s.access.submit(ctx, r, fleet.Ask{Request: &r, Settings: &settings}, write)
+	r, settings := asked[0], fleet.SubmittedSettings{Was: a.now.Spec.Spec.Groups[0], Next: rec.Spec.Groups[0]}
+	asked[0], err = a.s.access.submit(ctx, r, fleet.Submission{Request: &r, Settings: &settings}, write)
 	return err
 }
 
 // awaitApplied blocks until the operations are done and the groups are verified. Every failure has ExitCheckFailed,
 // because other codes would suggest to a script that the spec was not applied.
-func (s *Session) awaitApplied(ctx context.Context, timeout time.Duration, groups []string, asked ...fleet.Request) (err error) {
+func (s *Session) awaitApplied(ctx context.Context, timeout time.Duration, groups []string, asked ...fleet.Operation) (err error) {
 	defer func() {
 		if err != nil {
 			err = WithCode(ExitCheckFailed, fmt.Errorf("the spec was applied but not verified: %w", err))

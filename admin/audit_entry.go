@@ -63,12 +63,12 @@ func (s *Session) auditWrite(ctx context.Context, ops []consul.Op) {
 	ctx = context.WithoutCancel(ctx)
 	var err error
 	if remote := s.caller.Remote; remote != nil {
-		err = audit.Witness(ctx, remote.Consul, keys, entry)
+		err = audit.LogServed(ctx, remote.Consul, keys, entry)
 	} else {
 		if token, err := s.client.OwnToken(ctx); err == nil {
 			entry.Accessor, entry.Who = token.Accessor, strings.TrimSpace(entry.Who+" ("+token.Description+")")
 		}
-		err = audit.Tell(ctx, s.client, keys, entry)
+		err = audit.Submit(ctx, s.client, keys, entry)
 	}
 	if err != nil && !errors.Is(err, consul.ErrDenied) {
 		s.progressf("warning: the change was made, but may be missing from redfleet audit: %v", err)
@@ -89,8 +89,8 @@ func (t *auditEntry) complete(ops []consul.Op) (a fleet.Audit, keys fleet.Keys, 
 			continue
 		}
 		t.written = true
-		if e, _, _ := op.After(consul.Entry{Key: op.Key()}); strings.HasPrefix(op.Key(), keys.Requests()) {
-			r, _ := records.Decode[fleet.Request](e.Key, e.Value) // it was encoded just now
+		if e, _, _ := op.After(consul.Entry{Key: op.Key()}); strings.HasPrefix(op.Key(), keys.Operations()) {
+			r, _ := records.Decode[fleet.Operation](e.Key, e.Value) // it was encoded just now
 			a.Operations, a.Groups = append(a.Operations, r.ID), slices.Concat(a.Groups, r.Groups)
 		}
 	}
@@ -112,7 +112,7 @@ func (s *Session) takeAuditEntry(h rbac.Holder) *fleet.Audit {
 }
 
 // attest attests to audit entry id in the name of the coordinator that served the API call.
-func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, r fleet.Request) {
+func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, r fleet.Operation) {
 	remote, keys := s.caller.Remote, fleet.KeysOf(s.name)
 	if remote == nil {
 		return
@@ -122,7 +122,7 @@ func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, r fleet.
 	if event, _, err := remote.Consul.Get(ctx, keys.Event(id)); err != nil || !describesEntry(event, a) {
 		a.ID = ulid.Make().String()
 	}
-	if err := audit.Witness(context.WithoutCancel(ctx), remote.Consul, keys, a); err != nil && !errors.Is(err, consul.ErrDenied) {
+	if err := audit.LogServed(context.WithoutCancel(ctx), remote.Consul, keys, a); err != nil && !errors.Is(err, consul.ErrDenied) {
 		s.progressf("warning: the change was made, but its entry in redfleet audit may have no witness: %v", err)
 	}
 }

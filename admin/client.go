@@ -106,7 +106,7 @@ type Preview interface{ preview() }
 // Submitted announces an operation that the coordinator will carry out.
 type Submitted struct {
 	Fleet     string
-	Operation fleet.Request
+	Operation fleet.Operation
 }
 
 // String describes the operation and how to follow it.
@@ -226,5 +226,5 @@ func (s *Session) confirm(ctx context.Context, yes bool, question string) error 
 
 // withRetry retries read while Consul has no leader.
 func (s *Session) withRetry(ctx context.Context, read func(context.Context) error) error {
-	return consul.Patiently(ctx, func(err error) { s.progressf("%v; retrying for up to %s", err, consul.Patience) }, read)
+	return consul.WithRetry(ctx, func(err error) { s.progressf("%v; retrying for up to %s", err, consul.RetryWindow) }, read)
 }

@@ -53,13 +53,13 @@ type ScalingResult struct {
 	Shares []ShardShare `json:"shares,omitempty"`
 	// Phase and Outcome are the operation's status, which is final with `--wait`. Progress is present with `--wait` if
 	// slots moved.
-	Phase    fleet.RequestPhase `json:"phase"`
-	Outcome  string             `json:"outcome"`
-	Progress fleet.SlotProgress `json:"progress,omitzero"`
+	Phase    fleet.OperationPhase `json:"phase"`
+	Outcome  string               `json:"outcome"`
+	Progress fleet.SlotProgress   `json:"progress,omitzero"`
 
 	// spec, if set, is written with the request.
 	spec    *fleet.SpecRecord
-	request fleet.Request
+	request fleet.Operation
 	// needless is the reason that no change is needed.
 	needless string
 }
@@ -74,7 +74,7 @@ type ShardShare struct {
 }
 
 // planFunc plans a change to a cluster.
-type planFunc func(now fleet.World, g fleet.GroupSpec) (ScalingResult, error)
+type planFunc func(now fleet.State, g fleet.GroupSpec) (ScalingResult, error)
 
 // changeCluster shows the plan, asks for confirmation and submits it.
 func (s *Session) changeCluster(ctx context.Context, c ClusterChange, slots SlotOptions, plan planFunc) (_ *ScalingResult, err error) {
@@ -136,7 +136,7 @@ const preflightTimeout = 10 * time.Second
 
 // preflightMoves refuses a plan whose keys are too large to migrate, or do not fit their targets. That takes the fleet key and
 // a connection to the masters. Without them the plan gets a warning, and the coordinator's own check applies.
-func (s *Session) preflightMoves(ctx context.Context, now fleet.World, doc *ScalingResult) {
+func (s *Session) preflightMoves(ctx context.Context, now fleet.State, doc *ScalingResult) {
 	const later = "the coordinator checks each batch before it moves, and halts if it cannot be moved"
 	switch unmeasured, err := s.checkMoves(ctx, now, *doc); {
 	case errors.Is(err, slotmove.ErrCannot):
@@ -148,7 +148,7 @@ func (s *Session) preflightMoves(ctx context.Context, now fleet.World, doc *Scal
 	}
 }
 
-func (s *Session) checkMoves(ctx context.Context, now fleet.World, doc ScalingResult) (unmeasured int64, err error) {
+func (s *Session) checkMoves(ctx context.Context, now fleet.State, doc ScalingResult) (unmeasured int64, err error) {
 	key, err := s.target.FleetKey(ctx)
 	if err != nil {
 		return 0, err
@@ -186,7 +186,7 @@ func (e *editor) cluster(name string) (fleet.GroupSpec, error) {
 	return fleet.GroupSpec{}, Usagef("fleet %q has no group %q%s", e.s.name, name, DidYouMean(name, known))
 }
 
-func clusterRequest(kind fleet.RequestKind, group string) fleet.Request {
+func clusterRequest(kind fleet.OperationKind, group string) fleet.Operation {
 	return operation.New(ulid.Make().String(), "", time.Now(), kind, []string{group})
 }
 
@@ -205,14 +205,14 @@ func (c *Client) ClusterScale(ctx context.Context, r ClusterScaleRequest, ui UI)
 	return c.Begin("cluster scale", ui).changeCluster(ctx, r.ClusterChange, r.SlotOptions, r.plan)
 }
 
-func (r ClusterScaleRequest) plan(now fleet.World, g fleet.GroupSpec) (ScalingResult, error) {
+func (r ClusterScaleRequest) plan(now fleet.State, g fleet.GroupSpec) (ScalingResult, error) {
 	want := g
 	want.Shards, want.Instances = *cmp.Or(r.Shards, &g.Shards), *cmp.Or(r.Instances, &g.Instances)
 	if want.Replicas = cmp.Or(r.Replicas, g.Replicas); r.Nodes != nil {
 		want.Nodes = strings.Fields(strings.Join(*r.Nodes, " "))
 	}
 	doc := planScale(now, want)
-	scaling := slices.ContainsFunc(operation.Open(now), func(op fleet.Request) bool { return op.Kind == fleet.RequestScale && op.Groups[0] == g.Name })
+	scaling := slices.ContainsFunc(operation.Open(now), func(op fleet.Operation) bool { return op.Kind == fleet.OperationScale && op.Groups[0] == g.Name })
 	if len(doc.Refused) == 0 && !doc.Changes() && !scaling && g.SameSize(want) && now.Groups[g.Name].Cluster.Into(g).SameSize(want) {
 		doc.needless = fmt.Sprintf("cluster %s already has %s with %s each", g.Name, health.Count(g.Shards, "shard"), health.Count(g.Copies()-1, "replica"))
 	}
@@ -230,7 +230,7 @@ func (c *Client) ClusterRemove(ctx context.Context, r ClusterRemoveRequest, ui U
 	return c.Begin("cluster remove", ui).changeCluster(ctx, r.ClusterChange, SlotOptions{}, r.plan)
 }
 
-func (r ClusterRemoveRequest) plan(now fleet.World, g fleet.GroupSpec) (ScalingResult, error) {
+func (r ClusterRemoveRequest) plan(now fleet.State, g fleet.GroupSpec) (ScalingResult, error) {
 	number, err := strconv.Atoi(r.Shard)
 	if err != nil {
 		return ScalingResult{}, Usagef("%q is not a shard number; redfleet status lists the shards", r.Shard)
@@ -244,9 +244,9 @@ func (r ClusterRemoveRequest) plan(now fleet.World, g fleet.GroupSpec) (ScalingR
 }
 
 // planScale returns the plan and updated spec for resizing a cluster to want.
-func planScale(now fleet.World, want fleet.GroupSpec, leave ...int) ScalingResult {
+func planScale(now fleet.State, want fleet.GroupSpec, leave ...int) ScalingResult {
 	rec := withSize(*now.Spec, want)
-	doc := ScalingResult{Plan: scaling.Scale(now, want, leave...), spec: &rec, request: clusterRequest(fleet.RequestScale, want.Name)}
+	doc := ScalingResult{Plan: scaling.Scale(now, want, leave...), spec: &rec, request: clusterRequest(fleet.OperationScale, want.Name)}
 	doc.request.Cluster.Shards = leave
 	if wrong := operation.NewlyWrong(now.Spec.Spec.WithDefaults(), rec.Spec.WithDefaults()); wrong != "" && len(doc.Refused) == 0 {
 		doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{"the spec would be invalid: " + wrong}
@@ -277,7 +277,7 @@ func (c *Client) ClusterMove(ctx context.Context, r ClusterMoveRequest, ui UI) (
 	return c.Begin("cluster move", ui).changeCluster(ctx, r.ClusterChange, r.SlotOptions, r.plan)
 }
 
-func (r ClusterMoveRequest) plan(now fleet.World, g fleet.GroupSpec) (ScalingResult, error) {
+func (r ClusterMoveRequest) plan(now fleet.State, g fleet.GroupSpec) (ScalingResult, error) {
 	slots, err := fleet.ParseSlots(r.Slots)
 	switch {
 	case err != nil:
@@ -290,8 +290,8 @@ func (r ClusterMoveRequest) plan(now fleet.World, g fleet.GroupSpec) (ScalingRes
 }
 
 // planReshard plans the moves that choose returns. needless is the message if there are none.
-func planReshard(now fleet.World, g fleet.GroupSpec, needless string, choose func(scaling.Owners) []fleet.SlotMove) ScalingResult {
-	doc := ScalingResult{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest(fleet.RequestReshard, g.Name)}
+func planReshard(now fleet.State, g fleet.GroupSpec, needless string, choose func(scaling.Owners) []fleet.SlotMove) ScalingResult {
+	doc := ScalingResult{Plan: scaling.Reshard(now, g.Name, choose), request: clusterRequest(fleet.OperationReshard, g.Name)}
 	if err := MovingSlots(now, g.Name); err != nil {
 		doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{err.Error()}
 	}
@@ -312,7 +312,7 @@ type ClusterRebalanceRequest struct {
 // ClusterRebalance moves slots until the shards are even.
 func (c *Client) ClusterRebalance(ctx context.Context, r ClusterRebalanceRequest, ui UI) (*ScalingResult, error) {
 	s := c.Begin("cluster rebalance", ui)
-	return s.changeCluster(ctx, r.ClusterChange, r.SlotOptions, func(now fleet.World, g fleet.GroupSpec) (ScalingResult, error) {
+	return s.changeCluster(ctx, r.ClusterChange, r.SlotOptions, func(now fleet.State, g fleet.GroupSpec) (ScalingResult, error) {
 		switch {
 		case !slices.Contains([]string{"slots", "memory", "load"}, r.By):
 			return ScalingResult{}, Usagef("--by is %q; use slots, memory or load", r.By)
@@ -344,7 +344,7 @@ func (c *Client) ClusterRebalance(ctx context.Context, r ClusterRebalanceRequest
 
 // measureSlots measures all masters concurrently with the same method: the engines' counters if every
 // master has them, otherwise sampling.
-func (s *Session) measureSlots(ctx context.Context, now fleet.World, group string, load bool, sample time.Duration) (scaling.Weights, error) {
+func (s *Session) measureSlots(ctx context.Context, now fleet.State, group string, load bool, sample time.Duration) (scaling.Weights, error) {
 	key, err := s.target.FleetKey(ctx)
 	if err != nil {
 		return nil, err
@@ -355,7 +355,7 @@ func (s *Session) measureSlots(ctx context.Context, now fleet.World, group strin
 	}
 	var gauges []redis.Gauge
 	for _, shard := range assess.Cluster(now, group).Shards {
-		if slots := cluster.Says(shard.Master).Slots; len(slots) > 0 {
+		if slots := cluster.ReportOf(shard.Master).Slots; len(slots) > 0 {
 			gauges = append(gauges, redis.Gauge{Network: servers.Network, Addr: shard.Master.Addr, Password: servers.Password, Slots: slots, For: sample})
 		}
 	}

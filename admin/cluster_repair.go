@@ -102,10 +102,10 @@ func (s *Session) runRepair(ctx context.Context, w State, report *RepairResult, 
 }
 
 // choice parses the flags. chosen lists them in the form that repair findings use.
-func (r ClusterRepairRequest) choice(w fleet.World, group string) (c fleet.RepairChoice, chosen []string, err error) {
+func (r ClusterRepairRequest) choice(w fleet.State, group string) (c fleet.RepairChoice, chosen []string, err error) {
 	l := w.Groups[group].Cluster
 	for _, text := range r.Promote {
-		seats := slices.DeleteFunc(l.Seats(), func(s fleet.Seat) bool { return s.Name() != text && s.Node != text && s.ID != text })
+		seats := slices.DeleteFunc(l.Members(), func(s fleet.ShardMember) bool { return s.Name() != text && s.Node != text && s.ID != text })
 		if len(seats) != 1 {
 			return c, nil, Usagef("--promote %s matches %d instances of %s; specify one as NODE:PORT, as shown by redfleet cluster repair %[3]s", text, len(seats), group)
 		}
@@ -113,7 +113,7 @@ func (r ClusterRepairRequest) choice(w fleet.World, group string) (c fleet.Repai
 	}
 	var strangers []string
 	for _, i := range assess.Cluster(w, group).Servers {
-		strangers = append(strangers, cluster.Says(i).Strangers...)
+		strangers = append(strangers, cluster.ReportOf(i).Strangers...)
 	}
 	for _, text := range r.Forget {
 		ids := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(strangers))), func(id string) bool { return text == "" || !strings.HasPrefix(id, text) })

@@ -54,7 +54,7 @@ func (c *Client) CredentialsShow(ctx context.Context, r CredentialsShowRequest, 
 	if sec, err = userSecret(sec, r.User); err != nil {
 		return nil, err
 	}
-	password, err := key.Open(sec.Sealed, sec.Recipient)
+	password, err := key.Decrypt(sec.Sealed, sec.Recipient)
 	if err != nil {
 		return nil, fmt.Errorf("decrypting the password of group %q: %w", r.Group, err)
 	}
@@ -63,7 +63,7 @@ func (c *Client) CredentialsShow(ctx context.Context, r CredentialsShowRequest, 
 
 // userSecret is like fleet.Secret.OfUser, but returns an error if there is no such password.
 func userSecret(sec fleet.Secret, user string) (fleet.Secret, error) {
-	names := fleet.UserNames(sec.Users.Roster().Users)
+	names := fleet.UserNames(sec.Users.UserList().Users)
 	switch its, found := sec.OfUser(user); {
 	case found || user == "":
 		return its, nil
@@ -81,7 +81,7 @@ func (s *Session) explainNoSecret(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
-	if halt := fleetstatus.Foreign(w.World); w.World.Control == nil && halt != "" {
+	if halt := fleetstatus.WhyHalted(w.World); w.World.Control == nil && halt != "" {
 		return errors.New(halt)
 	}
 	if err := w.CheckGroup(group); err != nil {
@@ -248,7 +248,7 @@ func (s *Session) changePassword(ctx context.Context, o RotationOptions,
 }
 
 // rotate submits op, with spec if it is not nil. It waits until op is done or its grace period starts.
-func (e *editor) rotate(ctx context.Context, op fleet.Request, spec *fleet.SpecRecord, w Waiting) (_ *RotationResult, err error) {
+func (e *editor) rotate(ctx context.Context, op fleet.Operation, spec *fleet.SpecRecord, w Waiting) (_ *RotationResult, err error) {
 	s, how := e.s, op.Rotation
 	if spec == nil {
 		op, err = s.submit(ctx, op)
@@ -258,25 +258,25 @@ func (e *editor) rotate(ctx context.Context, op fleet.Request, spec *fleet.SpecR
 	if err == nil {
 		err = s.ui.Show(Submitted{s.name, op})
 	}
-	inGrace := func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace && r.Waits != "" && how.Grace > 0 }
+	inGrace := func(r fleet.Operation) bool { return r.Phase == fleet.OperationGrace && r.Waits != "" && how.Grace > 0 }
 	if err == nil && w.Wait {
-		op, err = s.follow(ctx, op, w.Timeout, func(r fleet.Request) bool { return isOpen(r) && !inGrace(r) }, inGrace)
+		op, err = s.follow(ctx, op, w.Timeout, func(r fleet.Operation) bool { return isOpen(r) && !inGrace(r) }, inGrace)
 	}
 	if err != nil {
 		return nil, err
 	}
 	result := &RotationResult{Entry: kinds.All().Entry(op)}
-	if op.Phase == fleet.RequestGrace {
+	if op.Phase == fleet.OperationGrace {
 		result.Next = fmt.Sprintf("redfleet credentials show %s --fleet %s", how.Args(op.Groups[0]), s.name)
 	}
 	return result, nil
 }
 
 // writeRekey is like write, but keeps no copy of the previous spec, whose passwords the old key decrypts.
-func (e *editor) writeRekey(ctx context.Context, spec fleet.SpecRecord, op fleet.Request) error {
+func (e *editor) writeRekey(ctx context.Context, spec fleet.SpecRecord, op fleet.Operation) error {
 	value, err := records.Encode(op)
 	if err == nil {
-		err = e.put(ctx, spec, consul.Create(fleet.KeysOf(e.s.name).Request(op.ID), value))
+		err = e.put(ctx, spec, consul.Create(fleet.KeysOf(e.s.name).Operation(op.ID), value))
 	}
 	if errors.Is(err, consul.ErrConflict) {
 		return WithCode(ExitLocked, errors.New("the spec was changed concurrently; nothing was changed; try again"))
@@ -345,13 +345,13 @@ func (s *Session) newPassword(ctx context.Context, e *editor, sec fleet.Secret, 
 		if err != nil {
 			return "", err
 		}
-		return secret.SealFor(sec.Recipient, sec.Group, next)
+		return secret.EncryptForGroup(sec.Recipient, sec.Group, next)
 	}
 	key, err := s.target.FleetKey(ctx)
 	if err != nil {
 		return "", err
 	}
-	now, err := key.Open(sec.Sealed, sec.Recipient)
+	now, err := key.Decrypt(sec.Sealed, sec.Recipient)
 	if err != nil {
 		return "", fmt.Errorf("cannot decrypt the password of group %q: %w", sec.Group, err)
 	}
@@ -365,5 +365,5 @@ func (s *Session) newPassword(ctx context.Context, e *editor, sec fleet.Secret, 
 	if next.Equal(now) {
 		return "", fmt.Errorf("nothing was changed: %s contains the current password of %s", file, whose)
 	}
-	return secret.Seal(key.For(sec.Recipient).Recipient(), next)
+	return secret.Encrypt(key.For(sec.Recipient).Recipient(), next)
 }

@@ -162,8 +162,8 @@ func describeImpact(o rehearsal.Options, asked string) string {
 
 // CheckPartition validates the duration of an isolation.
 func CheckPartition(cut time.Duration) error {
-	if cut < drill.ShortestCut || cut > drill.LongestCut {
-		return Usagef("--for is %s; it must be %s to %s", cut, drill.ShortestCut, drill.LongestCut)
+	if cut < drill.MinIsolation || cut > drill.MaxIsolation {
+		return Usagef("--for is %s; it must be %s to %s", cut, drill.MinIsolation, drill.MaxIsolation)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 // editor holds a fleet that a command has read in order to change it.
 type editor struct {
 	s      *Session
-	now    fleet.World
+	now    fleet.State
 	stored records.StoredSpec
 	// action is the command as recorded in the spec history.
 	action string
@@ -48,7 +48,7 @@ func (s *Session) editAfter(ctx context.Context, invalid error) (*editor, error)
 // writeWhileForming writes the spec and requests unless a group to be recreated has started serving
 // since the plan was shown; it would keep its old settings and contradict the spec. Conflicts are
 // retried, because a forming group's record changes occasionally.
-func (e *editor) writeWhileForming(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Request) error {
+func (e *editor) writeWhileForming(ctx context.Context, rec fleet.SpecRecord, asked []fleet.Operation) error {
 	for try := 1; ; try++ {
 		forming, err := stillForming(ctx, e.s.client, e.s.name, asked)
 		if err != nil {
@@ -65,10 +65,10 @@ func (e *editor) writeWhileForming(ctx context.Context, rec fleet.SpecRecord, as
 const maxIndexChecks = 64
 
 // stillForming returns index checks for the groups to be recreated. It fails if one is serving.
-func stillForming(ctx context.Context, client *consul.Client, name string, asked []fleet.Request) ([]consul.Op, error) {
+func stillForming(ctx context.Context, client *consul.Client, name string, asked []fleet.Operation) ([]consul.Op, error) {
 	var checks []consul.Op
 	for _, r := range asked {
-		if r.Kind != fleet.RequestRemake {
+		if r.Kind != fleet.OperationRemake {
 			continue
 		}
 		for _, group := range r.Groups {
@@ -106,7 +106,7 @@ const (
 // read loads the fleet and the stored spec for a later check-and-set. An unreadable spec is an
 // error, so it is never overwritten.
 func (e *editor) read(ctx context.Context) (err error) {
-	e.now, err = e.s.read(ctx, func() (fleet.World, error) {
+	e.now, err = e.s.read(ctx, func() (fleet.State, error) {
 		err := e.readAll(ctx)
 		return e.now, err
 	})
@@ -119,7 +119,7 @@ func (e *editor) readAll(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the records of fleet %q: %w", e.s.name, err)
 	}
-	e.now = records.WorldOf(e.s.name, entries, time.Now())
+	e.now = records.StateOf(e.s.name, entries, time.Now())
 	// Service checks reveal dead nodes early, but the token need not be able to read them.
 	if services, err := records.Services(ctx, e.s.client, e.now.Spec); err == nil {
 		e.now.Silent = records.Silent(e.s.name, services)
@@ -133,12 +133,12 @@ func (e *editor) readAll(ctx context.Context) error {
 
 // write writes a spec and its requests atomically. It fails if the spec has changed since it was
 // read.
-func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, requests ...fleet.Request) error {
+func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, requests ...fleet.Operation) error {
 	return e.writeIf(ctx, rec, nil, requests...)
 }
 
 // writeIf is like write, but also requires checks to pass.
-func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, requests ...fleet.Request) error {
+func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, requests ...fleet.Operation) error {
 	ops, room := checks, min(maxPreviousBytes, maxWriteBytes-e.stored.Size())
 	for _, r := range requests {
 		if why := e.now.NeedsMaster(r); why != "" {
@@ -148,7 +148,7 @@ func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 		if err != nil {
 			return err
 		}
-		if r.Kind != fleet.RequestFailover {
+		if r.Kind != fleet.OperationFailover {
 			upon, err := records.Encode(operation.Upon(e.stored.Record, rec, r))
 			if err != nil {
 				return err
@@ -157,7 +157,7 @@ func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 				made, room = upon, room-len(upon)
 			}
 		}
-		ops = append(ops, consul.Create(fleet.KeysOf(e.s.name).Request(r.ID), made))
+		ops = append(ops, consul.Create(fleet.KeysOf(e.s.name).Operation(r.ID), made))
 	}
 	err := e.put(ctx, rec, ops...)
 	if errors.Is(err, consul.ErrConflict) {
@@ -181,7 +181,7 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	if err != nil {
 		return err
 	}
-	if err := revisions.Keep(ctx, e.s.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: e.s.caller.Name, Verb: e.action, Spec: rec.Spec}, index); err != nil {
+	if err := revisions.Record(ctx, e.s.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: e.s.caller.Name, Verb: e.action, Spec: rec.Spec}, index); err != nil {
 		renew := ""
 		if errors.Is(err, consul.ErrDenied) {
 			renew = "; `redfleet init --consul ADDRESS` shows how to update the policies"

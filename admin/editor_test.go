@@ -41,7 +41,7 @@ func TestACorrectionLosesTheRace(t *testing.T) {
 	e := s.editor()
 	next := shopRecord()
 	next.Spec.Groups[0].Port = 6390
-	asked := []fleet.Request{operation.New("r", "me", time.Now(), fleet.RequestRemake, []string{"main"})}
+	asked := []fleet.Operation{operation.New("r", "me", time.Now(), fleet.OperationRemake, []string{"main"})}
 	seen, err := stillForming(t.Context(), s.client, "shop", asked)
 	if err != nil || len(seen) != 1 {
 		t.Fatalf("%v: %+v", err, seen)
@@ -68,13 +68,13 @@ func TestRevisionsAreBounded(t *testing.T) {
 		rec.Spec.Groups[0].Port = port
 		return rec
 	}
-	for port := range revisions.Kept + 2 {
+	for port := range revisions.MaxRevisions + 2 {
 		must(t, s.editor().write(t.Context(), on(7000+port)))
 	}
-	must(t, revisions.Keep(t.Context(), s.client, on(1).Spec, revisions.Revision{Spec: on(2).Spec}, 1))
+	must(t, revisions.Record(t.Context(), s.client, on(1).Spec, revisions.Revision{Spec: on(2).Spec}, 1))
 	history, err := s.admin().SpecHistory(t.Context(), SpecHistoryRequest{}, Unattended{})
 	must(t, err)
-	if got := history.Revisions; len(got) != revisions.Kept || got[0].Number != 3 || got[0].Summary != "main port" {
+	if got := history.Revisions; len(got) != revisions.MaxRevisions || got[0].Number != 3 || got[0].Summary != "main port" {
 		t.Errorf("%d revisions, the first is %+v", len(got), got[0])
 	}
 }

@@ -68,7 +68,7 @@ func ExitCode(err error) int {
 		return own.Code
 	case errors.Is(err, consul.ErrConflict):
 		return ExitLocked
-	case errors.Is(err, consul.ErrOut), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, consul.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return ExitUnreachable
 	default:
 		return ExitFailed
@@ -111,7 +111,7 @@ func nextStep(err error, command, name string) string {
 
 // policyAdvice returns advice naming the redfleet init policy with the missing permission.
 func policyAdvice(name string, d *consul.DeniedError) string {
-	p, found := policy.Least(name, policy.Node{}, d.Rights...)
+	p, found := policy.LeastPrivileged(name, policy.Node{}, d.Rights...)
 	if !found || p.Role == policy.RoleAgent || p.Role == policy.RoleCoordinator {
 		return "`redfleet init --consul ADDRESS` creates a policy and a token for each role; use the token intended for this command"
 	}
@@ -125,7 +125,7 @@ func policyAdvice(name string, d *consul.DeniedError) string {
 }
 
 // deniedFleet returns the fleet that the denied permissions refer to.
-func deniedFleet(rights []consul.Right) string {
+func deniedFleet(rights []consul.Permission) string {
 	for _, r := range rights {
 		if rest, ok := strings.CutPrefix(r.Name, "redfleet/"); ok && r.Resource == "key" {
 			name, _, _ := strings.Cut(rest, "/")
@@ -151,11 +151,11 @@ func MissingRole(h rbac.Holder, name string, v rbac.Verb, group string, denied e
 		group = ""
 	}
 	if denied == nil {
-		right := consul.Right{Resource: "key", Name: fleet.KeysOf(name).Desk(fleet.Desk{Group: group}), Access: "write"}
+		right := consul.Permission{Resource: "key", Name: fleet.KeysOf(name).Inbox(fleet.Inbox{Group: group}), Access: "write"}
 		if v.Needs == rbac.Admin {
 			right = rbac.Changes(name)[0]
 		}
-		denied = &consul.DeniedError{Accessor: h.Accessor, Rights: []consul.Right{right}}
+		denied = &consul.DeniedError{Accessor: h.Accessor, Rights: []consul.Permission{right}}
 	}
 	return &roleError{needs: v.Needs, group: group, has: h.In(group), denied: denied}
 }

@@ -18,11 +18,11 @@ func TestExitCode(t *testing.T) {
 		"any error":        {errors.New("x"), 1},
 		"check failed":     {WithCode(ExitCheckFailed, nil), 3},
 		"lock":             {fmt.Errorf("apply: %w", consul.ErrConflict), 5},
-		"unreachable":      {fmt.Errorf("read: %w", consul.ErrOut), 6},
+		"unreachable":      {fmt.Errorf("read: %w", consul.ErrUnavailable), 6},
 		"timeout":          {fmt.Errorf("wait: %w", context.DeadlineExceeded), 6},
 		"denied":           {consul.ErrDenied, 1},
 		"usage":            {Usagef("x"), 64},
-		"own before cause": {WithCode(ExitLocked, consul.ErrOut), 5},
+		"own before cause": {WithCode(ExitLocked, consul.ErrUnavailable), 5},
 		"own, wrapped":     {fmt.Errorf("y: %w", Usagef("x")), 64},
 	}
 	for name, tc := range tests {

@@ -123,7 +123,7 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 	}
 	// A token that may submit operations for the group needs neither key nor secret.
 	if noKey != nil || errors.Is(err, consul.ErrDenied) {
-		if own, err := records.LoadFolder(ctx, f.s.client, f.s.name, f.Group, time.Now()); err == nil {
+		if own, err := records.LoadGroupState(ctx, f.s.client, f.s.name, f.Group, time.Now()); err == nil {
 			f.state = newState(f.s.name, own.World)
 			return f.switchWithoutKey(ctx)
 		}
@@ -192,7 +192,7 @@ func (f *failoverRun) switchWithoutKey(ctx context.Context) (*FailoverResult, er
 	return &FailoverResult{Group: &d}, switchoverError(d, err)
 }
 
-func (f *failoverRun) submitOnly(ctx context.Context, r fleet.Request) (*FailoverResult, error) {
+func (f *failoverRun) submitOnly(ctx context.Context, r fleet.Operation) (*FailoverResult, error) {
 	entry, err := f.s.submitOnly(ctx, f.state, r)
 	if err != nil {
 		return nil, err
@@ -279,8 +279,8 @@ func (s *Session) moveMaster(ctx context.Context, o planned.Options) (drill.Swit
 }
 
 // switchoverRequest returns the switchover request for o.
-func switchoverRequest(o planned.Options) fleet.Request {
-	r := operation.New(ulid.Make().String(), o.Who, time.Now(), fleet.RequestFailover, []string{o.Group})
+func switchoverRequest(o planned.Options) fleet.Operation {
+	r := operation.New(ulid.Make().String(), o.Who, time.Now(), fleet.OperationFailover, []string{o.Group})
 	r.Node, r.To, r.Force, r.Within, r.Drill = o.From, o.To, o.Force, fleet.Duration(o.Timeout), o.Drill
 	return r
 }
@@ -288,8 +288,8 @@ func switchoverRequest(o planned.Options) fleet.Request {
 // followFailover waits for a requested switchover. If the coordinator does not start it (it may be
 // too old, lack a permission or be unable to reach the group), the switchover runs locally, with
 // fresh checks and under the same lock.
-func (s *Session) followFailover(ctx context.Context, o planned.Options, r fleet.Request) (drill.Switched, error) {
-	r, err := s.follow(ctx, r, startTimeout, func(fleet.Request) bool { return false }, isStarted)
+func (s *Session) followFailover(ctx context.Context, o planned.Options, r fleet.Operation) (drill.Switched, error) {
+	r, err := s.follow(ctx, r, startTimeout, func(fleet.Operation) bool { return false }, isStarted)
 	if !isStarted(r) && ctx.Err() == nil {
 		if err := s.withdraw(ctx, r); err == nil {
 			return planned.Run(ctx, o)
@@ -322,7 +322,7 @@ func (s *Session) followFailover(ctx context.Context, o planned.Options, r fleet
 
 // switchoverResult returns the result of a completed switchover request, or zero values if the coordinator
 // never started it.
-func switchoverResult(r fleet.Request) (drill.Switched, error) {
+func switchoverResult(r fleet.Operation) (drill.Switched, error) {
 	var result failover.Result
 	if r.Result != nil {
 		if err := json.Unmarshal(r.Result, &result); err != nil {

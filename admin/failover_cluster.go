@@ -77,7 +77,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 }
 
 // shardRequest builds the request from the flags.
-func (f *failoverRun) shardRequest(o planned.Options, l *fleet.Layout, c shardfailover.Cluster) (fleet.Request, error) {
+func (f *failoverRun) shardRequest(o planned.Options, l *fleet.Layout, c shardfailover.Cluster) (fleet.Operation, error) {
 	r := shardfailover.New(ulid.Make().String(), o.Who, time.Now(), o.Group, slices.Compact(slices.Sorted(slices.Values(f.Shards)))...)
 	r.Node, r.To, r.Force = f.From, f.To, o.Force
 	switch {
@@ -85,8 +85,8 @@ func (f *failoverRun) shardRequest(o planned.Options, l *fleet.Layout, c shardfa
 		return r, Usagef("use --shard or --all, not both")
 	case !f.All && len(f.Shards) == 0 && f.From == "":
 		return r, Usagef("%s is a cluster: select the masters to move with --shard N, --from NODE or --all; redfleet status %[1]s shows the shards", o.Group)
-	case f.To != "" && !slices.Contains(l.Seated(), f.To):
-		return r, Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, o.Group, strings.Join(l.Seated(), ", "))
+	case f.To != "" && !slices.Contains(l.OccupiedNodes(), f.To):
+		return r, Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, o.Group, strings.Join(l.OccupiedNodes(), ", "))
 	}
 	for _, n := range f.Shards {
 		if err := checkShardExists(l, o.Group, "shard", n); err != nil {
@@ -98,7 +98,7 @@ func (f *failoverRun) shardRequest(o planned.Options, l *fleet.Layout, c shardfa
 			r.Cluster.Shards = append(r.Cluster.Shards, s.Number)
 		}
 	}
-	return r, f.checkFrom(l.Seated())
+	return r, f.checkFrom(l.OccupiedNodes())
 }
 
 func checkShardExists(l *fleet.Layout, group, flag string, number int) error {
@@ -114,7 +114,7 @@ func checkShardExists(l *fleet.Layout, group, flag string, number int) error {
 
 // confirmShards prints the planned moves and prompts for confirmation. It fails on obstacles that
 // waiting cannot clear.
-func (f *failoverRun) confirmShards(ctx context.Context, c shardfailover.Cluster, r fleet.Request) error {
+func (f *failoverRun) confirmShards(ctx context.Context, c shardfailover.Cluster, r fleet.Operation) error {
 	var lines []string
 	for _, number := range c.Due(r) {
 		switch m, lasts := c.Plan(r, number); {

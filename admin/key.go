@@ -42,7 +42,7 @@ type KeyFile struct {
 
 // KeyNew writes a key file with the current fleet key and a new key.
 func (c *Client) KeyNew(ctx context.Context, r KeyFileRequest, ui UI) (*KeyFile, error) {
-	return c.Begin("key new", ui).writeKey(ctx, r, func(now fleet.World, key secret.Key, secrets []fleet.Secret) (secret.Key, error) {
+	return c.Begin("key new", ui).writeKey(ctx, r, func(now fleet.State, key secret.Key, secrets []fleet.Secret) (secret.Key, error) {
 		if nodes := rotation.Older(now, r.Without); len(nodes) > 0 {
 			return key, fmt.Errorf("no agent that supports a file with two keys has reported from %s, so servers could not start there; "+
 				"upgrade redfleet there first", strings.Join(nodes, ", "))
@@ -58,7 +58,7 @@ func (c *Client) KeyNew(ctx context.Context, r KeyFileRequest, ui UI) (*KeyFile,
 
 // KeyDrop writes a key file without the old key, once nothing needs it.
 func (c *Client) KeyDrop(ctx context.Context, r KeyFileRequest, ui UI) (*KeyFile, error) {
-	return c.Begin("key drop", ui).writeKey(ctx, r, func(now fleet.World, key secret.Key, secrets []fleet.Secret) (secret.Key, error) {
+	return c.Begin("key drop", ui).writeKey(ctx, r, func(now fleet.State, key secret.Key, secrets []fleet.Secret) (secret.Key, error) {
 		if len(key.Recipients()) == 1 {
 			return key, errors.New("the key file contains only one key; use --key with the file created by redfleet key new")
 		}
@@ -71,7 +71,7 @@ func (c *Client) KeyDrop(ctx context.Context, r KeyFileRequest, ui UI) (*KeyFile
 
 // writeKey writes the key that next returns.
 func (s *Session) writeKey(ctx context.Context, r KeyFileRequest,
-	next func(fleet.World, secret.Key, []fleet.Secret) (secret.Key, error)) (_ *KeyFile, err error) {
+	next func(fleet.State, secret.Key, []fleet.Secret) (secret.Key, error)) (_ *KeyFile, err error) {
 	defer s.end(&err)
 	key, err := s.target.FleetKey(ctx)
 	e, err := s.editSecrets(ctx, err, r.Without)
@@ -144,7 +144,7 @@ func (c *Client) KeyRotate(ctx context.Context, r KeyRotateRequest, ui UI) (_ *R
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
-	op := s.newOperation(fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups)))
+	op := s.newOperation(fleet.OperationRekey, slices.Sorted(maps.Keys(e.now.Groups)))
 	op.Rotation = fleet.Rotation{Recipient: key.Newest(), Without: r.Without}
 	return e.rotate(ctx, op, spec, r.Waiting)
 }
@@ -165,7 +165,7 @@ func (s *Session) decryptableSecrets(ctx context.Context, key secret.Key) ([]fle
 		if err != nil {
 			return nil, err
 		}
-		if _, err := key.Open(sec.Sealed, sec.Recipient); err != nil {
+		if _, err := key.Decrypt(sec.Sealed, sec.Recipient); err != nil {
 			return nil, fmt.Errorf("decrypting the password of group %q: %w", sec.Group, err)
 		}
 		secrets = append(secrets, sec)
@@ -185,7 +185,7 @@ func reencryptSpec(e *editor, key secret.Key) (rec *fleet.SpecRecord, err error)
 		if e.now.Groups[group].Phase == fleet.PhaseServing {
 			continue
 		}
-		if next.Passwords[group], err = key.Reseal(sealed); err != nil {
+		if next.Passwords[group], err = key.Reencrypt(sealed); err != nil {
 			return nil, fmt.Errorf("re-encrypting the password in the spec of group %q: %w", group, err)
 		}
 	}
@@ -225,7 +225,7 @@ func (c *Client) KeyMachine(ctx context.Context, r KeyMachineRequest, ui UI) (_ 
 	}
 	nodes := slices.Compact(slices.Sorted(slices.Values(r.Nodes)))
 	if groups := rotation.Unready(now, nodes); len(groups) > 0 {
-		op := s.newOperation(fleet.RequestMachineKeys, groups)
+		op := s.newOperation(fleet.OperationNodeKeys, groups)
 		op.Rotation.Machines = nodes
 		if op, err = s.submit(ctx, op); err == nil {
 			_, err = s.follow(ctx, op, r.Timeout, isOpen, isDone)
@@ -236,7 +236,7 @@ func (c *Client) KeyMachine(ctx context.Context, r KeyMachineRequest, ui UI) (_ 
 	}
 	written := &NodeKeys{}
 	for _, node := range nodes {
-		own, err := key.OfMachine(node)
+		own, err := key.OfNode(node)
 		if err != nil {
 			return nil, err
 		}
@@ -271,7 +271,7 @@ func (c *Client) KeyProxy(ctx context.Context, r KeyProxyRequest, ui UI) (_ *Key
 }
 
 // parentKey loads the fleet key for deriving other keys, and checks that it decrypts every secret.
-func (s *Session) parentKey(ctx context.Context, invalid error) (now fleet.World, key secret.Key, _ error) {
+func (s *Session) parentKey(ctx context.Context, invalid error) (now fleet.State, key secret.Key, _ error) {
 	e, err := s.editAfter(ctx, invalid)
 	if err != nil {
 		return now, key, err
@@ -284,7 +284,7 @@ func (s *Session) parentKey(ctx context.Context, invalid error) (now fleet.World
 
 // writeDerived writes key to path. An existing file is an error unless it holds the same key.
 func writeDerived(key secret.Key, path string) (*KeyFile, error) {
-	out := &KeyFile{File: path, Keys: key.Recipients(), Holder: key.Machine()}
+	out := &KeyFile{File: path, Keys: key.Recipients(), Holder: key.Node()}
 	err := os.MkdirAll(filepath.Dir(path), 0o700)
 	if err == nil {
 		err = key.WriteKey(path)

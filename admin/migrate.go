@@ -48,7 +48,7 @@ func (c *Client) FleetMigrate(ctx context.Context, r FleetMigrateRequest, ui UI)
 	if m.ByGroup != r.Back {
 		return m, nil
 	}
-	if halt := fleetstatus.Foreign(e.now); e.now.Control == nil && halt != "" {
+	if halt := fleetstatus.WhyHalted(e.now); e.now.Control == nil && halt != "" {
 		return nil, fmt.Errorf("nothing was changed: %s", halt)
 	}
 	effect := "as a single record again."
@@ -82,7 +82,7 @@ func requireGroupRecords(ctx context.Context, client *consul.Client, name string
 	if err != nil {
 		return err
 	}
-	folders, _, err := client.Get(ctx, keys.Folders())
+	folders, _, err := client.Get(ctx, keys.GroupPrefixes())
 	switch {
 	case err != nil:
 		return err

@@ -47,15 +47,15 @@ const resultTimeout = 5 * time.Second
 
 // Drain moves the masters off a node and keeps its servers from being promoted.
 func (c *Client) Drain(ctx context.Context, r DrainRequest, ui UI) (*DrainResult, error) {
-	return c.Begin("drain", ui).drain(ctx, fleet.RequestDrain, r)
+	return c.Begin("drain", ui).drain(ctx, fleet.OperationDrain, r)
 }
 
 // Undrain returns a drained node to service.
 func (c *Client) Undrain(ctx context.Context, r DrainRequest, ui UI) (*DrainResult, error) {
-	return c.Begin("undrain", ui).drain(ctx, fleet.RequestUndrain, r)
+	return c.Begin("undrain", ui).drain(ctx, fleet.OperationUndrain, r)
 }
 
-func (s *Session) drain(ctx context.Context, kind fleet.RequestKind, r DrainRequest) (_ *DrainResult, err error) {
+func (s *Session) drain(ctx context.Context, kind fleet.OperationKind, r DrainRequest) (_ *DrainResult, err error) {
 	defer s.end(&err)
 	switch {
 	case r.Deadline < time.Second:
@@ -87,20 +87,20 @@ func (s *Session) drain(ctx context.Context, kind fleet.RequestKind, r DrainRequ
 }
 
 // runDrain submits the operation and returns its last known state.
-func (s *Session) runDrain(ctx context.Context, w State, kind fleet.RequestKind, r DrainRequest) (fleet.Request, error) {
+func (s *Session) runDrain(ctx context.Context, w State, kind fleet.OperationKind, r DrainRequest) (fleet.Operation, error) {
 	var refused []string
-	if kind == fleet.RequestDrain {
+	if kind == fleet.OperationDrain {
 		refused = drain.Refusals(w.World, r.Node, r.Skip)
 	}
 	if len(refused) > 0 {
-		return fleet.Request{}, fmt.Errorf("%s is not safe to shut down; nothing was changed:\n  %s\n"+
+		return fleet.Operation{}, fmt.Errorf("%s is not safe to shut down; nothing was changed:\n  %s\n"+
 			"use --skip GROUP to accept this for a group", r.Node, strings.Join(refused, "\n  "))
 	}
 	op := s.newOperation(kind, nil)
 	op.Node, op.Skip, op.Within = r.Node, r.Skip, fleet.Duration(r.Deadline)
 	op, err := s.submit(ctx, op)
 	if err != nil {
-		return fleet.Request{}, err
+		return fleet.Operation{}, err
 	}
 	if r.Wait {
 		op, err = s.awaitOrWithdraw(ctx, op, cmp.Or(r.Timeout, r.Deadline+resultTimeout), isOpen)
@@ -152,7 +152,7 @@ func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ 
 	}
 	if r.Node == r.ReplaceWith && len(p.Groups) == 0 && e.now.Reports[r.Node].Alive { // the agents may have handled it already
 		doc := &NodeRemoval{Document: p.Document()}
-		doc.Refused, doc.Phase = []string{}, fleet.RequestDone
+		doc.Refused, doc.Phase = []string{}, fleet.OperationDone
 		doc.Outcome = "no sentinel knows an old address of " + r.Node + ": there is nothing to do"
 		return doc, nil
 	}
@@ -218,7 +218,7 @@ func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves [
 // submitRemoval writes the spec with the operations and follows them. The result reports the first operation.
 func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters resized, moves []planned.Options, w Waiting) (*NodeRemoval, error) {
 	s, rec := e.s, replace.NewSpec(*e.now.Spec, p)
-	var switchovers, removals []fleet.Request
+	var switchovers, removals []fleet.Operation
 	for _, o := range moves {
 		switchovers = append(switchovers, switchoverRequest(o))
 	}
@@ -226,7 +226,7 @@ func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters res
 		removals = append(removals, replace.Made(ulid.Make().String(), s.caller.Name, time.Now(), p))
 	}
 	for _, c := range clusters {
-		rec, removals = withSize(rec, c.want), append(removals, s.newOperation(fleet.RequestScale, []string{c.want.Name}))
+		rec, removals = withSize(rec, c.want), append(removals, s.newOperation(fleet.OperationScale, []string{c.want.Name}))
 	}
 	err := e.write(ctx, rec, slices.Concat(switchovers, removals)...)
 	for i := 0; err == nil && i < len(removals); i++ {
@@ -248,7 +248,7 @@ func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters res
 
 // followMoves waits for the switchovers and aborts removal r if one is refused. The coordinator
 // completes the switchovers and the removal even if the terminal closes.
-func (s *Session) followMoves(ctx context.Context, moves []planned.Options, requests []fleet.Request, r fleet.Request) error {
+func (s *Session) followMoves(ctx context.Context, moves []planned.Options, requests []fleet.Operation, r fleet.Operation) error {
 	for i, o := range moves {
 		d, err := s.followFailover(ctx, o, requests[i])
 		if ctx.Err() != nil {
@@ -303,7 +303,7 @@ type resized []struct {
 
 // clustersWithout plans to remove node from its clusters, replacing it if with is set. A new host
 // with the same name needs no plan, because its instances resume their places.
-func clustersWithout(now fleet.World, node, with string) (out resized) {
+func clustersWithout(now fleet.State, node, with string) (out resized) {
 	if now.Spec == nil || node == with {
 		return nil
 	}

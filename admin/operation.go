@@ -16,23 +16,23 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-func (s *Session) newOperation(kind fleet.RequestKind, groups []string) fleet.Request {
+func (s *Session) newOperation(kind fleet.OperationKind, groups []string) fleet.Operation {
 	return operation.New(ulid.Make().String(), s.caller.Name, time.Now(), kind, groups)
 }
 
 // submit creates an operation that does not change the spec, and returns it with its final ID.
-func (s *Session) submit(ctx context.Context, r fleet.Request) (fleet.Request, error) {
-	return s.access.submit(ctx, r, fleet.Ask{Request: &r}, func() error {
+func (s *Session) submit(ctx context.Context, r fleet.Operation) (fleet.Operation, error) {
+	return s.access.submit(ctx, r, fleet.Submission{Request: &r}, func() error {
 		value, err := records.Encode(r)
 		if err == nil {
-			_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Request(r.ID), value))
+			_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Operation(r.ID), value))
 		}
 		return err
 	})
 }
 
 // track announces a submitted operation and, if requested, waits for it.
-func (s *Session) track(ctx context.Context, r fleet.Request, w Waiting) (fleet.Request, error) {
+func (s *Session) track(ctx context.Context, r fleet.Operation, w Waiting) (fleet.Operation, error) {
 	if err := s.ui.Show(Submitted{s.name, r}); err != nil || !w.Wait {
 		return r, err
 	}
@@ -41,7 +41,7 @@ func (s *Session) track(ctx context.Context, r fleet.Request, w Waiting) (fleet.
 
 // submitOnly submits an operation for a caller that does not wait. It requires a leader, because nobody would withdraw
 // the operation, and masters must not move unexpectedly later.
-func (s *Session) submitOnly(ctx context.Context, w State, r fleet.Request) (*operation.Entry, error) {
+func (s *Session) submitOnly(ctx context.Context, w State, r fleet.Operation) (*operation.Entry, error) {
 	err := requireLeader(w)
 	if err == nil {
 		r, err = s.submit(ctx, r)
@@ -53,7 +53,7 @@ func (s *Session) submitOnly(ctx context.Context, w State, r fleet.Request) (*op
 }
 
 // runOperation submits r to the leader and waits for it.
-func (s *Session) runOperation(ctx context.Context, w State, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
+func (s *Session) runOperation(ctx context.Context, w State, r fleet.Operation, timeout time.Duration) (fleet.Operation, error) {
 	err := requireLeader(w)
 	if err == nil {
 		r, err = s.submit(ctx, r)
@@ -61,7 +61,7 @@ func (s *Session) runOperation(ctx context.Context, w State, r fleet.Request, ti
 	if err != nil {
 		return r, err
 	}
-	return s.awaitOrWithdraw(ctx, r, timeout, func(r fleet.Request) bool { return r.Waits != "" })
+	return s.awaitOrWithdraw(ctx, r, timeout, func(r fleet.Operation) bool { return r.Waits != "" })
 }
 
 func requireLeader(w State) error {
@@ -73,28 +73,28 @@ func requireLeader(w State) error {
 }
 
 // leaderless reports whether the fleet is known to have no leader.
-func leaderless(w fleet.World) bool { return w.Leader != nil && *w.Leader == "" }
+func leaderless(w fleet.State) bool { return w.Leader != nil && *w.Leader == "" }
 
 // NoLeader explains a wait that cannot progress.
 const NoLeader = "no coordinator is leader; start one so that pending work can continue"
 
 // phaseTest is a condition on the state of an operation.
-type phaseTest func(fleet.Request) bool
+type phaseTest func(fleet.Operation) bool
 
-func isDone(r fleet.Request) bool    { return r.Phase == fleet.RequestDone }
-func isOpen(r fleet.Request) bool    { return !isDone(r) }
-func isStarted(r fleet.Request) bool { return r.Phase != fleet.RequestMade }
+func isDone(r fleet.Operation) bool    { return r.Phase == fleet.OperationDone }
+func isOpen(r fleet.Operation) bool    { return !isDone(r) }
+func isStarted(r fleet.Operation) bool { return r.Phase != fleet.OperationPending }
 
 // await reports an operation's progress until it is done. A refusal or halt is returned as the error instead.
-func (s *Session) await(ctx context.Context, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
-	return s.follow(ctx, r, timeout, func(r fleet.Request) bool { return !r.Refused && !r.Halted }, isDone)
+func (s *Session) await(ctx context.Context, r fleet.Operation, timeout time.Duration) (fleet.Operation, error) {
+	return s.follow(ctx, r, timeout, func(r fleet.Operation) bool { return !r.Refused && !r.Halted }, isDone)
 }
 
 var errWithdrawn = errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")
 
 // awaitOrWithdraw waits for r. It withdraws an operation that has not started in time, so that masters do not move
 // unexpectedly later.
-func (s *Session) awaitOrWithdraw(ctx context.Context, r fleet.Request, timeout time.Duration, report phaseTest) (fleet.Request, error) {
+func (s *Session) awaitOrWithdraw(ctx context.Context, r fleet.Operation, timeout time.Duration, report phaseTest) (fleet.Operation, error) {
 	r, err := s.follow(ctx, r, timeout, report, isDone)
 	if !isStarted(r) && s.withdraw(ctx, r) == nil {
 		return r, WithCode(ExitUnreachable, errWithdrawn)
@@ -103,14 +103,14 @@ func (s *Session) awaitOrWithdraw(ctx context.Context, r fleet.Request, timeout 
 }
 
 // follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
-func (s *Session) follow(ctx context.Context, r fleet.Request, timeout time.Duration, report, enough phaseTest) (fleet.Request, error) {
+func (s *Session) follow(ctx context.Context, r fleet.Operation, timeout time.Duration, report, enough phaseTest) (fleet.Operation, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	keys := fleet.KeysOf(s.name)
 	last := ""
 	var bad error
-	err := watchRequest(ctx, s.client, s.name, r, func(w fleet.World) {
-		if problem := w.Problems[keys.Request(r.ID)]; problem != "" {
+	err := watchRequest(ctx, s.client, s.name, r, func(w fleet.State) {
+		if problem := w.Problems[keys.Operation(r.ID)]; problem != "" {
 			bad = errors.New(problem)
 			cancel()
 			return
@@ -126,7 +126,7 @@ func (s *Session) follow(ctx context.Context, r fleet.Request, timeout time.Dura
 			s.ui.Progress(words)
 		}
 		last = words
-		if r.Phase == fleet.RequestDone || r.Halted || enough(r) {
+		if r.Phase == fleet.OperationDone || r.Halted || enough(r) {
 			cancel()
 		}
 	})
@@ -135,9 +135,9 @@ func (s *Session) follow(ctx context.Context, r fleet.Request, timeout time.Dura
 		return r, bad
 	case r.Halted:
 		return r, fmt.Errorf("operation %s has %s", r.ID, r.Waits)
-	case r.Phase == fleet.RequestDone && r.Refused:
+	case r.Phase == fleet.OperationDone && r.Refused:
 		return r, fmt.Errorf("operation %s was not carried out: %s", r.ID, r.Outcome)
-	case r.Phase == fleet.RequestDone || enough(r):
+	case r.Phase == fleet.OperationDone || enough(r):
 		return r, nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return r, WithCode(ExitUnreachable, fmt.Errorf("operation %s has not completed after %s and continues in the background; see: "+
@@ -151,12 +151,12 @@ func (s *Session) follow(ctx context.Context, r fleet.Request, timeout time.Dura
 
 // watchRequest calls fn with records containing the request until ctx is done. With a group-scoped
 // token, it polls the per-group records.
-func watchRequest(ctx context.Context, client *consul.Client, name string, r fleet.Request, fn func(fleet.World)) error {
+func watchRequest(ctx context.Context, client *consul.Client, name string, r fleet.Operation, fn func(fleet.State)) error {
 	keys := fleet.KeysOf(name)
 	if r.Ask != "" && len(r.Groups) == 1 {
-		_, _, err := client.Get(ctx, keys.Request(r.ID))
+		_, _, err := client.Get(ctx, keys.Operation(r.ID))
 		for errors.Is(err, consul.ErrDenied) && ctx.Err() == nil {
-			if f, err := records.LoadFolder(ctx, client, name, r.Groups[0], time.Now()); err == nil {
+			if f, err := records.LoadGroupState(ctx, client, name, r.Groups[0], time.Now()); err == nil {
 				fn(f.World)
 			} else if errors.Is(err, consul.ErrDenied) {
 				return err
@@ -167,7 +167,7 @@ func watchRequest(ctx context.Context, client *consul.Client, name string, r fle
 			}
 		}
 	}
-	return watchKeys(ctx, client, []string{keys.Lease(), keys.Request(r.ID)}, func(entries []consul.Entry) { fn(records.WorldOf(name, entries, time.Now())) })
+	return watchKeys(ctx, client, []string{keys.Lease(), keys.Operation(r.ID)}, func(entries []consul.Entry) { fn(records.StateOf(name, entries, time.Now())) })
 }
 
 // watchKeys calls fn serially with the latest entries for keys until ctx is done. A missing key has
@@ -196,22 +196,22 @@ func watchKeys(ctx context.Context, client *consul.Client, keys []string, fn fun
 var errStarted = errors.New("the operation has already started")
 
 // withdraw cancels a request that has not started.
-func (s *Session) withdraw(ctx context.Context, r fleet.Request) error {
+func (s *Session) withdraw(ctx context.Context, r fleet.Operation) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	for {
-		e, found, err := s.client.Get(ctx, fleet.KeysOf(s.name).Request(r.ID))
+		e, found, err := s.client.Get(ctx, fleet.KeysOf(s.name).Operation(r.ID))
 		if err != nil || !found {
 			return err
 		}
-		now, err := records.Decode[fleet.Request](e.Key, e.Value)
+		now, err := records.Decode[fleet.Operation](e.Key, e.Value)
 		switch {
 		case err != nil:
 			return err
-		case now.Phase != fleet.RequestMade:
+		case now.Phase != fleet.OperationPending:
 			return errStarted
 		}
-		now.Phase, now.Refused, now.Outcome = fleet.RequestDone, true, "withdrawn because no coordinator started it in time"
+		now.Phase, now.Refused, now.Outcome = fleet.OperationDone, true, "withdrawn because no coordinator started it in time"
 		b, err := records.Encode(now)
 		if err != nil {
 			return err

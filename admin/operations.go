@@ -55,7 +55,7 @@ func (c *Client) Pause(ctx context.Context, r OperationRequest, ui UI) (_ *opera
 	s := c.Begin("operations pause", ui)
 	defer s.end(&err)
 	s.anyGroup = true
-	return entryOf(s.changeOperation(ctx, r.ID, "paused", &fleet.Hold{}, func(_ fleet.World, op fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+	return entryOf(s.changeOperation(ctx, r.ID, "paused", &fleet.Hold{}, func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 		op, err := kinds.All().Pause(op, s.caller.Name)
 		return op, nil, err
 	}))
@@ -67,7 +67,7 @@ func (c *Client) Resume(ctx context.Context, r ResumeRequest, ui UI) (_ *operati
 	defer s.end(&err)
 	s.anyGroup = true
 	ask := &fleet.Hold{Resume: true, SkipGates: r.SkipGates}
-	return entryOf(s.changeOperation(ctx, r.ID, "resumed", ask, func(_ fleet.World, op fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+	return entryOf(s.changeOperation(ctx, r.ID, "resumed", ask, func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 		op, err := rollout.Resume(op, r.SkipGates)
 		return op, nil, err
 	}))
@@ -80,14 +80,14 @@ func (c *Client) Abort(ctx context.Context, r OperationRequest, ui UI) (_ *opera
 	return entryOf(s.abort(ctx, r.ID))
 }
 
-func (s *Session) abort(ctx context.Context, id string) (fleet.Request, error) {
-	return s.changeOperation(ctx, id, "aborted", nil, func(w fleet.World, op fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+func (s *Session) abort(ctx context.Context, id string) (fleet.Operation, error) {
+	return s.changeOperation(ctx, id, "aborted", nil, func(w fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 		op, spec, err := kinds.All().Abort(w, op, s.caller.Name)
 		return op, &spec, err
 	})
 }
 
-func entryOf(r fleet.Request, err error) (*operation.Entry, error) {
+func entryOf(r fleet.Operation, err error) (*operation.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -95,16 +95,16 @@ func entryOf(r fleet.Request, err error) (*operation.Entry, error) {
 }
 
 // operationChange returns a modified operation and, if that changes too, the spec record.
-type operationChange func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)
+type operationChange func(fleet.State, fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error)
 
 // conflictRetries limits the attempts to change an operation that is advancing concurrently.
 const conflictRetries = 5
 
 // changeOperation applies change to an operation and records the event, retrying on conflicts. ask is the equivalent
 // submission to the coordinator, or nil if only an admin can make the change.
-func (s *Session) changeOperation(ctx context.Context, id, event string, ask *fleet.Hold, change operationChange) (fleet.Request, error) {
+func (s *Session) changeOperation(ctx context.Context, id, event string, ask *fleet.Hold, change operationChange) (fleet.Operation, error) {
 	if err := s.connect(); err != nil {
-		return fleet.Request{}, err
+		return fleet.Operation{}, err
 	}
 	for try := 1; ; try++ {
 		r, err := s.tryChange(ctx, id, event, ask, change)
@@ -114,18 +114,18 @@ func (s *Session) changeOperation(ctx context.Context, id, event string, ask *fl
 	}
 }
 
-func (s *Session) tryChange(ctx context.Context, id, event string, ask *fleet.Hold, change operationChange) (fleet.Request, error) {
+func (s *Session) tryChange(ctx context.Context, id, event string, ask *fleet.Hold, change operationChange) (fleet.Operation, error) {
 	e, keys := &editor{s: s, action: s.command}, fleet.KeysOf(s.name)
 	var entries []consul.Entry
 	err := s.withRetry(ctx, func(ctx context.Context) (err error) {
-		e.now, err = s.read(ctx, func() (_ fleet.World, err error) {
+		e.now, err = s.read(ctx, func() (_ fleet.State, err error) {
 			entries, err = s.client.List(ctx, keys.Prefix(), keys.Open()...)
-			return records.WorldOf(s.name, entries, time.Now()), err
+			return records.StateOf(s.name, entries, time.Now()), err
 		})
 		return err
 	})
 	if err != nil {
-		return fleet.Request{}, err
+		return fleet.Operation{}, err
 	}
 	r, err := selectOperation(e.now, id)
 	if h := s.delegate(); err != nil && id != "" && h != nil && s.groupScoped() {
@@ -141,13 +141,13 @@ func (s *Session) tryChange(ctx context.Context, id, event string, ask *fleet.Ho
 	if ask != nil {
 		ask.ID = r.ID
 	}
-	return s.access.submit(ctx, next, fleet.Ask{Hold: ask}, func() error {
+	return s.access.submit(ctx, next, fleet.Submission{Hold: ask}, func() error {
 		return e.writeChange(ctx, entries, next, spec, kinds.All().Held(next, event, s.caller.Name, e.now.Now))
 	})
 }
 
 // writeChange writes next and its event, with check-and-set against entries.
-func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next fleet.Request, spec *fleet.SpecRecord, event fleet.Event) error {
+func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next fleet.Operation, spec *fleet.SpecRecord, event fleet.Event) error {
 	var ops []consul.Op
 	add := func(key string, record any) error {
 		b, err := records.Encode(record)
@@ -155,7 +155,7 @@ func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next f
 		return err
 	}
 	keys := fleet.KeysOf(e.s.name)
-	err := errors.Join(add(keys.Request(next.ID), next), add(keys.Event(ulid.Make().String()), event))
+	err := errors.Join(add(keys.Operation(next.ID), next), add(keys.Event(ulid.Make().String()), event))
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func indexOf(entries []consul.Entry, key string) uint64 {
 }
 
 // selectOperation returns the operation with id, or the only open operation if id is empty.
-func selectOperation(w fleet.World, id string) (fleet.Request, error) {
+func selectOperation(w fleet.State, id string) (fleet.Operation, error) {
 	open := operation.Open(w)
 	if id != "" {
 		for _, r := range w.Requests {
@@ -187,11 +187,11 @@ func selectOperation(w fleet.World, id string) (fleet.Request, error) {
 				return r, nil
 			}
 		}
-		return fleet.Request{}, Usagef("there is no operation %s; redfleet operations lists them", id)
+		return fleet.Operation{}, Usagef("there is no operation %s; redfleet operations lists them", id)
 	}
 	switch len(open) {
 	case 0:
-		return fleet.Request{}, errors.New("nothing is under way")
+		return fleet.Operation{}, errors.New("nothing is under way")
 	case 1:
 		return open[0], nil
 	}
@@ -199,5 +199,5 @@ func selectOperation(w fleet.World, id string) (fleet.Request, error) {
 	for _, r := range open {
 		lines = append(lines, r.ID+"  "+kinds.All().InWords(r))
 	}
-	return fleet.Request{}, Usagef("%d operations are in progress; specify an ID:\n  %s", len(open), strings.Join(lines, "\n  "))
+	return fleet.Operation{}, Usagef("%d operations are in progress; specify an ID:\n  %s", len(open), strings.Join(lines, "\n  "))
 }

@@ -21,33 +21,33 @@ const GroupsPerRequest = 25
 
 // Planner holds the dependencies of planning.
 type Planner struct {
-	Judge specdiff.Judge
-	Usual specdiff.Usual
+	Judge specdiff.Validator
+	Usual specdiff.EngineDefaults
 	Key   specdiff.Key
 	Files secret.Files
 }
 
 // Plan compares a spec with the fleet and returns what applying it would do.
-func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, asked specdiff.Asked) (specdiff.Plan, error) {
+func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.State, asked specdiff.Asked) (specdiff.Plan, error) {
 	made := plan.Made(now)
 	p := specdiff.Compare(next, now, made, asked.Settings...)
 	if asked.EndClearClients {
-		p.EndClearClients(now, next)
+		p.EndPlaintextClients(now, next)
 	}
 	p.Files = pl.Files
-	p.JudgeSettings(ctx, now, pl.Judge, pl.Usual)
-	p.JudgeRollout(asked.Rollout)
+	p.ValidateSettings(ctx, now, pl.Judge, pl.Usual)
+	p.ValidateRollout(asked.Rollout)
 	if err := p.ComparePasswords(now, pl.Key); err != nil {
 		return p, err
 	}
-	p.JudgeShapes(now, made, replace.Foresee)
-	p.JudgeScales(func(want fleet.GroupSpec) specdiff.Scaling { return scalingOf(scaling.Scale(now, want)) })
+	p.ValidateShapes(now, made, replace.Foresee)
+	p.ValidateScales(func(want fleet.GroupSpec) specdiff.Scaling { return scalingOf(scaling.Scale(now, want)) })
 	return p, refuseDuringAdoption(p, next, now)
 }
 
 // refuseDuringAdoption refuses the changes that adopted instances accept only after moving to redfleet's units. Package change
 // refuses them too, but only once the agents report those instances.
-func refuseDuringAdoption(p specdiff.Plan, next fleet.Spec, now fleet.World) error {
+func refuseDuringAdoption(p specdiff.Plan, next fleet.Spec, now fleet.State) error {
 	if now.Spec == nil || len(p.Refused) > 0 {
 		return nil
 	}
@@ -63,7 +63,7 @@ func refuseDuringAdoption(p specdiff.Plan, next fleet.Spec, now fleet.World) err
 }
 
 // beingAdopted reports whether a group is marked for adoption, and lacks its record or the report of an instance on a live node.
-func beingAdopted(now fleet.World, group string) bool {
+func beingAdopted(now fleet.State, group string) bool {
 	if _, marked := now.Spec.Adopt[group]; !marked {
 		return false
 	}
@@ -86,11 +86,11 @@ func scalingOf(p scaling.Plan) specdiff.Scaling {
 }
 
 // NewRequest creates the record of an operation. Successive calls must return ascending ids.
-type NewRequest func(kind fleet.RequestKind, groups []string) fleet.Request
+type NewRequest func(kind fleet.OperationKind, groups []string) fleet.Operation
 
 // Requests returns the operations that carry out a plan, in the order in which they are to run.
-func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Request) {
-	add := func(kind fleet.RequestKind, groups []string, atOnce int) []fleet.Request {
+func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Operation) {
+	add := func(kind fleet.OperationKind, groups []string, atOnce int) []fleet.Operation {
 		first := len(out)
 		for some := range slices.Chunk(groups, max(1, atOnce)) {
 			out = append(out, create(kind, some))
@@ -98,24 +98,24 @@ func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []f
 		return out[first:]
 	}
 	reshape := func(rolled bool) {
-		add(fleet.RequestReshape, names(p.Reshape, func(r specdiff.Reshape) (string, bool) { return r.Group.Name, r.Rolled == rolled }), GroupsPerRequest)
-		add(fleet.RequestScale, names(p.Scale, func(s specdiff.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
+		add(fleet.OperationReshape, names(p.Reshape, func(r specdiff.Reshape) (string, bool) { return r.Group.Name, r.Rolled == rolled }), GroupsPerRequest)
+		add(fleet.OperationScale, names(p.Scale, func(s specdiff.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
 	}
-	users := add(fleet.RequestUsers, p.Users, 1)
+	users := add(fleet.OperationUsers, p.Users, 1)
 	for i := range users {
 		users[i].Rotation.Without = asked.Without
 	}
-	add(fleet.RequestRemake, slices.Concat(p.Drop, names(p.Remake, func(g fleet.GroupSpec) (string, bool) { return g.Name, true })), GroupsPerRequest)
-	add(fleet.RequestSettings, ChangedGroups(p, false), GroupsPerRequest)
+	add(fleet.OperationRemake, slices.Concat(p.Drop, names(p.Remake, func(g fleet.GroupSpec) (string, bool) { return g.Name, true })), GroupsPerRequest)
+	add(fleet.OperationSettings, ChangedGroups(p, false), GroupsPerRequest)
 	reshape(false) // first, so that the rollout includes the new members
 	rolled := ChangedGroups(p, true)
-	if rollout := add(fleet.RequestRollout, rolled, len(rolled)); len(rollout) > 0 {
+	if rollout := add(fleet.OperationRollout, rolled, len(rolled)); len(rollout) > 0 {
 		rollout[0].Rollout = asked.Rollout
 	}
 	reshape(true)
-	tls := add(fleet.RequestTLS, names(p.TLS, func(l specdiff.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
+	tls := add(fleet.OperationTLS, names(p.TLS, func(l specdiff.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
 	for i := 0; asked.EndClearClients && i < len(tls); i++ {
-		tls[i].Force = []string{fleet.ForceClearClients}
+		tls[i].Force = []string{fleet.ForcePlaintextClients}
 	}
 	return out
 }
@@ -137,7 +137,7 @@ func names[T any](list []T, name func(T) (string, bool)) (out []string) {
 
 // Reshaping refuses a node's removal while an apply changes the members of one of its groups: the removal would
 // overwrite that spec.
-func Reshaping(now fleet.World, p replace.Plan) error {
+func Reshaping(now fleet.State, p replace.Plan) error {
 	for _, c := range p.Groups {
 		asked, _ := now.Spec.Spec.Group(c.Before.Name)
 		m := now.Groups[asked.Name].Members
@@ -152,12 +152,12 @@ func Reshaping(now fleet.World, p replace.Plan) error {
 
 // Queued refuses a node's removal while an operation is queued whose change exists only in the
 // spec.
-func Queued(now fleet.World) error {
+func Queued(now fleet.State) error {
 	for _, r := range operation.Open(now) {
 		if kind, _ := kinds.All().Of(r.Kind); r.Rotates() && kind.KeepsSpec {
 			continue // it runs alongside a removal, and would itself wait for a dead node
 		}
-		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // these change no existing group, or yield
+		if r.Phase == fleet.OperationPending && r.Kind != fleet.OperationAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.OperationScale && r.Kind != fleet.OperationTLS { // these change no existing group, or yield
 			return fmt.Errorf("operation %s (%s) has not started; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))
 		}
 	}
@@ -165,9 +165,9 @@ func Queued(now fleet.World) error {
 }
 
 // MovingSlots returns an error if an operation is already moving the cluster's slots.
-func MovingSlots(now fleet.World, group string) (err error) {
+func MovingSlots(now fleet.State, group string) (err error) {
 	for _, r := range operation.Open(now) {
-		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == group {
+		if (r.Kind == fleet.OperationScale || r.Kind == fleet.OperationReshard && !r.Halted) && r.Groups[0] == group {
 			err = fmt.Errorf("operation %s is moving the slots of %s; wait for it to complete: redfleet operations --watch", r.ID, group)
 		}
 	}

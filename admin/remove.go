@@ -41,7 +41,7 @@ func (c *Client) GroupRemove(ctx context.Context, r GroupRemoveRequest, ui UI) (
 	if e.now.Spec != nil {
 		spec = *e.now.Spec
 	}
-	op := s.newOperation(fleet.RequestRemove, []string{r.Group})
+	op := s.newOperation(fleet.OperationRemove, []string{r.Group})
 	if err := e.write(ctx, removal.WithoutGroup(spec, r.Group), op); err != nil {
 		return nil, err
 	}
@@ -63,12 +63,12 @@ type GroupPurgeRequest struct {
 type PurgeResult struct {
 	// ID is the operation ID, or empty if there is nothing to delete. Nodes lists the nodes on which data is deleted.
 	// Away lists the offline nodes that still have data.
-	ID      string             `json:"id"`
-	Group   string             `json:"group"`
-	Nodes   []string           `json:"nodes"`
-	Away    []string           `json:"away"`
-	Phase   fleet.RequestPhase `json:"phase"`
-	Outcome string             `json:"outcome"`
+	ID      string               `json:"id"`
+	Group   string               `json:"group"`
+	Nodes   []string             `json:"nodes"`
+	Away    []string             `json:"away"`
+	Phase   fleet.OperationPhase `json:"phase"`
+	Outcome string               `json:"outcome"`
 }
 
 // GroupPurge deletes the data files of a removed group.
@@ -86,7 +86,7 @@ func (c *Client) GroupPurge(ctx context.Context, r GroupPurgeRequest, ui UI) (_ 
 	}
 	p := &PurgeResult{Group: r.Group}
 	if p.Nodes, p.Away = removal.Purges(e.now, r.Group); len(p.Nodes) == 0 {
-		p.Phase, p.Outcome = fleet.RequestDone, fmt.Sprintf("no online node has data of group %q; nothing to delete", r.Group)
+		p.Phase, p.Outcome = fleet.OperationDone, fmt.Sprintf("no online node has data of group %q; nothing to delete", r.Group)
 		if len(p.Away) > 0 {
 			p.Outcome += "; offline nodes with data: " + strings.Join(p.Away, ", ")
 		}
@@ -96,7 +96,7 @@ func (c *Client) GroupPurge(ctx context.Context, r GroupPurgeRequest, ui UI) (_ 
 	if !r.Yes && !ui.Confirm(ctx, Question{Text: text, Name: r.Group}) {
 		return nil, WithCode(ExitPending, errors.New("the group name was not confirmed; nothing was changed; in a script, use --yes"))
 	}
-	op, err := s.submit(ctx, s.newOperation(fleet.RequestPurge, []string{r.Group}))
+	op, err := s.submit(ctx, s.newOperation(fleet.OperationPurge, []string{r.Group}))
 	if err == nil {
 		op, err = s.track(ctx, op, r.Waiting)
 	}

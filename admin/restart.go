@@ -75,8 +75,8 @@ func checkRollout(r fleet.Rollout) error {
 		return Usagef("--soak is %s; it must be 0 or more, such as 30s", r.Soak)
 	case r.Deadline <= 0:
 		return Usagef("--deadline is %s; it must be a positive duration, such as 10m", r.Deadline)
-	case r.MaxUnavailable < 1 || r.MaxUnavailable > fleet.MostUnavailable:
-		return Usagef("--max-unavailable is %d; it must be between 1 and %d", r.MaxUnavailable, fleet.MostUnavailable)
+	case r.MaxUnavailable < 1 || r.MaxUnavailable > fleet.MaxUnavailable:
+		return Usagef("--max-unavailable is %d; it must be between 1 and %d", r.MaxUnavailable, fleet.MaxUnavailable)
 	case r.MaxFailures < 0:
 		return Usagef("--max-failures is %d; it must be 0 or more", r.MaxFailures)
 	case r.MastersTogether != 0 && r.MastersTogether.Std() < shortestWindow:
@@ -118,13 +118,13 @@ func (c *Client) Restart(ctx context.Context, r RestartRequest, ui UI) (_ *opera
 	if err != nil {
 		return nil, err
 	}
-	op := s.newOperation(fleet.RequestRollout, groups)
+	op := s.newOperation(fleet.OperationRollout, groups)
 	op.Rollout, op.Rollout.Again = how, true
 	question := fmt.Sprintf("Fleet %s: %s. Each master is switched over before it restarts. Continue?", s.name, kinds.All().Words(op))
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
-	submitted, err := s.access.submit(ctx, op, fleet.Ask{Request: &op}, func() error { return e.write(ctx, e.stored.Record, op) })
+	submitted, err := s.access.submit(ctx, op, fleet.Submission{Request: &op}, func() error { return e.write(ctx, e.stored.Record, op) })
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (c *Client) Restart(ctx context.Context, r RestartRequest, ui UI) (_ *opera
 
 // restartableGroups returns the named groups, or all if none is named. It fails if any cannot be
 // restarted.
-func restartableGroups(name string, w fleet.World, groups []string, how fleet.Rollout) ([]string, error) {
+func restartableGroups(name string, w fleet.State, groups []string, how fleet.Rollout) ([]string, error) {
 	if w.Spec == nil || len(w.Spec.Spec.Groups) == 0 {
 		return nil, fmt.Errorf("fleet %q has no groups", name)
 	}

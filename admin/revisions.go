@@ -125,11 +125,11 @@ func (c *Client) SpecRevert(ctx context.Context, r SpecRevertRequest, ui UI) (_ 
 	return a.applySpec(ctx, fmt.Sprintf("revision %d", found.Number), text)
 }
 
-func specOf(name string, w fleet.World) (*fleet.Spec, error) {
+func specOf(name string, w fleet.State) (*fleet.Spec, error) {
 	if w.Spec != nil {
 		return &w.Spec.Spec, nil
 	}
-	if halt := fleetstatus.Foreign(w); halt != "" {
+	if halt := fleetstatus.WhyHalted(w); halt != "" {
 		return nil, errors.New(halt)
 	}
 	return nil, fmt.Errorf("fleet %q has no spec in Consul; create one with: redfleet apply FILE", name)

@@ -113,7 +113,7 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 
 // promotion plans a promotion. Only servers whose agents are reporting can become master.
 func (pair sites) promotion() (twin.Promotion, error) {
-	return twin.Promote(pair.local, pair.own.Those(func(v twin.Server) bool { return trouble.Heard(pair.World, v.Node) }), pair.others)
+	return twin.Promote(pair.local, pair.own.Filter(func(v twin.Server) bool { return trouble.Heard(pair.World, v.Node) }), pair.others)
 }
 
 func (pair sites) status() SiteStatus {
@@ -193,7 +193,7 @@ func (c *Client) SitePromote(ctx context.Context, r SitePromoteRequest, ui UI) (
 	if err := s.confirm(ctx, r.Yes, fmt.Sprintf("Make this the active site of group %s, with epoch %d?", r.Group, p.To.Epoch)); err != nil {
 		return nil, err
 	}
-	return s.switchSite(ctx, pair, d, fleet.SiteRequest{From: pair.local, To: p.To, Loss: r.AcceptLoss, Least: p.Holds}, r.Waiting)
+	return s.switchSite(ctx, pair, d, fleet.SiteOperation{From: pair.local, To: p.To, Loss: r.AcceptLoss, Least: p.Holds}, r.Waiting)
 }
 
 // SiteDemote turns this fenced site into the standby.
@@ -222,11 +222,11 @@ func (c *Client) SiteDemote(ctx context.Context, r SiteDemoteRequest, ui UI) (_ 
 	if err := s.confirm(ctx, r.Yes, fmt.Sprintf("Make group %s replicate from the other site?", r.Group)); err != nil {
 		return nil, err
 	}
-	return s.switchSite(ctx, pair, d, fleet.SiteRequest{From: pair.local, To: p.To}, r.Waiting)
+	return s.switchSite(ctx, pair, d, fleet.SiteOperation{From: pair.local, To: p.To}, r.Waiting)
 }
 
-func (s *Session) switchSite(ctx context.Context, pair sites, d SiteSwitch, how fleet.SiteRequest, w Waiting) (*SiteSwitch, error) {
-	op := s.newOperation(fleet.RequestSite, []string{pair.group})
+func (s *Session) switchSite(ctx context.Context, pair sites, d SiteSwitch, how fleet.SiteOperation, w Waiting) (*SiteSwitch, error) {
+	op := s.newOperation(fleet.OperationSite, []string{pair.group})
 	if op.Site = how; !w.Wait {
 		if _, err := s.submitOnly(ctx, pair.State, op); err != nil {
 			return nil, err

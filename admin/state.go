@@ -24,11 +24,11 @@ import (
 // State is a snapshot of a fleet with its groups' health.
 type State struct {
 	Name   string
-	World  fleet.World
+	World  fleet.State
 	Groups []fleet.Assessment
 }
 
-func newState(name string, w fleet.World) State {
+func newState(name string, w fleet.State) State {
 	return State{Name: name, World: w, Groups: assess.Fleet(w)}
 }
 
@@ -57,7 +57,7 @@ func (s *Session) LoadOnce(ctx context.Context) (State, error) {
 	if err := s.connect(); err != nil {
 		return State{}, err
 	}
-	w, err := s.read(ctx, func() (fleet.World, error) { return records.LoadWorld(ctx, s.client, s.name, time.Now(), true) })
+	w, err := s.read(ctx, func() (fleet.State, error) { return records.LoadState(ctx, s.client, s.name, time.Now(), true) })
 	return newState(s.name, w), err
 }
 
@@ -86,7 +86,7 @@ func (w State) only(group string) State {
 	}
 	w.Groups = slices.DeleteFunc(slices.Clone(w.Groups), func(a fleet.Assessment) bool { return a.Name != group })
 	w.World.Requests = maps.Clone(w.World.Requests)
-	maps.DeleteFunc(w.World.Requests, func(_ string, r fleet.Request) bool { return !slices.Contains(r.Groups, group) })
+	maps.DeleteFunc(w.World.Requests, func(_ string, r fleet.Operation) bool { return !slices.Contains(r.Groups, group) })
 	return w
 }
 
@@ -134,7 +134,7 @@ func (s *Session) OpenGroup(ctx context.Context, group string) (g LiveGroup, err
 }
 
 // servers returns the connection details for a serving group.
-func (s *Session) servers(ctx context.Context, w fleet.World, key secret.Key, group string) (shards.Servers, error) {
+func (s *Session) servers(ctx context.Context, w fleet.State, key secret.Key, group string) (shards.Servers, error) {
 	sec, found, err := s.readSecret(ctx, group)
 	if err == nil && !found {
 		err = fmt.Errorf("group %q has no password in Consul; see: redfleet status %s", group, group)
@@ -167,7 +167,7 @@ func (s *Session) readSecret(ctx context.Context, group string) (rec fleet.Secre
 
 // sealingKey loads the key for encryption. It rejects another fleet's key, which this fleet's nodes
 // would lack, unless the control record shows that this fleet uses it too.
-func (s *Session) sealingKey(ctx context.Context, now fleet.World) (secret.Key, error) {
+func (s *Session) sealingKey(ctx context.Context, now fleet.State) (secret.Key, error) {
 	key, err := s.target.FleetKey(ctx)
 	if now.Control != nil { // during a key rotation, the file holds two keys
 		key = key.For(now.Control.Recipient)
@@ -200,7 +200,7 @@ func (s *Session) RecordEvent(ctx context.Context, group, what, why string) erro
 // BeginCopy records a restore or import as an operation, and renews the record until end is called
 // with the result. Failing to write the record is only a warning, because the copy may be repairing
 // an outage.
-func (s *Session) BeginCopy(ctx context.Context, kind fleet.RequestKind, group string) (end func(error), _ error) {
+func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group string) (end func(error), _ error) {
 	now, err := s.LoadGroup(ctx, group)
 	if err != nil {
 		return nil, err
@@ -214,7 +214,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.RequestKind, group s
 		defer cancel()
 		value, err := records.Encode(r)
 		if err == nil {
-			_, err = s.client.Txn(ctx, consul.Set(fleet.KeysOf(s.name).Request(r.ID), value))
+			_, err = s.client.Txn(ctx, consul.Set(fleet.KeysOf(s.name).Operation(r.ID), value))
 		}
 		return err
 	}
@@ -237,7 +237,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.RequestKind, group s
 	return func(failure error) {
 		close(ended)
 		renewing.Wait()
-		r.Phase, r.Since, r.Outcome = fleet.RequestDone, time.Now(), "done"
+		r.Phase, r.Since, r.Outcome = fleet.OperationDone, time.Now(), "done"
 		if failure != nil {
 			r.Refused, r.Outcome = true, "the command failed or was interrupted; see its output"
 		}

@@ -172,7 +172,7 @@ func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, gr
 
 // aboutToServe reports whether the leader has yet to mark a selected group as serving. The checks
 // pass slightly earlier, while commands that need a serving group would still refuse it.
-func aboutToServe(w fleet.World, only []string) bool {
+func aboutToServe(w fleet.State, only []string) bool {
 	if w.Leader == nil || *w.Leader == "" {
 		return false
 	}

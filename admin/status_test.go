@@ -28,7 +28,7 @@ func TestAboutToServe(t *testing.T) {
 		{"nobody would record it", new(""), nil, false},
 		{"who leads is not known", nil, nil, false},
 	} {
-		if got := aboutToServe(fleet.World{Groups: groups, Leader: c.leader}, c.only); got != c.want {
+		if got := aboutToServe(fleet.State{Groups: groups, Leader: c.leader}, c.only); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
@@ -68,12 +68,12 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 				client, err := consul.New(consul.Options{Address: "consul", Transport: devconsultest.Direct{Handler: stand.Handler()}})
 				must(t, err)
 				s := &site{t: t, client: client, keys: fleet.KeysOf("shop")}
-				r := fleet.Request{Format: fleet.Format, ID: "01", Kind: fleet.RequestSettings, Phase: fleet.RequestMade}
+				r := fleet.Operation{Format: fleet.Format, ID: "01", Kind: fleet.OperationSettings, Phase: fleet.OperationPending}
 				s.put(s.keys.Spec(), shopRecord())
-				s.put(s.keys.Request(r.ID), r)
+				s.put(s.keys.Operation(r.ID), r)
 				done := r
-				done.Phase = fleet.RequestDone
-				late := time.AfterFunc(tc.after, func() { s.put(s.keys.Request(r.ID), done) })
+				done.Phase = fleet.OperationDone
+				late := time.AfterFunc(tc.after, func() { s.put(s.keys.Operation(r.ID), done) })
 				defer late.Stop()
 				began := time.Now()
 				err = s.session().awaitApplied(t.Context(), 5*time.Minute, []string{"main"}, r)

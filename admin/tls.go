@@ -123,7 +123,7 @@ func (c *Client) TLSNewIssuer(ctx context.Context, r TLSNewIssuerRequest, ui UI)
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
-	op := s.newOperation(fleet.RequestNewIssuer, []string{r.Group})
+	op := s.newOperation(fleet.OperationNewIssuer, []string{r.Group})
 	op.Rotation = fleet.Rotation{Grace: r.Grace, Without: r.Without}
 	return e.rotate(ctx, op, nil, r.Waiting)
 }
@@ -153,7 +153,7 @@ func (c *Client) TLSUseCA(ctx context.Context, r TLSUseCARequest, ui UI) (_ *Rot
 	if err != nil {
 		return nil, err
 	}
-	ca, err := pki.TakeAuthority(key, pki.FleetName(s.name), string(chain), string(private), time.Now())
+	ca, err := pki.ImportAuthority(key, pki.FleetName(s.name), string(chain), string(private), time.Now())
 	if err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
@@ -162,7 +162,7 @@ func (c *Client) TLSUseCA(ctx context.Context, r TLSUseCARequest, ui UI) (_ *Rot
 		return nil, err
 	}
 	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(e.now.Groups)), func(name string) bool { return e.now.Groups[name].Certified == nil })
-	op := s.newOperation(fleet.RequestCertify, groups)
+	op := s.newOperation(fleet.OperationCertify, groups)
 	op.Certify.Authority = ca.Record
 	return e.rotate(ctx, op, nil, r.Waiting)
 }
@@ -192,7 +192,7 @@ func (c *Client) TLSIssue(ctx context.Context, r TLSIssueRequest, ui UI) (_ *Rot
 	if err != nil {
 		return nil, err
 	}
-	op, key := s.newOperation(fleet.RequestCertify, []string{r.Group}), ""
+	op, key := s.newOperation(fleet.OperationCertify, []string{r.Group}), ""
 	if op.Certify.Add, key, err = trust.NewClient(r.Name, valid, time.Now()); err != nil {
 		return nil, err
 	}
@@ -218,8 +218,8 @@ func parseClientLifetime(name, life string) (time.Duration, error) {
 		return 0, Usagef("%q is reserved for built-in users; name the client after its application", name)
 	case err != nil:
 		return 0, Usagef("--for: %w", err)
-	case p.Std() < time.Second || p > 10*fleet.MostCertificateLife:
-		return 0, Usagef("--for is %s; it must be between 1s and %s", p, 10*fleet.MostCertificateLife)
+	case p.Std() < time.Second || p > 10*fleet.MaxCertificateLife:
+		return 0, Usagef("--for is %s; it must be between 1s and %s", p, 10*fleet.MaxCertificateLife)
 	}
 	return p.Std(), nil
 }
@@ -254,7 +254,7 @@ func (c *Client) TLSRevoke(ctx context.Context, r TLSRevokeRequest, ui UI) (_ *R
 	if err != nil {
 		return nil, err
 	}
-	op := s.newOperation(fleet.RequestCertify, []string{r.Group})
+	op := s.newOperation(fleet.OperationCertify, []string{r.Group})
 	var others, revoked []string
 	for _, cert := range sec.TLS.Clients {
 		if cert.Revoked.IsZero() && (cert.Name == r.Client || strings.EqualFold(cert.ID, r.Client)) {
@@ -318,7 +318,7 @@ func (s *Session) checkCertificate(ctx context.Context, group, file string) (che
 	}
 	check = fleet.Check{Name: checkCertificateFile, Group: group, OK: true, Want: "a client certificate that the group accepts",
 		Seen: fmt.Sprintf("%s is accepted until %s UTC", file, found[0].NotAfter.UTC().Format(time.DateTime))}
-	if why := trust.Judge(found[0], x509.ExtKeyUsageClientAuth, time.Now()); why != nil {
+	if why := trust.Validate(found[0], x509.ExtKeyUsageClientAuth, time.Now()); why != nil {
 		check.OK, check.Seen = false, file+" "+why.Says
 	}
 	return check, nil

@@ -90,11 +90,11 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, httpd.Secure(metrics.Handler(a.collectMetrics)))
+	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, httpd.RequireTLS(metrics.Handler(a.collectMetrics)))
 	if err != nil {
 		return err
 	}
-	server.listener = httpd.Either(server.listener, a.httpsConfig())
+	server.listener = httpd.DetectTLS(server.listener, a.httpsConfig())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.serve(ctx) })
 	group.Go(func() error { return a.pub.Run(ctx) })
@@ -145,7 +145,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	}
 	access := a.cfg.Consul.Options()
 	access.Transport, access.Jitter, access.AnyServer = a.outside.Consul, a.outside.Jitter, true
-	access.OnError, access.OnBack = consul.Once(a.handleConsulError), func() { a.pub.Anew() }
+	access.OnError, access.OnBack = consul.SuppressRepeats(a.handleConsulError), func() { a.pub.Anew() }
 	if a.client, err = consul.New(access); err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func (x *failoverAttempt) announcePromotion(ctx context.Context) {
 // runAnnouncement performs announcement steps until none remain or ctx is done, and returns why it stopped.
 func (x *failoverAttempt) runAnnouncement(ctx context.Context, g *announce.Group, asked switchover.Asked) (why string) {
 	for done := switchover.Wait; ; {
-		servers, sentinels := g.Look(ctx)
+		servers, sentinels := g.Poll(ctx)
 		w := g.Decide(ctx, asked, servers, sentinels)
 		var err error
 		switch w.Do {
@@ -64,7 +64,7 @@ func (x *failoverAttempt) runAnnouncement(ctx context.Context, g *announce.Group
 		case switchover.Follow:
 			err = x.a.effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return g.Repoint(ctx, w) })
 		case switchover.Tell:
-			err = x.a.effects.Do(ctx, LabelTell, func(ctx context.Context) error { return g.TellSentinels(ctx, asked, w) })
+			err = x.a.effects.Do(ctx, LabelTell, func(ctx context.Context) error { return g.NotifySentinels(ctx, asked, w) })
 		}
 		if err != nil {
 			w.Why = err.Error()

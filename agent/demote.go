@@ -43,7 +43,7 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			continue
 		}
 		group := openGroup(a.observer.Via(g), g, password)
-		servers, sentinels := group.Look(ctx)
+		servers, sentinels := group.Poll(ctx)
 		for _, old := range servers {
 			by, yes := switchover.Replaced(old.Addr, servers, sentinels)
 			if !yes || old.Addr != g.Addr && g.Adopted != nil { // an adopted peer may still run under its original unit
@@ -51,7 +51,7 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			}
 			log := a.log.WithField("instance", g.ID)
 			log.Warnf("demoting the server on %s: most sentinels have replaced this master with the server on %s", old.Node, by.Node)
-			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Depose(ctx, old.Addr, by.Addr) }); err != nil {
+			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Demote(ctx, old.Addr, by.Addr) }); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
 				a.instances.of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +

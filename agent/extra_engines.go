@@ -53,7 +53,7 @@ func (a *agent) scanExtraEngines(ctx context.Context) {
 	if slices.Equal(programs, b.binaries) && (len(b.unusable) == 0 || a.now().Sub(b.probedAt) < engineSearchInterval) {
 		return
 	}
-	found, unusable := engine.Beside(ctx, func(ctx context.Context, name, path string) (engine.Engine, error) {
+	found, unusable := engine.Installed(ctx, func(ctx context.Context, name, path string) (engine.Engine, error) {
 		a.notify.Alive()
 		return a.outside.FindEngine(ctx, name, path)
 	}, programs)

@@ -119,7 +119,7 @@ func (x *failoverAttempt) awaitDecision(ctx context.Context, seen evidence.Case)
 
 func (x *failoverAttempt) decide(seen evidence.Case) evidence.Decision {
 	seen.Node, seen.Self, seen.Last = x.a.cfg.Node, x.g.Addr, x.term.last
-	seen.Monitor = sentinel.Quickest(*x.g.Monitor, seen.Sentinels)
+	seen.Monitor = sentinel.WithLowestThresholds(*x.g.Monitor, seen.Sentinels)
 	seen.SinceEnd, seen.Claimed = x.a.now().Sub(x.term.endedAt), x.claim.Sentinel
 	return evidence.Decide(seen)
 }
@@ -227,7 +227,7 @@ func (x *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 	if !ok {
 		return &declinedError{"no-sentinel", d.Sentinel + " runs no sentinel of the group"}
 	}
-	asked := fleet.Mark{At: x.a.now(), Word: fleet.MarkAsked, Of: x.a.cfg.Node, To: d.Sentinel}
+	asked := fleet.TraceEvent{At: x.a.now(), Word: fleet.MarkAsked, Of: x.a.cfg.Node, To: d.Sentinel}
 	err := x.a.effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
 		// Check as late as possible: if the node froze since the last poll, the sentinels may have
 		// begun their own failover (hazard S18).

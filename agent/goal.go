@@ -83,7 +83,7 @@ func (a *agent) watchGoal(ctx context.Context) error {
 			o := a.updates.get()
 			if o.goalMayBeLost() && rechecked != o.goal.index {
 				rechecked = o.goal.index
-				a.client.LookAgain()
+				a.client.RestartWatches()
 			}
 			return !o.committed()
 		})

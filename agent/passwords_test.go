@@ -33,11 +33,11 @@ func TestSecretsBesideAnOlderRelease(t *testing.T) {
 	log.SetOutput(io.Discard)
 	ca := must(pki.NewAuthority(key, "shop", now))
 	bare := fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 2, Changed: 2, Recipient: key.Recipient(),
-		Sealed: must(secret.Seal(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))}
+		Sealed: must(secret.Encrypt(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))}
 	withTLS, withUsers := bare, bare
 	withTLS.TLS = &fleet.Certificates{Authority: ca.Record, Issuer: must(ca.NewIssuer("main", key.Recipient(), now))}
 	withUsers.Users = &fleet.Users{Change: 2}
-	for stage, whole := range map[fleet.Stage]fleet.Secret{fleet.TLSOn: withTLS, fleet.TLSOff: withUsers} {
+	for stage, whole := range map[fleet.TLSStage]fleet.Secret{fleet.TLSOn: withTLS, fleet.TLSOff: withUsers} {
 		a := &agent{updates: newGoalUpdates(), passwords: map[string]groupSecret{}, environment: environment{
 			log: log, key: key, keys: keys, client: client, store: must(state.Open(t.TempDir())), effects: effect.New(nil),
 			now: func() time.Time { now = now.Add(time.Minute); return now },
@@ -47,7 +47,7 @@ func TestSecretsBesideAnOlderRelease(t *testing.T) {
 			t.Helper()
 			sec.Version = version
 			must(client.Txn(t.Context(), consul.Set(keys.Secret("main"), must(records.Encode(sec)))))
-			g := fleet.InstanceGoal{Group: "main", GroupID: "M", Assigned: fleet.Running, SecretVersion: version, TLS: fleet.Way{Stage: stage}}
+			g := fleet.InstanceGoal{Group: "main", GroupID: "M", Assigned: fleet.Running, SecretVersion: version, TLS: fleet.TLSMode{Stage: stage}}
 			a.goal = &fleet.Goal{Instances: []fleet.InstanceGoal{g}}
 			must(a.password(t.Context(), g))
 			kept, _, err := a.store.Secret("main")

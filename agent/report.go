@@ -40,7 +40,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Engines: a.engines.reports, KnowsTLS: true,
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
-	r.Beside, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Machine() != ""
+	r.Beside, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Node() != ""
 	r.DeletedBinary = a.binaries.units()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {

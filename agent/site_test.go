@@ -9,7 +9,7 @@ import (
 // TestAGoalThatLosesTheSite checks that a goal from a coordinator without site support is refused,
 // unless the group is recreated or the node leaves it.
 func TestAGoalThatLosesTheSite(t *testing.T) {
-	of := func(id string, assigned fleet.State, s *fleet.SiteGoal) fleet.Goal {
+	of := func(id string, assigned fleet.InstanceState, s *fleet.SiteGoal) fleet.Goal {
 		return fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "redis-main-6379", GroupID: id, Assigned: assigned, Site: s}}}
 	}
 	was := of("a", fleet.Running, fleet.SiteSpec{Standby: true}.Begins())

@@ -20,7 +20,7 @@ func (a *agent) persistTLSStage(ctx context.Context, g fleet.InstanceGoal, s *ob
 func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSReport {
 	r := fleet.TLSReport{ClearClients: s.Facts.TLS.Clients}
 	if s.Facts.Memory.TLSOf == s.Facts.Identity {
-		r.Way = s.Facts.Memory.TLS
+		r.TLSMode = s.Facts.Memory.TLS
 	}
 	if g.TLS.Step > 0 && !s.AtStage {
 		r.Waits = cmp.Or(failed, s.Answer)

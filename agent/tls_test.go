@@ -7,8 +7,8 @@ import (
 )
 
 func TestAGoalFromBeforeTheWayBack(t *testing.T) {
-	of := func(id string, stage fleet.Stage, step int) fleet.Goal {
-		return fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "redis-main-6379", GroupID: id, Assigned: fleet.Running, TLS: fleet.Way{Stage: stage, Step: step}}}}
+	of := func(id string, stage fleet.TLSStage, step int) fleet.Goal {
+		return fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "redis-main-6379", GroupID: id, Assigned: fleet.Running, TLS: fleet.TLSMode{Stage: stage, Step: step}}}}
 	}
 	was := of("a", fleet.TLSBoth, 8)
 	a := &agent{goal: &was}

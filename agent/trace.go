@@ -83,7 +83,7 @@ func (a *agent) subscribe(ctx context.Context, g fleet.InstanceGoal, password se
 	via := a.observer.Via(g)
 	a.subscriber.work.Go(func() {
 		defer stop()
-		err := via.Hear(ctx, g.Addr, g.SentinelPassword(password.Reveal()), witness.Words(), func(word, text string) {
+		err := via.SubscribeSentinel(ctx, g.Addr, g.SentinelPassword(password.Reveal()), witness.Words(), func(word, text string) {
 			now := a.now()
 			a.subscriber.mu.Lock()
 			defer a.subscriber.mu.Unlock()
@@ -97,7 +97,7 @@ func (a *agent) subscribe(ctx context.Context, g fleet.InstanceGoal, password se
 }
 
 // traceAction records one of the agent's own failover actions for replay.
-func (a *agent) traceAction(g fleet.InstanceGoal, m fleet.Mark) {
+func (a *agent) traceAction(g fleet.InstanceGoal, m fleet.TraceEvent) {
 	a.subscriber.mu.Lock()
 	defer a.subscriber.mu.Unlock()
 	a.subscriber.buffer.Add(&g, a.now(), m)

@@ -28,7 +28,7 @@ const (
 // `redfleet adopt`. It is safe for concurrent use.
 type unmanagedInstances struct {
 	mu    sync.Mutex
-	found []fleet.Foreign
+	found []fleet.Unmanaged
 	// shared lists the shared sentinels that still monitor the goal's groups.
 	shared []fleet.Addr
 
@@ -37,7 +37,7 @@ type unmanagedInstances struct {
 	probing sync.Mutex
 }
 
-func (f *unmanagedInstances) set(found []fleet.Foreign) (changed bool) {
+func (f *unmanagedInstances) set(found []fleet.Unmanaged) (changed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	changed = !reflect.DeepEqual(f.found, found)
@@ -46,7 +46,7 @@ func (f *unmanagedInstances) set(found []fleet.Foreign) (changed bool) {
 }
 
 // notAdopted returns the instances that goal has not adopted, and updates f.shared.
-func (f *unmanagedInstances) notAdopted(goal *fleet.Goal) []fleet.Foreign {
+func (f *unmanagedInstances) notAdopted(goal *fleet.Goal) []fleet.Unmanaged {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.shared = nil
@@ -114,7 +114,7 @@ func (a *agent) survey(ctx context.Context) error {
 	}
 }
 
-func (a *agent) surveyOnce(ctx context.Context, look distro.Surveyor) ([]fleet.Foreign, error) {
+func (a *agent) surveyOnce(ctx context.Context, look distro.Surveyor) ([]fleet.Unmanaged, error) {
 	a.unmanaged.probing.Lock()
 	defer a.unmanaged.probing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
@@ -183,7 +183,7 @@ func (e *engineCache) Judge(ctx context.Context, name string, config fleet.Direc
 	if err != nil {
 		return engine.Verdict{}, err
 	}
-	v, err := eng.Judge(ctx, config)
+	v, err := eng.Validate(ctx, config)
 	if err != nil {
 		return engine.Verdict{}, err
 	}

@@ -30,7 +30,7 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 		*u = usersCheck{}
 		return
 	}
-	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.RightsVersion {
+	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.PermissionsVersion {
 		s.Facts.Memory.PasswordsOf = "" // an earlier release set the users, so they are set again as for a new process
 	}
 	m := s.Facts.Memory
@@ -45,7 +45,7 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 	}
 	of := fmt.Sprint(m.Passwords, m.PasswordsOf)
 	switch settled := m.Passwords == a.passwords[g.GroupID].Changed && m.PasswordsOf == s.Facts.Unit.Invocation; {
-	case !settled || !all.Roster().Any() || s.Info == nil && s.Sentinel == nil:
+	case !settled || !all.UserList().Any() || s.Info == nil && s.Sentinel == nil:
 		u.ByHand, u.key = nil, ""
 	case u.key != of || a.now().Sub(u.comparedAt) >= usersCheckInterval:
 		if live, err := a.liveUsers(ctx, g); err == nil { // the next poll reports an unresponsive instance
@@ -82,7 +82,7 @@ func (a *agent) validateUsers(
 	case s.Info != nil && fleet.Series(s.Info.Version) != fleet.Series(e.Version.String()):
 		return fmt.Sprintf("it runs %s, but only %s is installed to validate the users; first run: redfleet restart %s", s.Info.Version, e, g.Group), nil
 	}
-	v, err := e.JudgeUsers(ctx, proposed, g.Topology)
+	v, err := e.ValidateUsers(ctx, proposed, g.Topology)
 	if err != nil || len(v.Problems) == 0 {
 		return "", err
 	}

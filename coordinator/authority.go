@@ -31,14 +31,14 @@ type authority struct {
 
 // readAuthority decrypts the CA. If one is needed and Consul has none, it uses the copy in a
 // group's secret or creates one. It re-encrypts the CA when the fleet key changes.
-func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
+func (t *term) readAuthority(entries []consul.Entry, w fleet.State) {
 	i := slices.IndexFunc(entries, func(e consul.Entry) bool { return e.Key == t.keys.Authority() })
 	switch {
 	case i >= 0 && entries[i].Index != t.ca.index:
 		t.ca = authority{index: entries[i].Index}
 		var record fleet.Authority
 		if record, t.ca.err = records.Decode[fleet.Authority](entries[i].Key, entries[i].Value); t.ca.err == nil {
-			t.ca.Authority, t.ca.err = pki.OpenAuthority(t.key, record)
+			t.ca.Authority, t.ca.err = pki.DecryptAuthority(t.key, record)
 			t.ca.otherKey = !t.key.Holds(record.Recipient)
 		}
 	case i < 0 && t.needsAuthority(w):
@@ -48,18 +48,18 @@ func (t *term) readAuthority(entries []consul.Entry, w fleet.World) {
 		t.ca = authority{}
 	}
 	if t.ca.otherKey && t.staleKey(w) == "" { // Consul was restored to before a rotation of the key
-		if ca, err := pki.OpenAuthority(t.key, t.copyOfAuthority(entries)); err == nil {
+		if ca, err := pki.DecryptAuthority(t.key, t.copyOfAuthority(entries)); err == nil {
 			t.ca = authority{Authority: ca, index: t.ca.index, unwritten: true}
 		}
 	}
 	if key := t.keyOf(w); t.ca.Authority != nil && t.staleKey(w) == "" && t.ca.Record.Recipient != key.Recipient() {
-		t.ca.unwritten = t.ca.Seal(key) == nil
+		t.ca.unwritten = t.ca.Encrypt(key) == nil
 	}
 }
 
 // needsAuthority reports whether the fleet needs a CA. An empty Consul does not, since a recovery
 // may restore the old one.
-func (t *term) needsAuthority(w fleet.World) bool {
+func (t *term) needsAuthority(w fleet.State) bool {
 	if w.Spec == nil {
 		return false
 	}
@@ -79,9 +79,9 @@ func (t *term) copyOfAuthority(entries []consul.Entry) fleet.Authority {
 	return fleet.Authority{}
 }
 
-func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Authority, error) {
+func (t *term) firstAuthority(entries []consul.Entry, w fleet.State) (*pki.Authority, error) {
 	if kept := t.copyOfAuthority(entries); kept.Chain != "" {
-		return pki.OpenAuthority(t.key, kept)
+		return pki.DecryptAuthority(t.key, kept)
 	}
 	if node, found := unreportedNode(w, t.epochs.restored); found {
 		return nil, fmt.Errorf("Consul was restored from an older snapshot, and the agent of %s has not reported since", node)
@@ -124,7 +124,7 @@ func (v *secretStore) Take(given fleet.Authority) (_ fleet.Authority, err error)
 		given.Fleet, given.Generation = v.t.ca.Record.Fleet, v.t.ca.Record.Generation
 	}
 	given.Generation++
-	a, err := pki.OpenAuthority(v.t.key, given)
+	a, err := pki.DecryptAuthority(v.t.key, given)
 	if err != nil {
 		return given, err
 	}
@@ -136,7 +136,7 @@ func (v *secretStore) Later(kept fleet.Authority) bool {
 	if v.t.ca.Authority == nil || kept.Generation <= v.t.ca.Record.Generation {
 		return false
 	}
-	_, err := pki.OpenAuthority(v.t.key, kept)
+	_, err := pki.DecryptAuthority(v.t.key, kept)
 	return err == nil
 }
 
@@ -174,7 +174,7 @@ func (v *secretStore) Summary(s fleet.Secret) (*fleet.Certified, error) {
 }
 
 // withIssuer adds an issuer to a new group's secret and record if the spec enables TLS.
-func (t *term) withIssuer(w fleet.World, g *fleet.Group, s fleet.Secret) (fleet.Secret, error) {
+func (t *term) withIssuer(w fleet.State, g *fleet.Group, s fleet.Secret) (fleet.Secret, error) {
 	spec, _ := w.Spec.Spec.Group(g.Name)
 	if !spec.UsesTLS() {
 		return s, nil

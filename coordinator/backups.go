@@ -14,7 +14,7 @@ import (
 
 // updateBackupSchedule passes the groups with a backup store to the scheduler. It does nothing while
 // planning is halted.
-func (t *term) updateBackupSchedule(ctx context.Context, entries []consul.Entry, w fleet.World) {
+func (t *term) updateBackupSchedule(ctx context.Context, entries []consul.Entry, w fleet.State) {
 	if t.halted != "" || w.Spec == nil {
 		return
 	}
@@ -24,7 +24,7 @@ func (t *term) updateBackupSchedule(ctx context.Context, entries []consul.Entry,
 		if g.Backup.To == "" || rec.Phase != fleet.PhaseServing || w.Site(g.Name).Dormant() {
 			continue
 		}
-		groups[g.Name] = backups.Group{Spec: w.Spec.Of(g).Spec.WithDefaults().Groups[0], Record: rec, Key: key, Secure: rec.TLS.Certified() && w.Way(g.Name).Secure(), Servers: func() (shards.Servers, error) {
+		groups[g.Name] = backups.Group{Spec: w.Spec.Of(g).Spec.WithDefaults().Groups[0], Record: rec, Key: key, Secure: rec.TLS.Certified() && w.TLSMode(g.Name).Secure(), Servers: func() (shards.Servers, error) {
 			at, value := keys.Secret(g.Name), []byte(nil)
 			if i := slices.IndexFunc(entries, func(e consul.Entry) bool { return e.Key == at }); i >= 0 {
 				value = entries[i].Value
@@ -41,7 +41,7 @@ func (t *term) updateBackupSchedule(ctx context.Context, entries []consul.Entry,
 
 // writeBackupStatus copies the scheduler's state into the group records. It runs last in a pass that
 // wrote no plan.
-func (t *term) writeBackupStatus(ctx context.Context, entries []consul.Entry, w fleet.World) error {
+func (t *term) writeBackupStatus(ctx context.Context, entries []consul.Entry, w fleet.State) error {
 	if t.halted != "" || w.Spec == nil {
 		return nil
 	}

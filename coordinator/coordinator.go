@@ -60,7 +60,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	access := o.Config.Consul.Options()
 	access.Transport, access.Jitter = o.Transport, o.Jitter
-	access.OnError = consul.Once(func(what string, err error) {
+	access.OnError = consul.SuppressRepeats(func(what string, err error) {
 		if err == nil {
 			o.Log.Infof("%s works again", what)
 			return

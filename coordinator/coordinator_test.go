@@ -137,9 +137,9 @@ func (s *scene) start(hook effect.Hook) {
 	})
 }
 
-func (s *scene) world() fleet.World {
+func (s *scene) world() fleet.State {
 	s.t.Helper()
-	w, err := records.LoadWorld(s.t.Context(), s.client, "shop", time.Now(), false)
+	w, err := records.LoadState(s.t.Context(), s.client, "shop", time.Now(), false)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -257,7 +257,7 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 	d := &daemon{name: "c1", fleet: "shop", keys: s.keys, client: s.client, key: key, effects: effect.New(nil), log: log, now: time.Now}
 	err = s.client.Lease(s.keys.Lease(), "c1", time.Minute, 0).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
 		a := d.newTerm(held)
-		w := fleet.World{}
+		w := fleet.State{}
 		first := plan.Plan{FleetID: "f", Epoch: 1, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 1}}}
 		if err := a.write(ctx, w, first); err != nil {
 			return err
@@ -300,7 +300,7 @@ func TestAPasswordForAnotherKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed, err := secret.Seal(other.Recipient(), password)
+	sealed, err := secret.Encrypt(other.Recipient(), password)
 	if err != nil {
 		t.Fatal(err)
 	}

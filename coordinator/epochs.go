@@ -53,7 +53,7 @@ func (h *epochFloor) observeControl(c *fleet.Control, index uint64) (restored bo
 }
 
 // observeOperations notices a restore by an operation that has disappeared. Not every operation commits an epoch.
-func (h *epochFloor) observeOperations(w fleet.World, index uint64) {
+func (h *epochFloor) observeOperations(w fleet.State, index uint64) {
 	newest := ""
 	for id := range w.Requests {
 		if _, err := ulid.ParseStrict(id); err == nil {
@@ -71,7 +71,7 @@ func (h *epochFloor) notePlanned(epoch uint64) { h.highest = max(h.highest, epoc
 
 // applyTo returns w with the highest known epoch, for planning. Agents may follow epochs that Consul
 // has lost, and an epoch must never identify two goals (promise resumable).
-func (h *epochFloor) applyTo(w fleet.World) fleet.World {
+func (h *epochFloor) applyTo(w fleet.State) fleet.State {
 	if w.Control != nil {
 		w.Highest = h.highest
 	}

@@ -40,12 +40,12 @@ func TestHorizon(t *testing.T) {
 		if fell := h.observeControl(c, tc.index); fell != tc.fell || h.restored != tc.restored {
 			t.Errorf("look %d: restored %v at %d, want %v at %d", i, fell, h.restored, tc.fell, tc.restored)
 		}
-		if w := h.applyTo(fleet.World{Control: c}); w.Highest != tc.plan {
+		if w := h.applyTo(fleet.State{Control: c}); w.Highest != tc.plan {
 			t.Errorf("look %d: plans above %d, want %d", i, w.Highest, tc.plan)
 		}
 	}
 	h.notePlanned(7)
-	if w := h.applyTo(fleet.World{Control: &fleet.Control{FleetID: "other", Committed: 1}}); w.Highest != 7 {
+	if w := h.applyTo(fleet.State{Control: &fleet.Control{FleetID: "other", Committed: 1}}); w.Highest != 7 {
 		t.Errorf("plans above %d after a commit whose answer was lost, want 7", w.Highest)
 	}
 }
@@ -58,9 +58,9 @@ func TestLostOperationRevealsARestore(t *testing.T) {
 		ids      []string
 		restored bool
 	}{{[]string{older, "recovered-at-3-0"}, false}, {[]string{older, newer}, false}, {[]string{newer}, false}, {[]string{older}, true}} {
-		w := fleet.World{Requests: map[string]fleet.Request{}}
+		w := fleet.State{Requests: map[string]fleet.Operation{}}
 		for _, id := range tc.ids {
-			w.Requests[id] = fleet.Request{}
+			w.Requests[id] = fleet.Operation{}
 		}
 		if h.observeOperations(w, 7); h.unrecorded != tc.restored || (h.restored == 7) != tc.restored {
 			t.Errorf("look %d: %+v", i, h)

@@ -27,14 +27,14 @@ func TestFoldersEndWithTheRightToThem(t *testing.T) {
 		return nil
 	})
 	folder := func() error {
-		_, err := records.LoadFolder(t.Context(), s.client, "shop", "g0", time.Now())
+		_, err := records.LoadGroupState(t.Context(), s.client, "shop", "g0", time.Now())
 		return err
 	}
 	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(1, 3)}})
 	s.waitFor("the group is filed", func() bool { return folder() == nil })
 	denied.Store(true)
 	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(2, 3)}})
-	s.waitFor("nobody keeps its folder", func() bool { return errors.Is(folder(), consul.ErrOut) })
+	s.waitFor("nobody keeps its folder", func() bool { return errors.Is(folder(), consul.ErrUnavailable) })
 	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(3, 3)}})
 	s.waitFor("it forms groups all the same", func() bool { return s.formed(3, 3) })
 	if terms := s.log.count("this coordinator is now the leader"); terms != 2 {

@@ -13,7 +13,7 @@ import (
 // withoutUnformable returns w without the new groups that cannot be formed yet, so that they block no other
 // group, and events with the reasons. For example, a group's password cannot be decrypted, or some
 // agent has not reported since a restore.
-func (t *term) withoutUnformable(w fleet.World) (fleet.World, []fleet.Event) {
+func (t *term) withoutUnformable(w fleet.State) (fleet.State, []fleet.Event) {
 	if w.Spec == nil {
 		return w, nil
 	}
@@ -24,7 +24,7 @@ func (t *term) withoutUnformable(w fleet.World) (fleet.World, []fleet.Event) {
 		if _, formed := w.Groups[group]; formed || given == "" {
 			continue
 		}
-		if _, err := t.key.Open(given, "another key"); err != nil {
+		if _, err := t.key.Decrypt(given, "another key"); err != nil {
 			refused[group] = fmt.Sprintf("the password applied for the group cannot be used: %v; start the coordinators with the key that encrypted it", err)
 		}
 	}
@@ -73,7 +73,7 @@ func (t *term) withoutUnformable(w fleet.World) (fleet.World, []fleet.Event) {
 // unreportedNode returns a live node that has not reported since the restore at index restored (0 if
 // none). The node may hold a group that the restored records lack, so elections must wait (promise
 // one-election, hazard K5). Agents report when their watches reconnect, and at least every 100 s.
-func unreportedNode(w fleet.World, restored uint64) (node string, found bool) {
+func unreportedNode(w fleet.State, restored uint64) (node string, found bool) {
 	for _, name := range slices.Sorted(maps.Keys(w.Reports)) {
 		if r := w.Reports[name]; r.Alive && r.Index <= restored {
 			return name, true

@@ -23,7 +23,7 @@ func TestElectionAfterARestore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			term := &term{store: &store{daemon: &daemon{epochs: epochFloor{restored: tc.restored}}}}
-			w := fleet.World{
+			w := fleet.State{
 				Spec:    &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main"}, {Name: "more"}}}},
 				Groups:  map[string]fleet.Group{"main": {Name: "main"}},
 				Reports: tc.reports,

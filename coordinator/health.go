@@ -27,7 +27,7 @@ func newHealthTracker() healthTracker {
 
 // update assesses w. It returns an event for each node that was lost or has returned, and then for each group that
 // changed state or lost its master. A lost node's event stands for all groups that it merely degrades.
-func (h *healthTracker) update(w fleet.World, now time.Time) []fleet.Event {
+func (h *healthTracker) update(w fleet.State, now time.Time) []fleet.Event {
 	previous, all := maps.Clone(h.groups), assess.Fleet(w)
 	for _, a := range all {
 		h.groups[a.Name] = a
@@ -64,7 +64,7 @@ func (h *healthTracker) update(w fleet.World, now time.Time) []fleet.Event {
 
 // nodeEvents reports the nodes that were lost or have returned. A node counts as lost once its agent is offline and a
 // group is affected, so a quick restart of the agent goes unnoticed.
-func (h *healthTracker) nodeEvents(w fleet.World, now time.Time) (events []fleet.Event) {
+func (h *healthTracker) nodeEvents(w fleet.State, now time.Time) (events []fleet.Event) {
 	maps.DeleteFunc(h.offline, func(node string, _ bool) bool { return len(assignedGroups(w, node)) == 0 })
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		if trouble.Heard(w, node) != h.offline[node] {
@@ -94,7 +94,7 @@ func (h *healthTracker) nodeEvents(w fleet.World, now time.Time) (events []fleet
 }
 
 // assignedGroups returns the sorted names of the groups that should run an instance on node.
-func assignedGroups(w fleet.World, node string) (groups []string) {
+func assignedGroups(w fleet.State, node string) (groups []string) {
 	for _, i := range w.Goals[node].Instances {
 		if i.Assigned == fleet.Running {
 			groups = append(groups, i.Group)

@@ -11,23 +11,23 @@ import (
 
 func TestLostNodeIsOneHeadline(t *testing.T) {
 	t.Parallel()
-	healthy := func(fleet.World) {}
-	lost := func(node string) func(fleet.World) {
-		return func(w fleet.World) { at.Silence(w, node); at.Kill(w, node) }
+	healthy := func(fleet.State) {}
+	lost := func(node string) func(fleet.State) {
+		return func(w fleet.State) { at.Silence(w, node); at.Kill(w, node) }
 	}
-	stopped := func(w fleet.World) { at.Redis(w, "n3").State, at.Redis(w, "n3").Redis = fleet.Held, nil }
+	stopped := func(w fleet.State) { at.Redis(w, "n3").State, at.Redis(w, "n3").Redis = fleet.Held, nil }
 	for name, c := range map[string]struct {
-		passes []func(fleet.World)
+		passes []func(fleet.State)
 		want   []string
 	}{
-		"a replica's node": {[]func(fleet.World){healthy, lost("n3"), lost("n3"), healthy}, []string{
+		"a replica's node": {[]func(fleet.State){healthy, lost("n3"), lost("n3"), healthy}, []string{
 			"main@n3 node n3 is offline", "main@n3 node n3 is back online",
 			"main@ group main: state is serving, was degraded"}},
-		"the master's node": {[]func(fleet.World){healthy, lost("n1")}, []string{
+		"the master's node": {[]func(fleet.State){healthy, lost("n1")}, []string{
 			"main@n1 node n1 is offline", "main@ group main: state is down, was serving"}},
-		"only a server": {[]func(fleet.World){healthy, stopped}, []string{
+		"only a server": {[]func(fleet.State){healthy, stopped}, []string{
 			"main@ group main: state is degraded, was serving"}},
-		"lost before the term": {[]func(fleet.World){lost("n3"), lost("n3")}, nil},
+		"lost before the term": {[]func(fleet.State){lost("n3"), lost("n3")}, nil},
 	} {
 		h := newHealthTracker()
 		var got []string

@@ -37,7 +37,7 @@ func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []str
 			whole, _ := records.Decode[fleet.Event](entry.Key, entry.Value) // an unreadable event ages out normally
 			e = fleet.Event{At: whole.At, Group: whole.Group, Kind: whole.Kind}
 		}
-		if now[entry.Key] = e; e.Chatter() {
+		if now[entry.Key] = e; e.IsTraceOnly() {
 			chatter = append(chatter, entry.Key)
 			continue
 		}

@@ -60,17 +60,17 @@ func (t *term) startSwitchover(ctx context.Context, m operation.Move) {
 }
 
 // startClusterJob starts a cluster job in the background. It stops when the term ends.
-func (t *term) startClusterJob(ctx context.Context, w fleet.World, secrets *secretStore, work operation.Job) {
+func (t *term) startClusterJob(ctx context.Context, w fleet.State, secrets *secretStore, work operation.Job) {
 	group := work.For.Groups[0]
 	o := keeper.Options{Layout: w.Cluster(group), Effects: t.effects}
 	sealed, err := secrets.Of(group)
 	if err == nil {
-		o.Password, err = t.key.Open(sealed.Sealed, sealed.Recipient)
+		o.Password, err = t.key.Decrypt(sealed.Sealed, sealed.Recipient)
 	}
 	if err == nil {
 		var issuer *pki.Issuer
-		issuer, err = pki.Open(t.key, sealed)
-		o.Network = t.network.Over(w.Way(group), issuer.ClientConfig()).For(fleet.ForRedfleet, sealed.OwnUsers())
+		issuer, err = pki.DecryptIssuer(t.key, sealed)
+		o.Network = t.network.Over(w.TLSMode(group), issuer.ClientConfig()).For(fleet.ForRedfleet, sealed.OwnUsers())
 	}
 	if o.Layout == nil {
 		err = errors.New("no goal contains the addresses of the cluster's instances")

@@ -83,9 +83,9 @@ type term struct {
 	refused map[string]string
 	// hasOpenOperations is set while an operation is open.
 	hasOpenOperations bool
-	decoded           records.Known
+	decoded           records.Cache
 	// silent holds the instances whose Consul checks get no response.
-	silent map[string]fleet.Silence
+	silent map[string]fleet.MissedCheck
 	// oversized are the groups whose records are too large for Consul.
 	oversized oversized
 	// clerk maintains the per-group records.
@@ -107,11 +107,11 @@ func (d *daemon) newTerm(held *consul.Held) *term {
 
 // lead plans and writes until ctx is done, which happens before the lease can expire.
 func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
-	t, silent := d.newTerm(held), make(chan map[string]fleet.Silence, 1)
+	t, silent := d.newTerm(held), make(chan map[string]fleet.MissedCheck, 1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watches sync.WaitGroup
 	watches.Go(func() {
-		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.Silence) { mirror.Replace(silent, now) })
+		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.MissedCheck) { mirror.Replace(silent, now) })
 	})
 	watches.Go(func() { cancel(t.clerk.Run(ctx)) })
 	t.source.WatchAll(ctx)
@@ -129,7 +129,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	return err
 }
 
-func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence) error {
+func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.MissedCheck) error {
 	var entries []consul.Entry // nil means not yet read, not an empty fleet
 	look := time.NewTimer(maxReconcileInterval)
 	defer look.Stop()
@@ -196,7 +196,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	if !ok {
 		return false, err
 	}
-	w := t.decoded.WorldOf(t.fleet, entries, t.now())
+	w := t.decoded.StateOf(t.fleet, entries, t.now())
 	t.beginPass(entries, w)
 	w.Silent = t.silent
 	if t.source.Mirror != nil {
@@ -209,7 +209,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	t.readAuthority(entries, w)
 	formable, refused := t.withoutUnformable(t.epochs.applyTo(w))
 	unreported := t.unreportedNodes(w)
-	p := t.planWithinLimits(formable, func(w fleet.World) plan.Plan { return plan.Renewing(w, t.newUUID, unreported) })
+	p := t.planWithinLimits(formable, func(w fleet.State) plan.Plan { return plan.Renewing(w, t.newUUID, unreported) })
 	for i, g := range p.Goals {
 		p.Goals[i] = t.signGoal(w, g)
 	}
@@ -260,12 +260,12 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 // chooseSource chooses between the mirror and watching all records. It watches all while planning is
 // halted, after a restore until every agent has reported, and while nodes have diverged, because
 // the mirror would miss their offers.
-func (t *term) chooseSource(ctx context.Context, entries []consul.Entry, w fleet.World) {
+func (t *term) chooseSource(ctx context.Context, entries []consul.Entry, w fleet.State) {
 	_, restored := unreportedNode(w, t.epochs.restored)
 	t.source.Follow(ctx, entries, w, !restored && len(divergedNodes(w)) == 0 && t.halted == "")
 }
 
-func allServing(w fleet.World) bool {
+func allServing(w fleet.State) bool {
 	for _, g := range w.Groups {
 		if g.Phase != fleet.PhaseServing {
 			return false
@@ -282,7 +282,7 @@ func (t *term) setHalted(reason string) {
 }
 
 // healthEvents returns the events for changes in health since the last pass.
-func (t *term) healthEvents(entries []consul.Entry, w fleet.World) (events []fleet.Event) {
+func (t *term) healthEvents(entries []consul.Entry, w fleet.State) (events []fleet.Event) {
 	if !t.awaitsReports(w) {
 		events = t.health.update(w, t.now())
 	}

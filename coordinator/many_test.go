@@ -19,9 +19,9 @@ func BenchmarkPass(b *testing.B) {
 		w := assesstest.Many(groups)
 		entries := entriesOf(b, w)
 		b.Run(fmt.Sprintf("groups=%d", groups), func(b *testing.B) {
-			var read records.Known
+			var read records.Cache
 			for b.Loop() {
-				w := read.WorldOf(assesstest.Fleet, entries, assesstest.Now())
+				w := read.StateOf(assesstest.Fleet, entries, assesstest.Now())
 				plan.Next(w, func() string { return "new" })
 				for _, a := range assess.Fleet(w) {
 					if a.State != fleet.GroupServing {
@@ -34,7 +34,7 @@ func BenchmarkPass(b *testing.B) {
 	}
 }
 
-func entriesOf(b *testing.B, w fleet.World) []consul.Entry {
+func entriesOf(b *testing.B, w fleet.State) []consul.Entry {
 	keys := fleet.KeysOf(assesstest.Fleet)
 	var out []consul.Entry
 	add := func(key string, record any) {

@@ -37,7 +37,7 @@ func (m *masterTracker) observeGroup(a fleet.Assessment, forms bool, now time.Ti
 		case forms || s.Leaves || s.Slots.Count() == 0: // the shard number may be reused
 			delete(m.master, key)
 		case s.Master != nil:
-			m.observeMaster(key, a.Name, s.Master.Node, fleet.Move{To: fleet.Seat{Node: s.Master.Node, Port: s.Master.Addr.Port}.Name(), Shard: s.Shard}, now)
+			m.observeMaster(key, a.Name, s.Master.Node, fleet.Move{To: fleet.ShardMember{Node: s.Master.Node, Port: s.Master.Addr.Port}.Name(), Shard: s.Shard}, now)
 		}
 	}
 }

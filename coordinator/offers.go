@@ -35,7 +35,7 @@ type restoreState struct {
 }
 
 // divergedNodes returns the live nodes whose reports show a goal that Consul lacks.
-func divergedNodes(w fleet.World) (nodes []string) {
+func divergedNodes(w fleet.State) (nodes []string) {
 	for node, r := range w.Reports {
 		if r.Alive && (r.Report.ProblemCode() == fleet.CodeGoalDiverged || r.Report.Epoch > w.Goals[node].Epoch) {
 			nodes = append(nodes, node)
@@ -45,7 +45,7 @@ func divergedNodes(w fleet.World) (nodes []string) {
 }
 
 // pendingOffers returns the offers whose goals Consul lacks, and the keys of all others.
-func (t *term) pendingOffers(entries []consul.Entry, w fleet.World) (pending map[string]fleet.Recovery, obsolete []string) {
+func (t *term) pendingOffers(entries []consul.Entry, w fleet.State) (pending map[string]fleet.Recovery, obsolete []string) {
 	pending = map[string]fleet.Recovery{}
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Key, t.keys.Recoveries()) {
@@ -65,7 +65,7 @@ func (t *term) pendingOffers(entries []consul.Entry, w fleet.World) (pending map
 
 // removeObsoleteOffers deletes obsolete offers, which would be stale at the next recovery. Without a
 // control record, it keeps them for `redfleet recover` (hazard K5).
-func (t *term) removeObsoleteOffers(ctx context.Context, entries []consul.Entry, w fleet.World) error {
+func (t *term) removeObsoleteOffers(ctx context.Context, entries []consul.Entry, w fleet.State) error {
 	if w.Control == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (t *term) removeObsoleteOffers(ctx context.Context, entries []consul.Entry,
 
 // mergeOffers recovers from the agents what a restored Consul has lost. While it returns true, the
 // records are outdated and must not be used for plans or operations.
-func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.World) (outdated bool, err error) {
+func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.State) (outdated bool, err error) {
 	r := &t.restore
 	if r.waiting = false; w.Control == nil {
 		return false, nil
@@ -119,11 +119,11 @@ func (t *term) mergeOffers(ctx context.Context, entries []consul.Entry, w fleet.
 }
 
 // awaitsOffers reports whether more offers are to be expected soon.
-func (t *term) awaitsOffers(w fleet.World, offers map[string]fleet.Recovery) bool {
+func (t *term) awaitsOffers(w fleet.State, offers map[string]fleet.Recovery) bool {
 	waited, all := t.now().Sub(t.restore.since), len(offers) > 0
 	silent := false
 	for node, r := range w.Reports {
-		if _, offered := offers[node]; !offered && r.Alive && w.Silence(node) == "" {
+		if _, offered := offers[node]; !offered && r.Alive && w.WhyUnresponsive(node) == "" {
 			all = false
 			silent = silent || r.Index <= t.epochs.restored && sharesDroppedGroup(w, node, offers)
 		}
@@ -133,7 +133,7 @@ func (t *term) awaitsOffers(w fleet.World, offers map[string]fleet.Recovery) boo
 
 // sharesDroppedGroup reports whether node is in a group that an offering node has dropped since the
 // snapshot. Only a current report from node shows whether the group was removed.
-func sharesDroppedGroup(w fleet.World, node string, offers map[string]fleet.Recovery) bool {
+func sharesDroppedGroup(w fleet.State, node string, offers map[string]fleet.Recovery) bool {
 	for other, o := range offers {
 		for _, had := range w.Goals[other].Instances {
 			ofGroup := func(i fleet.InstanceGoal) bool { return i.GroupID == had.GroupID && !i.Removed }
@@ -147,7 +147,7 @@ func sharesDroppedGroup(w fleet.World, node string, offers map[string]fleet.Reco
 
 // nextMerge computes the next merge step from validly signed offers only, so that an agent's token
 // cannot change a group.
-func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuild.Step {
+func (t *term) nextMerge(w fleet.State, offers map[string]fleet.Recovery) rebuild.Step {
 	secrets, forged := &secretStore{t: t}, map[string]string{}
 	for node, o := range offers {
 		signed := func(recipient string) bool {
@@ -177,7 +177,7 @@ func (t *term) nextMerge(w fleet.World, offers map[string]fleet.Recovery) rebuil
 }
 
 // writeMerge writes a step's records with check-and-set.
-func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.World, step rebuild.Step) (wrote bool, err error) {
+func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.State, step rebuild.Step) (wrote bool, err error) {
 	for _, s := range step.Secrets {
 		if s.TLS != nil {
 			step.Groups[0].Certified, _ = (&secretStore{t: t, w: w}).Summary(s)
@@ -194,7 +194,7 @@ func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.W
 		changed[t.keys.Secret(s.Group)] = s
 	}
 	for _, r := range step.Requests {
-		changed[t.keys.Request(r.ID)] = r
+		changed[t.keys.Operation(r.ID)] = r
 	}
 	ops, err := t.mergedSpecOps(entries, step.Spec)
 	if err != nil {
@@ -240,14 +240,14 @@ func (t *term) mergedSpecOps(entries []consul.Entry, spec *fleet.SpecRecord) ([]
 }
 
 // signGoal returns the goal with its signature.
-func (t *term) signGoal(w fleet.World, g fleet.Goal) fleet.Goal {
+func (t *term) signGoal(w fleet.State, g fleet.Goal) fleet.Goal {
 	g.Signature = t.keyOf(w).Sign(fleet.SignedGoal, g.Content())
 	return g
 }
 
 // unreportedNodes returns, once per restore or recovery, the nodes that must report before secrets
 // change or groups form. Unprompted, they would wait for their next heartbeat.
-func (t *term) unreportedNodes(w fleet.World) []string {
+func (t *term) unreportedNodes(w fleet.State) []string {
 	if t.restore.renewed == t.epochs.restored {
 		return nil
 	}
@@ -256,11 +256,11 @@ func (t *term) unreportedNodes(w fleet.World) []string {
 
 // awaitsReports reports whether reports from the snapshot are about to be replaced. Mixed with
 // current reports, they can show a false outage.
-func (t *term) awaitsReports(w fleet.World) bool {
+func (t *term) awaitsReports(w fleet.State) bool {
 	return t.now().Sub(t.restore.renewedAt) < offerTimeout && len(t.outdatedReports(w)) > 0
 }
 
-func (t *term) outdatedReports(w fleet.World) (nodes []string) {
+func (t *term) outdatedReports(w fleet.State) (nodes []string) {
 	for node, r := range w.Reports {
 		if r.Alive && r.Index <= t.epochs.restored {
 			nodes = append(nodes, node)

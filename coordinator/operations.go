@@ -26,7 +26,7 @@ const (
 // advanceOperations writes the next step of the open operations and reports whether it wrote. Requests,
 // groups and events go into one transaction, with check-and-set on each record. Events that do not
 // fit wait for the next pass.
-func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
+func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w fleet.State) (bool, error) {
 	t.timers.learnTokens(w)
 	t.jobs.forgetClosed(operation.Open(w))
 	maps.DeleteFunc(t.timers.faults, func(group string, _ fault) bool { return w.Groups[group].Cluster == nil })
@@ -60,7 +60,7 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w 
 		return err
 	}
 	for _, r := range step.Requests {
-		if err := add(t.keys.Request(r.ID), r); err != nil {
+		if err := add(t.keys.Operation(r.ID), r); err != nil {
 			return false, err
 		}
 	}
@@ -93,10 +93,10 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w 
 func (t *term) newID() string { return ulid.MustNew(ulid.Timestamp(t.now()), t.ids).String() }
 
 // pruneOperations deletes the oldest completed operations beyond keepOperations.
-func (t *term) pruneOperations(ctx context.Context, w fleet.World) error {
+func (t *term) pruneOperations(ctx context.Context, w fleet.State) error {
 	var ops []consul.Op
 	for _, id := range operation.Prunable(w, keepOperations) {
-		ops = append(ops, consul.Delete(t.keys.Request(id)))
+		ops = append(ops, consul.Delete(t.keys.Operation(id)))
 	}
 	if len(ops) == 0 {
 		return nil

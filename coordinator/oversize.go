@@ -40,7 +40,7 @@ func (t *term) refuseDecision(group string, err error) {
 
 // planWithinLimits returns the plan of next, without the changes of the groups that would make a record too large. Such a
 // group keeps its goals on all nodes, and an event says why.
-func (t *term) planWithinLimits(w fleet.World, next func(fleet.World) plan.Plan) plan.Plan {
+func (t *term) planWithinLimits(w fleet.State, next func(fleet.State) plan.Plan) plan.Plan {
 	frozen := map[string]string{}
 	if t.oversized.spec == t.specIndex {
 		maps.Copy(frozen, t.oversized.decisions)
@@ -57,7 +57,7 @@ func (t *term) planWithinLimits(w fleet.World, next func(fleet.World) plan.Plan)
 }
 
 // withoutGroups hides the spec and the record of some groups. The planner keeps the goals of a group that has neither.
-func withoutGroups(w fleet.World, groups map[string]string) fleet.World {
+func withoutGroups(w fleet.State, groups map[string]string) fleet.State {
 	if len(groups) == 0 || w.Spec == nil {
 		return w
 	}
@@ -69,7 +69,7 @@ func withoutGroups(w fleet.World, groups map[string]string) fleet.World {
 }
 
 // largestGrowth returns the group that adds most to the first goal that is too large, or an empty name if all fit.
-func largestGrowth(w fleet.World, p plan.Plan) (group, why string) {
+func largestGrowth(w fleet.State, p plan.Plan) (group, why string) {
 	for _, goal := range p.Goals {
 		size := encodedSize(goal)
 		if size <= fleet.MaxRecordBytes {
@@ -100,7 +100,7 @@ func encodedSize(record any) int {
 }
 
 // noteFrozen queues an event for each group that is newly frozen.
-func (t *term) noteFrozen(w fleet.World, frozen map[string]string) {
+func (t *term) noteFrozen(w fleet.State, frozen map[string]string) {
 	var events []fleet.Event
 	for _, group := range slices.Sorted(maps.Keys(frozen)) {
 		if t.oversized.frozen[group] == "" {
@@ -114,14 +114,14 @@ func (t *term) noteFrozen(w fleet.World, frozen map[string]string) {
 
 // haltFrozen stops an operation that waits in a frozen group, since its steps do not reach the nodes. A switchover
 // continues. It reports whether it wrote.
-func (t *term) haltFrozen(ctx context.Context, entries []consul.Entry, w fleet.World) (bool, error) {
+func (t *term) haltFrozen(ctx context.Context, entries []consul.Entry, w fleet.State) (bool, error) {
 	if len(t.oversized.frozen) == 0 {
 		return false, nil
 	}
 	for _, r := range operation.Open(w) {
 		kind, _ := kinds.All().Of(r.Kind)
 		for _, group := range r.Groups {
-			if why := t.oversized.frozen[group]; why != "" && operation.Begun(r) && !r.Halted && (!kind.Brief || r.Kind == fleet.RequestSettings) {
+			if why := t.oversized.frozen[group]; why != "" && operation.Begun(r) && !r.Halted && (!kind.Brief || r.Kind == fleet.OperationSettings) {
 				return true, t.stopOperation(ctx, entries, w, r, why)
 			}
 		}
@@ -130,17 +130,17 @@ func (t *term) haltFrozen(ctx context.Context, entries []consul.Entry, w fleet.W
 }
 
 // haltOversized stops the operation whose step Consul refused for its size. It reports whether it wrote.
-func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, w fleet.World, step operation.Step, refusal error) (bool, error) {
-	open := slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Halted })
+func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, w fleet.State, step operation.Step, refusal error) (bool, error) {
+	open := slices.DeleteFunc(operation.Open(w), func(r fleet.Operation) bool { return r.Halted })
 	// A step can also end other operations, and need not write its own.
-	for _, owns := range []func(fleet.Request) bool{
-		func(r fleet.Request) bool {
-			return slices.ContainsFunc(step.Requests, func(next fleet.Request) bool { return next.ID == r.ID && next.Phase != fleet.RequestDone })
+	for _, owns := range []func(fleet.Operation) bool{
+		func(r fleet.Operation) bool {
+			return slices.ContainsFunc(step.Requests, func(next fleet.Operation) bool { return next.ID == r.ID && next.Phase != fleet.OperationDone })
 		},
-		func(r fleet.Request) bool {
-			return slices.ContainsFunc(step.Requests, func(next fleet.Request) bool { return next.ID == r.ID })
+		func(r fleet.Operation) bool {
+			return slices.ContainsFunc(step.Requests, func(next fleet.Operation) bool { return next.ID == r.ID })
 		},
-		func(r fleet.Request) bool {
+		func(r fleet.Operation) bool {
 			return slices.ContainsFunc(step.Groups, func(g fleet.Group) bool { return slices.Contains(r.Groups, g.Name) })
 		},
 	} {
@@ -154,11 +154,11 @@ func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, w flee
 
 // stopOperation halts r. It refuses r instead if r has not started or is a settings change, which
 // the next change replaces.
-func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w fleet.World, r fleet.Request, why string) error {
+func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w fleet.State, r fleet.Operation, why string) error {
 	why += ". " + shrinkAdvice
 	step, _ := operation.Finish(w, r, true, why)
 	what := "operation " + r.ID + " was refused"
-	if operation.Begun(r) && r.Kind != fleet.RequestSettings {
+	if operation.Begun(r) && r.Kind != fleet.OperationSettings {
 		step, _ = operation.Halt(r, why)
 		what = "operation " + r.ID + " has halted"
 	}
@@ -174,7 +174,7 @@ func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w flee
 	if err != nil {
 		return err
 	}
-	key := t.keys.Request(r.ID)
+	key := t.keys.Operation(r.ID)
 	if err := t.writeLabeled(ctx, LabelRequest, append(ops, consul.CAS(key, value, indexOf(entries, key)))); err != nil {
 		return err
 	}

@@ -26,8 +26,8 @@ func (s *scene) putRecord(key string, record any) {
 // laterOperationEnds submits an operation and waits for its end, which shows that nothing blocks operations.
 func (s *scene) laterOperationEnds(id string) {
 	s.t.Helper()
-	s.putRecord(s.keys.Request(id), operation.New(id, "test", time.Now(), fleet.RequestPurge, []string{"removed"}))
-	s.waitFor("a later operation ends", func() bool { return s.world().Requests[id].Phase == fleet.RequestDone })
+	s.putRecord(s.keys.Operation(id), operation.New(id, "test", time.Now(), fleet.OperationPurge, []string{"removed"}))
+	s.waitFor("a later operation ends", func() bool { return s.world().Requests[id].Phase == fleet.OperationDone })
 }
 
 // serving starts a coordinator with two groups whose agents support users, and marks the groups as serving.
@@ -54,9 +54,9 @@ func TestOversizedStepHalts(t *testing.T) {
 	rec.Spec.Groups[0].Config = largeConfig(250)
 	s.apply(rec)
 	// The group's first step writes the directives and the operation together.
-	r := operation.New("r1", "test", time.Now(), fleet.RequestRollout, []string{"g0"})
+	r := operation.New("r1", "test", time.Now(), fleet.OperationRollout, []string{"g0"})
 	r.Before, r.Rollout = []fleet.GroupSpec{{Name: "g0", Config: largeConfig(200)}}, fleet.Rollout{Deadline: fleet.Duration(time.Hour)}
-	s.putRecord(s.keys.Request(r.ID), r)
+	s.putRecord(s.keys.Operation(r.ID), r)
 	s.waitFor("the rollout halts", func() bool { return s.world().Requests[r.ID].Halted })
 	if waits := s.world().Requests[r.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrinkAdvice) {
 		t.Errorf("it says %q", waits)
@@ -78,9 +78,9 @@ func TestOversizedGoalBlocksOnlyItsGroup(t *testing.T) {
 	settings("g0", 200)
 	s.waitFor("the first group has its directives", has("g0", 200))
 	settings("g1", 190)
-	r := operation.New("r1", "test", time.Now(), fleet.RequestRotate, []string{"g1"})
-	r.Phase = fleet.RequestAccepting
-	s.putRecord(s.keys.Request(r.ID), r)
+	r := operation.New("r1", "test", time.Now(), fleet.OperationRotate, []string{"g1"})
+	r.Phase = fleet.OperationAccepting
+	s.putRecord(s.keys.Operation(r.ID), r)
 	s.waitFor("the operation of the second group halts", func() bool {
 		return strings.Contains(s.world().Requests[r.ID].Waits, "halted: with group g1, the goal of node n0 would be too large")
 	})
@@ -123,6 +123,6 @@ func TestLargestRecordFits(t *testing.T) {
 		goal := fleet.Goal{Format: fleet.Format, Node: "n0", FleetID: "f"}
 		goal.FleetID += strings.Repeat("f", fleet.MaxRecordBytes-encodedSize(goal))
 		p := plan.Plan{FleetID: "f", Epoch: 1, Goals: []fleet.Goal{goal}}
-		return errors.Join(wr.write(ctx, fleet.World{}, p), wr.events.record(ctx, []fleet.Event{{What: "long", Why: strings.Repeat("x", 1<<20)}}))
+		return errors.Join(wr.write(ctx, fleet.State{}, p), wr.events.record(ctx, []fleet.Event{{What: "long", Why: strings.Repeat("x", 1<<20)}}))
 	})
 }

@@ -38,7 +38,7 @@ func resting(t *testing.T) (s *scene, session string) {
 	put(s.keys.Spec(), *w.Spec)
 	put(s.keys.Control(), *w.Control)
 	put(s.keys.Group(assesstest.Group), w.Groups[assesstest.Group])
-	for _, key := range []string{s.keys.Secret(assesstest.Group), s.keys.Event("1"), s.keys.Requests()} {
+	for _, key := range []string{s.keys.Secret(assesstest.Group), s.keys.Event("1"), s.keys.Operations()} {
 		s.put(key, nil)
 	}
 	for node, r := range w.Reports {
@@ -74,7 +74,7 @@ func (s *scene) atRest(do func(ctx context.Context, wr *writer, entries func() [
 		wr.source.WatchAll(ctx)
 		defer wr.source.Stop()
 		all := <-wr.source.Updates()
-		w := records.WorldOf(assesstest.Fleet, all, wr.now())
+		w := records.StateOf(assesstest.Fleet, all, wr.now())
 		if wr.chooseSource(ctx, all, w); wr.source.Mirror == nil {
 			s.t.Fatal("the fleet cannot be at rest")
 		}
@@ -100,7 +100,7 @@ func TestRestIsTheWhole(t *testing.T) {
 			s.says("n2", session, r, true)
 		},
 		"an operator asks for something": func(_ *testing.T, s *scene, _ *writer, _ string) {
-			s.put(s.keys.Request("r1"), []byte(`{"format":1,"id":"r1"}`))
+			s.put(s.keys.Operation("r1"), []byte(`{"format":1,"id":"r1"}`))
 			s.put(s.keys.Event("2"), []byte("{}"))
 		},
 		"a part of the spec is written": func(_ *testing.T, s *scene, _ *writer, _ string) { s.put(s.keys.SpecPart("main/1"), []byte("{}")) },
@@ -127,7 +127,7 @@ func TestRestIsTheWhole(t *testing.T) {
 		},
 		"an agent that Consul misses gives a sign of life": func(_ *testing.T, s *scene, wr *writer, session string) {
 			w := s.world()
-			w.Silent = map[string]fleet.Silence{fleet.Placed("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
+			w.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
 			wr.source.Mirror.Expect(w)
 			r := w.Reports["n1"].Report
 			r.At = r.At.Add(time.Minute)
@@ -201,7 +201,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 			t.Errorf("the report was read again: index %d, was %d", now, before)
 		}
 		later := wr.now().Add(time.Hour)
-		w := records.WorldOf(assesstest.Fleet, entries(), later)
+		w := records.StateOf(assesstest.Fleet, entries(), later)
 		read := w.Reports["n1"].Report.At
 		wr.source.Mirror.Sign(w)
 		if grown := w.Reports["n1"].Report.At.Sub(read); grown < 50*time.Minute || grown > time.Hour {
@@ -260,7 +260,7 @@ func TestWhoIsNotAtRest(t *testing.T) {
 	t.Parallel()
 	s, _ := resting(t)
 	all := s.entries()
-	now := records.WorldOf(assesstest.Fleet, all, time.Now()).Reports["n1"].Report.At
+	now := records.StateOf(assesstest.Fleet, all, time.Now()).Reports["n1"].Report.At
 	old := func(alive bool) func(*consul.Entry) bool { // simulates a downgraded agent
 		return func(e *consul.Entry) bool {
 			if e.Key == s.keys.Report("n1") {
@@ -278,21 +278,21 @@ func TestWhoIsNotAtRest(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		keep func(*consul.Entry) bool
-		edit func(w *fleet.World, wr *writer)
+		edit func(w *fleet.State, wr *writer)
 		rest bool
 	}{
 		{"a fleet as it should be", without("none"), nil, true},
 		{"an agent of an older release", old(true), nil, false},
 		{"one that may come back", old(false), nil, false},
-		{"one that is permanently offline", old(false), func(w *fleet.World, _ *writer) { w.Now = w.Now.Add(2 * time.Hour) }, true},
+		{"one that is permanently offline", old(false), func(w *fleet.State, _ *writer) { w.Now = w.Now.Add(2 * time.Hour) }, true},
 		{"news that no report knows", without(s.keys.News("n1")), nil, false},
 		{"a node that has not come yet", without(s.keys.Report("n3")), nil, true},
-		{"an empty folder (K4)", without(s.keys.Requests()), nil, false},
-		{"an agent that Consul misses", without("none"), func(w *fleet.World, _ *writer) {
-			w.Silent = map[string]fleet.Silence{fleet.Placed("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
+		{"an empty folder (K4)", without(s.keys.Operations()), nil, false},
+		{"an agent that Consul misses", without("none"), func(w *fleet.State, _ *writer) {
+			w.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
 		}, true},
-		{"nothing may be written", without("none"), func(_ *fleet.World, wr *writer) { wr.halted = "a stranger" }, false},
-		{"Consul was restored, and an agent has not reported since", without("none"), func(_ *fleet.World, wr *writer) { wr.epochs.restored = 1 << 40 }, false},
+		{"nothing may be written", without("none"), func(_ *fleet.State, wr *writer) { wr.halted = "a stranger" }, false},
+		{"Consul was restored, and an agent has not reported since", without("none"), func(_ *fleet.State, wr *writer) { wr.epochs.restored = 1 << 40 }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var entries []consul.Entry
@@ -301,7 +301,7 @@ func TestWhoIsNotAtRest(t *testing.T) {
 					entries = append(entries, e)
 				}
 			}
-			w, wr := records.WorldOf(assesstest.Fleet, entries, now), &writer{term: (&daemon{keys: s.keys, client: s.client, now: time.Now}).newTerm(nil)}
+			w, wr := records.StateOf(assesstest.Fleet, entries, now), &writer{term: (&daemon{keys: s.keys, client: s.client, now: time.Now}).newTerm(nil)}
 			if c.edit != nil {
 				c.edit(&w, wr)
 			}

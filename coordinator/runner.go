@@ -73,7 +73,7 @@ func (r *jobRunner) switchoverOf(id string) (_ *operation.Moved, busy bool) {
 }
 
 // clusterJobOf implements operation.Options.Job.
-func (r *jobRunner) clusterJobOf(op fleet.Request) (_ *operation.Done, busy bool) {
+func (r *jobRunner) clusterJobOf(op fleet.Operation) (_ *operation.Done, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if j := r.jobs[op.ID]; j != nil && j.cluster != "" && j.finished && j.round == op.Cluster.Round {
@@ -93,10 +93,10 @@ func (r *jobRunner) activeIn(cluster string) (n int) {
 }
 
 // forgetClosed drops the finished jobs of operations that are no longer open.
-func (r *jobRunner) forgetClosed(open []fleet.Request) {
+func (r *jobRunner) forgetClosed(open []fleet.Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.jobs, func(id string, j *job) bool {
-		return j.finished && !slices.ContainsFunc(open, func(op fleet.Request) bool { return op.ID == id })
+		return j.finished && !slices.ContainsFunc(open, func(op fleet.Operation) bool { return op.ID == id })
 	})
 }

@@ -14,7 +14,7 @@ func TestRunnerLimitsSwitchoversAndClusterJobsSeparately(t *testing.T) {
 	start := func(id string, j *job) {
 		r.start(id, j, func() func() { <-release; return func() { j.done.Err, j.switchover.Over = id, true } })
 	}
-	op := fleet.Request{ID: "scale", Groups: []string{"big"}}
+	op := fleet.Operation{ID: "scale", Groups: []string{"big"}}
 	start(op.ID, &job{cluster: "big"})
 	for i := range operation.AtOnce {
 		if _, busy := r.switchoverOf("next"); busy {
@@ -24,13 +24,13 @@ func TestRunnerLimitsSwitchoversAndClusterJobsSeparately(t *testing.T) {
 	}
 	r.forgetClosed(nil)
 	_, full := r.switchoverOf("next")
-	_, otherBusy := r.clusterJobOf(fleet.Request{Groups: []string{"other"}})
+	_, otherBusy := r.clusterJobOf(fleet.Operation{Groups: []string{"other"}})
 	if done, busy := r.clusterJobOf(op); done != nil || !busy || !full || otherBusy {
 		t.Errorf("while running: result %v, cluster busy %t, switchovers full %t, other cluster busy %t", done, busy, full, otherBusy)
 	}
 	close(release)
 	r.running.Wait()
-	r.forgetClosed([]fleet.Request{op})
+	r.forgetClosed([]fleet.Operation{op})
 	if done, _ := r.clusterJobOf(op); done == nil || done.Err != op.ID {
 		t.Errorf("the open operation's result is %v", done)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // keyOf returns the key to encrypt with. During a rotation, the coordinator holds two.
-func (t *term) keyOf(w fleet.World) secret.Key {
+func (t *term) keyOf(w fleet.State) secret.Key {
 	if w.Control == nil {
 		return t.key
 	}
@@ -23,7 +23,7 @@ func (t *term) keyOf(w fleet.World) secret.Key {
 
 // staleKey returns a reason if this coordinator missed a key rotation. It must then create no
 // group, since agents might be unable to decrypt the password.
-func (t *term) staleKey(w fleet.World) string {
+func (t *term) staleKey(w fleet.State) string {
 	if w.Control == nil || w.Control.Recipient == "" || len(w.Groups) == 0 {
 		return ""
 	}
@@ -36,7 +36,7 @@ func (t *term) staleKey(w fleet.World) string {
 // secretStore implements operation.Secrets for one pass.
 type secretStore struct {
 	t       *term
-	w       fleet.World
+	w       fleet.State
 	entries []consul.Entry
 	byKey   map[string][]byte
 }
@@ -74,7 +74,7 @@ func (v *secretStore) Generate(s fleet.Secret) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return secret.Seal(s.Recipient, password)
+	return secret.Encrypt(s.Recipient, password)
 }
 
 // Reseal implements operation.Secrets.
@@ -82,17 +82,17 @@ func (v *secretStore) Reseal(s fleet.Secret, recipient string) (fleet.Secret, er
 	if err := v.Holds(recipient); err != nil {
 		return s, err
 	}
-	key := v.t.key.For(recipient).Among(s.Machines)
+	key := v.t.key.For(recipient).ForNodes(s.Machines)
 	var errs [3]error
 	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
-		*sealed, errs[i] = key.Reseal(*sealed)
+		*sealed, errs[i] = key.Reencrypt(*sealed)
 	}
-	users, err := s.Users.Resealed(key.Reseal)
+	users, err := s.Users.Resealed(key.Reencrypt)
 	s.Users = users
 	if err := errors.Join(append(errs[:], err)...); err != nil {
 		return s, fmt.Errorf("the password of group %s: %w", s.Group, err)
 	}
-	if s.TLS, err = pki.Reseal(key, s.TLS); err != nil {
+	if s.TLS, err = pki.Reencrypt(key, s.TLS); err != nil {
 		return s, fmt.Errorf("the certificates of group %s: %w", s.Group, err)
 	}
 	s.Recipient = recipient
@@ -107,7 +107,7 @@ func (v *secretStore) Signed(s fleet.Secret) bool {
 // sealForNodes prepares a secret for writing if nodes have their own keys: it encrypts the content for
 // those nodes too, and signs it. A coordinator without the key skips this, since it cannot have
 // added anything.
-func (t *term) sealForNodes(w fleet.World, s fleet.Secret) (fleet.Secret, error) {
+func (t *term) sealForNodes(w fleet.State, s fleet.Secret) (fleet.Secret, error) {
 	if s.Signature = ""; len(s.Machines) == 0 && !rotation.AnyOwnKey(w) || !t.key.Holds(s.Recipient) {
 		return s, nil
 	}
@@ -117,7 +117,7 @@ func (t *term) sealForNodes(w fleet.World, s fleet.Secret) (fleet.Secret, error)
 }
 
 // addSecrets calls add for a step's secrets and CA, and for the control record if the key changes.
-func (t *term) addSecrets(w fleet.World, step operation.Step, add func(key string, record any) error) error {
+func (t *term) addSecrets(w fleet.State, step operation.Step, add func(key string, record any) error) error {
 	for _, s := range step.Secrets {
 		s, err := t.sealForNodes(w, s)
 		if err != nil {

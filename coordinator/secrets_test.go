@@ -22,7 +22,7 @@ func newVault() (*secretStore, fleet.Secret) {
 	key := must(secret.GenerateKey())
 	t := &term{store: &store{daemon: &daemon{key: key, now: time.Now}}}
 	t.ca.Authority = must(pki.NewAuthority(key, "shop", time.Now()))
-	sealed := must(secret.Seal(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))
+	sealed := must(secret.Encrypt(key.Recipient(), must(secret.NewPassword("a-password-for-this-test"))))
 	return &secretStore{t: t}, fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "M", Version: 1, Recipient: key.Recipient(), Sealed: sealed}
 }
 
@@ -31,17 +31,17 @@ func TestSecretsAreSignedWhereMachinesHaveKeys(t *testing.T) {
 	v, sec := newVault()
 	sec = must(v.Sign(sec, false))
 	sec.TLS.Life, sec.TLS.Clients = fleet.DefaultCertificateLife, []fleet.ClientCertificate{{Ends: time.Now()}}
-	keyed := fleet.World{Groups: map[string]fleet.Group{"other": {Machines: []string{"n9"}}}}
+	keyed := fleet.State{Groups: map[string]fleet.Group{"other": {Machines: []string{"n9"}}}}
 	if !v.Signed(must(v.t.sealForNodes(keyed, sec))) {
 		t.Error("it is not signed beside a group with such machines")
 	}
 	sec.Machines = []string{"n1"}
-	written := must(records.Decode[fleet.Secret](fleet.KeysOf("shop").Secret("main"), must(records.Encode(must(v.t.sealForNodes(fleet.World{}, sec))))))
+	written := must(records.Decode[fleet.Secret](fleet.KeysOf("shop").Secret("main"), must(records.Encode(must(v.t.sealForNodes(fleet.State{}, sec))))))
 	forged := written
 	if forged.Sealed = sec.Sealed; !v.Signed(written) || v.Signed(forged) {
 		t.Errorf("signed as written: %v, with another sealed text: %v", v.Signed(written), v.Signed(forged))
 	}
-	if written.Machines = nil; must(v.t.sealForNodes(fleet.World{}, written)).Signature != "" {
+	if written.Machines = nil; must(v.t.sealForNodes(fleet.State{}, written)).Signature != "" {
 		t.Error("it is signed in a fleet without such machines")
 	}
 }
@@ -51,7 +51,7 @@ func TestNoGroupGoesBackToAnEarlierCA(t *testing.T) {
 	v, sec := newVault()
 	first := v.t.ca.Authority
 	second := must(v.Take(must(pki.NewAuthority(v.t.key, "shop", time.Now())).Record))
-	v.t.ca.Authority = must(pki.OpenAuthority(v.t.key, second))
+	v.t.ca.Authority = must(pki.DecryptAuthority(v.t.key, second))
 	sec = must(v.Sign(sec, false))
 	if v.Later(first.Record) || v.Later(second) || must(v.Take(first.Record)).Generation != 2 {
 		t.Error("generations do not count up")
@@ -77,7 +77,7 @@ func TestCAIsRecoveredWithoutTheOldKey(t *testing.T) {
 		{Key: leader.keys.Authority(), Index: 7, Value: must(records.Encode(old.Record))},
 		{Key: leader.keys.Secret("main"), Index: 8, Value: must(records.Encode(sec))},
 	}
-	w := fleet.World{Control: &fleet.Control{Recipient: old.Record.Recipient}, Groups: map[string]fleet.Group{"main": {}}}
+	w := fleet.State{Control: &fleet.Control{Recipient: old.Record.Recipient}, Groups: map[string]fleet.Group{"main": {}}}
 	if leader.readAuthority(entries, w); leader.ca.unwritten {
 		t.Error("a coordinator without the recorded fleet key replaces the CA")
 	}

@@ -81,16 +81,16 @@ func (s *store) rereadAll(ctx context.Context) ([]consul.Entry, error) {
 }
 
 // beginPass records the indexes that the pass's writes check.
-func (s *store) beginPass(entries []consul.Entry, w fleet.World) {
+func (s *store) beginPass(entries []consul.Entry, w fleet.State) {
 	s.controlIndex, s.specIndex = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec())
 	s.basis = consul.Entry{}
 	s.advanceBasis(entries)
 	s.adoptions = map[string][]consul.Op{}
 	for _, r := range operation.Open(w) {
-		if r.Kind != fleet.RequestAdopt {
+		if r.Kind != fleet.OperationAdopt {
 			continue
 		}
-		key := s.keys.Request(r.ID)
+		key := s.keys.Operation(r.ID)
 		for _, group := range r.Groups {
 			s.adoptions[group] = append(s.adoptions[group], consul.CheckIndex(key, indexOf(entries, key)))
 		}
@@ -136,7 +136,7 @@ func indexOf(entries []consul.Entry, key string) uint64 {
 // advanceBasis advances s.basis to the newest such record in entries.
 func (s *store) advanceBasis(entries []consul.Entry) {
 	for _, e := range entries {
-		if e.Index > s.basis.Index && (e.Key == s.keys.Spec() || strings.HasPrefix(e.Key, s.keys.Groups()) || strings.HasPrefix(e.Key, s.keys.Requests())) {
+		if e.Index > s.basis.Index && (e.Key == s.keys.Spec() || strings.HasPrefix(e.Key, s.keys.Groups()) || strings.HasPrefix(e.Key, s.keys.Operations())) {
 			s.basis = e
 		}
 	}

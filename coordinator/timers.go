@@ -42,7 +42,7 @@ func (t *timers) faultAge(group, text string) time.Duration {
 
 // learnTokens records when this term first saw each token and operation, to avoid relying on
 // another host's clock (hazard M6).
-func (t *timers) learnTokens(w fleet.World) {
+func (t *timers) learnTokens(w fleet.State) {
 	before := t.tokens
 	t.tokens = map[string]time.Time{}
 	learn := func(token string) { t.tokens[token] = cmp.Or(before[token], t.now()) }
@@ -54,7 +54,7 @@ func (t *timers) learnTokens(w fleet.World) {
 	for _, r := range operation.Open(w) {
 		learn(r.ID)
 		learn(datacopy.Token(r))
-		if r.Kind == fleet.RequestTLS {
+		if r.Kind == fleet.OperationTLS {
 			for _, name := range r.Groups {
 				learn(ladder.Token(w.Groups[name]))
 			}

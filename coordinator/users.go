@@ -6,7 +6,7 @@ import (
 )
 
 // withUsers adds the spec's users to a new group's secret, so that its first server has them.
-func (t *term) withUsers(w fleet.World, sec fleet.Secret) (fleet.Secret, error) {
+func (t *term) withUsers(w fleet.State, sec fleet.Secret) (fleet.Secret, error) {
 	spec := w.Spec.Spec.WithDefaults()
 	g, _ := spec.Group(sec.Group)
 	own := g.WantsOwnUsers()

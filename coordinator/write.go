@@ -26,7 +26,7 @@ const reservedBytes = 4 << 10
 // write stores a plan: decisions, then goals in batches, then the commit record that activates the
 // goals. After an interruption, the next leader keeps the decisions and supersedes uncommitted
 // goals.
-func (t *term) write(ctx context.Context, w fleet.World, p plan.Plan) error {
+func (t *term) write(ctx context.Context, w fleet.State, p plan.Plan) error {
 	if p.Empty() {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (t *term) write(ctx context.Context, w fleet.World, p plan.Plan) error {
 
 // writeDecisions records elections. Each group is written create-only, atomically with its secret
 // and event (promise one-election, hazard K7), in its own transaction so that any number fits.
-func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) error {
+func (t *term) writeDecisions(ctx context.Context, w fleet.State, p plan.Plan) error {
 	var ops []consul.Op
 	if p.FleetID != "" {
 		b, err := records.Encode(fleet.Control{Format: fleet.Format, FleetID: p.FleetID, Recipient: t.key.Recipient()})
@@ -71,11 +71,11 @@ func (t *term) writeDecisions(ctx context.Context, w fleet.World, p plan.Plan) e
 	return t.writeLabeled(ctx, LabelDecision, ops)
 }
 
-func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) ([]consul.Op, error) {
+func (t *term) decisionOps(w fleet.State, g fleet.Group, events []fleet.Event) ([]consul.Op, error) {
 	sec, err := t.newSecret(w, g)
 	if err == nil {
 		sec, err = t.withUsers(w, sec)
-		g.Roster = sec.Users.Roster()
+		g.Roster = sec.Users.UserList()
 	}
 	if err == nil {
 		sec, err = t.withIssuer(w, &g, sec)
@@ -101,12 +101,12 @@ func (t *term) decisionOps(w fleet.World, g fleet.Group, events []fleet.Event) (
 }
 
 // newSecret returns a new group's secret with the operator's password or a generated one.
-func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
+func (t *term) newSecret(w fleet.State, g fleet.Group) (fleet.Secret, error) {
 	rec := fleet.Secret{
 		Format: fleet.Format, Group: g.Name, GroupID: g.ID, Version: g.CredentialsVersion, Recipient: t.keyOf(w).Recipient(),
 	}
 	if given := w.Spec.Passwords[g.Name]; given != "" {
-		given, err := t.keyOf(w).Reseal(given)
+		given, err := t.keyOf(w).Reencrypt(given)
 		if err != nil {
 			return rec, fmt.Errorf("the password that was applied for group %s: %w", g.Name, err)
 		}
@@ -117,7 +117,7 @@ func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
 	if err != nil {
 		return rec, err
 	}
-	if rec.Sealed, err = secret.Seal(rec.Recipient, password); err != nil {
+	if rec.Sealed, err = secret.Encrypt(rec.Recipient, password); err != nil {
 		return rec, err
 	}
 	return rec, nil
@@ -129,7 +129,7 @@ func (t *term) newSecret(w fleet.World, g fleet.Group) (fleet.Secret, error) {
 // still be applied and an epoch must never identify two plans. It also checks the newest record
 // behind the plan, and thereby all older ones, because Consul may have been restored to a point between the
 // last commit and that record.
-func (t *term) writeGoals(ctx context.Context, w fleet.World, p plan.Plan) error {
+func (t *term) writeGoals(ctx context.Context, w fleet.State, p plan.Plan) error {
 	ops, err := t.goalOps(p)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func batches(ops []consul.Op) (out [][]consul.Op) {
 // createEmptyKeys creates empty keys for the goal of each reporting node, the claim of each Sentinel group
 // and the request prefix, if missing. A watch on a missing key would wake on every write to Consul
 // (hazard K4).
-func (t *term) createEmptyKeys(ctx context.Context, entries []consul.Entry, w fleet.World, p plan.Plan) error {
+func (t *term) createEmptyKeys(ctx context.Context, entries []consul.Entry, w fleet.State, p plan.Plan) error {
 	there := map[string]bool{}
 	for _, e := range entries {
 		there[e.Key] = true
@@ -218,7 +218,7 @@ func (t *term) createEmptyKeys(ctx context.Context, entries []consul.Entry, w fl
 			ops = append(ops, consul.Create(key, nil))
 		}
 	}
-	if key := t.keys.Requests(); !there[key] {
+	if key := t.keys.Operations(); !there[key] {
 		ops = append(ops, consul.Create(key, nil))
 	}
 	for name, g := range w.Groups {

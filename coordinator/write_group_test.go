@@ -16,7 +16,7 @@ import (
 // a TLS group needs an issuer.
 func TestWritesOfAWholeNewGroup(t *testing.T) {
 	t.Parallel()
-	w := fleet.World{
+	w := fleet.State{
 		Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{
 			{Name: "g0", Nodes: []string{"n1", "n2"}, Users: []fleet.UserSpec{{Name: "shop"}}},
 			{Name: "g1", TLS: fleet.TLSOn},
@@ -54,7 +54,7 @@ func TestWritesRefuseOnlyAnOversizedGroup(t *testing.T) {
 			refused bool
 		}{{"taken", 0, consul.ErrConflict, false}, {"large", 1 << 20, consul.ErrTooLarge, true}} {
 			g := fleet.Group{Format: fleet.Format, Name: c.name, ID: c.name, CredentialsVersion: 1, Decision: fleet.Decision{Reason: strings.Repeat("x", c.size)}}
-			err := wr.write(ctx, fleet.World{Spec: &fleet.SpecRecord{}}, plan.Plan{Create: []fleet.Group{g}})
+			err := wr.write(ctx, fleet.State{Spec: &fleet.SpecRecord{}}, plan.Plan{Create: []fleet.Group{g}})
 			if why := wr.oversized.decisions[c.name]; !errors.Is(err, c.want) || (why != "") != c.refused {
 				t.Errorf("%s: the write: %v; refused: %q", c.name, err, why)
 			}

@@ -107,7 +107,7 @@ func TestWritesOfDecisionsAreCreateOnly(t *testing.T) {
 			s.apply(fleet.SpecRecord{})
 			s.put(c.key, []byte("theirs"))
 			s.leads(func(ctx context.Context, wr *writer) error {
-				if err := wr.write(ctx, fleet.World{Spec: &fleet.SpecRecord{}}, c.p); !errors.Is(err, consul.ErrConflict) {
+				if err := wr.write(ctx, fleet.State{Spec: &fleet.SpecRecord{}}, c.p); !errors.Is(err, consul.ErrConflict) {
 					t.Errorf("the write: %v", err)
 				}
 				return nil
@@ -125,13 +125,13 @@ func TestWritesOfAnAdoption(t *testing.T) {
 	for paused, want := range map[string]error{"": nil, "an operator": consul.ErrConflict} {
 		s := newScene(t, 1)
 		s.apply(fleet.SpecRecord{})
-		r := fleet.Request{Format: fleet.Format, ID: ulid.Make().String(), Kind: fleet.RequestAdopt, Groups: []string{"g0"}, Phase: fleet.RequestBegun}
+		r := fleet.Operation{Format: fleet.Format, ID: ulid.Make().String(), Kind: fleet.OperationAdopt, Groups: []string{"g0"}, Phase: fleet.OperationRunning}
 		write := func() {
 			b, err := records.Encode(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.put(s.keys.Request(r.ID), b)
+			s.put(s.keys.Operation(r.ID), b)
 		}
 		write()
 		s.leads(func(ctx context.Context, wr *writer) error {
@@ -173,7 +173,7 @@ func TestWritesOfAnElection(t *testing.T) {
 	s.apply(fleet.SpecRecord{})
 	s.leads(func(ctx context.Context, wr *writer) error {
 		s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(1, 1)}})
-		if err := wr.write(ctx, fleet.World{Spec: &fleet.SpecRecord{}}, elected); !errors.Is(err, consul.ErrConflict) {
+		if err := wr.write(ctx, fleet.State{Spec: &fleet.SpecRecord{}}, elected); !errors.Is(err, consul.ErrConflict) {
 			t.Errorf("the write: %v", err)
 		}
 		return nil
@@ -200,7 +200,7 @@ func TestWritesByLabel(t *testing.T) {
 			t.Parallel()
 			s := newScene(t, 1)
 			s.leads(func(ctx context.Context, wr *writer) error {
-				err := wr.write(ctx, fleet.World{}, c.p)
+				err := wr.write(ctx, fleet.State{}, c.p)
 				if d := cmp.Diff(c.want, wr.labels); d != "" {
 					t.Errorf("the labels (-want +got):\n%s", d)
 				}
@@ -224,11 +224,11 @@ func TestWritesOfSecrets(t *testing.T) {
 	}
 	s := newScene(t, 1)
 	s.leads(func(_ context.Context, wr *writer) error {
-		own, err := secret.Seal(wr.key.Recipient(), password)
+		own, err := secret.Encrypt(wr.key.Recipient(), password)
 		if err != nil {
 			return err
 		}
-		foreign, err := secret.Seal(other.Recipient(), password)
+		foreign, err := secret.Encrypt(other.Recipient(), password)
 		if err != nil {
 			return err
 		}
@@ -236,7 +236,7 @@ func TestWritesOfSecrets(t *testing.T) {
 			name, given string
 			refused     bool
 		}{{"generated", "", false}, {"the operator's", own, false}, {"for another key", foreign, true}} {
-			w := fleet.World{Spec: &fleet.SpecRecord{Passwords: map[string]string{"g0": c.given}}}
+			w := fleet.State{Spec: &fleet.SpecRecord{Passwords: map[string]string{"g0": c.given}}}
 			rec, err := wr.newSecret(w, fleet.Group{Name: "g0", ID: "id", CredentialsVersion: 1})
 			if c.refused || err != nil {
 				if (err == nil) == c.refused {
@@ -244,7 +244,7 @@ func TestWritesOfSecrets(t *testing.T) {
 				}
 				continue
 			}
-			if _, err := wr.key.Open(rec.Sealed, rec.Recipient); err != nil || c.given != "" && rec.Sealed != c.given {
+			if _, err := wr.key.Decrypt(rec.Sealed, rec.Recipient); err != nil || c.given != "" && rec.Sealed != c.given {
 				t.Errorf("%s: %v", c.name, err)
 			}
 		}
@@ -257,7 +257,7 @@ func TestWritesOfPhasesLeaveTheCommit(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)
 	s.leads(func(ctx context.Context, wr *writer) error {
-		w := fleet.World{}
+		w := fleet.State{}
 		if err := wr.write(ctx, w, plan.Plan{FleetID: "f", Epoch: 7, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 7}}}); err != nil {
 			return err
 		}
@@ -289,7 +289,7 @@ func TestWritesOfAStalePlanStopAtTheFirstBatch(t *testing.T) {
 	}
 	s.leads(func(ctx context.Context, wr *writer) error {
 		s.put(s.keys.Control(), []byte("theirs")) // committed since, by another plan
-		if err := wr.write(ctx, fleet.World{}, plan.Plan{Epoch: 1, Goals: goals}); !errors.Is(err, consul.ErrConflict) {
+		if err := wr.write(ctx, fleet.State{}, plan.Plan{Epoch: 1, Goals: goals}); !errors.Is(err, consul.ErrConflict) {
 			t.Errorf("the write: %v", err)
 		}
 		return nil
@@ -359,7 +359,7 @@ func TestWritesOfALargePlan(t *testing.T) {
 		p.Goals = append(p.Goals, fleet.Goal{Format: fleet.Format, Node: fmt.Sprintf("n%d", i), Epoch: 1})
 	}
 	s.leads(func(ctx context.Context, wr *writer) error {
-		err := wr.write(ctx, fleet.World{}, p)
+		err := wr.write(ctx, fleet.State{}, p)
 		if d := cmp.Diff([]effect.Label{LabelDecision, LabelGoals, LabelGoals, LabelCommit}, wr.labels); d != "" {
 			t.Errorf("the labels (-want +got):\n%s", d)
 		}
@@ -384,24 +384,24 @@ func TestWritesOfKeys(t *testing.T) {
 	control := &fleet.Control{Format: fleet.Format, FleetID: "f"}
 	for _, c := range []struct {
 		name    string
-		w       fleet.World
+		w       fleet.State
 		p       plan.Plan
 		entries []string
 		writes  int
 		keys    int
 	}{
-		{"two nodes", fleet.World{Control: control, Reports: reports(2)}, plan.Plan{}, nil, 1, 2},
-		{"one has its key", fleet.World{Control: control, Reports: reports(2)}, plan.Plan{}, []string{"n1"}, 1, 1},
-		{"one is given its goal by this plan", fleet.World{Control: control, Reports: reports(2)}, plan.Plan{Goals: []fleet.Goal{{Node: "n1"}}}, nil, 1, 1},
-		{"all have theirs", fleet.World{Control: control, Reports: reports(1)}, plan.Plan{}, []string{"n0"}, 0, 0},
-		{"no fleet yet", fleet.World{Reports: reports(2)}, plan.Plan{}, nil, 0, 0},
-		{"halted", fleet.World{Control: control, Reports: reports(2)}, plan.Plan{Halt: "strange agents"}, nil, 0, 0},
-		{"more than fit a transaction", fleet.World{Control: control, Reports: reports(opsPerTxn + 1)}, plan.Plan{}, nil, 1, opsPerTxn},
+		{"two nodes", fleet.State{Control: control, Reports: reports(2)}, plan.Plan{}, nil, 1, 2},
+		{"one has its key", fleet.State{Control: control, Reports: reports(2)}, plan.Plan{}, []string{"n1"}, 1, 1},
+		{"one is given its goal by this plan", fleet.State{Control: control, Reports: reports(2)}, plan.Plan{Goals: []fleet.Goal{{Node: "n1"}}}, nil, 1, 1},
+		{"all have theirs", fleet.State{Control: control, Reports: reports(1)}, plan.Plan{}, []string{"n0"}, 0, 0},
+		{"no fleet yet", fleet.State{Reports: reports(2)}, plan.Plan{}, nil, 0, 0},
+		{"halted", fleet.State{Control: control, Reports: reports(2)}, plan.Plan{Halt: "strange agents"}, nil, 0, 0},
+		{"more than fit a transaction", fleet.State{Control: control, Reports: reports(opsPerTxn + 1)}, plan.Plan{}, nil, 1, opsPerTxn},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := newScene(t, 1)
-			entries := []consul.Entry{{Key: s.keys.Requests()}}
+			entries := []consul.Entry{{Key: s.keys.Operations()}}
 			for _, node := range c.entries {
 				entries = append(entries, consul.Entry{Key: s.keys.Goal(node)})
 			}
@@ -423,7 +423,7 @@ func TestWritesOfKeys(t *testing.T) {
 		key = s.keys.Prefix() + key
 		s.put(key, []byte("theirs"))
 		s.leads(func(ctx context.Context, wr *writer) error {
-			if err := wr.createEmptyKeys(ctx, nil, fleet.World{Control: control, Reports: reports(1)}, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
+			if err := wr.createEmptyKeys(ctx, nil, fleet.State{Control: control, Reports: reports(1)}, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
 				t.Errorf("the write: %v", err)
 			}
 			return nil
@@ -457,12 +457,12 @@ func TestWritesOfClaims(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := newScene(t, 1)
-			entries := []consul.Entry{{Key: s.keys.Requests()}}
+			entries := []consul.Entry{{Key: s.keys.Operations()}}
 			for _, group := range c.there {
 				entries = append(entries, consul.Entry{Key: s.keys.Claim(group)})
 			}
 			s.leads(func(ctx context.Context, wr *writer) error {
-				return wr.createEmptyKeys(ctx, entries, fleet.World{Control: control, Groups: c.groups}, plan.Plan{})
+				return wr.createEmptyKeys(ctx, entries, fleet.State{Control: control, Groups: c.groups}, plan.Plan{})
 			})
 			made, err := s.client.List(t.Context(), s.keys.Claims())
 			if err != nil || len(made) != c.keys {
@@ -473,7 +473,7 @@ func TestWritesOfClaims(t *testing.T) {
 	s := newScene(t, 1)
 	s.put(s.keys.Claim("a"), []byte("theirs"))
 	s.leads(func(ctx context.Context, wr *writer) error {
-		w := fleet.World{Control: control, Groups: map[string]fleet.Group{"a": {Topology: fleet.Sentinel}}}
+		w := fleet.State{Control: control, Groups: map[string]fleet.Group{"a": {Topology: fleet.Sentinel}}}
 		if err := wr.createEmptyKeys(ctx, nil, w, plan.Plan{}); !errors.Is(err, consul.ErrConflict) {
 			t.Errorf("the write: %v", err)
 		}
@@ -490,7 +490,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, 1)
 	s.apply(fleet.SpecRecord{})
-	r := fleet.Request{Format: fleet.Format, ID: "r", Kind: fleet.RequestReplace, Node: "n9", Phase: fleet.RequestSettling}
+	r := fleet.Operation{Format: fleet.Format, ID: "r", Kind: fleet.OperationReplace, Node: "n9", Phase: fleet.OperationSettling}
 	for i := range consul.MaxTxnOps + 1 {
 		r.Groups = append(r.Groups, fmt.Sprintf("g%d", i))
 	}
@@ -498,7 +498,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.put(s.keys.Request(r.ID), b)
+	s.put(s.keys.Operation(r.ID), b)
 	s.leads(func(ctx context.Context, wr *writer) error {
 		for range 2 { // the second pass records what is left
 			if _, err := wr.reconcile(ctx, s.entries()); err != nil {
@@ -507,7 +507,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 		}
 		return nil
 	})
-	if done := s.world().Requests[r.ID]; done.Phase != fleet.RequestDone || s.events("completed (operation r)") != len(r.Groups) {
+	if done := s.world().Requests[r.ID]; done.Phase != fleet.OperationDone || s.events("completed (operation r)") != len(r.Groups) {
 		t.Errorf("%d events tell of %d groups; the request is %+v", s.events("completed (operation r)"), len(r.Groups), done)
 	}
 }

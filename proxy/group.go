@@ -115,7 +115,7 @@ func (p *proxy) endpoints(port int, socket string, reads bool) (endpoints []*end
 }
 
 func (g *group) self() relay.Peer {
-	return relay.Peer{Name: g.p.Config.Name, Reach: g.p.addresses(), Port: g.report.Port, ReadPort: g.report.ReadPort}
+	return relay.Peer{Name: g.p.Config.Name, Endpoints: g.p.addresses(), Port: g.report.Port, ReadPort: g.report.ReadPort}
 }
 
 // reconcile applies route and peer changes, opens missing listeners and updates the status.
@@ -136,11 +136,11 @@ func (g *group) reconcile(route fleet.Route) {
 	lockout := g.updateLockout(status)
 	status.Why = cmp.Or(lockout, status.Why)
 	if why := g.tlsProblem(); why != "" {
-		status, unreachable = discovery.Status{State: fleet.Astray, Why: why}, true
+		status, unreachable = discovery.Status{State: fleet.RouteWrong, Why: why}, true
 	}
 	if err := g.listen(); err != nil {
 		why := fmt.Sprintf("%v; set another port under [group.%s] in proxy.toml", err, g.name)
-		status, unreachable = discovery.Status{State: fleet.Astray, Why: why}, true
+		status, unreachable = discovery.Status{State: fleet.RouteWrong, Why: why}, true
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -149,7 +149,7 @@ func (g *group) reconcile(route fleet.Route) {
 	}
 	g.report.State, g.report.Masters, g.report.Why, g.unreachable = status.State, status.Masters, status.Why, unreachable
 	g.report.LockedOut = lockout != ""
-	if status.State != fleet.Astray {
+	if status.State != fleet.RouteWrong {
 		g.unroutedSince = time.Time{}
 	} else if g.unroutedSince.IsZero() {
 		g.unroutedSince = time.Now()
@@ -217,7 +217,7 @@ func (g *group) applyLogins(route fleet.Route) {
 	key, keyErr := g.p.keyOf(g.name)
 	var passwords []string
 	for _, sealed := range route.Logins {
-		password, err := key.Open(sealed, "")
+		password, err := key.Decrypt(sealed, "")
 		if err != nil {
 			g.Log.WithError(cmp.Or(keyErr, err)).Warn("cannot log in as redfleet-proxy; " +
 				"named users are served only after a client has logged in with the group password")
@@ -226,7 +226,7 @@ func (g *group) applyLogins(route fleet.Route) {
 		}
 		passwords = append(passwords, password.Reveal())
 	}
-	g.watcher.SetOwn(passwords)
+	g.watcher.SetProxyPasswords(passwords)
 	switch {
 	case !route.OwnUsers: // unless NoOwnUsers is set, the group may be getting them right now
 		g.noLogin = relay.Lockout{Why: fleet.ProxyNeedsPassword, Permanent: route.NoOwnUsers || keyErr != nil}
@@ -241,7 +241,7 @@ func (g *group) applyLogins(route fleet.Route) {
 // reason only if the group is known to have users, which is when operators need it.
 func (g *group) updateLockout(status discovery.Status) (why string) {
 	var now relay.Lockout
-	if status.State == fleet.Idle || status.Locked {
+	if status.State == fleet.RouteIdle || status.Locked {
 		now = g.noLogin
 	}
 	if now != g.lockout {

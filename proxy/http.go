@@ -34,11 +34,11 @@ func (p *proxy) serveHTTP() (err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /ready", p.serveReady)
 	mux.HandleFunc("GET /ready/{group}", p.serveReady)
-	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collectMetrics)))
+	mux.Handle("GET /metrics", httpd.RequireTLS(metrics.Handler(p.collectMetrics)))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
 	// Serve returns when the listener closes.
-	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.httpsConfig())) })
+	p.web.accepting.Go(func() { _ = server.Serve(httpd.DetectTLS(p.web.Listener, p.httpsConfig())) })
 	return nil
 }
 
@@ -73,7 +73,7 @@ func (p *proxy) collectMetrics(_ context.Context, out metrics.Samples) {
 	for _, g := range p.currentGroups() {
 		out := out.With("group", g.name)
 		status, _ := g.status()
-		out.Flag("redfleet_proxy_astray", "1 while the proxy has no master to route to.", status.State == fleet.Astray)
+		out.Flag("redfleet_proxy_astray", "1 while the proxy has no master to route to.", status.State == fleet.RouteWrong)
 		collectStats(out, g.relay.Stats())
 	}
 }

@@ -23,9 +23,9 @@ type masterChange struct {
 func (c *masterChange) observe(s discovery.Status, now time.Time) {
 	same := slices.Equal(s.Masters, c.masters)
 	switch {
-	case s.State == fleet.Leads && c.masters == nil:
+	case s.State == fleet.RouteActive && c.masters == nil:
 		*c = masterChange{masters: s.Masters}
-	case s.State == fleet.Leads && same:
+	case s.State == fleet.RouteActive && same:
 		if c.resumedAt.IsZero() {
 			c.lostAt = time.Time{}
 		}
@@ -33,7 +33,7 @@ func (c *masterChange) observe(s discovery.Status, now time.Time) {
 		if c.lostAt.IsZero() {
 			c.lostAt = now
 		}
-		if s.State == fleet.Leads {
+		if s.State == fleet.RouteActive {
 			c.masters, c.resumedAt = s.Masters, now
 		}
 	}
@@ -49,11 +49,11 @@ func (g *group) reportMasterChange() {
 	if f.Until.Before(c.lostAt.Add(-impactDelay)) { // predates this change
 		f = relay.ClientImpact{}
 	}
-	m := fleet.Mark{At: c.resumedAt, Word: fleet.MarkWaited, Of: g.p.Config.Name, Count: f.Waited, Errors: f.Errors,
+	m := fleet.TraceEvent{At: c.resumedAt, Word: fleet.MarkWaited, Of: g.p.Config.Name, Count: f.Waited, Errors: f.Errors,
 		For: fleet.Duration(f.Longest.Round(time.Millisecond))}
 	c.lostAt, c.resumedAt = time.Time{}, time.Time{}
 	if f != (relay.ClientImpact{}) || g.relay.HasClients() {
 		g.p.publisher.addTrace(fleet.Event{At: m.At, Group: g.name, Kind: fleet.EventTrace,
-			What: "proxy " + m.Of + " routes to a new master", Why: replay.Waits(m), Marks: []fleet.Mark{m}})
+			What: "proxy " + m.Of + " routes to a new master", Why: replay.DescribeImpact(m), Marks: []fleet.TraceEvent{m}})
 	}
 }

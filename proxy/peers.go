@@ -19,15 +19,15 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-func (p *proxy) addresses() fleet.Reach {
+func (p *proxy) addresses() fleet.Endpoints {
 	c := p.Config
-	return fleet.Reach{Address: c.Address, Hostname: c.Hostname, Outside: c.OutsideAddress,
+	return fleet.Endpoints{Address: c.Address, Hostname: c.Hostname, Outside: c.OutsideAddress,
 		OutsideHostname: c.OutsideHostname}
 }
 
 func (p *proxy) report() fleet.ProxyReport {
 	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state,
-		Started: p.started.UTC().Truncate(time.Millisecond), Machine: p.hostname, Reach: p.addresses(),
+		Started: p.started.UTC().Truncate(time.Millisecond), Machine: p.hostname, Endpoints: p.addresses(),
 		Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
 	r.Keyless = len(p.Config.Groups) == 0 && p.keyOrigins("") == nil
 	r.DeletedBinary = systemd.RunsDeletedBinary(os.Getpid())
@@ -40,7 +40,7 @@ func (p *proxy) report() fleet.ProxyReport {
 	}
 	for _, name := range p.Config.Groups {
 		if _, known := p.routes[name]; !known {
-			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.Astray,
+			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.RouteWrong,
 				Keys: p.keyOrigins(name), PasswordFile: p.Config.Group[name].PasswordFile != "",
 				Why: "no route for this group: the group has not served yet, or no coordinator with proxy support has been leader since"})
 		}
@@ -49,7 +49,7 @@ func (p *proxy) report() fleet.ProxyReport {
 }
 
 func statusLine(r fleet.ProxyReport) string {
-	if i := slices.IndexFunc(r.Groups, func(g fleet.ProxyGroup) bool { return g.State == fleet.Astray }); i >= 0 {
+	if i := slices.IndexFunc(r.Groups, func(g fleet.ProxyGroup) bool { return g.State == fleet.RouteWrong }); i >= 0 {
 		return fmt.Sprintf("group %s: %s", r.Groups[i].Group, r.Groups[i].Why)
 	}
 	return fmt.Sprintf("groups served: %d", len(r.Groups))
@@ -80,9 +80,9 @@ func (p *proxy) peers(group string) (peers []relay.Peer) {
 	var unrouted []relay.Peer
 	for _, r := range p.peerReports {
 		for _, g := range r.Groups {
-			switch peer := (relay.Peer{Name: r.Name, Reach: r.Reach, Port: g.Port, ReadPort: g.ReadPort}); {
+			switch peer := (relay.Peer{Name: r.Name, Endpoints: r.Endpoints, Port: g.Port, ReadPort: g.ReadPort}); {
 			case g.Group != group || g.Port == 0:
-			case g.State == fleet.Astray:
+			case g.State == fleet.RouteWrong:
 				unrouted = append(unrouted, peer)
 			default:
 				peers = append(peers, peer)

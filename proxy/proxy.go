@@ -89,7 +89,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	p.inherited.tlsConns, p.TLS.tlsConns = p.TLS.tlsConns, nil
 	defer p.inherited.close()
 	access := o.Config.Consul.Options()
-	access.AnyServer, access.OnError = true, consul.Once(p.logConsulError)
+	access.AnyServer, access.OnError = true, consul.SuppressRepeats(p.logConsulError)
 	var err error
 	if p.client, err = consul.New(access); err != nil {
 		return nil, err

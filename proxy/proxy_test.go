@@ -69,7 +69,7 @@ func (s site) run(c specfile.ProxyConfig, inherited *os.File) (stop, replace fun
 		timeout = 0
 	}
 	go func() {
-		f, err := proxy.Run(ctx, proxy.Options{Config: c, Version: "1.0", Log: proxytest.Quiet(), Inherited: inherited, Replace: replaced, Timeout: timeout})
+		f, err := proxy.Run(ctx, proxy.Options{Config: c, Version: "1.0", Log: proxytest.DiscardLog(), Inherited: inherited, Replace: replaced, Timeout: timeout})
 		if err != nil {
 			s.t.Error(err)
 		}
@@ -212,7 +212,7 @@ func TestReasonsForNotServing(t *testing.T) {
 	}
 	_ = squatter.Close()
 	s.awaitReady(config)
-	if _, err := proxy.Run(t.Context(), proxy.Options{Config: config, Log: proxytest.Quiet()}); err == nil || !strings.Contains(err.Error(), "whether another proxy is running") {
+	if _, err := proxy.Run(t.Context(), proxy.Options{Config: config, Log: proxytest.DiscardLog()}); err == nil || !strings.Contains(err.Error(), "whether another proxy is running") {
 		t.Errorf("a second one: %v", err)
 	}
 }

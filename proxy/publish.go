@@ -52,7 +52,7 @@ type publisher struct {
 
 func newPublisher(p *proxy) *publisher {
 	return &publisher{p: p, wake: make(chan struct{}, 1), finishing: make(chan struct{}), done: make(chan struct{}),
-		logResult: consul.Once(p.logConsulError)}
+		logResult: consul.SuppressRepeats(p.logConsulError)}
 }
 
 func (u *publisher) setReport(r fleet.ProxyReport) { u.update(func() { u.report = r }) }

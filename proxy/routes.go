@@ -77,9 +77,9 @@ func (p *proxy) receiveRoutes(entries []consul.Entry) {
 // Missing records alone never mean removal.
 const removeAfter = time.Minute
 
-// Updated returns the route to use, given the cached one and the one in Consul. It keeps a later TLS stage from the
+// MergeRoute returns the route to use, given the cached one and the one in Consul. It keeps a later TLS stage from the
 // cache, and the certificates and logins that Consul lacks.
-func Updated(cached, route fleet.Route) fleet.Route {
+func MergeRoute(cached, route fleet.Route) fleet.Route {
 	switch {
 	case cached.GroupID != route.GroupID:
 		return route
@@ -98,7 +98,7 @@ func Updated(cached, route fleet.Route) fleet.Route {
 func (p *proxy) mergeRoutes(stored map[string]fleet.Route) {
 	known := maps.Clone(p.routes)
 	for name, route := range stored {
-		known[name] = Updated(known[name], route)
+		known[name] = MergeRoute(known[name], route)
 	}
 	for _, g := range p.groups {
 		if _, there := stored[g.route.Group]; there {

@@ -7,13 +7,13 @@ import (
 )
 
 func TestOlderRouteKeepsTLS(t *testing.T) {
-	on, off := fleet.Way{Stage: fleet.TLSOn, Step: 5}, fleet.Way{Stage: fleet.TLSOff, Step: 10}
+	on, off := fleet.TLSMode{Stage: fleet.TLSOn, Step: 5}, fleet.TLSMode{Stage: fleet.TLSOff, Step: 10}
 	for name, tc := range map[string]struct {
 		id           string
-		stored, want fleet.Way
+		stored, want fleet.TLSMode
 	}{
-		"an older coordinator's": {"a", fleet.Way{}, on},
-		"from a snapshot":        {"a", fleet.Way{Stage: fleet.TLSPrepared, Step: 1}, on},
+		"an older coordinator's": {"a", fleet.TLSMode{}, on},
+		"from a snapshot":        {"a", fleet.TLSMode{Stage: fleet.TLSPrepared, Step: 1}, on},
 		"the way back":           {"a", off, off},
 		"another group":          {id: "b"},
 	} {

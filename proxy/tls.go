@@ -31,7 +31,7 @@ func (g *group) applyTLS(route fleet.Route) {
 			}
 		}
 	}
-	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Required: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
+	t := relay.TLS{Mode: route.TLS, ToServers: g.issuer.ClientConfig(), Required: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
 	if g.issuer != nil {
 		t.ToClients = g.issuer.ServerConfig(g.p.certificateNames()...)
 	}
@@ -44,7 +44,7 @@ func (p *proxy) issuerOf(route fleet.Route) (*pki.Issuer, error) {
 	if err != nil {
 		return nil, err
 	}
-	issuer, err := pki.Open(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
+	issuer, err := pki.DecryptIssuer(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
 	if errors.Is(err, secret.ErrWrongKey) {
 		err = fmt.Errorf("the proxy key belongs to another fleet or predates a fleet key rotation; %s", createKeyHint)
 	}

@@ -46,7 +46,7 @@ func TestUndecryptableRouteStillRevokes(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 	follows := func(c *fleet.Certificates) error {
-		route := fleet.Route{Group: "main", TLS: fleet.Way{Stage: fleet.TLSOn}, Certificates: c}
+		route := fleet.Route{Group: "main", TLS: fleet.TLSMode{Stage: fleet.TLSOn}, Certificates: c}
 		g.applyTLS(route)
 		g.route = route
 		return g.issuer.ServerConfig().VerifyConnection(tls.ConnectionState{PeerCertificates: must(pki.Parse(client.PEM))})

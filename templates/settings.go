@@ -34,7 +34,7 @@ func (d RedisData) Settings() ([]string, error) {
 // unbalanced quotes.
 func (d RedisData) settings() ([]setting, error) {
 	var all []setting
-	seen, counts := map[string]string{}, redisconf.OneName(d.Config)
+	seen, counts := map[string]string{}, redisconf.WithoutAliases(d.Config)
 	for _, name := range d.Config.Names() {
 		s, err := parseSetting(name, d.Config[name])
 		if err != nil {

@@ -50,7 +50,7 @@ func TLS(g *fleet.InstanceGoal, files Certificates) []Directive {
 // announced returns directives that advertise the same port to plaintext and TLS clients at every
 // stage. The plaintext port is dropped last. Peers see that as an address change and reconnect
 // their bus links, which no command can trigger.
-func announced(way fleet.Way, own string) []Directive {
+func announced(way fleet.TLSMode, own string) []Directive {
 	inClear, secure := "0", "0"
 	if way.Certified() {
 		secure = own

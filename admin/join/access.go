@@ -18,9 +18,9 @@ const (
 	authFile = "consul.auth"
 )
 
-// Kept returns the daemon configuration for env, referring to the copies that join places in
+// ConsulConfig returns the daemon configuration for env, referring to the copies that join places in
 // /etc/redfleet.
-func Kept(env consul.Environment) specfile.ConsulConfig {
+func ConsulConfig(env consul.Environment) specfile.ConsulConfig {
 	kept := func(given, name string) string {
 		if given == "" {
 			return ""

@@ -25,7 +25,7 @@ func (m *planner) resolveAddress(ctx context.Context) error {
 			return fmt.Errorf("%q is not an IP address; set --address to the address at which other nodes reach this one", text)
 		}
 		if addr.IsLoopback() && !m.o.Loopback {
-			return fmt.Errorf("other nodes cannot reach this host at %s; set --address to one of its other addresses: %s", addr, choices(netport.Own()))
+			return fmt.Errorf("other nodes cannot reach this host at %s; set --address to one of its other addresses: %s", addr, choices(netport.HostAddrs()))
 		}
 		if err := m.chooseBind(addr); err != nil {
 			return err
@@ -33,7 +33,7 @@ func (m *planner) resolveAddress(ctx context.Context) error {
 		m.setAddress(addr, "as specified")
 		return nil
 	}
-	addr, from, err := chooseAddress(m.advertised(ctx), sourceTowards(ctx, m.plan.Agent.Consul.Address), netport.Own())
+	addr, from, err := chooseAddress(m.advertised(ctx), sourceTowards(ctx, m.plan.Agent.Consul.Address), netport.HostAddrs())
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (m *planner) chooseBind(addr netip.Addr) error {
 		bind, err := netip.ParseAddr(m.o.Bind)
 		switch bind = bind.Unmap(); {
 		case err != nil, bind.IsUnspecified(), bind.IsLoopback(), netport.Local(bind) != nil:
-			return fmt.Errorf("--bind %s is not a network address of this host; it has %s", m.o.Bind, choices(netport.Own()))
+			return fmt.Errorf("--bind %s is not a network address of this host; it has %s", m.o.Bind, choices(netport.HostAddrs()))
 		case !m.behindNAT && bind != addr.Unmap():
 			return fmt.Errorf("this host has the address %s itself, so it is not behind a NAT; omit --bind", addr)
 		case m.behindNAT && !slices.Contains(a.Bind, bind.String()):
@@ -61,7 +61,7 @@ func (m *planner) chooseBind(addr netip.Addr) error {
 	if local, err := netip.ParseAddr(specfile.ListenHost(addr.Unmap().String(), a.Bind)); err != nil || netport.Local(local) != nil {
 		return fmt.Errorf("this host does not have the address %s (%w); it has %s. If a 1:1 NAT forwards %[1]s to one of these, add "+
 			"--bind with that address",
-			addr, notLocal, choices(netport.Own()))
+			addr, notLocal, choices(netport.HostAddrs()))
 	}
 	return nil
 }

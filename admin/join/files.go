@@ -96,7 +96,7 @@ func (m *planner) keyFile(path string, content []byte) error {
 	if err != nil && !errors.Is(err, secret.ErrNoKey) && !m.o.Force {
 		return err
 	}
-	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would leave a backup of the fleet key
+	if err == nil && there.Node() == "" && m.key.Node() != "" { // --force would leave a backup of the fleet key
 		return fmt.Errorf("%s contains the fleet key; to replace it with the node key, run install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
 	}
 	return m.requireFile(path, content, 0o600, "it contains another key, "+there.Recipient())

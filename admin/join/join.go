@@ -105,7 +105,7 @@ type planner struct {
 
 // Prepare validates the key, existing files, Consul, token permissions, address and node name, in
 // that order, and returns a plan or the first error. It changes nothing on the host or in Consul.
-// The error is consul.ErrOut if Consul is unreachable or has no leader for consul.Patience.
+// The error is consul.ErrUnavailable if Consul is unreachable or has no leader for consul.RetryWindow.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Etc = cmp.Or(o.Etc, Etc)
 	m := &planner{o: o, plan: &Plan{Alone: o.KeyFile == "" && o.Proxy != nil}}
@@ -131,7 +131,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		steps = append(steps, m.proxySettings, m.checkProxyNameFree, m.proxyRoutes)
 	}
 	for _, step := range steps {
-		if err := consul.Patiently(ctx, o.Tell, step); err != nil {
+		if err := consul.WithRetry(ctx, o.Tell, step); err != nil {
 			return nil, err
 		}
 	}
@@ -207,8 +207,8 @@ func (m *planner) fleet() (string, error) {
 }
 
 func (m *planner) node() (string, error) {
-	if name := cmp.Or(m.o.Node, m.had.Node, m.key.Machine()); name != "" {
-		if own := m.key.Machine(); own != "" && own != name {
+	if name := cmp.Or(m.o.Node, m.had.Node, m.key.Node()); name != "" {
+		if own := m.key.Node(); own != "" && own != name {
 			return "", fmt.Errorf("%s is the key of another node (%s), not of %s; create one with: redfleet key machine %s", m.o.KeyFile, own, name, name)
 		}
 		if !fleet.ValidName(name) {
@@ -238,7 +238,7 @@ func (m *planner) tokens() error {
 		}
 		return nil
 	}
-	if m.key.Machine() != "" {
+	if m.key.Node() != "" {
 		return fmt.Errorf("%s is a node key, but a coordinator needs the fleet key; pass the fleet key, or omit --coordinator", m.o.KeyFile)
 	}
 	c := &specfile.CoordinatorConfig{Fleet: a.Fleet, Name: a.Node, Consul: a.Consul, KeyFile: a.KeyFile}

@@ -243,7 +243,7 @@ func TestWrongFleets(t *testing.T) {
 	m.o.Fleet = "other"
 	m.refused(`--fleet is "other", but ` + m.o.KeyFile + ` is the key of fleet "shop"`)
 	m.o.Fleet, m.o.Consul = "", "127.0.0.1:1"
-	if err := m.refused("start the local Consul agent"); !errors.Is(err, consul.ErrOut) {
+	if err := m.refused("start the local Consul agent"); !errors.Is(err, consul.ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
 	_, m.o.KeyFile = newKey(t, "")
@@ -254,7 +254,7 @@ func TestWrongFleets(t *testing.T) {
 // one.
 func TestJoinBehindNAT(t *testing.T) {
 	t.Parallel()
-	own := netport.Own()
+	own := netport.HostAddrs()
 	if len(own) == 0 {
 		t.Fatal("this test needs a host with an address besides loopback")
 	}

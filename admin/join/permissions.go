@@ -30,7 +30,7 @@ func (m *planner) checkPermissions(ctx context.Context) error {
 	}
 	m.plan.ConsulNode = self.Node
 	node := policy.Node{Name: m.plan.Agent.Node, Consul: self.Node}
-	missing, err := m.client.Missing(ctx, policy.Agent(m.plan.Agent.Fleet, node).Rights())
+	missing, err := m.client.Missing(ctx, policy.Agent(m.plan.Agent.Fleet, node).Permissions())
 	if err != nil {
 		return err
 	}
@@ -55,13 +55,13 @@ func (m *planner) checkCoordinatorPermissions(ctx context.Context, node policy.N
 		return err
 	}
 	defer client.Close()
-	missing, err := client.Missing(ctx, policy.Coordinator(m.plan.Agent.Fleet, node).Rights())
+	missing, err := client.Missing(ctx, policy.Coordinator(m.plan.Agent.Fleet, node).Permissions())
 	if err != nil {
 		return err
 	}
 	keys := fleet.KeysOf(m.plan.Agent.Fleet)
 	for _, newer := range [][2]string{{keys.Audit(), "the audit log, so the coordinator cannot write that log"}, {keys.Spec(), "roles, so the coordinator cannot apply settings for group admins"}} {
-		if i := slices.IndexFunc(missing, func(r consul.Right) bool { return r.Name == newer[0] }); i >= 0 {
+		if i := slices.IndexFunc(missing, func(r consul.Permission) bool { return r.Name == newer[0] }); i >= 0 {
 			missing = slices.Delete(missing, i, i+1)
 			m.plan.Notes = append(m.plan.Notes, "the coordinator's policy predates "+newer[1]+"; `redfleet init --consul ADDRESS` prints how to update the policy")
 		}
@@ -73,7 +73,7 @@ func (m *planner) checkCoordinatorPermissions(ctx context.Context, node policy.N
 }
 
 // permissionError returns an error naming the missing permissions and the correct token.
-func (m *planner) permissionError(role, file string, missing []consul.Right) error {
+func (m *planner) permissionError(role, file string, missing []consul.Permission) error {
 	title := role
 	if role == policy.RoleAgent {
 		title = policy.Agent(m.plan.Agent.Fleet, policy.Node{Name: m.plan.Agent.Node}).Title()

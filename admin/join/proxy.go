@@ -95,14 +95,14 @@ func (m *planner) checkProxyPermissions(ctx context.Context) error {
 		return err
 	}
 	m.plan.ConsulNode = self.Node
-	missing, err := m.proxyClient.Missing(ctx, policy.Proxy(m.plan.Agent.Fleet, policy.Node{Name: m.proxyName(), Consul: self.Node}).Rights())
+	missing, err := m.proxyClient.Missing(ctx, policy.Proxy(m.plan.Agent.Fleet, policy.Node{Name: m.proxyName(), Consul: self.Node}).Permissions())
 	if len(missing) > 0 {
 		return m.proxyPermissionError(missing)
 	}
 	return err
 }
 
-func (m *planner) proxyPermissionError(missing []consul.Right) error {
+func (m *planner) proxyPermissionError(missing []consul.Permission) error {
 	which, at := "no token was given for the proxy, but Consul requires one", ""
 	if file := m.proxyTokenSource(); file != "" {
 		which = "the token in " + file + " has insufficient permissions"

@@ -56,7 +56,7 @@ func (m *planner) fleetKey() (key secret.Key, found bool) {
 			return key, false
 		}
 	}
-	return key, key.Machine() == "" && (key.Fleet() == "" || key.Fleet() == m.plan.Proxy.Fleet)
+	return key, key.Node() == "" && (key.Fleet() == "" || key.Fleet() == m.plan.Proxy.Fleet)
 }
 
 func (m *planner) givenProxyKey(path string) error {

@@ -96,7 +96,7 @@ func TestInstalledProxyKeyIsKept(t *testing.T) {
 func TestNoProxyKeyFromANodeKey(t *testing.T) {
 	t.Parallel()
 	m := newProxyNode(t)
-	m.o.KeyFile = m.saveKey(m.key.ForFleet("shop").OfMachine("n1"))
+	m.o.KeyFile = m.saveKey(m.key.ForFleet("shop").OfNode("n1"))
 	m.writes("fleet.key", "agent.toml", "proxy.toml")
 	m.wantNote("--proxy-key FILE")
 }
@@ -111,7 +111,7 @@ func TestGivenProxyKey(t *testing.T) {
 	for file, want := range map[string]string{
 		fleetKey:                                          "is not a proxy key",
 		fleetKey + ".missing":                             "does not exist",
-		m.saveKey(m.key.OfMachine("n1")):                  "is not a proxy key",
+		m.saveKey(m.key.OfNode("n1")):                     "is not a proxy key",
 		m.saveKey(ProxyKey(m.key, "blog", nil)):           `belongs to fleet "blog"`,
 		m.saveKey(ProxyKey(m.key, "shop", []string{"b"})): "not for group a",
 	} {

@@ -131,7 +131,7 @@ func TestAProxysReport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := fleet.ProxyReport{Format: fleet.Format, Name: "n1", State: fleet.ProxyServing, Started: time.Now(), Reach: fleet.Reach{Address: "10.0.0.7"}}
+	r := fleet.ProxyReport{Format: fleet.Format, Name: "n1", State: fleet.ProxyServing, Started: time.Now(), Endpoints: fleet.Endpoints{Address: "10.0.0.7"}}
 	report := func() {
 		t.Helper()
 		if _, err := m.root.Txn(t.Context(), consul.Lock(keys.Proxy("n1"), encode(t, r), session), consul.Set(keys.Route("main"), nil)); err != nil {

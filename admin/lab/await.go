@@ -23,7 +23,7 @@ const progressInterval = 2 * time.Second
 
 // await watches the records and returns the fleet's state once it is verified and the given proxies
 // are ready.
-func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy) (fleet.World, error) {
+func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy) (fleet.State, error) {
 	watching, stop := context.WithCancel(ctx)
 	changes, ended := make(chan []consul.Entry, 1), make(chan struct{})
 	go func() {
@@ -47,9 +47,9 @@ func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy)
 		}
 		select {
 		case <-ctx.Done():
-			return fleet.World{}, wait.timeoutError(ctx.Err())
+			return fleet.State{}, wait.timeoutError(ctx.Err())
 		case name := <-l.units.Exits():
-			return fleet.World{}, l.exitError(ctx, name)
+			return fleet.State{}, l.exitError(ctx, name)
 		case wait.entries = <-changes:
 		case <-again:
 		}
@@ -76,8 +76,8 @@ type waiter struct {
 }
 
 // check verifies the records and, if they pass, the Consul services.
-func (s *waiter) check(ctx context.Context) (fleet.World, bool) {
-	w := records.WorldOf(Fleet, s.entries, time.Now())
+func (s *waiter) check(ctx context.Context) (fleet.State, bool) {
+	w := records.StateOf(Fleet, s.entries, time.Now())
 	s.onServices = s.verify(w)
 	if !s.onServices {
 		return w, false
@@ -90,7 +90,7 @@ func (s *waiter) check(ctx context.Context) (fleet.World, bool) {
 	return w, s.verify(w)
 }
 
-func (s *waiter) verify(w fleet.World) bool {
+func (s *waiter) verify(w fleet.State) bool {
 	groups := s.lab.Assess(w)
 	s.status = fleetstatus.New(w, groups)
 	serving := len(groups) > 0

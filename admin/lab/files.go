@@ -104,8 +104,8 @@ func (l *Lab) consulConfig() specfile.ConsulConfig {
 	return specfile.ConsulConfig{Address: l.Plan.consulAddr(), TokenFile: l.Plan.TokenFile}.WithTLS(l.Plan.TLS)
 }
 
-// Page returns the URL of the first coordinator's web UI and API.
-func (l *Lab) Page() string { return "http://" + l.coordinatorConfig(0).HTTP + "/" }
+// WebURL returns the URL of the first coordinator's web UI and API.
+func (l *Lab) WebURL() string { return "http://" + l.coordinatorConfig(0).HTTP + "/" }
 
 func (l *Lab) coordinatorConfig(i int) specfile.CoordinatorConfig {
 	return specfile.CoordinatorConfig{

@@ -41,7 +41,7 @@ type Options struct {
 	// Progress, if set, receives progress messages.
 	Progress func(string)
 	// Assess evaluates the fleet's groups as `redfleet verify` does.
-	Assess func(fleet.World) []fleet.Assessment
+	Assess func(fleet.State) []fleet.Assessment
 }
 
 func (o Options) progress(format string, args ...any) {
@@ -182,14 +182,14 @@ func (l *Lab) EnvFile() string { return l.path("env") }
 // ConsulAddr returns the lab's Consul address.
 func (l *Lab) ConsulAddr() string { return l.Plan.consulAddr() }
 
-// World reads the fleet's state. It writes nothing (hazard K6).
-func (l *Lab) World(ctx context.Context, now time.Time) (fleet.World, error) {
+// State reads the fleet's state. It writes nothing (hazard K6).
+func (l *Lab) State(ctx context.Context, now time.Time) (fleet.State, error) {
 	client, err := l.dial()
 	if err != nil {
-		return fleet.World{}, err
+		return fleet.State{}, err
 	}
 	defer client.Close()
-	return records.LoadWorld(ctx, client, Fleet, now, true)
+	return records.LoadState(ctx, client, Fleet, now, true)
 }
 
 // logOf returns the log path of a daemon.

@@ -136,7 +136,7 @@ func (p Plan) validate() error {
 // perNode returns the number of cluster instances per node, by default enough for three shards with
 // replicas.
 func (p Plan) perNode() int {
-	if p.Instances == 0 && p.Nodes < 2*fleet.LeastShards {
+	if p.Instances == 0 && p.Nodes < 2*fleet.MinShards {
 		return 2
 	}
 	return max(1, p.Instances)
@@ -181,7 +181,7 @@ func (p Plan) spec() fleet.Spec {
 		g.Sentinel = fleet.SentinelSpec{Nodes: names(p.Sentinels), Port: sentinelPort, DownAfter: p.DownAfter}
 	}
 	if p.Topology == fleet.Cluster {
-		g.Shards, g.Instances, g.Cluster.NodeTimeout = cmp.Or(p.Shards, max(fleet.LeastShards, p.Nodes*p.perNode()/2)), p.Instances, p.DownAfter
+		g.Shards, g.Instances, g.Cluster.NodeTimeout = cmp.Or(p.Shards, max(fleet.MinShards, p.Nodes*p.perNode()/2)), p.Instances, p.DownAfter
 	}
 	return fleet.Spec{Fleet: fleet.FleetSpec{Name: Fleet}, Groups: []fleet.GroupSpec{g}}.WithDefaults()
 }

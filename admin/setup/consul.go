@@ -43,7 +43,7 @@ func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Gra
 	var out []Grant
 	for _, pol := range policies {
 		g := Grant{Policy: pol, File: p.TokenFile(pol.Title())}
-		if err := g.Make(ctx, c); err != nil {
+		if err := g.Create(ctx, c); err != nil {
 			return out, err
 		}
 		out = append(out, g)
@@ -51,8 +51,8 @@ func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Gra
 	return out, nil
 }
 
-// Make creates the policy and its token as needed, and writes the token to g.File.
-func (g *Grant) Make(ctx context.Context, c ACL) error {
+// Create creates the policy and its token as needed, and writes the token to g.File.
+func (g *Grant) Create(ctx context.Context, c ACL) error {
 	if err := g.createPolicy(ctx, c); err != nil {
 		return err
 	}

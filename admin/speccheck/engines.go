@@ -56,8 +56,8 @@ func (e *Engines) Find(ctx context.Context, name string) (engine.Engine, error) 
 	return eng, err
 }
 
-// Usual returns the named engine's defaults for the directives that redfleet does not seed.
-func (e *Engines) Usual(ctx context.Context, name string) (map[string]string, error) {
+// Defaults returns the named engine's defaults for the directives that redfleet does not seed.
+func (e *Engines) Defaults(ctx context.Context, name string) (map[string]string, error) {
 	eng, err := e.Find(ctx, name)
 	if err != nil {
 		return nil, err
@@ -73,12 +73,12 @@ func (e *Engines) Usual(ctx context.Context, name string) (map[string]string, er
 	return usual, err
 }
 
-// Judge validates configs with the named engine; see engine.Engine.Judge. Two configs are
+// Validate validates configs with the named engine; see engine.Engine.Validate. Two configs are
 // equivalent if the resulting settings have the same names and values.
-func (e *Engines) Judge(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error) {
+func (e *Engines) Validate(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error) {
 	eng, err := e.Find(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return eng.Judge(ctx, configs...)
+	return eng.Validate(ctx, configs...)
 }

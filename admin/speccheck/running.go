@@ -24,10 +24,10 @@ func sameDirectives(names ...string) func(was, is fleet.GroupSpec) bool {
 	}
 }
 
-// Beside adjusts the result for the running fleet. Errors in unchanged settings of existing groups
+// ForRunningFleet adjusts the result for the running fleet. Errors in unchanged settings of existing groups
 // become warnings, even if a newer engine or release rejects them. A group whose nodes run a
 // different engine version than the one consulted is listed as unchecked.
-func (r *Result) Beside(now fleet.World) {
+func (r *Result) ForRunningFleet(now fleet.State) {
 	if now.Spec != nil {
 		r.runs(now.Spec.Spec)
 	}

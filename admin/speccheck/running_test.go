@@ -48,9 +48,9 @@ func TestBeside(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			now := fleet.World{Spec: &fleet.SpecRecord{Spec: checked(t, c.runs).Spec}}
+			now := fleet.State{Spec: &fleet.SpecRecord{Spec: checked(t, c.runs).Spec}}
 			r := checked(t, c.next)
-			r.Beside(now)
+			r.ForRunningFleet(now)
 			var errs []string
 			for _, p := range r.Errors {
 				errs = append(errs, p.Message)

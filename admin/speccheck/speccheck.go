@@ -181,11 +181,11 @@ func (r *Result) checkUsers(ctx context.Context, engines *Engines, files secret.
 	}
 	var v engine.Verdict
 	e, err := engines.Find(ctx, g.EngineSpec().String())
-	if err == nil && !g.EngineSpec().Takes(e.Name, e.Version.String()) {
+	if err == nil && !g.EngineSpec().Accepts(e.Name, e.Version.String()) {
 		err = fmt.Errorf("%s is not installed here", g.EngineSpec())
 	}
 	if err == nil {
-		v, err = e.JudgeUsers(ctx, g.Users, g.Topology)
+		v, err = e.ValidateUsers(ctx, g.Users, g.Topology)
 	}
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the users of group %q, which its nodes will validate: %s", g.Name, err))

@@ -43,8 +43,8 @@ type Node struct {
 	Address string `json:"address"`
 }
 
-// Look reads the fleet's remaining records and services. It needs read access to all fleet keys.
-func Look(ctx context.Context, client *consul.Client, name string) (*Left, error) {
+// Inspect reads the fleet's remaining records and services. It needs read access to all fleet keys.
+func Inspect(ctx context.Context, client *consul.Client, name string) (*Left, error) {
 	var entries []consul.Entry
 	for _, prefix := range fleet.KeysOf(name).All() {
 		some, err := client.List(ctx, prefix)
@@ -86,8 +86,8 @@ func leftOf(name string, entries []consul.Entry) *Left {
 			if e.Session != "" {
 				l.Lives = append(l.Lives, fmt.Sprintf("the agent of %s at %s", n.Node, n.Address))
 			}
-		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.Newsroom()): // the agent is already listed
-		case strings.HasPrefix(e.Key, keys.Folders()): // the coordinator is already listed
+		case e.Session == "" || strings.HasPrefix(e.Key, keys.Claims()) || strings.HasPrefix(e.Key, keys.NewsPrefix()): // the agent is already listed
+		case strings.HasPrefix(e.Key, keys.GroupPrefixes()): // the coordinator is already listed
 		case strings.HasPrefix(e.Key, keys.Proxies()):
 			l.Lives = append(l.Lives, "the proxy "+fleet.Base(e.Key))
 		case e.Key == keys.Lease():
@@ -99,8 +99,8 @@ func leftOf(name string, entries []consul.Entry) *Left {
 	return l
 }
 
-// Nothing reports whether there is nothing to remove.
-func (l *Left) Nothing() bool { return len(l.Keys) == 0 && len(l.Services) == 0 }
+// Empty reports whether there is nothing to remove.
+func (l *Left) Empty() bool { return len(l.Keys) == 0 && len(l.Services) == 0 }
 
 // Refusal returns an ErrStillRunning error if any component is still running.
 func (l *Left) Refusal() error {
@@ -112,7 +112,7 @@ func (l *Left) Refusal() error {
 }
 
 // Remove deletes the records and services. It returns consul.ErrConflict if a record changed since
-// Look. The control record is deleted last, so the remainder is never mistaken for a new fleet and
+// Inspect. The control record is deleted last, so the remainder is never mistaken for a new fleet and
 // an interrupted run can be repeated.
 func (l *Left) Remove(ctx context.Context, client *consul.Client) error {
 	if err := l.Refusal(); err != nil {

@@ -48,7 +48,7 @@ func put(t *testing.T, client *consul.Client, key string, record any) {
 
 func look(t *testing.T, client *consul.Client, name string) *Left {
 	t.Helper()
-	l, err := Look(t.Context(), client, name)
+	l, err := Inspect(t.Context(), client, name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestRemove(t *testing.T) {
 	if err := l.Remove(t.Context(), client); err != nil {
 		t.Fatal(err)
 	}
-	if l := look(t, client, "shop"); !l.Nothing() {
+	if l := look(t, client, "shop"); !l.Empty() {
 		t.Errorf("left after the removal: %q, %q", l.Keys, l.Services)
 	}
 	if other := look(t, client, "shop-eu"); len(other.Keys) != 7 || len(other.Services) != 1 {

@@ -30,7 +30,7 @@ func (a *Applier) writeNodes(ctx context.Context, g fleet.InstanceGoal, v *nodes
 	var shardID func(string) string
 	if shardIDs {
 		shardID = func(master string) string {
-			if _, shard, seated := g.Cluster.Seat(master); seated {
+			if _, shard, seated := g.Cluster.Member(master); seated {
 				return cluster.ID(g.GroupID, shard.Number)
 			}
 			return master

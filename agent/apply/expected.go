@@ -50,7 +50,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 		}
 	}
 	a.expectTLS(&t.Goal, out)
-	set, err := a.normalized(ctx, t, redisconf.OneName(t.Goal.Config))
+	set, err := a.normalized(ctx, t, redisconf.WithoutAliases(t.Goal.Config))
 	known := map[string]bool{}
 	for _, s := range set {
 		known[redisconf.Canonical(s.Name)] = true
@@ -131,7 +131,7 @@ func (a *Applier) normalized(
 	if settings, asked := a.settings[key]; asked {
 		return settings, nil
 	}
-	verdicts, err := eng.Judge(ctx, config)
+	verdicts, err := eng.Validate(ctx, config)
 	if err != nil {
 		return nil, err
 	}

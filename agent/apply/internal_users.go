@@ -22,7 +22,7 @@ func (t Target) ownUsers() (users []redis.User, gone []string) {
 			_, password := p.Login(valid)
 			passwords = append(passwords, password)
 		}
-		users = append(users, redis.NewUser(string(p), passwords, redis.Rights(p, t.Goal)))
+		users = append(users, redis.NewUser(string(p), passwords, redis.Permissions(p, t.Goal)))
 	}
 	return users, gone
 }
@@ -65,7 +65,7 @@ const passwordFile = "password"
 // the instance missed.
 func (a *Applier) storedPasswords(t Target, conf *redisconf.File) []string {
 	switch {
-	case fleet.ForReplication.Gave(lastArg(conf, "masterauth")):
+	case fleet.ForReplication.Derived(lastArg(conf, "masterauth")):
 		return []string{lastArg(conf, "requirepass")}
 	case t.Goal.Kind == fleet.KindRedis:
 		return []string{lastArg(conf, "masterauth")}

@@ -101,7 +101,7 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 		}
 		m.Passwords, m.PasswordsOf, m.Users = t.Rotated.Changed, s.Invocation, string(made)
 		if t.Rotated.Own != fleet.NoOwnUsers {
-			m.Rights = redis.RightsVersion
+			m.Rights = redis.PermissionsVersion
 		}
 	})
 }

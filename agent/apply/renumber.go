@@ -34,7 +34,7 @@ func (a *Applier) NoteAddresses(ctx context.Context, old *fleet.Goal, next fleet
 	}
 	for _, g := range next.Instances {
 		i := slices.IndexFunc(old.Instances, func(was fleet.InstanceGoal) bool { return was.ID == g.ID && was.GroupID == g.GroupID })
-		if i < 0 || g.Seed != nil || len(g.Moved(&old.Instances[i])) == 0 {
+		if i < 0 || g.Seed != nil || len(g.NodesWithNewAddress(&old.Instances[i])) == 0 {
 			continue
 		}
 		conf, err := ReadConf(a.confOf(&g))

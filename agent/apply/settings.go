@@ -29,7 +29,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 		limit, _ := redisconf.Size(strings.Join(args, ""))
 		return limit > 0
 	})
-	for name, values := range templates.WithBacklog(redisconf.OneName(t.Goal.Config), had) {
+	for name, values := range templates.WithBacklog(redisconf.WithoutAliases(t.Goal.Config), had) {
 		config[strings.ToLower(name)] = values // CONFIG GET returns lowercase names
 	}
 	judged, err := a.normalized(ctx, t, config)

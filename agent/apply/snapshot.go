@@ -49,7 +49,7 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 		mark, err = rdb.Begin(dir, rdb.DefaultNames(), s.AOFWasOff, s.AOFIsEmpty, time.Now())
 		return err
 	})
-	if errors.Is(err, rdb.ErrTorn) {
+	if errors.Is(err, rdb.ErrTruncated) {
 		return "no", nil
 	}
 	if err == nil && mark != "" {
@@ -71,7 +71,7 @@ func checkReadable(dir string, s converge.Step, by rdb.Reader, keeps bool) error
 	if s.AOFIsEmpty {
 		files.AOFIsEmpty()
 	}
-	if why := files.Unread(by); why != "" {
+	if why := files.UnreadableBy(by); why != "" {
 		return errors.New(why)
 	}
 	return nil

@@ -87,10 +87,10 @@ func TestAppendOnlyOfAStart(t *testing.T) {
 func TestDataOfAnotherEngine(t *testing.T) {
 	dir := t.TempDir()
 	id := fleet.InstanceID("redis-main-6379")
-	rdbtest.Folder{Files: []rdbtest.File{
+	rdbtest.Directory{Files: []rdbtest.File{
 		{Path: "appendonlydir/appendonly.aof.1.base.rdb", Content: rdbtest.RDB("key")},
 		{Path: "appendonlydir/appendonly.aof.manifest", Content: "file appendonly.aof.1.base.rdb seq 1 type b\n"},
-	}}.Make(t, Dir(dir, id))
+	}}.Create(t, Dir(dir, id))
 	for version, want := range map[string]string{"6.2.14": "install the engine that wrote them", "7.0.15": ""} {
 		a := &Applier{DataDir: dir, Engines: map[string]engine.Engine{fleet.EngineRedis: {Name: fleet.EngineRedis, Version: semver.MustParse(version)}}}
 		_, err := a.loadNewest(t.Context(), converge.Step{Instance: id}, Target{Goal: fleet.InstanceGoal{ID: id, Engine: fleet.EngineRedis}})

@@ -30,7 +30,7 @@ func (t Target) users() (users []redis.User, gone []string) {
 		}
 		rights := u.Rules()
 		if t.Goal.Kind == fleet.KindSentinel {
-			rights = redis.AsksSentinel()
+			rights = redis.SentinelClientPermissions()
 		}
 		users = append(users, redis.NewUser(u.Name, passwords, rights))
 	}
@@ -40,7 +40,7 @@ func (t Target) users() (users []redis.User, gone []string) {
 
 // byCertificate returns the value for fleet.CertificateLogin.
 func (t Target) byCertificate() string {
-	if t.Rotated.Users.Roster().ByCertificate() {
+	if t.Rotated.Users.UserList().ByCertificate() {
 		return "CN"
 	}
 	return "off"

@@ -20,7 +20,7 @@ func TestAdopted(t *testing.T) {
 		moved    bool
 		removed  bool
 		retired  bool
-		assigned fleet.State
+		assigned fleet.InstanceState
 		want     Kind
 		says     string
 	}{

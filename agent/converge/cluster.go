@@ -97,7 +97,7 @@ func planClusterRepair(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	for _, at := range in.Cluster.Meet {
 		steps = append(steps, Step{Kind: Meet, Instance: g.ID, Master: at, Reason: "it does not know the instance at " + at.String()})
 	}
-	care := cluster.Tend(g.Cluster, in.Cluster.View, in.Cluster.Keys)
+	care := cluster.Corrections(g.Cluster, in.Cluster.View, in.Cluster.Keys)
 	add := func(k Kind, id string) {
 		steps = append(steps, Step{Kind: k, Instance: g.ID, Peer: fleet.Member{ID: id}, Reason: care.Reason})
 	}
@@ -122,7 +122,7 @@ func followsOldAddress(g *fleet.InstanceGoal, in Instance) bool {
 	if in.Cluster == nil {
 		return false
 	}
-	seat, _, seated := g.Cluster.Seat(in.Cluster.View.Self().Follows)
+	seat, _, seated := g.Cluster.Member(in.Cluster.View.Self().Follows)
 	return seated && seat.Addr() != in.Redis.Master
 }
 

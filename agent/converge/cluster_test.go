@@ -14,10 +14,10 @@ import (
 // seatedGoal returns the goal of n1 in a shard with n2. Cluster node IDs are the node names.
 func seatedGoal() fleet.Goal {
 	return goal(fleet.KindRedis, func(g *fleet.InstanceGoal) {
-		seat := func(n string) fleet.Seat { return fleet.Seat{Node: n, ID: n, Host: n, Port: 6379} }
+		seat := func(n string) fleet.ShardMember { return fleet.ShardMember{Node: n, ID: n, Host: n, Port: 6379} }
 		g.Topology, g.Monitor, g.Sentinels, g.Servers = fleet.Cluster, nil, nil, g.Servers[:2]
 		g.Cluster = &fleet.ClusterGoal{ID: "n1", Layout: fleet.Layout{Shards: []fleet.Shard{
-			{Number: 1, Seats: []fleet.Seat{seat("n1"), seat("n2")}}, {Number: 2, Seats: []fleet.Seat{seat("n3")}},
+			{Number: 1, Seats: []fleet.ShardMember{seat("n1"), seat("n2")}}, {Number: 2, Seats: []fleet.ShardMember{seat("n3")}},
 		}}}
 	})
 }

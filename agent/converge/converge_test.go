@@ -577,8 +577,8 @@ func TestLineages(t *testing.T) {
 // TestEveryPairOfStates checks that the transition table has no duplicate rows and no dead ends.
 func TestEveryPairOfStates(t *testing.T) {
 	rows := 0
-	for _, current := range fleet.States() {
-		for _, assigned := range fleet.States() {
+	for _, current := range fleet.InstanceStates() {
+		for _, assigned := range fleet.InstanceStates() {
 			row, err := fleet.TransitionFor(current, assigned)
 			if err != nil {
 				continue

@@ -134,15 +134,15 @@ type Memory struct {
 	Passwords   int    `json:"passwords,omitempty"`
 	PasswordsAt int64  `json:"passwords_at,omitempty"`
 	PasswordsOf string `json:"passwords_of,omitempty"`
-	// Rights is the redis.RightsVersion with which redfleet's own users were last set.
+	// Rights is the redis.PermissionsVersion with which redfleet's own users were last set.
 	Rights int `json:"rights,omitempty"`
 	// Users holds the digests of the users set on that invocation.
 	Users string `json:"users,omitempty"`
 	// TLS is the last observed stage, in the group with ID TLSOf. Clear is set once a server has
 	// switched protocols.
-	TLS   fleet.Way `json:"tls,omitzero"`
-	TLSOf string    `json:"tls_of,omitempty"`
-	Clear Clear     `json:"clear,omitzero"`
+	TLS   fleet.TLSMode `json:"tls,omitzero"`
+	TLSOf string        `json:"tls_of,omitempty"`
+	Clear Clear         `json:"clear,omitzero"`
 	// Seat is set for a cluster instance.
 	Seat Seat `json:"seat,omitzero"`
 	// Site is set in a group with two sites.

@@ -9,7 +9,7 @@ import (
 
 // StateOf returns an instance's state. Running guarantees that the process accepts the group's
 // password. A process that does not respond yet is Held.
-func StateOf(kind fleet.Kind, in Instance) fleet.State {
+func StateOf(kind fleet.Kind, in Instance) fleet.InstanceState {
 	switch {
 	case in.Unit.State == fleet.UnitActive && answers(kind, in):
 		return fleet.Running

@@ -9,7 +9,7 @@ import (
 // awaitsTurn reports whether an adopted group's new sentinel must wait to join the shared
 // sentinels.
 func awaitsTurn(g *fleet.InstanceGoal, in Instance) bool {
-	beside, shares := g.Beside()
+	beside, shares := g.SharedOnNode()
 	return shares && g.Shared.Awaits(beside.Node) && !in.Memory.Started
 }
 
@@ -28,7 +28,7 @@ func planLeaveShared(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 			steps = append(steps, Step{Kind: ForgetShared, Instance: g.ID, Peer: at, Peers: left, Reason: "a shared sentinel has left the group"})
 		}
 	}
-	switch beside, _ := g.Beside(); {
+	switch beside, _ := g.SharedOnNode(); {
 	case in.Shared == nil || in.Shared.Master == (fleet.Addr{}):
 	case slices.Contains(g.Shared.Left, beside.Node):
 		steps = append(steps, Step{Kind: LeaveShared, Instance: g.ID, Peer: beside, Reason: "an operator confirmed that no client needs it for this group"})

@@ -171,7 +171,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 		c.DownFor = now.Sub(in.DownSince)
 	}
 	if g.Monitor != nil {
-		m := sentinel.Quickest(*g.Monitor, in.Sentinels)
+		m := sentinel.WithLowestThresholds(*g.Monitor, in.Sentinels)
 		c.DownAfter, c.FailoverTimeout = m.DownAfter.Std(), m.FailoverTimeout.Std()
 		c.Quorum, c.Restart = m.Quorum, m.OnCrash == fleet.OnCrashRestart
 	}

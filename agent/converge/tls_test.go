@@ -11,7 +11,7 @@ func TestStepsOfAStage(t *testing.T) {
 	left := Clear{Of: "this", Upto: 9}
 	for name, tc := range map[string]struct {
 		kind  fleet.Kind
-		stage fleet.Stage
+		stage fleet.TLSStage
 		is    TLS
 		clear Clear
 		want  Kind
@@ -26,7 +26,7 @@ func TestStepsOfAStage(t *testing.T) {
 		"clear ends with a sentinel": {fleet.KindSentinel, fleet.TLSOn, TLS{}, left, Restart},
 		"a sentinel differs":         {fleet.KindSentinel, fleet.TLSSwitched, TLS{Differs: true}, Clear{}, Restart},
 	} {
-		g := &fleet.InstanceGoal{Kind: tc.kind, Assigned: fleet.Running, TLS: fleet.Way{Stage: tc.stage, Step: 1}}
+		g := &fleet.InstanceGoal{Kind: tc.kind, Assigned: fleet.Running, TLS: fleet.TLSMode{Stage: tc.stage, Step: 1}}
 		in := Instance{TLS: tc.is, Memory: Memory{Clear: tc.clear}, Unit: fleet.UnitStatus{Invocation: "this"}, Redis: &Redis{}, Sentinel: &Sentinel{}}
 		var got []Kind
 		for _, s := range planMaintenance(g, in, Facts{}) {

@@ -14,21 +14,21 @@ import (
 
 // inCluster adds to f the instance's cluster view, and the cluster settings that adoption cannot
 // keep.
-func inCluster(f *fleet.Foreign, v nodesconf.View, serves bool, live map[string]string) {
+func inCluster(f *fleet.Unmanaged, v nodesconf.View, serves bool, live map[string]string) {
 	timeout, _ := strconv.Atoi(live["cluster-node-timeout"])
 	self := v.Self()
-	c := &fleet.ForeignCluster{ID: self.ID, OK: serves, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map(),
+	c := &fleet.UnmanagedCluster{ID: self.ID, OK: serves, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map(),
 		NodeTimeout: fleet.Duration(time.Duration(timeout) * time.Millisecond), File: live["cluster-config-file"]}
 	if !filepath.IsAbs(c.File) {
 		c.File = filepath.Join(f.Dir, c.File)
 	}
 	for _, n := range v.Nodes {
 		if n.ID != self.ID && !n.Handshake {
-			c.Peers = append(c.Peers, fleet.ForeignPeer{ID: n.ID, Addr: n.Addr, Silent: n.Failing || !n.Reached})
+			c.Peers = append(c.Peers, fleet.UnmanagedPeer{ID: n.ID, Addr: n.Addr, Silent: n.Failing || !n.Reached})
 		}
 	}
-	slices.SortFunc(c.Peers, func(a, b fleet.ForeignPeer) int { return strings.Compare(a.ID, b.ID) })
-	c.Peers = first(c.Peers, fleet.MostSeats)
+	slices.SortFunc(c.Peers, func(a, b fleet.UnmanagedPeer) int { return strings.Compare(a.ID, b.ID) })
+	c.Peers = first(c.Peers, fleet.MaxClusterInstances)
 	f.Redis.Cluster = c
 	delete(f.Redis.Config, "databases") // always 1 in a cluster
 	f.Refused = slices.Concat(f.Refused, refusedInCluster(live, f.Addr), refuseSymlinks(c.File))

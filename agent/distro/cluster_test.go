@@ -15,16 +15,16 @@ func TestInstanceOfACluster(t *testing.T) {
 	at := fleet.Addr{Host: "192.0.2.1", Port: 7000}
 	v := nodesconf.View{Myself: "me", Migrating: map[int]string{7: "a"}, Nodes: []nodesconf.Node{
 		{ID: "c", Reached: true, Failing: true}, {ID: "me", Slots: fleet.SlotsOf(7)}, {ID: "a", Addr: at, Reached: true}, {ID: "b"}, {ID: "met", Handshake: true}}}
-	look := func(name, value string) fleet.Foreign {
-		f := fleet.Foreign{Addr: at, Dir: "/nowhere", Redis: &fleet.ForeignRedis{Config: fleet.Directives{"databases": {"1"}}}}
+	look := func(name, value string) fleet.Unmanaged {
+		f := fleet.Unmanaged{Addr: at, Dir: "/nowhere", Redis: &fleet.UnmanagedRedis{Config: fleet.Directives{"databases": {"1"}}}}
 		live := map[string]string{"cluster-node-timeout": "15000", "cluster-config-file": "nodes-7000.conf", "cluster-port": "0", "cluster-preferred-endpoint-type": "ip"}
 		live[name] = value
 		inCluster(&f, v, true, live)
 		return f
 	}
-	want := &fleet.ForeignRedis{Config: fleet.Directives{}, Cluster: &fleet.ForeignCluster{ID: "me", OK: true, Slots: fleet.SlotsOf(7), Open: fleet.SlotsOf(7), Map: v.Map(),
+	want := &fleet.UnmanagedRedis{Config: fleet.Directives{}, Cluster: &fleet.UnmanagedCluster{ID: "me", OK: true, Slots: fleet.SlotsOf(7), Open: fleet.SlotsOf(7), Map: v.Map(),
 		NodeTimeout: fleet.Duration(15 * time.Second), File: "/nowhere/nodes-7000.conf",
-		Peers: []fleet.ForeignPeer{{ID: "a", Addr: at}, {ID: "b", Silent: true}, {ID: "c", Silent: true}}}}
+		Peers: []fleet.UnmanagedPeer{{ID: "a", Addr: at}, {ID: "b", Silent: true}, {ID: "c", Silent: true}}}}
 	if d := cmp.Diff(want, look("", "").Redis); d != "" {
 		t.Error(d)
 	}

@@ -23,7 +23,7 @@ func unitPatterns() []string {
 
 // engineAndKind identifies the engine and kind from a unit's command. ok is false for other programs, such
 // as an exporter, unless the unit has a packaged name.
-func engineAndKind(u systemd.Unit) (f fleet.Foreign, ok bool) {
+func engineAndKind(u systemd.Unit) (f fleet.Unmanaged, ok bool) {
 	name := u.Name
 	if len(u.Argv) > 0 && slices.Contains([]string{"redis-server", "redis-sentinel", "valkey-server", "valkey-sentinel"}, path.Base(u.Argv[0])) {
 		name, ok = path.Base(u.Argv[0]), true
@@ -32,7 +32,7 @@ func engineAndKind(u systemd.Unit) (f fleet.Foreign, ok bool) {
 		match, _ := path.Match(pattern, u.Name)
 		return match
 	})
-	f = fleet.Foreign{Unit: u.Name, Kind: fleet.KindRedis, Engine: fleet.EngineRedis}
+	f = fleet.Unmanaged{Unit: u.Name, Kind: fleet.KindRedis, Engine: fleet.EngineRedis}
 	if strings.HasPrefix(name, fleet.EngineValkey) {
 		f.Engine = fleet.EngineValkey
 	}
@@ -70,14 +70,14 @@ func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: st.Mode & uint32(os.ModePerm)}, nil
 }
 
-func keepSocket(f *fleet.Foreign, lines []redisconf.Directive) {
+func keepSocket(f *fleet.Unmanaged, lines []redisconf.Directive) {
 	socket, why := socketOf(lines)
 	f.Socket, f.Refused = socket, append(f.Refused, why...)
 }
 
 // refuseOverlaps refuses instances that share files, since moving one would take the other's
 // (promise data-wins). found includes adopted instances that have not moved.
-func refuseOverlaps(found []fleet.Foreign) {
+func refuseOverlaps(found []fleet.Unmanaged) {
 	for i := range found {
 		f := &found[i]
 		for j, other := range found {

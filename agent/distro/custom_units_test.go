@@ -65,13 +65,13 @@ func TestSocketOf(t *testing.T) {
 // TestReportedIsBounded checks that 500 groups on a node are reported in batches as they are
 // adopted.
 func TestReportedIsBounded(t *testing.T) {
-	sentinel := fleet.Foreign{Unit: "sentinel.service", Kind: fleet.KindSentinel, Addr: fleet.Addr{Host: "192.0.2.1", Port: 26379}, Sentinel: &fleet.ForeignSentinel{Watches: 500}}
-	var found []fleet.Foreign
+	sentinel := fleet.Unmanaged{Unit: "sentinel.service", Kind: fleet.KindSentinel, Addr: fleet.Addr{Host: "192.0.2.1", Port: 26379}, Sentinel: &fleet.UnmanagedSentinel{Watches: 500}}
+	var found []fleet.Unmanaged
 	var goal fleet.Goal
 	for port := 7499; port >= 7000; port-- {
 		at, name := fleet.Addr{Host: "192.0.2.1", Port: port}, fmt.Sprint("redis_", port)
-		found = append(found, fleet.Foreign{Unit: name, Kind: fleet.KindRedis, Addr: at, Refused: make([]string, 100)})
-		sentinel.Sentinel.Masters = append(sentinel.Sentinel.Masters, fleet.ForeignMaster{Name: name, Addr: at, Peers: make([]fleet.Addr, 100)})
+		found = append(found, fleet.Unmanaged{Unit: name, Kind: fleet.KindRedis, Addr: at, Refused: make([]string, 100)})
+		sentinel.Sentinel.Masters = append(sentinel.Sentinel.Masters, fleet.UnmanagedMaster{Name: name, Addr: at, Peers: make([]fleet.Addr, 100)})
 		sentinel.Sentinel.Clients = append(sentinel.Sentinel.Clients, name)
 		if port < 7030 {
 			goal.Instances = append(goal.Instances, fleet.InstanceGoal{Adopted: &fleet.Origin{Unit: name}, Shared: &fleet.Shared{},
@@ -97,10 +97,10 @@ func TestReportedIsBounded(t *testing.T) {
 // TestOverlaps checks that servers sharing a directory or file are refused. A sentinel may share a
 // directory.
 func TestOverlaps(t *testing.T) {
-	server := func(conf, dir string) fleet.Foreign {
-		return fleet.Foreign{Kind: fleet.KindRedis, Conf: conf, Dir: dir, Redis: &fleet.ForeignRedis{}}
+	server := func(conf, dir string) fleet.Unmanaged {
+		return fleet.Unmanaged{Kind: fleet.KindRedis, Conf: conf, Dir: dir, Redis: &fleet.UnmanagedRedis{}}
 	}
-	found := []fleet.Foreign{server("a", "/1"), server("b", "/1"), server("c", "/2"), server("c", "/3"), server("d", "/4"),
+	found := []fleet.Unmanaged{server("a", "/1"), server("b", "/1"), server("c", "/2"), server("c", "/3"), server("d", "/4"),
 		{Kind: fleet.KindSentinel, Conf: "e", Dir: "/4"}, {Kind: fleet.KindRedis}, {Kind: fleet.KindRedis}}
 	refuseOverlaps(found)
 	got := ""

@@ -18,7 +18,7 @@ const (
 // Reported returns the instances in found that goal has not adopted, truncated to the report
 // limits. It keeps the lowest ports, so that all nodes report the same groups. goal may be nil;
 // found is not modified.
-func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
+func Reported(found []fleet.Unmanaged, goal *fleet.Goal) (out []fleet.Unmanaged) {
 	var instances []fleet.InstanceGoal
 	if goal != nil {
 		instances = goal.Instances
@@ -39,19 +39,19 @@ func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
 	if len(out) <= maxListed {
 		return out
 	}
-	place := func(f fleet.Foreign) int {
+	place := func(f fleet.Unmanaged) int {
 		if f.Kind == fleet.KindSentinel {
 			return 0
 		}
 		return f.Addr.Port
 	}
-	slices.SortStableFunc(out, func(a, b fleet.Foreign) int { return place(a) - place(b) })
-	more := fleet.Foreign{Unit: fmt.Sprintf("%d more units", len(out)-maxListed), Kind: fleet.KindRedis,
+	slices.SortStableFunc(out, func(a, b fleet.Unmanaged) int { return place(a) - place(b) })
+	more := fleet.Unmanaged{Unit: fmt.Sprintf("%d more units", len(out)-maxListed), Kind: fleet.KindRedis,
 		Refused: []string{"they do not fit in the agent's report; adopt the other groups first"}}
 	return append(out[:maxListed], more)
 }
 
-func notAdopted(masters []fleet.ForeignMaster, instances []fleet.InstanceGoal) (out []fleet.ForeignMaster) {
+func notAdopted(masters []fleet.UnmanagedMaster, instances []fleet.InstanceGoal) (out []fleet.UnmanagedMaster) {
 	for _, m := range masters {
 		if !slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool {
 			return g.Shared != nil && g.Monitor.MasterName == m.Name && slices.ContainsFunc(g.Servers, func(s fleet.Member) bool { return s.Addr == m.Addr })
@@ -60,7 +60,7 @@ func notAdopted(masters []fleet.ForeignMaster, instances []fleet.InstanceGoal) (
 			out = append(out, m)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b fleet.ForeignMaster) int { return a.Addr.Port - b.Addr.Port })
+	slices.SortStableFunc(out, func(a, b fleet.UnmanagedMaster) int { return a.Addr.Port - b.Addr.Port })
 	return out
 }
 

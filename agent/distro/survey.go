@@ -47,12 +47,12 @@ type Surveyor struct {
 
 // Look returns an entry for each running unmanaged unit. It returns an error only if the systemd
 // query fails.
-func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
+func (s Surveyor) Look(ctx context.Context) ([]fleet.Unmanaged, error) {
 	units, err := s.Units(ctx, unitPatterns()...)
 	if err != nil {
 		return nil, err
 	}
-	var out []fleet.Foreign
+	var out []fleet.Unmanaged
 	for _, u := range units {
 		if f, ok := engineAndKind(u); ok && u.Running && !u.Masked {
 			out = append(out, s.inspectUnit(ctx, u, f))
@@ -62,7 +62,7 @@ func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
 	return out, nil
 }
 
-func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Foreign) fleet.Foreign {
+func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Unmanaged) fleet.Unmanaged {
 	refuse := func(format string, args ...any) { f.Refused = append(f.Refused, fmt.Sprintf(format, args...)) }
 	set, err := readSettings(u.Argv, f.Kind == fleet.KindSentinel)
 	if set.ask.Port != 0 {
@@ -105,7 +105,7 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Forei
 	return f
 }
 
-func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) error {
+func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Unmanaged) error {
 	c := s.Network.Server(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
 	info, err := c.Observe(ctx)
@@ -132,7 +132,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 		return err
 	}
 	f.Version = info.Version
-	f.Redis = &fleet.ForeignRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
+	f.Redis = &fleet.UnmanagedRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
 	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host {
 		f.Redis.Alias, f.Redis.Master.Host = info.Master.Host, address
 	}
@@ -170,10 +170,10 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 	return nil
 }
 
-func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) error {
+func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Unmanaged) error {
 	c := s.Network.Sentinel(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
-	f.Sentinel = &fleet.ForeignSentinel{}
+	f.Sentinel = &fleet.UnmanagedSentinel{}
 	v, err := c.Observe(ctx, "", false) // matches no master, but still lists the monitored names
 	if err != nil {
 		return err
@@ -209,8 +209,8 @@ func bindOf(lines []redisconf.Directive) string {
 	return bind
 }
 
-func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive) fleet.ForeignMaster {
-	m := fleet.ForeignMaster{
+func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive) fleet.UnmanagedMaster {
+	m := fleet.UnmanagedMaster{
 		Name: name, Addr: v.Report.Master, Quorum: v.Report.Quorum, Flags: v.Report.MasterFlags,
 		DownAfter: fleet.Duration(v.Master.DownAfter), FailoverTimeout: fleet.Duration(v.Master.FailoverTimeout),
 		ParallelSyncs: v.Master.ParallelSyncs,

@@ -158,7 +158,7 @@ func TestListens(t *testing.T) {
 func TestTheServersFolder(t *testing.T) {
 	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
 	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\n", port, dir))
-	f := fleet.Foreign{Engine: fleet.EngineRedis, Addr: fleet.Addr{Host: "127.0.0.1", Port: port}, Dir: "./"}
+	f := fleet.Unmanaged{Engine: fleet.EngineRedis, Addr: fleet.Addr{Host: "127.0.0.1", Port: port}, Dir: "./"}
 	redistest.Start(t, conf, f.Addr.String(), "")
 	none := func(context.Context, string) (map[string]string, error) { return nil, nil }
 	s := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },

@@ -68,7 +68,7 @@ func Kill(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, e
 func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal) (peers []net.IP, ports []int, err error) {
 	members, servers := slices.Concat(g.Servers, g.Sentinels), slices.Clone(g.Servers)
 	if g.Cluster != nil {
-		for _, s := range g.Cluster.Seats() {
+		for _, s := range g.Cluster.Members() {
 			members = append(members, fleet.Member{Node: s.Node, Addr: s.Addr()}, fleet.Member{Node: s.Node, Addr: fleet.Addr{Host: s.Host, Port: s.Port + fleet.BusOffset}})
 			servers = append(servers, fleet.Member{Node: s.Node, Addr: s.Addr()})
 		}

@@ -63,13 +63,13 @@ func TestNothingIsDone(t *testing.T) {
 // TestPeersOfACluster checks that all other nodes and the bus ports are included.
 func TestPeersOfACluster(t *testing.T) {
 	t.Parallel()
-	seats := []fleet.Seat{{Node: "n1", Host: "127.0.0.1", Port: 6379}, {Node: "n2", Host: "127.0.0.2", Port: 6380}}
+	seats := []fleet.ShardMember{{Node: "n1", Host: "127.0.0.1", Port: 6379}, {Node: "n2", Host: "127.0.0.2", Port: 6380}}
 	g := fleet.InstanceGoal{Cluster: &fleet.ClusterGoal{Layout: fleet.Layout{Shards: []fleet.Shard{{Seats: seats[:1]}, {Seats: seats[1:]}}}}}
 	peers, ports, err := peersOf(t.Context(), specfile.AgentConfig{Node: "n1"}, g)
 	if got := join(peers, "") + "; " + join(ports, ""); err != nil || got != "127.0.0.2; 6379, 16379, 6380, 16380" {
 		t.Errorf("%s, %v", got, err)
 	}
-	g.TLS = fleet.Way{Stage: fleet.TLSBoth, Shift: 500}
+	g.TLS = fleet.TLSMode{Stage: fleet.TLSBoth, Shift: 500}
 	if _, ports, err := peersOf(t.Context(), specfile.AgentConfig{Node: "n1"}, g); err != nil || join(ports, "") != "6379, 16379, 6380, 16380, 6879, 6880" {
 		t.Errorf("with TLS beside clear: %v, %v", ports, err)
 	}

@@ -119,7 +119,7 @@ func checkLocal(c Case) (Decision, bool) {
 	switch {
 	case c.Monitor.OnCrash == fleet.OnCrashRestart:
 		return leave("restart", "the group's spec sets on_crash = restart"), true
-	case c.Monitor.DownAfter < fleet.LeastEvidence:
+	case c.Monitor.DownAfter < fleet.MinEvidence:
 		return leave("short-down-after", "down-after is %s, too short to act safely before the sentinels do", c.Monitor.DownAfter), true
 	case c.Monitor.Quorum < need:
 		return leave("low-quorum", "with quorum %d of %d, a sentinel that is unreachable from here could also start a failover", c.Monitor.Quorum, len(c.Sentinels)), true

@@ -121,7 +121,7 @@ func TestTheReasonThatIsTold(t *testing.T) {
 	for name, list := range map[string][]reason{
 		"of the group and the server": {
 			{"restart", func(c *Case) { c.Monitor.OnCrash = fleet.OnCrashRestart }},
-			{"short-down-after", func(c *Case) { c.Monitor.DownAfter = fleet.LeastEvidence - 1 }},
+			{"short-down-after", func(c *Case) { c.Monitor.DownAfter = fleet.MinEvidence - 1 }},
 			{"low-quorum", func(c *Case) { c.Monitor.Quorum = 1 }},
 			{"started-again", func(c *Case) { c.Listening = true }},
 			{"no-replica", func(c *Case) { c.Last.Replicas = nil }},
@@ -156,8 +156,8 @@ func TestDecide(t *testing.T) {
 		"one sentinel is silent":       {func(c *Case) { c.Sentinels[2] = fence.SentinelView{Node: "n3"} }, Ask, "ask", "n2"},
 		"only its own machine's can":   {func(c *Case) { c.Sentinels[1].Tilt, c.Sentinels[2].Tilt = true, true }, Ask, "ask", "n1"},
 		"on_crash is restart":          {func(c *Case) { c.Monitor.OnCrash = fleet.OnCrashRestart }, Leave, "restart", ""},
-		"a short down-after":           {func(c *Case) { c.Monitor.DownAfter = fleet.LeastEvidence - 1 }, Leave, "short-down-after", ""},
-		"the least down-after":         {func(c *Case) { c.Monitor.DownAfter = fleet.LeastEvidence }, Ask, "ask", "n3"},
+		"a short down-after":           {func(c *Case) { c.Monitor.DownAfter = fleet.MinEvidence - 1 }, Leave, "short-down-after", ""},
+		"the least down-after":         {func(c *Case) { c.Monitor.DownAfter = fleet.MinEvidence }, Ask, "ask", "n3"},
 		"a quorum below the majority":  {func(c *Case) { c.Monitor.Quorum = 1 }, Leave, "low-quorum", ""},
 		"started again":                {func(c *Case) { c.Listening = true }, Leave, "started-again", ""},
 		"it had no replica":            {func(c *Case) { c.Last.Replicas = nil }, Leave, "no-replica", ""},

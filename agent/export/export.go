@@ -31,7 +31,7 @@ type Target struct {
 	Password secret.Password
 	// Network connects to the instance in TLS mode Way. The zero value is the host's network.
 	Network redis.Network
-	Way     fleet.Way
+	Way     fleet.TLSMode
 }
 
 func (t Target) sameLogin(other Target) bool {

@@ -80,10 +80,10 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *instanc
 	s.Cluster = &report
 	s.Facts.Cluster = &converge.Cluster{View: v, Keys: s.Info.Keys > 0}
 	s.Facts.Redis.RefusesWrites = s.Facts.Redis.RefusesWrites || !ok
-	if strangers := cluster.Strangers(g.Cluster, v); len(strangers) > 0 && now.Sub(w.terms.met) >= meetEvery {
+	if strangers := cluster.UnknownMembers(g.Cluster, v); len(strangers) > 0 && now.Sub(w.terms.met) >= meetEvery {
 		w.terms.met = now
 		for _, peer := range queryMembers(ctx, w.via, strangers, w.password.Reveal()) {
-			seat, _, _ := g.Cluster.Seat(peer.Myself)
+			seat, _, _ := g.Cluster.Member(peer.Myself)
 			s.Facts.Cluster.Meet = append(s.Facts.Cluster.Meet, seat.Addr())
 		}
 	}
@@ -107,7 +107,7 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *ins
 	case cluster.Foreign(g.Cluster, file):
 		c.Foreign = file.Myself
 	}
-	others := slices.DeleteFunc(g.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.ID == g.Cluster.ID })
+	others := slices.DeleteFunc(g.Cluster.Members(), func(seat fleet.ShardMember) bool { return seat.ID == g.Cluster.ID })
 	var asked sync.WaitGroup
 	asked.Go(func() { c.Peers = queryMembers(ctx, w.via, others, w.password.Reveal()) })
 	s.Facts.Servers = queryServers(ctx, w.via, g, w.password.Reveal())
@@ -117,7 +117,7 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *ins
 }
 
 // queryMembers returns the views of the members that respond with their expected node ID.
-func queryMembers(ctx context.Context, via redis.Network, seats []fleet.Seat, password string) []nodesconf.View {
+func queryMembers(ctx context.Context, via redis.Network, seats []fleet.ShardMember, password string) []nodesconf.View {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	views := make([]nodesconf.View, len(seats))

@@ -130,7 +130,7 @@ func (o *Observer) disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk,
 	if d.AOFIsEmpty {
 		files.AOFIsEmpty()
 	}
-	d.Dataset, d.Bytes, d.PassedOver, d.OnlyWithAOF, d.Behind = files.Dataset(), o.dataBytes(g.ID), files.PassedOver(), files.OnlyWithAOF(), files.Behind()
+	d.Dataset, d.Bytes, d.PassedOver, d.OnlyWithAOF, d.Behind = files.Dataset(), o.dataBytes(g.ID), files.IgnoresNewest(), files.OnlyWithAOF(), files.Behind()
 	d.AOFIsVoid, d.NoRole = void, true
 	if lost := files.Lost(); err == nil && lost != "" {
 		err = fmt.Errorf("%s: %s", dir, lost)

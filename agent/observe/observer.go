@@ -65,7 +65,7 @@ type instanceState struct {
 	pid        int
 	stopping   time.Time // when the unit was first seen stopping
 	// listens is the last TLS mode confirmed for this process.
-	listens      fleet.Way
+	listens      fleet.TLSMode
 	writeRefused bool
 	probeClear   bool
 	branchesAt   time.Time
@@ -91,7 +91,7 @@ type connection struct {
 	addr     fleet.Addr
 	// via connects to the group in TLS mode way.
 	via redis.Network
-	way fleet.Way
+	way fleet.TLSMode
 }
 
 // Seen is one observation of an instance.
@@ -118,7 +118,7 @@ type Seen struct {
 	// Full is set while a master is out of memory for writes.
 	Full *fleet.FullMemory
 	// Vitals is set while the goal requests measurements.
-	Vitals *fleet.Vitals
+	Vitals *fleet.Measurements
 	// Drift lists the directives whose live values differ from the rendered ones.
 	Drift []string
 	// Lingers is set if the process is still running seconds after a stop request.

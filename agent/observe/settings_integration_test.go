@@ -50,7 +50,7 @@ func accepted(t *testing.T, e engine.Engine) (layers []fleet.Directives, directi
 			}
 		}
 	}
-	verdicts, err := e.Judge(t.Context(), tries...)
+	verdicts, err := e.Validate(t.Context(), tries...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func wordsOf(t *testing.T, e engine.Engine, defaults map[string]string) map[stri
 			config[name] = []string{"no-such-word"}
 		}
 	}
-	v, err := e.Judge(t.Context(), config)
+	v, err := e.Validate(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 // differs. It keeps only the fields relevant to voting, so that other masters do not enlarge the
 // report.
 func (o *Observer) shared(ctx context.Context, g *fleet.InstanceGoal, password secret.Password) *fleet.SentinelReport {
-	beside, shares := g.Beside()
+	beside, shares := g.SharedOnNode()
 	if !shares {
 		return nil
 	}

@@ -115,7 +115,7 @@ func (in *Input) override(o Options) {
 
 // onlyOwnAddress returns the host's address, or "" unless it has exactly one.
 func onlyOwnAddress() string {
-	if own := netport.Own(); len(own) == 1 {
+	if own := netport.HostAddrs(); len(own) == 1 {
 		return own[0].String()
 	}
 	return ""
@@ -145,7 +145,7 @@ func (in *Input) load(ctx context.Context, reader *consul.Client) {
 	case reader == nil:
 		in.WorldErr = in.ConsulErr
 	default:
-		w, err := records.LoadWorld(ctx, reader, in.Config.Fleet, in.now(), false)
+		w, err := records.LoadState(ctx, reader, in.Config.Fleet, in.now(), false)
 		if err != nil {
 			in.WorldErr = err
 			return

@@ -56,7 +56,7 @@ type permissionsFact struct {
 	// node is the Consul agent's name.
 	node    string
 	asked   int
-	missing []consul.Right
+	missing []consul.Permission
 	// skipped is the reason that Consul was not queried.
 	skipped string
 }
@@ -74,12 +74,12 @@ func gatherPermissions(ctx context.Context, in *Input) (permissionsFact, error) 
 	switch {
 	case errors.As(err, &denied):
 		return permissionsFact{asked: len(denied.Rights), missing: denied.Rights}, nil
-	case errors.Is(err, consul.ErrOut):
+	case errors.Is(err, consul.ErrUnavailable):
 		return permissionsFact{skipped: "cannot reach Consul"}, nil
 	case err != nil:
 		return permissionsFact{}, err
 	}
-	rights := policy.Agent(in.Config.Fleet, policy.Node{Name: in.Config.Node, Consul: self.Node}).Rights()
+	rights := policy.Agent(in.Config.Fleet, policy.Node{Name: in.Config.Node, Consul: self.Node}).Permissions()
 	missing, err := in.Consul.Missing(ctx, rights)
 	return permissionsFact{node: self.Node, asked: len(rights), missing: missing}, err
 }

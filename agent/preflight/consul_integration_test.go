@@ -35,7 +35,7 @@ func TestRightsOfARealConsul(t *testing.T) {
 		less.Rules = append(append([]policy.Rule{}, full.Rules[:i]...), full.Rules[i+1:]...)
 		in.Consul = acl.Client(t, less.HCL())
 		if f := runOne(t.Context(), t, "rights", in); f.Status != Error || !strings.Contains(f.Found, rule.Resource) || !strings.Contains(f.Found, rule.Access) {
-			t.Errorf("without %s: %+v", rule.Right, f)
+			t.Errorf("without %s: %+v", rule.Permission, f)
 		}
 	}
 	entries, err := root.List(t.Context(), keys.Prefix())

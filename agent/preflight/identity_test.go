@@ -13,7 +13,7 @@ import (
 )
 
 // reported returns world() with an added report.
-func reported(node string, alive bool, r fleet.Report) *fleet.World {
+func reported(node string, alive bool, r fleet.Report) *fleet.State {
 	w := world()
 	r.Node = node
 	w.Reports[node] = fleet.ReportRecord{Alive: alive, Report: r}

@@ -33,7 +33,7 @@ type Input struct {
 	Consul    Consul
 	ConsulErr error
 	// World holds the fleet's records. It is nil if WorldErr is set.
-	World    *fleet.World
+	World    *fleet.State
 	WorldErr error
 
 	// Systemd returns the running systemd's version, such as "252.30-1~deb12u2".
@@ -62,7 +62,7 @@ type Input struct {
 type Consul interface {
 	Leader(ctx context.Context) (string, error)
 	Self(ctx context.Context) (consul.Self, error)
-	Missing(ctx context.Context, rights []consul.Right) ([]consul.Right, error)
+	Missing(ctx context.Context, rights []consul.Permission) ([]consul.Permission, error)
 }
 
 // Resolver is the subset of net.Resolver that the checks use.

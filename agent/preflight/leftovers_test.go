@@ -9,8 +9,8 @@ import (
 )
 
 // world returns fleet f1 with group main.
-func world() *fleet.World {
-	return &fleet.World{
+func world() *fleet.State {
+	return &fleet.State{
 		Control: &fleet.Control{FleetID: "f1"},
 		Groups:  map[string]fleet.Group{"main": {Name: "main", ID: "g1"}},
 		Reports: map[string]fleet.ReportRecord{},

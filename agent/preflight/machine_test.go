@@ -61,7 +61,7 @@ func server(directives ...string) Plan {
 type fileCase struct {
 	files  map[string]string
 	plan   Plan
-	world  *fleet.World
+	world  *fleet.State
 	config func(*specfile.AgentConfig)
 	// want is the expected status, and seen a substring of Found or Do.
 	want Status

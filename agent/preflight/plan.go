@@ -42,7 +42,7 @@ type Peer struct {
 	Ports []int
 }
 
-func portsOf(t fleet.Topology, way fleet.Way, kind fleet.Kind, port int) []int {
+func portsOf(t fleet.Topology, way fleet.TLSMode, kind fleet.Kind, port int) []int {
 	ports := []int{port}
 	if t == fleet.Cluster && kind == fleet.KindRedis {
 		ports = append(ports, port+fleet.BusOffset)
@@ -69,7 +69,7 @@ func (p *Plan) addGroup(g fleet.GroupSpec, node string, addresses map[string]str
 		return
 	}
 	for _, part := range parts {
-		ports := portsOf(g.Topology, g.FirstWay(), part.Kind, part.Port)
+		ports := portsOf(g.Topology, g.InitialTLSMode(), part.Kind, part.Port)
 		for _, n := range part.Nodes {
 			if n != node {
 				p.Peers = append(p.Peers, Peer{Node: n, Host: addresses[n], Ports: ports})
@@ -99,7 +99,7 @@ func OfGoal(goal fleet.Goal) Plan {
 		servers := g.Servers
 		if g.Cluster != nil { // include all shards
 			servers = nil
-			for _, seat := range g.Cluster.Seats() {
+			for _, seat := range g.Cluster.Members() {
 				servers = append(servers, fleet.Member{Node: seat.Node, Addr: seat.Addr()})
 			}
 		}

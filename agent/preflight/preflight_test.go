@@ -101,14 +101,14 @@ func TestPlans(t *testing.T) {
 
 // TestClusterBus checks that the cluster bus, at port + 10000, is included (hazard R3).
 func TestClusterBus(t *testing.T) {
-	if diff := cmp.Diff([]int{7000, 17000}, portsOf(fleet.Cluster, fleet.Way{}, fleet.KindRedis, 7000)); diff != "" {
+	if diff := cmp.Diff([]int{7000, 17000}, portsOf(fleet.Cluster, fleet.TLSMode{}, fleet.KindRedis, 7000)); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]int{26379}, portsOf(fleet.Sentinel, fleet.Way{Stage: fleet.TLSBoth, Shift: 9}, fleet.KindSentinel, 26379)); diff != "" {
+	if diff := cmp.Diff([]int{26379}, portsOf(fleet.Sentinel, fleet.TLSMode{Stage: fleet.TLSBoth, Shift: 9}, fleet.KindSentinel, 26379)); diff != "" {
 		t.Error(diff)
 	}
-	for stage, want := range map[fleet.Stage][]int{fleet.TLSBoth: {7000, 17000, 7009}, fleet.TLSOn: {7000, 17000}} {
-		if diff := cmp.Diff(want, portsOf(fleet.Cluster, fleet.Way{Stage: stage, Shift: 9}, fleet.KindRedis, 7000)); diff != "" {
+	for stage, want := range map[fleet.TLSStage][]int{fleet.TLSBoth: {7000, 17000, 7009}, fleet.TLSOn: {7000, 17000}} {
+		if diff := cmp.Diff(want, portsOf(fleet.Cluster, fleet.TLSMode{Stage: stage, Shift: 9}, fleet.KindRedis, 7000)); diff != "" {
 			t.Errorf("with tls %s: %s", stage, diff)
 		}
 	}

@@ -48,14 +48,14 @@ func TestReachable(t *testing.T) {
 
 // TestSilence checks that a timeout's severity depends on whether the peer is known to be up.
 func TestSilence(t *testing.T) {
-	world := func(alive bool) *fleet.World {
-		return &fleet.World{Reports: map[string]fleet.ReportRecord{"n2": {Alive: alive}}}
+	world := func(alive bool) *fleet.State {
+		return &fleet.State{Reports: map[string]fleet.ReportRecord{"n2": {Alive: alive}}}
 	}
 	quiet := portProbe{node: "n2", at: "10.0.0.2:6379", port: 6379, answer: silent}
 	bus := portProbe{node: "n2", at: "10.0.0.2:16379", port: 16379, answer: silent}
 	other := portProbe{node: "n2", at: "10.0.0.2:26379", port: 26379, answer: refused}
 	for name, c := range map[string]struct {
-		world *fleet.World
+		world *fleet.State
 		ways  []portProbe
 		want  Status
 		seen  string

@@ -46,7 +46,7 @@ const (
 	sessionTTL     = 120 * time.Second
 	renewEvery     = 60 * time.Second
 	renewRetry     = 10 * time.Second
-	heartbeatEvery = fleet.SignEvery
+	heartbeatEvery = fleet.HeartbeatInterval
 	compareEvery   = 300 * time.Second
 	retryMin       = 100 * time.Millisecond
 	// retryMax caps the backoff. With jitter, tags stay stale for at most 2 s after an outage.
@@ -195,7 +195,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 	again := time.NewTimer(heartbeatEvery)
 	defer again.Stop()
 	wait, outage := retryMin, false
-	tell := consul.Once(p.logOutcome)
+	tell := consul.SuppressRepeats(p.logOutcome)
 	for {
 		ask, more := p.await(ctx, renew.C, again.C)
 		if !more {
@@ -225,7 +225,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 		case err != nil:
 			tell("reporting", err)
 			outage = true
-			if errors.Is(err, consul.ErrOut) {
+			if errors.Is(err, consul.ErrUnavailable) {
 				p.Out()
 			} else if !errors.Is(err, consul.ErrDenied) {
 				wait = min(wait, retryAnswered)
@@ -301,7 +301,7 @@ func (p *Publisher) renew(ctx context.Context) bool {
 		p.forgetSession()
 	case err != nil:
 		p.Out()
-		p.Client.LookAgain() // the watches may be blocked on a partitioned server
+		p.Client.RestartWatches() // the watches may be blocked on a partitioned server
 		p.Log.WithError(err).Warn("the node's session was not renewed: cannot reach Consul")
 		return false
 	}
@@ -315,7 +315,7 @@ func (p *Publisher) forgetSession() {
 	p.setSession("")
 	p.renewed = p.Now()
 	p.index, p.written, p.offered, p.registered = 0, nil, nil, nil
-	p.Client.LookAgain()
+	p.Client.RestartWatches()
 }
 
 func (p *Publisher) setSession(id string) {

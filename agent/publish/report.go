@@ -101,7 +101,7 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 	}
 	if e.Index < p.index { // Consul was restored: it may hold an outdated offer, and the watches may have missed that
 		p.offered = nil
-		p.Client.LookAgain()
+		p.Client.RestartWatches()
 	}
 	p.index, p.renewed = e.Index, p.Now() // a restored Consul has outdated tags in its catalog too
 	return errors.New("the report was changed manually, or the response to a write was lost; writing it again")

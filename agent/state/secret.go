@@ -35,20 +35,20 @@ func (s *Store) Passwords(key secret.Key, g fleet.InstanceGoal) (Passwords, erro
 // OpenSecret decrypts sec.
 func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	p.Secret = sec
-	p.Shown, err = key.Open(sec.Sealed, sec.Recipient)
+	p.Shown, err = key.Decrypt(sec.Sealed, sec.Recipient)
 	if err == nil && sec.Second() != "" {
-		p.Other, err = key.Open(sec.Second(), sec.Recipient)
+		p.Other, err = key.Decrypt(sec.Second(), sec.Recipient)
 	}
 	if err == nil && sec.Users != nil {
 		p.OfUsers, err = openUsers(key, sec)
 	}
-	if node := key.Machine(); err != nil && node != "" && !slices.Contains(sec.Machines, node) {
+	if node := key.Node(); err != nil && node != "" && !slices.Contains(sec.Machines, node) {
 		err = fmt.Errorf("%w; no coordinator has encrypted it for the node key of %s yet", err, node)
 	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)
 	}
-	if p.Issuer, err = pki.Open(key, sec); err != nil {
+	if p.Issuer, err = pki.DecryptIssuer(key, sec); err != nil {
 		return Passwords{}, err
 	}
 	return p, nil
@@ -61,7 +61,7 @@ func openUsers(key secret.Key, sec fleet.Secret) (map[string][]secret.Password, 
 			if sealed == "" {
 				continue
 			}
-			p, err := key.Open(sealed, sec.Recipient)
+			p, err := key.Decrypt(sealed, sec.Recipient)
 			if err != nil {
 				return nil, fmt.Errorf("user %s: %w", u.Name, err)
 			}

@@ -29,7 +29,7 @@ func TestPassword(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed, err := secret.Seal(key.Recipient(), password)
+	sealed, err := secret.Encrypt(key.Recipient(), password)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestSecondPassword(t *testing.T) {
 	key := newKey(t)
 	seal := func(text string) string {
 		p, _ := secret.NewPassword(text)
-		sealed, _ := secret.Seal(key.Recipient(), p)
+		sealed, _ := secret.Encrypt(key.Recipient(), p)
 		return sealed
 	}
 	for _, sec := range []fleet.Secret{{Sealed: seal("one"), Next: seal("two")}, {Sealed: seal("one"), Former: seal("two")}} {
@@ -122,7 +122,7 @@ func TestPasswordsOfUsers(t *testing.T) {
 	key := newKey(t)
 	seal := func(text string) string {
 		p, _ := secret.NewPassword(text)
-		sealed, _ := secret.Seal(key.Recipient(), p)
+		sealed, _ := secret.Encrypt(key.Recipient(), p)
 		return sealed
 	}
 	sec := fleet.Secret{Sealed: seal("group"), Users: &fleet.Users{All: []fleet.User{
@@ -144,7 +144,7 @@ func TestPasswordsOfUsers(t *testing.T) {
 func TestNotSealedForAMachineYet(t *testing.T) {
 	t.Parallel()
 	fleets := newKey(t)
-	own, err := fleets.OfMachine("n1")
+	own, err := fleets.OfNode("n1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestNotSealedForAMachineYet(t *testing.T) {
 	}{{own, "n2", true}, {own, "n1", false}, {fleets, "n2", false}} {
 		_, err := state.OpenSecret(c.key, fleet.Secret{Sealed: "damaged", Machines: []string{c.named}})
 		if err == nil || strings.Contains(err.Error(), "no coordinator has encrypted it") != c.said {
-			t.Errorf("the key of %q, a secret for %s: %v", c.key.Machine(), c.named, err)
+			t.Errorf("the key of %q, a secret for %s: %v", c.key.Node(), c.named, err)
 		}
 	}
 }

@@ -43,12 +43,12 @@ type Meter struct {
 	pings, fsyncs    []time.Duration
 
 	disk prober
-	last *fleet.Vitals
+	last *fleet.Measurements
 }
 
 // Look samples a server that has just returned info. It returns the measurements of the last
 // complete span, or nil before the first.
-func (m *Meter) Look(ctx context.Context, info *redis.Info, ping func(context.Context) error) *fleet.Vitals {
+func (m *Meter) Look(ctx context.Context, info *redis.Info, ping func(context.Context) error) *fleet.Measurements {
 	now := m.Now()
 	if m.began.IsZero() || info.Commands < m.commands { // CONFIG RESETSTAT
 		m.begin(now, info)
@@ -77,8 +77,8 @@ func (m *Meter) begin(now time.Time, info *redis.Info) {
 	m.began, m.commands, m.errors, m.pings, m.fsyncs = now, info.Commands, info.Errors, nil, nil
 }
 
-func (m *Meter) measurements(info *redis.Info) *fleet.Vitals {
-	v := &fleet.Vitals{Used: coarse(info.UsedMemory), Unknown: map[fleet.Gate]string{}, Pace: fleet.Pace{
+func (m *Meter) measurements(info *redis.Info) *fleet.Measurements {
+	v := &fleet.Measurements{Used: coarse(info.UsedMemory), Unknown: map[fleet.Gate]string{}, Performance: fleet.Performance{
 		Errors:  percent(info.Errors-m.errors, info.Commands-m.commands),
 		Latency: median(m.pings, fleet.QuickAnswer), Fsync: median(m.fsyncs, fleet.QuickFsync),
 	}}

@@ -38,7 +38,7 @@ func newServer(t *testing.T) *server {
 }
 
 // looks polls n times, adding commands and errors before each poll, and returns the last result.
-func (s *server) looks(t *testing.T, n int, commands, errors int64) (v *fleet.Vitals) {
+func (s *server) looks(t *testing.T, n int, commands, errors int64) (v *fleet.Measurements) {
 	for range n {
 		s.info.Commands, s.info.Errors = s.info.Commands+commands, s.info.Errors+errors
 		v = s.Look(t.Context(), &s.info, func(context.Context) error { time.Sleep(s.ping); return nil })
@@ -52,14 +52,14 @@ func TestPace(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ping, fsync      time.Duration
 		commands, errors int64
-		want             fleet.Pace
+		want             fleet.Performance
 	}{
-		"quick":                {fleet.QuickAnswer, fleet.QuickFsync, 20, 0, fleet.Pace{}},
-		"slow":                 {5 * time.Millisecond, 128 * time.Millisecond, 20, 0, fleet.Pace{Latency: ms(8), Fsync: ms(128)}},
-		"a disk that hangs":    {0, time.Hour, 20, 0, fleet.Pace{Fsync: ms(2048)}},
-		"a few errors":         {0, 0, 20, 1, fleet.Pace{}},
-		"many errors":          {0, 0, 1000, 255, fleet.Pace{Errors: 25}},
-		"commands are refused": {0, 0, 20, 500, fleet.Pace{Errors: 100}},
+		"quick":                {fleet.QuickAnswer, fleet.QuickFsync, 20, 0, fleet.Performance{}},
+		"slow":                 {5 * time.Millisecond, 128 * time.Millisecond, 20, 0, fleet.Performance{Latency: ms(8), Fsync: ms(128)}},
+		"a disk that hangs":    {0, time.Hour, 20, 0, fleet.Performance{Fsync: ms(2048)}},
+		"a few errors":         {0, 0, 20, 1, fleet.Performance{}},
+		"many errors":          {0, 0, 1000, 255, fleet.Performance{Errors: 25}},
+		"commands are refused": {0, 0, 20, 500, fleet.Performance{Errors: 100}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestPace(t *testing.T) {
 					t.Errorf("after 2 s: %+v", v)
 				}
 				v := s.looks(t, 1, tc.commands, tc.errors)
-				if v == nil || v.Pace != tc.want || v.Used != 960<<20 || v.FreeDisk <= 0 || v.FreeMemory <= 0 || len(v.Unknown) > 0 || v.Saving {
+				if v == nil || v.Performance != tc.want || v.Used != 960<<20 || v.FreeDisk <= 0 || v.FreeMemory <= 0 || len(v.Unknown) > 0 || v.Saving {
 					t.Errorf("%+v, want %+v", v, tc.want)
 				}
 				if files, err := os.ReadDir(s.Dir); len(files) > 0 || err != nil {

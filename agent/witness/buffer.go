@@ -32,7 +32,7 @@ type Tape struct {
 
 // burst holds a group's unpublished marks.
 type burst struct {
-	marks       []fleet.Mark
+	marks       []fleet.TraceEvent
 	dropped     int
 	first, last time.Time
 	moved       bool
@@ -46,7 +46,7 @@ func New(node string) *Tape {
 }
 
 // Add buffers marks, which may predate now. It ignores groups that are still bootstrapping.
-func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.Mark) {
+func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.TraceEvent) {
 	if len(marks) == 0 || g.Seed != nil {
 		return
 	}
@@ -68,7 +68,7 @@ func (t *Tape) Add(g *fleet.InstanceGoal, now time.Time, marks ...fleet.Mark) {
 }
 
 // add appends m, keeping only the last two of a repeated mark.
-func (b *burst) add(m fleet.Mark) {
+func (b *burst) add(m fleet.TraceEvent) {
 	var same []int
 	for i, before := range b.marks {
 		if before.Word == m.Word && before.Of == m.Of && before.To == m.To && before.Role == m.Role && before.Epoch == m.Epoch {
@@ -102,11 +102,11 @@ func (t *Tape) Due(now time.Time) (events []fleet.Event) {
 }
 
 func (t *Tape) event(group string, b *burst) fleet.Event {
-	slices.SortStableFunc(b.marks, func(x, y fleet.Mark) int { return x.At.Compare(y.At) })
+	slices.SortStableFunc(b.marks, func(x, y fleet.TraceEvent) int { return x.At.Compare(y.At) })
 	if b.dropped > 0 {
-		b.marks = slices.Insert(b.marks, 0, fleet.Mark{At: b.marks[0].At, Word: fleet.MarkDropped, Count: b.dropped})
+		b.marks = slices.Insert(b.marks, 0, fleet.TraceEvent{At: b.marks[0].At, Word: fleet.MarkDropped, Count: b.dropped})
 	}
-	e := replay.Told(group, t.node, b.marks)
+	e := replay.EventOf(group, t.node, b.marks)
 	e.At = b.first
 	return e
 }
@@ -124,7 +124,7 @@ func (t *Tape) Only(instances []fleet.InstanceGoal) {
 // list it.
 func name(g *fleet.InstanceGoal, addr fleet.Addr) string {
 	if g.Cluster != nil {
-		for _, seat := range g.Cluster.Seats() {
+		for _, seat := range g.Cluster.Members() {
 			if seat.Addr() == addr || seat.Hostname == addr.Host && seat.Port == addr.Port {
 				return seat.Name()
 			}

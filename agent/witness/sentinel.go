@@ -62,7 +62,7 @@ func (t *Tape) SeePings(id fleet.InstanceID, p Pings) {
 // sentinel may also monitor.
 func (t *Tape) Hear(g *fleet.InstanceGoal, now time.Time, word, text string) {
 	s, f := t.sentinel(g.ID), strings.Fields(text)
-	m := fleet.Mark{At: now, Word: word}
+	m := fleet.TraceEvent{At: now, Word: word}
 	switch {
 	case word == "+tilt", word == "-tilt":
 	case word == "+new-epoch" && len(f) > 0:
@@ -94,12 +94,12 @@ func (t *Tape) Hear(g *fleet.InstanceGoal, now time.Time, word, text string) {
 	t.Add(g, now, m)
 }
 
-func (s *sentinel) signs(master string) (marks []fleet.Mark) {
+func (s *sentinel) signs(master string) (marks []fleet.TraceEvent) {
 	if !s.answered.IsZero() {
-		marks = append(marks, fleet.Mark{At: s.answered, Word: fleet.MarkLastAnswer, Of: master})
+		marks = append(marks, fleet.TraceEvent{At: s.answered, Word: fleet.MarkLastAnswer, Of: master})
 	}
 	if !s.unanswered.IsZero() {
-		marks = append(marks, fleet.Mark{At: s.unanswered, Word: fleet.MarkUnanswered, Of: master})
+		marks = append(marks, fleet.TraceEvent{At: s.unanswered, Word: fleet.MarkUnanswered, Of: master})
 	}
 	return marks
 }

@@ -77,9 +77,9 @@ func (t *Tape) Followed(g *fleet.InstanceGoal) string {
 }
 
 // AskedHeir returns the mark for asking replica heir to take over from cluster instance g.
-func AskedHeir(g *fleet.InstanceGoal, heir fleet.Addr, at time.Time) fleet.Mark {
+func AskedHeir(g *fleet.InstanceGoal, heir fleet.Addr, at time.Time) fleet.TraceEvent {
 	seat, shard := g.Cluster.Own()
-	return fleet.Mark{At: at, Word: fleet.MarkAsked, Of: seat.Name(), To: name(g, heir), Shard: shard.Number}
+	return fleet.TraceEvent{At: at, Word: fleet.MarkAsked, Of: seat.Name(), To: name(g, heir), Shard: shard.Number}
 }
 
 func stateOf(l Look) string {
@@ -98,7 +98,7 @@ func stateOf(l Look) string {
 	return fleet.MarkServes
 }
 
-func (s *server) asMaster(g *fleet.InstanceGoal, own string, l Look) (marks []fleet.Mark) {
+func (s *server) asMaster(g *fleet.InstanceGoal, own string, l Look) (marks []fleet.TraceEvent) {
 	was, now := s.state, stateOf(l)
 	if l.Role == "" && (was == "" || was == fleet.MarkEnded) {
 		return nil // ignore stopped replicas and servers that are starting
@@ -107,22 +107,22 @@ func (s *server) asMaster(g *fleet.InstanceGoal, own string, l Look) (marks []fl
 		return nil // all masters reject writes while any shard has no master
 	}
 	if was == fleet.MarkServes && now != was {
-		marks = append(marks, fleet.Mark{At: s.served.Began, Word: fleet.MarkLastSeen, Of: own, Offset: s.served.Offset})
+		marks = append(marks, fleet.TraceEvent{At: s.served.Began, Word: fleet.MarkLastSeen, Of: own, Offset: s.served.Offset})
 	}
 	if l.Role == fleet.RoleMaster && s.last.Role == fleet.RoleReplica {
 		if !s.streamed.IsZero() {
-			marks = append(marks, fleet.Mark{At: s.streamed, Word: fleet.MarkLastStream, Of: name(g, s.last.Master), To: own})
+			marks = append(marks, fleet.TraceEvent{At: s.streamed, Word: fleet.MarkLastStream, Of: name(g, s.last.Master), To: own})
 		}
-		marks = append(marks, fleet.Mark{At: l.Ended, Word: fleet.MarkPromoted, Of: own, Offset: l.Inherited, Count: l.Needs, Epoch: l.Cluster.Self().Epoch})
+		marks = append(marks, fleet.TraceEvent{At: l.Ended, Word: fleet.MarkPromoted, Of: own, Offset: l.Inherited, Count: l.Needs, Epoch: l.Cluster.Self().Epoch})
 	}
 	switch {
 	case now == was:
 	case now == "":
-		marks = append(marks, fleet.Mark{At: l.Ended, Word: fleet.MarkDemoted, Of: own, To: name(g, l.Master)})
+		marks = append(marks, fleet.TraceEvent{At: l.Ended, Word: fleet.MarkDemoted, Of: own, To: name(g, l.Master)})
 	case now == fleet.MarkEnding:
-		marks = append(marks, fleet.Mark{At: l.Ended, Word: now, Of: own, Offset: l.Offset})
+		marks = append(marks, fleet.TraceEvent{At: l.Ended, Word: now, Of: own, Offset: l.Offset})
 	default:
-		marks = append(marks, fleet.Mark{At: l.Ended, Word: now, Of: own, Text: l.Exit})
+		marks = append(marks, fleet.TraceEvent{At: l.Ended, Word: now, Of: own, Text: l.Exit})
 	}
 	if s.state = now; now == fleet.MarkServes {
 		s.served = l
@@ -130,7 +130,7 @@ func (s *server) asMaster(g *fleet.InstanceGoal, own string, l Look) (marks []fl
 	return marks
 }
 
-func (s *server) asReplica(g *fleet.InstanceGoal, own string, l Look) []fleet.Mark {
+func (s *server) asReplica(g *fleet.InstanceGoal, own string, l Look) []fleet.TraceEvent {
 	if l.Role == fleet.RoleMaster {
 		s.follows, s.streamed = fleet.Addr{}, time.Time{}
 	}
@@ -144,7 +144,7 @@ func (s *server) asReplica(g *fleet.InstanceGoal, own string, l Look) []fleet.Ma
 	case s.last.LinkUp && l.Offset > s.last.Offset:
 		s.streamed = s.last.Began
 	}
-	m := fleet.Mark{At: l.Ended, Of: own, To: name(g, l.Master)}
+	m := fleet.TraceEvent{At: l.Ended, Of: own, To: name(g, l.Master)}
 	switch {
 	case l.LinkUp && s.follows != l.Master:
 		m.Word, s.follows = fleet.MarkFollows, l.Master
@@ -153,7 +153,7 @@ func (s *server) asReplica(g *fleet.InstanceGoal, own string, l Look) []fleet.Ma
 	default:
 		return nil
 	}
-	return []fleet.Mark{m}
+	return []fleet.TraceEvent{m}
 }
 
 // fewShards is the largest cluster in which every master records failure flags. In larger clusters
@@ -161,7 +161,7 @@ func (s *server) asReplica(g *fleet.InstanceGoal, own string, l Look) []fleet.Ma
 const fewShards = 6
 
 // flagged returns marks for changes in the failure flags of cluster masters.
-func (s *server) flagged(g *fleet.InstanceGoal, own string, l Look) (marks []fleet.Mark) {
+func (s *server) flagged(g *fleet.InstanceGoal, own string, l Look) (marks []fleet.TraceEvent) {
 	for _, n := range l.Cluster.Nodes {
 		was, now := s.flags[n.ID], ""
 		switch {
@@ -173,7 +173,7 @@ func (s *server) flagged(g *fleet.InstanceGoal, own string, l Look) (marks []fle
 		if now == was || was == "" && n.Slots.Count() == 0 {
 			continue
 		}
-		seat, shard, seated := g.Cluster.Seat(n.ID)
+		seat, shard, seated := g.Cluster.Member(n.ID)
 		if votes := l.Role == fleet.RoleMaster && len(g.Cluster.Shards) <= fewShards; !seated || was == "" && !votes && !shard.Has(g.Cluster.ID) {
 			continue
 		}
@@ -181,7 +181,7 @@ func (s *server) flagged(g *fleet.InstanceGoal, own string, l Look) (marks []fle
 			delete(s.flags, n.ID)
 			now = fleet.MarkCleared
 		}
-		marks = append(marks, fleet.Mark{At: l.Ended, Word: now, Of: seat.Name(), To: own, Shard: shard.Number})
+		marks = append(marks, fleet.TraceEvent{At: l.Ended, Word: now, Of: seat.Name(), To: own, Shard: shard.Number})
 	}
 	return marks
 }

@@ -87,26 +87,26 @@ func TestViewerLooksAndChangesNothing(t *testing.T) {
 		keys.Secret("main"), keys.Event("02"), keys.Prefix() + "more", "elsewhere",
 	} {
 		_, err := client.Txn(t.Context(), consul.Set(key, []byte("x")))
-		wantMissing(t, err, consul.Right{Resource: "key", Name: key, Access: "write"})
+		wantMissing(t, err, consul.Permission{Resource: "key", Name: key, Access: "write"})
 		_, err = client.Txn(t.Context(), consul.Delete(key))
-		wantMissing(t, err, consul.Right{Resource: "key", Name: key, Access: "write"})
+		wantMissing(t, err, consul.Permission{Resource: "key", Name: key, Access: "write"})
 	}
 	_, err := client.CreateSession(t.Context(), "x", time.Minute, 0)
-	wantMissing(t, err, consul.Right{Resource: "session", Name: consultest.NodeName, Access: "write"})
+	wantMissing(t, err, consul.Permission{Resource: "session", Name: consultest.NodeName, Access: "write"})
 	wantMissing(t, client.Register(t.Context(), consul.Service{ID: "x", Name: "shop-main"}),
-		consul.Right{Resource: "service", Name: "shop-main", Access: "write"})
-	wantMissing(t, client.Deregister(t.Context(), "shop-n1"), consul.Right{Resource: "service", Name: "shop-main", Access: "write"})
+		consul.Permission{Resource: "service", Name: "shop-main", Access: "write"})
+	wantMissing(t, client.Deregister(t.Context(), "shop-n1"), consul.Permission{Resource: "service", Name: "shop-main", Access: "write"})
 	_, _, err = client.Get(t.Context(), keys.Secret("main"))
-	wantMissing(t, err, consul.Right{Resource: "key", Name: keys.Secret("main"), Access: "read"})
+	wantMissing(t, err, consul.Permission{Resource: "key", Name: keys.Secret("main"), Access: "read"})
 	if after := all(t, root); after != before {
 		t.Errorf("the records are\n%s\nand were\n%s", after, before)
 	}
 }
 
-func wantMissing(t *testing.T, err error, right consul.Right) {
+func wantMissing(t *testing.T, err error, right consul.Permission) {
 	t.Helper()
 	var d *consul.DeniedError
-	if !errors.As(err, &d) || !slices.Equal(d.Rights, []consul.Right{right}) {
+	if !errors.As(err, &d) || !slices.Equal(d.Rights, []consul.Permission{right}) {
 		t.Errorf("error %v, want one for want of %v", err, right)
 	}
 }
@@ -152,12 +152,12 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	}
 	p.Rules = slices.Delete(slices.Clone(p.Rules), i, i+1)
 	if dropped.Resource == "session" || strings.HasSuffix(dropped.Name, "/drill") {
-		wantMissing(t, drillLock(t, acl, p), dropped.Right)
+		wantMissing(t, drillLock(t, acl, p), dropped.Permission)
 		return
 	}
 	keys := fleet.KeysOf(name)
 	switch dropped.Name {
-	case keys.Folders():
+	case keys.GroupPrefixes():
 		commands = [][]string{{"fleet", "migrate", name}}
 	case keys.Audit():
 		commands = [][]string{{"audit"}}
@@ -190,7 +190,7 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	case keys.Events(): // a failover proceeds without an event for its requester
 		if dropped.Access == "write" {
 			_, err := acl.Client(t, p.HCL()).Txn(t.Context(), consul.Set(keys.Event("02"), []byte("{}")))
-			wantMissing(t, err, consul.Right{Resource: "key", Name: keys.Event("02"), Access: "write"})
+			wantMissing(t, err, consul.Permission{Resource: "key", Name: keys.Event("02"), Access: "write"})
 			return
 		}
 	}

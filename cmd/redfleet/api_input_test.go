@@ -57,7 +57,7 @@ func TestPasswordFilesThroughTheAPI(t *testing.T) {
 			wantSealed := func(port int) {
 				t.Helper()
 				rec := s.spec()
-				password, err := s.key.Open(rec.Passwords[fleet.UserPassword("main", "app")], "")
+				password, err := s.key.Decrypt(rec.Passwords[fleet.UserPassword("main", "app")], "")
 				if err != nil || password.Reveal() != "the-password-of-the-user" || rec.Spec.Groups[0].Port != port {
 					t.Fatalf("port %d, want %d; the user's password: %v", rec.Spec.Groups[0].Port, port, err)
 				}
@@ -88,7 +88,7 @@ func TestAnOutdatedFileIsReported(t *testing.T) {
 	s.run("apply", spec).want(t, exitGood, "applied", "")
 	s.run("group", "remove", "b", "--yes").want(t, exitGood, "", "")
 	for _, r := range decoded[operation.List](t, s.run("operations", "-o", "json").stdout).Operations {
-		s.put(s.keys.Request(r.ID), fleet.Request{Format: fleet.Format, ID: r.ID, Kind: r.Kind, Phase: fleet.RequestDone})
+		s.put(s.keys.Operation(r.ID), fleet.Operation{Format: fleet.Format, ID: r.ID, Kind: r.Kind, Phase: fleet.OperationDone})
 	}
 	const warning = "group b: this spec undoes redfleet group remove (revision 2"
 	s.run("plan", spec, "-o", "json").want(t, exitGood, warning, warning)

@@ -74,11 +74,11 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 
 	t.Run("the audit log needs its rule", func(t *testing.T) {
 		p, entry := policy.Coordinator("shop"), fleet.Audit{ID: "01"}
-		if err := audit.Witness(t.Context(), acl.Client(t, p.HCL()), keys, entry); err != nil {
+		if err := audit.LogServed(t.Context(), acl.Client(t, p.HCL()), keys, entry); err != nil {
 			t.Error(err)
 		}
 		p.Rules = slices.DeleteFunc(p.Rules, func(r policy.Rule) bool { return r.Name == keys.Audit() })
-		if err := audit.Witness(t.Context(), acl.Client(t, p.HCL()), keys, entry); !errors.Is(err, consul.ErrDenied) {
+		if err := audit.LogServed(t.Context(), acl.Client(t, p.HCL()), keys, entry); !errors.Is(err, consul.ErrDenied) {
 			t.Errorf("without it: %v", err)
 		}
 	})
@@ -99,9 +99,9 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 
 	t.Run("a stream shows one group, and ends with its token", func(t *testing.T) {
 		for key, record := range map[string]any{
-			keys.Excerpt("b"): fleet.Excerpt{Format: fleet.Format, Name: "b"},
-			keys.Event("02"):  fleet.Event{Group: "b,main", What: "paused: a rollout of b and main"},
-			keys.Event("03"):  fleet.Event{Group: "main", What: "a failover"},
+			keys.GroupView("b"): fleet.GroupView{Format: fleet.Format, Name: "b"},
+			keys.Event("02"):    fleet.Event{Group: "b,main", What: "paused: a rollout of b and main"},
+			keys.Event("03"):    fleet.Event{Group: "main", What: "a failover"},
 		} {
 			value, _ := records.Encode(record)
 			if _, err := root.Txn(t.Context(), consul.Set(key, value)); err != nil {

@@ -17,7 +17,7 @@ func TestApplyChangesMembers(t *testing.T) {
 	spec := func(nodes, more string) string {
 		return file(t, "spec.toml", "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\nnodes = ["+nodes+"]\n[group.sentinel]\nnodes = [\"n1\", \"n2\", \"n3\"]\n"+more)
 	}
-	open := func() []fleet.Request { return operation.Open(s.records()) }
+	open := func() []fleet.Operation { return operation.Open(s.records()) }
 	less, saved, before := spec(`"n2", "n3"`, ""), file(t, "less.plan", ""), s.raw()
 	s.run("plan", less, "--out", saved).want(t, exitGood, "switch over the master", "saved")
 	s.run("apply", less).want(t, exitPending, "~ main", "on n1: remove a replica")
@@ -33,7 +33,7 @@ func TestApplyChangesMembers(t *testing.T) {
 	s.run("apply", less).want(t, exitGood, "nothing to change", "")
 	s.run("node", "remove", "n3", "--yes").want(t, exitLocked, "", "applying a spec without n3")
 	asked := open()
-	if len(asked) != 2 || asked[0].Kind != fleet.RequestReshape {
+	if len(asked) != 2 || asked[0].Kind != fleet.OperationReshape {
 		t.Fatalf("%+v", asked)
 	}
 	s.run("operations", "abort", asked[0].ID).want(t, exitOther, "", "abort that first")

@@ -93,7 +93,7 @@ func elected(s *site) {
 func generated(s *site) {
 	password, err := secret.NewPassword(planted)
 	must(s.t, err)
-	sealed, err := secret.Seal(s.key.Recipient(), password)
+	sealed, err := secret.Encrypt(s.key.Recipient(), password)
 	must(s.t, err)
 	s.put(s.keys.Secret("main"), fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "g", Version: 1, Recipient: s.key.Recipient(), Sealed: sealed})
 }
@@ -134,7 +134,7 @@ func TestApplySealsThePassword(t *testing.T) {
 	if text := out.stdout + out.stderr + s.raw(); strings.Contains(text, planted) {
 		t.Error("the password is on the screen or in Consul")
 	}
-	got, err := s.key.Open(s.spec().Passwords["main"], s.key.Recipient())
+	got, err := s.key.Decrypt(s.spec().Passwords["main"], s.key.Recipient())
 	if err != nil || got.Reveal() != planted {
 		t.Errorf("what was sealed does not open: %v", err)
 	}
@@ -143,7 +143,7 @@ func TestApplySealsThePassword(t *testing.T) {
 	must(t, os.WriteFile(password, []byte("another-one"), 0o600))
 	// The password and key can be corrected until they are in use.
 	s.run("apply", spec).want(t, exitGood, "main", "")
-	if got, err := s.key.Open(s.spec().Passwords["main"], s.key.Recipient()); err != nil || got.Reveal() != "another-one" {
+	if got, err := s.key.Decrypt(s.spec().Passwords["main"], s.key.Recipient()); err != nil || got.Reveal() != "another-one" {
 		t.Errorf("the corrected password does not open: %v", err)
 	}
 	elected(s)

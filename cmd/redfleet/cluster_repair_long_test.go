@@ -112,7 +112,7 @@ func TestClusterChoicesLong(t *testing.T) {
 	t.Parallel()
 	c := newAiling(t, 6)
 	s := c.Cluster().Shards
-	name := func(i *health.Instance) string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
+	name := func(i *health.Instance) string { return fleet.ShardMember{Node: i.Node, Port: i.Addr.Port}.Name() }
 	c.run("cluster repair main").want(t, exitGood, "each slot of main has one owner", "")
 	c.run("cluster repair main --give-up 7").want(t, exitUsage, "", "it has 1, 2, 3")
 	c.run("cluster repair main --promote n9").want(t, exitUsage, "", "NODE:PORT")
@@ -187,7 +187,7 @@ func TestClusterMaintenanceLong(t *testing.T) {
 	c.run("undrain n1").want(t, exitGood, "is back in service", "")
 	c.well()
 	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool {
-		return !strings.Contains(c.run("operations -o json").stdout, string(fleet.RequestShardFailover))
+		return !strings.Contains(c.run("operations -o json").stdout, string(fleet.OperationShardFailover))
 	})
 
 	c.run("drill kill main --key", c.KeyFile()).want(t, exitUsage, "", "--shard N")
@@ -214,7 +214,7 @@ func TestClusterMaintenanceLong(t *testing.T) {
 	c.run("drill kill main --shard 2 --yes --key", c.KeyFile(), "--via", "sh "+asked+".sh {node}").want(t, exitGood, "healthy again", "")
 	hand.Wait()
 	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool {
-		return !strings.Contains(c.run("operations -o json").stdout, string(fleet.RequestShardFailover))
+		return !strings.Contains(c.run("operations -o json").stdout, string(fleet.OperationShardFailover))
 	})
 
 	var report drill.Report

@@ -64,7 +64,7 @@ func TestScalingCommandsPrompt(t *testing.T) {
 	s := scalingSite(t)
 	const spec = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\", \"n4\", \"n5\", \"n6\", \"n7\", \"n8\"]\n"
 	// asked returns the only open operation and its spec, then aborts it to restore the spec.
-	asked := func(kind fleet.RequestKind) (fleet.ClusterRequest, fleet.GroupSpec) {
+	asked := func(kind fleet.OperationKind) (fleet.ClusterOperation, fleet.GroupSpec) {
 		t.Helper()
 		open, g := operation.Open(s.records()), s.spec().Spec.Groups[0]
 		if len(open) != 1 || open[0].Kind != kind {
@@ -78,28 +78,28 @@ func TestScalingCommandsPrompt(t *testing.T) {
 		return open[0].Cluster, g
 	}
 	s.run("cluster", "scale", "main", "--replicas", "0", "--instances", "2", "--nodes", "n2, n3,n4,n5", "--keys-per-second", "9", "--yes").want(t, exitGood, "submitted", "")
-	if c, g := asked(fleet.RequestScale); c.KeysPerSecond != 9 || g.Copies() != 1 || g.Instances != 2 || len(g.Nodes) != 4 || g.Shards != 4 {
+	if c, g := asked(fleet.OperationScale); c.KeysPerSecond != 9 || g.Copies() != 1 || g.Instances != 2 || len(g.Nodes) != 4 || g.Shards != 4 {
 		t.Errorf("%+v %+v", c, g)
 	}
 	s.run("cluster", "remove", "main", "4", "--yes").want(t, exitGood, "to be removed", "")
-	if c, g := asked(fleet.RequestScale); !slices.Equal(c.Shards, []int{4}) || g.Shards != 3 {
+	if c, g := asked(fleet.OperationScale); !slices.Equal(c.Shards, []int{4}) || g.Shards != 3 {
 		t.Errorf("%+v %+v", c, g)
 	}
 	var doc admin.ScalingResult
 	out := s.run("cluster", "move", "main", "--slots", "4000-4199", "--to", "4", "--by-keys", "--allow-eviction", "--yes", "-o", "json")
-	if c, _ := asked(fleet.RequestReshard); json.Unmarshal([]byte(out.stdout), &doc) != nil || doc.ID == "" || len(doc.Moves) != 2 || len(c.Moves) != 2 || !c.ByKeys ||
+	if c, _ := asked(fleet.OperationReshard); json.Unmarshal([]byte(out.stdout), &doc) != nil || doc.ID == "" || len(doc.Moves) != 2 || len(c.Moves) != 2 || !c.ByKeys ||
 		!c.AllowEviction || len(doc.Warnings) != 1 { // there is no key to check the servers with
 		t.Errorf("%+v %+v", c, out)
 	}
 	s.run("node", "remove", "n1", "--replace-with", "n9", "--yes").want(t, exitGood, "+n9:6379 -n1:6379", "")
-	if _, g := asked(fleet.RequestScale); g.Nodes[0] != "n9" {
+	if _, g := asked(fleet.OperationScale); g.Nodes[0] != "n9" {
 		t.Errorf("%+v", g)
 	}
 	more := file(t, "spec.toml", spec+"shards = 5\n")
 	s.run("apply", more).want(t, exitPending, "shards: 4 → 5", "slots move with their keys")
 	s.run("apply", more, "--yes").want(t, exitGood, "applied", "")
 	s.run("apply", more).want(t, exitGood, "nothing to change", "")
-	if _, g := asked(fleet.RequestScale); g.Shards != 5 {
+	if _, g := asked(fleet.OperationScale); g.Shards != 5 {
 		t.Errorf("%+v", g)
 	}
 }

@@ -22,7 +22,7 @@ func fenceNode(t *testing.T, conf string) (config, redisConf string) {
 	must(t, key.WriteKey(filepath.Join(dir, "fleet.key")))
 	password, err := secret.NewPassword("geheim")
 	must(t, err)
-	sealed, err := secret.Seal(key.Recipient(), password)
+	sealed, err := secret.Encrypt(key.Recipient(), password)
 	must(t, err)
 	store, err := state.Open(filepath.Join(dir, "state"))
 	must(t, err)

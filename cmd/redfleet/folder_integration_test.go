@@ -113,7 +113,7 @@ func TestASpecTooLargeForOneRecord(t *testing.T) {
 	}
 	spec := file(t, "spec.toml", text.String())
 	s.run("apply", spec).want(t, exitOther, "", "must be stored as one record per group: redfleet fleet migrate shop")
-	keepsFolders(t, s.client, "c1", s.keys.Lease(), s.keys.Folders())
+	keepsFolders(t, s.client, "c1", s.keys.Lease(), s.keys.GroupPrefixes())
 	s.run("fleet", "migrate", "shop", "--yes").want(t, exitGood, "", "")
 	s.run("apply", spec).want(t, exitGood, "applied", "")
 	s.run("fleet", "migrate", "shop", "--back", "--yes").want(t, exitOther, "", "1200 groups is too large")

@@ -31,7 +31,7 @@ func TestFleetMigrate(t *testing.T) {
 	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "no coordinator is leader")
 	keepsFolders(t, s.client, "old", s.keys.Lease())
 	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "upgrade all coordinators")
-	keepsFolders(t, s.client, "new", s.keys.Lease(), s.keys.Folders())
+	keepsFolders(t, s.client, "new", s.keys.Lease(), s.keys.GroupPrefixes())
 	s.run("fleet", "migrate", "shop").want(t, exitPending, "is stored as a single record as before", "--back reverts this")
 	s.run("fleet", "migrate", "shop", "--yes", "-o", "json").want(t, exitGood, `"changed": true`, "")
 	s.run("fleet", "migrate", "shop").want(t, exitGood, "is stored per group already", "")

@@ -22,7 +22,7 @@ func TestGroupPurge(t *testing.T) {
 	s.run("group", "purge", "olde", "--yes").want(t, exitGood, "nothing to delete", "")
 	s.run("group", "purge", "old").want(t, exitPending, "", "on n4 will be permanently deleted")
 	asked := func() bool {
-		entries, err := s.client.List(t.Context(), s.keys.Request(""))
+		entries, err := s.client.List(t.Context(), s.keys.Operation(""))
 		return err == nil && len(entries) == 1 && strings.Contains(string(entries[0].Value), "purge-group")
 	}
 	if asked() {

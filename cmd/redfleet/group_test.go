@@ -26,7 +26,7 @@ func TestGroupRemove(t *testing.T) {
 	}
 	out := s.run("group", "remove", "main", "--yes", "-o", "json")
 	var doc removal.Removal
-	if err := json.Unmarshal([]byte(out.stdout), &doc); err != nil || out.code != exitGood || len(doc.Instances) != 6 || doc.Phase != fleet.RequestMade {
+	if err := json.Unmarshal([]byte(out.stdout), &doc); err != nil || out.code != exitGood || len(doc.Instances) != 6 || doc.Phase != fleet.OperationPending {
 		t.Fatalf("%v: %+v", err, out)
 	}
 	if n := len(s.spec().Spec.Groups); n != 0 {
@@ -39,7 +39,7 @@ func TestGroupRemove(t *testing.T) {
 // forming writes the records that the coordinator creates for the new groups in spec.
 func forming(t *testing.T, s *site, spec fleet.Spec, data bool) {
 	t.Helper()
-	w := fleet.World{Now: time.Now(), Spec: &fleet.SpecRecord{Format: fleet.Format, Spec: spec}, Control: &fleet.Control{Format: fleet.Format, FleetID: "f"},
+	w := fleet.State{Now: time.Now(), Spec: &fleet.SpecRecord{Format: fleet.Format, Spec: spec}, Control: &fleet.Control{Format: fleet.Format, FleetID: "f"},
 		Groups: map[string]fleet.Group{}, Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{}}
 	for _, node := range []string{"n1", "n2", "n3"} {
 		w.Reports[node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Format: fleet.Format, Node: node, Address: "192.0.2." + node[1:],
@@ -86,7 +86,7 @@ func TestApplyWhileAGroupForms(t *testing.T) {
 			}
 			s.run("apply", file(t, "spec.toml", strings.Replace(shopSpec, "nodes =", "port = 7000\nnodes =", 1)+more)).want(t, exitGood, "~ main", "")
 			r := onlyRequest(t, s)
-			if r.Kind != fleet.RequestRemake || r.Groups[0] != "main" || s.spec().Spec.Groups[0].Port != 7000 {
+			if r.Kind != fleet.OperationRemake || r.Groups[0] != "main" || s.spec().Spec.Groups[0].Port != 7000 {
 				t.Errorf("the request is %+v", r)
 			}
 		})
@@ -105,19 +105,19 @@ func TestApplyWhileAGroupForms(t *testing.T) {
 		other := file(t, "spec.toml", strings.Replace(shopSpec, `"main"`, `"new"`, 1))
 		s.run("apply", other).want(t, exitPending, "- main", "Type the group's name")
 		s.run("apply", other, "--remake", "main").want(t, exitGood, "- main", "")
-		if r := onlyRequest(t, s); r.Kind != fleet.RequestRemake || len(s.spec().Spec.Groups) != 1 {
+		if r := onlyRequest(t, s); r.Kind != fleet.OperationRemake || len(s.spec().Spec.Groups) != 1 {
 			t.Errorf("the request is %+v", r)
 		}
 	})
 }
 
-func onlyRequest(t *testing.T, s *site) fleet.Request {
+func onlyRequest(t *testing.T, s *site) fleet.Operation {
 	t.Helper()
-	entries, err := s.client.List(t.Context(), s.keys.Requests())
+	entries, err := s.client.List(t.Context(), s.keys.Operations())
 	if err != nil || len(entries) != 1 {
 		t.Fatalf("%d requests, %v", len(entries), err)
 	}
-	r, err := records.Decode[fleet.Request](entries[0].Key, entries[0].Value)
+	r, err := records.Decode[fleet.Operation](entries[0].Key, entries[0].Value)
 	must(t, err)
 	return r
 }
@@ -154,12 +154,12 @@ func TestApplySettings(t *testing.T) {
 			next := shopSpec + strings.Replace(config, tc.from, tc.to, 1) + tc.more
 			s.run(append([]string{"apply", file(t, "spec.toml", next)}, tc.args...)...).want(t, tc.code, tc.stdout, tc.stderr)
 			if !tc.request {
-				if entries, err := s.client.List(t.Context(), s.keys.Requests()); err != nil || len(entries) > 0 {
+				if entries, err := s.client.List(t.Context(), s.keys.Operations()); err != nil || len(entries) > 0 {
 					t.Errorf("%d requests, %v", len(entries), err)
 				}
 				return
 			}
-			if r := onlyRequest(t, s); r.Kind != fleet.RequestSettings || r.Groups[0] != "main" {
+			if r := onlyRequest(t, s); r.Kind != fleet.OperationSettings || r.Groups[0] != "main" {
 				t.Errorf("the request is %+v", r)
 			}
 		})

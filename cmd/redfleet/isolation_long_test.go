@@ -59,7 +59,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 	must(t, err)
 	documents := map[string]string{}
 	waittest.NoError(t, waittest.Limit, func() error {
-		entries, err := client.List(t.Context(), f.Keys.Folder("main"))
+		entries, err := client.List(t.Context(), f.Keys.GroupPrefix("main"))
 		for _, e := range entries {
 			documents[e.Key] = string(e.Value)
 		}

@@ -91,7 +91,7 @@ func TestAProxyUnderItsPolicy(t *testing.T) {
 		r, _ := records.Decode[fleet.ProxyReport](e.Key, e.Value)
 		services, _ := root.AgentServices(t.Context())
 		events, _ := root.Keys(t.Context(), keys.Events())
-		leads := slices.ContainsFunc(r.Groups, func(g fleet.ProxyGroup) bool { return g.State == fleet.Leads })
+		leads := slices.ContainsFunc(r.Groups, func(g fleet.ProxyGroup) bool { return g.State == fleet.RouteActive })
 		return fmt.Sprintf("%s held=%t services=%d events=%t leads=%t", r.State, e.Session != "", len(services), len(events) > 0, leads)
 	}
 	password := l.password()

@@ -162,9 +162,9 @@ func (s *site) spec() fleet.SpecRecord {
 	return rec
 }
 
-func (s *site) records() fleet.World {
+func (s *site) records() fleet.State {
 	s.t.Helper()
-	w, err := records.LoadWorld(s.t.Context(), s.client, "shop", time.Now(), false)
+	w, err := records.LoadState(s.t.Context(), s.client, "shop", time.Now(), false)
 	must(s.t, err)
 	return w
 }

@@ -61,18 +61,18 @@ func TestNodeRemove(t *testing.T) {
 	if err := json.Unmarshal([]byte(out.stdout), &doc); err != nil || out.code != exitGood {
 		t.Fatalf("%v: %+v", err, out)
 	}
-	if diff := cmp.Diff([]string{"n1", "n2"}, doc.Groups[0].After.Nodes); diff != "" || doc.Phase != fleet.RequestMade {
+	if diff := cmp.Diff([]string{"n1", "n2"}, doc.Groups[0].After.Nodes); diff != "" || doc.Phase != fleet.OperationPending {
 		t.Errorf("the document is %+v", doc)
 	}
 	if g := s.spec().Spec.Groups[0]; len(g.Nodes) != 2 || len(g.Sentinel.Nodes) != 2 || g.Sentinel.Quorum != 2 {
 		t.Errorf("the spec is %+v", g)
 	}
-	entry, found, err := s.client.Get(t.Context(), s.keys.Request(doc.ID))
+	entry, found, err := s.client.Get(t.Context(), s.keys.Operation(doc.ID))
 	if err != nil || !found {
 		t.Fatalf("no request in Consul (%v)", err)
 	}
-	r, err := records.Decode[fleet.Request](entry.Key, entry.Value)
-	if err != nil || r.Node != "n3" || r.Phase != fleet.RequestMade {
+	r, err := records.Decode[fleet.Operation](entry.Key, entry.Value)
+	if err != nil || r.Node != "n3" || r.Phase != fleet.OperationPending {
 		t.Errorf("the request is %+v, %v", r, err)
 	}
 	s.run("status").want(t, exitGood, "removal of n3 in main: made", "")
@@ -85,17 +85,17 @@ func TestNodeRemoveWaits(t *testing.T) {
 	serve(t, s.client, "shop")
 	got := make(chan outcome, 1)
 	go func() { got <- s.run("node", "remove", "n3", "--yes", "--wait") }()
-	var r fleet.Request
+	var r fleet.Operation
 	waittest.For(t, waittest.Limit, "the operation is submitted", func() bool {
-		entries, err := s.client.List(t.Context(), s.keys.Requests())
+		entries, err := s.client.List(t.Context(), s.keys.Operations())
 		must(t, err)
 		for _, e := range entries {
-			r, _ = records.Decode[fleet.Request](e.Key, e.Value)
+			r, _ = records.Decode[fleet.Operation](e.Key, e.Value)
 		}
 		return r.ID != ""
 	})
-	r.Phase, r.Outcome = fleet.RequestDone, "done by the test"
-	s.put(s.keys.Request(r.ID), r)
+	r.Phase, r.Outcome = fleet.OperationDone, "done by the test"
+	s.put(s.keys.Operation(r.ID), r)
 	o := <-got
 	o.want(t, exitGood, "done by the test", "done by the test")
 	if !strings.Contains(o.stderr, "removal of n3") {

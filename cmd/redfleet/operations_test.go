@@ -68,7 +68,7 @@ func TestAbortTakesTheSpecBack(t *testing.T) {
 			ask(s)
 			s.run("operations", "abort").want(t, exitGood, "aborted: ", "")
 			s.run("apply", text).want(t, exitGood, "nothing to change", "")
-			if r := onlyRequest(t, s); r.Phase != fleet.RequestDone {
+			if r := onlyRequest(t, s); r.Phase != fleet.OperationDone {
 				t.Errorf("the request is %+v", r)
 			}
 		})
@@ -107,8 +107,8 @@ func TestWhichOperation(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
 	for _, id := range []string{"A", "B"} {
-		r := fleet.Request{Format: fleet.Format, ID: id, Kind: fleet.RequestReplace, Node: "n3", Phase: fleet.RequestLeaving}
-		s.put(s.keys.Request(id), r)
+		r := fleet.Operation{Format: fleet.Format, ID: id, Kind: fleet.OperationReplace, Node: "n3", Phase: fleet.OperationLeaving}
+		s.put(s.keys.Operation(id), r)
 	}
 	s.run("operations", "pause").want(t, exitUsage, "", "2 operations are in progress; specify an ID:\n  A  removal of n3: leaving")
 	s.run("operations", "abort", "B").want(t, exitOther, "", "has already started")

@@ -132,7 +132,7 @@ func TestSavedPlan(t *testing.T) {
 				}
 				return
 			}
-			if r := onlyRequest(t, s); r.Kind != fleet.RequestRollout || r.Rollout.Soak.Std() != 7*time.Minute || s.spec().Spec.Groups[0].Config.Value("databases") != "32" {
+			if r := onlyRequest(t, s); r.Kind != fleet.OperationRollout || r.Rollout.Soak.Std() != 7*time.Minute || s.spec().Spec.Groups[0].Config.Value("databases") != "32" {
 				t.Errorf("the request is %+v", r)
 			}
 			again := s.run("apply", saved)
@@ -211,8 +211,8 @@ func TestApplyDuringARollout(t *testing.T) {
 	s.run("apply", next, "--yes").want(t, exitGood, "applied", "")
 	s.run("apply", next).want(t, exitGood, "nothing to change", "")
 	r := onlyRequest(t, s)
-	r.Phase, r.Halted, r.Waits = fleet.RequestCanary, true, "halted: it broke"
-	s.put(s.keys.Request(r.ID), r)
+	r.Phase, r.Halted, r.Waits = fleet.OperationCanary, true, "halted: it broke"
+	s.put(s.keys.Operation(r.ID), r)
 	s.run("apply", next, "--wait").want(t, exitCheckFailed, "", "has halted: it broke")
 	s.run("plan", file(t, "spec.toml", tuned)).want(t, exitGood, "supersedes the rollout", "")
 	s.run("spec", "revert", "--yes").want(t, exitGood, "with a rolling restart", "")

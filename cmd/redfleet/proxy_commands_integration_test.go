@@ -26,14 +26,14 @@ func TestAProxysToken(t *testing.T) {
 	client, err := consul.New(consul.Options{Address: acl.Addr, TokenFile: token})
 	must(t, err)
 	defer client.Close()
-	if missing, err := client.Missing(t.Context(), p.Rights()); err != nil || len(missing) > 0 {
+	if missing, err := client.Missing(t.Context(), p.Permissions()); err != nil || len(missing) > 0 {
 		t.Errorf("it lacks %v (%v)", missing, err)
 	}
 	keys := fleet.KeysOf("shop")
-	closed := []consul.Right{{Resource: "key", Name: keys.Route("main"), Access: "write"}, {Resource: "key", Name: keys.Proxy("app10"), Access: "write"},
+	closed := []consul.Permission{{Resource: "key", Name: keys.Route("main"), Access: "write"}, {Resource: "key", Name: keys.Proxy("app10"), Access: "write"},
 		{Resource: "service", Name: "shop-main", Access: "write"}}
-	for _, key := range []string{keys.Spec(), keys.Secret("main"), keys.Goal("n1"), keys.Excerpt("main")} {
-		closed = append(closed, consul.Right{Resource: "key", Name: key, Access: "read"})
+	for _, key := range []string{keys.Spec(), keys.Secret("main"), keys.Goal("n1"), keys.GroupView("main")} {
+		closed = append(closed, consul.Permission{Resource: "key", Name: key, Access: "read"})
 	}
 	if missing, err := client.Missing(t.Context(), closed); err != nil || len(missing) != len(closed) {
 		t.Errorf("of %v it lacks only %v (%v)", closed, missing, err)

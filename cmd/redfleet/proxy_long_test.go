@@ -118,7 +118,7 @@ func (m *mix) through(change func()) {
 	goOn := func() {
 		for _, steps := range m.steps {
 			had := steps.Load()
-			waittest.For(m.t, redistest.Patience, "an application continues", func() bool { return steps.Load() > had+keys || m.t.Failed() })
+			waittest.For(m.t, redistest.Timeout, "an application continues", func() bool { return steps.Load() > had+keys || m.t.Failed() })
 		}
 		if m.t.Failed() {
 			m.t.FailNow()

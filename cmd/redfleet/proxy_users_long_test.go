@@ -58,7 +58,7 @@ func (l *labSite) wantAsUser(hostPort, want string) {
 
 // startAppProxy runs a proxy at host 20, as on an application's host. It makes commands wait for an hour, so an error
 // that a client receives was not caused by that limit.
-func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig, state fleet.Leading) (stop func()) {
+func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig, state fleet.RouteStatus) (stop func()) {
 	l.t.Helper()
 	config := file(l.t, "proxy.toml", specfile.CommentedProxy(specfile.ProxyConfig{
 		Fleet: "lab", Name: "app", Address: l.net + ".20", Local: true, StateDir: l.t.TempDir(), KeyFile: keyFile,
@@ -86,7 +86,7 @@ func TestNamedUsersThroughProxiesLong(t *testing.T) {
 			t.Parallel()
 			l, key := newLabSite(t), filepath.Join(t.TempDir(), "proxy.key")
 			l.up("--proxy", "--topology", topology)
-			stop := l.startAppProxy(key, specfile.ProxyGroupConfig{}, fleet.Idle)
+			stop := l.startAppProxy(key, specfile.ProxyGroupConfig{}, fleet.RouteIdle)
 			l.command("verify").want(t, exitGood, "app is idle", "")
 			if warned := l.applyUser(true).stderr; strings.Count(warned, fleet.ProxyNeedsKey) != 1 {
 				t.Errorf("apply must warn about one proxy:\n%s", warned)
@@ -100,7 +100,7 @@ func TestNamedUsersThroughProxiesLong(t *testing.T) {
 			old := specfile.ProxyGroupConfig{PasswordFile: file(t, "password", l.password())}
 			l.withKey("credentials", "rotate", "main", "--grace", "1h", "--yes", "--wait")
 			l.command("credentials", "finish", "main", "--yes", "--wait").want(t, exitGood, "", "")
-			stop = l.startAppProxy(key, old, fleet.Astray)
+			stop = l.startAppProxy(key, old, fleet.RouteWrong)
 			l.wantAsUser("20:7379", "redfleet key proxy")
 			l.awaitVerify(exitCheckFailed, "redfleet key proxy")
 			proxytest.Connect(t, l.net+".20:7379").Want("AUTH "+l.password(), "+OK")
@@ -109,16 +109,16 @@ func TestNamedUsersThroughProxiesLong(t *testing.T) {
 
 			stop()
 			l.withKey("key", "proxy", key)
-			stop = l.startAppProxy(key, old, fleet.Leads)
+			stop = l.startAppProxy(key, old, fleet.RouteActive)
 			l.wantAsUser("20:7379", ":3")
 
 			l.applyUser(false).want(t, exitGood, "", "password_file")
 			l.awaitVerify(exitCheckFailed, "password_file")
 			stop()
-			stop = l.startAppProxy(key, specfile.ProxyGroupConfig{}, fleet.Idle)
+			stop = l.startAppProxy(key, specfile.ProxyGroupConfig{}, fleet.RouteIdle)
 			l.wantAsUser("20:7379", "password_file")
 			stop()
-			l.startAppProxy(key, specfile.ProxyGroupConfig{PasswordFile: file(t, "password", l.password())}, fleet.Leads)
+			l.startAppProxy(key, specfile.ProxyGroupConfig{PasswordFile: file(t, "password", l.password())}, fleet.RouteActive)
 			l.wantAsUser("20:7379", ":4")
 		})
 	}

@@ -20,7 +20,7 @@ func (s *site) offering() {
 	s.t.Helper()
 	password, err := secret.NewPassword("a-password-for-this-test")
 	must(s.t, err)
-	sealed, err := secret.Seal(s.key.Recipient(), password)
+	sealed, err := secret.Encrypt(s.key.Recipient(), password)
 	must(s.t, err)
 	addr := fleet.Addr{Host: "10.0.0.11", Port: 6379}
 	goal := fleet.Goal{Format: fleet.Format, FleetID: "F", Node: "n1", Epoch: 4, Instances: []fleet.InstanceGoal{{

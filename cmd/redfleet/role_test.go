@@ -26,12 +26,12 @@ func withFolders(t *testing.T) (*consultest.ACL, *consul.Client) {
 	t.Helper()
 	acl, root := guarded(t)
 	keys := fleet.KeysOf("shop")
-	keepsFolders(t, root, "c1", keys.Excerpt("main"), keys.Excerpt("b"))
-	w, err := records.LoadWorld(t.Context(), root, "shop", time.Now(), false)
+	keepsFolders(t, root, "c1", keys.GroupView("main"), keys.GroupView("b"))
+	w, err := records.LoadState(t.Context(), root, "shop", time.Now(), false)
 	must(t, err)
 	for _, group := range []string{"main", "b"} {
-		value, err := records.Encode(w.Parts().Excerpt(keys, group, "c1"))
-		if _, failed := root.Txn(t.Context(), consul.Set(keys.Excerpt(group), value)); err != nil || failed != nil {
+		value, err := records.Encode(w.Parts().GroupView(keys, group, "c1"))
+		if _, failed := root.Txn(t.Context(), consul.Set(keys.GroupView(group), value)); err != nil || failed != nil {
 			t.Fatal(err, failed)
 		}
 	}
@@ -76,9 +76,9 @@ func TestRoles(t *testing.T) {
 		{ofMain(rbac.Operator), "map[main:operator]"},
 		{ofMain(rbac.Admin), "map[main:admin]"},
 		{both, "operatormap[main:admin]"},
-		{without(policy.OfFleet("shop", rbac.Operator), keys.Desk(fleet.Desk{})), "viewermap[]"},
-		{without(ofMain(rbac.Admin), keys.Desk(fleet.Desk{Group: "main", Admin: true})), "map[main:operator]"},
-		{without(ofMain(rbac.Operator), keys.Folder("main")), "map[]"},
+		{without(policy.OfFleet("shop", rbac.Operator), keys.Inbox(fleet.Inbox{})), "viewermap[]"},
+		{without(ofMain(rbac.Admin), keys.Inbox(fleet.Inbox{Group: "main", Admin: true})), "map[main:operator]"},
+		{without(ofMain(rbac.Operator), keys.GroupPrefix("main")), "map[]"},
 	} {
 		if got := roleIn(t, under(t, acl, c.Policy, "role", "show", "-o", "json")); got != c.want {
 			t.Errorf("%s with %d rules is %s, want %s", c.Name(), len(c.Rules), got, c.want)
@@ -88,8 +88,8 @@ func TestRoles(t *testing.T) {
 	under(t, acl, ofMain(rbac.Viewer), "status", "main", "-o", "json").want(t, exitGood, "", "")
 	for _, p := range []policy.Policy{policy.OfFleet("shop", rbac.Viewer), policy.OfFleet("shop", rbac.Operator)} { // another test removes each viewer rule
 		for _, r := range p.Rules {
-			if own := r.Name == keys.Events() || r.Name == keys.Desk(fleet.Desk{}); !policy.Viewer("shop").Grants(r.Right) && (!own || p.Role == policy.RoleViewer) {
-				t.Errorf("%s has %v", p.Name(), r.Right)
+			if own := r.Name == keys.Events() || r.Name == keys.Inbox(fleet.Inbox{}); !policy.Viewer("shop").Grants(r.Permission) && (!own || p.Role == policy.RoleViewer) {
+				t.Errorf("%s has %v", p.Name(), r.Permission)
 			}
 		}
 	}

@@ -34,7 +34,7 @@ func (s *site) agentsHave(version int, keys ...string) {
 // secretIs stores a new secret version, as a coordinator would.
 func (s *site) secretIs(version int, text, recipient string) {
 	password, _ := secret.NewPassword(text)
-	sealed, err := secret.Seal(recipient, password)
+	sealed, err := secret.Encrypt(recipient, password)
 	must(s.t, err)
 	g := s.group("main")
 	g.CredentialsVersion = version
@@ -69,9 +69,9 @@ func TestRotateAPassword(t *testing.T) {
 	if err := json.Unmarshal([]byte(out.stdout), &made); err != nil {
 		t.Fatal(err, out)
 	}
-	entry, _, _ := s.client.Get(t.Context(), s.keys.Request(made.ID))
-	r, _ := records.Decode[fleet.Request](entry.Key, entry.Value)
-	if got, err := s.key.Open(r.Rotation.Sealed, ""); err != nil || got.Reveal() != "the-next-one" || strings.Contains(s.raw()+out.stdout, "the-next-one") {
+	entry, _, _ := s.client.Get(t.Context(), s.keys.Operation(made.ID))
+	r, _ := records.Decode[fleet.Operation](entry.Key, entry.Value)
+	if got, err := s.key.Decrypt(r.Rotation.Sealed, ""); err != nil || got.Reveal() != "the-next-one" || strings.Contains(s.raw()+out.stdout, "the-next-one") {
 		t.Errorf("the request lacks the password, or it is to be seen: %v", err)
 	}
 	s.secretIs(4, "the-next-one", s.key.Recipient())

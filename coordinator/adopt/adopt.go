@@ -68,7 +68,7 @@ type Instance struct {
 
 // nodeInstance is an unmanaged instance with its node.
 type nodeInstance struct {
-	fleet.Foreign
+	fleet.Unmanaged
 	node  string
 	alive bool
 	// ownKey is set if the node's digests do not use the fleet key.
@@ -78,7 +78,7 @@ type nodeInstance struct {
 // sentinelView is a sentinel with its view of the group's master.
 type sentinelView struct {
 	nodeInstance
-	fleet.ForeignMaster
+	fleet.UnmanagedMaster
 }
 
 type search struct {
@@ -90,7 +90,7 @@ type search struct {
 }
 
 // Find locates the requested group in w's reports and checks whether it can be adopted.
-func Find(w fleet.World, ask Ask) Finding {
+func Find(w fleet.State, ask Ask) Finding {
 	s := &search{ask: ask, all: unmanagedInstances(w), out: Finding{Group: ask.Group, Refused: []string{}, Warnings: []string{}, Instances: []Instance{}, Spec: fleet.GroupSpec{Nodes: []string{}}}}
 	s.checkName(w)
 	if s.refuseIfNotFound() {
@@ -124,7 +124,7 @@ func (s *search) warn(format string, args ...any) {
 }
 
 // unmanagedInstances returns all unmanaged instances, sorted by node and unit.
-func unmanagedInstances(w fleet.World) (out []nodeInstance) {
+func unmanagedInstances(w fleet.State) (out []nodeInstance) {
 	for _, rec := range w.Reports {
 		for _, f := range rec.Report.Foreign {
 			out = append(out, nodeInstance{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey})
@@ -135,7 +135,7 @@ func unmanagedInstances(w fleet.World) (out []nodeInstance) {
 }
 
 // checkName refuses a group name that is in use or invalid.
-func (s *search) checkName(w fleet.World) {
+func (s *search) checkName(w fleet.State) {
 	if has(w, s.ask.Group) {
 		s.refuse("the fleet already has a group %q; adopt under another name or, if that group has never served, remove it first: "+
 			"redfleet group remove %s", s.ask.Group, s.ask.Group)
@@ -145,7 +145,7 @@ func (s *search) checkName(w fleet.World) {
 	}
 }
 
-func has(w fleet.World, group string) bool {
+func has(w fleet.State, group string) bool {
 	_, made := w.Groups[group]
 	wanted := false
 	if w.Spec != nil {
@@ -202,7 +202,7 @@ func (s *search) findSentinels() {
 func (s *search) findServers() {
 	var want []fleet.Addr
 	for _, w := range s.sentinels {
-		want = append(append(want, w.ForeignMaster.Addr), w.Replicas...)
+		want = append(append(want, w.UnmanagedMaster.Addr), w.Replicas...)
 	}
 	for _, addr := range unique(want) {
 		i := slices.IndexFunc(s.all, func(p nodeInstance) bool { return p.Kind == fleet.KindRedis && p.Addr == addr })
@@ -241,7 +241,7 @@ func (s *search) refuseUnreadable(addr fleet.Addr, kind fleet.Kind) (told bool) 
 	return told
 }
 
-func (s *search) instances(w fleet.World) {
+func (s *search) instances(w fleet.State) {
 	shared, alias := s.hasSharedSentinels(), s.alias()
 	add := func(p nodeInstance) {
 		i := Instance{Node: p.node, Kind: p.Kind, Addr: p.Addr, Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Engine: p.Engine, Version: p.Version, Socket: p.Socket.Path}

@@ -17,10 +17,10 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // byHand returns the agents' reports of a manually configured three-node group.
-func byHand() fleet.World { return adopttest.Group("1", "2", "3") }
+func byHand() fleet.State { return adopttest.Group("1", "2", "3") }
 
 // with returns byHand with edit applied to the report of node.
-func with(node string, edit func(rec *fleet.ReportRecord, server, sentinel *fleet.Foreign)) fleet.World {
+func with(node string, edit func(rec *fleet.ReportRecord, server, sentinel *fleet.Unmanaged)) fleet.State {
 	w := byHand()
 	rec := w.Reports[node]
 	edit(&rec, &rec.Report.Foreign[0], &rec.Report.Foreign[1])
@@ -52,51 +52,51 @@ func TestFind(t *testing.T) {
 // TestRefused checks that anything other than one healthy group with a single password is refused
 // with a reason.
 func TestRefused(t *testing.T) {
-	type edit = func(rec *fleet.ReportRecord, server, sentinel *fleet.Foreign)
+	type edit = func(rec *fleet.ReportRecord, server, sentinel *fleet.Unmanaged)
 	for name, tc := range map[string]struct {
 		node string
 		edit edit
 		ask  Ask
 		want string
 	}{
-		"another password":      {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password, r.Redis.MasterAuth = "other", "other" }, want: "differs from the other servers"},
+		"another password":      {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Password, r.Redis.MasterAuth = "other", "other" }, want: "differs from the other servers"},
 		"not the operator's":    {ask: Ask{Passwords: []string{"other"}}, want: "does not match the given password"},
-		"no password":           {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password = "" }, want: "has no password"},
-		"no masterauth":         {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.MasterAuth = "" }, want: "masterauth of redis-server.service on n1"},
-		"another auth-pass":     {node: "n3", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].AuthPass = "old" }, want: "has an auth-pass for"},
-		"sentinel with another": {node: "n1", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Password = "third" }, want: "some sentinels require a password"},
-		"two masters watched": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
-			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.ForeignMaster{Name: "other"})
+		"no password":           {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Password = "" }, want: "has no password"},
+		"no masterauth":         {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.MasterAuth = "" }, want: "masterauth of redis-server.service on n1"},
+		"another auth-pass":     {node: "n3", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Sentinel.Masters[0].AuthPass = "old" }, want: "has an auth-pass for"},
+		"sentinel with another": {node: "n1", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Password = "third" }, want: "some sentinels require a password"},
+		"two masters watched": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
+			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.UnmanagedMaster{Name: "other"})
 		}, ask: Ask{MasterName: "mymaster"}, want: "the agent on n2 is too old"},
-		"which master": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
-			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.ForeignMaster{Name: "other"})
+		"which master": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
+			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.UnmanagedMaster{Name: "other"})
 		}, want: "--master-name"},
 		"no such master":          {ask: Ask{MasterName: "nobody"}, want: "monitored masters: mymaster"},
-		"a machine without agent": {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Report.Foreign = nil }, want: "that no agent reports"},
-		"a password that its agent cannot use": {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
-			*r = fleet.Foreign{Unit: r.Unit, Kind: r.Kind, Refused: []string{"its requirepass cannot be used"}}
+		"a machine without agent": {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Unmanaged) { rec.Report.Foreign = nil }, want: "that no agent reports"},
+		"a password that its agent cannot use": {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) {
+			*r = fleet.Unmanaged{Unit: r.Unit, Kind: r.Kind, Refused: []string{"its requirepass cannot be used"}}
 		}, want: "redis-server.service on n1: its requirepass cannot be used"},
-		"a sentinel that its agent cannot ask": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
-			*s = fleet.Foreign{Unit: s.Unit, Kind: s.Kind, Refused: []string{"its requirepass cannot be used"}}
+		"a sentinel that its agent cannot ask": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
+			*s = fleet.Unmanaged{Unit: s.Unit, Kind: s.Kind, Refused: []string{"its requirepass cannot be used"}}
 		}, want: "redis-sentinel.service on n2: its requirepass cannot be used"},
-		"an agent that is gone":  {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Alive = false }, want: "the agent on n3 is offline"},
-		"a directive of its own": {node: "n3", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Refused = []string{"aclfile is set"} }, want: "redis-server.service on n3: aclfile is set"},
-		"two masters":            {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Role = fleet.RoleMaster }, want: "is a second master alongside"},
-		"the wrong master":       {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Master = adopttest.Addr("3", 6379) }, want: "replicates from 192.0.2.3:6379"},
-		"a link that is down":    {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.LinkUp = false }, want: "link of redis-server.service on n2"},
-		"another history":        {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.ReplID = "b" }, want: "different replication histories"},
-		"sentinels that differ":  {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Quorum = 1 }, want: "settings differ"},
-		"sentinels that disagree": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
+		"an agent that is gone":  {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Unmanaged) { rec.Alive = false }, want: "the agent on n3 is offline"},
+		"a directive of its own": {node: "n3", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Refused = []string{"aclfile is set"} }, want: "redis-server.service on n3: aclfile is set"},
+		"two masters":            {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.Role = fleet.RoleMaster }, want: "is a second master alongside"},
+		"the wrong master":       {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.Master = adopttest.Addr("3", 6379) }, want: "replicates from 192.0.2.3:6379"},
+		"a link that is down":    {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.LinkUp = false }, want: "link of redis-server.service on n2"},
+		"another history":        {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.ReplID = "b" }, want: "different replication histories"},
+		"sentinels that differ":  {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Sentinel.Masters[0].Quorum = 1 }, want: "settings differ"},
+		"sentinels that disagree": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
 			s.Sentinel.Masters[0].Addr = adopttest.Addr("2", 6379)
 		}, want: "wait until they agree"},
-		"a master that is down": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Flags = "s_down,master" }, want: "only a healthy group can be adopted"},
-		"a peer that is unknown": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
+		"a master that is down": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Sentinel.Masters[0].Flags = "s_down,master" }, want: "only a healthy group can be adopted"},
+		"a peer that is unknown": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
 			s.Sentinel.Masters[0].Peers = []fleet.Addr{adopttest.Addr("1", 26379)}
 		}, want: "does not know the sentinel at"},
-		"a ghost": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
+		"a ghost": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
 			s.Sentinel.Masters[0].Peers = append(s.Sentinel.Masters[0].Peers, adopttest.Addr("9", 26379))
 		}, want: "lists a peer at 192.0.2.9:26379"},
-		"persistence that differs": {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
+		"persistence that differs": {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) {
 			r.Redis.Config = fleet.Directives{"appendonly": {"yes"}}
 		}, want: "appendonly differs"},
 		"a name that cannot be one": {ask: Ask{Group: "Shop!"}, want: "is not a valid group name"},
@@ -125,7 +125,7 @@ func TestRefused(t *testing.T) {
 }
 
 func TestWarned(t *testing.T) {
-	f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
+	f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) {
 		r.Version, r.Redis.Config = "7.2.0", fleet.Directives{"appendonly": {"no"}, "maxmemory": {"2gb"}}
 	}), ask)
 	for _, want := range []string{"different versions", "maxmemory differs", "have no password"} {
@@ -140,7 +140,7 @@ func TestWarned(t *testing.T) {
 
 func TestWarnedOfNumbers(t *testing.T) {
 	for name, tc := range map[string]struct {
-		w    fleet.World
+		w    fleet.State
 		want string
 	}{
 		"one server":     {adopttest.Group("1"), "the group has no replica"},
@@ -163,20 +163,20 @@ func TestWarnedOfNumbers(t *testing.T) {
 
 func TestTheFirstReasonIsTold(t *testing.T) {
 	for name, tc := range map[string]struct {
-		edit     func(server *fleet.Foreign)
+		edit     func(server *fleet.Unmanaged)
 		password string
 		want     string
 	}{
-		"it follows another, without a link": {func(r *fleet.Foreign) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
+		"it follows another, without a link": {func(r *fleet.Unmanaged) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
 			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379"},
-		"no password, and one was given": {func(r *fleet.Foreign) { r.Password = "" }, "digest",
+		"no password, and one was given": {func(r *fleet.Unmanaged) { r.Password = "" }, "digest",
 			"redis-server.service on n2 has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)"},
-		"another password, and masterauth": {func(r *fleet.Foreign) { r.Password = "other" }, "",
+		"another password, and masterauth": {func(r *fleet.Unmanaged) { r.Password = "other" }, "",
 			"the password of redis-server.service on n2 differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)"},
 	} {
 		a := ask
 		a.Passwords = strings.Fields(tc.password)
-		f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { tc.edit(r) }), a)
+		f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { tc.edit(r) }), a)
 		if d := cmp.Diff([]string{tc.want}, f.Refused); d != "" {
 			t.Errorf("%s: refused (-want +got):\n%s", name, d)
 		}
@@ -187,37 +187,37 @@ func TestTheFirstReasonIsTold(t *testing.T) {
 // not as missing. The agent usually does not know its address.
 func TestWhatNobodyCouldRead(t *testing.T) {
 	const server, sentinel = 0, 1
-	unread := func(w fleet.World, node string, what int, at fleet.Addr, why ...string) {
+	unread := func(w fleet.State, node string, what int, at fleet.Addr, why ...string) {
 		f := &w.Reports[node].Report.Foreign[what]
-		*f = fleet.Foreign{Unit: f.Unit, Kind: f.Kind, Addr: at, Refused: why}
+		*f = fleet.Unmanaged{Unit: f.Unit, Kind: f.Kind, Addr: at, Refused: why}
 	}
-	gone := func(w fleet.World, node string, what int) {
+	gone := func(w fleet.State, node string, what int) {
 		rec := w.Reports[node]
 		rec.Report.Foreign = slices.Delete(rec.Report.Foreign, what, what+1)
 		w.Reports[node] = rec
 	}
 	const none = "the sentinels list a server at 192.0.2.%s:6379 that no agent reports"
 	for name, tc := range map[string]struct {
-		edit func(w fleet.World)
+		edit func(w fleet.State)
 		want []string // prefix of each refusal
 	}{
-		"a server":                        {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}, "no") }, []string{"redis-server.service on n2: no"}},
-		"a server whose address is known": {func(w fleet.World) { unread(w, "n2", server, adopttest.Addr("2", 6379), "no") }, []string{"redis-server.service on n2: no"}},
-		"a server of another port":        {func(w fleet.World) { unread(w, "n2", server, adopttest.Addr("2", 7000), "no") }, []string{fmt.Sprintf(none, "2")}},
-		"a server, without a reason":      {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}) }, []string{fmt.Sprintf(none, "2")}},
-		"a server, and another machine has none": {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}, "no"); gone(w, "n3", server) },
+		"a server":                        {func(w fleet.State) { unread(w, "n2", server, fleet.Addr{}, "no") }, []string{"redis-server.service on n2: no"}},
+		"a server whose address is known": {func(w fleet.State) { unread(w, "n2", server, adopttest.Addr("2", 6379), "no") }, []string{"redis-server.service on n2: no"}},
+		"a server of another port":        {func(w fleet.State) { unread(w, "n2", server, adopttest.Addr("2", 7000), "no") }, []string{fmt.Sprintf(none, "2")}},
+		"a server, without a reason":      {func(w fleet.State) { unread(w, "n2", server, fleet.Addr{}) }, []string{fmt.Sprintf(none, "2")}},
+		"a server, and another machine has none": {func(w fleet.State) { unread(w, "n2", server, fleet.Addr{}, "no"); gone(w, "n3", server) },
 			[]string{"redis-server.service on n2: no", fmt.Sprintf(none, "3")}},
-		"all sentinels": {func(w fleet.World) {
+		"all sentinels": {func(w fleet.State) {
 			for node := range w.Reports {
 				unread(w, node, sentinel, fleet.Addr{}, "no")
 			}
 		}, []string{"redis-sentinel.service on n1: no", "redis-sentinel.service on n2: no", "redis-sentinel.service on n3: no"}},
-		"a sentinel whose address is known, and there is no other": {func(w fleet.World) {
+		"a sentinel whose address is known, and there is no other": {func(w fleet.State) {
 			unread(w, "n1", sentinel, adopttest.Addr("1", 26379), "no")
 			gone(w, "n2", sentinel)
 			gone(w, "n3", sentinel)
 		}, []string{"redis-sentinel.service on n1: no"}},
-		"there is no sentinel": {func(w fleet.World) {
+		"there is no sentinel": {func(w fleet.State) {
 			for node := range w.Reports {
 				gone(w, node, sentinel)
 			}
@@ -249,7 +249,7 @@ func TestPasswordsOfSentinels(t *testing.T) {
 
 // TestOrder checks that instances are sorted by kind, node and unit, so that the output is stable.
 func TestOrder(t *testing.T) {
-	w := with("n1", func(rec *fleet.ReportRecord, r, s *fleet.Foreign) {
+	w := with("n1", func(rec *fleet.ReportRecord, r, s *fleet.Unmanaged) {
 		r.Unit = "a-server.service"
 		second := *s
 		second.Unit, second.Addr = "another-sentinel.service", adopttest.Addr("1", 26380)
@@ -299,11 +299,11 @@ func TestStill(t *testing.T) {
 	if m, ok := Still(w, spec, f.Adoption); !ok || m.Node != "n2" {
 		t.Errorf("after a failover: %+v, %v", m, ok)
 	}
-	for name, edit := range map[string]func(rec *fleet.ReportRecord, server, sentinel *fleet.Foreign){
-		"another unit": func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Unit = "redis-server@b.service" },
-		"another id":   func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.MyID = strings.Repeat("f", 40) },
-		"refused now":  func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Refused = []string{"x"} },
-		"gone":         func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Alive = false },
+	for name, edit := range map[string]func(rec *fleet.ReportRecord, server, sentinel *fleet.Unmanaged){
+		"another unit": func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Unit = "redis-server@b.service" },
+		"another id":   func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Sentinel.MyID = strings.Repeat("f", 40) },
+		"refused now":  func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Refused = []string{"x"} },
+		"gone":         func(rec *fleet.ReportRecord, _, _ *fleet.Unmanaged) { rec.Alive = false },
 	} {
 		if _, ok := Still(with("n3", edit), spec, f.Adoption); ok {
 			t.Errorf("%s: it counts as the same", name)
@@ -334,7 +334,7 @@ func TestAMachineWithItsOwnKey(t *testing.T) {
 	a := ask
 	a.Passwords = []string{"digest"}
 	for password, want := range map[string]string{"": "on n2 has no password", "other": "n2 uses a node key"} {
-		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Foreign) { rec.Report.OwnKey, r.Password = true, password }), a)
+		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Unmanaged) { rec.Report.OwnKey, r.Password = true, password }), a)
 		if len(f.Refused) != 1 || !strings.Contains(f.Refused[0], want) {
 			t.Errorf("want a refusal with %q, got %q", want, f.Refused)
 		}

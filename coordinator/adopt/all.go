@@ -23,7 +23,7 @@ type Survey struct {
 
 // All calls Find for each monitored master and each cluster, assuming that the acceptable groups
 // before it are adopted. Groups are named after their masters; the names in ask are ignored.
-func All(w fleet.World, ask Ask) Survey {
+func All(w fleet.State, ask Ask) Survey {
 	out := Survey{Fleet: ask.Fleet, Groups: []Finding{}, Adopted: []string{}, Others: []string{}}
 	placed := map[fleet.Addr]bool{}
 	marked := Marked(w)
@@ -58,7 +58,7 @@ func All(w fleet.World, ask Ask) Survey {
 }
 
 // Marked returns the groups that are adopted or pending adoption.
-func Marked(w fleet.World) map[string]fleet.Adoption {
+func Marked(w fleet.State) map[string]fleet.Adoption {
 	out := map[string]fleet.Adoption{}
 	if w.Spec != nil {
 		maps.Copy(out, w.Spec.Adopt)
@@ -88,13 +88,13 @@ func clusterInstances(all []nodeInstance) (out []Ask) {
 }
 
 // masters returns every sentinel's masters, sorted by port and name.
-func masters(all []nodeInstance) (out []fleet.ForeignMaster) {
+func masters(all []nodeInstance) (out []fleet.UnmanagedMaster) {
 	for _, p := range all {
 		if p.Sentinel != nil {
 			out = append(out, p.Sentinel.Masters...)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b fleet.ForeignMaster) int {
+	slices.SortStableFunc(out, func(a, b fleet.UnmanagedMaster) int {
 		return cmp.Or(a.Addr.Port-b.Addr.Port, cmp.Compare(a.Name, b.Name))
 	})
 	return out
@@ -104,7 +104,7 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
 // freeName derives an unused group name from a master name: "Shop_Cache" becomes shop-cache, or
 // shop-cache-2 if taken.
-func freeName(w fleet.World, master string, given map[string]bool) string {
+func freeName(w fleet.State, master string, given map[string]bool) string {
 	stem := strings.Trim(notInName.ReplaceAllString(strings.ToLower(master), "-"), "-")
 	name := stem
 	for n := 2; given[name] || has(w, name); n++ {

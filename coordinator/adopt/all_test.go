@@ -19,7 +19,7 @@ func brief(s Survey) (out []string) {
 	return append(out, fmt.Sprint(s.Adopted, s.Others))
 }
 
-func eachForeign(w fleet.World, edit func(node string, f *fleet.Foreign)) {
+func eachForeign(w fleet.State, edit func(node string, f *fleet.Unmanaged)) {
 	for node, rec := range w.Reports {
 		for i := range rec.Report.Foreign {
 			edit(node, &rec.Report.Foreign[i])
@@ -27,7 +27,7 @@ func eachForeign(w fleet.World, edit func(node string, f *fleet.Foreign)) {
 	}
 }
 
-func add(w fleet.World, node string, f ...fleet.Foreign) {
+func add(w fleet.State, node string, f ...fleet.Unmanaged) {
 	rec := w.Reports[node]
 	rec.Report.Foreign = append(rec.Report.Foreign, f...)
 	w.Reports[node] = rec
@@ -37,12 +37,12 @@ func add(w fleet.World, node string, f ...fleet.Foreign) {
 // other groups are refused.
 func TestAll(t *testing.T) {
 	first, second := "mymaster 6379 26380 digest: 0", "job-queue 6380 26381 queue: 0"
-	marked := func(w *fleet.World) {
+	marked := func(w *fleet.State) {
 		rec := Record(nil, "shop", All(*w, Ask{Fleet: "shop"}).Groups[0], "sealed")
 		w.Spec = &rec
 	}
 	for name, tc := range map[string]struct {
-		edit func(w *fleet.World)
+		edit func(w *fleet.State)
 		ask  Ask
 		want []string
 	}{
@@ -51,24 +51,24 @@ func TestAll(t *testing.T) {
 		"one password":   {ask: Ask{Passwords: []string{"queue"}}, want: []string{"mymaster 6379 26380 queue: 6", "job-queue 6380 26380 queue: 0", "[] []"}},
 		"other ports":    {ask: Ask{SentinelPort: 6378}, want: []string{"mymaster 6379 6378 digest: 0", "job-queue 6380 6381 queue: 0", "[] []"}},
 		"once more":      {edit: marked, want: []string{second, "[mymaster] []"}},
-		"once more, after recover": {edit: func(w *fleet.World) {
+		"once more, after recover": {edit: func(w *fleet.State) {
 			marked(w)
 			marks := w.Spec.Adopt["mymaster"]
 			w.Spec.Adopt, w.Groups = nil, map[string]fleet.Group{"mymaster": {Adopted: &marks}, "made": {}}
 		}, want: []string{second, "[mymaster] []"}},
-		"a name and ports are taken": {edit: func(w *fleet.World) {
+		"a name and ports are taken": {edit: func(w *fleet.State) {
 			w.Spec = &fleet.SpecRecord{Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{
 				{Name: "mymaster", Nodes: []string{"n1"}, Port: 26380, Sentinel: fleet.SentinelSpec{Port: 26381}}}}}
 			w.Groups = map[string]fleet.Group{"mymaster-2": {}}
 		}, want: []string{"mymaster-3 6379 26382 digest: 0", "job-queue 6380 26383 queue: 0", "[] []"}},
-		"servers that nobody watches": {edit: func(w *fleet.World) {
-			add(*w, "n2", fleet.Foreign{Unit: "a.service", Addr: adopttest.Addr("2", 7000)}, fleet.Foreign{Unit: "b.service", Refused: []string{"no"}},
-				fleet.Foreign{Unit: "c.service", Addr: adopttest.Addr("2", 7001), Sentinel: &fleet.ForeignSentinel{}})
+		"servers that nobody watches": {edit: func(w *fleet.State) {
+			add(*w, "n2", fleet.Unmanaged{Unit: "a.service", Addr: adopttest.Addr("2", 7000)}, fleet.Unmanaged{Unit: "b.service", Refused: []string{"no"}},
+				fleet.Unmanaged{Unit: "c.service", Addr: adopttest.Addr("2", 7001), Sentinel: &fleet.UnmanagedSentinel{}})
 		}, want: []string{first, second, "[] [a.service on n2: no known sentinel monitors it b.service on n2: no]"}},
-		"a master without an agent": {edit: func(w *fleet.World) {
-			eachForeign(*w, func(node string, f *fleet.Foreign) {
+		"a master without an agent": {edit: func(w *fleet.State) {
+			eachForeign(*w, func(node string, f *fleet.Unmanaged) {
 				if node == "n1" && f.Addr.Port == 6380 {
-					*f = fleet.Foreign{Sentinel: &fleet.ForeignSentinel{}}
+					*f = fleet.Unmanaged{Sentinel: &fleet.UnmanagedSentinel{}}
 				}
 			})
 		}, want: []string{first, "job-queue 6380 26381 queue: 1", "[] []"}},
@@ -145,7 +145,7 @@ func TestSharedSentinelsStay(t *testing.T) {
 // failover clears the alias.
 func TestAliasAndSocket(t *testing.T) {
 	socket := fleet.Socket{Path: "/run/redis.sock", Mode: 0o770}
-	w := with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Alias, r.Socket = "kv-1", socket })
+	w := with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.Alias, r.Socket = "kv-1", socket })
 	f := Find(w, ask)
 	master, replica := f.Adoption.Instance("n1", fleet.KindRedis), f.Adoption.Instance("n2", fleet.KindRedis)
 	if len(f.Refused) > 0 || master.Alias != "kv-1" || replica.Alias != "" || replica.From.Socket != socket {
@@ -157,7 +157,7 @@ func TestAliasAndSocket(t *testing.T) {
 			t.Errorf("the other one follows %s: %q", alias, got)
 		}
 	}
-	if _, ok := Still(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Socket = socket }), f.Spec, f.Adoption); !ok {
+	if _, ok := Still(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Socket = socket }), f.Spec, f.Adoption); !ok {
 		t.Error("without the alias it is another group")
 	}
 }
@@ -176,7 +176,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 		"another engine": {fleet.EngineReport{Name: "valkey", Version: "8.0.0"}, "refused"},
 		"a broken one":   {fleet.EngineReport{Name: "redis", Version: "7.2.5", Problem: "x"}, "refused"},
 	} {
-		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Foreign) {
+		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Unmanaged) {
 			r.Program, r.Version, rec.Report.Engines = "/opt/redis-server", "7.2.5", []fleet.EngineReport{tc.engine}
 		}), ask)
 		got := ""
@@ -203,7 +203,7 @@ func TestClients(t *testing.T) {
 	w.Reports["n3"].Report.Foreign[1].Sentinel.Clients = nil
 	w.Reports["n4"] = fleet.ReportRecord{Report: w.Reports["n4"].Report}
 	w.Reports["n5"].Report.Foreign[1].Addr.Port++
-	add(w, "n5", fleet.Foreign{Addr: adopttest.Addr("5", 26379)})
+	add(w, "n5", fleet.Unmanaged{Addr: adopttest.Addr("5", 26379)})
 	if d := cmp.Diff([]string{"the shared sentinel at 192.0.2.2:26379 has clients from a and b"}, Clients(w, shared)); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
@@ -212,8 +212,8 @@ func TestClients(t *testing.T) {
 // TestOrderOfMasters checks that masters on the same port are sorted by name, so that every run
 // assigns the same sentinel ports.
 func TestOrderOfMasters(t *testing.T) {
-	s := &fleet.ForeignSentinel{Masters: []fleet.ForeignMaster{{Name: "b"}, {Name: "a"}}}
-	if got := masters([]nodeInstance{{Foreign: fleet.Foreign{Sentinel: s}}}); got[0].Name != "a" {
+	s := &fleet.UnmanagedSentinel{Masters: []fleet.UnmanagedMaster{{Name: "b"}, {Name: "a"}}}
+	if got := masters([]nodeInstance{{Unmanaged: fleet.Unmanaged{Sentinel: s}}}); got[0].Name != "a" {
 		t.Errorf("%+v", got)
 	}
 }

@@ -16,8 +16,8 @@ func (s *search) checkSentinels() {
 	var addrs []fleet.Addr
 	for _, w := range s.sentinels {
 		addrs = append(addrs, w.nodeInstance.Addr)
-		if w.ForeignMaster.Addr != first.ForeignMaster.Addr {
-			s.refuse("the sentinel on %s names %s as the master, but the sentinel on %s names %s; wait until they agree", w.node, w.ForeignMaster.Addr, first.node, first.ForeignMaster.Addr)
+		if w.UnmanagedMaster.Addr != first.UnmanagedMaster.Addr {
+			s.refuse("the sentinel on %s names %s as the master, but the sentinel on %s names %s; wait until they agree", w.node, w.UnmanagedMaster.Addr, first.node, first.UnmanagedMaster.Addr)
 		}
 		if strings.Contains(w.Flags, "down") || strings.Contains(w.Flags, "failover") {
 			s.refuse("the sentinel on %s flags the master as %q; only a healthy group can be adopted", w.node, w.Flags)
@@ -74,7 +74,7 @@ func (s *search) onePort(what string, addrs []fleet.Addr) {
 // checkServers requires one master, named by the sentinels, with connected replicas and one
 // replication ID. It warns of mixed versions.
 func (s *search) checkServers() {
-	master := s.sentinels[0].ForeignMaster.Addr
+	master := s.sentinels[0].UnmanagedMaster.Addr
 	var addrs []fleet.Addr
 	versions, lineages := map[string]bool{}, map[string]bool{}
 	for _, p := range s.servers {
@@ -169,7 +169,7 @@ func (s *search) suppliedDigest() string {
 }
 
 // spec derives a Sentinel group's spec.
-func (s *search) spec(w fleet.World) {
+func (s *search) spec(w fleet.State) {
 	first := s.sentinels[0]
 	g := fleet.GroupSpec{
 		Name: s.ask.Group, Topology: fleet.Sentinel, Engine: fleet.EngineRedis,
@@ -199,7 +199,7 @@ func (s *search) spec(w fleet.World) {
 }
 
 // validate checks the spec as `redfleet apply` would.
-func (s *search) validate(w fleet.World) {
+func (s *search) validate(w fleet.State) {
 	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: s.ask.Fleet}}
 	if w.Spec != nil {
 		spec.Groups = slices.Clone(w.Spec.Spec.Groups)

@@ -37,7 +37,7 @@ func (s *search) refuseIfNotFound() bool {
 }
 
 // cluster checks the cluster that first belongs to.
-func (s *search) cluster(w fleet.World, first nodeInstance) {
+func (s *search) cluster(w fleet.State, first nodeInstance) {
 	s.out.Spec.Topology = fleet.Cluster
 	s.findMembers(first)
 	if s.ask.Server == (fleet.Addr{}) && len(s.servers) < len(members(s.all)) {
@@ -65,7 +65,7 @@ func (s *search) findMembers(first nodeInstance) {
 }
 
 func knows(p, other nodeInstance) bool {
-	return slices.ContainsFunc(p.Redis.Cluster.Peers, func(peer fleet.ForeignPeer) bool { return peer.ID == other.Redis.Cluster.ID })
+	return slices.ContainsFunc(p.Redis.Cluster.Peers, func(peer fleet.UnmanagedPeer) bool { return peer.ID == other.Redis.Cluster.ID })
 }
 
 func (s *search) member(id string) (nodeInstance, bool) {
@@ -130,12 +130,12 @@ func (s *search) buildLayout() {
 	owners := slices.DeleteFunc(slices.Clone(s.servers), func(p nodeInstance) bool { return len(p.Redis.Cluster.Slots) == 0 })
 	slices.SortFunc(owners, func(a, b nodeInstance) int { return a.Redis.Cluster.Slots[0].First - b.Redis.Cluster.Slots[0].First })
 	for n, master := range owners {
-		shard := fleet.Shard{Number: n + 1, Begins: master.Redis.Cluster.Slots, Seats: []fleet.Seat{seatOf(master)}}
+		shard := fleet.Shard{Number: n + 1, Begins: master.Redis.Cluster.Slots, Seats: []fleet.ShardMember{seatOf(master)}}
 		for _, p := range s.servers {
 			if p.Redis.Cluster.Follows != master.Redis.Cluster.ID {
 				continue
 			}
-			if slices.ContainsFunc(shard.Seats, func(seat fleet.Seat) bool { return seat.Node == p.node }) {
+			if slices.ContainsFunc(shard.Seats, func(seat fleet.ShardMember) bool { return seat.Node == p.node }) {
 				s.refuse("%s has two copies of slots %s, and both would be lost with it: use CLUSTER REPLICATE to point the replica at "+
 					"%s to a master on another node, and a replica on that node to this shard's master", p.node, shard.Begins.Brief(), p.Addr)
 			}
@@ -147,22 +147,22 @@ func (s *search) buildLayout() {
 		s.refuse("slots %s have no owner: run redis-cli --cluster fix %s", rest.Brief(), s.servers[0].Addr)
 	}
 	for i, p := range s.servers {
-		_, shard, _ := l.Seat(p.Redis.Cluster.ID)
+		_, shard, _ := l.Member(p.Redis.Cluster.ID)
 		s.out.Instances[i].Shard = shard.Number
 	}
 	s.out.Layout = l
 }
 
-func seatOf(p nodeInstance) fleet.Seat {
-	return fleet.Seat{Node: p.node, Port: p.Addr.Port, ID: p.Redis.Cluster.ID}
+func seatOf(p nodeInstance) fleet.ShardMember {
+	return fleet.ShardMember{Node: p.node, Port: p.Addr.Port, ID: p.Redis.Cluster.ID}
 }
 
 // clusterSpec derives the spec, using the lowest port and the smallest replica count.
-func (s *search) clusterSpec(w fleet.World, first nodeInstance) {
+func (s *search) clusterSpec(w fleet.State, first nodeInstance) {
 	l := s.out.Layout
 	bySize := func(a, b fleet.Shard) int { return len(a.Seats) - len(b.Seats) }
-	l.Nodes, l.Replicas = l.Seated(), len(slices.MinFunc(l.Shards, bySize).Seats)-1
-	l.Port = slices.MinFunc(l.Seats(), func(a, b fleet.Seat) int { return a.Port - b.Port }).Port
+	l.Nodes, l.Replicas = l.OccupiedNodes(), len(slices.MinFunc(l.Shards, bySize).Seats)-1
+	l.Port = slices.MinFunc(l.Members(), func(a, b fleet.ShardMember) int { return a.Port - b.Port }).Port
 	l.Cluster = fleet.ClusterSpec{NodeTimeout: first.Redis.Cluster.NodeTimeout, Announce: fleet.AnnounceAddress}
 	if most := len(slices.MaxFunc(l.Shards, bySize).Seats) - 1; most > l.Replicas {
 		s.warn("the shards have %d to %d replicas, and the spec will have %[1]d: extra replicas are kept until the cluster is scaled", l.Replicas, most)

@@ -15,11 +15,11 @@ import (
 func carts() Ask { return Ask{Fleet: "shop", Group: "carts"} }
 
 // unitOf returns a node's master (0) or replica (1) for editing.
-func unitOf(w fleet.World, node string, i int) *fleet.Foreign {
+func unitOf(w fleet.State, node string, i int) *fleet.Unmanaged {
 	return &w.Reports[node].Report.Foreign[i]
 }
 
-func beside(w, other fleet.World) fleet.World {
+func beside(w, other fleet.State) fleet.State {
 	for node, r := range w.Reports {
 		r.Report.Foreign = append(r.Report.Foreign, other.Reports[node].Report.Foreign...)
 		w.Reports[node] = r
@@ -28,19 +28,19 @@ func beside(w, other fleet.World) fleet.World {
 }
 
 // failOver promotes the replica on n2 and demotes its master on n1.
-func failOver(w fleet.World) {
+func failOver(w fleet.State) {
 	old, next := unitOf(w, "n1", 0).Redis, unitOf(w, "n2", 1).Redis
 	next.Role, next.Cluster.Slots, next.Cluster.Follows = fleet.RoleMaster, old.Cluster.Slots, ""
 	old.Role, old.LinkUp, old.Cluster.Slots, old.Cluster.Follows = fleet.RoleReplica, true, nil, next.Cluster.ID
 }
 
 // drop removes an instance from the reports and, if forgotten, from the peer lists.
-func drop(w fleet.World, node string, i int, forgotten bool) {
+func drop(w fleet.State, node string, i int, forgotten bool) {
 	id, r := unitOf(w, node, i).Redis.Cluster.ID, w.Reports[node]
 	r.Report.Foreign = slices.Delete(r.Report.Foreign, i, i+1)
 	w.Reports[node] = r
 	for _, p := range unmanagedInstances(w) {
-		p.Redis.Cluster.Peers = slices.DeleteFunc(p.Redis.Cluster.Peers, func(peer fleet.ForeignPeer) bool { return forgotten && peer.ID == id })
+		p.Redis.Cluster.Peers = slices.DeleteFunc(p.Redis.Cluster.Peers, func(peer fleet.UnmanagedPeer) bool { return forgotten && peer.ID == id })
 	}
 }
 
@@ -56,7 +56,7 @@ func TestClusterIsFound(t *testing.T) {
 	spec := fleet.GroupSpec{Name: "carts", Topology: fleet.Cluster, Engine: "redis", Nodes: []string{"n1", "n2", "n3"}, Port: 7000, Shards: 3, Replicas: &one,
 		Cluster: timeout, Config: fleet.Directives{"appendonly": {"yes"}}}
 	first := fleet.Shard{Number: 1, Begins: fleet.Slots{{First: 0, Last: 5460}},
-		Seats: []fleet.Seat{{Node: "n2", Port: 7000, ID: adopttest.ID("2", 7000)}, {Node: "n3", Port: 7001, ID: adopttest.ID("3", 7001)}}}
+		Seats: []fleet.ShardMember{{Node: "n2", Port: 7000, ID: adopttest.ID("2", 7000)}, {Node: "n3", Port: 7001, ID: adopttest.ID("3", 7001)}}}
 	mark := fleet.AdoptedInstance{Node: "n1", Kind: fleet.KindRedis, Addr: adopttest.Addr("1", 7001), MyID: adopttest.ID("1", 7001),
 		From: fleet.Origin{Unit: "redis-server@7001.service", Conf: "/etc/redis/redis-7001.conf", Dir: "/var/lib/redis/7001", Nodes: "/var/lib/redis/7001/nodes-7001.conf"}}
 	if d := cmp.Diff(spec, f.Spec) + cmp.Diff(first, f.Layout.Shards[0]) + cmp.Diff(mark, f.Adoption.Instances[1]); d != "" || f.Instances[0].Shard != 3 || f.Password != "digest" {
@@ -73,41 +73,41 @@ func TestClusterIsFound(t *testing.T) {
 }
 
 func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
-	says := func(w fleet.World, i int) *fleet.ForeignCluster { return unitOf(w, "n2", i).Redis.Cluster }
-	for want, change := range map[string]func(w fleet.World){
-		"refused: redis-server@7000.service on n2 runs redis 6.2.6, but redfleet needs 7.0":                         func(w fleet.World) { unitOf(w, "n2", 0).Version = "6.2.6" },
-		"refused: redis-server@7000.service on n2 runs redis 7.2.4, but redis-server@7000.service on n1":            func(w fleet.World) { unitOf(w, "n2", 0).Version = "7.2.4" },
-		"refused: redis-server@7000.service on n2 runs valkey":                                                      func(w fleet.World) { unitOf(w, "n2", 0).Engine = "valkey" },
-		"refused: cluster-node-timeout differs":                                                                     func(w fleet.World) { says(w, 0).NodeTimeout++ },
-		"refused: redis-server@7000.service on n2 has open slots (7): wait for the move to complete, or close them": func(w fleet.World) { says(w, 0).Open = fleet.SlotsOf(7) },
-		"refused: redis-server@7000.service on n2 refuses commands":                                                 func(w fleet.World) { says(w, 0).OK = false },
-		"refused: redis-server@7000.service on n2 is a master without slots":                                        func(w fleet.World) { says(w, 0).Slots = nil },
-		"refused: redis-server@7001.service on n2 has no link":                                                      func(w fleet.World) { unitOf(w, "n2", 1).Redis.LinkUp = false },
-		"refused: redis-server@7001.service on n2 has no link to a master":                                          func(w fleet.World) { says(w, 1).Follows = adopttest.ID("1", 7001) },
-		"refused: redis-server@7001.service on n2 has no link to a master of":                                       func(w fleet.World) { says(w, 1).Follows = "" },
-		"refused: the cluster has an instance at 192.0.2.3:7001 that no agent reports":                              func(w fleet.World) { drop(w, "n3", 1, false) },
-		"refused: redis-server@7001.service on n3: it does not answer": func(w fleet.World) {
+	says := func(w fleet.State, i int) *fleet.UnmanagedCluster { return unitOf(w, "n2", i).Redis.Cluster }
+	for want, change := range map[string]func(w fleet.State){
+		"refused: redis-server@7000.service on n2 runs redis 6.2.6, but redfleet needs 7.0":                         func(w fleet.State) { unitOf(w, "n2", 0).Version = "6.2.6" },
+		"refused: redis-server@7000.service on n2 runs redis 7.2.4, but redis-server@7000.service on n1":            func(w fleet.State) { unitOf(w, "n2", 0).Version = "7.2.4" },
+		"refused: redis-server@7000.service on n2 runs valkey":                                                      func(w fleet.State) { unitOf(w, "n2", 0).Engine = "valkey" },
+		"refused: cluster-node-timeout differs":                                                                     func(w fleet.State) { says(w, 0).NodeTimeout++ },
+		"refused: redis-server@7000.service on n2 has open slots (7): wait for the move to complete, or close them": func(w fleet.State) { says(w, 0).Open = fleet.SlotsOf(7) },
+		"refused: redis-server@7000.service on n2 refuses commands":                                                 func(w fleet.State) { says(w, 0).OK = false },
+		"refused: redis-server@7000.service on n2 is a master without slots":                                        func(w fleet.State) { says(w, 0).Slots = nil },
+		"refused: redis-server@7001.service on n2 has no link":                                                      func(w fleet.State) { unitOf(w, "n2", 1).Redis.LinkUp = false },
+		"refused: redis-server@7001.service on n2 has no link to a master":                                          func(w fleet.State) { says(w, 1).Follows = adopttest.ID("1", 7001) },
+		"refused: redis-server@7001.service on n2 has no link to a master of":                                       func(w fleet.State) { says(w, 1).Follows = "" },
+		"refused: the cluster has an instance at 192.0.2.3:7001 that no agent reports":                              func(w fleet.State) { drop(w, "n3", 1, false) },
+		"refused: redis-server@7001.service on n3: it does not answer": func(w fleet.State) {
 			unitOf(w, "n3", 1).Redis, unitOf(w, "n3", 1).Refused = nil, []string{"it does not answer"}
 		},
-		"refused: the cluster knows redis-server@7000.service on n1 as 127.0.0.1:7000, but its agent reports 192.0.2.1:7000":    func(w fleet.World) { says(w, 0).Peers[0].Addr.Host = "127.0.0.1" },
-		"refused: some instances cannot reach redis-server@7000.service on n1 on cluster bus port 17000":                        func(w fleet.World) { says(w, 0).Peers[0].Silent = true },
-		"refused: redis-server@7000.service on n2 does not know the instance at 192.0.2.1:7000; introduce it with CLUSTER MEET": func(w fleet.World) { says(w, 0).Peers = says(w, 0).Peers[1:] },
-		"refused: redis-server@7000.service on n1 does not know the instance at 192.0.2.1:7001": func(w fleet.World) {
+		"refused: the cluster knows redis-server@7000.service on n1 as 127.0.0.1:7000, but its agent reports 192.0.2.1:7000":    func(w fleet.State) { says(w, 0).Peers[0].Addr.Host = "127.0.0.1" },
+		"refused: some instances cannot reach redis-server@7000.service on n1 on cluster bus port 17000":                        func(w fleet.State) { says(w, 0).Peers[0].Silent = true },
+		"refused: redis-server@7000.service on n2 does not know the instance at 192.0.2.1:7000; introduce it with CLUSTER MEET": func(w fleet.State) { says(w, 0).Peers = says(w, 0).Peers[1:] },
+		"refused: redis-server@7000.service on n1 does not know the instance at 192.0.2.1:7001": func(w fleet.State) {
 			c := unitOf(w, "n1", 0).Redis.Cluster
 			c.Peers = c.Peers[1:]
 		},
-		"refused: the instances disagree":                             func(w fleet.World) { says(w, 0).Map = "map-2" },
-		"refused: n2 has two copies of slots 0-5460":                  func(w fleet.World) { says(w, 1).Follows = says(w, 0).ID },
-		"refused: slots 0 have no owner: run redis-cli --cluster fix": func(w fleet.World) { says(w, 0).Slots[0].First++ },
-		"refused: redis-server@7000.service on n2 has no password":    func(w fleet.World) { unitOf(w, "n2", 0).Password = "" },
-		"refused: the resulting spec is invalid": func(w fleet.World) {
+		"refused: the instances disagree":                             func(w fleet.State) { says(w, 0).Map = "map-2" },
+		"refused: n2 has two copies of slots 0-5460":                  func(w fleet.State) { says(w, 1).Follows = says(w, 0).ID },
+		"refused: slots 0 have no owner: run redis-cli --cluster fix": func(w fleet.State) { says(w, 0).Slots[0].First++ },
+		"refused: redis-server@7000.service on n2 has no password":    func(w fleet.State) { unitOf(w, "n2", 0).Password = "" },
+		"refused: the resulting spec is invalid": func(w fleet.State) {
 			for _, p := range unmanagedInstances(w) {
 				p.Redis.Cluster.NodeTimeout = 1
 			}
 		},
-		"warning: the shards have 0 to 1 replicas, and the spec will have 0: extra replicas are kept until the cluster is scaled\nwarning: not every shard": func(w fleet.World) { drop(w, "n3", 1, true) },
+		"warning: the shards have 0 to 1 replicas, and the spec will have 0: extra replicas are kept until the cluster is scaled\nwarning: not every shard": func(w fleet.State) { drop(w, "n3", 1, true) },
 		"warning: n2 has 2 of the 3 masters": failOver,
-		"warning: the shards have 0 to 1 replicas, and the spec will have 0: extra replicas are kept until the cluster is scaled\nwarning: not every shard has a replica, so not every master can fail over\nwarning: n2 has 2 of the 4": func(w fleet.World) {
+		"warning: the shards have 0 to 1 replicas, and the spec will have 0: extra replicas are kept until the cluster is scaled\nwarning: not every shard has a replica, so not every master can fail over\nwarning: n2 has 2 of the 4": func(w fleet.State) {
 			r := unitOf(w, "n2", 1).Redis
 			r.Role, r.Cluster.Follows, r.Cluster.Slots, says(w, 0).Slots[0].First = fleet.RoleMaster, "", fleet.SlotsOf(0), 1
 			last := w.Reports["n1"]
@@ -153,14 +153,14 @@ func TestFirstFaultOfAnInstance(t *testing.T) {
 }
 
 func TestWhichGroupIsMeant(t *testing.T) {
-	two := func() fleet.World { return beside(adopttest.Cluster(7000), adopttest.Cluster(8000)) }
-	mixed := func() fleet.World { return beside(adopttest.Cluster(7000), byHand()) }
+	two := func() fleet.State { return beside(adopttest.Cluster(7000), adopttest.Cluster(8000)) }
+	mixed := func() fleet.State { return beside(adopttest.Cluster(7000), byHand()) }
 	unread := adopttest.Cluster(7000)
 	unitOf(unread, "n1", 0).Redis, unitOf(unread, "n1", 0).Refused = nil, []string{"it does not answer"}
 	watched := byHand()
-	unitOf(watched, "n1", 0).Redis.Cluster, unitOf(watched, "n1", 0).Redis.Role = &fleet.ForeignCluster{}, fleet.RoleReplica
+	unitOf(watched, "n1", 0).Redis.Cluster, unitOf(watched, "n1", 0).Redis.Role = &fleet.UnmanagedCluster{}, fleet.RoleReplica
 	for _, tc := range []struct {
-		w            fleet.World
+		w            fleet.State
 		master       string
 		server, port int
 		refused      string

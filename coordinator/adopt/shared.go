@@ -28,7 +28,7 @@ func (s *search) addSharedSentinel(w sentinelView) {
 }
 
 // ownPort returns the first port for the group's own sentinels that is not known to be in use.
-func (s *search) ownPort(w fleet.World) int {
+func (s *search) ownPort(w fleet.State) int {
 	taken := map[int]bool{}
 	for _, p := range s.all {
 		taken[p.Addr.Port] = true
@@ -83,7 +83,7 @@ func releaseSeries(version string) []int {
 
 // Clients describes the clients of each shared sentinel that still monitors a group. Which master
 // they query is unknown.
-func Clients(w fleet.World, shared *fleet.Shared) (out []string) {
+func Clients(w fleet.State, shared *fleet.Shared) (out []string) {
 	for _, m := range shared.Watching() {
 		for _, f := range w.Reports[m.Node].Report.Foreign {
 			if f.Addr == m.Addr && f.Sentinel != nil && len(f.Sentinel.Clients) > 0 && w.Reports[m.Node].Alive {

@@ -8,7 +8,7 @@ import (
 
 // Still returns the group's master and reports whether the group still matches marks: the same
 // units and addresses, with nothing refused. An intervening failover is allowed.
-func Still(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) (master fleet.AdoptedInstance, ok bool) {
+func Still(w fleet.State, g fleet.GroupSpec, marks fleet.Adoption) (master fleet.AdoptedInstance, ok bool) {
 	f := Again(w, g, marks)
 	if len(f.Refused) > 0 || len(f.Adoption.Instances) != len(marks.Instances) || !slices.Equal(f.Adoption.Shared.Watching(), marks.Shared.Watching()) {
 		return master, false
@@ -29,7 +29,7 @@ func Still(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) (master fleet
 }
 
 // Again repeats Find for a group marked for adoption.
-func Again(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption) Finding {
+func Again(w fleet.State, g fleet.GroupSpec, marks fleet.Adoption) Finding {
 	w.Spec = nil // the spec now has the group, which Find would refuse
 	ask := Ask{Fleet: "any", Group: g.Name, MasterName: g.Sentinel.MasterName}
 	if len(marks.Instances) > 0 {

@@ -43,7 +43,7 @@ func tokenOf(r *http.Request) string {
 // caller authenticates r and rejects tokens that have no role.
 func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	c, err := s.tokens.holder(r.Context(), tokenOf(r))
-	if errors.Is(err, consul.ErrOut) && s.authorizedForSnapshot(r.Context(), c) {
+	if errors.Is(err, consul.ErrUnavailable) && s.authorizedForSnapshot(r.Context(), c) {
 		err = nil
 	}
 	switch {
@@ -133,7 +133,7 @@ func newTokens(client *consul.Client, fleet string) *tokens {
 	return &tokens{client: client, fleet: fleet, limit: make(semaphore, maxLookups), known: map[[sha256.Size]byte]caller{}}
 }
 
-// holder resolves a token. With consul.ErrOut, it returns the last cached result.
+// holder resolves a token. With consul.ErrUnavailable, it returns the last cached result.
 func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
 	key := sha256.Sum256([]byte(token))
 	t.mu.Lock()
@@ -144,12 +144,12 @@ func (t *tokens) holder(ctx context.Context, token string) (caller, error) {
 	}
 	c, err, _ := t.lookups.Do(string(key[:]), func() (any, error) {
 		c, err := t.lookUp(context.WithoutCancel(ctx), token) // other requests share this lookup
-		if !errors.Is(err, consul.ErrOut) {
+		if !errors.Is(err, consul.ErrUnavailable) {
 			t.remember(key, c, err == nil)
 		}
 		return c, err
 	})
-	if errors.Is(err, consul.ErrOut) {
+	if errors.Is(err, consul.ErrUnavailable) {
 		return before, err
 	}
 	found, _ := c.(caller)
@@ -162,7 +162,7 @@ func (t *tokens) lookUp(ctx context.Context, token string) (c caller, err error)
 	}
 	leave, full := t.limit.enter(ctx, "Consul token lookups")
 	if full != nil {
-		return c, errors.Join(consul.ErrOut, errors.New(full.Error))
+		return c, errors.Join(consul.ErrUnavailable, errors.New(full.Error))
 	}
 	defer leave()
 	c.Holder, err = rbac.Of(ctx, c.client, t.fleet)

@@ -69,7 +69,7 @@ func send(w http.ResponseWriter, status int, kind string, body []byte) {
 
 const (
 	// ioTimeout is the timeout for reading a request and for writing each piece of a response.
-	ioTimeout = httpd.Slowest
+	ioTimeout = httpd.RequestTimeout
 	chunkSize = 64 << 10
 )
 

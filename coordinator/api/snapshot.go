@@ -61,7 +61,7 @@ func fleetSnapshot(name string, p *picture.Picture) Picture {
 	if p.AsOf.IsZero() {
 		return d
 	}
-	d.Fleet.Halted, d.Fleet.Failed = fleetstatus.Foreign(p.World), append(d.Fleet.Failed, fleetstatus.New(p.World, nil).WithBinaries(p.World).Failed()...)
+	d.Fleet.Halted, d.Fleet.Failed = fleetstatus.WhyHalted(p.World), append(d.Fleet.Failed, fleetstatus.New(p.World, nil).WithBinaries(p.World).Failed()...)
 	d.add(name, p.World, p.Groups, p.Said)
 	for id, e := range p.Events {
 		d.Events[id] = &e
@@ -77,7 +77,7 @@ func groupsSnapshot(name string, p *picture.Picture, groups []string) Picture {
 		if !slices.Contains(known, group) {
 			continue
 		}
-		w := parts.Excerpt(fleet.KeysOf(name), group, "").World(p.World.Now)
+		w := parts.GroupView(fleet.KeysOf(name), group, "").State(p.World.Now)
 		d.add(name, w, assess.Fleet(w), p.Said)
 		for id, e := range p.Events {
 			if visible, ok := e.VisibleTo(group); ok {
@@ -93,7 +93,7 @@ func emptySnapshot(p *picture.Picture) Picture {
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
 }
 
-func (d Picture) add(name string, w fleet.World, groups []fleet.Assessment, said map[string]time.Time) {
+func (d Picture) add(name string, w fleet.State, groups []fleet.Assessment, said map[string]time.Time) {
 	for _, a := range fleetstatus.NewStatus(name, fleetstatus.WithBackups(groups)).Groups {
 		d.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, fleetstatus.Verdict{Checks: a.Checks}.Failed()...)}
 	}

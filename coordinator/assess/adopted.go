@@ -37,7 +37,7 @@ func (v *view) adopted() *fleet.AdoptedStatus {
 // origin returns m's adoption record, or nil if m was added later.
 func (v *view) origin(m *member) *fleet.AdoptedInstance {
 	if v.rec.Cluster != nil {
-		return v.rec.Adopted.Seat(m.myid)
+		return v.rec.Adopted.Member(m.myid)
 	}
 	return v.rec.Adopted.Instance(m.node, m.kind)
 }
@@ -52,7 +52,7 @@ func (v *view) nodesWithoutNewGoal() (nodes []string) {
 		if m.kind == fleet.KindSentinel && v.rec.Adopted.Shared.Joining() {
 			continue // the shared sentinels still monitor the group
 		}
-		answers := func(f fleet.Foreign) bool {
+		answers := func(f fleet.Unmanaged) bool {
 			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
 		}
 		switch {

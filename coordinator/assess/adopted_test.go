@@ -12,7 +12,7 @@ import (
 )
 
 // adoptedOn returns a group whose servers on nodes were adopted.
-func adoptedOn(nodes ...string) fleet.World {
+func adoptedOn(nodes ...string) fleet.State {
 	w := at.Healthy(fleet.Sentinel, 3)
 	at.EditGroup(w, func(g *fleet.Group) {
 		g.WriteProved, g.Probe, g.Adopted = false, "", &fleet.Adoption{}
@@ -64,24 +64,24 @@ func TestWritePathOfAnAdoptedGroup(t *testing.T) {
 func TestAdoptedBeforeTheAgentsFollow(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		edit    func(w fleet.World, f *fleet.Foreign)
+		edit    func(w fleet.State, f *fleet.Unmanaged)
 		forming bool
 	}{
-		"it answers":         {func(fleet.World, *fleet.Foreign) {}, true},
-		"it does not answer": {func(_ fleet.World, f *fleet.Foreign) { f.Redis = nil }, false},
-		"it is another one":  {func(_ fleet.World, f *fleet.Foreign) { f.Addr.Port++ }, false},
-		"its agent is offline": {func(w fleet.World, _ *fleet.Foreign) {
+		"it answers":         {func(fleet.State, *fleet.Unmanaged) {}, true},
+		"it does not answer": {func(_ fleet.State, f *fleet.Unmanaged) { f.Redis = nil }, false},
+		"it is another one":  {func(_ fleet.State, f *fleet.Unmanaged) { f.Addr.Port++ }, false},
+		"its agent is offline": {func(w fleet.State, _ *fleet.Unmanaged) {
 			at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Alive = false })
 		}, false},
-		"another one is down": {func(w fleet.World, _ *fleet.Foreign) {
+		"another one is down": {func(w fleet.State, _ *fleet.Unmanaged) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
 		}, false},
 	} {
 		w := adoptedOn("n1", "n2", "n3")
-		f := fleet.Foreign{Kind: fleet.KindRedis, Addr: at.Redis(w, "n1").Addr, Redis: &fleet.ForeignRedis{Role: fleet.RoleMaster}}
+		f := fleet.Unmanaged{Kind: fleet.KindRedis, Addr: at.Redis(w, "n1").Addr, Redis: &fleet.UnmanagedRedis{Role: fleet.RoleMaster}}
 		tc.edit(w, &f)
 		at.Edit(w, "n1", func(r *fleet.ReportRecord) {
-			r.Report.Instances, r.Report.Foreign = r.Report.Instances[1:], []fleet.Foreign{f}
+			r.Report.Instances, r.Report.Foreign = r.Report.Instances[1:], []fleet.Unmanaged{f}
 		})
 		a := assess.Fleet(w)[0]
 		if got := a.State == fleet.GroupForming && strings.Contains(a.Reason, "waiting for n1 "); got != tc.forming {

@@ -17,7 +17,7 @@ import (
 
 // Group assesses one group. A group that the spec does not name is assessed as
 // far as records and reports allow.
-func Group(w fleet.World, name string) fleet.Assessment {
+func Group(w fleet.State, name string) fleet.Assessment {
 	g, ok := specOf(w, name)
 	if !ok {
 		return orphan(w, name)
@@ -53,7 +53,7 @@ func Group(w fleet.World, name string) fleet.Assessment {
 
 // Fleet assesses the groups in spec order, followed by groups found only in records or reports,
 // sorted by name.
-func Fleet(w fleet.World) []fleet.Assessment {
+func Fleet(w fleet.State) []fleet.Assessment {
 	var names []string
 	if w.Spec != nil {
 		for _, g := range w.Spec.Spec.Groups {
@@ -76,7 +76,7 @@ func Verified(a fleet.Assessment) bool {
 	return len(a.Checks) > 0 && !slices.ContainsFunc(a.Checks, failed)
 }
 
-func specOf(w fleet.World, name string) (fleet.GroupSpec, bool) {
+func specOf(w fleet.State, name string) (fleet.GroupSpec, bool) {
 	if w.Spec == nil {
 		return fleet.GroupSpec{}, false
 	}

@@ -13,8 +13,8 @@ import (
 
 func TestBoundsOfChecks(t *testing.T) {
 	t.Parallel()
-	behind := func(bytes map[string]int64) func(w fleet.World) {
-		return func(w fleet.World) {
+	behind := func(bytes map[string]int64) func(w fleet.State) {
+		return func(w fleet.State) {
 			at.Redis(w, "n1").Redis.Behind = map[string]int64{}
 			for node, n := range bytes {
 				at.Redis(w, "n1").Redis.Behind[at.Server(node).String()] = n
@@ -23,14 +23,14 @@ func TestBoundsOfChecks(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, check string
-		do          func(w fleet.World)
+		do          func(w fleet.State)
 		seen        string
 	}{
-		{"a report of four minutes", assess.CheckReports, func(w fleet.World) { reported(w, "n2", 4*time.Minute) }, "3 nodes reporting"},
-		{"a report older than four minutes", assess.CheckReports, func(w fleet.World) { reported(w, "n2", 4*time.Minute+1) },
+		{"a report of four minutes", assess.CheckReports, func(w fleet.State) { reported(w, "n2", 4*time.Minute) }, "3 nodes reporting"},
+		{"a report older than four minutes", assess.CheckReports, func(w fleet.State) { reported(w, "n2", 4*time.Minute+1) },
 			"n2: its agent is connected, but its report is 4m0s old; check the agent and the clocks"},
-		{"a clock half a minute ahead", assess.CheckReports, func(w fleet.World) { reported(w, "n2", -30*time.Second) }, "3 nodes reporting"},
-		{"a clock more than half a minute ahead", assess.CheckReports, func(w fleet.World) { reported(w, "n2", -30*time.Second-1) },
+		{"a clock half a minute ahead", assess.CheckReports, func(w fleet.State) { reported(w, "n2", -30*time.Second) }, "3 nodes reporting"},
+		{"a clock more than half a minute ahead", assess.CheckReports, func(w fleet.State) { reported(w, "n2", -30*time.Second-1) },
 			"n2: its clock is 30s ahead of this host's"},
 		{"16 MiB behind follow", assess.CheckOffsets, behind(map[string]int64{"n2": 16 << 20}), "at most 16 MiB behind"},
 		{"16 MiB and a byte do not", assess.CheckOffsets, behind(map[string]int64{"n2": 16<<20 + 1}), "n2 is 16 MiB behind"},

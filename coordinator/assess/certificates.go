@@ -37,7 +37,7 @@ func (v *view) withCertificates(checks []health.Check) []health.Check {
 	if !v.certified() {
 		return checks
 	}
-	return append(checks, health.Check{Name: CheckCertificates, Look: func(_ health.Group, f *health.Finding) { v.checkCertificates(f) }})
+	return append(checks, health.Check{Name: CheckCertificates, Run: func(_ health.Group, f *health.Finding) { v.checkCertificates(f) }})
 }
 
 func (v *view) checkCertificates(f *health.Finding) {
@@ -70,7 +70,7 @@ func (v *view) certificates() (all []fleet.CertificateStatus) {
 	for _, m := range v.certificateReporters() {
 		life := c.Life
 		if m.kind == fleet.KindSentinel {
-			life = fleet.MostCertificateLife
+			life = fleet.MaxCertificateLife
 		}
 		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, life.Std()/2) // renewal is due with two thirds left
 	}

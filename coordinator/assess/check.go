@@ -136,13 +136,13 @@ func (v *view) runCheck(c health.Check, f *finding) {
 		v.checkShards(c, f)
 		return
 	}
-	if c.Look == nil {
+	if c.Run == nil {
 		all := commonChecks()
 		all[slices.IndexFunc(all, func(t checkDef) bool { return t.name == c.Name })].run(v, f)
 		return
 	}
 	var own health.Finding
-	c.Look(v.now, &own)
+	c.Run(v.now, &own)
 	f.want, f.seen, f.bad = own.Want, own.Seen, own.Bad
 	for _, i := range own.Rests {
 		f.relyOn(v.memberOf(i))

@@ -317,11 +317,11 @@ func (v *view) engineOn(node string) string {
 }
 
 // isPendingSettingsChange reports whether r is a settings change that rec does not reflect yet.
-func isPendingSettingsChange(r fleet.Request, rec fleet.Group) bool {
-	if r.Kind == fleet.RequestRollout {
-		return r.Phase != fleet.RequestDone && (rec.Settings == nil || rec.Settings.Request != r.ID)
+func isPendingSettingsChange(r fleet.Operation, rec fleet.Group) bool {
+	if r.Kind == fleet.OperationRollout {
+		return r.Phase != fleet.OperationDone && (rec.Settings == nil || rec.Settings.Request != r.ID)
 	}
-	return r.Kind == fleet.RequestSettings && r.Phase == fleet.RequestMade
+	return r.Kind == fleet.OperationSettings && r.Phase == fleet.OperationPending
 }
 
 // serversWithOldSettings returns the running servers that lack the latest settings: all of them until the coordinator
@@ -339,12 +339,12 @@ func (v *view) serversWithOldSettings() []*member {
 		return nil
 	}
 	return filter(live(v.servers), func(m *member) bool {
-		if m.rec.Report.TellsSettings() {
+		if m.rec.Report.ReportsSettings() {
 			return m.inst.Redis.Settings < v.rec.Settings.Change
 		}
 		// The agent compares the values once its goal has them.
 		return slices.ContainsFunc(v.w.Goals[m.node].Instances, func(i fleet.InstanceGoal) bool {
-			return i.ID == m.id && !i.Config.Alike(v.rec.Settings.Config)
+			return i.ID == m.id && !i.Config.Equal(v.rec.Settings.Config)
 		})
 	})
 }

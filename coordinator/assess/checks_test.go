@@ -37,196 +37,196 @@ func check(t *testing.T, a fleet.Assessment, name string) fleet.Check {
 // breaks returns inputs that each fail exactly one check, with a substring of the expected message.
 func breaks() []struct {
 	check, name, says string
-	do                func(w fleet.World)
+	do                func(w fleet.State)
 } {
 	return []struct {
 		check, name, says string
-		do                func(w fleet.World)
+		do                func(w fleet.State)
 	}{
-		{assess.CheckReports, "agent gone, its peers vouch", "n3: its agent is offline", func(w fleet.World) {
+		{assess.CheckReports, "agent gone, its peers vouch", "n3: its agent is offline", func(w fleet.State) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
 		}},
-		{assess.CheckReports, "Consul restored from an older snapshot", "at epoch 9, but Consul's records end at epoch 3", func(w fleet.World) {
+		{assess.CheckReports, "Consul restored from an older snapshot", "at epoch 9, but Consul's records end at epoch 3", func(w fleet.State) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Epoch = 9 })
 		}},
-		{assess.CheckReports, "node of another fleet", "belongs to fleet other", func(w fleet.World) {
+		{assess.CheckReports, "node of another fleet", "belongs to fleet other", func(w fleet.State) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.FleetID = "other" })
 		}},
-		{assess.CheckReports, "group identity of another group", "has group ID other", func(w fleet.World) {
+		{assess.CheckReports, "group identity of another group", "has group ID other", func(w fleet.State) {
 			at.Redis(w, "n2").GroupID = "other"
 		}},
-		{assess.CheckReports, "goal refused", "n2: its goal cannot be read", func(w fleet.World) {
+		{assess.CheckReports, "goal refused", "n2: its goal cannot be read", func(w fleet.State) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Problem = "its goal cannot be read" })
 		}},
-		{assess.CheckReports, "hung agent", "its report is 10m0s old", func(w fleet.World) {
+		{assess.CheckReports, "hung agent", "its report is 10m0s old", func(w fleet.State) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.At = at.Now().Add(-10 * time.Minute) })
 		}},
-		{assess.CheckReports, "clock ahead", "its clock is 5m0s ahead", func(w fleet.World) {
+		{assess.CheckReports, "clock ahead", "its clock is 5m0s ahead", func(w fleet.State) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.At = at.Now().Add(5 * time.Minute) })
 		}},
-		{assess.CheckInstances, "held server", "redis-main-6379 on n2 is held (drained)", func(w fleet.World) {
+		{assess.CheckInstances, "held server", "redis-main-6379 on n2 is held (drained)", func(w fleet.State) {
 			at.Redis(w, "n2").State, at.Redis(w, "n2").Reason = fleet.Held, "drained"
 			at.Critical(w, at.Server("n2"))
 		}},
-		{assess.CheckInstances, "sentinel down", "sentinel-main-26379 on n3 is prepared (redis-sentinel not found)", func(w fleet.World) {
+		{assess.CheckInstances, "sentinel down", "sentinel-main-26379 on n3 is prepared (redis-sentinel not found)", func(w fleet.State) {
 			at.SentinelOn(w, "n3").State, at.SentinelOn(w, "n3").Reason = fleet.Prepared, "redis-sentinel not found"
 			at.Critical(w, at.SentinelAddr("n3"))
 		}},
-		{assess.CheckRoles, "replica of somebody else", "n2 replicates from n3 instead of n1", func(w fleet.World) {
+		{assess.CheckRoles, "replica of somebody else", "n2 replicates from n3 instead of n1", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.Master = at.Server("n3")
 		}},
-		{assess.CheckRoles, "second master", "n1 and n2 each claim to be master", func(w fleet.World) {
+		{assess.CheckRoles, "second master", "n1 and n2 each claim to be master", func(w fleet.State) {
 			r := at.Redis(w, "n2").Redis
 			r.Role, r.Master, r.Link = fleet.RoleMaster, fleet.Addr{}, ""
 		}},
-		{assess.CheckLinks, "link down", "n2's replication link to n1 is down", func(w fleet.World) {
+		{assess.CheckLinks, "link down", "n2's replication link to n1 is down", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.Link = "down"
 		}},
-		{assess.CheckLinks, "not online at the master", "n1 does not list replica n3", func(w fleet.World) {
+		{assess.CheckLinks, "not online at the master", "n1 does not list replica n3", func(w fleet.State) {
 			at.Redis(w, "n1").Redis.Replicas = []fleet.Addr{at.Server("n2")}
 		}},
-		{assess.CheckOffsets, "far behind", "n3 is 32 MiB behind", func(w fleet.World) {
+		{assess.CheckOffsets, "far behind", "n3 is 32 MiB behind", func(w fleet.State) {
 			at.Redis(w, "n1").Redis.Behind = map[string]int64{at.Server("n3").String(): 32 << 20}
 		}},
-		{assess.CheckOffsets, "emptied by hand", "n3 is in sync with n1 but is missing most keys", func(w fleet.World) {
+		{assess.CheckOffsets, "emptied by hand", "n3 is in sync with n1 but is missing most keys", func(w fleet.State) {
 			at.Redis(w, "n3").Redis.LacksKeys = true
 		}},
-		{assess.CheckLineage, "another history", "on n3", func(w fleet.World) {
+		{assess.CheckLineage, "another history", "on n3", func(w fleet.State) {
 			at.Redis(w, "n3").Redis.ReplID = strings.Repeat("b", 40)
 		}},
-		{assess.CheckConfigRewrite, "file not writable", "CONFIG REWRITE failed on n2: ERR Rewriting config file: Permission denied", func(w fleet.World) {
+		{assess.CheckConfigRewrite, "file not writable", "CONFIG REWRITE failed on n2: ERR Rewriting config file: Permission denied", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.RewriteError = "ERR Rewriting config file: Permission denied"
 		}},
-		{assess.CheckCredentials, "masterauth", "masterauth of redis-main-6379 on n2", func(w fleet.World) {
+		{assess.CheckCredentials, "masterauth", "masterauth of redis-main-6379 on n2", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.MasterAuthOK = false
 		}},
-		{assess.CheckCredentials, "requirepass", "requirepass of redis-main-6379 on n1", func(w fleet.World) {
+		{assess.CheckCredentials, "requirepass", "requirepass of redis-main-6379 on n1", func(w fleet.State) {
 			at.Redis(w, "n1").Redis.PasswordOK = false
 		}},
-		{assess.CheckCredentials, "sentinel", "requirepass of sentinel-main-26379 on n3", func(w fleet.World) {
+		{assess.CheckCredentials, "sentinel", "requirepass of sentinel-main-26379 on n3", func(w fleet.State) {
 			at.SentinelOn(w, "n3").Sentinel.PasswordOK = false
 		}},
-		{assess.CheckCredentials, "older secret", "has credentials version 7", func(w fleet.World) {
+		{assess.CheckCredentials, "older secret", "has credentials version 7", func(w fleet.State) {
 			at.SentinelOn(w, "n3").SecretVersion = 7
 		}},
-		{assess.CheckPeerAuth, "refused", "n3 cannot log in to n1: WRONGPASS", func(w fleet.World) {
+		{assess.CheckPeerAuth, "refused", "n3 cannot log in to n1: WRONGPASS", func(w fleet.State) {
 			at.Redis(w, "n3").Redis.Peers[0].Error = "WRONGPASS"
 		}},
-		{assess.CheckPeerAuth, "not tried", "n3 has not yet checked its connection to n2", func(w fleet.World) {
+		{assess.CheckPeerAuth, "not tried", "n3 has not yet checked its connection to n2", func(w fleet.State) {
 			at.Redis(w, "n3").Redis.Peers = at.Redis(w, "n3").Redis.Peers[:1]
 		}},
-		{assess.CheckReadOnly, "writable replica", "n2 is a replica and accepts writes", func(w fleet.World) {
+		{assess.CheckReadOnly, "writable replica", "n2 is a replica and accepts writes", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.ReadOnly = false
 		}},
-		{assess.CheckWritePath, "never verified", "never verified", func(w fleet.World) {
+		{assess.CheckWritePath, "never verified", "never verified", func(w fleet.State) {
 			at.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false })
 		}},
-		{assess.CheckWritable, "too few good replicas", "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1", func(w fleet.World) {
+		{assess.CheckWritable, "too few good replicas", "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1", func(w fleet.State) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 		}},
-		{assess.CheckWritable, "by the durability", `durability = "bounded" requires 2`, func(w fleet.World) {
+		{assess.CheckWritable, "by the durability", `durability = "bounded" requires 2`, func(w fleet.State) {
 			w.Spec.Spec.Groups[0].Durability = fleet.Bounded
 			at.Redis(w, "n1").Redis.MinReplicas, at.Redis(w, "n1").Redis.GoodReplicas = 2, 1
 		}},
-		{assess.CheckWritable, "full memory", "n1 refuses writes (OOM): its memory is full", func(w fleet.World) {
+		{assess.CheckWritable, "full memory", "n1 refuses writes (OOM): its memory is full", func(w fleet.State) {
 			at.Redis(w, "n1").Redis.Full = &fleet.FullMemory{Limit: 1 << 30, Policy: "noeviction"}
 		}},
-		{assess.CheckPersistence, "append-only file", "n2 cannot write its append-only file", func(w fleet.World) {
+		{assess.CheckPersistence, "append-only file", "n2 cannot write its append-only file", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.AOFError = true
 		}},
-		{assess.CheckPersistence, "snapshot", "n2 cannot write its snapshot: check its log for a disk error", func(w fleet.World) {
+		{assess.CheckPersistence, "snapshot", "n2 cannot write its snapshot: check its log for a disk error", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.SaveError = true
 		}},
-		{assess.CheckServices, "wrong tag", "is tagged replica, not master", func(w fleet.World) {
+		{assess.CheckServices, "wrong tag", "is tagged replica, not master", func(w fleet.State) {
 			w.Services[0].Tags = []string{"replica"}
 		}},
-		{assess.CheckServices, "two tags", "is tagged master and replica, not master", func(w fleet.World) {
+		{assess.CheckServices, "two tags", "is tagged master and replica, not master", func(w fleet.State) {
 			w.Services[0].Tags = []string{"replica", "master"}
 		}},
-		{assess.CheckServices, "critical", "on n1 is critical", func(w fleet.World) {
+		{assess.CheckServices, "critical", "on n1 is critical", func(w fleet.State) {
 			w.Services[0].Passing = false
 		}},
-		{assess.CheckServices, "not registered", "redis-main-6379 on n2 is not registered", func(w fleet.World) {
+		{assess.CheckServices, "not registered", "redis-main-6379 on n2 is not registered", func(w fleet.State) {
 			w.Services[2].Service = "other"
 		}},
-		{assess.CheckServices, "registered twice", "on n2 is registered in Consul 2 times", func(w fleet.World) {
+		{assess.CheckServices, "registered twice", "on n2 is registered in Consul 2 times", func(w fleet.State) {
 			w.Services[3] = w.Services[2]
 		}},
-		{assess.CheckServices, "registered elsewhere", "10.0.0.9:6379 does not belong to the group", func(w fleet.World) {
+		{assess.CheckServices, "registered elsewhere", "10.0.0.9:6379 does not belong to the group", func(w fleet.State) {
 			w.Services[0].Addr = at.Server("n9")
 		}},
-		{assess.CheckDrift, "changed by hand", "n2 has configuration drift in masterauth, port", func(w fleet.World) {
+		{assess.CheckDrift, "changed by hand", "n2 has configuration drift in masterauth, port", func(w fleet.State) {
 			at.Redis(w, "n2").Redis.Drift = []string{"masterauth", "port"}
 		}},
-		{assess.CheckDrift, "a sentinel's by hand", "to match the spec, run SENTINEL SET main down-after-milliseconds 5000 failover-timeout 60000 on n2", func(w fleet.World) {
+		{assess.CheckDrift, "a sentinel's by hand", "to match the spec, run SENTINEL SET main down-after-milliseconds 5000 failover-timeout 60000 on n2", func(w fleet.State) {
 			at.SentinelOn(w, "n2").Sentinel.Drift = []string{"down-after-milliseconds 5000", "failover-timeout 60000"}
 		}},
-		{sentinel.CheckMaster, "names another", "the sentinel on n3 names n2 as master", func(w fleet.World) {
+		{sentinel.CheckMaster, "names another", "the sentinel on n3 names n2 as master", func(w fleet.State) {
 			s := at.SentinelOn(w, "n3").Sentinel
 			s.Master, s.Replicas[0].Addr = at.Server("n2"), at.Server("n1")
 		}},
-		{sentinel.CheckMaster, "names a foreign master", "names 10.0.0.9:6379", func(w fleet.World) {
+		{sentinel.CheckMaster, "names a foreign master", "names 10.0.0.9:6379", func(w fleet.State) {
 			s := at.SentinelOn(w, "n3").Sentinel
 			s.Master = at.Server("n9")
 			s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: at.Server("n1"), Flags: "slave", Reached: true})
 		}},
-		{sentinel.CheckMaster, "watches two", "monitors main and other", func(w fleet.World) {
+		{sentinel.CheckMaster, "watches two", "monitors main and other", func(w fleet.State) {
 			at.SentinelOn(w, "n3").Sentinel.Monitored = []string{"main", "other"}
 		}},
-		{sentinel.CheckPeers, "missing", "the sentinel on n1 does not know the sentinel on n3", func(w fleet.World) {
+		{sentinel.CheckPeers, "missing", "the sentinel on n1 does not know the sentinel on n3", func(w fleet.State) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Peers = s.Peers[:1]
 		}},
-		{sentinel.CheckPeers, "extra", "lists a sentinel outside the group, 10.0.0.9:26379", func(w fleet.World) {
+		{sentinel.CheckPeers, "extra", "lists a sentinel outside the group, 10.0.0.9:26379", func(w fleet.State) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Peers = append(s.Peers, fleet.SeenInstance{Addr: at.SentinelAddr("n9"), ID: at.MyID("n9"), Flags: "sentinel", Reached: true})
 		}},
-		{sentinel.CheckPeers, "wrong id", "lists the sentinel on n2 as " + at.MyID("n9"), func(w fleet.World) {
+		{sentinel.CheckPeers, "wrong id", "lists the sentinel on n2 as " + at.MyID("n9"), func(w fleet.State) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].ID = at.MyID("n9")
 		}},
-		{sentinel.CheckPeers, "cloned id", "the sentinel on n2 has ID " + at.MyID("n1"), func(w fleet.World) {
+		{sentinel.CheckPeers, "cloned id", "the sentinel on n2 has ID " + at.MyID("n1"), func(w fleet.State) {
 			at.SentinelOn(w, "n2").Sentinel.MyID = at.MyID("n1")
 		}},
-		{sentinel.CheckReplicas, "missing", "the sentinel on n1 does not list replica n3", func(w fleet.World) {
+		{sentinel.CheckReplicas, "missing", "the sentinel on n1 does not list replica n3", func(w fleet.State) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Replicas = s.Replicas[:1]
 		}},
-		{sentinel.CheckReplicas, "foreign", "lists a server outside the group, 10.0.0.9:6379", func(w fleet.World) {
+		{sentinel.CheckReplicas, "foreign", "lists a server outside the group, 10.0.0.9:6379", func(w fleet.State) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: at.Server("n9"), Flags: "slave"})
 		}},
-		{sentinel.CheckReach, "never answered", "n1 has had no reply from the sentinel on n2 yet", func(w fleet.World) {
+		{sentinel.CheckReach, "never answered", "n1 has had no reply from the sentinel on n2 yet", func(w fleet.State) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].Reached = false
 		}},
-		{sentinel.CheckReach, "lost", "n1 cannot reach the sentinel on n2 (sentinel,s_down)", func(w fleet.World) {
+		{sentinel.CheckReach, "lost", "n1 cannot reach the sentinel on n2 (sentinel,s_down)", func(w fleet.State) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].Flags = "sentinel,s_down"
 		}},
-		{sentinel.CheckQuorum, "no quorum", "the sentinel on n2 reports NOQUORUM", func(w fleet.World) {
+		{sentinel.CheckQuorum, "no quorum", "the sentinel on n2 reports NOQUORUM", func(w fleet.State) {
 			at.SentinelOn(w, "n2").Sentinel.CKQuorum = "NOQUORUM 1 usable Sentinels"
 		}},
-		{sentinel.CheckQuorum, "another quorum", "the sentinel on n2 has quorum 1", func(w fleet.World) {
+		{sentinel.CheckQuorum, "another quorum", "the sentinel on n2 has quorum 1", func(w fleet.State) {
 			at.SentinelOn(w, "n2").Sentinel.Quorum = 1
 		}},
-		{sentinel.CheckQuorum, "tilt", "n2 is in TILT", func(w fleet.World) {
+		{sentinel.CheckQuorum, "tilt", "n2 is in TILT", func(w fleet.State) {
 			at.SentinelOn(w, "n2").Sentinel.Tilt = true
 		}},
-		{assess.CheckInstances, "told to stop", "redis-main-6379 on n2 is stopping but has not exited", func(w fleet.World) {
+		{assess.CheckInstances, "told to stop", "redis-main-6379 on n2 is stopping but has not exited", func(w fleet.State) {
 			at.Redis(w, "n2").Unit.Stopping = true
 		}},
-		{sentinel.CheckReplicas, "foreign master", "10.0.0.9:6379, which is a master", func(w fleet.World) {
+		{sentinel.CheckReplicas, "foreign master", "10.0.0.9:6379, which is a master", func(w fleet.State) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: at.Server("n9"), Flags: "slave", SaysMaster: true})
 		}},
-		{assess.CheckSpread, "no replica in another zone can go on", "all usable copies are in zone a (n1 and n2) and would be lost with it; check n3", func(w fleet.World) {
+		{assess.CheckSpread, "no replica in another zone can go on", "all usable copies are in zone a (n1 and n2) and would be lost with it; check n3", func(w fleet.State) {
 			for node, zone := range map[string]string{"n1": "a", "n2": "a", "n3": "b"} {
 				at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.Zone = zone })
 			}
 			at.Redis(w, "n3").Redis.ReplicaPriority = 0
 		}},
-		{sentinel.CheckFailover, "under way", "the sentinel on n2 is performing a failover", func(w fleet.World) {
+		{sentinel.CheckFailover, "under way", "the sentinel on n2 is performing a failover", func(w fleet.State) {
 			at.SentinelOn(w, "n2").Sentinel.MasterFlags = "master,failover_in_progress"
 		}},
-		{sentinel.CheckPromotable, "no sentinel could promote", "only 1 of 3 sentinels see a promotable replica; none is seen from n1 and n2", func(w fleet.World) {
+		{sentinel.CheckPromotable, "no sentinel could promote", "only 1 of 3 sentinels see a promotable replica; none is seen from n1 and n2", func(w fleet.State) {
 			for _, n := range []string{"n1", "n2"} {
 				for i := range at.SentinelOn(w, n).Sentinel.Replicas {
 					at.SentinelOn(w, n).Sentinel.Replicas[i].Promotable = false
@@ -261,81 +261,81 @@ func TestEachCheckFailsAlone(t *testing.T) {
 // requested until every running server has them. The group keeps serving.
 func TestWhoLacksTheLastSettings(t *testing.T) {
 	t.Parallel()
-	ask := func(w fleet.World, phase fleet.RequestPhase, kind fleet.RequestKind, group string) {
-		w.Requests["r"] = fleet.Request{ID: "r", Kind: kind, Phase: phase, Groups: []string{"another", group}}
+	ask := func(w fleet.State, phase fleet.OperationPhase, kind fleet.OperationKind, group string) {
+		w.Requests["r"] = fleet.Operation{ID: "r", Kind: kind, Phase: phase, Groups: []string{"another", group}}
 	}
-	has := func(w fleet.World, change int, nodes ...string) {
+	has := func(w fleet.State, change int, nodes ...string) {
 		for _, n := range nodes {
 			at.Redis(w, n).Redis.Settings = change
 		}
 	}
 	// changed writes a second settings change to the group record and the goals of nodes.
-	changed := func(w fleet.World, nodes ...string) {
+	changed := func(w fleet.State, nodes ...string) {
 		next := fleet.Directives{"maxmemory": {"2gb"}}
 		at.EditGroup(w, func(g *fleet.Group) { g.Settings = &fleet.Settings{Change: 2, Request: "r", Config: next} })
 		for _, n := range nodes {
 			w.Goals[n].Instances[0].Config, w.Goals[n].Instances[0].Settings = next, 2
 		}
 	}
-	firstRelease := func(w fleet.World) {
+	firstRelease := func(w fleet.State) {
 		for n := range w.Reports {
 			at.Edit(w, n, func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
 		}
 	}
 	const yet = " the latest settings yet"
 	for name, c := range map[string]struct {
-		do   func(w fleet.World)
+		do   func(w fleet.State)
 		seen string
 	}{
-		"just asked for": {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group) }, "n1, n2 and n3 have not received" + yet},
-		"asked for once more": {func(w fleet.World) {
+		"just asked for": {func(w fleet.State) { ask(w, fleet.OperationPending, fleet.OperationSettings, at.Group) }, "n1, n2 and n3 have not received" + yet},
+		"asked for once more": {func(w fleet.State) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2", "n3")
-			ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group)
+			ask(w, fleet.OperationPending, fleet.OperationSettings, at.Group)
 		}, "n1, n2 and n3 have not received" + yet},
-		"for another group":          {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestSettings, "other") }, "none"},
-		"something else is asked":    {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestReplace, at.Group) }, "none"},
-		"refused by the coordinator": {func(w fleet.World) { ask(w, fleet.RequestDone, fleet.RequestSettings, at.Group) }, "none"},
-		"no goal has them": {func(w fleet.World) {
+		"for another group":          {func(w fleet.State) { ask(w, fleet.OperationPending, fleet.OperationSettings, "other") }, "none"},
+		"something else is asked":    {func(w fleet.State) { ask(w, fleet.OperationPending, fleet.OperationReplace, at.Group) }, "none"},
+		"refused by the coordinator": {func(w fleet.State) { ask(w, fleet.OperationDone, fleet.OperationSettings, at.Group) }, "none"},
+		"no goal has them": {func(w fleet.State) {
 			changed(w)
 			has(w, 1, "n1", "n2", "n3")
 		}, "n1, n2 and n3 have not received" + yet},
-		"one has them": {func(w fleet.World) {
+		"one has them": {func(w fleet.State) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n2")
 		}, "n1 and n3 have not received" + yet},
-		"one lacks them, and its agent compares with them": {func(w fleet.World) {
+		"one lacks them, and its agent compares with them": {func(w fleet.State) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2")
 			at.Redis(w, "n3").Redis.Drift = []string{"maxmemory"}
 		}, "n3 has not received" + yet},
-		"one refused them": {func(w fleet.World) {
+		"one refused them": {func(w fleet.State) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2", "n3")
 			at.Redis(w, "n3").Redis.Drift = []string{"maxmemory"}
 		}, "n3 has configuration drift in maxmemory"},
-		"each has them": {func(w fleet.World) {
+		"each has them": {func(w fleet.State) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2", "n3")
-			ask(w, fleet.RequestBegun, fleet.RequestSettings, at.Group)
+			ask(w, fleet.OperationRunning, fleet.OperationSettings, at.Group)
 		}, "none"},
-		"the one that lacks them is down": {func(w fleet.World) {
+		"the one that lacks them is down": {func(w fleet.State) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2")
 			at.Redis(w, "n3").State = fleet.Held
 		}, "none"},
-		"first release: no goal has them": {func(w fleet.World) { firstRelease(w); changed(w, "n2") }, "n1 and n3 have not received" + yet},
-		"first release: the values differ": {func(w fleet.World) {
+		"first release: no goal has them": {func(w fleet.State) { firstRelease(w); changed(w, "n2") }, "n1 and n3 have not received" + yet},
+		"first release: the values differ": {func(w fleet.State) {
 			firstRelease(w)
 			changed(w, "n1", "n2", "n3")
 			at.Redis(w, "n2").Redis.Drift = []string{"maxmemory"}
 		}, "n2 has configuration drift in maxmemory"},
-		"first release: each was restarted": {func(w fleet.World) { firstRelease(w); changed(w, "n1", "n2", "n3") }, "none"},
+		"first release: each was restarted": {func(w fleet.State) { firstRelease(w); changed(w, "n1", "n2", "n3") }, "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := at.Healthy(fleet.Sentinel, 3)
-			w.Requests = map[string]fleet.Request{}
+			w.Requests = map[string]fleet.Operation{}
 			c.do(w)
 			a := assess.Group(w, at.Group)
 			if got := check(t, a, assess.CheckDrift); got.Seen != c.seen || got.OK != (c.seen == "none") {
@@ -348,8 +348,8 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 	}
 	// A premature operation must not keep a group from serving.
 	w := at.Healthy(fleet.Sentinel, 3)
-	w.Requests = map[string]fleet.Request{}
-	ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group)
+	w.Requests = map[string]fleet.Operation{}
+	ask(w, fleet.OperationPending, fleet.OperationSettings, at.Group)
 	at.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
 	if a := assess.Group(w, at.Group); !assess.Verified(a) {
 		t.Errorf("a group that forms is not verified: %v", failed(a))
@@ -362,16 +362,16 @@ func TestIDsWithoutGoals(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
-		do   func(w fleet.World)
+		do   func(w fleet.State)
 		seen string
 	}{
-		{"all agree", func(fleet.World) {}, "3 complete lists"},
-		{"a peer knows another id", func(w fleet.World) { at.SentinelOn(w, "n1").Sentinel.Peers[0].ID = at.MyID("n9") },
+		{"all agree", func(fleet.State) {}, "3 complete lists"},
+		{"a peer knows another id", func(w fleet.State) { at.SentinelOn(w, "n1").Sentinel.Peers[0].ID = at.MyID("n9") },
 			"the sentinel on n1 lists the sentinel on n2 as " + at.MyID("n9") + ", not " + at.MyID("n2")},
-		{"one is down", func(w fleet.World) {
+		{"one is down", func(w fleet.State) {
 			at.SentinelOn(w, "n3").State, at.SentinelOn(w, "n3").Sentinel = fleet.Held, nil
 		}, "2 complete lists"},
-		{"one is missing from its agent's report", func(w fleet.World) {
+		{"one is missing from its agent's report", func(w fleet.State) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Instances = r.Report.Instances[:1] })
 		}, "2 complete lists"},
 	} {

@@ -20,7 +20,7 @@ type shard struct {
 
 // Cluster returns a cluster's current state with conflicting reports resolved. For other
 // topologies, the result has no shards.
-func Cluster(w fleet.World, name string) health.Group {
+func Cluster(w fleet.State, name string) health.Group {
 	g, _ := specOf(w, name)
 	return newView(w, g).now
 }
@@ -28,8 +28,8 @@ func Cluster(w fleet.World, name string) health.Group {
 // buildShards builds the view of a cluster. Liveness is determined cluster-wide, and masters per shard.
 func (v *view) buildShards(l *fleet.Layout) {
 	v.g = l.Into(v.g)
-	v.g.Nodes = l.Seated()
-	for _, seat := range l.Seats() {
+	v.g.Nodes = l.OccupiedNodes()
+	for _, seat := range l.Members() {
 		m := v.member(seat.Node, fleet.KindRedis, seat.Port)
 		m.myid = seat.ID
 		v.servers = append(v.servers, m)
@@ -60,7 +60,7 @@ func (v *view) buildShards(l *fleet.Layout) {
 func (v *view) findOwner() {
 	v.claims = filter(live(v.servers), func(m *member) bool { return m.inst.Redis.Role == fleet.RoleMaster })
 	weight := func(m *member) []uint64 {
-		says := cluster.Says(m.health())
+		says := cluster.ReportOf(m.health())
 		return []uint64{uint64(min(1, len(says.Slots))), says.Epoch}
 	}
 	if len(v.claims) > 0 {
@@ -72,7 +72,7 @@ func (v *view) findOwner() {
 func (v *view) mastersSplitSlots() bool {
 	var claimed fleet.Slots
 	for _, m := range v.claims {
-		slots := cluster.Says(m.health()).Slots
+		slots := cluster.ReportOf(m.health()).Slots
 		if len(slots) == 0 || len(claimed.Common(slots)) > 0 {
 			return false
 		}
@@ -102,7 +102,7 @@ func (v *view) unreportedMaster() (why string) {
 // justDemoted reports whether m has just begun to follow an instance whose report says that it follows m.
 func (v *view) justDemoted(m *member) bool {
 	return v.w.Now.Sub(m.at) < linkLossGrace && slices.ContainsFunc(live(v.servers), func(o *member) bool {
-		return cluster.Says(m.health()).Follows == o.myid && cluster.Says(o.health()).Follows == m.myid
+		return cluster.ReportOf(m.health()).Follows == o.myid && cluster.ReportOf(o.health()).Follows == m.myid
 	})
 }
 
@@ -171,7 +171,7 @@ func (v *view) addShards(a *fleet.Assessment) {
 	}
 	a.Master, a.Replicas, a.Indispensable = nil, []fleet.ReplicaStatus{}, cluster.Indispensable(v.now)
 	for i, s := range v.shards {
-		one := fleet.ShardStatus{Shard: s.Number, Slots: cluster.Says(v.now.Shards[i].Master).Slots, Replicas: s.replicas(), Leaves: s.Leaves}
+		one := fleet.ShardStatus{Shard: s.Number, Slots: cluster.ReportOf(v.now.Shards[i].Master).Slots, Replicas: s.replicas(), Leaves: s.Leaves}
 		if s.master != nil {
 			one.Master = &fleet.MasterStatus{Node: s.master.node, Addr: s.master.addr}
 		}

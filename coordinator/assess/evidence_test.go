@@ -13,24 +13,24 @@ import (
 )
 
 // reported sets how long ago a node reported.
-func reported(w fleet.World, node string, ago time.Duration) {
+func reported(w fleet.State, node string, ago time.Duration) {
 	at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.At = at.Now().Add(-ago) })
 }
 
-func agentGone(w fleet.World, nodes ...string) {
+func agentGone(w fleet.State, nodes ...string) {
 	for _, n := range nodes {
 		at.Edit(w, n, func(r *fleet.ReportRecord) { r.Alive = false })
 	}
 }
 
 // loads marks the server on node as loading its data.
-func loads(w fleet.World, node string) {
+func loads(w fleet.State, node string) {
 	i := at.Redis(w, node)
 	i.State, i.Reason, i.Redis.Loading = fleet.Held, "it is loading its data", true
 }
 
 // unreached makes the probes of server from the given nodes time out.
-func unreached(w fleet.World, server string, by ...string) {
+func unreached(w fleet.State, server string, by ...string) {
 	for _, node := range by {
 		peers := at.Redis(w, node).Redis.Peers
 		i := slices.IndexFunc(peers, func(p fleet.PeerProbe) bool { return p.Addr == at.Server(server) })
@@ -38,7 +38,7 @@ func unreached(w fleet.World, server string, by ...string) {
 	}
 }
 
-func demoteNobody(w fleet.World, node string) {
+func demoteNobody(w fleet.State, node string) {
 	r := at.Redis(w, node).Redis
 	r.Role, r.Master, r.Link, r.Replicas = fleet.RoleMaster, fleet.Addr{}, "", nil
 }
@@ -49,29 +49,29 @@ func TestVerdicts(t *testing.T) {
 		name     string
 		topology fleet.Topology
 		nodes    int
-		do       func(w fleet.World)
+		do       func(w fleet.State)
 		state    fleet.GroupState
 		master   string
 		says     string
 	}{
-		{"healthy", fleet.Sentinel, 3, func(fleet.World) {}, fleet.GroupServing, "n1",
+		{"healthy", fleet.Sentinel, 3, func(fleet.State) {}, fleet.GroupServing, "n1",
 			"n1 is master with 2 replicas and 3 of 3 sentinels."},
-		{"healthy replication", fleet.Replication, 3, func(fleet.World) {}, fleet.GroupServing, "n1",
+		{"healthy replication", fleet.Replication, 3, func(fleet.State) {}, fleet.GroupServing, "n1",
 			"n1 is master with 2 replicas; this topology has no automatic failover."},
-		{"drift is told and does not degrade", fleet.Sentinel, 3, func(w fleet.World) {
+		{"drift is told and does not degrade", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Redis(w, "n2").Redis.Drift = []string{"port"}
 		}, fleet.GroupServing, "n1", "n2 has configuration drift in port"},
-		{"wrong tags do not degrade", fleet.Sentinel, 3, func(w fleet.World) {
+		{"wrong tags do not degrade", fleet.Sentinel, 3, func(w fleet.State) {
 			w.Services[0].Passing = false
 		}, fleet.GroupServing, "n1", "n1 is master"},
-		{"master's machine killed, failover under way", fleet.Sentinel, 3, func(w fleet.World) {
+		{"master's machine killed, failover under way", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Kill(w, "n1")
 		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is considered down (unreachable from n2, n3); waiting for the sentinels to promote"},
-		{"master's machine killed, failover done", fleet.Sentinel, 3, func(w fleet.World) {
+		{"master's machine killed, failover done", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Kill(w, "n1")
 			at.Promote(w, "n2", "n1")
 		}, fleet.GroupDegraded, "n2", "n2 is master, but redis-main-6379 on n1 is considered down"},
-		{"the failover's leader names the new master and still has the flags of the old one", fleet.Sentinel, 3, func(w fleet.World) {
+		{"the failover's leader names the new master and still has the flags of the old one", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Kill(w, "n1")
 			at.Promote(w, "n2", "n1")
 			leader := at.SentinelOn(w, "n3").Sentinel
@@ -79,19 +79,19 @@ func TestVerdicts(t *testing.T) {
 			leader.Replicas = []fleet.SeenInstance{{Addr: at.Server("n2"), Flags: "slave,promoted", Reached: true}, {Addr: at.Server("n3"), Flags: "slave", Reached: true}}
 			reported(w, "n3", time.Second)
 		}, fleet.GroupDegraded, "n2", "n2 is master, but redis-main-6379 on n1 is considered down"},
-		{"the new master is flagged down after the failover", fleet.Sentinel, 3, func(w fleet.World) {
+		{"the new master is flagged down after the failover", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2")
 			at.Kill(w, "n2")
 			reported(w, "n2", time.Minute)
 		}, fleet.GroupDown, "", "redis-main-6379 on n2, the last master, is considered down (unreachable from n1, n3)"},
-		{"failover reported by the sentinels before they flag the old master", fleet.Sentinel, 3, func(w fleet.World) {
+		{"failover reported by the sentinels before they flag the old master", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2", "n1")
 			for _, n := range []string{"n2", "n3"} {
 				seen := at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1"))
 				seen.Flags, seen.Reached = "slave", false
 			}
 		}, fleet.GroupDegraded, "n2", "the sentinels now name n2"},
-		{"the old master was frozen and is awake, which its agent sees no change in", fleet.Sentinel, 3, func(w fleet.World) {
+		{"the old master was frozen and is awake, which its agent sees no change in", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2", "n1")
 			for _, n := range []string{"n2", "n3"} {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1")).Flags = "slave"
@@ -99,7 +99,7 @@ func TestVerdicts(t *testing.T) {
 			}
 		}, fleet.GroupDegraded, "n2", "n1 and n2 each claim to be master; n2 wins because most sentinels name it. Writes to n1 (10.0.0.1:6379) " +
 			"since the failover will be lost"},
-		{"awake, and its agent had three seconds to tell of another role", fleet.Sentinel, 3, func(w fleet.World) {
+		{"awake, and its agent had three seconds to tell of another role", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n2", 3*time.Second)
 			for _, n := range []string{"n2", "n3"} {
@@ -107,7 +107,7 @@ func TestVerdicts(t *testing.T) {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Peers, at.SentinelAddr("n1")).Flags = "sentinel"
 			}
 		}, fleet.GroupDegraded, "n2", "n1 and n2 each claim to be master"},
-		{"awake, and it had less", fleet.Sentinel, 3, func(w fleet.World) {
+		{"awake, and it had less", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n2", 3*time.Second-1)
 			for _, n := range []string{"n2", "n3"} {
@@ -115,103 +115,103 @@ func TestVerdicts(t *testing.T) {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Peers, at.SentinelAddr("n1")).Flags = "sentinel"
 			}
 		}, fleet.GroupDegraded, "n2", "it last reported as master before the failover"},
-		{"a report as new as the evidence against it is believed", fleet.Sentinel, 3, func(w fleet.World) {
+		{"a report as new as the evidence against it is believed", fleet.Sentinel, 3, func(w fleet.State) {
 			killAgain(w, "n3", "n1", "n2")
 			reported(w, "n3", 5*time.Second)
 			at.Redis(w, "n2").Redis.Link = "up"
 		}, fleet.GroupDegraded, "n1", "n1 is master, but n1 cannot reach the sentinel on n3"},
-		{"old master claims on in a fresh report: split, sentinels decide", fleet.Sentinel, 3, func(w fleet.World) {
+		{"old master claims on in a fresh report: split, sentinels decide", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n1", time.Second)
 		}, fleet.GroupDegraded, "n2", "n1 and n2 each claim to be master"},
-		{"split that the sentinels do not decide", fleet.Sentinel, 3, func(w fleet.World) {
+		{"split that the sentinels do not decide", fleet.Sentinel, 3, func(w fleet.State) {
 			demoteNobody(w, "n2")
 			at.SentinelOn(w, "n2").Sentinel.Master = at.Server("n2")
 			at.SentinelOn(w, "n3").Sentinel.Master = at.Server("n3")
 		}, fleet.GroupDown, "", "n1 and n2 each claim to be master, and none has a majority"},
-		{"split without sentinels", fleet.Replication, 3, func(w fleet.World) {
+		{"split without sentinels", fleet.Replication, 3, func(w fleet.State) {
 			demoteNobody(w, "n2")
 		}, fleet.GroupDegraded, "", "n1 and n2 both accept writes: use REPLICAOF to make one a replica of the other. Data that exists only on the demoted server will be lost."},
-		{"three without sentinels", fleet.Replication, 3, func(w fleet.World) {
+		{"three without sentinels", fleet.Replication, 3, func(w fleet.State) {
 			demoteNobody(w, "n2")
 			demoteNobody(w, "n3")
 		}, fleet.GroupDegraded, "", "n1, n2 and n3 all accept writes: choose one master and use REPLICAOF on the others"},
-		{"replica's machine killed", fleet.Sentinel, 3, func(w fleet.World) { at.Kill(w, "n3") },
+		{"replica's machine killed", fleet.Sentinel, 3, func(w fleet.State) { at.Kill(w, "n3") },
 			fleet.GroupDegraded, "n1", "redis-main-6379 on n3 is considered down (unreachable from n1, n2)"},
-		{"a sentinel whose peers refuse it does not condemn them", fleet.Sentinel, 3, func(w fleet.World) {
+		{"a sentinel whose peers refuse it does not condemn them", fleet.Sentinel, 3, func(w fleet.State) {
 			for _, peer := range []string{"n1", "n3"} {
 				at.Seen(at.SentinelOn(w, "n2").Sentinel.Peers, at.SentinelAddr(peer)).Flags = "sentinel,s_down"
 			}
 			reported(w, "n2", time.Second)
 		}, fleet.GroupDegraded, "n1", "n1 is master, but n2 cannot reach the sentinel on n1"},
-		{"two of three machines killed at once", fleet.Sentinel, 3, func(w fleet.World) {
+		{"two of three machines killed at once", fleet.Sentinel, 3, func(w fleet.State) {
 			reported(w, "n3", 7*time.Second)
 			at.Kill(w, "n1")
 			reported(w, "n3", 7*time.Second)
 			killAgain(w, "n3", "n2")
 		}, fleet.GroupDown, "", "failover is not possible (1 of 3 sentinels reachable, 2 needed)"},
-		{"four of seven machines killed at once", fleet.Sentinel, 7, func(w fleet.World) {
+		{"four of seven machines killed at once", fleet.Sentinel, 7, func(w fleet.State) {
 			for i, dead := range []string{"n1", "n3", "n5", "n7"} {
 				reported(w, dead, time.Duration(60-10*i)*time.Second)
 				killAgain(w, dead, "n2", "n4", "n6")
 			}
 		}, fleet.GroupDown, "", "3 of 7 sentinels reachable, 4 needed"},
-		{"restarted machine reports later than its peers", fleet.Sentinel, 3, func(w fleet.World) {
+		{"restarted machine reports later than its peers", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Kill(w, "n3")
 			reported(w, "n3", time.Second)
 		}, fleet.GroupDegraded, "n1", "n1 does not list replica n3"},
-		{"one node is cut off from the others, not from Consul", fleet.Sentinel, 3, func(w fleet.World) {
+		{"one node is cut off from the others, not from Consul", fleet.Sentinel, 3, func(w fleet.State) {
 			cutOff(w, "n2", "n1", "n3")
 			reported(w, "n2", time.Second)
 		}, fleet.GroupDegraded, "n1", "n2's replication link to n1 is down"},
-		{"master's agent gone, peers vouch", fleet.Sentinel, 3, func(w fleet.World) { agentGone(w, "n1") },
+		{"master's agent gone, peers vouch", fleet.Sentinel, 3, func(w fleet.State) { agentGone(w, "n1") },
 			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent is offline"},
-		{"master's agent gone, replicas vouch", fleet.Replication, 3, func(w fleet.World) { agentGone(w, "n1") },
+		{"master's agent gone, replicas vouch", fleet.Replication, 3, func(w fleet.State) { agentGone(w, "n1") },
 			fleet.GroupDegraded, "n1", "n1: its agent is offline"},
-		{"replication: master's machine lost, which its replica's link has not noticed", fleet.Replication, 2, func(w fleet.World) {
+		{"replication: master's machine lost, which its replica's link has not noticed", fleet.Replication, 2, func(w fleet.State) {
 			at.Silence(w, "n1")
 			unreached(w, "n1", "n2")
 		}, fleet.GroupDegraded, "", "n1 was master in its last report"},
-		{"replication: master's agent silent, and one replica does not reach it", fleet.Replication, 3, func(w fleet.World) {
+		{"replication: master's agent silent, and one replica does not reach it", fleet.Replication, 3, func(w fleet.State) {
 			at.Silence(w, "n1")
 			unreached(w, "n1", "n2")
 		}, fleet.GroupDegraded, "n1", "n1 is master, but"},
-		{"master's machine lost, with a down_after of 30 s", fleet.Sentinel, 3, func(w fleet.World) {
+		{"master's machine lost, with a down_after of 30 s", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Silence(w, "n1")
 			unreached(w, "n1", "n2", "n3")
 		}, fleet.GroupDegraded, "", "n1 was master in its last report"},
-		{"a probe that failed says nothing against an agent that is heard", fleet.Replication, 2, func(w fleet.World) {
+		{"a probe that failed says nothing against an agent that is heard", fleet.Replication, 2, func(w fleet.State) {
 			unreached(w, "n1", "n2")
 		}, fleet.GroupDegraded, "n1", "n1 is master, but n2 cannot log in to n1: PING on"},
-		{"all agents gone", fleet.Sentinel, 3, func(w fleet.World) { agentGone(w, "n1", "n2", "n3") },
+		{"all agents gone", fleet.Sentinel, 3, func(w fleet.State) { agentGone(w, "n1", "n2", "n3") },
 			fleet.GroupDown, "", "no agent of the group is reporting"},
-		{"only node's agent gone", fleet.Replication, 1, func(w fleet.World) { agentGone(w, "n1") },
+		{"only node's agent gone", fleet.Replication, 1, func(w fleet.State) { agentGone(w, "n1") },
 			fleet.GroupDown, "", "no agent of the group is reporting"},
-		{"replication: master's machine killed", fleet.Replication, 3, func(w fleet.World) { at.Kill(w, "n1") },
+		{"replication: master's machine killed", fleet.Replication, 3, func(w fleet.State) { at.Kill(w, "n1") },
 			fleet.GroupDown, "", "is considered down (unreachable from n2, n3); this topology has no automatic failover"},
-		{"replication: a link that just broke is not evidence yet", fleet.Replication, 2, func(w fleet.World) {
+		{"replication: a link that just broke is not evidence yet", fleet.Replication, 2, func(w fleet.State) {
 			at.Kill(w, "n1")
 			reported(w, "n2", time.Second)
 		}, fleet.GroupDegraded, "n1", "n2's replication link to n1 is down"},
-		{"replication: a link that broke three seconds ago is evidence", fleet.Replication, 2, func(w fleet.World) {
+		{"replication: a link that broke three seconds ago is evidence", fleet.Replication, 2, func(w fleet.State) {
 			at.Kill(w, "n1")
 			reported(w, "n2", 3*time.Second)
 		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is considered down (unreachable from n2)"},
-		{"replication: a master that lists its replicas vouches for them", fleet.Replication, 3, func(w fleet.World) {
+		{"replication: a master that lists its replicas vouches for them", fleet.Replication, 3, func(w fleet.State) {
 			reported(w, "n1", 5*time.Second)
 		}, fleet.GroupServing, "n1", "n1 is master with 2 replicas"},
-		{"replication: a replica resyncs", fleet.Replication, 2, func(w fleet.World) {
+		{"replication: a replica resyncs", fleet.Replication, 2, func(w fleet.State) {
 			at.Redis(w, "n1").Redis.Replicas = nil
 			at.Redis(w, "n2").Redis.Link = "down"
 			reported(w, "n2", 5*time.Second)
 		}, fleet.GroupDegraded, "n1", "n2's replication link to n1 is down"},
-		{"replication: replica's machine killed", fleet.Replication, 3, func(w fleet.World) { at.Kill(w, "n3") },
+		{"replication: replica's machine killed", fleet.Replication, 3, func(w fleet.State) { at.Kill(w, "n3") },
 			fleet.GroupDegraded, "n1", "redis-main-6379 on n3 is considered down (unreachable from n1)"},
-		{"master stopped, agent tells", fleet.Sentinel, 3, func(w fleet.World) {
+		{"master stopped, agent tells", fleet.Sentinel, 3, func(w fleet.State) {
 			i := at.Redis(w, "n1")
 			i.State, i.Reason, i.Redis = fleet.Held, "waits for a failover", nil
 		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is held (waits for a failover); waiting for the sentinels"},
-		{"master down and nothing to promote", fleet.Sentinel, 3, func(w fleet.World) {
+		{"master down and nothing to promote", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Redis(w, "n1").State = fleet.Held
 			for _, n := range []string{"n1", "n2", "n3"} {
 				for i := range at.SentinelOn(w, n).Sentinel.Replicas {
@@ -219,17 +219,17 @@ func TestVerdicts(t *testing.T) {
 				}
 			}
 		}, fleet.GroupDown, "", "no replica can be promoted"},
-		{"master loads its data", fleet.Sentinel, 3, func(w fleet.World) {
+		{"master loads its data", fleet.Sentinel, 3, func(w fleet.State) {
 			loads(w, "n1")
 		}, fleet.GroupDown, "", "n1, the last master, is loading its data; writes resume when loading completes"},
-		{"a master that loaded when its machine was lost", fleet.Sentinel, 3, func(w fleet.World) {
+		{"a master that loaded when its machine was lost", fleet.Sentinel, 3, func(w fleet.State) {
 			loads(w, "n1")
 			at.Silence(w, "n1")
 		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is held (it is loading its data)"},
-		{"instance runs but shows nothing", fleet.Sentinel, 3, func(w fleet.World) {
+		{"instance runs but shows nothing", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Redis(w, "n2").Redis = nil
 		}, fleet.GroupDegraded, "n1", "is running but not responding"},
-		{"unreadable report", fleet.Sentinel, 3, func(w fleet.World) {
+		{"unreadable report", fleet.Sentinel, 3, func(w fleet.State) {
 			w.Reports["n2"] = fleet.ReportRecord{Alive: true, Problem: "unexpected end of JSON input"}
 		}, fleet.GroupDegraded, "n1", "n2: its report cannot be read: unexpected end"},
 	} {
@@ -252,7 +252,7 @@ func TestVerdicts(t *testing.T) {
 }
 
 // killAgain records the loss of another node in the reports of witnesses.
-func killAgain(w fleet.World, dead string, witnesses ...string) {
+func killAgain(w fleet.State, dead string, witnesses ...string) {
 	for _, n := range witnesses {
 		reported(w, n, 5*time.Second)
 		s := at.SentinelOn(w, n).Sentinel
@@ -268,7 +268,7 @@ func killAgain(w fleet.World, dead string, witnesses ...string) {
 }
 
 // cutOff partitions node from others in both directions. All agents still report.
-func cutOff(w fleet.World, node string, others ...string) {
+func cutOff(w fleet.State, node string, others ...string) {
 	mine := at.SentinelOn(w, node).Sentinel
 	mine.MasterFlags = "master,s_down"
 	for i := range mine.Peers {
@@ -290,33 +290,33 @@ func cutOff(w fleet.World, node string, others ...string) {
 func TestVouching(t *testing.T) {
 	t.Parallel()
 	const unvouched = "its agent is offline and no peer confirms that it is up"
-	peer := func(w fleet.World, on, of string) *fleet.SeenInstance {
+	peer := func(w fleet.State, on, of string) *fleet.SeenInstance {
 		return at.Seen(at.SentinelOn(w, on).Sentinel.Peers, at.SentinelAddr(of))
 	}
 	for _, c := range []struct {
 		name string
-		do   func(w fleet.World)
+		do   func(w fleet.State)
 		gone string
 	}{
-		{"two peers have its answer", func(fleet.World) {}, ""},
-		{"one peer has its answer", func(w fleet.World) { peer(w, "n1", "n3").Reached = false }, ""},
-		{"listed, and it never answered (S21)", func(w fleet.World) {
+		{"two peers have its answer", func(fleet.State) {}, ""},
+		{"one peer has its answer", func(w fleet.State) { peer(w, "n1", "n3").Reached = false }, ""},
+		{"listed, and it never answered (S21)", func(w fleet.State) {
 			peer(w, "n1", "n3").Reached, peer(w, "n2", "n3").Reached = false, false
 		}, unvouched},
-		{"no connection at the moment says nothing", func(w fleet.World) {
+		{"no connection at the moment says nothing", func(w fleet.State) {
 			peer(w, "n1", "n3").Flags, peer(w, "n2", "n3").Flags = "sentinel,disconnected", "sentinel,disconnected"
 		}, unvouched},
-		{"down counts although it never answered", func(w fleet.World) {
+		{"down counts although it never answered", func(w fleet.State) {
 			for _, n := range []string{"n1", "n2"} {
 				peer(w, n, "n3").Flags, peer(w, n, "n3").Reached = "sentinel,s_down", false
 			}
 		}, "unreachable from n1, n2"},
-		{"its peers disagree", func(w fleet.World) { peer(w, "n2", "n3").Flags = "sentinel,s_down" },
+		{"its peers disagree", func(w fleet.State) { peer(w, "n2", "n3").Flags = "sentinel,s_down" },
 			"its agent is offline and its peers disagree on whether it is up"},
-		{"one that nobody reaches and nobody misses is heard", func(w fleet.World) {
+		{"one that nobody reaches and nobody misses is heard", func(w fleet.State) {
 			peer(w, "n2", "n3").Flags, peer(w, "n1", "n2").Flags = "sentinel,s_down", "sentinel,disconnected"
 		}, "its agent is offline and its peers disagree on whether it is up"},
-		{"one that is cut off itself is not heard", func(w fleet.World) {
+		{"one that is cut off itself is not heard", func(w fleet.State) {
 			peer(w, "n2", "n3").Flags, peer(w, "n1", "n2").Flags = "sentinel,s_down", "sentinel,s_down"
 		}, ""},
 	} {
@@ -449,23 +449,23 @@ func TestSilentAgents(t *testing.T) {
 		name     string
 		topology fleet.Topology
 		nodes    int
-		do       func(w fleet.World)
+		do       func(w fleet.State)
 		state    fleet.GroupState
 		master   string
 		says     string
 	}{
-		{"the master's agent is frozen, its peers vouch", fleet.Sentinel, 3, func(w fleet.World) { at.Silence(w, "n1") },
+		{"the master's agent is frozen, its peers vouch", fleet.Sentinel, 3, func(w fleet.State) { at.Silence(w, "n1") },
 			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent does not answer Consul's check; the last report is 10s old"},
-		{"the same without sentinels", fleet.Replication, 2, func(w fleet.World) { at.Silence(w, "n1") },
+		{"the same without sentinels", fleet.Replication, 2, func(w fleet.State) { at.Silence(w, "n1") },
 			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent"},
-		{"an older report of a peer that is heard is what it sees now", fleet.Sentinel, 3, func(w fleet.World) {
+		{"an older report of a peer that is heard is what it sees now", fleet.Sentinel, 3, func(w fleet.State) {
 			reported(w, "n2", time.Minute)
 			reported(w, "n3", time.Minute)
 			at.Silence(w, "n1")
 		}, fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent"},
-		{"two of three agents are frozen, the third vouches", fleet.Sentinel, 3, func(w fleet.World) { at.Silence(w, "n1", "n2") },
+		{"two of three agents are frozen, the third vouches", fleet.Sentinel, 3, func(w fleet.State) { at.Silence(w, "n1", "n2") },
 			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent"},
-		{"the old master's agent told of itself last, and fell silent", fleet.Sentinel, 3, func(w fleet.World) {
+		{"the old master's agent told of itself last, and fell silent", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n1", time.Second)
 			for _, n := range []string{"n2", "n3"} {
@@ -473,25 +473,25 @@ func TestSilentAgents(t *testing.T) {
 			}
 			at.Silence(w, "n1")
 		}, fleet.GroupDegraded, "n2", "it last reported as master before the failover; the sentinels now name n2"},
-		{"nobody can tell of the master", fleet.Replication, 2, func(w fleet.World) {
+		{"nobody can tell of the master", fleet.Replication, 2, func(w fleet.State) {
 			at.Redis(w, "n2").State, at.Redis(w, "n2").Redis = fleet.Held, nil
 			at.Silence(w, "n1")
 		}, fleet.GroupDegraded, "", "n1 was master in its last report (10s old), but its current state is unknown"},
-		{"the master's machine lost its power, the sentinels tell", fleet.Sentinel, 3, func(w fleet.World) {
+		{"the master's machine lost its power, the sentinels tell", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Kill(w, "n1")
 			at.Silence(w, "n1")
 		}, fleet.GroupDown, "", "the last master, is considered down (unreachable from n2, n3)"},
-		{"a replica's machine is gone, which says more than its agent's silence", fleet.Sentinel, 3, func(w fleet.World) {
+		{"a replica's machine is gone, which says more than its agent's silence", fleet.Sentinel, 3, func(w fleet.State) {
 			at.Kill(w, "n3")
 			at.Silence(w, "n3")
 		}, fleet.GroupDegraded, "n1", "n1 is master, but redis-main-6379 on n3 is considered down (unreachable from n1, n2)"},
-		{"a report after the finding is the newer word", fleet.Sentinel, 3, func(w fleet.World) {
+		{"a report after the finding is the newer word", fleet.Sentinel, 3, func(w fleet.State) {
 			for _, node := range []string{"n1", "n2", "n3"} {
 				at.Edit(w, node, func(r *fleet.ReportRecord) { r.Index = 2 })
 			}
 			at.Silence(w, "n1", "n2", "n3")
 		}, fleet.GroupServing, "n1", "n1 is master with 2 replicas"},
-		{"checks that fail because an agent says so are no silence", fleet.Sentinel, 3, func(w fleet.World) {
+		{"checks that fail because an agent says so are no silence", fleet.Sentinel, 3, func(w fleet.State) {
 			for i := range w.Services {
 				w.Services[i].Passing = false
 			}
@@ -537,14 +537,14 @@ func TestNotKnownToRun(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name           string
-		do             func(w *fleet.World)
+		do             func(w *fleet.State)
 		says, services string
 	}{
-		{"it is silent", func(*fleet.World) {}, "redis-main-6379 on n1 is in an unknown state (its agent does not answer Consul's check and no peer confirms that it is up)",
+		{"it is silent", func(*fleet.State) {}, "redis-main-6379 on n1 is in an unknown state (its agent does not answer Consul's check and no peer confirms that it is up)",
 			"redis-main-6379 on n1 is critical"},
-		{"its session has ended", func(w *fleet.World) { agentGone(*w, "n1") }, "redis-main-6379 on n1 is considered down (its agent is offline and no peer confirms that it is up)",
+		{"its session has ended", func(w *fleet.State) { agentGone(*w, "n1") }, "redis-main-6379 on n1 is considered down (its agent is offline and no peer confirms that it is up)",
 			"redis-main-6379 on n1 is critical"},
-		{"it has no entry", func(w *fleet.World) { w.Services = w.Services[1:] }, "redis-main-6379 on n1 is in an unknown state (its agent does not answer Consul's check and no peer confirms that it is up)",
+		{"it has no entry", func(w *fleet.State) { w.Services = w.Services[1:] }, "redis-main-6379 on n1 is in an unknown state (its agent does not answer Consul's check and no peer confirms that it is up)",
 			"2 entries correct"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // inPhase returns a healthy group in the given bootstrap phase.
-func inPhase(phase fleet.Phase) fleet.World {
+func inPhase(phase fleet.Phase) fleet.State {
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Services = nil
 	at.EditGroup(w, func(g *fleet.Group) { g.Phase, g.WriteProved, g.Probe = phase, false, at.Probe })
@@ -24,7 +24,7 @@ func inPhase(phase fleet.Phase) fleet.World {
 }
 
 // lostRecords returns a serving fleet whose spec was reapplied to an empty Consul.
-func lostRecords() fleet.World {
+func lostRecords() fleet.State {
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Control, w.Groups, w.Goals = nil, nil, nil
 	return w
@@ -34,21 +34,21 @@ func TestBringUp(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
-		world fleet.World
-		do    func(w fleet.World)
+		world fleet.State
+		do    func(w fleet.State)
 		state fleet.GroupState
 		says  string
 	}{
-		{"a node never reported", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) { delete(w.Reports, "n2") },
+		{"a node never reported", at.Fresh(fleet.Sentinel, 3), func(w fleet.State) { delete(w.Reports, "n2") },
 			fleet.GroupForming, "2 of 3 nodes of main are ready: waiting for n2 (no agent has reported)"},
-		{"an agent is gone", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) { agentGone(w, "n3") },
+		{"an agent is gone", at.Fresh(fleet.Sentinel, 3), func(w fleet.State) { agentGone(w, "n3") },
 			fleet.GroupForming, "n3 (its agent is offline)"},
-		{"an engine is missing", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) {
+		{"an engine is missing", at.Fresh(fleet.Sentinel, 3), func(w fleet.State) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Engines[0].Problem = "redis-server is not installed" })
 		}, fleet.GroupForming, "n3 (redis-server is not installed)"},
-		{"all in", at.Fresh(fleet.Sentinel, 3), func(fleet.World) {},
+		{"all in", at.Fresh(fleet.Sentinel, 3), func(fleet.State) {},
 			fleet.GroupElecting, "n1 will be the initial master"},
-		{"two lineages", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) {
+		{"two lineages", at.Fresh(fleet.Sentinel, 3), func(w fleet.State) {
 			for i, n := range []string{"n1", "n2"} {
 				data := fleet.Dataset{Present: true, ReplID: strings.Repeat(string(rune('a'+i)), 40)}
 				at.Edit(w, n, func(r *fleet.ReportRecord) {
@@ -56,21 +56,21 @@ func TestBringUp(t *testing.T) {
 				})
 			}
 		}, fleet.GroupElecting, "`redfleet apply FILE --initial-master main=n1`"},
-		{"the record cannot be read", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) {
+		{"the record cannot be read", at.Fresh(fleet.Sentinel, 3), func(w fleet.State) {
 			w.Problems["redfleet/shop/group/main"] = "invalid character"
 		}, fleet.GroupDown, "redfleet/shop/group/main cannot be read (invalid character)"},
-		{"starting", inPhase(fleet.PhaseStarting), func(w fleet.World) { at.Redis(w, "n2").State = fleet.Prepared },
+		{"starting", inPhase(fleet.PhaseStarting), func(w fleet.State) { at.Redis(w, "n2").State = fleet.Prepared },
 			fleet.GroupStarting, "waiting for redis-main-6379 on n2."},
-		{"started", inPhase(fleet.PhaseStarting), func(w fleet.World) { at.Redis(w, "n2").Redis.Link = "down" },
+		{"started", inPhase(fleet.PhaseStarting), func(w fleet.State) { at.Redis(w, "n2").Redis.Link = "down" },
 			fleet.GroupVerifying, "n2's replication link to n1 is down"},
-		{"verifying", inPhase(fleet.PhaseVerifying), func(w fleet.World) {
+		{"verifying", inPhase(fleet.PhaseVerifying), func(w fleet.State) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].Reached = false
 			at.Redis(w, "n3").Redis.ProbeSeen = ""
 		}, fleet.GroupVerifying, "the test write has not reached n3 (also failing: sentinel-reach)."},
-		{"no write refused", inPhase(fleet.PhaseVerifying), func(w fleet.World) { at.Redis(w, "n3").Redis.WriteRefused = false },
+		{"no write refused", inPhase(fleet.PhaseVerifying), func(w fleet.State) { at.Redis(w, "n3").Redis.WriteRefused = false },
 			fleet.GroupVerifying, "a test write has not been refused by replica n3"},
-		{"verified", inPhase(fleet.PhaseVerifying), func(fleet.World) {}, fleet.GroupVerifying, "all checks pass"},
-		{"Consul emptied after serving", lostRecords(), func(fleet.World) {},
+		{"verified", inPhase(fleet.PhaseVerifying), func(fleet.State) {}, fleet.GroupVerifying, "all checks pass"},
+		{"Consul emptied after serving", lostRecords(), func(fleet.State) {},
 			fleet.GroupDegraded, "Consul was emptied or rebuilt; nothing was changed on the nodes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

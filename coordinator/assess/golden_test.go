@@ -27,7 +27,7 @@ func TestVerifyTable(t *testing.T) {
 	failedOver := at.Healthy(fleet.Sentinel, 3)
 	at.Kill(failedOver, "n1")
 	at.Promote(failedOver, "n2", "n1")
-	for name, w := range map[string]fleet.World{
+	for name, w := range map[string]fleet.State{
 		"healthy": at.Healthy(fleet.Sentinel, 3), "replication": at.Healthy(fleet.Replication, 3),
 		"master-lost": lost, "failed-over": failedOver, "fresh": at.Fresh(fleet.Sentinel, 3),
 	} {

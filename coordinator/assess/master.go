@@ -103,13 +103,13 @@ func (v *view) outdatedRole() string {
 }
 
 // switchesOver reports whether r is a switchover between the servers that claim to be master, and is running or has just succeeded.
-func (v *view) switchesOver(r fleet.Request) bool {
-	planned := r.Kind == fleet.RequestFailover || r.Kind == fleet.RequestShardFailover
+func (v *view) switchesOver(r fleet.Operation) bool {
+	planned := r.Kind == fleet.OperationFailover || r.Kind == fleet.OperationShardFailover
 	if !planned || !slices.Contains(r.Groups, v.g.Name) || r.Node != "" && !slices.Contains(nodesOf(v.claims), r.Node) {
 		return false
 	}
 	age := v.w.Now.Sub(r.Since)
-	return r.Phase == fleet.RequestBegun && age < switchoverGrace || r.Phase == fleet.RequestDone && !r.Refused && age < roleChangeGrace
+	return r.Phase == fleet.OperationRunning && age < switchoverGrace || r.Phase == fleet.OperationDone && !r.Refused && age < roleChangeGrace
 }
 
 // roleChangeGrace is how long a switchover excuses inconsistent roles.
@@ -123,8 +123,8 @@ func (v *view) explainSwitchover() string {
 	}
 	for _, r := range v.w.Requests {
 		// A drill's switchover can complete before the old master's agent reports it.
-		untold := r.Drill != "" && r.Phase == fleet.RequestDone && !r.Refused && len(v.claims) != 0
-		begun := r.Kind == fleet.RequestFailover && (r.Phase == fleet.RequestBegun || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < roleChangeGrace
+		untold := r.Drill != "" && r.Phase == fleet.OperationDone && !r.Refused && len(v.claims) != 0
+		begun := r.Kind == fleet.OperationFailover && (r.Phase == fleet.OperationRunning || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < roleChangeGrace
 		if begun && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == r.Node }) {
 			return fmt.Sprintf("a switchover from %s is in progress.", r.Node)
 		}

@@ -11,7 +11,7 @@ import (
 
 // withActualMembers returns g with a serving group's actual members. The spec can differ: it is written
 // immediately, while the membership change may wait for a new master or a majority, or be refused.
-func withActualMembers(w fleet.World, g fleet.GroupSpec) fleet.GroupSpec {
+func withActualMembers(w fleet.State, g fleet.GroupSpec) fleet.GroupSpec {
 	rec, recorded := w.Groups[g.Name]
 	if !recorded || rec.Phase != fleet.PhaseServing {
 		return g

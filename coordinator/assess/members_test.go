@@ -58,7 +58,7 @@ func TestStanding(t *testing.T) {
 			seen{[]string{"m1"}, []string{"s2"}, 1}},
 		"without sentinels": {&serving, fleet.Replication, seen{[]string{"n1", "n2", "n3"}, []string{"s2"}, 1}},
 	} {
-		w := fleet.World{Groups: map[string]fleet.Group{}, Goals: goals}
+		w := fleet.State{Groups: map[string]fleet.Group{}, Goals: goals}
 		if tt.group != nil {
 			w.Groups["main"] = *tt.group
 		}

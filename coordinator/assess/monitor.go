@@ -19,7 +19,7 @@ func (v *view) lateSentinels() []*member {
 // change that accompanies a membership change is ignored.
 func (v *view) hasPendingMonitorChange(has fleet.Monitor) bool {
 	for _, r := range v.w.Requests {
-		if r.Kind != fleet.RequestReshape || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, v.g.Name) {
+		if r.Kind != fleet.OperationReshape || r.Phase == fleet.OperationDone || !slices.Contains(r.Groups, v.g.Name) {
 			continue
 		}
 		spec := v.w.Spec.Spec.WithDefaults()

@@ -12,9 +12,9 @@ import (
 // TestDriftOfChangedSentinelSettings checks that the drift check fails until every running sentinel
 // has the applied settings.
 func TestDriftOfChangedSentinelSettings(t *testing.T) {
-	ask := func(edit func(*fleet.Request, *fleet.SentinelSpec)) func(fleet.World) {
-		return func(w fleet.World) {
-			r, s := fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestMade, Groups: []string{at.Group}}, &w.Spec.Spec.Groups[0].Sentinel
+	ask := func(edit func(*fleet.Operation, *fleet.SentinelSpec)) func(fleet.State) {
+		return func(w fleet.State) {
+			r, s := fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationPending, Groups: []string{at.Group}}, &w.Spec.Spec.Groups[0].Sentinel
 			s.Quorum = 3
 			edit(&r, s)
 			w.Requests["r"] = r
@@ -22,18 +22,18 @@ func TestDriftOfChangedSentinelSettings(t *testing.T) {
 	}
 	const all = "n1, n2 and n3"
 	for name, c := range map[string]struct {
-		edit func(fleet.World)
+		edit func(fleet.State)
 		late string
 	}{
-		"all have them":            {func(fleet.World) {}, ""},
-		"one has not":              {func(w fleet.World) { at.SentinelOn(w, "n2").Sentinel.Change = 1 }, "n2"},
-		"it is asked for":          {ask(func(*fleet.Request, *fleet.SentinelSpec) {}), all},
-		"the goals have it":        {ask(func(_ *fleet.Request, s *fleet.SentinelSpec) { s.Quorum = 2 }), ""},
-		"it goes with the members": {ask(func(_ *fleet.Request, s *fleet.SentinelSpec) { s.Nodes = []string{"n1", "n2", "n3", "n4"} }), ""},
-		"it has ended":             {ask(func(r *fleet.Request, _ *fleet.SentinelSpec) { r.Phase = fleet.RequestDone }), ""},
-		"of another group":         {ask(func(r *fleet.Request, _ *fleet.SentinelSpec) { r.Groups = nil }), ""},
-		"of another kind":          {ask(func(r *fleet.Request, _ *fleet.SentinelSpec) { r.Kind = fleet.RequestReplace }), ""},
-		"alone on its node": {func(w fleet.World) {
+		"all have them":            {func(fleet.State) {}, ""},
+		"one has not":              {func(w fleet.State) { at.SentinelOn(w, "n2").Sentinel.Change = 1 }, "n2"},
+		"it is asked for":          {ask(func(*fleet.Operation, *fleet.SentinelSpec) {}), all},
+		"the goals have it":        {ask(func(_ *fleet.Operation, s *fleet.SentinelSpec) { s.Quorum = 2 }), ""},
+		"it goes with the members": {ask(func(_ *fleet.Operation, s *fleet.SentinelSpec) { s.Nodes = []string{"n1", "n2", "n3", "n4"} }), ""},
+		"it has ended":             {ask(func(r *fleet.Operation, _ *fleet.SentinelSpec) { r.Phase = fleet.OperationDone }), ""},
+		"of another group":         {ask(func(r *fleet.Operation, _ *fleet.SentinelSpec) { r.Groups = nil }), ""},
+		"of another kind":          {ask(func(r *fleet.Operation, _ *fleet.SentinelSpec) { r.Kind = fleet.OperationReplace }), ""},
+		"alone on its node": {func(w fleet.State) {
 			at.SentinelOn(w, "n3").Sentinel.Change = 1
 			w.Goals["n3"] = fleet.Goal{Instances: w.Goals["n3"].Instances[1:]}
 		}, "n3"},

@@ -11,7 +11,7 @@ import (
 )
 
 // orphans returns the sorted names of groups that appear in records or reports but not in spec.
-func orphans(w fleet.World, spec []string) []string {
+func orphans(w fleet.State, spec []string) []string {
 	known := map[string]bool{}
 	for name := range w.Groups {
 		known[name] = true
@@ -35,10 +35,10 @@ func orphans(w fleet.World, spec []string) []string {
 }
 
 // justRemoved reports whether a group was removed so recently that reports may still show it.
-func justRemoved(w fleet.World, name string) bool {
+func justRemoved(w fleet.State, name string) bool {
 	for _, r := range w.Requests {
-		down := r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestRemake
-		if down && r.Phase == fleet.RequestDone && !r.Refused && slices.Contains(r.Groups, name) && w.Now.Sub(r.Since) < linkLossGrace {
+		down := r.Kind == fleet.OperationRemove || r.Kind == fleet.OperationRemake
+		if down && r.Phase == fleet.OperationDone && !r.Refused && slices.Contains(r.Groups, name) && w.Now.Sub(r.Since) < linkLossGrace {
 			return true
 		}
 	}
@@ -47,7 +47,7 @@ func justRemoved(w fleet.World, name string) bool {
 
 // orphan describes the instances of a group that is missing from the spec. Such a group is neither
 // checked further nor changed (hazard K5).
-func orphan(w fleet.World, name string) fleet.Assessment {
+func orphan(w fleet.State, name string) fleet.Assessment {
 	a := fleet.Assessment{Name: name, State: fleet.GroupDown,
 		Replicas: []fleet.ReplicaStatus{}, Sentinels: []fleet.SentinelStatus{}}
 	rec, recorded := w.Groups[name]
@@ -63,7 +63,7 @@ func orphan(w fleet.World, name string) fleet.Assessment {
 		nodes = append(nodes, node)
 		oldest.relyOn(&member{found: true, rec: r, at: capAtNow(r.Report.At, w.Now)})
 		for _, i := range here {
-			addOrphan(&a, node, r.Alive && w.Silence(node) == "", i)
+			addOrphan(&a, node, r.Alive && w.WhyUnresponsive(node) == "", i)
 		}
 	}
 	// After Consul has lost its data, a replica's agent may report before the master's.
@@ -99,7 +99,7 @@ func addOrphan(a *fleet.Assessment, node string, alive bool, i fleet.InstanceRep
 	}
 }
 
-func orphanReason(w fleet.World, name string, recorded bool, nodes []string) string {
+func orphanReason(w fleet.State, name string, recorded bool, nodes []string) string {
 	found := "no agent reports it"
 	if len(nodes) > 0 {
 		verb := "reports"
@@ -109,8 +109,8 @@ func orphanReason(w fleet.World, name string, recorded bool, nodes []string) str
 		found = fmt.Sprintf("%s %s it (%s)", health.Count(len(nodes), "agent"), verb, health.List(nodes))
 	}
 	for _, r := range w.Requests {
-		down := r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestRemake
-		if down && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
+		down := r.Kind == fleet.OperationRemove || r.Kind == fleet.OperationRemake
+		if down && r.Phase != fleet.OperationDone && slices.Contains(r.Groups, name) {
 			return "the group is being removed, and its data is kept; " + cmp.Or(r.Waits, "the removal is in progress") + "."
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // orphanShards adds shard status for a cluster that is missing from the spec. Without a recorded
 // layout, it lists one shard per running master, in slot order.
-func orphanShards(a *fleet.Assessment, w fleet.World) {
+func orphanShards(a *fleet.Assessment, w fleet.State) {
 	l := w.Groups[a.Name].Cluster
 	if l == nil {
 		l = reportedLayout(w, a.Name)
@@ -29,17 +29,17 @@ func orphanShards(a *fleet.Assessment, w fleet.World) {
 	}
 }
 
-func reportedLayout(w fleet.World, group string) *fleet.Layout {
-	followers, l := map[string][]fleet.Seat{}, &fleet.Layout{}
+func reportedLayout(w fleet.State, group string) *fleet.Layout {
+	followers, l := map[string][]fleet.ShardMember{}, &fleet.Layout{}
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		for _, i := range instancesOf(w.Reports[node].Report, group) {
 			if i.Redis == nil || i.Redis.Cluster == nil {
 				continue
 			}
 			says := i.Redis.Cluster
-			seat := fleet.Seat{Node: node, Port: i.Addr.Port, ID: says.ID}
+			seat := fleet.ShardMember{Node: node, Port: i.Addr.Port, ID: says.ID}
 			if followers[says.Follows] = append(followers[says.Follows], seat); len(says.Slots) > 0 {
-				l.Shards = append(l.Shards, fleet.Shard{Seats: []fleet.Seat{seat}, Begins: says.Slots})
+				l.Shards = append(l.Shards, fleet.Shard{Seats: []fleet.ShardMember{seat}, Begins: says.Slots})
 			}
 		}
 	}

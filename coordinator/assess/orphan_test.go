@@ -73,20 +73,20 @@ func TestAGroupThatIsTakenDown(t *testing.T) {
 	const removed, unnamed = "the group is being removed, and its data is kept; ", "the spec does not include group main"
 	for _, c := range []struct {
 		name string
-		r    fleet.Request
+		r    fleet.Operation
 		says string
 	}{
-		{"it is removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestBegun}, removed + "the removal is in progress."},
-		{"it never served, and the spec leaves it out", fleet.Request{Kind: fleet.RequestRemake, Groups: []string{at.Group}, Phase: fleet.RequestBegun}, removed + "the removal is in progress."},
-		{"it waits", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestBegun, Waits: "waits for n3"}, removed + "waits for n3."},
-		{"it was removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestDone}, unnamed},
-		{"another one is removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{"other"}, Phase: fleet.RequestBegun}, unnamed},
-		{"its node leaves", fleet.Request{Kind: fleet.RequestReplace, Groups: []string{at.Group}, Phase: fleet.RequestLeaving}, unnamed},
+		{"it is removed", fleet.Operation{Kind: fleet.OperationRemove, Groups: []string{at.Group}, Phase: fleet.OperationRunning}, removed + "the removal is in progress."},
+		{"it never served, and the spec leaves it out", fleet.Operation{Kind: fleet.OperationRemake, Groups: []string{at.Group}, Phase: fleet.OperationRunning}, removed + "the removal is in progress."},
+		{"it waits", fleet.Operation{Kind: fleet.OperationRemove, Groups: []string{at.Group}, Phase: fleet.OperationRunning, Waits: "waits for n3"}, removed + "waits for n3."},
+		{"it was removed", fleet.Operation{Kind: fleet.OperationRemove, Groups: []string{at.Group}, Phase: fleet.OperationDone}, unnamed},
+		{"another one is removed", fleet.Operation{Kind: fleet.OperationRemove, Groups: []string{"other"}, Phase: fleet.OperationRunning}, unnamed},
+		{"its node leaves", fleet.Operation{Kind: fleet.OperationReplace, Groups: []string{at.Group}, Phase: fleet.OperationLeaving}, unnamed},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			w := at.Healthy(fleet.Sentinel, 3)
-			w.Spec.Spec.Groups, w.Requests = nil, map[string]fleet.Request{"r1": c.r}
+			w.Spec.Spec.Groups, w.Requests = nil, map[string]fleet.Operation{"r1": c.r}
 			if a := assess.Fleet(w)[0]; !strings.HasPrefix(a.Reason, c.says) {
 				t.Errorf("the reason is %q, want %q", a.Reason, c.says)
 			}
@@ -97,12 +97,12 @@ func TestAGroupThatIsTakenDown(t *testing.T) {
 // TestAGroupThatIsJustGone checks that agents have 3 s to stop reporting a removed group.
 func TestAGroupThatIsJustGone(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []fleet.RequestKind{fleet.RequestRemove, fleet.RequestRemake} {
+	for _, kind := range []fleet.OperationKind{fleet.OperationRemove, fleet.OperationRemake} {
 		for ago, want := range map[time.Duration]int{3*time.Second - 1: 0, 3 * time.Second: 1} {
 			w := at.Healthy(fleet.Sentinel, 3)
 			w.Spec.Spec.Groups = nil
 			clear(w.Groups)
-			w.Requests["r1"] = fleet.Request{Kind: kind, Groups: []string{at.Group}, Phase: fleet.RequestDone, Since: w.Now.Add(-ago)}
+			w.Requests["r1"] = fleet.Operation{Kind: kind, Groups: []string{at.Group}, Phase: fleet.OperationDone, Since: w.Now.Add(-ago)}
 			if got := assess.Fleet(w); len(got) != want {
 				t.Errorf("%s, %s ago: %v", kind, ago, got)
 			}

@@ -15,29 +15,29 @@ func TestReasonsInFull(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		topology fleet.Topology
-		do       func(w fleet.World)
+		do       func(w fleet.State)
 		says     string
 	}{
-		{"writes refused, every replica follows", fleet.Sentinel, func(w fleet.World) {
+		{"writes refused, every replica follows", fleet.Sentinel, func(w fleet.State) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 		}, "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1."},
-		{"writes refused, and who is to come back: down, without a link, at another master", fleet.Sentinel, func(w fleet.World) {
+		{"writes refused, and who is to come back: down, without a link, at another master", fleet.Sentinel, func(w fleet.State) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 			at.Redis(w, "n2").Redis.Link = "down"
 			at.Redis(w, "n3").Redis.Master = at.Server("n2")
 			at.Redis(w, "n4").State, at.Redis(w, "n4").Redis = fleet.Held, nil
 		}, "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1; bring back n2, n3 and n4 " +
 			"(also failing: instances, roles, links)."},
-		{"writes refused: what is aside is not named too", fleet.Sentinel, func(w fleet.World) {
+		{"writes refused: what is aside is not named too", fleet.Sentinel, func(w fleet.State) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 			at.Redis(w, "n2").Redis.Drift = []string{"port"}
 			at.Redis(w, "n3").Redis.ReadOnly = false
 		}, "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1 (also failing: read-only)."},
-		{"nothing to promote, and nothing is kept from it", fleet.Sentinel, func(w fleet.World) {
+		{"nothing to promote, and nothing is kept from it", fleet.Sentinel, func(w fleet.State) {
 			promoteNobody(w)
 		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data; " +
 			"if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply."},
-		{"nothing to promote but what is kept from it with data (S19)", fleet.Sentinel, func(w fleet.World) {
+		{"nothing to promote but what is kept from it with data (S19)", fleet.Sentinel, func(w fleet.State) {
 			promoteNobody(w)
 			for _, node := range []string{"n2", "n3", "n4"} {
 				at.Redis(w, node).Redis.ReplicaPriority = 0
@@ -46,47 +46,47 @@ func TestReasonsInFull(t *testing.T) {
 			at.Redis(w, "n4").Dataset = nil
 		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data " +
 			"(n2 had not caught up, so promotion would lose the missing writes; to promote it anyway, run redis-cli CONFIG SET replica-priority 100 on it)."},
-		{"several are kept from it: Sentinel is to choose among all of them", fleet.Sentinel, func(w fleet.World) {
+		{"several are kept from it: Sentinel is to choose among all of them", fleet.Sentinel, func(w fleet.State) {
 			promoteNobody(w)
 			for _, node := range []string{"n2", "n3"} {
 				at.Redis(w, node).Redis.ReplicaPriority = 0
 			}
 		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data " +
 			"(n2 and n3 had not caught up, so promotion would lose the missing writes; to promote the most advanced one anyway, run redis-cli CONFIG SET replica-priority 100 on all of them)."},
-		{"a master without sentinels loads", fleet.Replication, func(w fleet.World) {
+		{"a master without sentinels loads", fleet.Replication, func(w fleet.State) {
 			loads(w, "n1")
 		}, "n1, the last master, is loading its data; writes resume when loading completes."},
-		{"the server that the sentinels name is a replica", fleet.Sentinel, func(w fleet.World) {
+		{"the server that the sentinels name is a replica", fleet.Sentinel, func(w fleet.State) {
 			r := at.Redis(w, "n1").Redis
 			r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n2"), "down", nil
 		}, "n1, the expected master, is now a replica; waiting for the sentinels to promote a replica."},
-		{"the last master by what its replicas follow", fleet.Replication, func(w fleet.World) {
+		{"the last master by what its replicas follow", fleet.Replication, func(w fleet.State) {
 			at.Redis(w, "n2").State, at.Redis(w, "n2").Redis = fleet.Held, nil
 			at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
 		}, "redis-main-6379 on n1, the last master, is missing from its agent's report; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
-		{"the last master by its own last word", fleet.Replication, func(w fleet.World) {
+		{"the last master by its own last word", fleet.Replication, func(w fleet.State) {
 			for node := range w.Reports {
 				at.Redis(w, node).Redis.Master = fleet.Addr{}
 			}
 			at.Redis(w, "n1").State = fleet.Held
 		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
-		{"no server runs", fleet.Replication, func(w fleet.World) {
+		{"no server runs", fleet.Replication, func(w fleet.State) {
 			for node := range w.Reports {
 				at.Redis(w, node).State = fleet.Held
 			}
 		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back. If no server can start, " +
 			"recreate the group from its data: redfleet group remove, then apply."},
-		{"its master moves, and nobody says master", fleet.Sentinel, func(w fleet.World) {
+		{"its master moves, and nobody says master", fleet.Sentinel, func(w fleet.State) {
 			r := at.Redis(w, "n1").Redis
 			r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n2"), "down", nil
-			w.Requests["r1"] = fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now}
+			w.Requests["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: w.Now}
 		}, "a switchover from n1 is in progress."},
-		{"it moves, and two do", fleet.Sentinel, func(w fleet.World) {
+		{"it moves, and two do", fleet.Sentinel, func(w fleet.State) {
 			r := at.Redis(w, "n2").Redis
 			r.Role, r.Master, r.Link = fleet.RoleMaster, fleet.Addr{}, ""
-			w.Requests["r1"] = fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now}
+			w.Requests["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: w.Now}
 		}, "a switchover from n1 is in progress."},
-		{"nothing tells who was master", fleet.Replication, func(w fleet.World) {
+		{"nothing tells who was master", fleet.Replication, func(w fleet.State) {
 			for node := range w.Reports {
 				r := at.Redis(w, node).Redis
 				r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n9"), "down", nil
@@ -119,7 +119,7 @@ func TestPlannedFailover(t *testing.T) {
 		if c.ended {
 			r.State = fleet.Held
 		}
-		w.Requests["r1"] = fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now.Add(-c.ago)}
+		w.Requests["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: w.Now.Add(-c.ago)}
 		if a := assess.Group(w, at.Group); strings.Contains(a.Reason, "a switchover from") != c.want {
 			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
 		}
@@ -130,19 +130,19 @@ func TestPlannedFailover(t *testing.T) {
 // as a switchover, not as lost writes.
 func TestFailoverOfADrill(t *testing.T) {
 	t.Parallel()
-	for name, edit := range map[string]func(fleet.World, *fleet.Request){
+	for name, edit := range map[string]func(fleet.State, *fleet.Operation){
 		"it went well":     nil,
-		"it did not":       func(_ fleet.World, r *fleet.Request) { r.Refused = true },
-		"it has not begun": func(_ fleet.World, r *fleet.Request) { r.Phase = fleet.RequestMade },
-		"it was no drill":  func(_ fleet.World, r *fleet.Request) { r.Drill = "" },
-		"the new master has ended since": func(w fleet.World, _ *fleet.Request) {
+		"it did not":       func(_ fleet.State, r *fleet.Operation) { r.Refused = true },
+		"it has not begun": func(_ fleet.State, r *fleet.Operation) { r.Phase = fleet.OperationPending },
+		"it was no drill":  func(_ fleet.State, r *fleet.Operation) { r.Drill = "" },
+		"the new master has ended since": func(w fleet.State, _ *fleet.Operation) {
 			at.Redis(w, "n1").Redis.Role, at.Redis(w, "n2").State = fleet.RoleReplica, fleet.Held
 		},
 	} {
 		w := at.Healthy(fleet.Sentinel, 3)
 		n2 := at.Redis(w, "n2").Redis
 		n2.Role, n2.Master, n2.Link = fleet.RoleMaster, fleet.Addr{}, ""
-		r := fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestDone, Since: w.Now, Drill: "s"}
+		r := fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationDone, Since: w.Now, Drill: "s"}
 		if edit != nil {
 			edit(w, &r)
 		}
@@ -154,7 +154,7 @@ func TestFailoverOfADrill(t *testing.T) {
 }
 
 // promoteNobody takes the master down and makes every replica ineligible for promotion.
-func promoteNobody(w fleet.World) {
+func promoteNobody(w fleet.State) {
 	at.Redis(w, "n1").State = fleet.Held
 	for node := range w.Reports {
 		for i := range at.SentinelOn(w, node).Sentinel.Replicas {
@@ -205,22 +205,22 @@ func TestFirstMasterIsLost(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		phase fleet.Phase
-		do    func(w fleet.World)
+		do    func(w fleet.State)
 		state fleet.GroupState
 		says  string
 	}{
-		{"starting", fleet.PhaseStarting, func(fleet.World) {}, fleet.GroupStarting, kept},
-		{"verifying", fleet.PhaseVerifying, func(fleet.World) {}, fleet.GroupVerifying, kept},
-		{"a replica can be promoted", fleet.PhaseStarting, func(w fleet.World) {
+		{"starting", fleet.PhaseStarting, func(fleet.State) {}, fleet.GroupStarting, kept},
+		{"verifying", fleet.PhaseVerifying, func(fleet.State) {}, fleet.GroupVerifying, kept},
+		{"a replica can be promoted", fleet.PhaseStarting, func(w fleet.State) {
 			at.SentinelOn(w, "n3").Sentinel.Replicas[0].Promotable = true
 		}, fleet.GroupStarting, "waiting for redis-main-6379 on n1."},
-		{"the sentinels do not run yet", fleet.PhaseStarting, func(w fleet.World) {
+		{"the sentinels do not run yet", fleet.PhaseStarting, func(w fleet.State) {
 			at.SentinelOn(w, "n2").State, at.SentinelOn(w, "n3").State = fleet.Prepared, fleet.Prepared
 		}, fleet.GroupStarting, "waiting for redis-main-6379 on n1 and sentinel-main-26379 on n2 and n3."},
-		{"no data is kept back", fleet.PhaseStarting, func(w fleet.World) {
+		{"no data is kept back", fleet.PhaseStarting, func(w fleet.State) {
 			at.Redis(w, "n2").Dataset.Present = false
 		}, fleet.GroupStarting, "waiting for redis-main-6379 on n1."},
-		{"the master runs", fleet.PhaseStarting, func(w fleet.World) {
+		{"the master runs", fleet.PhaseStarting, func(w fleet.State) {
 			at.Redis(w, "n1").State, at.Redis(w, "n3").State = fleet.Running, fleet.Prepared
 		}, fleet.GroupStarting, "waiting for redis-main-6379 on n3."},
 	} {

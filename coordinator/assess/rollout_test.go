@@ -10,16 +10,16 @@ import (
 // requested.
 func TestARolloutThatIsYetToCome(t *testing.T) {
 	for name, tc := range map[string]struct {
-		phase    fleet.RequestPhase
+		phase    fleet.OperationPhase
 		settings *fleet.Settings
 		want     bool
 	}{
-		"it is at other groups":      {fleet.RequestWaves, nil, true},
-		"the group was changed once": {fleet.RequestWaves, &fleet.Settings{Request: "earlier"}, true},
-		"it has come to the group":   {fleet.RequestWaves, &fleet.Settings{Request: "r"}, false},
-		"it has ended":               {fleet.RequestDone, nil, false},
+		"it is at other groups":      {fleet.OperationWaves, nil, true},
+		"the group was changed once": {fleet.OperationWaves, &fleet.Settings{Request: "earlier"}, true},
+		"it has come to the group":   {fleet.OperationWaves, &fleet.Settings{Request: "r"}, false},
+		"it has ended":               {fleet.OperationDone, nil, false},
 	} {
-		if got := isPendingSettingsChange(fleet.Request{ID: "r", Kind: fleet.RequestRollout, Phase: tc.phase}, fleet.Group{Settings: tc.settings}); got != tc.want {
+		if got := isPendingSettingsChange(fleet.Operation{ID: "r", Kind: fleet.OperationRollout, Phase: tc.phase}, fleet.Group{Settings: tc.settings}); got != tc.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

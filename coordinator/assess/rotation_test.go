@@ -15,17 +15,17 @@ func TestCredentialsDuringARotation(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		version int
-		phase   fleet.RequestPhase
+		phase   fleet.OperationPhase
 		ok      bool
 	}{
-		"its step is on the way":       {2, fleet.RequestSwitching, true},
-		"the rotation has ended":       {2, fleet.RequestDone, false},
-		"it has made its step already": {1, fleet.RequestGrace, false},
+		"its step is on the way":       {2, fleet.OperationSwitching, true},
+		"the rotation has ended":       {2, fleet.OperationDone, false},
+		"it has made its step already": {1, fleet.OperationGrace, false},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		rec := w.Groups[assesstest.Group]
 		rec.CredentialsVersion = c.version
-		w.Groups[rec.Name], w.Requests = rec, map[string]fleet.Request{"r": {Kind: fleet.RequestRotate, Phase: c.phase, Groups: []string{rec.Name}}}
+		w.Groups[rec.Name], w.Requests = rec, map[string]fleet.Operation{"r": {Kind: fleet.OperationRotate, Phase: c.phase, Groups: []string{rec.Name}}}
 		w.Reports["n2"].Report.Instances[0].Redis.MasterAuthOK = false
 		if ok := slices.ContainsFunc(assess.Group(w, rec.Name).Checks, func(c fleet.Check) bool { return c.Name == "credentials" && c.OK }); ok != c.ok {
 			t.Errorf("%s: the check holds: %v", name, ok)

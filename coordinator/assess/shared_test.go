@@ -14,15 +14,15 @@ import (
 func TestBesideSharedSentinels(t *testing.T) {
 	t.Parallel()
 	shared := fleet.Member{Node: "n1", Addr: fleet.Addr{Host: "192.0.2.99", Port: 26379}, ID: "shared"}
-	nobody := func(w fleet.World, node string, foreign ...fleet.Foreign) {
+	nobody := func(w fleet.State, node string, foreign ...fleet.Unmanaged) {
 		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.Instances, r.Report.Foreign = nil, foreign })
 	}
-	notTakenUp := func(w fleet.World) {
-		nobody(w, "n2", fleet.Foreign{Kind: fleet.KindRedis, Addr: at.Redis(w, "n2").Addr, Redis: &fleet.ForeignRedis{}})
+	notTakenUp := func(w fleet.State) {
+		nobody(w, "n2", fleet.Unmanaged{Kind: fleet.KindRedis, Addr: at.Redis(w, "n2").Addr, Redis: &fleet.UnmanagedRedis{}})
 	}
 	for name, tc := range map[string]struct {
 		joined, left string
-		edit         func(fleet.World)
+		edit         func(fleet.State)
 		want         string
 	}{
 		"both watch":                     {joined: "n1", want: "serving"},
@@ -30,7 +30,7 @@ func TestBesideSharedSentinels(t *testing.T) {
 		"the own ones join":              {want: "forming adoption is in progress: the group's own"},
 		"an agent has not taken it up":   {edit: notTakenUp, want: "forming adoption is in progress; waiting for n2"},
 		"that, and an own one is missed": {joined: "n1", edit: notTakenUp, want: "degraded"},
-		"a server is down meanwhile":     {edit: func(w fleet.World) { nobody(w, "n2") }, want: "degraded"},
+		"a server is down meanwhile":     {edit: func(w fleet.State) { nobody(w, "n2") }, want: "degraded"},
 	} {
 		w := adoptedOn("n1", "n2", "n3")
 		at.EditGroup(w, func(g *fleet.Group) {

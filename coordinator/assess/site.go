@@ -22,7 +22,7 @@ func (v *view) withSite(checks []health.Check) []health.Check {
 		})
 	}
 	if v.siteStatus() != nil {
-		checks = append(checks, health.Check{Name: CheckSite, Look: func(_ health.Group, f *health.Finding) { v.checkSite(f) }})
+		checks = append(checks, health.Check{Name: CheckSite, Run: func(_ health.Group, f *health.Finding) { v.checkSite(f) }})
 	}
 	return checks
 }
@@ -58,7 +58,7 @@ func (v *view) checkSite(f *health.Finding) {
 	s := v.siteStatus()
 	f.Want = "one site is active, and the other site's servers are in sync with it"
 	f.Seen = fmt.Sprintf("%s at epoch %d; %d of the other site's %s responding", s.State, s.Epoch, s.Reached, health.Count(s.Servers, "server"))
-	f.Rest(health.Live(v.now.Servers)...)
+	f.RelyOn(health.Live(v.now.Servers)...)
 	if why := v.neitherSite(); why != "" {
 		f.Fail(why)
 		return

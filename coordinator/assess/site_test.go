@@ -12,8 +12,8 @@ import (
 )
 
 func TestVerdictsOnSites(t *testing.T) {
-	on := func(edit func(*fleet.SiteReport), nodes ...string) func(fleet.World) {
-		return func(w fleet.World) {
+	on := func(edit func(*fleet.SiteReport), nodes ...string) func(fleet.State) {
+		return func(w fleet.State) {
 			for _, node := range nodes {
 				edit(assesstest.Redis(w, node).Site)
 			}
@@ -22,7 +22,7 @@ func TestVerdictsOnSites(t *testing.T) {
 	cut, all := func(r *fleet.SiteReport) { r.Link, r.Reached, r.Waits = false, 0, "why" }, []string{"n1", "n2", "n3"}
 	for name, tc := range map[string]struct {
 		state fleet.SiteState
-		edit  func(fleet.World)
+		edit  func(fleet.State)
 		want  string
 	}{
 		"in sync":               {fleet.SiteStandby, on(nil), "standby [] 2 up 0: replicating from the other site on 3 servers, less than 64 KiB behind"},
@@ -30,7 +30,7 @@ func TestVerdictsOnSites(t *testing.T) {
 		"one far behind":        {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = 32 << 20 }, "n2"), "degraded [CheckFails] 2 up 0: this site is the standby, but n2 is 32 MiB behind the other site"},
 		"two have no link":      {fleet.SiteStandby, on(cut, "n1", "n3"), "degraded [CheckFails] 2 up 0: this site is the standby, but n1 is not replicating from the other site (why); n3 is not"},
 		"none has":              {fleet.SiteStandby, on(cut, all...), "degraded [CheckFails] 0 down 0: this site is the standby, but n1 is not replicating from the other site (why)."},
-		"an old agent":          {fleet.SiteStandby, func(w fleet.World) { assesstest.Redis(w, "n2").Site = nil }, "the agent on n2 reports no site state"},
+		"an old agent":          {fleet.SiteStandby, func(w fleet.State) { assesstest.Redis(w, "n2").Site = nil }, "the agent on n2 reports no site state"},
 		"fenced":                {fleet.SiteFenced, on(nil), "down [NoMaster] 2  0: this site is fenced because the other site was promoted at epoch 2"},
 		"stopped":               {fleet.SiteStopped, on(nil), "down [NoMaster] 2  0: replication stopped"},
 		"being promoted":        {fleet.SiteChoosing, on(nil), "down [NoMaster] 2  0: this site is being promoted"},
@@ -38,7 +38,7 @@ func TestVerdictsOnSites(t *testing.T) {
 		"one has no role":       {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Detached = true }, "n2"), "degraded [CheckFails] 2  0: n1 is master, but n2 has no role"},
 		"both are active":       {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Rival = true }, all...), "n1 is master, but both sites are active at the same epoch"},
 		"an agent knows first":  {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Site = fleet.Site{Epoch: 3, State: fleet.SiteFenced} }, "n3"), "fenced because the other site was promoted at epoch 3"},
-		"it began as a standby": {fleet.SiteActive, func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false }) }, "serving []"},
+		"it began as a standby": {fleet.SiteActive, func(w fleet.State) { assesstest.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false }) }, "serving []"},
 	} {
 		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: tc.state})
 		tc.edit(w)

@@ -11,7 +11,7 @@ import (
 )
 
 // wantSplit checks that status and verify both warn of lost writes, or both say that a report is outdated.
-func wantSplit(t *testing.T, w fleet.World, split bool) {
+func wantSplit(t *testing.T, w fleet.State, split bool) {
 	t.Helper()
 	a := assess.Group(w, at.Group)
 	for _, text := range []string{a.Reason, check(t, a, assess.CheckRoles).Seen} {
@@ -24,29 +24,29 @@ func wantSplit(t *testing.T, w fleet.World, split bool) {
 func TestSwitchoverIsNotASplit(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		phase fleet.RequestPhase
+		phase fleet.OperationPhase
 		age   time.Duration
-		edit  func(*fleet.Request)
+		edit  func(*fleet.Operation)
 		split bool
 	}{
-		"running":         {phase: fleet.RequestBegun, age: 30*time.Second - 1},
-		"stuck":           {phase: fleet.RequestBegun, age: 30 * time.Second, split: true},
-		"just finished":   {phase: fleet.RequestDone, age: 5*time.Second - 1},
-		"long finished":   {phase: fleet.RequestDone, age: 5 * time.Second, split: true},
-		"not started":     {phase: fleet.RequestMade, split: true},
-		"from any node":   {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Node = "" }},
-		"failed":          {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Refused = true }, split: true},
-		"of another node": {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Node = "n3" }, split: true},
-		"of other groups": {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Groups = []string{"other"} }, split: true},
-		"another kind":    {phase: fleet.RequestDone, edit: func(r *fleet.Request) { r.Kind = fleet.RequestRollout }, split: true},
+		"running":         {phase: fleet.OperationRunning, age: 30*time.Second - 1},
+		"stuck":           {phase: fleet.OperationRunning, age: 30 * time.Second, split: true},
+		"just finished":   {phase: fleet.OperationDone, age: 5*time.Second - 1},
+		"long finished":   {phase: fleet.OperationDone, age: 5 * time.Second, split: true},
+		"not started":     {phase: fleet.OperationPending, split: true},
+		"from any node":   {phase: fleet.OperationDone, edit: func(r *fleet.Operation) { r.Node = "" }},
+		"failed":          {phase: fleet.OperationDone, edit: func(r *fleet.Operation) { r.Refused = true }, split: true},
+		"of another node": {phase: fleet.OperationDone, edit: func(r *fleet.Operation) { r.Node = "n3" }, split: true},
+		"of other groups": {phase: fleet.OperationDone, edit: func(r *fleet.Operation) { r.Groups = []string{"other"} }, split: true},
+		"another kind":    {phase: fleet.OperationDone, edit: func(r *fleet.Operation) { r.Kind = fleet.OperationRollout }, split: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			group, cluster := at.Healthy(fleet.Sentinel, 3), crossed()
 			demoteNobody(group, "n2")
 			at.At(cluster, at.Seat(cluster, 1, 1)).Redis.Role = fleet.RoleMaster
-			for kind, w := range map[fleet.RequestKind]fleet.World{fleet.RequestFailover: group, fleet.RequestShardFailover: cluster} {
-				r := fleet.Request{Kind: kind, Groups: []string{at.Group}, Node: "n1", Phase: c.phase, Since: w.Now.Add(-c.age)}
+			for kind, w := range map[fleet.OperationKind]fleet.State{fleet.OperationFailover: group, fleet.OperationShardFailover: cluster} {
+				r := fleet.Operation{Kind: kind, Groups: []string{at.Group}, Node: "n1", Phase: c.phase, Since: w.Now.Add(-c.age)}
 				if c.edit != nil {
 					c.edit(&r)
 				}
@@ -63,13 +63,13 @@ func TestShardFailoverIsNotAnOutage(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		age  time.Duration
-		edit func(fleet.World)
+		edit func(fleet.State)
 		want fleet.GroupState
 	}{
-		"just now":          {3*time.Second - 1, func(fleet.World) {}, fleet.GroupDegraded},
-		"it lasts":          {3 * time.Second, func(fleet.World) {}, fleet.GroupDown},
-		"follows another":   {0, func(w fleet.World) { at.Says(w, at.Seat(w, 1, 1)).Follows = at.Seat(w, 2, 0).ID }, fleet.GroupDown},
-		"another shard too": {0, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 3, 0)) }, fleet.GroupDown},
+		"just now":          {3*time.Second - 1, func(fleet.State) {}, fleet.GroupDegraded},
+		"it lasts":          {3 * time.Second, func(fleet.State) {}, fleet.GroupDown},
+		"follows another":   {0, func(w fleet.State) { at.Says(w, at.Seat(w, 1, 1)).Follows = at.Seat(w, 2, 0).ID }, fleet.GroupDown},
+		"another shard too": {0, func(w fleet.State) { at.StopSeat(w, at.Seat(w, 3, 0)) }, fleet.GroupDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -152,13 +152,13 @@ func TestGapBetweenReports(t *testing.T) {
 func TestNewerReportShowsTheDemotion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		edit  func(fleet.World)
+		edit  func(fleet.State)
 		split bool
 	}{
-		"newer":      {func(fleet.World) {}, false},
-		"older":      {func(w fleet.World) { reported(w, "n1", time.Second) }, true},
-		"not listed": {func(w fleet.World) { at.Redis(w, "n2").Redis.Replicas = []fleet.Addr{at.Server("n3")} }, true},
-		"a third":    {func(w fleet.World) { demoteNobody(w, "n3") }, true},
+		"newer":      {func(fleet.State) {}, false},
+		"older":      {func(w fleet.State) { reported(w, "n1", time.Second) }, true},
+		"not listed": {func(w fleet.State) { at.Redis(w, "n2").Redis.Replicas = []fleet.Addr{at.Server("n3")} }, true},
+		"a third":    {func(w fleet.State) { demoteNobody(w, "n3") }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -176,24 +176,24 @@ func TestNewerReportShowsTheDemotion(t *testing.T) {
 func TestWhichUnreportedMasterIsExplained(t *testing.T) {
 	t.Parallel()
 	const failedOver, slow = "has failed over", "slow or blocked"
-	followEachOther := func(w fleet.World) {
+	followEachOther := func(w fleet.State) {
 		a, b := at.Seat(w, 1, 1), at.Seat(w, 1, 2)
 		at.Says(w, a).Follows, at.Says(w, b).Follows = b.ID, a.ID
 		reported(w, a.Node, 0)
 	}
-	timeOut := func(w fleet.World, seats ...fleet.Seat) {
+	timeOut := func(w fleet.State, seats ...fleet.ShardMember) {
 		for _, seat := range seats {
 			i := at.At(w, seat)
 			i.State, i.Redis, i.Reason = fleet.Held, nil, "INFO: not reachable: i/o timeout"
 		}
 	}
 	for name, c := range map[string]struct {
-		edit func(fleet.World)
+		edit func(fleet.State)
 		want string
 	}{
 		"the shard has a master":        {followEachOther, ""},
-		"a failover from a slow master": {func(w fleet.World) { followEachOther(w); timeOut(w, at.Seat(w, 1, 0)) }, failedOver},
-		"no server answers":             {func(w fleet.World) { timeOut(w, at.Layout(w).Seats()...) }, ""},
+		"a failover from a slow master": {func(w fleet.State) { followEachOther(w); timeOut(w, at.Seat(w, 1, 0)) }, failedOver},
+		"no server answers":             {func(w fleet.State) { timeOut(w, at.Layout(w).Members()...) }, ""},
 	} {
 		w := at.HealthyCluster(3, 3, 2)
 		c.edit(w)

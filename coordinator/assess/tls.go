@@ -20,7 +20,7 @@ func (v *view) tlsDrift(f *finding) {
 		}
 	}
 	for _, r := range v.w.Requests {
-		if r.Kind == fleet.RequestTLS && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, v.g.Name) {
+		if r.Kind == fleet.OperationTLS && r.Phase != fleet.OperationDone && slices.Contains(r.Groups, v.g.Name) {
 			return
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // view holds a group's expected instances with their reports and liveness.
 type view struct {
-	w   fleet.World
+	w   fleet.State
 	g   fleet.GroupSpec
 	rec *fleet.Group
 	// servers and sentinels are in the order of the spec.
@@ -58,7 +58,7 @@ type member struct {
 	unknown bool
 }
 
-func newView(w fleet.World, g fleet.GroupSpec) *view {
+func newView(w fleet.State, g fleet.GroupSpec) *view {
 	site := w.Site(g.Name)
 	if site.Dormant() { // no sentinel runs
 		g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{Announce: g.Sentinel.Announce}
@@ -91,7 +91,7 @@ func (v *view) member(node string, kind fleet.Kind, port int) *member {
 	m.rec, m.found = v.w.Reports[node]
 	m.inst = m.rec.Report.Instance(m.id)
 	m.at = capAtNow(m.rec.Report.At, v.w.Now)
-	m.silence = v.w.Silence(node)
+	m.silence = v.w.WhyUnresponsive(node)
 	m.addr, m.myid = v.addressOf(m, port)
 	return m
 }

@@ -80,7 +80,7 @@ func (f facts) next(now time.Time) (task, time.Time) {
 }
 
 func (f facts) due(t task) (_ time.Time, ever bool) {
-	last, proven := newest(f.own, backup.Entry.Good), newest(f.own, backup.Entry.Proven)
+	last, proven := newest(f.own, backup.Entry.Good), newest(f.own, backup.Entry.Verified)
 	switch {
 	case t == taskBackup:
 		return f.nextBackup(), true
@@ -88,12 +88,12 @@ func (f facts) due(t task) (_ time.Time, ever bool) {
 		return time.Time{}, false
 	case t == taskExpire:
 		return f.expired.Add(expireInterval), true
-	case last.Proven() || f.spec.Prove == fleet.ProveNever:
+	case last.Verified() || f.spec.Prove == fleet.VerifyNever:
 		return time.Time{}, false
 	case proven == nil:
 		return time.Time{}, true
 	}
-	gap, _ := f.spec.ProofGap()
+	gap, _ := f.spec.VerifyInterval()
 	return proven.Proof.At.Add(gap), true
 }
 

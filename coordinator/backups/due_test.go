@@ -56,7 +56,7 @@ func TestWhatIsDue(t *testing.T) {
 		{"a proof comes first", rested(made(9 * time.Hour)), nil, taskVerify, 0},
 		{"then retention", rested(proven(9 * time.Hour)), func(f *facts) { f.expired = time.Time{} }, taskExpire, 0},
 		{"nothing goes without a good one", rested(bad(2*minute), bad(minute)), func(f *facts) { f.expired = time.Time{} }, taskNone, minute},
-		{"no proofs", rested(made(minute)), func(f *facts) { f.spec.Prove = fleet.ProveNever }, taskNone, minute},
+		{"no proofs", rested(made(minute)), func(f *facts) { f.spec.Prove = fleet.VerifyNever }, taskNone, minute},
 		{"a proof each day", rested(proven(23*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, taskNone, minute},
 		{"and that day", rested(proven(24*time.Hour), made(minute)), func(f *facts) { f.spec.Prove = "1d" }, taskVerify, 0},
 		{"a bad one is made again", rested(proven(time.Hour), bad(minute)), nil, taskBackup, 0},

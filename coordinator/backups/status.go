@@ -52,7 +52,7 @@ func (b *statusTracker) update(f facts, log *backup.LogState, now time.Time) (_ 
 	if _, blind := f.failed[taskList]; f.listedAt.IsZero() && !blind {
 		return nil, nil // a listing is pending
 	} else if !blind {
-		s.Last, s.Proven, s.Count = noteOf(newest(f.own, backup.Entry.Good)), noteOf(newest(f.own, backup.Entry.Proven)), 0
+		s.Last, s.Proven, s.Count = noteOf(newest(f.own, backup.Entry.Good)), noteOf(newest(f.own, backup.Entry.Verified)), 0
 		s.Writable = f.writable
 		for _, e := range f.own {
 			if e.Good() {
@@ -111,7 +111,7 @@ func (b *statusTracker) failing(f facts, log *backup.LogState, now time.Time) (c
 		}
 	}
 	// An unverified backup does not clear the failure of an earlier one.
-	if e := newest(f.own, func(e backup.Entry) bool { return !e.Good() || e.Proven() || f.spec.Prove == fleet.ProveNever }); e != nil && !e.Good() {
+	if e := newest(f.own, func(e backup.Entry) bool { return !e.Good() || e.Verified() || f.spec.Prove == fleet.VerifyNever }); e != nil && !e.Good() {
 		if why = e.Problem; why == "" {
 			why = e.Proof.Problem
 		}
@@ -123,12 +123,12 @@ func (b *statusTracker) failing(f facts, log *backup.LogState, now time.Time) (c
 	return "", ""
 }
 
-func noteOf(e *backup.Entry) *fleet.BackupNote {
+func noteOf(e *backup.Entry) *fleet.BackupSummary {
 	if e == nil {
 		return nil
 	}
 	stored, _ := e.Manifest.Size()
-	return &fleet.BackupNote{ID: e.ID, At: e.At.UTC(), Bytes: stored}
+	return &fleet.BackupSummary{ID: e.ID, At: e.At.UTC(), Bytes: stored}
 }
 
 func changes(was, is fleet.Backups) (events []fleet.Event) {

@@ -57,8 +57,8 @@ type Options struct {
 
 // Records is the coordinator's snapshot of the fleet.
 type Records struct {
-	World fleet.World
-	// Entries are the raw records behind World, including events.
+	World fleet.State
+	// Entries are the raw records behind State, including events.
 	Entries []consul.Entry
 }
 
@@ -154,7 +154,7 @@ func (c *Clerk) Run(ctx context.Context) error {
 // identify writers.
 func (c *Clerk) watch(ctx context.Context) {
 	var last uint64
-	_ = c.Client.WatchIndex(ctx, c.Keys.Folders(), func(index uint64) {
+	_ = c.Client.WatchIndex(ctx, c.Keys.GroupPrefixes(), func(index uint64) {
 		back := index < last
 		last = index
 		c.note(func() { c.changed, c.back = true, c.back || back })
@@ -202,7 +202,7 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 func (c *Clerk) begin(ctx context.Context) error {
 	c.mark, c.published, c.forming, c.done = 0, map[string]any{}, map[string]time.Time{}, nil
 	return c.Effects.Do(ctx, LabelFile, func(ctx context.Context) error {
-		results, err := c.Held.Txn(ctx, c.lockOps(c.Keys.Folders(), nil)...)
+		results, err := c.Held.Txn(ctx, c.lockOps(c.Keys.GroupPrefixes(), nil)...)
 		if err == nil {
 			c.mark = results[len(results)-1].Index
 		}
@@ -218,7 +218,7 @@ func (c *Clerk) lockOps(key string, value []byte) []consul.Op {
 
 // readNames lists the existing keys and marks deleted ones for rewriting.
 func (c *Clerk) readNames(ctx context.Context) (err error) {
-	if c.names, err = c.Client.Keys(ctx, c.Keys.Folders()); err != nil {
+	if c.names, err = c.Client.Keys(ctx, c.Keys.GroupPrefixes()); err != nil {
 		return err
 	}
 	for key := range c.published {
@@ -234,11 +234,11 @@ func (c *Clerk) readNames(ctx context.Context) (err error) {
 func (c *Clerk) write(ctx context.Context, l effect.Label, ops []consul.Op) error {
 	return c.Effects.Do(ctx, l, func(ctx context.Context) error {
 		c.writes++
-		results, err := c.Held.Txn(ctx, append([]consul.Op{consul.CAS(c.Keys.Folders(), []byte(strconv.Itoa(c.writes)), c.mark)}, ops...)...)
+		results, err := c.Held.Txn(ctx, append([]consul.Op{consul.CAS(c.Keys.GroupPrefixes(), []byte(strconv.Itoa(c.writes)), c.mark)}, ops...)...)
 		switch {
 		case err == nil:
 			c.mark = results[0].Index
-		case failedAt(err) == c.Keys.Folders():
+		case failedAt(err) == c.Keys.GroupPrefixes():
 			c.mark = 0
 		}
 		return err

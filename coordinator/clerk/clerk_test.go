@@ -31,7 +31,7 @@ type office struct {
 	*Clerk
 	t     *testing.T
 	stand *devconsultest.Server
-	w     fleet.World
+	w     fleet.State
 	told  []consul.Entry
 	// cut, if set, is called before and after each effect.
 	cut effect.Hook
@@ -100,8 +100,8 @@ func (o *office) list(prefix string) []consul.Entry {
 
 func (o *office) indexes() map[string]uint64 {
 	out := map[string]uint64{}
-	for _, e := range o.list(o.Keys.Folders()) {
-		out[strings.TrimPrefix(e.Key, o.Keys.Folders())] = e.Index
+	for _, e := range o.list(o.Keys.GroupPrefixes()) {
+		out[strings.TrimPrefix(e.Key, o.Keys.GroupPrefixes())] = e.Index
 	}
 	return out
 }
@@ -116,7 +116,7 @@ func (o *office) put(ops ...consul.Op) {
 // sameVerdict checks that the per-group and fleet records yield the same assessment.
 func (o *office) sameVerdict(group string) fleet.Assessment {
 	o.t.Helper()
-	f, err := records.LoadFolder(o.t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
+	f, err := records.LoadGroupState(o.t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -160,14 +160,14 @@ func TestOnlyWhatChangesIsFiled(t *testing.T) {
 			o.report("m1n1", func(r *fleet.ReportRecord) { r.Report.At = o.w.Now.Add(time.Hour) })
 		}, one, false},
 		"Consul's checks miss an agent": {func(o *office) {
-			o.w.Silent = map[string]fleet.Silence{fleet.Placed("m1n1", o.w.Reports["m1n1"].Report.Instances[0].ID): {Why: "is lost to Consul", Index: 1 << 20}}
+			o.w.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("m1n1", o.w.Reports["m1n1"].Report.Instances[0].ID): {Why: "is lost to Consul", Index: 1 << 20}}
 		}, one, false},
 		"an event": {func(o *office) {
 			o.told = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main1"}`)}, {Key: o.Keys.Event("2"), Value: []byte("no event")}}
 		}, []string{"main1/events"}, true},
-		"somebody removes it": {func(o *office) { o.put(consul.Delete(o.Keys.Excerpt("main1"))) }, one, true},
+		"somebody removes it": {func(o *office) { o.put(consul.Delete(o.Keys.GroupView("main1"))) }, one, true},
 		"somebody leaves other keys": {func(o *office) {
-			o.put(consul.Set(o.Keys.Folder("main1")+"x", nil), consul.Set(o.Keys.Excerpt("x"), nil))
+			o.put(consul.Set(o.Keys.GroupPrefix("main1")+"x", nil), consul.Set(o.Keys.GroupView("x"), nil))
 		}, []string{"main1/x", "x/records"}, true},
 		"the other group is gone": {func(o *office) {
 			spec := o.w.Spec.Of(o.w.Spec.Spec.Groups[0])
@@ -226,26 +226,26 @@ func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
 		goal.Instances = slices.Concat(goal.Instances, o.w.Goals["m2n1"].Instances)
 		o.w.Goals["m1n1"] = goal
 		o.report("m1n1", func(r *fleet.ReportRecord) {
-			r.Report.Instances, r.Report.Foreign = slices.Concat(r.Report.Instances, o.w.Reports["m2n1"].Report.Instances), []fleet.Foreign{{Unit: "main2.service"}}
+			r.Report.Instances, r.Report.Foreign = slices.Concat(r.Report.Instances, o.w.Reports["m2n1"].Report.Instances), []fleet.Unmanaged{{Unit: "main2.service"}}
 		})
-		o.w.Requests = map[string]fleet.Request{}
+		o.w.Requests = map[string]fleet.Operation{}
 		for _, id := range strings.Fields("1 2 3 4 5 6 7 8") {
-			r := operation.New(id, "ops", o.w.Now, fleet.RequestSettings, []string{"main1", "main2"})
+			r := operation.New(id, "ops", o.w.Now, fleet.OperationSettings, []string{"main1", "main2"})
 			if r = operation.Upon(*o.w.Spec, *o.w.Spec, r); id != "1" {
-				r.Phase, r.Outcome = fleet.RequestDone, "the servers of main1, main2 have their new settings"
+				r.Phase, r.Outcome = fleet.OperationDone, "the servers of main1, main2 have their new settings"
 			}
 			o.w.Requests[id] = r
 		}
-		o.w.Requests["9"] = fleet.Request{ID: "9", Groups: []string{"main1"}, Phase: fleet.RequestMade, Waits: "waits for 8 (main1, main2 get settings)"}
+		o.w.Requests["9"] = fleet.Operation{ID: "9", Groups: []string{"main1"}, Phase: fleet.OperationPending, Waits: "waits for 8 (main1, main2 get settings)"}
 		o.told = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main2,main1","what":"paused: main1, main2 get settings"}`)}, {Key: o.Keys.Event("2"), Value: []byte(`{"group":"main2"}`)}}
 		o.work()
-		folder := o.list(o.Keys.Folder("main1"))
+		folder := o.list(o.Keys.GroupPrefix("main1"))
 		for _, e := range folder {
 			if text := string(e.Value); strings.Contains(text, "main2") || strings.Contains(text, "sealed") {
 				t.Errorf("%s: %s", e.Key, text)
 			}
 		}
-		var e fleet.Excerpt
+		var e fleet.GroupView
 		ids := ""
 		if err := json.Unmarshal(folder[1].Value, &e); err != nil {
 			t.Fatal(err)
@@ -286,10 +286,10 @@ func TestFiledAgainAfterARestore(t *testing.T) {
 func TestNobodyKeepsAFolder(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
-		load := func(group string) (unkept *records.UnkeptError, out bool) {
-			_, err := records.LoadFolder(t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
+		load := func(group string) (unkept *records.UnmaintainedError, out bool) {
+			_, err := records.LoadGroupState(t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
 			errors.As(err, &unkept)
-			return unkept, errors.Is(err, consul.ErrOut)
+			return unkept, errors.Is(err, consul.ErrUnavailable)
 		}
 		o.work()
 		if unkept, out := load("other"); unkept == nil || !unkept.Empty || out {
@@ -316,7 +316,7 @@ func TestAGroupTooLargeForItsFolder(t *testing.T) {
 		o.report("m1n1", func(r *fleet.ReportRecord) { r.Report.Problem = strings.Repeat("x", consul.MaxTxnBytes) })
 		o.work()
 		o.sameVerdict("main2")
-		if _, err := records.LoadFolder(t.Context(), o.Client, assesstest.Fleet, "main1", o.w.Now); err == nil || !strings.Contains(err.Error(), "too many nodes") {
+		if _, err := records.LoadGroupState(t.Context(), o.Client, assesstest.Fleet, "main1", o.w.Now); err == nil || !strings.Contains(err.Error(), "too many nodes") {
 			t.Error(err)
 		}
 	})
@@ -333,10 +333,12 @@ func TestOneFolderHoldsUpNoOther(t *testing.T) {
 				o.told = append(o.told, consul.Entry{Key: o.Keys.Event(id), Value: []byte(`{"group":"main1","why":"` + strings.Repeat("<", maxTxnBytes/8) + `"}`)})
 			}
 		}},
-		"a long name": {harm: func(o *office) { o.put(consul.Set(o.Keys.Ask("main1", strings.Repeat("<", maxTxnBytes/5)), nil)) }},
+		"a long name": {harm: func(o *office) {
+			o.put(consul.Set(o.Keys.Submission("main1", strings.Repeat("<", maxTxnBytes/5)), nil))
+		}},
 		"a key that cannot be locked": {fails: true, harm: func(o *office) {
 			session, err := o.Client.CreateSession(t.Context(), "other", time.Minute, time.Minute)
-			o.put(consul.Lock(o.Keys.Excerpt("main1"), nil, session))
+			o.put(consul.Lock(o.Keys.GroupView("main1"), nil, session))
 			if err = errors.Join(err, o.Client.DestroySession(t.Context(), session)); err != nil {
 				t.Error(err)
 			}
@@ -344,12 +346,12 @@ func TestOneFolderHoldsUpNoOther(t *testing.T) {
 	} {
 		inOffice(t, func(o *office) {
 			c.harm(o)
-			o.put(consul.Set(o.Keys.Ask("main2", ulid.Make().String()), []byte(`{"format":1,"from":"m2n1","term":"`+o.Held.Session()+`"}`)))
-			if err := o.try(); (err != nil) != c.fails || len(o.list(o.Keys.Requests())) != 1 {
-				t.Errorf("%s: %v; %d requests", name, err, len(o.list(o.Keys.Requests())))
+			o.put(consul.Set(o.Keys.Submission("main2", ulid.Make().String()), []byte(`{"format":1,"from":"m2n1","term":"`+o.Held.Session()+`"}`)))
+			if err := o.try(); (err != nil) != c.fails || len(o.list(o.Keys.Operations())) != 1 {
+				t.Errorf("%s: %v; %d requests", name, err, len(o.list(o.Keys.Operations())))
 			}
 			o.sameVerdict("main2")
-			if events := records.Events(o.Keys, "main1", o.list(o.Keys.Folder("main1"))); len(o.told) > 0 && (len(events) != 1 || events["4"].Why == "") {
+			if events := records.Events(o.Keys, "main1", o.list(o.Keys.GroupPrefix("main1"))); len(o.told) > 0 && (len(events) != 1 || events["4"].Why == "") {
 				t.Errorf("%s: %d events are filed, want the newest", name, len(events))
 			}
 		})
@@ -399,14 +401,14 @@ func TestWhatIsAskedInAFolder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inOffice(t, func(o *office) {
-				o.put(consul.Set(o.Keys.Ask("main1", c.id), []byte(`{"format":1,"term":"`+o.Held.Session()+`",`+c.ask+`}`)))
+				o.put(consul.Set(o.Keys.Submission("main1", c.id), []byte(`{"format":1,"term":"`+o.Held.Session()+`",`+c.ask+`}`)))
 				o.work()
-				var want, got []fleet.Request
+				var want, got []fleet.Operation
 				if c.made {
-					want = append(want, fleet.Request{Format: fleet.Format, Ask: id, Kind: fleet.RequestFailover, By: "ann", At: o.w.Now, Node: "m1n1", Force: []string{"drift"},
-						Within: maxTimeout, Groups: []string{"main1"}, Phase: fleet.RequestMade})
+					want = append(want, fleet.Operation{Format: fleet.Format, Ask: id, Kind: fleet.OperationFailover, By: "ann", At: o.w.Now, Node: "m1n1", Force: []string{"drift"},
+						Within: maxTimeout, Groups: []string{"main1"}, Phase: fleet.OperationPending})
 				}
-				for _, r := range records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests {
+				for _, r := range records.StateOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests {
 					if r.ID < id { // the submitter must not choose the position in the queue
 						r.ID = ""
 					}
@@ -415,7 +417,7 @@ func TestWhatIsAskedInAFolder(t *testing.T) {
 				if diff := cmp.Diff(want, got); diff != "" {
 					t.Error(diff)
 				}
-				if left := o.list(o.Keys.Ask("main1", "")); len(left) > 0 {
+				if left := o.list(o.Keys.Submission("main1", "")); len(left) > 0 {
 					t.Errorf("%s is left", left[0].Key)
 				}
 			})
@@ -429,13 +431,13 @@ func TestOneAskAtATime(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
 		ask := func(id string) consul.Op {
-			return consul.Set(o.Keys.Ask("main1", id), []byte(`{"format":1,"from":"m1n1","term":"`+o.Held.Session()+`"}`))
+			return consul.Set(o.Keys.Submission("main1", id), []byte(`{"format":1,"from":"m1n1","term":"`+o.Held.Session()+`"}`))
 		}
 		work := func(requests, waiting int) {
 			t.Helper()
 			o.work()
-			o.w.Requests = records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests
-			if left := o.list(o.Keys.Ask("main1", "")); len(o.w.Requests) != requests || len(left) != waiting {
+			o.w.Requests = records.StateOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests
+			if left := o.list(o.Keys.Submission("main1", "")); len(o.w.Requests) != requests || len(left) != waiting {
 				t.Fatalf("%d requests and %d asks, want %d and %d", len(o.w.Requests), len(left), requests, waiting)
 			}
 		}
@@ -446,7 +448,7 @@ func TestOneAskAtATime(t *testing.T) {
 		o.w.Requests = nil // the first operation completes
 		o.cut = func(_ context.Context, l effect.Label, at effect.Point) error {
 			if l == LabelTake && at == effect.Before {
-				o.put(consul.Delete(o.Keys.Ask("main1", second)))
+				o.put(consul.Delete(o.Keys.Submission("main1", second)))
 			}
 			return nil
 		}
@@ -467,15 +469,15 @@ func TestClerkIsCut(t *testing.T) {
 				}
 				return nil
 			}
-			o.put(consul.Set(o.Keys.Excerpt("gone"), nil),
-				consul.Set(o.Keys.Ask("main1", ulid.Make().String()), []byte(`{"format":1,"from":"m1n1","term":"`+o.Held.Session()+`"}`)))
+			o.put(consul.Set(o.Keys.GroupView("gone"), nil),
+				consul.Set(o.Keys.Submission("main1", ulid.Make().String()), []byte(`{"format":1,"from":"m1n1","term":"`+o.Held.Session()+`"}`)))
 			if cut = o.try() != nil; !cut && nth != 9 {
 				t.Errorf("there are %d points to cut it at, want 8", nth-1)
 			}
 			o.cut = nil
 			o.work()
 			o.sameVerdict("main1")
-			if keys, requests := len(o.indexes()), len(o.list(o.Keys.Requests())); keys != 7 || requests != 1 {
+			if keys, requests := len(o.indexes()), len(o.list(o.Keys.Operations())); keys != 7 || requests != 1 {
 				t.Errorf("cut at %d: %d keys in the folders, %d requests", nth, keys, requests)
 			}
 		})
@@ -486,7 +488,7 @@ func TestReceiversProgressIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
 		o.work()
-		o.put(consul.Set(o.Keys.Receivers()+"chat/progress", nil), consul.Set(o.Keys.Folders()+".other/chat", nil))
+		o.put(consul.Set(o.Keys.Receivers()+"chat/progress", nil), consul.Set(o.Keys.GroupPrefixes()+".other/chat", nil))
 		if touched := o.work(); !slices.Equal(touched, []string{".other/chat"}) {
 			t.Errorf("it touched %q", touched)
 		}

@@ -33,22 +33,22 @@ const (
 
 // processInboxes processes submissions and deletes stray keys, including those of removed groups. An error in
 // one group does not block the others.
-func (c *Clerk) processInboxes(ctx context.Context, w fleet.World, groups []string) (err error) {
+func (c *Clerk) processInboxes(ctx context.Context, w fleet.State, groups []string) (err error) {
 	var stray []consul.Op
-	read, taken := map[fleet.Desk]int{}, map[fleet.Desk]bool{}
+	read, taken := map[fleet.Inbox]int{}, map[fleet.Inbox]bool{}
 	maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return w.Now.Sub(at).Abs() > receiptTTL })
 	known := func(group string) bool { _, found := slices.BinarySearch(groups, group); return found }
 	c.names = slices.DeleteFunc(c.names, func(key string) (done bool) {
-		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.Folders()), "/")
-		desk, onDesk := c.Keys.DeskOf(key)
+		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.GroupPrefixes()), "/")
+		desk, onDesk := c.Keys.InboxOf(key)
 		switch {
-		case key == c.Keys.Folders(), len(key) > maxKeyBytes, known(group) && (key == c.Keys.Excerpt(group) || key == c.Keys.History(group)):
+		case key == c.Keys.GroupPrefixes(), len(key) > maxKeyBytes, known(group) && (key == c.Keys.GroupView(group) || key == c.Keys.History(group)):
 			return false
 		case key == c.Keys.Route(fleet.Base(key)) && c.keepsRoute(w, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
 			return false
 		case w.Spec == nil: // the set of groups is unknown
 			return false
-		case onDesk && (desk == fleet.Desk{} || known(desk.Group)) && isID(fleet.Base(key)):
+		case onDesk && (desk == fleet.Inbox{} || known(desk.Group)) && isID(fleet.Base(key)):
 			if !c.answered[key].IsZero() || taken[desk] || read[desk] == maxPerInbox {
 				return false // one per round, so that the next is validated against updated records
 			}
@@ -69,7 +69,7 @@ func (c *Clerk) processInboxes(ctx context.Context, w fleet.World, groups []stri
 
 // keepsRoute reports whether a group keeps its route: it is serving, or its record is unreadable. A
 // recreated group has no route until it serves again.
-func (c *Clerk) keepsRoute(w fleet.World, group string) bool {
+func (c *Clerk) keepsRoute(w fleet.State, group string) bool {
 	return w.Groups[group].Phase == fleet.PhaseServing || w.Problems[c.Keys.Group(group)] != ""
 }
 
@@ -79,9 +79,9 @@ func isID(name string) bool {
 }
 
 // hasOpenSwitchover reports whether the group has an unfinished switchover.
-func hasOpenSwitchover(w fleet.World, group string) bool {
-	return slices.ContainsFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind == fleet.RequestFailover && slices.Contains(r.Groups, group)
+func hasOpenSwitchover(w fleet.State, group string) bool {
+	return slices.ContainsFunc(operation.Open(w), func(r fleet.Operation) bool {
+		return r.Kind == fleet.OperationFailover && slices.Contains(r.Groups, group)
 	})
 }
 
@@ -90,37 +90,37 @@ type refusal struct{ error }
 
 // submission is a submission being processed.
 type submission struct {
-	fleet.Ask
-	inbox fleet.Desk
+	fleet.Submission
+	inbox fleet.Inbox
 	entry consul.Entry
-	w     fleet.World
+	w     fleet.State
 }
 
 // processSubmission atomically applies a submission and replaces it with a receipt. It deletes malformed
 // submissions and those for another term. A switchover waits while its group has another one.
-func (c *Clerk) processSubmission(ctx context.Context, w fleet.World, desk fleet.Desk, key string) (waits bool, _ error) {
+func (c *Clerk) processSubmission(ctx context.Context, w fleet.State, desk fleet.Inbox, key string) (waits bool, _ error) {
 	e, found, err := c.Client.Get(ctx, key)
 	if err != nil || !found {
 		return err == nil, err
 	}
 	t := submission{inbox: desk, entry: e, w: w}
-	t.Ask, err = records.Decode[fleet.Ask](key, e.Value)
+	t.Submission, err = records.Decode[fleet.Submission](key, e.Value)
 	switch {
 	case err != nil || t.Term != c.Held.Session() || len(e.Value) > maxFleetSubmissionBytes || desk.Group != "" && len(e.Value) > maxSubmissionBytes:
 		err = c.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
 	case t.Hold != nil:
 		err = c.applyHold(ctx, t)
 	default:
-		r, refused := requestOf(w, desk, t.Ask, ulid.Make().String())
+		r, refused := requestOf(w, desk, t.Submission, ulid.Make().String())
 		if err = (refusal{refused}); refused == nil {
-			if r.Kind == fleet.RequestFailover && hasOpenSwitchover(w, r.Groups[0]) {
+			if r.Kind == fleet.OperationFailover && hasOpenSwitchover(w, r.Groups[0]) {
 				return true, nil
 			}
 			err = c.applyOperation(ctx, t, r)
 		}
 	}
 	if errors.As(err, &refusal{}) {
-		err = c.writeReceipt(t, fleet.Answer{Refused: printable(err.Error(), maxKeyBytes)}, nil, c.handlerFor(ctx))
+		err = c.writeReceipt(t, fleet.Receipt{Refused: printable(err.Error(), maxKeyBytes)}, nil, c.handlerFor(ctx))
 	}
 	if failedAt(err) == key {
 		return false, nil // the conflicting write triggers another round
@@ -133,7 +133,7 @@ func (c *Clerk) handlerFor(ctx context.Context) func([]consul.Op) error {
 }
 
 // writeReceipt writes a receipt together with ops. The transaction fails if the submission was withdrawn.
-func (c *Clerk) writeReceipt(t submission, a fleet.Answer, ops []consul.Op, write func([]consul.Op) error) error {
+func (c *Clerk) writeReceipt(t submission, a fleet.Receipt, ops []consul.Op, write func([]consul.Op) error) error {
 	a.Format = fleet.Format
 	value, err := records.Encode(a)
 	if err != nil {
@@ -149,15 +149,15 @@ func (c *Clerk) writeReceipt(t submission, a fleet.Answer, ops []consul.Op, writ
 }
 
 // writeOperation writes r with check-and-set on index, along with its audit entry, events and receipt.
-func (c *Clerk) writeOperation(t submission, r fleet.Request, index uint64, write func([]consul.Op) error, told ...fleet.Event) error {
+func (c *Clerk) writeOperation(t submission, r fleet.Operation, index uint64, write func([]consul.Op) error, told ...fleet.Event) error {
 	var ops []consul.Op
 	var errs []error
 	add := func(key string, record any, index uint64) {
 		value, err := records.Encode(record)
 		ops, errs = append(ops, consul.CAS(key, value, index)), append(errs, err)
 	}
-	entry := auditOf(t.Ask, r, ulid.Make().String(), t.w.Now)
-	add(c.Keys.Request(r.ID), r, index)
+	entry := auditOf(t.Submission, r, ulid.Make().String(), t.w.Now)
+	add(c.Keys.Operation(r.ID), r, index)
 	add(c.Keys.Event(entry.ID), entry.Event(), 0)
 	for _, e := range told {
 		add(c.Keys.Event(ulid.Make().String()), e, 0)
@@ -165,10 +165,10 @@ func (c *Clerk) writeOperation(t submission, r fleet.Request, index uint64, writ
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return c.writeReceipt(t, fleet.Answer{Request: r.ID, Audit: entry.ID}, ops, write)
+	return c.writeReceipt(t, fleet.Receipt{Request: r.ID, Audit: entry.ID}, ops, write)
 }
 
-func (c *Clerk) applyOperation(ctx context.Context, t submission, r fleet.Request) error {
+func (c *Clerk) applyOperation(ctx context.Context, t submission, r fleet.Operation) error {
 	r.Ask = fleet.Base(t.entry.Key)
 	if t.Settings != nil {
 		return c.applySettings(ctx, t, r)
@@ -178,13 +178,13 @@ func (c *Clerk) applyOperation(ctx context.Context, t submission, r fleet.Reques
 		if t.w.Control != nil {
 			recipient = t.w.Control.Recipient
 		}
-		sealed, err := c.Key.SealAnew(r.Rotation.Sealed, c.Key.For(recipient).Recipient(), t.inbox.Group)
+		sealed, err := c.Key.EncryptAgain(r.Rotation.Sealed, c.Key.For(recipient).Recipient(), t.inbox.Group)
 		if err != nil {
 			return refusal{err}
 		}
 		r.Rotation.Sealed = sealed
 	}
-	if r.Kind == fleet.RequestRollout { // so that an admin can abort it
+	if r.Kind == fleet.OperationRollout { // so that an admin can abort it
 		upon := operation.Upon(*t.w.Spec, *t.w.Spec, r)
 		if value, err := records.Encode(upon); err == nil && len(value) <= maxFleetSubmissionBytes {
 			r = upon
@@ -200,13 +200,13 @@ func (c *Clerk) applyHold(ctx context.Context, t submission) error {
 	if !isID(t.Hold.ID) {
 		return unknown
 	}
-	key, by := c.Keys.Request(t.Hold.ID), printable(t.By, maxNameRunes)
+	key, by := c.Keys.Operation(t.Hold.ID), printable(t.By, maxNameRunes)
 	for try := 1; ; try++ {
 		e, _, err := c.Client.Get(ctx, key)
 		if err != nil {
 			return err
 		}
-		r, err := records.Decode[fleet.Request](key, e.Value)
+		r, err := records.Decode[fleet.Operation](key, e.Value)
 		if err != nil {
 			return unknown
 		}
@@ -222,7 +222,7 @@ func (c *Clerk) applyHold(ctx context.Context, t submission) error {
 
 // applySettings applies a group admin's settings. It is the only place where a coordinator writes
 // the spec.
-func (c *Clerk) applySettings(ctx context.Context, t submission, r fleet.Request) error {
+func (c *Clerk) applySettings(ctx context.Context, t submission, r fleet.Operation) error {
 	entries, err := c.Client.List(ctx, c.Keys.Spec())
 	if err != nil {
 		return err

@@ -62,12 +62,12 @@ func (c *Clerk) publishGroups(ctx context.Context, r Records, parts fleet.Parts,
 			}
 			due = append(due, pendingWrite{key, h, []consul.Op{consul.Set(key, value)}, len(value)})
 		}
-		if key, e := c.Keys.Excerpt(group), parts.Excerpt(c.Keys, group, c.Name); !reflect.DeepEqual(c.published[key], e.Unsigned()) {
+		if key, e := c.Keys.GroupView(group), parts.GroupView(c.Keys, group, c.Name); !reflect.DeepEqual(c.published[key], e.WithoutHeartbeat()) {
 			value, err := encodeGroupView(e)
 			if err != nil {
 				return err
 			}
-			due = append(due, pendingWrite{key, e.Unsigned(), c.lockOps(key, value), len(value)}) // the lock shows readers that the copy is maintained
+			due = append(due, pendingWrite{key, e.WithoutHeartbeat(), c.lockOps(key, value), len(value)}) // the lock shows readers that the copy is maintained
 		}
 	}
 	return c.writePending(ctx, due)
@@ -99,8 +99,8 @@ func (c *Clerk) writePending(ctx context.Context, due []pendingWrite) (refused e
 }
 
 // isDeferred reports whether formingInterval defers a group's update. If not, it restarts the interval.
-func (c *Clerk) isDeferred(w fleet.World, group string) bool {
-	last, filed := c.published[c.Keys.Excerpt(group)].(fleet.Excerpt)
+func (c *Clerk) isDeferred(w fleet.State, group string) bool {
+	last, filed := c.published[c.Keys.GroupView(group)].(fleet.GroupView)
 	if w.Groups[group].Phase == fleet.PhaseServing || last.Group != nil && last.Group.Phase == fleet.PhaseServing {
 		delete(c.forming, group)
 		return false
@@ -113,10 +113,10 @@ func (c *Clerk) isDeferred(w fleet.World, group string) bool {
 }
 
 // encodeGroupView encodes e, or a TooLarge stub if e exceeds largest.
-func encodeGroupView(e fleet.Excerpt) ([]byte, error) {
+func encodeGroupView(e fleet.GroupView) ([]byte, error) {
 	value, err := records.Encode(e)
 	if len(value) > maxTxnBytes {
-		return records.Encode(fleet.Excerpt{Format: fleet.Format, Name: e.Name, By: e.By, TooLarge: true})
+		return records.Encode(fleet.GroupView{Format: fleet.Format, Name: e.Name, By: e.By, TooLarge: true})
 	}
 	return value, err
 }
@@ -129,7 +129,7 @@ func encodeHistory(events map[string]fleet.Event) ([]byte, error) {
 			return value, err
 		}
 		ids := slices.Sorted(maps.Keys(h.Events))
-		if chatter := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !events[id].Chatter() }); len(chatter) > 0 {
+		if chatter := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !events[id].IsTraceOnly() }); len(chatter) > 0 {
 			ids = chatter
 		}
 		for _, id := range ids[:(len(ids)+1)/2] {

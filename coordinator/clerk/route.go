@@ -55,7 +55,7 @@ func forProxies(route *fleet.Route, key secret.Key, e consul.Entry) error {
 		}
 		own, err := ownPassword(key, sealed, sec.Recipient)
 		if err == nil {
-			sealed, err = secret.Seal(to.Recipient(), own)
+			sealed, err = secret.Encrypt(to.Recipient(), own)
 		}
 		if err != nil {
 			return err
@@ -69,12 +69,12 @@ func forProxies(route *fleet.Route, key secret.Key, e consul.Entry) error {
 	if c == nil || !route.TLS.Certified() {
 		return nil
 	}
-	issuer, err := key.Open(c.Issuer.Key, sec.Recipient)
+	issuer, err := key.Decrypt(c.Issuer.Key, sec.Recipient)
 	if err != nil {
 		return err
 	}
 	c.Authority.Key, c.Next.Key, c.Former.Key = "", "", ""
-	if c.Issuer.Key, err = secret.Seal(to.Recipient(), issuer); err == nil {
+	if c.Issuer.Key, err = secret.Encrypt(to.Recipient(), issuer); err == nil {
 		route.Certificates = c
 	}
 	return err
@@ -88,15 +88,15 @@ func successors(key secret.Key, sec fleet.Secret) (byUser map[string][]string, _
 				continue
 			}
 			own, errOwn := ownPassword(key, group, sec.Recipient)
-			old, errOld := key.Open(u.Former, sec.Recipient)
-			next, errNext := key.Open(u.Sealed, sec.Recipient)
+			old, errOld := key.Decrypt(u.Former, sec.Recipient)
+			next, errNext := key.Decrypt(u.Sealed, sec.Recipient)
 			if err := errors.Join(errOwn, errOld, errNext); err != nil {
 				return nil, err
 			}
 			if byUser == nil {
 				byUser = map[string][]string{}
 			}
-			byUser[u.Name] = append(byUser[u.Name], secret.SealSuccessor(next, own.Reveal(), old.Reveal()))
+			byUser[u.Name] = append(byUser[u.Name], secret.EncryptSuccessor(next, own.Reveal(), old.Reveal()))
 		}
 	}
 	return byUser, nil
@@ -104,7 +104,7 @@ func successors(key secret.Key, sec fleet.Secret) (byUser map[string][]string, _
 
 // ownPassword derives the fleet.ForProxy password from an encrypted group password.
 func ownPassword(key secret.Key, sealed, recipient string) (secret.Password, error) {
-	group, err := key.Open(sealed, recipient)
+	group, err := key.Decrypt(sealed, recipient)
 	if err != nil {
 		return group, err
 	}

@@ -45,8 +45,8 @@ func knownGate(g fleet.Gate) bool { return slices.Contains(fleet.Gates(), g) }
 
 // requestOf builds an operation from an untrusted submission, copying only the fields that inbox d
 // allows. The coordinator assigns id, because IDs order operations across groups.
-func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Request, error) {
-	asked := fleet.Request{Kind: fleet.RequestFailover, Groups: []string{d.Group}, Node: ask.From, To: ask.To, Force: ask.Force, Within: ask.Within}
+func requestOf(w fleet.State, d fleet.Inbox, ask fleet.Submission, id string) (fleet.Operation, error) {
+	asked := fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{d.Group}, Node: ask.From, To: ask.To, Force: ask.Force, Within: ask.Within}
 	if ask.Request != nil {
 		asked = *ask.Request
 	}
@@ -56,21 +56,21 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 	}
 	one := len(r.Groups) == 1
 	switch kind := asked.Kind; {
-	case ask.Settings != nil && (!d.Admin || kind != fleet.RequestSettings && kind != fleet.RequestRollout):
+	case ask.Settings != nil && (!d.Admin || kind != fleet.OperationSettings && kind != fleet.OperationRollout):
 		return r, errors.New("changing settings needs the role admin")
-	case kind == fleet.RequestFailover && one, kind == fleet.RequestShardFailover && one:
+	case kind == fleet.OperationFailover && one, kind == fleet.OperationShardFailover && one:
 		return failoverOf(w, r, asked)
-	case kind == fleet.RequestRollout && len(r.Groups) > 0:
+	case kind == fleet.OperationRollout && len(r.Groups) > 0:
 		r.Rollout = asked.Rollout
 		r.Rollout.Again, r.Rollout.SkipGates = ask.Settings == nil, filterBounded(asked.Rollout.SkipGates, knownGate)
 		return r, checkRollout(w, d, r)
-	case kind == fleet.RequestSettings && ask.Settings != nil:
+	case kind == fleet.OperationSettings && ask.Settings != nil:
 		return r, checkNoSharedOperation(w, d)
-	case kind == fleet.RequestRotate && d.Admin:
+	case kind == fleet.OperationRotate && d.Admin:
 		how := asked.Rotation
 		r.Rotation = fleet.Rotation{Sealed: how.Sealed, Back: how.Back, Grace: max(how.Grace, 0), Without: filterBounded(how.Without, fleet.ValidName)}
 		return r, nil
-	case (kind == fleet.RequestDrain || kind == fleet.RequestUndrain) && d.Group == "":
+	case (kind == fleet.OperationDrain || kind == fleet.OperationUndrain) && d.Group == "":
 		if !slices.Contains(w.KnownNodes(), asked.Node) {
 			return r, errors.New("the fleet has no such node")
 		}
@@ -82,24 +82,24 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 }
 
 // checkScope rejects an operation that is outside d's scope or exceeds maxOpen.
-func checkScope(w fleet.World, d fleet.Desk, r fleet.Request) error {
+func checkScope(w fleet.State, d fleet.Inbox, r fleet.Operation) error {
 	if d.Group != "" && !slices.Equal(r.Groups, []string{d.Group}) {
 		return fmt.Errorf("a role in group %s can request operations on that group only", d.Group)
 	}
 	if slices.ContainsFunc(r.Groups, func(group string) bool { _, known := w.Groups[group]; return !known }) {
 		return errors.New("the fleet has no such group, or it has not been created yet")
 	}
-	open := filterBounded(operation.Open(w), func(other fleet.Request) bool { return other.Ask != "" && slices.Equal(other.Groups, r.Groups) })
+	open := filterBounded(operation.Open(w), func(other fleet.Operation) bool { return other.Ask != "" && slices.Equal(other.Groups, r.Groups) })
 	if d.Group != "" && len(open) >= maxOpen {
 		return fmt.Errorf("%d operations of group %s are still unfinished; see: redfleet operations", len(open), d.Group)
 	}
 	return nil
 }
 
-func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
+func failoverOf(w fleet.State, r, asked fleet.Operation) (fleet.Operation, error) {
 	r.Node, r.To, r.Force, r.Within = asked.Node, asked.To, filterBounded(asked.Force, fleet.ValidName), min(max(asked.Within, 0), maxTimeout)
 	layout := w.Groups[r.Groups[0]].Cluster
-	if (layout != nil) != (r.Kind == fleet.RequestShardFailover) {
+	if (layout != nil) != (r.Kind == fleet.OperationShardFailover) {
 		return r, errors.New("per-shard switchovers are required for clusters and not supported for other groups")
 	}
 	if layout != nil {
@@ -115,8 +115,8 @@ func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
 	return r, nil
 }
 
-func checkRollout(w fleet.World, d fleet.Desk, r fleet.Request) error {
-	if how := r.Rollout; min(how.Soak, how.MastersTogether, how.Notice) < 0 || how.Deadline <= 0 || how.MaxFailures < 0 || how.MaxUnavailable < 1 || how.MaxUnavailable > fleet.MostUnavailable {
+func checkRollout(w fleet.State, d fleet.Inbox, r fleet.Operation) error {
+	if how := r.Rollout; min(how.Soak, how.MastersTogether, how.Notice) < 0 || how.Deadline <= 0 || how.MaxFailures < 0 || how.MaxUnavailable < 1 || how.MaxUnavailable > fleet.MaxUnavailable {
 		return errors.New("the request has invalid rollout durations or limits")
 	}
 	for _, g := range w.Spec.Spec.WithDefaults().Groups {
@@ -132,7 +132,7 @@ func checkRollout(w fleet.World, d fleet.Desk, r fleet.Request) error {
 
 // checkNoSharedOperation rejects a group's submission during a multi-group operation, whose canary it could
 // otherwise bypass.
-func checkNoSharedOperation(w fleet.World, d fleet.Desk) error {
+func checkNoSharedOperation(w fleet.State, d fleet.Inbox) error {
 	for _, r := range operation.Open(w) {
 		if len(r.Groups) > 1 && slices.Contains(r.Groups, d.Group) && !r.Rotates() {
 			return fmt.Errorf("operation %s covers several groups, including %s; try again when it has completed", r.ID, d.Group)
@@ -142,8 +142,8 @@ func checkNoSharedOperation(w fleet.World, d fleet.Desk) error {
 }
 
 // withHold returns r paused or resumed, if inbox d allows that.
-func withHold(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
-	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Kind == fleet.RequestMachineKeys || r.Part != "" || r.Drill != ""
+func withHold(d fleet.Inbox, r fleet.Operation, h fleet.Hold, by string) (fleet.Operation, error) {
+	ofFleet := r.Kind == fleet.OperationReplace || r.Kind == fleet.OperationRekey || r.Kind == fleet.OperationNodeKeys || r.Part != "" || r.Drill != ""
 	if d.Group != "" && (ofFleet || !slices.Equal(r.Groups, []string{d.Group})) {
 		return r, fmt.Errorf("operation %s is not limited to group %s, so this needs the role operator in the whole fleet", r.ID, d.Group)
 	}
@@ -158,7 +158,7 @@ func withHold(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Req
 
 // withSettings returns rec with the submitted settings, or an error if a group admin may not apply
 // them.
-func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings) (fleet.SpecRecord, error) {
+func withSettings(rec fleet.SpecRecord, group string, asked fleet.SubmittedSettings) (fleet.SpecRecord, error) {
 	i := slices.IndexFunc(rec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.Name == group })
 	if i < 0 {
 		return rec, fmt.Errorf("the spec has no group %s", group)
@@ -183,7 +183,7 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings)
 
 // auditOf returns the audit entry for an accepted submission. The coordinator sets the command,
 // groups and operation; the other details are the submitter's claims.
-func auditOf(ask fleet.Ask, r fleet.Request, id string, now time.Time) fleet.Audit {
+func auditOf(ask fleet.Submission, r fleet.Operation, id string, now time.Time) fleet.Audit {
 	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, maxNameRunes), Via: "command line", Verb: verbOf(ask, r),
 		Args: []string{}, Groups: append([]string{}, r.Groups[:min(len(r.Groups), maxListed)]...), Operations: []string{r.ID}}
 	said := ask.Audit
@@ -204,7 +204,7 @@ func auditOf(ask fleet.Ask, r fleet.Request, id string, now time.Time) fleet.Aud
 	return a
 }
 
-func verbOf(ask fleet.Ask, r fleet.Request) string {
+func verbOf(ask fleet.Submission, r fleet.Operation) string {
 	switch {
 	case ask.Hold != nil && ask.Hold.Resume:
 		return "operations resume"
@@ -217,6 +217,6 @@ func verbOf(ask fleet.Ask, r fleet.Request) string {
 	case r.Rotation.Back:
 		return "credentials revert"
 	}
-	return map[fleet.RequestKind]string{fleet.RequestFailover: "failover", fleet.RequestShardFailover: "failover", fleet.RequestRollout: "restart",
-		fleet.RequestDrain: "drain", fleet.RequestUndrain: "undrain", fleet.RequestRotate: "credentials finish"}[r.Kind]
+	return map[fleet.OperationKind]string{fleet.OperationFailover: "failover", fleet.OperationShardFailover: "failover", fleet.OperationRollout: "restart",
+		fleet.OperationDrain: "drain", fleet.OperationUndrain: "undrain", fleet.OperationRotate: "credentials finish"}[r.Kind]
 }

@@ -21,26 +21,26 @@ func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 		restartable(o)
 		own := desks()["operator"]
 		for _, c := range []struct {
-			kind   fleet.RequestKind
+			kind   fleet.OperationKind
 			groups string
 			may    bool
-		}{{fleet.RequestRollout, "main1", true}, {fleet.RequestRollout, "main2", false}, {fleet.RequestReplace, "main1", false}, {fleet.RequestDrain, "", false}, {fleet.RequestRollout, "main1 main2", false}} {
+		}{{fleet.OperationRollout, "main1", true}, {fleet.OperationRollout, "main2", false}, {fleet.OperationReplace, "main1", false}, {fleet.OperationDrain, "", false}, {fleet.OperationRollout, "main1 main2", false}} {
 			r := operation.New(ulid.Make().String(), "root", o.w.Now, c.kind, strings.Fields(c.groups))
-			o.set(o.Keys.Request(r.ID), r)
-			answer, w := o.asked(own, fleet.Ask{Hold: &fleet.Hold{ID: r.ID}})
+			o.set(o.Keys.Operation(r.ID), r)
+			answer, w := o.asked(own, fleet.Submission{Hold: &fleet.Hold{ID: r.ID}})
 			if (w.Requests[r.ID].Paused == "ann") != c.may {
 				t.Errorf("%+v: %+v", c, answer)
 			}
-			if answer, w = o.asked(fleet.Desk{}, fleet.Ask{Hold: &fleet.Hold{ID: r.ID, Resume: c.may}}); (w.Requests[r.ID].Paused == "") != c.may {
+			if answer, w = o.asked(fleet.Inbox{}, fleet.Submission{Hold: &fleet.Hold{ID: r.ID, Resume: c.may}}); (w.Requests[r.ID].Paused == "") != c.may {
 				t.Errorf("%+v, by the fleet's operator: %+v", c, answer)
 			}
 			o.w.Requests = w.Requests
 		}
-		restart := fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
+		restart := fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
 		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "covers several groups") {
 			t.Errorf("a restart during the fleet's rollout: %+v", answer)
 		}
-		o.w.Requests = map[string]fleet.Request{}
+		o.w.Requests = map[string]fleet.Operation{}
 		for i := range maxOpen + 1 {
 			answer, w := o.asked(own, restart)
 			if (answer.Refused == "") != (i < maxOpen) {
@@ -52,7 +52,7 @@ func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 		for range 2 * maxOpen {
 			o.work()
 		}
-		if left := o.list(o.Keys.Desk(own)); len(left) > 0 {
+		if left := o.list(o.Keys.Inbox(own)); len(left) > 0 {
 			t.Errorf("%d answers that nobody has fetched are left", len(left))
 		}
 	})

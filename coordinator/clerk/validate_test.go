@@ -27,9 +27,9 @@ func (o *office) set(key string, record any) {
 
 // asked submits ask and returns the answer and the resulting records. A refusal must not change the
 // records.
-func (o *office) asked(d fleet.Desk, ask fleet.Ask) (answer fleet.Answer, w fleet.World) {
+func (o *office) asked(d fleet.Inbox, ask fleet.Submission) (answer fleet.Receipt, w fleet.State) {
 	o.t.Helper()
-	key, before := o.Keys.Desk(d)+ulid.Make().String(), o.list(o.Keys.Prefix())
+	key, before := o.Keys.Inbox(d)+ulid.Make().String(), o.list(o.Keys.Prefix())
 	ask.Format, ask.Term, ask.By = fleet.Format, o.Held.Session(), "ann"
 	o.set(key, ask)
 	o.work()
@@ -41,11 +41,11 @@ func (o *office) asked(d fleet.Desk, ask fleet.Ask) (answer fleet.Answer, w flee
 	if same := cmp.Equal(before, after); same != (answer.Refused != "") {
 		o.t.Errorf("the answer is %+v, and the records are as before: %t", answer, same)
 	}
-	return answer, records.WorldOf(assesstest.Fleet, after, o.w.Now)
+	return answer, records.StateOf(assesstest.Fleet, after, o.w.Now)
 }
 
-func desks() map[string]fleet.Desk {
-	return map[string]fleet.Desk{"fleet": {}, "operator": {Group: "main1"}, "admin": {Group: "main1", Admin: true}}
+func desks() map[string]fleet.Inbox {
+	return map[string]fleet.Inbox{"fleet": {}, "operator": {Group: "main1"}, "admin": {Group: "main1", Admin: true}}
 }
 
 // TestEachDeskTakesItsKinds checks which operation kinds each inbox accepts, and that unrelated
@@ -54,23 +54,23 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 	t.Parallel()
 	how, one := fleet.Rollout{Again: true, Deadline: 1, MaxUnavailable: 1}, []string{"main1"}
 	for name, c := range map[string]struct {
-		want fleet.Request
+		want fleet.Operation
 		at   string
 	}{
-		"failover":            {fleet.Request{Kind: fleet.RequestFailover, Groups: one, Node: "m1n1"}, "fleet operator admin"},
-		"failover of another": {fleet.Request{Kind: fleet.RequestFailover, Groups: []string{"main2"}, Node: "m2n1"}, "fleet"},
-		"of a shard":          {fleet.Request{Kind: fleet.RequestShardFailover, Groups: one, Node: "m1n1"}, ""},
-		"restart":             {fleet.Request{Kind: fleet.RequestRollout, Groups: one, Rollout: how}, "fleet operator admin"},
-		"restart of two":      {fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main1", "main2"}, Rollout: how}, "fleet"},
-		"restart of none":     {fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main3"}, Rollout: how}, ""},
-		"restart in no time":  {fleet.Request{Kind: fleet.RequestRollout, Groups: one}, ""},
-		"drain":               {fleet.Request{Kind: fleet.RequestDrain, Node: "m1n1", Skip: one}, "fleet"},
-		"undrain":             {fleet.Request{Kind: fleet.RequestUndrain, Node: "m1n1"}, "fleet"},
-		"drain of no node":    {fleet.Request{Kind: fleet.RequestDrain, Node: "x"}, ""},
-		"rotation":            {fleet.Request{Kind: fleet.RequestRotate, Groups: one, Rotation: fleet.Rotation{Back: true, Grace: 1}}, "admin"},
-		"no settings":         {fleet.Request{Kind: fleet.RequestSettings, Groups: one}, ""},
-		"removal":             {fleet.Request{Kind: fleet.RequestRemove, Groups: one}, ""},
-		"another key":         {fleet.Request{Kind: fleet.RequestRekey, Groups: one}, ""},
+		"failover":            {fleet.Operation{Kind: fleet.OperationFailover, Groups: one, Node: "m1n1"}, "fleet operator admin"},
+		"failover of another": {fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{"main2"}, Node: "m2n1"}, "fleet"},
+		"of a shard":          {fleet.Operation{Kind: fleet.OperationShardFailover, Groups: one, Node: "m1n1"}, ""},
+		"restart":             {fleet.Operation{Kind: fleet.OperationRollout, Groups: one, Rollout: how}, "fleet operator admin"},
+		"restart of two":      {fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"main1", "main2"}, Rollout: how}, "fleet"},
+		"restart of none":     {fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"main3"}, Rollout: how}, ""},
+		"restart in no time":  {fleet.Operation{Kind: fleet.OperationRollout, Groups: one}, ""},
+		"drain":               {fleet.Operation{Kind: fleet.OperationDrain, Node: "m1n1", Skip: one}, "fleet"},
+		"undrain":             {fleet.Operation{Kind: fleet.OperationUndrain, Node: "m1n1"}, "fleet"},
+		"drain of no node":    {fleet.Operation{Kind: fleet.OperationDrain, Node: "x"}, ""},
+		"rotation":            {fleet.Operation{Kind: fleet.OperationRotate, Groups: one, Rotation: fleet.Rotation{Back: true, Grace: 1}}, "admin"},
+		"no settings":         {fleet.Operation{Kind: fleet.OperationSettings, Groups: one}, ""},
+		"removal":             {fleet.Operation{Kind: fleet.OperationRemove, Groups: one}, ""},
+		"another key":         {fleet.Operation{Kind: fleet.OperationRekey, Groups: one}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -78,9 +78,9 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 				restartable(o)
 				for at, d := range desks() {
 					forged := c.want
-					forged.ID, forged.By, forged.Phase, forged.With, forged.Drill, forged.Part, forged.Added = "0", "root", fleet.RequestBegun, "x", "x", "x", one
+					forged.ID, forged.By, forged.Phase, forged.With, forged.Drill, forged.Part, forged.Added = "0", "root", fleet.OperationRunning, "x", "x", "x", one
 					forged.Rotation.Recipient, forged.Cluster.Choice.GiveUp, forged.Rollout.Again = "age1x", []int{1}, false
-					answer, w := o.asked(d, fleet.Ask{Request: &forged})
+					answer, w := o.asked(d, fleet.Submission{Request: &forged})
 					if (answer.Refused == "") != strings.Contains(c.at, at) {
 						t.Errorf("%s: %+v", at, answer)
 					}
@@ -88,8 +88,8 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 						continue
 					}
 					got, want := w.Requests[answer.Request], c.want
-					want.Format, want.ID, want.By, want.At, want.Phase, want.Ask = fleet.Format, answer.Request, "ann", o.w.Now, fleet.RequestMade, got.Ask
-					if want.Kind == fleet.RequestRollout {
+					want.Format, want.ID, want.By, want.At, want.Phase, want.Ask = fleet.Format, answer.Request, "ann", o.w.Now, fleet.OperationPending, got.Ask
+					if want.Kind == fleet.OperationRollout {
 						want.Before, want.Marks = got.Before, got.Marks
 					}
 					if diff := cmp.Diff(want, got); diff != "" {
@@ -114,25 +114,25 @@ func restartable(o *office) {
 // both storage formats.
 func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 	t.Parallel()
-	directive := func(name string, values ...string) func(*fleet.AskedSettings) {
-		return func(s *fleet.AskedSettings) { s.Next.Config = fleet.Directives{name: values} }
+	directive := func(name string, values ...string) func(*fleet.SubmittedSettings) {
+		return func(s *fleet.SubmittedSettings) { s.Next.Config = fleet.Directives{name: values} }
 	}
 	for name, c := range map[string]struct {
-		edit    func(*fleet.AskedSettings)
+		edit    func(*fleet.SubmittedSettings)
 		refused string
 	}{
 		"a directive":       {directive("Maxmemory-Policy", "allkeys-lru"), ""},
-		"its durability":    {func(s *fleet.AskedSettings) { s.Next.Durability = fleet.Fast; s.Next.MaxLag = 0 }, ""},
+		"its durability":    {func(s *fleet.SubmittedSettings) { s.Next.Durability = fleet.Fast; s.Next.MaxLag = 0 }, ""},
 		"its memory":        {directive("maxmemory", "1tb"), "config.maxmemory requires the admin role"},
 		"code":              {directive("enable-module-command", "yes"), "requires the admin role"},
 		"a second line":     {directive("timeout", "1\nloadmodule x"), "one word"},
 		"a second value":    {directive("timeout", "1", "2"), "one word"},
 		"no value":          {directive("timeout", []string{}...), "empty list"},
-		"a node":            {func(s *fleet.AskedSettings) { s.Next.Nodes = []string{"m2n1"} }, "nodes requires the admin role"},
-		"another group":     {func(s *fleet.AskedSettings) { s.Next.Name = "main2" }, "name requires the admin role"},
-		"its engine":        {func(s *fleet.AskedSettings) { s.Next.EngineVersion = "9.0" }, "engine requires the admin role"},
-		"its store":         {func(s *fleet.AskedSettings) { s.Next.Backup.To = "/tmp" }, "backup.to requires the admin role"},
-		"upon another spec": {func(s *fleet.AskedSettings) { s.Was.Port++ }, "plan again"},
+		"a node":            {func(s *fleet.SubmittedSettings) { s.Next.Nodes = []string{"m2n1"} }, "nodes requires the admin role"},
+		"another group":     {func(s *fleet.SubmittedSettings) { s.Next.Name = "main2" }, "name requires the admin role"},
+		"its engine":        {func(s *fleet.SubmittedSettings) { s.Next.EngineVersion = "9.0" }, "engine requires the admin role"},
+		"its store":         {func(s *fleet.SubmittedSettings) { s.Next.Backup.To = "/tmp" }, "backup.to requires the admin role"},
+		"upon another spec": {func(s *fleet.SubmittedSettings) { s.Was.Port++ }, "plan again"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -145,9 +145,9 @@ func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 						t.Fatal(err, failed)
 					}
 					want := o.w.Spec.Spec.WithDefaults()
-					s := fleet.AskedSettings{Was: want.Groups[0], Next: want.Groups[0]}
+					s := fleet.SubmittedSettings{Was: want.Groups[0], Next: want.Groups[0]}
 					c.edit(&s)
-					ask := fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestSettings, Groups: []string{"main1"}}, Settings: &s}
+					ask := fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationSettings, Groups: []string{"main1"}}, Settings: &s}
 					for _, at := range []string{"fleet", "operator"} {
 						if answer, _ := o.asked(desks()[at], ask); answer.Refused == "" {
 							t.Errorf("%s: %+v", at, answer)
@@ -172,17 +172,17 @@ func TestAPasswordIsSealedForItsGroup(t *testing.T) {
 	t.Parallel()
 	key, err := secret.GenerateKey()
 	password, err2 := secret.NewPassword("chosen-by-the-team")
-	plain, err3 := secret.Seal(key.Recipient(), password)
-	other, err4 := secret.SealFor(key.Recipient(), "main2", password)
-	own, err5 := secret.SealFor(key.Recipient(), "main1", password)
+	plain, err3 := secret.Encrypt(key.Recipient(), password)
+	other, err4 := secret.EncryptForGroup(key.Recipient(), "main2", password)
+	own, err5 := secret.EncryptForGroup(key.Recipient(), "main1", password)
 	if err := errors.Join(err, err2, err3, err4, err5); err != nil {
 		t.Fatal(err)
 	}
 	inOffice(t, func(o *office) {
 		o.Key = key
 		for _, sealed := range []string{plain, other, own} {
-			answer, w := o.asked(desks()["admin"], fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestRotate, Groups: []string{"main1"}, Rotation: fleet.Rotation{Sealed: sealed}}})
-			got, _ := key.Open(w.Requests[answer.Request].Rotation.Sealed, "")
+			answer, w := o.asked(desks()["admin"], fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRotate, Groups: []string{"main1"}, Rotation: fleet.Rotation{Sealed: sealed}}})
+			got, _ := key.Decrypt(w.Requests[answer.Request].Rotation.Sealed, "")
 			if (answer.Refused == "") != (sealed == own) || got.Equal(password) != (sealed == own) {
 				t.Errorf("its own: %t; %+v", sealed == own, answer)
 			}

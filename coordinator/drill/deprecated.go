@@ -51,6 +51,6 @@ func Failover(ctx context.Context, o Options) (drill.Switched, error) {
 // Tolerated returns the checks that a switchover ignores.
 //
 // Deprecated: It has moved to package planned.
-func Tolerated(w fleet.World, group string, forced []string) []string {
+func Tolerated(w fleet.State, group string, forced []string) []string {
 	return planned.Tolerated(w, group, forced)
 }

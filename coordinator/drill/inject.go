@@ -30,7 +30,7 @@ func (c *drillRun) injectFault(ctx context.Context) error {
 	}
 	done := c.r.Now()
 	first := done
-	if c.o.Kind.OnMachine() {
+	if c.o.Kind.OnNode() {
 		if first, err = c.awaitEffect(ctx, start); err != nil {
 			return err
 		}

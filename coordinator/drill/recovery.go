@@ -49,7 +49,7 @@ func (c *drillRun) whyNotRecovered(ctx context.Context) string {
 	}
 	look, cancel := context.WithTimeout(ctx, readBackTimeout)
 	defer cancel()
-	if err := c.r.Look(look); err != nil {
+	if err := c.r.ReadBack(look); err != nil {
 		return err.Error()
 	}
 	c.fault.Whole, c.fault.Why = at, ""

@@ -168,7 +168,7 @@ func TestWhatARemovedGroupLeft(t *testing.T) {
 			r := report(c.node)
 			r.Alive, r.Report.Instances = c.alive, []fleet.InstanceReport{own, others}
 			goal := fleet.Goal{Node: c.node, Instances: []fleet.InstanceGoal{{ID: own.ID}, {ID: others.ID, Removed: true}, {ID: c.removed, Removed: true}}}
-			w := fleet.World{Reports: map[string]fleet.ReportRecord{c.node: r}, Goals: map[string]fleet.Goal{c.node: goal, "n2": {Node: "n2"}}}
+			w := fleet.State{Reports: map[string]fleet.ReportRecord{c.node: r}, Goals: map[string]fleet.Goal{c.node: goal, "n2": {Node: "n2"}}}
 			want := []fleet.InstanceReport{own, others}
 			if !c.counts {
 				want = want[1:]

@@ -18,7 +18,7 @@ const RulePlacement = "placement"
 
 // Cluster returns the layout of a new cluster once all its nodes are ready. Every error is a
 // *StopError.
-func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, error) {
+func Cluster(w fleet.State, g fleet.GroupSpec, groupID string) (*fleet.Layout, error) {
 	e := newElection(g, Candidates(g, Reports(w, g)))
 	if err := e.checkPreconditions(""); err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, e
 	if len(e.data) > 0 {
 		return e.inherit(w, groupID)
 	}
-	l, err := cluster.Lay(groupID, g, Machines(w, g))
+	l, err := cluster.Place(groupID, g, Machines(w, g))
 	if err != nil {
 		return nil, &StopError{Kind: ErrUnfit, Found: "group " + g.Name + " cannot be placed", Why: err.Error(), Do: "correct the spec and apply it again"}
 	}
@@ -37,28 +37,28 @@ func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, e
 }
 
 // Machines returns a cluster's nodes, each with capacity for an even share of the instances.
-func Machines(w fleet.World, g fleet.GroupSpec) []cluster.Machine {
-	out := make([]cluster.Machine, len(g.Nodes))
+func Machines(w fleet.State, g fleet.GroupSpec) []cluster.Node {
+	out := make([]cluster.Node, len(g.Nodes))
 	for i, node := range g.Nodes {
-		out[i] = cluster.Machine{Name: node, Zone: w.Reports[node].Report.Zone, Room: g.PerNode()}
+		out[i] = cluster.Node{Name: node, Zone: w.Reports[node].Report.Zone, Room: g.PerNode()}
 	}
 	return out
 }
 
 // Unfit returns an error if any of nodes cannot run a cluster instance. All must have reported.
-func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
+func Unfit(w fleet.State, g fleet.GroupSpec, nodes []string) error {
 	one := w.Reports[g.Nodes[0]].Report
 	first, _ := one.Engine(g.EngineSpec())
 	for _, node := range nodes {
 		r := w.Reports[node].Report
 		version, _ := r.Engine(g.EngineSpec())
 		stop := &StopError{Kind: ErrUnfit, Nodes: []string{node}}
-		member := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool {
+		member := slices.IndexFunc(r.Foreign, func(f fleet.Unmanaged) bool {
 			return f.Redis != nil && f.Redis.Cluster != nil && (isClusterPort(g, f.Addr.Port) || isClusterPort(g, f.Addr.Port+fleet.BusOffset))
 		})
 		// The agent handles conflicts on the client port, where packages start an unused default
 		// unit.
-		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return isClusterPort(g, f.Addr.Port-fleet.BusOffset) })
+		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Unmanaged) bool { return isClusterPort(g, f.Addr.Port-fleet.BusOffset) })
 		switch {
 		case r.Cores == 0:
 			stop.Found, stop.Why, stop.Do = "the agent on "+node+" runs an older version", "it does not support clusters", "upgrade it"
@@ -91,7 +91,7 @@ func isClusterPort(g fleet.GroupSpec, port int) bool {
 }
 
 // Placed returns the decision to record for a layout.
-func Placed(w fleet.World, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {
+func Placed(w fleet.State, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {
 	var masters []string
 	for _, s := range l.Shards {
 		masters = append(masters, s.Seats[0].Name())

@@ -15,7 +15,7 @@ func TestClusterIsPlaced(t *testing.T) {
 	at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Zone = "b" })
 	g := w.Spec.Spec.Groups[0]
 	l, err := elect.Cluster(w, g, "id")
-	if err != nil || len(l.Seats()) != 6 {
+	if err != nil || len(l.Members()) != 6 {
 		t.Fatal(l, err)
 	}
 	want := fleet.Decision{Node: "n1", Master: at.Server("n1"), Rule: elect.RulePlacement, Reason: "The initial masters are n1:6379, n2:6379, n3:6379; no shard has two copies on one node."}
@@ -29,15 +29,15 @@ func TestClusterIsPlaced(t *testing.T) {
 
 func TestClusterIsRefused(t *testing.T) {
 	type change = func(*fleet.Report, *fleet.GroupSpec)
-	unit := func(port int, r *fleet.ForeignRedis) change {
+	unit := func(port int, r *fleet.UnmanagedRedis) change {
 		return func(report *fleet.Report, _ *fleet.GroupSpec) {
-			report.Foreign = []fleet.Foreign{{Unit: "theirs.service", Addr: fleet.Addr{Port: port}, Redis: r}}
+			report.Foreign = []fleet.Unmanaged{{Unit: "theirs.service", Addr: fleet.Addr{Port: port}, Redis: r}}
 		}
 	}
 	version := func(v string) change {
 		return func(r *fleet.Report, _ *fleet.GroupSpec) { r.Engines[0].Version = v }
 	}
-	member := &fleet.ForeignRedis{Cluster: &fleet.ForeignCluster{}}
+	member := &fleet.UnmanagedRedis{Cluster: &fleet.UnmanagedCluster{}}
 	for name, tc := range map[string]struct {
 		change     change
 		kind       error
@@ -60,7 +60,7 @@ func TestClusterIsRefused(t *testing.T) {
 			"another cluster on port 7000", "another port"},
 		"another cluster above":  {change: unit(6381, member)},
 		"another cluster below":  {change: unit(6378, member)},
-		"the package's server":   {change: unit(6379, &fleet.ForeignRedis{})},
+		"the package's server":   {change: unit(6379, &fleet.UnmanagedRedis{})},
 		"one that is not read":   {change: unit(6379, nil)},
 		"the bus port is taken":  {unit(16380, nil), elect.ErrUnfit, "on n2, theirs.service uses port 16380", "the cluster bus needs that port"},
 		"more copies than nodes": {func(_ *fleet.Report, g *fleet.GroupSpec) { *g.Replicas = 3 }, elect.ErrUnfit, "cannot be placed", "add nodes"},
@@ -84,9 +84,9 @@ func TestFirstFaultOfANode(t *testing.T) {
 		harm func()
 		want string
 	}{
-		{func() { r.Foreign = []fleet.Foreign{{Addr: fleet.Addr{Port: 16379}}} }, "the cluster bus"},
+		{func() { r.Foreign = []fleet.Unmanaged{{Addr: fleet.Addr{Port: 16379}}} }, "the cluster bus"},
 		{func() {
-			r.Foreign = append(r.Foreign, fleet.Foreign{Addr: at.Server("n2"), Redis: &fleet.ForeignRedis{Cluster: &fleet.ForeignCluster{}}})
+			r.Foreign = append(r.Foreign, fleet.Unmanaged{Addr: at.Server("n2"), Redis: &fleet.UnmanagedRedis{Cluster: &fleet.UnmanagedCluster{}}})
 		}, "another cluster"},
 		{func() { g.Cluster.Announce = fleet.AnnounceHostname }, "announce_hostname"},
 		{func() { r.Engines[0].Version = "7.2.4" }, "an older engine"},

@@ -11,18 +11,18 @@ import (
 
 // leftover is a data directory of a removed cluster.
 type leftover struct {
-	seat fleet.Seat
+	seat fleet.ShardMember
 	was  fleet.FormerInstance
 }
 
 // HasData reports whether any node has data of a group with this name.
-func HasData(w fleet.World, g fleet.GroupSpec) bool {
+func HasData(w fleet.State, g fleet.GroupSpec) bool {
 	return len(newElection(g, Candidates(g, Reports(w, g))).data) > 0
 }
 
 // inherit places a cluster over the data of a removed cluster with the same name (promise
 // data-wins).
-func (e *election) inherit(w fleet.World, groupID string) (*fleet.Layout, error) {
+func (e *election) inherit(w fleet.State, groupID string) (*fleet.Layout, error) {
 	machines := Machines(w, e.g)
 	found, why := e.leftovers(w, machines)
 	var shards []fleet.Shard
@@ -30,7 +30,7 @@ func (e *election) inherit(w fleet.World, groupID string) (*fleet.Layout, error)
 		shards, why = formerShards(found)
 	}
 	if why == "" {
-		l, err := cluster.LayOver(groupID, e.g, machines, shards)
+		l, err := cluster.PlaceOver(groupID, e.g, machines, shards)
 		if err == nil {
 			return l, nil
 		}
@@ -41,7 +41,7 @@ func (e *election) inherit(w fleet.World, groupID string) (*fleet.Layout, error)
 }
 
 // leftovers returns the directories with data, or why they cannot be used. It marks their ports as taken in machines.
-func (e *election) leftovers(w fleet.World, machines []cluster.Machine) (found []leftover, why string) {
+func (e *election) leftovers(w fleet.State, machines []cluster.Node) (found []leftover, why string) {
 	var hosts []string
 	for _, node := range e.g.Nodes {
 		hosts = append(hosts, w.Reports[node].Report.Address)
@@ -58,7 +58,7 @@ func (e *election) leftovers(w fleet.World, machines []cluster.Machine) (found [
 				return nil, fmt.Sprintf("slots were moving at %s on %s when the cluster was removed, so their keys are split between two shards", i.ID, c.Node)
 			}
 			machines[at].Taken = append(machines[at].Taken, i.Addr.Port)
-			found = append(found, leftover{fleet.Seat{Node: c.Node, Port: i.Addr.Port}, *i.Former})
+			found = append(found, leftover{fleet.ShardMember{Node: c.Node, Port: i.Addr.Port}, *i.Former})
 		}
 	}
 	return found, missingMaster(found, hosts)
@@ -90,7 +90,7 @@ func formerShards(found []leftover) (shards []fleet.Shard, why string) {
 		case len(l.was.Slots) == 0:
 			return nil, fmt.Sprintf("%s has data but had no slots: move its directory away", l.seat.Name())
 		case at < 0:
-			shards = append(shards, fleet.Shard{Begins: l.was.Slots, Seats: []fleet.Seat{l.seat}})
+			shards = append(shards, fleet.Shard{Begins: l.was.Slots, Seats: []fleet.ShardMember{l.seat}})
 		case !l.was.Replica || !slices.Equal(shards[at].Begins, l.was.Slots):
 			return nil, fmt.Sprintf("%s and %s disagree about slots %s: move the outdated directory away",
 				shards[at].Seats[0].Name(), l.seat.Name(), shards[at].Begins.Common(l.was.Slots))

@@ -11,7 +11,7 @@ import (
 // the same name on offline and non-member nodes, which can clean up later. Online members must
 // first stop them and release the directory. A drained member is given a problem, so that the
 // election waits for it.
-func Reports(w fleet.World, g fleet.GroupSpec) map[string]fleet.ReportRecord {
+func Reports(w fleet.State, g fleet.GroupSpec) map[string]fleet.ReportRecord {
 	out := maps.Clone(w.Reports)
 	for node, goal := range w.Goals {
 		r, found := out[node]

@@ -27,7 +27,7 @@ const (
 // replica catches up. It polls for the result, since the engine's OK does not imply success (hazard
 // R4).
 func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, err error) {
-	seat, _, seated := k.Layout.Seat(to)
+	seat, _, seated := k.Layout.Member(to)
 	if !seated {
 		return 0, fmt.Errorf("the cluster has no instance %s", to)
 	}

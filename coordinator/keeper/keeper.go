@@ -39,7 +39,7 @@ type Keeper struct {
 func Open(o Options) *Keeper {
 	o.ProxyTimeout = cmp.Or(o.ProxyTimeout, time.Second)
 	k := &Keeper{Options: o, servers: map[string]*redis.Server{}}
-	for _, seat := range o.Layout.Seats() {
+	for _, seat := range o.Layout.Members() {
 		k.servers[seat.ID] = o.Network.Server(seat.Addr(), o.Password.Reveal())
 	}
 	return k
@@ -80,7 +80,7 @@ func (k *Keeper) Look(ctx context.Context) map[string]nodesconf.View {
 	views := map[string]nodesconf.View{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, seat := range k.Layout.Seats() {
+	for _, seat := range k.Layout.Members() {
 		asked.Go(func() {
 			if v, _, err := k.servers[seat.ID].Cluster(ctx); err == nil && v.Myself == seat.ID {
 				mu.Lock()

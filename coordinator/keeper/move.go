@@ -50,7 +50,7 @@ const (
 // migration is the state of one slot migration job.
 type migration struct {
 	*Keeper
-	request fleet.ClusterRequest
+	request fleet.ClusterOperation
 	movers  map[string]redis.Mover
 	views   map[string]nodesconf.View
 	ways    map[string]redis.WholeSlots
@@ -61,9 +61,9 @@ type migration struct {
 	failures int
 }
 
-func (k *Keeper) newMigration(r fleet.ClusterRequest) *migration {
+func (k *Keeper) newMigration(r fleet.ClusterOperation) *migration {
 	m := &migration{Keeper: k, request: r, movers: map[string]redis.Mover{}, ways: map[string]redis.WholeSlots{}, began: time.Now()}
-	for _, seat := range k.Layout.Seats() {
+	for _, seat := range k.Layout.Members() {
 		m.movers[seat.ID] = k.Network.Mover(seat.Addr(), k.Password.Reveal())
 	}
 	return m
@@ -76,7 +76,7 @@ func (m *migration) close() {
 }
 
 // move runs TaskMove.
-func (k *Keeper) move(ctx context.Context, r fleet.ClusterRequest) (fleet.SlotProgress, error) {
+func (k *Keeper) move(ctx context.Context, r fleet.ClusterOperation) (fleet.SlotProgress, error) {
 	m := k.newMigration(r)
 	defer m.close()
 	m.tally.Slots = r.Progress.Slots
@@ -166,7 +166,7 @@ func (m *migration) countKeys(ctx context.Context, left []slotmove.Work) error {
 // MoveKeys migrates slots between two masters, resuming from any interrupted state. If both have a
 // key, the source's copy wins only while the source claims the slot.
 func (k *Keeper) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID string) error {
-	m := k.newMigration(fleet.ClusterRequest{})
+	m := k.newMigration(fleet.ClusterOperation{})
 	defer m.close()
 	m.views = k.Look(ctx)
 	for _, id := range []string{fromID, toID} {
@@ -195,7 +195,7 @@ func (k *Keeper) verifyEmpty(ctx context.Context) error {
 			return err
 		}
 		// A failover can leave two masters without slots, and neither is demoted.
-		seats := slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.Seat) bool {
+		seats := slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.ShardMember) bool {
 			v, answers := views[seat.ID]
 			return !answers || v.Self().Replica
 		})
@@ -217,7 +217,7 @@ func (k *Keeper) verifyEmpty(ctx context.Context) error {
 
 // name returns an instance's display name.
 func (m *migration) name(id string) string {
-	if seat, _, seated := m.Layout.Seat(id); seated {
+	if seat, _, seated := m.Layout.Member(id); seated {
 		return seat.Name()
 	}
 	return id

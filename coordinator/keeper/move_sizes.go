@@ -22,7 +22,7 @@ const (
 // Preflight checks planned moves against the live servers, and changes nothing. It returns an error that wraps
 // slotmove.ErrCannot if a key is too large or a target lacks the memory. It measures keys for about the given time, and
 // returns how many it did not get to.
-func (k *Keeper) Preflight(ctx context.Context, r fleet.ClusterRequest, within time.Duration) (unmeasured int64, err error) {
+func (k *Keeper) Preflight(ctx context.Context, r fleet.ClusterOperation, within time.Duration) (unmeasured int64, err error) {
 	m := k.newMigration(r)
 	defer m.close()
 	masters, err := slotmove.FindMasters(k.Layout, k.Look(ctx), nil)

@@ -16,7 +16,7 @@ import (
 func TestSourceLearnsTheNewOwnerOverTheBus(t *testing.T) {
 	masters := proxytest.Cluster(t, 2)
 	k := openKeeper(t, masters)
-	source, target := k.Layout.Seats()[0].ID, k.Layout.Seats()[1].ID
+	source, target := k.Layout.Members()[0].ID, k.Layout.Members()[1].ID
 	var taken, given time.Time
 	k.Effects = effect.New(func(ctx context.Context, l effect.Label, at effect.Point) error {
 		switch {

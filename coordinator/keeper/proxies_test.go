@@ -53,7 +53,7 @@ func (c slowConn) Read(b []byte) (int, error) {
 
 func startProxy(t *testing.T, servers []proxytest.Server, dialer redis.Dialer) (address string) {
 	t.Helper()
-	options := discovery.Options{Dialer: dialer, Log: proxytest.Quiet(), Changed: func() {}, Timeout: waittest.Limit}
+	options := discovery.Options{Dialer: dialer, Log: proxytest.DiscardLog(), Changed: func() {}, Timeout: waittest.Limit}
 	w := discovery.New(options, proxytest.RouteOf(fleet.Cluster, servers, nil))
 	r := proxytest.Run(t, relay.Options{Watcher: w, Cluster: true})
 	var running sync.WaitGroup
@@ -73,7 +73,7 @@ func openKeeper(t *testing.T, seats ...[]proxytest.Server) *Keeper {
 		for _, servers := range seats {
 			s := servers[i]
 			id := fmt.Sprint(s.Do("CLUSTER", "MYID"))
-			shard.Seats = append(shard.Seats, fleet.Seat{Node: "n1", Host: s.Addr.Host, Port: s.Addr.Port, ID: id})
+			shard.Seats = append(shard.Seats, fleet.ShardMember{Node: "n1", Host: s.Addr.Host, Port: s.Addr.Port, ID: id})
 		}
 		layout.Shards = append(layout.Shards, shard)
 	}
@@ -204,7 +204,7 @@ func changeMasters(t *testing.T, k *Keeper, publishing, subscribing *slowDialer,
 	}
 	move := func(first, from, to int) operation.Job {
 		moves := []fleet.SlotMove{{Slots: fleet.Slots{{First: first, Last: first + 10}}, From: from, To: to}}
-		return operation.Job{Task: operation.TaskMove, For: fleet.Request{Cluster: fleet.ClusterRequest{Moves: moves}}}
+		return operation.Job{Task: operation.TaskMove, For: fleet.Operation{Cluster: fleet.ClusterOperation{Moves: moves}}}
 	}
 	const notices, slotMaps = "__redfleet__:notice", "myself"
 	for _, change := range []struct {

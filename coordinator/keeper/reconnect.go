@@ -38,7 +38,7 @@ func (k *Keeper) reconnect(ctx context.Context) error {
 // meet starts a handshake from one instance to each of its peers, which also sends them its role and slots.
 func (k *Keeper) meet(ctx context.Context, id string, peers []string) error {
 	return k.Effects.Do(ctx, LabelMeet, func(ctx context.Context) error {
-		for _, seat := range k.Layout.Seats() {
+		for _, seat := range k.Layout.Members() {
 			if seat.ID == id || !slices.Contains(peers, seat.ID) {
 				continue
 			}
@@ -54,7 +54,7 @@ func (k *Keeper) meet(ctx context.Context, id string, peers []string) error {
 func (k *Keeper) linkDown(ctx context.Context, ids []string) string {
 	views := k.Look(ctx)
 	for _, id := range ids {
-		seat, _, _ := k.Layout.Seat(id)
+		seat, _, _ := k.Layout.Member(id)
 		v, answers := views[id]
 		if !answers {
 			return seat.Name() + " is not responding"

@@ -26,7 +26,7 @@ const (
 
 // repair runs TaskRepair. Findings that persist after their fix are returned in result.Left.
 func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result repair.Result, err error) {
-	m := k.newMigration(fleet.ClusterRequest{})
+	m := k.newMigration(fleet.ClusterOperation{})
 	defer m.close()
 	k.Layout = k.Layout.Clone()
 	for round := 0; ; round++ {

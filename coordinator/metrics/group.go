@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-func writeGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
+func writeGroup(s metrics.Samples, w fleet.State, a fleet.Assessment) {
 	s.With("topology", string(a.Topology)).Gauge("redfleet_group_info", "Always 1, labelled with the group's topology.", 1)
 	for _, state := range []fleet.GroupState{fleet.GroupForming, fleet.GroupElecting, fleet.GroupStarting, fleet.GroupVerifying,
 		fleet.GroupServing, fleet.GroupDegraded, fleet.GroupDown} {

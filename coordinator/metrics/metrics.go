@@ -57,7 +57,7 @@ func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
 		s.Flag("redfleet_node_drained", "1 if the node is drained.", w.Drained(node))
 	}
 	for _, r := range w.Requests {
-		if r.Phase != fleet.RequestDone {
+		if r.Phase != fleet.OperationDone {
 			s := s.With("operation", r.ID, "kind", string(r.Kind))
 			s.Gauge("redfleet_operation_age_seconds", "Time since an unfinished operation was requested.", w.Now.Sub(r.At).Seconds())
 			s.Gauge("redfleet_operation_phase_age_seconds", "Time the operation has spent in its current phase.", w.Now.Sub(cmp.Or(r.Since, r.At)).Seconds())

@@ -16,7 +16,7 @@ import (
 )
 
 // scrape returns the metrics for w without comments and common labels.
-func scrape(t *testing.T, w fleet.World, age time.Duration, err error) string {
+func scrape(t *testing.T, w fleet.State, age time.Duration, err error) string {
 	t.Helper()
 	answer := httptest.NewRecorder()
 	synctest.Test(t, func(t *testing.T) { // so that the age is exact
@@ -42,11 +42,11 @@ func has(t *testing.T, text string, lines ...string) {
 	}
 }
 
-func lostN3() fleet.World {
+func lostN3() fleet.State {
 	w := at.Healthy(fleet.Sentinel, 3)
 	at.Kill(w, "n3")
 	at.Silence(w, "n3")
-	w.Leader, w.Requests = new("c1"), map[string]fleet.Request{"op": {ID: "op", Kind: fleet.RequestRollout, At: w.Now.Add(-time.Minute), Paused: "ann"}}
+	w.Leader, w.Requests = new("c1"), map[string]fleet.Operation{"op": {ID: "op", Kind: fleet.OperationRollout, At: w.Now.Add(-time.Minute), Paused: "ann"}}
 	return w
 }
 
@@ -60,8 +60,8 @@ func TestWhatIsTold(t *testing.T) {
 		`trouble{by_hand="",group="main",node="n3",operation="",proxy="",trouble="NodeGone",unit=""} 1`)
 	w := at.Healthy(fleet.Sentinel, 3)
 	g := w.Groups[at.Group]
-	g.Backups = &fleet.Backups{To: "/b", Count: 2, Last: &fleet.BackupNote{At: w.Now.Add(-time.Hour), Bytes: 9},
-		Proven: &fleet.BackupNote{At: w.Now.Add(-2 * time.Hour)}, LogUntil: w.Now.Add(-time.Minute)}
+	g.Backups = &fleet.Backups{To: "/b", Count: 2, Last: &fleet.BackupSummary{At: w.Now.Add(-time.Hour), Bytes: 9},
+		Proven: &fleet.BackupSummary{At: w.Now.Add(-2 * time.Hour)}, LogUntil: w.Now.Add(-time.Minute)}
 	w.Groups[at.Group], w.Spec.Spec.Groups[0].Backup = g, fleet.BackupSpec{To: "/b", Every: fleet.Period(time.Hour)}
 	has(t, scrape(t, w, 0, nil), `backups{group="main"} 2`, `backup_age_seconds{group="main"} 3600`, `backup_proven_age_seconds{group="main"} 7200`,
 		`backup_log_age_seconds{group="main"} 60`, `backup_bytes{group="main"} 9`, `backup_late{group="main"} 1`, `backup_failing{group="main"} 0`,

@@ -32,10 +32,10 @@ type audit struct {
 }
 
 // Expect determines from w which reports must be polled.
-func (m *Mirror) Expect(w fleet.World) {
+func (m *Mirror) Expect(w fleet.State) {
 	m.audit.silent, m.audit.missing = nil, false
 	for node, r := range w.Reports {
-		if r.Alive && w.Silence(node) != "" {
+		if r.Alive && w.WhyUnresponsive(node) != "" {
 			m.audit.silent = append(m.audit.silent, node)
 		}
 	}

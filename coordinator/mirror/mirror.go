@@ -49,7 +49,7 @@ type partition struct {
 func partitions(k fleet.Keys) []*partition {
 	return []*partition{
 		{prefixes: []string{k.Control(), k.Groups(), k.Secret(""), k.Goals()}, leaderOnly: true},
-		{prefixes: []string{k.Spec(), k.Requests()}},
+		{prefixes: []string{k.Spec(), k.Operations()}},
 		{prefixes: []string{k.Events()}},
 	}
 }
@@ -71,13 +71,13 @@ const offlineAgentGrace = time.Hour
 // Fits reports whether a fleet can be mirrored. Every agent must write a news key, which older
 // agents and tokens cannot. No watched prefix may be empty, since its watch would wake on every
 // Consul write (hazard K4).
-func Fits(k fleet.Keys, entries []consul.Entry, w fleet.World) bool {
+func Fits(k fleet.Keys, entries []consul.Entry, w fleet.State) bool {
 	for _, r := range w.Reports {
 		if r.Alive && r.Said == 0 || r.Report.News == 0 && w.Now.Sub(r.Report.At) < offlineAgentGrace {
 			return false
 		}
 	}
-	folders := []string{k.Newsroom()}
+	folders := []string{k.NewsPrefix()}
 	for _, s := range partitions(k) {
 		folders = append(folders, s.prefixes...)
 	}
@@ -251,10 +251,10 @@ func (m *Mirror) Unsure() bool {
 
 // Sign advances the timestamps of live reports in w to account for periodic rewrites, which the
 // mirror does not fetch.
-func (m *Mirror) Sign(w fleet.World) {
+func (m *Mirror) Sign(w fleet.State) {
 	for node, rec := range w.Reports {
-		if since := w.Now.Sub(m.read[m.keys.Report(node)]); rec.Alive && since > fleet.SignEvery {
-			rec.Report.At = rec.Report.At.Add(since - fleet.SignEvery)
+		if since := w.Now.Sub(m.read[m.keys.Report(node)]); rec.Alive && since > fleet.HeartbeatInterval {
+			rec.Report.At = rec.Report.At.Add(since - fleet.HeartbeatInterval)
 			w.Reports[node] = rec
 		}
 	}

@@ -39,7 +39,7 @@ func (s *Source) Latest(ctx context.Context, known []consul.Entry, now time.Time
 }
 
 // Follow chooses how later records are read. entries must be a consistent snapshot, and w its content.
-func (s *Source) Follow(ctx context.Context, entries []consul.Entry, w fleet.World, mayMirror bool) {
+func (s *Source) Follow(ctx context.Context, entries []consul.Entry, w fleet.State, mayMirror bool) {
 	if !mayMirror || !Fits(s.Keys, entries, w) {
 		if s.updates == nil {
 			s.WatchAll(ctx)

@@ -57,7 +57,7 @@ func (in *inbox) drain() watchResults {
 func (m *Mirror) Watches() []func(context.Context) {
 	in := &m.inbox
 	all := []func(context.Context){func(ctx context.Context) {
-		_ = m.client.WatchPrefix(ctx, m.keys.Newsroom(), func(news []consul.Entry) { in.update(func() { in.news = news }) })
+		_ = m.client.WatchPrefix(ctx, m.keys.NewsPrefix(), func(news []consul.Entry) { in.update(func() { in.news = news }) })
 	}}
 	for _, s := range m.partitions {
 		for _, folder := range s.prefixes {

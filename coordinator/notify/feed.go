@@ -47,10 +47,10 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 		switch {
 		case err != nil || e.What == "": // as in `redfleet events`
 		case known:
-			joins = !e.Chatter()
+			joins = !e.IsTraceOnly()
 		default:
 			fresh = append(fresh, message{ID: fleet.Base(entry.Key), Fleet: f.fleet, Event: e, record: entry.Value, index: entry.CreateIndex})
-			if !e.Chatter() {
+			if !e.IsTraceOnly() {
 				own = append(own, entry.CreateIndex)
 			}
 		}

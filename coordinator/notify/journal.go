@@ -22,7 +22,7 @@ func (j journal) send(ctx context.Context, m message) error {
 	switch {
 	case m.Kind == fleet.EventFailover, m.Kind == kindDropped:
 		priority = systemd.Warning
-	case m.Chatter():
+	case m.IsTraceOnly():
 		priority = systemd.Info
 	}
 	text, fields := m.text(), m.fields()

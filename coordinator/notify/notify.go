@@ -75,7 +75,7 @@ func Run(ctx context.Context, o Options) error {
 		return nil
 	}
 	began := time.Now()
-	tell := consul.Once(func(what string, err error) {
+	tell := consul.SuppressRepeats(func(what string, err error) {
 		if err == nil {
 			o.Log.Infof("notifications: %s works again", what)
 			return

@@ -291,7 +291,7 @@ func removed(s *scene) {
 	d := s.start("c1", newHook(s.t, "chat").Receiver)
 	d.awaitSending()
 	d.stop()
-	left, err := uninstall.Look(s.t.Context(), s.client, s.name)
+	left, err := uninstall.Inspect(s.t.Context(), s.client, s.name)
 	s.must(err)
 	s.must(left.Remove(s.t.Context(), s.client))
 	keys, err := s.client.Keys(s.t.Context(), "redfleet/"+s.name)
@@ -355,7 +355,7 @@ func TestPolicies(t *testing.T) {
 	s.client, s.root = acl.Root(t), strings.TrimSpace(string(root))
 	shipped := policy.Coordinator(s.name, policy.Node{Name: "n1", Consul: consultest.NodeName})
 	old := shipped
-	old.Rules = slices.DeleteFunc(slices.Clone(old.Rules), func(r policy.Rule) bool { return r.Name == s.keys.Folders() })
+	old.Rules = slices.DeleteFunc(slices.Clone(old.Rules), func(r policy.Rule) bool { return r.Name == s.keys.GroupPrefixes() })
 	write := func(path string, p policy.Policy) string {
 		body, _ := json.Marshal(map[string]string{"Name": "own", "Rules": p.HCL()})
 		var made struct{ ID string }

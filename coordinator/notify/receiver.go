@@ -131,8 +131,8 @@ func (r *receiver) awaitRecheck(ctx context.Context, may bool) bool {
 
 func (r *receiver) hasPermission(ctx context.Context) (may bool) {
 	r.withRetry(ctx, "checking write permission for "+r.note, func() error {
-		missing, err := r.client.Missing(ctx, []consul.Right{{Resource: "key", Name: r.note, Access: "write"}})
-		if may = err == nil && len(missing) == 0; errors.Is(err, consul.ErrOut) {
+		missing, err := r.client.Missing(ctx, []consul.Permission{{Resource: "key", Name: r.note, Access: "write"}})
+		if may = err == nil && len(missing) == 0; errors.Is(err, consul.ErrUnavailable) {
 			return err
 		}
 		return nil
@@ -153,7 +153,7 @@ func (r *receiver) runShared(ctx context.Context) {
 	lease := r.client.Lease(r.lock, r.Config.Name, r.Config.LeaseTTL.Std(), lockDelay)
 	_ = r.effects.Do(ctx, labelLock, func(ctx context.Context) error {
 		return lease.Run(ctx, func(ctx context.Context, held *consul.Held) error {
-			r.client.LookAgain() // Consul may have lost all its state along with the session (hazard K4)
+			r.client.RestartWatches() // Consul may have lost all its state along with the session (hazard K4)
 			if r.withRetry(ctx, "reading "+r.note, func() error {
 				e, found, err := r.client.Get(ctx, r.note)
 				follow(e, found)

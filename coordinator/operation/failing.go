@@ -10,7 +10,7 @@ import (
 
 // WaitUnlessFailing is Wait for an operation that depends on the agents. It halts if an agent reports that an action on
 // an instance of the operation's groups keeps failing, and needed says that the operation depends on that action.
-func WaitUnlessFailing(w fleet.World, r fleet.Request, why string, needed func(node string, f fleet.Failure) bool) (Step, bool) {
+func WaitUnlessFailing(w fleet.State, r fleet.Operation, why string, needed func(node string, f fleet.Failure) bool) (Step, bool) {
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		report := w.Reports[node]
 		for _, i := range report.Report.Instances {

@@ -9,21 +9,21 @@ import (
 
 func TestWaitUnlessFailing(t *testing.T) {
 	type scene struct {
-		r             fleet.Request
+		r             fleet.Operation
 		instance      fleet.InstanceReport
 		alive, needed bool
 	}
 	for name, edit := range map[string]func(*scene){
 		"":                         func(*scene) {},
 		"the report is old":        func(s *scene) { s.alive = false },
-		"it has not begun":         func(s *scene) { s.r.Phase = fleet.RequestMade },
+		"it has not begun":         func(s *scene) { s.r.Phase = fleet.OperationPending },
 		"nothing fails":            func(s *scene) { s.instance.Failure = fleet.Failure{} },
 		"it is another group":      func(s *scene) { s.instance.Group = "other" },
 		"the action is not needed": func(s *scene) { s.needed = false },
 	} {
-		s := scene{fleet.Request{Phase: fleet.RequestBegun, Groups: []string{"main"}}, fleet.InstanceReport{Group: "main", Failure: fleet.Failure{Action: "retire"}}, true, true}
+		s := scene{fleet.Operation{Phase: fleet.OperationRunning, Groups: []string{"main"}}, fleet.InstanceReport{Group: "main", Failure: fleet.Failure{Action: "retire"}}, true, true}
 		edit(&s)
-		w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Alive: s.alive, Report: fleet.Report{Instances: []fleet.InstanceReport{s.instance}}}}}
+		w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: s.alive, Report: fleet.Report{Instances: []fleet.InstanceReport{s.instance}}}}}
 		step, _ := operation.WaitUnlessFailing(w, s.r, "waits", func(string, fleet.Failure) bool { return s.needed })
 		if r := step.Requests[0]; r.Halted != (name == "") || !r.Halted && r.Waits != "waits" {
 			t.Errorf("%q: halted %v, %q", name, r.Halted, r.Waits)

@@ -11,21 +11,21 @@ import (
 // TestHalt checks that a halted operation neither acts nor blocks others, and that resuming it
 // restarts its phase timer.
 func TestHalt(t *testing.T) {
-	k := Kinds{{Name: "toy", Brief: true, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Words: func(fleet.Request) string { return "toy" },
-		Next: func(w fleet.World, r fleet.Request, _ Options) (Step, bool) { return Finish(w, r, false, "done") }}}
-	s, _ := Halt(fleet.Request{ID: "1", Kind: "toy", Phase: fleet.RequestBegun, Groups: []string{"g"}}, "it broke")
+	k := Kinds{{Name: "toy", Brief: true, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Words: func(fleet.Operation) string { return "toy" },
+		Next: func(w fleet.State, r fleet.Operation, _ Options) (Step, bool) { return Finish(w, r, false, "done") }}}
+	s, _ := Halt(fleet.Operation{ID: "1", Kind: "toy", Phase: fleet.OperationRunning, Groups: []string{"g"}}, "it broke")
 	halted := s.Requests[0]
-	w := fleet.World{Now: time.Unix(100, 0), Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{"1": halted}}
+	w := fleet.State{Now: time.Unix(100, 0), Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{"1": halted}}
 	if s, due := k.Next(w, Options{}); due {
 		t.Errorf("it goes on: %+v", s)
 	}
 	newer := halted
 	newer.Phase = "of a newer release"
-	if s, _ := k.Next(fleet.World{Spec: w.Spec, Requests: map[string]fleet.Request{"1": newer}}, Options{}); len(s.Requests) != 1 || !s.Requests[0].Refused {
+	if s, _ := k.Next(fleet.State{Spec: w.Spec, Requests: map[string]fleet.Operation{"1": newer}}, Options{}); len(s.Requests) != 1 || !s.Requests[0].Refused {
 		t.Errorf("in a phase that nobody here could resume: %+v", s)
 	}
 	w.Requests["2"] = New("2", "me", w.Now, "toy", []string{"g"})
-	if s, _ := k.Next(w, Options{}); s.Requests[0].ID != "2" || s.Requests[0].Phase != fleet.RequestDone {
+	if s, _ := k.Next(w, Options{}); s.Requests[0].ID != "2" || s.Requests[0].Phase != fleet.OperationDone {
 		t.Errorf("the next one: %+v", s)
 	}
 	delete(w.Requests, "2")
@@ -44,7 +44,7 @@ func TestHalt(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ = k.Next(w, Options{})
-	if r := s.Requests[0]; r.Phase != fleet.RequestBegun || !r.Since.Equal(w.Now) || r.Halted || r.Resumed || r.Waits != "" {
+	if r := s.Requests[0]; r.Phase != fleet.OperationRunning || !r.Since.Equal(w.Now) || r.Halted || r.Resumed || r.Waits != "" {
 		t.Errorf("resumed: %+v", r)
 	}
 }
@@ -52,10 +52,10 @@ func TestHalt(t *testing.T) {
 // TestAbortOfTheFirstGroup checks that Abort may leave a spec without groups, although apply may
 // not.
 func TestAbortOfTheFirstGroup(t *testing.T) {
-	k := Kinds{{Name: "toy", Words: func(fleet.Request) string { return "toy" }}}
+	k := Kinds{{Name: "toy", Words: func(fleet.Operation) string { return "toy" }}}
 	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: "f"}, Groups: []fleet.GroupSpec{{Name: "g", Nodes: []string{"a", "b", "c"}}}}.WithDefaults()
-	r := fleet.Request{ID: "1", Kind: "toy", Phase: fleet.RequestMade, Added: []string{"g"}}
-	if _, left, err := k.Abort(fleet.World{Spec: &fleet.SpecRecord{Spec: spec}}, r, "me"); err != nil || len(left.Spec.Groups) > 0 {
+	r := fleet.Operation{ID: "1", Kind: "toy", Phase: fleet.OperationPending, Added: []string{"g"}}
+	if _, left, err := k.Abort(fleet.State{Spec: &fleet.SpecRecord{Spec: spec}}, r, "me"); err != nil || len(left.Spec.Groups) > 0 {
 		t.Errorf("%+v, %v", left, err)
 	}
 }

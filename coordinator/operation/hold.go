@@ -12,9 +12,9 @@ import (
 
 // Pause returns r marked as paused. Agents still carry out goals already issued. A brief operation
 // can be paused only before it starts.
-func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
+func (k Kinds) Pause(r fleet.Operation, by string) (fleet.Operation, error) {
 	switch {
-	case r.Phase == fleet.RequestDone:
+	case r.Phase == fleet.OperationDone:
 		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
 	case r.Into != "":
 		return r, k.runsInCommand(r)
@@ -29,14 +29,14 @@ func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 	return r, nil
 }
 
-func (k Kinds) runsInCommand(r fleet.Request) error {
+func (k Kinds) runsInCommand(r fleet.Operation) error {
 	return fmt.Errorf("%s (%s) runs in a command started by %s; to cancel it, stop that command", r.ID, k.Words(r), r.By)
 }
 
 // Resume returns r with its pause or halt cleared.
-func Resume(r fleet.Request) (fleet.Request, error) {
+func Resume(r fleet.Operation) (fleet.Operation, error) {
 	switch {
-	case r.Phase == fleet.RequestDone:
+	case r.Phase == fleet.OperationDone:
 		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
 	case r.Paused == "" && !r.Halted:
 		return r, fmt.Errorf("%s is not paused", r.ID)
@@ -47,20 +47,20 @@ func Resume(r fleet.Request) (fleet.Request, error) {
 }
 
 // Held returns the event for an operator's action on r, such as a pause.
-func (k Kinds) Held(r fleet.Request, done, by string, now time.Time) fleet.Event {
+func (k Kinds) Held(r fleet.Operation, done, by string, now time.Time) fleet.Event {
 	return fleet.Event{At: now, Who: by, Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + k.Words(r), Why: "requested by an operator: operation " + r.ID}
 }
 
 // Abort cancels an operation that has changed nothing, and returns it with the reverted spec. A
 // started operation must finish or be superseded, so that no group is left half changed.
-func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, fleet.SpecRecord, error) {
+func (k Kinds) Abort(w fleet.State, r fleet.Operation, by string) (fleet.Operation, fleet.SpecRecord, error) {
 	var spec fleet.SpecRecord
 	if w.Spec != nil {
 		spec = *w.Spec
 	}
 	kind, known := k.Of(r.Kind)
 	switch {
-	case r.Phase == fleet.RequestDone:
+	case r.Phase == fleet.OperationDone:
 		return r, spec, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
 	case r.Into != "":
 		return r, spec, k.runsInCommand(r)
@@ -79,7 +79,7 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it did not record the previous spec; apply the spec that you want", r.ID, k.Words(r))
 	}
 	for _, other := range Open(w) {
-		if other.ID > r.ID && other.Into == "" && (touches(other, r) || touches(other, fleet.Request{Groups: r.Added})) { // other builds on r's spec
+		if other.ID > r.ID && other.Into == "" && (touches(other, r) || touches(other, fleet.Operation{Groups: r.Added})) { // other builds on r's spec
 			return r, spec, fmt.Errorf("%s (%s) was requested later; abort that first", other.ID, k.Words(other))
 		}
 	}
@@ -95,7 +95,7 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 
 // hasChanged reports whether r has modified a group. A multi-group operation does so before its phase
 // advances.
-func hasChanged(w fleet.World, r fleet.Request) bool {
+func hasChanged(w fleet.State, r fleet.Operation) bool {
 	return slices.ContainsFunc(r.Groups, func(name string) bool {
 		rec := w.Groups[name]
 		return rec.Members != nil && rec.Members.Request == r.ID || rec.Settings != nil && rec.Settings.Request == r.ID
@@ -104,11 +104,11 @@ func hasChanged(w fleet.World, r fleet.Request) bool {
 
 // Upon records the previous spec of r's groups in r, for Abort. If next drops a group that never
 // served, it also records the groups added in its place.
-func Upon(before, next fleet.SpecRecord, r fleet.Request) fleet.Request {
+func Upon(before, next fleet.SpecRecord, r fleet.Operation) fleet.Operation {
 	r.Before = slices.DeleteFunc(slices.Clone(before.Spec.Groups), func(g fleet.GroupSpec) bool { return !slices.Contains(r.Groups, g.Name) })
-	r.Marks = &fleet.Marks{Passwords: only(before.Passwords, r.Groups), InitialMaster: only(before.InitialMaster, r.Groups), Adopt: only(before.Adopt, r.Groups)}
+	r.Marks = &fleet.SpecEntries{Passwords: only(before.Passwords, r.Groups), InitialMaster: only(before.InitialMaster, r.Groups), Adopt: only(before.Adopt, r.Groups)}
 	stays := func(name string) bool { _, named := next.Spec.Group(name); return named }
-	if r.Kind != fleet.RequestRemake || !slices.ContainsFunc(r.Groups, func(name string) bool { return !stays(name) }) {
+	if r.Kind != fleet.OperationRemake || !slices.ContainsFunc(r.Groups, func(name string) bool { return !stays(name) }) {
 		return r // any added groups are unrelated to r
 	}
 	for _, g := range next.Spec.Groups {
@@ -126,7 +126,7 @@ func only[V any](m map[string]V, groups []string) map[string]V {
 }
 
 // reverted returns rec with r's changes reverted. An added group is kept if it has been elected.
-func (k Kind) reverted(w fleet.World, rec fleet.SpecRecord, r fleet.Request) fleet.SpecRecord {
+func (k Kind) reverted(w fleet.State, rec fleet.SpecRecord, r fleet.Operation) fleet.SpecRecord {
 	for _, name := range r.Added {
 		if _, elected := w.Groups[name]; !elected {
 			rec = Without(rec, name)

@@ -20,11 +20,11 @@ func TestPasswordsGoWithTheirGroup(t *testing.T) {
 // TestRefusalsForAnOperationOfACommand checks that Pause and Abort advise stopping the command,
 // unless its operation is done.
 func TestRefusalsForAnOperationOfACommand(t *testing.T) {
-	k := Kinds{{Name: "copy", KeepsSpec: true, Words: func(fleet.Request) string { return "a copy" }}}
-	for phase, want := range map[fleet.RequestPhase]string{fleet.RequestDone: "a has already finished", fleet.RequestBegun: "stop that command"} {
-		r := fleet.Request{ID: "a", Kind: "copy", Into: "g", Phase: phase, Paused: "ann", Halted: true}
+	k := Kinds{{Name: "copy", KeepsSpec: true, Words: func(fleet.Operation) string { return "a copy" }}}
+	for phase, want := range map[fleet.OperationPhase]string{fleet.OperationDone: "a has already finished", fleet.OperationRunning: "stop that command"} {
+		r := fleet.Operation{ID: "a", Kind: "copy", Into: "g", Phase: phase, Paused: "ann", Halted: true}
 		_, paused := k.Pause(r, "me")
-		_, _, aborted := k.Abort(fleet.World{}, r, "me")
+		_, _, aborted := k.Abort(fleet.State{}, r, "me")
 		for _, err := range []error{paused, aborted} {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v, want %q", phase, err, want)

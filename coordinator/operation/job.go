@@ -28,7 +28,7 @@ const (
 // between jobs.
 type Job struct {
 	// For is the operation. Its Cluster.Round identifies the job.
-	For  fleet.Request
+	For  fleet.Operation
 	Task Task
 	// To is the target instance's ID, if any.
 	To string

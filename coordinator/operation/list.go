@@ -18,16 +18,16 @@ type List struct {
 
 // Entry is one operation.
 type Entry struct {
-	ID   string            `json:"id"`
-	Kind fleet.RequestKind `json:"kind"`
+	ID   string              `json:"id"`
+	Kind fleet.OperationKind `json:"kind"`
 	// What describes the operation. By is who requested it. At is when it was requested.
 	What   string    `json:"what"`
 	Groups []string  `json:"groups"`
 	By     string    `json:"by"`
 	At     time.Time `json:"at"`
 	// Phase is `made`, one of Phases, or `done`. Phases lists the phases of this kind of operation.
-	Phase  fleet.RequestPhase   `json:"phase"`
-	Phases []fleet.RequestPhase `json:"phases"`
+	Phase  fleet.OperationPhase   `json:"phase"`
+	Phases []fleet.OperationPhase `json:"phases"`
 	// Since is when the phase began, or else the creation time.
 	Since time.Time `json:"since"`
 	// Paused is who paused the operation, or empty. Waits is what it is waiting for.
@@ -43,10 +43,10 @@ type Entry struct {
 }
 
 // List returns a fleet's operations, oldest first. It includes completed ones if done is set.
-func (k Kinds) List(name string, w fleet.World, done bool) List {
+func (k Kinds) List(name string, w fleet.State, done bool) List {
 	l := List{Fleet: name, Operations: []Entry{}, Leader: w.Leader}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
-		if r := w.Requests[id]; done || r.Phase != fleet.RequestDone {
+		if r := w.Requests[id]; done || r.Phase != fleet.OperationDone {
 			l.Operations = append(l.Operations, k.Entry(r))
 		}
 	}
@@ -54,10 +54,10 @@ func (k Kinds) List(name string, w fleet.World, done bool) List {
 }
 
 // Entry returns the JSON representation of r.
-func (k Kinds) Entry(r fleet.Request) Entry {
+func (k Kinds) Entry(r fleet.Operation) Entry {
 	kind, _ := k.Of(r.Kind)
 	e := Entry{ID: r.ID, Kind: r.Kind, What: k.Words(r), Groups: append([]string{}, r.Groups...), By: r.By, At: r.At,
-		Phase: r.Phase, Phases: append([]fleet.RequestPhase{}, kind.Phases...), Since: r.Since, Paused: r.Paused, Waits: r.Waits, Halted: r.Halted, Windows: r.Windows,
+		Phase: r.Phase, Phases: append([]fleet.OperationPhase{}, kind.Phases...), Since: r.Since, Paused: r.Paused, Waits: r.Waits, Halted: r.Halted, Windows: r.Windows,
 		Outcome: r.Outcome, Refused: r.Refused}
 	if r.Into != "" {
 		e.Groups = []string{r.Into}

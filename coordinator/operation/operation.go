@@ -1,4 +1,4 @@
-// Package operation schedules long-running operations, which are stored as fleet.Request records.
+// Package operation schedules long-running operations, which are stored as fleet.Operation records.
 // Each subpackage implements a kind, which derives its next step from observed state rather than
 // from history. This package handles waiting, pausing, completion, ordering and leader changes.
 //
@@ -14,16 +14,16 @@ import (
 
 // Kind defines a type of operation.
 type Kind struct {
-	Name fleet.RequestKind
+	Name fleet.OperationKind
 	// Phases lists the phases of a started operation, in order.
-	Phases []fleet.RequestPhase
+	Phases []fleet.OperationPhase
 	// Words describes an operation.
-	Words func(fleet.Request) string
+	Words func(fleet.Operation) string
 	// Next returns the next step, or false to keep waiting.
-	Next func(fleet.World, fleet.Request, Options) (Step, bool)
+	Next func(fleet.State, fleet.Operation, Options) (Step, bool)
 
 	// Gate returns why an operation cannot start yet, or "". Until it starts, it can be aborted.
-	Gate func(fleet.World, fleet.Request) string
+	Gate func(fleet.State, fleet.Operation) string
 	// Limit plus the operation's Within is the timeout of a phase, after which Options.Late is set.
 	// Zero means no timeout.
 	Limit time.Duration
@@ -39,21 +39,21 @@ type Kind struct {
 	// kinds may be waiting for that, so it overtakes started operations unless they are brief.
 	Mends bool
 	// Yields reports whether r defers to an operation of another kind, regardless of age or phase.
-	Yields func(w fleet.World, r, other fleet.Request) bool
+	Yields func(w fleet.State, r, other fleet.Operation) bool
 	// KeepsSpec is set if the kind does not modify the spec.
 	KeepsSpec bool
 	// Undo restores this kind's fields of a group spec from was, keeping other operations' changes.
 	// If it is nil, the entire group spec is restored.
 	Undo func(is, was fleet.GroupSpec) fleet.GroupSpec
 	// Own returns the first step of an automatic operation, if one is due.
-	Own func(fleet.World, Options) (Step, bool)
+	Own func(fleet.State, Options) (Step, bool)
 }
 
 // Kinds is the set of kinds that a coordinator supports.
 type Kinds []Kind
 
 // Of returns the kind with the given name.
-func (k Kinds) Of(name fleet.RequestKind) (Kind, bool) {
+func (k Kinds) Of(name fleet.OperationKind) (Kind, bool) {
 	for _, kind := range k {
 		if kind.Name == name {
 			return kind, true
@@ -64,7 +64,7 @@ func (k Kinds) Of(name fleet.RequestKind) (Kind, bool) {
 
 // Step is a set of changes written in one transaction.
 type Step struct {
-	Requests []fleet.Request
+	Requests []fleet.Operation
 	Groups   []fleet.Group
 	// Remove lists groups whose record, secret and claim are deleted.
 	Remove []string
@@ -84,7 +84,7 @@ type Step struct {
 // across groups, and reports through Options.Moved. Operations act on servers only through moves
 // and jobs.
 type Move struct {
-	For         fleet.Request
+	For         fleet.Operation
 	Group, From string
 }
 
@@ -110,7 +110,7 @@ type Options struct {
 	Moved func(id string) (m *Moved, busy bool)
 	// Job returns the outcome of the current round's job, or nil until it ends. busy is set while
 	// any job runs in the cluster.
-	Job func(fleet.Request) (done *Done, busy bool)
+	Job func(fleet.Operation) (done *Done, busy bool)
 	// Shown returns how long this coordinator has seen the same fault in a group. An empty fault
 	// means none.
 	Shown func(group, fault string) time.Duration
@@ -128,6 +128,6 @@ type Options struct {
 const AtOnce = 50
 
 // New returns the record of a new operation on groups.
-func New(id, by string, now time.Time, kind fleet.RequestKind, groups []string) fleet.Request {
-	return fleet.Request{Format: fleet.Format, ID: id, Kind: kind, By: by, At: now, Groups: groups, Phase: fleet.RequestMade}
+func New(id, by string, now time.Time, kind fleet.OperationKind, groups []string) fleet.Operation {
+	return fleet.Operation{Format: fleet.Format, ID: id, Kind: kind, By: by, At: now, Groups: groups, Phase: fleet.OperationPending}
 }

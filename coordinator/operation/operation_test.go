@@ -16,12 +16,12 @@ import (
 
 // toy returns a minimal Kind with three phases, each of which waits until it is set in crier.
 // Package operation handles scheduling, pauses and interruptions.
-func toy(crier map[fleet.RequestPhase]bool) operation.Kind {
-	phases := []fleet.RequestPhase{"one", "two"}
+func toy(crier map[fleet.OperationPhase]bool) operation.Kind {
+	phases := []fleet.OperationPhase{"one", "two"}
 	return operation.Kind{
-		Name: "toy", Phases: phases, Words: func(r fleet.Request) string { return "a toy goes through " + strings.Join(r.Groups, ", ") },
-		Next: func(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
-			next := map[fleet.RequestPhase]fleet.RequestPhase{fleet.RequestMade: "one", "one": "two"}[r.Phase]
+		Name: "toy", Phases: phases, Words: func(r fleet.Operation) string { return "a toy goes through " + strings.Join(r.Groups, ", ") },
+		Next: func(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step, bool) {
+			next := map[fleet.OperationPhase]fleet.OperationPhase{fleet.OperationPending: "one", "one": "two"}[r.Phase]
 			switch {
 			case !crier[r.Phase]:
 				return operation.Wait(r, "waiting for the crier")
@@ -34,7 +34,7 @@ func toy(crier map[fleet.RequestPhase]bool) operation.Kind {
 	}
 }
 
-func kinds(crier map[fleet.RequestPhase]bool) operation.Kinds {
+func kinds(crier map[fleet.OperationPhase]bool) operation.Kinds {
 	brief, heir := toy(crier), toy(crier)
 	brief.Name, brief.Brief, brief.KeepsSpec = "brief", true, false
 	heir.Name, heir.Inherits = "heir", true
@@ -43,8 +43,8 @@ func kinds(crier map[fleet.RequestPhase]bool) operation.Kinds {
 	return operation.Kinds{toy(crier), brief, heir, repairer}
 }
 
-func said(phases ...fleet.RequestPhase) map[fleet.RequestPhase]bool {
-	out := map[fleet.RequestPhase]bool{}
+func said(phases ...fleet.OperationPhase) map[fleet.OperationPhase]bool {
+	out := map[fleet.OperationPhase]bool{}
 	for _, p := range phases {
 		out[p] = true
 	}
@@ -53,13 +53,13 @@ func said(phases ...fleet.RequestPhase) map[fleet.RequestPhase]bool {
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// world builds a World from operations written as "id kind phase groups".
-func world(list ...string) fleet.World {
-	w := fleet.World{Now: now, Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{}, Groups: map[string]fleet.Group{}}
+// world builds a State from operations written as "id kind phase groups".
+func world(list ...string) fleet.State {
+	w := fleet.State{Now: now, Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{}}
 	for _, line := range list {
 		f := strings.Fields(line)
-		r := operation.New(f[0], "me", now, fleet.RequestKind(f[1]), f[3:])
-		r.Phase = fleet.RequestPhase(f[2])
+		r := operation.New(f[0], "me", now, fleet.OperationKind(f[1]), f[3:])
+		r.Phase = fleet.OperationPhase(f[2])
 		if n := len(r.Groups) - 1; n > 0 && r.Groups[n] == "paused" {
 			r.Groups, r.Paused = r.Groups[:n], "me"
 		}
@@ -82,7 +82,7 @@ func TestNext(t *testing.T) {
 	all := said("made", "one", "two")
 	for name, tc := range map[string]struct {
 		open  []string
-		crier map[fleet.RequestPhase]bool
+		crier map[fleet.OperationPhase]bool
 		want  string
 	}{
 		"nothing is open":                    {nil, all, ""},
@@ -118,7 +118,7 @@ func TestNext(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}
-	if _, due := kinds(all).Next(fleet.World{Requests: world("a toy made g").Requests}, operation.Options{}); due {
+	if _, due := kinds(all).Next(fleet.State{Requests: world("a toy made g").Requests}, operation.Options{}); due {
 		t.Error("without a spec there is a step")
 	}
 }
@@ -162,7 +162,7 @@ func TestRepairTakesOver(t *testing.T) {
 func TestPatience(t *testing.T) {
 	k := toy(said("made", "one"))
 	for name, tc := range map[string]struct {
-		phase    fleet.RequestPhase
+		phase    fleet.OperationPhase
 		patience time.Duration
 		known    func(string) time.Duration
 		paused   string
@@ -206,8 +206,8 @@ func TestGatesAndLimits(t *testing.T) {
 		"it waited for its begin": {phase: "made", limit: time.Minute, took: time.Hour, want: "a done late=false"},
 	} {
 		k := toy(nil)
-		k.Limit, k.Gate = tc.limit, func(fleet.World, fleet.Request) string { return tc.gate }
-		k.Next = func(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+		k.Limit, k.Gate = tc.limit, func(fleet.State, fleet.Operation) string { return tc.gate }
+		k.Next = func(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 			return operation.Finish(w, r, false, fmt.Sprint("late=", o.Late))
 		}
 		w := world("a toy " + tc.phase + " g")
@@ -229,8 +229,8 @@ func knownFor(d time.Duration) func(string) time.Duration {
 func TestOwn(t *testing.T) {
 	k := toy(nil)
 	due := true
-	k.Own = func(w fleet.World, _ operation.Options) (operation.Step, bool) {
-		return operation.Step{Requests: []fleet.Request{operation.New("own", "coordinator", w.Now, "toy", []string{"g"})}}, due
+	k.Own = func(w fleet.State, _ operation.Options) (operation.Step, bool) {
+		return operation.Step{Requests: []fleet.Operation{operation.New("own", "coordinator", w.Now, "toy", []string{"g"})}}, due
 	}
 	for name, tc := range map[string]struct {
 		open []string
@@ -284,7 +284,7 @@ func TestList(t *testing.T) {
 
 // carry applies steps until none is due, and returns the IDs of the operations that advanced, in
 // order.
-func carry(t *testing.T, w fleet.World, k operation.Kinds) string {
+func carry(t *testing.T, w fleet.State, k operation.Kinds) string {
 	t.Helper()
 	var acted []string
 	for range 50 {
@@ -354,7 +354,7 @@ func TestPause(t *testing.T) {
 	if _, err := k.Pause(done, "me"); err == nil || !strings.Contains(err.Error(), "has already finished") {
 		t.Errorf("of one that was paused and is done: %v", err)
 	}
-	for _, f := range []func(fleet.Request) (fleet.Request, error){operation.Resume, func(r fleet.Request) (fleet.Request, error) { return k.Pause(r, "me") }} {
+	for _, f := range []func(fleet.Operation) (fleet.Operation, error){operation.Resume, func(r fleet.Operation) (fleet.Operation, error) { return k.Pause(r, "me") }} {
 		if _, err := f(w.Requests["a"]); err == nil || !strings.Contains(err.Error(), "a has already finished: done") {
 			t.Errorf("of one that is done: %v", err)
 		}
@@ -363,13 +363,13 @@ func TestPause(t *testing.T) {
 
 // TestAbort checks that Abort is refused once the operation or a group record shows a change.
 func TestAbort(t *testing.T) {
-	members := func(w fleet.World) { w.Groups["g"] = fleet.Group{Members: &fleet.Membership{Request: "a"}} }
-	settings := func(w fleet.World) { w.Groups["g"] = fleet.Group{Settings: &fleet.Settings{Request: "a"}} }
-	others := func(w fleet.World) {
+	members := func(w fleet.State) { w.Groups["g"] = fleet.Group{Members: &fleet.Membership{Request: "a"}} }
+	settings := func(w fleet.State) { w.Groups["g"] = fleet.Group{Settings: &fleet.Settings{Request: "a"}} }
+	others := func(w fleet.State) {
 		w.Groups["g"] = fleet.Group{Members: &fleet.Membership{Request: "b"}, Settings: &fleet.Settings{Request: "b"}}
 	}
-	paused := func(also func(fleet.World)) func(fleet.World) {
-		return func(w fleet.World) {
+	paused := func(also func(fleet.State)) func(fleet.State) {
+		return func(w fleet.State) {
 			r := w.Requests["a"]
 			r.Paused = "me"
 			w.Requests["a"] = r
@@ -380,7 +380,7 @@ func TestAbort(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		open string
-		edit func(fleet.World)
+		edit func(fleet.State)
 		want string
 	}{
 		"it is paused":                  {"a toy made g", paused(nil), ""},
@@ -393,10 +393,10 @@ func TestAbort(t *testing.T) {
 		"the first members are changed": {"a toy made g", members, "has already started"},
 		"the first settings are":        {"a toy made g", settings, "has already started"},
 		"it is done":                    {"a toy done g", nil, "a has already finished"},
-		"another one rests upon it": {"a toy made g", func(w fleet.World) { w.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f", "g"}) },
+		"another one rests upon it": {"a toy made g", func(w fleet.State) { w.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f", "g"}) },
 			"b (a toy goes through f, g) was requested later; abort that first"},
-		"another one was there before":      {"a toy made g", func(w fleet.World) { w.Requests["B"] = operation.New("B", "me", now, "toy", []string{"g"}) }, ""},
-		"another one is about others":       {"a toy made g", func(w fleet.World) { w.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f"}) }, ""},
+		"another one was there before":      {"a toy made g", func(w fleet.State) { w.Requests["B"] = operation.New("B", "me", now, "toy", []string{"g"}) }, ""},
+		"another one is about others":       {"a toy made g", func(w fleet.State) { w.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f"}) }, ""},
 		"it cannot be taken back":           {"a brief made g", nil, "cannot be aborted"},
 		"nor can it now":                    {"a brief one g", nil, "has already started and will finish shortly"},
 		"it is done, and changed the group": {"a toy done g", members, "a has already finished"},
@@ -413,7 +413,7 @@ func TestAbort(t *testing.T) {
 			t.Errorf("%s: the spec is %+v", name, spec)
 		}
 		if tc.want == "" {
-			if err != nil || r.Phase != fleet.RequestDone || !r.Refused || r.Outcome != "me aborted it before anything was changed" {
+			if err != nil || r.Phase != fleet.OperationDone || !r.Refused || r.Outcome != "me aborted it before anything was changed" {
 				t.Errorf("%s: %+v, %v", name, r, err)
 			}
 		} else if err == nil || !strings.Contains(err.Error(), tc.want) {
@@ -454,20 +454,20 @@ func TestTakenBackBesideOthers(t *testing.T) {
 	}
 	was := record(group("main", "1gb", "n1", "n2", "n3"))
 	for name, tc := range map[string]struct {
-		kind             fleet.RequestKind
+		kind             fleet.OperationKind
 		next, now, after fleet.SpecRecord
 		elected, refused string
 	}{
-		"a node leaves, and settings were changed": {kind: fleet.RequestReplace,
+		"a node leaves, and settings were changed": {kind: fleet.OperationReplace,
 			now: record(group("main", "2gb", "n1", "n2")), after: record(group("main", "2gb", "n1", "n2", "n3"))},
-		"settings change, and a node left": {kind: fleet.RequestSettings,
+		"settings change, and a node left": {kind: fleet.OperationSettings,
 			now: record(group("main", "2gb", "n1", "n2", "n4")), after: record(group("main", "1gb", "n1", "n2", "n4"))},
-		"a node leaves, and the group was removed": {kind: fleet.RequestReplace, now: record(), after: record()},
-		"a group is corrected, and another one was added": {kind: fleet.RequestRemake, next: record(group("main", "2gb", "n1"), group("b", "1gb", "n4")),
+		"a node leaves, and the group was removed": {kind: fleet.OperationReplace, now: record(), after: record()},
+		"a group is corrected, and another one was added": {kind: fleet.OperationRemake, next: record(group("main", "2gb", "n1"), group("b", "1gb", "n4")),
 			now: record(group("main", "2gb", "n1"), group("b", "1gb", "n4")), after: record(was.Spec.Groups[0], group("b", "1gb", "n4"))},
-		"a group is renamed": {kind: fleet.RequestRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
+		"a group is renamed": {kind: fleet.OperationRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
 			now: record(group("orders", "1gb", "n1", "n2", "n3")), after: was},
-		"a group is renamed, and the other one is elected": {kind: fleet.RequestRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
+		"a group is renamed, and the other one is elected": {kind: fleet.OperationRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
 			now: record(group("orders", "1gb", "n1", "n2", "n3")), after: record(group("orders", "1gb", "n1", "n2", "n3")), elected: "orders", refused: "previous spec conflicts"},
 	} {
 		w := world()
@@ -492,7 +492,7 @@ func TestMarksTakenBack(t *testing.T) {
 			Passwords: map[string]string{"main": password, "other": password}, InitialMaster: map[string]string{"main": master}}
 	}
 	was, now := record("old", "n1"), record("new", "n2")
-	for kind, want := range map[fleet.RequestKind]string{fleet.RequestRemake: "old n1", fleet.RequestSettings: "new n2"} {
+	for kind, want := range map[fleet.OperationKind]string{fleet.OperationRemake: "old n1", fleet.OperationSettings: "new n2"} {
 		w := world()
 		w.Spec = &now
 		_, got, err := all.All().Abort(w, operation.Upon(was, now, operation.New("a", "me", time.Now(), kind, []string{"main"})), "me")
@@ -503,11 +503,11 @@ func TestMarksTakenBack(t *testing.T) {
 }
 
 func TestInWords(t *testing.T) {
-	for want, r := range map[string]fleet.Request{
+	for want, r := range map[string]fleet.Operation{
 		"a toy goes through g: one":                 {Kind: "toy", Phase: "one"},
 		"a toy goes through g: one; for rain":       {Kind: "toy", Phase: "one", Waits: "for rain"},
-		"a toy goes through g: done; it rained":     {Kind: "toy", Phase: fleet.RequestDone, Outcome: "it rained"},
-		"rotate: made; waiting for a newer release": {Kind: "rotate", Phase: fleet.RequestMade, Waits: "waiting for a newer release"},
+		"a toy goes through g: done; it rained":     {Kind: "toy", Phase: fleet.OperationDone, Outcome: "it rained"},
+		"rotate: made; waiting for a newer release": {Kind: "rotate", Phase: fleet.OperationPending, Waits: "waiting for a newer release"},
 	} {
 		r.Groups = []string{"g"}
 		if got := kinds(nil).InWords(r); got != want {

@@ -9,29 +9,29 @@ import (
 )
 
 func TestPrunable(t *testing.T) {
-	done := func(kind fleet.RequestKind, group string, refused bool) fleet.Request {
-		return fleet.Request{Kind: kind, Groups: []string{group}, Phase: fleet.RequestDone, Refused: refused}
+	done := func(kind fleet.OperationKind, group string, refused bool) fleet.Operation {
+		return fleet.Operation{Kind: kind, Groups: []string{group}, Phase: fleet.OperationDone, Refused: refused}
 	}
-	other := done(fleet.RequestSettings, "a", true)
-	failed, moved := done(fleet.RequestShardFailover, "a", true), done(fleet.RequestShardFailover, "a", false)
-	open := fleet.Request{Kind: fleet.RequestShardFailover, Groups: []string{"a"}, Phase: fleet.RequestBegun}
+	other := done(fleet.OperationSettings, "a", true)
+	failed, moved := done(fleet.OperationShardFailover, "a", true), done(fleet.OperationShardFailover, "a", false)
+	open := fleet.Operation{Kind: fleet.OperationShardFailover, Groups: []string{"a"}, Phase: fleet.OperationRunning}
 	for name, c := range map[string]struct {
-		requests []fleet.Request
+		requests []fleet.Operation
 		want     string
 	}{
-		"within the limit":         {[]fleet.Request{other}, ""},
-		"the oldest go":            {[]fleet.Request{other, other, other, other}, "0 1"},
-		"an open one stays":        {[]fleet.Request{open, other, other}, "1"},
-		"only open ones":           {[]fleet.Request{open, open, open}, ""},
-		"the last failure stays":   {[]fleet.Request{failed, failed, other, other, other}, "0 2"},
-		"also during a retry":      {[]fleet.Request{failed, other, other, open}, "1"},
-		"not after a success":      {[]fleet.Request{failed, moved, other, other}, "0 1"},
-		"each cluster has its own": {[]fleet.Request{failed, done(fleet.RequestShardFailover, "b", false), other, other}, "1"},
-		"each kind has its own":    {[]fleet.Request{done(fleet.RequestRepair, "a", true), moved, other, other}, "1"},
-		"not of a removed cluster": {[]fleet.Request{done(fleet.RequestRepair, "gone", true), other, other}, "0"},
+		"within the limit":         {[]fleet.Operation{other}, ""},
+		"the oldest go":            {[]fleet.Operation{other, other, other, other}, "0 1"},
+		"an open one stays":        {[]fleet.Operation{open, other, other}, "1"},
+		"only open ones":           {[]fleet.Operation{open, open, open}, ""},
+		"the last failure stays":   {[]fleet.Operation{failed, failed, other, other, other}, "0 2"},
+		"also during a retry":      {[]fleet.Operation{failed, other, other, open}, "1"},
+		"not after a success":      {[]fleet.Operation{failed, moved, other, other}, "0 1"},
+		"each cluster has its own": {[]fleet.Operation{failed, done(fleet.OperationShardFailover, "b", false), other, other}, "1"},
+		"each kind has its own":    {[]fleet.Operation{done(fleet.OperationRepair, "a", true), moved, other, other}, "1"},
+		"not of a removed cluster": {[]fleet.Operation{done(fleet.OperationRepair, "gone", true), other, other}, "0"},
 	} {
 		cluster := fleet.Group{Cluster: &fleet.Layout{}}
-		w := fleet.World{Requests: map[string]fleet.Request{}, Groups: map[string]fleet.Group{"a": cluster, "b": cluster}}
+		w := fleet.State{Requests: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{"a": cluster, "b": cluster}}
 		for i, r := range c.requests {
 			r.ID = strconv.Itoa(i)
 			w.Requests[r.ID] = r

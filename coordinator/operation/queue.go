@@ -11,7 +11,7 @@ import (
 
 // Next returns the next step of any operation, or false if none is due. A waiting operation blocks
 // only those that share a group with it.
-func (k Kinds) Next(w fleet.World, o Options) (Step, bool) {
+func (k Kinds) Next(w fleet.State, o Options) (Step, bool) {
 	if w.Spec == nil {
 		return Step{}, false
 	}
@@ -26,8 +26,8 @@ func (k Kinds) Next(w fleet.World, o Options) (Step, bool) {
 			continue
 		}
 		s, due := kind.Own(w, o)
-		atWork := func(r fleet.Request) bool {
-			return r.Kind == kind.Name && Begun(r) && slices.ContainsFunc(s.Requests, func(own fleet.Request) bool { return touches(r, own) })
+		atWork := func(r fleet.Operation) bool {
+			return r.Kind == kind.Name && Begun(r) && slices.ContainsFunc(s.Requests, func(own fleet.Operation) bool { return touches(r, own) })
 		}
 		if due && !slices.ContainsFunc(open, atWork) {
 			return s, true
@@ -36,7 +36,7 @@ func (k Kinds) Next(w fleet.World, o Options) (Step, bool) {
 	return Step{}, false
 }
 
-func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Options) (Step, bool) {
+func (k Kinds) next(w fleet.State, r fleet.Operation, open []fleet.Operation, o Options) (Step, bool) {
 	kind, known := k.Of(r.Kind)
 	switch {
 	case !known:
@@ -70,23 +70,25 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 }
 
 // Open returns the unfinished operations, oldest first.
-func Open(w fleet.World) []fleet.Request {
-	var out []fleet.Request
+func Open(w fleet.State) []fleet.Operation {
+	var out []fleet.Operation
 	for _, r := range w.Requests {
-		if r.Phase != fleet.RequestDone {
+		if r.Phase != fleet.OperationDone {
 			out = append(out, r)
 		}
 	}
-	slices.SortFunc(out, func(a, b fleet.Request) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b fleet.Operation) int { return strings.Compare(a.ID, b.ID) })
 	return out
 }
 
 // Begun reports whether r has started and not finished.
-func Begun(r fleet.Request) bool { return r.Phase != fleet.RequestMade && r.Phase != fleet.RequestDone }
+func Begun(r fleet.Operation) bool {
+	return r.Phase != fleet.OperationPending && r.Phase != fleet.OperationDone
+}
 
 // sortByPrecedence sorts brief operations first, and then unstarted ones, which may supersede others.
-func (k Kinds) sortByPrecedence(open []fleet.Request) []fleet.Request {
-	place := func(r fleet.Request) (n int) {
+func (k Kinds) sortByPrecedence(open []fleet.Operation) []fleet.Operation {
+	place := func(r fleet.Operation) (n int) {
 		if !k.isBrief(r) {
 			n += 2
 		}
@@ -96,20 +98,20 @@ func (k Kinds) sortByPrecedence(open []fleet.Request) []fleet.Request {
 		return n
 	}
 	out := slices.Clone(open)
-	slices.SortStableFunc(out, func(a, b fleet.Request) int { return cmp.Compare(place(a), place(b)) })
+	slices.SortStableFunc(out, func(a, b fleet.Operation) int { return cmp.Compare(place(a), place(b)) })
 	return out
 }
 
-func (k Kinds) isBrief(r fleet.Request) bool {
+func (k Kinds) isBrief(r fleet.Operation) bool {
 	kind, _ := k.Of(r.Kind)
 	return kind.Brief
 }
 
 // blockerOf returns the operation that r must wait for, or nil. Conflicting operations never act
 // concurrently.
-func (k Kinds) blockerOf(w fleet.World, r fleet.Request, open []fleet.Request) *fleet.Request {
+func (k Kinds) blockerOf(w fleet.State, r fleet.Operation, open []fleet.Operation) *fleet.Operation {
 	kind, _ := k.Of(r.Kind)
-	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Request) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
+	mends := kind.Mends && !Begun(r) && slices.ContainsFunc(open, func(other fleet.Operation) bool { return other.Kind == r.Kind && Begun(other) && touches(other, r) })
 	for _, other := range open {
 		passed := other.Halted || k.overtakesPaused(r, other) || mends && Begun(other) && other.Kind != r.Kind && !k.isBrief(other)
 		if other.ID != r.ID && !passed && touches(other, r) && k.goesFirst(w, other, r) {
@@ -120,22 +122,22 @@ func (k Kinds) blockerOf(w fleet.World, r fleet.Request, open []fleet.Request) *
 }
 
 // interrupts reports whether an operation would break a restore or an import. Those survive failovers and restarts.
-func interrupts(r, dataCopy fleet.Request) bool {
-	harmful := []fleet.RequestKind{fleet.RequestScale, fleet.RequestReshard, fleet.RequestRemove, fleet.RequestRotate, fleet.RequestTLS}
+func interrupts(r, dataCopy fleet.Operation) bool {
+	harmful := []fleet.OperationKind{fleet.OperationScale, fleet.OperationReshard, fleet.OperationRemove, fleet.OperationRotate, fleet.OperationTLS}
 	return slices.Contains(harmful, r.Kind) && slices.Contains(r.Groups, dataCopy.Into)
 }
 
-func touches(a, b fleet.Request) bool {
+func touches(a, b fleet.Operation) bool {
 	if interrupts(a, b) || interrupts(b, a) {
 		return true
 	}
 	if a.Rotates() || b.Rotates() { // a rotation can wait for days, or for a node that must be replaced
 		return false
 	}
-	if (a.Kind == fleet.RequestTLS) != (b.Kind == fleet.RequestTLS) { // a TLS change waits for clients and nodes, and yields on its own
+	if (a.Kind == fleet.OperationTLS) != (b.Kind == fleet.OperationTLS) { // a TLS change waits for clients and nodes, and yields on its own
 		return false
 	}
-	if (a.Kind == fleet.RequestSite) != (b.Kind == fleet.RequestSite) { // a site promotion must not be blocked, and can wait long itself
+	if (a.Kind == fleet.OperationSite) != (b.Kind == fleet.OperationSite) { // a site promotion must not be blocked, and can wait long itself
 		return false
 	}
 	return slices.ContainsFunc(a.Groups, func(group string) bool { return slices.Contains(b.Groups, group) })
@@ -143,7 +145,7 @@ func touches(a, b fleet.Request) bool {
 
 // goesFirst reports whether a takes precedence over the conflicting operation b. With
 // Kind.Inherits, the newer operation takes over from a started one unless that is paused.
-func (k Kinds) goesFirst(w fleet.World, a, b fleet.Request) bool {
+func (k Kinds) goesFirst(w fleet.State, a, b fleet.Operation) bool {
 	kind, _ := k.Of(a.Kind)
 	heirs := kind.Inherits && a.Kind == b.Kind
 	switch {
@@ -161,21 +163,21 @@ func (k Kinds) goesFirst(w fleet.World, a, b fleet.Request) bool {
 	return a.ID < b.ID
 }
 
-func (k Kinds) yields(w fleet.World, r, other fleet.Request) bool {
+func (k Kinds) yields(w fleet.State, r, other fleet.Operation) bool {
 	kind, _ := k.Of(r.Kind)
 	return kind.Yields != nil && r.Kind != other.Kind && kind.Yields(w, r, other)
 }
 
 // overtakesPaused reports whether r may overtake an operation that was paused before it began. A switchover may: it
 // depends on nothing that the other one wrote into the spec.
-func (k Kinds) overtakesPaused(r, other fleet.Request) bool {
+func (k Kinds) overtakesPaused(r, other fleet.Operation) bool {
 	kind, _ := k.Of(r.Kind)
 	return kind.Brief && kind.KeepsSpec && other.Paused != "" && !Begun(other)
 }
 
 // waitFor records that r waits for its turn. The time that it spends behind a long operation does not count
 // towards its own deadlines.
-func (k Kinds) waitFor(r, before fleet.Request) (Step, bool) {
+func (k Kinds) waitFor(r, before fleet.Operation) (Step, bool) {
 	why := fmt.Sprintf("waiting for %s (%s)", before.ID, k.Words(before))
 	if before.Paused != "" {
 		why += ", which is paused: redfleet operations resume " + before.ID

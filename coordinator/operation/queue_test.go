@@ -11,11 +11,11 @@ import (
 
 // waiting runs the real scheduler with no-op steps, and returns the ID that each operation waits
 // for.
-func waiting(w fleet.World) map[string]string {
+func waiting(w fleet.State) map[string]string {
 	k := all.All()
 	for i := range k {
 		k[i].Gate, k[i].Own = nil, nil
-		k[i].Next = func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
+		k[i].Next = func(fleet.State, fleet.Operation, operation.Options) (operation.Step, bool) {
 			return operation.Step{}, false
 		}
 	}
@@ -98,7 +98,7 @@ func TestWhoWaitsForARestore(t *testing.T) {
 }
 
 func TestOnlyItsCommandEndsARestore(t *testing.T) {
-	r := fleet.Request{ID: "a", Kind: fleet.RequestRestore, Into: "g", Phase: fleet.RequestBegun}
+	r := fleet.Operation{ID: "a", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
 	_, paused := all.All().Pause(r, "me")
 	_, _, aborted := all.All().Abort(world(), r, "me")
 	for _, err := range []error{paused, aborted} {
@@ -113,7 +113,7 @@ func TestOnlyItsCommandEndsARestore(t *testing.T) {
 
 func TestAChangeCanBeAbortedDuringARestore(t *testing.T) {
 	w := world("a move-slots made g")
-	w.Requests["b"] = fleet.Request{ID: "b", Kind: fleet.RequestRestore, Into: "g", Phase: fleet.RequestBegun}
+	w.Requests["b"] = fleet.Operation{ID: "b", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
 	if _, _, err := all.All().Abort(w, w.Requests["a"], "me"); err != nil {
 		t.Error(err)
 	}

@@ -11,7 +11,7 @@ import (
 // TestTurnsAtASite checks that operations that need a master do not start at a standby, and that
 // promotions queue only with each other.
 func TestTurnsAtASite(t *testing.T) {
-	names := strings.NewReplacer("ROLLOUT", string(fleet.RequestRollout), "SITE", string(fleet.RequestSite))
+	names := strings.NewReplacer("ROLLOUT", string(fleet.OperationRollout), "SITE", string(fleet.OperationSite))
 	for name, tc := range map[string]struct {
 		open []string
 		want string
@@ -26,7 +26,7 @@ func TestTurnsAtASite(t *testing.T) {
 	} {
 		crier := said("made")
 		rollout, promotion := toy(crier), toy(crier)
-		rollout.Name, promotion.Name = fleet.RequestRollout, fleet.RequestSite
+		rollout.Name, promotion.Name = fleet.OperationRollout, fleet.OperationSite
 		for i, line := range tc.open {
 			tc.open[i] = names.Replace(line)
 		}

@@ -7,50 +7,50 @@ import (
 )
 
 // Advance moves r to the next phase, or calls Wait if waits is not empty.
-func Advance(w fleet.World, r fleet.Request, next fleet.RequestPhase, waits string) (Step, bool) {
+func Advance(w fleet.State, r fleet.Operation, next fleet.OperationPhase, waits string) (Step, bool) {
 	if waits != "" {
 		return Wait(r, waits)
 	}
 	r.Phase, r.Since = next, w.Now
 	r.SetWaits("")
-	return Step{Requests: []fleet.Request{r}}, true
+	return Step{Requests: []fleet.Operation{r}}, true
 }
 
 // Wait records why r is waiting. It returns false if the reason is unchanged.
-func Wait(r fleet.Request, why string) (Step, bool) {
+func Wait(r fleet.Operation, why string) (Step, bool) {
 	if r.Waits == why {
 		return Step{}, false
 	}
 	r.SetWaits(why)
-	return Step{Requests: []fleet.Request{r}}, true
+	return Step{Requests: []fleet.Operation{r}}, true
 }
 
 // Halt stops r until an operator resumes it. A halted operation blocks no others.
-func Halt(r fleet.Request, why string) (Step, bool) {
+func Halt(r fleet.Operation, why string) (Step, bool) {
 	r.Halted = true
 	r.SetWaits("halted: " + why)
-	return Step{Requests: []fleet.Request{r}}, true
+	return Step{Requests: []fleet.Operation{r}}, true
 }
 
 // Finish completes r. refused marks it as not carried out.
-func Finish(w fleet.World, r fleet.Request, refused bool, outcome string) (Step, bool) {
-	r.Phase, r.Since, r.Outcome, r.Refused, r.Halted = fleet.RequestDone, w.Now, outcome, refused, false
+func Finish(w fleet.State, r fleet.Operation, refused bool, outcome string) (Step, bool) {
+	r.Phase, r.Since, r.Outcome, r.Refused, r.Halted = fleet.OperationDone, w.Now, outcome, refused, false
 	r.SetWaits("")
-	return Step{Requests: []fleet.Request{r}}, true
+	return Step{Requests: []fleet.Operation{r}}, true
 }
 
 // Event returns an event about r.
-func Event(w fleet.World, group string, r fleet.Request, what, why string) fleet.Event {
+func Event(w fleet.State, group string, r fleet.Operation, what, why string) fleet.Event {
 	return fleet.Event{At: w.Now, Group: group, Node: r.Node, What: what, Why: why, SharedWhy: len(r.Groups) > 1}
 }
 
 // Completed returns the event for the end of r in a group. change is a noun, such as "settings change".
-func Completed(w fleet.World, group string, r fleet.Request, change, outcome string) fleet.Event {
+func Completed(w fleet.State, group string, r fleet.Operation, change, outcome string) fleet.Event {
 	return Event(w, group, r, change+" of group "+group+" completed (operation "+r.ID+")", outcome)
 }
 
 // Words describes r, or returns the name of its kind if that is unknown.
-func (k Kinds) Words(r fleet.Request) string {
+func (k Kinds) Words(r fleet.Operation) string {
 	if kind, known := k.Of(r.Kind); known {
 		return kind.Words(r)
 	}
@@ -58,7 +58,7 @@ func (k Kinds) Words(r fleet.Request) string {
 }
 
 // InWords describes r and its progress.
-func (k Kinds) InWords(r fleet.Request) string {
+func (k Kinds) InWords(r fleet.Operation) string {
 	text := k.Words(r) + ": " + string(r.Phase)
 	if r.Outcome != "" {
 		return text + "; " + strings.TrimPrefix(r.Outcome, "done: ")

@@ -22,16 +22,16 @@ func TestStepIsFullAtTheByteLimit(t *testing.T) {
 
 func TestEventSharesItsReasonOnlyAmongSeveralGroups(t *testing.T) {
 	for groups, want := range map[string]bool{"g": false, "g h": true} {
-		if e := Event(fleet.World{}, "g", fleet.Request{Groups: strings.Fields(groups)}, "what", "why"); e.SharedWhy != want {
+		if e := Event(fleet.State{}, "g", fleet.Operation{Groups: strings.Fields(groups)}, "what", "why"); e.SharedWhy != want {
 			t.Errorf("groups %q: %+v", groups, e)
 		}
 	}
 }
 
 func TestBriefOperationGoesFirstEvenIfItYields(t *testing.T) {
-	k := Kinds{{Name: "long"}, {Name: "brief", Brief: true, Yields: func(fleet.World, fleet.Request, fleet.Request) bool { return true }}}
-	long, brief := fleet.Request{ID: "a", Kind: "long"}, fleet.Request{ID: "b", Kind: "brief"}
-	if !k.goesFirst(fleet.World{}, brief, long) || k.goesFirst(fleet.World{}, long, brief) {
+	k := Kinds{{Name: "long"}, {Name: "brief", Brief: true, Yields: func(fleet.State, fleet.Operation, fleet.Operation) bool { return true }}}
+	long, brief := fleet.Operation{ID: "a", Kind: "long"}, fleet.Operation{ID: "b", Kind: "brief"}
+	if !k.goesFirst(fleet.State{}, brief, long) || k.goesFirst(fleet.State{}, long, brief) {
 		t.Error("the brief operation does not go first")
 	}
 }

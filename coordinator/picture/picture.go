@@ -12,8 +12,8 @@ import (
 type Picture struct {
 	// Number increases with each snapshot.
 	Number uint64
-	// World includes the proxies, the leader and failing Consul checks, but not Services.
-	World fleet.World
+	// State includes the proxies, the leader and failing Consul checks, but not Services.
+	World fleet.State
 	// Groups are the assessments of `redfleet status`, without the services check.
 	Groups []fleet.Assessment
 	// Events is keyed by ID.

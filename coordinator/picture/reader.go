@@ -30,7 +30,7 @@ type reader struct {
 	client     *consul.Client
 	name       string
 	keys       fleet.Keys
-	known      records.Known
+	known      records.Cache
 	last       *Picture
 	assessTime time.Duration
 
@@ -54,7 +54,7 @@ type watchResults struct {
 
 	mu      sync.Mutex
 	proxies []consul.Entry
-	silent  map[string]fleet.Silence
+	silent  map[string]fleet.MissedCheck
 }
 
 func (h *watchResults) update(edit func()) {
@@ -123,7 +123,7 @@ func (r *reader) read(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if r.entries, err = r.source.Latest(ctx, r.entries, time.Now()); errors.Is(err, consul.ErrOut) {
+	if r.entries, err = r.source.Latest(ctx, r.entries, time.Now()); errors.Is(err, consul.ErrUnavailable) {
 		return err
 	}
 	if r.entries == nil {
@@ -163,7 +163,7 @@ func (r *reader) readAll(ctx context.Context) error {
 	if r.stopChecks == nil {
 		first := sync.OnceFunc(func() { close(checked) })
 		r.stopChecks = mirror.Start(ctx, func(ctx context.Context) {
-			_ = r.client.WatchSilent(ctx, r.name, func(s map[string]fleet.Silence) {
+			_ = r.client.WatchSilent(ctx, r.name, func(s map[string]fleet.MissedCheck) {
 				r.watched.update(func() { r.watched.silent = s })
 				first()
 			})
@@ -190,7 +190,7 @@ func (r *reader) buildSnapshot(ctx context.Context, now time.Time) *Picture {
 	r.watched.mu.Lock()
 	entries, silent := slices.Concat(entries, r.unmirrored, r.watched.proxies), r.watched.silent
 	r.watched.mu.Unlock()
-	w := r.known.WorldOf(r.name, entries, now)
+	w := r.known.StateOf(r.name, entries, now)
 	if w.Silent = silent; w.Leader == nil {
 		w.Leader = new(string)
 	}
@@ -204,7 +204,7 @@ func (r *reader) buildSnapshot(ctx context.Context, now time.Time) *Picture {
 }
 
 // changeTimes returns when each report last changed, ignoring heartbeats.
-func (r *reader) changeTimes(w fleet.World) map[string]time.Time {
+func (r *reader) changeTimes(w fleet.State) map[string]time.Time {
 	at, said := make(map[string]time.Time, len(w.Reports)), make(map[string]uint64, len(w.Reports))
 	for node, rec := range w.Reports {
 		at[node], said[node] = rec.Report.At, rec.Said

@@ -12,7 +12,7 @@ import (
 // hostOf returns a node's host for the next goals. Two members never share an address, because
 // agents identify nodes in files by address. A node that took another's address is therefore
 // updated together with that node.
-func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
+func hostOf(w fleet.State, g fleet.GroupSpec, node string) string {
 	stands := currentHost(w, g, node)
 	if told := announcedHost(w, g, node, stands); told == stands || stands == "" {
 		return told
@@ -39,7 +39,7 @@ func hostOf(w fleet.World, g fleet.GroupSpec, node string) string {
 // goals, if the node has no report or peers still reach its instances there. In the latter case a
 // second host is using the node's name (hazard M4), and following it would point the group away
 // from a working server. A host that moved or was replaced is down at its old address.
-func announcedHost(w fleet.World, g fleet.GroupSpec, node, stands string) string {
+func announcedHost(w fleet.State, g fleet.GroupSpec, node, stands string) string {
 	r := w.Reports[node].Report
 	if r.Address == "" {
 		return stands
@@ -52,7 +52,7 @@ func announcedHost(w fleet.World, g fleet.GroupSpec, node, stands string) string
 }
 
 // currentHost returns a node's host in the current goals, or "".
-func currentHost(w fleet.World, g fleet.GroupSpec, node string) string {
+func currentHost(w fleet.State, g fleet.GroupSpec, node string) string {
 	for _, of := range nodes(w.Goals) {
 		for _, inst := range w.Goals[of].Instances {
 			if inst.Group != g.Name || inst.Assigned != fleet.Running {
@@ -71,7 +71,7 @@ func currentHost(w fleet.World, g fleet.GroupSpec, node string) string {
 
 // reached reports whether a live peer gets replies from host that can be the node's. Replies from
 // another member, or from a server without a password, do not count.
-func reached(w fleet.World, g fleet.GroupSpec, node, host string) bool {
+func reached(w fleet.State, g fleet.GroupSpec, node, host string) bool {
 	if slices.ContainsFunc(w.Reports[node].Report.Instances, func(i fleet.InstanceReport) bool { return i.Stranger && i.Addr.Host == host }) {
 		return false
 	}

@@ -12,7 +12,7 @@ import (
 // sentinel reaches the old one. Until then, two hosts share the name (hazard M4).
 func TestANodeAtAnotherAddress(t *testing.T) {
 	const elsewhere = "192.0.2.77"
-	counted := func(w fleet.World, nodes ...string) {
+	counted := func(w fleet.State, nodes ...string) {
 		for _, node := range nodes {
 			s := assesstest.SentinelOn(w, node).Sentinel
 			assesstest.Seen(s.Peers, assesstest.SentinelAddr("n3")).Flags = "s_down,sentinel,disconnected"
@@ -20,27 +20,27 @@ func TestANodeAtAnotherAddress(t *testing.T) {
 		}
 	}
 	for name, tc := range map[string]struct {
-		edit    func(w fleet.World)
+		edit    func(w fleet.State)
 		node    string
 		follows bool
 	}{
-		"a replica, and all reach it":  {func(fleet.World) {}, "n3", false},
-		"the master, and all reach it": {func(fleet.World) {}, "n1", false},
-		"one of two counts it out":     {func(w fleet.World) { counted(w, "n1") }, "n3", false},
-		"both count it out":            {func(w fleet.World) { counted(w, "n1", "n2") }, "n3", true},
-		"who reaches it reports no more": {func(w fleet.World) {
+		"a replica, and all reach it":  {func(fleet.State) {}, "n3", false},
+		"the master, and all reach it": {func(fleet.State) {}, "n1", false},
+		"one of two counts it out":     {func(w fleet.State) { counted(w, "n1") }, "n3", false},
+		"both count it out":            {func(w fleet.State) { counted(w, "n1", "n2") }, "n3", true},
+		"who reaches it reports no more": {func(w fleet.State) {
 			counted(w, "n1")
 			assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Alive = false })
 		}, "n3", true},
-		"its sentinel alone is reached": {func(w fleet.World) {
+		"its sentinel alone is reached": {func(w fleet.State) {
 			counted(w, "n1", "n2")
 			assesstest.Seen(assesstest.SentinelOn(w, "n2").Sentinel.Peers, assesstest.SentinelAddr("n3")).Flags = "sentinel"
 		}, "n3", false},
-		"its server alone is reached": {func(w fleet.World) {
+		"its server alone is reached": {func(w fleet.State) {
 			counted(w, "n1", "n2")
 			assesstest.Seen(assesstest.SentinelOn(w, "n2").Sentinel.Replicas, assesstest.Server("n3")).Flags = "slave"
 		}, "n3", false},
-		"its own sentinel counts nothing": {func(w fleet.World) { counted(w, "n1", "n2") }, "n3", true},
+		"its own sentinel counts nothing": {func(w fleet.State) { counted(w, "n1", "n2") }, "n3", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := served(t)

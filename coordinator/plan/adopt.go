@@ -14,7 +14,7 @@ const ruleAdopted = "adopted"
 
 // adoptGroup creates the record of a group marked for adoption, provided that the reports still
 // match what the operator confirmed. The record prevents any later election (promise one-election).
-func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Mint, p *Plan) (fleet.Group, bool) {
+func adoptGroup(w fleet.State, g fleet.GroupSpec, marks fleet.Adoption, mint Mint, p *Plan) (fleet.Group, bool) {
 	master, ok := adopt.Still(w, g, marks)
 	if !ok || awaitsTurn(w, g.Name) {
 		return fleet.Group{}, false
@@ -34,12 +34,12 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 
 // awaitsTurn reports whether the group's adoption is queued or paused. Version 0.1.0 creates no
 // operation, so the mark in the spec suffices.
-func awaitsTurn(w fleet.World, group string) (waits bool) {
+func awaitsTurn(w fleet.State, group string) (waits bool) {
 	for _, r := range w.Requests {
-		if r.Kind != fleet.RequestAdopt || r.Phase == fleet.RequestDone || !slices.Contains(r.Groups, group) {
+		if r.Kind != fleet.OperationAdopt || r.Phase == fleet.OperationDone || !slices.Contains(r.Groups, group) {
 			continue
 		}
-		if r.Phase == fleet.RequestBegun && r.Paused == "" {
+		if r.Phase == fleet.OperationRunning && r.Paused == "" {
 			return false // even if others are queued
 		}
 		waits = true
@@ -49,14 +49,14 @@ func awaitsTurn(w fleet.World, group string) (waits bool) {
 
 // Unmoved returns why a group's instances cannot be stopped or reconfigured yet, or "": an adopted one still runs under its
 // original unit. It relies on the record until the agent reports the instance, and ignores offline nodes.
-func Unmoved(w fleet.World, group string) string {
+func Unmoved(w fleet.State, group string) string {
 	rec := w.Groups[group]
 	if rec.Adopted == nil {
 		return ""
 	}
 	for _, was := range rec.Adopted.Instances {
 		r, id := w.Reports[was.Node], fleet.NewInstanceID(was.Kind, group, was.Addr.Port)
-		if in := r.Report.Instance(id); !was.From.Moved && r.Alive && w.Silence(was.Node) == "" && (in == nil || in.Under != "") {
+		if in := r.Report.Instance(id); !was.From.Moved && r.Alive && w.WhyUnresponsive(was.Node) == "" && (in == nil || in.Under != "") {
 			return fmt.Sprintf("%s on %s was adopted and still runs under %s; restart each such unit once to move it to redfleet's unit", id, was.Node, was.From.Unit)
 		}
 	}
@@ -64,7 +64,7 @@ func Unmoved(w fleet.World, group string) string {
 }
 
 // withMoved records which adopted instances have moved to redfleet's units.
-func withMoved(w fleet.World, rec fleet.Group, p *Plan) fleet.Group {
+func withMoved(w fleet.State, rec fleet.Group, p *Plan) fleet.Group {
 	if rec.Adopted == nil {
 		return rec
 	}

@@ -12,7 +12,7 @@ import (
 // TestAdoptionIsNoElection checks that a group marked for adoption gets no election and no goals
 // while it differs from what the operator confirmed.
 func TestAdoptionIsNoElection(t *testing.T) {
-	w := fleet.World{
+	w := fleet.State{
 		Spec: &fleet.SpecRecord{
 			Spec:  fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{{Name: "main", Nodes: []string{"n1"}}}},
 			Adopt: map[string]fleet.Adoption{"main": {Instances: []fleet.AdoptedInstance{{Node: "n1", Kind: fleet.KindRedis}}}},
@@ -38,7 +38,7 @@ func TestAdoptedGoals(t *testing.T) {
 		{Node: "n1", Kind: fleet.KindRedis, From: fleet.Origin{Unit: "redis-server.service", Dir: "/var/lib/redis"}},
 		{Node: "n1", Kind: fleet.KindSentinel, MyID: "own", From: fleet.Origin{Unit: "redis-sentinel.service"}},
 	}}
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Node: "n1", Address: "192.0.2.1"}},
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Node: "n1", Address: "192.0.2.1"}},
 		"n2": {Report: fleet.Report{Node: "n2", Address: "192.0.2.2"}}}}
 	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{{Name: "main", Nodes: []string{"n1", "n2"},
 		Sentinel: fleet.SentinelSpec{Open: true}}}}.WithDefaults()
@@ -77,7 +77,7 @@ func TestMoveIsPermanent(t *testing.T) {
 			t.Parallel()
 			in := in
 			tc.edit(&in)
-			w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Instances: []fleet.InstanceReport{in}}}}}
+			w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Instances: []fleet.InstanceReport{in}}}}}
 			rec := fleet.Group{ID: "g", Adopted: &fleet.Adoption{Instances: []fleet.AdoptedInstance{{Node: "n1", Kind: fleet.KindRedis, From: fleet.Origin{Unit: "u"}}}}}
 			var p Plan
 			now := withMoved(w, rec, &p)
@@ -96,21 +96,21 @@ func TestMoveIsPermanent(t *testing.T) {
 // begun.
 func TestAdoptionAwaitsItsTurn(t *testing.T) {
 	for name, tc := range map[string]struct {
-		kind          fleet.RequestKind
-		phase         fleet.RequestPhase
+		kind          fleet.OperationKind
+		phase         fleet.OperationPhase
 		group, paused string
 		made          int
 	}{
-		"not begun":           {fleet.RequestAdopt, fleet.RequestMade, "main", "", 0},
-		"begun":               {fleet.RequestAdopt, fleet.RequestBegun, "main", "", 1},
-		"paused":              {fleet.RequestAdopt, fleet.RequestBegun, "main", "me", 0},
-		"an earlier one":      {fleet.RequestAdopt, fleet.RequestDone, "main", "me", 1},
-		"another group's":     {fleet.RequestAdopt, fleet.RequestMade, "other", "", 1},
-		"one of another kind": {fleet.RequestReplace, fleet.RequestMade, "main", "", 1},
+		"not begun":           {fleet.OperationAdopt, fleet.OperationPending, "main", "", 0},
+		"begun":               {fleet.OperationAdopt, fleet.OperationRunning, "main", "", 1},
+		"paused":              {fleet.OperationAdopt, fleet.OperationRunning, "main", "me", 0},
+		"an earlier one":      {fleet.OperationAdopt, fleet.OperationDone, "main", "me", 1},
+		"another group's":     {fleet.OperationAdopt, fleet.OperationPending, "other", "", 1},
+		"one of another kind": {fleet.OperationReplace, fleet.OperationPending, "main", "", 1},
 	} {
 		w := adopttest.Group("1", "2", "3")
 		rec := adopt.Record(nil, "shop", adopt.Find(w, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
-		w.Spec, w.Requests = &rec, map[string]fleet.Request{"a": {ID: "a", Kind: tc.kind, Phase: tc.phase, Groups: []string{tc.group}, Paused: tc.paused}}
+		w.Spec, w.Requests = &rec, map[string]fleet.Operation{"a": {ID: "a", Kind: tc.kind, Phase: tc.phase, Groups: []string{tc.group}, Paused: tc.paused}}
 		if p := Next(w, func() string { return "id" }); len(p.Create) != tc.made {
 			t.Errorf("%s: %d records are made, want %d", name, len(p.Create), tc.made)
 		}
@@ -119,9 +119,9 @@ func TestAdoptionAwaitsItsTurn(t *testing.T) {
 
 // TestAdoptionAwaitsItsOwnTurn checks that another group's operation does not unblock an adoption.
 func TestAdoptionAwaitsItsOwnTurn(t *testing.T) {
-	other := fleet.Request{Kind: fleet.RequestAdopt, Phase: fleet.RequestBegun, Groups: []string{"other"}}
-	own := fleet.Request{Kind: fleet.RequestAdopt, Phase: fleet.RequestBegun, Groups: []string{"main"}, Paused: "by an operator"}
-	if !awaitsTurn(fleet.World{Requests: map[string]fleet.Request{"other": other, "own": own}}, "main") {
+	other := fleet.Operation{Kind: fleet.OperationAdopt, Phase: fleet.OperationRunning, Groups: []string{"other"}}
+	own := fleet.Operation{Kind: fleet.OperationAdopt, Phase: fleet.OperationRunning, Groups: []string{"main"}, Paused: "by an operator"}
+	if !awaitsTurn(fleet.State{Requests: map[string]fleet.Operation{"other": other, "own": own}}, "main") {
 		t.Error("a paused adoption goes on, since that of another group has begun")
 	}
 }

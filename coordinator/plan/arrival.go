@@ -14,7 +14,7 @@ const offlineMemberTimeout = 90 * time.Second
 
 // holdAtNewAddress blocks an instance from starting at a new address while peers could mistake it for the
 // previous owner, or still use its old address.
-func holdAtNewAddress(goals map[string]*fleet.Goal, w fleet.World) {
+func holdAtNewAddress(goals map[string]*fleet.Goal, w fleet.State) {
 	for node, goal := range goals {
 		for i := range goal.Instances {
 			inst := &goal.Instances[i]
@@ -33,7 +33,7 @@ func holdAtNewAddress(goals map[string]*fleet.Goal, w fleet.World) {
 }
 
 // currentInstance returns inst as it is in the node's current goal, or nil.
-func currentInstance(w fleet.World, node string, inst fleet.InstanceGoal) *fleet.InstanceGoal {
+func currentInstance(w fleet.State, node string, inst fleet.InstanceGoal) *fleet.InstanceGoal {
 	all := w.Goals[node].Instances
 	for i := range all {
 		if all[i].ID == inst.ID && all[i].GroupID == inst.GroupID {
@@ -45,12 +45,12 @@ func currentInstance(w fleet.World, node string, inst fleet.InstanceGoal) *fleet
 
 // expected reports whether all reporting members use the addresses in inst, and the other members'
 // sentinels are too few to elect a master.
-func expected(w fleet.World, inst fleet.InstanceGoal) bool {
-	heard := func(m fleet.Member) bool { return w.Reports[m.Node].Alive && w.Silence(m.Node) == "" }
+func expected(w fleet.State, inst fleet.InstanceGoal) bool {
+	heard := func(m fleet.Member) bool { return w.Reports[m.Node].Alive && w.WhyUnresponsive(m.Node) == "" }
 	all, master := slices.Concat(inst.Servers, inst.Sentinels), false
 	if inst.Cluster != nil { // a replica of any shard could mistake inst for its master
 		all = nil
-		for _, node := range inst.Cluster.Seated() {
+		for _, node := range inst.Cluster.OccupiedNodes() {
 			all = append(all, fleet.Member{Node: node})
 		}
 	}
@@ -72,16 +72,18 @@ func expected(w fleet.World, inst fleet.InstanceGoal) bool {
 }
 
 // renumbered reports whether a node has received and applied the addresses in inst.
-func renumbered(w fleet.World, node string, inst fleet.InstanceGoal) bool {
+func renumbered(w fleet.State, node string, inst fleet.InstanceGoal) bool {
 	goal, r := w.Goals[node], w.Reports[node].Report
 	return r.Epoch >= goal.Epoch &&
-		!slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == inst.GroupID && len(inst.Moved(&i)) > 0 }) &&
+		!slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool {
+			return i.GroupID == inst.GroupID && len(inst.NodesWithNewAddress(&i)) > 0
+		}) &&
 		!slices.ContainsFunc(r.Instances, func(i fleet.InstanceReport) bool { return i.GroupID == inst.GroupID && i.Renumbers })
 }
 
 // addressInUse reports whether another node's current goal has an instance at addr. That includes other
 // groups, whose replicas would follow the wrong master if the passwords match.
-func addressInUse(w fleet.World, node string, addr fleet.Addr) bool {
+func addressInUse(w fleet.State, node string, addr fleet.Addr) bool {
 	for other, goal := range w.Goals {
 		if other != node && slices.ContainsFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.Addr == addr && i.Assigned == fleet.Running }) {
 			return true

@@ -12,7 +12,7 @@ import (
 )
 
 // backAt makes nodes report new addresses and no running instances. "n1=7" moves n1 to 10.0.0.7.
-func backAt(w fleet.World, moves string) {
+func backAt(w fleet.State, moves string) {
 	for _, move := range strings.Fields(moves) {
 		node, last, _ := strings.Cut(move, "=")
 		assesstest.Edit(w, node, func(r *fleet.ReportRecord) {
@@ -25,7 +25,7 @@ func backAt(w fleet.World, moves string) {
 	}
 }
 
-func sessionsEnd(w fleet.World, nodes ...string) {
+func sessionsEnd(w fleet.State, nodes ...string) {
 	for _, node := range nodes {
 		assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Alive = false })
 	}
@@ -34,13 +34,13 @@ func sessionsEnd(w fleet.World, nodes ...string) {
 // TestWhoIsFollowed checks which address changes reach the goals. want holds the last octets of n1,
 // n2 and n3.
 func TestWhoIsFollowed(t *testing.T) {
-	stranger := func(at string) func(fleet.World) {
-		return func(w fleet.World) {
+	stranger := func(at string) func(fleet.State) {
+		return func(w fleet.State) {
 			assesstest.Redis(w, "n3").Stranger, assesstest.Redis(w, "n3").Addr = true, assesstest.Server(at)
 		}
 	}
-	probe := func(err string) func(fleet.World) {
-		return func(w fleet.World) {
+	probe := func(err string) func(fleet.State) {
+		return func(w fleet.State) {
 			for _, node := range []string{"n1", "n2"} {
 				assesstest.Redis(w, node).Redis.Peers = []fleet.PeerProbe{{Addr: assesstest.Server("n9")}, {Addr: assesstest.Server("n3"), Error: err}}
 			}
@@ -49,24 +49,24 @@ func TestWhoIsFollowed(t *testing.T) {
 	for name, tc := range map[string]struct {
 		topology fleet.Topology
 		moves    string
-		edit     func(fleet.World)
+		edit     func(fleet.State)
 		want     string
 	}{
 		"all":                               {fleet.Sentinel, "n1=7 n2=8 n3=9", nil, "789"},
 		"all change places":                 {fleet.Sentinel, "n1=2 n2=3 n3=1", nil, "231"},
 		"two swap, and answer the third":    {fleet.Sentinel, "n1=2 n2=1", nil, "213"},
-		"to that of one who is off":         {fleet.Sentinel, "n1=3 n2=8", func(w fleet.World) { sessionsEnd(w, "n3") }, "183"},
-		"and the next to that one's":        {fleet.Sentinel, "n1=3 n2=1", func(w fleet.World) { sessionsEnd(w, "n3") }, "123"},
+		"to that of one who is off":         {fleet.Sentinel, "n1=3 n2=8", func(w fleet.State) { sessionsEnd(w, "n3") }, "183"},
+		"and the next to that one's":        {fleet.Sentinel, "n1=3 n2=1", func(w fleet.State) { sessionsEnd(w, "n3") }, "123"},
 		"two to one":                        {fleet.Sentinel, "n1=7 n2=7 n3=9", nil, "129"},
 		"a stranger answers at the old one": {fleet.Sentinel, "n3=9", stranger("n3"), "129"},
 		"at one before that":                {fleet.Sentinel, "n3=9", stranger("n8"), "123"},
-		"sentinels have counted it out":     {fleet.Sentinel, "n3=9", func(w fleet.World) { assesstest.Kill(w, "n3"); probe("")(w) }, "129"},
-		"the one that is left has": {fleet.Sentinel, "n3=9", func(w fleet.World) {
+		"sentinels have counted it out":     {fleet.Sentinel, "n3=9", func(w fleet.State) { assesstest.Kill(w, "n3"); probe("")(w) }, "129"},
+		"the one that is left has": {fleet.Sentinel, "n3=9", func(w fleet.State) {
 			assesstest.Kill(w, "n3")
 			sessionsEnd(w, "n2")
 			assesstest.Redis(w, "n1").State = fleet.Held
 		}, "129"},
-		"a clone, and an old report from there": {fleet.Sentinel, "n2=3 n3=9", func(w fleet.World) { sessionsEnd(w, "n2") }, "123"},
+		"a clone, and an old report from there": {fleet.Sentinel, "n2=3 n3=9", func(w fleet.State) { sessionsEnd(w, "n2") }, "123"},
 		"without sentinels, a clone":            {fleet.Replication, "n3=9", probe(""), "123"},
 		"and one that has moved":                {fleet.Replication, "n3=9", probe(fleet.NotReachable), "129"},
 	} {
@@ -89,40 +89,40 @@ func TestWhoIsFollowed(t *testing.T) {
 
 // TestArrival checks when n3 may start at a new address that is already in every node's goal.
 func TestArrival(t *testing.T) {
-	later := func(by time.Duration, off ...string) func(*fleet.World) {
-		return func(w *fleet.World) { w.Now = w.Now.Add(by); sessionsEnd(*w, off...) }
+	later := func(by time.Duration, off ...string) func(*fleet.State) {
+		return func(w *fleet.State) { w.Now = w.Now.Add(by); sessionsEnd(*w, off...) }
 	}
-	other := func(node string, addr fleet.Addr, state fleet.State) func(*fleet.World) {
-		return func(w *fleet.World) {
+	other := func(node string, addr fleet.Addr, state fleet.InstanceState) func(*fleet.State) {
+		return func(w *fleet.State) {
 			g := w.Goals[node]
 			g.Instances = append(slices.Clone(g.Instances), fleet.InstanceGoal{ID: "redis-other-6379", Group: "other", GroupID: "other", Addr: addr, Assigned: state,
 				Servers: []fleet.Member{{Node: "n3", Addr: assesstest.Server("n3")}}})
 			w.Goals[node] = g
 		}
 	}
-	foreignReport := func(i fleet.InstanceReport) func(*fleet.World) {
-		return func(w *fleet.World) {
+	foreignReport := func(i fleet.InstanceReport) func(*fleet.State) {
+		return func(w *fleet.State) {
 			i.ID, i.Group, i.GroupID = "redis-other-7000", "other", "other"
 			assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = append(r.Report.Instances, i) })
 		}
 	}
 	for name, tc := range map[string]struct {
-		edit  func(*fleet.World)
+		edit  func(*fleet.State)
 		waits bool
 	}{
-		"it starts":                    {func(*fleet.World) {}, false},
-		"one has not read its goal":    {func(w *fleet.World) { assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.Epoch-- }) }, true},
-		"a sentinel has the old ones":  {func(w *fleet.World) { assesstest.SentinelOn(*w, "n2").Renumbers = true }, true},
+		"it starts":                    {func(*fleet.State) {}, false},
+		"one has not read its goal":    {func(w *fleet.State) { assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.Epoch-- }) }, true},
+		"a sentinel has the old ones":  {func(w *fleet.State) { assesstest.SentinelOn(*w, "n2").Renumbers = true }, true},
 		"an instance of another group": {foreignReport(fleet.InstanceReport{Renumbers: true}), false},
-		"one whose agent is silent":    {func(w *fleet.World) { assesstest.SentinelOn(*w, "n2").Renumbers = true; assesstest.Silence(*w, "n2") }, false},
+		"one whose agent is silent":    {func(w *fleet.State) { assesstest.SentinelOn(*w, "n2").Renumbers = true; assesstest.Silence(*w, "n2") }, false},
 		"a replica's machine is off":   {later(0, "n2"), false},
 		"the master's is":              {later(90*time.Second, "n1"), true},
-		"and another group has a master": {func(w *fleet.World) {
+		"and another group has a master": {func(w *fleet.State) {
 			sessionsEnd(*w, "n1")
 			foreignReport(fleet.InstanceReport{Redis: &fleet.RedisReport{Role: fleet.RoleMaster}})(w)
 		}, true},
 		"for long":                      {later(91*time.Second, "n1"), false},
-		"all are there, and no master":  {func(w *fleet.World) { assesstest.Redis(*w, "n1").Redis = nil }, false},
+		"all are there, and no master":  {func(w *fleet.State) { assesstest.Redis(*w, "n1").Redis = nil }, false},
 		"most sentinels are not heard":  {later(time.Hour, "n1", "n2"), true},
 		"another group has the address": {other("n2", assesstest.Server("n9"), fleet.Running), true},
 		"had it":                        {other("n2", assesstest.Server("n9"), fleet.Held), false},

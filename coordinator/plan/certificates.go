@@ -8,7 +8,7 @@ import (
 )
 
 // recertify lets one sentinel per group restart for a new certificate (promise one-at-a-time).
-func recertify(goals map[string]*fleet.Goal, w fleet.World) {
+func recertify(goals map[string]*fleet.Goal, w fleet.State) {
 	turns := map[string]string{}
 	for node, goal := range goals {
 		for i := range goal.Instances {
@@ -26,11 +26,11 @@ func recertify(goals map[string]*fleet.Goal, w fleet.World) {
 
 // turnOf returns the node whose sentinel may restart; it keeps the turn until done. It returns ""
 // while a sentinel is missing, the master is flagged down or another operation is running.
-func turnOf(w fleet.World, g *fleet.InstanceGoal) (node string) {
+func turnOf(w fleet.State, g *fleet.InstanceGoal) (node string) {
 	for _, m := range g.Sentinels {
 		r := w.Reports[m.Node]
 		seen := r.Report.Instance(g.ID)
-		if !r.Alive || w.Silence(m.Node) != "" || seen == nil || seen.Sentinel == nil || seen.Certificate == nil || strings.Contains(seen.Sentinel.MasterFlags, "down") {
+		if !r.Alive || w.WhyUnresponsive(m.Node) != "" || seen == nil || seen.Sentinel == nil || seen.Certificate == nil || strings.Contains(seen.Sentinel.MasterFlags, "down") {
 			return ""
 		}
 		had := w.InstanceGoal(m.Node, g.Group, fleet.KindSentinel)
@@ -39,7 +39,7 @@ func turnOf(w fleet.World, g *fleet.InstanceGoal) (node string) {
 		}
 	}
 	for _, r := range w.Requests {
-		begun := r.Phase != fleet.RequestMade && r.Phase != fleet.RequestDone
+		begun := r.Phase != fleet.OperationPending && r.Phase != fleet.OperationDone
 		if begun && !r.Rotates() && !r.Halted && r.Paused == "" && slices.Contains(r.Groups, g.Group) {
 			return ""
 		}

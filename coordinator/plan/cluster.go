@@ -10,14 +10,14 @@ import (
 
 // placeGroup creates a cluster's record and layout, once, in place of an election (promise
 // one-election).
-func placeGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
+func placeGroup(w fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	id := mint()
 	l, err := elect.Cluster(w, g, id)
 	if err != nil {
 		return fleet.Group{}, false
 	}
 	rec := fleet.Group{Format: fleet.Format, ID: id, Name: g.Name, Topology: g.Topology, Decision: elect.Placed(w, g, l),
-		Phase: fleet.PhaseStarting, Since: w.Now, CredentialsVersion: 1, Probe: mint(), Fresh: !elect.HasData(w, g), Cluster: l, TLS: g.FirstWay()}
+		Phase: fleet.PhaseStarting, Since: w.Now, CredentialsVersion: 1, Probe: mint(), Fresh: !elect.HasData(w, g), Cluster: l, TLS: g.InitialTLSMode()}
 	p.Create = append(p.Create, rec)
 	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, What: fmt.Sprintf("created the cluster layout with %d shards", g.Shards), Why: rec.Decision.Reason})
 	return rec, true
@@ -25,7 +25,7 @@ func placeGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 
 // addCluster adds a goal for each cluster member. Servers lists only the member's shard, which the
 // agent treats as a group.
-func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, base fleet.InstanceGoal) bool {
+func addCluster(goals map[string]*fleet.Goal, w fleet.State, g fleet.GroupSpec, rec fleet.Group, base fleet.InstanceGoal) bool {
 	l, known := addressed(w, g, rec)
 	if !known {
 		return false
@@ -43,7 +43,7 @@ func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, 
 			inst.Kind, inst.Addr, inst.ID, inst.Cluster = fleet.KindRedis, seat.Addr(), seat.Instance(g.Name), &fleet.ClusterGoal{ID: seat.ID, Layout: *l}
 			withSettings(&inst, w, g, rec, seat.Node)
 			withEngine(&inst, w, g, rec, seat.Node)
-			if was := rec.Adopted.Seat(seat.ID); was != nil {
+			if was := rec.Adopted.Member(seat.ID); was != nil {
 				inst.Adopted = &was.From
 			}
 			add(goals, seat.Node, inst)
@@ -54,12 +54,12 @@ func addCluster(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, 
 }
 
 // addressed returns the record's layout with hosts filled in, or false if a host is unknown.
-func addressed(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout, bool) {
+func addressed(w fleet.State, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout, bool) {
 	if rec.Cluster == nil { // written by an older coordinator
 		return nil, false
 	}
 	l, stands, hosts := rec.Cluster.Clone(), cmp.Or(w.Cluster(rec.Name), rec.Cluster), map[string]string{}
-	g.Nodes = l.Seated()
+	g.Nodes = l.OccupiedNodes()
 	for _, node := range g.Nodes {
 		if hosts[node] = hostOf(w, g, node); hosts[node] == "" {
 			return nil, false
@@ -69,7 +69,7 @@ func addressed(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout
 		for i := range shard.Seats {
 			seat := &shard.Seats[i]
 			if seat.Host = hosts[seat.Node]; l.Cluster.Announce == fleet.AnnounceHostname {
-				was, _, _ := stands.Seat(seat.ID)
+				was, _, _ := stands.Member(seat.ID)
 				seat.Hostname = cmp.Or(w.Reports[seat.Node].Report.Hostname, was.Hostname)
 			}
 		}
@@ -79,13 +79,13 @@ func addressed(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (*fleet.Layout
 
 // stopRemovedMembers stops the instances that left the layout. Like those of a removed group, they stay in
 // the goals until their agents have moved their directories aside.
-func stopRemovedMembers(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
+func stopRemovedMembers(goals map[string]*fleet.Goal, w fleet.State, rec fleet.Group) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.GroupID != rec.ID || inst.Removed || inst.Cluster == nil {
 				continue
 			}
-			if _, _, seated := rec.Cluster.Seat(inst.Cluster.ID); !seated {
+			if _, _, seated := rec.Cluster.Member(inst.Cluster.ID); !seated {
 				left := *inst.Cluster
 				left.Left = true
 				inst.Assigned, inst.Removed, inst.Cluster = fleet.Held, true, &left

@@ -14,7 +14,7 @@ import (
 )
 
 // rested applies one plan and fails the test unless the next plan is empty.
-func rested(t *testing.T, w fleet.World) fleet.World {
+func rested(t *testing.T, w fleet.State) fleet.State {
 	t.Helper()
 	w = carryOut(w, plan.Next(w, counter()))
 	if p := plan.Next(w, counter()); !p.Empty() {
@@ -23,7 +23,7 @@ func rested(t *testing.T, w fleet.World) fleet.World {
 	return w
 }
 
-func goalOfSeat(w fleet.World, seat fleet.Seat) (g fleet.InstanceGoal) {
+func goalOfSeat(w fleet.State, seat fleet.ShardMember) (g fleet.InstanceGoal) {
 	for _, i := range w.Goals[seat.Node].Instances {
 		if i.ID == seat.Instance(at.Group) {
 			if g.ID != "" {
@@ -94,15 +94,15 @@ func TestSeatThatIsGoneIsStopped(t *testing.T) {
 	if g := goalOfSeat(w, gone); g.Assigned != fleet.Held || !g.Removed || !g.Cluster.Left {
 		t.Errorf("the seat that is gone has %+v", g)
 	}
-	if g := goalOfSeat(w, stays); g.Assigned != fleet.Running || len(g.Cluster.Seats()) != 5 || len(w.Goals[gone.Node].Instances) != 3 {
+	if g := goalOfSeat(w, stays); g.Assigned != fleet.Running || len(g.Cluster.Members()) != 5 || len(w.Goals[gone.Node].Instances) != 3 {
 		t.Errorf("its node has %+v", w.Goals[gone.Node])
 	}
 }
 
 func TestClusterWhoseGoalsCannotBeMade(t *testing.T) {
-	for name, change := range map[string]func(fleet.World){
-		"a record without a layout": func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) },
-		"a seat on an unknown node": func(w fleet.World) { at.Layout(w).Shards[0].Seats[1].Node = "n9" },
+	for name, change := range map[string]func(fleet.State){
+		"a record without a layout": func(w fleet.State) { at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) },
+		"a seat on an unknown node": func(w fleet.State) { at.Layout(w).Shards[0].Seats[1].Node = "n9" },
 	} {
 		w := rested(t, at.HealthyCluster(3, 3, 1))
 		change(w)
@@ -157,12 +157,12 @@ func TestClusterIsAdopted(t *testing.T) {
 	if d := cmp.Diff(found.Layout, at.Layout(w)); d != "" || found.Layout == nil {
 		t.Fatal(found.Refused, d)
 	}
-	replica := fleet.Seat{Node: "n1", Port: 7001}
+	replica := fleet.ShardMember{Node: "n1", Port: 7001}
 	at.Edit(w, "n1", func(r *fleet.ReportRecord) {
 		r.Report.Instances = []fleet.InstanceReport{{GroupID: w.Groups[at.Group].ID, Kind: fleet.KindRedis, Addr: adopttest.Addr("1", 7001), Moved: true, State: fleet.Running}}
 	})
 	w = rested(t, w)
-	for _, seat := range at.Layout(w).Seats() {
+	for _, seat := range at.Layout(w).Members() {
 		g := goalOfSeat(w, seat)
 		if g.Seed != nil || g.Adopted.Unit != "redis-server@"+seat.Name()[3:]+".service" || g.Adopted.Nodes == "" || g.Adopted.Moved != (seat.Name() == replica.Name()) {
 			t.Errorf("%s has %+v, from %+v", seat.Name(), g, g.Adopted)

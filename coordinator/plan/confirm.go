@@ -20,7 +20,7 @@ const recheckReason = "every node of the group is rechecking its disk before the
 //
 // A committed goal without the wait comes from an older coordinator. Its instances may have
 // started, so the decision is kept.
-func confirmElection(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fleet.Group, moved bool) {
+func confirmElection(w fleet.State, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fleet.Group, moved bool) {
 	if rec.Looking == "" {
 		return rec, false
 	}
@@ -66,7 +66,7 @@ func stillCandidate(candidates []elect.Candidate, d fleet.Decision) bool {
 
 // recheckedSince reports whether every node has reported since it received the goal to wait, and
 // whether any instance may have started.
-func recheckedSince(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (looked, begun bool) {
+func recheckedSince(w fleet.State, g fleet.GroupSpec, rec fleet.Group) (looked, begun bool) {
 	committed, _ := epochs(w)
 	looked = true
 	for _, node := range elect.Nodes(g) {

@@ -12,7 +12,7 @@ import (
 
 // looked returns the state after an election, once every node has read its goal and inspected its
 // disk.
-func looked(t *testing.T) fleet.World {
+func looked(t *testing.T) fleet.State {
 	t.Helper()
 	w := assesstest.Fresh(fleet.Sentinel, 3)
 	w = carryOut(w, plan.Next(w, counter()))
@@ -30,7 +30,7 @@ func looked(t *testing.T) fleet.World {
 	return w
 }
 
-func edit(w fleet.World, node string, do func(*fleet.InstanceReport)) {
+func edit(w fleet.State, node string, do func(*fleet.InstanceReport)) {
 	for i := range w.Reports[node].Report.Instances {
 		if in := &w.Reports[node].Report.Instances[i]; in.Kind == fleet.KindRedis {
 			do(in)
@@ -41,47 +41,47 @@ func edit(w fleet.World, node string, do func(*fleet.InstanceReport)) {
 // TestSettle checks that nothing starts until every node has reinspected its disk. Newly found data
 // changes the election, unless an instance may have started.
 func TestSettle(t *testing.T) {
-	elected := func(w fleet.World, node string) {
+	elected := func(w fleet.State, node string) {
 		rec := w.Groups["main"]
 		rec.Decision.Node, rec.Decision.Master.Host = node, w.Reports[node].Report.Address
 		w.Groups["main"] = rec
 	}
 	data := func(in *fleet.InstanceReport) { in.Dataset = &fleet.Dataset{Present: true} }
 	for name, tc := range map[string]struct {
-		edit   func(fleet.World)
+		edit   func(fleet.State)
 		waits  string // substring of the reason in the goals; empty if all may start
 		master string
 		fresh  bool
 	}{
-		"nothing new":             {func(fleet.World) {}, "", "n1", true},
-		"a backup since":          {func(w fleet.World) { edit(w, "n2", data) }, "", "n2", false},
-		"another one was as good": {func(w fleet.World) { elected(w, "n2") }, "", "n2", true},
-		"two backups":             {func(w fleet.World) { edit(w, "n2", data); edit(w, "n3", data) }, "data that may be unrelated", "n1", false},
-		"the master's address changed since": {func(w fleet.World) {
+		"nothing new":             {func(fleet.State) {}, "", "n1", true},
+		"a backup since":          {func(w fleet.State) { edit(w, "n2", data) }, "", "n2", false},
+		"another one was as good": {func(w fleet.State) { elected(w, "n2") }, "", "n2", true},
+		"two backups":             {func(w fleet.State) { edit(w, "n2", data); edit(w, "n3", data) }, "data that may be unrelated", "n1", false},
+		"the master's address changed since": {func(w fleet.State) {
 			assesstest.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Report.Address = "10.0.9.1" })
 		}, "", "n1", true},
-		"a node has not looked": {func(w fleet.World) {
+		"a node has not looked": {func(w fleet.State) {
 			r := w.Reports["n3"]
 			r.Report.Epoch = 0
 			w.Reports["n3"] = r
 		}, "rechecking its disk", "n1", true},
-		"a node lacks the password": {func(w fleet.World) { edit(w, "n3", func(in *fleet.InstanceReport) { in.State = fleet.Absent }) }, "rechecking its disk", "n1", true},
-		"a machine failed its preflight": {func(w fleet.World) {
+		"a node lacks the password": {func(w fleet.State) { edit(w, "n3", func(in *fleet.InstanceReport) { in.State = fleet.Absent }) }, "rechecking its disk", "n1", true},
+		"a machine failed its preflight": {func(w fleet.State) {
 			edit(w, "n3", func(in *fleet.InstanceReport) { in.State, in.Reason = fleet.Absent, fleet.Unfit+", so nothing" })
 		}, "", "n1", true},
-		"an older agent started the master": {func(w fleet.World) {
+		"an older agent started the master": {func(w fleet.State) {
 			edit(w, "n1", func(in *fleet.InstanceReport) { in.State = fleet.Running })
 			edit(w, "n2", data)
 		}, "", "n1", true},
-		"an older agent started a sentinel": {func(w fleet.World) {
+		"an older agent started a sentinel": {func(w fleet.State) {
 			assesstest.SentinelOn(w, "n3").State = fleet.Running
 			edit(w, "n2", data)
 		}, "", "n1", true},
-		"an engine was removed since": {func(w fleet.World) {
+		"an engine was removed since": {func(w fleet.State) {
 			assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Engines = []fleet.EngineReport{{Name: fleet.EngineValkey}} })
 			edit(w, "n2", data)
 		}, "rechecking its disk", "n1", true},
-		"an older coordinator let them start": {func(w fleet.World) {
+		"an older coordinator let them start": {func(w fleet.State) {
 			for _, g := range w.Goals {
 				for i := range g.Instances {
 					seed := *g.Instances[i].Seed
@@ -91,7 +91,7 @@ func TestSettle(t *testing.T) {
 			}
 			edit(w, "n2", data)
 		}, "", "n1", true},
-		"goals of a plan that was cut do not count": {func(w fleet.World) {
+		"goals of a plan that was cut do not count": {func(w fleet.State) {
 			w.Control.Committed = 0
 			edit(w, "n2", data)
 		}, "rechecking its disk", "n1", true},

@@ -10,7 +10,7 @@ import (
 // AsMade returns the spec of a group as deployed. The record's members take precedence, then the
 // current goals, then g. A spec edit that bypasses `redfleet apply` therefore cannot change a
 // running group's ports, instances or quorum (promises one-at-a-time and sentinel-owns-master).
-func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
+func AsMade(w fleet.State, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	named := g.Topology != ""
 	g = withMembers(currentSpec(w, g, rec), rec.Members)
 	if rec.Cluster != nil {
@@ -26,7 +26,7 @@ func AsMade(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 }
 
 // Made returns the deployed spec of each group that has a record and goals.
-func Made(w fleet.World) map[string]fleet.GroupSpec {
+func Made(w fleet.State) map[string]fleet.GroupSpec {
 	out := map[string]fleet.GroupSpec{}
 	var spec fleet.Spec
 	if w.Spec != nil {
@@ -44,7 +44,7 @@ func Made(w fleet.World) map[string]fleet.GroupSpec {
 	return out
 }
 
-func currentSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
+func currentSpec(w fleet.State, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 	inst := Standing(w, rec)
 	if inst == nil {
 		return g
@@ -72,7 +72,7 @@ func currentSpec(w fleet.World, g fleet.GroupSpec, rec fleet.Group) fleet.GroupS
 
 // knownGoodDirectives returns the directives of inst, or the previous ones if their rollout has not reached
 // every server. They may have halted the rollout, and its record may be lost.
-func knownGoodDirectives(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
+func knownGoodDirectives(w fleet.State, rec fleet.Group, inst fleet.InstanceGoal) fleet.Directives {
 	for _, node := range nodes(w.Goals) {
 		if other := Server(w, rec, node); other != nil && other.Settings < inst.Restart {
 			return other.Config
@@ -83,7 +83,7 @@ func knownGoodDirectives(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal
 
 // Standing returns the instance goal from which AsMade derives the whole group, or nil. It prefers
 // a committed goal, then a server's, which includes the settings, then the higher epoch.
-func Standing(w fleet.World, rec fleet.Group) *fleet.InstanceGoal {
+func Standing(w fleet.State, rec fleet.Group) *fleet.InstanceGoal {
 	committed, _ := epochs(w)
 	var best *fleet.InstanceGoal
 	var of fleet.Goal

@@ -9,7 +9,7 @@ import (
 // withEngine sets an instance's engine, and must follow withSettings. During an upgrade, an
 // instance keeps its engine until its turn, unless it cannot read its master's data. Fetch is set
 // immediately.
-func withEngine(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
+func withEngine(inst *fleet.InstanceGoal, w fleet.State, g fleet.GroupSpec, rec fleet.Group, node string) {
 	inst.EngineVersion, inst.Fetch = g.EngineVersion, g.EngineSpec().Fetches()
 	stands := w.InstanceGoal(node, rec.Name, inst.Kind)
 	if inst.Kind == fleet.KindRedis {
@@ -46,26 +46,26 @@ func withEngineOfTurn(inst *fleet.InstanceGoal, stands fleet.InstanceGoal, s *fl
 
 // masterOf returns the goal and the running engine of the master of an instance's group or shard, or nil if none is
 // reported. During a failover two can be reported, and the one that was upgraded last counts.
-func masterOf(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) (master *fleet.InstanceGoal, writes fleet.EngineReport) {
+func masterOf(w fleet.State, rec fleet.Group, inst fleet.InstanceGoal) (master *fleet.InstanceGoal, writes fleet.EngineReport) {
 	for _, m := range inst.Servers {
 		goal := currentInstance(w, m.Node, fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, rec.Name, m.Addr.Port), GroupID: rec.ID})
 		if goal != nil && isMaster(w, m.Node, *goal) && (master == nil || goal.Upgrade > master.Upgrade) {
 			report := w.Reports[m.Node].Report
-			master, writes = goal, report.Runs(*goal)
+			master, writes = goal, report.RunningEngine(*goal)
 		}
 	}
 	return master, writes
 }
 
 // reads reports whether the engine in a goal can load what another one writes. It is true if its version is unknown.
-func reads(w fleet.World, node string, inst fleet.InstanceGoal, writes fleet.EngineReport) bool {
+func reads(w fleet.State, node string, inst fleet.InstanceGoal, writes fleet.EngineReport) bool {
 	report := w.Reports[node].Report
 	version, _ := report.Engine(inst.EngineSpec())
 	return version == "" || fleet.EngineReport{Name: inst.Engine, Version: version}.Reads(writes)
 }
 
 // isStopped reports whether a live agent gets no response from the server.
-func isStopped(w fleet.World, node string, id fleet.InstanceID) bool {
+func isStopped(w fleet.State, node string, id fleet.InstanceID) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(id)
 	return r.Alive && rep != nil && rep.Redis == nil
@@ -78,7 +78,7 @@ func Upgrades(s fleet.Settings, stands fleet.InstanceGoal) bool {
 
 // engineOf returns the engine in the group's record, or else in inst. Like proven, it returns the
 // previous engine if an upgrade has not reached every server.
-func engineOf(w fleet.World, rec fleet.Group, inst fleet.InstanceGoal) fleet.EngineSpec {
+func engineOf(w fleet.State, rec fleet.Group, inst fleet.InstanceGoal) fleet.EngineSpec {
 	if rec.Settings != nil && rec.Settings.Upgrade != nil {
 		return rec.Settings.Upgrade.Engine
 	}

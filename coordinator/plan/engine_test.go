@@ -68,7 +68,7 @@ func TestEngineOfAnEarlierGroup(t *testing.T) {
 }
 
 // haltedUpgrade returns a Redis 7.0 cluster in which only the replica of shard 1 runs 7.4.
-func haltedUpgrade(t *testing.T) (w fleet.World, old, canary fleet.Seat) {
+func haltedUpgrade(t *testing.T) (w fleet.State, old, canary fleet.ShardMember) {
 	t.Helper()
 	w = rested(t, at.HealthyCluster(6, 3, 1))
 	old, canary = at.Seat(w, 1, 0), at.Seat(w, 1, 1)
@@ -110,7 +110,7 @@ func TestEngineOfANewServerDuringAnUpgrade(t *testing.T) {
 			at.EditGroup(w, func(g *fleet.Group) {
 				g.Cluster = g.Cluster.Clone()
 				if c.newShard {
-					g.Cluster.Shards = append(g.Cluster.Shards, fleet.Shard{Number: 4, Seats: []fleet.Seat{added}})
+					g.Cluster.Shards = append(g.Cluster.Shards, fleet.Shard{Number: 4, Seats: []fleet.ShardMember{added}})
 				} else {
 					g.Cluster.Shards[0].Seats = append(g.Cluster.Shards[0].Seats, added)
 				}
@@ -131,25 +131,25 @@ func TestEngineOfANewServerDuringAnUpgrade(t *testing.T) {
 func TestEngineOfAStoppedReplica(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		edit func(w fleet.World, old, canary fleet.Seat)
+		edit func(w fleet.State, old, canary fleet.ShardMember)
 		want string
 	}{
-		"it is stopped": {func(fleet.World, fleet.Seat, fleet.Seat) {}, "7.4/1/1"},
-		"it runs": {func(w fleet.World, old, _ fleet.Seat) {
+		"it is stopped": {func(fleet.State, fleet.ShardMember, fleet.ShardMember) {}, "7.4/1/1"},
+		"it runs": {func(w fleet.State, old, _ fleet.ShardMember) {
 			at.At(w, old).Redis = &fleet.RedisReport{Role: fleet.RoleReplica}
 		}, "/0/0"},
-		"its agent is dead": {func(w fleet.World, old, _ fleet.Seat) {
+		"its agent is dead": {func(w fleet.State, old, _ fleet.ShardMember) {
 			at.Edit(w, old.Node, func(r *fleet.ReportRecord) { r.Alive = false })
 		}, "/0/0"},
-		"it is not reported": {func(w fleet.World, old, _ fleet.Seat) {
+		"it is not reported": {func(w fleet.State, old, _ fleet.ShardMember) {
 			at.Edit(w, old.Node, func(r *fleet.ReportRecord) { r.Report.Instances = nil })
 		}, "/0/0"},
-		"it can read the data": {func(w fleet.World, _, canary fleet.Seat) { at.At(w, canary).Redis.Version = "7.0.15" }, "/0/0"},
-		"there is no master":   {func(w fleet.World, _, canary fleet.Seat) { at.At(w, canary).Redis.Role = fleet.RoleReplica }, "/0/0"},
-		"its own version is unknown": {func(w fleet.World, old, _ fleet.Seat) {
+		"it can read the data": {func(w fleet.State, _, canary fleet.ShardMember) { at.At(w, canary).Redis.Version = "7.0.15" }, "/0/0"},
+		"there is no master":   {func(w fleet.State, _, canary fleet.ShardMember) { at.At(w, canary).Redis.Role = fleet.RoleReplica }, "/0/0"},
+		"its own version is unknown": {func(w fleet.State, old, _ fleet.ShardMember) {
 			at.Edit(w, old.Node, func(r *fleet.ReportRecord) { r.Report.Engines = nil })
 		}, "/0/0"},
-		"it has a later change of the engine": {func(w fleet.World, old, _ fleet.Seat) { w.Goals[old.Node].Instances[0].Upgrade = 1 }, "/1/0"},
+		"it has a later change of the engine": {func(w fleet.State, old, _ fleet.ShardMember) { w.Goals[old.Node].Instances[0].Upgrade = 1 }, "/1/0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -15,8 +15,8 @@ import (
 
 // marksAfter plans with r as the only operation and returns the drains and preferences in the
 // goals.
-func marksAfter(w fleet.World, r fleet.Request) string {
-	w.Requests = map[string]fleet.Request{"r": r}
+func marksAfter(w fleet.State, r fleet.Operation) string {
+	w.Requests = map[string]fleet.Operation{"r": r}
 	for _, g := range plan.Next(w, func() string { return "new" }).Goals {
 		w.Goals[g.Node] = g
 	}
@@ -42,22 +42,22 @@ func TestMarks(t *testing.T) {
 	const drained = "n2 by ann, n2 drained redis, n2 drained sentinel"
 	w, main := assesstest.Healthy(fleet.Sentinel, 3), []string{assesstest.Group}
 	for i, step := range []struct {
-		r    fleet.Request
+		r    fleet.Operation
 		want string
 	}{
-		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestMade, To: "n3", Groups: main}, ""},
-		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n3", Groups: []string{"other"}}, ""},
-		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n3", Groups: main}, "n3 preferred redis"},
-		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestBegun, To: "n3", Groups: main}, "n3 preferred redis"},
-		{fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestDone, To: "n3", Groups: main}, ""},
-		{fleet.Request{Kind: fleet.RequestUndrain, Phase: fleet.RequestBegun, Node: "n9"}, ""},
-		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestMade, Node: "n2"}, ""},
-		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n2", By: "ann"}, drained},
-		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n2", By: "bob"}, drained},
-		{fleet.Request{}, drained},
-		{fleet.Request{Kind: fleet.RequestUndrain, Phase: fleet.RequestBegun, Node: "n2"}, ""},
-		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n4", By: "ann"}, "n4 by ann"}, // n4 runs nothing
-		{fleet.Request{}, "n4 by ann"},
+		{fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationPending, To: "n3", Groups: main}, ""},
+		{fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationSteering, To: "n3", Groups: []string{"other"}}, ""},
+		{fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationSteering, To: "n3", Groups: main}, "n3 preferred redis"},
+		{fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationRunning, To: "n3", Groups: main}, "n3 preferred redis"},
+		{fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationDone, To: "n3", Groups: main}, ""},
+		{fleet.Operation{Kind: fleet.OperationUndrain, Phase: fleet.OperationRunning, Node: "n9"}, ""},
+		{fleet.Operation{Kind: fleet.OperationDrain, Phase: fleet.OperationPending, Node: "n2"}, ""},
+		{fleet.Operation{Kind: fleet.OperationDrain, Phase: fleet.OperationRunning, Node: "n2", By: "ann"}, drained},
+		{fleet.Operation{Kind: fleet.OperationDrain, Phase: fleet.OperationRunning, Node: "n2", By: "bob"}, drained},
+		{fleet.Operation{}, drained},
+		{fleet.Operation{Kind: fleet.OperationUndrain, Phase: fleet.OperationRunning, Node: "n2"}, ""},
+		{fleet.Operation{Kind: fleet.OperationDrain, Phase: fleet.OperationRunning, Node: "n4", By: "ann"}, "n4 by ann"}, // n4 runs nothing
+		{fleet.Operation{}, "n4 by ann"},
 	} {
 		if got := marksAfter(w, step.r); got != step.want {
 			t.Errorf("step %d: %q, want %q", i, got, step.want)
@@ -81,16 +81,16 @@ func TestNoElectionBesideADrainedNode(t *testing.T) {
 func TestPurgeIsAskedFor(t *testing.T) {
 	for name, tc := range map[string]struct {
 		group string
-		phase fleet.RequestPhase
+		phase fleet.OperationPhase
 		want  int
-	}{"at work": {"old", fleet.RequestBegun, 1}, "not begun": {"old", fleet.RequestMade, 0}, "it is there again": {assesstest.Group, fleet.RequestBegun, 0}} {
+	}{"at work": {"old", fleet.OperationRunning, 1}, "not begun": {"old", fleet.OperationPending, 0}, "it is there again": {assesstest.Group, fleet.OperationRunning, 0}} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) {
 			r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{ID: fleet.NewInstanceID(fleet.KindRedis, tc.group, 7000), Group: tc.group, Dataset: &fleet.Dataset{Present: true}})
 		})
-		marksAfter(w, fleet.Request{ID: "r", Kind: fleet.RequestPurge, Phase: tc.phase, Groups: []string{tc.group}, Since: w.Now})
+		marksAfter(w, fleet.Operation{ID: "r", Kind: fleet.OperationPurge, Phase: tc.phase, Groups: []string{tc.group}, Since: w.Now})
 		got := w.Goals["n2"].Purge
-		if len(got) != tc.want || len(w.Goals["n1"].Purge) > 0 || tc.want > 0 && got[0] != (fleet.Purge{Group: "old", Request: "r", Until: w.Now.Add(fleet.PurgeWithin)}) {
+		if len(got) != tc.want || len(w.Goals["n1"].Purge) > 0 || tc.want > 0 && got[0] != (fleet.Purge{Group: "old", Request: "r", Until: w.Now.Add(fleet.PurgeTimeout)}) {
 			t.Errorf("%s: n2 is to purge %v", name, got)
 		}
 	}

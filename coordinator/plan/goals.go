@@ -13,7 +13,7 @@ import (
 
 // addGroup adds a group's instances to its nodes' goals. It returns false if a node's address is
 // unknown.
-func addGroup(goals map[string]*fleet.Goal, w fleet.World, g fleet.GroupSpec, rec fleet.Group) bool {
+func addGroup(goals map[string]*fleet.Goal, w fleet.State, g fleet.GroupSpec, rec fleet.Group) bool {
 	base := fleet.InstanceGoal{
 		Group: g.Name, GroupID: rec.ID, Topology: g.Topology, Engine: g.Engine, Service: g.Service,
 		Assigned: fleet.Running, SecretVersion: rec.CredentialsVersion, Seed: seedOf(w, rec), Servers: []fleet.Member{},
@@ -75,7 +75,7 @@ func originOf(rec fleet.Group, node string, kind fleet.Kind) *fleet.Origin {
 
 // seedOf returns the seed of a forming group, and otherwise nil: after bootstrap, no goal states a
 // role (promise sentinel-owns-master).
-func seedOf(w fleet.World, rec fleet.Group) *fleet.Seed {
+func seedOf(w fleet.State, rec fleet.Group) *fleet.Seed {
 	if rec.Phase == fleet.PhaseServing {
 		return nil
 	}
@@ -96,7 +96,7 @@ func add(goals map[string]*fleet.Goal, node string, inst fleet.InstanceGoal) {
 }
 
 // members resolves the nodes of a part of the group to their addresses.
-func members(w fleet.World, g fleet.GroupSpec, part fleet.Part) ([]fleet.Member, bool) {
+func members(w fleet.State, g fleet.GroupSpec, part fleet.Part) ([]fleet.Member, bool) {
 	out := make([]fleet.Member, 0, len(part.Nodes))
 	for _, n := range part.Nodes {
 		host := hostOf(w, g, n)
@@ -109,7 +109,7 @@ func members(w fleet.World, g fleet.GroupSpec, part fleet.Part) ([]fleet.Member,
 }
 
 // keepGroup copies a group's instances from the current goals.
-func keepGroup(goals map[string]*fleet.Goal, w fleet.World, group string) {
+func keepGroup(goals map[string]*fleet.Goal, w fleet.State, group string) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.Group == group && !inst.Removed {
@@ -123,7 +123,7 @@ func keepGroup(goals map[string]*fleet.Goal, w fleet.World, group string) {
 // keepOthers carries over the groups that are in goals but not in the spec, whose servers would
 // otherwise be unmanaged, and the groups being taken down. A node with no instances left gets an
 // empty goal.
-func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.World, parts fleet.Parts, leaving map[string]fleet.Request) {
+func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.State, parts fleet.Parts, leaving map[string]fleet.Operation) {
 	others := map[string]bool{}
 	for _, goal := range w.Goals {
 		for _, inst := range goal.Instances {
@@ -137,7 +137,7 @@ func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.World, parts fle
 	for _, group := range nodes(others) {
 		own := parts.Of(group)
 		if r, leaves := leaving[group]; leaves {
-			if r.Phase == fleet.RequestMade {
+			if r.Phase == fleet.OperationPending {
 				keepGroup(goals, own, group)
 			} else {
 				p.takeDown(goals, own, group, r)
@@ -161,7 +161,7 @@ func (p *Plan) keepOthers(goals map[string]*fleet.Goal, w fleet.World, parts fle
 // changed returns the goals that differ from the current ones, and their new epoch, which is above
 // all known epochs. It also reissues uncommitted goals, and a goal whose node reports a later
 // epoch, as after a Consul restore.
-func changed(w fleet.World, fleetID string, goals map[string]*fleet.Goal, renew []string) ([]fleet.Goal, uint64) {
+func changed(w fleet.State, fleetID string, goals map[string]*fleet.Goal, renew []string) ([]fleet.Goal, uint64) {
 	committed, highest := epochs(w)
 	var out []fleet.Goal
 	for _, node := range nodes(goals) {
@@ -183,12 +183,12 @@ func changed(w fleet.World, fleetID string, goals map[string]*fleet.Goal, renew 
 }
 
 // NextEpoch returns an epoch above all that were ever seen.
-func NextEpoch(w fleet.World) uint64 {
+func NextEpoch(w fleet.State) uint64 {
 	_, highest := epochs(w)
 	return highest + 1
 }
 
-func epochs(w fleet.World) (committed, highest uint64) {
+func epochs(w fleet.State) (committed, highest uint64) {
 	if w.Control != nil {
 		committed = w.Control.Committed
 	}

@@ -25,7 +25,7 @@ func forgetOf(rec fleet.Group, node string) string {
 
 // addRetired keeps the instances that left the group stopped, permanently. Otherwise a node that
 // returns much later would resume as a member and become a stale peer of the sentinels (hazard S4).
-func addRetired(goals map[string]*fleet.Goal, w fleet.World, rec fleet.Group) {
+func addRetired(goals map[string]*fleet.Goal, w fleet.State, rec fleet.Group) {
 	if rec.Members == nil {
 		return
 	}

@@ -64,7 +64,7 @@ func TestMembersOfAChangedGroup(t *testing.T) {
 		g.Members = &m
 	})
 	w = carryOut(w, plan.Next(w, counter()))
-	for node, want := range map[string]fleet.State{"n3": fleet.Running, "n2": fleet.Held} {
+	for node, want := range map[string]fleet.InstanceState{"n3": fleet.Running, "n2": fleet.Held} {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.Assigned != want {
 				t.Errorf("%s on %s is assigned %s", inst.ID, node, inst.Assigned)

@@ -37,10 +37,10 @@ func (p Plan) Empty() bool {
 type Mint func() string
 
 // Next returns the next plan for the whole fleet.
-func Next(w fleet.World, mint Mint) Plan { return Renewing(w, mint, nil) }
+func Next(w fleet.State, mint Mint) Plan { return Renewing(w, mint, nil) }
 
 // Renewing is Next, but also gives the listed nodes a new epoch if their goals are unchanged, which makes them report.
-func Renewing(w fleet.World, mint Mint, renew []string) Plan {
+func Renewing(w fleet.State, mint Mint, renew []string) Plan {
 	var p Plan
 	if reason := whyUnsafe(w); reason != "" {
 		return Plan{Halt: reason}
@@ -74,13 +74,13 @@ func Renewing(w fleet.World, mint Mint, renew []string) Plan {
 
 // whyUnsafe returns why planning is unsafe: a record is unreadable and must not count as missing
 // (promise one-election), or agents belong to an unknown fleet (hazards K5, K8).
-func whyUnsafe(w fleet.World) string {
+func whyUnsafe(w fleet.State) string {
 	for _, key := range nodes(w.Problems) {
 		if !isIn(key, "goal") && !isIn(key, "request") { // the plan rewrites bad goals and skips bad requests
 			return w.Problems[key]
 		}
 	}
-	return fleetstatus.Foreign(w)
+	return fleetstatus.WhyHalted(w)
 }
 
 // isIn checks only the parent segment of a key such as redfleet/<fleet>/goal/<node>, since a fleet
@@ -90,7 +90,7 @@ func isIn(key, folder string) bool {
 	return len(parts) > 3 && parts[len(parts)-2] == folder
 }
 
-func newFleetID(w fleet.World, mint Mint, p *Plan) string {
+func newFleetID(w fleet.State, mint Mint, p *Plan) string {
 	if w.Control != nil {
 		return w.Control.FleetID
 	}
@@ -100,7 +100,7 @@ func newFleetID(w fleet.World, mint Mint, p *Plan) string {
 
 // advance returns a group's record, creating it or advancing its phase if due. own is the group's
 // part of w; elections need all of w.
-func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
+func advance(w, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	rec, ok := w.Groups[g.Name]
 	if marks, adopted := w.Spec.Adopt[g.Name]; !ok && adopted {
 		return adoptGroup(own, g, marks, mint, p)
@@ -148,7 +148,7 @@ func advance(w, own fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.G
 // serving. The goals must record that, so that a node that then loses its disk is known to have
 // lost data (promise no-empty-master). redfleet's probe does not count, so an unused group needs no
 // extra goal.
-func wroteWhileForming(w fleet.World, rec fleet.Group) bool {
+func wroteWhileForming(w fleet.State, rec fleet.Group) bool {
 	if !rec.Fresh {
 		return false // the seed already treats an empty server as data loss
 	}
@@ -162,7 +162,7 @@ func wroteWhileForming(w fleet.World, rec fleet.Group) bool {
 	return false
 }
 
-func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
+func electGroup(w fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	candidates := elect.Candidates(g, elect.Reports(w, g))
 	p.countMasters(w, g.Name, candidates)
 	d, err := elect.Initial(g, candidates, w.Spec.Override(g.Name))
@@ -172,7 +172,7 @@ func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology,
 		Decision: d, Phase: fleet.PhaseStarting, Since: w.Now, CredentialsVersion: 1, Probe: mint(),
-		Fresh: noData(candidates), Looking: recheckReason, TLS: g.FirstWay(),
+		Fresh: noData(candidates), Looking: recheckReason, TLS: g.InitialTLSMode(),
 	}
 	p.Create = append(p.Create, rec)
 	e := fleet.Event{At: w.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}

@@ -20,7 +20,7 @@ func counter() plan.Mint {
 }
 
 // carryOut applies all of p to the records, as a coordinator would.
-func carryOut(w fleet.World, p plan.Plan) fleet.World {
+func carryOut(w fleet.State, p plan.Plan) fleet.State {
 	if p.FleetID != "" {
 		w.Control = &fleet.Control{Format: fleet.Format, FleetID: p.FleetID}
 	}
@@ -39,7 +39,7 @@ func carryOut(w fleet.World, p plan.Plan) fleet.World {
 }
 
 // served returns the state of a serving group for which the planner has nothing left to do.
-func served(t *testing.T) fleet.World {
+func served(t *testing.T) fleet.State {
 	t.Helper()
 	w := assesstest.Healthy(fleet.Sentinel, 3)
 	w = carryOut(w, plan.Next(w, counter()))
@@ -145,46 +145,46 @@ func TestAFailoverChangesNoGoal(t *testing.T) {
 }
 
 // addForeign adds a report from a node of another fleet.
-func addForeign(w *fleet.World, alive bool) {
+func addForeign(w *fleet.State, alive bool) {
 	w.Reports["n9"] = fleet.ReportRecord{Alive: alive, Report: fleet.Report{Format: fleet.Format, Node: "n9", FleetID: "other"}}
 }
 
 func TestHalts(t *testing.T) {
 	cases := map[string]struct {
-		edit func(w *fleet.World)
+		edit func(w *fleet.State)
 		want string
 	}{
-		"an empty Consul under a fleet that lives": {func(w *fleet.World) {
+		"an empty Consul under a fleet that lives": {func(w *fleet.State) {
 			w.Control, w.Groups, w.Goals = nil, map[string]fleet.Group{}, map[string]fleet.Goal{}
 		}, "Consul is empty or was rebuilt"},
-		"another fleet's agents": {func(w *fleet.World) {
+		"another fleet's agents": {func(w *fleet.State) {
 			assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.FleetID = "other" })
 		}, "two fleets share this key prefix"},
-		"another fleet's agent on a node that is in no group": {func(w *fleet.World) { addForeign(w, true) }, "systemctl disable --now redfleet-agent"},
-		"it is gone": {func(w *fleet.World) { addForeign(w, false) }, ""},
-		"it is gone, and a group names its node": {func(w *fleet.World) {
+		"another fleet's agent on a node that is in no group": {func(w *fleet.State) { addForeign(w, true) }, "systemctl disable --now redfleet-agent"},
+		"it is gone": {func(w *fleet.State) { addForeign(w, false) }, ""},
+		"it is gone, and a group names its node": {func(w *fleet.State) {
 			assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.FleetID, r.Alive = "other", false })
 		}, "redfleet node remove n2"},
-		"it is gone, and there is no control record": {func(w *fleet.World) {
+		"it is gone, and there is no control record": {func(w *fleet.State) {
 			addForeign(w, false)
 			w.Control = nil
 			for node := range w.Reports {
 				assesstest.Edit(*w, node, func(r *fleet.ReportRecord) { r.Alive = false })
 			}
 		}, "Consul is empty or was rebuilt"},
-		"an unreadable group": {func(w *fleet.World) {
+		"an unreadable group": {func(w *fleet.State) {
 			delete(w.Groups, "main")
 			w.Problems = map[string]string{"redfleet/shop/group/main": "redfleet/shop/group/main: garbage"}
 		}, "garbage"},
-		"an unreadable control record of a fleet called goal": {func(w *fleet.World) {
+		"an unreadable control record of a fleet called goal": {func(w *fleet.State) {
 			w.Control = nil
 			w.Problems = map[string]string{"redfleet/goal/control": "redfleet/goal/control: garbage"}
 		}, "garbage"},
-		"an unreadable spec": {func(w *fleet.World) {
+		"an unreadable spec": {func(w *fleet.State) {
 			w.Spec = nil
 			w.Problems = map[string]string{"redfleet/shop/spec": "redfleet/shop/spec: garbage"}
 		}, "garbage"},
-		"an unreadable control record": {func(w *fleet.World) {
+		"an unreadable control record": {func(w *fleet.State) {
 			w.Control = nil
 			w.Problems = map[string]string{"redfleet/shop/control": "redfleet/shop/control: garbage"}
 		}, "garbage"},
@@ -203,32 +203,32 @@ func TestHalts(t *testing.T) {
 
 func TestEpochs(t *testing.T) {
 	cases := map[string]struct {
-		edit  func(w *fleet.World)
+		edit  func(w *fleet.State)
 		nodes []string
 		epoch func(committed uint64) uint64
 	}{
-		"an agent that followed the newest goal is not ahead": {func(w *fleet.World) {
+		"an agent that followed the newest goal is not ahead": {func(w *fleet.State) {
 			for node, goal := range w.Goals {
 				assesstest.Edit(*w, node, func(r *fleet.ReportRecord) { r.Report.Epoch = goal.Epoch })
 			}
 		}, nil, func(uint64) uint64 { return 0 }},
-		"a goal whose plan was never committed is rewritten": {func(w *fleet.World) {
+		"a goal whose plan was never committed is rewritten": {func(w *fleet.State) {
 			g := w.Goals["n2"]
 			g.Epoch += 5
 			w.Goals["n2"] = g
 		}, []string{"n2"}, func(c uint64) uint64 { return c + 6 }},
-		"a lost goal is rewritten": {func(w *fleet.World) { delete(w.Goals, "n3") },
+		"a lost goal is rewritten": {func(w *fleet.State) { delete(w.Goals, "n3") },
 			[]string{"n3"}, func(c uint64) uint64 { return c + 1 }},
-		"agents that are ahead of a restored Consul are overtaken": {func(w *fleet.World) {
+		"agents that are ahead of a restored Consul are overtaken": {func(w *fleet.State) {
 			for node := range w.Reports {
 				assesstest.Edit(*w, node, func(r *fleet.ReportRecord) { r.Report.Epoch = w.Control.Committed + 7 })
 			}
 		}, []string{"n1", "n2", "n3"}, func(c uint64) uint64 { return c + 8 }},
-		"epochs that were committed before Consul was restored are left out": {func(w *fleet.World) {
+		"epochs that were committed before Consul was restored are left out": {func(w *fleet.State) {
 			delete(w.Goals, "n3")
 			w.Highest = w.Control.Committed + 4
 		}, []string{"n3"}, func(c uint64) uint64 { return c + 5 }},
-		"an agent that tells later that it is ahead is overtaken too": {func(w *fleet.World) {
+		"an agent that tells later that it is ahead is overtaken too": {func(w *fleet.State) {
 			ahead := w.Goals["n3"].Epoch + 1
 			for _, node := range []string{"n1", "n2"} { // rewritten before n3 reported
 				g := w.Goals[node]
@@ -306,17 +306,17 @@ func TestASilentNodesAddressComesFromItsGroup(t *testing.T) {
 
 // TestPhases checks that a group advances only as far as the reports justify, and can skip a phase.
 func TestPhases(t *testing.T) {
-	brokenLink := func(w fleet.World) { assesstest.Redis(w, "n2").Redis.Link = "down" }
+	brokenLink := func(w fleet.State) { assesstest.Redis(w, "n2").Redis.Link = "down" }
 	for name, tc := range map[string]struct {
 		phase fleet.Phase
-		edit  func(w fleet.World)
+		edit  func(w fleet.State)
 		want  fleet.Phase
 	}{
-		"starting, one is not up":               {fleet.PhaseStarting, func(w fleet.World) { assesstest.Redis(w, "n2").State = fleet.Prepared }, ""},
+		"starting, one is not up":               {fleet.PhaseStarting, func(w fleet.State) { assesstest.Redis(w, "n2").State = fleet.Prepared }, ""},
 		"starting, all are up":                  {fleet.PhaseStarting, brokenLink, fleet.PhaseVerifying},
-		"starting, every check holds":           {fleet.PhaseStarting, func(fleet.World) {}, fleet.PhaseServing},
+		"starting, every check holds":           {fleet.PhaseStarting, func(fleet.State) {}, fleet.PhaseServing},
 		"verifying, a check fails":              {fleet.PhaseVerifying, brokenLink, ""},
-		"verifying, every check holds":          {fleet.PhaseVerifying, func(fleet.World) {}, fleet.PhaseServing},
+		"verifying, every check holds":          {fleet.PhaseVerifying, func(fleet.State) {}, fleet.PhaseServing},
 		"serving, a check fails: it goes on so": {fleet.PhaseServing, brokenLink, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

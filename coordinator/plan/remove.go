@@ -9,15 +9,15 @@ import (
 
 // Leaving maps each group being removed or recreated to its request. These groups get no election.
 // Queued requests count too, since a group elected from the old spec would be stopped immediately.
-func Leaving(w fleet.World) map[string]fleet.Request {
-	out := map[string]fleet.Request{}
+func Leaving(w fleet.State) map[string]fleet.Operation {
+	out := map[string]fleet.Operation{}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		r := w.Requests[id]
-		if r.Phase == fleet.RequestDone || r.Kind != fleet.RequestRemove && r.Kind != fleet.RequestRemake {
+		if r.Phase == fleet.OperationDone || r.Kind != fleet.OperationRemove && r.Kind != fleet.OperationRemake {
 			continue
 		}
 		for _, group := range r.Groups {
-			if was, known := out[group]; !known || was.Phase == fleet.RequestMade { // prefer a request that has begun
+			if was, known := out[group]; !known || was.Phase == fleet.OperationPending { // prefer a request that has begun
 				out[group] = r
 			}
 		}
@@ -29,7 +29,7 @@ func Leaving(w fleet.World) map[string]fleet.Request {
 // goals are updated, a removal lists the nodes as retired in the record, so that an older
 // coordinator also keeps them stopped. That would not work for a recreated group, which is still in
 // the spec.
-func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.World, name string, r fleet.Request) {
+func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.State, name string, r fleet.Operation) {
 	rec, recorded := w.Groups[name]
 	var told []string
 	all := true
@@ -50,7 +50,7 @@ func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.World, name string
 			add(goals, node, inst)
 		}
 	}
-	if !recorded || !all || len(told) == 0 || r.Kind != fleet.RequestRemove || rec.Members != nil && rec.Members.Request == r.ID {
+	if !recorded || !all || len(told) == 0 || r.Kind != fleet.OperationRemove || rec.Members != nil && rec.Members.Request == r.ID {
 		return
 	}
 	m := fleet.Membership{Request: r.ID, Change: 1, Retired: slices.Compact(told)}
@@ -62,14 +62,14 @@ func (p *Plan) takeDown(goals map[string]*fleet.Goal, w fleet.World, name string
 }
 
 // isMaster reports whether a live agent sees the server running as master.
-func isMaster(w fleet.World, node string, inst fleet.InstanceGoal) bool {
+func isMaster(w fleet.State, node string, inst fleet.InstanceGoal) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(inst.ID)
 	return r.Alive && rep != nil && rep.State == fleet.Running && rep.Redis != nil && rep.Redis.Role == fleet.RoleMaster
 }
 
 // othersDown reports whether all of a removed group's instances except its masters are down.
-func othersDown(w fleet.World, master fleet.InstanceGoal) bool {
+func othersDown(w fleet.State, master fleet.InstanceGoal) bool {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.GroupID == master.GroupID && inst.Group == master.Group && !isMaster(w, node, inst) && !(inst.Removed && Down(w, node, inst)) {
@@ -82,14 +82,14 @@ func othersDown(w fleet.World, master fleet.InstanceGoal) bool {
 
 // Down reports whether the agent has received its goal and stopped the instance. It is also true
 // for an offline agent, which gets the goal when it returns.
-func Down(w fleet.World, node string, inst fleet.InstanceGoal) bool {
+func Down(w fleet.State, node string, inst fleet.InstanceGoal) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(inst.ID)
-	return !r.Alive || w.Silence(node) != "" || r.Report.Epoch >= w.Goals[node].Epoch && (rep == nil || rep.Retired || rep.State == fleet.Absent)
+	return !r.Alive || w.WhyUnresponsive(node) != "" || r.Report.Epoch >= w.Goals[node].Epoch && (rep == nil || rep.Retired || rep.State == fleet.Absent)
 }
 
 // keepRemoved keeps the remaining instances of a removed group in the goals.
-func keepRemoved(goals map[string]*fleet.Goal, w fleet.World, group string) {
+func keepRemoved(goals map[string]*fleet.Goal, w fleet.State, group string) {
 	for _, node := range nodes(w.Goals) {
 		for _, inst := range w.Goals[node].Instances {
 			if inst.Group == group && inst.Removed {
@@ -102,10 +102,10 @@ func keepRemoved(goals map[string]*fleet.Goal, w fleet.World, group string) {
 // addRemoved keeps a removed instance in its node's goal until the agent has stopped it and
 // released its directory. An offline node comes back running the instance, and older agents never
 // release the directory.
-func addRemoved(goals map[string]*fleet.Goal, w fleet.World, node string, inst fleet.InstanceGoal) {
+func addRemoved(goals map[string]*fleet.Goal, w fleet.State, node string, inst fleet.InstanceGoal) {
 	r := w.Reports[node]
 	rep := r.Report.Instance(inst.ID)
-	free := r.Alive && w.Silence(node) == "" && Down(w, node, inst) && (rep == nil || rep.GroupID == "")
+	free := r.Alive && w.WhyUnresponsive(node) == "" && Down(w, node, inst) && (rep == nil || rep.GroupID == "")
 	taken := goals[node] != nil && slices.ContainsFunc(goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.ID == inst.ID })
 	if !free && !taken {
 		add(goals, node, inst)

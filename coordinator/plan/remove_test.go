@@ -16,7 +16,7 @@ import (
 
 // heed simulates the agents stopping the instances of a removed group. The nodes in old run an
 // older version, which keeps the directories.
-func heed(w fleet.World, old ...string) {
+func heed(w fleet.State, old ...string) {
 	for node := range w.Goals {
 		assesstest.Edit(w, node, func(r *fleet.ReportRecord) {
 			if !r.Alive {
@@ -45,7 +45,7 @@ func TestRemoveAGroup(t *testing.T) {
 	assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
 	spec := *w.Spec
 	w.Spec = &fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: spec.Spec.Fleet}}
-	w.Requests = map[string]fleet.Request{"r1": operation.New("r1", "me", w.Now, fleet.RequestRemove, []string{assesstest.Group})}
+	w.Requests = map[string]fleet.Operation{"r1": operation.New("r1", "me", w.Now, fleet.OperationRemove, []string{assesstest.Group})}
 	running := func(node string, id fleet.InstanceID) bool {
 		for _, i := range w.Goals[node].Instances {
 			if i.ID == id {
@@ -83,7 +83,7 @@ func TestRemoveAGroup(t *testing.T) {
 	}
 	heed(w, "n2")
 	next()
-	if len(w.Groups) > 0 || w.Requests["r1"].Phase != fleet.RequestDone {
+	if len(w.Groups) > 0 || w.Requests["r1"].Phase != fleet.OperationDone {
 		t.Fatalf("the group is there still: %+v", w.Requests)
 	}
 	w = carryOut(w, plan.Next(w, counter()))
@@ -129,25 +129,25 @@ func TestRemoveAGroup(t *testing.T) {
 // operation wins over a queued one.
 func TestLeaving(t *testing.T) {
 	type asked struct {
-		kind  fleet.RequestKind
-		phase fleet.RequestPhase
+		kind  fleet.OperationKind
+		phase fleet.OperationPhase
 	}
 	for name, tc := range map[string]struct {
 		requests []asked // r0, r1 …
 		want     string
 	}{
-		"a removal":                  {[]asked{{fleet.RequestRemove, fleet.RequestMade}}, "r0"},
-		"it is to be recreated":      {[]asked{{fleet.RequestRemake, fleet.RequestMade}}, "r0"},
-		"a removal that is done":     {[]asked{{fleet.RequestRemove, fleet.RequestDone}}, ""},
-		"its settings are changed":   {[]asked{{fleet.RequestSettings, fleet.RequestBegun}}, ""},
-		"the first of two has begun": {[]asked{{fleet.RequestRemake, fleet.RequestBegun}, {fleet.RequestRemove, fleet.RequestMade}}, "r0"},
-		"the second has":             {[]asked{{fleet.RequestRemake, fleet.RequestMade}, {fleet.RequestRemove, fleet.RequestBegun}}, "r1"},
+		"a removal":                  {[]asked{{fleet.OperationRemove, fleet.OperationPending}}, "r0"},
+		"it is to be recreated":      {[]asked{{fleet.OperationRemake, fleet.OperationPending}}, "r0"},
+		"a removal that is done":     {[]asked{{fleet.OperationRemove, fleet.OperationDone}}, ""},
+		"its settings are changed":   {[]asked{{fleet.OperationSettings, fleet.OperationRunning}}, ""},
+		"the first of two has begun": {[]asked{{fleet.OperationRemake, fleet.OperationRunning}, {fleet.OperationRemove, fleet.OperationPending}}, "r0"},
+		"the second has":             {[]asked{{fleet.OperationRemake, fleet.OperationPending}, {fleet.OperationRemove, fleet.OperationRunning}}, "r1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := fleet.World{Requests: map[string]fleet.Request{}}
+			w := fleet.State{Requests: map[string]fleet.Operation{}}
 			for i, a := range tc.requests {
 				id := fmt.Sprint("r", i)
-				w.Requests[id] = fleet.Request{ID: id, Kind: a.kind, Phase: a.phase, Groups: []string{assesstest.Group}}
+				w.Requests[id] = fleet.Operation{ID: id, Kind: a.kind, Phase: a.phase, Groups: []string{assesstest.Group}}
 			}
 			if r, leaves := plan.Leaving(w)[assesstest.Group]; r.ID != tc.want || leaves != (tc.want != "") {
 				t.Errorf("it leaves by %q, want %q", r.ID, tc.want)
@@ -175,7 +175,7 @@ func TestDown(t *testing.T) {
 			w := assesstest.Healthy(fleet.Sentinel, 3)
 			i := assesstest.Redis(w, "n2")
 			if tc.edit == nil {
-				w.Silent = map[string]fleet.Silence{fleet.Placed("n2", i.ID): {Why: "is silent", Index: w.Reports["n2"].Index}}
+				w.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n2", i.ID): {Why: "is silent", Index: w.Reports["n2"].Index}}
 				tc.edit = func(*fleet.ReportRecord, *fleet.InstanceReport) {}
 			}
 			assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) { tc.edit(r, i) })
@@ -189,12 +189,12 @@ func TestDown(t *testing.T) {
 // TestAGroupGoesInEachPhase checks that the group is stopped in any phase that another coordinator
 // may have left a running removal in. Otherwise the operation would wait forever.
 func TestAGroupGoesInEachPhase(t *testing.T) {
-	for phase, stops := range map[fleet.RequestPhase]bool{
-		fleet.RequestMade: false, fleet.RequestBegun: true,
-		fleet.RequestLeaving: true, fleet.RequestForgetting: true, fleet.RequestSettling: true,
+	for phase, stops := range map[fleet.OperationPhase]bool{
+		fleet.OperationPending: false, fleet.OperationRunning: true,
+		fleet.OperationLeaving: true, fleet.OperationForgetting: true, fleet.OperationSettling: true,
 	} {
 		w := served(t)
-		w.Requests = map[string]fleet.Request{"r1": {ID: "r1", Kind: fleet.RequestRemove, Groups: []string{assesstest.Group}, Phase: phase}}
+		w.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: phase}}
 		w = carryOut(w, plan.Next(w, counter()))
 		if i := w.Goals["n2"].Instances[0]; i.Removed != stops || (i.Assigned == fleet.Held) != stops {
 			t.Errorf("%s: the goal of %s on n2 is %s, removed: %v", phase, i.ID, i.Assigned, i.Removed)
@@ -208,20 +208,20 @@ func TestAGroupGoesInEachPhase(t *testing.T) {
 func TestTheRecordOfARemovedGroup(t *testing.T) {
 	all := []string{"n1", "n2", "n3"}
 	for name, tc := range map[string]struct {
-		kind    fleet.RequestKind
+		kind    fleet.OperationKind
 		members *fleet.Membership
 		want    *fleet.Membership
 	}{
-		"as it was made": {fleet.RequestRemove, nil, &fleet.Membership{Request: "r1", Change: 1, Retired: all}},
-		"its members were changed before": {fleet.RequestRemove, &fleet.Membership{Request: "r0", Change: 4, Servers: all, Sentinels: all, Quorum: 2},
+		"as it was made": {fleet.OperationRemove, nil, &fleet.Membership{Request: "r1", Change: 1, Retired: all}},
+		"its members were changed before": {fleet.OperationRemove, &fleet.Membership{Request: "r0", Change: 4, Servers: all, Sentinels: all, Quorum: 2},
 			&fleet.Membership{Request: "r1", Change: 5, Retired: all}},
-		"it is recreated": {fleet.RequestRemake, nil, nil},
+		"it is recreated": {fleet.OperationRemake, nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := served(t)
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.Members = tc.members })
 			w = carryOut(w, plan.Next(w, counter()))
-			w.Requests = map[string]fleet.Request{"r1": {ID: "r1", Kind: tc.kind, Groups: []string{assesstest.Group}, Phase: fleet.RequestBegun}}
+			w.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: tc.kind, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
 			p := plan.Next(w, counter())
 			if len(p.Update) > 0 {
 				t.Errorf("while its master runs the record is %+v", p.Update)
@@ -252,7 +252,7 @@ func TestWhatIsLeftOfAFormerGroup(t *testing.T) {
 		goal.Instances = append(slices.Clone(goal.Instances), former)
 		w.Goals[node] = goal
 	}
-	w.Requests = map[string]fleet.Request{"r1": {ID: "r1", Kind: fleet.RequestRemove, Groups: []string{assesstest.Group}, Phase: fleet.RequestBegun}}
+	w.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
 	w = carryOut(w, plan.Next(w, counter()))
 	for node, want := range map[string]bool{"n2": false, "n3": true} {
 		told := slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == "former" && i.Removed })
@@ -267,7 +267,7 @@ func TestWhatIsLeftOfAFormerGroup(t *testing.T) {
 func TestRemoveAGroupWhoseRecordWasLost(t *testing.T) {
 	w := served(t)
 	clear(w.Groups)
-	w.Requests = map[string]fleet.Request{"r1": {ID: "r1", Kind: fleet.RequestRemove, Groups: []string{assesstest.Group}, Phase: fleet.RequestBegun}}
+	w.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
 	for _, stopped := range []int{5, 6} { // the master stops last
 		p := plan.Next(w, counter())
 		if len(p.Create)+len(p.Update) > 0 {

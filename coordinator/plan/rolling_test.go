@@ -32,7 +32,7 @@ func TestGoalsOfARollout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			has := stands
 			has.Group, has.GroupID, has.Kind, has.Assigned = "g", "id", fleet.KindRedis, fleet.Running
-			w := fleet.World{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{has}}}}
+			w := fleet.State{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{has}}}}
 			var got fleet.InstanceGoal
 			withSettings(&got, w, fleet.GroupSpec{}, fleet.Group{Name: "g", ID: "id", Settings: &tc.settings}, "n1")
 			if diff := cmp.Diff(tc.want, got); diff != "" {
@@ -56,7 +56,7 @@ func TestARolloutWhoseRecordWasLost(t *testing.T) {
 		"a live change is under way": {fleet.InstanceGoal{Config: old, Settings: 4}, next, []string{"hz"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, rec := fleet.World{Goals: map[string]fleet.Goal{}}, fleet.Group{Name: "g", ID: "id"}
+			w, rec := fleet.State{Goals: map[string]fleet.Goal{}}, fleet.Group{Name: "g", ID: "id"}
 			for i, has := range []fleet.InstanceGoal{tc.n1, {Config: next, Settings: 4, Restart: 4, Unset: []string{"hz"}}} {
 				has.Group, has.GroupID, has.Kind, has.Assigned, has.Topology = "g", "id", fleet.KindRedis, fleet.Running, fleet.Replication
 				has.Servers = []fleet.Member{{Node: "gone"}, {Node: "n1"}, {Node: "n2"}}

@@ -13,7 +13,7 @@ const settingsTurnTimeout = 15 * time.Second
 
 // Servers returns the current goals of the group's servers on a node. Only a cluster can have
 // several.
-func Servers(w fleet.World, rec fleet.Group, node string) (out []fleet.InstanceGoal) {
+func Servers(w fleet.State, rec fleet.Group, node string) (out []fleet.InstanceGoal) {
 	for _, inst := range w.Goals[node].Instances {
 		if inst.GroupID == rec.ID && inst.Group == rec.Name && inst.Kind == fleet.KindRedis && inst.Assigned == fleet.Running {
 			out = append(out, inst)
@@ -23,7 +23,7 @@ func Servers(w fleet.World, rec fleet.Group, node string) (out []fleet.InstanceG
 }
 
 // Server returns the first of Servers, or nil. A rollout updates all of a node's servers together.
-func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
+func Server(w fleet.State, rec fleet.Group, node string) *fleet.InstanceGoal {
 	if all := Servers(w, rec, node); len(all) > 0 {
 		return &all[0]
 	}
@@ -32,7 +32,7 @@ func Server(w fleet.World, rec fleet.Group, node string) *fleet.InstanceGoal {
 
 // currentServerGoal returns a server's current goal. For a new server it returns another on the node, whose
 // rollout turn it shares.
-func currentServerGoal(w fleet.World, rec fleet.Group, node string, id fleet.InstanceID) *fleet.InstanceGoal {
+func currentServerGoal(w fleet.State, rec fleet.Group, node string, id fleet.InstanceID) *fleet.InstanceGoal {
 	all := Servers(w, rec, node)
 	if len(all) == 0 {
 		return nil
@@ -42,9 +42,9 @@ func currentServerGoal(w fleet.World, rec fleet.Group, node string, id fleet.Ins
 
 // withSettings sets a server's directives and their change number. During a change, a server keeps
 // its current directives until its turn.
-func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, rec fleet.Group, node string) {
+func withSettings(inst *fleet.InstanceGoal, w fleet.State, g fleet.GroupSpec, rec fleet.Group, node string) {
 	s, stands := rec.Settings, currentServerGoal(w, rec, node, inst.ID)
-	inst.Measure = w.Measures(rec)
+	inst.Measure = w.NeedsMeasurements(rec)
 	if stands != nil {
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
 	}
@@ -71,7 +71,7 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.World, g fleet.GroupSpec, re
 
 // Restarts reports whether the rollout in s restarts the server with goal stands.
 func Restarts(s fleet.Settings, stands fleet.InstanceGoal) bool {
-	return s.Rolling.Again || !stands.Config.Alike(s.Config) || Upgrades(s, stands)
+	return s.Rolling.Again || !stands.Config.Equal(s.Config) || Upgrades(s, stands)
 }
 
 // unset returns the directives that earlier goals may have left in a server's file and that next
@@ -84,7 +84,7 @@ func unset(stands fleet.InstanceGoal, next fleet.Directives) []string {
 // mayGetSettings reports whether a server may get changed settings now. A larger maxmemory goes to the
 // replicas first and a smaller one to the master, so that a promoted replica always has enough
 // memory for the data.
-func mayGetSettings(w fleet.World, rec fleet.Group, node string, inst fleet.InstanceGoal) bool {
+func mayGetSettings(w fleet.State, rec fleet.Group, node string, inst fleet.InstanceGoal) bool {
 	if w.Now.Sub(w.Requests[rec.Settings.Request].Since) > settingsTurnTimeout {
 		return true
 	}
@@ -107,15 +107,15 @@ func mayGetSettings(w fleet.World, rec fleet.Group, node string, inst fleet.Inst
 
 // Took reports whether the server has applied or rejected a change, or is not known to be running
 // and gets it at its next start.
-func Took(w fleet.World, node string, id fleet.InstanceID, change int) bool {
+func Took(w fleet.State, node string, id fleet.InstanceID, change int) bool {
 	r := w.Reports[node]
 	rep := r.Report.Instance(id)
-	return !r.Alive || w.Silence(node) != "" || rep == nil || rep.State != fleet.Running || rep.Redis == nil || rep.Redis.Settings >= change
+	return !r.Alive || w.WhyUnresponsive(node) != "" || rep == nil || rep.State != fleet.Running || rep.Redis == nil || rep.Redis.Settings >= change
 }
 
 // NextSettings returns the group's next settings change number. It exceeds those in all goals and
 // reports, so that no server treats it as applied.
-func NextSettings(w fleet.World, rec fleet.Group) int {
+func NextSettings(w fleet.State, rec fleet.Group) int {
 	n := 0
 	if rec.Settings != nil {
 		n = rec.Settings.Change

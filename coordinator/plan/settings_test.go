@@ -15,38 +15,38 @@ import (
 // master, so the data fits on any server promoted meanwhile. The wait is bounded and skips
 // unavailable servers.
 func TestWhoseTurnItIs(t *testing.T) {
-	took := func(nodes ...string) func(*fleet.World) {
-		return func(w *fleet.World) {
+	took := func(nodes ...string) func(*fleet.State) {
+		return func(w *fleet.State) {
 			for _, node := range nodes {
 				assesstest.Redis(*w, node).Redis.Settings = 1
 			}
 		}
 	}
-	after := func(d time.Duration) func(*fleet.World) {
-		return func(w *fleet.World) { w.Now = w.Now.Add(d) }
+	after := func(d time.Duration) func(*fleet.State) {
+		return func(w *fleet.State) { w.Now = w.Now.Add(d) }
 	}
 	all, replicas := []string{"n1", "n2", "n3"}, []string{"n2", "n3"}
 	for name, tc := range map[string]struct {
 		masterFirst bool
-		edit        func(*fleet.World)
+		edit        func(*fleet.State)
 		have        []string // nodes whose goals have the new settings
 	}{
-		"more memory":                      {edit: func(*fleet.World) {}, have: replicas},
+		"more memory":                      {edit: func(*fleet.State) {}, have: replicas},
 		"more memory, one replica took it": {edit: took("n2"), have: replicas},
 		"more memory, both replicas did":   {edit: took("n2", "n3"), have: all},
-		"less memory":                      {masterFirst: true, edit: func(*fleet.World) {}, have: []string{"n1"}},
+		"less memory":                      {masterFirst: true, edit: func(*fleet.State) {}, have: []string{"n1"}},
 		"less memory, the master took it":  {masterFirst: true, edit: took("n1"), have: all},
-		"one that is away is not asked":    {edit: func(w *fleet.World) { took("n2")(w); gone(*w, "n3") }, have: all},
-		"nor one that was never set up": {edit: func(w *fleet.World) {
+		"one that is away is not asked":    {edit: func(w *fleet.State) { took("n2")(w); gone(*w, "n3") }, have: all},
+		"nor one that was never set up": {edit: func(w *fleet.State) {
 			took("n2")(w)
 			assesstest.Edit(*w, "n3", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
 		}, have: all},
-		"nor one that does not run":         {edit: func(w *fleet.World) { took("n2")(w); assesstest.Redis(*w, "n3").State = fleet.Held }, have: all},
-		"nor one that gives no answer":      {edit: func(w *fleet.World) { took("n2")(w); assesstest.Redis(*w, "n3").Redis = nil }, have: all},
+		"nor one that does not run":         {edit: func(w *fleet.State) { took("n2")(w); assesstest.Redis(*w, "n3").State = fleet.Held }, have: all},
+		"nor one that gives no answer":      {edit: func(w *fleet.State) { took("n2")(w); assesstest.Redis(*w, "n3").Redis = nil }, have: all},
 		"a replica is waited for":           {edit: after(15 * time.Second), have: replicas},
 		"a replica was waited for":          {edit: after(15*time.Second + 1), have: all},
-		"a goal that was lost has no older": {edit: func(w *fleet.World) { delete(w.Goals, "n1") }, have: all},
-		"a node that left is not waited for": {edit: func(w *fleet.World) {
+		"a goal that was lost has no older": {edit: func(w *fleet.State) { delete(w.Goals, "n1") }, have: all},
+		"a node that left is not waited for": {edit: func(w *fleet.State) {
 			assesstest.EditGroup(*w, func(g *fleet.Group) {
 				g.Members = &fleet.Membership{Change: 1, Servers: all[:2], Sentinels: all[:2], Quorum: 2, Retired: all[2:]}
 			})
@@ -57,7 +57,7 @@ func TestWhoseTurnItIs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := planned(t, fleet.Sentinel)
 			before, after := fleet.Directives{"maxmemory": {"1gb"}}, fleet.Directives{"maxmemory": {"2gb"}}
-			w.Requests = map[string]fleet.Request{"r1": {ID: "r1", Kind: fleet.RequestSettings, Groups: []string{assesstest.Group}, Phase: fleet.RequestBegun, Since: w.Now}}
+			w.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationSettings, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning, Since: w.Now}}
 			assesstest.EditGroup(w, func(g *fleet.Group) {
 				g.Settings = &fleet.Settings{Change: 1, Request: "r1", Config: after, MasterFirst: tc.masterFirst}
 			})
@@ -108,26 +108,26 @@ func TestARebuiltRecordKeepsTheSettings(t *testing.T) {
 // TestNextSettings checks that a change number exceeds all that the group has used. Otherwise a
 // server would treat the change as applied.
 func TestNextSettings(t *testing.T) {
-	goal := func(w fleet.World, n int) { w.Goals["n2"].Instances[0].Settings = n }
-	report := func(w fleet.World, n int) { assesstest.Redis(w, "n3").Redis.Settings = n }
+	goal := func(w fleet.State, n int) { w.Goals["n2"].Instances[0].Settings = n }
+	report := func(w fleet.State, n int) { assesstest.Redis(w, "n3").Redis.Settings = n }
 	for name, tc := range map[string]struct {
-		edit func(fleet.World)
+		edit func(fleet.State)
 		want int
 	}{
-		"the first change": {func(fleet.World) {}, 1},
-		"the record names the last one": {func(w fleet.World) {
+		"the first change": {func(fleet.State) {}, 1},
+		"the record names the last one": {func(w fleet.State) {
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.Settings = &fleet.Settings{Change: 3} })
 			goal(w, 2)
 			report(w, 1)
 		}, 4},
-		"a goal does":   {func(w fleet.World) { goal(w, 5) }, 6},
-		"a server does": {func(w fleet.World) { report(w, 7) }, 8},
-		"those of another group": {func(w fleet.World) {
+		"a goal does":   {func(w fleet.State) { goal(w, 5) }, 6},
+		"a server does": {func(w fleet.State) { report(w, 7) }, 8},
+		"those of another group": {func(w fleet.State) {
 			goal(w, 5)
 			report(w, 7)
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.ID = "other" })
 		}, 1},
-		"a server does not answer": {func(w fleet.World) { assesstest.Redis(w, "n2").Redis = nil; report(w, 7) }, 8},
+		"a server does not answer": {func(w fleet.State) { assesstest.Redis(w, "n2").Redis = nil; report(w, 7) }, 8},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := assesstest.Healthy(fleet.Sentinel, 3)

@@ -10,7 +10,7 @@ import (
 
 // countMasters sets each candidate's count of other groups' initial masters on its host, including
 // those in this plan, to spread masters. Nodes that share a host get the same count.
-func (p *Plan) countMasters(w fleet.World, group string, candidates []elect.Candidate) {
+func (p *Plan) countMasters(w fleet.State, group string, candidates []elect.Candidate) {
 	machine := func(node string) string { // clones and containers can share an id, or have none
 		r := w.Reports[node].Report
 		return r.MachineID + " " + r.Hostname

@@ -12,7 +12,7 @@ func TestOfTwoMastersTheOneUpgradedLastCounts(t *testing.T) {
 	t.Parallel()
 	rec, id := fleet.Group{Name: "g", ID: "G"}, fleet.NewInstanceID(fleet.KindRedis, "g", 6379)
 	for upgrades, want := range map[[2]int]string{{1, 2}: "n2", {2, 1}: "n1", {1, 1}: "n1"} {
-		w := fleet.World{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{}}
+		w := fleet.State{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{}}
 		var inst fleet.InstanceGoal
 		for i, node := range []string{"n1", "n2"} {
 			addr := fleet.Addr{Host: node, Port: 6379}
@@ -36,7 +36,7 @@ func TestAServerWithTheCurrentSettingsKeepsItsGoal(t *testing.T) {
 	inst := fleet.InstanceGoal{Group: "g", GroupID: "G", Kind: fleet.KindRedis, Assigned: fleet.Running}
 	stands := inst
 	stands.Config, stands.Settings, stands.Restart, stands.Unset = config, 2, 1, []string{"timeout"}
-	w := fleet.World{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{stands}}}}
+	w := fleet.State{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{stands}}}}
 	withSettings(&inst, w, fleet.GroupSpec{}, rec, "n1")
 	if d := cmp.Diff(stands, inst); d != "" {
 		t.Error(d)

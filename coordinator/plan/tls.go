@@ -8,7 +8,7 @@ import (
 
 // withTLS adopts a newer TLS stage from the members' reports, as after a Consul restore. A report
 // cannot move the group closer to plaintext than both its record and its spec g.
-func withTLS(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) fleet.Group {
+func withTLS(w fleet.State, g fleet.GroupSpec, rec fleet.Group, p *Plan) fleet.Group {
 	was := rec.TLS
 	for _, node := range nodes(w.Reports) {
 		for _, i := range w.Reports[node].Report.Instances {

@@ -11,17 +11,17 @@ import (
 // TestGoalsHaveTheLatestStage checks that goals use the recorded TLS stage, unless an instance of
 // the group reports a later one.
 func TestGoalsHaveTheLatestStage(t *testing.T) {
-	both, on := fleet.Way{Stage: fleet.TLSBoth, Step: 2, Shift: 7}, fleet.Way{Stage: fleet.TLSOn, Step: 5, Shift: 7}
-	ready, back := fleet.Way{Stage: fleet.TLSReady, Step: 3, Shift: 7}, fleet.Way{Stage: fleet.TLSBoth, Step: 8, Shift: 7}
+	both, on := fleet.TLSMode{Stage: fleet.TLSBoth, Step: 2, Shift: 7}, fleet.TLSMode{Stage: fleet.TLSOn, Step: 5, Shift: 7}
+	ready, back := fleet.TLSMode{Stage: fleet.TLSReady, Step: 3, Shift: 7}, fleet.TLSMode{Stage: fleet.TLSBoth, Step: 8, Shift: 7}
 	for name, tc := range map[string]struct {
-		record, report, want fleet.Way
-		spec                 fleet.Stage
+		record, report, want fleet.TLSMode
+		spec                 fleet.TLSStage
 		other, stranger      bool
 	}{
 		"none":              {},
 		"the record":        {record: on, report: both, want: on},
 		"a report":          {record: both, report: on, want: on},
-		"the same step":     {record: both, report: fleet.Way{Stage: fleet.TLSOff, Step: 2}, want: both},
+		"the same step":     {record: both, report: fleet.TLSMode{Stage: fleet.TLSOff, Step: 2}, want: both},
 		"another group's":   {record: both, report: on, want: both, other: true},
 		"a stranger's":      {record: both, report: on, want: both, stranger: true},
 		"back, unasked":     {record: on, report: back, spec: fleet.TLSOn, want: on},
@@ -31,13 +31,13 @@ func TestGoalsHaveTheLatestStage(t *testing.T) {
 		w := served(t)
 		assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS = tc.record })
 		r := assesstest.Redis(w, "n2")
-		if r.TLS.Way = tc.report; tc.other {
+		if r.TLS.TLSMode = tc.report; tc.other {
 			r.GroupID = "another"
 		}
 		if w.Spec.Spec.Groups[0].TLS = tc.spec; tc.stranger {
 			assesstest.AddNode(w, "n9")
 			assesstest.Edit(w, "n9", func(rec *fleet.ReportRecord) { rec.Report.Instances = []fleet.InstanceReport{*r} })
-			r.TLS.Way = tc.record
+			r.TLS.TLSMode = tc.record
 		}
 		p := plan.Next(w, counter())
 		if (len(p.Update) == 1) != (tc.want != tc.record) {
@@ -47,7 +47,7 @@ func TestGoalsHaveTheLatestStage(t *testing.T) {
 		if tc.want.Step > 0 {
 			tc.want.SentinelPort = fleet.DefaultSentinelPort
 		}
-		if got := w.Way(assesstest.Group); got != tc.want || w.Groups[assesstest.Group].TLS != tc.want.Recorded() {
+		if got := w.TLSMode(assesstest.Group); got != tc.want || w.Groups[assesstest.Group].TLS != tc.want.Recorded() {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -58,7 +58,7 @@ func TestGoalsHaveTheLatestStage(t *testing.T) {
 func TestTLSAsMade(t *testing.T) {
 	w := served(t)
 	rec := w.Groups[assesstest.Group]
-	rec.TLS = fleet.Way{Stage: fleet.TLSSwitched, Step: 4, Shift: 7}
+	rec.TLS = fleet.TLSMode{Stage: fleet.TLSSwitched, Step: 4, Shift: 7}
 	if g := plan.AsMade(w, fleet.GroupSpec{Name: rec.Name}, rec); g.TLS != fleet.TLSOn || g.TLSPort != g.Port+7 {
 		t.Errorf("without a spec: %q, %d", g.TLS, g.TLSPort)
 	}

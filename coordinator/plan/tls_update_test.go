@@ -8,9 +8,9 @@ import (
 
 // TestAStageJoinsTheOtherUpdates checks that a plan writes each updated record exactly once.
 func TestAStageJoinsTheOtherUpdates(t *testing.T) {
-	on := fleet.Way{Stage: fleet.TLSOn, Step: 5}
-	report := fleet.Report{Instances: []fleet.InstanceReport{{GroupID: "g1", TLS: fleet.TLSReport{Way: on}}}}
-	w := fleet.World{Spec: &fleet.SpecRecord{}, Reports: map[string]fleet.ReportRecord{"n1": {Report: report}}}
+	on := fleet.TLSMode{Stage: fleet.TLSOn, Step: 5}
+	report := fleet.Report{Instances: []fleet.InstanceReport{{GroupID: "g1", TLS: fleet.TLSReport{TLSMode: on}}}}
+	w := fleet.State{Spec: &fleet.SpecRecord{}, Reports: map[string]fleet.ReportRecord{"n1": {Report: report}}}
 	rec := fleet.Group{Name: "main", ID: "g1"}
 	p := Plan{Update: []fleet.Group{rec, {Name: "more", ID: "g2"}}}
 	withTLS(w, fleet.GroupSpec{Name: "main", Nodes: []string{"n1"}, TLS: fleet.TLSOn}, rec, &p)

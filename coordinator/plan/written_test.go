@@ -11,20 +11,20 @@ import (
 // TestWrittenWhileForming checks that the goals record the first write to a forming group, once
 // (promise no-empty-master). The test write, another group's data and initial data do not count.
 func TestWrittenWhileForming(t *testing.T) {
-	shows := func(node string) func(fleet.World) {
-		return func(w fleet.World) { assesstest.Redis(w, node).Dataset = &fleet.Dataset{Present: true} }
+	shows := func(node string) func(fleet.State) {
+		return func(w fleet.State) { assesstest.Redis(w, node).Dataset = &fleet.Dataset{Present: true} }
 	}
 	for name, tc := range map[string]struct {
 		fresh bool
-		edit  func(w fleet.World)
+		edit  func(w fleet.State)
 		want  bool
 	}{
-		"nobody wrote":                {true, func(fleet.World) {}, false},
+		"nobody wrote":                {true, func(fleet.State) {}, false},
 		"the master shows data":       {true, shows("n1"), true},
 		"only a replica does":         {true, shows("n3"), true},
 		"it began with data":          {false, shows("n1"), false},
-		"another group's data":        {true, func(w fleet.World) { shows("n1")(w); assesstest.Redis(w, "n1").GroupID = "another" }, false},
-		"its agent is gone meanwhile": {true, func(w fleet.World) { shows("n2")(w); gone(w, "n2") }, true},
+		"another group's data":        {true, func(w fleet.State) { shows("n1")(w); assesstest.Redis(w, "n1").GroupID = "another" }, false},
+		"its agent is gone meanwhile": {true, func(w fleet.State) { shows("n2")(w); gone(w, "n2") }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := forming(t, tc.fresh)
@@ -54,7 +54,7 @@ func TestWrittenWhileForming(t *testing.T) {
 }
 
 // forming returns a group that has goals, is not yet verified and reports no data.
-func forming(t *testing.T, fresh bool) fleet.World {
+func forming(t *testing.T, fresh bool) fleet.State {
 	t.Helper()
 	w := assesstest.Healthy(fleet.Sentinel, 3)
 	assesstest.EditGroup(w, func(g *fleet.Group) {
@@ -72,6 +72,6 @@ func forming(t *testing.T, fresh bool) fleet.World {
 }
 
 // gone expires the session of node's agent.
-func gone(w fleet.World, node string) {
+func gone(w fleet.State, node string) {
 	assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Alive = false })
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // offering returns what the agents of w offer once they have the next plan's goals.
-func offering(w fleet.World) Found {
+func offering(w fleet.State) Found {
 	for _, g := range plan.Next(w, func() string { return "new" }).Goals {
 		w.Goals[g.Node] = g
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // group rebuilds a group's record, secret and spec.
-func (p *Plan) group(f Found, w fleet.World, name string) {
+func (p *Plan) group(f Found, w fleet.State, name string) {
 	id, ok := p.groupID(name)
 	if !ok {
 		return
@@ -168,7 +168,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		made := &p.Groups[len(p.Groups)-1]
 		made.CredentialsVersion, made.TwoPasswords = min(rec.CredentialsVersion, best.Version), best.Second() != ""
 		made.Machines = best.Machines
-		made.Roster = best.Users.Roster()
+		made.Roster = best.Users.UserList()
 		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
 		g.Users = made.Roster.Users
 		if has := made.Roster.Own != fleet.NoOwnUsers; has != (g.WantsOwnUsers() != fleet.NoOwnUsers) {
@@ -179,7 +179,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 
 // masters records the currently reported masters, for information only (promise
 // sentinel-owns-master).
-func (p *Plan) masters(w fleet.World) {
+func (p *Plan) masters(w fleet.State) {
 	w.Spec = &fleet.SpecRecord{Format: fleet.Format, Spec: p.Spec}
 	w.Groups = map[string]fleet.Group{}
 	for _, g := range p.Groups {

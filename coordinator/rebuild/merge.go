@@ -28,7 +28,7 @@ type Step struct {
 }
 
 type merger struct {
-	w      fleet.World
+	w      fleet.State
 	offers map[string]fleet.Recovery
 	// goals are Consul's, with the offers merged in.
 	goals     map[string]fleet.Goal
@@ -41,7 +41,7 @@ type merger struct {
 //
 // Groups come first, so that an interrupted merge is resumed: an offer is pending until its node's goal is written.
 // Change counters decide which side is newer, so offers can arrive in any order, and long after the restore.
-func Merge(w fleet.World, offers map[string]fleet.Recovery, newID func() string) Step {
+func Merge(w fleet.State, offers map[string]fleet.Recovery, newID func() string) Step {
 	m := merger{w: w, offers: offers, goals: map[string]fleet.Goal{}, undecided: map[string]string{}, newID: newID}
 	maps.Copy(m.goals, w.Goals)
 	var offered []fleet.Goal
@@ -126,7 +126,7 @@ func (m merger) offered(match func(fleet.InstanceGoal) bool) (goals []fleet.Goal
 // rebuilt returns the records of one group as `redfleet recover` would derive them from the goals.
 func (m merger) rebuilt(name string, goals []fleet.Goal) Plan {
 	p := Plan{Goals: goals, Control: fleet.Control{Committed: slices.MaxFunc(goals, func(a, b fleet.Goal) int { return cmp.Compare(a.Epoch, b.Epoch) }).Epoch}}
-	p.group(Found{Now: m.w.Now, Offers: m.offers}, fleet.World{Now: m.w.Now, Control: &p.Control, Goals: goalsOf(goals)}, name)
+	p.group(Found{Now: m.w.Now, Offers: m.offers}, fleet.State{Now: m.w.Now, Control: &p.Control, Goals: goalsOf(goals)}, name)
 	return p
 }
 
@@ -170,10 +170,10 @@ func (m merger) removedGroup(rec fleet.Group) (Step, bool) {
 		return m.forgetGroup(rec), true
 	case len(marked) > 0 && !recreated:
 		spec := operation.Without(m.spec(), rec.Name)
-		r := operation.New(m.newID(), restoredBy, m.w.Now, fleet.RequestRemove, []string{rec.Name})
+		r := operation.New(m.newID(), restoredBy, m.w.Now, fleet.OperationRemove, []string{rec.Name})
 		r = operation.Upon(m.spec(), spec, r)
 		r.Paused = restoredBy
-		s := Step{Step: operation.Step{Requests: []fleet.Request{r}}, Spec: &spec}
+		s := Step{Step: operation.Step{Requests: []fleet.Operation{r}}, Spec: &spec}
 		return m.withEvent(s, rec.Name, "its unfinished removal", "to stop the remaining instances, run redfleet operations resume "+r.ID), true
 	case !runs:
 		for _, node := range without {
@@ -192,7 +192,7 @@ func (m merger) recreated(rec fleet.Group) bool {
 
 // forgetGroup removes the records of a group that its nodes do not have any more.
 func (m merger) forgetGroup(rec fleet.Group) Step {
-	s := m.endOperations(rec.Name, func(fleet.Request) bool { return true })
+	s := m.endOperations(rec.Name, func(fleet.Operation) bool { return true })
 	if s.Remove = []string{rec.Name}; !m.recreated(rec) {
 		spec := operation.Without(m.spec(), rec.Name)
 		s.Spec = &spec
@@ -211,7 +211,9 @@ func (m merger) reported(groupID string) bool {
 }
 
 // current reports whether a node's report describes the present.
-func (m merger) current(node string) bool { return m.w.Reports[node].Alive && m.w.Silence(node) == "" }
+func (m merger) current(node string) bool {
+	return m.w.Reports[node].Alive && m.w.WhyUnresponsive(node) == ""
+}
 
 func hasGroup(r fleet.Report, groupID string) bool {
 	return slices.ContainsFunc(r.Instances, func(i fleet.InstanceReport) bool { return i.GroupID == groupID })
@@ -245,8 +247,8 @@ func (m merger) addedGroup(name string) (Step, bool) {
 		g.Password, g.Prefer, g.Backup = was.Password, was.Prefer, was.Backup
 	}
 	p.Groups[0].Decision.Reason = cmp.Or(p.Groups[0].Decision.Reason, "the record was rebuilt from the agents' goals after Consul was restored")
-	s := m.endOperations(name, func(r fleet.Request) bool { // they were meant for an earlier group of that name
-		return r.Kind == fleet.RequestRemake || r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestPurge
+	s := m.endOperations(name, func(r fleet.Operation) bool { // they were meant for an earlier group of that name
+		return r.Kind == fleet.OperationRemake || r.Kind == fleet.OperationRemove || r.Kind == fleet.OperationPurge
 	})
 	s.Groups, s.Secrets, s.Spec = p.Groups, p.Secrets, m.specWith(g, p.Secrets)
 	return m.withEvent(s, name, "the whole group", "if it has a backup schedule, apply its spec again"), true
@@ -259,7 +261,7 @@ const DiscardGoal = "Restore a newer snapshot, or make the node follow Consul's 
 func (m merger) checkMembers(p *Plan) {
 	g := p.Spec.Groups[0]
 	if l := p.Groups[0].Cluster; l != nil {
-		g.Nodes = l.Seated()
+		g.Nodes = l.OccupiedNodes()
 	}
 	for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
 		offers := slices.ContainsFunc(p.Goals, func(goal fleet.Goal) bool { return goal.Node == node })
@@ -299,7 +301,7 @@ func (m merger) specWith(g fleet.GroupSpec, secrets []fleet.Secret) *fleet.SpecR
 }
 
 // endOperations ends the group's matching open operations, which the snapshot has brought back.
-func (m merger) endOperations(group string, outdated func(fleet.Request) bool) (s Step) {
+func (m merger) endOperations(group string, outdated func(fleet.Operation) bool) (s Step) {
 	const why = "Consul was restored from an older snapshot, and the group has changed since; if the change is still missing, request it again"
 	for _, r := range operation.Open(m.w) {
 		if !slices.Contains(r.Groups, group) || !outdated(r) {

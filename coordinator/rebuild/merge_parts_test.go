@@ -23,22 +23,22 @@ func TestMergeNodeTimeout(t *testing.T) {
 }
 
 func TestMergePolicies(t *testing.T) {
-	rewrite := func(node string, epochs uint64) func(fleet.World) {
-		return func(w fleet.World) {
+	rewrite := func(node string, epochs uint64) func(fleet.State) {
+		return func(w fleet.State) {
 			g := w.Goals[node]
 			g.Node, g.Epoch = node, w.Goals["n1"].Epoch+epochs
 			w.Goals[node] = g
 		}
 	}
 	for name, tc := range map[string]struct {
-		afterRestore func(fleet.World)
+		afterRestore func(fleet.State)
 		taken        bool
 	}{
-		"nothing has changed":            {func(fleet.World) {}, true},
+		"nothing has changed":            {func(fleet.State) {}, true},
 		"an unrelated goal is newer":     {rewrite("n9", 5), true},
 		"another member's goal is newer": {rewrite("n2", 5), false},
 		"the node's goal has branched":   {rewrite("n1", 1), false},
-		"the spec omits the group":       {func(w fleet.World) { w.Spec.Spec.Groups = nil }, true},
+		"the spec omits the group":       {func(w fleet.State) { w.Spec.Spec.Groups = nil }, true},
 	} {
 		w := at.Healthy(fleet.Sentinel, 3)
 		offers := lose(w, func(_ string, i *fleet.InstanceGoal) {
@@ -66,7 +66,7 @@ func TestMergeSharedSentinels(t *testing.T) {
 	} {
 		w := at.Healthy(fleet.Sentinel, 3)
 		at.EditGroup(w, func(g *fleet.Group) { g.Adopted = &fleet.Adoption{Shared: tc.stored} })
-		w.Requests["old"] = fleet.Request{ID: "old", Kind: fleet.RequestUnshare, Groups: []string{at.Group}, Phase: "sharing"}
+		w.Requests["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationUnshare, Groups: []string{at.Group}, Phase: "sharing"}
 		merge(t, &w, lose(w, func(_ string, i *fleet.InstanceGoal) { i.Shared = tc.offered }))
 		if d := cmp.Diff(tc.want, serverOn(w, "n1").Shared); d != "" || w.Requests["old"].Refused != (tc.want != tc.stored) {
 			t.Errorf("%s: operation %+v; %s", name, w.Requests["old"], d)

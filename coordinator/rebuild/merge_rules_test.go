@@ -13,7 +13,7 @@ import (
 
 func TestMergedGoalIsNewerThanBothSides(t *testing.T) {
 	t.Parallel()
-	m := merger{w: fleet.World{Control: &fleet.Control{Committed: 5}}}
+	m := merger{w: fleet.State{Control: &fleet.Control{Committed: 5}}}
 	for offered, want := range map[uint64]uint64{2: 6, 9: 10} {
 		if got := m.mergeGoal(fleet.Goal{Epoch: 5}, fleet.Goal{Epoch: offered}).Epoch; got != want {
 			t.Errorf("offered epoch %d: got %d, want %d", offered, got, want)
@@ -23,7 +23,7 @@ func TestMergedGoalIsNewerThanBothSides(t *testing.T) {
 
 func TestMergedGoalKeepsOnlyADrainThatTheOfferMissed(t *testing.T) {
 	t.Parallel()
-	m := merger{w: fleet.World{Control: &fleet.Control{Committed: 5}}}
+	m := merger{w: fleet.State{Control: &fleet.Control{Committed: 5}}}
 	stored := fleet.Goal{Epoch: 5, Signature: "stored", Drained: &fleet.Drain{By: "ann"}}
 	offered := fleet.Goal{Epoch: 9, Signature: "offered"}
 	if m.mergeGoal(stored, offered).Drained == nil {
@@ -56,9 +56,9 @@ func TestMergedGoalInstances(t *testing.T) {
 		"the stored group has the record":    {false, list{older}, list{unrecorded}, list{older}},
 		"the offered group has the record":   {false, list{unrecorded}, list{older}, list{older}},
 	} {
-		w := fleet.World{Control: &fleet.Control{}, Groups: map[string]fleet.Group{"g": {Name: "g", ID: "G"}}}
+		w := fleet.State{Control: &fleet.Control{}, Groups: map[string]fleet.Group{"g": {Name: "g", ID: "G"}}}
 		if tc.leaving {
-			w.Requests = map[string]fleet.Request{"r": {Kind: fleet.RequestRemove, Groups: []string{"g"}, Phase: fleet.RequestBegun}}
+			w.Requests = map[string]fleet.Operation{"r": {Kind: fleet.OperationRemove, Groups: []string{"g"}, Phase: fleet.OperationRunning}}
 		}
 		got := merger{w: w}.mergeGoal(fleet.Goal{Instances: tc.stored}, fleet.Goal{Instances: tc.offered})
 		if d := cmp.Diff(tc.want, got.Instances); d != "" {
@@ -77,7 +77,7 @@ func TestSupersedes(t *testing.T) {
 		"layout":   {withLayout(2), withLayout(1)},
 		"members":  {fleet.InstanceGoal{Change: 1}, fleet.InstanceGoal{}},
 		"settings": {fleet.InstanceGoal{Settings: 1}, fleet.InstanceGoal{}},
-		"TLS":      {fleet.InstanceGoal{TLS: fleet.Way{Step: 1}}, fleet.InstanceGoal{}},
+		"TLS":      {fleet.InstanceGoal{TLS: fleet.TLSMode{Step: 1}}, fleet.InstanceGoal{}},
 		"removal":  {fleet.InstanceGoal{Removed: true}, fleet.InstanceGoal{Settings: 1}},
 	} {
 		got := []bool{supersedes(tc.newer, tc.older), supersedes(tc.older, tc.newer), supersedes(tc.older, tc.older)}
@@ -108,7 +108,7 @@ func TestRemovedGroupEvidence(t *testing.T) {
 	} {
 		stored := fleet.Goal{Instances: []fleet.InstanceGoal{live}}
 		m := merger{
-			w:      fleet.World{Goals: map[string]fleet.Goal{"n1": stored}},
+			w:      fleet.State{Goals: map[string]fleet.Goal{"n1": stored}},
 			offers: map[string]fleet.Recovery{"n1": {Goal: fleet.Goal{Instances: tc.offered}}}, undecided: map[string]string{}, newID: newID,
 		}
 		if tc.n2 != "" {
@@ -161,9 +161,9 @@ func TestAddedGroupDoesNotReplaceAnotherOfItsName(t *testing.T) {
 
 func TestAddedGroupEndsRemovalsOfAnEarlierGroup(t *testing.T) {
 	t.Parallel()
-	for kind, want := range map[fleet.RequestKind]int{fleet.RequestRemake: 1, fleet.RequestRemove: 1, fleet.RequestPurge: 1, fleet.RequestSettings: 0} {
+	for kind, want := range map[fleet.OperationKind]int{fleet.OperationRemake: 1, fleet.OperationRemove: 1, fleet.OperationPurge: 1, fleet.OperationSettings: 0} {
 		m := withoutRecords()
-		m.w.Requests = map[string]fleet.Request{"r": {ID: "r", Kind: kind, Groups: []string{"zz"}, Phase: fleet.RequestBegun}}
+		m.w.Requests = map[string]fleet.Operation{"r": {ID: "r", Kind: kind, Groups: []string{"zz"}, Phase: fleet.OperationRunning}}
 		if s, due := m.addedGroup("zz"); !due || len(s.Groups) != 1 || len(s.Requests) != want || want > 0 && !s.Requests[0].Refused {
 			t.Errorf("%s: restored: %v; the operations are %+v", kind, due, s.Requests)
 		}
@@ -207,8 +207,8 @@ func TestSpecTakesOnlyPasswordsThatCameFromFiles(t *testing.T) {
 
 func TestOperationContinuesForItsOtherGroups(t *testing.T) {
 	t.Parallel()
-	w := fleet.World{Requests: map[string]fleet.Request{"r": {ID: "r", Groups: []string{"a", "b", "c"}, Phase: fleet.RequestBegun}}}
-	s := merger{w: w}.endOperations("b", func(fleet.Request) bool { return true })
+	w := fleet.State{Requests: map[string]fleet.Operation{"r": {ID: "r", Groups: []string{"a", "b", "c"}, Phase: fleet.OperationRunning}}}
+	s := merger{w: w}.endOperations("b", func(fleet.Operation) bool { return true })
 	if len(s.Requests) != 1 || !slices.Equal(s.Requests[0].Groups, []string{"a", "c"}) {
 		t.Errorf("the operations are %+v", s.Requests)
 	}
@@ -219,7 +219,7 @@ func TestOperationThatMadeTheOfferedLayoutContinues(t *testing.T) {
 	w, later := at.HealthyCluster(8, 3, 1), at.HealthyCluster(8, 4, 1)
 	commit(w)
 	at.Layout(later).Change, at.Layout(later).Request = 1, "scale"
-	w.Requests["scale"] = fleet.Request{ID: "scale", Kind: fleet.RequestScale, Groups: []string{at.Group}, Phase: fleet.RequestBegun}
+	w.Requests["scale"] = fleet.Operation{ID: "scale", Kind: fleet.OperationScale, Groups: []string{at.Group}, Phase: fleet.OperationRunning}
 	if s := Merge(w, lose(later, func(string, *fleet.InstanceGoal) {}), newID); len(s.Groups) != 1 || len(s.Requests) > 0 {
 		t.Errorf("groups %+v, operations %+v", s.Groups, s.Requests)
 	}

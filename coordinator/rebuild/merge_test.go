@@ -14,7 +14,7 @@ import (
 func newID() string { return "new" }
 
 // commit writes the next plan's goals.
-func commit(w fleet.World) {
+func commit(w fleet.State) {
 	for _, g := range plan.Next(w, newID).Goals {
 		g.Signature = "signed"
 		w.Goals[g.Node], w.Control.Committed = g, g.Epoch
@@ -23,7 +23,7 @@ func commit(w fleet.World) {
 
 // lose returns the offers of nodes that followed a later goal than w has, with each instance
 // changed by edit.
-func lose(w fleet.World, edit func(node string, i *fleet.InstanceGoal)) map[string]fleet.Recovery {
+func lose(w fleet.State, edit func(node string, i *fleet.InstanceGoal)) map[string]fleet.Recovery {
 	commit(w)
 	offers := map[string]fleet.Recovery{}
 	for node, g := range w.Goals {
@@ -38,7 +38,7 @@ func lose(w fleet.World, edit func(node string, i *fleet.InstanceGoal)) map[stri
 }
 
 // merge carries out all steps and the plan after them. It returns the events as one text, and the undecided nodes.
-func merge(t *testing.T, w *fleet.World, offers map[string]fleet.Recovery) (events string, undecided map[string]string) {
+func merge(t *testing.T, w *fleet.State, offers map[string]fleet.Recovery) (events string, undecided map[string]string) {
 	t.Helper()
 	for range 5 {
 		s := Merge(*w, offers, newID)
@@ -73,19 +73,19 @@ func merge(t *testing.T, w *fleet.World, offers map[string]fleet.Recovery) (even
 	return "", nil
 }
 
-func serverOn(w fleet.World, node string) fleet.InstanceGoal { return w.Goals[node].Instances[0] }
+func serverOn(w fleet.State, node string) fleet.InstanceGoal { return w.Goals[node].Instances[0] }
 
 func TestMergeScaleOut(t *testing.T) {
 	w := at.HealthyCluster(8, 3, 1)
 	commit(w)
 	later := at.HealthyCluster(8, 4, 1)
 	at.Layout(later).Change = 1
-	w.Requests["old"] = fleet.Request{ID: "old", Kind: fleet.RequestReshard, Groups: []string{at.Group}, Phase: fleet.RequestMoving}
+	w.Requests["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationReshard, Groups: []string{at.Group}, Phase: fleet.OperationMoving}
 	events, _ := merge(t, &w, lose(later, func(string, *fleet.InstanceGoal) {}))
 	if len(at.Layout(w).Shards) != 4 || w.Spec.Spec.Groups[0].Shards != 4 || !w.Requests["old"].Refused || !strings.Contains(events, "cluster rebalance main") {
 		t.Errorf("layout %+v, operation %+v, events:\n%s", at.Layout(w), w.Requests["old"], events)
 	}
-	for _, seat := range at.Layout(later).Seats() {
+	for _, seat := range at.Layout(later).Members() {
 		if got := plan.Servers(w, w.Groups[at.Group], seat.Node); len(got) != 1 || got[0].Cluster.ID != seat.ID {
 			t.Errorf("%s is to run %+v", seat.Name(), got)
 		}
@@ -105,7 +105,7 @@ func TestMergeMembers(t *testing.T) {
 func TestMergeSettingsEngineAndTLS(t *testing.T) {
 	w := at.Healthy(fleet.Sentinel, 3)
 	offers := lose(w, func(_ string, i *fleet.InstanceGoal) {
-		i.Engine, i.Upgrade, i.Restart, i.TLS = fleet.EngineValkey, 2, 2, fleet.Way{Stage: fleet.TLSOn, Step: 5, Shift: fleet.TLSOffset}
+		i.Engine, i.Upgrade, i.Restart, i.TLS = fleet.EngineValkey, 2, 2, fleet.TLSMode{Stage: fleet.TLSOn, Step: 5, Shift: fleet.TLSOffset}
 		if i.Kind == fleet.KindRedis {
 			i.Settings, i.Config = 2, fleet.Directives{"timeout": {"9"}}
 		}
@@ -182,12 +182,12 @@ func TestMergeRemovedGroup(t *testing.T) {
 			t.Errorf("groups %v, goals %v", w.Groups, w.Goals)
 		}
 	})
-	for _, phase := range []fleet.RequestPhase{fleet.RequestDone, fleet.RequestBegun} {
+	for _, phase := range []fleet.OperationPhase{fleet.OperationDone, fleet.OperationRunning} {
 		t.Run("created again, and the removal is "+string(phase), func(t *testing.T) {
 			w := at.Healthy(fleet.Sentinel, 3)
 			offers := lose(w, func(_ string, i *fleet.InstanceGoal) { i.GroupID = "second" })
 			offers["n1"].Secrets[0].GroupID = "second"
-			w.Requests["old"] = fleet.Request{ID: "old", Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: phase}
+			w.Requests["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationRemove, Groups: []string{at.Group}, Phase: phase}
 			merge(t, &w, offers)
 			if i := serverOn(w, "n1"); w.Groups[at.Group].ID != "second" || i.GroupID != "second" || i.Assigned != fleet.Running {
 				t.Errorf("groups %v, n1 is to run %+v", w.Groups, i)

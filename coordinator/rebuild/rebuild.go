@@ -67,7 +67,7 @@ func Make(f Found) Plan {
 	p.goals(f)
 	kept := p.Goals
 	p.Goals = withoutRemoved(kept)
-	w := fleet.World{Now: f.Now, Control: &p.Control, Goals: goalsOf(p.Goals), Reports: f.Reports}
+	w := fleet.State{Now: f.Now, Control: &p.Control, Goals: goalsOf(p.Goals), Reports: f.Reports}
 	for _, name := range groupOrder(p.Goals) {
 		p.group(f, w, name)
 		p.Unfinished[name] = unfinished(name, kept)
@@ -153,7 +153,7 @@ func (p *Plan) missing(f Found) {
 	named := map[string]bool{}
 	for i, g := range p.Spec.Groups {
 		if l := p.Groups[i].Cluster; l != nil { // only nodes with an instance, even a leaving one, have state
-			g.Nodes = l.Seated()
+			g.Nodes = l.OccupiedNodes()
 		}
 		for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
 			named[node] = true

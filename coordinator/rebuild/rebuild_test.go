@@ -84,7 +84,7 @@ func TestRebuiltIsWhatStood(t *testing.T) {
 	if len(p.Refused) > 0 {
 		t.Fatal(p.Refused)
 	}
-	w := fleet.World{
+	w := fleet.State{
 		Now: now, Control: &p.Control, Spec: &fleet.SpecRecord{Format: fleet.Format, Spec: p.Spec},
 		Groups: map[string]fleet.Group{}, Goals: map[string]fleet.Goal{}, Reports: f.Reports,
 	}

@@ -9,9 +9,9 @@ import (
 
 // PauseRemovals pauses the removals and purges that are queued in a restored snapshot. An operator may have aborted them
 // since, and the agents would know nothing of that.
-func PauseRemovals(w fleet.World) (s Step) {
+func PauseRemovals(w fleet.State) (s Step) {
 	for _, r := range operation.Open(w) {
-		if r.Kind != fleet.RequestRemove && r.Kind != fleet.RequestPurge || operation.Begun(r) || r.Paused != "" {
+		if r.Kind != fleet.OperationRemove && r.Kind != fleet.OperationPurge || operation.Begun(r) || r.Paused != "" {
 			continue
 		}
 		r.Paused = restoredBy
@@ -26,9 +26,9 @@ func PauseRemovals(w fleet.World) (s Step) {
 func (m merger) endReversedDrains() (s Step) {
 	const why = "Consul was restored from an older snapshot, and a later operation on the node had reversed this one"
 	for _, r := range operation.Open(m.w) {
-		drains := r.Kind == fleet.RequestDrain
+		drains := r.Kind == fleet.OperationDrain
 		offer, offered := m.offers[r.Node]
-		if !drains && r.Kind != fleet.RequestUndrain || !offered || offer.Goal.Omits(m.w.Goals[r.Node]) {
+		if !drains && r.Kind != fleet.OperationUndrain || !offered || offer.Goal.Omits(m.w.Goals[r.Node]) {
 			continue
 		}
 		if m.w.Drained(r.Node) == drains && (offer.Goal.Drained != nil) != drains {

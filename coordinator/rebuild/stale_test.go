@@ -9,17 +9,17 @@ import (
 
 func TestQueuedRemovalsArePaused(t *testing.T) {
 	for name, c := range map[string]struct {
-		request fleet.Request
+		request fleet.Operation
 		paused  bool
 	}{
-		"removal":        {fleet.Request{Kind: fleet.RequestRemove, Phase: fleet.RequestMade}, true},
-		"purge":          {fleet.Request{Kind: fleet.RequestPurge, Phase: fleet.RequestMade}, true},
-		"already begun":  {fleet.Request{Kind: fleet.RequestRemove, Phase: fleet.RequestBegun}, false},
-		"already paused": {fleet.Request{Kind: fleet.RequestRemove, Phase: fleet.RequestMade, Paused: "kim"}, false},
-		"rollout":        {fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestMade}, false},
+		"removal":        {fleet.Operation{Kind: fleet.OperationRemove, Phase: fleet.OperationPending}, true},
+		"purge":          {fleet.Operation{Kind: fleet.OperationPurge, Phase: fleet.OperationPending}, true},
+		"already begun":  {fleet.Operation{Kind: fleet.OperationRemove, Phase: fleet.OperationRunning}, false},
+		"already paused": {fleet.Operation{Kind: fleet.OperationRemove, Phase: fleet.OperationPending, Paused: "kim"}, false},
+		"rollout":        {fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationPending}, false},
 	} {
 		c.request.ID = "b"
-		s := PauseRemovals(fleet.World{Requests: map[string]fleet.Request{"a": {ID: "a", Kind: fleet.RequestSettings}, "b": c.request}})
+		s := PauseRemovals(fleet.State{Requests: map[string]fleet.Operation{"a": {ID: "a", Kind: fleet.OperationSettings}, "b": c.request}})
 		if len(s.Requests) == 1 != c.paused || len(s.Events) != len(s.Requests) || c.paused && (s.Requests[0].Paused == "" || s.Requests[0].ID != "b") {
 			t.Errorf("%s: %+v", name, s)
 		}
@@ -29,17 +29,17 @@ func TestQueuedRemovalsArePaused(t *testing.T) {
 func TestReversedDrainIsNotRepeated(t *testing.T) {
 	mark := map[bool]*fleet.Drain{true: {By: "kim"}}
 	for name, c := range map[string]struct {
-		kind                        fleet.RequestKind
+		kind                        fleet.OperationKind
 		stored, offered             bool
 		noOffer, sinceRestore, ends bool
 	}{
-		"undrained later":             {kind: fleet.RequestDrain, stored: true, ends: true},
-		"drained later":               {kind: fleet.RequestUndrain, offered: true, ends: true},
-		"still drained":               {kind: fleet.RequestDrain, stored: true, offered: true},
-		"not in the goal yet":         {kind: fleet.RequestDrain},
-		"the node offers nothing":     {kind: fleet.RequestDrain, stored: true, noOffer: true},
-		"requested after the restore": {kind: fleet.RequestDrain, stored: true, sinceRestore: true},
-		"another kind":                {kind: fleet.RequestFailover, offered: true},
+		"undrained later":             {kind: fleet.OperationDrain, stored: true, ends: true},
+		"drained later":               {kind: fleet.OperationUndrain, offered: true, ends: true},
+		"still drained":               {kind: fleet.OperationDrain, stored: true, offered: true},
+		"not in the goal yet":         {kind: fleet.OperationDrain},
+		"the node offers nothing":     {kind: fleet.OperationDrain, stored: true, noOffer: true},
+		"requested after the restore": {kind: fleet.OperationDrain, stored: true, sinceRestore: true},
+		"another kind":                {kind: fleet.OperationFailover, offered: true},
 	} {
 		w := at.Healthy(fleet.Sentinel, 3)
 		offers := lose(w, func(string, *fleet.InstanceGoal) {})
@@ -51,7 +51,7 @@ func TestReversedDrainIsNotRepeated(t *testing.T) {
 		if w.Goals["n2"], offers["n2"] = stored, offer; c.noOffer {
 			delete(offers, "n2")
 		}
-		w.Requests = map[string]fleet.Request{"a": {ID: "a"}, "b": {ID: "b", Kind: c.kind, Node: "n2", Phase: fleet.RequestBegun}}
+		w.Requests = map[string]fleet.Operation{"a": {ID: "a"}, "b": {ID: "b", Kind: c.kind, Node: "n2", Phase: fleet.OperationRunning}}
 		merge(t, &w, offers)
 		if ended := w.Requests["b"].Refused; ended != c.ends || ended && w.Drained("n2") != c.offered {
 			t.Errorf("%s: drained is %v: %+v", name, w.Drained("n2"), w.Requests["b"])

@@ -36,7 +36,7 @@ func unfinished(group string, goals []fleet.Goal) (found []string) {
 	}
 	switch l := newest.Cluster; {
 	case l == nil:
-	case slices.ContainsFunc(l.Seats(), func(s fleet.Seat) bool { return s.Leaves }):
+	case slices.ContainsFunc(l.Members(), func(s fleet.ShardMember) bool { return s.Leaves }):
 		found = append(found, "instances were being removed: repeat redfleet cluster scale "+group)
 	case l.Change > 0:
 		found = append(found, "slots may have been moving: redfleet cluster rebalance "+group+" evens them out")

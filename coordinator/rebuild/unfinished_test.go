@@ -22,8 +22,8 @@ func TestUnfinished(t *testing.T) {
 		"a rollout still measures":  {list{{Measure: true}}, "a rollout is unfinished"},
 		"settings differ":           {list{{}, {Settings: 1}}, "a settings change is unfinished"},
 		"joining":                   {list{{Joining: &fleet.Joining{}}}, "new members were joining"},
-		"TLS prepared":              {list{{TLS: fleet.Way{Stage: fleet.TLSPrepared}}}, "a TLS change stopped at stage " + string(fleet.TLSPrepared)},
-		"TLS ready":                 {list{{TLS: fleet.Way{Stage: fleet.TLSReady}}}, "a TLS change stopped at stage " + string(fleet.TLSReady)},
+		"TLS prepared":              {list{{TLS: fleet.TLSMode{Stage: fleet.TLSPrepared}}}, "a TLS change stopped at stage " + string(fleet.TLSPrepared)},
+		"TLS ready":                 {list{{TLS: fleet.TLSMode{Stage: fleet.TLSReady}}}, "a TLS change stopped at stage " + string(fleet.TLSReady)},
 		"a changed layout":          {list{withLayout(1)}, "slots may have been moving"},
 	} {
 		for n := range tc.instances {

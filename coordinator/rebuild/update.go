@@ -19,10 +19,10 @@ type update struct {
 	// parts names them for the event.
 	parts []string
 	// outdated are the kinds of operation that change these parts.
-	outdated []fleet.RequestKind
+	outdated []fleet.OperationKind
 }
 
-func (u *update) notePart(part string, outdated ...fleet.RequestKind) {
+func (u *update) notePart(part string, outdated ...fleet.OperationKind) {
 	u.parts, u.outdated = append(u.parts, part), append(u.outdated, outdated...)
 }
 
@@ -44,7 +44,7 @@ func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
 	if len(u.parts) == 0 {
 		return Step{}, false
 	}
-	s := m.endOperations(rec.Name, func(r fleet.Request) bool {
+	s := m.endOperations(rec.Name, func(r fleet.Operation) bool {
 		continues := u.rec.Cluster != nil && u.rec.Cluster.Request == r.ID
 		return slices.Contains(u.outdated, r.Kind) && !continues
 	})
@@ -62,7 +62,7 @@ func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fl
 	}
 	if l := offered.Cluster; l != nil && u.rec.Cluster != nil && l.Change > u.rec.Cluster.Change {
 		u.rec.Cluster, u.spec = l, l.Into(u.spec)
-		u.notePart("shards and instances", fleet.RequestScale, fleet.RequestReshard, fleet.RequestRepair)
+		u.notePart("shards and instances", fleet.OperationScale, fleet.OperationReshard, fleet.OperationRepair)
 	}
 	was := cmp.Or(u.rec.Members, &fleet.Membership{})
 	if members := offered.Members; members != nil && members.Change > was.Change {
@@ -73,7 +73,7 @@ func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fl
 			spec.Prefer = ""
 		}
 		u.spec = u.spec.WithShapeOf(spec)
-		u.notePart("members", fleet.RequestReplace, fleet.RequestReshape)
+		u.notePart("members", fleet.OperationReplace, fleet.OperationReshape)
 	}
 }
 
@@ -84,7 +84,7 @@ func (u *update) takeSharing(offered *fleet.Shared) {
 	}
 	adopted := *u.rec.Adopted
 	adopted.Shared, u.rec.Adopted = offered, &adopted
-	u.notePart("its progress in leaving the shared sentinels", fleet.RequestUnshare) // the coordinator starts another one for the rest
+	u.notePart("its progress in leaving the shared sentinels", fleet.OperationUnshare) // the coordinator starts another one for the rest
 }
 
 // unchangedSinceSnapshot reports whether all of Consul's goals for the group are older than the offers that p was rebuilt from.
@@ -128,7 +128,7 @@ func (u *update) retire(goals map[string]fleet.Goal) {
 func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets []fleet.Secret) {
 	if offered.TLS.Step > u.rec.TLS.Step {
 		u.rec.TLS, u.spec = offered.TLS, u.spec.WithTLSOf(spec)
-		u.notePart("TLS stage "+string(offered.TLS.Stage), fleet.RequestTLS)
+		u.notePart("TLS stage "+string(offered.TLS.Stage), fleet.OperationTLS)
 	}
 	if len(secrets) == 0 || secrets[0].Version <= u.rec.CredentialsVersion {
 		return
@@ -139,14 +139,14 @@ func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets
 		u.spec.Certificates = spec.Certificates
 	}
 	// The coordinator resumes a rotation that the secret shows to be unfinished.
-	u.notePart("passwords, users and certificates", fleet.RequestUsers, fleet.RequestRotate, fleet.RequestRotateUser)
+	u.notePart("passwords, users and certificates", fleet.OperationUsers, fleet.OperationRotate, fleet.OperationRotateUser)
 }
 
 // currentServers returns the merged goals of the group's servers, from the nodes that are known to follow them.
 func (m merger) currentServers(rec fleet.Group) (servers []fleet.InstanceGoal) {
 	for _, node := range slices.Sorted(maps.Keys(m.goals)) {
 		if _, offers := m.offers[node]; offers || m.current(node) {
-			servers = append(servers, plan.Servers(fleet.World{Goals: m.goals}, rec, node)...)
+			servers = append(servers, plan.Servers(fleet.State{Goals: m.goals}, rec, node)...)
 		}
 	}
 	return servers
@@ -179,7 +179,7 @@ func (u *update) takeSettings(servers []fleet.InstanceGoal) {
 	if next.Upgrade > 0 {
 		u.rec.Settings.Upgrade, u.spec = &fleet.Upgrade{Engine: next.EngineSpec(), Told: true}, u.spec.WithEngine(next.EngineSpec())
 	}
-	u.notePart("settings and engine", fleet.RequestSettings, fleet.RequestRollout)
+	u.notePart("settings and engine", fleet.OperationSettings, fleet.OperationRollout)
 }
 
 func settingsRange(servers []fleet.InstanceGoal) (oldest, newest fleet.InstanceGoal) {
@@ -193,7 +193,7 @@ func withConfig(g fleet.GroupSpec, all fleet.Directives) fleet.GroupSpec {
 	implied := g.WithDurability()
 	g.Config = maps.Clone(all)
 	maps.DeleteFunc(g.Config, func(name string, _ []string) bool { return len(implied[name]) > 0 })
-	if !g.WithDurability().Alike(all) {
+	if !g.WithDurability().Equal(all) {
 		g.Config, g.Durability, g.MaxLag = all, fleet.Fast, 0
 	}
 	return g

@@ -43,11 +43,11 @@ func TestAMadeUpSecretIsRefused(t *testing.T) {
 
 func TestWhatASpecMaySayOfTLS(t *testing.T) {
 	t.Parallel()
-	spec := func(stage fleet.Stage, port int) fleet.Spec {
+	spec := func(stage fleet.TLSStage, port int) fleet.Spec {
 		return fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main", Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 6379, TLS: stage, TLSPort: port}}}
 	}
 	for _, c := range []struct {
-		runs, given fleet.Stage
+		runs, given fleet.TLSStage
 		port        int
 		differs     bool
 	}{

@@ -64,7 +64,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if err != nil {
 		return Finding{}, fmt.Errorf("reading the records of fleet %q: %w", o.Fleet, err)
 	}
-	w := records.WorldOf(o.Fleet, entries, o.Now())
+	w := records.StateOf(o.Fleet, entries, o.Now())
 	f := Finding{Reports: w.Reports}
 	if w.Control != nil {
 		f.refuse("Consul is not empty: it has the control record of fleet %s, at epoch %d. After restoring an older snapshot, this "+
@@ -111,7 +111,7 @@ func (f *Finding) offers(keys fleet.Keys, entries []consul.Entry) map[string]fle
 // could not work with another key.
 func (f *Finding) checkDecryption(key secret.Key) {
 	for _, s := range f.Plan.Secrets {
-		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
+		if _, err := key.Decrypt(s.Sealed, s.Recipient); err != nil {
 			f.refuse("the password of group %s: %v; use the fleet key that the nodes have", s.Group, err)
 		} else if nodes := f.unverifiedNodes(key, s); len(nodes) > 0 {
 			f.refuse("the secret of group %s sent by %s is not signed by a coordinator, and a node with a node key could have forged "+

@@ -99,7 +99,7 @@ func sameGroup(e consul.Entry, g fleet.Group) bool {
 
 // spec selects the spec in Consul or the operator's, which must match the goals, or else derives
 // one from the goals. The current encrypted password replaces a password file's content.
-func (f *Finding) spec(o Options, w fleet.World) {
+func (f *Finding) spec(o Options, w fleet.State) {
 	given := o.Spec
 	if w.Spec != nil {
 		if given != nil && len(differences(*given, w.Spec.Spec)) > 0 {

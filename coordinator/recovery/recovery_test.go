@@ -51,7 +51,7 @@ func (l *lost) offer(n int) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	text, err := secret.Seal(l.o.Key.Recipient(), password)
+	text, err := secret.Encrypt(l.o.Key.Recipient(), password)
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -24,16 +24,16 @@ type (
 )
 
 // Replace calls [replace.Replace].
-func Replace(w fleet.World, node, with string) Plan { return replace.Replace(w, node, with) }
+func Replace(w fleet.State, node, with string) Plan { return replace.Replace(w, node, with) }
 
 // Made calls [replace.Made].
-func Made(id, by string, now time.Time, p Plan) fleet.Request { return replace.Made(id, by, now, p) }
+func Made(id, by string, now time.Time, p Plan) fleet.Operation { return replace.Made(id, by, now, p) }
 
 // NewSpec calls [replace.NewSpec].
 func NewSpec(rec fleet.SpecRecord, p Plan) fleet.SpecRecord { return replace.NewSpec(rec, p) }
 
 // Open calls [operation.Open].
-func Open(w fleet.World) []fleet.Request { return operation.Open(w) }
+func Open(w fleet.State) []fleet.Operation { return operation.Open(w) }
 
 // InWords describes a node removal and its progress.
-func InWords(r fleet.Request) string { return operation.Kinds{replace.Kind()}.InWords(r) }
+func InWords(r fleet.Operation) string { return operation.Kinds{replace.Kind()}.InWords(r) }

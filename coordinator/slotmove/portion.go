@@ -25,7 +25,7 @@ func Batch(keysPerSecond int) Portion {
 
 // Chunk returns the limit for an atomic slot migration, which shrinks after failures. If ok is
 // false, slots move key by key, as they must when throttled.
-func Chunk(r fleet.ClusterRequest, failures int) (_ Portion, ok bool) {
+func Chunk(r fleet.ClusterOperation, failures int) (_ Portion, ok bool) {
 	if r.ByKeys || r.KeysPerSecond > 0 {
 		return Portion{}, false
 	}

@@ -20,13 +20,13 @@ func same(t *testing.T, want string, got ...any) {
 
 func TestPortions(t *testing.T) {
 	same(t, "{64 4096} {64 1} {64 101} {64 4096}", Batch(0), Batch(1), Batch(1000), Batch(1e6))
-	chunk := func(r fleet.ClusterRequest, failures int) string { return fmt.Sprint(Chunk(r, failures)) }
-	same(t, "{1024 200000} true", chunk(fleet.ClusterRequest{Failures: 1}, 0))
-	same(t, "{128 25000} true", chunk(fleet.ClusterRequest{}, 1))
-	same(t, "{128 25000} true", chunk(fleet.ClusterRequest{Failures: 2}, 0))
-	same(t, "{0 0} false", chunk(fleet.ClusterRequest{Failures: 2}, 1))
-	same(t, "{0 0} false", chunk(fleet.ClusterRequest{ByKeys: true}, 0))
-	same(t, "{0 0} false", chunk(fleet.ClusterRequest{KeysPerSecond: 1}, 0))
+	chunk := func(r fleet.ClusterOperation, failures int) string { return fmt.Sprint(Chunk(r, failures)) }
+	same(t, "{1024 200000} true", chunk(fleet.ClusterOperation{Failures: 1}, 0))
+	same(t, "{128 25000} true", chunk(fleet.ClusterOperation{}, 1))
+	same(t, "{128 25000} true", chunk(fleet.ClusterOperation{Failures: 2}, 0))
+	same(t, "{0 0} false", chunk(fleet.ClusterOperation{Failures: 2}, 1))
+	same(t, "{0 0} false", chunk(fleet.ClusterOperation{ByKeys: true}, 0))
+	same(t, "{0 0} false", chunk(fleet.ClusterOperation{KeysPerSecond: 1}, 0))
 	of := func(p Portion) string { return fmt.Sprintln(p.Of(slots("1-3,7"), map[int]int64{1: 5, 2: 5, 3: 1})) }
 	same(t, "1 5", of(Portion{9, 1}))
 	same(t, "1 5", of(Portion{9, 9}))
@@ -105,7 +105,7 @@ func TestLargeKeys(t *testing.T) {
 		"raise cluster.node_timeout to 11s": r.Blocks("a", 15*limit, true),
 		ErrTimeout.Error():                  r.TooSlow("a", 1<<20+1),
 	} {
-		if text := fmt.Sprint(err); GiveUp(fleet.ClusterRequest{}, text, CodeOf(err), 5) != text || !strings.Contains(text, `key "a" in slot 15495`) || !strings.Contains(text, want) {
+		if text := fmt.Sprint(err); GiveUp(fleet.ClusterOperation{}, text, CodeOf(err), 5) != text || !strings.Contains(text, `key "a" in slot 15495`) || !strings.Contains(text, want) {
 			t.Errorf("%s, want %s", text, want)
 		}
 	}
@@ -120,7 +120,7 @@ func TestRetriesAreBounded(t *testing.T) {
 		"ffff": "", "fffff": "no answer (5 attempts failed in a row): fix the cause", "ffff.f": "", "p": errs['p'],
 		"tft": "", "tftt": errs['t'] + " (3 timeouts in a row): " + timeoutAdvice, "tt.t": "", "tttf": "",
 	} {
-		var r fleet.ClusterRequest
+		var r fleet.ClusterOperation
 		var err string
 		var code fleet.Code
 		for _, job := range history {

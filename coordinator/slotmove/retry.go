@@ -34,7 +34,7 @@ func CodeOf(err error) fleet.Code {
 }
 
 // Count returns a request with its counters updated for a job that ended with err, which is empty on success.
-func Count(r fleet.ClusterRequest, err string, code fleet.Code) fleet.ClusterRequest {
+func Count(r fleet.ClusterOperation, err string, code fleet.Code) fleet.ClusterOperation {
 	r.Failures++
 	if err == "" {
 		r.Failures, r.Timeouts = 0, 0
@@ -45,7 +45,7 @@ func Count(r fleet.ClusterRequest, err string, code fleet.Code) fleet.ClusterReq
 }
 
 // GiveUp returns why a job that failed with err must not be retried, or an empty string if it may be. r has counted it.
-func GiveUp(r fleet.ClusterRequest, err string, code fleet.Code, mostFailures int) string {
+func GiveUp(r fleet.ClusterOperation, err string, code fleet.Code, mostFailures int) string {
 	switch {
 	case code == fleet.CodeCannotMove, code == fleet.CodeKeyTooSlow:
 		return err

@@ -9,7 +9,7 @@ import (
 
 // TestGiveUpNamesTheMostSpecificCause checks the message when both retry limits are reached.
 func TestGiveUpNamesTheMostSpecificCause(t *testing.T) {
-	r := fleet.ClusterRequest{Failures: 5, Timeouts: maxTimeouts}
+	r := fleet.ClusterOperation{Failures: 5, Timeouts: maxTimeouts}
 	timeout := ErrTimeout.Error()
 	permanent := ErrCannot.Error() + ": " + timeout
 	same(t, permanent, GiveUp(r, permanent, CodeOf(errors.Join(ErrCannot, ErrTimeout)), 5))

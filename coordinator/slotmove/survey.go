@@ -167,7 +167,7 @@ func Part(l *fleet.Layout, slots fleet.Slots, from, to nodesconf.View) (Parts, e
 		return p, fmt.Errorf("%s and %s are not two distinct masters", from.Self().Addr, to.Self().Addr)
 	}
 	for _, n := range slices.Concat(from.Nodes, to.Nodes) {
-		_, shard, seated := l.Seat(n.ID)
+		_, shard, seated := l.Member(n.ID)
 		if third := p.Nobody.Common(n.Slots); len(third) > 0 && seated && !shard.Has(from.Myself) && !shard.Has(to.Myself) {
 			return p, fmt.Errorf("slots %s belong to shard %d, which is neither source nor target", third.Brief(), shard.Number)
 		}

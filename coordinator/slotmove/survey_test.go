@@ -13,7 +13,7 @@ import (
 func layout() *fleet.Layout {
 	l := &fleet.Layout{}
 	for i, id := range []string{"a", "b", "c"} {
-		l.Shards = append(l.Shards, fleet.Shard{Number: i + 1, Seats: []fleet.Seat{{ID: id}, {ID: strings.ToUpper(id)}}})
+		l.Shards = append(l.Shards, fleet.Shard{Number: i + 1, Seats: []fleet.ShardMember{{ID: id}, {ID: strings.ToUpper(id)}}})
 	}
 	return l
 }

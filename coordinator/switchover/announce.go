@@ -12,7 +12,7 @@ import (
 // announce announces a promotion to the group, since writes stay paused until most sentinels know the
 // new master. It returns true if it acted and the caller should poll again immediately.
 func (r *run) announce(ctx context.Context, f switchover.Facts) bool {
-	ctx, cancel := context.WithTimeout(ctx, announce.LookIn) // do not announce stale state
+	ctx, cancel := context.WithTimeout(ctx, announce.PollTimeout) // do not announce stale state
 	defer cancel()
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
 	w := r.group.Decide(ctx, asked, f.Servers, f.Sentinels)
@@ -21,7 +21,7 @@ func (r *run) announce(ctx context.Context, f switchover.Facts) bool {
 	case switchover.Follow:
 		err = r.o.Effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return r.group.Repoint(ctx, w) })
 	case switchover.Tell:
-		err = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.TellSentinels(ctx, asked, w) })
+		err = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.NotifySentinels(ctx, asked, w) })
 	default:
 		return false
 	}
@@ -43,7 +43,7 @@ func (r *run) greet(ctx context.Context, master fleet.Addr, f switchover.Facts) 
 	defer cancel()
 	asked.Of = from
 	// On failure, the sentinel still detects the promotion.
-	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.TellSentinels(ctx, asked, w) })
+	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.NotifySentinels(ctx, asked, w) })
 }
 
 // greetTimeout limits how long greet prolongs the pause.

@@ -137,7 +137,7 @@ func (g *group) look() (master fleet.Member, f facts) {
 	g.t.Helper()
 	e := open(redis.Network{}, g.target, g.password())
 	defer e.Close()
-	f.servers, f.sentinels = e.Look(context.Background())
+	f.servers, f.sentinels = e.Poll(context.Background())
 	for _, s := range f.servers {
 		if s.Role == fleet.RoleMaster {
 			f.masters++
@@ -296,7 +296,7 @@ func (g *group) judge(began ...time.Duration) []history.Found {
 	g.whole()
 	ctx, cancel := context.WithTimeout(g.t.Context(), 20*time.Second)
 	defer cancel()
-	if err := g.rec.Look(ctx); err != nil {
+	if err := g.rec.ReadBack(ctx); err != nil {
 		g.t.Fatal(err)
 	}
 	h := history.History{Length: g.rec.Now(), Groups: []history.Group{g.rec.Stop()}}

@@ -31,7 +31,7 @@ func (r *run) pause(ctx context.Context) error {
 // renewPause renews the pause with a poll's timeout, leaving the rest of the pause for demoting an
 // unresponsive server.
 func (r *run) renewPause(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, announce.LookIn)
+	ctx, cancel := context.WithTimeout(ctx, announce.PollTimeout)
 	defer cancel()
 	return r.pause(ctx)
 }
@@ -105,7 +105,7 @@ func (r *run) awaitOldMasterSync(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for {
-		old := announce.Ask(ctx, r.o.Master, r.old)
+		old := announce.QueryServer(ctx, r.o.Master, r.old)
 		switch {
 		case old.Follows(r.out.To.Addr) && old.LinkUp:
 			return ""

@@ -40,7 +40,7 @@ func Run(ctx context.Context, o Options) (Outcome, error) {
 func newRun(o Options) *run {
 	e := open(o.Via, o.Target, o.Password)
 	return &run{o: o, group: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, rest: time.Sleep,
-		course: switchover.Course{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
+		course: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
 }
 
 func (r *run) execute(ctx context.Context) (Outcome, error) {
@@ -67,7 +67,7 @@ type run struct {
 	o      Options
 	group  *announce.Group
 	old    *redis.Server
-	course switchover.Course
+	course switchover.Params
 	out    Outcome
 	stop   <-chan struct{}
 	// rest sleeps between polls.
@@ -121,12 +121,12 @@ func pollDelay(f switchover.Facts) time.Duration {
 func (r *run) awaitReady(ctx context.Context) (why string) {
 	for began := time.Now(); ; r.rest(readyInterval) {
 		var f switchover.Facts
-		f.Servers, f.Sentinels = r.group.Look(ctx)
+		f.Servers, f.Sentinels = r.group.Poll(ctx)
 		for _, s := range f.Sentinels {
 			r.course.Epoch = max(r.course.Epoch, s.Report.ConfigEpoch)
 		}
 		last := why
-		if why = switchover.InVain(r.course, f); why == "" || since(began) > readyTimeout {
+		if why = switchover.WhyNotReady(r.course, f); why == "" || since(began) > readyTimeout {
 			return why
 		}
 		if why != last {
@@ -143,7 +143,7 @@ func (r *run) awaitReady(ctx context.Context) (why string) {
 // renewAndAnnounce renews the pause if due, and only then announces a promotion, which can be slow. It reports
 // whether it announced anything.
 func (r *run) renewAndAnnounce(ctx context.Context, step switchover.Step, f switchover.Facts) (spread bool) {
-	if f.Left = r.pauseRemaining(); switchover.HoldOn(r.course, f) {
+	if f.Left = r.pauseRemaining(); switchover.ShouldRenewPause(r.course, f) {
 		if err := r.renewPause(ctx); err != nil {
 			r.o.Tell("extending the write pause: %v", err)
 		}
@@ -165,7 +165,7 @@ func (r *run) begin(ctx context.Context) error {
 }
 
 func (r *run) facts(ctx context.Context) switchover.Facts {
-	servers, sentinels := r.group.Look(ctx)
+	servers, sentinels := r.group.Poll(ctx)
 	f := switchover.Facts{Since: since(r.first), Left: r.pauseRemaining(), Asked: !r.askedAt.IsZero(), Refused: r.refused, Late: r.late,
 		Servers: servers, Sentinels: sentinels}
 	if f.Asked {

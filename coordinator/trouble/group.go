@@ -13,7 +13,7 @@ import (
 
 // group is a group past bootstrap.
 type group struct {
-	w    fleet.World
+	w    fleet.State
 	a    fleet.Assessment
 	now  health.Group
 	work work

@@ -56,19 +56,19 @@ type Trouble struct {
 }
 
 // Find returns a fleet's troubles. groups are the assessments of w, including proxies.
-func Find(w fleet.World, groups []fleet.Assessment) (out []Trouble) {
+func Find(w fleet.State, groups []fleet.Assessment) (out []Trouble) {
 	if w.Leader != nil && *w.Leader == "" {
 		out = append(out, Trouble{Kind: NoLeader})
 	}
-	if fleetstatus.Foreign(w) != "" || len(w.Problems) > 0 {
+	if fleetstatus.WhyHalted(w) != "" || len(w.Problems) > 0 {
 		out = append(out, Trouble{Kind: RecordsWrong})
 	}
 	if w.Spec == nil || w.Control == nil {
 		return out
 	}
-	var open []fleet.Request
+	var open []fleet.Operation
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
-		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
+		if r := w.Requests[id]; r.Phase != fleet.OperationDone {
 			open = append(open, r)
 		}
 	}
@@ -85,7 +85,7 @@ func Find(w fleet.World, groups []fleet.Assessment) (out []Trouble) {
 	return append(out, halted(w, open, out)...)
 }
 
-func ofGroup(w fleet.World, parts fleet.Parts, a fleet.Assessment, open []fleet.Request) []Trouble {
+func ofGroup(w fleet.State, parts fleet.Parts, a fleet.Assessment, open []fleet.Operation) []Trouble {
 	if w.Groups[a.Name].Phase != fleet.PhaseServing || a.State == fleet.GroupForming {
 		return []Trouble{{Kind: NotFormed, Group: a.Name}}
 	}
@@ -129,12 +129,12 @@ func first(looks ...func() []Trouble) []Trouble {
 
 // halted returns a trouble for each group that a halted operation was working on, or else for all
 // its groups.
-func halted(w fleet.World, open []fleet.Request, found []Trouble) (out []Trouble) {
+func halted(w fleet.State, open []fleet.Operation, found []Trouble) (out []Trouble) {
 	for _, r := range open {
 		mends := func(t Trouble) bool {
 			return (t.Kind == SlotsUnserved || t.Kind == SlotsOpen) && slices.Contains(r.Groups, t.Group)
 		}
-		if !r.Halted || r.Kind == fleet.RequestRepair && slices.ContainsFunc(found, mends) {
+		if !r.Halted || r.Kind == fleet.OperationRepair && slices.ContainsFunc(found, mends) {
 			continue
 		}
 		groups := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return rolling(w, name, r) == nil })
@@ -152,11 +152,13 @@ func halted(w fleet.World, open []fleet.Request, found []Trouble) (out []Trouble
 }
 
 // Heard reports whether a node's agent is online.
-func Heard(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
+func Heard(w fleet.State, node string) bool {
+	return w.Reports[node].Alive && w.WhyUnresponsive(node) == ""
+}
 
 // Expected reports whether a proxy should be running: it was not stopped, and the node of the same
 // name is neither drained nor offline.
-func Expected(w fleet.World, p fleet.ProxyStatus) bool {
+func Expected(w fleet.State, p fleet.ProxyStatus) bool {
 	if p.State == string(fleet.ProxyStopped) || p.State == string(fleet.ProxyLeaving) {
 		return false
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
-type edit func(fleet.World)
+type edit func(fleet.State)
 
 func off(nodes ...string) edit {
-	return func(w fleet.World) {
+	return func(w fleet.State) {
 		for _, node := range nodes {
 			at.Kill(w, node)
 		}
@@ -24,15 +24,15 @@ func off(nodes ...string) edit {
 }
 
 func held(node string) edit {
-	return func(w fleet.World) { i := at.Redis(w, node); i.State, i.Redis = fleet.Held, nil }
+	return func(w fleet.State) { i := at.Redis(w, node); i.State, i.Redis = fleet.Held, nil }
 }
 
 func sentinelHeld(node string) edit {
-	return func(w fleet.World) { i := at.SentinelOn(w, node); i.State, i.Sentinel = fleet.Held, nil }
+	return func(w fleet.State) { i := at.SentinelOn(w, node); i.State, i.Sentinel = fleet.Held, nil }
 }
 
 func server(node string, change func(*fleet.RedisReport)) edit {
-	return func(w fleet.World) { change(at.Redis(w, node).Redis) }
+	return func(w fleet.State) { change(at.Redis(w, node).Redis) }
 }
 
 func linkDown(node string) edit { return server(node, func(r *fleet.RedisReport) { r.Link = "down" }) }
@@ -42,28 +42,28 @@ func drifts(node string) edit {
 }
 
 func drained(node string) edit {
-	return func(w fleet.World) { goal := w.Goals[node]; goal.Drained = &fleet.Drain{}; w.Goals[node] = goal }
+	return func(w fleet.State) { goal := w.Goals[node]; goal.Drained = &fleet.Drain{}; w.Goals[node] = goal }
 }
 
-func asked(r fleet.Request) edit {
-	return func(w fleet.World) {
+func asked(r fleet.Operation) edit {
+	return func(w fleet.State) {
 		r.ID, r.Groups, r.At = "op", []string{at.Group}, w.Now
 		w.Requests[r.ID] = r
 	}
 }
 
 func restarts(node string) edit {
-	return func(w fleet.World) {
+	return func(w fleet.State) {
 		at.EditGroup(w, func(g *fleet.Group) {
 			g.Settings = &fleet.Settings{Request: "op", Rolling: &fleet.Rolling{Awaited: []string{node}, Since: w.Now}}
 		})
 	}
 }
 
-func longAgo(w fleet.World) { w.Groups[at.Group].Settings.Rolling.Since = w.Now.Add(-2 * time.Hour) }
+func longAgo(w fleet.State) { w.Groups[at.Group].Settings.Rolling.Since = w.Now.Add(-2 * time.Hour) }
 
-func proxy(name string, alive bool, state fleet.ProxyState, leading fleet.Leading) edit {
-	return func(w fleet.World) {
+func proxy(name string, alive bool, state fleet.ProxyState, leading fleet.RouteStatus) edit {
+	return func(w fleet.State) {
 		w.Proxies[name] = fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{Name: name, State: state, Groups: []fleet.ProxyGroup{{Group: at.Group, State: leading}}}}
 	}
 }
@@ -74,12 +74,12 @@ type scene struct {
 	want  string
 }
 
-func play(t *testing.T, start func() fleet.World, scenes []scene) {
+func play(t *testing.T, start func() fleet.State, scenes []scene) {
 	for _, s := range scenes {
 		t.Run(s.name, func(t *testing.T) {
 			w := start()
-			w.Services, w.Leader, w.Silent, w.Problems = nil, new("c1"), map[string]fleet.Silence{}, map[string]string{}
-			w.Requests, w.Proxies = map[string]fleet.Request{}, map[string]fleet.ProxyRecord{}
+			w.Services, w.Leader, w.Silent, w.Problems = nil, new("c1"), map[string]fleet.MissedCheck{}, map[string]string{}
+			w.Requests, w.Proxies = map[string]fleet.Operation{}, map[string]fleet.ProxyRecord{}
 			for _, edit := range s.edits {
 				edit(w)
 			}
@@ -95,27 +95,27 @@ func play(t *testing.T, start func() fleet.World, scenes []scene) {
 	}
 }
 
-func watched() fleet.World { return at.Healthy(fleet.Sentinel, 3) }
+func watched() fleet.State { return at.Healthy(fleet.Sentinel, 3) }
 
 // backedUp adds a backup store whose last verified backup has the given age.
 func backedUp(every, age time.Duration, failure string) edit {
-	return func(w fleet.World) {
+	return func(w fleet.State) {
 		g := w.Groups[at.Group]
-		g.Backups = &fleet.Backups{To: "/b", Proven: &fleet.BackupNote{At: w.Now.Add(-age)}, Error: failure}
+		g.Backups = &fleet.Backups{To: "/b", Proven: &fleet.BackupSummary{At: w.Now.Add(-age)}, Error: failure}
 		w.Groups[at.Group], w.Spec.Spec.Groups[0].Backup = g, fleet.BackupSpec{To: "/b", Every: fleet.Period(every)}
 	}
 }
 
 func TestOneCause(t *testing.T) {
-	astray := proxy("p1", true, fleet.ProxyServing, fleet.Astray)
+	astray := proxy("p1", true, fleet.ProxyServing, fleet.RouteWrong)
 	play(t, watched, []scene{
 		{"well", nil, ""},
 		{"a replica's machine", []edit{off("n3")}, "NodeGone main n3"},
-		{"an agent alone", []edit{func(w fleet.World) { at.Silence(w, "n1") }}, "NodeGone main n1"},
+		{"an agent alone", []edit{func(w fleet.State) { at.Silence(w, "n1") }}, "NodeGone main n1"},
 		{"the master's machine", []edit{off("n1"), astray}, "NoMaster main"},
-		{"after the failover", []edit{off("n1"), func(w fleet.World) { at.Promote(w, "n2", "n1") }}, "NodeGone main n1"},
+		{"after the failover", []edit{off("n1"), func(w fleet.State) { at.Promote(w, "n2", "n1") }}, "NodeGone main n1"},
 		{"a server held", []edit{held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
-		{"a server loads", []edit{func(w fleet.World) { i := at.Redis(w, "n2"); i.State, i.Redis.Loading = fleet.Held, true }}, ""},
+		{"a server loads", []edit{func(w fleet.State) { i := at.Redis(w, "n2"); i.State, i.Redis.Loading = fleet.Held, true }}, ""},
 		{"a sentinel", []edit{sentinelHeld("n2")}, "SentinelDown main n2 redfleet-sentinel@main-26379"},
 		{"two sentinels", []edit{sentinelHeld("n2"), sentinelHeld("n3")},
 			"QuorumLost main n2 redfleet-sentinel@main-26379; QuorumLost main n3 redfleet-sentinel@main-26379"},
@@ -130,32 +130,32 @@ func TestOneCause(t *testing.T) {
 		{"drift", []edit{drifts("n2")}, "Drift main n2"},
 		{"another check", []edit{server("n2", func(r *fleet.RedisReport) { r.PasswordOK = false })}, "CheckFails main"},
 		{"a proxy astray", []edit{astray}, "ProxyAstray main p1"},
-		{"a proxy gone", []edit{proxy("p1", false, fleet.ProxyServing, fleet.Leads)}, "ProxyGone main p1"},
-		{"a proxy with its machine", []edit{off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.Leads)}, "NodeGone main n3"},
+		{"a proxy gone", []edit{proxy("p1", false, fleet.ProxyServing, fleet.RouteActive)}, "ProxyGone main p1"},
+		{"a proxy with its machine", []edit{off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.RouteActive)}, "NodeGone main n3"},
 		{"backups in time", []edit{backedUp(time.Hour, time.Hour, "")}, ""},
 		{"that fail", []edit{backedUp(time.Hour, time.Hour, "no room")}, "BackupFailing main"},
 		{"and are late, beside another fault", []edit{backedUp(time.Hour, 2*time.Hour, "no room"), off("n3")}, "NodeGone main n3; BackupLate main"},
 		{"a store without a schedule", []edit{backedUp(0, 2*time.Hour, "no keys")}, ""},
-		{"a client's certificate ends", []edit{func(w fleet.World) {
+		{"a client's certificate ends", []edit{func(w fleet.State) {
 			w.Spec.Spec.Groups[0].TLS = fleet.TLSOn
 			at.EditGroup(w, func(g *fleet.Group) {
 				g.TLS.Stage, g.Certified = fleet.TLSOn, &fleet.Certified{Ends: w.Now.AddDate(1, 0, 0), Clients: map[string]time.Time{"shop": w.Now.Add(time.Hour)}}
 			})
 		}}, "CertificateEnds main"},
-		{"nobody leads", []edit{func(w fleet.World) { *w.Leader = "" }}, "NoLeader"},
-		{"a damaged record", []edit{func(w fleet.World) { w.Problems["redfleet/shop/request/x"] = "no JSON" }}, "RecordsWrong"},
-		{"not formed", []edit{func(w fleet.World) { clear(w.Groups) }}, "NotFormed main"},
+		{"nobody leads", []edit{func(w fleet.State) { *w.Leader = "" }}, "NoLeader"},
+		{"a damaged record", []edit{func(w fleet.State) { w.Problems["redfleet/shop/request/x"] = "no JSON" }}, "RecordsWrong"},
+		{"not formed", []edit{func(w fleet.State) { clear(w.Groups) }}, "NotFormed main"},
 	})
 }
 
 func TestWhatPlansExplain(t *testing.T) {
-	rollout, halted := asked(fleet.Request{Kind: fleet.RequestRollout}), asked(fleet.Request{Kind: fleet.RequestRollout, Halted: true})
-	paused := asked(fleet.Request{Kind: fleet.RequestRollout, Paused: "ann"})
+	rollout, halted := asked(fleet.Operation{Kind: fleet.OperationRollout}), asked(fleet.Operation{Kind: fleet.OperationRollout, Halted: true})
+	paused := asked(fleet.Operation{Kind: fleet.OperationRollout, Paused: "ann"})
 	play(t, watched, []scene{
-		{"a drained machine", []edit{drained("n3"), off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.Leads)}, ""},
+		{"a drained machine", []edit{drained("n3"), off("n3"), proxy("n3", false, fleet.ProxyServing, fleet.RouteActive)}, ""},
 		{"but not another", []edit{drained("n3"), held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
 		{"nor its master", []edit{drained("n1"), off("n1")}, "NoMaster main"},
-		{"a stopped proxy", []edit{proxy("p1", false, fleet.ProxyStopped, fleet.Leads)}, ""},
+		{"a stopped proxy", []edit{proxy("p1", false, fleet.ProxyStopped, fleet.RouteActive)}, ""},
 		{"a rollout's server", []edit{rollout, restarts("n2"), held("n2"), drifts("n3")}, ""},
 		{"also in a pause", []edit{paused, restarts("n2"), held("n2")}, ""},
 		{"but not for ever", []edit{paused, restarts("n2"), longAgo, held("n2")}, "ServerDown main n2 redfleet-redis@main-6379"},
@@ -163,30 +163,30 @@ func TestWhatPlansExplain(t *testing.T) {
 		{"nor its machine", []edit{rollout, restarts("n2"), off("n2")}, "NodeGone main n2"},
 		{"nor a group whose turn has not come", []edit{rollout, linkDown("n2")}, "ReplicaLinkDown main n2 redfleet-redis@main-6379"},
 		{"a halted rollout alone", []edit{halted, restarts("n2"), held("n2")}, "OperationHalted main op"},
-		{"a failover's links", []edit{asked(fleet.Request{Kind: fleet.RequestFailover}), linkDown("n2")}, ""},
-		{"but not its lack of a master", []edit{asked(fleet.Request{Kind: fleet.RequestFailover}), off("n1")}, "NoMaster main"},
-		{"nor for ever", []edit{asked(fleet.Request{Kind: fleet.RequestReshape, Since: at.Now().Add(-2 * time.Hour)}), linkDown("n2")},
+		{"a failover's links", []edit{asked(fleet.Operation{Kind: fleet.OperationFailover}), linkDown("n2")}, ""},
+		{"but not its lack of a master", []edit{asked(fleet.Operation{Kind: fleet.OperationFailover}), off("n1")}, "NoMaster main"},
+		{"nor for ever", []edit{asked(fleet.Operation{Kind: fleet.OperationReshape, Since: at.Now().Add(-2 * time.Hour)}), linkDown("n2")},
 			"ReplicaLinkDown main n2 redfleet-redis@main-6379"},
-		{"nor when it is done", []edit{asked(fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestDone}), drifts("n2")}, "Drift main n2"},
-		{"a rotation explains nothing", []edit{asked(fleet.Request{Kind: fleet.RequestRotate}), drifts("n2")}, "Drift main n2"},
-		{"a newcomer", []edit{asked(fleet.Request{Kind: fleet.RequestReshape}), held("n3"), func(w fleet.World) { at.Redis(w, "n3").State = fleet.Absent }}, ""},
-		{"a node that is taken out", []edit{asked(fleet.Request{Kind: fleet.RequestReplace, Node: "n3"}), off("n3")}, ""},
-		{"a group that is removed", []edit{held("n1"), func(w fleet.World) { w.Spec.Spec.Groups = nil }}, ""},
+		{"nor when it is done", []edit{asked(fleet.Operation{Kind: fleet.OperationSettings, Phase: fleet.OperationDone}), drifts("n2")}, "Drift main n2"},
+		{"a rotation explains nothing", []edit{asked(fleet.Operation{Kind: fleet.OperationRotate}), drifts("n2")}, "Drift main n2"},
+		{"a newcomer", []edit{asked(fleet.Operation{Kind: fleet.OperationReshape}), held("n3"), func(w fleet.State) { at.Redis(w, "n3").State = fleet.Absent }}, ""},
+		{"a node that is taken out", []edit{asked(fleet.Operation{Kind: fleet.OperationReplace, Node: "n3"}), off("n3")}, ""},
+		{"a group that is removed", []edit{held("n1"), func(w fleet.State) { w.Spec.Spec.Groups = nil }}, ""},
 	})
 }
 
 func TestTroublesOfACluster(t *testing.T) {
-	open := func(w fleet.World) { at.Says(w, at.Master(w, 1)).Open = fleet.AllSlots() }
-	moved := func(w fleet.World) { at.MoveMaster(w, at.Seat(w, 1, 1)) }
-	crossed := func() fleet.World { return at.HealthyCluster(3, 3, 1) }
+	open := func(w fleet.State) { at.Says(w, at.Master(w, 1)).Open = fleet.AllSlots() }
+	moved := func(w fleet.State) { at.MoveMaster(w, at.Seat(w, 1, 1)) }
+	crossed := func() fleet.State { return at.HealthyCluster(3, 3, 1) }
 	replica := at.Seat(crossed(), 1, 1)
 	play(t, crossed, []scene{
 		{"well", nil, ""},
-		{"a master's machine", []edit{func(w fleet.World) { at.KillNode(w, "n1") }}, "SlotsUnserved main"},
-		{"a replica", []edit{func(w fleet.World) { at.StopSeat(w, replica) }}, fmt.Sprintf("ServerDown main %s redfleet-redis@main-%d", replica.Node, replica.Port)},
+		{"a master's machine", []edit{func(w fleet.State) { at.KillNode(w, "n1") }}, "SlotsUnserved main"},
+		{"a replica", []edit{func(w fleet.State) { at.StopSeat(w, replica) }}, fmt.Sprintf("ServerDown main %s redfleet-redis@main-%d", replica.Node, replica.Port)},
 		{"open slots", []edit{open}, "SlotsOpen main"},
-		{"a repair that stands", []edit{open, asked(fleet.Request{Kind: fleet.RequestRepair, Halted: true})}, "SlotsOpen main"},
-		{"slots that move", []edit{open, asked(fleet.Request{Kind: fleet.RequestReshard, Phase: fleet.RequestMoving})}, ""},
+		{"a repair that stands", []edit{open, asked(fleet.Operation{Kind: fleet.OperationRepair, Halted: true})}, "SlotsOpen main"},
+		{"slots that move", []edit{open, asked(fleet.Operation{Kind: fleet.OperationReshard, Phase: fleet.OperationMoving})}, ""},
 		{"masters together", []edit{moved}, "MastersTogether main " + replica.Node},
 		{"by a drain", []edit{moved, drained("n1")}, ""},
 	})

@@ -21,15 +21,15 @@ type work struct {
 	away, restarted []string
 }
 
-func workIn(w fleet.World, name string, open []fleet.Request) (out work) {
+func workIn(w fleet.State, name string, open []fleet.Operation) (out work) {
 	out.away = w.DrainedIn(name)
 	for _, r := range open {
 		// A rotation lasts days and stops nothing. A repair responds to a real fault.
-		if !slices.Contains(r.Groups, name) || r.Rotates() || r.Kind == fleet.RequestRepair || r.Kind == fleet.RequestTLS {
+		if !slices.Contains(r.Groups, name) || r.Rotates() || r.Kind == fleet.OperationRepair || r.Kind == fleet.OperationTLS {
 			continue
 		}
 		goes := r.Paused == "" && !r.Halted
-		if r.Kind == fleet.RequestRollout {
+		if r.Kind == fleet.OperationRollout {
 			out.open = true
 			// A stuck rollout halts, which is reported. A paused one would hide a dead server
 			// indefinitely.
@@ -38,9 +38,9 @@ func workIn(w fleet.World, name string, open []fleet.Request) (out work) {
 			}
 			continue
 		}
-		inTime := r.Phase == fleet.RequestMoving || w.Now.Sub(cmp.Or(r.Since, r.At)) < phaseGrace
+		inTime := r.Phase == fleet.OperationMoving || w.Now.Sub(cmp.Or(r.Since, r.At)) < phaseGrace
 		out.open, out.busy = out.open || inTime || !goes, out.busy || inTime && goes
-		if inTime && (r.Kind == fleet.RequestUndrain || r.Kind == fleet.RequestReplace) {
+		if inTime && (r.Kind == fleet.OperationUndrain || r.Kind == fleet.OperationReplace) {
 			out.away = append(out.away, r.Node)
 		}
 	}
@@ -48,7 +48,7 @@ func workIn(w fleet.World, name string, open []fleet.Request) (out work) {
 }
 
 // rolling returns r's progress in a group, or nil if it is not active there.
-func rolling(w fleet.World, name string, r fleet.Request) *fleet.Rolling {
+func rolling(w fleet.State, name string, r fleet.Operation) *fleet.Rolling {
 	if s := w.Groups[name].Settings; s != nil && s.Request == r.ID && s.Rolling != nil && !s.Rolling.Parked {
 		return s.Rolling
 	}

@@ -105,7 +105,7 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 
 // checkNewMasters returns an error unless the records and Consul's services name a new master for each group.
 func checkNewMasters(ctx context.Context, client *consul.Client, name string, groups []fleet.GroupSpec, old map[string]string) error {
-	w, err := records.LoadWorld(ctx, client, name, time.Now(), false)
+	w, err := records.LoadState(ctx, client, name, time.Now(), false)
 	if err != nil {
 		return err
 	}

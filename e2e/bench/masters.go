@@ -90,8 +90,8 @@ func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult,
 }
 
 // addGroups adds n groups, lets them settle, and returns them with the current records.
-func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (added []fleet.GroupSpec, w fleet.World, err error) {
-	if w, err = records.LoadWorld(ctx, client, "lab", time.Now(), false); err != nil {
+func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (added []fleet.GroupSpec, w fleet.State, err error) {
+	if w, err = records.LoadState(ctx, client, "lab", time.Now(), false); err != nil {
 		return nil, w, err
 	}
 	for i := 1; i <= n; i++ {
@@ -122,7 +122,7 @@ func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (adde
 	if err := ctxtime.Sleep(ctx, settle); err != nil {
 		return nil, w, err
 	}
-	w, err = records.LoadWorld(ctx, client, "lab", time.Now(), false)
+	w, err = records.LoadState(ctx, client, "lab", time.Now(), false)
 	return added, w, err
 }
 

@@ -215,12 +215,12 @@ func (f *modelFleet) serving(ctx context.Context, groups int) (last time.Time, e
 
 // changed returns the duration of the only operation, or an error if it is not done.
 func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
-	w, err := f.read(ctx, f.keys.Requests())
+	w, err := f.read(ctx, f.keys.Operations())
 	if err != nil {
 		return 0, err
 	}
 	for _, r := range w.Requests {
-		if r.Phase != fleet.RequestDone {
+		if r.Phase != fleet.OperationDone {
 			return 0, fmt.Errorf("the operation is %s: %s", r.Phase, r.Waits)
 		}
 		return r.Since.Sub(r.At), nil
@@ -229,10 +229,10 @@ func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 }
 
 // read loads the records under prefix.
-func (f *modelFleet) read(ctx context.Context, prefix string) (fleet.World, error) {
+func (f *modelFleet) read(ctx context.Context, prefix string) (fleet.State, error) {
 	if err := f.coordinator.checkRunning(); err != nil {
-		return fleet.World{}, err
+		return fleet.State{}, err
 	}
 	entries, err := f.client.List(ctx, prefix)
-	return records.WorldOf(modelFleetName, entries, time.Now()), err
+	return records.StateOf(modelFleetName, entries, time.Now()), err
 }

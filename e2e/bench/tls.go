@@ -157,9 +157,9 @@ func (l *lab) credentials(ctx context.Context) (via redis.Network, password stri
 	if err := errors.Join(errGet, errDecode, errKey); err != nil {
 		return via, "", err
 	}
-	issuer, errOpen := pki.Open(key, sealed)
+	issuer, errOpen := pki.DecryptIssuer(key, sealed)
 	if issuer != nil {
-		via = via.Over(fleet.Way{Stage: fleet.TLSOn}, issuer.ClientConfig())
+		via = via.Over(fleet.TLSMode{Stage: fleet.TLSOn}, issuer.ClientConfig())
 	}
 	password, err = l.password(ctx)
 	return via, password, errors.Join(errOpen, err)

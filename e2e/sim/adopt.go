@@ -15,7 +15,7 @@ import (
 // AdoptGroup runs `redfleet adopt main`. A schedule with this event starts with a manually built
 // group, has no Apply, and must not kill the group's processes (errNoMove). Generated schedules
 // never include it.
-const AdoptGroup = Kind(fleet.RequestAdopt)
+const AdoptGroup = Kind(fleet.OperationAdopt)
 
 // adopts reports whether group main was built manually.
 func (s Schedule) adopts() bool { return s.has(AdoptGroup) }
@@ -34,19 +34,19 @@ func (w *World) whyNotAdoptable() string {
 }
 
 // adoption returns the operation and the spec that `redfleet adopt` would write.
-func (w *World) adoption(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
+func (w *World) adoption(now fleet.State, id string) (fleet.Operation, *fleet.SpecRecord, error) {
 	password, err := secret.NewPassword(manualPassword)
 	if err != nil {
-		return fleet.Request{}, nil, err
+		return fleet.Operation{}, nil, err
 	}
 	found := adopt.Find(now, adopt.Ask{Fleet: fleetName, Group: "main", Passwords: []string{w.key.Digest(password)}})
 	if len(found.Refused) > 0 {
-		return fleet.Request{}, nil, errors.New(strings.Join(found.Refused, "; "))
+		return fleet.Operation{}, nil, errors.New(strings.Join(found.Refused, "; "))
 	}
 	found.Spec.Password.File = "/root/redis.password"
-	sealed, err := secret.Seal(w.key.Recipient(), password)
+	sealed, err := secret.Encrypt(w.key.Recipient(), password)
 	if err != nil {
-		return fleet.Request{}, nil, err
+		return fleet.Operation{}, nil, err
 	}
 	var before fleet.SpecRecord
 	if now.Spec != nil {

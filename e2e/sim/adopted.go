@@ -19,11 +19,11 @@ func (w *World) whyNotAdopted() string {
 	if !w.schedule.adopts() {
 		return ""
 	}
-	asked := slices.DeleteFunc(w.requests(), func(r fleet.Request) bool { return r.Kind != fleet.RequestAdopt })
+	asked := slices.DeleteFunc(w.requests(), func(r fleet.Operation) bool { return r.Kind != fleet.OperationAdopt })
 	if len(asked) == 0 {
 		return "nobody has asked for the adoption"
 	}
-	if r := asked[len(asked)-1]; r.Phase != fleet.RequestDone || r.Refused {
+	if r := asked[len(asked)-1]; r.Phase != fleet.OperationDone || r.Refused {
 		return kinds.All().InWords(r)
 	}
 	now, _ := w.records()

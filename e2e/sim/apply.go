@@ -27,7 +27,7 @@ func rolloutFlags() fleet.Rollout {
 
 // applyEdit models `redfleet spec show`, an edit of group main, and `redfleet apply`.
 func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
-	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing && !w.schedule.Overlap.includes(adoptAction) {
 			return nil, nil, errors.New("group main does not serve")
 		}
@@ -44,7 +44,7 @@ func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
 	}
 }
 
-func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+func (w *World) applySpec(now fleet.State, next fleet.Spec, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 	if wrong := operation.NewlyWrong(now.Spec.Spec, next); wrong != "" {
 		return nil, nil, errors.New(wrong)
 	}
@@ -64,9 +64,9 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 }
 
 // withPreviousSpec records the previous spec in each operation, for use by an abort.
-func withPreviousSpec(now fleet.World, next fleet.SpecRecord, requests ...fleet.Request) []fleet.Request {
+func withPreviousSpec(now fleet.State, next fleet.SpecRecord, requests ...fleet.Operation) []fleet.Operation {
 	for i, r := range requests {
-		if r.Kind != fleet.RequestFailover {
+		if r.Kind != fleet.OperationFailover {
 			requests[i] = operation.Upon(*now.Spec, next, r)
 		}
 	}

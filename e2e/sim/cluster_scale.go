@@ -61,8 +61,8 @@ func drawInMove(r *rand.Rand) Event {
 
 // scale returns the command that resizes the cluster.
 func (w *World) scale(e Event) requestFunc {
-	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
-		r := operation.New(id, operatorName, time.Now(), fleet.RequestScale, []string{"main"})
+	return func(now fleet.State, id string) (fleet.Operation, *fleet.SpecRecord, error) {
+		r := operation.New(id, operatorName, time.Now(), fleet.OperationScale, []string{"main"})
 		if now.Spec == nil {
 			return r, nil, errors.New("there is no spec")
 		}

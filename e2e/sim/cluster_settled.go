@@ -62,7 +62,7 @@ func (w *World) keepOwners() {
 	if len(requests) == 0 || w.now() < w.schedule.end()+10*time.Second {
 		return
 	}
-	if last := requests[len(requests)-1]; last.Kind != fleet.RequestRepair || !strings.Contains(kinds.All().InWords(last), "not repaired") ||
+	if last := requests[len(requests)-1]; last.Kind != fleet.OperationRepair || !strings.Contains(kinds.All().InWords(last), "not repaired") ||
 		!strings.Contains(kinds.All().InWords(last), "duplicate keys") {
 		return
 	}
@@ -71,7 +71,7 @@ func (w *World) keepOwners() {
 		if !slices.ContainsFunc(members, func(s clusterMember) bool { return s.id != owner.id && len(s.state.Open.Common(owner.state.Slots)) > 0 }) {
 			continue
 		}
-		err := w.runRequest(func(_ fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
+		err := w.runRequest(func(_ fleet.State, id string) (fleet.Operation, *fleet.SpecRecord, error) {
 			return repair.New(id, operatorName, time.Now(), "main", fleet.RepairChoice{Keep: owner.shard}), nil, nil
 		})
 		w.trace(operatorName, "cluster repair --keep %d: %v", owner.shard, err)
@@ -122,7 +122,7 @@ func (w *World) remainingWork() string {
 		}
 	}
 	for _, r := range w.requests() {
-		if r.Phase != fleet.RequestDone {
+		if r.Phase != fleet.OperationDone {
 			return kinds.All().InWords(r)
 		}
 	}

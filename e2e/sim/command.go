@@ -16,15 +16,15 @@ import (
 
 // requestFunc computes an operation, and optionally a new spec, from the current records. id is the ID for
 // a new operation.
-type requestFunc func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error)
+type requestFunc func(now fleet.State, id string) (fleet.Operation, *fleet.SpecRecord, error)
 
 // command is like [requestFunc] but may request several operations, as apply does.
-type command func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error)
+type command func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error)
 
 func (v requestFunc) command() command {
-	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		r, spec, err := v(now, create("", nil).ID)
-		return []fleet.Request{r}, spec, err
+		return []fleet.Operation{r}, spec, err
 	}
 }
 
@@ -52,7 +52,7 @@ func (w *World) runRequest(v requestFunc) error {
 }
 
 // runCommand runs c and writes its result in one check-and-set transaction.
-func (w *World) runCommand(c command) ([]fleet.Request, error) {
+func (w *World) runCommand(c command) ([]fleet.Operation, error) {
 	ctx, cancel := context.WithTimeout(w.checker.ctx, 10*time.Second)
 	defer cancel()
 	p, client, err := w.command(ctx)
@@ -65,12 +65,12 @@ func (w *World) runCommand(c command) ([]fleet.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := records.WorldOf(fleetName, entries, time.Now())
+	now := records.StateOf(fleetName, entries, time.Now())
 	if services, err := records.Services(ctx, client, now.Spec); err == nil {
 		now.Silent = records.Silent(fleetName, services)
 	}
 	ids := ulid.Monotonic(&p.stream, 0)
-	requests, spec, err := c(now, func(kind fleet.RequestKind, groups []string) fleet.Request {
+	requests, spec, err := c(now, func(kind fleet.OperationKind, groups []string) fleet.Operation {
 		return operation.New(ulid.MustNew(ulid.Timestamp(time.Now()), ids).String(), operatorName, time.Now(), kind, groups)
 	})
 	if err != nil {
@@ -89,7 +89,7 @@ func (w *World) runCommand(c command) ([]fleet.Request, error) {
 		return err
 	}
 	for _, r := range requests {
-		err = errors.Join(err, add(keys.Request(r.ID), r))
+		err = errors.Join(err, add(keys.Operation(r.ID), r))
 	}
 	if spec != nil {
 		err = errors.Join(err, add(keys.Spec(), *spec))

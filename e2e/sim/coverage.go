@@ -36,7 +36,7 @@ func (c *Coverage) rule(name string) { c.mu.Lock(); c.Rules[name]++; c.mu.Unlock
 
 func (c *Coverage) safe(n int) { c.mu.Lock(); c.Safe += n; c.mu.Unlock() }
 
-func (c *Coverage) state(from, to fleet.State) {
+func (c *Coverage) state(from, to fleet.InstanceState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.States[string(from)+" to "+string(to)]++
@@ -48,7 +48,7 @@ func row(t fleet.Transition) string {
 }
 
 // transition counts the row that an instance went through.
-func (c *Coverage) transition(from, assigned, to fleet.State) {
+func (c *Coverage) transition(from, assigned, to fleet.InstanceState) {
 	t, err := fleet.TransitionFor(from, assigned)
 	if err != nil || t.Next != to {
 		return

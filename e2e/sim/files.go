@@ -97,7 +97,7 @@ func (j *checker) checkEpoch(n *node) {
 	if g.Epoch < j.epochs[n.name] {
 		j.w.fail("resumable", "%s follows goal %d after goal %d", n.name, g.Epoch, j.epochs[n.name])
 	}
-	j.epochs[n.name], j.assigned[n.name] = g.Epoch, map[fleet.InstanceID]fleet.State{}
+	j.epochs[n.name], j.assigned[n.name] = g.Epoch, map[fleet.InstanceID]fleet.InstanceState{}
 	j.confirming[n.name] = false
 	for _, i := range g.Instances {
 		looks := i.Seed != nil && i.Seed.Await != ""

@@ -58,7 +58,7 @@ func (s *Schedule) addGroupCommands() {
 func (w *World) changeGroup(e Event) {
 	more := specOf(w.schedule, true).Groups[1]
 	group, edit := "more", func(rec *fleet.SpecRecord) { *rec = operation.Without(*rec, "more") }
-	asked := operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), nil)
+	asked := operation.New("", operatorName, time.Now(), fleet.OperationKind(e.Kind), nil)
 	switch e.Kind {
 	case ChangeSettings:
 		if w.schedule.has(RollOut) { // let apply choose the operation
@@ -92,7 +92,7 @@ func (w *World) changeGroup(e Event) {
 }
 
 // editSpec writes the edited spec and its operations in one transaction, as the CLI does.
-func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request) error {
+func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Operation) error {
 	ctx, cancel := context.WithTimeout(w.checker.ctx, 10*time.Second)
 	defer cancel()
 	p, client, err := w.command(ctx)
@@ -120,7 +120,7 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request
 		if value, err = records.Encode(r); err != nil {
 			return err
 		}
-		ops = append(ops, consul.Create(keys.Request(r.ID), value))
+		ops = append(ops, consul.Create(keys.Operation(r.ID), value))
 	}
 	_, err = client.Txn(ctx, ops...)
 	return err
@@ -132,7 +132,7 @@ func (w *World) pendingGroupChange(ctx context.Context) string {
 		if !slices.Contains(groupKinds(), Kind(r.Kind)) {
 			continue
 		}
-		if r.Phase != fleet.RequestDone || r.Refused {
+		if r.Phase != fleet.OperationDone || r.Refused {
 			return kinds.All().InWords(r)
 		}
 		for _, n := range w.members() {

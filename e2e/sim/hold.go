@@ -19,30 +19,30 @@ const (
 // hold executes a PauseOperation or AbortOperation.
 func (w *World) hold(e Event) {
 	if e.Kind == AbortOperation {
-		w.retryCommand(e, onOldest(func(now fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+		w.retryCommand(e, onOldest(func(now fleet.State, r fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 			r, spec, err := kinds.All().Abort(now, r, operatorName)
 			return r, &spec, err
 		}))
 		return
 	}
-	if !w.retryCommand(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+	if !w.retryCommand(e, onOldest(func(_ fleet.State, r fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 		r, err := kinds.All().Pause(r, operatorName)
 		return r, nil, err
 	})) {
 		return
 	}
 	pause(w.checker.ctx, e.For)
-	w.retryCommand(e, onOldest(func(_ fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {
+	w.retryCommand(e, onOldest(func(_ fleet.State, r fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 		r, err := operation.Resume(r)
 		return r, nil, err
 	}))
 }
 
-func onOldest(change func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)) requestFunc {
-	return func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+func onOldest(change func(fleet.State, fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error)) requestFunc {
+	return func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
 		open := operation.Open(now)
 		if len(open) == 0 {
-			return fleet.Request{}, nil, errors.New("nothing is under way")
+			return fleet.Operation{}, nil, errors.New("nothing is under way")
 		}
 		return change(now, open[0])
 	}

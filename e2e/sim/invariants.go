@@ -31,7 +31,7 @@ type checker struct {
 	unknowable map[string]bool
 	acted      decisions
 	// assigned holds the instance states in each node's goal.
-	assigned map[string]map[fleet.InstanceID]fleet.State
+	assigned map[string]map[fleet.InstanceID]fleet.InstanceState
 	epochs   map[string]uint64
 	// storedPassword marks nodes that have stored their group password.
 	storedPassword map[string]bool
@@ -39,7 +39,7 @@ type checker struct {
 	confirming map[string]bool
 	// sentinels holds the state of each sentinel.conf before a render.
 	sentinels  map[string]redisconf.SentinelState
-	states     map[fleet.InstanceID]map[string]fleet.State
+	states     map[fleet.InstanceID]map[string]fleet.InstanceState
 	lostConsul bool
 	// before is Consul's state before its last data loss. recoveries counts the rebuilds.
 	before     *lostState
@@ -60,9 +60,9 @@ type checker struct {
 func newChecker(ctx context.Context, w *World) *checker {
 	return &checker{
 		w: w, ctx: ctx, sessionOwners: map[string]*process{}, elected: map[string]map[string]string{}, goals: map[string]string{}, planners: map[string]*process{}, unknowable: map[string]bool{},
-		assigned: map[string]map[fleet.InstanceID]fleet.State{}, acted: decisions{}, droppedGroups: map[string]bool{},
+		assigned: map[string]map[fleet.InstanceID]fleet.InstanceState{}, acted: decisions{}, droppedGroups: map[string]bool{},
 		epochs: map[string]uint64{}, storedPassword: map[string]bool{}, confirming: map[string]bool{}, sentinels: map[string]redisconf.SentinelState{},
-		states: map[fleet.InstanceID]map[string]fleet.State{}, duplicates: map[string]bool{}, lostDisk: map[string]bool{}, wipedEver: map[string]bool{},
+		states: map[fleet.InstanceID]map[string]fleet.InstanceState{}, duplicates: map[string]bool{}, lostDisk: map[string]bool{}, wipedEver: map[string]bool{},
 	}
 }
 

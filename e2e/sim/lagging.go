@@ -28,7 +28,7 @@ func (w *World) promoteLaggingReplica(ctx context.Context) {
 	}
 	for _, name := range names {
 		if strings.Contains(says, "redfleet undrain "+name) {
-			_, err := w.runCommand(drainCommand(fleet.RequestUndrain, name))
+			_, err := w.runCommand(drainCommand(fleet.OperationUndrain, name))
 			w.trace("operator", "undrains %s: %v", name, err)
 			return
 		}

@@ -50,26 +50,26 @@ func (w *World) rollOut() command {
 }
 
 // drainCommand is `redfleet drain` or `redfleet undrain`.
-func drainCommand(kind fleet.RequestKind, node string) command {
-	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+func drainCommand(kind fleet.OperationKind, node string) command {
+	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		r := create(kind, nil)
 		r.Node, r.Within = node, fleet.Duration(5*time.Minute)
-		if kind == fleet.RequestUndrain {
-			return []fleet.Request{r}, nil, nil
+		if kind == fleet.OperationUndrain {
+			return []fleet.Operation{r}, nil, nil
 		}
-		return []fleet.Request{r}, nil, refusal(drain.Refusals(now, node, nil))
+		return []fleet.Operation{r}, nil, refusal(drain.Refusals(now, node, nil))
 	}
 }
 
 func (w *World) drainAndReboot(e Event) {
-	if !w.retryUntilAccepted(e, drainCommand(fleet.RequestDrain, e.Target)) {
+	if !w.retryUntilAccepted(e, drainCommand(fleet.OperationDrain, e.Target)) {
 		return
 	}
 	const off = 3 * time.Second
 	for w.now() < w.schedule.end()-off && w.checker.ctx.Err() == nil {
 		pause(w.checker.ctx, time.Second)
-		if slices.ContainsFunc(w.requests(), func(r fleet.Request) bool {
-			return r.Kind == fleet.RequestDrain && r.Phase == fleet.RequestDone && !r.Refused
+		if slices.ContainsFunc(w.requests(), func(r fleet.Operation) bool {
+			return r.Kind == fleet.OperationDrain && r.Phase == fleet.OperationDone && !r.Refused
 		}) {
 			w.execute(Event{Kind: PowerOff, Target: e.Target, For: off}, nil)
 			return
@@ -97,8 +97,8 @@ func (w *World) finishMaintenance(ctx context.Context) string {
 	// A node that was drained before the group formed counts too.
 	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return now.Drained(n.name) }); i >= 0 {
 		node := w.nodes[i].name
-		if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Kind == fleet.RequestUndrain }) {
-			_, err := w.runCommand(drainCommand(fleet.RequestUndrain, node))
+		if !slices.ContainsFunc(open, func(r fleet.Operation) bool { return r.Kind == fleet.OperationUndrain }) {
+			_, err := w.runCommand(drainCommand(fleet.OperationUndrain, node))
 			w.trace(operatorName, "undrains %s: %v", node, err)
 		}
 		return node + " is drained"
@@ -111,14 +111,14 @@ func (w *World) finishMaintenance(ctx context.Context) string {
 
 // resume is `redfleet operations resume`.
 func resume(id string) requestFunc {
-	return func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+	return func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
 		r, err := operation.Resume(now.Requests[id])
 		return r, nil, err
 	}
 }
 
 // lacksSettings names a server that does not run with a changed setting of the spec.
-func (w *World) lacksSettings(ctx context.Context, now fleet.World) string {
+func (w *World) lacksSettings(ctx context.Context, now fleet.State) string {
 	if now.Spec == nil {
 		return "there is no spec"
 	}

@@ -79,7 +79,7 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 	if err != nil || !found {
 		return "there is no spec", err
 	}
-	now, err := records.LoadWorld(ctx, client, fleetName, time.Now(), false)
+	now, err := records.LoadState(ctx, client, fleetName, time.Now(), false)
 	switch {
 	case err != nil:
 		return "", err
@@ -94,7 +94,7 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 	if len(all) > 0 {
 		return strings.Join(all, "; "), nil
 	}
-	if slices.ContainsFunc(operation.Open(now), func(r fleet.Request) bool { return r.Phase == fleet.RequestMade }) {
+	if slices.ContainsFunc(operation.Open(now), func(r fleet.Operation) bool { return r.Phase == fleet.OperationPending }) {
 		return "another request has not begun", nil
 	}
 	next, err := records.Encode(replace.NewSpec(*now.Spec, plan))
@@ -102,18 +102,18 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 		return "", err
 	}
 	ops := []consul.Op{consul.CAS(keys.Spec(), next, spec.Index)}
-	ask := func(r fleet.Request) error {
+	ask := func(r fleet.Operation) error {
 		id, err := ulid.New(ulid.Timestamp(time.Now()), ulid.Monotonic(&p.stream, 0))
 		if err != nil {
 			return err
 		}
 		r.ID = id.String()
 		made, err := records.Encode(r)
-		ops = append(ops, consul.Create(keys.Request(r.ID), made))
+		ops = append(ops, consul.Create(keys.Operation(r.ID), made))
 		return err
 	}
 	for _, group := range plan.Moves { // switchovers run first
-		r := operation.New("", operatorName, time.Now(), fleet.RequestFailover, []string{group})
+		r := operation.New("", operatorName, time.Now(), fleet.OperationFailover, []string{group})
 		r.Node, r.Within = node, fleet.Duration(30*time.Second)
 		if err := ask(r); err != nil {
 			return "", err

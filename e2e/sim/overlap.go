@@ -43,7 +43,7 @@ type overlap struct {
 }
 
 type seenRequest struct {
-	request fleet.Request
+	request fleet.Operation
 	since   time.Duration
 }
 
@@ -133,7 +133,7 @@ func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 // running is created paused.
 func (o *overlap) begin(ctx context.Context, a action) *submission {
 	ask, pausedAtOnce := a.ask(o.World), false
-	s := o.submit(&submission{command: func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+	s := o.submit(&submission{command: func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		requests, spec, err := ask(now, create)
 		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && (brief(requests[last]) || a.name == rotateKeyAction || a.createsGroup) {
 			requests[last].Paused, pausedAtOnce = operatorName, true
@@ -149,7 +149,7 @@ func (o *overlap) begin(ctx context.Context, a action) *submission {
 	id := s.ids[len(s.ids)-1]
 	r := o.request(id)
 	for until := o.now() + overlapTimeout; !operation.Begun(r) || a.midway != "" && r.Phase != a.midway; r = o.request(id) {
-		if r.Phase == fleet.RequestDone || o.now() > until {
+		if r.Phase == fleet.OperationDone || o.now() > until {
 			o.end(Stuck, "it was not seen under way: "+kinds.All().InWords(r))
 			return s
 		}
@@ -158,19 +158,19 @@ func (o *overlap) begin(ctx context.Context, a action) *submission {
 		}
 		pause(ctx, 3*time.Millisecond+7*time.Nanosecond)
 	}
-	if r.Phase == fleet.RequestMoving {
+	if r.Phase == fleet.OperationMoving {
 		pause(ctx, time.Second)
 	}
 	o.hold(ctx, a, r)
 	return s
 }
 
-func (o *overlap) hold(ctx context.Context, a action, r fleet.Request) {
+func (o *overlap) hold(ctx context.Context, a action, r fleet.Operation) {
 	switch o.cell.State {
 	case Paused:
 		var err error
 		for range 5 { // the coordinator writes the same record
-			if err = o.runRequest(func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+			if err = o.runRequest(func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
 				r, err := kinds.All().Pause(now.Requests[r.ID], operatorName)
 				return r, nil, err
 			}); err == nil {
@@ -192,7 +192,7 @@ func unless(ok bool, text string) string {
 }
 
 func (o *overlap) submit(s *submission) *submission {
-	var requests []fleet.Request
+	var requests []fleet.Operation
 	requests, s.err = o.runCommand(s.command)
 	if s.ids = nil; s.err != nil {
 		o.trace(operatorName, "refused: %v", s.err)
@@ -219,13 +219,13 @@ func (o *overlap) watchSecond(ctx context.Context, first, second *submission) {
 	o.await(ctx, overlapTimeout, func() string {
 		for _, id := range second.ids {
 			r := o.request(id)
-			if r.Phase == fleet.RequestDone {
+			if r.Phase == fleet.OperationDone {
 				continue
 			}
 			still := o.now()-o.seen[id].since > stallTime
 			if slices.ContainsFunc(first.ids, func(other string) bool { return strings.Contains(r.Waits, other) }) || still && r.Waits != "" && (o.awaitsOperator() || advisesFailover(r)) {
 				o.end(Waits, r.Waits)
-				if r.Kind == fleet.RequestDrain && still && actionNamed(o.cell.First).midway == fleet.RequestMoving {
+				if r.Kind == fleet.OperationDrain && still && actionNamed(o.cell.First).midway == fleet.OperationMoving {
 					o.end(Stuck, "a drain waits for slots to move: "+r.Waits)
 				}
 				return unless(still, r.Waits)
@@ -239,7 +239,7 @@ func (o *overlap) watchSecond(ctx context.Context, first, second *submission) {
 // awaitsOperator reports whether something waits for the operator.
 func (o *overlap) awaitsOperator() bool {
 	now, _ := o.records()
-	return len(now.DrainedIn("main")) > 0 || slices.ContainsFunc(operation.Open(now), func(r fleet.Request) bool { return r.Paused != "" || r.Halted })
+	return len(now.DrainedIn("main")) > 0 || slices.ContainsFunc(operation.Open(now), func(r fleet.Operation) bool { return r.Paused != "" || r.Halted })
 }
 
 // mentionsLoss matches events that report a restore or recovery of the records.
@@ -259,8 +259,8 @@ func (o *overlap) loseRecords(ctx context.Context, restore func()) {
 		restore()
 	}
 	o.trace(operatorName, "the records were lost")
-	reached := func(r fleet.Request) bool {
-		return r.Phase != fleet.RequestMade && r.Into == "" && o.request(r.ID).ID == ""
+	reached := func(r fleet.Operation) bool {
+		return r.Phase != fleet.OperationPending && r.Into == "" && o.request(r.ID).ID == ""
 	}
 	if slices.ContainsFunc(before, reached) && !o.poll(ctx, settleTimeout, func() bool {
 		return slices.ContainsFunc(listed[fleet.Event](o.World, keys.Events()), func(e fleet.Event) bool {
@@ -292,8 +292,8 @@ func (o *overlap) finish(ctx context.Context) {
 		}
 		if drained := now.DrainedIn("main"); len(drained) > 0 {
 			node := drained[0]
-			if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Node == node && len(r.Groups) == 0 }) {
-				_, _ = o.runCommand(drainCommand(fleet.RequestUndrain, node)) // the next poll shows whether it was written
+			if !slices.ContainsFunc(open, func(r fleet.Operation) bool { return r.Node == node && len(r.Groups) == 0 }) {
+				_, _ = o.runCommand(drainCommand(fleet.OperationUndrain, node)) // the next poll shows whether it was written
 			}
 			return node + " is drained; " + describeRequests(open)
 		}
@@ -325,11 +325,11 @@ func (o *overlap) forcesAsAdvised(ctx context.Context, refusal error) bool {
 	return true
 }
 
-func advisesFailover(r fleet.Request) bool {
+func advisesFailover(r fleet.Operation) bool {
 	return strings.HasSuffix(r.Waits, "redfleet failover main")
 }
 
-func describeRequests(requests []fleet.Request) string {
+func describeRequests(requests []fleet.Operation) string {
 	var all []string
 	for _, r := range requests {
 		all = append(all, kinds.All().InWords(r))

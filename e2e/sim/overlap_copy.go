@@ -16,23 +16,23 @@ import (
 const copiedKeys = 35
 
 // copyInto models the start of `redfleet restore` or `redfleet import`.
-func copyInto(kind fleet.RequestKind) func(*World) command {
+func copyInto(kind fleet.OperationKind) func(*World) command {
 	return func(*World) command {
-		return requestOnly(kind, func(now fleet.World, r *fleet.Request) (err error) {
+		return requestOnly(kind, func(now fleet.State, r *fleet.Operation) (err error) {
 			*r, err = datacopy.New(now, *r, "main")
 			return err
 		})
 	}
 }
 
-func killCopy(w *World, r fleet.Request) { w.killedCopy.Store(r.ID) }
+func killCopy(w *World, r fleet.Operation) { w.killedCopy.Store(r.ID) }
 
 // copyKeys models a running restore or import: it writes keys and renews the record. No conflicting
 // operation may start meanwhile.
-func (o *overlap) copyKeys(ctx context.Context, r fleet.Request) {
-	harmful := []fleet.RequestKind{fleet.RequestScale, fleet.RequestReshard, fleet.RequestRemove, fleet.RequestRotate, fleet.RequestTLS}
+func (o *overlap) copyKeys(ctx context.Context, r fleet.Operation) {
+	harmful := []fleet.OperationKind{fleet.OperationScale, fleet.OperationReshard, fleet.OperationRemove, fleet.OperationRotate, fleet.OperationTLS}
 	record := func() { // the next renewal may get through, or the record expires
-		_ = o.runRequest(func(fleet.World, string) (fleet.Request, *fleet.SpecRecord, error) { return r, nil, nil })
+		_ = o.runRequest(func(fleet.State, string) (fleet.Operation, *fleet.SpecRecord, error) { return r, nil, nil })
 	}
 	for n := 1; n <= copiedKeys; n++ {
 		if pause(ctx, time.Second); ctx.Err() != nil || o.killedCopy.Load() == r.ID {
@@ -49,6 +49,6 @@ func (o *overlap) copyKeys(ctx context.Context, r fleet.Request) {
 			record()
 		}
 	}
-	r.Phase, r.Since, r.Outcome = fleet.RequestDone, time.Now(), "done"
+	r.Phase, r.Since, r.Outcome = fleet.OperationDone, time.Now(), "done"
 	record()
 }

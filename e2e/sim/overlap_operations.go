@@ -30,9 +30,9 @@ type action struct {
 	// ask returns the command with its arguments fixed, so that a retry requests the same change.
 	ask func(*World) command
 	// midway is the phase to interrupt, by default the first.
-	midway fleet.RequestPhase
+	midway fleet.OperationPhase
 	// halt injects a failure that halts the operation.
-	halt func(*World, fleet.Request)
+	halt func(*World, fleet.Operation)
 	// copies marks operations run by the CLI. They cannot be paused, and halt if the CLI is killed.
 	copies bool
 	// interrupts marks interruptions, which appear only as columns.
@@ -63,14 +63,14 @@ const (
 func actions() []action {
 	return []action{
 		{name: "settings", ask: raise("timeout")},
-		{name: "rollout", kind: RollOut, ask: raise(restartDirective), midway: fleet.RequestSoak, halt: killCanary, needsMove: true},
-		{name: upgradeAction, kind: RollOut, ask: upgradeEngine, midway: fleet.RequestSoak, halt: killCanary, needsMove: true},
+		{name: "rollout", kind: RollOut, ask: raise(restartDirective), midway: fleet.OperationSoak, halt: killCanary, needsMove: true},
+		{name: upgradeAction, kind: RollOut, ask: upgradeEngine, midway: fleet.OperationSoak, halt: killCanary, needsMove: true},
 		{name: failoverAction, ask: switchOver},
 		{name: drainAction, kind: DrainNode, ask: drainMaster, needsMove: true},
 		{name: "add-replica", kind: ReplaceNode, only: fleet.Sentinel, spares: 1, ask: addReplica, halt: haltRecord, needsMove: true},
 		{name: "replace-node", kind: ReplaceNode, spares: 1, ask: replaceNode, needsMove: true},
-		{name: "scale-out", kind: ScaleCluster, only: fleet.Cluster, spares: 1, ask: scaleBy(1), midway: fleet.RequestMoving, halt: haltRecord},
-		{name: "scale-in", kind: ScaleCluster, only: fleet.Cluster, spares: 1, prepare: scaleBy(1), ask: scaleBy(-1), midway: fleet.RequestMoving, halt: haltRecord},
+		{name: "scale-out", kind: ScaleCluster, only: fleet.Cluster, spares: 1, ask: scaleBy(1), midway: fleet.OperationMoving, halt: haltRecord},
+		{name: "scale-in", kind: ScaleCluster, only: fleet.Cluster, spares: 1, prepare: scaleBy(1), ask: scaleBy(-1), midway: fleet.OperationMoving, halt: haltRecord},
 		{name: "reshard", only: fleet.Cluster, ask: moveSlots, halt: haltRecord},
 		{name: "rotate-password", kind: RotatePassword, ask: fixed(Event{Kind: RotatePassword, Other: "5s"}), needsMove: true},
 		{name: "users", kind: ChangeUsers, ask: addUser, needsMove: true},
@@ -78,8 +78,8 @@ func actions() []action {
 		{name: "tls", kind: ChangeTLS, ask: toggleTLS, needsMove: true},
 		{name: "new-issuer", kind: RotateIssuer, prepare: fixed(Event{Kind: ChangeTLS}), ask: fixed(Event{Kind: RotateIssuer, Other: "5s"})},
 		{name: rotateKeyAction, kind: RotatePassword, ask: rotateFleetKey},
-		{name: "restore", ask: copyInto(fleet.RequestRestore), copies: true, halt: killCopy},
-		{name: "import", ask: copyInto(fleet.RequestImport), copies: true, halt: killCopy},
+		{name: "restore", ask: copyInto(fleet.OperationRestore), copies: true, halt: killCopy},
+		{name: "import", ask: copyInto(fleet.OperationImport), copies: true, halt: killCopy},
 		{name: removeAction, ask: removeGroup, needsMove: true},
 		{name: adoptAction, kind: AdoptGroup, only: fleet.Sentinel, ask: adoptGroup, createsGroup: true, excludes: map[string]string{
 			"settings":    "an adopted server gets settings when it moves to redfleet's unit, which is not simulated; see adoptionUnderFaults",
@@ -125,25 +125,25 @@ func raise(directive string) func(*World) command {
 }
 
 // requestOnly returns a command that leaves the spec unchanged.
-func requestOnly(kind fleet.RequestKind, fill func(fleet.World, *fleet.Request) error) command {
-	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+func requestOnly(kind fleet.OperationKind, fill func(fleet.State, *fleet.Operation) error) command {
+	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		if _, known := now.Spec.Spec.Group("main"); !known {
 			return nil, nil, errors.New("the spec has no group main")
 		}
 		r := create(kind, []string{"main"})
 		err := fill(now, &r)
-		return []fleet.Request{r}, nil, err
+		return []fleet.Operation{r}, nil, err
 	}
 }
 
 func switchOver(w *World) command {
 	if w.schedule.Cluster > 0 {
-		return requestOnly(fleet.RequestShardFailover, func(_ fleet.World, r *fleet.Request) error {
+		return requestOnly(fleet.OperationShardFailover, func(_ fleet.State, r *fleet.Operation) error {
 			r.Cluster.Shards = []int{1}
 			return nil
 		})
 	}
-	return requestOnly(fleet.RequestFailover, func(_ fleet.World, r *fleet.Request) error {
+	return requestOnly(fleet.OperationFailover, func(_ fleet.State, r *fleet.Operation) error {
 		r.Node, r.Within = w.checker.masterNode(), fleet.Duration(30*time.Second)
 		return nil
 	})
@@ -151,9 +151,9 @@ func switchOver(w *World) command {
 
 func drainMaster(w *World) command {
 	if w.schedule.Cluster > 0 {
-		return drainCommand(fleet.RequestDrain, "n1")
+		return drainCommand(fleet.OperationDrain, "n1")
 	}
-	return drainCommand(fleet.RequestDrain, w.checker.masterNode())
+	return drainCommand(fleet.OperationDrain, w.checker.masterNode())
 }
 
 func addReplica(w *World) command {
@@ -198,7 +198,7 @@ func replaceDeadNode(w *World) command {
 
 // replaceCommand is `redfleet node remove --failover --replace-with`.
 func (w *World) replaceCommand(node, with string) command {
-	return func(now fleet.World, create admin.NewRequest) (requests []fleet.Request, _ *fleet.SpecRecord, _ error) {
+	return func(now fleet.State, create admin.NewRequest) (requests []fleet.Operation, _ *fleet.SpecRecord, _ error) {
 		if g, _ := now.Spec.Spec.Group("main"); w.schedule.Cluster == 0 && slices.Contains(g.Nodes, with) && !slices.Contains(g.Nodes, node) {
 			return nil, nil, errUnchanged
 		}
@@ -215,7 +215,7 @@ func (w *World) replaceCommand(node, with string) command {
 			return nil, nil, err
 		}
 		for _, group := range p.Moves {
-			r := create(fleet.RequestFailover, []string{group})
+			r := create(fleet.OperationFailover, []string{group})
 			r.Node, r.Within = node, fleet.Duration(30*time.Second)
 			requests = append(requests, r)
 		}
@@ -241,7 +241,7 @@ func scaleBy(shards int) func(*World) command {
 
 // scaleCommand models `redfleet cluster scale`, throttled to prolong the migration.
 func scaleCommand(edit func(*fleet.GroupSpec)) command {
-	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		rec := *now.Spec
 		if rec.Spec.Groups = slices.Clone(rec.Spec.Groups); len(rec.Spec.Groups) == 0 {
 			return nil, nil, errors.New("the spec has no group main")
@@ -253,7 +253,7 @@ func scaleCommand(edit func(*fleet.GroupSpec)) command {
 		if len(p.Refused) == 0 && !p.Changes() && g.SameSize(now.Spec.Spec.Groups[0]) {
 			return nil, nil, errUnchanged
 		}
-		r := create(fleet.RequestScale, []string{"main"})
+		r := create(fleet.OperationScale, []string{"main"})
 		r.Cluster.KeysPerSecond = throttledKeysPS
 		return withPreviousSpec(now, rec, r), &rec, refusal(p.Refused)
 	}
@@ -263,10 +263,10 @@ func scaleCommand(edit func(*fleet.GroupSpec)) command {
 func moveSlots(w *World) command {
 	slots, _ := fleet.ParseSlots("1400-5399")
 	to := 3
-	if slices.ContainsFunc(w.requests(), func(r fleet.Request) bool { return r.Kind == fleet.RequestReshard }) {
+	if slices.ContainsFunc(w.requests(), func(r fleet.Operation) bool { return r.Kind == fleet.OperationReshard }) {
 		to = 1
 	}
-	return requestOnly(fleet.RequestReshard, func(now fleet.World, r *fleet.Request) error {
+	return requestOnly(fleet.OperationReshard, func(now fleet.State, r *fleet.Operation) error {
 		p := scaling.Reshard(now, "main", func(o scaling.Owners) []fleet.SlotMove { return o.To(to, slots) })
 		r.Cluster.Moves, r.Cluster.KeysPerSecond = p.Moves, throttledKeysPS/5
 		if err := errors.Join(admin.MovingSlots(now, "main"), refusal(p.Refused)); err != nil || len(p.Moves) > 0 {
@@ -283,7 +283,7 @@ func fixed(e Event) func(*World) command {
 
 // rotateFleetKey is `redfleet key rotate`, with both keys installed on every node.
 func rotateFleetKey(w *World) command {
-	return requestOnly(fleet.RequestRekey, func(now fleet.World, r *fleet.Request) error {
+	return requestOnly(fleet.OperationRekey, func(now fleet.State, r *fleet.Operation) error {
 		r.Rotation.Recipient = w.key.Newest()
 		if why := rotation.Lacking(now, w.key.Newest(), nil); why != "" {
 			return errors.New(why)
@@ -304,14 +304,14 @@ func toggleTLS(w *World) command {
 }
 
 func removeGroup(*World) command {
-	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		rec := removal.WithoutGroup(*now.Spec, "main")
-		return withPreviousSpec(now, rec, create(fleet.RequestRemove, []string{"main"})), &rec, refusal(removal.RemoveGroup(now, "main").Refused)
+		return withPreviousSpec(now, rec, create(fleet.OperationRemove, []string{"main"})), &rec, refusal(removal.RemoveGroup(now, "main").Refused)
 	}
 }
 
 // killCanary kills the first restarted server of a rollout while it soaks.
-func killCanary(w *World, r fleet.Request) {
+func killCanary(w *World, r fleet.Operation) {
 	if p := w.systemd[w.nodeOf(Event{Target: r.Canary.Node}, nil).host].find("redis-main"); p != nil {
 		p.Signal(syscall.SIGKILL)
 	}
@@ -319,8 +319,8 @@ func killCanary(w *World, r fleet.Request) {
 
 // haltRecord halts an operation directly, simulating a failure that the models lack, such as an
 // oversized key.
-func haltRecord(w *World, r fleet.Request) {
-	w.retryCommand(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+func haltRecord(w *World, r fleet.Operation) {
+	w.retryCommand(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
 		s, _ := operation.Halt(now.Requests[r.ID], "a simulated failure")
 		return s.Requests[0], nil, nil
 	})

@@ -58,8 +58,8 @@ func (o *overlap) unhealthy(ctx context.Context) string {
 	return cmp.Or(o.dataPlane(ctx), o.verifyProblem(), o.leftoverInstance(ctx), o.pendingSecurityChange(), o.lacksSettings(ctx, now), o.wrongEngine(now))
 }
 
-func (o *overlap) request(id string) (r fleet.Request) {
-	read(o.World, keys.Request(id), &r)
+func (o *overlap) request(id string) (r fleet.Operation) {
+	read(o.World, keys.Operation(id), &r)
 	return r
 }
 
@@ -80,7 +80,7 @@ func (o *overlap) poll(ctx context.Context, most time.Duration, done func() bool
 			if !reflect.DeepEqual(o.seen[r.ID].request, r) {
 				o.seen[r.ID] = seenRequest{r, o.now()}
 				o.note(operatorName, r.ID+" "+kinds.All().InWords(r))
-			} else if r.Phase != fleet.RequestDone && r.Waits == "" && o.now()-o.seen[r.ID].since > quietTimeout {
+			} else if r.Phase != fleet.OperationDone && r.Waits == "" && o.now()-o.seen[r.ID].since > quietTimeout {
 				o.end(Silent, "it stands still and does not say why: "+kinds.All().InWords(r))
 			}
 		}

@@ -109,7 +109,7 @@ func (x *proxy) learn(entries []consul.Entry) {
 	for _, e := range entries {
 		if route, err := records.Decode[fleet.Route](e.Key, e.Value); err == nil && route.Group == "main" {
 			if was := x.known.Load(); was != nil {
-				route = daemon.Updated(*was, route)
+				route = daemon.MergeRoute(*was, route)
 			}
 			x.known.Store(&route)
 		}

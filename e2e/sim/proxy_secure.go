@@ -28,7 +28,7 @@ func (s *serving) follow(w *World, route fleet.Route) error {
 		return err
 	}
 	if route.Certificates != nil {
-		issuer, err := pki.Open(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
+		issuer, err := pki.DecryptIssuer(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
 		if err != nil {
 			return err
 		}
@@ -36,18 +36,18 @@ func (s *serving) follow(w *World, route fleet.Route) error {
 	}
 	if route.TLS.Step > 0 {
 		config := s.issuer.ClientConfig()
-		s.relay.SetTLS(relay.TLS{Way: route.TLS, ToServers: config})
+		s.relay.SetTLS(relay.TLS{Mode: route.TLS, ToServers: config})
 		s.watcher.SetTLS(config)
 	}
 	var own []string
 	for _, sealed := range route.Logins {
-		password, err := key.Open(sealed, "")
+		password, err := key.Decrypt(sealed, "")
 		if err != nil {
 			return err
 		}
 		own = append(own, password.Reveal())
 	}
-	s.watcher.SetOwn(own)
+	s.watcher.SetProxyPasswords(own)
 	s.watcher.SetGroup(route)
 	s.relay.SetGroup(route)
 	return nil

@@ -24,7 +24,7 @@ const finishRotation, revertRotation = "finish", "revert"
 
 // rotate returns the command for RotatePassword and RotateUser.
 func (w *World) rotate(e Event) requestFunc {
-	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) (err error) {
+	return w.withSecret(func(now fleet.State, sec fleet.Secret, r *fleet.Operation) (err error) {
 		how := fleet.Rotation{Back: e.Target == revertRotation}
 		if how.Grace, err = graceOf(e); err != nil {
 			return err
@@ -38,7 +38,7 @@ func (w *World) rotate(e Event) requestFunc {
 				return err
 			}
 			w.clients.logins.keepSecret(next.Reveal())
-			if how.Sealed, err = secret.Seal(sec.Recipient, next); err != nil {
+			if how.Sealed, err = secret.Encrypt(sec.Recipient, next); err != nil {
 				return err
 			}
 		}
@@ -57,8 +57,8 @@ func graceOf(e Event) (fleet.Duration, error) {
 
 // withSecret returns a command that requires group main to be serving and reads its secret. fill
 // completes the request.
-func (w *World) withSecret(fill func(now fleet.World, sec fleet.Secret, r *fleet.Request) error) requestFunc {
-	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
+func (w *World) withSecret(fill func(now fleet.State, sec fleet.Secret, r *fleet.Operation) error) requestFunc {
+	return func(now fleet.State, id string) (fleet.Operation, *fleet.SpecRecord, error) {
 		r := operation.New(id, operatorName, time.Now(), "", []string{"main"})
 		var sec fleet.Secret
 		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing || !read(w, keys.Secret("main"), &sec) {

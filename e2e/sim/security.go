@@ -60,7 +60,7 @@ func (w *World) pendingSecurityChange() string {
 	}
 	now, _ := w.records()
 	for _, id := range slices.Sorted(maps.Keys(now.Requests)) {
-		if r := now.Requests[id]; r.Phase != fleet.RequestDone && (r.Rotates() || r.Kind == fleet.RequestTLS) {
+		if r := now.Requests[id]; r.Phase != fleet.OperationDone && (r.Rotates() || r.Kind == fleet.OperationTLS) {
 			return kinds.All().InWords(r)
 		}
 	}

@@ -132,7 +132,7 @@ func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn
 }
 
 // records returns the fleet's records, or false if Consul has none.
-func (w *World) records() (fleet.World, bool) {
+func (w *World) records() (fleet.State, bool) {
 	rec := w.consul.request(http.MethodGet, "/v1/kv/"+keys.Prefix()+"?recurse", nil)
 	var pairs []struct {
 		Key, Session             string
@@ -140,13 +140,13 @@ func (w *World) records() (fleet.World, bool) {
 		ModifyIndex, CreateIndex uint64
 	}
 	if err := json.Unmarshal(rec.Body.Bytes(), &pairs); err != nil {
-		return fleet.World{}, false
+		return fleet.State{}, false
 	}
 	var entries []consul.Entry
 	for _, p := range pairs {
 		entries = append(entries, consul.Entry{Key: p.Key, Value: p.Value, Index: p.ModifyIndex, CreateIndex: p.CreateIndex, Session: p.Session})
 	}
-	return records.WorldOf(fleetName, entries, time.Now()), true
+	return records.StateOf(fleetName, entries, time.Now()), true
 }
 
 // verifyProblem returns the problem that `redfleet verify` would report, or "" if all groups serve.

@@ -91,25 +91,25 @@ func (w *World) requestFailover(from string) (refused string, err error) {
 	if err != nil {
 		return "", err
 	}
-	r := operation.New(id.String(), operatorName, time.Now(), fleet.RequestFailover, []string{"main"})
+	r := operation.New(id.String(), operatorName, time.Now(), fleet.OperationFailover, []string{"main"})
 	r.Node, r.Within = from, fleet.Duration(30*time.Second)
 	made, err := records.Encode(r)
 	if err != nil {
 		return "", err
 	}
-	if _, err := client.Txn(ctx, consul.Create(keys.Request(r.ID), made)); err != nil {
+	if _, err := client.Txn(ctx, consul.Create(keys.Operation(r.ID), made)); err != nil {
 		return "", err
 	}
 	for ctx.Err() == nil {
 		pause(ctx, time.Second)
-		entry, found, err := client.Get(ctx, keys.Request(r.ID))
+		entry, found, err := client.Get(ctx, keys.Operation(r.ID))
 		if err != nil || !found {
 			return "Consul lost the request", err
 		}
-		if r, err = records.Decode[fleet.Request](entry.Key, entry.Value); err != nil {
+		if r, err = records.Decode[fleet.Operation](entry.Key, entry.Value); err != nil {
 			return "", err
 		}
-		if r.Phase == fleet.RequestDone {
+		if r.Phase == fleet.OperationDone {
 			w.cover.rule(fmt.Sprintf("planned failover: refused %t", r.Refused))
 			if r.Refused {
 				return r.Outcome, nil

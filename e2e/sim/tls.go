@@ -26,7 +26,7 @@ const (
 )
 
 func (w *World) changeTLS(e Event) command {
-	return w.applyEdit(func(g *fleet.GroupSpec) { g.TLS = cmp.Or(fleet.Stage(e.Target), fleet.TLSOn) })
+	return w.applyEdit(func(g *fleet.GroupSpec) { g.TLS = cmp.Or(fleet.TLSStage(e.Target), fleet.TLSOn) })
 }
 
 // finishTLS applies the spec again if status advises that, as it does when Consul has lost an unfinished change of TLS.
@@ -42,15 +42,15 @@ func (w *World) finishTLS() {
 
 // certify returns the command for RotateIssuer, IssueCertificate and RevokeCertificate.
 func (w *World) certify(e Event) requestFunc {
-	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) error {
+	return w.withSecret(func(now fleet.State, sec fleet.Secret, r *fleet.Operation) error {
 		trust, err := pki.Read(sec)
 		if err != nil {
 			return err
 		}
-		r.Kind = fleet.RequestCertify
+		r.Kind = fleet.OperationCertify
 		switch e.Kind {
 		case RotateIssuer:
-			r.Kind = fleet.RequestNewIssuer
+			r.Kind = fleet.OperationNewIssuer
 			r.Rotation.Grace, err = graceOf(e)
 		case IssueCertificate:
 			r.Certify.Add, _, err = trust.NewClient(appUser, 24*time.Hour, time.Now())

@@ -13,7 +13,7 @@ import (
 
 // checkTurns checks that at most one brief operation runs per group (one-at-a-time).
 func (j *checker) checkTurns() {
-	busy := map[string]fleet.RequestKind{}
+	busy := map[string]fleet.OperationKind{}
 	for _, r := range j.w.requests() {
 		if !brief(r) || !operation.Begun(r) {
 			continue
@@ -28,9 +28,9 @@ func (j *checker) checkTurns() {
 }
 
 // takesTurns is false for the operations that run alongside the others by design.
-func takesTurns(r fleet.Request) bool { return !r.Rotates() && r.Kind != fleet.RequestTLS }
+func takesTurns(r fleet.Operation) bool { return !r.Rotates() && r.Kind != fleet.OperationTLS }
 
-func brief(r fleet.Request) bool {
+func brief(r fleet.Operation) bool {
 	kind, _ := kinds.All().Of(r.Kind)
 	return kind.Brief
 }
@@ -45,7 +45,7 @@ func (j *checker) inTurn(before, after *operationSnapshot) {
 				j.w.fail("one-at-a-time", "%s acts in group %s while it is paused", r.Kind, group)
 			}
 			for _, other := range after.requests {
-				if other.ID != r.ID && operation.Begun(other) && !other.Halted && takesTurns(r) && takesTurns(other) && slices.Contains(other.Groups, group) && (brief(other) || !brief(r) && other.Kind != fleet.RequestRollout) {
+				if other.ID != r.ID && operation.Begun(other) && !other.Halted && takesTurns(r) && takesTurns(other) && slices.Contains(other.Groups, group) && (brief(other) || !brief(r) && other.Kind != fleet.OperationRollout) {
 					j.w.fail("one-at-a-time", "%s acts in group %s while %s is under way there", r.Kind, group, other.Kind)
 				}
 			}
@@ -55,9 +55,9 @@ func (j *checker) inTurn(before, after *operationSnapshot) {
 
 // actsIn returns the groups that an operation affected: its own if it changed phase, and any whose
 // record gained one of its marks. Being created, waiting and completing do not count.
-func actsIn(r fleet.Request, before, after *operationSnapshot) (groups []string) {
+func actsIn(r fleet.Operation, before, after *operationSnapshot) (groups []string) {
 	for _, was := range before.requests {
-		if was.ID == r.ID && was.Phase != fleet.RequestDone && was.Phase != r.Phase && operation.Begun(r) {
+		if was.ID == r.ID && was.Phase != fleet.OperationDone && was.Phase != r.Phase && operation.Begun(r) {
 			groups = slices.Clone(was.Groups)
 		}
 	}
@@ -71,7 +71,7 @@ func actsIn(r fleet.Request, before, after *operationSnapshot) (groups []string)
 }
 
 // marks returns the references to an operation in a group's record.
-func marks(r fleet.Request, g fleet.Group) (all []string) {
+func marks(r fleet.Operation, g fleet.Group) (all []string) {
 	if g.Members != nil && g.Members.Request == r.ID {
 		all = append(all, "members")
 	}
@@ -83,7 +83,7 @@ func marks(r fleet.Request, g fleet.Group) (all []string) {
 	if g.Settings != nil && g.Settings.Request == r.ID {
 		all = append(all, "settings")
 	}
-	if g.Adopted != nil && r.Kind == fleet.RequestAdopt && operation.Begun(r) && slices.Contains(r.Groups, g.Name) {
+	if g.Adopted != nil && r.Kind == fleet.OperationAdopt && operation.Begun(r) && slices.Contains(r.Groups, g.Name) {
 		all = append(all, "adopted")
 	}
 	return all
@@ -91,7 +91,7 @@ func marks(r fleet.Request, g fleet.Group) (all []string) {
 
 // operationSnapshot is a snapshot of the operations and groups in Consul.
 type operationSnapshot struct {
-	requests []fleet.Request
+	requests []fleet.Operation
 	groups   []fleet.Group
 }
 
@@ -109,7 +109,7 @@ func (s *operationSnapshot) group(name string) fleet.Group {
 }
 
 // requests returns the operations in Consul.
-func (w *World) requests() []fleet.Request { return listed[fleet.Request](w, keys.Requests()) }
+func (w *World) requests() []fleet.Operation { return listed[fleet.Operation](w, keys.Operations()) }
 
 // listed returns the records under a Consul prefix.
 func listed[T any](w *World, prefix string) (all []T) {

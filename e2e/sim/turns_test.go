@@ -14,10 +14,10 @@ import (
 
 // TestTurns checks which coordinator transactions violate one-at-a-time.
 func TestTurns(t *testing.T) {
-	const replace, failover, settings, adopt = fleet.RequestReplace, fleet.RequestFailover, fleet.RequestSettings, fleet.RequestAdopt
-	const made, begun, leaving, forgetting, done = fleet.RequestMade, fleet.RequestBegun, fleet.RequestLeaving, fleet.RequestForgetting, fleet.RequestDone
-	op := func(id string, kind fleet.RequestKind, phase fleet.RequestPhase) fleet.Request {
-		return fleet.Request{ID: id, Kind: kind, Phase: phase, Groups: []string{"g"}}
+	const replace, failover, settings, adopt = fleet.OperationReplace, fleet.OperationFailover, fleet.OperationSettings, fleet.OperationAdopt
+	const made, begun, leaving, forgetting, done = fleet.OperationPending, fleet.OperationRunning, fleet.OperationLeaving, fleet.OperationForgetting, fleet.OperationDone
+	op := func(id string, kind fleet.OperationKind, phase fleet.OperationPhase) fleet.Operation {
+		return fleet.Operation{ID: id, Kind: kind, Phase: phase, Groups: []string{"g"}}
 	}
 	moving, elsewhere, waiting, paused := op("b", failover, begun), op("b", failover, begun), op("a", replace, leaving), op("a", adopt, begun)
 	elsewhere.Groups, waiting.Waits, paused.Paused = []string{"h"}, "waits for b", "somebody"
@@ -69,8 +69,8 @@ func TestTurns(t *testing.T) {
 }
 
 func keyOf(record any) string {
-	if r, is := record.(fleet.Request); is {
-		return keys.Request(r.ID)
+	if r, is := record.(fleet.Operation); is {
+		return keys.Operation(r.ID)
 	}
 	return keys.Group(record.(fleet.Group).Name)
 }

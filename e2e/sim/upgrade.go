@@ -20,7 +20,7 @@ func (w *World) enginesDir() string { return filepath.Join(w.dir, "engines") }
 // installEngines makes those versions available on every node.
 func (w *World) installEngines() error {
 	for _, version := range []string{firstUpgrade, secondUpgrade} {
-		path := engine.Place(w.enginesDir(), fleet.EngineSpec{Name: fleet.EngineRedis, Version: version})
+		path := engine.BinaryPath(w.enginesDir(), fleet.EngineSpec{Name: fleet.EngineRedis, Version: version})
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (h *supervisor) Rewrite(_ context.Context, def fleet.Unit) error {
 }
 
 // wrongEngine describes an instance whose version differs from the spec, or returns "".
-func (w *World) wrongEngine(now fleet.World) string {
+func (w *World) wrongEngine(now fleet.State) string {
 	want := cmp.Or(w.mainSpec().EngineVersion, redismodel.Version)
 	for _, n := range w.nodes {
 		for _, g := range now.Goals[n.name].Instances {

@@ -32,7 +32,7 @@ func (j *checker) beforeConsul(p *process, req *http.Request, body []byte) *requ
 	r := &request{p: p, req: req, body: body}
 	if isCoordinator(p) {
 		r.holder = j.w.consul.sessionOf(keys.Lease())
-		if bytes.Contains(body, []byte(keys.Requests())) || bytes.Contains(body, []byte(keys.Groups())) {
+		if bytes.Contains(body, []byte(keys.Operations())) || bytes.Contains(body, []byte(keys.Groups())) {
 			r.before = j.w.snapshotOperations()
 		}
 	}
@@ -88,7 +88,7 @@ func (j *checker) transaction(r *request, ops []op) {
 		value, _ := base64.StdEncoding.DecodeString(o.KV.Value)
 		j.checkNoSecrets(o.KV.Key, value)
 		switch {
-		case strings.HasPrefix(o.KV.Key, keys.Requests()):
+		case strings.HasPrefix(o.KV.Key, keys.Operations()):
 			j.checkTurns()
 		case o.KV.Key == keys.Secret("main"):
 			j.w.secretWritten(value)
@@ -180,7 +180,7 @@ func (j *checker) recordReport(value []byte) {
 	defer j.mu.Unlock()
 	for _, i := range r.Instances {
 		if j.states[i.ID] == nil {
-			j.states[i.ID] = map[string]fleet.State{}
+			j.states[i.ID] = map[string]fleet.InstanceState{}
 		}
 		before := j.states[i.ID][r.Node]
 		if i.Reason != "" {

@@ -8,7 +8,7 @@ import (
 
 // shortestDownAfter returns the shortest current or pending down-after among the group's sentinels. Writes
 // must not be paused long enough for any sentinel to consider the master down.
-func shortestDownAfter(w fleet.World, g fleet.InstanceGoal) fleet.Duration {
+func shortestDownAfter(w fleet.State, g fleet.InstanceGoal) fleet.Duration {
 	least := g.Monitor.DownAfter
 	for _, m := range g.Sentinels {
 		report := w.Reports[m.Node].Report

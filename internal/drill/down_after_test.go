@@ -10,7 +10,7 @@ import (
 // TestQuickest checks that the shortest down-after limits the write pause.
 func TestQuickest(t *testing.T) {
 	g := fleet.InstanceGoal{Group: "main", Kind: fleet.KindRedis, Assigned: fleet.Running, Monitor: &fleet.Monitor{DownAfter: fleet.Duration(9 * time.Second)}}
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{}}
 	for node, s := range map[string]*fleet.SentinelReport{"n1": {DownAfter: fleet.Duration(4 * time.Second)}, "n2": {DownAfter: fleet.Duration(time.Hour)}, "n3": {}, "n4": nil, "n5": nil} {
 		g.Sentinels = append(g.Sentinels, fleet.Member{Node: node, Addr: fleet.Addr{Port: 26379}})
 		w.Reports[node] = fleet.ReportRecord{Report: fleet.Report{Instances: []fleet.InstanceReport{{ID: "sentinel-main-26379", Sentinel: s}}}}
@@ -20,7 +20,7 @@ func TestQuickest(t *testing.T) {
 	if target, _ := TargetOf(w, "shop", "main", Failover); target.DownAfter != 4*time.Second {
 		t.Errorf("down-after is %s", target.DownAfter)
 	}
-	if waits := []fleet.Request{{Kind: fleet.RequestReshape, Phase: fleet.RequestBegun, Groups: []string{"main"}}}; len(InTheWay(Failover, "main", waits)) > 0 {
+	if waits := []fleet.Operation{{Kind: fleet.OperationReshape, Phase: fleet.OperationRunning, Groups: []string{"main"}}}; len(BlockingOperations(Failover, "main", waits)) > 0 {
 		t.Error("a change of members keeps its own failover from being carried out")
 	}
 }

@@ -28,14 +28,14 @@ const (
 // Kinds returns all kinds of drills.
 func Kinds() []Kind { return []Kind{Failover, Kill, Isolate} }
 
-// OnMachine reports whether the drill must run as root on the master's node.
-func (k Kind) OnMachine() bool { return k == Kill || k == Isolate }
+// OnNode reports whether the drill must run as root on the master's node.
+func (k Kind) OnNode() bool { return k == Kill || k == Isolate }
 
 // Limits and default for the length of an isolation, whose end is scheduled in advance.
 const (
-	ShortestCut = time.Second
-	LongestCut  = 5 * time.Minute
-	UsualCut    = 20 * time.Second
+	MinIsolation     = time.Second
+	MaxIsolation     = 5 * time.Minute
+	DefaultIsolation = 20 * time.Second
 )
 
 // Target is a group as its goals describe it.
@@ -52,17 +52,17 @@ type Target struct {
 	Sentinels  []fleet.Member
 	// Unmoved lists the nodes whose adopted servers still run under their original units.
 	Unmoved  []string
-	NoReturn []Final
+	NoReturn []NoReturn
 	// Shard is set for a cluster. Servers then lists only that shard's servers.
 	Shard Shard
 }
 
-// Final is a node to which the master could not return once it has moved away.
-type Final struct{ Node, Why string }
+// NoReturn is a node to which the master could not return once it has moved away.
+type NoReturn struct{ Node, Why string }
 
 // TargetOf builds a Target from the fleet's goals. It returns false unless the group has sentinels
 // and a server that is assigned to run.
-func TargetOf(w fleet.World, name, group string, kind Kind) (Target, bool) {
+func TargetOf(w fleet.State, name, group string, kind Kind) (Target, bool) {
 	for _, goal := range w.Goals {
 		for _, g := range goal.Instances {
 			if g.Group != group || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running || g.Monitor == nil || len(g.Sentinels) == 0 {
@@ -83,7 +83,7 @@ func TargetOf(w fleet.World, name, group string, kind Kind) (Target, bool) {
 			}
 			for _, m := range g.Servers {
 				if why := w.NoReturn(group, m.Node); why != "" {
-					t.NoReturn = append(t.NoReturn, Final{Node: m.Node, Why: why})
+					t.NoReturn = append(t.NoReturn, NoReturn{Node: m.Node, Why: why})
 				}
 			}
 			return t, true

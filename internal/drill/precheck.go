@@ -61,10 +61,10 @@ func Forceable(name string) bool {
 	return !slices.Contains([]string{ReasonMajority, ReasonTilt, ReasonReplica, ReasonRequest, ReasonClaim, ReasonMaster, ReasonHold}, name)
 }
 
-// Judge checks the preconditions of a drill: all checks pass, a majority of sentinels agree on the
+// Check checks the preconditions of a drill: all checks pass, a majority of sentinels agree on the
 // master, none of those is in TILT, and the chosen sentinel has a replica to promote (hazards S6,
 // S16, S18).
-func Judge(t Target, f Facts, force []string) Judgement {
+func Check(t Target, f Facts, force []string) Judgement {
 	var j Judgement
 	refuse := func(name, format string, args ...any) {
 		j.Refusals = append(j.Refusals, Refusal{Name: name, Why: fmt.Sprintf(format, args...),
@@ -116,13 +116,13 @@ func Judge(t Target, f Facts, force []string) Judgement {
 	return j
 }
 
-// InTheWay returns the open operations that block a drill of the group. Pending and long-running
+// BlockingOperations returns the open operations that block a drill of the group. Pending and long-running
 // operations do not block a failover, because they may be waiting for one, for example to remove
 // the master's node. Other failovers are serialized by the drill lock.
-func InTheWay(kind Kind, group string, open []fleet.Request) (out []fleet.Request) {
+func BlockingOperations(kind Kind, group string, open []fleet.Operation) (out []fleet.Operation) {
 	for _, r := range open {
-		waits := r.Phase == fleet.RequestMade || r.Lasts()
-		if slices.Contains(r.Groups, group) && r.Kind != fleet.RequestFailover && (kind != Failover || !waits) {
+		waits := r.Phase == fleet.OperationPending || r.IsLongRunning()
+		if slices.Contains(r.Groups, group) && r.Kind != fleet.OperationFailover && (kind != Failover || !waits) {
 			out = append(out, r)
 		}
 	}

@@ -94,7 +94,7 @@ func TestJudge(t *testing.T) {
 		f := sound()
 		tt.spoil(&f)
 		f.Verdict.OK = len(f.Verdict.Failed()) == 0
-		j := Judge(target(), f, tt.force)
+		j := Check(target(), f, tt.force)
 		var names []string
 		for _, r := range j.Refused() {
 			names = append(names, r.Name)
@@ -114,15 +114,15 @@ func TestShortDownAfter(t *testing.T) {
 	t.Parallel()
 	short := target()
 	short.DownAfter = 3*time.Second - 1
-	if refused := Judge(short, sound(), []string{ReasonHold}).Refused(); len(refused) != 1 || refused[0].Name != ReasonHold {
+	if refused := Check(short, sound(), []string{ReasonHold}).Refused(); len(refused) != 1 || refused[0].Name != ReasonHold {
 		t.Errorf("refused for %+v", refused)
 	}
 	short.Kind = Kill
-	if refused := Judge(short, sound(), nil).Refused(); refused != nil {
+	if refused := Check(short, sound(), nil).Refused(); refused != nil {
 		t.Errorf("refused for %+v", refused)
 	}
 	short.Kind, short.DownAfter = Failover, 3*time.Second
-	if refused := Judge(short, sound(), nil).Refused(); refused != nil {
+	if refused := Check(short, sound(), nil).Refused(); refused != nil {
 		t.Errorf("refused for %+v", refused)
 	}
 }
@@ -132,13 +132,13 @@ func TestShortDownAfter(t *testing.T) {
 func TestInTheWay(t *testing.T) {
 	t.Parallel()
 	here := []string{"f", "g"}
-	open := []fleet.Request{{ID: "a", Groups: here, Phase: fleet.RequestForgetting}, {ID: "b", Groups: here, Phase: fleet.RequestMade},
-		{ID: "c", Groups: here, Phase: fleet.RequestLeaving}, {ID: "d", Groups: here, Kind: fleet.RequestFailover, Phase: fleet.RequestBegun},
-		{ID: "e", Groups: here[:1], Phase: fleet.RequestLeaving}, {ID: "r", Groups: here, Kind: fleet.RequestRollout, Phase: fleet.RequestWaves}}
-	open = append(open, fleet.Request{ID: "p", Groups: here, Kind: fleet.RequestRotate, Phase: fleet.RequestGrace})
+	open := []fleet.Operation{{ID: "a", Groups: here, Phase: fleet.OperationForgetting}, {ID: "b", Groups: here, Phase: fleet.OperationPending},
+		{ID: "c", Groups: here, Phase: fleet.OperationLeaving}, {ID: "d", Groups: here, Kind: fleet.OperationFailover, Phase: fleet.OperationRunning},
+		{ID: "e", Groups: here[:1], Phase: fleet.OperationLeaving}, {ID: "r", Groups: here, Kind: fleet.OperationRollout, Phase: fleet.OperationWaves}}
+	open = append(open, fleet.Operation{ID: "p", Groups: here, Kind: fleet.OperationRotate, Phase: fleet.OperationGrace})
 	for kind, want := range map[Kind]string{Failover: "ac", Kill: "abcrp", Isolate: "abcrp"} {
 		got := ""
-		for _, r := range InTheWay(kind, "g", open) {
+		for _, r := range BlockingOperations(kind, "g", open) {
 			got += r.ID
 		}
 		if got != want {
@@ -183,7 +183,7 @@ func TestNothingDone(t *testing.T) {
 
 // TestThePointOfNoReturn checks that an irreversible promotion must be forced.
 func TestThePointOfNoReturn(t *testing.T) {
-	w := fleet.World{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{},
+	w := fleet.State{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{},
 		Groups: map[string]fleet.Group{"main": {Settings: &fleet.Settings{Upgrade: &fleet.Upgrade{}, Rolling: &fleet.Rolling{}}}}}
 	judged := func(upgraded string, force ...string) []Refusal {
 		for _, m := range target().Servers {
@@ -193,7 +193,7 @@ func TestThePointOfNoReturn(t *testing.T) {
 			w.Reports[m.Node] = fleet.ReportRecord{Report: fleet.Report{Instances: []fleet.InstanceReport{{ID: "redis", Redis: &fleet.RedisReport{Version: version}}}}}
 		}
 		to, _ := TargetOf(w, "shop", "main", Failover)
-		return Judge(to, sound(), force).Refused()
+		return Check(to, sound(), force).Refused()
 	}
 	if got := judged("n2"); len(got) != 1 || !strings.Contains(got[0].Why, "redis 7.0.15 cannot read the data of redis 8.0.2 on n2") {
 		t.Errorf("before the point: %v", got)

@@ -19,7 +19,7 @@ type Shard struct {
 }
 
 // ShardOf builds the Target for a shard. It returns false if the shard has no master with slots.
-func ShardOf(w fleet.World, a fleet.Assessment, name string, number int, kind Kind) (Target, bool) {
+func ShardOf(w fleet.State, a fleet.Assessment, name string, number int, kind Kind) (Target, bool) {
 	l := w.Cluster(a.Name)
 	at := slices.IndexFunc(a.Shards, func(s fleet.ShardStatus) bool { return s.Shard == number && len(s.Slots) > 0 })
 	if l == nil || at < 0 {
@@ -56,9 +56,9 @@ func ShardMaster(t Target, views []nodesconf.View) (fleet.Addr, bool) {
 	return fleet.Addr{}, false
 }
 
-// JudgeShard is like Judge for a shard: all checks must pass, a majority of instances must agree on
+// CheckShard is like Judge for a shard: all checks must pass, a majority of instances must agree on
 // the master, and that master must have a replica.
-func JudgeShard(t Target, f Facts, views []nodesconf.View, force []string) (j Judgement) {
+func CheckShard(t Target, f Facts, views []nodesconf.View, force []string) (j Judgement) {
 	for _, c := range f.Verdict.Failed() {
 		j.Refusals = append(j.Refusals, Refusal{Name: c.Name, Why: c.Seen + "; expected: " + c.Want, Forced: slices.Contains(force, c.Name)})
 	}

@@ -28,7 +28,7 @@ func TestShard(t *testing.T) {
 	}
 	judge := func(want string, f drill.Facts, force []string, views ...nodesconf.View) {
 		t.Helper()
-		j := drill.JudgeShard(target, f, views, force)
+		j := drill.CheckShard(target, f, views, force)
 		got := j.Master.Node
 		for _, r := range j.Refused() {
 			got = fmt.Sprint(got, " ", r.Name)

@@ -17,8 +17,8 @@ func TestTargetOf(t *testing.T) {
 	members := target()
 	sound := fleet.InstanceGoal{Group: "main", Kind: fleet.KindRedis, Assigned: fleet.Running, Servers: members.Servers, Sentinels: members.Sentinels,
 		Monitor: &fleet.Monitor{MasterName: "main-1", Open: true, DownAfter: fleet.Duration(5 * time.Second)}}
-	world := func(g fleet.InstanceGoal) fleet.World {
-		return fleet.World{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{g}}}}
+	world := func(g fleet.InstanceGoal) fleet.State {
+		return fleet.State{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{g}}}}
 	}
 	want := Target{Fleet: "shop", Group: "main", Kind: Kill, MasterName: "main-1", Open: true, DownAfter: 5 * time.Second,
 		Servers: members.Servers, Sentinels: members.Sentinels}
@@ -58,7 +58,7 @@ func TestTargetOf(t *testing.T) {
 // TestOnMachine checks that only a switchover can run from any host.
 func TestOnMachine(t *testing.T) {
 	t.Parallel()
-	if !Kill.OnMachine() || !Isolate.OnMachine() || Failover.OnMachine() {
+	if !Kill.OnNode() || !Isolate.OnNode() || Failover.OnNode() {
 		t.Error("a kill and an isolation are done on the master's machine, a failover is not")
 	}
 }

@@ -2,10 +2,10 @@ package fleet
 
 import "slices"
 
-// Foreign is a server or sentinel that runs under an unmanaged unit, such as the distribution's
+// Unmanaged is a server or sentinel that runs under an unmanaged unit, such as the distribution's
 // redis-server.service. Agents report it for `redfleet adopt`. Passwords appear only as digests
 // keyed with the fleet key, which can only be compared for equality (promise secrets-stay-secret).
-type Foreign struct {
+type Unmanaged struct {
 	Unit string `json:"unit"`
 	Kind Kind   `json:"kind"`
 	// Addr is the node's address with the port on which it listens.
@@ -24,9 +24,9 @@ type Foreign struct {
 	// Warned lists what the instance would lose on adoption.
 	Warned []string `json:"warned,omitempty"`
 	// Password is the digest of requirepass, if set.
-	Password string           `json:"password,omitempty"`
-	Redis    *ForeignRedis    `json:"redis,omitempty"`
-	Sentinel *ForeignSentinel `json:"sentinel,omitempty"`
+	Password string             `json:"password,omitempty"`
+	Redis    *UnmanagedRedis    `json:"redis,omitempty"`
+	Sentinel *UnmanagedSentinel `json:"sentinel,omitempty"`
 }
 
 // Socket is a Unix socket with its owner and mode.
@@ -41,8 +41,8 @@ type Socket struct {
 // can change, and another server may use the port on 127.0.0.1.
 const SocketHost = "127.0.63.79"
 
-// ForeignRedis is the state of an unmanaged server.
-type ForeignRedis struct {
+// UnmanagedRedis is the state of an unmanaged server.
+type UnmanagedRedis struct {
 	Role   Role   `json:"role"`
 	ReplID string `json:"replid"`
 	// Master and LinkUp are set for a replica.
@@ -55,12 +55,12 @@ type ForeignRedis struct {
 	// Config holds the settings that differ from redfleet's defaults.
 	Config Directives `json:"config,omitempty"`
 	// Cluster is set for a cluster instance.
-	Cluster *ForeignCluster `json:"cluster,omitempty"`
+	Cluster *UnmanagedCluster `json:"cluster,omitempty"`
 }
 
-// ForeignCluster is an unmanaged server's view of its cluster. The first fields are as in
+// UnmanagedCluster is an unmanaged server's view of its cluster. The first fields are as in
 // ClusterReport.
-type ForeignCluster struct {
+type UnmanagedCluster struct {
 	ID      string `json:"id"`
 	OK      bool   `json:"ok"`
 	Follows string `json:"follows,omitempty"`
@@ -68,24 +68,24 @@ type ForeignCluster struct {
 	Open    Slots  `json:"open,omitempty"`
 	Map     string `json:"map"`
 	// Peers lists all other known instances.
-	Peers       []ForeignPeer `json:"peers,omitempty"`
-	NodeTimeout Duration      `json:"node_timeout"`
+	Peers       []UnmanagedPeer `json:"peers,omitempty"`
+	NodeTimeout Duration        `json:"node_timeout"`
 	// File is the path of its nodes.conf.
 	File string `json:"file"`
 }
 
-// ForeignPeer is one instance of a cluster as another knows it.
-type ForeignPeer struct {
+// UnmanagedPeer is one instance of a cluster as another knows it.
+type UnmanagedPeer struct {
 	ID   string `json:"id"`
 	Addr Addr   `json:"addr"`
 	// Silent is set if the peer does not respond on the cluster bus.
 	Silent bool `json:"silent,omitempty"`
 }
 
-// ForeignSentinel is the state of an unmanaged sentinel.
-type ForeignSentinel struct {
-	MyID    string          `json:"myid"`
-	Masters []ForeignMaster `json:"masters,omitempty"`
+// UnmanagedSentinel is the state of an unmanaged sentinel.
+type UnmanagedSentinel struct {
+	MyID    string            `json:"myid"`
+	Masters []UnmanagedMaster `json:"masters,omitempty"`
 	// Watches counts all monitored masters, including those that are already adopted or do not fit
 	// in the report. Agents that cannot adopt from shared sentinels omit it.
 	Watches int `json:"watches,omitempty"`
@@ -93,8 +93,8 @@ type ForeignSentinel struct {
 	Clients []string `json:"clients,omitempty"`
 }
 
-// ForeignMaster is a master that an unmanaged sentinel monitors.
-type ForeignMaster struct {
+// UnmanagedMaster is a master that an unmanaged sentinel monitors.
+type UnmanagedMaster struct {
 	Name            string   `json:"name"`
 	Addr            Addr     `json:"addr"`
 	Quorum          int      `json:"quorum"`
@@ -167,8 +167,8 @@ func (a *Adoption) Sharing() *Shared {
 	return a.Shared
 }
 
-// Seat returns the adopted cluster instance with the given ID, or nil.
-func (a *Adoption) Seat(id string) *AdoptedInstance {
+// Member returns the adopted cluster instance with the given ID, or nil.
+func (a *Adoption) Member(id string) *AdoptedInstance {
 	if a == nil {
 		return nil
 	}

@@ -127,8 +127,8 @@ type Check struct {
 	AgeS float64 `json:"age_s"`
 }
 
-// World is a fleet's records as read at Now. It is the only input of an assessment.
-type World struct {
+// State is a fleet's records as read at Now. It is the only input of an assessment.
+type State struct {
 	Now     time.Time
 	Spec    *SpecRecord
 	Control *Control
@@ -144,24 +144,24 @@ type World struct {
 	// coordinator neither keeps them current nor uses them for decisions.
 	Proxies map[string]ProxyRecord
 	// Requests holds the operations by ID.
-	Requests map[string]Request
+	Requests map[string]Operation
 	// Services are the fleet's entries in Consul's catalog; nil when not read.
 	Services []ServiceEntry
 	// Silent holds the instances whose Consul checks get no response, keyed by Placed; nil when not
 	// read.
-	Silent map[string]Silence
+	Silent map[string]MissedCheck
 	// Problems maps the keys of unreadable records, except reports, to their errors. Those records
 	// are missing from the fields above.
 	Problems map[string]string
 }
 
-// Silence returns why a node's agent is considered offline before its session expires, which takes
+// WhyUnresponsive returns why a node's agent is considered offline before its session expires, which takes
 // minutes: Consul's checks get no response and it has not reported since. It returns "" otherwise,
 // or if the checks were not read.
-func (w World) Silence(node string) string {
+func (w State) WhyUnresponsive(node string) string {
 	rec, why, newest := w.Reports[node], "", uint64(0)
 	for _, i := range rec.Report.Instances {
-		s, silent := w.Silent[Placed(node, i.ID)]
+		s, silent := w.Silent[QualifiedID(node, i.ID)]
 		if silent && s.Index >= max(rec.Index, newest) {
 			why, newest = s.Why, s.Index
 		}
@@ -169,12 +169,12 @@ func (w World) Silence(node string) string {
 	return why
 }
 
-// SignEvery is how often an agent rewrites an unchanged report. Older versions treat a report as
+// HeartbeatInterval is how often an agent rewrites an unchanged report. Older versions treat a report as
 // lost after 4 minutes.
-const SignEvery = 90 * time.Second
+const HeartbeatInterval = 90 * time.Second
 
 const (
-	// OldestReport is the maximum age of a live agent's report: SignEvery plus time for retries
+	// OldestReport is the maximum age of a live agent's report: HeartbeatInterval plus time for retries
 	// while Consul is unavailable.
 	OldestReport = 4 * time.Minute
 	// ClockAhead is how far a node's clock may run ahead of the reader's.
@@ -205,5 +205,5 @@ type ServiceEntry struct {
 	// Passing is set if all of the entry's checks pass.
 	Passing bool
 	// Silence is set if the checks get no response.
-	Silence *Silence
+	Silence *MissedCheck
 }

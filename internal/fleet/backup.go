@@ -40,8 +40,8 @@ type BackupSpec struct {
 
 // How often backups are verified by a test restore.
 const (
-	ProveEach  = "each"
-	ProveNever = "never"
+	VerifyEach  = "each"
+	VerifyNever = "never"
 )
 
 // DefaultKeep is the default number of backups to keep.

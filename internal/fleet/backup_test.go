@@ -10,8 +10,8 @@ import (
 
 func TestParseStore(t *testing.T) {
 	for text, want := range map[string]StoreAddress{
-		" /mnt/b//x/ ":                    {Kind: StoreFolder, Path: "/mnt/b/x"},
-		"file:///mnt/b":                   {Kind: StoreFolder, Path: "/mnt/b"},
+		" /mnt/b//x/ ":                    {Kind: StoreDirectory, Path: "/mnt/b/x"},
+		"file:///mnt/b":                   {Kind: StoreDirectory, Path: "/mnt/b"},
 		"S3://b":                          {Kind: StoreS3, Bucket: "b"},
 		"ssh://u@h/srv/b/":                {Kind: StoreSSH, User: "u", Host: "h:22", Path: "/srv/b"},
 		"sftp://u@[::1]:23/b":             {Kind: StoreSSH, User: "u", Host: "[::1]:23", Path: "/b"},
@@ -72,15 +72,15 @@ func TestValidateBackup(t *testing.T) {
 	}
 	for b, want := range map[BackupSpec]string{
 		{}: "",
-		{To: "/b", At: "3:00", Log: true, Prove: "7d"}:                   "",
-		{To: "/b", At: "03:00+02:00", Every: 6 * hour, Prove: ProveEach}: "",
-		{To: "/b", At: "03:00", Every: 48 * hour, Prove: ProveNever}:     "",
+		{To: "/b", At: "3:00", Log: true, Prove: "7d"}:                    "",
+		{To: "/b", At: "03:00+02:00", Every: 6 * hour, Prove: VerifyEach}: "",
+		{To: "/b", At: "03:00", Every: 48 * hour, Prove: VerifyNever}:     "",
 		{To: "/b", Keep: 3}:                             "warning",
 		{To: "/b", Every: Period(time.Minute)}:          "warning.every",
 		{To: "/b", Every: Period(time.Second)}:          "error.every",
 		{Every: hour}:                                   "error.to",
 		{To: "/b", Log: true}:                           "error",
-		{To: "/b", Prove: ProveEach}:                    "error",
+		{To: "/b", Prove: VerifyEach}:                   "error",
 		{To: "/b", At: "25:00"}:                         "error.at",
 		{To: "/b", At: "03:00", Every: 7 * hour}:        "error.at",
 		{To: "/b", Every: hour, Keep: -1, Prove: "yes"}: "error.keep error.prove",
@@ -106,7 +106,7 @@ func TestValidateBackup(t *testing.T) {
 func TestBackupIsLate(t *testing.T) {
 	now := time.Date(2030, 1, 20, 0, 0, 0, 0, time.UTC)
 	ago := func(hours time.Duration) time.Time { return now.Add(-hours * time.Hour) }
-	of := func(hours time.Duration) *BackupNote { return &BackupNote{At: ago(hours)} }
+	of := func(hours time.Duration) *BackupSummary { return &BackupSummary{At: ago(hours)} }
 	daily := BackupSpec{To: "/b", At: "03:00"}
 	for _, c := range []struct {
 		name, prove string
@@ -115,7 +115,7 @@ func TestBackupIsLate(t *testing.T) {
 	}{
 		{"proven in time", "", &Backups{To: "/b", Since: ago(99), Last: of(11), Proven: of(35)}, false},
 		{"made, and not proven", "", &Backups{To: "/b", Since: ago(99), Last: of(13), Proven: of(37)}, true},
-		{"which it need not be", ProveNever, &Backups{To: "/b", Since: ago(99), Last: of(13)}, false},
+		{"which it need not be", VerifyNever, &Backups{To: "/b", Since: ago(99), Last: of(13)}, false},
 		{"nor yet", "2d", &Backups{To: "/b", Since: ago(99), Last: of(13), Proven: of(83)}, false},
 		{"a new schedule", "", &Backups{To: "/b", Since: ago(1)}, false},
 		{"one that never worked", "", &Backups{To: "/b", Since: ago(37)}, true},

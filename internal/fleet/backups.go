@@ -12,8 +12,8 @@ type Backups struct {
 	Every Period `json:"every,omitempty"`
 	Count int    `json:"count"`
 	// Last is the newest complete backup. Proven is the newest verified backup.
-	Last   *BackupNote `json:"last,omitempty"`
-	Proven *BackupNote `json:"proven,omitempty"`
+	Last   *BackupSummary `json:"last,omitempty"`
+	Proven *BackupSummary `json:"proven,omitempty"`
 	// Writable is set while the group has no backup yet, and the coordinator could write a test file to the store.
 	Writable bool `json:"writable,omitempty"`
 	// LogUntil is the time up to which writes are archived. While archiving, it can lag by 5 minutes. Followed is true
@@ -25,8 +25,8 @@ type Backups struct {
 	Failing time.Time `json:"failing_since,omitzero"`
 }
 
-// BackupNote is a backup's ID, snapshot time and stored size.
-type BackupNote struct {
+// BackupSummary is a backup's ID, snapshot time and stored size.
+type BackupSummary struct {
 	ID string `json:"id"`
 	// At is the recovery point.
 	At    time.Time `json:"at"`
@@ -60,13 +60,13 @@ func (b BackupSpec) Status(rec Group, now time.Time) *BackupStatus {
 	}
 	s.Every = Period(b.Interval())
 	counts := s.Proven
-	if b.Prove == ProveNever {
+	if b.Prove == VerifyNever {
 		counts = s.Last
 	}
 	if counts != nil {
 		from = counts.At
 	}
-	gap, _ := b.ProofGap()
+	gap, _ := b.VerifyInterval()
 	s.Late = s.Every > 0 && rec.Phase == PhaseServing && now.Sub(from) > b.Interval()+gap+max(b.Interval()/2, minGrace)
 	return s
 }

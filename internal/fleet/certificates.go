@@ -11,8 +11,8 @@ import (
 // Lifetime of the certificates of servers and redfleet's own components.
 const (
 	DefaultCertificateLife = Period(14 * 24 * time.Hour)
-	LeastCertificateLife   = Period(time.Minute)
-	MostCertificateLife    = Period(365 * 24 * time.Hour)
+	MinCertificateLife     = Period(time.Minute)
+	MaxCertificateLife     = Period(365 * 24 * time.Hour)
 )
 
 // CertificatesSpec holds a group's certificate settings.
@@ -169,14 +169,14 @@ const (
 
 // The kinds of request that change a group's certificates.
 const (
-	// RequestCertify changes the trusted certificates or the certificate settings.
-	RequestCertify RequestKind = "certificates"
-	// RequestNewIssuer replaces the issuer, trusting both for a time. It uses Rotation.Grace and
+	// OperationCertify changes the trusted certificates or the certificate settings.
+	OperationCertify OperationKind = "certificates"
+	// OperationNewIssuer replaces the issuer, trusting both for a time. It uses Rotation.Grace and
 	// Rotation.Without.
-	RequestNewIssuer RequestKind = "rotate-issuer"
+	OperationNewIssuer OperationKind = "rotate-issuer"
 )
 
-// Certify holds the parameters of a RequestCertify. It is empty if the coordinator started the
+// Certify holds the parameters of an OperationCertify. It is empty if the coordinator started the
 // operation.
 type Certify struct {
 	Add ClientCertificate `json:"add,omitzero"`
@@ -192,8 +192,8 @@ func NoCertificates(group string) string {
 }
 
 func (v *validator) certificates(path string, c CertificatesSpec) {
-	if c.Life != 0 && (c.Life < LeastCertificateLife || c.Life > MostCertificateLife) {
-		v.errorf(path+".life", "the certificate lifetime must be from %s to %s, not %s", LeastCertificateLife, MostCertificateLife, c.Life)
+	if c.Life != 0 && (c.Life < MinCertificateLife || c.Life > MaxCertificateLife) {
+		v.errorf(path+".life", "the certificate lifetime must be from %s to %s, not %s", MinCertificateLife, MaxCertificateLife, c.Life)
 	}
 	for _, name := range c.Names {
 		if !CertifiableHost(name) {

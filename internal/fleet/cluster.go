@@ -8,11 +8,11 @@ import (
 
 // Cluster defaults and limits. Each goal lists all instances and must fit in a Consul value.
 const (
-	LeastShards        = 3
-	DefaultReplicas    = 1
-	DefaultNodeTimeout = Duration(5 * time.Second)
-	MostSeats          = 256
-	MostSeatsOnNode    = 8
+	MinShards           = 3
+	DefaultReplicas     = 1
+	DefaultNodeTimeout  = Duration(5 * time.Second)
+	MaxClusterInstances = 256
+	MaxInstancesPerNode = 8
 	// BusOffset gives the port of the cluster bus.
 	// Used by: nodes of the cluster.
 	// Setting: none.
@@ -74,7 +74,7 @@ type Shard struct {
 	// Number identifies the shard, starting at 1.
 	Number int `json:"number"`
 	// Seats lists the instances. The first is the initial master.
-	Seats []Seat `json:"seats"`
+	Seats []ShardMember `json:"seats"`
 	// Begins holds the initial slots, and Probe a hash tag for one of them. Shards added later have
 	// neither.
 	Begins Slots  `json:"begins,omitempty"`
@@ -83,8 +83,8 @@ type Shard struct {
 	Leaves bool `json:"leaves,omitempty"`
 }
 
-// Seat is one instance of a cluster.
-type Seat struct {
+// ShardMember is one instance of a cluster.
+type ShardMember struct {
 	Node string `json:"node"`
 	Port int    `json:"port"`
 	// ID is the cluster node ID, 40 hex digits. It survives the loss of the disk.
@@ -97,29 +97,31 @@ type Seat struct {
 }
 
 // Addr returns the address that peers connect to.
-func (s Seat) Addr() Addr { return Addr{Host: s.Host, Port: s.Port} }
+func (s ShardMember) Addr() Addr { return Addr{Host: s.Host, Port: s.Port} }
 
 // Name returns the display name, as in n1:6380.
-func (s Seat) Name() string { return s.Node + ":" + strconv.Itoa(s.Port) }
+func (s ShardMember) Name() string { return s.Node + ":" + strconv.Itoa(s.Port) }
 
 // Instance returns the instance's ID on its node.
-func (s Seat) Instance(group string) InstanceID { return NewInstanceID(KindRedis, group, s.Port) }
+func (s ShardMember) Instance(group string) InstanceID {
+	return NewInstanceID(KindRedis, group, s.Port)
+}
 
 // Has reports whether the shard has an instance with the given ID.
 func (s Shard) Has(id string) bool {
-	return slices.ContainsFunc(s.Seats, func(seat Seat) bool { return seat.ID == id })
+	return slices.ContainsFunc(s.Seats, func(seat ShardMember) bool { return seat.ID == id })
 }
 
-// Seats returns the instances of all shards.
-func (l *Layout) Seats() (out []Seat) {
+// Members returns the instances of all shards.
+func (l *Layout) Members() (out []ShardMember) {
 	for _, s := range l.Shards {
 		out = append(out, s.Seats...)
 	}
 	return out
 }
 
-// Seat returns the instance with the given ID and its shard.
-func (l *Layout) Seat(id string) (Seat, Shard, bool) {
+// Member returns the instance with the given ID and its shard.
+func (l *Layout) Member(id string) (ShardMember, Shard, bool) {
 	for _, s := range l.Shards {
 		for _, seat := range s.Seats {
 			if seat.ID == id {
@@ -127,7 +129,7 @@ func (l *Layout) Seat(id string) (Seat, Shard, bool) {
 			}
 		}
 	}
-	return Seat{}, Shard{}, false
+	return ShardMember{}, Shard{}, false
 }
 
 // Shard returns the shard with the given number.
@@ -138,9 +140,9 @@ func (l *Layout) Shard(number int) (Shard, bool) {
 	return Shard{}, false
 }
 
-// Seated returns the sorted nodes that have an instance.
-func (l *Layout) Seated() (nodes []string) {
-	for _, s := range l.Seats() {
+// OccupiedNodes returns the sorted nodes that have an instance.
+func (l *Layout) OccupiedNodes() (nodes []string) {
+	for _, s := range l.Members() {
 		nodes = append(nodes, s.Node)
 	}
 	slices.Sort(nodes)
@@ -175,9 +177,9 @@ type ClusterGoal struct {
 	Layout
 }
 
-// Own returns the instance's Seat and its shard.
-func (c *ClusterGoal) Own() (Seat, Shard) {
-	seat, shard, _ := c.Seat(c.ID)
+// Own returns the instance's ShardMember and its shard.
+func (c *ClusterGoal) Own() (ShardMember, Shard) {
+	seat, shard, _ := c.Member(c.ID)
 	return seat, shard
 }
 
@@ -191,7 +193,7 @@ func (g *InstanceGoal) ProbeKey() string {
 }
 
 // Cluster returns a cluster's layout, with addresses, from the newest committed goal, or nil.
-func (w World) Cluster(group string) *Layout {
+func (w State) Cluster(group string) *Layout {
 	var newest *Layout
 	var epoch uint64
 	for _, goal := range w.Goals {

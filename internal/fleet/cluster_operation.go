@@ -4,28 +4,28 @@ import "time"
 
 // The kinds of cluster operations.
 const (
-	// RequestScale brings a cluster to the shards, replicas and nodes of the spec.
-	RequestScale RequestKind = "scale-cluster"
-	// RequestReshard moves the slots that it names.
-	RequestReshard RequestKind = "move-slots"
-	// RequestShardFailover switches over shards one at a time, without losing writes.
-	RequestShardFailover RequestKind = "shard-failover"
-	// RequestRepair repairs a cluster. A repair that can lose data needs an operator's choice.
-	RequestRepair RequestKind = "repair-cluster"
+	// OperationScale brings a cluster to the shards, replicas and nodes of the spec.
+	OperationScale OperationKind = "scale-cluster"
+	// OperationReshard moves the slots that it names.
+	OperationReshard OperationKind = "move-slots"
+	// OperationShardFailover switches over shards one at a time, without losing writes.
+	OperationShardFailover OperationKind = "shard-failover"
+	// OperationRepair repairs a cluster. A repair that can lose data needs an operator's choice.
+	OperationRepair OperationKind = "repair-cluster"
 )
 
-// The phases of RequestScale.
+// The phases of OperationScale.
 const (
-	// RequestJoining waits for new instances to start and be known to all peers.
-	RequestJoining RequestPhase = "joining"
-	// RequestMoving migrates slots. RequestReshard also uses it.
-	RequestMoving RequestPhase = "moving"
-	// RequestParting stops and forgets the surplus instances.
-	RequestParting RequestPhase = "parting"
+	// OperationJoining waits for new instances to start and be known to all peers.
+	OperationJoining OperationPhase = "joining"
+	// OperationMoving migrates slots. OperationReshard also uses it.
+	OperationMoving OperationPhase = "moving"
+	// OperationRemoving stops and forgets the surplus instances.
+	OperationRemoving OperationPhase = "parting"
 )
 
-// ClusterRequest holds the cluster-specific fields of an operation.
-type ClusterRequest struct {
+// ClusterOperation holds the cluster-specific fields of an operation.
+type ClusterOperation struct {
 	// Round counts the finished jobs on live servers, and Failures the consecutive failed ones.
 	Round    int `json:"round,omitempty"`
 	Failures int `json:"failures,omitempty"`
@@ -88,9 +88,9 @@ type RepairChoice struct {
 
 // MovesSlots reports whether an operation is migrating the group's slots. Open slots and
 // inconsistent reports are then expected.
-func (w World) MovesSlots(group string) bool {
+func (w State) MovesSlots(group string) bool {
 	for _, r := range w.Requests {
-		if r.Phase == RequestMoving && r.Paused == "" && !r.Halted && len(r.Groups) == 1 && r.Groups[0] == group {
+		if r.Phase == OperationMoving && r.Paused == "" && !r.Halted && len(r.Groups) == 1 && r.Groups[0] == group {
 			return true
 		}
 	}

@@ -27,7 +27,7 @@ const (
 	CodeSwitchoverRequested Code = "switchover-requested"
 )
 
-// The codes of Request.By, for operations that no operator requested.
+// The codes of Operation.By, for operations that no operator requested.
 const (
 	// CodeAutoRepair is a cluster repair that the coordinator started.
 	CodeAutoRepair Code = "auto-repair"

@@ -57,7 +57,7 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if g.Topology == Cluster {
 		replicas := g.Copies() - 1
 		g.Replicas = &replicas
-		setDefault(&g.Shards, LeastShards)
+		setDefault(&g.Shards, MinShards)
 		setDefault(&g.Cluster.NodeTimeout, DefaultNodeTimeout)
 		setDefault(&g.Cluster.Announce, AnnounceAddress)
 	}

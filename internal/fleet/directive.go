@@ -25,7 +25,7 @@ func (d Directives) counts(names ...string) (value string, set bool) {
 // plainValue unquotes value as the engine would. Unbalanced quotes are left for the engine to
 // reject.
 func plainValue(value string) string {
-	words, err := Words(value)
+	words, err := SplitArgs(value)
 	if err != nil {
 		return strings.TrimSpace(value)
 	}

@@ -14,11 +14,11 @@ type Drain struct {
 }
 
 // Drained reports whether node is drained.
-func (w World) Drained(node string) bool { return w.Goals[node].Drained != nil }
+func (w State) Drained(node string) bool { return w.Goals[node].Drained != nil }
 
 // DrainedIn returns the sorted drained nodes that are assigned to run an instance of the group.
 // While there are any, no other instance of the group may be stopped.
-func (w World) DrainedIn(group string) (nodes []string) {
+func (w State) DrainedIn(group string) (nodes []string) {
 	for node, goal := range w.Goals {
 		if goal.Drained != nil && slices.ContainsFunc(goal.Instances, func(g InstanceGoal) bool { return g.Group == group && g.Assigned == Running }) {
 			nodes = append(nodes, node)
@@ -29,7 +29,7 @@ func (w World) DrainedIn(group string) (nodes []string) {
 }
 
 // KnownNodes returns the sorted nodes that have a report or a goal.
-func (w World) KnownNodes() []string {
+func (w State) KnownNodes() []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(w.Reports)), maps.Keys(w.Goals))
 	slices.Sort(names)
 	return slices.Compact(names)

@@ -46,8 +46,8 @@ func (g *InstanceGoal) EngineSpec() EngineSpec {
 	return e
 }
 
-// Takes reports whether the given engine name and version satisfy e.
-func (e EngineSpec) Takes(name, version string) bool {
+// Accepts reports whether the given engine name and version satisfy e.
+func (e EngineSpec) Accepts(name, version string) bool {
 	return name == e.Name && (e.Version == "" || strings.HasPrefix(version+".", e.Version+"."))
 }
 
@@ -68,10 +68,10 @@ func (r *Report) Engine(e EngineSpec) (version, problem string) {
 		among = slices.Concat(r.Beside, r.Engines)
 	}
 	for _, has := range among {
-		if has.Problem == "" && e.Takes(has.Name, has.Version) {
+		if has.Problem == "" && e.Accepts(has.Name, has.Version) {
 			return has.Version, ""
 		}
-		if e.Takes(has.Name, has.Version) {
+		if e.Accepts(has.Name, has.Version) {
 			problem = cmp.Or(problem, has.Problem)
 		}
 	}
@@ -80,7 +80,7 @@ func (r *Report) Engine(e EngineSpec) (version, problem string) {
 
 // Lacks returns why the node cannot run e even after fetching it, or "" if it can.
 func (r *Report) Lacks(e EngineSpec) string {
-	if e.Version != "" && !r.TellsSettings() {
+	if e.Version != "" && !r.ReportsSettings() {
 		return "its agent runs version 0.1.0, which does not support engine versions; upgrade it"
 	}
 	if _, problem := r.Engine(e); e.Install == "" {
@@ -90,7 +90,7 @@ func (r *Report) Lacks(e EngineSpec) string {
 }
 
 // InstanceGoal returns the goal of the group's instance assigned to run on node, or nil.
-func (w World) InstanceGoal(node, group string, kind Kind) *InstanceGoal {
+func (w State) InstanceGoal(node, group string, kind Kind) *InstanceGoal {
 	all := w.Goals[node].Instances
 	i := slices.IndexFunc(all, func(g InstanceGoal) bool { return g.Group == group && g.Kind == kind && g.Assigned == Running })
 	if i < 0 {
@@ -99,21 +99,21 @@ func (w World) InstanceGoal(node, group string, kind Kind) *InstanceGoal {
 	return &all[i]
 }
 
-// Runs returns the last reported engine of the group's server on node. Among several servers it
+// RunningEngine returns the last reported engine of the group's server on node. Among several servers it
 // prefers a master, since others must read its data.
-func (w World) Runs(node, group string) (e EngineReport, known bool) {
+func (w State) RunningEngine(node, group string) (e EngineReport, known bool) {
 	r := w.Reports[node].Report
 	for _, goal := range w.Goals[node].Instances {
 		rep := r.Instance(goal.ID)
 		if goal.Group == group && goal.Assigned == Running && rep != nil && rep.Redis != nil && (!known || rep.Redis.Role == RoleMaster) {
-			e, known = r.Runs(goal), true
+			e, known = r.RunningEngine(goal), true
 		}
 	}
 	return e, known
 }
 
-// Runs returns the engine that goal's server is running. Version is empty if unknown.
-func (r *Report) Runs(goal InstanceGoal) EngineReport {
+// RunningEngine returns the engine that goal's server is running. Version is empty if unknown.
+func (r *Report) RunningEngine(goal InstanceGoal) EngineReport {
 	e := EngineReport{Name: goal.Engine}
 	if rep := r.Instance(goal.ID); rep != nil && rep.Redis != nil {
 		e.Version = rep.Redis.Version
@@ -125,13 +125,13 @@ func (r *Report) Runs(goal InstanceGoal) EngineReport {
 const ForceNoReturn = "no-return"
 
 // NoReturn returns why moving the group's master would pass an upgrade's point of no return, or "".
-func (w World) NoReturn(group, master string) string {
-	old, known := w.Runs(master, group)
+func (w State) NoReturn(group, master string) string {
+	old, known := w.RunningEngine(master, group)
 	if s := w.Groups[group].Settings; !known || s == nil || s.Upgrade == nil || s.Rolling == nil {
 		return ""
 	}
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
-		if runs, known := w.Runs(node, group); known && !old.Reads(runs) {
+		if runs, known := w.RunningEngine(node, group); known && !old.Reads(runs) {
 			return fmt.Sprintf("moving the master passes the upgrade's point of no return, because %s cannot read the data of %s on %s", old, runs, node)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Excerpt is one group's share of the fleet's records, with nothing about other groups. The leader
+// GroupView is one group's share of the fleet's records, with nothing about other groups. The leader
 // stores it under the group's key prefix, and readers assess it like the full records.
-type Excerpt struct {
+type GroupView struct {
 	Format int    `json:"format"`
 	Name   string `json:"name"`
 	// By is the coordinator that wrote it.
@@ -21,13 +21,13 @@ type Excerpt struct {
 	Control *Control    `json:"control,omitempty"`
 	Group   *Group      `json:"group,omitempty"`
 	// Nodes holds the nodes associated with the group, by name.
-	Nodes    map[string]NodeExcerpt `json:"nodes,omitempty"`
-	Requests []Request              `json:"requests,omitempty"`
-	Problems map[string]string      `json:"problems,omitempty"`
+	Nodes    map[string]NodeView `json:"nodes,omitempty"`
+	Requests []Operation         `json:"requests,omitempty"`
+	Problems map[string]string   `json:"problems,omitempty"`
 }
 
-// NodeExcerpt is a node's goal and report with the instances of one group.
-type NodeExcerpt struct {
+// NodeView is a node's goal and report with the instances of one group.
+type NodeView struct {
 	Goal   *Goal   `json:"goal,omitempty"`
 	Report *Report `json:"report,omitempty"`
 	// Alive, Index, Said and Problem are those of the ReportRecord.
@@ -35,7 +35,7 @@ type NodeExcerpt struct {
 	Index   uint64 `json:"index,omitempty"`
 	Said    uint64 `json:"said,omitempty"`
 	Problem string `json:"problem,omitempty"`
-	// Silence is World.Silence.
+	// Silence is State.WhyUnresponsive.
 	Silence string `json:"silence,omitempty"`
 	// Signs is set while the agent's heartbeats are on time. Individual heartbeats are not copied.
 	Signs bool `json:"signs,omitempty"`
@@ -51,9 +51,9 @@ func (p Parts) Groups() []string {
 	return slices.Compact(names)
 }
 
-// Excerpt extracts one group from the fleet's records.
-func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
-	w, e := p.w, Excerpt{Format: Format, Name: group, By: by, Nodes: map[string]NodeExcerpt{}}
+// GroupView extracts one group from the fleet's records.
+func (p Parts) GroupView(keys Keys, group, by string) GroupView {
+	w, e := p.w, GroupView{Format: Format, Name: group, By: by, Nodes: map[string]NodeView{}}
 	var adopted Adoption
 	if w.Spec != nil {
 		var specs []GroupSpec
@@ -90,7 +90,7 @@ func (p Parts) Excerpt(keys Keys, group, by string) Excerpt {
 }
 
 // thinLayouts keeps a cluster's layout in only one goal per epoch, to avoid quadratic growth.
-func (e Excerpt) thinLayouts() {
+func (e GroupView) thinLayouts() {
 	kept := map[uint64]bool{}
 	for _, node := range slices.Sorted(maps.Keys(e.Nodes)) {
 		goal := e.Nodes[node].Goal
@@ -114,7 +114,7 @@ func with[V any](m map[string]V, key string, v V) map[string]V {
 
 // nodeExcerpt returns the group's view of a node. Unmanaged instances appear only if the group
 // adopts them.
-func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt) {
+func (w State) nodeExcerpt(node, group string, adopted Adoption) (n NodeView) {
 	if goal, ok := w.Goals[node]; ok {
 		n.Goal = new(goal.visibleTo(group))
 	}
@@ -123,7 +123,7 @@ func (w World) nodeExcerpt(node, group string, adopted Adoption) (n NodeExcerpt)
 		return n
 	}
 	report := rec.Report.visibleTo(group, adopted)
-	n.Report, n.Alive, n.Index, n.Said, n.Problem, n.Silence = &report, rec.Alive, rec.Index, rec.Said, rec.Problem, w.Silence(node)
+	n.Report, n.Alive, n.Index, n.Said, n.Problem, n.Silence = &report, rec.Alive, rec.Index, rec.Said, rec.Problem, w.WhyUnresponsive(node)
 	age := w.Now.Sub(report.At)
 	n.Signs = n.Alive && n.Silence == "" && age <= OldestReport && -age <= ClockAhead
 	return n
@@ -139,24 +139,24 @@ func filter[T any](all []T, want func(*T) bool) (out []T) {
 }
 
 // requestsOf returns the group's open and most recently completed operations, oldest first.
-func requestsOf(w World, group string) (out []Request) {
+func requestsOf(w State, group string) (out []Operation) {
 	for _, r := range w.Requests {
 		if slices.Contains(r.Groups, group) || r.Into == group {
 			out = append(out, r.visibleTo(group, w.Requests))
 		}
 	}
-	slices.SortFunc(out, func(a, b Request) int { return strings.Compare(a.ID, b.ID) })
-	old := len(filter(out, func(r *Request) bool { return r.Phase == RequestDone })) - keepDoneOperations
-	return slices.DeleteFunc(out, func(r Request) bool {
-		if r.Phase == RequestDone {
+	slices.SortFunc(out, func(a, b Operation) int { return strings.Compare(a.ID, b.ID) })
+	old := len(filter(out, func(r *Operation) bool { return r.Phase == OperationDone })) - keepDoneOperations
+	return slices.DeleteFunc(out, func(r Operation) bool {
+		if r.Phase == OperationDone {
 			old--
 		}
-		return r.Phase == RequestDone && old >= 0
+		return r.Phase == OperationDone && old >= 0
 	})
 }
 
-// Unsigned returns e without the fields that a heartbeat changes, for change detection.
-func (e Excerpt) Unsigned() Excerpt {
+// WithoutHeartbeat returns e without the fields that a heartbeat changes, for change detection.
+func (e GroupView) WithoutHeartbeat() GroupView {
 	e.Nodes = maps.Clone(e.Nodes)
 	for name, n := range e.Nodes {
 		if n.Signs && n.Said != 0 {
@@ -168,10 +168,10 @@ func (e Excerpt) Unsigned() Excerpt {
 	return e
 }
 
-// World converts e to a World. It is valid while the coordinator that wrote e is the leader.
-func (e Excerpt) World(now time.Time) World {
-	w := World{Now: now, Spec: e.Spec, Control: e.Control, Leader: &e.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
-		Reports: map[string]ReportRecord{}, Requests: map[string]Request{}, Silent: map[string]Silence{}, Problems: e.Problems}
+// State converts e to a State. It is valid while the coordinator that wrote e is the leader.
+func (e GroupView) State(now time.Time) State {
+	w := State{Now: now, Spec: e.Spec, Control: e.Control, Leader: &e.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
+		Reports: map[string]ReportRecord{}, Requests: map[string]Operation{}, Silent: map[string]MissedCheck{}, Problems: e.Problems}
 	if e.Group != nil {
 		w.Groups[e.Name] = *e.Group
 	}
@@ -186,13 +186,13 @@ func (e Excerpt) World(now time.Time) World {
 			continue
 		}
 		rec := ReportRecord{Report: *n.Report, Alive: n.Alive, Index: n.Index, Said: n.Said, Problem: n.Problem}
-		if signed := now.Add(-SignEvery); n.Signs && rec.Report.At.Before(signed) {
+		if signed := now.Add(-HeartbeatInterval); n.Signs && rec.Report.At.Before(signed) {
 			rec.Report.At = signed
 		}
 		w.Reports[node] = rec
 		for _, i := range rec.Report.Instances {
 			if n.Silence != "" {
-				w.Silent[Placed(node, i.ID)] = Silence{Why: n.Silence, Index: n.Index}
+				w.Silent[QualifiedID(node, i.ID)] = MissedCheck{Why: n.Silence, Index: n.Index}
 			}
 		}
 	}

@@ -2,24 +2,24 @@ package fleet
 
 import "time"
 
-// State is the actual or assigned state of an instance. Master and replica are not states; they
+// InstanceState is the actual or assigned state of an instance. Master and replica are not states; they
 // come from ROLE.
-type State string
+type InstanceState string
 
 // The states of an instance. Each reported state is a guarantee.
 const (
 	// Absent means that nothing of the instance is on the node.
-	Absent State = "absent"
+	Absent InstanceState = "absent"
 	// Prepared means that the files and unit exist but the process was never started.
-	Prepared State = "prepared"
+	Prepared InstanceState = "prepared"
 	// Running means that the process is up and accepts the group password.
-	Running State = "running"
+	Running InstanceState = "running"
 	// Held means deliberately stopped: fenced, drained, or waiting for a failover.
-	Held State = "held"
+	Held InstanceState = "held"
 )
 
-// States returns all states in lifecycle order.
-func States() []State { return []State{Absent, Prepared, Running, Held} }
+// InstanceStates returns all states in lifecycle order.
+func InstanceStates() []InstanceState { return []InstanceState{Absent, Prepared, Running, Held} }
 
 // Goal is the desired state of one node. Only the leader writes it, and it takes effect once
 // Control.Committed reaches its Epoch.
@@ -41,14 +41,14 @@ type Goal struct {
 
 // InstanceGoal is the desired state of one instance.
 type InstanceGoal struct {
-	ID       InstanceID `json:"id"`
-	Group    string     `json:"group"`
-	GroupID  string     `json:"group_id"`
-	Kind     Kind       `json:"kind"`
-	Topology Topology   `json:"topology"`
-	Engine   string     `json:"engine"`
-	Service  string     `json:"service"`
-	Assigned State      `json:"assigned"`
+	ID       InstanceID    `json:"id"`
+	Group    string        `json:"group"`
+	GroupID  string        `json:"group_id"`
+	Kind     Kind          `json:"kind"`
+	Topology Topology      `json:"topology"`
+	Engine   string        `json:"engine"`
+	Service  string        `json:"service"`
+	Assigned InstanceState `json:"assigned"`
 	// EngineVersion is the version from the spec, if any. Upgrade is the number of the change that
 	// replaced this instance's engine. Fetch is an engine to install if it is missing.
 	EngineVersion string     `json:"engine_version,omitempty"`
@@ -57,7 +57,7 @@ type InstanceGoal struct {
 	// Addr is what the instance announces.
 	Addr Addr `json:"addr"`
 	// TLS sets how the instance listens and how peers are reached.
-	TLS Way `json:"tls,omitzero"`
+	TLS TLSMode `json:"tls,omitzero"`
 	// Arrived is when Addr changed. It is set while the instance must wait for its peers to apply
 	// the change.
 	Arrived time.Time `json:"arrived,omitzero"`
@@ -107,7 +107,7 @@ type InstanceGoal struct {
 	Restart int `json:"restart,omitempty"`
 	// Recertify allows this sentinel to restart if its certificate is due for renewal.
 	Recertify bool `json:"recertify,omitempty"`
-	// Measure makes the agent report the server's Vitals for a rollout.
+	// Measure makes the agent report the server's Measurements for a rollout.
 	Measure bool `json:"measure,omitempty"`
 	// Unset lists the directives that settings changes removed from Config.
 	Unset []string `json:"unset,omitempty"`

@@ -36,7 +36,7 @@ type Group struct {
 	// Certified is set once the secret has an issuer.
 	Certified *Certified `json:"certified,omitempty"`
 	// Roster lists the users in the secret.
-	Roster Roster `json:"roster,omitzero"`
+	Roster UserList `json:"roster,omitzero"`
 	// Fresh is set if no node had data at the election.
 	Fresh bool `json:"fresh,omitempty"`
 	// Looking is the reason why no instance may start yet. While it is set, the nodes recheck their
@@ -58,10 +58,10 @@ type Group struct {
 	// Settings is set once `redfleet apply` has changed the directives.
 	Settings *Settings `json:"settings,omitempty"`
 	// TLS is the group's stage between plaintext and TLS.
-	TLS Way `json:"tls,omitzero"`
+	TLS TLSMode `json:"tls,omitzero"`
 	// Backups is the leader's last view of the backup store.
 	Backups *Backups `json:"backups,omitempty"`
-	// Site is the result of the last promotion or demotion. World.Site returns the effective state.
+	// Site is the result of the last promotion or demotion. State.Site returns the effective state.
 	Site Site `json:"site,omitzero"`
 }
 
@@ -137,8 +137,8 @@ type Event struct {
 	// Kind is `failover`, `sentinel` or `trace`. Most events have none.
 	Kind EventKind `json:"kind,omitempty"`
 	// Move is set for `failover` events. Marks is set for `sentinel` and `trace` events, as input for `replay`.
-	Move  *Move  `json:"move,omitempty"`
-	Marks []Mark `json:"marks,omitempty"`
+	Move  *Move        `json:"move,omitempty"`
+	Marks []TraceEvent `json:"marks,omitempty"`
 	// Audit is set for the additional kind EventAudit.
 	Audit *Audit `json:"audit,omitempty"`
 }

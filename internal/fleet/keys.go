@@ -46,9 +46,9 @@ func (k Keys) Reports() string { return k.prefix + "report/" }
 // News returns the marker key that an agent writes when its report's content changes.
 func (k Keys) News(node string) string { return k.prefix + "news/" + node }
 
-// Newsroom returns the prefix of the News keys. It is cheap to watch, so a coordinator can fetch
+// NewsPrefix returns the prefix of the News keys. It is cheap to watch, so a coordinator can fetch
 // only changed reports.
-func (k Keys) Newsroom() string { return k.prefix + "news/" }
+func (k Keys) NewsPrefix() string { return k.prefix + "news/" }
 
 // Secret returns a group's secret key, written by the leader.
 func (k Keys) Secret(group string) string { return k.prefix + "secret/" + group }
@@ -65,12 +65,12 @@ func (k Keys) Event(id string) string { return k.prefix + "event/" + id }
 // Events returns the prefix of the events.
 func (k Keys) Events() string { return k.prefix + "event/" }
 
-// Request returns an operation's key, written by the CLI and then by the leader; id is a ULID, so
+// Operation returns an operation's key, written by the CLI and then by the leader; id is a ULID, so
 // keys sort by creation time.
-func (k Keys) Request(id string) string { return k.prefix + "request/" + id }
+func (k Keys) Operation(id string) string { return k.prefix + "request/" + id }
 
-// Requests returns the prefix of the operations.
-func (k Keys) Requests() string { return k.prefix + "request/" }
+// Operations returns the prefix of the operations.
+func (k Keys) Operations() string { return k.prefix + "request/" }
 
 // Recovery returns the key of an agent's recovery offer. The leader deletes it once the records are
 // restored.
@@ -85,46 +85,46 @@ func (k Keys) Rebuild() string { return k.prefix + "rebuild" }
 // Drill returns the key of the lock that allows one drill per fleet at a time.
 func (k Keys) Drill() string { return k.prefix + "drill" }
 
-// Folders returns the parent of the per-group prefixes, each of which one ACL rule can grant. It is
+// GroupPrefixes returns the parent of the per-group prefixes, each of which one ACL rule can grant. It is
 // outside Prefix so that readers of all records do not get duplicates. The coordinator that
 // maintains the copies locks the key of this name.
-func (k Keys) Folders() string { return strings.TrimSuffix(k.prefix, "/") + ".groups/" }
+func (k Keys) GroupPrefixes() string { return strings.TrimSuffix(k.prefix, "/") + ".groups/" }
 
-// Folder returns a group's prefix.
-func (k Keys) Folder(group string) string { return k.Folders() + group + "/" }
+// GroupPrefix returns a group's prefix.
+func (k Keys) GroupPrefix(group string) string { return k.GroupPrefixes() + group + "/" }
 
-// Excerpt returns the key of a group's Excerpt, written and locked by the leader.
-func (k Keys) Excerpt(group string) string { return k.Folder(group) + "records" }
+// GroupView returns the key of a group's GroupView, written and locked by the leader.
+func (k Keys) GroupView(group string) string { return k.GroupPrefix(group) + "records" }
 
 // History returns the key of a group's events, written by the leader.
-func (k Keys) History(group string) string { return k.Folder(group) + "events" }
+func (k Keys) History(group string) string { return k.GroupPrefix(group) + "events" }
 
-// Ask returns the key of a group operator's submission, which the leader turns into an operation.
+// Submission returns the key of a group operator's submission, which the leader turns into an operation.
 // Despite its name, the path is not limited to failovers.
-func (k Keys) Ask(group, id string) string { return k.Folder(group) + "failover/" + id }
+func (k Keys) Submission(group, id string) string { return k.GroupPrefix(group) + "failover/" + id }
 
-// Desk returns the prefix of an inbox. The admins' inbox is outside the group's prefix, all of
+// Inbox returns the prefix of an inbox. The admins' inbox is outside the group's prefix, all of
 // which its operators may write.
-func (k Keys) Desk(d Desk) string {
+func (k Keys) Inbox(d Inbox) string {
 	switch {
 	case d.Group == "":
-		return k.Folders() + ".operator/"
+		return k.GroupPrefixes() + ".operator/"
 	case d.Admin:
-		return k.Folders() + ".admin/" + d.Group + "/"
+		return k.GroupPrefixes() + ".admin/" + d.Group + "/"
 	}
-	return k.Ask(d.Group, "")
+	return k.Submission(d.Group, "")
 }
 
-// DeskOf returns the inbox that contains key.
-func (k Keys) DeskOf(key string) (Desk, bool) {
-	first, rest, _ := strings.Cut(strings.TrimPrefix(key, k.Folders()), "/")
+// InboxOf returns the inbox that contains key.
+func (k Keys) InboxOf(key string) (Inbox, bool) {
+	first, rest, _ := strings.Cut(strings.TrimPrefix(key, k.GroupPrefixes()), "/")
 	second, _, _ := strings.Cut(rest, "/")
-	for _, d := range []Desk{{}, {Group: first}, {Group: second, Admin: true}} {
-		if key == k.Desk(d)+Base(key) {
+	for _, d := range []Inbox{{}, {Group: first}, {Group: second, Admin: true}} {
+		if key == k.Inbox(d)+Base(key) {
 			return d, true
 		}
 	}
-	return Desk{}, false
+	return Inbox{}, false
 }
 
 // Route returns the key of a group's proxy route, written by the leader. It is outside the group's
@@ -132,11 +132,11 @@ func (k Keys) DeskOf(key string) (Desk, bool) {
 func (k Keys) Route(group string) string { return k.Routes() + group }
 
 // Routes returns the prefix of the routes. No group name begins with a dot.
-func (k Keys) Routes() string { return k.Folders() + ".routes/" }
+func (k Keys) Routes() string { return k.GroupPrefixes() + ".routes/" }
 
 // Receivers returns the prefix of the notification receivers' state. Coordinators write it, and the
 // clerk ignores it.
-func (k Keys) Receivers() string { return k.Folders() + ".notify/" }
+func (k Keys) Receivers() string { return k.GroupPrefixes() + ".notify/" }
 
 // Proxy returns the report key that the named proxy writes and locks.
 func (k Keys) Proxy(name string) string { return k.Proxies() + name }
@@ -151,11 +151,13 @@ func (k Keys) Revisions() string { return strings.TrimSuffix(k.prefix, "/") + ".
 func (k Keys) Audit() string { return strings.TrimSuffix(k.prefix, "/") + ".audit/" }
 
 // All returns every prefix that the fleet uses.
-func (k Keys) All() []string { return []string{k.Prefix(), k.Folders(), k.Revisions(), k.Audit()} }
+func (k Keys) All() []string {
+	return []string{k.Prefix(), k.GroupPrefixes(), k.Revisions(), k.Audit()}
+}
 
 // Open returns the keys and prefixes that an assessment needs, which exclude the secrets.
 func (k Keys) Open() []string {
-	return []string{k.Spec(), k.Control(), k.Groups(), k.Goals(), k.Reports(), k.Requests(), k.Events()}
+	return []string{k.Spec(), k.Control(), k.Groups(), k.Goals(), k.Reports(), k.Operations(), k.Events()}
 }
 
 // NameIn returns the fleet that key belongs to.

@@ -65,14 +65,14 @@ func (e *Event) WhatCode() Code {
 }
 
 // ByCode returns the code of r.By.
-func (r Request) ByCode() Code {
+func (r Operation) ByCode() Code {
 	return cmp.Or(r.Code, codeIf(r.By == ByAutoRepair, CodeAutoRepair),
 		codeIf(r.By == BySpreadMasters, CodeSpreadMasters),
 		codeIf(strings.HasPrefix(r.By, BySystemd), CodeUnitStopping))
 }
 
 // ParentID returns the ID of the operation that requested r, if any.
-func (r Request) ParentID() string {
+func (r Operation) ParentID() string {
 	if id, ok := strings.CutPrefix(r.By, ByOperation); ok && r.Parent == "" {
 		return id
 	}
@@ -87,5 +87,5 @@ func (e *Event) MasterChange() (m Move, ok bool) {
 	if n, _ := fmt.Sscanf(e.What, "master is %s was %s", &m.To, &m.From); n == 2 {
 		m.To = m.To[:len(m.To)-1]
 	}
-	return m, e.What == Moved(m.To, m.From)
+	return m, e.What == MasterChangeText(m.To, m.From)
 }

@@ -22,8 +22,8 @@ func TestCodeIsStoredOrDerivedFromLegacyText(t *testing.T) {
 	probe := func(text string) Code { return decoded[PeerProbe](t, text).ErrorCode() }
 	waits := func(text string) Code { return decoded[TLSReport](t, text).WaitsCode() }
 	what := func(text string) Code { return decoded[Event](t, text).WhatCode() }
-	by := func(text string) Code { return decoded[Request](t, text).ByCode() }
-	parent := func(text string) Code { return Code(decoded[Request](t, text).ParentID()) }
+	by := func(text string) Code { return decoded[Operation](t, text).ByCode() }
+	parent := func(text string) Code { return Code(decoded[Operation](t, text).ParentID()) }
 	for _, c := range []struct {
 		read   func(string) Code
 		record string

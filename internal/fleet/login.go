@@ -43,8 +43,8 @@ func (p Purpose) Login(group string) (user, password string) {
 	return string(p), string(p) + "." + hex.EncodeToString(mac.Sum(nil))
 }
 
-// Gave reports whether password has the form that Login returns for p.
-func (p Purpose) Gave(password string) bool {
+// Derived reports whether password has the form that Login returns for p.
+func (p Purpose) Derived(password string) bool {
 	derived, its := strings.CutPrefix(password, string(p)+".")
 	return its && len(derived) == hex.EncodedLen(sha256.Size)
 }

@@ -12,7 +12,7 @@ const (
 	// GateDisk and GateMemory require enough free space for a restart with a full sync.
 	GateDisk   Gate = "disk"
 	GateMemory Gate = "memory"
-	// GateFsync, GateErrors and GateLatency require that Pace is no worse than before.
+	// GateFsync, GateErrors and GateLatency require that Performance is no worse than before.
 	GateFsync   Gate = "fsync"
 	GateErrors  Gate = "errors"
 	GateLatency Gate = "latency"
@@ -23,9 +23,9 @@ func Gates() []Gate {
 	return []Gate{GateSave, GateDisk, GateMemory, GateFsync, GateErrors, GateLatency}
 }
 
-// Vitals holds a server's measurements while its goal has Measure set. They cover a few seconds and
+// Measurements holds a server's measurements while its goal has Measure set. They cover a few seconds and
 // are coarse, so that the report rarely changes.
-type Vitals struct {
+type Measurements struct {
 	// Saving is set if a snapshot or AOF rewrite is running or scheduled.
 	Saving bool `json:"saving,omitempty"`
 	// Used is the server's memory use, FreeMemory the memory still available to it, and FreeDisk
@@ -33,14 +33,14 @@ type Vitals struct {
 	Used       int64 `json:"used"`
 	FreeMemory int64 `json:"free_memory"`
 	FreeDisk   int64 `json:"free_disk"`
-	Pace
+	Performance
 	// Unknown maps each gate that could not be measured to the reason.
 	Unknown map[Gate]string `json:"unknown,omitempty"`
 }
 
-// Pace is a server's error rate and latency. Times are medians, rounded up to a power of two in
+// Performance is a server's error rate and latency. Times are medians, rounded up to a power of two in
 // milliseconds.
-type Pace struct {
+type Performance struct {
 	// Errors is the share of commands that were answered with an error, in percent.
 	Errors int `json:"errors,omitempty"`
 	// Latency is the duration of a local PING; 0 up to QuickAnswer.

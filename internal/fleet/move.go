@@ -17,8 +17,8 @@ func (e *Event) Planned(group, from string) bool {
 	return e.Group == group && e.Node == from && e.WhatCode() == CodeSwitchoverRequested
 }
 
-// Moved returns the event text for a change of master.
-func Moved(to, from string) string { return "master is " + to + ", was " + from }
+// MasterChangeText returns the event text for a change of master.
+func MasterChangeText(to, from string) string { return "master is " + to + ", was " + from }
 
 // PreferredPriority is the replica-priority of a switchover's target.
 const PreferredPriority = 1
@@ -33,7 +33,7 @@ type Move struct {
 
 // Event returns the event that records m.
 func (m Move) Event(group, why string) Event {
-	what := Moved(m.To, m.From)
+	what := MasterChangeText(m.To, m.From)
 	if m.Shard > 0 {
 		what = fmt.Sprintf("%s is the master of shard %d now", m.To, m.Shard)
 	}

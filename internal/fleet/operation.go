@@ -5,81 +5,81 @@ import (
 	"time"
 )
 
-// RequestKind is the type of an operation.
-type RequestKind string
+// OperationKind is the type of an operation.
+type OperationKind string
 
 // The kinds of request.
 const (
-	// RequestReplace removes a node from all its groups, optionally replacing it with another node
+	// OperationReplace removes a node from all its groups, optionally replacing it with another node
 	// or a new host of the same name.
-	RequestReplace RequestKind = "replace-node"
-	// RequestRemove removes a group and keeps its data.
-	RequestRemove RequestKind = "remove-group"
-	// RequestRemake removes a group that never served after its spec was corrected or dropped. It
+	OperationReplace OperationKind = "replace-node"
+	// OperationRemove removes a group and keeps its data.
+	OperationRemove OperationKind = "remove-group"
+	// OperationRemake removes a group that never served after its spec was corrected or dropped. It
 	// skips a group that has begun to serve.
-	RequestRemake RequestKind = "remake-group"
-	// RequestPurge deletes the data that a group left when it was removed.
-	RequestPurge RequestKind = "purge-group"
-	// RequestSettings applies changed directives to a serving group.
-	RequestSettings RequestKind = "change-settings"
-	// RequestReshape applies the spec's members, Sentinel settings and service name to a serving
+	OperationRemake OperationKind = "remake-group"
+	// OperationPurge deletes the data that a group left when it was removed.
+	OperationPurge OperationKind = "purge-group"
+	// OperationSettings applies changed directives to a serving group.
+	OperationSettings OperationKind = "change-settings"
+	// OperationReshape applies the spec's members, Sentinel settings and service name to a serving
 	// group.
-	RequestReshape RequestKind = "change-group"
-	// RequestRollout performs a rolling restart of serving groups with the spec's directives.
-	RequestRollout RequestKind = "rollout"
-	// RequestFailover moves a group's master off a node without losing writes.
-	RequestFailover RequestKind = "failover"
-	// RequestDrain prepares a node for maintenance, and RequestUndrain reverts that.
-	RequestDrain   RequestKind = "drain-node"
-	RequestUndrain RequestKind = "undrain-node"
-	// RequestAdopt takes over a running, manually built group.
-	RequestAdopt RequestKind = "adopt-group"
-	// RequestUnshare replaces an adopted group's shared sentinels with its own.
-	RequestUnshare RequestKind = "leave-shared"
-	// RequestRestore and RequestImport represent a command that copies data into a group.
-	RequestRestore RequestKind = "restore"
-	RequestImport  RequestKind = "import"
+	OperationReshape OperationKind = "change-group"
+	// OperationRollout performs a rolling restart of serving groups with the spec's directives.
+	OperationRollout OperationKind = "rollout"
+	// OperationFailover moves a group's master off a node without losing writes.
+	OperationFailover OperationKind = "failover"
+	// OperationDrain prepares a node for maintenance, and OperationUndrain reverts that.
+	OperationDrain   OperationKind = "drain-node"
+	OperationUndrain OperationKind = "undrain-node"
+	// OperationAdopt takes over a running, manually built group.
+	OperationAdopt OperationKind = "adopt-group"
+	// OperationUnshare replaces an adopted group's shared sentinels with its own.
+	OperationUnshare OperationKind = "leave-shared"
+	// OperationRestore and OperationImport represent a command that copies data into a group.
+	OperationRestore OperationKind = "restore"
+	OperationImport  OperationKind = "import"
 )
 
-// RequestPhase is the progress of an operation.
-type RequestPhase string
+// OperationPhase is the progress of an operation.
+type OperationPhase string
 
 // The phases of an operation. A phase ends only when its result is observed, so a new leader can
 // resume it (promise resumable).
 const (
-	// RequestMade means submitted but not started.
-	RequestMade RequestPhase = "made"
-	// RequestLeaving means that the group records and goals list the new members. It lasts until
+	// OperationPending means submitted but not started.
+	OperationPending OperationPhase = "made"
+	// OperationLeaving means that the group records and goals list the new members. It lasts until
 	// the node's instances are observed to be down.
-	RequestLeaving RequestPhase = "leaving"
-	// RequestForgetting makes the sentinels forget removed members, one at a time (hazard S5).
-	RequestForgetting RequestPhase = "forgetting"
-	// RequestSettling waits until all affected groups are verified.
-	RequestSettling RequestPhase = "settling"
-	// RequestBegun means in progress, for all kinds except RequestReplace. Other kinds must not use
+	OperationLeaving OperationPhase = "leaving"
+	// OperationForgetting makes the sentinels forget removed members, one at a time (hazard S5).
+	OperationForgetting OperationPhase = "forgetting"
+	// OperationSettling waits until all affected groups are verified.
+	OperationSettling OperationPhase = "settling"
+	// OperationRunning means in progress, for all kinds except OperationReplace. Other kinds must not use
 	// the three phases above: a 0.1.0 coordinator ignores the kind and would remove a node with an
 	// empty name. It does not know this phase and rejects the operation.
-	RequestBegun RequestPhase = "begun"
-	// RequestSteering waits until the sentinels prefer a switchover's target.
-	RequestSteering RequestPhase = "steering"
-	// A rollout restarts its first server (RequestCanary), checks that it stays healthy
-	// (RequestSoak), and then restarts the rest (RequestWaves).
-	RequestCanary RequestPhase = "canary"
-	RequestSoak   RequestPhase = "soak"
-	RequestWaves  RequestPhase = "waves"
-	// RequestDone is the final phase.
-	RequestDone RequestPhase = "done"
+	OperationRunning OperationPhase = "begun"
+	// OperationSteering waits until the sentinels prefer a switchover's target.
+	OperationSteering OperationPhase = "steering"
+	// A rollout restarts its first server (OperationCanary), checks that it stays healthy
+	// (OperationSoak), and then restarts the rest (OperationWaves).
+	OperationCanary OperationPhase = "canary"
+	OperationSoak   OperationPhase = "soak"
+	OperationWaves  OperationPhase = "waves"
+	// OperationDone is the final phase.
+	OperationDone OperationPhase = "done"
 )
 
-// Request is an operation and its progress. The operator creates the record and can pause it, or
+// Operation is an operation and its progress. The operator creates the record and can pause it, or
 // abort it before it starts. The leader writes everything else, so the operation survives a closed
 // terminal. All writes use CAS.
-type Request struct {
-	Format int         `json:"format"`
-	ID     string      `json:"id"`
-	Kind   RequestKind `json:"kind"`
-	By     string      `json:"by,omitempty"`
-	At     time.Time   `json:"at"`
+type Operation struct {
+	Format int           `json:"format"`
+	ID     string        `json:"id"`
+	Kind   OperationKind `json:"kind"`
+	By     string        `json:"by,omitempty"`
+	At     time.Time     `json:"at"`
 	// Code and Parent identify an automatic requester. See ByCode and ParentID.
 	Code   Code   `json:"by_code,omitempty"`
 	Parent string `json:"parent,omitempty"`
@@ -98,7 +98,7 @@ type Request struct {
 	// Before holds the previous group specs, for rollback.
 	Before []GroupSpec `json:"before,omitempty"`
 	// Marks holds the groups' other previous SpecRecord entries; nil if not recorded.
-	Marks *Marks `json:"marks,omitempty"`
+	Marks *SpecEntries `json:"marks,omitempty"`
 	// Added lists the groups that the operation added to the spec. An abort removes them.
 	Added []string `json:"added,omitempty"`
 	// Agreed is the user who confirmed that no client needs the shared sentinels.
@@ -112,9 +112,9 @@ type Request struct {
 	// Ask is the name of the submission that created the operation, if any.
 	Ask string `json:"ask,omitempty"`
 	// Cluster is set for a cluster operation.
-	Cluster ClusterRequest `json:"cluster,omitzero"`
+	Cluster ClusterOperation `json:"cluster,omitzero"`
 	// Site is set for a site promotion or demotion.
-	Site SiteRequest `json:"site,omitzero"`
+	Site SiteOperation `json:"site,omitzero"`
 	// Certify holds the parameters of a certificate change.
 	Certify Certify `json:"certify,omitzero"`
 	// Rotation holds the parameters of a rotation.
@@ -127,8 +127,8 @@ type Request struct {
 	Windows []Window `json:"windows,omitempty"`
 	Part    string   `json:"part,omitempty"`
 	// Groups lists the affected groups.
-	Groups []string     `json:"groups,omitempty"`
-	Phase  RequestPhase `json:"phase"`
+	Groups []string       `json:"groups,omitempty"`
+	Phase  OperationPhase `json:"phase"`
 	// Since is when the phase began, by the coordinator's clock.
 	Since time.Time `json:"since,omitzero"`
 	// Paused is the user who paused the operation.
@@ -150,16 +150,16 @@ type Request struct {
 }
 
 // SetWaits replaces what r is waiting for.
-func (r *Request) SetWaits(text string) { r.Waits, r.AwaitsUndrain = text, "" }
+func (r *Operation) SetWaits(text string) { r.Waits, r.AwaitsUndrain = text, "" }
 
-// Lasts reports whether r may be idle for days or wait for a failover itself, and so must not block
+// IsLongRunning reports whether r may be idle for days or wait for a failover itself, and so must not block
 // failovers.
-func (r Request) Lasts() bool {
-	return r.Kind == RequestRollout || r.Kind == RequestReshape || r.Kind == RequestUnshare || r.Kind == RequestTLS || r.Rotates()
+func (r Operation) IsLongRunning() bool {
+	return r.Kind == OperationRollout || r.Kind == OperationReshape || r.Kind == OperationUnshare || r.Kind == OperationTLS || r.Rotates()
 }
 
-// Marks holds the per-group entries of a SpecRecord other than the spec.
-type Marks struct {
+// SpecEntries holds the per-group entries of a SpecRecord other than the spec.
+type SpecEntries struct {
 	Passwords     map[string]string   `json:"passwords,omitempty"`
 	InitialMaster map[string]string   `json:"initial_master,omitempty"`
 	Adopt         map[string]Adoption `json:"adopt,omitempty"`

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Parts is a World indexed by group.
+// Parts is a State indexed by group.
 type Parts struct {
-	w        World
+	w        State
 	specs    map[string]GroupSpec
 	nodes    map[string]map[string]bool
 	services map[string][]ServiceEntry
 }
 
 // Parts indexes the records in one pass, so that per-group work need not scan the whole fleet.
-func (w World) Parts() Parts {
+func (w State) Parts() Parts {
 	p := Parts{w: w, specs: map[string]GroupSpec{}, nodes: map[string]map[string]bool{}}
 	add := func(group string, nodes ...string) {
 		if p.nodes[group] == nil {
@@ -33,7 +33,7 @@ func (w World) Parts() Parts {
 	}
 	for name, rec := range w.Groups {
 		if rec.Cluster != nil {
-			add(name, rec.Cluster.Seated()...)
+			add(name, rec.Cluster.OccupiedNodes()...)
 		}
 		if m := rec.Members; m != nil {
 			add(name, slices.Concat(m.Servers, m.Sentinels, m.Retired)...)
@@ -58,9 +58,9 @@ func (w World) Parts() Parts {
 	return p
 }
 
-// Of returns the World restricted to one group and its nodes, with fleet-wide fields unchanged. A
-// group awaiting adoption may run on any node and gets the full World.
-func (p Parts) Of(group string) World {
+// Of returns the State restricted to one group and its nodes, with fleet-wide fields unchanged. A
+// group awaiting adoption may run on any node and gets the full State.
+func (p Parts) Of(group string) State {
 	w := p.w
 	if _, recorded := w.Groups[group]; !recorded && w.Spec != nil {
 		if _, adopted := w.Spec.Adopt[group]; adopted {

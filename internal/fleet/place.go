@@ -22,7 +22,7 @@ type Choice struct {
 
 // Values of Choice.Does.
 const (
-	Stays = "stays"
-	Comes = "comes"
-	Goes  = "goes"
+	PlacementKeep   = "stays"
+	PlacementAdd    = "comes"
+	PlacementRemove = "goes"
 )

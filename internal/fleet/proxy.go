@@ -44,7 +44,7 @@ type Route struct {
 	// Open is set if the sentinels require no password.
 	Open bool `json:"open,omitempty"`
 	// TLS is how servers and sentinels are reached.
-	TLS Way `json:"tls,omitzero"`
+	TLS TLSMode `json:"tls,omitzero"`
 	// Certificates is copied from the secret. It has only the issuer's key, encrypted for the
 	// group's proxies.
 	Certificates *Certificates `json:"certificates,omitempty"`
@@ -54,7 +54,7 @@ type Route struct {
 	Logins   []string `json:"logins,omitempty"`
 	// NoOwnUsers is set if the group has named users and is not getting ForProxy.
 	NoOwnUsers bool `json:"no_own_users,omitempty"`
-	// Successors are the new passwords of users that are being rotated, by user: see secret.SealSuccessor.
+	// Successors are the new passwords of users that are being rotated, by user: see secret.EncryptSuccessor.
 	Successors map[string][]string `json:"successors,omitempty"`
 	// LimitsClients is set if the servers close a connection that buffers too much. Clients of a proxy then share none.
 	LimitsClients bool `json:"limits_clients,omitempty"`
@@ -81,7 +81,7 @@ type ProxyReport struct {
 	Started time.Time `json:"started"`
 	// Machine is the host name, which distinguishes proxies on 127.0.0.1.
 	Machine string `json:"machine,omitempty"`
-	Reach
+	Endpoints
 	// Local is set if the proxy serves only its own host, so no client is sent to it.
 	Local bool `json:"local,omitempty"`
 	// Virtual is the address that it shares with other proxies.
@@ -95,33 +95,33 @@ type ProxyReport struct {
 	DeletedBinary bool `json:"deleted_binary,omitempty"`
 }
 
-// Reach holds a proxy's internal endpoints and, if different, its external ones.
-type Reach struct {
+// Endpoints holds a proxy's internal endpoints and, if different, its external ones.
+type Endpoints struct {
 	Address         string `json:"address"`
 	Hostname        string `json:"hostname,omitempty"`
 	Outside         string `json:"outside,omitempty"`
 	OutsideHostname string `json:"outside_hostname,omitempty"`
 }
 
-// Leading is a proxy's routing status for one group.
-type Leading string
+// RouteStatus is a proxy's routing status for one group.
+type RouteStatus string
 
 // The routing statuses.
 const (
-	// Leads means that commands are routed to the masters.
-	Leads Leading = "leads"
-	// Idle means that the servers respond but no client has logged in to supply the password yet.
-	Idle Leading = "idle"
-	// Astray means that the proxy has no master or cannot listen.
-	Astray Leading = "astray"
+	// RouteActive means that commands are routed to the masters.
+	RouteActive RouteStatus = "leads"
+	// RouteIdle means that the servers respond but no client has logged in to supply the password yet.
+	RouteIdle RouteStatus = "idle"
+	// RouteWrong means that the proxy has no master or cannot listen.
+	RouteWrong RouteStatus = "astray"
 )
 
 // ProxyGroup is one group at one proxy.
 type ProxyGroup struct {
-	Group    string  `json:"group"`
-	Port     int     `json:"port"`
-	ReadPort int     `json:"read_port"`
-	State    Leading `json:"state"`
+	Group    string      `json:"group"`
+	Port     int         `json:"port"`
+	ReadPort int         `json:"read_port"`
+	State    RouteStatus `json:"state"`
 	// Masters lists the routing targets, one per shard. Why is the reason for Astray.
 	Masters []Addr `json:"masters,omitempty"`
 	Why     string `json:"why,omitempty"`

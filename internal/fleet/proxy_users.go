@@ -21,7 +21,7 @@ func hasPasswordUsers(users []UserSpec) bool {
 }
 
 // missingLogin returns why a proxy depends on a client for the group password, or "" if it has a login of its own.
-func (w World) missingLogin(p ProxyGroup, own OwnUsers) string {
+func (w State) missingLogin(p ProxyGroup, own OwnUsers) string {
 	switch {
 	case p.PasswordFile:
 		return ""
@@ -34,20 +34,20 @@ func (w World) missingLogin(p ProxyGroup, own OwnUsers) string {
 }
 
 // ProxyLockout returns why a proxy cannot serve the named users of a group now, or "" if it can or there are none.
-func (w World) ProxyLockout(p ProxyGroup) string {
+func (w State) ProxyLockout(p ProxyGroup) string {
 	switch roster := w.Groups[p.Group].Roster; {
 	case !hasPasswordUsers(roster.Users):
 		return ""
 	case p.LockedOut:
 		return p.Why
-	case p.State == Idle: // older proxies do not report LockedOut
+	case p.State == RouteIdle: // older proxies do not report LockedOut
 		return w.missingLogin(p, roster.Own)
 	}
 	return ""
 }
 
 // ProxyWarnings names each running proxy that would have no login of its own for a group with named users.
-func (w World) ProxyWarnings(spec Spec) (warnings []string) {
+func (w State) ProxyWarnings(spec Spec) (warnings []string) {
 	for _, g := range spec.Groups {
 		for _, name := range slices.Sorted(maps.Keys(w.Proxies)) {
 			rec, p := w.Proxies[name], ProxyGroup{}

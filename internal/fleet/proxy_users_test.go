@@ -19,7 +19,7 @@ func TestProxyWarnings(t *testing.T) {
 		want  string
 	}{
 		"no users":              {GroupSpec{Name: "main"}, serves(ProxyGroup{}), ""},
-		"no key":                {own, serves(ProxyGroup{State: Leads}), ProxyNeedsKey},
+		"no key":                {own, serves(ProxyGroup{State: RouteActive}), ProxyNeedsKey},
 		"a key":                 {own, serves(ProxyGroup{Keys: []string{"age1"}}), ""},
 		"a key, no own users":   {noOwn, serves(ProxyGroup{Keys: []string{"age1"}}), ProxyNeedsPassword},
 		"a password file":       {noOwn, serves(ProxyGroup{PasswordFile: true}), ""},
@@ -27,7 +27,7 @@ func TestProxyWarnings(t *testing.T) {
 		"a new group":           {own, ProxyRecord{Alive: true, Report: ProxyReport{Keyless: true}}, ProxyNeedsKey},
 		"a proxy that has gone": {own, ProxyRecord{Report: ProxyReport{Keyless: true}}, ""},
 	} {
-		got := World{Proxies: map[string]ProxyRecord{"app": c.proxy}}.ProxyWarnings(Spec{Groups: []GroupSpec{c.group}})
+		got := State{Proxies: map[string]ProxyRecord{"app": c.proxy}}.ProxyWarnings(Spec{Groups: []GroupSpec{c.group}})
 		if (len(got) == 0) != (c.want == "") || !strings.HasSuffix(strings.Join(got, ""), c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -15,11 +15,11 @@ type Purge struct {
 	Until time.Time `json:"until"`
 }
 
-// PurgeWithin is how long a Purge is valid.
-const PurgeWithin = 2 * time.Minute
+// PurgeTimeout is how long a Purge is valid.
+const PurgeTimeout = 2 * time.Minute
 
 // Has reports whether the group is in the spec, a group record or a goal.
-func (w World) Has(group string) bool {
+func (w State) Has(group string) bool {
 	if _, recorded := w.Groups[group]; recorded {
 		return true
 	}
@@ -36,8 +36,8 @@ func (w World) Has(group string) bool {
 	return false
 }
 
-// Left returns the sorted nodes that report the group's data in an unowned directory.
-func (w World) Left(group string) []string {
+// NodesWithLeftovers returns the sorted nodes that report the group's data in an unowned directory.
+func (w State) NodesWithLeftovers(group string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.Reports)), func(node string) bool {
 		return !slices.ContainsFunc(w.Reports[node].Report.Instances, func(i InstanceReport) bool {
 			return i.Group == group && i.GroupID == "" && i.Dataset != nil && i.Dataset.Present

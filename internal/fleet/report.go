@@ -43,7 +43,7 @@ type Report struct {
 	Beside []EngineReport `json:"beside,omitempty"`
 	// Foreign lists unmanaged servers and sentinels, for `redfleet adopt`. Adopted ones are in
 	// Instances.
-	Foreign []Foreign `json:"foreign,omitempty"`
+	Foreign []Unmanaged `json:"foreign,omitempty"`
 	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`
 	// OwnKey is set if the agent has only node keys derived from Keys.
@@ -64,12 +64,12 @@ type EngineReport struct {
 // InstanceReport is what the agent saw of one instance, assigned or found on
 // its disk.
 type InstanceReport struct {
-	ID      InstanceID `json:"id"`
-	Group   string     `json:"group"`
-	GroupID string     `json:"group_id,omitempty"`
-	Kind    Kind       `json:"kind"`
-	Addr    Addr       `json:"addr"`
-	State   State      `json:"state"`
+	ID      InstanceID    `json:"id"`
+	Group   string        `json:"group"`
+	GroupID string        `json:"group_id,omitempty"`
+	Kind    Kind          `json:"kind"`
+	Addr    Addr          `json:"addr"`
+	State   InstanceState `json:"state"`
 	// Reason explains why State differs from the assigned state. See ReasonCode for Code.
 	Reason string     `json:"reason,omitempty"`
 	Code   Code       `json:"reason_code,omitempty"`
@@ -205,7 +205,7 @@ type RedisReport struct {
 	// Cluster is set for a cluster instance.
 	Cluster *ClusterReport `json:"cluster,omitempty"`
 	// Vitals is set while the goal has Measure, starting a few seconds after the server responds.
-	Vitals *Vitals `json:"vitals,omitempty"`
+	Vitals *Measurements `json:"vitals,omitempty"`
 	// Drift are owned directives whose live value is not the rendered one.
 	Drift []string `json:"drift,omitempty"`
 	// Settings is the last settings change that the server applied, or rejected with SettingsError.
@@ -281,9 +281,9 @@ type SeenInstance struct {
 	Priority int `json:"priority,omitempty"`
 }
 
-// TellsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
+// ReportsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
 // and is recognized by its empty HTTP.
-func (r *Report) TellsSettings() bool { return r.HTTP != "" }
+func (r *Report) ReportsSettings() bool { return r.HTTP != "" }
 
 // Instance finds the report of one instance.
 func (r *Report) Instance(id InstanceID) *InstanceReport {

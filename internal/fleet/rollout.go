@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Rollout holds the parameters of a RequestRollout.
+// Rollout holds the parameters of an OperationRollout.
 type Rollout struct {
 	// Again restarts every server, even if its directives are unchanged.
 	Again bool `json:"again,omitempty"`
@@ -27,9 +27,9 @@ type Rollout struct {
 	Notice          Duration `json:"notice,omitempty"`
 }
 
-// MostUnavailable bounds Rollout.MaxUnavailable: the next rollout takes all of these groups over in
+// MaxUnavailable bounds Rollout.MaxUnavailable: the next rollout takes all of these groups over in
 // one transaction.
-const MostUnavailable = 25
+const MaxUnavailable = 25
 
 // Canary is the first server that a rollout restarted.
 type Canary struct {
@@ -57,8 +57,8 @@ type Rolling struct {
 	Tried []string `json:"tried,omitempty"`
 	// Before is the baseline of the most recently changed server. Master is the master's baseline
 	// from before the first change.
-	Before Pace  `json:"before,omitzero"`
-	Master *Pace `json:"master,omitempty"`
+	Before Performance  `json:"before,omitzero"`
+	Master *Performance `json:"master,omitempty"`
 	// Parked is set while the group is idle with only the current or former master left.
 	Parked bool `json:"parked,omitempty"`
 	// Move is the last requested switchover.
@@ -67,24 +67,24 @@ type Rolling struct {
 	Since time.Time `json:"since"`
 }
 
-// Alike reports whether d and other are textually equal.
-func (d Directives) Alike(other Directives) bool { return maps.EqualFunc(d, other, slices.Equal) }
+// Equal reports whether d and other are textually equal.
+func (d Directives) Equal(other Directives) bool { return maps.EqualFunc(d, other, slices.Equal) }
 
-// Measures reports whether a rollout needs the Vitals of the group's servers. A paused rollout does
+// NeedsMeasurements reports whether a rollout needs the Measurements of the group's servers. A paused rollout does
 // too: its deadline keeps running, so it cannot wait for new measurements on resume.
-func (w World) Measures(rec Group) bool {
+func (w State) NeedsMeasurements(rec Group) bool {
 	s := rec.Settings
 	if s == nil || s.Rolling == nil || s.Rolling.Parked {
 		return false
 	}
 	r, known := w.Requests[s.Request]
-	return known && r.Phase != RequestDone && !r.Halted
+	return known && r.Phase != OperationDone && !r.Halted
 }
 
-// RolledOut reports whether an unfinished rollout includes the group.
-func (w World) RolledOut(group string) bool {
+// InRollout reports whether an unfinished rollout includes the group.
+func (w State) InRollout(group string) bool {
 	for _, r := range w.Requests {
-		if r.Kind == RequestRollout && r.Phase != RequestDone && slices.Contains(r.Groups, group) {
+		if r.Kind == OperationRollout && r.Phase != OperationDone && slices.Contains(r.Groups, group) {
 			return true
 		}
 	}

@@ -4,27 +4,27 @@ import "slices"
 
 // The kinds of request that change secrets.
 const (
-	// RequestRotate changes a group password, accepting both old and new in between.
-	RequestRotate RequestKind = "rotate-password"
-	// RequestRekey re-encrypts all secrets for a new key.
-	RequestRekey RequestKind = "rotate-key"
-	// RequestMachineKeys encrypts secrets for some nodes' own keys, before those keys are
+	// OperationRotate changes a group password, accepting both old and new in between.
+	OperationRotate OperationKind = "rotate-password"
+	// OperationRekey re-encrypts all secrets for a new key.
+	OperationRekey OperationKind = "rotate-key"
+	// OperationNodeKeys encrypts secrets for some nodes' own keys, before those keys are
 	// installed.
-	RequestMachineKeys RequestKind = "machine-keys"
+	OperationNodeKeys OperationKind = "machine-keys"
 )
 
-// The phases of RequestRotate.
+// The phases of OperationRotate.
 const (
-	// RequestAccepting makes the instances accept both passwords.
-	RequestAccepting RequestPhase = "accepting"
-	// RequestSwitching makes the instances use the new password with each other.
-	RequestSwitching RequestPhase = "switching"
-	// RequestGrace waits for clients to switch.
-	RequestGrace RequestPhase = "grace"
-	// RequestClosing removes the second password.
-	RequestClosing RequestPhase = "closing"
-	// RequestWatching reports clients that fail to log in.
-	RequestWatching RequestPhase = "watching"
+	// OperationAccepting makes the instances accept both passwords.
+	OperationAccepting OperationPhase = "accepting"
+	// OperationSwitching makes the instances use the new password with each other.
+	OperationSwitching OperationPhase = "switching"
+	// OperationGrace waits for clients to switch.
+	OperationGrace OperationPhase = "grace"
+	// OperationClosing removes the second password.
+	OperationClosing OperationPhase = "closing"
+	// OperationWatching reports clients that fail to log in.
+	OperationWatching OperationPhase = "watching"
 )
 
 // Rotation holds the parameters of a rotation. Without Sealed, Back or Recipient, it completes an
@@ -32,7 +32,7 @@ const (
 type Rotation struct {
 	// Sealed is the encrypted new password, until the group's secret has it.
 	Sealed string `json:"sealed,omitempty"`
-	// User is the user of a RequestRotateUser.
+	// User is the user of an OperationRotateUser.
 	User string `json:"user,omitempty"`
 	// Back rolls back to the previous password.
 	Back bool `json:"back,omitempty"`
@@ -40,24 +40,24 @@ type Rotation struct {
 	Grace Duration `json:"grace,omitempty"`
 	// Without lists nodes to skip while they are offline.
 	Without []string `json:"without,omitempty"`
-	// Recipient is the public key that RequestRekey encrypts for.
+	// Recipient is the public key that OperationRekey encrypts for.
 	Recipient string `json:"recipient,omitempty"`
-	// Machines are the nodes of RequestMachineKeys.
+	// Machines are the nodes of OperationNodeKeys.
 	Machines []string `json:"machines,omitempty"`
 }
 
 // Rotates reports whether r changes only secrets, and so can run alongside other operations.
-func (r Request) Rotates() bool {
-	if r.Kind == RequestCertify || r.Kind == RequestNewIssuer || r.Kind == RequestMachineKeys {
+func (r Operation) Rotates() bool {
+	if r.Kind == OperationCertify || r.Kind == OperationNewIssuer || r.Kind == OperationNodeKeys {
 		return true
 	}
-	return r.Kind == RequestRotate || r.Kind == RequestRekey || r.Kind == RequestUsers || r.Kind == RequestRotateUser
+	return r.Kind == OperationRotate || r.Kind == OperationRekey || r.Kind == OperationUsers || r.Kind == OperationRotateUser
 }
 
 // Rotates reports whether an unfinished rotation includes the group.
-func (w World) Rotates(group string) bool {
+func (w State) Rotates(group string) bool {
 	for _, r := range w.Requests {
-		if r.Rotates() && r.Phase != RequestDone && slices.Contains(r.Groups, group) {
+		if r.Rotates() && r.Phase != OperationDone && slices.Contains(r.Groups, group) {
 			return true
 		}
 	}
@@ -68,11 +68,11 @@ func (w World) Rotates(group string) bool {
 func (s Secret) Second() string { return s.Next + s.Former }
 
 // Kind returns the operation kind that rotates r's password.
-func (r Rotation) Kind() RequestKind {
+func (r Rotation) Kind() OperationKind {
 	if r.User != "" {
-		return RequestRotateUser
+		return OperationRotateUser
 	}
-	return RequestRotate
+	return OperationRotate
 }
 
 // Whose describes the password's owner, for messages.

@@ -14,7 +14,7 @@ func (p Parts) Route(group string) (Route, bool) {
 		OwnUsers: roster.Own == OwnUsersUsed, NoOwnUsers: roster.Own == NoOwnUsers && len(roster.Users) > 0}
 	if g.Cluster != nil {
 		r.Port = g.Cluster.Port
-		for _, s := range g.Cluster.Seats() {
+		for _, s := range g.Cluster.Members() {
 			r.Servers = append(r.Servers, Member{Node: s.Node, Addr: s.Addr(), ID: s.ID, Alias: s.Hostname})
 		}
 		return r, true

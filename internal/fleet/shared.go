@@ -47,8 +47,8 @@ func (g *InstanceGoal) Voters() []Member {
 	return append(filter(g.Sentinels, func(m *Member) bool { return !g.Shared.Awaits(m.Node) }), g.Shared.Watching()...)
 }
 
-// Beside returns the shared sentinel on the same node as sentinel g.
-func (g *InstanceGoal) Beside() (Member, bool) {
+// SharedOnNode returns the shared sentinel on the same node as sentinel g.
+func (g *InstanceGoal) SharedOnNode() (Member, bool) {
 	i := slices.IndexFunc(g.Sentinels, func(m Member) bool { return m.Addr == g.Addr })
 	if i < 0 {
 		return Member{}, false

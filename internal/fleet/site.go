@@ -144,11 +144,11 @@ type SiteReport struct {
 	Holds *SiteData `json:"holds,omitempty"`
 }
 
-// RequestSite promotes a group, or demotes it.
-const RequestSite RequestKind = "switch-site"
+// OperationSite promotes a group, or demotes it.
+const OperationSite OperationKind = "switch-site"
 
-// SiteRequest holds the parameters of a RequestSite.
-type SiteRequest struct {
+// SiteOperation holds the parameters of an OperationSite.
+type SiteOperation struct {
 	// From is the state that the requester saw, and To the operation's first state.
 	From Site `json:"from"`
 	To   Site `json:"to"`
@@ -173,7 +173,7 @@ func (r *SpecRecord) Override(group string) string {
 }
 
 // Site returns a group's newest site state, or nil if it has no record or never had another site.
-func (w World) Site(group string) *SiteGoal {
+func (w State) Site(group string) *SiteGoal {
 	rec, recorded := w.Groups[group]
 	if !recorded {
 		return nil
@@ -219,7 +219,7 @@ func (s SiteSpec) Begins() *SiteGoal {
 }
 
 // Dormant returns an error message if the group has no master because its site is inactive, or "".
-func (w World) Dormant(group string) string {
+func (w State) Dormant(group string) string {
 	s := w.Site(group)
 	if !s.Dormant() {
 		return ""
@@ -228,8 +228,8 @@ func (w World) Dormant(group string) string {
 }
 
 // NeedsMaster returns the Dormant message that prevents r from starting, or "".
-func (w World) NeedsMaster(r Request) (why string) {
-	if slices.Contains([]RequestKind{RequestFailover, RequestRollout, RequestReplace, RequestReshape}, r.Kind) {
+func (w State) NeedsMaster(r Operation) (why string) {
+	if slices.Contains([]OperationKind{OperationFailover, OperationRollout, OperationReplace, OperationReshape}, r.Kind) {
 		for _, group := range r.Groups {
 			why = cmp.Or(why, w.Dormant(group))
 		}

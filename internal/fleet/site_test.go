@@ -31,7 +31,7 @@ func TestSiteSpec(t *testing.T) {
 // TestSiteGoesForward checks that a stale or missing record does not revert a promotion.
 func TestSiteGoesForward(t *testing.T) {
 	active := Site{Epoch: 2, Turn: 1, State: SiteActive}
-	w := World{Groups: map[string]Group{"g": {ID: "id"}}, Goals: map[string]Goal{}, Reports: map[string]ReportRecord{}}
+	w := State{Groups: map[string]Group{"g": {ID: "id"}}, Goals: map[string]Goal{}, Reports: map[string]ReportRecord{}}
 	if s := w.Site("g"); s != nil {
 		t.Errorf("a group without sites has %+v", s)
 	}

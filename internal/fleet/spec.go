@@ -53,7 +53,7 @@ type GroupSpec struct {
 	// `"on"` (TLS only). Default: `"off"`.
 	//
 	// "off" is stored as "".
-	TLS Stage `toml:"tls,omitempty" json:"tls,omitempty"`
+	TLS TLSStage `toml:"tls,omitempty" json:"tls,omitempty"`
 	// TLSPort is the TLS port in mode `"both"` and during a change of mode. Default: `port` + 500.
 	//
 	// Read it with SecondPort.
@@ -161,15 +161,15 @@ const (
 	OnCrashRestart = "restart"
 )
 
-// LeastEvidence is the shortest down-after at which an agent requests a failover. A request can be
+// MinEvidence is the shortest down-after at which an agent requests a failover. A request can be
 // 2 s late, the TILT threshold (hazard S16) or the hello interval, and must not collide with the
 // sentinels' own failover (hazard S18).
-const LeastEvidence = Duration(3 * time.Second)
+const MinEvidence = Duration(3 * time.Second)
 
-// LeastRestart is the shortest down-after with which a crashed master can be back in
+// MinRestart is the shortest down-after with which a crashed master can be back in
 // time: systemd waits 1 s, the sentinels connect again within another one, and the
 // last answer may be 1 s old.
-const LeastRestart = Duration(5 * time.Second)
+const MinRestart = Duration(5 * time.Second)
 
 // How instances make themselves known to each other (hazard S11).
 const (

@@ -14,9 +14,9 @@ import (
 
 // The kinds of stores for backups.
 const (
-	StoreFolder = "folder"
-	StoreS3     = "s3"
-	StoreSSH    = "ssh"
+	StoreDirectory = "folder"
+	StoreS3        = "s3"
+	StoreSSH       = "ssh"
 )
 
 // StoreAddress is where backups are kept.
@@ -42,7 +42,7 @@ func ParseStore(text string) (StoreAddress, error) {
 	case text == "":
 		return StoreAddress{}, errors.New("no store is specified; " + storeForms)
 	case strings.HasPrefix(text, "/"):
-		return StoreAddress{Kind: StoreFolder, Path: path.Clean(text)}, nil
+		return StoreAddress{Kind: StoreDirectory, Path: path.Clean(text)}, nil
 	case !isURL:
 		return StoreAddress{}, errors.New("the store is neither an absolute path nor a URL; " + storeForms)
 	case scheme == "file" && strings.HasPrefix(rest, "/"):

@@ -1,39 +1,39 @@
 package fleet
 
-// Desk is an inbox in Consul for users who may not write operations directly. Write access to it
+// Inbox is an inbox in Consul for users who may not write operations directly. Write access to it
 // proves the submitter's role. The zero value is the fleet operators' inbox.
-type Desk struct {
+type Inbox struct {
 	// Group is the group that submissions apply to. Admin selects the inbox of its admins instead
 	// of its operators.
 	Group string
 	Admin bool
 }
 
-// Ask is a submission for the coordinator to write what the submitter's token cannot. The
-// coordinator accepts only what the Desk allows and replaces the Ask with an Answer.
-type Ask struct {
+// Submission is a submission for the coordinator to write what the submitter's token cannot. The
+// coordinator accepts only what the Inbox allows and replaces the Submission with a Receipt.
+type Submission struct {
 	Format int `json:"format"`
 	// Term is the leader's session. A later leader drops the submission, since the submitter has
 	// stopped waiting.
 	Term string `json:"term"`
 	By   string `json:"by"`
 	// From, To, Force and Within are a switchover's Node, To, Force and Within. Versions that
-	// predate roles read only these fields and drop an Ask without From.
+	// predate roles read only these fields and drop a Submission without From.
 	From   string   `json:"from"`
 	To     string   `json:"to,omitempty"`
 	Force  []string `json:"force,omitempty"`
 	Within Duration `json:"within,omitempty"`
 	// Request is an operation to create, with Settings if it changes a group's settings. Hold
 	// applies to an existing operation.
-	Request  *Request       `json:"request,omitempty"`
-	Settings *AskedSettings `json:"settings,omitempty"`
-	Hold     *Hold          `json:"hold,omitempty"`
+	Request  *Operation         `json:"request,omitempty"`
+	Settings *SubmittedSettings `json:"settings,omitempty"`
+	Hold     *Hold              `json:"hold,omitempty"`
 	// Audit is the command's self-reported audit entry.
 	Audit *Audit `json:"audit,omitempty"`
 }
 
-// AskedSettings holds a group's spec as the submitter read it and as it should become.
-type AskedSettings struct {
+// SubmittedSettings holds a group's spec as the submitter read it and as it should become.
+type SubmittedSettings struct {
 	Was  GroupSpec `json:"was"`
 	Next GroupSpec `json:"next"`
 }
@@ -45,8 +45,8 @@ type Hold struct {
 	SkipGates []Gate `json:"skip_gates,omitempty"`
 }
 
-// Answer is the result of an Ask. The submitter deletes it.
-type Answer struct {
+// Receipt is the result of a Submission. The submitter deletes it.
+type Receipt struct {
 	Format int `json:"format"`
 	// Refused is the reason for a rejection. Otherwise Request and Audit are the IDs of the
 	// operation and its audit log entry.

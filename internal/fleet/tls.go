@@ -5,40 +5,40 @@ import (
 	"slices"
 )
 
-// Stage is a group's position between plaintext and TLS. A group moves one stage at a time, once
+// TLSStage is a group's position between plaintext and TLS. A group moves one stage at a time, once
 // every instance has reached the current one. Adjacent stages can connect to each other.
-type Stage string
+type TLSStage string
 
 // The stages, from plaintext to TLS. A spec can set off, both or on.
 const (
 	// TLSOff uses plaintext only.
-	TLSOff Stage = "off"
+	TLSOff TLSStage = "off"
 	// TLSPrepared opens a second port with TLS on each server, which redfleet does not use yet.
-	TLSPrepared Stage = "prepared"
+	TLSPrepared TLSStage = "prepared"
 	// TLSBoth moves redfleet and the proxies to the second port. The main ports stay plaintext.
-	TLSBoth Stage = "both"
+	TLSBoth TLSStage = "both"
 	// TLSReady makes redfleet and the proxies expect either protocol on the main ports.
-	TLSReady Stage = "ready"
+	TLSReady TLSStage = "ready"
 	// TLSSwitched enables TLS on the main ports and closes the second. Existing connections stay.
-	TLSSwitched Stage = "switched"
+	TLSSwitched TLSStage = "switched"
 	// TLSOn uses TLS only.
-	TLSOn Stage = "on"
+	TLSOn TLSStage = "on"
 )
 
-// Stages returns all stages, from plaintext to TLS.
-func Stages() []Stage {
-	return []Stage{TLSOff, TLSPrepared, TLSBoth, TLSReady, TLSSwitched, TLSOn}
+// TLSStages returns all stages, from plaintext to TLS.
+func TLSStages() []TLSStage {
+	return []TLSStage{TLSOff, TLSPrepared, TLSBoth, TLSReady, TLSSwitched, TLSOn}
 }
 
 // rung returns the index of s in Stages; "" counts as off.
-func (s Stage) rung() int { return slices.Index(Stages(), cmp.Or(s, TLSOff)) }
+func (s TLSStage) rung() int { return slices.Index(TLSStages(), cmp.Or(s, TLSOff)) }
 
 // From reports whether s is at or beyond other.
-func (s Stage) From(other Stage) bool { return s.rung() >= other.rung() }
+func (s TLSStage) From(other TLSStage) bool { return s.rung() >= other.rung() }
 
 // Towards returns the next stage from s to end.
-func (s Stage) Towards(end Stage) Stage {
-	return Stages()[s.rung()+cmp.Compare(end.rung(), s.rung())]
+func (s TLSStage) Towards(end TLSStage) TLSStage {
+	return TLSStages()[s.rung()+cmp.Compare(end.rung(), s.rung())]
 }
 
 // TLSOffset gives the port for TLS in mode `both` and during a change of mode.
@@ -59,16 +59,16 @@ func (g GroupSpec) WithTLSOf(other GroupSpec) GroupSpec {
 	return g
 }
 
-// RequestTLS moves serving groups to the spec's tls setting.
-const RequestTLS RequestKind = "change-tls"
+// OperationTLS moves serving groups to the spec's tls setting.
+const OperationTLS OperationKind = "change-tls"
 
-// ForceClearClients lets a RequestTLS lock out plaintext clients.
-const ForceClearClients = "clear-clients"
+// ForcePlaintextClients lets an OperationTLS lock out plaintext clients.
+const ForcePlaintextClients = "clear-clients"
 
 // TLSReport is an instance's progress through the stages.
 type TLSReport struct {
-	// Way is the last observed mode.
-	Way
+	// TLSMode is the last observed mode.
+	TLSMode
 	// Waits explains why the goal's mode is not reached yet. See WaitsCode for Code.
 	Waits string `json:"waits,omitempty"`
 	Code  Code   `json:"waits_code,omitempty"`
@@ -76,10 +76,10 @@ type TLSReport struct {
 	ClearClients []string `json:"clear_clients,omitempty"`
 }
 
-// Way is a group's TLS mode, zero if it never had TLS. Addresses are the same at every stage;
+// TLSMode is a group's TLS mode, zero if it never had TLS. Addresses are the same at every stage;
 // redis.Network.Over selects the port and protocol.
-type Way struct {
-	Stage Stage `json:"stage"`
+type TLSMode struct {
+	Stage TLSStage `json:"stage"`
 	// Step counts stage changes, to order two values.
 	Step int `json:"step"`
 	// Shift is the offset of the second port.
@@ -88,45 +88,45 @@ type Way struct {
 	SentinelPort int `json:"sentinel_port,omitempty"`
 }
 
-// FirstWay returns the TLS mode of a newly created group.
-func (g GroupSpec) FirstWay() Way {
+// InitialTLSMode returns the TLS mode of a newly created group.
+func (g GroupSpec) InitialTLSMode() TLSMode {
 	if !g.UsesTLS() {
-		return Way{}
+		return TLSMode{}
 	}
-	return Way{Stage: g.TLS, Step: 1, Shift: g.SecondPort() - g.Port}
+	return TLSMode{Stage: g.TLS, Step: 1, Shift: g.SecondPort() - g.Port}
 }
 
 // Certified reports whether the instances need certificates.
-func (w Way) Certified() bool { return w.Stage.From(TLSPrepared) }
+func (w TLSMode) Certified() bool { return w.Stage.From(TLSPrepared) }
 
 // Secure reports whether connections to servers use TLS. Reconnect when it changes: plaintext
 // connections count as clients that would be locked out, and are closed at the last stage.
-func (w Way) Secure() bool { return w.Stage.From(TLSBoth) }
+func (w TLSMode) Secure() bool { return w.Stage.From(TLSBoth) }
 
 // Switched reports whether the main ports should use TLS.
-func (w Way) Switched() bool { return w.Stage.From(TLSSwitched) }
+func (w TLSMode) Switched() bool { return w.Stage.From(TLSSwitched) }
 
 // Either reports whether the main ports may currently use either protocol.
-func (w Way) Either() bool { return w.Stage == TLSReady || w.Stage == TLSSwitched }
+func (w TLSMode) Either() bool { return w.Stage == TLSReady || w.Stage == TLSSwitched }
 
 // HasSecond reports whether the second port may be open.
-func (w Way) HasSecond() bool { return w.Certified() && w.Stage != TLSOn }
+func (w TLSMode) HasSecond() bool { return w.Certified() && w.Stage != TLSOn }
 
 // Recorded returns w as stored in the group record.
-func (w Way) Recorded() Way {
+func (w TLSMode) Recorded() TLSMode {
 	w.SentinelPort = 0
 	return w
 }
 
 // TLSStatus is a group's TLS in an assessment.
 type TLSStatus struct {
-	Stage Stage `json:"stage"`
+	Stage TLSStage `json:"stage"`
 	// Port is the servers' TLS port; in a cluster, each node's first.
 	Port int `json:"port"`
 }
 
 // Status returns the TLS status for a group with the given main port, or nil without TLS.
-func (w Way) Status(port int) *TLSStatus {
+func (w TLSMode) Status(port int) *TLSStatus {
 	switch {
 	case w.Switched():
 		return &TLSStatus{w.Stage, port}
@@ -137,7 +137,7 @@ func (w Way) Status(port int) *TLSStatus {
 }
 
 // Into returns g with the TLS settings closest to w.
-func (w Way) Into(g GroupSpec) GroupSpec {
+func (w TLSMode) Into(g GroupSpec) GroupSpec {
 	switch {
 	case w.Switched():
 		g.TLS = TLSOn
@@ -151,10 +151,12 @@ func (w Way) Into(g GroupSpec) GroupSpec {
 }
 
 // Second returns a server's address with its second port.
-func (w Way) Second(server Addr) Addr { return Addr{Host: server.Host, Port: server.Port + w.Shift} }
+func (w TLSMode) Second(server Addr) Addr {
+	return Addr{Host: server.Host, Port: server.Port + w.Shift}
+}
 
-// Way returns the latest TLS mode in the group's goals.
-func (w World) Way(group string) (way Way) {
+// TLSMode returns the latest TLS mode in the group's goals.
+func (w State) TLSMode(group string) (way TLSMode) {
 	id := w.Groups[group].ID
 	for _, goal := range w.Goals {
 		for i := range goal.Instances {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Mark is one step of a failover, timed by the clock of the node that observed it. Events carry
+// TraceEvent is one step of a failover, timed by the clock of the node that observed it. Events carry
 // marks, and `redfleet replay` merges them into a timeline.
-type Mark struct {
+type TraceEvent struct {
 	At time.Time `json:"at"`
 	// Word is the event name. Sentinel's names begin with `+` or `-`.
 	//
@@ -73,10 +73,10 @@ const (
 )
 
 // BySentinel reports whether m is a Sentinel event.
-func (m Mark) BySentinel() bool {
+func (m TraceEvent) BySentinel() bool {
 	return strings.HasPrefix(m.Word, "+") || strings.HasPrefix(m.Word, "-")
 }
 
-// Chatter reports whether e exists only to carry marks. Such events have a separate retention
+// IsTraceOnly reports whether e exists only to carry marks. Such events have a separate retention
 // limit.
-func (e Event) Chatter() bool { return e.Kind == EventSentinel || e.Kind == EventTrace }
+func (e Event) IsTraceOnly() bool { return e.Kind == EventSentinel || e.Kind == EventTrace }

@@ -22,9 +22,9 @@ const (
 
 // Transition is one row of the table: from Current towards Assigned by Step.
 type Transition struct {
-	Current, Assigned State
+	Current, Assigned InstanceState
 	Step              StepName
-	Next              State
+	Next              InstanceState
 	Reason            string
 }
 
@@ -44,7 +44,7 @@ func Transitions() []Transition {
 }
 
 // TransitionFor finds the row for a pair of states.
-func TransitionFor(current, assigned State) (Transition, error) {
+func TransitionFor(current, assigned InstanceState) (Transition, error) {
 	for _, t := range Transitions() {
 		if t.Current == current && t.Assigned == assigned {
 			return t, nil

@@ -36,14 +36,14 @@ func TestTransitionsPage(t *testing.T) {
 // TestEveryPairHasARowOrAnError checks that each pair of states has one row, or an error that names
 // both.
 func TestEveryPairHasARowOrAnError(t *testing.T) {
-	rows := map[[2]fleet.State]int{}
+	rows := map[[2]fleet.InstanceState]int{}
 	for _, row := range fleet.Transitions() {
-		rows[[2]fleet.State{row.Current, row.Assigned}]++
+		rows[[2]fleet.InstanceState{row.Current, row.Assigned}]++
 	}
-	for _, current := range fleet.States() {
-		for _, assigned := range fleet.States() {
+	for _, current := range fleet.InstanceStates() {
+		for _, assigned := range fleet.InstanceStates() {
 			row, err := fleet.TransitionFor(current, assigned)
-			switch n := rows[[2]fleet.State{current, assigned}]; {
+			switch n := rows[[2]fleet.InstanceState{current, assigned}]; {
 			case n > 1:
 				t.Errorf("%s towards %s has %d rows", current, assigned, n)
 			case n == 1 && (err != nil || row.Reason == "" || row.Step == ""):
@@ -57,7 +57,7 @@ func TestEveryPairHasARowOrAnError(t *testing.T) {
 
 // TestEveryStateComesToRest checks that no instance assigned Held moves to Running.
 func TestEveryStateComesToRest(t *testing.T) {
-	for _, state := range fleet.States() {
+	for _, state := range fleet.InstanceStates() {
 		row, err := fleet.TransitionFor(state, fleet.Held)
 		if err != nil || row.Next == fleet.Running {
 			t.Errorf("from %s towards held: row %+v, error %v", state, row, err)
@@ -66,9 +66,9 @@ func TestEveryStateComesToRest(t *testing.T) {
 }
 
 func TestEveryStateReachesRunning(t *testing.T) {
-	for _, state := range fleet.States() {
+	for _, state := range fleet.InstanceStates() {
 		at := state
-		for range fleet.States() {
+		for range fleet.InstanceStates() {
 			row, err := fleet.TransitionFor(at, fleet.Running)
 			if err != nil {
 				t.Fatalf("from %s: %v", state, err)
@@ -104,8 +104,8 @@ func transitionsText(rows []fleet.Transition) string {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", r.Current, r.Assigned, r.Step, r.Next, r.Reason)
 	}
 	missing := 0
-	for _, current := range fleet.States() {
-		for _, assigned := range fleet.States() {
+	for _, current := range fleet.InstanceStates() {
+		for _, assigned := range fleet.InstanceStates() {
 			if _, err := fleet.TransitionFor(current, assigned); err != nil {
 				missing++
 			}

@@ -152,16 +152,16 @@ func (s Secret) WithUser(name string, changed Secret) Secret {
 	return s
 }
 
-// Roster summarizes a secret's users in the group record.
-type Roster struct {
+// UserList summarizes a secret's users in the group record.
+type UserList struct {
 	Users []UserSpec `json:"users,omitempty"`
 	Own   OwnUsers   `json:"own,omitempty"`
 	// Rotating lists the users with two passwords.
 	Rotating []string `json:"rotating,omitempty"`
 }
 
-// Roster returns the summary of u, which may be nil.
-func (u *Users) Roster() (r Roster) {
+// UserList returns the summary of u, which may be nil.
+func (u *Users) UserList() (r UserList) {
 	if u == nil {
 		return r
 	}
@@ -175,10 +175,10 @@ func (u *Users) Roster() (r Roster) {
 }
 
 // Any reports whether there are users other than default.
-func (r Roster) Any() bool { return len(r.Users) > 0 || r.Own != NoOwnUsers }
+func (r UserList) Any() bool { return len(r.Users) > 0 || r.Own != NoOwnUsers }
 
 // ByCertificate reports whether any user logs in with a certificate.
-func (r Roster) ByCertificate() bool {
+func (r UserList) ByCertificate() bool {
 	return slices.ContainsFunc(r.Users, func(u UserSpec) bool { return u.Certificate })
 }
 
@@ -194,18 +194,18 @@ type UsersReport struct {
 // The kinds of user operations. They are separate so that a coordinator without user support
 // rejects them instead of mistaking a user's password for the group's.
 const (
-	// RequestUsers applies the spec's users to all instances of a group, or to none.
-	RequestUsers RequestKind = "change-users"
-	// RequestRotateUser is RequestRotate for the password of a user.
-	RequestRotateUser RequestKind = "rotate-user"
+	// OperationUsers applies the spec's users to all instances of a group, or to none.
+	OperationUsers OperationKind = "change-users"
+	// OperationRotateUser is OperationRotate for the password of a user.
+	OperationRotateUser OperationKind = "rotate-user"
 )
 
-// The phases of RequestUsers.
+// The phases of OperationUsers.
 const (
-	// RequestJudging validates the users against each node's engine.
-	RequestJudging RequestPhase = "judging"
-	// RequestSetting applies the users to the instances.
-	RequestSetting RequestPhase = "setting"
+	// OperationValidating validates the users against each node's engine.
+	OperationValidating OperationPhase = "judging"
+	// OperationApplying applies the users to the instances.
+	OperationApplying OperationPhase = "setting"
 )
 
 // CertificateLogin is the directive that maps the name in a client certificate to a user.
@@ -215,10 +215,10 @@ const CertificateLogin = "tls-auth-clients-user"
 // not log new passwords.
 func HasUsers(version string) bool { return !strings.HasPrefix(version, "6.") }
 
-// ChangesUsers reports whether an unfinished RequestUsers includes the group.
-func (w World) ChangesUsers(group string) bool {
+// ChangesUsers reports whether an unfinished OperationUsers includes the group.
+func (w State) ChangesUsers(group string) bool {
 	for _, r := range w.Requests {
-		if r.Kind == RequestUsers && r.Phase != RequestDone && slices.Contains(r.Groups, group) {
+		if r.Kind == OperationUsers && r.Phase != OperationDone && slices.Contains(r.Groups, group) {
 			return true
 		}
 	}
@@ -226,7 +226,7 @@ func (w World) ChangesUsers(group string) bool {
 }
 
 // CannotHaveUsers returns why the group cannot have users according to the reports, or "".
-func (w World) CannotHaveUsers(g GroupSpec) string {
+func (w State) CannotHaveUsers(g GroupSpec) string {
 	var older, old []string
 	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {
 		r, reports := w.Reports[node]

@@ -24,7 +24,7 @@ func (v *validator) backup(path string, g GroupSpec) {
 	if b.Keep < 0 {
 		v.errorf(path+".keep", "%d is not a valid number of backups; use 1 or more", b.Keep)
 	}
-	if _, err := b.ProofGap(); err != nil {
+	if _, err := b.VerifyInterval(); err != nil {
 		v.errorf(path+".prove", "%s", err)
 	} else if err := checkMonths(b.Prove); err != nil { // stored as it was typed, so existing specs must stay valid
 		v.warnf(path+".prove", "%s; it is treated as minutes", err)
@@ -67,12 +67,12 @@ func (b BackupSpec) TimeOfDay() (time.Duration, error) {
 	return 0, fmt.Errorf("%q is not a valid time of day; use \"03:00\" (UTC) or \"03:00+02:00\"", b.At)
 }
 
-// ProofGap returns the minimum time between verifications; 0 for ProveEach and ProveNever.
-func (b BackupSpec) ProofGap() (time.Duration, error) {
+// VerifyInterval returns the minimum time between verifications; 0 for VerifyEach and VerifyNever.
+func (b BackupSpec) VerifyInterval() (time.Duration, error) {
 	var gap Period
-	named := slices.Contains([]string{"", ProveEach, ProveNever}, b.Prove)
+	named := slices.Contains([]string{"", VerifyEach, VerifyNever}, b.Prove)
 	if !named && gap.UnmarshalText([]byte(strings.ToLower(b.Prove))) != nil {
-		return 0, fmt.Errorf("%q is not %q, %q, or an interval between verifications such as \"7d\"", b.Prove, ProveEach, ProveNever)
+		return 0, fmt.Errorf("%q is not %q, %q, or an interval between verifications such as \"7d\"", b.Prove, VerifyEach, VerifyNever)
 	}
 	return gap.Std(), nil
 }

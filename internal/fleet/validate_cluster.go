@@ -38,29 +38,29 @@ func (v *validator) cluster(path string, g GroupSpec) {
 func (g GroupSpec) Unplaceable() (key, why string) {
 	nodes := len(g.Nodes)
 	switch {
-	case g.Shards < LeastShards:
+	case g.Shards < MinShards:
 		return "shards", fmt.Sprintf("%d is too few: a failover needs a majority of the masters, so a cluster needs at least %d; for "+
-			"one master use topology = %q", g.Shards, LeastShards, Sentinel)
+			"one master use topology = %q", g.Shards, MinShards, Sentinel)
 	case g.Copies() < 1:
 		return "replicas", fmt.Sprintf("%d is not a valid number of replicas; use 1 or more per shard, or 0 for none", g.Copies()-1)
-	case g.Instances < 0 || g.Instances > MostSeatsOnNode:
-		return "instances", fmt.Sprintf("%d is out of range: a node runs 1 to %d instances of a cluster", g.Instances, MostSeatsOnNode)
-	case g.Shards > MostSeats || g.Copies() > MostSeats || g.Shards*g.Copies() > MostSeats:
-		return "shards", fmt.Sprintf("%s with %s each exceed the limit of %d instances per cluster; use fewer, or two clusters", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), MostSeats)
+	case g.Instances < 0 || g.Instances > MaxInstancesPerNode:
+		return "instances", fmt.Sprintf("%d is out of range: a node runs 1 to %d instances of a cluster", g.Instances, MaxInstancesPerNode)
+	case g.Shards > MaxClusterInstances || g.Copies() > MaxClusterInstances || g.Shards*g.Copies() > MaxClusterInstances:
+		return "shards", fmt.Sprintf("%s with %s each exceed the limit of %d instances per cluster; use fewer, or two clusters", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), MaxClusterInstances)
 	case nodes == 0: // already reported for the group
 		return "", ""
 	case g.Copies() > nodes:
 		return "replicas", fmt.Sprintf("a master and %s need %d separate nodes, but the group has %d; add nodes, or use replicas = %d",
 			count(g.Copies()-1, "replica"), g.Copies(), nodes, nodes-1)
-	case nodes < LeastShards:
-		return "nodes", fmt.Sprintf("with %s, one node has at least half of the masters, and losing it would prevent failover; use %d nodes or more", count(nodes, "node"), LeastShards)
+	case nodes < MinShards:
+		return "nodes", fmt.Sprintf("with %s, one node has at least half of the masters, and losing it would prevent failover; use %d nodes or more", count(nodes, "node"), MinShards)
 	case 2*((g.Shards+nodes-1)/nodes) >= g.Shards:
 		return "shards", fmt.Sprintf("with %d masters on %d nodes, one node has half of them, and losing it would prevent failover; use "+
 			"%d shards, or add a node", g.Shards, nodes, g.Shards+1)
 	case g.Instances > 0 && g.PerNode() > g.Instances:
 		return "instances", fmt.Sprintf("%d instances do not fit on %s with %d each; add nodes, or use instances = %d", g.Shards*g.Copies(), count(nodes, "node"), g.Instances, g.PerNode())
-	case g.PerNode() > MostSeatsOnNode:
-		return "nodes", fmt.Sprintf("%d instances do not fit on %s: a node runs at most %d per cluster; add nodes", g.Shards*g.Copies(), count(nodes, "node"), MostSeatsOnNode)
+	case g.PerNode() > MaxInstancesPerNode:
+		return "nodes", fmt.Sprintf("%d instances do not fit on %s: a node runs at most %d per cluster; add nodes", g.Shards*g.Copies(), count(nodes, "node"), MaxInstancesPerNode)
 	}
 	return "", ""
 }
@@ -106,8 +106,8 @@ func (v *validator) clusterConfig(path string, config Directives) {
 	}
 }
 
-// CopiesInWords formats Copies for a message.
-func (g GroupSpec) CopiesInWords() string {
+// DescribeCopies formats Copies for a message.
+func (g GroupSpec) DescribeCopies() string {
 	if g.Topology == Cluster {
 		return "shards of " + count(g.Copies(), "server")
 	}

@@ -54,7 +54,7 @@ func (v *validator) minReplicas(path string, g GroupSpec) {
 		}
 		n, err := strconv.Atoi(g.Config.Value(name))
 		if err == nil && n > 0 && n == g.Copies()-1 {
-			v.warnf(path+"."+name, "with %s and a required replica count of %d, losing or restarting any replica blocks all writes", g.CopiesInWords(), n)
+			v.warnf(path+"."+name, "with %s and a required replica count of %d, losing or restarting any replica blocks all writes", g.DescribeCopies(), n)
 		}
 	}
 }

@@ -83,8 +83,8 @@ func (v *validator) portsOnNodes(groups []GroupSpec) {
 			v.agentsPort(path+".sentinel.port", g.Sentinel.Port)
 		}
 		claim(g.Nodes, g.Port, listener{path + ".port", fmt.Sprintf("the servers of group %q", g.Name)})
-		perNode := min(g.PerNode(), MostSeatsOnNode)
-		if len(g.Nodes) > MostSeats { // no valid cluster has a second instance on a node then
+		perNode := min(g.PerNode(), MaxInstancesPerNode)
+		if len(g.Nodes) > MaxClusterInstances { // no valid cluster has a second instance on a node then
 			perNode = min(perNode, 1)
 		}
 		for k := range perNode {

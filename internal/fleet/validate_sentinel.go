@@ -67,8 +67,8 @@ func (v *validator) onCrash(path string, g GroupSpec) {
 	case g.Topology == Cluster && g.OnCrash != "":
 		v.errorf(path, "in a cluster, a replica takes over from a crashed master; remove this line")
 	case g.Topology != Sentinel:
-	case g.OnCrash == OnCrashRestart && g.Sentinel.DownAfter < LeastRestart:
-		v.warnf(path, "with down_after = %q, a crashed master rarely restarts before Sentinel fails over; use down_after = %q or more, or on_crash = %q", g.Sentinel.DownAfter, LeastRestart, OnCrashFailover)
+	case g.OnCrash == OnCrashRestart && g.Sentinel.DownAfter < MinRestart:
+		v.warnf(path, "with down_after = %q, a crashed master rarely restarts before Sentinel fails over; use down_after = %q or more, or on_crash = %q", g.Sentinel.DownAfter, MinRestart, OnCrashFailover)
 	default:
 		v.oneOf(path, "on_crash", g.OnCrash, []string{OnCrashFailover, OnCrashRestart})
 	}

@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// MostUsers keeps a group's secret small: each of its agents keeps it, and offers it for a recovery.
-const MostUsers = 100
+// MaxUsers keeps a group's secret small: each of its agents keeps it, and offers it for a recovery.
+const MaxUsers = 100
 
 // manyErrors is more than anyone reads.
 const manyErrors = 1000
@@ -27,13 +27,13 @@ func usersWithDefaults(users []UserSpec) []UserSpec {
 }
 
 func (v *validator) users(path string, g GroupSpec) {
-	if len(g.Users) > MostUsers {
-		v.errorf(path+".user", "%d users exceed the limit of %d per group", len(g.Users), MostUsers)
+	if len(g.Users) > MaxUsers {
+		v.errorf(path+".user", "%d users exceed the limit of %d per group", len(g.Users), MaxUsers)
 	}
 	if g.Site != nil && g.OwnUsers != nil && *g.OwnUsers {
 		v.errorf(path+".own_users", "agents authenticate to the other site's servers with the group password; remove own_users or [group.site]")
 	}
-	for i, u := range g.Users[:min(len(g.Users), MostUsers)] {
+	for i, u := range g.Users[:min(len(g.Users), MaxUsers)] {
 		at := fmt.Sprintf("%s.user[%d]", path, i)
 		switch {
 		case u.Name == "":

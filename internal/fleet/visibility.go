@@ -37,14 +37,14 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, DeletedBinary: r.DeletedBinary,
 		Instances: filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
-		Foreign: filter(r.Foreign, func(f *Foreign) bool {
+		Foreign: filter(r.Foreign, func(f *Unmanaged) bool {
 			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == f.Unit })
 		})}
 }
 
 // visibleTo returns an operation as one of its groups may see it. all are the operations that it may be waiting for.
-func (r Request) visibleTo(group string, all map[string]Request) Request {
-	v := Request{Format: r.Format, ID: r.ID, Kind: r.Kind, By: r.By, At: r.At, Node: r.Node, With: r.With, To: r.To,
+func (r Operation) visibleTo(group string, all map[string]Operation) Operation {
+	v := Operation{Format: r.Format, ID: r.ID, Kind: r.Kind, By: r.By, At: r.At, Node: r.Node, With: r.With, To: r.To,
 		Code: r.Code, Parent: r.Parent,
 		Agreed: r.Agreed, Force: r.Force, Within: r.Within, Ask: r.Ask, Rollout: r.Rollout, Windows: r.Windows, Part: r.Part,
 		Groups: []string{group}, Phase: r.Phase, Since: r.Since, Paused: r.Paused, Halted: r.Halted, Resumed: r.Resumed, Refused: r.Refused,

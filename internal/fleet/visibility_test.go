@@ -66,14 +66,14 @@ func markedFields(t *testing.T, record any) (names []string) {
 // TestGroupViewCopiesOnlyListedFields marks every text field of the shared records, including fields that are added later.
 func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 	t.Parallel()
-	keys, request := KeysOf("shop"), marked[Request]()
+	keys, request := KeysOf("shop"), marked[Operation]()
 	request.Groups = []string{"main", otherGroup}
 	spec := marked[SpecRecord]()
 	spec.Spec.Groups = append(spec.Spec.Groups, GroupSpec{Name: "main", Nodes: []string{"n1"}, Service: "main"})
-	w := World{Spec: &spec, Control: new(marked[Control]()), Groups: marked[map[string]Group](), Requests: map[string]Request{"1": request},
+	w := State{Spec: &spec, Control: new(marked[Control]()), Groups: marked[map[string]Group](), Requests: map[string]Operation{"1": request},
 		Goals: map[string]Goal{"n1": marked[Goal]()}, Reports: map[string]ReportRecord{"n1": {Report: marked[Report]()}},
 		Problems: map[string]string{keys.Spec(): otherGroup, keys.Group(otherGroup): otherGroup}}
-	e := w.Parts().Excerpt(keys, "main", "c1")
+	e := w.Parts().GroupView(keys, "main", "c1")
 	visible := func(kind EventKind, groups string, sharedWhy bool) Event {
 		event := marked[Event]()
 		event.Kind, event.Group, event.SharedWhy = kind, groups, sharedWhy
@@ -119,9 +119,9 @@ func TestGroupSeesItsOwnLinesOfAnApply(t *testing.T) {
 
 func TestGroupSeesOnlyItsOwnRestore(t *testing.T) {
 	t.Parallel()
-	own := Request{ID: "1", Kind: RequestRestore, Into: "main", Phase: RequestBegun}
-	w := World{Requests: map[string]Request{"1": own, "2": {ID: "2", Kind: RequestImport, Into: otherGroup}}}
-	if diff := cmp.Diff([]Request{own}, w.Parts().Excerpt(KeysOf("shop"), "main", "c1").Requests); diff != "" {
+	own := Operation{ID: "1", Kind: OperationRestore, Into: "main", Phase: OperationRunning}
+	w := State{Requests: map[string]Operation{"1": own, "2": {ID: "2", Kind: OperationImport, Into: otherGroup}}}
+	if diff := cmp.Diff([]Operation{own}, w.Parts().GroupView(KeysOf("shop"), "main", "c1").Requests); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -15,8 +15,8 @@ type Window struct {
 }
 
 // Window returns the rollout's announced or open window, if any.
-func (r Request) Window() (_ Window, found bool) {
-	if len(r.Windows) == 0 || r.Phase == RequestDone {
+func (r Operation) Window() (_ Window, found bool) {
+	if len(r.Windows) == 0 || r.Phase == OperationDone {
 		return Window{}, false
 	}
 	last := r.Windows[len(r.Windows)-1]
@@ -25,13 +25,13 @@ func (r Request) Window() (_ Window, found bool) {
 
 // Awaited reports whether r is a switchover in an unfinished window, whose rollout still needs its
 // result.
-func (w World) Awaited(r Request) bool {
+func (w State) Awaited(r Operation) bool {
 	_, found := w.Requests[r.Part].Window()
 	return found
 }
 
 // Missed reports whether r is a switchover that may not start because its window has closed.
-func (w World) Missed(r Request) bool {
+func (w State) Missed(r Operation) bool {
 	win, found := w.Requests[r.Part].Window()
 	return r.Part != "" && (!found || !w.Now.Before(win.Closes))
 }

@@ -10,9 +10,9 @@ import (
 // start with such a line.
 var ErrUnbalanced = errors.New("unbalanced quotes")
 
-// Words splits a redis.conf line into arguments as the engine does (sdssplitargs in sds.c). An
+// SplitArgs splits a redis.conf line into arguments as the engine does (sdssplitargs in sds.c). An
 // empty line has none. The error never quotes the line, which may hold a password.
-func Words(line string) ([]string, error) {
+func SplitArgs(line string) ([]string, error) {
 	var args []string
 	for i := 0; ; {
 		for i < len(line) && isSpace(line[i]) {

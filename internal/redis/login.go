@@ -15,7 +15,7 @@ func (n Network) For(p fleet.Purpose, own fleet.OwnUsers) Network {
 }
 
 func (n Network) login(group string) (user, password string) {
-	if fleet.ForProxy.Gave(group) { // a proxy passes its own password instead
+	if fleet.ForProxy.Derived(group) { // a proxy passes its own password instead
 		return string(fleet.ForProxy), group
 	}
 	user, password = n.As.Login(group)

@@ -22,13 +22,13 @@ func Purposes(kind fleet.Kind, topology fleet.Topology) []fleet.Purpose {
 // WaitChannel is where a proxy publishes an empty message, so that WAIT on a new connection covers earlier writes.
 const WaitChannel = "__redfleet__:wait"
 
-// RightsVersion is raised when Rights grants more, so that an upgraded agent updates the users of running servers.
-const RightsVersion = 1
+// PermissionsVersion is raised when Permissions grants more, so that an upgraded agent updates existing users.
+const PermissionsVersion = 1
 
-// Rights returns an internal user's ACL rules for an instance. Add any new command here and to
+// Permissions returns an internal user's ACL rules for an instance. Add any new command here and to
 // TestEachPermissionIsNeededLong. Do not name subcommands that Redis 7.0 lacks: the running engine,
 // which may be older than the installed one, would reject the whole user.
-func Rights(p fleet.Purpose, g fleet.InstanceGoal) []string {
+func Permissions(p fleet.Purpose, g fleet.InstanceGoal) []string {
 	if g.Kind == fleet.KindSentinel {
 		return strings.Fields(map[fleet.Purpose]string{
 			fleet.ForRedfleet: "+info +sentinel +client +publish +subscribe +acl|getuser +acl|list +acl|log allchannels",

@@ -40,7 +40,7 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 	}
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[3]))
 	in.finishParsing()
-	if masterAuth = directive(replies[4]); !fleet.ForReplication.Gave(masterAuth) {
+	if masterAuth = directive(replies[4]); !fleet.ForReplication.Derived(masterAuth) {
 		return in, masterAuth, nil
 	}
 	config, err := s.ConfigGet(ctx, "requirepass") // see ShowLogin

@@ -192,9 +192,9 @@ func (s *SentinelClient) Vote(ctx context.Context, master fleet.Addr) (id string
 	return text(list[1]), uint64(max(0, number(list[2]))), nil
 }
 
-// Tell sends a hello on a dedicated connection that is reset on close, because a hello with an
+// SendHello sends a hello on a dedicated connection that is reset on close, because a hello with an
 // epoch must not arrive late.
-func (n Network) Tell(ctx context.Context, addr fleet.Addr, password string, h Hello) error {
+func (n Network) SendHello(ctx context.Context, addr fleet.Addr, password string, h Hello) error {
 	s := n.resetting().Sentinel(addr, password)
 	defer func() { _ = s.Close() }()
 	return s.Hello(ctx, h)
@@ -203,9 +203,9 @@ func (n Network) Tell(ctx context.Context, addr fleet.Addr, password string, h H
 // subscriberName is the client name of an agent's Sentinel subscription.
 const subscriberName = "redfleet-events"
 
-// Hear subscribes to the Sentinel events named in words and calls handle for each, until ctx is done
+// SubscribeSentinel subscribes to the Sentinel events named in words and calls handle for each, until ctx is done
 // or the connection closes. It sends no pings.
-func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, handle func(word, text string)) error {
+func (n Network) SubscribeSentinel(ctx context.Context, sentinel fleet.Addr, password string, words []string, handle func(word, text string)) error {
 	soon, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	conn, _ := n.dialOnce(soon, "tcp", sentinel.String())

@@ -65,14 +65,14 @@ func TestAnEarIsNoAsker(t *testing.T) {
 	t.Parallel()
 	p := launch(t, "redis-sentinel", freeAddr(t), "requirepass "+password, fmt.Sprintf("sentinel monitor one %s %d 2", host, freeAddr(t).Port))
 	c := dialSentinel(t, p.addr)
-	if err := patient.Hear(t.Context(), p.addr, "not "+password, []string{"+sdown"}, nil); err == nil || strings.Contains(err.Error(), password) {
+	if err := patient.SubscribeSentinel(t.Context(), p.addr, "not "+password, []string{"+sdown"}, nil); err == nil || strings.Contains(err.Error(), password) {
 		t.Errorf("with a wrong password: %v", err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	heard, ended := make(chan string, 1), make(chan error, 1)
 	go func() {
-		ended <- patient.Hear(ctx, p.addr, password, []string{"-monitor"}, func(word, text string) { heard <- word + " " + text })
+		ended <- patient.SubscribeSentinel(ctx, p.addr, password, []string{"-monitor"}, func(word, text string) { heard <- word + " " + text })
 	}()
 	waittest.For(t, waittest.Limit, "it listens", func() bool {
 		names, _ := c.OtherClients(ctx)

@@ -16,7 +16,7 @@ import (
 // Over returns a copy of n for a group's TLS mode. Its Dialer takes the addresses used in goals,
 // routes and sentinels, and returns an established *tls.Conn if the mode requires TLS. config may
 // be nil unless way.Secure().
-func (n Network) Over(way fleet.Way, config *tls.Config) Network {
+func (n Network) Over(way fleet.TLSMode, config *tls.Config) Network {
 	if way.Secure() {
 		n.Dialer = tlsDialer{under: n.dialer(), way: way, config: config}
 	}
@@ -33,7 +33,7 @@ func (n Network) dialer() Dialer {
 // tlsDialer always uses TLS for servers. For sentinels it allows plaintext only before fleet.TLSOn.
 type tlsDialer struct {
 	under  Dialer
-	way    fleet.Way
+	way    fleet.TLSMode
 	config *tls.Config
 }
 

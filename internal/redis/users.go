@@ -23,9 +23,9 @@ func NewUser(name string, passwords, rights []string) User {
 	return u
 }
 
-// AsksSentinel returns the permissions that client libraries need on a sentinel to find and follow
+// SentinelClientPermissions returns the permissions that client libraries need on a sentinel to find and follow
 // the master. PUBLISH is excluded, because a forged hello could change the master.
-func AsksSentinel() []string {
+func SentinelClientPermissions() []string {
 	return []string{"allchannels", "+ping", "+role", "+info", "+client|setname", "+client|id",
 		"+subscribe", "+psubscribe", "+unsubscribe", "+punsubscribe",
 		"+sentinel|get-master-addr-by-name", "+sentinel|master", "+sentinel|masters", "+sentinel|replicas", "+sentinel|slaves", "+sentinel|sentinels"}

@@ -17,17 +17,17 @@ func TestProxyUserLogin(t *testing.T) {
 	server := proxytest.Start(t)
 	for _, purpose := range []fleet.Purpose{fleet.ForProxy, fleet.ForRedfleet} {
 		user, password := purpose.Login(proxytest.Password)
-		made := redis.NewUser(user, []string{password}, redis.Rights(purpose, fleet.InstanceGoal{Kind: fleet.KindRedis}))
+		made := redis.NewUser(user, []string{password}, redis.Permissions(purpose, fleet.InstanceGoal{Kind: fleet.KindRedis}))
 		if err := dial(t, server).SetUsers(t.Context(), []redis.User{made}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	server.Do("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+incr", "+select")
 	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{server}, nil))
-	p.await(t, fleet.Idle)
+	p.await(t, fleet.RouteIdle)
 	_, own := fleet.ForProxy.Login(proxytest.Password)
-	p.SetOwn([]string{own})
-	p.await(t, fleet.Leads, server)
+	p.SetProxyPasswords([]string{own})
+	p.await(t, fleet.RouteActive, server)
 	shop := proxytest.Connect(t, p.Writes)
 	shop.Want("AUTH shop secret", "+OK")
 	shop.Want("INCR n", ":1")
@@ -55,17 +55,17 @@ func TestProxyUserLogin(t *testing.T) {
 	server.Do("ACL", "SETUSER", "default", "resetpass", ">missed")
 	server.Do("CLIENT", "KILL", "USER", "default")
 	waittest.For(t, waittest.Limit, "the watcher forgets the old password", func() bool { return len(p.State().Passwords) == 0 })
-	p.await(t, fleet.Leads, server)
+	p.await(t, fleet.RouteActive, server)
 	shop.Want("INCR n", ":3")
 	root := proxytest.Connect(t, p.Writes)
 	root.Want("AUTH missed", "+OK")
 	root.Want("INCR n", ":3")
 
 	// If the proxy user's password is outdated too, a client login restores routing.
-	p.SetOwn([]string{own[:len(own)-4] + "gone"})
+	p.SetProxyPasswords([]string{own[:len(own)-4] + "gone"})
 	server.Do("ACL", "SETUSER", "default", "resetpass", ">third")
 	server.Do("CLIENT", "KILL", "USER", "default")
-	p.await(t, fleet.Astray)
+	p.await(t, fleet.RouteWrong)
 	root = proxytest.Connect(t, p.Writes)
 	root.Want("AUTH third", "+OK")
 	root.Want("INCR n", ":4")

@@ -56,7 +56,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 	auth := w.authServer()
 	if w.route.AuthServer = auth.Addr; auth.Error == "" {
 		w.password = cmp.Or(auth.password, w.password)
-		if w.route.Password, w.route.ProxyPassword = w.password, ""; fleet.ForProxy.Gave(w.password) {
+		if w.route.Password, w.route.ProxyPassword = w.password, ""; fleet.ForProxy.Derived(w.password) {
 			w.route.Password, w.route.ProxyPassword = "", w.password
 		}
 		w.followRotation(auth)
@@ -199,7 +199,7 @@ func (w *Watcher) fetchCommands(ctx context.Context, s pollResult) {
 
 // updateStatus updates the status. idle means servers respond but the proxy has no password.
 func (w *Watcher) updateStatus(idle bool) {
-	s := Status{State: fleet.Leads, Locked: w.route.Locked}
+	s := Status{State: fleet.RouteActive, Locked: w.route.Locked}
 	for _, sh := range w.route.Shards {
 		if sh.Master != (fleet.Addr{}) {
 			s.Masters = append(s.Masters, sh.Master)
@@ -207,9 +207,9 @@ func (w *Watcher) updateStatus(idle bool) {
 	}
 	switch {
 	case idle:
-		s = Status{State: fleet.Idle}
+		s = Status{State: fleet.RouteIdle}
 	case w.route.Why != "":
-		s.State, s.Why = fleet.Astray, w.route.Why
+		s.State, s.Why = fleet.RouteWrong, w.route.Why
 	}
 	w.mu.Lock()
 	before := w.status
@@ -218,7 +218,7 @@ func (w *Watcher) updateStatus(idle bool) {
 	if reflect.DeepEqual(before, s) {
 		return
 	}
-	if s.State == fleet.Leads && !slices.Equal(s.Masters, w.loggedMasters) {
+	if s.State == fleet.RouteActive && !slices.Equal(s.Masters, w.loggedMasters) {
 		w.loggedMasters = s.Masters
 		w.Log.WithField("masters", s.Masters).Info("routing updated")
 	}

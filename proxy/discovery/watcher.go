@@ -45,7 +45,7 @@ type State struct {
 
 // Status is a group's routing status.
 type Status struct {
-	State   fleet.Leading
+	State   fleet.RouteStatus
 	Masters []fleet.Addr
 	Why     string
 	// Locked means that every password the proxy knows is refused.
@@ -88,7 +88,7 @@ type Watcher struct {
 func New(o Options, group fleet.Route) *Watcher {
 	return &Watcher{Options: o, newGroup: group, keys: keyring{passwords: o.Inherited.Passwords},
 		refresh: make(chan struct{}, 1), results: make(chan pollResult, 64), posted: make(chan func()),
-		memory: o.Inherited.Memory, status: Status{State: fleet.Astray, Why: "the proxy is starting"}}
+		memory: o.Inherited.Memory, status: Status{State: fleet.RouteWrong, Why: "the proxy is starting"}}
 }
 
 // SetGroup replaces the group's record.
@@ -121,8 +121,8 @@ func (w *Watcher) AddPassword(password string) {
 	}
 }
 
-// SetOwn sets the passwords of fleet.ForProxy, newest first.
-func (w *Watcher) SetOwn(passwords []string) {
+// SetProxyPasswords sets the passwords of fleet.ForProxy, newest first.
+func (w *Watcher) SetProxyPasswords(passwords []string) {
 	if w.keys.setProxyUser(passwords) {
 		w.Refresh()
 	}
@@ -147,14 +147,14 @@ func (w *Watcher) State() (k State) {
 	defer w.mu.Unlock()
 	k.Passwords, _ = w.keys.all()
 	// The next proxy reads the proxy user's passwords from the route.
-	k.Passwords = slices.DeleteFunc(slices.Clone(k.Passwords), fleet.ForProxy.Gave)
+	k.Passwords = slices.DeleteFunc(slices.Clone(k.Passwords), fleet.ForProxy.Derived)
 	k.Memory = w.memory
 	return k
 }
 
 // tlsSettings is a connection's TLS settings.
 type tlsSettings struct {
-	mode   fleet.Way
+	mode   fleet.TLSMode
 	config *tls.Config
 }
 

@@ -71,7 +71,7 @@ func start(t *testing.T, route fleet.Route) *proxy {
 func startWithTimeout(t *testing.T, route fleet.Route, timeout time.Duration) *proxy {
 	t.Helper()
 	p := &proxy{}
-	p.Watcher = discovery.New(discovery.Options{Dialer: p, Log: proxytest.Quiet(), Changed: func() {}, Timeout: timeout}, route)
+	p.Watcher = discovery.New(discovery.Options{Dialer: p, Log: proxytest.DiscardLog(), Changed: func() {}, Timeout: timeout}, route)
 	p.Relay = proxytest.Run(t, relay.Options{Watcher: p.Watcher, Cluster: route.Topology == fleet.Cluster})
 	var running sync.WaitGroup
 	running.Go(func() { p.Watcher.Run(t.Context(), p.Relay.Relay) })
@@ -79,7 +79,7 @@ func startWithTimeout(t *testing.T, route fleet.Route, timeout time.Duration) *p
 	return p
 }
 
-func (p *proxy) await(t *testing.T, state fleet.Leading, masters ...proxytest.Server) {
+func (p *proxy) await(t *testing.T, state fleet.RouteStatus, masters ...proxytest.Server) {
 	t.Helper()
 	waittest.For(t, waittest.Limit, fmt.Sprint("the proxy reports ", state), func() bool {
 		s := p.Status()
@@ -129,14 +129,14 @@ func TestPartitionFencesOldMaster(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
 	inside, outside := start(t, g.route), start(t, g.route)
-	inside.await(t, fleet.Idle)
+	inside.await(t, fleet.RouteIdle)
 	a, b := proxytest.LogIn(t, inside.Writes), proxytest.LogIn(t, outside.Writes)
 	a.Want("INCR n", ":1")
 	b.Want("INCR n", ":2")
 	inside.cutFrom(g.replica, g.sentinels[1], g.sentinels[2])
 	outside.cutFrom(g.master, g.sentinels[0])
-	inside.await(t, fleet.Astray)
-	outside.await(t, fleet.Astray)
+	inside.await(t, fleet.RouteWrong)
+	outside.await(t, fleet.RouteWrong)
 	a.Send("INCR a")
 	b.Send("INCR b")
 	promoted := time.Now()
@@ -166,7 +166,7 @@ func crashMaster(t *testing.T) time.Duration {
 	c := proxytest.LogIn(t, p.Writes)
 	c.Want("INCR n", ":1")
 	g.master.Stop(syscall.SIGKILL)
-	p.await(t, fleet.Astray)
+	p.await(t, fleet.RouteWrong)
 	c.Send("INCR after")
 	g.promote()
 	promoted := time.Now()
@@ -204,7 +204,7 @@ func TestSwitchoverNotice(t *testing.T) {
 	}
 	writer.Gets(":1")
 	awaitWriters(t, master, 2)
-	heard, _ := stranger.Raw(redistest.Patience)
+	heard, _ := stranger.Raw(redistest.Timeout)
 	notice := resp.Text(resp.Items(heard)[2])
 	for _, again := range []string{notice, strings.Replace(notice, " 2 ", " 2 0", 1), fmt.Sprintf("hold 60000 2 %d 00", time.Now().UnixMicro())} {
 		g.master.Do("PUBLISH", "__redfleet__:notice", again)
@@ -324,7 +324,7 @@ func TestBusyMasterStaysRouted(t *testing.T) {
 	looper.Send(`EVAL "while true do end" 0`)
 	waittest.For(t, waittest.Limit, "the script runs", func() bool { return strings.HasPrefix(observer.Do("PING"), "-BUSY") })
 	p.cutFrom(master)
-	p.await(t, fleet.Astray)
+	p.await(t, fleet.RouteWrong)
 	p.cutFrom()
 	rescuer.Want("SCRIPT KILL", "+OK")
 	looper.Gets("-ERR…")
@@ -338,9 +338,9 @@ func TestClusterDiscovery(t *testing.T) {
 	p := start(t, proxytest.RouteOf(fleet.Cluster, servers[:1], nil))
 	c, waits := proxytest.LogIn(t, p.Writes), proxytest.LogIn(t, p.Writes)
 	c.Want("MSET a 1 b 2 c 3", "+OK")
-	p.await(t, fleet.Leads, servers...)
+	p.await(t, fleet.RouteActive, servers...)
 	servers[0].Stop(syscall.SIGKILL)
-	p.await(t, fleet.Astray, servers[1:]...)
+	p.await(t, fleet.RouteWrong, servers[1:]...)
 	waits.Send("GET b")
 	c.Want("MGET a c", "[1 3]")
 	proxytest.LogIn(t, p.Writes).Want("GET a", "1")

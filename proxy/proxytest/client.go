@@ -55,10 +55,10 @@ func LogIn(t testing.TB, address string) *Client {
 func (c *Client) Send(lines ...string) {
 	var all []byte
 	for _, line := range lines {
-		words, _ := fleet.Words(line)
+		words, _ := fleet.SplitArgs(line)
 		all = append(all, resp.Command(words...)...)
 	}
-	_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
+	_ = c.SetWriteDeadline(time.Now().Add(redistest.Timeout))
 	_, _ = c.Write(all) // the next read reveals a failure
 }
 
@@ -81,7 +81,7 @@ func (c *Client) Raw(within time.Duration) ([]byte, error) {
 }
 
 // Next returns the next reply formatted by Show, "closed", or "silent" on timeout.
-func (c *Client) Next() string { return c.Within(2 * redistest.Patience) }
+func (c *Client) Next() string { return c.Within(2 * redistest.Timeout) }
 
 // Within is like Next with timeout d.
 func (c *Client) Within(d time.Duration) string {

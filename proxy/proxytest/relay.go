@@ -23,8 +23,8 @@ type Relay struct {
 	Writes, Reads string
 }
 
-// Quiet returns a logger that discards its output.
-func Quiet() logrus.FieldLogger {
+// DiscardLog returns a logger that discards its output.
+func DiscardLog() logrus.FieldLogger {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	return log
@@ -40,7 +40,7 @@ func Run(t testing.TB, o relay.Options) Relay {
 	l := &o.Limits
 	l.Clients, l.ClientBuffer, l.GroupBuffer, l.Wait = cmp.Or(l.Clients, 1000), cmp.Or(l.ClientBuffer, 64<<20), cmp.Or(l.GroupBuffer, 1<<30), cmp.Or(l.Wait, 15*time.Second)
 	o.Timeout = cmp.Or(o.Timeout, waittest.Limit)
-	if o.Name, o.Poller, o.Clients, o.Log = cmp.Or(o.Name, "p1"), poller, new(atomic.Int64), Quiet(); o.Dial == nil {
+	if o.Name, o.Poller, o.Clients, o.Log = cmp.Or(o.Name, "p1"), poller, new(atomic.Int64), DiscardLog(); o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}
 	r := Relay{Relay: relay.New(o)}

@@ -36,13 +36,13 @@ func NewCertificates(t testing.TB) Certificates {
 		TLS: &fleet.Certificates{CertificatesSpec: fleet.CertificatesSpec{Life: fleet.DefaultCertificateLife}, Authority: ca.Record}}}
 	c.Secret.TLS.Issuer, err = ca.NewIssuer("main", key.Recipient(), time.Now())
 	must(err)
-	c.Issuer, err = pki.Open(key, c.Secret)
+	c.Issuer, err = pki.DecryptIssuer(key, c.Secret)
 	must(err)
 	return c
 }
 
 // Start starts a server with TLS on a second port, and returns its TLS mode.
-func (c Certificates) Start(t testing.TB) (Server, fleet.Way) {
+func (c Certificates) Start(t testing.TB) (Server, fleet.TLSMode) {
 	t.Helper()
 	dir, port := t.TempDir(), redistest.FreePort(t, Host)
 	if err := c.Write(pki.Holder{Kind: fleet.KindRedis, Dir: dir, Hosts: []string{Host}}, time.Now()); err != nil {
@@ -50,7 +50,7 @@ func (c Certificates) Start(t testing.TB) (Server, fleet.Way) {
 	}
 	own := filepath.Join(dir, pki.OwnFile)
 	s := Start(t, fmt.Sprint("tls-port ", port), "tls-cert-file "+own, "tls-key-file "+own, "tls-ca-cert-file "+filepath.Join(dir, pki.TrustFile))
-	return s, fleet.Way{Stage: fleet.TLSBoth, Step: 1, Shift: port - s.Addr.Port}
+	return s, fleet.TLSMode{Stage: fleet.TLSBoth, Step: 1, Shift: port - s.Addr.Port}
 }
 
 // Secure switches an unused client to TLS.

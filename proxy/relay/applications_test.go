@@ -27,7 +27,7 @@ func (r *rig) closeInDoubt() {
 func (r *rig) useProxyUser(topology fleet.Topology, servers ...proxytest.Server) {
 	user, password := fleet.ForProxy.Login(proxytest.Password)
 	command := []any{"ACL", "SETUSER", user}
-	for _, rule := range redis.NewUser(user, []string{password}, redis.Rights(fleet.ForProxy, fleet.InstanceGoal{Kind: fleet.KindRedis, Topology: topology})).Rules {
+	for _, rule := range redis.NewUser(user, []string{password}, redis.Permissions(fleet.ForProxy, fleet.InstanceGoal{Kind: fleet.KindRedis, Topology: topology})).Rules {
 		command = append(command, rule)
 	}
 	for _, s := range servers {
@@ -104,7 +104,7 @@ func TestReloadCancelsBlockedCommands(t *testing.T) {
 	plain.Send("BRPOP l 0", "ECHO after")
 	secured.Send("BRPOP l 0")
 	r.awaitBlocked(r.master, 2)
-	r.replace(redistest.Patience, func() { r.master.Do("LPUSH", "l", "a", "b") })
+	r.replace(redistest.Timeout, func() { r.master.Do("LPUSH", "l", "a", "b") })
 	secured.Gets("closed")
 	plain.Gets("[l a]", "after")
 	if n, left := calls(r.master, "client|unblock"), r.master.Do("LLEN", "l"); n != 2 || left != int64(1) {
@@ -114,7 +114,7 @@ func TestReloadCancelsBlockedCommands(t *testing.T) {
 	r.master.Do("ACL", "SETUSER", string(fleet.ForProxy), "-client|unblock") // as an older agent sets it
 	plain.Send("BRPOP empty 0")
 	r.awaitBlocked(r.master, 1)
-	r.replace(redistest.Patience, func() {})
+	r.replace(redistest.Timeout, func() {})
 	plain.Gets("closed")
 }
 
@@ -185,7 +185,7 @@ func TestNamedUserStaysLoggedInAfterRotation(t *testing.T) {
 	next, _ := secret.NewPassword("the-next-password")
 	_, proxy := fleet.ForProxy.Login(proxytest.Password)
 	onBoth(">" + next.Reveal())
-	r.SetGroup(fleet.Route{Successors: map[string][]string{"app": {secret.SealSuccessor(next, proxy, "pw")}}})
+	r.SetGroup(fleet.Route{Successors: map[string][]string{"app": {secret.EncryptSuccessor(next, proxy, "pw")}}})
 	late := r.addUser("app")
 	r.SetGroup(fleet.Route{})
 	onBoth("<pw")
@@ -262,7 +262,7 @@ func TestScanMissesNothingAcrossSwitchover(t *testing.T) {
 		return calls(r.master, "scan") - before
 	}
 	undisturbed := pages(func() {})
-	if n := pages(func() { r.replace(redistest.Patience, func() {}) }); n != undisturbed {
+	if n := pages(func() { r.replace(redistest.Timeout, func() {}) }); n != undisturbed {
 		t.Errorf("across a reload it took %d pages, not %d", n, undisturbed)
 	}
 	restart := func() {

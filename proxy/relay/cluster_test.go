@@ -109,7 +109,7 @@ func TestClusterSlotMoves(t *testing.T) {
 	}
 	c.Want("RPUSH {a}l 1", ":1")
 	popper.Gets("[{a}l 1]")
-	r.AwaitListeners(redistest.Patience)
+	r.AwaitListeners(redistest.Timeout)
 	c.Want("SPUBLISH a 1", ":1")
 	subscriber.Gets("[smessage a 1]") // one at a time: messages from two masters are unordered
 	c.Want("SPUBLISH c 2", ":1")
@@ -151,7 +151,7 @@ func TestProxiesAppearAsClusterNodes(t *testing.T) {
 	t.Parallel()
 	r, _ := newCluster(t)
 	peer := func(name, address string) relay.Peer {
-		return relay.Peer{Name: name, Reach: fleet.Reach{Address: address}, Port: 7379, ReadPort: 8379}
+		return relay.Peer{Name: name, Endpoints: fleet.Endpoints{Address: address}, Port: 7379, ReadPort: 8379}
 	}
 	r.SetPeers(peer("p2", "10.0.0.2"), []relay.Peer{peer("p1", "10.0.0.1")})
 	c := r.client()

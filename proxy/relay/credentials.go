@@ -13,7 +13,7 @@ import (
 func (r *Relay) currentPassword(as login) string {
 	_, derived := fleet.ForProxy.Login(r.route.Password)
 	for _, sealed := range r.auth.successors[as.User] {
-		if next, ok := secret.OpenSuccessor(sealed, cmp.Or(r.route.ProxyPassword, derived), as.Password); ok {
+		if next, ok := secret.DecryptSuccessor(sealed, cmp.Or(r.route.ProxyPassword, derived), as.Password); ok {
 			return next
 		}
 	}

@@ -69,7 +69,7 @@ func TestHandover(t *testing.T) {
 	waiter.Gets("+OK")
 	r.awaitBlocked(r.master, 2)
 
-	r.replace(redistest.Patience, func() {
+	r.replace(redistest.Timeout, func() {
 		r.master.Do("PUBLISH", "\xff", "meanwhile")
 		r.master.Do("SET", "s", 1)
 		multi.Send("INCR m", "EXEC")

@@ -22,7 +22,7 @@ const mb = 1 << 20
 // writeUnlessClosed returns an error if the proxy has closed c. A timeout fails the test.
 func writeUnlessClosed(t *testing.T, c *proxytest.Client, p []byte) error {
 	t.Helper()
-	_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
+	_ = c.SetWriteDeadline(time.Now().Add(redistest.Timeout))
 	_, err := c.Write(p)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("the proxy stopped reading but did not close the connection")

@@ -124,7 +124,7 @@ func (r *Relay) logOut(as login) {
 
 // checkPassword validates every password against a server, so the proxy needs no copy.
 func (s *session) checkPassword(raw []byte, user, password string, then func() []byte) {
-	if max(len(user), len(password)) > resp.StrangerLength { // the server would close the link
+	if max(len(user), len(password)) > resp.MaxLengthBeforeAuth { // the server would close the link
 		s.refuse("WRONGPASS invalid username-password pair or user is disabled.")
 		return
 	}

@@ -51,7 +51,7 @@ func talk(t *testing.T, address, conversation string, protocol int, pipelined bo
 	c.Do(fmt.Sprint("HELLO ", protocol))
 	read := func(n int) {
 		for range n {
-			reply, err := c.Raw(redistest.Patience)
+			reply, err := c.Raw(redistest.Timeout)
 			if all = append(all, string(reply)); err != nil {
 				t.Fatalf("%v after %q", err, all)
 			}

@@ -57,7 +57,7 @@ func TestRandomCommandsMatchServer(test *testing.T) {
 				_, _ = c.Write(rest[:min(size, len(rest))])
 				r.Stats()
 			}
-			_ = c.SetReadDeadline(time.Now().Add(redistest.Patience))
+			_ = c.SetReadDeadline(time.Now().Add(redistest.Timeout))
 			all, _ := io.ReadAll(c)
 			return regexp.MustCompile(`-(ERR|EXECABORT .*because of:) .*`).ReplaceAllString(string(all), "-ERR") // either of two errors may be reported
 		}

@@ -87,7 +87,7 @@ func newPair(t *testing.T) *rig {
 
 func commandsOf(t testing.TB, s proxytest.Server) map[string]redis.Command {
 	t.Helper()
-	server := redis.DialTimeout(s.Addr, proxytest.Password, redistest.Patience)
+	server := redis.DialTimeout(s.Addr, proxytest.Password, redistest.Timeout)
 	defer server.Close()
 	known, err := server.Commands(t.Context())
 	if err != nil {
@@ -124,14 +124,14 @@ func (r *rig) swap(meanwhile func()) {
 func (r *rig) failOver(meanwhile func()) {
 	r.t.Helper()
 	r.routeTo(r.master, relay.Closed)
-	if !r.AwaitDrained(redistest.Patience) {
+	if !r.AwaitDrained(redistest.Timeout) {
 		r.t.Fatal("the relay still has outstanding commands")
 	}
 	r.swap(meanwhile)
 	r.replica.Do("CLIENT", "KILL", "TYPE", "normal")
 	r.replica.Do("CLIENT", "KILL", "TYPE", "pubsub")
 	r.routeTo(r.master, relay.Listening)
-	if !r.AwaitListeners(redistest.Patience) {
+	if !r.AwaitListeners(redistest.Timeout) {
 		r.t.Fatal("some subscribers did not reach the new master")
 	}
 	r.routeTo(r.master, relay.Open)

@@ -53,7 +53,7 @@ func TestScriptsSurviveSwitchover(t *testing.T) {
 	onlyCalls.Want(`SCRIPT LOAD "`+body("default")+`"`, "-NOPERM…")
 	onlyCalls.Want("EVALSHA "+hashOf("return 'denied'")+" 0", "-NOSCRIPT…")
 
-	for _, event := range []func(){func() { r.failOver(func() {}) }, func() { r.replace(redistest.Patience, func() {}) }} {
+	for _, event := range []func(){func() { r.failOver(func() {}) }, func() { r.replace(redistest.Timeout, func() {}) }} {
 		r.master.Do("SCRIPT", "FLUSH")
 		event()
 		for name, c := range clients {

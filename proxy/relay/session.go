@@ -250,7 +250,7 @@ func (s *session) flush() {
 		s.close() // the client may retry on another connection
 	case (s.ended || s.closing) && s.queue.head == nil && s.out.size == 0 && !resumes && !s.wait.listed:
 		s.close()
-	case !s.Login.In && s.out.size > resp.StrangerLength:
+	case !s.Login.In && s.out.size > resp.MaxLengthBeforeAuth:
 		s.close()
 	case s.updateBuffered() > s.relay.Limits.ClientBuffer+s.relay.Limits.ClientBuffer/4:
 		s.evict("client_buffer_mb")

@@ -18,8 +18,8 @@ import (
 
 // TLS configures client and server connections. The zero value is plaintext.
 type TLS struct {
-	// Way is the servers' TLS mode. ToServers is used if it is secure.
-	Way       fleet.Way
+	// Mode is the servers' TLS mode. ToServers is used if it is secure.
+	Mode      fleet.TLSMode
 	ToServers *tls.Config
 	// ToClients serves TLS clients; nil rejects them. Required rejects plaintext clients, except on a Unix socket.
 	ToClients *tls.Config
@@ -40,7 +40,7 @@ func (r *Relay) SetTLS(t TLS) {
 			(*config).DynamicRecordSizingDisabled = true // see poll.Wire
 		}
 	}
-	r.call(func() { r.tls = tlsState{t, t.Way.Secure()} })
+	r.call(func() { r.tls = tlsState{t, t.Mode.Secure()} })
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -61,7 +61,7 @@ func (r *Relay) dialer() redis.Dialer {
 			return conn, err
 		}
 		return &poll.Wire{Conn: conn}, nil
-	})}.Over(r.tls.Way, r.tls.ToServers).Dialer
+	})}.Over(r.tls.Mode, r.tls.ToServers).Dialer
 }
 
 // tlsOutdated reports whether the link has the wrong TLS mode and can close without losing a command or WATCH.

@@ -28,7 +28,7 @@ func newSecuredRig(t *testing.T, limits relay.Limits) securedRig {
 	t.Helper()
 	r := securedRig{group: proxytest.NewCertificates(t)}
 	master, way := r.group.Start(t)
-	r.tls = relay.TLS{Way: way, ToServers: r.group.ClientConfig(), ToClients: r.group.ServerConfig(proxytest.Host)}
+	r.tls = relay.TLS{Mode: way, ToServers: r.group.ClientConfig(), ToClients: r.group.ServerConfig(proxytest.Host)}
 	r.rig = newRigFor(t, master, relay.Options{Limits: limits})
 	r.prepare = func() { r.SetTLS(r.tls) }
 	r.prepare()
@@ -121,7 +121,7 @@ func TestTLSRejectsClients(t *testing.T) {
 func TestServerOfAnotherGroupGetsNoPassword(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{Wait: waittest.Limit})
-	r.master, r.tls.Way = proxytest.NewCertificates(t).Start(t)
+	r.master, r.tls.Mode = proxytest.NewCertificates(t).Start(t)
 	r.SetTLS(r.tls)
 	r.routeTo(r.master, relay.Open)
 	before := calls(r.master, "auth")
@@ -141,8 +141,8 @@ func TestServerOfAnotherGroupGetsNoPassword(t *testing.T) {
 func TestLinksSwitchBetweenPlaintextAndTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
-	secure := r.tls.Way
-	r.tls.Way.Stage = fleet.TLSPrepared
+	secure := r.tls.Mode
+	r.tls.Mode.Stage = fleet.TLSPrepared
 	r.SetTLS(r.tls)
 	writer, popper, watcher, subscriber := r.secured(), r.client(), r.client(), r.client()
 	subscriber.Want("SUBSCRIBE c", "[subscribe c :1]")
@@ -160,7 +160,7 @@ func TestLinksSwitchBetweenPlaintextAndTLS(t *testing.T) {
 		})
 	}
 	writes("all use plaintext", func() bool { return r.plaintextLinks() >= 4 })
-	r.tls.Way = secure
+	r.tls.Mode = secure
 	r.SetTLS(r.tls)
 	writes("only the link with WATCH is left without TLS", func() bool { return r.plaintextLinks() == 1 })
 	writer.Want("RPUSH l x", ":1")
@@ -169,7 +169,7 @@ func TestLinksSwitchBetweenPlaintextAndTLS(t *testing.T) {
 	watcher.Gets("+OK", "+QUEUED", "[+OK]")
 	writes("no plaintext link is left, and the subscriber is back", func() bool { return r.plaintextLinks() == 0 && writer.Do("PUBLISH c m") == ":1" })
 	subscriber.Gets("[message c m]")
-	r.tls.Way.Stage = fleet.TLSPrepared
+	r.tls.Mode.Stage = fleet.TLSPrepared
 	r.SetTLS(r.tls)
 	writes("they use plaintext again", func() bool { return r.plaintextLinks() >= 2 })
 }
@@ -183,7 +183,7 @@ func TestHandoverWithTLS(t *testing.T) {
 	subscriber.Want("SUBSCRIBE c", "[subscribe c :1]")
 	secured.Want("PSUBSCRIBE *", "[psubscribe * :1]")
 	writer.Want("PUBLISH c before", ":2")
-	r.replace(redistest.Patience, func() { writer.Send("PUBLISH c after") })
+	r.replace(redistest.Timeout, func() { writer.Send("PUBLISH c after") })
 	secured.Gets("[pmessage * c before]", "closed")
 	writer.Waits()
 	r.secured().Want("PSUBSCRIBE *", "[psubscribe * :1]", "[pmessage * c after]")
@@ -203,7 +203,7 @@ func TestInProcessReloadKeepsTLS(t *testing.T) {
 	for range 2 {
 		_, _ = half.Write([]byte("*2\r\n$4\r\nECHO\r\n$5\r\nhe"))
 		r.KeepTLS()
-		r.replace(redistest.Patience, func() { r.master.Do("PUBLISH", "c", "meanwhile") })
+		r.replace(redistest.Timeout, func() { r.master.Do("PUBLISH", "c", "meanwhile") })
 		_, _ = half.Write([]byte("llo\r\n"))
 		half.Gets("hello")
 		subscriber.Gets("[message c meanwhile]")

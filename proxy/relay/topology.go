@@ -17,7 +17,7 @@ import (
 // Peer is a proxy that serves the group.
 type Peer struct {
 	Name string
-	fleet.Reach
+	fleet.Endpoints
 	Port, ReadPort int
 }
 

@@ -54,7 +54,7 @@ const (
 // a transient unit (hazard M5). If ctx is canceled, the unit keeps running and the next call waits
 // for it.
 func (p systemdPlatform) DownloadEngine(ctx context.Context, e fleet.EngineSpec, log logrus.FieldLogger) error {
-	unit, dir := "redfleet-engine-"+e.Name+"-"+e.Version+".service", cmp.Or(p.cfg.EnginesDir, engine.UsualFolder)
+	unit, dir := "redfleet-engine-"+e.Name+"-"+e.Version+".service", cmp.Or(p.cfg.EnginesDir, engine.DefaultDir)
 	log.Infof("downloading %s with apt; see journalctl -fu %s", e, unit)
 	units, err := systemd.Dial(ctx)
 	if err != nil {

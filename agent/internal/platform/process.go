@@ -46,5 +46,5 @@ func (p processPlatform) Kill(
 
 func (p processPlatform) DownloadEngine(_ context.Context, e fleet.EngineSpec, _ logrus.FieldLogger) error {
 	return errors.New("installing with apt requires systemd, which this node does not use; put the engine at " +
-		engine.Place(p.cfg.EnginesDir, e))
+		engine.BinaryPath(p.cfg.EnginesDir, e))
 }

@@ -42,7 +42,7 @@ func (p systemdPlatform) NewSupervisor(configFile string, log logrus.FieldLogger
 	}
 	units := systemd.New(systemd.Options{User: p.cfg.User, Config: configFile, Log: log,
 		DataDir: p.cfg.DataDir, RedisServer: p.cfg.RedisServer, ValkeyServer: p.cfg.ValkeyServer,
-		EnginesDir: cmp.Or(p.cfg.EnginesDir, engine.UsualFolder)})
+		EnginesDir: cmp.Or(p.cfg.EnginesDir, engine.DefaultDir)})
 	if err := units.IsolateExisting(); err != nil {
 		log.WithError(err).Warn("cannot update the units of existing instances to hide each other's directories")
 	}

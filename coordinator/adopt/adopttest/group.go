@@ -13,17 +13,17 @@ func Addr(n string, port int) fleet.Addr { return fleet.Addr{Host: "192.0.2." + 
 
 // Group returns the reports of a typical manual setup, with a server and a sentinel on each given
 // node.
-func Group(on ...string) fleet.World {
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
+func Group(on ...string) fleet.State {
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{}}
 	for _, n := range on {
-		r := fleet.Foreign{Unit: "redis-server.service", Kind: fleet.KindRedis, Addr: Addr(n, 6379), Engine: "redis", Version: "7.0.15",
+		r := fleet.Unmanaged{Unit: "redis-server.service", Kind: fleet.KindRedis, Addr: Addr(n, 6379), Engine: "redis", Version: "7.0.15",
 			Conf: "/etc/redis/redis.conf", Dir: "/var/lib/redis", Password: "digest",
-			Redis: &fleet.ForeignRedis{Role: fleet.RoleReplica, Master: Addr("1", 6379), LinkUp: true, ReplID: "a", MasterAuth: "digest",
+			Redis: &fleet.UnmanagedRedis{Role: fleet.RoleReplica, Master: Addr("1", 6379), LinkUp: true, ReplID: "a", MasterAuth: "digest",
 				Config: fleet.Directives{"appendonly": {"no"}, "maxmemory": {"1gb"}}}}
 		if n == "1" {
 			r.Redis.Role, r.Redis.Master, r.Redis.LinkUp = fleet.RoleMaster, fleet.Addr{}, false
 		}
-		m := fleet.ForeignMaster{Name: "mymaster", Addr: Addr("1", 6379), Quorum: fleet.Majority(len(on)), DownAfter: fleet.Duration(5 * time.Second),
+		m := fleet.UnmanagedMaster{Name: "mymaster", Addr: Addr("1", 6379), Quorum: fleet.Majority(len(on)), DownAfter: fleet.Duration(5 * time.Second),
 			FailoverTimeout: fleet.Duration(time.Minute), ParallelSyncs: 1, AuthPass: "digest", Flags: "master",
 		}
 		for _, peer := range on {
@@ -34,10 +34,10 @@ func Group(on ...string) fleet.World {
 				m.Peers = append(m.Peers, Addr(peer, 26379))
 			}
 		}
-		s := fleet.Foreign{Unit: "redis-sentinel.service", Kind: fleet.KindSentinel, Addr: Addr(n, 26379), Engine: "redis", Version: "7.0.15",
+		s := fleet.Unmanaged{Unit: "redis-sentinel.service", Kind: fleet.KindSentinel, Addr: Addr(n, 26379), Engine: "redis", Version: "7.0.15",
 			Conf: "/etc/redis/sentinel.conf", Dir: "/var/lib/redis",
-			Sentinel: &fleet.ForeignSentinel{MyID: strings.Repeat(n, 40), Masters: []fleet.ForeignMaster{m}}}
-		w.Reports["n"+n] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n" + n, Address: Addr(n, 0).Host, Foreign: []fleet.Foreign{r, s}}}
+			Sentinel: &fleet.UnmanagedSentinel{MyID: strings.Repeat(n, 40), Masters: []fleet.UnmanagedMaster{m}}}
+		w.Reports["n"+n] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n" + n, Address: Addr(n, 0).Host, Foreign: []fleet.Unmanaged{r, s}}}
 	}
 	return w
 }

@@ -4,7 +4,7 @@ import "github.com/redfleet/redfleet/internal/fleet"
 
 // Shared returns a three-node Group whose sentinels also monitor "Job_Queue" on port 6380, with
 // password "queue".
-func Shared() fleet.World {
+func Shared() fleet.State {
 	w := Group("1", "2", "3")
 	for node, rec := range w.Reports {
 		server, sentinel := rec.Report.Foreign[0], rec.Report.Foreign[1].Sentinel

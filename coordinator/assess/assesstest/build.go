@@ -14,21 +14,21 @@ type builder struct {
 // votes reports whether the group has sentinels.
 func (b builder) votes() bool { return topology.Has(b.topology, fleet.KindSentinel) }
 
-func (b builder) world() fleet.World {
+func (b builder) world() fleet.State {
 	spec := fleet.Spec{
 		Fleet:  fleet.FleetSpec{Name: Fleet},
 		Groups: []fleet.GroupSpec{{Name: Group, Topology: b.topology, Nodes: b.nodes}},
 	}.WithDefaults()
-	w := fleet.World{
+	w := fleet.State{
 		Now:      Now(),
 		Spec:     &fleet.SpecRecord{Format: fleet.Format, Spec: spec},
 		Control:  &fleet.Control{Format: fleet.Format, FleetID: FleetID, Committed: Epoch},
 		Groups:   map[string]fleet.Group{Group: b.group()},
 		Goals:    map[string]fleet.Goal{},
-		Requests: map[string]fleet.Request{},
+		Requests: map[string]fleet.Operation{},
 		Reports:  map[string]fleet.ReportRecord{},
 
-		Problems: map[string]string{}, Silent: map[string]fleet.Silence{},
+		Problems: map[string]string{}, Silent: map[string]fleet.MissedCheck{},
 	}
 	for _, node := range b.nodes {
 		w.Goals[node] = b.goal(node)

@@ -11,7 +11,7 @@ import (
 )
 
 // Many returns a fleet of healthy three-node groups: main1 on m1n1, m1n2 and m1n3, and so on.
-func Many(groups int) fleet.World {
+func Many(groups int) fleet.State {
 	all := Healthy(fleet.Sentinel, 3)
 	one, err := json.Marshal(all)
 	if err != nil {
@@ -26,7 +26,7 @@ func Many(groups int) fleet.World {
 		text := names.ReplaceAllString(string(one), fmt.Sprintf("m%dn$1", i))
 		text = strings.NewReplacer("10.0.0.", fmt.Sprintf("10.%d.%d.", i/250+1, i%250), `"`+Group+`"`, fmt.Sprintf(`"%s%d"`, Group, i),
 			"-"+Group, fmt.Sprintf("-%s%d", Group, i), GroupID, fmt.Sprintf("%s-%d", GroupID, i)).Replace(text)
-		var w fleet.World
+		var w fleet.State
 		if err := json.Unmarshal([]byte(text), &w); err != nil {
 			panic(err)
 		}

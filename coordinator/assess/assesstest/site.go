@@ -8,7 +8,7 @@ import (
 
 // AtSite returns a healthy three-node Sentinel group with a second site. A dormant site runs only
 // replicas, which are in sync if it is a standby.
-func AtSite(is fleet.Site) fleet.World {
+func AtSite(is fleet.Site) fleet.State {
 	w := Healthy(fleet.Sentinel, 3)
 	w.Spec.Spec.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1", "10.1.0.2"}}
 	EditGroup(w, func(g *fleet.Group) { g.Site = is })

@@ -51,7 +51,7 @@ func SentinelID() fleet.InstanceID {
 }
 
 // Healthy returns a serving group on n1 … n<nodes>, with master n1 and catalog entries.
-func Healthy(topology fleet.Topology, nodes int) fleet.World {
+func Healthy(topology fleet.Topology, nodes int) fleet.State {
 	b := builder{topology: topology}
 	for i := range nodes {
 		b.nodes = append(b.nodes, fmt.Sprintf("n%d", i+1))
@@ -60,7 +60,7 @@ func Healthy(topology fleet.Topology, nodes int) fleet.World {
 }
 
 // Fresh returns a fleet before its election: a spec and agents with no instances.
-func Fresh(topology fleet.Topology, nodes int) fleet.World {
+func Fresh(topology fleet.Topology, nodes int) fleet.State {
 	w := Healthy(topology, nodes)
 	w.Control, w.Groups, w.Goals, w.Services = nil, map[string]fleet.Group{}, map[string]fleet.Goal{}, nil
 	for node := range w.Reports {
@@ -72,28 +72,28 @@ func Fresh(topology fleet.Topology, nodes int) fleet.World {
 }
 
 // Edit changes a node's report in w.
-func Edit(w fleet.World, node string, change func(*fleet.ReportRecord)) {
+func Edit(w fleet.State, node string, change func(*fleet.ReportRecord)) {
 	r := w.Reports[node]
 	change(&r)
 	w.Reports[node] = r
 }
 
 // EditGroup changes the group's record in w.
-func EditGroup(w fleet.World, change func(*fleet.Group)) {
+func EditGroup(w fleet.State, change func(*fleet.Group)) {
 	g := w.Groups[Group]
 	change(&g)
 	w.Groups[Group] = g
 }
 
 // Redis returns a node's server report for modification.
-func Redis(w fleet.World, node string) *fleet.InstanceReport { return instance(w, node, ServerID()) }
+func Redis(w fleet.State, node string) *fleet.InstanceReport { return instance(w, node, ServerID()) }
 
 // SentinelOn returns a node's sentinel report for modification.
-func SentinelOn(w fleet.World, node string) *fleet.InstanceReport {
+func SentinelOn(w fleet.State, node string) *fleet.InstanceReport {
 	return instance(w, node, SentinelID())
 }
 
-func instance(w fleet.World, node string, id fleet.InstanceID) *fleet.InstanceReport {
+func instance(w fleet.State, node string, id fleet.InstanceID) *fleet.InstanceReport {
 	r := w.Reports[node].Report
 	return r.Instance(id)
 }
@@ -109,7 +109,7 @@ func Seen(list []fleet.SeenInstance, addr fleet.Addr) *fleet.SeenInstance {
 }
 
 // Critical makes the catalog entries of an address fail their check.
-func Critical(w fleet.World, addr fleet.Addr) {
+func Critical(w fleet.State, addr fleet.Addr) {
 	for i := range w.Services {
 		if w.Services[i].Addr == addr {
 			w.Services[i].Passing = false
@@ -119,19 +119,19 @@ func Critical(w fleet.World, addr fleet.Addr) {
 
 // Silence simulates agents that do not answer Consul's checks. The failure has index 1, so it is
 // newer than reports without an index.
-func Silence(w fleet.World, nodes ...string) {
+func Silence(w fleet.State, nodes ...string) {
 	for _, node := range nodes {
 		Critical(w, Server(node))
 		Critical(w, SentinelAddr(node))
 		for _, i := range w.Reports[node].Report.Instances {
-			w.Silent[fleet.Placed(node, i.ID)] = fleet.Silence{Why: "does not answer Consul's check", Index: 1}
+			w.Silent[fleet.QualifiedID(node, i.ID)] = fleet.MissedCheck{Why: "does not answer Consul's check", Index: 1}
 		}
 	}
 }
 
 // Kill simulates a power loss. The dead node's report remains, and its peers reported it
 // unreachable 5 s ago.
-func Kill(w fleet.World, dead string) {
+func Kill(w fleet.State, dead string) {
 	Critical(w, Server(dead))
 	Critical(w, SentinelAddr(dead))
 	for node := range w.Reports {
@@ -173,7 +173,7 @@ func without(list []fleet.Addr, addr fleet.Addr) []fleet.Addr {
 }
 
 // Promote simulates a completed failover to next, seen by all nodes except dead.
-func Promote(w fleet.World, next string, dead ...string) {
+func Promote(w fleet.State, next string, dead ...string) {
 	gone := map[string]bool{}
 	for _, d := range dead {
 		gone[d] = true
@@ -194,7 +194,7 @@ func Promote(w fleet.World, next string, dead ...string) {
 }
 
 // retag moves the master's tag to the new master's entry.
-func retag(w fleet.World, next string) {
+func retag(w fleet.State, next string) {
 	for i, e := range w.Services {
 		switch {
 		case e.Addr.Port != fleet.DefaultPort:
@@ -206,7 +206,7 @@ func retag(w fleet.World, next string) {
 	}
 }
 
-func replicaEntries(w fleet.World, master string, gone map[string]bool) []fleet.SeenInstance {
+func replicaEntries(w fleet.State, master string, gone map[string]bool) []fleet.SeenInstance {
 	var out []fleet.SeenInstance
 	for node := range w.Reports {
 		if node == master {
@@ -221,7 +221,7 @@ func replicaEntries(w fleet.World, master string, gone map[string]bool) []fleet.
 	return out
 }
 
-func follow(w fleet.World, node, next string, gone map[string]bool) {
+func follow(w fleet.State, node, next string, gone map[string]bool) {
 	r := Redis(w, node).Redis
 	if node != next {
 		r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, Server(next), "up", nil

@@ -15,22 +15,22 @@ import (
 // Kind returns the adoption operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestAdopt, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Gate: differsFromShown, Next: next,
-		Words: func(r fleet.Request) string { return "adoption of group " + group(r) },
+		Name: fleet.OperationAdopt, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Gate: differsFromShown, Next: next,
+		Words: func(r fleet.Operation) string { return "adoption of group " + group(r) },
 	}
 }
 
 // Made returns the operation to write along with the spec's adoption entry.
-func Made(id, by string, now time.Time, group string) fleet.Request {
-	r := operation.New(id, by, now, fleet.RequestAdopt, []string{group})
+func Made(id, by string, now time.Time, group string) fleet.Operation {
+	r := operation.New(id, by, now, fleet.OperationAdopt, []string{group})
 	r.Added = r.Groups
 	return r
 }
 
-func group(r fleet.Request) string { return strings.Join(r.Groups, ", ") }
+func group(r fleet.Operation) string { return strings.Join(r.Groups, ", ") }
 
 // differsFromShown describes how the group differs from what the operator confirmed, if at all.
-func differsFromShown(w fleet.World, r fleet.Request) string {
+func differsFromShown(w fleet.State, r fleet.Operation) string {
 	name := group(r)
 	marks, marked := w.Spec.Adopt[name]
 	if _, recorded := w.Groups[name]; recorded || !marked {
@@ -43,7 +43,7 @@ func differsFromShown(w fleet.World, r fleet.Request) string {
 	return assess.Group(w, name).Reason
 }
 
-func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step, bool) {
 	name := group(r)
 	if _, marked := w.Spec.Adopt[name]; !marked {
 		return operation.Finish(w, r, true, "the spec no longer marks the group for adoption")
@@ -54,5 +54,5 @@ func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, 
 	if operation.Begun(r) {
 		return operation.Wait(r, assess.Group(w, name).Reason)
 	}
-	return operation.Advance(w, r, fleet.RequestBegun, "")
+	return operation.Advance(w, r, fleet.OperationRunning, "")
 }

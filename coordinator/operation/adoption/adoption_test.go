@@ -14,11 +14,11 @@ import (
 )
 
 // asked returns an unmanaged group just after `redfleet adopt`.
-func asked() fleet.World {
+func asked() fleet.State {
 	w := adopttest.Group("1", "2", "3")
 	rec := adopt.Record(nil, "shop", adopt.Find(w, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
 	w.Spec, w.Groups = &rec, map[string]fleet.Group{}
-	w.Requests = map[string]fleet.Request{"a": operation.Upon(fleet.SpecRecord{}, rec, adoption.Made("a", "me", w.Now, "main"))}
+	w.Requests = map[string]fleet.Operation{"a": operation.Upon(fleet.SpecRecord{}, rec, adoption.Made("a", "me", w.Now, "main"))}
 	return w
 }
 
@@ -38,7 +38,7 @@ func TestAdoption(t *testing.T) {
 	} {
 		w := asked()
 		if r := w.Requests["a"]; tc.begun {
-			r.Phase = fleet.RequestBegun
+			r.Phase = fleet.OperationRunning
 			w.Requests["a"] = r
 		}
 		if tc.changed {

@@ -12,11 +12,11 @@ import (
 // The phases in which an adopted group leaves sentinels shared with other masters.
 const (
 	// Joining starts the group's own sentinels, one at a time.
-	Joining fleet.RequestPhase = "joining"
+	Joining fleet.OperationPhase = "joining"
 	// Sharing runs both sets until an operator confirms that clients have moved.
-	Sharing fleet.RequestPhase = "sharing"
+	Sharing fleet.OperationPhase = "sharing"
 	// Parting removes the group from the shared sentinels, one at a time.
-	Parting fleet.RequestPhase = "parting"
+	Parting fleet.OperationPhase = "parting"
 )
 
 // Unshare returns the operation that moves an adopted group to its own sentinels. It starts
@@ -27,22 +27,22 @@ const (
 // overlap, so an epoch has at most one winner.
 func Unshare() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestUnshare, Phases: []fleet.RequestPhase{Joining, Sharing, Parting}, Next: unshare, Own: begin, KeepsSpec: true,
-		Words: func(r fleet.Request) string { return "migration of group " + group(r) + " to dedicated sentinels" },
+		Name: fleet.OperationUnshare, Phases: []fleet.OperationPhase{Joining, Sharing, Parting}, Next: unshare, Own: begin, KeepsSpec: true,
+		Words: func(r fleet.Operation) string { return "migration of group " + group(r) + " to dedicated sentinels" },
 	}
 }
 
 // Unsharing returns a group's unfinished Unshare operation.
-func Unsharing(w fleet.World, name string) (fleet.Request, bool) {
+func Unsharing(w fleet.State, name string) (fleet.Operation, bool) {
 	for _, r := range operation.Open(w) {
-		if r.Kind == fleet.RequestUnshare && group(r) == name {
+		if r.Kind == fleet.OperationUnshare && group(r) == name {
 			return r, true
 		}
 	}
-	return fleet.Request{}, false
+	return fleet.Operation{}, false
 }
 
-func begin(w fleet.World, o operation.Options) (operation.Step, bool) {
+func begin(w fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, name := range slices.Sorted(maps.Keys(w.Groups)) {
 		shared := w.Groups[name].Adopted.Sharing()
 		if len(shared.Watching()) == 0 {
@@ -51,7 +51,7 @@ func begin(w fleet.World, o operation.Options) (operation.Step, bool) {
 		if _, open := Unsharing(w, name); open {
 			continue
 		}
-		r := operation.New(o.ID(), "coordinator", w.Now, fleet.RequestUnshare, []string{name})
+		r := operation.New(o.ID(), "coordinator", w.Now, fleet.OperationUnshare, []string{name})
 		if len(shared.Left) > 0 { // the operator has already confirmed
 			return operation.Advance(w, r, Parting, "")
 		}
@@ -60,7 +60,7 @@ func begin(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+func unshare(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step, bool) {
 	rec := w.Groups[group(r)]
 	if rec.Adopted.Sharing() == nil {
 		return operation.Finish(w, r, true, "the group no longer exists or has no shared sentinels")
@@ -96,7 +96,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 
 // end completes the operation. If a shared sentinel is unreachable, the list is kept so that its
 // agent can clean up later.
-func end(w fleet.World, r fleet.Request, rec fleet.Group, v vote) (operation.Step, bool) {
+func end(w fleet.State, r fleet.Operation, rec fleet.Group, v vote) (operation.Step, bool) {
 	outcome := "only dedicated sentinels now monitor " + rec.Name
 	for _, m := range rec.Adopted.Shared.Sentinels {
 		if v.sharedView(m.Node) == nil {
@@ -107,9 +107,9 @@ func end(w fleet.World, r fleet.Request, rec fleet.Group, v vote) (operation.Ste
 	return change(w, s.Requests[0], rec, nil, "now monitored only by dedicated sentinels")
 }
 
-func change(w fleet.World, r fleet.Request, rec fleet.Group, shared *fleet.Shared, what string) (operation.Step, bool) {
+func change(w fleet.State, r fleet.Operation, rec fleet.Group, shared *fleet.Shared, what string) (operation.Step, bool) {
 	marks := *rec.Adopted
 	marks.Shared, rec.Adopted, r.Waits = shared, &marks, ""
 	told := operation.Event(w, rec.Name, r, "group "+rec.Name+": "+what, "the group is migrating from sentinels shared with other masters")
-	return operation.Step{Requests: []fleet.Request{r}, Groups: []fleet.Group{rec}, Events: []fleet.Event{told}}, true
+	return operation.Step{Requests: []fleet.Operation{r}, Groups: []fleet.Group{rec}, Events: []fleet.Event{told}}, true
 }

@@ -19,22 +19,22 @@ import (
 
 // town simulates group "main", adopted from shared sentinels, with its master on n2.
 type town struct {
-	fleet.World
+	fleet.State
 	// dead names a failed node.
 	dead string
 }
 
 func adopted() *town {
-	to := &town{World: adopttest.Shared()}
-	rec := adopt.Record(nil, "shop", adopt.Find(to.World, adopt.Ask{Fleet: "shop", Group: "main", MasterName: "mymaster"}), "sealed")
-	to.Spec, to.Groups, to.Goals, to.Requests = &rec, map[string]fleet.Group{}, map[string]fleet.Goal{}, map[string]fleet.Request{}
+	to := &town{State: adopttest.Shared()}
+	rec := adopt.Record(nil, "shop", adopt.Find(to.State, adopt.Ask{Fleet: "shop", Group: "main", MasterName: "mymaster"}), "sealed")
+	to.Spec, to.Groups, to.Goals, to.Requests = &rec, map[string]fleet.Group{}, map[string]fleet.Goal{}, map[string]fleet.Operation{}
 	to.follow()
 	return to
 }
 
 // follow runs the planner and updates the reports to match the goals.
 func (to *town) follow() {
-	p := plan.Next(to.World, func() string { return "id" })
+	p := plan.Next(to.State, func() string { return "id" })
 	for _, g := range slices.Concat(p.Create, p.Update) {
 		to.Groups[g.Name] = g
 	}
@@ -46,7 +46,7 @@ func (to *town) follow() {
 		if rec.Alive = node != to.dead; rec.Alive {
 			g := goal.Instances[1]
 			own := fleet.InstanceReport{ID: g.ID, Reason: "not yet", Sentinel: to.view(&g, g.Addr)}
-			if beside, shares := g.Beside(); shares {
+			if beside, shares := g.SharedOnNode(); shares {
 				if own.Shared = to.view(&g, beside.Addr); own.Shared == nil {
 					own.Shared = &fleet.SentinelReport{}
 				}
@@ -79,7 +79,7 @@ func (to *town) view(g *fleet.InstanceGoal, self fleet.Addr) *fleet.SentinelRepo
 
 // step applies and describes the next step. It returns "" if none is due.
 func (to *town) step() string {
-	s, due := kinds.All().Next(to.World, operation.Options{ID: func() string { return "op" }})
+	s, due := kinds.All().Next(to.State, operation.Options{ID: func() string { return "op" }})
 	if !due {
 		return ""
 	}
@@ -132,10 +132,10 @@ const (
 func TestUnshare(t *testing.T) {
 	to := adopted()
 	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n3"), fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), "sharing: ", forTheOperator)
-	if r, open := adoption.Unsharing(to.World, "main"); !open || !r.Lasts() || kinds.All().Words(r) != "migration of group main to dedicated sentinels" {
+	if r, open := adoption.Unsharing(to.State, "main"); !open || !r.IsLongRunning() || kinds.All().Words(r) != "migration of group main to dedicated sentinels" {
 		t.Errorf("%+v", r)
 	}
-	if r, open := adoption.Unsharing(to.World, "other"); open {
+	if r, open := adoption.Unsharing(to.State, "other"); open {
 		t.Errorf("of another group: %+v", r)
 	}
 	to.agree()
@@ -236,7 +236,7 @@ func TestUnshareWithOneServer(t *testing.T) {
 func TestUnshareBeginsAgain(t *testing.T) {
 	to := adopted()
 	to.run("")
-	to.Requests = map[string]fleet.Request{"a": {ID: "a", Kind: fleet.RequestRollout, Groups: []string{"main"}, Phase: fleet.RequestCanary, Halted: true}}
+	to.Requests = map[string]fleet.Operation{"a": {ID: "a", Kind: fleet.OperationRollout, Groups: []string{"main"}, Phase: fleet.OperationCanary, Halted: true}}
 	same(t, to.run(""), "joining: ", "sharing: ", forTheOperator)
 	to.agree()
 	to.run("detaching")
@@ -254,7 +254,7 @@ func TestUnshareOfTwoGroups(t *testing.T) {
 	to.run("")
 	to.Groups["second"] = to.Groups["main"]
 	to.Groups["a-made-one"] = fleet.Group{}
-	s, due := kinds.All().Next(to.World, operation.Options{ID: func() string { return "op2" }})
+	s, due := kinds.All().Next(to.State, operation.Options{ID: func() string { return "op2" }})
 	if !due || s.Requests[0].Groups[0] != "second" {
 		t.Errorf("%+v", s)
 	}

@@ -11,7 +11,7 @@ import (
 
 // vote holds a group's voting sentinels and their reports.
 type vote struct {
-	w      fleet.World
+	w      fleet.State
 	goal   fleet.InstanceGoal
 	voters []voter
 }
@@ -31,7 +31,7 @@ func (v voter) String() string {
 }
 
 // voteOf returns the group's vote, or a reason to wait.
-func voteOf(w fleet.World, rec fleet.Group) (vote, string) {
+func voteOf(w fleet.State, rec fleet.Group) (vote, string) {
 	goal := plan.Standing(w, rec)
 	if goal == nil {
 		return vote{}, "waiting for the group's goals"

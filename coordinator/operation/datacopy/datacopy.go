@@ -23,26 +23,26 @@ const (
 // Kinds returns the restore and import operations.
 func Kinds() operation.Kinds {
 	restore := operation.Kind{
-		Name: fleet.RequestRestore, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, KeepsSpec: true,
-		Words: func(r fleet.Request) string { return string(r.Kind) + " into " + r.Into },
+		Name: fleet.OperationRestore, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, KeepsSpec: true,
+		Words: func(r fleet.Operation) string { return string(r.Kind) + " into " + r.Into },
 	}
 	imported := restore
-	imported.Name = fleet.RequestImport
+	imported.Name = fleet.OperationImport
 	return operation.Kinds{restore, imported}
 }
 
 // New returns the record of a command that begins to copy into a group. It is refused while slots move, the group is
 // being removed or its site is not active; a move that is paused or halted is no obstacle.
-func New(w fleet.World, r fleet.Request, group string) (fleet.Request, error) {
-	r.Groups, r.Into, r.Phase, r.Since = nil, group, fleet.RequestBegun, r.At
+func New(w fleet.State, r fleet.Operation, group string) (fleet.Operation, error) {
+	r.Groups, r.Into, r.Phase, r.Since = nil, group, fleet.OperationRunning, r.At
 	if why := w.Dormant(group); why != "" {
 		return r, errors.New(why)
 	}
 	for _, other := range operation.Open(w) {
-		moves := other.Kind == fleet.RequestScale || other.Kind == fleet.RequestReshard
+		moves := other.Kind == fleet.OperationScale || other.Kind == fleet.OperationReshard
 		switch {
 		case !slices.Contains(other.Groups, group):
-		case other.Kind == fleet.RequestRemove:
+		case other.Kind == fleet.OperationRemove:
 			return r, fmt.Errorf("operation %s is removing group %s", other.ID, group)
 		case moves && other.Paused == "" && !other.Halted:
 			return r, fmt.Errorf("operation %s is moving slots of %s; wait for it to finish, or pause it: redfleet operations pause %s", other.ID, group, other.ID)
@@ -52,9 +52,9 @@ func New(w fleet.World, r fleet.Request, group string) (fleet.Request, error) {
 }
 
 // Token changes each time the command renews its record.
-func Token(r fleet.Request) string { return r.ID + "/" + strconv.Itoa(r.Renewals) }
+func Token(r fleet.Operation) string { return r.ID + "/" + strconv.Itoa(r.Renewals) }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	if o.Known(Token(r)) < expiry {
 		return operation.Step{}, false
 	}

@@ -12,19 +12,19 @@ import (
 
 func TestObstacles(t *testing.T) {
 	for name, tc := range map[string]struct {
-		other fleet.Request
+		other fleet.Operation
 		want  string
 	}{
-		"scaling":        {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}}, "redfleet operations pause a"},
-		"moving slots":   {fleet.Request{Kind: fleet.RequestReshard, Groups: []string{"g"}}, "is moving slots of g"},
-		"a removal":      {fleet.Request{Kind: fleet.RequestRemove, Groups: []string{"g"}}, "is removing group g"},
-		"paused scaling": {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}, Paused: "me"}, ""},
-		"halted scaling": {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}, Halted: true}, ""},
-		"another group":  {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"h"}}, ""},
-		"a rollout":      {fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"g"}}, ""},
+		"scaling":        {fleet.Operation{Kind: fleet.OperationScale, Groups: []string{"g"}}, "redfleet operations pause a"},
+		"moving slots":   {fleet.Operation{Kind: fleet.OperationReshard, Groups: []string{"g"}}, "is moving slots of g"},
+		"a removal":      {fleet.Operation{Kind: fleet.OperationRemove, Groups: []string{"g"}}, "is removing group g"},
+		"paused scaling": {fleet.Operation{Kind: fleet.OperationScale, Groups: []string{"g"}, Paused: "me"}, ""},
+		"halted scaling": {fleet.Operation{Kind: fleet.OperationScale, Groups: []string{"g"}, Halted: true}, ""},
+		"another group":  {fleet.Operation{Kind: fleet.OperationScale, Groups: []string{"h"}}, ""},
+		"a rollout":      {fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"g"}}, ""},
 	} {
 		tc.other.ID = "a"
-		_, err := datacopy.New(fleet.World{Requests: map[string]fleet.Request{"a": tc.other}}, fleet.Request{}, "g")
+		_, err := datacopy.New(fleet.State{Requests: map[string]fleet.Operation{"a": tc.other}}, fleet.Operation{}, "g")
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, want %q", name, err, tc.want)
 		}
@@ -32,13 +32,13 @@ func TestObstacles(t *testing.T) {
 }
 
 func TestRecordExpiresUnlessRenewed(t *testing.T) {
-	r, err := datacopy.New(fleet.World{}, fleet.Request{ID: "a", Kind: fleet.RequestImport}, "g")
+	r, err := datacopy.New(fleet.State{}, fleet.Operation{ID: "a", Kind: fleet.OperationImport}, "g")
 	if err != nil {
 		t.Fatal(err)
 	}
 	ages := map[string]time.Duration{datacopy.Token(r): time.Minute}
 	o := operation.Options{Known: func(token string) time.Duration { return ages[token] }}
-	w := fleet.World{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{"a": r}}
+	w := fleet.State{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{"a": r}}
 	if s, due := datacopy.Kinds().Next(w, o); !due || !s.Requests[0].Refused || !strings.Contains(s.Events[0].Why, "run the import again") {
 		t.Errorf("a record that was not renewed gives %+v", s)
 	}

@@ -55,7 +55,7 @@ func (g group) isCluster() bool { return len(g.cluster.Shards) > 0 }
 func (g group) replicaOutOfSync() string {
 	for _, s := range g.shards() {
 		for _, i := range s.Servers {
-			if i.Node == g.node && i != s.Master && !cluster.InStep(s, i) {
+			if i.Node == g.node && i != s.Master && !cluster.InSync(s, i) {
 				return fmt.Sprintf("the server of shard %d on %s is not in sync yet", s.Number, g.node)
 			}
 		}

@@ -26,10 +26,10 @@ const (
 
 // Kinds returns the drain and undrain operations.
 func Kinds() operation.Kinds {
-	begun := []fleet.RequestPhase{fleet.RequestBegun}
+	begun := []fleet.OperationPhase{fleet.OperationRunning}
 	return operation.Kinds{
-		{Name: fleet.RequestDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Request) string { return "drain of " + r.Node }},
-		{Name: fleet.RequestUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Request) string { return "undrain of " + r.Node }},
+		{Name: fleet.OperationDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Operation) string { return "drain of " + r.Node }},
+		{Name: fleet.OperationUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Operation) string { return "undrain of " + r.Node }},
 	}
 }
 
@@ -40,13 +40,13 @@ type Result struct {
 	Lossy bool `json:"lossy,omitempty"`
 }
 
-func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func drain(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	groups := groupsOn(w, r.Node, r.Skip)
-	if r.Phase == fleet.RequestMade {
+	if r.Phase == fleet.OperationPending {
 		if refused := Refusals(w, r.Node, r.Skip); len(refused) > 0 {
 			return operation.Finish(w, r, true, listGroups(refused)+"; nothing was changed")
 		}
-		return begin(w, r, groups, fleet.RequestUndrain, r.Node+" is drained")
+		return begin(w, r, groups, fleet.OperationUndrain, r.Node+" is drained")
 	}
 	moves := failover.AskedBy(w, r)
 	if i := slices.IndexFunc(moves, failover.Lossy); i >= 0 {
@@ -71,41 +71,41 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	case due != nil && len(slices.DeleteFunc(moves, done)) < maxConcurrentSwitchovers:
 		ask := failover.For(w, r, o.ID(), due.name, r.Node, failover.Soft()...)
 		ask.Within = failover.Briefly
-		return operation.Step{Requests: []fleet.Request{r, ask}}, true // include r, so that a concurrent pause fails the write
+		return operation.Step{Requests: []fleet.Operation{r, ask}}, true // include r, so that a concurrent pause fails the write
 	}
 	return operation.Wait(r, listGroups(waits))
 }
 
 // begin starts r and cancels running operations of the opposite kind on the node.
-func begin(w fleet.World, r fleet.Request, groups []group, opposite fleet.RequestKind, what string) (operation.Step, bool) {
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+func begin(w fleet.State, r fleet.Operation, groups []group, opposite fleet.OperationKind, what string) (operation.Step, bool) {
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	for _, other := range operation.Open(w) {
 		if other.Kind == opposite && other.Node == r.Node && operation.Begun(other) {
 			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" superseded it: "+what)
 			s.Requests = append(s.Requests, ended.Requests...)
 		}
 	}
-	if w.Drained(r.Node) == (opposite == fleet.RequestDrain) {
+	if w.Drained(r.Node) == (opposite == fleet.OperationDrain) {
 		s.Events = []fleet.Event{operation.Event(w, strings.Join(names(groups), ", "), r, what, r.By+" requested operation "+r.ID)}
 	}
 	return s, due
 }
 
-func overdue(w fleet.World, r fleet.Request) bool { return w.Now.Sub(r.Since) >= r.Within.Std() }
+func overdue(w fleet.State, r fleet.Operation) bool { return w.Now.Sub(r.Since) >= r.Within.Std() }
 
-func fail(w fleet.World, r fleet.Request, result Result, why string) (operation.Step, bool) {
+func fail(w fleet.State, r fleet.Operation, result Result, why string) (operation.Step, bool) {
 	r.Result, _ = json.Marshal(result) // cannot fail
 	return operation.Finish(w, r, true, why)
 }
 
-func stays(r fleet.Request) string {
+func stays(r fleet.Operation) string {
 	return "the node stays drained until you run redfleet undrain " + r.Node
 }
 
-func done(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
+func done(r fleet.Operation) bool { return r.Phase == fleet.OperationDone }
 
 // outcome summarizes a completed drain.
-func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
+func outcome(r fleet.Operation, groups []group, moves []fleet.Operation) string {
 	var moved, alone []string
 	for _, g := range groups {
 		if last := lastSwitchover(moves, g.name); last != nil && g.isCluster() {

@@ -19,9 +19,9 @@ const stays = "; the node stays drained until you run redfleet undrain n1"
 // cannot be promoted again.
 func TestDrainOfAMaster(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
-	id := to.ask(fleet.RequestDrain, "n1")
+	id := to.ask(fleet.OperationDrain, "n1")
 	to.step(id)
-	if move := to.W.Requests["r02"]; !to.W.Drained("n1") || move.Kind != fleet.RequestFailover || move.Node != "n1" || move.Within == 0 || len(move.Force) == 0 {
+	if move := to.W.Requests["r02"]; !to.W.Drained("n1") || move.Kind != fleet.OperationFailover || move.Node != "n1" || move.Within == 0 || len(move.Force) == 0 {
 		t.Fatalf("%+v", move)
 	}
 	want(t, to.says(id), "begun: main: switchover in progress")
@@ -48,7 +48,7 @@ func TestDrainOfAMaster(t *testing.T) {
 	to.follow("n2")
 	to.wait(deadline)
 	want(t, to.says(id), "done: n1 is safe to shut down; masters moved: main to n2")
-	want(t, to.says(to.ask(fleet.RequestDrain, "n1")), "done: n1 is safe to shut down")
+	want(t, to.says(to.ask(fleet.OperationDrain, "n1")), "done: n1 is safe to shut down")
 	want(t, fmt.Sprint(len(to.Told), to.Told[0].Group, ": ", to.Told[0].What), "1main: n1 is drained")
 }
 
@@ -66,7 +66,7 @@ func TestDrainBesideARemoval(t *testing.T) {
 // TestDrainEndsBadly checks that a drain fails at its deadline or if writes may have been lost.
 func TestDrainEndsBadly(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
-	id := to.ask(fleet.RequestDrain, "n1")
+	id := to.ask(fleet.OperationDrain, "n1")
 	to.Dead["n3"] = true
 	to.Report()
 	to.wait(deadline - 1)
@@ -76,12 +76,12 @@ func TestDrainEndsBadly(t *testing.T) {
 	want(t, to.says(id), "refused: after 1m, n1 is still not safe to shut down: "+why+stays+`{"late":true}`)
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
-	id = to.ask(fleet.RequestDrain, "n1")
+	id = to.ask(fleet.OperationDrain, "n1")
 	to.wait(deadline) // as if no coordinator ran; no master may move after the deadline
 	want(t, to.says(id), "refused: after 1m, n1 is still not safe to shut down: main: the master is still on n1"+stays+`{"late":true}`)
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
-	id = to.ask(fleet.RequestDrain, "n1")
+	id = to.ask(fleet.OperationDrain, "n1")
 	to.step(id)
 	to.end("r02", true, `{"lossy":true}`)
 	want(t, to.says(id), "refused: a switchover of main may have lost writes (so it went)"+stays+`{"lossy":true}`)
@@ -92,7 +92,7 @@ func TestDrainEndsBadly(t *testing.T) {
 func TestDrainOfManyGroups(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 6)
 	want(t, strings.Join(drain.GroupsOn(to.W, "n1"), " "), "g0 g1 g2 g3 g4 g5 main")
-	id := to.ask(fleet.RequestDrain, "n1", "g1")
+	id := to.ask(fleet.OperationDrain, "n1", "g1")
 	moving := func() (groups []string) {
 		for range 8 {
 			to.step(id)
@@ -120,7 +120,7 @@ func TestDrainOfManyGroups(t *testing.T) {
 
 func TestTheLastFailoverCounts(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
-	id := to.ask(fleet.RequestDrain, "n1")
+	id := to.ask(fleet.OperationDrain, "n1")
 	for range 10 {
 		to.step(id)
 		want(t, to.says(id), "begun: main: switchover in progress")
@@ -142,7 +142,7 @@ func TestDrainWithoutAMove(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := newTown(t, tc.topology, 3, 0)
-			id := to.ask(fleet.RequestDrain, "n3")
+			id := to.ask(fleet.OperationDrain, "n3")
 			tc.edit(to)
 			want(t, to.says(id), "done: n3 is safe to shut down"+tc.want)
 		})
@@ -152,12 +152,14 @@ func TestDrainWithoutAMove(t *testing.T) {
 // TestDrainBesideOtherOperations checks that a drain waits for operations that may have an instance
 // down.
 func TestDrainBesideOtherOperations(t *testing.T) {
-	const rollout, replace = fleet.RequestRollout, fleet.RequestReplace
-	has := func(s *fleet.Settings) func(*town, *fleet.Request) {
-		return func(to *town, _ *fleet.Request) { assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Settings = s }) }
+	const rollout, replace = fleet.OperationRollout, fleet.OperationReplace
+	has := func(s *fleet.Settings) func(*town, *fleet.Operation) {
+		return func(to *town, _ *fleet.Operation) {
+			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Settings = s })
+		}
 	}
-	ghost := func(sentinel bool, paused string) func(*town, *fleet.Request) {
-		return func(to *town, r *fleet.Request) {
+	ghost := func(sentinel bool, paused string) func(*town, *fleet.Operation) {
+		return func(to *town, r *fleet.Operation) {
 			s := assesstest.SentinelOn(to.W, "n1").Sentinel
 			if r.Paused = paused; sentinel {
 				s.Peers = append(s.Peers, fleet.SeenInstance{Addr: fleet.Addr{Host: "192.0.2.9", Port: 26379}, Flags: "s_down,sentinel"})
@@ -167,8 +169,8 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 		}
 	}
 	turn := has(&fleet.Settings{Rolling: &fleet.Rolling{Awaited: []string{"n2"}}})
-	ends := func(kind fleet.Kind) func(*town, *fleet.Request) {
-		return func(to *town, r *fleet.Request) {
+	ends := func(kind fleet.Kind) func(*town, *fleet.Operation) {
+		return func(to *town, r *fleet.Operation) {
 			r.Paused = "bob"
 			to.OnEachGoal(func(g *fleet.InstanceGoal) {
 				if g.Kind == kind {
@@ -178,23 +180,23 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 		}
 	}
 	for name, tc := range map[string]struct {
-		kind  fleet.RequestKind
-		edit  func(*town, *fleet.Request)
+		kind  fleet.OperationKind
+		edit  func(*town, *fleet.Operation)
 		waits bool
 	}{
 		"at work":               {replace, has(nil), true},
-		"it takes nothing down": {fleet.RequestSettings, has(nil), false},
-		"members change":        {fleet.RequestReshape, has(nil), false},
-		"a sentinel is to go":   {fleet.RequestReshape, ghost(true, ""), true},
-		"a replica is to go":    {fleet.RequestReshape, ghost(false, ""), true},
-		"it is, and a pause":    {fleet.RequestReshape, ghost(true, "bob"), false},
-		"a master moves":        {fleet.RequestFailover, has(nil), true},
-		"not begun":             {replace, func(_ *town, r *fleet.Request) { r.Phase = fleet.RequestMade }, false},
-		"halted":                {replace, func(_ *town, r *fleet.Request) { r.Halted = true }, false},
-		"paused":                {replace, func(_ *town, r *fleet.Request) { r.Paused = "bob" }, false},
-		"elsewhere":             {replace, func(_ *town, r *fleet.Request) { r.Groups = []string{"other"} }, false},
+		"it takes nothing down": {fleet.OperationSettings, has(nil), false},
+		"members change":        {fleet.OperationReshape, has(nil), false},
+		"a sentinel is to go":   {fleet.OperationReshape, ghost(true, ""), true},
+		"a replica is to go":    {fleet.OperationReshape, ghost(false, ""), true},
+		"it is, and a pause":    {fleet.OperationReshape, ghost(true, "bob"), false},
+		"a master moves":        {fleet.OperationFailover, has(nil), true},
+		"not begun":             {replace, func(_ *town, r *fleet.Operation) { r.Phase = fleet.OperationPending }, false},
+		"halted":                {replace, func(_ *town, r *fleet.Operation) { r.Halted = true }, false},
+		"paused":                {replace, func(_ *town, r *fleet.Operation) { r.Paused = "bob" }, false},
+		"elsewhere":             {replace, func(_ *town, r *fleet.Operation) { r.Groups = []string{"other"} }, false},
 		"a server has its turn": {rollout, turn, true},
-		"had it, and a pause":   {rollout, func(to *town, r *fleet.Request) { turn(to, r); r.Paused = "bob" }, false},
+		"had it, and a pause":   {rollout, func(to *town, r *fleet.Operation) { turn(to, r); r.Paused = "bob" }, false},
 		"a server is to end":    {rollout, ends(fleet.KindRedis), true},
 		"a sentinel is to end":  {rollout, ends(fleet.KindSentinel), true},
 		"none has its turn":     {rollout, has(&fleet.Settings{Rolling: &fleet.Rolling{}}), false},
@@ -202,9 +204,9 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 		"it has not come here":  {rollout, has(nil), false},
 	} {
 		to := newTown(t, fleet.Sentinel, 3, 0)
-		id := to.ask(fleet.RequestDrain, "n3")
+		id := to.ask(fleet.OperationDrain, "n3")
 		to.follow("n1")
-		other := fleet.Request{ID: "other", Kind: tc.kind, Phase: fleet.RequestBegun, Groups: []string{assesstest.Group}}
+		other := fleet.Operation{ID: "other", Kind: tc.kind, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}}
 		tc.edit(to, &other)
 		to.W.Requests["other"] = other
 		if says := to.says(id); (says == "begun: main: waiting for operation other") != tc.waits || !tc.waits && !strings.HasPrefix(says, "done") {
@@ -269,18 +271,18 @@ func TestRefusals(t *testing.T) {
 	want(t, fmt.Sprint(drain.Refusals(newTown(t, fleet.Replication, 1, 0).W, "n1", nil)), "[main: no copy of its data would be left]")
 	to := newTown(t, fleet.Replication, 2, 0)
 	to.redis("n2").ReplicaPriority = 0
-	r := to.W.Requests[to.ask(fleet.RequestDrain, "n1")]
+	r := to.W.Requests[to.ask(fleet.OperationDrain, "n1")]
 	want(t, fmt.Sprint(r.Refused, to.W.Drained("n1"), " ", r.Outcome), "true false main: the group has no sentinels, so no replica can replace the master on n1; nothing was changed")
-	want(t, to.says(to.ask(fleet.RequestDrain, "n1", "main")), "done: n1 is safe to shut down; skipped: main")
+	want(t, to.says(to.ask(fleet.OperationDrain, "n1", "main")), "done: n1 is safe to shut down; skipped: main")
 }
 
 // TestUndrain checks that undrain clears the flag immediately, and completes once the node is back
 // in service.
 func TestUndrain(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
-	to.step(to.ask(fleet.RequestDrain, "n3"))
+	to.step(to.ask(fleet.OperationDrain, "n3"))
 	to.follow("n1")
-	id := to.ask(fleet.RequestUndrain, "n3")
+	id := to.ask(fleet.OperationUndrain, "n3")
 	want(t, fmt.Sprint(to.W.Drained("n3"), " ", to.W.Requests["r01"].Outcome), "false operation r02 superseded it: n3 is no longer drained")
 	want(t, to.says(id), "begun: main: the server on n3 is not in sync yet")
 	to.redis("n3").ReplicaPriority = 100
@@ -293,14 +295,14 @@ func TestUndrain(t *testing.T) {
 	to.wait(deadline)
 	want(t, to.says(id), `refused: n3 is no longer drained, but has not rejoined its groups after 1m: main: the sentinel on n3 is down or unreachable{"late":true}`)
 	for _, node := range []string{"n1", "n2"} { // while n3 is dead
-		want(t, to.says(to.ask(fleet.RequestUndrain, node)), "done: "+node+" is back in service")
+		want(t, to.says(to.ask(fleet.OperationUndrain, node)), "done: "+node+" is back in service")
 	}
-	id = to.ask(fleet.RequestUndrain, "n2")
+	id = to.ask(fleet.OperationUndrain, "n2")
 	to.without("n2", fleet.KindRedis)
 	assesstest.Redis(to.W, "n1").State = fleet.Held
 	to.wait(deadline)
 	want(t, to.says(id), "done: n2 is back in service")
-	id = to.ask(fleet.RequestUndrain, "n3")
+	id = to.ask(fleet.OperationUndrain, "n3")
 	to.without("n3", fleet.KindRedis)
 	want(t, to.says(id), "begun: main: the sentinel on n3 is down or unreachable")
 	want(t, fmt.Sprint(len(to.Told), " ", to.Told[1].What), "2 n3 is no longer drained")
@@ -309,10 +311,10 @@ func TestUndrain(t *testing.T) {
 // TestTheLastWordCounts checks that a drain cancels only a running undrain of the same node.
 func TestTheLastWordCounts(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
-	to.ask(fleet.RequestUndrain, "n3")
-	other, first := to.ask(fleet.RequestUndrain, "n2"), to.ask(fleet.RequestDrain, "n3")
-	to.W.Requests["x"] = fleet.Request{ID: "x", Kind: fleet.RequestUndrain, Node: "n3", Phase: fleet.RequestMade}
-	second := to.ask(fleet.RequestDrain, "n3")
+	to.ask(fleet.OperationUndrain, "n3")
+	other, first := to.ask(fleet.OperationUndrain, "n2"), to.ask(fleet.OperationDrain, "n3")
+	to.W.Requests["x"] = fleet.Operation{ID: "x", Kind: fleet.OperationUndrain, Node: "n3", Phase: fleet.OperationPending}
+	second := to.ask(fleet.OperationDrain, "n3")
 	var open []string
 	for _, r := range operation.Open(to.W) {
 		open = append(open, r.ID)

@@ -15,7 +15,7 @@ import (
 
 // group is a group with an instance on the node.
 type group struct {
-	w                  fleet.World
+	w                  fleet.State
 	name, node         string
 	a                  fleet.Assessment
 	servers, sentinels []failover.Instance
@@ -23,7 +23,7 @@ type group struct {
 }
 
 // groupsOn returns node's groups except skip, sorted by name.
-func groupsOn(w fleet.World, node string, skip []string) (out []group) {
+func groupsOn(w fleet.State, node string, skip []string) (out []group) {
 	parts := w.Parts()
 	for _, name := range GroupsOn(w, node) {
 		if own := parts.Of(name); !slices.Contains(skip, name) {
@@ -35,7 +35,7 @@ func groupsOn(w fleet.World, node string, skip []string) (out []group) {
 }
 
 // GroupsOn returns the sorted names of the groups assigned to run on node.
-func GroupsOn(w fleet.World, node string) (names []string) {
+func GroupsOn(w fleet.State, node string) (names []string) {
 	for _, g := range w.Goals[node].Instances {
 		if g.Assigned == fleet.Running {
 			names = append(names, g.Group)
@@ -61,7 +61,7 @@ func (g group) instanceOnNode(list []failover.Instance) *failover.Instance {
 }
 
 // whyPending returns why the node cannot go down yet, and whether to request a switchover now.
-func (g group) whyPending(moves []fleet.Request) (why string, move bool) {
+func (g group) whyPending(moves []fleet.Operation) (why string, move bool) {
 	last := lastSwitchover(moves, g.name)
 	if last != nil && !done(*last) {
 		return "switchover in progress", false
@@ -82,7 +82,7 @@ func (g group) whyPending(moves []fleet.Request) (why string, move bool) {
 	return why, last == nil || g.w.Now.Sub(last.Since) >= switchoverDelay
 }
 
-func lastSwitchover(moves []fleet.Request, group string) (last *fleet.Request) {
+func lastSwitchover(moves []fleet.Operation, group string) (last *fleet.Operation) {
 	for i := range moves {
 		if slices.Contains(moves[i].Groups, group) {
 			last = &moves[i]
@@ -104,18 +104,18 @@ func (g group) disruptingOperation() string {
 // disturbedBy reports whether the drain must wait for r. Rollouts and membership changes stop
 // nothing new while a node is drained, so only restarts in progress and Sentinel reconfiguration
 // count.
-func (g group) disturbedBy(r fleet.Request) bool {
-	if r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard {
+func (g group) disturbedBy(r fleet.Operation) bool {
+	if r.Kind == fleet.OperationScale || r.Kind == fleet.OperationReshard {
 		return r.Paused == "" && scaling.CanPlaceMasterOn(g.w, r, g.node)
 	}
-	if r.Kind != fleet.RequestRollout && g.isCluster() {
-		return r.Paused == "" && !r.Rotates() && r.Kind != fleet.RequestTLS
+	if r.Kind != fleet.OperationRollout && g.isCluster() {
+		return r.Paused == "" && !r.Rotates() && r.Kind != fleet.OperationTLS
 	}
-	if r.Kind != fleet.RequestRollout {
+	if r.Kind != fleet.OperationRollout {
 		learning := slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {
 			return !c.OK && (c.Name == sentinel.CheckPeers || c.Name == sentinel.CheckReplicas)
 		})
-		return r.Paused == "" && (r.Kind == fleet.RequestFailover || r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestReshape && learning)
+		return r.Paused == "" && (r.Kind == fleet.OperationFailover || r.Kind == fleet.OperationReplace || r.Kind == fleet.OperationReshape && learning)
 	}
 	s := g.w.Groups[g.name].Settings
 	awaits := r.Paused == "" && s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0

@@ -14,7 +14,7 @@ import (
 
 // Refusals returns one line for each group, except skip, that cannot do without node. Other drained
 // nodes count as down.
-func Refusals(w fleet.World, node string, skip []string) (lines []string) {
+func Refusals(w fleet.State, node string, skip []string) (lines []string) {
 	if !slices.Contains(w.KnownNodes(), node) {
 		return []string{"the fleet has no node " + node}
 	}

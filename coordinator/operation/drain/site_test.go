@@ -27,7 +27,7 @@ func TestUndrainAtAStandby(t *testing.T) {
 	const back = "n2 is back in service"
 	for name, tc := range map[string]struct {
 		cut    string
-		server fleet.State
+		server fleet.InstanceState
 		want   string
 	}{
 		"all are in sync":        {"", fleet.Running, back},
@@ -41,8 +41,8 @@ func TestUndrainAtAStandby(t *testing.T) {
 		for node := range strings.FieldsSeq(tc.cut) {
 			assesstest.Redis(w, node).Site.Link = false
 		}
-		r := operation.New("r01", "ann", w.Now, fleet.RequestUndrain, nil)
-		r.Node, r.Phase, r.Since, r.Within = "n2", fleet.RequestBegun, w.Now, fleet.Duration(deadline)
+		r := operation.New("r01", "ann", w.Now, fleet.OperationUndrain, nil)
+		r.Node, r.Phase, r.Since, r.Within = "n2", fleet.OperationRunning, w.Now, fleet.Duration(deadline)
 		kind, _ := drain.Kinds().Of(r.Kind)
 		s, _ := kind.Next(w, r, operation.Options{})
 		if got := s.Requests[0].Waits + s.Requests[0].Outcome; got != tc.want {

@@ -41,7 +41,7 @@ func (to *town) id() string {
 }
 
 // ask creates an operation, runs its first step and returns its ID.
-func (to *town) ask(kind fleet.RequestKind, node string, skip ...string) string {
+func (to *town) ask(kind fleet.OperationKind, node string, skip ...string) string {
 	r := operation.New(to.id(), "ann", to.W.Now, kind, nil)
 	r.Node, r.Skip, r.Within = node, skip, fleet.Duration(deadline)
 	to.W.Requests[r.ID] = r
@@ -50,7 +50,7 @@ func (to *town) ask(kind fleet.RequestKind, node string, skip ...string) string 
 }
 
 // step applies the operation's next step and runs the planner.
-func (to *town) step(id string) fleet.Request {
+func (to *town) step(id string) fleet.Operation {
 	kind, _ := drain.Kinds().Of(to.W.Requests[id].Kind)
 	s, _ := kind.Next(to.W, to.W.Requests[id], operation.Options{ID: to.id})
 	to.Take(s)

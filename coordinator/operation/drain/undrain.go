@@ -10,10 +10,10 @@ import (
 
 // undrain clears the drained mark and waits for the node to rejoin its groups, so that the next can
 // be drained. It moves no master back.
-func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+func undrain(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step, bool) {
 	groups := groupsOn(w, r.Node, r.Skip)
-	if r.Phase == fleet.RequestMade {
-		return begin(w, r, groups, fleet.RequestDrain, r.Node+" is no longer drained")
+	if r.Phase == fleet.OperationPending {
+		return begin(w, r, groups, fleet.OperationDrain, r.Node+" is no longer drained")
 	}
 	var waits []string
 	for _, g := range groups {

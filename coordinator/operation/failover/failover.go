@@ -19,19 +19,19 @@ const queueTimeout = time.Minute
 // Kind returns the switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestFailover, Phases: []fleet.RequestPhase{fleet.RequestSteering, fleet.RequestBegun}, Next: next, Brief: true, KeepsSpec: true, Patience: queueTimeout, Limit: queueTimeout, Own: switchoverForStoppingMaster,
+		Name: fleet.OperationFailover, Phases: []fleet.OperationPhase{fleet.OperationSteering, fleet.OperationRunning}, Next: next, Brief: true, KeepsSpec: true, Patience: queueTimeout, Limit: queueTimeout, Own: switchoverForStoppingMaster,
 		Words: describe,
 	}
 }
 
-func describe(r fleet.Request) string {
+func describe(r fleet.Operation) string {
 	if r.To != "" {
 		return "switchover of " + group(r) + " to " + r.To
 	}
 	return "switchover of " + group(r) + " from " + r.Node
 }
 
-func group(r fleet.Request) string {
+func group(r fleet.Operation) string {
 	if len(r.Groups) == 0 {
 		return ""
 	}
@@ -51,7 +51,7 @@ type Result struct {
 	Unchanged bool `json:"unchanged,omitempty"`
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	var moved *operation.Moved
 	busy := false
 	if o.Moved != nil {
@@ -63,13 +63,13 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case moved != nil:
 		r.Result = moved.Result
 		return operation.Finish(w, r, moved.Failed, moved.Says)
-	case r.Phase == fleet.RequestMade && w.Missed(r):
+	case r.Phase == fleet.OperationPending && w.Missed(r):
 		return operation.Finish(w, r, true, "the window closed before the switchover could start; nothing was changed")
-	case r.To != "" && r.Phase != fleet.RequestBegun:
+	case r.To != "" && r.Phase != fleet.OperationRunning:
 		return steer(w, r, busy, o.Late)
 	case busy:
 		return operation.Wait(r, waitsForOther)
-	case r.Phase == fleet.RequestMade:
+	case r.Phase == fleet.OperationPending:
 		return begin(w, r)
 	}
 	return resumeInherited(w, r, o.Late || w.Missed(r))
@@ -77,15 +77,15 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 
 const waitsForOther = "waiting for the switchover of another group"
 
-func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+func begin(w fleet.State, r fleet.Operation) (operation.Step, bool) {
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	s.Move = &operation.Move{For: r, Group: group(r), From: r.Node}
 	return s, due
 }
 
 // resumeInherited resumes a switchover started by a previous leader. If the master has already moved, for
 // any reason, the operation completes.
-func resumeInherited(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
+func resumeInherited(w fleet.State, r fleet.Operation, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
 	switch {
 	case a.Master == nil && !late:
@@ -102,7 +102,7 @@ func resumeInherited(w fleet.World, r fleet.Request, late bool) (operation.Step,
 }
 
 // finishAsFound completes a switchover whose master was not moved by this coordinator.
-func finishAsFound(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (operation.Step, bool) {
+func finishAsFound(w fleet.State, r fleet.Operation, a fleet.Assessment, said string) (operation.Step, bool) {
 	d := drill.Switched{Move: drill.Move{Group: group(r), MasterBefore: cmp.Or(r.Node, a.Master.Node), MasterAfter: a.Master.Node, At: r.At, Forced: append([]string{}, r.Force...)},
 		Whole: assess.Verified(a), Why: a.Reason, Warnings: []string{said}}
 	if w.Spec != nil {

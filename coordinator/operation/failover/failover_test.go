@@ -19,7 +19,7 @@ func TestAPlannedFailover(t *testing.T) {
 	const minute = time.Minute
 	result := json.RawMessage(`{"a":1}`)
 	for name, tc := range map[string]struct {
-		phase fleet.RequestPhase
+		phase fleet.OperationPhase
 		since time.Duration
 		known time.Duration
 		moved *operation.Moved
@@ -28,22 +28,22 @@ func TestAPlannedFailover(t *testing.T) {
 		// want has the form "[move] phase [refused] message".
 		want string
 	}{
-		"it begins":                         {phase: fleet.RequestMade, known: minute, want: "move begun"},
-		"its turn comes late":               {phase: fleet.RequestMade, known: minute + 1, want: "done refused timed out after 1m0s in the queue; nothing was changed"},
-		"its operator's clock is slow":      {phase: fleet.RequestMade, since: time.Hour, want: "move begun"},
-		"it is under way, and not noted":    {phase: fleet.RequestMade, moved: &operation.Moved{Says: "asking n2"}, want: "made asking n2"},
-		"it is under way":                   {phase: fleet.RequestBegun, moved: &operation.Moved{Says: "asking n2"}, want: "begun asking n2"},
-		"it is done":                        {phase: fleet.RequestBegun, moved: &operation.Moved{Over: true, Says: "on n2", Result: result}, want: `done on n2 {"a":1}`},
-		"it is done, and another one waits": {phase: fleet.RequestBegun, busy: true, moved: &operation.Moved{Over: true, Says: "on n2"}, want: "done on n2"},
-		"it failed":                         {phase: fleet.RequestBegun, moved: &operation.Moved{Over: true, Failed: true, Says: "no"}, want: "done refused no"},
-		"another master is on its way":      {phase: fleet.RequestMade, busy: true, want: "made waiting for the switchover of another group"},
-		"its coordinator died too soon":     {phase: fleet.RequestBegun, since: 3*minute - 1, want: "move"},
-		"and the next one came late":        {phase: fleet.RequestBegun, since: 3 * minute, want: "done refused the coordinator leader changed during the switchover, and the master was not moved"},
-		"its coordinator died after it": {phase: fleet.RequestBegun, edit: func(to *operationtest.Town) { to.Master = "n2" },
+		"it begins":                         {phase: fleet.OperationPending, known: minute, want: "move begun"},
+		"its turn comes late":               {phase: fleet.OperationPending, known: minute + 1, want: "done refused timed out after 1m0s in the queue; nothing was changed"},
+		"its operator's clock is slow":      {phase: fleet.OperationPending, since: time.Hour, want: "move begun"},
+		"it is under way, and not noted":    {phase: fleet.OperationPending, moved: &operation.Moved{Says: "asking n2"}, want: "made asking n2"},
+		"it is under way":                   {phase: fleet.OperationRunning, moved: &operation.Moved{Says: "asking n2"}, want: "begun asking n2"},
+		"it is done":                        {phase: fleet.OperationRunning, moved: &operation.Moved{Over: true, Says: "on n2", Result: result}, want: `done on n2 {"a":1}`},
+		"it is done, and another one waits": {phase: fleet.OperationRunning, busy: true, moved: &operation.Moved{Over: true, Says: "on n2"}, want: "done on n2"},
+		"it failed":                         {phase: fleet.OperationRunning, moved: &operation.Moved{Over: true, Failed: true, Says: "no"}, want: "done refused no"},
+		"another master is on its way":      {phase: fleet.OperationPending, busy: true, want: "made waiting for the switchover of another group"},
+		"its coordinator died too soon":     {phase: fleet.OperationRunning, since: 3*minute - 1, want: "move"},
+		"and the next one came late":        {phase: fleet.OperationRunning, since: 3 * minute, want: "done refused the coordinator leader changed during the switchover, and the master was not moved"},
+		"its coordinator died after it": {phase: fleet.OperationRunning, edit: func(to *operationtest.Town) { to.Master = "n2" },
 			want: `done the master is on n2; the coordinator leader changed during the switchover, so the length of the write pause is unknown {"switched":{"fleet":"shop","group":"main","master_before":"n1","master_after":"n2"`},
-		"its coordinator died in the midst": {phase: fleet.RequestBegun, since: 3*minute - 1, edit: func(to *operationtest.Town) { to.Dead["n1"] = true },
+		"its coordinator died in the midst": {phase: fleet.OperationRunning, since: 3*minute - 1, edit: func(to *operationtest.Town) { to.Dead["n1"] = true },
 			want: "begun the coordinator leader changed during the switchover; waiting for"},
-		"and nobody is master for long": {phase: fleet.RequestBegun, since: 3 * minute, edit: func(to *operationtest.Town) { to.Dead["n1"] = true },
+		"and nobody is master for long": {phase: fleet.OperationRunning, since: 3 * minute, edit: func(to *operationtest.Town) { to.Dead["n1"] = true },
 			want: "done refused the coordinator leader changed during the switchover, and the group has no known master"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestAPlannedFailover(t *testing.T) {
 					assesstest.Kill(to.W, node)
 				}
 			}
-			r := operation.New("r0", "test", to.Now.Add(-tc.since), fleet.RequestFailover, []string{assesstest.Group})
+			r := operation.New("r0", "test", to.Now.Add(-tc.since), fleet.OperationFailover, []string{assesstest.Group})
 			r.Node, r.Phase, r.Since, r.Within = "n1", tc.phase, r.At, fleet.Duration(2*minute)
 			to.W.Now, to.W.Requests["r0"] = to.Now, r
 			s, due := to.Next(operation.Options{Known: func(string) time.Duration { return tc.known }, Moved: func(id string) (*operation.Moved, bool) {
@@ -91,7 +91,7 @@ func told(s operation.Step) string {
 
 func TestInWords(t *testing.T) {
 	k := failover.Kind()
-	if got := k.Words(fleet.Request{Node: "n1", Groups: []string{"main"}}); got != "switchover of main from n1" {
+	if got := k.Words(fleet.Operation{Node: "n1", Groups: []string{"main"}}); got != "switchover of main from n1" {
 		t.Error(got)
 	}
 }

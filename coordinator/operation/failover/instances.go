@@ -19,7 +19,7 @@ type Instance struct {
 }
 
 // Instances returns a group's instances of one kind that should be running, sorted by node.
-func Instances(w fleet.World, group string, kind fleet.Kind) (out []Instance) {
+func Instances(w fleet.State, group string, kind fleet.Kind) (out []Instance) {
 	for node, goal := range w.Goals {
 		for _, g := range goal.Instances {
 			if g.Group == group && g.Kind == kind && g.Assigned == fleet.Running {
@@ -31,18 +31,18 @@ func Instances(w fleet.World, group string, kind fleet.Kind) (out []Instance) {
 	return out
 }
 
-func instanceOf(w fleet.World, node string, g fleet.InstanceGoal) Instance {
+func instanceOf(w fleet.State, node string, g fleet.InstanceGoal) Instance {
 	in, rec := Instance{Node: node, Goal: g}, w.Reports[node]
 	rep := rec.Report.Instance(g.ID)
 	switch {
 	case rep == nil:
 		return in
-	case !rec.Report.TellsSettings():
+	case !rec.Report.ReportsSettings():
 		in.Fixed = "the agent on " + node + " runs version 0.1.0, which cannot change replica-priority; upgrade it"
 	case rep.Under != "":
 		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + ", where redfleet cannot reconfigure it; restart that unit manually once"
 	}
-	if rec.Alive && w.Silence(node) == "" && rep.State == fleet.Running {
+	if rec.Alive && w.WhyUnresponsive(node) == "" && rep.State == fleet.Running {
 		in.Redis, in.Sentinel = rep.Redis, rep.Sentinel
 	}
 	return in

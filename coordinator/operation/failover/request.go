@@ -15,10 +15,10 @@ import (
 const Briefly = fleet.Duration(3 * time.Second)
 
 // For returns a switchover of a group's masters away from node, on behalf of asker.
-func For(w fleet.World, asker fleet.Request, id, group, node string, force ...string) fleet.Request {
-	kind := fleet.RequestFailover
+func For(w fleet.State, asker fleet.Operation, id, group, node string, force ...string) fleet.Operation {
+	kind := fleet.OperationFailover
 	if w.Groups[group].Cluster != nil {
-		kind = fleet.RequestShardFailover
+		kind = fleet.OperationShardFailover
 	}
 	r := operation.New(id, fleet.ByOperation+asker.ID, w.Now, kind, []string{group})
 	r.Parent, r.Node, r.Force = asker.ID, node, force
@@ -26,26 +26,26 @@ func For(w fleet.World, asker fleet.Request, id, group, node string, force ...st
 }
 
 // AskedBy returns the switchovers that asker requested, oldest first.
-func AskedBy(w fleet.World, asker fleet.Request) (moves []fleet.Request) {
+func AskedBy(w fleet.State, asker fleet.Operation) (moves []fleet.Operation) {
 	for _, r := range w.Requests {
 		if r.ParentID() == asker.ID && asker.ID != "" {
 			moves = append(moves, r)
 		}
 	}
-	slices.SortFunc(moves, func(a, b fleet.Request) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(moves, func(a, b fleet.Operation) int { return strings.Compare(a.ID, b.ID) })
 	return moves
 }
 
 // ResultOf returns a switchover's result, which is zero if it never started.
-func ResultOf(move fleet.Request) (result Result) {
+func ResultOf(move fleet.Operation) (result Result) {
 	_ = json.Unmarshal(move.Result, &result) // empty if never started
 	return result
 }
 
 // Lossy reports whether a switchover may have lost writes.
-func Lossy(move fleet.Request) bool { return ResultOf(move).Lossy }
+func Lossy(move fleet.Operation) bool { return ResultOf(move).Lossy }
 
 // Loss returns the message for an operation stopped by a lossy switchover.
-func Loss(move fleet.Request) string {
+func Loss(move fleet.Operation) string {
 	return "a switchover may have lost writes (" + move.Outcome + ")"
 }

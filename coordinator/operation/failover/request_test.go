@@ -11,9 +11,9 @@ import (
 
 func TestAskedByAnOperation(t *testing.T) {
 	t.Parallel()
-	asker, other := fleet.Request{ID: "a"}, fleet.Request{ID: "b"}
-	w := fleet.World{Groups: map[string]fleet.Group{"carts": {Cluster: &fleet.Layout{}}}, Requests: map[string]fleet.Request{}}
-	for _, r := range []fleet.Request{
+	asker, other := fleet.Operation{ID: "a"}, fleet.Operation{ID: "b"}
+	w := fleet.State{Groups: map[string]fleet.Group{"carts": {Cluster: &fleet.Layout{}}}, Requests: map[string]fleet.Operation{}}
+	for _, r := range []fleet.Operation{
 		failover.For(w, asker, "3", "carts", "n2"), failover.For(w, other, "2", "cache", "n1"), failover.For(w, asker, "1", "cache", "n1", "drift"),
 	} {
 		w.Requests[r.ID] = r
@@ -22,10 +22,10 @@ func TestAskedByAnOperation(t *testing.T) {
 	if len(moves) != 2 || moves[0].ID != "1" || moves[1].ID != "3" {
 		t.Fatalf("asked for: %+v", moves)
 	}
-	if m := moves[0]; m.Kind != fleet.RequestFailover || m.Node != "n1" || m.By != "operation a" || !slices.Equal(m.Force, []string{"drift"}) {
+	if m := moves[0]; m.Kind != fleet.OperationFailover || m.Node != "n1" || m.By != "operation a" || !slices.Equal(m.Force, []string{"drift"}) {
 		t.Errorf("of a group: %+v", m)
 	}
-	if m := moves[1]; m.Kind != fleet.RequestShardFailover || !slices.Equal(m.Groups, []string{"carts"}) {
+	if m := moves[1]; m.Kind != fleet.OperationShardFailover || !slices.Equal(m.Groups, []string{"carts"}) {
 		t.Errorf("of a cluster: %+v", m)
 	}
 	if moves[1].Result = json.RawMessage(`{"lossy":true}`); failover.Lossy(moves[0]) || !failover.Lossy(moves[1]) {

@@ -15,9 +15,9 @@ import (
 const steerTimeout = 30 * time.Second
 
 // steer prepares a switchover to a specific node. Package plan gives that node's server the
-// preferred priority from RequestSteering until the operation ends, so no cleanup is needed. The
+// preferred priority from OperationSteering until the operation ends, so no cleanup is needed. The
 // other replicas stay promotable.
-func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, bool) {
+func steer(w fleet.State, r fleet.Operation, busy, late bool) (operation.Step, bool) {
 	a := assess.Group(w, group(r))
 	if a.Master != nil && (a.Master.Node == r.To || r.Node != "" && a.Master.Node != r.Node) {
 		return finishAsFound(w, r, a, "this operation did not move it")
@@ -25,9 +25,9 @@ func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, boo
 	if why := CannotLead(w, group(r), r.To); why != "" {
 		return refuse(w, r, why)
 	}
-	if r.Phase == fleet.RequestMade {
+	if r.Phase == fleet.OperationPending {
 		r.Node = a.Master.Node
-		return operation.Advance(w, r, fleet.RequestSteering, "")
+		return operation.Advance(w, r, fleet.OperationSteering, "")
 	}
 	switch node := dissentingSentinel(w, group(r), r.To); {
 	case node != "" && w.Now.Sub(r.Since) >= steerTimeout:
@@ -42,12 +42,12 @@ func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, boo
 	return begin(w, r)
 }
 
-func refuse(w fleet.World, r fleet.Request, why string) (operation.Step, bool) {
+func refuse(w fleet.State, r fleet.Operation, why string) (operation.Step, bool) {
 	return operation.Finish(w, r, true, why+"; the master was not moved")
 }
 
 // dissentingSentinel returns a node whose sentinel might promote another replica, or "".
-func dissentingSentinel(w fleet.World, group, to string) string {
+func dissentingSentinel(w fleet.State, group, to string) string {
 	for _, s := range Instances(w, group, fleet.KindSentinel) {
 		if server, _ := s.Goal.Server(to); s.Sentinel != nil && !switchover.Chooses(*s.Sentinel, server.Addr) {
 			return s.Node
@@ -58,7 +58,7 @@ func dissentingSentinel(w fleet.World, group, to string) string {
 
 // CannotLead returns why a node cannot be a switchover's target, or "" if it can or already has the
 // master.
-func CannotLead(w fleet.World, group, to string) string {
+func CannotLead(w fleet.State, group, to string) string {
 	a, servers := assess.Group(w, group), Instances(w, group, fleet.KindRedis)
 	i := slices.IndexFunc(servers, func(s Instance) bool { return s.Node == to })
 	switch {

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-func readBy(w fleet.World, nodes ...string) {
+func readBy(w fleet.State, nodes ...string) {
 	for _, node := range nodes {
 		assesstest.Seen(assesstest.SentinelOn(w, node).Sentinel.Replicas, assesstest.Server("n3")).Priority = fleet.PreferredPriority
 	}
@@ -21,32 +21,32 @@ func readBy(w fleet.World, nodes ...string) {
 // TestAFailoverToANode checks that the master moves once every reporting sentinel prefers the
 // target.
 func TestAFailoverToANode(t *testing.T) {
-	const made, steering, waits = fleet.RequestMade, fleet.RequestSteering, "steering waiting up to 10 s for the sentinels to prefer n3"
-	all := func(w fleet.World) { readBy(w, "n1", "n2", "n3") }
+	const made, steering, waits = fleet.OperationPending, fleet.OperationSteering, "steering waiting up to 10 s for the sentinels to prefer n3"
+	all := func(w fleet.State) { readBy(w, "n1", "n2", "n3") }
 	for name, tc := range map[string]struct {
-		phase        fleet.RequestPhase
+		phase        fleet.OperationPhase
 		from, master string
 		since        time.Duration
 		busy         bool
-		edit         func(fleet.World)
+		edit         func(fleet.State)
 		want         string
 	}{
 		"it begins":               {phase: made, busy: true, want: "steering"},
 		"from where it is":        {phase: made, from: "n1", want: "steering"},
 		"the master is there":     {phase: made, master: "n3", want: `done the master is on n3; this operation did not move it {"switched":{"fleet":"shop","group":"main","master_before":"n3"`},
 		"the master is elsewhere": {phase: steering, from: "n1", master: "n2", want: "done refused the master is on n2, not n3; this operation did not move it"},
-		"there is none":           {phase: made, edit: func(w fleet.World) { assesstest.Redis(w, "n1").State = fleet.Held }, want: "done refused the group has no known master"},
-		"one has not read it":     {phase: steering, from: "n1", since: 30*time.Second - 1, edit: func(w fleet.World) { readBy(w, "n1", "n3") }, want: waits},
-		"and never does": {phase: steering, from: "n1", since: 30 * time.Second, edit: func(w fleet.World) { readBy(w, "n1", "n3") },
+		"there is none":           {phase: made, edit: func(w fleet.State) { assesstest.Redis(w, "n1").State = fleet.Held }, want: "done refused the group has no known master"},
+		"one has not read it":     {phase: steering, from: "n1", since: 30*time.Second - 1, edit: func(w fleet.State) { readBy(w, "n1", "n3") }, want: waits},
+		"and never does": {phase: steering, from: "n1", since: 30 * time.Second, edit: func(w fleet.State) { readBy(w, "n1", "n3") },
 			want: "done refused after 30s, the sentinel on n2 still does not prefer n3; the master was not moved"},
-		"or is not heard": {phase: steering, from: "n1", edit: func(w fleet.World) { readBy(w, "n1", "n3"); assesstest.SentinelOn(w, "n2").State = fleet.Held },
+		"or is not heard": {phase: steering, from: "n1", edit: func(w fleet.State) { readBy(w, "n1", "n3"); assesstest.SentinelOn(w, "n2").State = fleet.Held },
 			want: "move begun"},
 		"all have":               {phase: steering, from: "n1", since: time.Hour, edit: all, want: "move begun"},
 		"others move":            {phase: steering, from: "n1", busy: true, edit: all, want: "steering waiting for the switchover of another group"},
 		"others move for long":   {phase: steering, from: "n1", busy: true, since: time.Hour, edit: all, want: "done refused timed out waiting for another switchover"},
-		"taken over before":      {phase: fleet.RequestBegun, from: "n1", want: "move"},
-		"taken over after":       {phase: fleet.RequestBegun, from: "n1", master: "n3", want: "done the master is on n3; the coordinator leader changed during the switchover"},
-		"taken over, led astray": {phase: fleet.RequestBegun, from: "n1", master: "n2", want: "done refused the master is on n2, not n3"},
+		"taken over before":      {phase: fleet.OperationRunning, from: "n1", want: "move"},
+		"taken over after":       {phase: fleet.OperationRunning, from: "n1", master: "n3", want: "done the master is on n3; the coordinator leader changed during the switchover"},
+		"taken over, led astray": {phase: fleet.OperationRunning, from: "n1", master: "n2", want: "done refused the master is on n2, not n3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
@@ -57,7 +57,7 @@ func TestAFailoverToANode(t *testing.T) {
 			if tc.edit != nil {
 				tc.edit(to.W)
 			}
-			r := operation.New("r0", "test", to.Now.Add(-tc.since), fleet.RequestFailover, []string{assesstest.Group})
+			r := operation.New("r0", "test", to.Now.Add(-tc.since), fleet.OperationFailover, []string{assesstest.Group})
 			r.Node, r.To, r.Phase, r.Since = tc.from, "n3", tc.phase, r.At
 			to.W.Requests["r0"] = r
 			s, due := to.Next(operation.Options{Moved: func(string) (*operation.Moved, bool) { return nil, tc.busy }})
@@ -66,7 +66,7 @@ func TestAFailoverToANode(t *testing.T) {
 			}
 		})
 	}
-	if got := failover.Kind().Words(fleet.Request{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "switchover of main to n3" {
+	if got := failover.Kind().Words(fleet.Operation{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "switchover of main to n3" {
 		t.Error(got)
 	}
 }
@@ -74,44 +74,44 @@ func TestAFailoverToANode(t *testing.T) {
 // TestWhereAFailoverCannotLead checks that a target is refused if it may lack writes or cannot be
 // made the preferred replica.
 func TestWhereAFailoverCannotLead(t *testing.T) {
-	redis := func(w fleet.World, node string) *fleet.RedisReport { return assesstest.Redis(w, node).Redis }
-	adopted := func(w fleet.World) { assesstest.Redis(w, "n3").Under = "redis-server.service" }
-	goal := func(w fleet.World, edit func(*fleet.Goal)) { g := w.Goals["n3"]; edit(&g); w.Goals["n3"] = g }
+	redis := func(w fleet.State, node string) *fleet.RedisReport { return assesstest.Redis(w, node).Redis }
+	adopted := func(w fleet.State) { assesstest.Redis(w, "n3").Under = "redis-server.service" }
+	goal := func(w fleet.State, edit func(*fleet.Goal)) { g := w.Goals["n3"]; edit(&g); w.Goals["n3"] = g }
 	for name, tc := range map[string]struct {
-		edit func(fleet.World)
+		edit func(fleet.State)
 		says string
 	}{
-		"all is well":          {func(fleet.World) {}, ""},
-		"preferred already":    {func(w fleet.World) { redis(w, "n3").ReplicaPriority = 1 }, ""},
-		"it has left":          {func(w fleet.World) { w.Goals["n3"].Instances[0].Assigned = fleet.Held }, "group main has no server on n3"},
-		"of another group":     {func(w fleet.World) { w.Goals["n3"].Instances[0].Group = "other" }, "has no server on n3"},
-		"a sentinel alone":     {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Instances = g.Instances[1:] }) }, "has no server on n3"},
-		"drained":              {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} }) }, "n3 is drained; run redfleet undrain n3"},
-		"dead":                 {func(w fleet.World) { assesstest.Kill(w, "n3") }, "not in sync"},
-		"its agent is gone":    {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false }) }, "is not running, or its agent is not reporting"},
-		"silent":               {func(w fleet.World) { assesstest.Silence(w, "n3") }, "is not reporting"},
-		"never reported":       {func(w fleet.World) { delete(w.Reports, "n3") }, "is not reporting"},
-		"no link":              {func(w fleet.World) { redis(w, "n3").Link = "down" }, "not in sync"},
-		"follows another":      {func(w fleet.World) { redis(w, "n3").Master = assesstest.Server("n2") }, "not in sync"},
-		"flushed":              {func(w fleet.World) { redis(w, "n3").LacksKeys = true }, "not in sync"},
-		"catching up":          {func(w fleet.World) { redis(w, "n3").ReplicaPriority = 0 }, "not in sync"},
-		"another is first":     {func(w fleet.World) { redis(w, "n2").ReplicaPriority = 1 }, "the replica on n2 has replica-priority 1"},
-		"another is second":    {func(w fleet.World) { redis(w, "n2").ReplicaPriority = 2 }, ""},
+		"all is well":          {func(fleet.State) {}, ""},
+		"preferred already":    {func(w fleet.State) { redis(w, "n3").ReplicaPriority = 1 }, ""},
+		"it has left":          {func(w fleet.State) { w.Goals["n3"].Instances[0].Assigned = fleet.Held }, "group main has no server on n3"},
+		"of another group":     {func(w fleet.State) { w.Goals["n3"].Instances[0].Group = "other" }, "has no server on n3"},
+		"a sentinel alone":     {func(w fleet.State) { goal(w, func(g *fleet.Goal) { g.Instances = g.Instances[1:] }) }, "has no server on n3"},
+		"drained":              {func(w fleet.State) { goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} }) }, "n3 is drained; run redfleet undrain n3"},
+		"dead":                 {func(w fleet.State) { assesstest.Kill(w, "n3") }, "not in sync"},
+		"its agent is gone":    {func(w fleet.State) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false }) }, "is not running, or its agent is not reporting"},
+		"silent":               {func(w fleet.State) { assesstest.Silence(w, "n3") }, "is not reporting"},
+		"never reported":       {func(w fleet.State) { delete(w.Reports, "n3") }, "is not reporting"},
+		"no link":              {func(w fleet.State) { redis(w, "n3").Link = "down" }, "not in sync"},
+		"follows another":      {func(w fleet.State) { redis(w, "n3").Master = assesstest.Server("n2") }, "not in sync"},
+		"flushed":              {func(w fleet.State) { redis(w, "n3").LacksKeys = true }, "not in sync"},
+		"catching up":          {func(w fleet.State) { redis(w, "n3").ReplicaPriority = 0 }, "not in sync"},
+		"another is first":     {func(w fleet.State) { redis(w, "n2").ReplicaPriority = 1 }, "the replica on n2 has replica-priority 1"},
+		"another is second":    {func(w fleet.State) { redis(w, "n2").ReplicaPriority = 2 }, ""},
 		"adopted":              {adopted, "still runs under redis-server.service"},
-		"adopted, and first":   {func(w fleet.World) { adopted(w); redis(w, "n3").ReplicaPriority = 10 }, ""},
-		"adopted, and the one": {func(w fleet.World) { adopted(w); redis(w, "n2").ReplicaPriority = 0 }, ""},
-		"an old agent, adopted": {func(w fleet.World) {
+		"adopted, and first":   {func(w fleet.State) { adopted(w); redis(w, "n3").ReplicaPriority = 10 }, ""},
+		"adopted, and the one": {func(w fleet.State) { adopted(w); redis(w, "n2").ReplicaPriority = 0 }, ""},
+		"an old agent, adopted": {func(w fleet.State) {
 			adopted(w)
 			assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
 		}, "version 0.1.0"},
-		"drained, and away": {func(w fleet.World) {
+		"drained, and away": {func(w fleet.State) {
 			delete(w.Reports, "n3")
 			goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} })
 		}, "is drained"},
-		"no member, and no master": {func(w fleet.World) {
+		"no member, and no master": {func(w fleet.State) {
 			w.Goals["n3"].Instances[0].Group, assesstest.Redis(w, "n1").State = "other", fleet.Held
 		}, "has no server on n3"},
-		"an old agent": {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "version 0.1.0"},
+		"an old agent": {func(w fleet.State) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "version 0.1.0"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		tc.edit(w)
@@ -144,7 +144,7 @@ func TestAWindowThatHasClosed(t *testing.T) {
 		"done refused the window closed before the switchover could start; nothing was changed": nil,
 		"done on n3": {Over: true, Says: "on n3"},
 	} {
-		r := operation.New("r0", "test", assesstest.Now(), fleet.RequestFailover, []string{assesstest.Group})
+		r := operation.New("r0", "test", assesstest.Now(), fleet.OperationFailover, []string{assesstest.Group})
 		r.To, r.Part = "n3", "a rollout that is gone"
 		s, _ := failover.Kind().Next(assesstest.Healthy(fleet.Sentinel, 3), r, operation.Options{Moved: func(string) (*operation.Moved, bool) { return moved, false }})
 		if got := told(s); got != want {

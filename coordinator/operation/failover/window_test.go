@@ -16,21 +16,21 @@ import (
 func TestInAWindow(t *testing.T) {
 	for name, tc := range map[string]struct {
 		left  time.Duration
-		phase fleet.RequestPhase
+		phase fleet.OperationPhase
 		to    string
 		moved *operation.Moved
 		want  string
 	}{
-		"it is open":                 {left: 1, phase: fleet.RequestMade},
-		"it is open for the heir":    {left: 1, phase: fleet.RequestBegun},
-		"it has closed":              {phase: fleet.RequestMade, want: "the window closed before the switchover could start"},
-		"also for one to a node":     {phase: fleet.RequestMade, to: "n2", want: "the window closed before the switchover could start"},
-		"it has closed for the heir": {phase: fleet.RequestBegun, want: "changed during the switchover, and the master was not moved"},
-		"the master has moved":       {phase: fleet.RequestMade, moved: &operation.Moved{Over: true, Says: "on n2"}, want: "on n2"},
+		"it is open":                 {left: 1, phase: fleet.OperationPending},
+		"it is open for the heir":    {left: 1, phase: fleet.OperationRunning},
+		"it has closed":              {phase: fleet.OperationPending, want: "the window closed before the switchover could start"},
+		"also for one to a node":     {phase: fleet.OperationPending, to: "n2", want: "the window closed before the switchover could start"},
+		"it has closed for the heir": {phase: fleet.OperationRunning, want: "changed during the switchover, and the master was not moved"},
+		"the master has moved":       {phase: fleet.OperationPending, moved: &operation.Moved{Over: true, Says: "on n2"}, want: "on n2"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
-		w.Requests = map[string]fleet.Request{"rollout": {Windows: []fleet.Window{{Closes: w.Now.Add(tc.left)}}}}
-		r := fleet.Request{ID: "r", Kind: fleet.RequestFailover, Groups: []string{assesstest.Group}, Node: "n1", To: tc.to, Part: "rollout", Phase: tc.phase}
+		w.Requests = map[string]fleet.Operation{"rollout": {Windows: []fleet.Window{{Closes: w.Now.Add(tc.left)}}}}
+		r := fleet.Operation{ID: "r", Kind: fleet.OperationFailover, Groups: []string{assesstest.Group}, Node: "n1", To: tc.to, Part: "rollout", Phase: tc.phase}
 		s, _ := failover.Kind().Next(w, r, operation.Options{Moved: func(string) (*operation.Moved, bool) { return tc.moved, false }})
 		if (s.Move != nil) != (tc.want == "") || tc.want != "" && !strings.Contains(s.Requests[0].Outcome, tc.want) {
 			t.Errorf("%s: %+v", name, s)

@@ -33,7 +33,7 @@ func Soft() []string {
 
 // switchoverForStoppingMaster starts a switchover away from a master that systemd is stopping. The unit keeps serving
 // while `redfleet yield` waits for it.
-func switchoverForStoppingMaster(w fleet.World, o operation.Options) (operation.Step, bool) {
+func switchoverForStoppingMaster(w fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if !topology.Has(g.Topology, fleet.KindSentinel) || w.Groups[g.Name].Phase != fleet.PhaseServing {
 			continue
@@ -43,10 +43,10 @@ func switchoverForStoppingMaster(w fleet.World, o operation.Options) (operation.
 			if !stopped || !hasUsableReplica(w, g.Name) || inUse(w, g.Name, node) {
 				continue
 			}
-			r := operation.New(o.ID(), fleet.BySystemd+node+", which is to stop "+string(id), w.Now, fleet.RequestFailover, []string{g.Name})
+			r := operation.New(o.ID(), fleet.BySystemd+node+", which is to stop "+string(id), w.Now, fleet.OperationFailover, []string{g.Name})
 			r.Code = fleet.CodeUnitStopping
 			r.Node, r.Within, r.Force = node, fleet.Duration(yieldRecoveryTimeout), append(Soft(), fleet.ForceNoReturn)
-			return operation.Step{Requests: []fleet.Request{r}}, true
+			return operation.Step{Requests: []fleet.Operation{r}}, true
 		}
 	}
 	return operation.Step{}, false
@@ -54,7 +54,7 @@ func switchoverForStoppingMaster(w fleet.World, o operation.Options) (operation.
 
 // stoppingMaster returns the group's master on node if something other than redfleet is stopping it. If it
 // is already shutting down, its agent requests the failover.
-func stoppingMaster(w fleet.World, node, group string) (fleet.InstanceID, bool) {
+func stoppingMaster(w fleet.State, node, group string) (fleet.InstanceID, bool) {
 	rec := w.Reports[node]
 	for _, i := range rec.Report.Instances {
 		if !rec.Alive || i.Group != group || !i.Unit.Stopping || i.Redis == nil || i.Redis.Role != fleet.RoleMaster || i.Redis.Ending {
@@ -66,7 +66,7 @@ func stoppingMaster(w fleet.World, node, group string) (fleet.InstanceID, bool) 
 }
 
 // hasUsableReplica reports whether the group has a connected replica that is not stopping too.
-func hasUsableReplica(w fleet.World, group string) bool {
+func hasUsableReplica(w fleet.State, group string) bool {
 	for _, rec := range w.Reports {
 		for _, i := range rec.Report.Instances {
 			if rec.Alive && i.Group == group && !i.Unit.Stopping && i.Redis != nil && i.Redis.Role == fleet.RoleReplica && i.Redis.Link == "up" {
@@ -79,14 +79,14 @@ func hasUsableReplica(w fleet.World, group string) bool {
 
 // inUse reports whether an active operation or a recent switchover from node blocks a new one.
 // Long-lived and unstarted operations of other kinds do not.
-func inUse(w fleet.World, group, node string) bool {
+func inUse(w fleet.State, group, node string) bool {
 	refused := 0
-	var last fleet.Request
+	var last fleet.Operation
 	for _, r := range w.Requests {
 		switch {
-		case !slices.Contains(r.Groups, group), r.Lasts(), r.Kind != fleet.RequestFailover && !operation.Begun(r):
+		case !slices.Contains(r.Groups, group), r.IsLongRunning(), r.Kind != fleet.OperationFailover && !operation.Begun(r):
 			continue
-		case r.Phase != fleet.RequestDone:
+		case r.Phase != fleet.OperationDone:
 			return true
 		case r.Node != node:
 			continue
@@ -103,7 +103,7 @@ func inUse(w fleet.World, group, node string) bool {
 
 // delayAfter returns the minimum delay after switchover r. It doubles with each refusal in the last
 // minute.
-func delayAfter(r fleet.Request, refused int) time.Duration {
+func delayAfter(r fleet.Operation, refused int) time.Duration {
 	var told Result
 	_ = json.Unmarshal(r.Result, &told) // empty if never started
 	switch {

@@ -25,13 +25,13 @@ func TestYields(t *testing.T) {
 			})
 		}
 	}
-	moved := func(to *operationtest.Town, node string, phase fleet.RequestPhase, ago time.Duration) {
-		r := operation.New("r0", "test", to.Now, fleet.RequestFailover, []string{assesstest.Group})
+	moved := func(to *operationtest.Town, node string, phase fleet.OperationPhase, ago time.Duration) {
+		r := operation.New("r0", "test", to.Now, fleet.OperationFailover, []string{assesstest.Group})
 		r.Node, r.Phase, r.Since = node, phase, to.Now.Add(-ago)
 		to.W.Requests["r0"] = r
 	}
 	refused := func(to *operationtest.Town, ago time.Duration, result string) {
-		moved(to, "n1", fleet.RequestDone, ago)
+		moved(to, "n1", fleet.OperationDone, ago)
 		r := to.W.Requests["r0"]
 		r.Refused, r.Result = true, json.RawMessage(result)
 		to.W.Requests["r0"] = r
@@ -68,13 +68,13 @@ func TestYields(t *testing.T) {
 				}
 			}, "n1")
 		}, false},
-		"it was tried just now":       {func(to *operationtest.Town) { stops(to, "n1"); moved(to, "n1", fleet.RequestDone, 5*time.Second-1) }, false},
+		"it was tried just now":       {func(to *operationtest.Town) { stops(to, "n1"); moved(to, "n1", fleet.OperationDone, 5*time.Second-1) }, false},
 		"it was refused just now":     {func(to *operationtest.Town) { stops(to, "n1"); refused(to, time.Second-1, "") }, false},
 		"it was refused":              {func(to *operationtest.Town) { stops(to, "n1"); refused(to, time.Second, "") }, true},
 		"it went wrong":               {func(to *operationtest.Town) { stops(to, "n1"); refused(to, time.Minute-1, `{"lossy":true}`) }, false},
 		"it went wrong a while ago":   {func(to *operationtest.Town) { stops(to, "n1"); refused(to, time.Minute, `{"lossy":true}`) }, true},
-		"it was tried a while ago":    {func(to *operationtest.Town) { stops(to, "n1"); moved(to, "n1", fleet.RequestDone, 5*time.Second) }, true},
-		"it has just come from there": {func(to *operationtest.Town) { stops(to, "n1"); moved(to, "n2", fleet.RequestDone, 0) }, true},
+		"it was tried a while ago":    {func(to *operationtest.Town) { stops(to, "n1"); moved(to, "n1", fleet.OperationDone, 5*time.Second) }, true},
+		"it has just come from there": {func(to *operationtest.Town) { stops(to, "n1"); moved(to, "n2", fleet.OperationDone, 0) }, true},
 		"it was refused three times": {func(to *operationtest.Town) {
 			stops(to, "n1")
 			for i := range 3 {
@@ -87,21 +87,21 @@ func TestYields(t *testing.T) {
 		}, false},
 		"another operation has not begun": {func(to *operationtest.Town) {
 			stops(to, "n1")
-			r := operation.New("r0", "test", to.Now, fleet.RequestReplace, []string{assesstest.Group})
+			r := operation.New("r0", "test", to.Now, fleet.OperationReplace, []string{assesstest.Group})
 			r.Paused = "alice"
 			to.W.Requests["r0"] = r
 		}, true},
 		"a rotation is in its grace": {func(to *operationtest.Town) {
 			stops(to, "n1")
-			to.W.Requests["r0"] = fleet.Request{ID: "r0", Kind: fleet.RequestRotate, Phase: fleet.RequestGrace, Halted: true, Groups: []string{assesstest.Group}}
+			to.W.Requests["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationRotate, Phase: fleet.OperationGrace, Halted: true, Groups: []string{assesstest.Group}}
 		}, true},
 		"a rollout has halted": {func(to *operationtest.Town) {
 			stops(to, "n1")
-			to.W.Requests["r0"] = fleet.Request{ID: "r0", Kind: fleet.RequestRollout, Phase: fleet.RequestCanary, Halted: true, Groups: []string{assesstest.Group}}
+			to.W.Requests["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationRollout, Phase: fleet.OperationCanary, Halted: true, Groups: []string{assesstest.Group}}
 		}, true},
 		"a failover from another node is paused": {func(to *operationtest.Town) {
 			stops(to, "n1")
-			moved(to, "n2", fleet.RequestMade, 0)
+			moved(to, "n2", fleet.OperationPending, 0)
 			r := to.W.Requests["r0"]
 			r.Paused = "alice"
 			to.W.Requests["r0"] = r
@@ -118,7 +118,7 @@ func TestYields(t *testing.T) {
 		}, true},
 		"the failover of another group has begun": {func(to *operationtest.Town) {
 			stops(to, "n1")
-			moved(to, "n3", fleet.RequestBegun, 0)
+			moved(to, "n3", fleet.OperationRunning, 0)
 			r := to.W.Requests["r0"]
 			r.Groups = []string{"other"}
 			to.W.Requests["r0"] = r
@@ -146,8 +146,8 @@ func TestYields(t *testing.T) {
 			if !due || len(s.Requests) != 1 || s.Move != nil {
 				t.Fatalf("%v: %+v", due, s)
 			}
-			if r := s.Requests[0]; r.ID != "own" || r.Kind != fleet.RequestFailover || r.Node != "n1" || !slices.Equal(r.Groups, []string{assesstest.Group}) ||
-				r.By != "systemd on n1, which is to stop redis-main-6379" || !slices.Contains(r.Force, "instances") || slices.Contains(r.Force, "failover") || r.Phase != fleet.RequestMade {
+			if r := s.Requests[0]; r.ID != "own" || r.Kind != fleet.OperationFailover || r.Node != "n1" || !slices.Equal(r.Groups, []string{assesstest.Group}) ||
+				r.By != "systemd on n1, which is to stop redis-main-6379" || !slices.Contains(r.Force, "instances") || slices.Contains(r.Force, "failover") || r.Phase != fleet.OperationPending {
 				t.Errorf("%+v", r)
 			}
 		})

@@ -1,4 +1,4 @@
-// Package ladder switches serving groups between plaintext and TLS, one fleet.Stage at a time.
+// Package ladder switches serving groups between plaintext and TLS, one fleet.TLSStage at a time.
 package ladder
 
 import (
@@ -24,15 +24,15 @@ const retryTimeout = time.Minute
 // it.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryTimeout,
-		Words: func(r fleet.Request) string { return "TLS change of " + strings.Join(r.Groups, ", ") },
+		Name: fleet.OperationTLS, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryTimeout,
+		Words: func(r fleet.Operation) string { return "TLS change of " + strings.Join(r.Groups, ", ") },
 	}
 }
 
 // Token identifies a group's current stage for operation.Options.Known.
 func Token(rec fleet.Group) string { return fmt.Sprintf("tls %s %d", rec.ID, rec.TLS.Step) }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	jobs := reconnectsOf(r)
 	if jobs.Running != "" {
 		return jobs.run(w, r, jobs.Running, o)
@@ -65,7 +65,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	}
 	switch {
 	case len(s.Groups) > 0:
-		begun, _ := operation.Advance(w, r, fleet.RequestBegun, "")
+		begun, _ := operation.Advance(w, r, fleet.OperationRunning, "")
 		s.Requests = begun.Requests
 		return s, true
 	case len(failures) > 0:
@@ -81,7 +81,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 }
 
 // failing lists the running instances whose agents report an error for the group's stage.
-func failing(w fleet.World, rec fleet.Group) (failures []string) {
+func failing(w fleet.State, rec fleet.Group) (failures []string) {
 	for _, i := range instances(w, rec) {
 		if why := i.report.TLS.Waits; !i.offline && i.report.State == fleet.Running && why != "" && i.report.TLS.WaitsCode() != fleet.CodeWaitsForMaster {
 			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", i.name, stage(rec.TLS), why))
@@ -91,7 +91,7 @@ func failing(w fleet.World, rec fleet.Group) (failures []string) {
 }
 
 // superseded ends the halted TLS changes whose groups have all reached their spec through r.
-func superseded(w fleet.World, r fleet.Request) (ended []fleet.Request) {
+func superseded(w fleet.State, r fleet.Operation) (ended []fleet.Operation) {
 	for _, other := range operation.Open(w) {
 		covered := !slices.ContainsFunc(other.Groups, func(name string) bool { return !slices.Contains(r.Groups, name) })
 		if other.Kind == r.Kind && other.Halted && covered {
@@ -102,11 +102,11 @@ func superseded(w fleet.World, r fleet.Request) (ended []fleet.Request) {
 	return ended
 }
 
-func stage(way fleet.Way) fleet.Stage { return cmp.Or(way.Stage, fleet.TLSOff) }
+func stage(way fleet.TLSMode) fleet.TLSStage { return cmp.Or(way.Stage, fleet.TLSOff) }
 
 // withStage advances way to a stage, adopting the spec's second port if none is in use. A spec
 // without TLS has no validated second port, so disabling TLS reuses the previous one.
-func withStage(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
+func withStage(way fleet.TLSMode, to fleet.TLSStage, g fleet.GroupSpec) fleet.TLSMode {
 	if !way.HasSecond() && (g.UsesTLS() || g.TLSPort != 0) {
 		way.Shift = g.SecondPort() - g.Port
 	}
@@ -115,7 +115,7 @@ func withStage(way fleet.Way, to fleet.Stage, g fleet.GroupSpec) fleet.Way {
 }
 
 // whyHeld returns why a group cannot leave its stage or has not completed the final one, or "".
-func whyHeld(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o operation.Options) string {
+func whyHeld(w fleet.State, r fleet.Operation, rec fleet.Group, to fleet.TLSStage, o operation.Options) string {
 	all := instances(w, rec)
 	if why := whyBehind(all, rec, to); why != "" || to == stage(rec.TLS) {
 		return why
@@ -129,7 +129,7 @@ func whyHeld(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o 
 	if to.From(fleet.TLSSwitched) == rec.TLS.Switched() || turnsBack(all, rec) {
 		return ""
 	}
-	if why := plaintextClients(all); why != "" && !slices.Contains(r.Force, fleet.ForceClearClients) {
+	if why := plaintextClients(all); why != "" && !slices.Contains(r.Force, fleet.ForcePlaintextClients) {
 		return why
 	}
 	if a := assess.Group(w, rec.Name); a.State != fleet.GroupServing {
@@ -145,14 +145,14 @@ type instance struct {
 	offline bool
 }
 
-func instances(w fleet.World, rec fleet.Group) (all []instance) {
+func instances(w fleet.State, rec fleet.Group) (all []instance) {
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
 		heard := w.Reports[node]
 		for _, g := range w.Goals[node].Instances {
 			if g.GroupID != rec.ID || g.Assigned != fleet.Running {
 				continue
 			}
-			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), offline: !heard.Alive || w.Silence(node) != ""}
+			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), offline: !heard.Alive || w.WhyUnresponsive(node) != ""}
 			if rep := heard.Report.Instance(g.ID); rep != nil {
 				i.report = *rep
 			}
@@ -164,10 +164,10 @@ func instances(w fleet.World, rec fleet.Group) (all []instance) {
 
 // whyBehind returns a reason to wait if the next step could leave an instance two stages from the
 // others. When reversing, an instance still at the target stage is safe.
-func whyBehind(all []instance, rec fleet.Group, to fleet.Stage) string {
+func whyBehind(all []instance, rec fleet.Group, to fleet.TLSStage) string {
 	for _, i := range all {
 		switch has := i.report.TLS; {
-		case has.Step == rec.TLS.Step, to != stage(rec.TLS) && stage(has.Way) == to:
+		case has.Step == rec.TLS.Step, to != stage(rec.TLS) && stage(has.TLSMode) == to:
 		case i.offline:
 			return "waiting for " + i.name + ", whose agent is not reporting; if the node is permanently lost, run redfleet node remove"
 		default:
@@ -213,7 +213,7 @@ func plaintextClients(all []instance) string {
 
 // whyBusy returns a reason to wait if another operation is active in the group. Others never wait for
 // a TLS change, which may depend on a node replacement.
-func whyBusy(w fleet.World, r fleet.Request, group string) string {
+func whyBusy(w fleet.State, r fleet.Operation, group string) string {
 	for _, other := range operation.Open(w) {
 		if other.Kind != r.Kind && operation.Begun(other) && !other.Halted && other.Paused == "" && !other.Rotates() && slices.Contains(other.Groups, group) {
 			return "waiting for operation " + other.ID

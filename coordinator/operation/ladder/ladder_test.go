@@ -16,42 +16,42 @@ import (
 // town is a group whose instances are at one TLS stage while its spec requests another.
 type town struct{ *operationtest.Town }
 
-func moving(t *testing.T, from, to fleet.Stage) town {
+func moving(t *testing.T, from, to fleet.TLSStage) town {
 	t.Helper()
 	tw := town{operationtest.New(t, fleet.Sentinel, 3)}
 	assesstest.EditGroup(tw.W, func(g *fleet.Group) {
-		g.Certified, g.TLS = &fleet.Certified{Changed: 1, Ends: tw.Now.Add(time.Hour)}, fleet.Way{Stage: from, Step: 7, Shift: 9}
+		g.Certified, g.TLS = &fleet.Certified{Changed: 1, Ends: tw.Now.Add(time.Hour)}, fleet.TLSMode{Stage: from, Step: 7, Shift: 9}
 	})
 	tw.W.Spec.Spec.Groups[0].TLS = to
-	tw.W.Requests["r1"] = operation.New("r1", "test", tw.Now, fleet.RequestTLS, []string{"gone", assesstest.Group})
+	tw.W.Requests["r1"] = operation.New("r1", "test", tw.Now, fleet.OperationTLS, []string{"gone", assesstest.Group})
 	tw.follow()
 	return tw
 }
 
-func (tw town) way() fleet.Way { return tw.W.Groups[assesstest.Group].TLS }
+func (tw town) way() fleet.TLSMode { return tw.W.Groups[assesstest.Group].TLS }
 
 func (tw town) follow() {
 	tw.Plan()
 	tw.Report()
 	for node, r := range tw.W.Reports {
 		for i := range r.Report.Instances {
-			r.Report.Instances[i].TLS.Way = tw.W.Goals[node].Instances[i].TLS
+			r.Report.Instances[i].TLS.TLSMode = tw.W.Goals[node].Instances[i].TLS
 		}
 	}
 }
 
-func (tw town) step(known time.Duration) fleet.Request {
+func (tw town) step(known time.Duration) fleet.Operation {
 	s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Known: func(string) time.Duration { return known }})
 	tw.Take(s)
 	return tw.W.Requests["r1"]
 }
 
 func TestEachStageIsPassed(t *testing.T) {
-	down := fleet.Stages()
+	down := fleet.TLSStages()
 	slices.Reverse(down)
-	for _, want := range [][]fleet.Stage{fleet.Stages(), down} {
+	for _, want := range [][]fleet.TLSStage{fleet.TLSStages(), down} {
 		tw := moving(t, want[0], want[len(want)-1])
-		got := []fleet.Stage{tw.way().Stage}
+		got := []fleet.TLSStage{tw.way().Stage}
 		for range len(want) - 1 {
 			tw.step(ladder.Dwell)
 			if got = append(got, tw.way().Stage); tw.step(ladder.Dwell).Waits == "" {
@@ -59,8 +59,8 @@ func TestEachStageIsPassed(t *testing.T) {
 			}
 			tw.follow()
 		}
-		shift := map[fleet.Stage]int{fleet.TLSOn: fleet.TLSOffset, fleet.TLSOff: 9}[tw.way().Stage]
-		if r := tw.step(0); !slices.Equal(got, want) || r.Phase != fleet.RequestDone || r.Refused || tw.way().Shift != shift {
+		shift := map[fleet.TLSStage]int{fleet.TLSOn: fleet.TLSOffset, fleet.TLSOff: 9}[tw.way().Stage]
+		if r := tw.step(0); !slices.Equal(got, want) || r.Phase != fleet.OperationDone || r.Refused || tw.way().Shift != shift {
 			t.Errorf("%v to %+v: %+v", got, tw.way(), r)
 		}
 	}
@@ -70,16 +70,16 @@ func TestWhatHoldsAStage(t *testing.T) {
 	n2 := func(tw town) *fleet.InstanceReport { return assesstest.Redis(tw.W, "n2") }
 	plaintext := func(tw town) { n2(tw).TLS.ClearClients = []string{"10.0.0.57"} }
 	stayed := func(tw town) {
-		n2(tw).TLS = fleet.TLSReport{Way: fleet.Way{Stage: fleet.TLSReady, Step: 6}, Waits: "it cannot"}
+		n2(tw).TLS = fleet.TLSReport{TLSMode: fleet.TLSMode{Stage: fleet.TLSReady, Step: 6}, Waits: "it cannot"}
 		n2(tw).Redis.Link = "down"
 	}
-	other := func(kind fleet.RequestKind, paused string) func(town) {
+	other := func(kind fleet.OperationKind, paused string) func(town) {
 		return func(tw town) {
-			tw.W.Requests["r2"] = fleet.Request{ID: "r2", Kind: kind, Phase: fleet.RequestBegun, Groups: []string{assesstest.Group}, Paused: paused}
+			tw.W.Requests["r2"] = fleet.Operation{ID: "r2", Kind: kind, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}, Paused: paused}
 		}
 	}
 	for name, tc := range map[string]struct {
-		from, to fleet.Stage
+		from, to fleet.TLSStage
 		edit     func(town)
 		waits    string
 	}{
@@ -89,16 +89,16 @@ func TestWhatHoldsAStage(t *testing.T) {
 		"that, going back":   {fleet.TLSReady, fleet.TLSOff, plaintext, ""},
 		"that, and told": {fleet.TLSReady, fleet.TLSOn, func(tw town) {
 			r := tw.W.Requests["r1"]
-			r.Force = []string{fleet.ForceClearClients}
+			r.Force = []string{fleet.ForcePlaintextClients}
 			tw.W.Requests["r1"] = r
 			plaintext(tw)
 		}, ""},
 		"a machine is dead":      {fleet.TLSReady, fleet.TLSOn, func(tw town) { assesstest.Kill(tw.W, "n3") }, "to become healthy"},
 		"one has not switched":   {fleet.TLSSwitched, fleet.TLSOn, stayed, "on n2: it cannot"},
 		"that, and it turns":     {fleet.TLSSwitched, fleet.TLSOff, stayed, ""},
-		"a rollout":              {fleet.TLSSwitched, fleet.TLSOff, other(fleet.RequestRollout, ""), "operation r2"},
-		"one that is paused":     {fleet.TLSSwitched, fleet.TLSOff, other(fleet.RequestRollout, "somebody"), ""},
-		"a rollout, before that": {fleet.TLSBoth, fleet.TLSOn, other(fleet.RequestRollout, ""), ""},
+		"a rollout":              {fleet.TLSSwitched, fleet.TLSOff, other(fleet.OperationRollout, ""), "operation r2"},
+		"one that is paused":     {fleet.TLSSwitched, fleet.TLSOff, other(fleet.OperationRollout, "somebody"), ""},
+		"a rollout, before that": {fleet.TLSBoth, fleet.TLSOn, other(fleet.OperationRollout, ""), ""},
 	} {
 		tw := moving(t, tc.from, tc.to)
 		tc.edit(tw)
@@ -116,7 +116,7 @@ func TestWhatHoldsAStage(t *testing.T) {
 	if r := tw.step(ladder.Dwell - 1); !strings.Contains(r.Waits, "proxies") {
 		t.Errorf("too soon: %+v", r)
 	}
-	if tw.step(ladder.Dwell); tw.way() != (fleet.Way{Stage: fleet.TLSReady, Step: 8, Shift: 9}) {
+	if tw.step(ladder.Dwell); tw.way() != (fleet.TLSMode{Stage: fleet.TLSReady, Step: 8, Shift: 9}) {
 		t.Errorf("the second port is open, and the way is %+v", tw.way())
 	}
 }
@@ -124,7 +124,7 @@ func TestWhatHoldsAStage(t *testing.T) {
 // TestOnlyAStepIsDweltOn checks that Dwell applies to a group that returned to off, whose routes
 // may still be propagating, but not before a group's first step.
 func TestOnlyAStepIsDweltOn(t *testing.T) {
-	for step, want := range []fleet.Stage{fleet.TLSPrepared, fleet.TLSOff} {
+	for step, want := range []fleet.TLSStage{fleet.TLSPrepared, fleet.TLSOff} {
 		tw := moving(t, fleet.TLSOff, fleet.TLSOn)
 		assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.TLS.Step = step })
 		for _, r := range tw.W.Reports { // or the record would adopt the reports' later step
@@ -157,13 +157,13 @@ func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
 			assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = &fleet.Layout{} })
 			defer assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = nil })
 			s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{
-				Known: func(string) time.Duration { return 0 }, Job: func(fleet.Request) (*operation.Done, bool) { return done, busy }})
+				Known: func(string) time.Duration { return 0 }, Job: func(fleet.Operation) (*operation.Done, bool) { return done, busy }})
 			for _, r := range s.Requests {
 				tw.W.Requests[r.ID] = r
 			}
 			return s
 		}
-		for _, stage := range []fleet.Stage{fleet.TLSReady, fleet.TLSSwitched, fleet.TLSOn} {
+		for _, stage := range []fleet.TLSStage{fleet.TLSReady, fleet.TLSSwitched, fleet.TLSOn} {
 			if s := next(nil, false); s.Job != nil {
 				t.Fatalf("a job before the stage %s", stage)
 			}
@@ -185,7 +185,7 @@ func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
 			}
 			tw.follow()
 		}
-		if r := next(nil, false).Requests[0]; r.Phase != fleet.RequestDone || r.Refused || r.Cluster.Round != 2 {
+		if r := next(nil, false).Requests[0]; r.Phase != fleet.OperationDone || r.Refused || r.Cluster.Round != 2 {
 			t.Errorf("after %q: %+v", err, r)
 		}
 	}
@@ -221,16 +221,16 @@ func TestAStageThatKeepsFailingHalts(t *testing.T) {
 
 func TestALaterChangeEndsAHaltedOne(t *testing.T) {
 	tw := moving(t, fleet.TLSOff, fleet.TLSOff)
-	for id, r := range map[string]fleet.Request{
-		"halted":       {Kind: fleet.RequestTLS, Halted: true, Groups: []string{assesstest.Group}},
-		"more groups":  {Kind: fleet.RequestTLS, Halted: true, Groups: []string{assesstest.Group, "more"}},
-		"another kind": {Kind: fleet.RequestRollout, Halted: true, Groups: []string{assesstest.Group}},
+	for id, r := range map[string]fleet.Operation{
+		"halted":       {Kind: fleet.OperationTLS, Halted: true, Groups: []string{assesstest.Group}},
+		"more groups":  {Kind: fleet.OperationTLS, Halted: true, Groups: []string{assesstest.Group, "more"}},
+		"another kind": {Kind: fleet.OperationRollout, Halted: true, Groups: []string{assesstest.Group}},
 	} {
-		r.ID, r.Phase = id, fleet.RequestBegun
+		r.ID, r.Phase = id, fleet.OperationRunning
 		tw.W.Requests[id] = r
 	}
 	s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{})
-	if len(s.Requests) != 2 || s.Requests[1].ID != "halted" || s.Requests[1].Phase != fleet.RequestDone || !s.Requests[1].Refused {
+	if len(s.Requests) != 2 || s.Requests[1].ID != "halted" || s.Requests[1].Phase != fleet.OperationDone || !s.Requests[1].Refused {
 		t.Errorf("%+v", s.Requests)
 	}
 }
@@ -241,7 +241,7 @@ func TestOtherGroupsAdvanceBeforeAHalt(t *testing.T) {
 	more, r := tw.W.Spec.Spec.Groups[0], tw.W.Requests["r1"]
 	more.Name, more.TLS, r.Groups = "more", fleet.TLSOff, []string{assesstest.Group, "more"}
 	tw.W.Spec.Spec.Groups = append(tw.W.Spec.Spec.Groups, more)
-	tw.W.Groups["more"] = fleet.Group{Name: "more", ID: "more", Phase: fleet.PhaseServing, TLS: fleet.Way{Stage: fleet.TLSPrepared, Step: 1}}
+	tw.W.Groups["more"] = fleet.Group{Name: "more", ID: "more", Phase: fleet.PhaseServing, TLS: fleet.TLSMode{Stage: fleet.TLSPrepared, Step: 1}}
 	o := operation.Options{Late: true, Known: func(string) time.Duration { return time.Hour }}
 	s, _ := ladder.Kind().Next(tw.W, r, o)
 	if len(s.Groups) != 1 || s.Requests[0].Halted {

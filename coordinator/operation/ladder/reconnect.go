@@ -15,26 +15,26 @@ type reconnects struct {
 	Done map[string]int `json:"done"`
 }
 
-func reconnectsOf(r fleet.Request) reconnects {
+func reconnectsOf(r fleet.Operation) reconnects {
 	p := reconnects{Done: map[string]int{}}
 	_ = json.Unmarshal(r.Result, &p) // empty before the first job
 	return p
 }
 
-func (p reconnects) into(r fleet.Request) []fleet.Request {
+func (p reconnects) into(r fleet.Operation) []fleet.Operation {
 	r.Result, _ = json.Marshal(p) // cannot fail
-	return []fleet.Request{r}
+	return []fleet.Operation{r}
 }
 
 // due reports whether a cluster has to reconnect before it goes to the stage to. After the last stage, that makes it ready
 // for a switchover. At the stage switched, every instance has to see its peers' plaintext ports: their withdrawal in the
 // next stage is what closes the plaintext bus links.
-func (p reconnects) due(w fleet.World, rec fleet.Group, to fleet.Stage) bool {
+func (p reconnects) due(w fleet.State, rec fleet.Group, to fleet.TLSStage) bool {
 	return rec.Cluster != nil && p.Done[rec.Name] != rec.TLS.Step && (to == stage(rec.TLS) || to == fleet.TLSOn) && !turnsBack(instances(w, rec), rec)
 }
 
 // run starts or follows the job of one cluster. It is not retried: links that stay down are a fault that the checks report.
-func (p reconnects) run(w fleet.World, r fleet.Request, group string, o operation.Options) (operation.Step, bool) {
+func (p reconnects) run(w fleet.State, r fleet.Operation, group string, o operation.Options) (operation.Step, bool) {
 	one := r
 	one.Groups = []string{group}
 	waits := "waiting for the links of " + group + " to reconnect"

@@ -23,7 +23,7 @@ import (
 // as reports.
 type Town struct {
 	t *testing.T
-	W fleet.World
+	W fleet.State
 	// Dead are the nodes that do not report.
 	Dead map[string]bool
 	// Known lists the nodes that each sentinel knows; see at for the key.
@@ -52,7 +52,7 @@ func New(t *testing.T, topology fleet.Topology, nodes int) *Town {
 	t.Helper()
 	to := &Town{t: t, W: assesstest.Healthy(topology, nodes), Dead: map[string]bool{}, Known: map[string][]string{},
 		Forgot: map[string]string{}, Master: "n1", Now: assesstest.Now(), seen: map[string]time.Time{}}
-	to.W.Requests, to.W.Services = map[string]fleet.Request{}, nil
+	to.W.Requests, to.W.Services = map[string]fleet.Operation{}, nil
 	for i := range nodes {
 		node := fmt.Sprintf("n%d", i+1)
 		for j := range nodes {

@@ -14,10 +14,10 @@ import (
 )
 
 // townAt returns a fleet whose group is in a site state, with the given operations.
-func townAt(t *testing.T, state fleet.SiteState, open ...fleet.Request) *operationtest.Town {
+func townAt(t *testing.T, state fleet.SiteState, open ...fleet.Operation) *operationtest.Town {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.W = assesstest.AtSite(stands(state))
-	to.W.Requests = map[string]fleet.Request{}
+	to.W.Requests = map[string]fleet.Operation{}
 	to.Plan()
 	for _, r := range open {
 		r.Groups, r.Since = []string{"main"}, to.W.Now
@@ -41,32 +41,32 @@ func advance(t *testing.T, to *operationtest.Town, id string) string {
 	return ""
 }
 
-func siteSwitch(id string, from, to fleet.SiteState) fleet.Request {
-	return fleet.Request{ID: id, Kind: fleet.RequestSite, Phase: fleet.RequestMade,
-		Site: fleet.SiteRequest{From: stands(from), To: fleet.Site{Epoch: 3, Turn: 2, State: to}}}
+func siteSwitch(id string, from, to fleet.SiteState) fleet.Operation {
+	return fleet.Operation{ID: id, Kind: fleet.OperationSite, Phase: fleet.OperationPending,
+		Site: fleet.SiteOperation{From: stands(from), To: fleet.Site{Epoch: 3, Turn: 2, State: to}}}
 }
 
 // TestSwitchPassesOtherOperations checks that only a removal of the group stops a promotion or demotion, whichever came first.
 func TestSwitchPassesOtherOperations(t *testing.T) {
 	for _, kind := range kinds.All() {
-		if kind.Name == fleet.RequestSite {
+		if kind.Name == fleet.OperationSite {
 			continue
 		}
-		for state, other := range map[string]fleet.Request{
-			"queued":  {Phase: fleet.RequestMade},
+		for state, other := range map[string]fleet.Operation{
+			"queued":  {Phase: fleet.OperationPending},
 			"running": {Phase: kind.Phases[0]},
 			"paused":  {Phase: kind.Phases[0], Paused: "me"},
 			"halted":  {Phase: kind.Phases[0], Halted: true},
 		} {
-			for _, r := range []fleet.Request{
+			for _, r := range []fleet.Operation{
 				siteSwitch("0", fleet.SiteStandby, fleet.SiteClaiming), siteSwitch("2", fleet.SiteStandby, fleet.SiteClaiming),
 				siteSwitch("0", fleet.SiteFenced, fleet.SiteDemoting), siteSwitch("2", fleet.SiteFenced, fleet.SiteDemoting),
 			} {
 				other.ID, other.Kind = "1", kind.Name
 				all := kinds.All()
 				for i := range all { // the other operation never ends
-					if all[i].Name != fleet.RequestSite {
-						all[i].Next = func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
+					if all[i].Name != fleet.OperationSite {
+						all[i].Next = func(fleet.State, fleet.Operation, operation.Options) (operation.Step, bool) {
 							return operation.Step{}, false
 						}
 						all[i].Gate, all[i].Own = nil, nil
@@ -77,7 +77,7 @@ func TestSwitchPassesOtherOperations(t *testing.T) {
 					s, _ := all.Next(to.W, operation.Options{})
 					to.Take(s)
 				}
-				removes := kind.Name == fleet.RequestRemove || kind.Name == fleet.RequestRemake
+				removes := kind.Name == fleet.OperationRemove || kind.Name == fleet.OperationRemake
 				if got := to.W.Requests[r.ID]; operation.Begun(got) == removes || removes && !strings.Contains(got.Outcome, "is removing the group") {
 					t.Errorf("with a %s %s: %s", state, kind.Name, all.InWords(got))
 				}
@@ -92,20 +92,20 @@ func TestOperationsAfterASwitch(t *testing.T) {
 	rollout := fleet.Rollout{Deadline: fleet.Duration(time.Minute), MaxUnavailable: 1}
 	for name, tc := range map[string]struct {
 		site  fleet.SiteState
-		other fleet.Request
+		other fleet.Operation
 		want  string
 	}{
-		"a queued rollout":     {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestMade}, "done; " + inactive},
-		"a running rollout":    {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: rollout}, "waves; main: " + inactive},
-		"a resumed rollout":    {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: rollout, Resumed: true}, "waves; main: " + inactive},
-		"an overdue rollout":   {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: fleet.Rollout{MaxUnavailable: 1}}, "waves; halted: main: timed out after 0s: " + inactive},
-		"a queued reshape":     {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestMade}, "done; " + inactive},
-		"a running reshape":    {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestBegun}, "begun; " + inactive},
-		"a queued replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade}, "done; " + inactive},
-		"a fenced replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "settling; waiting for group main"},
-		"a standby's":          {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "done; removal of n4 completed"},
-		"a running switchover": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n2"}, "done; the group has no known master (this site is fenced"},
-		"settings":             {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestMade}, "begun; waiting for redis-main"},
+		"a queued rollout":     {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationPending}, "done; " + inactive},
+		"a running rollout":    {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Rollout: rollout}, "waves; main: " + inactive},
+		"a resumed rollout":    {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Rollout: rollout, Resumed: true}, "waves; main: " + inactive},
+		"an overdue rollout":   {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Rollout: fleet.Rollout{MaxUnavailable: 1}}, "waves; halted: main: timed out after 0s: " + inactive},
+		"a queued reshape":     {fleet.SiteClaiming, fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationPending}, "done; " + inactive},
+		"a running reshape":    {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationRunning}, "begun; " + inactive},
+		"a queued replacement": {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending}, "done; " + inactive},
+		"a fenced replacement": {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationLeaving, Node: "n4"}, "settling; waiting for group main"},
+		"a standby's":          {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationLeaving, Node: "n4"}, "done; removal of n4 completed"},
+		"a running switchover": {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationSteering, To: "n2"}, "done; the group has no known master (this site is fenced"},
+		"settings":             {fleet.SiteClaiming, fleet.Operation{Kind: fleet.OperationSettings, Phase: fleet.OperationPending}, "begun; waiting for redis-main"},
 	} {
 		tc.other.ID = "1"
 		to := townAt(t, tc.site, tc.other)
@@ -113,7 +113,7 @@ func TestOperationsAfterASwitch(t *testing.T) {
 			t.Errorf("%s: %s\nwant %s", name, got, tc.want)
 		}
 	}
-	if _, err := datacopy.New(townAt(t, fleet.SiteStandby).W, fleet.Request{}, "main"); err == nil || !strings.Contains(err.Error(), inactive) {
+	if _, err := datacopy.New(townAt(t, fleet.SiteStandby).W, fleet.Operation{}, "main"); err == nil || !strings.Contains(err.Error(), inactive) {
 		t.Errorf("a restore into a standby: %v", err)
 	}
 }

@@ -22,30 +22,32 @@ const serverTimeout = 10 * time.Second
 // Kind returns the site operation, whose phases are the site states.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestSite, Next: next, Own: resumeLost, Inherits: true, KeepsSpec: true,
-		Phases: []fleet.RequestPhase{phase(fleet.SiteClaiming), phase(fleet.SiteChoosing), phase(fleet.SiteStarting), phase(fleet.SiteDemoting)},
-		Words: func(r fleet.Request) string {
+		Name: fleet.OperationSite, Next: next, Own: resumeLost, Inherits: true, KeepsSpec: true,
+		Phases: []fleet.OperationPhase{phase(fleet.SiteClaiming), phase(fleet.SiteChoosing), phase(fleet.SiteStarting), phase(fleet.SiteDemoting)},
+		Words: func(r fleet.Operation) string {
 			what := map[fleet.SiteState]string{fleet.SiteClaiming: "site promotion of ", fleet.SiteDemoting: "site demotion of "}[r.Site.To.State]
 			return cmp.Or(what, "site switch of ") + strings.Join(r.Groups, ", ")
 		},
 	}
 }
 
-func phase(s fleet.SiteState) fleet.RequestPhase { return fleet.RequestPhase(s) }
+func phase(s fleet.SiteState) fleet.OperationPhase { return fleet.OperationPhase(s) }
 
 // resumeLost continues a promotion or demotion whose operation Consul has lost. Otherwise neither site would get a master, or
 // a standby would permanently accept a full sync from a site that has lost its data. It never assumes --accept-loss.
-func resumeLost(w fleet.World, o operation.Options) (operation.Step, bool) {
+func resumeLost(w fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if g.Site == nil {
 			continue
 		}
 		is := w.Site(g.Name)
-		open := func(r fleet.Request) bool { return r.Kind == fleet.RequestSite && slices.Contains(r.Groups, g.Name) }
+		open := func(r fleet.Operation) bool {
+			return r.Kind == fleet.OperationSite && slices.Contains(r.Groups, g.Name)
+		}
 		if is == nil || !slices.Contains(Kind().Phases, phase(is.State)) || slices.ContainsFunc(operation.Open(w), open) {
 			continue
 		}
-		r := operation.New(o.ID(), "coordinator", w.Now, fleet.RequestSite, []string{g.Name})
+		r := operation.New(o.ID(), "coordinator", w.Now, fleet.OperationSite, []string{g.Name})
 		if r.Site.From, r.Site.To = is.Site, is.Site; is.State.Owns() {
 			r.Site.To.State = fleet.SiteClaiming
 		}
@@ -58,27 +60,27 @@ func resumeLost(w fleet.World, o operation.Options) (operation.Step, bool) {
 
 // run is an operation with its group's current state.
 type run struct {
-	w     fleet.World
-	r     fleet.Request
+	w     fleet.State
+	r     fleet.Operation
 	rec   fleet.Group
 	is    fleet.Site
 	since time.Duration
 }
 
-func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step, bool) {
 	if len(r.Groups) != 1 || w.Site(r.Groups[0]) == nil {
 		return operation.Finish(w, r, true, "the group does not exist or has no second site")
 	}
 	u := run{w: w, r: r, rec: w.Groups[r.Groups[0]], is: w.Site(r.Groups[0]).Site, since: w.Now.Sub(r.Since)}
 	removal, leaves := plan.Leaving(w)[u.rec.Name]
 	switch {
-	case leaves && r.Phase == fleet.RequestMade: // a promotion would stop the other site, and leave the group without a master
+	case leaves && r.Phase == fleet.OperationPending: // a promotion would stop the other site, and leave the group without a master
 		return operation.Finish(w, r, true, "operation "+removal.ID+" is removing the group; nothing was changed")
 	case leaves:
 		return operation.Wait(r, "waiting for operation "+removal.ID+", which is removing the group")
-	case r.Phase == fleet.RequestMade && u.is != r.Site.From:
+	case r.Phase == fleet.OperationPending && u.is != r.Site.From:
 		return operation.Finish(w, r, true, fmt.Sprintf("the group is now %s at epoch %d; nothing was changed", u.is.State, u.is.Epoch))
-	case r.Phase == fleet.RequestMade:
+	case r.Phase == fleet.OperationPending:
 		return u.advance(r.Site.To)
 	case u.is.Turn != r.Site.To.Turn:
 		return operation.Finish(w, r, true, "a later promote or demote has taken over")
@@ -133,7 +135,7 @@ func (u run) instances(kind fleet.Kind) (have []reportedInstance, late []string,
 			all++
 			r := u.w.Reports[node]
 			switch in := r.Report.Instance(g.ID); {
-			case !r.Alive || u.w.Silence(node) != "":
+			case !r.Alive || u.w.WhyUnresponsive(node) != "":
 			case in != nil && in.Site != nil && in.Site.Site == u.is:
 				have = append(have, reportedInstance{node, in})
 			default:
@@ -157,7 +159,7 @@ func (u run) claim() (operation.Step, bool) {
 	case !u.r.Site.Loss:
 		return operation.Wait(u.r, "waiting for the other site's master to stop and its last writes to arrive; to continue without "+
 			"them: redfleet site promote "+u.rec.Name+" --accept-loss")
-	case reached && u.since < site.LastWritesIn:
+	case reached && u.since < site.LastWritesTimeout:
 		return operation.Wait(u.r, "waiting briefly for the other site's last writes")
 	}
 	u.is.State = fleet.SiteChoosing

@@ -20,19 +20,19 @@ const stopTimeout = 10 * time.Minute
 
 // Kinds returns the remove and remake operations.
 func Kinds() []operation.Kind {
-	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: stopTimeout}
+	kind := operation.Kind{Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Brief: true, Limit: stopTimeout}
 	remove, remake := kind, kind
-	remove.Name = fleet.RequestRemove
-	remove.Words = func(r fleet.Request) string { return "removal of group " + strings.Join(r.Groups, ", ") }
-	remake.Name = fleet.RequestRemake
-	remake.Words = func(r fleet.Request) string {
+	remove.Name = fleet.OperationRemove
+	remove.Words = func(r fleet.Operation) string { return "removal of group " + strings.Join(r.Groups, ", ") }
+	remake.Name = fleet.OperationRemake
+	remake.Words = func(r fleet.Operation) string {
 		return "teardown of group " + strings.Join(r.Groups, ", ") + ", which never served"
 	}
 	return []operation.Kind{remove, remake}
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
-	if r.Phase == fleet.RequestMade {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
+	if r.Phase == fleet.OperationPending {
 		return begin(w, r)
 	}
 	return leaveFleet(w, r, o.Late && o.Known != nil && o.Known(r.ID) >= stopTimeout)
@@ -40,13 +40,13 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 
 // begin starts the removal. A remake skips groups that have started serving since the operator
 // confirmed, as they may have clients.
-func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
+func begin(w fleet.State, r fleet.Operation) (operation.Step, bool) {
 	var events []fleet.Event
 	groups := r.Groups
 	r.Groups = nil
 	for _, name := range groups {
 		rec, recorded := w.Groups[name]
-		if recorded && r.Kind == fleet.RequestRemake && rec.Phase == fleet.PhaseServing {
+		if recorded && r.Kind == fleet.OperationRemake && rec.Phase == fleet.PhaseServing {
 			events = append(events, operation.Event(w, name, r, "group "+name+" keeps its original configuration",
 				"it started serving before operation "+r.ID+" ran"))
 			continue
@@ -63,14 +63,14 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		s.Events = events
 		return s, due
 	}
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	s.Events = events
 	return s, due
 }
 
 // leaveFleet waits for the instances on online nodes to stop, and then deletes the groups' records.
 // Package plan keeps the goals of offline nodes.
-func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool) {
+func leaveFleet(w fleet.State, r fleet.Operation, late bool) (operation.Step, bool) {
 	var kept, away []string
 	var waits string
 	for _, name := range r.Groups {
@@ -87,7 +87,7 @@ func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool
 					return haltOnStop(r, node, inst.ID, report.Report)
 				case !inst.Removed || !plan.Down(w, node, inst):
 					waits = cmp.Or(waits, fmt.Sprintf("waiting for %s to stop on %s", inst.ID, node))
-				case !report.Alive || w.Silence(node) != "":
+				case !report.Alive || w.WhyUnresponsive(node) != "":
 					away = append(away, node)
 				default:
 					if rep := report.Report.Instance(inst.ID); rep != nil && rep.Dataset != nil && rep.Dataset.Present {
@@ -118,7 +118,7 @@ func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool
 }
 
 // haltOnStop halts for an instance that its agent has not stopped.
-func haltOnStop(r fleet.Request, node string, id fleet.InstanceID, report fleet.Report) (operation.Step, bool) {
+func haltOnStop(r fleet.Operation, node string, id fleet.InstanceID, report fleet.Report) (operation.Step, bool) {
 	why := cmp.Or(report.Problem, "see the agent's log")
 	if rep := report.Instance(id); rep != nil {
 		why = cmp.Or(rep.Reason, why)
@@ -127,7 +127,7 @@ func haltOnStop(r fleet.Request, node string, id fleet.InstanceID, report fleet.
 }
 
 // leftData lists the existing data directories of a group that has no record.
-func leftData(w fleet.World, name string) []string {
+func leftData(w fleet.State, name string) []string {
 	var found []string
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		for _, i := range w.Reports[node].Report.Instances {
@@ -139,8 +139,8 @@ func leftData(w fleet.World, name string) []string {
 	return found
 }
 
-func describeRemoval(r fleet.Request, group string) string {
-	if r.Kind == fleet.RequestRemake {
+func describeRemoval(r fleet.Operation, group string) string {
+	if r.Kind == fleet.OperationRemake {
 		return "tearing down group " + group + ", which never served"
 	}
 	return "removing group " + group + " and keeping its data"

@@ -12,18 +12,18 @@ import (
 // agents.
 func Purge() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestPurge, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: purge, Brief: true, KeepsSpec: true,
-		Limit: fleet.PurgeWithin, Patience: fleet.PurgeWithin,
-		Words: func(r fleet.Request) string {
+		Name: fleet.OperationPurge, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: purge, Brief: true, KeepsSpec: true,
+		Limit: fleet.PurgeTimeout, Patience: fleet.PurgeTimeout,
+		Words: func(r fleet.Operation) string {
 			return "purge of group " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
 
 // Purges returns the online and offline nodes that still have a group's data.
-func Purges(w fleet.World, group string) (nodes, away []string) {
+func Purges(w fleet.State, group string) (nodes, away []string) {
 	nodes, away = []string{}, []string{}
-	for _, node := range w.Left(group) {
+	for _, node := range w.NodesWithLeftovers(group) {
 		if w.Reports[node].Alive {
 			nodes = append(nodes, node)
 		} else {
@@ -33,13 +33,13 @@ func Purges(w fleet.World, group string) (nodes, away []string) {
 	return nodes, away
 }
 
-func purge(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func purge(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if slices.ContainsFunc(r.Groups, w.Has) {
 		return operation.Finish(w, r, true, "group "+group+"exists in the fleet, so no more of its data will be deleted")
 	}
 	if !operation.Begun(r) {
-		return operation.Advance(w, r, fleet.RequestBegun, "")
+		return operation.Advance(w, r, fleet.OperationRunning, "")
 	}
 	nodes, away := Purges(w, group)
 	if len(nodes) == 0 {

@@ -13,25 +13,25 @@ import (
 func TestPurge(t *testing.T) {
 	for name, tc := range map[string]struct {
 		group      string
-		phase      fleet.RequestPhase
+		phase      fleet.OperationPhase
 		left, late bool
 		away       bool
 		want       string
 	}{
-		"it begins":              {group: "old", phase: fleet.RequestMade, left: true, want: "begun "},
-		"a group that is there":  {group: assesstest.Group, phase: fleet.RequestMade, want: "refused group mainexists in the fleet, so no more of its data will be deleted"},
-		"or is there again":      {group: assesstest.Group, phase: fleet.RequestBegun, want: "refused group mainexists in the fleet, so no more of its data will be deleted"},
-		"it waits":               {group: "old", phase: fleet.RequestBegun, left: true, want: "begun waiting for n2"},
-		"not for ever":           {group: "old", phase: fleet.RequestBegun, left: true, late: true, want: "refused data is still on n2; see redfleet events, and check that the agent there is newer than version 0.1.0"},
-		"nor for one that's off": {group: "old", phase: fleet.RequestBegun, left: true, away: true, want: "done done: deleted the data of group old, except on n2, where the agent is not reporting; run the purge again when it returns"},
-		"all is gone":            {group: "old", phase: fleet.RequestBegun, late: true, want: "done done: deleted the data of group old"},
+		"it begins":              {group: "old", phase: fleet.OperationPending, left: true, want: "begun "},
+		"a group that is there":  {group: assesstest.Group, phase: fleet.OperationPending, want: "refused group mainexists in the fleet, so no more of its data will be deleted"},
+		"or is there again":      {group: assesstest.Group, phase: fleet.OperationRunning, want: "refused group mainexists in the fleet, so no more of its data will be deleted"},
+		"it waits":               {group: "old", phase: fleet.OperationRunning, left: true, want: "begun waiting for n2"},
+		"not for ever":           {group: "old", phase: fleet.OperationRunning, left: true, late: true, want: "refused data is still on n2; see redfleet events, and check that the agent there is newer than version 0.1.0"},
+		"nor for one that's off": {group: "old", phase: fleet.OperationRunning, left: true, away: true, want: "done done: deleted the data of group old, except on n2, where the agent is not reporting; run the purge again when it returns"},
+		"all is gone":            {group: "old", phase: fleet.OperationRunning, late: true, want: "done done: deleted the data of group old"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) {
 			r.Alive = !tc.away
 			r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{Group: "old", Dataset: &fleet.Dataset{Present: tc.left}})
 		})
-		s, _ := removal.Purge().Next(w, fleet.Request{Phase: tc.phase, Groups: []string{tc.group}}, operation.Options{Late: tc.late})
+		s, _ := removal.Purge().Next(w, fleet.Operation{Phase: tc.phase, Groups: []string{tc.group}}, operation.Options{Late: tc.late})
 		r := s.Requests[0]
 		got := string(r.Phase) + " " + r.Waits + r.Outcome
 		if r.Refused {

@@ -22,8 +22,8 @@ type Removal struct {
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
 	// Phase and Outcome are the operation's status, which is final with `--wait`.
-	Phase   fleet.RequestPhase `json:"phase"`
-	Outcome string             `json:"outcome"`
+	Phase   fleet.OperationPhase `json:"phase"`
+	Outcome string               `json:"outcome"`
 }
 
 // Stopped is one instance of a group that is removed.
@@ -37,7 +37,7 @@ type Stopped struct {
 }
 
 // RemoveGroup plans a group's removal from Consul's records, since the spec may no longer list it.
-func RemoveGroup(w fleet.World, name string) Removal {
+func RemoveGroup(w fleet.State, name string) Removal {
 	p := Removal{Group: name, Instances: []Stopped{}, Refused: []string{}, Warnings: []string{}}
 	_, recorded := w.Groups[name]
 	named := false
@@ -73,9 +73,9 @@ func RemoveGroup(w fleet.World, name string) Removal {
 }
 
 // refuseWhileAdopting returns a refusal for a group whose adoption is too recent to show in the reports, or "".
-func refuseWhileAdopting(w fleet.World, name string) string {
+func refuseWhileAdopting(w fleet.State, name string) string {
 	for _, r := range operation.Open(w) {
-		if r.Kind == fleet.RequestAdopt && operation.Begun(r) && r.Paused == "" && r.Waits == "" && slices.Contains(r.Groups, name) {
+		if r.Kind == fleet.OperationAdopt && operation.Begun(r) && r.Paused == "" && r.Waits == "" && slices.Contains(r.Groups, name) {
 			return "operation " + r.ID + " is adopting it"
 		}
 	}

@@ -62,7 +62,7 @@ func TestWhatARemovalStops(t *testing.T) {
 			})
 		}, group: "new", warns: "existing data is kept in the directories redis-new-7000 on n2"},
 		"nobody knows it":                    {edit: func(*operationtest.Town) {}, group: "new", refused: `the fleet has no group "new"; it has ["main"]`},
-		"it is removed now":                  {edit: func(to *operationtest.Town) { to.W.Requests["r0"] = asked(to, fleet.RequestRemove) }, stops: all, refused: "operation r0 is already removing it"},
+		"it is removed now":                  {edit: func(to *operationtest.Town) { to.W.Requests["r0"] = asked(to, fleet.OperationRemove) }, stops: all, refused: "operation r0 is already removing it"},
 		"another group runs beside it":       {edit: func(to *operationtest.Town) { to.Besides(neighbour()) }, stops: all},
 		"a former group of the name is left": {edit: func(to *operationtest.Town) { to.Besides(former()) }, stops: all},
 		"a node left it": {edit: func(to *operationtest.Town) {
@@ -129,7 +129,7 @@ func TestASpecWithoutAGroup(t *testing.T) {
 	}
 }
 
-func asked(to *operationtest.Town, kind fleet.RequestKind) fleet.Request {
+func asked(to *operationtest.Town, kind fleet.OperationKind) fleet.Operation {
 	return operation.New("r0", "test", to.Now, kind, []string{assesstest.Group})
 }
 
@@ -140,30 +140,30 @@ func TestARemovalBegins(t *testing.T) {
 	forming := func(to *operationtest.Town) {
 		assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
 	}
-	other := func(id string, kind fleet.RequestKind, phase fleet.RequestPhase, groups ...string) func(to *operationtest.Town) {
+	other := func(id string, kind fleet.OperationKind, phase fleet.OperationPhase, groups ...string) func(to *operationtest.Town) {
 		return func(to *operationtest.Town) {
-			to.W.Requests[id] = fleet.Request{Format: 1, ID: id, Kind: kind, Node: "n3", Groups: groups, Phase: phase}
+			to.W.Requests[id] = fleet.Operation{Format: 1, ID: id, Kind: kind, Node: "n3", Groups: groups, Phase: phase}
 		}
 	}
 	for name, tc := range map[string]struct {
-		kind  fleet.RequestKind
+		kind  fleet.OperationKind
 		edit  func(to *operationtest.Town)
 		says  string // the event, or the outcome if refused
 		waits string
 		stays bool
 	}{
-		"it serves":                      {kind: fleet.RequestRemove, edit: func(*operationtest.Town) {}, says: removed},
-		"it forms":                       {kind: fleet.RequestRemove, edit: forming, says: removed},
-		"it was never elected":           {kind: fleet.RequestRemove, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
-		"to be recreated, it forms":      {kind: fleet.RequestRemake, edit: forming, says: remade},
-		"to be recreated, never elected": {kind: fleet.RequestRemake, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
-		"to be recreated, it serves": {kind: fleet.RequestRemake, edit: func(*operationtest.Town) {}, stays: true,
+		"it serves":                      {kind: fleet.OperationRemove, edit: func(*operationtest.Town) {}, says: removed},
+		"it forms":                       {kind: fleet.OperationRemove, edit: forming, says: removed},
+		"it was never elected":           {kind: fleet.OperationRemove, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
+		"to be recreated, it forms":      {kind: fleet.OperationRemake, edit: forming, says: remade},
+		"to be recreated, never elected": {kind: fleet.OperationRemake, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
+		"to be recreated, it serves": {kind: fleet.OperationRemake, edit: func(*operationtest.Town) {}, stays: true,
 			says: "main has since started serving and keeps its original configuration; nothing was changed on the nodes"},
-		"those of another group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "other"), says: removed},
-		"those of the group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "main"),
+		"those of another group are": {kind: fleet.OperationRemove, edit: other("a", fleet.OperationSettings, fleet.OperationRunning, "other"), says: removed},
+		"those of the group are": {kind: fleet.OperationRemove, edit: other("a", fleet.OperationSettings, fleet.OperationRunning, "main"),
 			waits: "waiting for a (new settings for main)"},
 		// The group's goals are frozen during removal, so the replacement could never finish.
-		"a node is being taken out": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestReplace, fleet.RequestForgetting, "main"), says: removed},
+		"a node is being taken out": {kind: fleet.OperationRemove, edit: other("a", fleet.OperationReplace, fleet.OperationForgetting, "main"), says: removed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
@@ -176,11 +176,11 @@ func TestARemovalBegins(t *testing.T) {
 			r := s.Requests[0]
 			switch {
 			case tc.waits != "":
-				if r.Phase != fleet.RequestMade || r.Waits != tc.waits {
+				if r.Phase != fleet.OperationPending || r.Waits != tc.waits {
 					t.Errorf("the request is %+v", r)
 				}
 			case tc.stays:
-				if r.Phase != fleet.RequestDone || !r.Refused || r.Outcome != tc.says {
+				if r.Phase != fleet.OperationDone || !r.Refused || r.Outcome != tc.says {
 					t.Errorf("the request is %+v", r)
 				}
 			default:
@@ -188,7 +188,7 @@ func TestARemovalBegins(t *testing.T) {
 				for _, e := range s.Events {
 					said += e.What
 				}
-				if r.Phase != fleet.RequestBegun || said != tc.says {
+				if r.Phase != fleet.OperationRunning || said != tc.says {
 					t.Errorf("the request is %+v, and the events say %q", r, said)
 				}
 			}
@@ -200,10 +200,10 @@ func TestARemovalBegins(t *testing.T) {
 // coordinator refuses as unknown. It ignores the kind of a started operation, so it would otherwise
 // restart a removed group and report success.
 func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
-	known := []fleet.RequestPhase{"made", "leaving", "forgetting", "settling", "done"}
-	for _, kind := range []fleet.RequestKind{fleet.RequestRemove, fleet.RequestRemake, fleet.RequestSettings} {
+	known := []fleet.OperationPhase{"made", "leaving", "forgetting", "settling", "done"}
+	for _, kind := range []fleet.OperationKind{fleet.OperationRemove, fleet.OperationRemake, fleet.OperationSettings} {
 		to := operationtest.New(t, fleet.Sentinel, 3)
-		if kind == fleet.RequestRemake {
+		if kind == fleet.OperationRemake {
 			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
 		}
 		to.W.Requests["r0"] = asked(to, kind)
@@ -219,7 +219,7 @@ func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
 func TestOnlyWhatNeverServedIsRecreated(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.W.Groups["other"] = fleet.Group{Format: fleet.Format, ID: "x", Name: "other", Phase: fleet.PhaseStarting}
-	to.W.Requests["r0"] = operation.New("r0", "test", to.Now, fleet.RequestRemake, []string{assesstest.Group, "other"})
+	to.W.Requests["r0"] = operation.New("r0", "test", to.Now, fleet.OperationRemake, []string{assesstest.Group, "other"})
 	s, _ := to.Next(operation.Options{})
 	if len(s.Requests) != 1 || s.Requests[0].Refused || !slices.Equal(s.Requests[0].Groups, []string{"other"}) || len(s.Events) != 2 {
 		t.Errorf("the step is %+v", s)
@@ -266,8 +266,8 @@ func TestARemovalEnds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
-			r := asked(to, fleet.RequestRemove)
-			r.Phase = fleet.RequestBegun
+			r := asked(to, fleet.OperationRemove)
+			r.Phase = fleet.OperationRunning
 			to.W.Requests["r0"] = r
 			for range 3 { // the master goes last
 				to.Plan()
@@ -280,12 +280,12 @@ func TestARemovalEnds(t *testing.T) {
 			}
 			r = s.Requests[0]
 			if tc.waits != "" {
-				if r.Phase != fleet.RequestBegun || r.Waits != tc.waits || len(s.Remove) > 0 {
+				if r.Phase != fleet.OperationRunning || r.Waits != tc.waits || len(s.Remove) > 0 {
 					t.Errorf("the step is %+v", s)
 				}
 				return
 			}
-			if want := "done: main stopped" + tc.outcome; r.Phase != fleet.RequestDone || r.Refused || r.Outcome != want {
+			if want := "done: main stopped" + tc.outcome; r.Phase != fleet.OperationDone || r.Refused || r.Outcome != want {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}
 			// The password is deleted even if the group record is missing.
@@ -298,8 +298,8 @@ func TestARemovalEnds(t *testing.T) {
 
 func TestARemovalHaltsIfAnInstanceDoesNotStop(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
-	r := asked(to, fleet.RequestRemove)
-	r.Phase = fleet.RequestBegun
+	r := asked(to, fleet.OperationRemove)
+	r.Phase = fleet.OperationRunning
 	to.W.Requests["r0"] = r
 	to.Plan()
 	to.Report()

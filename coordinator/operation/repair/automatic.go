@@ -27,7 +27,7 @@ const (
 )
 
 // startAutomatic starts an automatic repair if a fault persists and no job is running in the cluster.
-func startAutomatic(w fleet.World, o operation.Options) (operation.Step, bool) {
+func startAutomatic(w fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		if rec := w.Groups[g.Name]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing || o.Shown == nil {
 			continue
@@ -42,7 +42,7 @@ func startAutomatic(w fleet.World, o operation.Options) (operation.Step, bool) {
 		var allowed bool
 		if r.Cluster, allowed = nextAttempt(w, g.Name, slots); allowed {
 			r.ID = o.ID()
-			return operation.Step{Requests: []fleet.Request{r}}, true
+			return operation.Step{Requests: []fleet.Operation{r}}, true
 		}
 	}
 	return operation.Step{}, false
@@ -55,7 +55,7 @@ func faultFingerprint(g health.Group, unchecked bool) (slots faultySlots, sign s
 	rest, seen := fleet.AllSlots(), map[string]bool{}
 	var open fleet.Slots
 	for _, i := range health.Live(g.Servers) {
-		says := cluster.Says(i)
+		says := cluster.ReportOf(i)
 		if rest = rest.Without(says.Slots); says.Follows == "" { // some engines show a master's marks on its replicas
 			open = open.With(says.Open)
 		}
@@ -74,16 +74,16 @@ func faultFingerprint(g health.Group, unchecked bool) (slots faultySlots, sign s
 // uncheckedMove reports whether a slot move was paused, halted or replaced after a failed job, and no repair has
 // succeeded since. If both of its masters failed over, no slot is marked as open, yet keys remain on the target. Such keys
 // also make the removal of that shard fail.
-func uncheckedMove(w fleet.World, group string) bool {
+func uncheckedMove(w fleet.State, group string) bool {
 	var failed, repaired time.Time
 	for _, r := range w.Requests {
 		stopped := r.Halted || r.Cluster.Failures > 0 && (r.Paused != "" || r.Refused)
-		cannotPart := r.Phase == fleet.RequestParting && r.Cluster.Failures > 0
+		cannotPart := r.Phase == fleet.OperationRemoving && r.Cluster.Failures > 0
 		switch {
 		case !slices.Contains(r.Groups, group):
 		case (len(r.Cluster.Moves) > 0 && stopped || cannotPart) && r.Cluster.Ended.After(failed):
 			failed = r.Cluster.Ended
-		case r.Kind == fleet.RequestRepair && r.Phase == fleet.RequestDone && !r.Refused && r.Since.After(repaired):
+		case r.Kind == fleet.OperationRepair && r.Phase == fleet.OperationDone && !r.Refused && r.Since.After(repaired):
 			repaired = r.Since
 		}
 	}
@@ -92,7 +92,7 @@ func uncheckedMove(w fleet.World, group string) bool {
 
 // hasTwoOwners reports whether a server other than the shard's master owns slots.
 func hasTwoOwners(s health.Shard) bool {
-	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master && len(cluster.Says(i).Slots) > 0 })
+	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master && len(cluster.ReportOf(i).Slots) > 0 })
 }
 
 // faultySlots are the slots without an owner, and the open ones.
@@ -100,15 +100,15 @@ type faultySlots struct{ unowned, open fleet.Slots }
 
 // nextAttempt returns the counters for the next automatic repair of a fault. It returns false if the last repair gave up on
 // that fault, or if a move has halted after a timeout: finishing its open slots would block the masters again.
-func nextAttempt(w fleet.World, group string, slots faultySlots) (next fleet.ClusterRequest, allowed bool) {
+func nextAttempt(w fleet.State, group string, slots faultySlots) (next fleet.ClusterOperation, allowed bool) {
 	next.Fault = slots.unowned.Brief() + "/" + slots.open.Brief()
-	var last fleet.Request
+	var last fleet.Operation
 	for _, r := range w.Requests {
 		switch {
 		case !slices.Contains(r.Groups, group):
 		case r.Halted && r.Cluster.Timeouts > 0 && len(slots.unowned) == 0 && len(slots.open) > 0:
 			return next, false
-		case r.Kind == fleet.RequestRepair && r.ID > last.ID && (r.ByCode() == fleet.CodeAutoRepair || ResultOf(r).Error == ""):
+		case r.Kind == fleet.OperationRepair && r.ID > last.ID && (r.ByCode() == fleet.CodeAutoRepair || ResultOf(r).Error == ""):
 			last = r
 		}
 	}
@@ -121,15 +121,15 @@ func nextAttempt(w fleet.World, group string, slots faultySlots) (next fleet.Clu
 }
 
 // backoffElapsed reports whether no repair is pending and the backoff has elapsed.
-func backoffElapsed(w fleet.World, group string) bool {
+func backoffElapsed(w fleet.State, group string) bool {
 	var until time.Time
 	vain := 0
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		r := w.Requests[id]
 		switch {
-		case r.Kind != fleet.RequestRepair || !slices.Contains(r.Groups, group):
+		case r.Kind != fleet.OperationRepair || !slices.Contains(r.Groups, group):
 			continue
-		case r.Phase != fleet.RequestDone:
+		case r.Phase != fleet.OperationDone:
 			return false
 		case !r.Refused && len(ResultOf(r).Mended) > 0:
 			vain = 0

@@ -130,13 +130,13 @@ func (f finder) masterOf(id string) (master nodesconf.Node, found bool) {
 }
 
 func (f finder) shardOf(id string) fleet.Shard {
-	_, s, _ := f.Layout.Seat(id)
+	_, s, _ := f.Layout.Member(id)
 	return s
 }
 
 // name returns a member's display name, or a non-member's ID prefix.
 func (f finder) name(id string) string {
-	if seat, _, seated := f.Layout.Seat(id); seated {
+	if seat, _, seated := f.Layout.Member(id); seated {
 		return seat.Name()
 	}
 	return id[:min(8, len(id))]

@@ -32,7 +32,7 @@ func newScene() *scene {
 	for i, slots := range []string{"0-99", "100-199", "200-16383"} {
 		shard, letter := fleet.Shard{Number: i + 1}, string(rune('a'+i))
 		for n := 1; n <= 3; n++ {
-			shard.Seats = append(shard.Seats, fleet.Seat{ID: fmt.Sprint(letter, n), Node: letter, Port: n})
+			shard.Seats = append(shard.Seats, fleet.ShardMember{ID: fmt.Sprint(letter, n), Node: letter, Port: n})
 		}
 		nodes = append(nodes, nodesconf.Node{ID: letter + "1", Epoch: uint64(i + 1), Slots: set(slots)},
 			nodesconf.Node{ID: letter + "2", Replica: true, Follows: letter + "1"}, nodesconf.Node{ID: letter + "3", Replica: true, Follows: letter + "1"})

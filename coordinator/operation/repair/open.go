@@ -41,7 +41,7 @@ func (f finder) open() (found []Finding) {
 		}
 	}
 	// This includes a target that was replaced in a failover. It stays a master for as long as it imports.
-	for _, seat := range f.Layout.Seats() {
+	for _, seat := range f.Layout.Members() {
 		v := f.Views[seat.ID]
 		if stale := v.Open().Without(taken); len(stale) > 0 && !v.Self().Replica {
 			found = append(found, f.closed(seat.ID, stale))

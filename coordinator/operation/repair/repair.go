@@ -22,14 +22,14 @@ const queueTimeout = 2 * time.Minute
 // other operations.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestRepair, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
-		Words: func(r fleet.Request) string { return "repair of cluster " + strings.Join(r.Groups, ", ") },
+		Name: fleet.OperationRepair, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
+		Words: func(r fleet.Operation) string { return "repair of cluster " + strings.Join(r.Groups, ", ") },
 	}
 }
 
 // New returns the record of a new repair.
-func New(id, by string, now time.Time, group string, choice fleet.RepairChoice) fleet.Request {
-	r := operation.New(id, by, now, fleet.RequestRepair, []string{group})
+func New(id, by string, now time.Time, group string, choice fleet.RepairChoice) fleet.Operation {
+	r := operation.New(id, by, now, fleet.OperationRepair, []string{group})
 	r.Cluster.Choice = choice
 	return r
 }
@@ -46,12 +46,12 @@ type Result struct {
 }
 
 // ResultOf returns r's result, which is zero until its job has run.
-func ResultOf(r fleet.Request) (result Result) {
+func ResultOf(r fleet.Operation) (result Result) {
 	_ = json.Unmarshal(r.Result, &result) // empty until completion
 	return result
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	rec := w.Groups[strings.Join(r.Groups, ",")]
 	if rec.Cluster == nil || rec.Phase != fleet.PhaseServing {
 		return operation.Finish(w, r, true, "the group is not a cluster or has never served; nothing was changed")
@@ -64,12 +64,12 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case busy:
 		return operation.Wait(r, "waiting for the current cluster job to finish")
 	}
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskRepair}
 	return s, due
 }
 
-func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done) (operation.Step, bool) {
+func finish(w fleet.State, r fleet.Operation, rec fleet.Group, done operation.Done) (operation.Step, bool) {
 	r.Result = done.Result
 	result := ResultOf(r)
 	result.Error, result.Code = done.Err, done.Code

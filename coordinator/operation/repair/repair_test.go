@@ -14,7 +14,7 @@ import (
 )
 
 func options(done *operation.Done, busy bool, shown time.Duration) operation.Options {
-	return operation.Options{ID: func() string { return "new" }, Job: func(fleet.Request) (*operation.Done, bool) { return done, busy },
+	return operation.Options{ID: func() string { return "new" }, Job: func(fleet.Operation) (*operation.Done, bool) { return done, busy },
 		Shown: func(string, string) time.Duration { return shown }}
 }
 
@@ -22,8 +22,8 @@ func TestSteps(t *testing.T) {
 	w := at.HealthyCluster(3, 3, 1)
 	at.Layout(w).Retired = []string{"old"}
 	kinds := operation.Kinds{Kind()}
-	step := func(r fleet.Request, done *operation.Done, busy bool) (operation.Step, bool) {
-		w.Requests = map[string]fleet.Request{r.ID: r, "a": {ID: "a", Kind: fleet.RequestRepair, Phase: fleet.RequestDone}}
+	step := func(r fleet.Operation, done *operation.Done, busy bool) (operation.Step, bool) {
+		w.Requests = map[string]fleet.Operation{r.ID: r, "a": {ID: "a", Kind: fleet.OperationRepair, Phase: fleet.OperationDone}}
 		return kinds.Next(w, options(done, busy, 0))
 	}
 	r := New("r", "ann", w.Now, at.Group, fleet.RepairChoice{Keep: 2})
@@ -31,7 +31,7 @@ func TestSteps(t *testing.T) {
 		t.Errorf("beside another job: %+v", s)
 	}
 	s, _ := step(r, nil, false)
-	if r = s.Requests[0]; r.Phase != fleet.RequestBegun || s.Job.Task != operation.TaskRepair || s.Job.For.Cluster.Choice.Keep != 2 {
+	if r = s.Requests[0]; r.Phase != fleet.OperationRunning || s.Job.Task != operation.TaskRepair || s.Job.For.Cluster.Choice.Keep != 2 {
 		t.Fatalf("%+v", s)
 	}
 	if _, due := step(r, nil, true); due {
@@ -52,7 +52,7 @@ func TestSteps(t *testing.T) {
 		b, _ := json.Marshal(c.result)
 		s, _ := step(r, &operation.Done{Result: b, Err: c.err}, false)
 		end := s.Requests[0]
-		if got := fmt.Sprint(end.Refused, " ", len(s.Events), " ", end.Outcome); got != want || end.Phase != fleet.RequestDone || ResultOf(end).Error != c.err || len(s.Groups) != len(c.result.Retire) {
+		if got := fmt.Sprint(end.Refused, " ", len(s.Events), " ", end.Outcome); got != want || end.Phase != fleet.OperationDone || ResultOf(end).Error != c.err || len(s.Groups) != len(c.result.Retire) {
 			t.Errorf("%s, want %s: %+v", got, want, s)
 		}
 		if len(s.Groups) > 0 && (!slices.Equal(s.Groups[0].Cluster.Retired, []string{"old", "z"}) || len(at.Layout(w).Retired) != 1) {
@@ -68,19 +68,19 @@ func TestSteps(t *testing.T) {
 }
 
 func TestOwn(t *testing.T) {
-	says := func(w fleet.World, shard, n int) *fleet.ClusterReport { return at.Says(w, at.Seat(w, shard, n)) }
-	open := func(w fleet.World) { says(w, 1, 0).Open = set("1") }
+	says := func(w fleet.State, shard, n int) *fleet.ClusterReport { return at.Says(w, at.Seat(w, shard, n)) }
+	open := func(w fleet.State) { says(w, 1, 0).Open = set("1") }
 	repaired, _ := json.Marshal(Result{Mended: []Finding{{}}})
 	// after adds one past repair per letter: v had no effect, r was refused, m succeeded, o was
 	// manual and had no effect.
-	after := func(past string, ago time.Duration) func(fleet.World) {
-		return func(w fleet.World) {
+	after := func(past string, ago time.Duration) func(fleet.State) {
+		return func(w fleet.State) {
 			open(w)
-			w.Requests["0"] = fleet.Request{Kind: fleet.RequestRepair, Groups: []string{"other"}}
-			w.Requests["00"] = fleet.Request{Kind: fleet.RequestScale, Groups: []string{at.Group}, Phase: fleet.RequestMoving}
+			w.Requests["0"] = fleet.Operation{Kind: fleet.OperationRepair, Groups: []string{"other"}}
+			w.Requests["00"] = fleet.Operation{Kind: fleet.OperationScale, Groups: []string{at.Group}, Phase: fleet.OperationMoving}
 			for i, how := range past {
 				r := New(fmt.Sprint(i+1), fleet.ByAutoRepair, w.Now, at.Group, fleet.RepairChoice{})
-				r.Phase, r.Since, r.Refused = fleet.RequestDone, w.Now.Add(-ago), how == 'r'
+				r.Phase, r.Since, r.Refused = fleet.OperationDone, w.Now.Add(-ago), how == 'r'
 				if how == 'm' || how == 'r' {
 					r.Result = repaired
 				} else if how == 'o' {
@@ -91,63 +91,63 @@ func TestOwn(t *testing.T) {
 		}
 	}
 	// move adds a slot move whose last job ended an hour ago, and past repairs.
-	move := func(r fleet.Request, failures int, repairs string, ago time.Duration) func(fleet.World) {
-		return func(w fleet.World) {
+	move := func(r fleet.Operation, failures int, repairs string, ago time.Duration) func(fleet.State) {
+		return func(w fleet.State) {
 			after(repairs, ago)(w)
 			says(w, 1, 0).Open = nil
-			r.Groups, r.Cluster = []string{at.Group}, fleet.ClusterRequest{Moves: []fleet.SlotMove{{}}, Failures: failures, Ended: w.Now.Add(-time.Hour)}
+			r.Groups, r.Cluster = []string{at.Group}, fleet.ClusterOperation{Moves: []fleet.SlotMove{{}}, Failures: failures, Ended: w.Now.Add(-time.Hour)}
 			w.Requests["00"] = r
 		}
 	}
-	halted := fleet.Request{Halted: true}
+	halted := fleet.Operation{Halted: true}
 	for i, c := range []struct {
-		harm func(fleet.World)
+		harm func(fleet.State)
 		due  bool
 	}{
-		{move(fleet.Request{}, 1, "", 0), false},
-		{move(fleet.Request{Phase: fleet.RequestParting}, 0, "", 0), false},
-		{move(fleet.Request{Phase: fleet.RequestParting}, 1, "", 0), true},
-		{move(fleet.Request{Paused: "ann"}, 0, "", 0), false},
-		{move(fleet.Request{Paused: "ann"}, 1, "", 0), true},
-		{move(fleet.Request{Refused: true}, 1, "", 0), true},
+		{move(fleet.Operation{}, 1, "", 0), false},
+		{move(fleet.Operation{Phase: fleet.OperationRemoving}, 0, "", 0), false},
+		{move(fleet.Operation{Phase: fleet.OperationRemoving}, 1, "", 0), true},
+		{move(fleet.Operation{Paused: "ann"}, 0, "", 0), false},
+		{move(fleet.Operation{Paused: "ann"}, 1, "", 0), true},
+		{move(fleet.Operation{Refused: true}, 1, "", 0), true},
 		{move(halted, 0, "v", 2*time.Hour), true},
 		{move(halted, 0, "r", time.Minute), true},
 		{move(halted, 0, "v", time.Minute), false},
-		{func(w fleet.World) {
+		{func(w fleet.State) {
 			move(halted, 0, "", 0)(w)
 			at.MoveSlots(w, says(w, 2, 0).Slots, 3)
 			at.StopSeat(w, at.Seat(w, 2, 0))
 		}, false},
-		{func(fleet.World) {}, false},
+		{func(fleet.State) {}, false},
 		{open, true},
-		{func(w fleet.World) { says(w, 1, 0).Slots, says(w, 1, 1).Slots = set("1-5460"), set("0") }, true},
-		{func(w fleet.World) { says(w, 1, 1).Open = set("1") }, false},
-		{func(w fleet.World) { says(w, 1, 0).Slots = set("1") }, true},
-		{func(w fleet.World) { open(w); says(w, 2, 0).Slots = says(w, 2, 0).Slots.Lowest(5460) }, true},
-		{func(w fleet.World) { says(w, 1, 1).Map = "other" }, true},
-		{func(w fleet.World) { says(w, 1, 1).Map, says(w, 1, 1).Missing = "other", []string{"x"} }, false},
-		{func(w fleet.World) { open(w); at.StopSeat(w, at.Seat(w, 2, 0)) }, false},
-		{func(w fleet.World) {
+		{func(w fleet.State) { says(w, 1, 0).Slots, says(w, 1, 1).Slots = set("1-5460"), set("0") }, true},
+		{func(w fleet.State) { says(w, 1, 1).Open = set("1") }, false},
+		{func(w fleet.State) { says(w, 1, 0).Slots = set("1") }, true},
+		{func(w fleet.State) { open(w); says(w, 2, 0).Slots = says(w, 2, 0).Slots.Lowest(5460) }, true},
+		{func(w fleet.State) { says(w, 1, 1).Map = "other" }, true},
+		{func(w fleet.State) { says(w, 1, 1).Map, says(w, 1, 1).Missing = "other", []string{"x"} }, false},
+		{func(w fleet.State) { open(w); at.StopSeat(w, at.Seat(w, 2, 0)) }, false},
+		{func(w fleet.State) {
 			open(w)
 			at.MoveSlots(w, says(w, 2, 0).Slots, 3)
 			at.StopSeat(w, at.Seat(w, 2, 0))
 		}, true},
-		{func(w fleet.World) { open(w); at.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, false},
-		{func(w fleet.World) { open(w); at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) }, false},
-		{func(w fleet.World) { open(w); w.Requests["1"] = New("1", "ann", w.Now, at.Group, fleet.RepairChoice{}) }, false},
-		{func(w fleet.World) {
+		{func(w fleet.State) { open(w); at.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, false},
+		{func(w fleet.State) { open(w); at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) }, false},
+		{func(w fleet.State) { open(w); w.Requests["1"] = New("1", "ann", w.Now, at.Group, fleet.RepairChoice{}) }, false},
+		{func(w fleet.State) {
 			open(w)
-			w.Requests["1"] = fleet.Request{Kind: fleet.RequestRepair, Groups: []string{at.Group}, Result: repaired}
+			w.Requests["1"] = fleet.Operation{Kind: fleet.OperationRepair, Groups: []string{at.Group}, Result: repaired}
 		}, false},
 		{after("vvmo", 3*time.Second), true}, {after("m", 3*time.Second-1), false},
 		{after("mvr", 12*time.Second), true}, {after("mvr", 12*time.Second-1), false},
 		{after("vvvvvvvv", 192*time.Second), true}, {after("vvvvvvvv", 192*time.Second-1), false},
 	} {
 		w := at.HealthyCluster(3, 3, 1)
-		w.Requests = map[string]fleet.Request{}
+		w.Requests = map[string]fleet.Operation{}
 		w.Spec.Spec.Groups = append([]fleet.GroupSpec{{Name: "first"}}, w.Spec.Spec.Groups...)
 		c.harm(w)
-		if s, due := startAutomatic(w, options(nil, false, 3*time.Second)); due != c.due || due && (s.Requests[0].ID != "new" || s.Requests[0].Kind != fleet.RequestRepair) {
+		if s, due := startAutomatic(w, options(nil, false, 3*time.Second)); due != c.due || due && (s.Requests[0].ID != "new" || s.Requests[0].Kind != fleet.OperationRepair) {
 			t.Errorf("case %d: %v, %+v", i, due, s)
 		}
 		for _, o := range []operation.Options{options(nil, true, time.Hour), options(nil, false, 3*time.Second-1), {}} {
@@ -164,14 +164,14 @@ func TestAutomaticRepairStops(t *testing.T) {
 	codes := map[string]fleet.Code{"cannot be moved: a key": fleet.CodeCannotMove, "a transfer of keys timed out": fleet.CodeTransferTimeout}
 	for err, want := range map[string]int{"cannot be moved: a key": 1, "a transfer of keys timed out": 3, "no answer": 8} {
 		w := at.HealthyCluster(3, 3, 1)
-		w.Requests = map[string]fleet.Request{"zz": {ID: "zz", Kind: fleet.RequestRepair, Phase: fleet.RequestDone, Groups: []string{"other"}}}
+		w.Requests = map[string]fleet.Operation{"zz": {ID: "zz", Kind: fleet.OperationRepair, Phase: fleet.OperationDone, Groups: []string{"other"}}}
 		says := at.Says(w, at.Seat(w, 1, 0))
 		says.Open = set("1")
 		due := func() (operation.Step, bool) {
 			w.Now = w.Now.Add(time.Hour)
 			return startAutomatic(w, options(nil, false, time.Hour))
 		}
-		end := func(r fleet.Request, err string) operation.Step {
+		end := func(r fleet.Operation, err string) operation.Step {
 			r.ID = fmt.Sprintf("%02d", len(w.Requests))
 			s, _ := next(w, r, options(&operation.Done{Err: err, Code: codes[err]}, false, 0))
 			w.Requests[r.ID] = s.Requests[0]
@@ -216,8 +216,8 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 		allowed  bool
 	}{{true, 1, faultySlots{open: open}, false}, {false, 1, faultySlots{open: open}, true}, {true, 0, faultySlots{open: open}, true},
 		{true, 1, faultySlots{set("2"), open}, true}, {true, 1, faultySlots{}, true}} {
-		move := fleet.Request{Kind: fleet.RequestReshard, Groups: []string{at.Group}, Halted: c.halted, Cluster: fleet.ClusterRequest{Timeouts: c.timeouts}}
-		if _, allowed := nextAttempt(fleet.World{Requests: map[string]fleet.Request{"a": move}}, at.Group, c.slots); allowed != c.allowed {
+		move := fleet.Operation{Kind: fleet.OperationReshard, Groups: []string{at.Group}, Halted: c.halted, Cluster: fleet.ClusterOperation{Timeouts: c.timeouts}}
+		if _, allowed := nextAttempt(fleet.State{Requests: map[string]fleet.Operation{"a": move}}, at.Group, c.slots); allowed != c.allowed {
 			t.Errorf("case %d: %t", i, allowed)
 		}
 	}
@@ -225,8 +225,8 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 
 func TestTimeoutsBlockRepairsOfTheirGroupOnly(t *testing.T) {
 	for group, want := range map[string]bool{at.Group: false, "other": true} {
-		r := fleet.Request{ID: "a", Kind: fleet.RequestRepair, By: fleet.ByAutoRepair, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterRequest{Timeouts: 1}}
-		if _, allowed := nextAttempt(fleet.World{Requests: map[string]fleet.Request{"a": r}}, at.Group, faultySlots{open: set("1")}); allowed != want {
+		r := fleet.Operation{ID: "a", Kind: fleet.OperationRepair, By: fleet.ByAutoRepair, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterOperation{Timeouts: 1}}
+		if _, allowed := nextAttempt(fleet.State{Requests: map[string]fleet.Operation{"a": r}}, at.Group, faultySlots{open: set("1")}); allowed != want {
 			t.Errorf("halted in %s: allowed is %t", group, allowed)
 		}
 	}

@@ -15,8 +15,8 @@ type Document struct {
 	Refused  []string        `json:"refused"`
 	Warnings []string        `json:"warnings"`
 	// Phase and Outcome are the operation's status, which is final with `--wait`.
-	Phase   fleet.RequestPhase `json:"phase"`
-	Outcome string             `json:"outcome"`
+	Phase   fleet.OperationPhase `json:"phase"`
+	Outcome string               `json:"outcome"`
 }
 
 // DocumentGroup is one group before and after.

@@ -26,7 +26,7 @@ func forgetting(t *testing.T) *operationtest.Town {
 	to.Join("n4")
 	to.Pass()
 	to.Ask("n3", "n4")
-	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
+	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationForgetting })
 	return to
 }
 
@@ -117,7 +117,7 @@ func TestOneNameTwoMachines(t *testing.T) {
 		t.Fatalf("the plan is %+v", p)
 	}
 	s, ok := to.Next(knownFor(time.Hour))
-	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 || s.Requests[0].Phase != fleet.RequestLeaving {
+	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationLeaving {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -154,7 +154,7 @@ func TestLeavingWaitsForTheGoals(t *testing.T) {
 func TestALivingNodeIsWaitedFor(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Ask("n3", "")
-	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestLeaving })
+	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationLeaving })
 	to.Plan()
 	to.Report()
 	assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) {
@@ -172,7 +172,7 @@ func TestALivingNodeIsWaitedFor(t *testing.T) {
 // once the master stops listing it.
 func TestTheMastersListTells(t *testing.T) {
 	to := deadWithoutSentinels(t)
-	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestLeaving })
+	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationLeaving })
 	to.Plan()
 	to.Report()
 	m := assesstest.Redis(to.W, "n1").Redis
@@ -188,7 +188,7 @@ func TestTheMastersListTells(t *testing.T) {
 func TestSettling(t *testing.T) {
 	settling := func(t *testing.T) *operationtest.Town {
 		to := forgetting(t)
-		to.Until("settling", 200, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestSettling })
+		to.Until("settling", 200, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationSettling })
 		return to
 	}
 	t.Run("a ghost", func(t *testing.T) {
@@ -196,7 +196,7 @@ func TestSettling(t *testing.T) {
 		to.Known["n2"] = append(to.Known["n2"], "n3")
 		to.Report()
 		s, _ := to.Next(knownFor(time.Hour))
-		if len(s.Requests) != 1 || s.Requests[0].Phase != fleet.RequestForgetting {
+		if len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationForgetting {
 			t.Errorf("the step is %+v", s)
 		}
 	})
@@ -208,7 +208,7 @@ func TestSettling(t *testing.T) {
 			t.Errorf("the step is %+v", s)
 		}
 		to.W.Spec.Spec.Groups = nil
-		if s, _ = to.Next(knownFor(time.Hour)); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.RequestDone {
+		if s, _ = to.Next(knownFor(time.Hour)); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationDone {
 			t.Errorf("without the group in the spec the step is %+v", s)
 		}
 	})
@@ -375,7 +375,7 @@ func TestNobodyLeavesDuringAFailover(t *testing.T) {
 func TestTheMasterMovesFirst(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 5)
 	p := replace.Replace(to.W, "n1", "")
-	first := operation.New("r1", "test", to.Now, fleet.RequestFailover, []string{assesstest.Group})
+	first := operation.New("r1", "test", to.Now, fleet.OperationFailover, []string{assesstest.Group})
 	first.Node = "n1"
 	spec := replace.NewSpec(*to.W.Spec, p)
 	to.W.Requests["r0"], to.W.Requests["r1"], to.W.Spec = replace.Made("r0", "test", to.Now, p), first, &spec
@@ -393,7 +393,7 @@ func TestTheMasterMovesFirst(t *testing.T) {
 	to.Report()
 	s, _ = to.Next(operation.Options{Moved: func(string) (*operation.Moved, bool) { return &operation.Moved{Over: true}, false }})
 	to.Take(s)
-	if s, _ = to.Next(operation.Options{}); len(s.Groups) != 1 || s.Requests[0].Phase != fleet.RequestLeaving {
+	if s, _ = to.Next(operation.Options{}); len(s.Groups) != 1 || s.Requests[0].Phase != fleet.OperationLeaving {
 		t.Errorf("after it the step is %+v", s)
 	}
 }

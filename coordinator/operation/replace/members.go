@@ -27,7 +27,7 @@ type member struct {
 }
 
 // memberSetOf returns a group's members, or false until the last change's goals are committed.
-func memberSetOf(w fleet.World, name string) (memberSet, bool) {
+func memberSetOf(w fleet.State, name string) (memberSet, bool) {
 	rec := w.Groups[name]
 	goal := plan.Standing(w, rec)
 	if goal == nil || rec.Members != nil && goal.Change != rec.Members.Change {
@@ -47,7 +47,7 @@ func memberSetOf(w fleet.World, name string) (memberSet, bool) {
 	return c, true
 }
 
-func memberOf(w fleet.World, m fleet.Member, id fleet.InstanceID) member {
+func memberOf(w fleet.State, m fleet.Member, id fleet.InstanceID) member {
 	r := w.Reports[m.Node]
 	s := member{Member: m, inst: r.Report.Instance(id)}
 	s.up = r.Alive && s.inst != nil && s.inst.State == fleet.Running
@@ -56,7 +56,7 @@ func memberOf(w fleet.World, m fleet.Member, id fleet.InstanceID) member {
 
 // heldSentinel explains how to start a sentinel that is waiting for a majority, as when another
 // node fails during a replacement. It returns "" if there is none.
-func heldSentinel(w fleet.World, group string) string {
+func heldSentinel(w fleet.State, group string) string {
 	c, _ := memberSetOf(w, group)
 	for _, s := range c.sentinels {
 		if w.Reports[s.Node].Alive && s.inst != nil && s.inst.State == fleet.Prepared {
@@ -67,7 +67,7 @@ func heldSentinel(w fleet.World, group string) string {
 }
 
 // stalePeers returns the non-members listed by any of the group's sentinels.
-func stalePeers(w fleet.World, g fleet.GroupSpec) []fleet.Addr {
+func stalePeers(w fleet.State, g fleet.GroupSpec) []fleet.Addr {
 	c, ok := memberSetOf(w, g.Name)
 	if !ok {
 		return nil
@@ -89,7 +89,7 @@ func (c memberSet) stalePeers() []fleet.Addr {
 
 // voters returns the largest number of sentinels among which a failover needs a majority. It
 // includes former members not yet forgotten, and running members about to be discovered.
-func voters(w fleet.World, g fleet.GroupSpec) int {
+func voters(w fleet.State, g fleet.GroupSpec) int {
 	n := len(g.Sentinel.Nodes)
 	c, _ := memberSetOf(w, g.Name)
 	for _, s := range c.sentinels {
@@ -109,10 +109,10 @@ func voters(w fleet.World, g fleet.GroupSpec) int {
 
 // isJoining reports whether node's sentinel is joining: it reaches a peer, and at least one peer
 // has not marked it down.
-func isJoining(w fleet.World, g fleet.GroupSpec, node string) bool {
+func isJoining(w fleet.State, g fleet.GroupSpec, node string) bool {
 	c, _ := memberSetOf(w, g.Name)
 	i := slices.IndexFunc(c.sentinels, func(s member) bool { return s.Node == node && s.up })
-	if i < 0 || w.Silence(node) != "" || !slices.ContainsFunc(c.sentinels[i].inst.Sentinel.Peers, isReached) {
+	if i < 0 || w.WhyUnresponsive(node) != "" || !slices.ContainsFunc(c.sentinels[i].inst.Sentinel.Peers, isReached) {
 		return false
 	}
 	return slices.ContainsFunc(c.sentinels, func(s member) bool {

@@ -10,7 +10,7 @@ import (
 
 func TestResetsAreCountedPerChange(t *testing.T) {
 	c := memberSet{rec: fleet.Group{Name: "main"}, sentinels: make([]member, 3)}
-	r := fleet.Request{Result: []byte(`{"main":{"change":1,"count":2}}`)}
+	r := fleet.Operation{Result: []byte(`{"main":{"change":1,"count":2}}`)}
 	for change, want := range map[int]string{1: `{"main":{"change":1,"count":3}}`, 2: `{"main":{"change":2,"count":1}}`} {
 		c.rec.Members = &fleet.Membership{Change: change}
 		if got, failed := c.countReset(r); string(got.Result) != want || failed != "" {

@@ -19,28 +19,28 @@ const ForgetGap = 30 * time.Second
 // Kind returns the operation that removes or replaces a node in all its groups.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestReplace, Phases: []fleet.RequestPhase{fleet.RequestLeaving, fleet.RequestForgetting, fleet.RequestSettling},
+		Name: fleet.OperationReplace, Phases: []fleet.OperationPhase{fleet.OperationLeaving, fleet.OperationForgetting, fleet.OperationSettling},
 		Words: describe, Next: next, Inherits: true, Own: resetStalePeers, Undo: undo,
 	}
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	switch r.Phase {
-	case fleet.RequestLeaving:
+	case fleet.OperationLeaving:
 		if why := leaving(w, r); why != "" {
 			return wait(w, r, why)
 		}
-		return operation.Advance(w, r, fleet.RequestForgetting, "")
-	case fleet.RequestForgetting:
+		return operation.Advance(w, r, fleet.OperationForgetting, "")
+	case fleet.OperationForgetting:
 		return forgetting(w, r, o)
-	case fleet.RequestSettling:
+	case fleet.OperationSettling:
 		return settling(w, r)
 	}
 	return begin(w, r)
 }
 
 // begin changes the groups' members once that is safe.
-func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
+func begin(w fleet.State, r fleet.Operation) (operation.Step, bool) {
 	p := Replace(w, r.Node, r.With)
 	if len(p.Groups) == 0 {
 		return operation.Finish(w, r, true, strings.Join(p.Refused, "; "))
@@ -66,8 +66,8 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 			continue // an earlier step emitted the event
 		}
 		if changed && len(s.Groups) == operation.AtOnce {
-			s.Requests = []fleet.Request{r} // conflicts with a concurrent abort
-			return s, true                  // the next step handles the rest
+			s.Requests = []fleet.Operation{r} // conflicts with a concurrent abort
+			return s, true                    // the next step handles the rest
 		}
 		if changed {
 			s.Groups = append(s.Groups, next)
@@ -80,26 +80,26 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 			continue
 		}
 		groups = append(groups, other.Groups...)
-		other.Phase, other.Since, other.Waits, other.Outcome = fleet.RequestDone, w.Now, "", "the remaining work continues in operation "+r.ID
+		other.Phase, other.Since, other.Waits, other.Outcome = fleet.OperationDone, w.Now, "", "the remaining work continues in operation "+r.ID
 		other.Halted = false
 		s.Requests = append(s.Requests, other)
 	}
 	slices.Sort(groups)
 	r.Groups = slices.Compact(groups)
-	next, _ := operation.Advance(w, r, fleet.RequestLeaving, "")
+	next, _ := operation.Advance(w, r, fleet.OperationLeaving, "")
 	s.Requests = append(s.Requests, next.Requests...)
 	return s, true
 }
 
 // changedBy reports whether r has already changed the group's members.
-func changedBy(rec fleet.Group, r fleet.Request) bool {
+func changedBy(rec fleet.Group, r fleet.Operation) bool {
 	return rec.Members != nil && rec.Members.Request == r.ID
 }
 
 // promoting returns a reason to wait if a remaining sentinel is running a failover, which may
 // promote the departing server. The group would then have no master until that server is marked
 // down and the sentinel restarts (hazard S22).
-func promoting(w fleet.World, p Plan) string {
+func promoting(w fleet.State, p Plan) string {
 	for _, c := range p.Groups {
 		in, _ := memberSetOf(w, c.Before.Name)
 		for _, s := range in.sentinels {
@@ -112,7 +112,7 @@ func promoting(w fleet.World, p Plan) string {
 }
 
 // differsFromSpec returns a reason to refuse p if the spec no longer matches it.
-func differsFromSpec(w fleet.World, p Plan) string {
+func differsFromSpec(w fleet.State, p Plan) string {
 	spec := w.Spec.Spec.WithDefaults()
 	for _, c := range p.Groups {
 		g, ok := spec.Group(c.Before.Name)
@@ -124,7 +124,7 @@ func differsFromSpec(w fleet.World, p Plan) string {
 }
 
 // withChange returns rec with c applied, and whether the members changed.
-func withChange(rec fleet.Group, c Change, r fleet.Request) (fleet.Group, bool) {
+func withChange(rec fleet.Group, c Change, r fleet.Operation) (fleet.Group, bool) {
 	if slices.Equal(c.Before.Nodes, c.After.Nodes) && slices.Equal(c.Before.Sentinel.Nodes, c.After.Sentinel.Nodes) {
 		return rec, false
 	}
@@ -132,7 +132,7 @@ func withChange(rec fleet.Group, c Change, r fleet.Request) (fleet.Group, bool) 
 }
 
 // withMembers returns rec with new members and an incremented change counter.
-func withMembers(rec fleet.Group, before, after fleet.GroupSpec, r fleet.Request) fleet.Group {
+func withMembers(rec fleet.Group, before, after fleet.GroupSpec, r fleet.Operation) fleet.Group {
 	m := fleet.Membership{}
 	if rec.Members != nil {
 		m = *rec.Members
@@ -146,7 +146,7 @@ func withMembers(rec fleet.Group, before, after fleet.GroupSpec, r fleet.Request
 }
 
 // leaving returns a reason to wait until all removed instances are down.
-func leaving(w fleet.World, r fleet.Request) string {
+func leaving(w fleet.State, r fleet.Operation) string {
 	for _, group := range r.Groups {
 		if _, recorded := w.Groups[group]; !recorded {
 			continue // the group was removed meanwhile
@@ -171,7 +171,7 @@ func leaving(w fleet.World, r fleet.Request) string {
 // agent's report. For an offline node, forget later checks the sentinels' view; without sentinels,
 // the master's replica list is used. A session outlives a power loss by minutes, so a report is
 // ignored if it predates the goal and all sentinels see the instance down.
-func stillRuns(w fleet.World, c memberSet, node string) string {
+func stillRuns(w fleet.State, c memberSet, node string) string {
 	rec, goal := w.Reports[node], w.Goals[node]
 	for _, inst := range goal.Instances {
 		if inst.GroupID != c.rec.ID || inst.Assigned != fleet.Held {
@@ -195,7 +195,7 @@ func stillRuns(w fleet.World, c memberSet, node string) string {
 }
 
 // forgetting issues the next reset token, or advances once all resets are done.
-func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func forgetting(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	if why := leaving(w, r); why != "" {
 		return wait(w, r, why)
 	}
@@ -221,7 +221,7 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	}
 	if len(s.Groups) > 0 {
 		r.Waits = waits
-		s.Requests = []fleet.Request{r}
+		s.Requests = []fleet.Operation{r}
 		return s, true
 	}
 	if waits != "" {
@@ -235,7 +235,7 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 			s.Groups = append(s.Groups, withoutToken(rec))
 		}
 	}
-	next, _ := operation.Advance(w, r, fleet.RequestSettling, "")
+	next, _ := operation.Advance(w, r, fleet.OperationSettling, "")
 	s.Requests = next.Requests
 	return s, true
 }
@@ -249,7 +249,7 @@ func (c memberSet) nextResetNow(newcomer string, o operation.Options) resetStep 
 	return c.nextReset(newcomer, since, cmp.Or(o.Gap, ForgetGap))
 }
 
-func toForget(w fleet.World, group, node string, r fleet.Request) fleet.Event {
+func toForget(w fleet.State, group, node string, r fleet.Operation) fleet.Event {
 	return operation.Event(w, group, r, "resetting the sentinel on "+node+" to forget removed members", "the other sentinels see all members, and the master is healthy (S5)")
 }
 
@@ -260,7 +260,7 @@ func withoutToken(rec fleet.Group) fleet.Group {
 }
 
 // withToken returns the record with a new single-use reset token for node.
-func withToken(c memberSet, node string, r fleet.Request) fleet.Group {
+func withToken(c memberSet, node string, r fleet.Operation) fleet.Group {
 	rec, m := c.rec, fleet.Membership{Request: r.ID, Servers: names(c.servers), Sentinels: names(c.sentinels), Quorum: c.monitor.Quorum}
 	if rec.Members != nil {
 		m = *rec.Members
@@ -280,11 +280,11 @@ func names(list []member) []string {
 }
 
 // settling completes the operation once all its groups are healthy.
-func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
+func settling(w fleet.State, r fleet.Operation) (operation.Step, bool) {
 	for _, group := range r.Groups {
 		// A removed instance came back briefly.
 		if c, ok := memberSetOf(w, group); ok && len(c.stalePeers()) > 0 {
-			return operation.Advance(w, r, fleet.RequestForgetting, "")
+			return operation.Advance(w, r, fleet.OperationForgetting, "")
 		}
 	}
 	for _, group := range r.Groups {
@@ -302,7 +302,7 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	return s, ok
 }
 
-func describe(r fleet.Request) string {
+func describe(r fleet.Operation) string {
 	switch r.With {
 	case "":
 		return "removal of " + r.Node

@@ -59,7 +59,7 @@ func (p Plan) Touched() []string {
 // Replace plans the removal of node from all its groups, substituting with unless it is empty. If
 // the names are equal, a new host has reused the name and the sentinels only need to forget the old
 // address. The same applies to a removed node that they have rediscovered (hazard S4).
-func Replace(w fleet.World, node, with string) Plan {
+func Replace(w fleet.State, node, with string) Plan {
 	p := Plan{Node: node, With: with}
 	now := withActualSpecs(w)
 	for _, g := range now.Spec.Spec.Groups {
@@ -91,7 +91,7 @@ func Replace(w fleet.World, node, with string) Plan {
 
 // checkSpec refuses a replacement that makes the spec invalid, such as by a port conflict with a
 // current or pending group.
-func (p *Plan) checkSpec(w fleet.World) {
+func (p *Plan) checkSpec(w fleet.State) {
 	if w.Spec == nil {
 		return
 	}
@@ -101,7 +101,7 @@ func (p *Plan) checkSpec(w fleet.World) {
 }
 
 // withActualSpecs returns w with each group's spec replaced by its actual membership.
-func withActualSpecs(w fleet.World) fleet.World {
+func withActualSpecs(w fleet.State) fleet.State {
 	rec := fleet.SpecRecord{}
 	if w.Spec != nil {
 		rec = *w.Spec
@@ -117,7 +117,7 @@ func withActualSpecs(w fleet.World) fleet.World {
 }
 
 // isFormerMember reports whether node is a former member.
-func isFormerMember(w fleet.World, g fleet.GroupSpec, node string) bool {
+func isFormerMember(w fleet.State, g fleet.GroupSpec, node string) bool {
 	m := w.Groups[g.Name].Members
 	return m != nil && slices.Contains(m.Retired, node)
 }
@@ -157,7 +157,7 @@ func quorum(was, before, after int) int {
 }
 
 // checkGroup adds the refusals, warnings and switchover for one group's change.
-func (p *Plan) checkGroup(w fleet.World, c Change) {
+func (p *Plan) checkGroup(w fleet.State, c Change) {
 	name := c.Before.Name
 	refuse := func(format string, args ...any) {
 		p.Refused = append(p.Refused, "group "+name+": "+fmt.Sprintf(format, args...))
@@ -249,7 +249,7 @@ func (p *Plan) checkWrites(c Change, refuse func(string, ...any)) {
 // checkSentinels requires the remaining sentinels to be a majority of all voters, which include
 // former members until they are forgotten. Removing a working or joining sentinel could otherwise
 // make failover impossible (promise one-at-a-time).
-func (p *Plan) checkSentinels(w fleet.World, a fleet.Assessment, c Change, refuse func(string, ...any)) {
+func (p *Plan) checkSentinels(w fleet.State, a fleet.Assessment, c Change, refuse func(string, ...any)) {
 	ok, works := 0, false
 	for _, s := range a.Sentinels {
 		switch {
@@ -297,8 +297,8 @@ func (p *Plan) warn(format string, args ...any) {
 }
 
 // checkNodes adds the refusals and warnings about the old and new node.
-func (p *Plan) checkNodes(w fleet.World) {
-	gone := !w.Reports[p.Node].Alive || w.Silence(p.Node) != ""
+func (p *Plan) checkNodes(w fleet.State) {
+	gone := !w.Reports[p.Node].Alive || w.WhyUnresponsive(p.Node) != ""
 	switch {
 	case p.With != "" && !w.Reports[p.With].Alive:
 		p.Refused = append(p.Refused, fmt.Sprintf("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", p.With, p.With))

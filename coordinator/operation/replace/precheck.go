@@ -15,7 +15,7 @@ const minSentinels = 3
 
 // Foresee returns the reasons to refuse reshaping a serving group, and the node that its master
 // must leave, if any. Transient problems are ignored, since the operation waits for them.
-func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string) {
+func Foresee(w fleet.State, is, want fleet.GroupSpec) (refused []string, moves string) {
 	refuse := func(format string, args ...any) { refused = append(refused, fmt.Sprintf(format, args...)) }
 	c, _ := memberSetOf(w, is.Name)
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(want.Nodes, want.Sentinel.Nodes))))
@@ -50,11 +50,11 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 	return refused, moves
 }
 
-func precheckNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refuse func(string, ...any)) {
+func precheckNode(w fleet.State, g fleet.GroupSpec, node string, comes bool, refuse func(string, ...any)) {
 	switch r, reported := w.Reports[node]; {
 	case comes && !r.Alive:
 		refuse("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", node, node)
-	case reported && !r.Report.TellsSettings():
+	case reported && !r.Report.ReportsSettings():
 		refuse("the agent on %s runs version 0.1.0, which does not support this change; upgrade it", node)
 	case comes:
 		checkDrainedNewcomer(w, node, refuse)

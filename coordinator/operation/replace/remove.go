@@ -23,7 +23,7 @@ const (
 // removeNode removes one node's unwanted instances under the rules of `node remove`, once previously
 // removed ones are down.
 func (g shape) removeNode() *decision {
-	if why := leaving(g.w, fleet.Request{Groups: []string{g.rec.Name}}); why != "" {
+	if why := leaving(g.w, fleet.Operation{Groups: []string{g.rec.Name}}); why != "" {
 		return &decision{waits: why}
 	}
 	node := g.nextLeaver()
@@ -93,7 +93,7 @@ func (g shape) failedCheck() string {
 // requestSwitchover requests a switchover as a separate operation.
 func (g shape) requestSwitchover(from string) *decision {
 	tries := 0
-	var last fleet.Request
+	var last fleet.Operation
 	for _, r := range failover.AskedBy(g.w, g.r) {
 		if slices.Contains(r.Groups, g.rec.Name) && !r.At.Before(g.r.Since) {
 			tries, last = tries+1, r
@@ -110,7 +110,7 @@ func (g shape) requestSwitchover(from string) *decision {
 		return &decision{waits: "its master cannot be moved away from " + from + " yet: " + why}
 	}
 	ask := failover.For(g.w, g.r, g.o.ID(), g.rec.Name, from, assess.CheckDrift)
-	return &decision{step: operation.Step{Requests: []fleet.Request{ask}}}
+	return &decision{step: operation.Step{Requests: []fleet.Operation{ask}}}
 }
 
 // forgetLeavers resets the sentinels one at a time to drop former members. It defers to a pending
@@ -119,7 +119,7 @@ func (g shape) forgetLeavers() *decision {
 	if node, _ := g.returned(g.w); node == "" && lastToken(g.rec) == nil {
 		return nil
 	}
-	if g.is.SameMembers(g.want) && len(open(g.w, fleet.RequestReplace, g.rec.Name)) > 0 {
+	if g.is.SameMembers(g.want) && len(open(g.w, fleet.OperationReplace, g.rec.Name)) > 0 {
 		return nil
 	}
 	switch t := g.nextResetNow("", g.o); {

@@ -133,7 +133,7 @@ func TestWhatHoldsForgettingBack(t *testing.T) {
 			to.Join("n4")
 			to.Pass()
 			to.Ask("n3", "n4")
-			to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
+			to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationForgetting })
 			tc.edit(to)
 			s, _ := to.Next(operation.Options{Known: func(string) time.Duration { return time.Hour }})
 			waits := s.Requests[0].Waits
@@ -181,7 +181,7 @@ func TestATokenThatWasLost(t *testing.T) {
 func TestRemoveALiveNode(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 5)
 	to.Ask("n4", "")
-	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestLeaving })
+	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationLeaving })
 	assesstest.Redis(to.W, "n4").State = fleet.Running
 	to.Plan()
 	for _, inst := range to.W.Goals["n4"].Instances {
@@ -215,9 +215,9 @@ func TestRemovalInAnotherGroupStaysPaused(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Join("n4")
 	to.Ask("n3", "n4")
-	to.W.Requests["a"] = fleet.Request{ID: "a", Kind: fleet.RequestReplace, Node: "n9", Groups: []string{"other"}, Phase: fleet.RequestLeaving, Paused: "an operator"}
-	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
-	if r := to.W.Requests["a"]; r.Phase != fleet.RequestLeaving {
+	to.W.Requests["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationReplace, Node: "n9", Groups: []string{"other"}, Phase: fleet.OperationLeaving, Paused: "an operator"}
+	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationForgetting })
+	if r := to.W.Requests["a"]; r.Phase != fleet.OperationLeaving {
 		t.Errorf("the paused removal is %+v", r)
 	}
 }
@@ -229,7 +229,7 @@ func TestTheNextRequestTakesOver(t *testing.T) {
 	to.Dead["n3"] = true
 	to.Join("n4")
 	to.Ask("n3", "n4")
-	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
+	to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationForgetting })
 	to.Dead["n4"] = true
 	to.Report()
 	to.Join("n5")
@@ -261,7 +261,7 @@ func TestADeadNodeWhoseSessionLives(t *testing.T) {
 		to.Pass()
 		held()
 	}
-	if s, _ := to.Next(operation.Options{}); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.RequestForgetting {
+	if s, _ := to.Next(operation.Options{}); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationForgetting {
 		t.Fatalf("the step is %+v", s)
 	}
 	assesstest.Seen(assesstest.SentinelOn(to.W, "n1").Sentinel.Peers, assesstest.SentinelAddr("n3")).Flags = "sentinel"
@@ -525,8 +525,8 @@ func TestTheSpecInAnotherOrder(t *testing.T) {
 // reason instead of staying open.
 func TestUnknownRequests(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
-	to.W.Requests["a"] = fleet.Request{Format: 1, ID: "a", Kind: "rotate", Phase: fleet.RequestMade}
-	to.W.Requests["b"] = fleet.Request{Format: 1, ID: "b", Kind: fleet.RequestReplace, Node: "n9", Phase: fleet.RequestMade}
+	to.W.Requests["a"] = fleet.Operation{Format: 1, ID: "a", Kind: "rotate", Phase: fleet.OperationPending}
+	to.W.Requests["b"] = fleet.Operation{Format: 1, ID: "b", Kind: fleet.OperationReplace, Node: "n9", Phase: fleet.OperationPending}
 	to.Until("ended", 5, to.Done)
 	for _, r := range to.W.Requests {
 		if !r.Refused || r.Outcome == "" {
@@ -556,7 +556,7 @@ func TestARequestThatWaits(t *testing.T) {
 				t.Errorf("while the request waits: %s, %s", a.State, a.Reason)
 			}
 			for id, r := range to.W.Requests {
-				r.Phase, r.Refused = fleet.RequestDone, true
+				r.Phase, r.Refused = fleet.OperationDone, true
 				to.W.Requests[id] = r
 			}
 			if a := assess.Group(to.W, assesstest.Group); a.State != fleet.GroupServing {
@@ -659,7 +659,7 @@ func TestANewcomerCounts(t *testing.T) {
 		to.Join("n4")
 		to.Pass()
 		to.Ask("n1", "n4")
-		to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
+		to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationForgetting })
 		unheard(to, "n2", "n3")
 		if got := strings.Join(replace.Replace(to.W, "n4", "").Refused, "\n"); !strings.Contains(got, "until they are forgotten") {
 			t.Errorf("refused with %q", got)
@@ -671,7 +671,7 @@ func TestANewcomerCounts(t *testing.T) {
 		to.Join("n6")
 		to.Pass()
 		to.Ask("n5", "n6")
-		to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestForgetting })
+		to.Until("forgetting", 20, func() bool { return to.W.Requests["r0"].Phase == fleet.OperationForgetting })
 		if got := replace.Replace(to.W, "n4", "").Refused; len(got) > 0 {
 			t.Errorf("taking out n4 with three left of five is refused: %q", got)
 		}

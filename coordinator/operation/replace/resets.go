@@ -22,7 +22,7 @@ type resets struct {
 
 // countReset returns the request with one more reset for the group. Above the limit it returns the reason to halt, and
 // starts the count again for a resume.
-func (c memberSet) countReset(r fleet.Request) (_ fleet.Request, failed string) {
+func (c memberSet) countReset(r fleet.Operation) (_ fleet.Operation, failed string) {
 	all := map[string]resets{}
 	_ = json.Unmarshal(r.Result, &all) // empty before the first reset
 	now := resets{Count: 1}
@@ -47,7 +47,7 @@ func (c memberSet) countReset(r fleet.Request) (_ fleet.Request, failed string) 
 }
 
 // wait halts instead of waiting if an agent keeps failing at an action that a change of members needs.
-func wait(w fleet.World, r fleet.Request, why string) (operation.Step, bool) {
+func wait(w fleet.State, r fleet.Operation, why string) (operation.Step, bool) {
 	return operation.WaitUnlessFailing(w, r, why, func(_ string, f fleet.Failure) bool {
 		return slices.Contains([]string{"retire", "forget", "set-quorum", "set-monitor"}, f.Action)
 	})

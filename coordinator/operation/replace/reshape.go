@@ -12,8 +12,8 @@ import (
 // to serving groups. Groups progress independently, one change at a time.
 func Reshape() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestReshape, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
-		Words: func(r fleet.Request) string {
+		Name: fleet.OperationReshape, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
+		Words: func(r fleet.Operation) string {
 			return "change of members and sentinels of " + strings.Join(r.Groups, ", ")
 		},
 	}
@@ -22,14 +22,14 @@ func Reshape() operation.Kind {
 // reshape returns the next step. The operation starts only with its first change, so it can be
 // aborted while waiting. Two that share a group both start immediately, so that the newer can take
 // over.
-func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
-	others := slices.DeleteFunc(Reshapes(w, r.Groups...), func(other fleet.Request) bool { return other.ID == r.ID })
+func reshape(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
+	others := slices.DeleteFunc(Reshapes(w, r.Groups...), func(other fleet.Operation) bool { return other.ID == r.ID })
 	if len(others) > 0 && !operation.Begun(r) {
 		return takeOver(w, r, others)
 	}
 	// The spec belongs to the paused successor. Do not wait for a queued one, which may be waiting
 	// for r.
-	if i := slices.IndexFunc(others, func(other fleet.Request) bool { return other.Paused != "" }); i >= 0 {
+	if i := slices.IndexFunc(others, func(other fleet.Operation) bool { return other.Paused != "" }); i >= 0 {
 		return operation.Wait(r, "waiting for "+others[i].ID+"to take over")
 	}
 	var waits, away []string
@@ -56,7 +56,7 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 			waits = append(waits, "group "+name+": "+v.waits)
 		default:
 			if !operation.Begun(r) {
-				r.Phase, r.Since = fleet.RequestBegun, w.Now
+				r.Phase, r.Since = fleet.OperationRunning, w.Now
 			}
 			v.step.Requests = append(v.step.Requests, r)
 			return v.step, true
@@ -69,19 +69,19 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 }
 
 // Reshapes returns the unfinished reshape operations on any of groups.
-func Reshapes(w fleet.World, groups ...string) []fleet.Request {
-	return open(w, fleet.RequestReshape, groups...)
+func Reshapes(w fleet.State, groups ...string) []fleet.Operation {
+	return open(w, fleet.OperationReshape, groups...)
 }
 
-func open(w fleet.World, kind fleet.RequestKind, groups ...string) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
+func open(w fleet.State, kind fleet.OperationKind, groups ...string) []fleet.Operation {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Operation) bool {
 		return r.Kind != kind || !slices.ContainsFunc(r.Groups, func(name string) bool { return slices.Contains(groups, name) })
 	})
 }
 
 // takeOver starts r and removes its groups from older operations.
-func takeOver(w fleet.World, r fleet.Request, others []fleet.Request) (operation.Step, bool) {
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+func takeOver(w fleet.State, r fleet.Operation, others []fleet.Operation) (operation.Step, bool) {
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	for _, other := range others {
 		if !operation.Begun(other) {
 			continue
@@ -97,7 +97,7 @@ func takeOver(w fleet.World, r fleet.Request, others []fleet.Request) (operation
 	return s, due
 }
 
-func reshaped(w fleet.World, r fleet.Request, away []string) (operation.Step, bool) {
+func reshaped(w fleet.State, r fleet.Operation, away []string) (operation.Step, bool) {
 	gone := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return serves(w, name) })
 	groups := without(r.Groups, gone...)
 	if len(groups) == 0 {
@@ -117,7 +117,7 @@ func reshaped(w fleet.World, r fleet.Request, away []string) (operation.Step, bo
 	return s, due
 }
 
-func serves(w fleet.World, name string) bool {
+func serves(w fleet.State, name string) bool {
 	_, named := w.Spec.Spec.Group(name)
 	return named && w.Groups[name].Phase == fleet.PhaseServing
 }

@@ -114,7 +114,7 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	}
 	at.Silence(v.W, "n4")
 	id := v.apply(on(five, five, retuned))
-	if s := v.step(); s.Requests[0].Phase != fleet.RequestBegun || s.Requests[0].Since != v.W.Now {
+	if s := v.step(); s.Requests[0].Phase != fleet.OperationRunning || s.Requests[0].Since != v.W.Now {
 		t.Errorf("the first step is %+v", s)
 	}
 	if v.step(); v.W.Requests[id].Waits != "group main: waiting for the group's goals to be written" {
@@ -141,16 +141,16 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 func TestNobodyGoesBeforeTheNewcomerIsFit(t *testing.T) {
 	const late = "waiting for the server on n4 to sync"
 	for name, c := range map[string]struct {
-		edit func(fleet.World, *fleet.InstanceReport)
+		edit func(fleet.State, *fleet.InstanceReport)
 		want string
 	}{
-		"it is down":         {func(_ fleet.World, r *fleet.InstanceReport) { r.State = fleet.Held }, "waiting for the server on n4"},
-		"it is not reported": {func(_ fleet.World, r *fleet.InstanceReport) { r.ID = "other" }, "waiting for the server on n4"},
-		"it has no link":     {func(_ fleet.World, r *fleet.InstanceReport) { r.Redis.Link = "down" }, late},
-		"it has to catch up": {func(_ fleet.World, r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, late},
-		"it follows another": {func(_ fleet.World, r *fleet.InstanceReport) { r.Redis.Master = at.Server("n2") }, late},
-		"there is no master": {func(w fleet.World, _ *fleet.InstanceReport) { at.Redis(w, "n1").Redis.Role = fleet.RoleReplica }, "waiting for the group to have a master"},
-		"a sentinel lacks it": {func(w fleet.World, _ *fleet.InstanceReport) {
+		"it is down":         {func(_ fleet.State, r *fleet.InstanceReport) { r.State = fleet.Held }, "waiting for the server on n4"},
+		"it is not reported": {func(_ fleet.State, r *fleet.InstanceReport) { r.ID = "other" }, "waiting for the server on n4"},
+		"it has no link":     {func(_ fleet.State, r *fleet.InstanceReport) { r.Redis.Link = "down" }, late},
+		"it has to catch up": {func(_ fleet.State, r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, late},
+		"it follows another": {func(_ fleet.State, r *fleet.InstanceReport) { r.Redis.Master = at.Server("n2") }, late},
+		"there is no master": {func(w fleet.State, _ *fleet.InstanceReport) { at.Redis(w, "n1").Redis.Role = fleet.RoleReplica }, "waiting for the group to have a master"},
+		"a sentinel lacks it": {func(w fleet.State, _ *fleet.InstanceReport) {
 			at.SentinelOn(w, "n2").Sentinel.Replicas[2].Reached = false
 		}, "on n2 to reach the replica on n4"},
 	} {
@@ -262,7 +262,7 @@ func TestTwoOperators(t *testing.T) {
 	v.stuck[at.Server("n4")] = true
 	first := v.apply(on(four, three), on(three, three, other, retuned))
 	second := v.apply(on("n1 n2 n3 n5", three))
-	if v.step(); !operation.Begun(v.W.Requests[first]) || v.W.Requests[second].Phase != fleet.RequestMade || len(v.W.Requests[second].Groups) != 1 {
+	if v.step(); !operation.Begun(v.W.Requests[first]) || v.W.Requests[second].Phase != fleet.OperationPending || len(v.W.Requests[second].Groups) != 1 {
 		t.Fatalf("%+v", v.W.Requests)
 	}
 	paused, _ := kinds.All().Pause(v.W.Requests[second], "test")
@@ -318,7 +318,7 @@ func TestMovingTheMaster(t *testing.T) {
 	id := v.apply(want)
 	v.waits(id, "its master cannot be moved away from n1 yet: check credentials is failing")
 	v.after, v.moved = func() { at.Redis(v.W, "n2").Redis.Drift = []string{"hz"} }, &operation.Moved{Over: true, Failed: true, Says: "no luck"}
-	v.W.Requests["q"] = fleet.Request{ID: "q", By: "operation " + id, At: v.Now.Add(time.Hour), Groups: []string{"other"}, Phase: fleet.RequestDone}
+	v.W.Requests["q"] = fleet.Operation{ID: "q", By: "operation " + id, At: v.Now.Add(time.Hour), Groups: []string{"other"}, Phase: fleet.OperationDone}
 	v.until("it halts", func() bool { return v.W.Requests[id].Halted })
 	if got := v.W.Requests[id].Waits; v.moves != 3 || !strings.Contains(got, "after 3 attempts, the master has not moved away from n1 (no luck)") {
 		t.Errorf("%d tries: %s", v.moves, got)
@@ -352,8 +352,8 @@ func TestForgettingBesideOtherOperations(t *testing.T) {
 
 	v = newVillage(t, fleet.Sentinel, 5)
 	id = v.apply(on("n2 n3 n4", five))
-	v.W.Requests["s"] = fleet.Request{ID: "s", Kind: fleet.RequestReplace, Node: "n9", Groups: []string{at.Group}, Phase: fleet.RequestMade}
-	v.until("it ends", func() bool { return v.W.Requests[id].Phase == fleet.RequestDone })
+	v.W.Requests["s"] = fleet.Operation{ID: "s", Kind: fleet.OperationReplace, Node: "n9", Groups: []string{at.Group}, Phase: fleet.OperationPending}
+	v.until("it ends", func() bool { return v.W.Requests[id].Phase == fleet.OperationDone })
 	if !strings.Contains(v.story(), "to forget removed members\nremoving the server on n1") {
 		t.Errorf("the master cannot move before they have forgotten:\n%s", v.story())
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func (v *village) askRollout() string {
-	r := operation.New(v.id(), "test", v.Now, fleet.RequestRollout, []string{at.Group})
+	r := operation.New(v.id(), "test", v.Now, fleet.OperationRollout, []string{at.Group})
 	v.W.Requests[r.ID] = r
 	return r.ID
 }
@@ -24,7 +24,7 @@ func TestARolloutBetweenTwoShapes(t *testing.T) {
 	v.waits(first, "waiting for the server on n4 (it is stuck)")
 	v.askRollout()
 	v.apply(on(three, three))
-	v.until("the first one ends", func() bool { return v.W.Requests[first].Phase == fleet.RequestDone })
+	v.until("the first one ends", func() bool { return v.W.Requests[first].Phase == fleet.OperationDone })
 	if got := v.is().Nodes; len(got) != 3 {
 		t.Errorf("the group is on %v", got)
 	}

@@ -15,8 +15,8 @@ import (
 // shape holds a group's current and desired spec during a reshape.
 type shape struct {
 	memberSet
-	w        fleet.World
-	r        fleet.Request
+	w        fleet.State
+	r        fleet.Operation
 	o        operation.Options
 	is, want fleet.GroupSpec
 	// joining lists the new members that are not ready yet.
@@ -33,7 +33,7 @@ type decision struct {
 	result json.RawMessage
 }
 
-func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (shape, bool) {
+func shapeOf(w fleet.State, name string, r fleet.Operation, o operation.Options) (shape, bool) {
 	if !serves(w, name) {
 		return shape{}, false
 	}
@@ -131,7 +131,7 @@ func (g shape) offlineSentinels() (out []string) {
 	return out
 }
 
-func (g shape) liveReport(s member) bool { return s.up && g.w.Silence(s.Node) == "" }
+func (g shape) liveReport(s member) bool { return s.up && g.w.WhyUnresponsive(s.Node) == "" }
 
 // dropIdle removes added members that never started and are no longer in the spec.
 func (g shape) dropIdle() *decision {

@@ -11,7 +11,7 @@ import (
 // resetStalePeers starts automatic sentinel resets if a former member was rediscovered (hazard S4). That
 // happens when a removed node restarts its old instances before its agent reaches Consul. After
 // records were rebuilt, it also covers unrecorded former members.
-func resetStalePeers(w fleet.World, _ operation.Options) (operation.Step, bool) {
+func resetStalePeers(w fleet.State, _ operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		rec := w.Groups[g.Name]
 		if rec.Members == nil || rec.Phase != fleet.PhaseServing || slices.ContainsFunc(Reshapes(w, g.Name), operation.Begun) {
@@ -29,7 +29,7 @@ func resetStalePeers(w fleet.World, _ operation.Options) (operation.Step, bool) 
 }
 
 // returned finds a removed instance that a sentinel still lists.
-func (c memberSet) returned(w fleet.World) (node string, addr fleet.Addr) {
+func (c memberSet) returned(w fleet.State) (node string, addr fleet.Addr) {
 	if c.rec.Members == nil {
 		return "", addr
 	}
@@ -45,18 +45,18 @@ func (c memberSet) returned(w fleet.World) (node string, addr fleet.Addr) {
 }
 
 // newResetOperation creates an operation that starts in the forgetting phase.
-func newResetOperation(w fleet.World, group, node string, addr fleet.Addr, what string) (operation.Step, bool) {
+func newResetOperation(w fleet.State, group, node string, addr fleet.Addr, what string) (operation.Step, bool) {
 	m := w.Groups[group].Members
-	r := fleet.Request{Format: fleet.Format, ID: fmt.Sprintf("%s-%d", m.Request, m.Forgets),
-		Kind: fleet.RequestReplace, By: "coordinator", At: w.Now, Node: node, Groups: []string{group},
-		Phase: fleet.RequestForgetting, Since: w.Now}
-	return operation.Step{Requests: []fleet.Request{r}, Events: []fleet.Event{operation.Event(w, group, r, what,
+	r := fleet.Operation{Format: fleet.Format, ID: fmt.Sprintf("%s-%d", m.Request, m.Forgets),
+		Kind: fleet.OperationReplace, By: "coordinator", At: w.Now, Node: node, Groups: []string{group},
+		Phase: fleet.OperationForgetting, Since: w.Now}
+	return operation.Step{Requests: []fleet.Operation{r}, Events: []fleet.Event{operation.Event(w, group, r, what,
 		"the sentinels still list "+addr.String()+", which is no longer a member")}}, true
 }
 
 // unrecorded finds a non-member that the sentinels see as down, in a group whose records were
 // rebuilt. Reachable unknown instances are left to the operator.
-func unrecorded(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (fleet.Addr, bool) {
+func unrecorded(w fleet.State, g fleet.GroupSpec, rec fleet.Group) (fleet.Addr, bool) {
 	c, ok := memberSetOf(w, g.Name)
 	if !ok || !rec.Members.Rebuilt {
 		return fleet.Addr{}, false

@@ -9,8 +9,8 @@ import (
 )
 
 // Made returns the operation that carries out p.
-func Made(id, by string, now time.Time, p Plan) fleet.Request {
-	r := operation.New(id, by, now, fleet.RequestReplace, p.Touched())
+func Made(id, by string, now time.Time, p Plan) fleet.Operation {
+	r := operation.New(id, by, now, fleet.OperationReplace, p.Touched())
 	r.Node, r.With = p.Node, p.With
 	return r
 }

@@ -55,7 +55,7 @@ func on(servers, sentinels string, edits ...func(*fleet.GroupSpec)) fleet.GroupS
 
 // apply simulates `redfleet apply` and returns the operation ID.
 func (v *village) apply(groups ...fleet.GroupSpec) string {
-	r := operation.New(v.id(), "test", v.Now, fleet.RequestReshape, nil)
+	r := operation.New(v.id(), "test", v.Now, fleet.OperationReshape, nil)
 	rec := *v.W.Spec
 	rec.Spec.Groups = slices.Clone(rec.Spec.Groups)
 	for _, g := range groups {

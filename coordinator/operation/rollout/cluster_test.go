@@ -17,7 +17,7 @@ import (
 // shards simulates a cluster in which replicas restart immediately and switchovers succeed.
 type shards struct {
 	t *testing.T
-	w fleet.World
+	w fleet.State
 	// did logs restarts ("n1:6379") and switchovers ("from n1") in order.
 	did  []string
 	told []fleet.Event
@@ -32,16 +32,16 @@ func newShards(t *testing.T, nodes, replicas int, edit func(*fleet.GroupSpec, *f
 	for node := range c.w.Reports {
 		assesstest.Edit(c.w, node, func(r *fleet.ReportRecord) { r.Report.Beside = []fleet.EngineReport{{Name: "redis", Version: "8.0.2"}} })
 	}
-	for _, seat := range assesstest.Layout(c.w).Seats() {
+	for _, seat := range assesstest.Layout(c.w).Members() {
 		assesstest.At(c.w, seat).Redis.Version = "7.0.15"
 	}
-	c.w.Requests = map[string]fleet.Request{}
+	c.w.Requests = map[string]fleet.Operation{}
 	c.ask("r", edit)
 	return c
 }
 
 func (c *shards) ask(id string, edit func(*fleet.GroupSpec, *fleet.Rollout)) {
-	r := operation.New(id, "test", c.w.Now, fleet.RequestRollout, []string{"main"})
+	r := operation.New(id, "test", c.w.Now, fleet.OperationRollout, []string{"main"})
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
 	edit(&c.w.Spec.Spec.Groups[0], &r.Rollout)
 	c.w.Requests[id] = r
@@ -57,9 +57,9 @@ func (c *shards) pass() {
 	s, _ := operation.Kinds{rollout.Kind()}.Next(c.w, operation.Options{ID: func() string { return fmt.Sprint("m", len(c.did)) }})
 	c.told = append(c.told, s.Events...)
 	for _, r := range s.Requests {
-		if r.Kind == fleet.RequestShardFailover {
+		if r.Kind == fleet.OperationShardFailover {
 			c.move(r.Node)
-			r.Phase, r.Since = fleet.RequestDone, c.w.Now
+			r.Phase, r.Since = fleet.OperationDone, c.w.Now
 		}
 		c.w.Requests[r.ID] = r
 	}
@@ -79,7 +79,7 @@ func (c *shards) move(from string) {
 	c.did = append(c.did, "from "+from)
 	for _, s := range assesstest.Layout(c.w).Shards {
 		if assesstest.Master(c.w, s.Number).Node == from {
-			assesstest.MoveMaster(c.w, s.Seats[slices.IndexFunc(s.Seats, func(seat fleet.Seat) bool { return seat.Node != from })])
+			assesstest.MoveMaster(c.w, s.Seats[slices.IndexFunc(s.Seats, func(seat fleet.ShardMember) bool { return seat.Node != from })])
 		}
 	}
 }
@@ -100,7 +100,7 @@ func (c *shards) agent(node string) {
 		if g.Restart <= r.Redis.Settings {
 			r.Redis.Settings = g.Settings
 		}
-		r.Redis.Vitals = &fleet.Vitals{}
+		r.Redis.Vitals = &fleet.Measurements{}
 		if c.edit != nil {
 			c.edit(at, r)
 		}
@@ -170,9 +170,9 @@ func TestEachServerOfANodeCounts(t *testing.T) {
 	}
 }
 
-func seatAt(w fleet.World, name string) fleet.Seat {
-	seats := assesstest.Layout(w).Seats()
-	return seats[slices.IndexFunc(seats, func(s fleet.Seat) bool { return s.Name() == name })]
+func seatAt(w fleet.State, name string) fleet.ShardMember {
+	seats := assesstest.Layout(w).Members()
+	return seats[slices.IndexFunc(seats, func(s fleet.ShardMember) bool { return s.Name() == name })]
 }
 
 func TestTheCanaryIsANode(t *testing.T) {

@@ -39,7 +39,7 @@ func TestNoTurnBesideADrainedNode(t *testing.T) {
 func TestTheCanaryIsDrained(t *testing.T) {
 	to := newTown(t)
 	id := to.ask(threads("2"), nil)
-	to.phase(id, fleet.RequestSoak)
+	to.phase(id, fleet.OperationSoak)
 	canary := to.W.Requests[id].Canary
 	to.drain(canary.Node)
 	to.edit = func(at string, r *fleet.InstanceReport) {

@@ -23,7 +23,7 @@ const (
 type faults map[fleet.Gate]string
 
 // A judge derives a server's faults from its measurements.
-type faultFinder func(fleet.Vitals) faults
+type faultFinder func(fleet.Measurements) faults
 
 // gateBeforeRestart describes the gate that blocks a node's restart, if any. A restart can cause a full sync,
 // for which the master forks and either side may write to disk.
@@ -31,7 +31,7 @@ func (g group) gateBeforeRestart(serversAndMasters []instance) string {
 	for _, at := range serversAndMasters {
 		judge := memoryFaults
 		if slices.Contains(g.rec.Settings.Rolling.Tried, at.node) { // must not block a rollback
-			judge = func(fleet.Vitals) faults { return nil }
+			judge = func(fleet.Measurements) faults { return nil }
 		}
 		if _, closed := g.closedGate(at, judge, fleet.Gates()...); closed != "" {
 			return closed
@@ -40,7 +40,7 @@ func (g group) gateBeforeRestart(serversAndMasters []instance) string {
 	return ""
 }
 
-func memoryFaults(v fleet.Vitals) faults {
+func memoryFaults(v fleet.Measurements) faults {
 	f := saveFaults(v)
 	if v.FreeDisk < v.Used {
 		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
@@ -54,7 +54,7 @@ func memoryFaults(v fleet.Vitals) faults {
 	return f
 }
 
-func saveFaults(v fleet.Vitals) faults {
+func saveFaults(v fleet.Measurements) faults {
 	if v.Saving {
 		return faults{fleet.GateSave: "is saving a snapshot or rewriting its append-only file"}
 	}
@@ -77,16 +77,16 @@ func (g group) gateAfterRestart(node string) (_ fleet.Gate, closed string) {
 		return "", noMaster
 	}
 	for _, i := range masters {
-		if gate, closed := g.closedGate(i, compareToBaseline(*cmp.Or(rolling.Master, &fleet.Pace{})), fleet.GateErrors, fleet.GateLatency); closed != "" {
+		if gate, closed := g.closedGate(i, compareToBaseline(*cmp.Or(rolling.Master, &fleet.Performance{})), fleet.GateErrors, fleet.GateLatency); closed != "" {
 			return gate, closed
 		}
 	}
 	return "", ""
 }
 
-func compareToBaseline(was fleet.Pace) faultFinder {
+func compareToBaseline(was fleet.Performance) faultFinder {
 	fsync, latency := max(was.Fsync.Std(), fleet.QuickFsync), max(was.Latency.Std(), fleet.QuickAnswer)
-	return func(v fleet.Vitals) faults {
+	return func(v fleet.Measurements) faults {
 		f := saveFaults(v)
 		if v.Fsync.Std() > slowerBy*fsync {
 			f[fleet.GateFsync] = fmt.Sprintf("has an fsync latency of up to %s, compared with %s before", v.Fsync, fsync)
@@ -124,21 +124,21 @@ func (g group) closedGate(i instance, j faultFinder, gates ...fleet.Gate) (_ fle
 
 // worstLatency returns the worst measurements of the servers. Missing ones count as zero, which happens
 // only if all gates are skipped.
-func (g group) worstLatency(servers []instance) (worst fleet.Pace) {
+func (g group) worstLatency(servers []instance) (worst fleet.Performance) {
 	for _, i := range servers {
-		v := cmp.Or(g.reportedState(i).Vitals, &fleet.Vitals{})
-		worst = fleet.Pace{Fsync: max(worst.Fsync, v.Fsync), Errors: max(worst.Errors, v.Errors), Latency: max(worst.Latency, v.Latency)}
+		v := cmp.Or(g.reportedState(i).Vitals, &fleet.Measurements{})
+		worst = fleet.Performance{Fsync: max(worst.Fsync, v.Fsync), Errors: max(worst.Errors, v.Errors), Latency: max(worst.Latency, v.Latency)}
 	}
 	return worst
 }
 
 // Resume is like operation.Resume, but also adds to the gates that a rollout skips, even if the
 // rollout is running.
-func Resume(r fleet.Request, skip []fleet.Gate) (fleet.Request, error) {
-	if len(skip) == 0 || r.Phase == fleet.RequestDone {
+func Resume(r fleet.Operation, skip []fleet.Gate) (fleet.Operation, error) {
+	if len(skip) == 0 || r.Phase == fleet.OperationDone {
 		return operation.Resume(r)
 	}
-	if r.Kind != fleet.RequestRollout {
+	if r.Kind != fleet.OperationRollout {
 		return r, fmt.Errorf("%s is not a rollout, so it has no gates to skip", r.ID)
 	}
 	r.Rollout.SkipGates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rollout.SkipGates, skip))))

@@ -27,8 +27,8 @@ const noMaster = "the group has no known master"
 
 // group is a group with a rollout in progress.
 type group struct {
-	w   fleet.World
-	r   fleet.Request
+	w   fleet.State
+	r   fleet.Operation
 	rec fleet.Group
 }
 
@@ -41,7 +41,7 @@ type decision struct {
 // withNewDirectives returns the group's record with the spec's directives. Servers that need no restart get
 // them immediately, as do servers that an earlier rollout broke, since stopping those loses
 // nothing.
-func withNewDirectives(w fleet.World, r fleet.Request, name string) fleet.Group {
+func withNewDirectives(w fleet.State, r fleet.Operation, name string) fleet.Group {
 	was := group{w: w, r: r, rec: w.Groups[name]}
 	spec, _ := w.Spec.Spec.Group(name)
 	spec = fleet.Spec{Groups: []fleet.GroupSpec{spec}}.WithDefaults().Groups[0]
@@ -171,8 +171,8 @@ func (g group) await(o operation.Options, servers []string) decision {
 	if _, closed := g.gateAfterRestart(awaited[0]); closed != "" {
 		return g.wait(closed, "")
 	}
-	if r := &s.Requests[0]; r.Phase == fleet.RequestCanary {
-		r.Phase, r.Since, r.Waits = fleet.RequestSoak, g.w.Now, ""
+	if r := &s.Requests[0]; r.Phase == fleet.OperationCanary {
+		r.Phase, r.Since, r.Waits = fleet.OperationSoak, g.w.Now, ""
 		r.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.invocationIDs(awaited[0])}
 	}
 	return decision{step: s}
@@ -225,7 +225,7 @@ func (g group) requestSwitchover(o operation.Options, from string) decision {
 	return decision{step: s}
 }
 
-func (g group) failover(o operation.Options, from string) fleet.Request {
+func (g group) failover(o operation.Options, from string) fleet.Operation {
 	ask := failover.For(g.w, g.r, o.ID(), g.rec.Name, from, assess.CheckDrift, fleet.ForceNoReturn)
 	ask.Within = failover.Briefly
 	return ask
@@ -249,5 +249,5 @@ func (g group) wait(why, detail string) decision {
 func (g group) write(rolling *fleet.Rolling) operation.Step {
 	rec, settings := g.rec, *g.rec.Settings
 	settings.Rolling, rec.Settings = rolling, &settings
-	return operation.Step{Requests: []fleet.Request{g.r}, Groups: []fleet.Group{rec}}
+	return operation.Step{Requests: []fleet.Operation{g.r}, Groups: []fleet.Group{rec}}
 }

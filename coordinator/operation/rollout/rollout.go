@@ -17,13 +17,13 @@ import (
 // Kind returns the rollout operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestRollout, Phases: []fleet.RequestPhase{fleet.RequestCanary, fleet.RequestSoak, fleet.RequestWaves},
+		Name: fleet.OperationRollout, Phases: []fleet.OperationPhase{fleet.OperationCanary, fleet.OperationSoak, fleet.OperationWaves},
 		Next: next, Inherits: true, Mends: true, Yields: yieldsToMembership, Undo: fleet.GroupSpec.WithSettingsOf,
-		Words: func(r fleet.Request) string { return describe(r) + describeTogether(r) },
+		Words: func(r fleet.Operation) string { return describe(r) + describeTogether(r) },
 	}
 }
 
-func describe(r fleet.Request) string {
+func describe(r fleet.Operation) string {
 	if r.Rollout.Again {
 		return "rolling restart of " + listNames(r.Groups)
 	}
@@ -46,7 +46,7 @@ type progress struct {
 	active, parked []group
 }
 
-func progressOf(w fleet.World, r fleet.Request) (p progress) {
+func progressOf(w fleet.State, r fleet.Operation) (p progress) {
 	parts := w.Parts()
 	for _, name := range r.Groups {
 		switch rec := w.Groups[name]; {
@@ -64,12 +64,12 @@ func progressOf(w fleet.World, r fleet.Request) (p progress) {
 	return p
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	p := progressOf(w, r)
-	if r.Phase == fleet.RequestMade {
+	if r.Phase == fleet.OperationPending {
 		return begin(w, r, p)
 	}
-	if r.Phase == fleet.RequestSoak {
+	if r.Phase == fleet.OperationSoak {
 		return soak(w, r)
 	}
 	if win, announced := r.Window(); announced {
@@ -84,12 +84,12 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 func (p progress) left() int { return len(p.waiting) + len(p.active) + len(p.parked) }
 
 // waves advances the active groups, and starts another if the limit allows.
-func waves(w fleet.World, r fleet.Request, o operation.Options, p progress) (operation.Step, bool) {
+func waves(w fleet.State, r fleet.Operation, o operation.Options, p progress) (operation.Step, bool) {
 	most, failures := r.Rollout.MaxUnavailable, r.Rollout.MaxFailures
-	if r.Phase == fleet.RequestCanary {
+	if r.Phase == fleet.OperationCanary {
 		most, failures = 1, 0
 	}
-	mayEnd := r.Phase == fleet.RequestWaves || !slices.ContainsFunc(p.active, group.restarts)
+	mayEnd := r.Phase == fleet.OperationWaves || !slices.ContainsFunc(p.active, group.restarts)
 	var due []operation.Step
 	var waits, failed []string
 	for _, g := range p.active {
@@ -108,7 +108,7 @@ func waves(w fleet.World, r fleet.Request, o operation.Options, p progress) (ope
 	case len(due) > 0:
 		return due[0], true
 	case len(p.waiting) > 0 && len(p.active) < most:
-		return operation.Step{Requests: []fleet.Request{r}, Groups: []fleet.Group{withNewDirectives(w, r, p.waiting[0])}}, true
+		return operation.Step{Requests: []fleet.Operation{r}, Groups: []fleet.Group{withNewDirectives(w, r, p.waiting[0])}}, true
 	}
 	unready := slices.IndexFunc(p.parked, func(g group) bool { return !g.ready() })
 	switch {
@@ -136,11 +136,11 @@ func (p progress) describe(waits string, failed int) string {
 
 // begin takes over the groups shared with earlier rollouts. Groups that were in progress start
 // immediately, because the earlier directives may be keeping a server down.
-func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
-	var earlier []fleet.Request
+func begin(w fleet.State, r fleet.Operation, p progress) (operation.Step, bool) {
+	var earlier []fleet.Operation
 	for _, other := range operation.Open(w) {
 		rest := slices.DeleteFunc(slices.Clone(other.Groups), func(name string) bool { return slices.Contains(r.Groups, name) })
-		if other.Kind != fleet.RequestRollout || !operation.Begun(other) || len(rest) == len(other.Groups) {
+		if other.Kind != fleet.OperationRollout || !operation.Begun(other) || len(rest) == len(other.Groups) {
 			continue
 		}
 		if len(rest) == 0 {
@@ -151,7 +151,7 @@ func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
 		}
 		earlier = append(earlier, other)
 	}
-	s, due := operation.Advance(w, r, fleet.RequestCanary, "")
+	s, due := operation.Advance(w, r, fleet.OperationCanary, "")
 	s.Requests = append(s.Requests, earlier...)
 	for _, name := range p.waiting {
 		if was := w.Groups[name].Settings; was != nil && was.Rolling != nil && !was.Rolling.Parked && len(s.Groups) < operation.AtOnce {
@@ -163,11 +163,11 @@ func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
 
 // soak waits out the soak time. If the canary fails, it halts, and the next server becomes the
 // canary.
-func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
+func soak(w fleet.State, r fleet.Operation) (operation.Step, bool) {
 	c := r.Canary
 	if !slices.Contains(r.Groups, c.Group) || w.Groups[c.Group].Settings == nil { // the group was taken over or removed
 		r.Canary = fleet.Canary{}
-		return operation.Advance(w, r, fleet.RequestCanary, "")
+		return operation.Advance(w, r, fleet.OperationCanary, "")
 	}
 	g := group{w: w, r: r, rec: w.Groups[c.Group]}
 	ill, _ := g.whyUnhealthy(c.Node)
@@ -175,7 +175,7 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		ill = "the server on " + c.Node + " restarted unexpectedly"
 	}
 	if ill != "" {
-		r.Phase, r.Canary = fleet.RequestCanary, fleet.Canary{}
+		r.Phase, r.Canary = fleet.OperationCanary, fleet.Canary{}
 		return halt(w, r, []string{c.Group + ": " + ill})
 	}
 	if gate, closed := g.gateAfterRestart(c.Node); closed != "" {
@@ -183,13 +183,13 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	}
 	if !c.Worse.IsZero() {
 		r.Canary.Worse = time.Time{}
-		return operation.Step{Requests: []fleet.Request{r}}, true
+		return operation.Step{Requests: []fleet.Operation{r}}, true
 	}
 	if w.Now.Sub(r.Since) < r.Rollout.Soak.Std() {
 		return operation.Wait(r, fmt.Sprintf("%s: the server on %s must stay healthy for %s", c.Group, c.Node, r.Rollout.Soak))
 	}
 	r.Canary = fleet.Canary{}
-	return operation.Advance(w, r, fleet.RequestWaves, "")
+	return operation.Advance(w, r, fleet.OperationWaves, "")
 }
 
 // soakGateTimeout is how long a gate may stay closed during the soak. It spans a few measurements.
@@ -198,7 +198,7 @@ const soakGateTimeout = 15 * time.Second
 // extendSoak extends the soak while a gate is closed, and halts if that persists; a resume then soaks
 // the same canary again. A save is exempt from soakGateTimeout, because it is normal work and slows any
 // disk.
-func extendSoak(w fleet.World, r fleet.Request, gate fleet.Gate, closed string) (operation.Step, bool) {
+func extendSoak(w fleet.State, r fleet.Operation, gate fleet.Gate, closed string) (operation.Step, bool) {
 	was, why := r.Canary.Worse, r.Canary.Group+": "+closed
 	r.Canary.Worse = cmp.Or(was, w.Now)
 	lasts := w.Now.Sub(r.Canary.Worse) >= soakGateTimeout
@@ -211,10 +211,10 @@ func extendSoak(w fleet.World, r fleet.Request, gate fleet.Gate, closed string) 
 	if r.Canary.Worse.Equal(was) {
 		return operation.Wait(r, why)
 	}
-	return operation.Step{Requests: []fleet.Request{r}}, true
+	return operation.Step{Requests: []fleet.Operation{r}}, true
 }
 
-func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool) {
+func halt(w fleet.State, r fleet.Operation, failed []string) (operation.Step, bool) {
 	r.Canary.Worse = time.Time{}
 	why := strings.Join(failed[:min(len(failed), maxNamed)], "; ")
 	if len(failed) > maxNamed {
@@ -234,7 +234,7 @@ func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool
 	return s, due
 }
 
-func finish(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
+func finish(w fleet.State, r fleet.Operation, p progress) (operation.Step, bool) {
 	outcome := "done: the servers of " + cmp.Or(listNames(p.done), "no group") + " are running with the settings in the spec"
 	if left := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return slices.Contains(p.done, name) }); len(left) > 0 {
 		outcome += "; skipped, no longer serving: " + listNames(left)

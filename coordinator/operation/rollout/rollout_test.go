@@ -26,13 +26,13 @@ func TestRollout(t *testing.T) {
 	}
 	to.pass()
 	to.says(id, "main: waiting before the next server")
-	to.phase(id, fleet.RequestSoak)
+	to.phase(id, fleet.OperationSoak)
 	to.wait(soak - time.Second)
 	to.says(id, "main: the server on n2 must stay healthy for 20s")
 	to.started("main n2")
 	to.pass()
 	to.started("main n2", "main n3")
-	to.phase(id, fleet.RequestDone)
+	to.phase(id, fleet.OperationDone)
 	to.started("main n2", "main n3", "main n1")
 	to.says(id, "done: the servers of main are running with the settings in the spec")
 	if a := assess.Group(to.W, "main"); !assess.Verified(a) || !slices.Equal(to.moves, []string{"n1"}) || to.W.Requests[id].Refused {
@@ -40,16 +40,16 @@ func TestRollout(t *testing.T) {
 	}
 
 	to.starts = nil
-	to.phase(to.ask(threads("2"), nil), fleet.RequestDone)
+	to.phase(to.ask(threads("2"), nil), fleet.OperationDone)
 	to.started()
-	to.phase(to.ask(threads("2"), func(r *fleet.Rollout) { r.Again = true }), fleet.RequestDone)
+	to.phase(to.ask(threads("2"), func(r *fleet.Rollout) { r.Again = true }), fleet.OperationDone)
 	to.started("main n1", "main n3", "main n2")
 }
 
 func TestRestBetweenServers(t *testing.T) {
 	to := newTown(t)
 	id := to.ask(threads("2"), func(r *fleet.Rollout) { r.Soak = 0 })
-	to.phase(id, fleet.RequestWaves)
+	to.phase(id, fleet.OperationWaves)
 	to.wait(2 * time.Second)
 	to.started("main n2")
 	to.pass()
@@ -69,7 +69,7 @@ func TestACanaryThatFails(t *testing.T) {
 		t.Errorf("the event is %+v", last)
 	}
 	back := to.ask(nil, nil)
-	to.phase(back, fleet.RequestDone)
+	to.phase(back, fleet.OperationDone)
 	to.started("main n2", "main n2")
 	to.says(id, "operation "+back+" took over the remaining work")
 	if r := to.W.Requests[id]; r.Halted || !r.Refused || len(to.moves) > 0 || !assess.Verified(assess.Group(to.W, "main")) {
@@ -96,7 +96,7 @@ func TestWhatHalts(t *testing.T) {
 	}{
 		"it is cut off": {false, true, func(to *town) { to.Dead["n2"] = true }, "timed out after 1m: there is no report for the server on n2;"},
 		"Consul misses it": {false, true, func(to *town) {
-			to.W.Silent = map[string]fleet.Silence{"n2-redis-main-6379": {Why: "is silent", Index: 1 << 40}}
+			to.W.Silent = map[string]fleet.MissedCheck{"n2-redis-main-6379": {Why: "is silent", Index: 1 << 40}}
 		}, "there is no report"},
 		"its link stays down":   {false, true, canary(func(r *fleet.RedisReport) { r.Link = "down" }), "not in sync"},
 		"it does not catch up":  {false, true, canary(func(r *fleet.RedisReport) { r.ReplicaPriority = 0 }), "not in sync"},
@@ -110,7 +110,7 @@ func TestWhatHalts(t *testing.T) {
 			id := to.ask(threads("2"), nil)
 			to.until("the first start", func() bool { return len(to.starts) > 0 })
 			if tc.soaks {
-				to.phase(id, fleet.RequestSoak)
+				to.phase(id, fleet.OperationSoak)
 			}
 			tc.trouble(to)
 			if took := to.halts(id, tc.why); tc.waits && took != deadline || !tc.waits && took > 2*startTakes {
@@ -120,8 +120,8 @@ func TestWhatHalts(t *testing.T) {
 			to.wait(deadline)
 			to.started("main n2")
 			to.resume(id)
-			to.phase(id, fleet.RequestSoak)
-			to.phase(id, fleet.RequestDone)
+			to.phase(id, fleet.OperationSoak)
+			to.phase(id, fleet.OperationDone)
 			to.started("main n2", "main n3", "main n1")
 		})
 	}
@@ -156,12 +156,12 @@ func TestWaves(t *testing.T) {
 	}
 	to.pass()
 	to.says(id, "0 of 6 groups are done, 0 failed; main: waiting before the next server")
-	to.phase(id, fleet.RequestSoak)
+	to.phase(id, fleet.OperationSoak)
 	to.wait(soak - time.Second)
 	to.started("main n2")
 	delete(to.W.Groups, "f")
 	to.W.Spec.Spec.Groups = to.W.Spec.Spec.Groups[:5]
-	to.phase(id, fleet.RequestDone)
+	to.phase(id, fleet.OperationDone)
 	to.says(id, "done: the servers of main, b, c, d, e are running with the settings in the spec; skipped, no longer serving: f")
 	if once := slices.Compact(slices.Sorted(slices.Values(to.starts))); len(to.starts) != 15 || len(once) != 15 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("started %q, %d at once in %d groups", to.starts, to.mostDown, to.mostActive)
@@ -179,7 +179,7 @@ func TestFailuresOfLaterGroups(t *testing.T) {
 			if s := to.W.Groups["d"].Settings; (s != nil && s.Rolling == nil) != done {
 				t.Errorf("the last group has %+v", s)
 			}
-			to.phase(to.ask(nil, nil), fleet.RequestDone)
+			to.phase(to.ask(nil, nil), fleet.OperationDone)
 			for _, a := range assess.Fleet(to.W) {
 				if !assess.Verified(a) {
 					t.Errorf("%s: %s", a.Name, a.Reason)
@@ -193,17 +193,17 @@ func TestFailuresOfLaterGroups(t *testing.T) {
 // server at a time.
 func TestTakingOver(t *testing.T) {
 	to := newTown(t, "b", "c")
-	to.W.Requests["a"] = fleet.Request{ID: "a", Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Halted: true, Groups: []string{"elsewhere"}}
+	to.W.Requests["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Halted: true, Groups: []string{"elsewhere"}}
 	first := to.ask(threads("2"), nil)
-	to.phase(first, fleet.RequestSoak)
+	to.phase(first, fleet.OperationSoak)
 	second := to.ask(threads("3"), nil, "main")
 	to.wait(2 * time.Second)
-	if r := to.W.Requests[first]; !slices.Equal(r.Groups, []string{"b", "c"}) || r.Phase != fleet.RequestCanary || r.Halted {
+	if r := to.W.Requests[first]; !slices.Equal(r.Groups, []string{"b", "c"}) || r.Phase != fleet.OperationCanary || r.Halted {
 		t.Errorf("%+v", r)
 	}
-	to.phase(second, fleet.RequestDone)
-	to.phase(first, fleet.RequestDone)
-	if len(to.starts) != 10 || to.W.Requests["a"].Phase != fleet.RequestWaves {
+	to.phase(second, fleet.OperationDone)
+	to.phase(first, fleet.OperationDone)
+	if len(to.starts) != 10 || to.W.Requests["a"].Phase != fleet.OperationWaves {
 		t.Errorf("started %q; %+v", to.starts, to.W.Requests["a"])
 	}
 }
@@ -255,7 +255,7 @@ func TestAServerThatIsPromotedInItsTurn(t *testing.T) {
 	to.wait(10 * time.Second)
 	to.says(id, "main: the server on n2 is not running with the new settings yet")
 	to.Master, to.Dead["the ear of main n2"] = "n2", false
-	to.phase(id, fleet.RequestDone)
+	to.phase(id, fleet.OperationDone)
 	to.started("main n2", "main n3", "main n1")
 	if !slices.Equal(to.moves, []string{"n2", "n1"}) {
 		t.Errorf("moved from %q", to.moves)
@@ -281,7 +281,7 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 			}
 			to.refuse = operation.Moved{}
 			to.resume(id)
-			to.phase(id, fleet.RequestDone)
+			to.phase(id, fleet.OperationDone)
 		})
 	}
 }
@@ -290,7 +290,7 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 // settings change defers to the rollout.
 func TestBesideOtherOperations(t *testing.T) {
 	to := newTown(t, "b")
-	live := operation.New(to.id(), "test", to.Now, fleet.RequestSettings, []string{"main"})
+	live := operation.New(to.id(), "test", to.Now, fleet.OperationSettings, []string{"main"})
 	to.W.Requests[live.ID] = live
 	id := to.ask(threads("2"), nil, "main")
 	to.until("the first start", func() bool { return len(to.starts) > 0 })
@@ -332,20 +332,20 @@ func TestAMasterThatNeedsNoStart(t *testing.T) {
 func TestWhatComesFirst(t *testing.T) {
 	all, long := []string{"n1", "n2", "n3"}, time.Time{}
 	for name, tc := range map[string]struct {
-		phase   fleet.RequestPhase
+		phase   fleet.OperationPhase
 		main, b *fleet.Rolling
 		want    string
 	}{
-		"a group ends beside the canary":    {fleet.RequestCanary, &fleet.Rolling{Given: all[1:2], Awaited: all[1:2]}, &fleet.Rolling{Given: all}, "canary [b]"},
-		"a halt before a step":              {fleet.RequestWaves, &fleet.Rolling{Given: all[1:2], Awaited: all[1:2], Since: long.Add(1)}, &fleet.Rolling{Given: all}, "halted"},
-		"a step before another group":       {fleet.RequestWaves, &fleet.Rolling{Given: all}, nil, "waves [main]"},
-		"a canary that has left the group":  {fleet.RequestCanary, &fleet.Rolling{Given: []string{"n9"}, Awaited: []string{"n9"}}, nil, "canary [main]"},
-		"the soak of a group that has gone": {fleet.RequestSoak, nil, nil, "canary []"},
+		"a group ends beside the canary":    {fleet.OperationCanary, &fleet.Rolling{Given: all[1:2], Awaited: all[1:2]}, &fleet.Rolling{Given: all}, "canary [b]"},
+		"a halt before a step":              {fleet.OperationWaves, &fleet.Rolling{Given: all[1:2], Awaited: all[1:2], Since: long.Add(1)}, &fleet.Rolling{Given: all}, "halted"},
+		"a step before another group":       {fleet.OperationWaves, &fleet.Rolling{Given: all}, nil, "waves [main]"},
+		"a canary that has left the group":  {fleet.OperationCanary, &fleet.Rolling{Given: []string{"n9"}, Awaited: []string{"n9"}}, nil, "canary [main]"},
+		"the soak of a group that has gone": {fleet.OperationSoak, nil, nil, "canary []"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := newTown(t, "b")
 			r := to.W.Requests[to.ask(threads("2"), nil)]
-			if r.Phase = tc.phase; tc.phase == fleet.RequestSoak {
+			if r.Phase = tc.phase; tc.phase == fleet.OperationSoak {
 				r.Groups, r.Canary = []string{"gone"}, fleet.Canary{Group: "gone"}
 			}
 			to.W.Requests[r.ID] = r

@@ -20,7 +20,7 @@ type instance struct {
 // String returns the server's name for messages.
 func (i instance) String() string {
 	if i.goal.Cluster != nil {
-		return "the server on " + fleet.Seat{Node: i.node, Port: i.goal.Addr.Port}.Name()
+		return "the server on " + fleet.ShardMember{Node: i.node, Port: i.goal.Addr.Port}.Name()
 	}
 	return "the server on " + i.node
 }
@@ -43,7 +43,7 @@ func (g group) nodes() []string {
 // liveReport returns the instance's report, or nil if there is none or its agent is offline.
 func (g group) liveReport(i instance) *fleet.InstanceReport {
 	r := g.w.Reports[i.node]
-	if !r.Alive || g.w.Silence(i.node) != "" {
+	if !r.Alive || g.w.WhyUnresponsive(i.node) != "" {
 		return nil
 	}
 	return r.Report.Instance(i.goal.ID)

@@ -34,11 +34,11 @@ func (g group) ready() bool {
 }
 
 // announce schedules a window and records an event for each group.
-func announce(w fleet.World, r fleet.Request, parked []group) (operation.Step, bool) {
+func announce(w fleet.State, r fleet.Operation, parked []group) (operation.Step, bool) {
 	opens := w.Now.Add(r.Rollout.Notice.Std()).UTC()
 	win := fleet.Window{Opens: opens, Closes: opens.Add(r.Rollout.MastersTogether.Std())}
 	r.Windows, r.Waits = append(slices.Clone(r.Windows), win), describeUpcoming(win, parked)
-	s := operation.Step{Requests: []fleet.Request{r}}
+	s := operation.Step{Requests: []fleet.Operation{r}}
 	for _, g := range parked {
 		s.Events = append(s.Events, operation.Event(w, g.rec.Name, r, "the master of group "+g.rec.Name+" will switch "+describeWindow(win), "operation "+r.ID))
 	}
@@ -59,12 +59,12 @@ func describeUpcoming(win fleet.Window, parked []group) string {
 
 // runWindow requests the switchovers of a window, and nothing else until the window ends. The
 // rollout does not run while a switchover is open, so it sees only completed ones.
-func runWindow(w fleet.World, r fleet.Request, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
+func runWindow(w fleet.State, r fleet.Operation, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
 	if w.Now.Before(win.Opens) {
 		return operation.Wait(r, describeUpcoming(win, parked))
 	}
 	moves, open := switchoversOf(w, r, win), w.Now.Before(win.Closes)
-	var asks []fleet.Request
+	var asks []fleet.Operation
 	var lost, left []string
 	for _, g := range parked {
 		a := assess.Group(g.w, g.rec.Name)
@@ -89,7 +89,7 @@ func runWindow(w fleet.World, r fleet.Request, o operation.Options, win fleet.Wi
 	case len(asks) > 0:
 		return operation.Step{Requests: append(asks, r)}, true
 	case len(left) == 0, !open && len(moves) == 0: // an unused window, as after a pause, is rescheduled
-		return operation.Step{Requests: []fleet.Request{finishWindow(r, moves)}}, true
+		return operation.Step{Requests: []fleet.Operation{finishWindow(r, moves)}}, true
 	case w.Now.Sub(win.Closes) >= switchoverDelay:
 		return halt(w, finishWindow(r, moves), left)
 	}
@@ -97,8 +97,8 @@ func runWindow(w fleet.World, r fleet.Request, o operation.Options, win fleet.Wi
 }
 
 // switchoversOf returns each group's last switchover in the window.
-func switchoversOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]fleet.Request {
-	moves := map[string]fleet.Request{}
+func switchoversOf(w fleet.State, r fleet.Operation, win fleet.Window) map[string]fleet.Operation {
+	moves := map[string]fleet.Operation{}
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if move := w.Requests[id]; move.Part == r.ID && !move.At.Before(win.Opens) {
 			moves[move.Groups[0]] = move
@@ -108,7 +108,7 @@ func switchoversOf(w fleet.World, r fleet.Request, win fleet.Window) map[string]
 }
 
 // finishWindow records the window's result.
-func finishWindow(r fleet.Request, moves map[string]fleet.Request) fleet.Request {
+func finishWindow(r fleet.Operation, moves map[string]fleet.Operation) fleet.Operation {
 	var at []time.Time
 	for _, move := range moves {
 		if !move.Refused {
@@ -123,14 +123,14 @@ func finishWindow(r fleet.Request, moves map[string]fleet.Request) fleet.Request
 	return r
 }
 
-func describeTogether(r fleet.Request) string {
+func describeTogether(r fleet.Operation) string {
 	if r.Rollout.MastersTogether == 0 {
 		return ""
 	}
 	return fmt.Sprintf(", all masters in a window of %s", r.Rollout.MastersTogether)
 }
 
-func describeSwitched(r fleet.Request) (text string) {
+func describeSwitched(r fleet.Operation) (text string) {
 	for _, win := range r.Windows {
 		switch at := win.Opens.Format(time.DateTime); win.Switched {
 		case 0:

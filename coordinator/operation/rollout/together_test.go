@@ -55,7 +55,7 @@ func TestMastersTogether(t *testing.T) {
 	}
 	to.says(id, "the masters of main, b, c will switch within 10s from "+at+" UTC")
 	to.mostDown, to.mostActive = 0, 0
-	to.phase(id, fleet.RequestDone)
+	to.phase(id, fleet.OperationDone)
 	if !slices.EqualFunc(to.movedAt, slices.Repeat([]time.Time{win.Opens}, 3), time.Time.Equal) || len(to.starts) != 9 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("moved at %v; started %q, %d at once in %d groups", to.movedAt, to.starts, to.mostDown, to.mostActive)
 	}
@@ -83,7 +83,7 @@ func TestAMasterThatMissesItsWindow(t *testing.T) {
 	to.resume(id)
 	second := to.announced(id, 2)
 	to.stuck, to.Master = nil, "n1"
-	to.phase(id, fleet.RequestDone)
+	to.phase(id, fleet.OperationDone)
 	to.says(id, "done: the servers of main, b are running with the settings in the spec; 1 master switched in the window of "+win.Opens.Format(time.DateTime)+
 		" UTC; 1 master switched in the window of "+second.Opens.Format(time.DateTime)+" UTC")
 }
@@ -105,7 +105,7 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 		if to.announced(id, 3); len(to.moves) > 0 {
 			t.Errorf("moved at %v", to.movedAt)
 		}
-		to.phase(id, fleet.RequestDone)
+		to.phase(id, fleet.OperationDone)
 		if got := to.W.Requests[id].Outcome; strings.Count(got, "window") != 1 {
 			t.Error(got)
 		}
@@ -126,18 +126,18 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 // opened returns a town and the ID of a rollout whose window opens now.
 func opened(t *testing.T, more ...string) (*town, string) {
 	to := newTown(t, more...)
-	id := to.ask(threads("2"), func(r *fleet.Rollout) { inAWindow(r); r.MaxUnavailable = fleet.MostUnavailable })
+	id := to.ask(threads("2"), func(r *fleet.Rollout) { inAWindow(r); r.MaxUnavailable = fleet.MaxUnavailable })
 	to.Now = to.announced(id, 1).Opens
 	to.W.Now = to.Now
 	return to, id
 }
 
 // answers completes the next step's switchovers, calls end on each, and returns their count.
-func (to *town) answers(end func(i int, r *fleet.Request)) int {
+func (to *town) answers(end func(i int, r *fleet.Operation)) int {
 	s, _ := to.Next(operation.Options{ID: to.id})
-	s.Requests = slices.DeleteFunc(s.Requests, func(r fleet.Request) bool { return r.Kind != fleet.RequestFailover })
+	s.Requests = slices.DeleteFunc(s.Requests, func(r fleet.Operation) bool { return r.Kind != fleet.OperationFailover })
 	for i := range s.Requests {
-		s.Requests[i].Phase, s.Requests[i].Since = fleet.RequestDone, to.Now
+		s.Requests[i].Phase, s.Requests[i].Since = fleet.OperationDone, to.Now
 		end(i, &s.Requests[i])
 	}
 	to.Take(s)
@@ -148,7 +148,7 @@ func (to *town) answers(end func(i int, r *fleet.Request)) int {
 // reports cause no second switchover.
 func TestTheSpan(t *testing.T) {
 	to, id := opened(t, "b", "c")
-	to.answers(func(i int, r *fleet.Request) {
+	to.answers(func(i int, r *fleet.Operation) {
 		if i > 0 { // a new leader took over the first, so it has no timestamp
 			r.Result, _ = json.Marshal(failover.Result{At: to.Now.Add(time.Duration(i) * 700 * time.Millisecond)})
 		}
@@ -158,15 +158,15 @@ func TestTheSpan(t *testing.T) {
 	})
 	to.wait(window + 5*time.Second)
 	to.Master = "n2"
-	to.phase(id, fleet.RequestDone)
-	if r := to.W.Requests[id]; len(to.moves) > 0 || !strings.HasSuffix(r.Outcome, "the last one 1.4s after the first") || to.W.Awaited(fleet.Request{Part: id}) {
+	to.phase(id, fleet.OperationDone)
+	if r := to.W.Requests[id]; len(to.moves) > 0 || !strings.HasSuffix(r.Outcome, "the last one 1.4s after the first") || to.W.Awaited(fleet.Operation{Part: id}) {
 		t.Errorf("moved from %q; %+v", to.moves, r)
 	}
 }
 
 func TestALossInTheWindowHalts(t *testing.T) {
 	to, id := opened(t, "b")
-	to.answers(func(i int, r *fleet.Request) {
+	to.answers(func(i int, r *fleet.Operation) {
 		if r.Refused, r.Outcome = true, "no"; i == 1 {
 			r.Result = json.RawMessage(`{"lossy":true}`)
 		}
@@ -176,15 +176,15 @@ func TestALossInTheWindowHalts(t *testing.T) {
 		t.Errorf("moved from %q", to.moves)
 	}
 	to.resume(id)
-	to.phase(id, fleet.RequestDone)
+	to.phase(id, fleet.OperationDone)
 }
 
 // TestAFailoverAfterItsWindow checks that a switchover does not start late, even if inherited from
 // a previous leader.
 func TestAFailoverAfterItsWindow(t *testing.T) {
-	for _, phase := range []fleet.RequestPhase{fleet.RequestMade, fleet.RequestBegun} {
+	for _, phase := range []fleet.OperationPhase{fleet.OperationPending, fleet.OperationRunning} {
 		to, id := opened(t)
-		to.answers(func(_ int, r *fleet.Request) { r.Phase = phase })
+		to.answers(func(_ int, r *fleet.Operation) { r.Phase = phase })
 		to.Now = to.Now.Add(window - time.Second)
 		if to.halts(id, "the master did not switch within the window (the "); len(to.moves) > 0 {
 			t.Errorf("%s: moved from %q", phase, to.moves)
@@ -214,7 +214,7 @@ func missedBy(t *testing.T, groups int) string {
 	for to.Plan() {
 	}
 	to.Report()
-	done := func(int, *fleet.Request) {}
+	done := func(int, *fleet.Operation) {}
 	first, second := to.answers(done), to.answers(done)
 	to.W.Now = to.Now.Add(2 * window)
 	s, _ := to.Next(operation.Options{})
@@ -244,7 +244,7 @@ func TestAWindowBesideAFailure(t *testing.T) {
 func TestGoingBackBeforeTheWindow(t *testing.T) {
 	to := newTown(t, "b", "c")
 	to.announced(to.ask(threads("2"), inAWindow), 1)
-	to.phase(to.ask(nil, inAWindow), fleet.RequestDone)
+	to.phase(to.ask(nil, inAWindow), fleet.OperationDone)
 	if len(to.starts) != 12 || len(to.moves) > 0 || to.mostActive != 2 {
 		t.Errorf("started %q in %d groups at once, moved from %q", to.starts, to.mostActive, to.moves)
 	}

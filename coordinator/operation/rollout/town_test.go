@@ -76,7 +76,7 @@ func (to *town) ask(config fleet.Directives, edit func(*fleet.Rollout), groups .
 			to.W.Spec.Spec.Groups[i].Config = config
 		}
 	}
-	r := operation.New(to.id(), "test", to.Now, fleet.RequestRollout, groups)
+	r := operation.New(to.id(), "test", to.Now, fleet.OperationRollout, groups)
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(deadline), MaxUnavailable: 2}
 	if edit != nil {
 		edit(&r.Rollout)
@@ -187,7 +187,7 @@ func (to *town) serves(node string, g fleet.InstanceGoal, r *fleet.InstanceRepor
 			s.settings = g.Settings
 		}
 		if r.Redis.Settings = s.settings; g.Measure {
-			r.Redis.Vitals = &fleet.Vitals{Used: 400 << 20, FreeMemory: 100 << 20, FreeDisk: 400 << 20}
+			r.Redis.Vitals = &fleet.Measurements{Used: 400 << 20, FreeMemory: 100 << 20, FreeDisk: 400 << 20}
 		}
 	}
 	if to.edit != nil && r.Redis != nil {
@@ -216,7 +216,7 @@ func (to *town) wait(d time.Duration) {
 	}
 }
 
-func (to *town) phase(id string, phase fleet.RequestPhase) {
+func (to *town) phase(id string, phase fleet.OperationPhase) {
 	to.t.Helper()
 	to.until(string(phase), func() bool { return to.W.Requests[id].Phase == phase })
 }

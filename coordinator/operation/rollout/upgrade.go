@@ -49,7 +49,7 @@ func (g group) upgrade(left []string) (_ decision, decided bool) {
 		if _, problem := g.targetEngine(i.node); problem != "" {
 			return g.wait(fmt.Sprintf("%s does not have %s yet: %s", i.node, s.Upgrade.Engine, problem), ""), true
 		}
-		if runs := g.version(i); runs != "" && i.goal.Upgrade == s.Change && !s.Upgrade.Engine.Takes(i.goal.Engine, runs) {
+		if runs := g.version(i); runs != "" && i.goal.Upgrade == s.Change && !s.Upgrade.Engine.Accepts(i.goal.Engine, runs) {
 			return decision{failed: fmt.Sprintf("%s on %s was restarted but runs %s, not %s (check whether a custom drop-in sets ExecStart)",
 				i.goal.ID, i.node, runs, s.Upgrade.Engine)}, true
 		}
@@ -101,7 +101,7 @@ func (g group) checkDataFormats(a fleet.Assessment, left []string) (_ decision, 
 		}
 	}
 	node, hasMaster := nextToRestart(left, masters)
-	old, _ := g.w.Runs(node, g.rec.Name)
+	old, _ := g.w.RunningEngine(node, g.rec.Name)
 	if passed := slices.ContainsFunc(masters, func(m instance) bool { return !old.Reads(g.runningEngine(m)) }); passed || !hasMaster {
 		return decision{}, false
 	}
@@ -111,14 +111,14 @@ func (g group) checkDataFormats(a fleet.Assessment, left []string) (_ decision, 
 // runningEngine returns the engine last reported for a server.
 func (g group) runningEngine(i instance) fleet.EngineReport {
 	report := g.w.Reports[i.node].Report
-	return report.Runs(i.goal)
+	return report.RunningEngine(i.goal)
 }
 
 // announceNoReturn announces the point of no return one soak time before the master moves. A switchover
 // window uses its own notice period instead.
 func (g group) announceNoReturn(master string, old fleet.EngineReport) (_ decision, decided bool) {
 	up, soak := *g.rec.Settings.Upgrade, g.r.Rollout.Soak
-	if !slices.ContainsFunc(g.rec.Settings.Rolling.Given, func(node string) bool { runs, _ := g.w.Runs(node, g.rec.Name); return !old.Reads(runs) }) {
+	if !slices.ContainsFunc(g.rec.Settings.Rolling.Given, func(node string) bool { runs, _ := g.w.RunningEngine(node, g.rec.Name); return !old.Reads(runs) }) {
 		return decision{}, false
 	}
 	point := fmt.Sprintf("the point of no return is next: the master moves from %s to a server with %s, whose data %s cannot read; "+

@@ -9,8 +9,8 @@ import (
 
 // TestWorseIsSaidOnce checks that the reason for a blocked soak is written once, not on every poll.
 func TestWorseIsSaidOnce(t *testing.T) {
-	w := fleet.World{Now: time.Unix(1000, 0)}
-	r := fleet.Request{Since: w.Now, Rollout: fleet.Rollout{Soak: fleet.Duration(time.Minute)}, Canary: fleet.Canary{Group: "main", Worse: w.Now}}
+	w := fleet.State{Now: time.Unix(1000, 0)}
+	r := fleet.Operation{Since: w.Now, Rollout: fleet.Rollout{Soak: fleet.Duration(time.Minute)}, Canary: fleet.Canary{Group: "main", Worse: w.Now}}
 	s, due := extendSoak(w, r, "", "it is slow")
 	if !due || s.Requests[0].Waits != "main: it is slow" {
 		t.Fatalf("the first look gives %+v, %v", s, due)

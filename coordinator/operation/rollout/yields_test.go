@@ -8,23 +8,23 @@ import (
 )
 
 func TestYieldsToAChangeOfMembers(t *testing.T) {
-	healthy := func(fleet.World) {}
-	offline := func(w fleet.World) { at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Alive = false }) }
+	healthy := func(fleet.State) {}
+	offline := func(w fleet.State) { at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Alive = false }) }
 	for name, c := range map[string]struct {
-		kind  fleet.RequestKind
-		phase fleet.RequestPhase
-		edit  func(fleet.World)
+		kind  fleet.OperationKind
+		phase fleet.OperationPhase
+		edit  func(fleet.State)
 		want  bool
 	}{
-		"a queued change":          {fleet.RequestReshape, fleet.RequestMade, healthy, false},
-		"a running change":         {fleet.RequestReshape, fleet.RequestBegun, healthy, true},
-		"another kind that runs":   {fleet.RequestReshard, fleet.RequestBegun, healthy, false},
-		"an agent is offline":      {fleet.RequestReplace, fleet.RequestMade, offline, true},
-		"an agent does not answer": {fleet.RequestReplace, fleet.RequestMade, func(w fleet.World) { at.Silence(w, "n2") }, true},
+		"a queued change":          {fleet.OperationReshape, fleet.OperationPending, healthy, false},
+		"a running change":         {fleet.OperationReshape, fleet.OperationRunning, healthy, true},
+		"another kind that runs":   {fleet.OperationReshard, fleet.OperationRunning, healthy, false},
+		"an agent is offline":      {fleet.OperationReplace, fleet.OperationPending, offline, true},
+		"an agent does not answer": {fleet.OperationReplace, fleet.OperationPending, func(w fleet.State) { at.Silence(w, "n2") }, true},
 	} {
 		w, groups := at.Healthy(fleet.Sentinel, 3), []string{at.Group}
 		c.edit(w)
-		if got := yieldsToMembership(w, fleet.Request{Groups: groups}, fleet.Request{Kind: c.kind, Phase: c.phase, Groups: groups}); got != c.want {
+		if got := yieldsToMembership(w, fleet.Operation{Groups: groups}, fleet.Operation{Kind: c.kind, Phase: c.phase, Groups: groups}); got != c.want {
 			t.Errorf("%s: %t, want %t", name, got, c.want)
 		}
 	}

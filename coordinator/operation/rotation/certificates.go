@@ -14,17 +14,17 @@ import (
 // CertificateKinds returns the operations that change a group's certificates.
 func CertificateKinds() operation.Kinds {
 	return operation.Kinds{{
-		Name: fleet.RequestCertify, Next: certify, Own: followSpec, Words: describeCertify, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+		Name: fleet.OperationCertify, Next: certify, Own: followSpec, Words: describeCertify, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
 	}, {
-		Name: fleet.RequestNewIssuer, Next: newIssuer, Own: resumeIssuer, KeepsSpec: true,
-		Phases: []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing},
-		Words: func(r fleet.Request) string {
+		Name: fleet.OperationNewIssuer, Next: newIssuer, Own: resumeIssuer, KeepsSpec: true,
+		Phases: []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching, fleet.OperationClosing},
+		Words: func(r fleet.Operation) string {
 			return "issuer rotation for group " + strings.Join(r.Groups, ", ")
 		},
 	}}
 }
 
-func describeCertify(r fleet.Request) string {
+func describeCertify(r fleet.Operation) string {
 	groups := strings.Join(r.Groups, ", ")
 	switch c := r.Certify; {
 	case c.Authority.Chain != "":
@@ -39,7 +39,7 @@ func describeCertify(r fleet.Request) string {
 
 // secretOf returns a group's secret for modification, or a reason to wait, such as a node having a
 // newer version.
-func secretOf(w fleet.World, group string, o operation.Options) (sec fleet.Secret, waits string) {
+func secretOf(w fleet.State, group string, o operation.Options) (sec fleet.Secret, waits string) {
 	sec, err := o.Secrets.Of(group)
 	if err != nil {
 		return sec, err.Error()
@@ -50,7 +50,7 @@ func secretOf(w fleet.World, group string, o operation.Options) (sec fleet.Secre
 
 // putCertificates writes the next version of a secret. Set withdraws if the change does more than
 // extend trust.
-func putCertificates(s *operation.Step, w fleet.World, sec fleet.Secret, withdraws bool, o operation.Options) error {
+func putCertificates(s *operation.Step, w fleet.State, sec fleet.Secret, withdraws bool, o operation.Options) error {
 	sec.Version++
 	if sec.TLS.Changed = sec.Version; withdraws {
 		sec.TLS.Withdrawn = sec.Version
@@ -65,7 +65,7 @@ func putCertificates(s *operation.Step, w fleet.World, sec fleet.Secret, withdra
 }
 
 // followSpec creates a group's first issuer and keeps it consistent with the spec and the fleet CA.
-func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
+func followSpec(w fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		rec, made := w.Groups[g.Name]
 		if !made || !g.UsesTLS() && rec.Certified == nil {
@@ -83,7 +83,7 @@ func followSpec(w fleet.World, o operation.Options) (operation.Step, bool) {
 	return operation.Step{}, false
 }
 
-func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o operation.Options) (s operation.Step, due bool) {
+func follow(w fleet.State, rec fleet.Group, wanted fleet.CertificatesSpec, o operation.Options) (s operation.Step, due bool) {
 	was, waits := secretOf(w, rec.Name, o)
 	if waits != "" || was.TLS == nil && rec.TLS.Certified() { // the instances would reject a new issuer; see recoverSecretParts
 		return s, false
@@ -103,14 +103,14 @@ func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o ope
 		return operation.Step{Groups: []fleet.Group{rec}}, err == nil
 	}
 	if rec.Phase == fleet.PhaseServing { // during an operation, an instance may briefly lack the new version
-		s, _ = operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestCertify, []string{rec.Name}), fleet.RequestBegun, "")
+		s, _ = operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.OperationCertify, []string{rec.Name}), fleet.OperationRunning, "")
 	}
 	err = putCertificates(&s, w, sec, withdraws, o)
 	return s, err == nil
 }
 
 // certify applies one change and completes when all reporting instances have it.
-func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func certify(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	switch {
 	case !operation.Begun(r) && r.Certify.Authority.Chain != "":
 		return takeAuthority(w, r, o)
@@ -137,18 +137,18 @@ func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	return operation.Finish(w, r, false, outcome)
 }
 
-func takeAuthority(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func takeAuthority(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	record, err := o.Certifier.Take(r.Certify.Authority)
 	if r.Certify.Authority.Key = ""; err != nil {
 		return operation.Finish(w, r, true, err.Error()+"; nothing was changed")
 	}
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	s.Authority = &record
 	s.Events = append(s.Events, operation.Event(w, "", r, describeCertify(r), r.By+" requested operation "+r.ID))
 	return s, due
 }
 
-func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func changeClients(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if _, made := w.Groups[group]; !made {
 		return operation.Finish(w, r, true, "the fleet has no group "+group)
@@ -174,7 +174,7 @@ func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operati
 	if r.Certify.Add.PEM != "" {
 		sec.TLS.Clients = append(sec.TLS.Clients, r.Certify.Add)
 	}
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	if err := putCertificates(&s, w, sec, len(r.Certify.Revoke) > 0, o); err != nil {
 		return operation.Finish(w, r, true, err.Error()+"; nothing was changed")
 	}
@@ -186,7 +186,7 @@ func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operati
 const maxClients = 100
 
 // RefusedClients returns why the change to the client certificates in sec is not allowed, or "".
-func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
+func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.State) string {
 	if sec.TLS == nil {
 		return fleet.NoCertificates(sec.Group)
 	}
@@ -205,7 +205,7 @@ func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
 // nodesLacking returns the nodes with an instance that lacks the group's newest certificates. A stopped
 // instance is up to date once its node has the secret, since its files are written before it
 // starts.
-func nodesLacking(w fleet.World, group string) []string {
+func nodesLacking(w fleet.State, group string) []string {
 	c := w.Groups[group].Certified
 	if c == nil {
 		return nil
@@ -219,7 +219,7 @@ func nodesLacking(w fleet.World, group string) []string {
 	})
 }
 
-func waitsFor(w fleet.World, group, node string) string {
+func waitsFor(w fleet.State, group, node string) string {
 	for _, i := range instances(w, only(group)) {
 		switch c := i.seen.Certificate; {
 		case i.node != node || c == nil:
@@ -234,7 +234,7 @@ func waitsFor(w fleet.World, group, node string) string {
 
 // newIssuer rotates the issuer like a password: all instances trust the new issuer, then use it,
 // then drop the old one. Each step waits for all instances and for the grace period.
-func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func newIssuer(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
 		return operation.Finish(w, r, true, "group "+group+" is not serving")
@@ -251,7 +251,7 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	if waits := awaitedIssuer(w, r, group); waits != "" {
 		return waitForNodes(w, r, waits, nodesLacking(w, group))
 	}
-	c, phase := sec.TLS, fleet.RequestSwitching
+	c, phase := sec.TLS, fleet.OperationSwitching
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
 	case len(c.Issuers()) == 1:
 		s, due := operation.Finish(w, r, false, "done: group "+group+" now trusts only the new issuer")
@@ -262,7 +262,7 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	case c.Next.Own != "":
 		c.Issuer, c.Next, c.Former = c.Next, fleet.Issuer{}, c.Issuer
 	default:
-		c.Former, phase = fleet.Issuer{}, fleet.RequestClosing
+		c.Former, phase = fleet.Issuer{}, fleet.OperationClosing
 	}
 	s, due := operation.Advance(w, r, phase, "")
 	if err := putCertificates(&s, w, sec, true, o); err != nil {
@@ -272,12 +272,12 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 }
 
 // beginIssuer starts an issuer rotation, or takes over one in progress.
-func beginIssuer(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
+func beginIssuer(w fleet.State, r fleet.Operation, sec fleet.Secret, o operation.Options) (operation.Step, bool) {
 	asked := r
 	r, ended := takeOver(w, r)
-	phase := fleet.RequestAccepting
+	phase := fleet.OperationAccepting
 	if sec.TLS.Former.Own != "" {
-		phase = fleet.RequestSwitching
+		phase = fleet.OperationSwitching
 	}
 	s, due := operation.Advance(w, r, phase, "")
 	s.Requests = append(s.Requests, ended...)
@@ -296,7 +296,7 @@ func beginIssuer(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.O
 	return s, due
 }
 
-func awaitedIssuer(w fleet.World, r fleet.Request, group string) string {
+func awaitedIssuer(w fleet.State, r fleet.Operation, group string) string {
 	for _, node := range nodesLacking(w, group) {
 		switch {
 		case isOnline(w, node):
@@ -312,7 +312,7 @@ func awaitedIssuer(w fleet.World, r fleet.Request, group string) string {
 }
 
 // resumeIssuer resumes a rotation whose operation was lost, so that no group keeps two issuers.
-func resumeIssuer(w fleet.World, o operation.Options) (operation.Step, bool) {
+func resumeIssuer(w fleet.State, o operation.Options) (operation.Step, bool) {
 	two := map[string]bool{}
 	for name, rec := range w.Groups {
 		if rec.Certified != nil && rec.Certified.TwoIssuers && serves(w, name) && !w.Rotates(name) {
@@ -321,7 +321,7 @@ func resumeIssuer(w fleet.World, o operation.Options) (operation.Step, bool) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(two)) {
 		if sec, waits := secretOf(w, name, o); waits == "" && sec.TLS != nil && len(sec.TLS.Issuers()) > 1 {
-			r := operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestNewIssuer, []string{name})
+			r := operation.New(o.ID(), "the coordinator", w.Now, fleet.OperationNewIssuer, []string{name})
 			r.Rotation.Grace = sec.TLS.Grace
 			return beginIssuer(w, r, sec, o)
 		}

@@ -70,7 +70,7 @@ func certified(t *testing.T) *town {
 		t.Fatalf("without a CA: %+v", s)
 	}
 	to.signer.ca = "own"
-	to.rest("r0", fleet.RequestDone, asSpec)
+	to.rest("r0", fleet.OperationDone, asSpec)
 	to.holds("1 by own, 2/2")
 	return to
 }
@@ -88,7 +88,7 @@ func (to *town) holds(want string) {
 }
 
 func (to *town) certify(how fleet.Certify) string {
-	id := to.ask(fleet.RequestCertify, fleet.Rotation{})
+	id := to.ask(fleet.OperationCertify, fleet.Rotation{})
 	r := to.W.Requests[id]
 	r.Certify = how
 	to.W.Requests[id] = r
@@ -109,11 +109,11 @@ func TestCertificatesFollowTheSpec(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
 	g := &to.W.Spec.Spec.Groups[0]
-	g.Certificates.Life = fleet.LeastCertificateLife
-	to.rest("r1", fleet.RequestDone, asSpec)
+	g.Certificates.Life = fleet.MinCertificateLife
+	to.rest("r1", fleet.OperationDone, asSpec)
 	to.holds("1 by own, 3/2")
 	g.TLS, g.Certificates.Names = fleet.TLSOff, []string{"redis.example.com"}
-	to.rest("r2", fleet.RequestDone, asSpec)
+	to.rest("r2", fleet.OperationDone, asSpec)
 	to.holds("1 by own, 4/4")
 	rec := to.W.Groups["main"]
 	rec.Certified, g.TLS = nil, fleet.TLSBoth // as after a recovery
@@ -131,23 +131,23 @@ func TestClientsComeAndGo(t *testing.T) {
 	add := func(id string, life time.Duration) fleet.Certify {
 		return fleet.Certify{Add: fleet.ClientCertificate{ID: id, Name: "shop", PEM: id, Ends: to.Now.Add(life)}}
 	}
-	to.rest(to.certify(add("a", time.Hour)), fleet.RequestDone, "in its spec to create them; nothing was changed")
+	to.rest(to.certify(add("a", time.Hour)), fleet.OperationDone, "in its spec to create them; nothing was changed")
 	to = certified(t)
-	to.rest(to.certify(add("damaged", time.Hour)), fleet.RequestDone, "damaged; nothing was changed")
-	to.rest(to.certify(add("brief", time.Second)), fleet.RequestDone, "new client certificate in group main for shop")
-	to.rest(to.certify(add("a", time.Hour)), fleet.RequestDone, "for shop")
-	to.rest(to.certify(add("b", time.Hour)), fleet.RequestDone, "for shop")
+	to.rest(to.certify(add("damaged", time.Hour)), fleet.OperationDone, "damaged; nothing was changed")
+	to.rest(to.certify(add("brief", time.Second)), fleet.OperationDone, "new client certificate in group main for shop")
+	to.rest(to.certify(add("a", time.Hour)), fleet.OperationDone, "for shop")
+	to.rest(to.certify(add("b", time.Hour)), fleet.OperationDone, "for shop")
 	to.holds("1 by own, 5/2")
 	to.shows("n2", fleet.KindSentinel, fleet.CertificateReport{Has: 5, Due: true})
 	id := to.certify(fleet.Certify{Revoke: []string{"a"}})
-	to.rest(id, fleet.RequestBegun, "no other operation in the group")
+	to.rest(id, fleet.OperationRunning, "no other operation in the group")
 	to.holds("1 by own, 6/6")
 	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 5, Due: true})
-	to.rest(id, fleet.RequestBegun, "waiting for n2")
+	to.rest(id, fleet.OperationRunning, "waiting for n2")
 	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 5, Problem: "no room"})
-	to.rest(id, fleet.RequestBegun, "waiting for n2: no room")
+	to.rest(id, fleet.OperationRunning, "waiting for n2: no room")
 	to.Dead["n2"] = true
-	to.rest(id, fleet.RequestDone, "certificate revocation in group main for a; still pending on nodes that are not reporting: n2")
+	to.rest(id, fleet.OperationDone, "certificate revocation in group main for a; still pending on nodes that are not reporting: n2")
 	sec := to.secrets["main"]
 	if c := sec.TLS.Clients; len(c) != 2 || c[0].Revoked.IsZero() || c[0].PEM != "" || !c[1].Revoked.IsZero() || c[1].PEM != "b" {
 		t.Fatalf("%+v", c)
@@ -164,7 +164,7 @@ func TestClientsComeAndGo(t *testing.T) {
 func TestAnotherCA(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
-	wrong := to.rest(to.certify(fleet.Certify{Authority: fleet.Authority{Chain: "yours", Key: "sealed"}}), fleet.RequestDone, "another key; nothing was changed")
+	wrong := to.rest(to.certify(fleet.Certify{Authority: fleet.Authority{Chain: "yours", Key: "sealed"}}), fleet.OperationDone, "another key; nothing was changed")
 	id := to.certify(fleet.Certify{Authority: fleet.Authority{Chain: "yours", Key: "opens"}})
 	if s := to.step(); s.Authority == nil || s.Authority.Key != "opens" || to.W.Requests[id].Certify.Authority.Key+wrong.Certify.Authority.Key != "" {
 		t.Fatalf("%+v", s)
@@ -173,33 +173,33 @@ func TestAnotherCA(t *testing.T) {
 	if to.step(); !strings.Contains(to.W.Requests[id].Waits, "to sign the issuer of group main") {
 		t.Errorf("%+v", to.W.Requests[id])
 	}
-	to.rest(id, fleet.RequestDone, "done: replacement of the fleet CA")
+	to.rest(id, fleet.OperationDone, "done: replacement of the fleet CA")
 	to.holds("1 by yours, 3/3")
 }
 
 func TestANewIssuerStepByStep(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
-	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "in its spec to create them")
+	to.rest(to.ask(fleet.OperationNewIssuer, fleet.Rotation{}), fleet.OperationDone, "in its spec to create them")
 	to = certified(t)
 	to.stuck["n2"], to.signer.ca = true, ""
-	id := to.ask(fleet.RequestNewIssuer, fleet.Rotation{Grace: fleet.Duration(80 * time.Second)})
-	to.rest(id, fleet.RequestMade, "no CA")
+	id := to.ask(fleet.OperationNewIssuer, fleet.Rotation{Grace: fleet.Duration(80 * time.Second)})
+	to.rest(id, fleet.OperationPending, "no CA")
 	to.signer.ca = "own"
 	for _, step := range []struct {
-		phase fleet.RequestPhase
+		phase fleet.OperationPhase
 		holds string
-	}{{fleet.RequestAccepting, "1+2 by own, 3/2"}, {fleet.RequestSwitching, "2-1 by own, 4/4"}} {
+	}{{fleet.OperationAccepting, "1+2 by own, 3/2"}, {fleet.OperationSwitching, "2-1 by own, 4/4"}} {
 		to.rest(id, step.phase, "waiting for n2")
 		to.has["n2"] = to.secrets["main"]
 		to.rest(id, step.phase, " UTC")
 		to.holds(step.holds)
 		to.Now = to.Now.Add(time.Minute)
 	}
-	to.rest(id, fleet.RequestClosing, "waiting for n2")
+	to.rest(id, fleet.OperationClosing, "waiting for n2")
 	to.holds("2 by own, 5/5")
 	to.stuck["n2"] = false
-	if r := to.rest(id, fleet.RequestDone, "now trusts only the new issuer"); r.Refused || kinds.All().Words(r) != "issuer rotation for group main" {
+	if r := to.rest(id, fleet.OperationDone, "now trusts only the new issuer"); r.Refused || kinds.All().Words(r) != "issuer rotation for group main" {
 		t.Errorf("%+v", r)
 	}
 }
@@ -208,15 +208,15 @@ func TestANewIssuerWithoutANode(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
 	to.stuck["n3"] = true
-	to.W.Silent = map[string]fleet.Silence{fleet.Placed("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
-	first := to.ask(fleet.RequestNewIssuer, fleet.Rotation{})
-	to.rest(first, fleet.RequestAccepting, "redfleet tls new-issuer main --without n3")
-	second := to.ask(fleet.RequestNewIssuer, fleet.Rotation{Without: []string{"n3"}})
-	to.rest(second, fleet.RequestAccepting, "start the agent or stop the instances")
-	to.rest(first, fleet.RequestDone, "took over")
+	to.W.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
+	first := to.ask(fleet.OperationNewIssuer, fleet.Rotation{})
+	to.rest(first, fleet.OperationAccepting, "redfleet tls new-issuer main --without n3")
+	second := to.ask(fleet.OperationNewIssuer, fleet.Rotation{Without: []string{"n3"}})
+	to.rest(second, fleet.OperationAccepting, "start the agent or stop the instances")
+	to.rest(first, fleet.OperationDone, "took over")
 	to.holds("1+2 by own, 3/2")
 	to.Dead["n3"] = true
-	to.rest(second, fleet.RequestDone, "now trusts only the new issuer")
+	to.rest(second, fleet.OperationDone, "now trusts only the new issuer")
 	to.holds("2 by own, 5/5")
 }
 
@@ -226,16 +226,16 @@ func TestANewIssuerThatConsulHasLost(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
 	was, rec := to.secrets["main"], to.W.Groups["main"]
-	id := to.ask(fleet.RequestNewIssuer, fleet.Rotation{Grace: hour})
-	to.rest(id, fleet.RequestAccepting, " UTC")
+	id := to.ask(fleet.OperationNewIssuer, fleet.Rotation{Grace: hour})
+	to.rest(id, fleet.OperationAccepting, " UTC")
 	to.Now = to.Now.Add(time.Hour)
-	to.rest(id, fleet.RequestSwitching, " UTC")
+	to.rest(id, fleet.OperationSwitching, " UTC")
 	kept := to.secrets["main"]
 	delete(to.W.Requests, id)
 	to.secrets["main"], to.W.Groups["main"], to.stuck["n1"] = was, rec, true
 	to.edit = func(r *fleet.Report) { r.Newer = &kept }
 	to.report()
-	if r := to.rest(id, fleet.RequestSwitching, " UTC"); r.Rotation.Grace != hour {
+	if r := to.rest(id, fleet.OperationSwitching, " UTC"); r.Rotation.Grace != hour {
 		t.Errorf("%+v", r)
 	}
 	to.holds("2-1 by own, 4/4")
@@ -246,10 +246,10 @@ func TestANewIssuerThatConsulHasLost(t *testing.T) {
 func TestWhoTellsOfNoCertificate(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		stage fleet.Stage
+		stage fleet.TLSStage
 		kind  fleet.Kind
-		phase fleet.RequestPhase
-	}{{fleet.TLSBoth, fleet.KindRedis, fleet.RequestBegun}, {fleet.TLSBoth, fleet.KindSentinel, fleet.RequestDone}, {fleet.TLSOn, fleet.KindSentinel, fleet.RequestBegun}} {
+		phase fleet.OperationPhase
+	}{{fleet.TLSBoth, fleet.KindRedis, fleet.OperationRunning}, {fleet.TLSBoth, fleet.KindSentinel, fleet.OperationDone}, {fleet.TLSOn, fleet.KindSentinel, fleet.OperationRunning}} {
 		to := certified(t)
 		rec := to.W.Groups["main"]
 		rec.TLS.Stage, to.W.Spec.Spec.Groups[0].TLS = c.stage, c.stage
@@ -270,17 +270,17 @@ func TestCertificatesOfAGroupThatDoesNotServe(t *testing.T) {
 	to := certified(t)
 	to.W.Spec.Spec.Groups[0].Name = "other"
 	id := to.certify(fleet.Certify{Revoke: []string{"a"}})
-	to.rest(id, fleet.RequestMade, "waiting for group main to start serving")
-	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "is not serving")
+	to.rest(id, fleet.OperationPending, "waiting for group main to start serving")
+	to.rest(to.ask(fleet.OperationNewIssuer, fleet.Rotation{}), fleet.OperationDone, "is not serving")
 	delete(to.W.Groups, "main")
-	to.rest(id, fleet.RequestDone, "has no group main")
+	to.rest(id, fleet.OperationDone, "has no group main")
 }
 
 func TestWhoHasTheNewestCertificatesIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
 	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 3})
-	to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), fleet.RequestDone, "certificate revocation in group main for a")
+	to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), fleet.OperationDone, "certificate revocation in group main for a")
 	to.holds("1 by own, 3/3")
 }
 
@@ -290,7 +290,7 @@ func TestANewIssuerWaitsForTheSecret(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
 	clear(to.secrets)
-	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestMade, "no secret")
+	to.rest(to.ask(fleet.OperationNewIssuer, fleet.Rotation{}), fleet.OperationPending, "no secret")
 }
 
 // TestARecordAloneBeginsNoNewIssuer checks that only the secret determines whether there are two

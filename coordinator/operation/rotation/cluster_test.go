@@ -15,10 +15,10 @@ import (
 func TestNoNodeOfAClusterIsLockedOut(t *testing.T) {
 	t.Parallel()
 	for _, node := range []string{"n2", "n5"} { // a master, and a replica
-		for off, want := range map[bool]fleet.RequestPhase{false: fleet.RequestAccepting, true: fleet.RequestSwitching} {
+		for off, want := range map[bool]fleet.OperationPhase{false: fleet.OperationAccepting, true: fleet.OperationSwitching} {
 			w := assesstest.HealthyCluster(6, 3, 1)
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.CredentialsVersion = 2 })
-			for _, seat := range assesstest.Layout(w).Seats() {
+			for _, seat := range assesstest.Layout(w).Members() {
 				assesstest.Edit(w, seat.Node, func(r *fleet.ReportRecord) { r.Report.Keys, r.Alive = []string{"k1"}, seat.Node != node })
 				if seat.Node != node {
 					assesstest.At(w, seat).SecretVersion = 2
@@ -27,7 +27,7 @@ func TestNoNodeOfAClusterIsLockedOut(t *testing.T) {
 			if off {
 				assesstest.KillNode(w, node)
 			}
-			w.Requests = map[string]fleet.Request{"r": {ID: "r", Kind: fleet.RequestRotate, Phase: fleet.RequestAccepting, Groups: []string{"main"},
+			w.Requests = map[string]fleet.Operation{"r": {ID: "r", Kind: fleet.OperationRotate, Phase: fleet.OperationAccepting, Groups: []string{"main"},
 				Rotation: fleet.Rotation{Without: []string{node}}}}
 			secrets := &town{secrets: map[string]fleet.Secret{"main": {Group: "main", Version: 2, Sealed: "old@k1", Next: "new@k1"}}}
 			s, _ := rotation.Kinds().Next(w, operation.Options{Secrets: secrets})

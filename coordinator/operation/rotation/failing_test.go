@@ -23,15 +23,15 @@ func TestRotationHaltsForAFailingAgent(t *testing.T) {
 	to.stuck["n3"] = true
 	id := to.rotate(0)
 	to.failsOn("n2")
-	to.rest(id, fleet.RequestAccepting, "waiting for n3")
+	to.rest(id, fleet.OperationAccepting, "waiting for n3")
 	to.failsOn("n3")
-	r := to.rest(id, fleet.RequestAccepting, "on n3: disk full. Fix that, then run redfleet operations resume "+id)
+	r := to.rest(id, fleet.OperationAccepting, "on n3: disk full. Fix that, then run redfleet operations resume "+id)
 	to.stuck["n3"], to.edit = false, func(*fleet.Report) {}
 	var err error
 	if to.W.Requests[id], err = operation.Resume(r); err != nil {
 		t.Fatal(err)
 	}
-	to.rest(id, fleet.RequestDone, "")
+	to.rest(id, fleet.OperationDone, "")
 }
 
 func TestNewUsersReplaceAHaltedChange(t *testing.T) {
@@ -40,11 +40,11 @@ func TestNewUsersReplaceAHaltedChange(t *testing.T) {
 	to.stuck["n3"] = true
 	to.failsOn("n3")
 	halted := to.apply(nil, user("a"))
-	to.rest(halted, fleet.RequestJudging, "resume "+halted)
+	to.rest(halted, fleet.OperationValidating, "resume "+halted)
 	to.stuck["n3"], to.edit = false, works
 	id := to.apply(nil, user("b"))
-	to.rest(id, fleet.RequestDone, "has the users b")
-	to.rest(halted, fleet.RequestDone, "operation "+id+" took over")
+	to.rest(id, fleet.OperationDone, "has the users b")
+	to.rest(halted, fleet.OperationDone, "operation "+id+" took over")
 }
 
 func TestRekeyLimitsTheSizeOfAStep(t *testing.T) {
@@ -54,7 +54,7 @@ func TestRekeyLimitsTheSizeOfAStep(t *testing.T) {
 		to.W.Groups[name] = fleet.Group{Name: name}
 		to.secrets[name] = fleet.Secret{Group: name, Recipient: "k1", Sealed: strings.Repeat("x", 60<<10) + "@k1"}
 	}
-	to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"})
+	to.ask(fleet.OperationRekey, fleet.Rotation{Recipient: "k2"})
 	to.step()
 	if first, second := to.step(), to.step(); len(first.Secrets) != 2 || len(second.Secrets) != 2 {
 		t.Errorf("the steps have %d and %d secrets", len(first.Secrets), len(second.Secrets))

@@ -11,7 +11,7 @@ import (
 
 // nodesNeedingKey returns the nodes that need the fleet key: those with an assigned instance or a live
 // agent.
-func nodesNeedingKey(w fleet.World) []string {
+func nodesNeedingKey(w fleet.State) []string {
 	nodes := nodesWith(w, all, func(instance) bool { return true })
 	for node := range w.Reports {
 		if isOnline(w, node) {
@@ -23,13 +23,13 @@ func nodesNeedingKey(w fleet.World) []string {
 }
 
 // Older returns the nodes whose agents cannot read a file with two keys.
-func Older(w fleet.World, without []string) []string {
+func Older(w fleet.State, without []string) []string {
 	return slices.DeleteFunc(outside(nodesNeedingKey(w), without), func(node string) bool { return !hasOldAgent(w, node) })
 }
 
 // Lacking returns a message naming the nodes without the private key for recipient, or "" if all
 // have it.
-func Lacking(w fleet.World, recipient string, without []string) string {
+func Lacking(w fleet.State, recipient string, without []string) string {
 	nodes := slices.DeleteFunc(outside(nodesNeedingKey(w), without), func(node string) bool { return slices.Contains(w.Reports[node].Report.Keys, recipient) })
 	if len(nodes) == 0 {
 		return ""
@@ -42,7 +42,7 @@ func Lacking(w fleet.World, recipient string, without []string) string {
 }
 
 // Needed returns why a key other than recipient is still needed, or "".
-func Needed(w fleet.World, secrets []fleet.Secret, recipient string, without []string) string {
+func Needed(w fleet.State, secrets []fleet.Secret, recipient string, without []string) string {
 	if w.Control.Recipient != recipient || slices.ContainsFunc(secrets, func(s fleet.Secret) bool { return s.Recipient != recipient }) {
 		return "secrets in Consul are still encrypted with it; first run redfleet key rotate"
 	}
@@ -65,7 +65,7 @@ func listNames(nodes []string) string {
 
 // rekey re-encrypts each secret and raises its version, so that agents fetch it. It changes no
 // instance.
-func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func rekey(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	to := r.Rotation.Recipient
 	if err := o.Secrets.Holds(to); err != nil {
 		return operation.Wait(r, err.Error())
@@ -75,7 +75,7 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 		if lacking := Lacking(w, to, r.Rotation.Without); lacking != "" {
 			return operation.Wait(r, lacking)
 		}
-		s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+		s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 		s.Requests, s.Recipient = append(s.Requests, ended...), to
 		return s, due
 	}
@@ -102,7 +102,7 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 }
 
 // reseal re-encrypts as many secrets as fit in one step.
-func reseal(w fleet.World, to string, o operation.Options) (s operation.Step, err error) {
+func reseal(w fleet.State, to string, o operation.Options) (s operation.Step, err error) {
 	for _, group := range slices.Sorted(maps.Keys(w.Groups)) {
 		sec, err := o.Secrets.Of(group)
 		if err != nil {
@@ -122,9 +122,9 @@ func reseal(w fleet.World, to string, o operation.Options) (s operation.Step, er
 
 // withoutMarks returns the completed operations, stripped of the encrypted passwords they kept for
 // an abort.
-func withoutMarks(w fleet.World) (out []fleet.Request) {
+func withoutMarks(w fleet.State) (out []fleet.Operation) {
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
-		if r := w.Requests[id]; r.Phase == fleet.RequestDone && (r.Marks != nil || r.Rotation.Sealed != "") {
+		if r := w.Requests[id]; r.Phase == fleet.OperationDone && (r.Marks != nil || r.Rotation.Sealed != "") {
 			r.Marks = nil
 			out = append(out, withoutPassword(r))
 		}

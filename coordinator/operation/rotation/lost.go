@@ -10,7 +10,7 @@ import (
 )
 
 // recoverLostState recovers rotation state that Consul has lost.
-func recoverLostState(w fleet.World, o operation.Options) (operation.Step, bool) {
+func recoverLostState(w fleet.State, o operation.Options) (operation.Step, bool) {
 	kept := offers(w, o)
 	if s, due := recoverSecret(w, kept, o); due {
 		return s, true
@@ -26,8 +26,8 @@ func recoverLostState(w fleet.World, o operation.Options) (operation.Step, bool)
 
 // followKey recovers a rotation of the fleet key that a restored Consul has lost. The secrets have then come back from
 // the agents, all encrypted with the new key, while the control record names the old one.
-func followKey(w fleet.World, o operation.Options) (s operation.Step, due bool) {
-	rekeys := func(r fleet.Request) bool { return r.Kind == fleet.RequestRekey }
+func followKey(w fleet.State, o operation.Options) (s operation.Step, due bool) {
+	rekeys := func(r fleet.Operation) bool { return r.Kind == fleet.OperationRekey }
 	if w.Control == nil || w.Control.Recipient == "" || slices.ContainsFunc(operation.Open(w), rekeys) {
 		return s, false
 	}
@@ -51,7 +51,7 @@ type offer struct {
 
 // offers returns the valid offers, sorted by node. Ciphertext is not bound to a group, so an offer
 // from a node that cannot decrypt all secrets anyway needs a coordinator's signature.
-func offers(w fleet.World, o operation.Options) (found []offer) {
+func offers(w fleet.State, o operation.Options) (found []offer) {
 	for node, r := range w.Reports {
 		if r.Report.Newer != nil {
 			found = append(found, offer{node, *r.Report.Newer})
@@ -67,7 +67,7 @@ func offers(w fleet.World, o operation.Options) (found []offer) {
 
 // recoverSecret stores an offered secret that is newer than Consul's, as happens after a restore from a
 // snapshot that predates a rotation.
-func recoverSecret(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
+func recoverSecret(w fleet.State, offered []offer, o operation.Options) (operation.Step, bool) {
 	for _, kept := range offered {
 		if kept.Version <= w.Groups[kept.Group].CredentialsVersion {
 			continue
@@ -83,7 +83,7 @@ func recoverSecret(w fleet.World, offered []offer, o operation.Options) (operati
 
 // recoverSecretParts restores a secret's lost certificates and users from the newest offer. It keeps the
 // passwords, so that a rotation can continue.
-func recoverSecretParts(w fleet.World, offered []offer, o operation.Options) (operation.Step, bool) {
+func recoverSecretParts(w fleet.State, offered []offer, o operation.Options) (operation.Step, bool) {
 	slices.SortStableFunc(offered, func(a, b offer) int { return cmp.Compare(b.Version, a.Version) })
 	for _, kept := range offered {
 		sec, waits := secretOf(w, kept.Group, o)
@@ -100,7 +100,7 @@ func recoverSecretParts(w fleet.World, offered []offer, o operation.Options) (op
 	return operation.Step{}, false
 }
 
-func putBack(w fleet.World, sec fleet.Secret, o operation.Options, told fleet.Event) operation.Step {
+func putBack(w fleet.State, sec fleet.Secret, o operation.Options, told fleet.Event) operation.Step {
 	told.At, told.Group = w.Now, sec.Group
 	s := operation.Step{Events: []fleet.Event{told}}
 	put(&s, w, sec)
@@ -112,7 +112,7 @@ func putBack(w fleet.World, sec fleet.Secret, o operation.Options, told fleet.Ev
 
 // resume continues a rotation whose operation was lost, so that no second password stays valid. The
 // grace period restarts.
-func resume(w fleet.World, o operation.Options) (operation.Step, bool) {
+func resume(w fleet.State, o operation.Options) (operation.Step, bool) {
 	two := map[string]bool{}
 	for name, rec := range w.Groups {
 		if (rec.TwoPasswords || len(rec.Roster.Rotating) > 0) && serves(w, name) && !w.Rotates(name) {

@@ -56,7 +56,7 @@ func TestWhatAnOlderCoordinatorDroppedComesBack(t *testing.T) {
 	kept.Users = &fleet.Users{All: []fleet.User{{UserSpec: fleet.UserSpec{Name: "shop"}}}}
 	stripped := kept
 	stripped.Version, stripped.TLS, stripped.Users = 3, nil, nil
-	rec.CredentialsVersion, rec.Certified, rec.TLS = 3, nil, fleet.Way{Stage: fleet.TLSBoth, Step: 2, Shift: fleet.TLSOffset}
+	rec.CredentialsVersion, rec.Certified, rec.TLS = 3, nil, fleet.TLSMode{Stage: fleet.TLSBoth, Step: 2, Shift: fleet.TLSOffset}
 	to.secrets["main"], to.W.Groups["main"] = stripped, rec
 	stale := kept
 	stale.Version, stale.TLS = 1, &fleet.Certificates{Issuer: fleet.Issuer{Own: "stale"}}
@@ -144,14 +144,14 @@ func TestLostKeyRotationIsRecovered(t *testing.T) {
 		"a secret has the old key": {func(to *town) {
 			to.W.Groups["more"], to.secrets["more"] = fleet.Group{Name: "more"}, fleet.Secret{Recipient: "k1"}
 		}, ""},
-		"a rotation is under way": {func(to *town) { to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k1"}) }, ""},
+		"a rotation is under way": {func(to *town) { to.ask(fleet.OperationRekey, fleet.Rotation{Recipient: "k1"}) }, ""},
 	} {
 		to := newTown(t)
 		sec := to.secrets["main"]
 		sec.Recipient = "k2"
 		to.secrets["main"] = sec
 		c.edit(to)
-		kind, _ := rotation.Kinds().Of(fleet.RequestRotate)
+		kind, _ := rotation.Kinds().Of(fleet.OperationRotate)
 		if s, due := kind.Own(to.W, operation.Options{Secrets: to}); s.Recipient != c.want || due != (c.want != "") {
 			t.Errorf("%s: %v, %+v", name, due, s)
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // members returns each group's current and planned nodes, sorted.
-func members(w fleet.World) map[string][]string {
+func members(w fleet.State) map[string][]string {
 	of := map[string][]string{}
 	for _, g := range w.Spec.Spec.Groups {
 		of[g.Name] = slices.Concat(g.Nodes, g.Sentinel.Nodes)
@@ -29,19 +29,19 @@ func members(w fleet.World) map[string][]string {
 }
 
 // nodesWithKey returns the nodes that have a node key or are listed in named.
-func nodesWithKey(w fleet.World, nodes, named []string) []string {
+func nodesWithKey(w fleet.State, nodes, named []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !w.Reports[node].Report.OwnKey && !slices.Contains(named, node) })
 }
 
 // Machines returns the nodes for whose node keys a new group's secret is encrypted, or nil.
-func Machines(w fleet.World, group string) []string {
+func Machines(w fleet.State, group string) []string {
 	g, _ := w.Spec.Spec.Group(group)
 	return slices.Compact(slices.Sorted(slices.Values(nodesWithKey(w, slices.Concat(g.Nodes, g.Sentinel.Nodes), nil))))
 }
 
 // Unready returns the nodes' groups whose secrets, in Consul or on disk, cannot yet be decrypted
 // with the node key.
-func Unready(w fleet.World, nodes []string) (groups []string) {
+func Unready(w fleet.State, nodes []string) (groups []string) {
 	for _, i := range instances(w, all) {
 		rec := w.Groups[i.goal.Group]
 		if slices.Contains(nodes, i.node) && !w.Reports[i.node].Report.OwnKey && (!slices.Contains(rec.Machines, i.node) || i.seen.SecretVersion < rec.CredentialsVersion) {
@@ -54,7 +54,7 @@ func Unready(w fleet.World, nodes []string) (groups []string) {
 
 // hasNodeKey reports whether the node has or is about to get a node key, according to its report or any
 // group record.
-func hasNodeKey(w fleet.World, node string) bool {
+func hasNodeKey(w fleet.State, node string) bool {
 	for _, rec := range w.Groups {
 		if slices.Contains(rec.Machines, node) {
 			return true
@@ -64,7 +64,7 @@ func hasNodeKey(w fleet.World, node string) bool {
 }
 
 // AnyOwnKey reports whether any node has or is about to get a node key.
-func AnyOwnKey(w fleet.World) bool {
+func AnyOwnKey(w fleet.State) bool {
 	for _, r := range w.Reports {
 		if r.Report.OwnKey {
 			return true
@@ -81,7 +81,7 @@ func AnyOwnKey(w fleet.World) bool {
 // sealForMembers encrypts each secret for exactly those members of its group that have or are about to get a
 // node key. A node stays a recipient while it is a member, because its report can be lost. A group
 // that cannot be updated is skipped, with the reason in waits.
-func sealForMembers(w fleet.World, o operation.Options, about []string) (s operation.Step, waits string) {
+func sealForMembers(w fleet.State, o operation.Options, about []string) (s operation.Step, waits string) {
 	if len(about) == 0 && !AnyOwnKey(w) {
 		return s, ""
 	}
@@ -119,14 +119,14 @@ func sealForMembers(w fleet.World, o operation.Options, about []string) (s opera
 
 // startSealing runs share and opens an operation for any new version, so that briefly lacking it is not
 // a fault.
-func startSealing(w fleet.World, o operation.Options) (operation.Step, bool) {
+func startSealing(w fleet.State, o operation.Options) (operation.Step, bool) {
 	s, _ := sealForMembers(w, o, nil)
 	var groups []string
 	for _, sec := range s.Secrets {
 		groups = append(groups, sec.Group)
 	}
 	if len(groups) > 0 {
-		begun, _ := operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.RequestMachineKeys, groups), fleet.RequestBegun, "")
+		begun, _ := operation.Advance(w, operation.New(o.ID(), "the coordinator", w.Now, fleet.OperationNodeKeys, groups), fleet.OperationRunning, "")
 		s.Requests = begun.Requests
 	}
 	return s, len(s.Groups) > 0
@@ -134,9 +134,9 @@ func startSealing(w fleet.World, o operation.Options) (operation.Step, bool) {
 
 // prepare encrypts the secrets of nodes that hold the fleet key for their node keys too, so that
 // the key file can be replaced at any time.
-func prepare(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func prepare(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	if !operation.Begun(r) {
-		return operation.Advance(w, r, fleet.RequestBegun, "")
+		return operation.Advance(w, r, fleet.OperationRunning, "")
 	}
 	nodes := r.Rotation.Machines
 	s, waits := sealForMembers(w, o, nodes)
@@ -158,7 +158,7 @@ func prepare(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	return operation.Wait(r, waits)
 }
 
-func describeNodeKeys(r fleet.Request) string {
+func describeNodeKeys(r fleet.Operation) string {
 	if len(r.Rotation.Machines) == 0 {
 		return "encryption of secrets for the current nodes of each group"
 	}

@@ -31,9 +31,9 @@ func TestSecretsFollowTheMachines(t *testing.T) {
 	if got := rotation.Machines(to.W, "main"); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("a new group is sealed for %v", got)
 	}
-	to.rest("r0", fleet.RequestBegun, "waiting for n3")
+	to.rest("r0", fleet.OperationRunning, "waiting for n3")
 	to.stuck["n3"] = false
-	to.rest("r0", fleet.RequestDone, "the current nodes of each group")
+	to.rest("r0", fleet.OperationDone, "the current nodes of each group")
 
 	to.edit = func(r *fleet.Report) { r.OwnKey = false } // as if Consul had lost the reports
 	rec := to.W.Groups["main"]
@@ -58,10 +58,10 @@ func TestANodeIsPreparedForItsOwnKey(t *testing.T) {
 		t.Errorf("unready: %v", got)
 	}
 	to.stuck["n1"] = true
-	id := to.ask(fleet.RequestMachineKeys, fleet.Rotation{Machines: nodes})
-	to.rest(id, fleet.RequestBegun, "waiting for n1")
+	id := to.ask(fleet.OperationNodeKeys, fleet.Rotation{Machines: nodes})
+	to.rest(id, fleet.OperationRunning, "waiting for n1")
 	to.stuck["n1"] = false
-	to.rest(id, fleet.RequestDone, "the node keys of n1, n9")
+	to.rest(id, fleet.OperationDone, "the node keys of n1, n9")
 	to.sealedFor(2, "n1")
 	if got := rotation.Unready(to.W, nodes); len(got) > 0 {
 		t.Errorf("unready: %v", got)
@@ -98,7 +98,7 @@ func TestAnyOwnKey(t *testing.T) {
 		recorded []string
 		want     bool
 	}{{false, nil, false}, {true, nil, true}, {false, []string{"n1"}, true}} {
-		w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{OwnKey: c.reported}}}, Groups: map[string]fleet.Group{"main": {Machines: c.recorded}}}
+		w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{OwnKey: c.reported}}}, Groups: map[string]fleet.Group{"main": {Machines: c.recorded}}}
 		if rotation.AnyOwnKey(w) != c.want {
 			t.Errorf("%+v", c)
 		}

@@ -24,7 +24,7 @@ type instance struct {
 	seen fleet.InstanceReport
 }
 
-func instances(w fleet.World, of groups) (out []instance) {
+func instances(w fleet.State, of groups) (out []instance) {
 	for node, goal := range w.Goals {
 		report := w.Reports[node].Report
 		for _, g := range goal.Instances {
@@ -42,7 +42,7 @@ func instances(w fleet.World, of groups) (out []instance) {
 }
 
 // nodesWith returns the nodes with a matching instance, sorted.
-func nodesWith(w fleet.World, of groups, such func(instance) bool) (nodes []string) {
+func nodesWith(w fleet.State, of groups, such func(instance) bool) (nodes []string) {
 	for _, i := range instances(w, of) {
 		if such(i) {
 			nodes = append(nodes, i.node)
@@ -54,17 +54,17 @@ func nodesWith(w fleet.World, of groups, such func(instance) bool) (nodes []stri
 
 // hasOldAgent reports whether the node's agent predates rotation. Such an agent fetches and reports a
 // secret without applying it.
-func hasOldAgent(w fleet.World, node string) bool { return len(w.Reports[node].Report.Keys) == 0 }
+func hasOldAgent(w fleet.State, node string) bool { return len(w.Reports[node].Report.Keys) == 0 }
 
 // nodesBehind returns the nodes with an instance that lacks its group's newest secret.
-func nodesBehind(w fleet.World, of groups) []string {
+func nodesBehind(w fleet.State, of groups) []string {
 	return nodesWith(w, of, func(i instance) bool {
 		return i.seen.SecretVersion < w.Groups[i.goal.Group].CredentialsVersion || hasOldAgent(w, i.node)
 	})
 }
 
 // whyAhead returns a reason to wait if a node has a secret that Consul has lost. See own.
-func whyAhead(w fleet.World, of groups) string {
+func whyAhead(w fleet.State, of groups) string {
 	nodes := nodesWith(w, of, func(i instance) bool { return i.seen.SecretVersion > w.Groups[i.goal.Group].CredentialsVersion })
 	if len(nodes) == 0 {
 		return ""
@@ -72,16 +72,18 @@ func whyAhead(w fleet.World, of groups) string {
 	return "waiting to recover a secret from " + nodes[0] + " that Consul has lost"
 }
 
-func isOnline(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
+func isOnline(w fleet.State, node string) bool {
+	return w.Reports[node].Alive && w.WhyUnresponsive(node) == ""
+}
 
 func outside(nodes, without []string) []string {
 	return slices.DeleteFunc(nodes, func(node string) bool { return slices.Contains(without, node) })
 }
 
 // awaited returns what blocks a rotation's next step, or "".
-func awaited(w fleet.World, r fleet.Request, group string) string {
+func awaited(w fleet.State, r fleet.Operation, group string) string {
 	for _, other := range operation.Open(w) {
-		if (other.Kind == fleet.RequestFailover || other.Kind == fleet.RequestShardFailover) && operation.Begun(other) && slices.Contains(other.Groups, group) {
+		if (other.Kind == fleet.OperationFailover || other.Kind == fleet.OperationShardFailover) && operation.Begun(other) && slices.Contains(other.Groups, group) {
 			return "waiting for switchover " + other.ID // it logged in with the current password
 		}
 	}
@@ -96,7 +98,7 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 		case named:
 			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
 				"the agent or stop the instances"
-		case r.Kind == fleet.RequestUsers:
+		case r.Kind == fleet.OperationUsers:
 			return "waiting for " + node + ", whose agent is not reporting; to continue without it, apply the spec with --without " + node
 		default:
 			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it: redfleet credentials finish %s "+
@@ -109,7 +111,7 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 
 // waitForNodes waits, or halts if an awaited node's agent keeps failing. Any action counts, since a
 // failure delays later actions on its instance.
-func waitForNodes(w fleet.World, r fleet.Request, why string, nodes []string) (operation.Step, bool) {
+func waitForNodes(w fleet.State, r fleet.Operation, why string, nodes []string) (operation.Step, bool) {
 	nodes = outside(nodes, r.Rotation.Without)
 	return operation.WaitUnlessFailing(w, r, why, func(node string, _ fleet.Failure) bool { return slices.Contains(nodes, node) })
 }
@@ -123,7 +125,7 @@ func runs(a fleet.Assessment, node string) bool {
 		slices.ContainsFunc(a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == node && s.OK })
 }
 
-func failedLogins(w fleet.World, group string) (hosts []string) {
+func failedLogins(w fleet.State, group string) (hosts []string) {
 	for _, i := range instances(w, only(group)) {
 		hosts = append(hosts, i.seen.FailedLogins...)
 	}
@@ -138,7 +140,7 @@ func logsPasswords(i instance) bool {
 }
 
 // Refused returns why sec cannot be rotated as requested, or "".
-func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
+func Refused(w fleet.State, sec fleet.Secret, how fleet.Rotation) string {
 	group := sec.Group
 	sec, found := sec.OfUser(how.User)
 	if !found {
@@ -168,7 +170,7 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 }
 
 // whyCannotContinue returns why there is no rotation to finish or revert, or "".
-func whyCannotContinue(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
+func whyCannotContinue(w fleet.State, sec fleet.Secret, how fleet.Rotation) string {
 	whose, args := how.Whose(sec.Group), how.Args(sec.Group)
 	if sec.Second() != "" {
 		if how.Back && sec.Back {

@@ -26,21 +26,21 @@ const watchDuration = 5 * time.Second
 // Kinds returns the operations that rotate passwords and the fleet key, change users, and encrypt
 // secrets for node keys.
 func Kinds() operation.Kinds {
-	phases := []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestGrace, fleet.RequestClosing, fleet.RequestWatching}
+	phases := []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching, fleet.OperationGrace, fleet.OperationClosing, fleet.OperationWatching}
 	return operation.Kinds{usersKind(), {
-		Name: fleet.RequestRotate, Next: next, Own: recoverLostState, Words: describe, KeepsSpec: true, Phases: phases,
+		Name: fleet.OperationRotate, Next: next, Own: recoverLostState, Words: describe, KeepsSpec: true, Phases: phases,
 	}, {
-		Name: fleet.RequestRotateUser, Next: next, Words: describe, KeepsSpec: true, Phases: phases,
+		Name: fleet.OperationRotateUser, Next: next, Words: describe, KeepsSpec: true, Phases: phases,
 	}, {
-		Name: fleet.RequestRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
-		Words: func(r fleet.Request) string { return "fleet key rotation to " + r.Rotation.Recipient },
+		Name: fleet.OperationRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
+		Words: func(r fleet.Operation) string { return "fleet key rotation to " + r.Rotation.Recipient },
 	}, {
-		Name: fleet.RequestMachineKeys, Next: prepare, Own: startSealing, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
+		Name: fleet.OperationNodeKeys, Next: prepare, Own: startSealing, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
 		Words: describeNodeKeys,
 	}}
 }
 
-func describe(r fleet.Request) string {
+func describe(r fleet.Operation) string {
 	whose := r.Rotation.Whose(strings.Join(r.Groups, ", "))
 	if r.Rotation.Back {
 		return "password rollback for " + whose
@@ -48,12 +48,12 @@ func describe(r fleet.Request) string {
 	return "password rotation for " + whose
 }
 
-func serves(w fleet.World, group string) bool {
+func serves(w fleet.State, group string) bool {
 	_, named := w.Spec.Spec.Group(group)
 	return named && w.Groups[group].Phase == fleet.PhaseServing
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
 		return operation.Finish(w, r, true, "group "+group+" is not serving")
@@ -83,9 +83,9 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	switch until := r.Since.Add(grace); {
 	case sec.Next != "":
 		sec.Sealed, sec.Next, sec.Former = sec.Next, "", sec.Sealed
-		return change(w, r, fleet.RequestSwitching, whole.WithUser(r.Rotation.User, sec))
-	case sec.Former != "" && r.Phase != fleet.RequestGrace:
-		s, due := operation.Advance(w, r, fleet.RequestGrace, "")
+		return change(w, r, fleet.OperationSwitching, whole.WithUser(r.Rotation.User, sec))
+	case sec.Former != "" && r.Phase != fleet.OperationGrace:
+		s, due := operation.Advance(w, r, fleet.OperationGrace, "")
 		s.Events = append(s.Events, operation.Event(w, group, r, "clients of "+r.Rotation.Whose(group)+" have "+r.Rotation.Grace.String()+" to switch to the current password",
 			"every instance now accepts both passwords: operation "+r.ID))
 		return s, due
@@ -93,9 +93,9 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return operation.Wait(r, "two passwords are valid until "+until.UTC().Format(time.DateTime)+" UTC")
 	case sec.Former != "":
 		sec.Former, sec.Back, sec.Grace = "", false, 0
-		return change(w, r, fleet.RequestClosing, whole.WithUser(r.Rotation.User, sec))
-	case r.Phase != fleet.RequestWatching:
-		return operation.Advance(w, r, fleet.RequestWatching, "")
+		return change(w, r, fleet.OperationClosing, whole.WithUser(r.Rotation.User, sec))
+	case r.Phase != fleet.OperationWatching:
+		return operation.Advance(w, r, fleet.OperationWatching, "")
 	case w.Now.Sub(r.Since) < watchDuration:
 		return operation.Wait(r, "watching for failed logins")
 	}
@@ -103,7 +103,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 }
 
 // begin starts a rotation, taking over any earlier one.
-func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Options) (operation.Step, bool) {
+func begin(w fleet.State, r fleet.Operation, whole fleet.Secret, o operation.Options) (operation.Step, bool) {
 	if why := Refused(w, whole, r.Rotation); why != "" {
 		return operation.Finish(w, withoutPassword(r), true, why+"; nothing was changed")
 	}
@@ -118,13 +118,13 @@ func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Optio
 		if err != nil {
 			return operation.Wait(r, err.Error())
 		}
-		s, _ = change(w, withoutPassword(r), fleet.RequestAccepting, sealed)
+		s, _ = change(w, withoutPassword(r), fleet.OperationAccepting, sealed)
 	case r.Rotation.Back:
 		if sec.Former != "" { // all instances accept both, so either may be used
 			sec.Sealed, sec.Next = sec.Former, sec.Sealed
 		}
 		sec.Next, sec.Former, sec.Back = "", sec.Next, true
-		s, _ = change(w, r, fleet.RequestSwitching, whole.WithUser(r.Rotation.User, sec))
+		s, _ = change(w, r, fleet.OperationSwitching, whole.WithUser(r.Rotation.User, sec))
 	default:
 		s.Requests[0].Rotation.Back = sec.Back
 	}
@@ -133,31 +133,31 @@ func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Optio
 	return s, true
 }
 
-func withoutPassword(r fleet.Request) fleet.Request {
+func withoutPassword(r fleet.Operation) fleet.Operation {
 	r.Rotation.Sealed = ""
 	return r
 }
 
 // phaseOf derives a rotation's phase from its secret.
-func phaseOf(sec fleet.Secret) fleet.RequestPhase {
+func phaseOf(sec fleet.Secret) fleet.OperationPhase {
 	switch sec.Second() {
 	case "":
-		return fleet.RequestClosing
+		return fleet.OperationClosing
 	case sec.Next:
-		return fleet.RequestAccepting
+		return fleet.OperationAccepting
 	}
-	return fleet.RequestSwitching
+	return fleet.OperationSwitching
 }
 
 // earlierRotations returns the running rotations of the same kind and the same password or key.
-func earlierRotations(w fleet.World, kind fleet.RequestKind, groups []string, user string) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool {
-		return r.Kind != kind || !operation.Begun(r) || kind != fleet.RequestRekey && !slices.Equal(r.Groups, groups) || r.Rotation.User != user
+func earlierRotations(w fleet.State, kind fleet.OperationKind, groups []string, user string) []fleet.Operation {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Operation) bool {
+		return r.Kind != kind || !operation.Begun(r) || kind != fleet.OperationRekey && !slices.Equal(r.Groups, groups) || r.Rotation.User != user
 	})
 }
 
 // takeOver ends the earlier rotations and adds the nodes that they excluded to r.
-func takeOver(w fleet.World, r fleet.Request) (_ fleet.Request, ended []fleet.Request) {
+func takeOver(w fleet.State, r fleet.Operation) (_ fleet.Operation, ended []fleet.Operation) {
 	for _, other := range earlierRotations(w, r.Kind, r.Groups, r.Rotation.User) {
 		r.Rotation.Without = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rotation.Without, other.Rotation.Without))))
 		s, _ := operation.Finish(w, other, false, "operation "+r.ID+" took over")
@@ -167,7 +167,7 @@ func takeOver(w fleet.World, r fleet.Request) (_ fleet.Request, ended []fleet.Re
 }
 
 // change advances to phase and writes sec as a new version.
-func change(w fleet.World, r fleet.Request, phase fleet.RequestPhase, sec fleet.Secret) (operation.Step, bool) {
+func change(w fleet.State, r fleet.Operation, phase fleet.OperationPhase, sec fleet.Secret) (operation.Step, bool) {
 	s, due := operation.Advance(w, r, phase, "")
 	sec.Version++
 	sec.Changed = sec.Version
@@ -176,14 +176,14 @@ func change(w fleet.World, r fleet.Request, phase fleet.RequestPhase, sec fleet.
 }
 
 // put writes a secret together with the record from which the goals get its version.
-func put(s *operation.Step, w fleet.World, sec fleet.Secret) {
+func put(s *operation.Step, w fleet.State, sec fleet.Secret) {
 	rec := w.Groups[sec.Group]
-	rec.CredentialsVersion, rec.TwoPasswords, rec.Roster = sec.Version, sec.Second() != "", sec.Users.Roster()
+	rec.CredentialsVersion, rec.TwoPasswords, rec.Roster = sec.Version, sec.Second() != "", sec.Users.UserList()
 	rec.Machines = sec.Machines
 	s.Groups, s.Secrets = append(s.Groups, rec), append(s.Secrets, sec)
 }
 
-func finish(w fleet.World, r fleet.Request, group string) (operation.Step, bool) {
+func finish(w fleet.State, r fleet.Operation, group string) (operation.Step, bool) {
 	outcome := r.Rotation.Whose(group) + " has one password; no failed logins since the change"
 	if hosts := failedLogins(w, group); len(hosts) > 0 {
 		outcome = r.Rotation.Whose(group) + " has one password; logins have since failed from " + strings.Join(hosts, ", ")

@@ -32,7 +32,7 @@ func TestSteps(t *testing.T) {
 		t.Error(got)
 	}
 	to.wants(4, "new@k1", "", "")
-	if r := to.rest(id, fleet.RequestDone, clean); r.Refused || r.Rotation.Sealed != "" || len(to.Told) != 3 || kinds.All().Words(r) != "password rotation for group main" {
+	if r := to.rest(id, fleet.OperationDone, clean); r.Refused || r.Rotation.Sealed != "" || len(to.Told) != 3 || kinds.All().Words(r) != "password rotation for group main" {
 		t.Errorf("%+v\n%+v", r, to.Told)
 	}
 }
@@ -42,19 +42,19 @@ func TestEachStepWaits(t *testing.T) {
 	to := newTown(t)
 	to.stuck["n2"] = true
 	id := to.rotate(0)
-	for _, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
+	for _, phase := range []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching, fleet.OperationClosing} {
 		to.rest(id, phase, "waiting for n2")
 		to.has["n2"] = to.secrets["main"]
 	}
 	to.edit = func(r *fleet.Report) { r.Instances[0].FailedLogins = []string{"10.0.0.9", "10.0.0.8"} }
-	to.rest(id, fleet.RequestDone, "logins have since failed from 10.0.0.8, 10.0.0.9")
+	to.rest(id, fleet.OperationDone, "logins have since failed from 10.0.0.8, 10.0.0.9")
 }
 
 func TestWhomItWaitsFor(t *testing.T) {
 	t.Parallel()
 	silent := func(to *town) {
 		to.stuck["n3"] = true
-		to.W.Silent = map[string]fleet.Silence{fleet.Placed("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
+		to.W.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
 	}
 	first := func(to *town) {
 		to.edit = func(r *fleet.Report) {
@@ -63,9 +63,9 @@ func TestWhomItWaitsFor(t *testing.T) {
 			}
 		}
 	}
-	failover := func(phase fleet.RequestPhase, kind fleet.RequestKind, group string) func(*town) {
+	failover := func(phase fleet.OperationPhase, kind fleet.OperationKind, group string) func(*town) {
 		return func(to *town) {
-			to.W.Requests["f"] = fleet.Request{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
+			to.W.Requests["f"] = fleet.Operation{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
 		}
 	}
 	const notHeard = "not reporting; to continue without it: redfleet credentials finish main --without n3 --grace 1h"
@@ -81,25 +81,25 @@ func TestWhomItWaitsFor(t *testing.T) {
 		"one that is named and off":        {func(to *town) { to.Dead["n3"] = true }, []string{"n3"}, ""},
 		"an agent that was downgraded":     {first, nil, "upgrade redfleet there"},
 		"a node without a report":          {func(to *town) { to.Dead["n3"] = true; delete(to.W.Reports, "n3") }, nil, notHeard},
-		"a failover":                       {failover(fleet.RequestBegun, fleet.RequestFailover, "main"), nil, "waiting for switchover f"},
-		"that of a shard":                  {failover(fleet.RequestBegun, fleet.RequestShardFailover, "main"), nil, "waiting for switchover f"},
-		"a failover that has not begun":    {failover(fleet.RequestMade, fleet.RequestFailover, "main"), nil, ""},
-		"a failover elsewhere":             {failover(fleet.RequestBegun, fleet.RequestFailover, "more"), nil, ""},
-		"a rollout":                        {failover(fleet.RequestWaves, fleet.RequestRollout, "main"), nil, ""},
+		"a failover":                       {failover(fleet.OperationRunning, fleet.OperationFailover, "main"), nil, "waiting for switchover f"},
+		"that of a shard":                  {failover(fleet.OperationRunning, fleet.OperationShardFailover, "main"), nil, "waiting for switchover f"},
+		"a failover that has not begun":    {failover(fleet.OperationPending, fleet.OperationFailover, "main"), nil, ""},
+		"a failover elsewhere":             {failover(fleet.OperationRunning, fleet.OperationFailover, "more"), nil, ""},
+		"a rollout":                        {failover(fleet.OperationWaves, fleet.OperationRollout, "main"), nil, ""},
 		"a secret that cannot be read":     {func(to *town) { clear(to.secrets) }, nil, "no secret"},
 		"a node with more than Consul has": {func(to *town) { to.stuck["n3"], to.has["n3"] = true, fleet.Secret{Version: 9, Sealed: "old"} }, nil, "from n3 that Consul has lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			to := newTown(t)
-			id := to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Grace: hour, Without: c.without})
+			id := to.ask(fleet.OperationRotate, fleet.Rotation{Sealed: "new@k1", Grace: hour, Without: c.without})
 			to.stuck["n3"] = true
 			to.step()
 			to.stuck["n3"] = false
 			if c.then(to); c.waits == "" {
-				to.rest(id, fleet.RequestGrace, "UTC")
+				to.rest(id, fleet.OperationGrace, "UTC")
 			} else {
-				to.rest(id, fleet.RequestAccepting, c.waits)
+				to.rest(id, fleet.OperationAccepting, c.waits)
 			}
 		})
 	}
@@ -127,7 +127,7 @@ func TestWhatRunsIsNotLeftOut(t *testing.T) {
 				}
 			}
 		}
-		to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Without: []string{c.node}})
+		to.ask(fleet.OperationRotate, fleet.Rotation{Sealed: "new@k1", Without: []string{c.node}})
 		to.step()
 		if to.step(); (to.secrets["main"].Version == 3) != c.goes {
 			t.Errorf("%+v: version %d", c, to.secrets["main"].Version)
@@ -139,20 +139,20 @@ func TestTakingOver(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
 	to.Dead["n3"] = true
-	other := fleet.Request{ID: "more", Kind: fleet.RequestRotate, Phase: fleet.RequestGrace, Groups: []string{"more"}, Paused: "somebody"}
+	other := fleet.Operation{ID: "more", Kind: fleet.OperationRotate, Phase: fleet.OperationGrace, Groups: []string{"more"}, Paused: "somebody"}
 	first := to.rotate(time.Hour)
 	to.W.Requests[other.ID] = other
-	to.rest(first, fleet.RequestAccepting, "--grace 1h")
-	second := to.ask(fleet.RequestRotate, fleet.Rotation{Without: []string{"n3"}, Grace: hour})
+	to.rest(first, fleet.OperationAccepting, "--grace 1h")
+	second := to.ask(fleet.OperationRotate, fleet.Rotation{Without: []string{"n3"}, Grace: hour})
 	to.step()
-	to.rest(first, fleet.RequestDone, "operation "+second+" took over")
+	to.rest(first, fleet.OperationDone, "operation "+second+" took over")
 	to.wants(3, "new@k1", "", "old@k1")
-	if r := to.rest(to.rotate(0), fleet.RequestDone, "finish main; nothing was changed"); !r.Refused || r.Rotation.Sealed != "" {
+	if r := to.rest(to.rotate(0), fleet.OperationDone, "finish main; nothing was changed"); !r.Refused || r.Rotation.Sealed != "" {
 		t.Errorf("%+v", r)
 	}
-	to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{}), fleet.RequestDone, clean+"; skipped until their agents reach Consul: n3")
+	to.rest(to.ask(fleet.OperationRotate, fleet.Rotation{}), fleet.OperationDone, clean+"; skipped until their agents reach Consul: n3")
 	to.wants(4, "new@k1", "", "")
-	to.rest(other.ID, fleet.RequestGrace, "paused by somebody")
+	to.rest(other.ID, fleet.OperationGrace, "paused by somebody")
 }
 
 func TestBack(t *testing.T) {
@@ -165,17 +165,17 @@ func TestBack(t *testing.T) {
 			to.step()
 		}
 		version := to.secrets["main"].Version + 1
-		id := to.ask(fleet.RequestRotate, fleet.Rotation{Back: true, Grace: hour})
+		id := to.ask(fleet.OperationRotate, fleet.Rotation{Back: true, Grace: hour})
 		to.step()
 		to.stuck["n2"] = false
-		to.rest(id, fleet.RequestGrace, "UTC")
+		to.rest(id, fleet.OperationGrace, "UTC")
 		to.wants(version, "old@k1", "", "new@k1")
-		to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{Back: true}), fleet.RequestDone, "to remove the other one; nothing was changed")
-		id = to.ask(fleet.RequestRotate, fleet.Rotation{})
-		if to.step(); to.W.Requests[id].Phase != fleet.RequestSwitching {
+		to.rest(to.ask(fleet.OperationRotate, fleet.Rotation{Back: true}), fleet.OperationDone, "to remove the other one; nothing was changed")
+		id = to.ask(fleet.OperationRotate, fleet.Rotation{})
+		if to.step(); to.W.Requests[id].Phase != fleet.OperationSwitching {
 			t.Error(to.W.Requests[id].Phase)
 		}
-		if r := to.rest(id, fleet.RequestDone, clean); kinds.All().Words(r) != "password rollback for group main" || to.secrets["main"].Back {
+		if r := to.rest(id, fleet.OperationDone, clean); kinds.All().Words(r) != "password rollback for group main" || to.secrets["main"].Back {
 			t.Errorf("%+v", r)
 		}
 		to.wants(version+1, "old@k1", "", "")
@@ -198,10 +198,10 @@ func TestRefused(t *testing.T) {
 			}
 		}
 	}
-	open := func(kind fleet.RequestKind, phase fleet.RequestPhase) func(*town) {
+	open := func(kind fleet.OperationKind, phase fleet.OperationPhase) func(*town) {
 		return func(to *town) {
 			first(to)
-			to.W.Requests["r"] = fleet.Request{Kind: kind, Phase: phase, Groups: []string{"main"}}
+			to.W.Requests["r"] = fleet.Operation{Kind: kind, Phase: phase, Groups: []string{"main"}}
 		}
 	}
 	for name, c := range map[string]struct {
@@ -210,9 +210,9 @@ func TestRefused(t *testing.T) {
 		says string
 	}{
 		"back after the end": {first, fleet.Rotation{Back: true}, "are not stored"},
-		"nothing to finish":  {open(fleet.RequestRekey, fleet.RequestBegun), fleet.Rotation{}, "no rotation is in progress"},
-		"nothing has begun":  {open(fleet.RequestRotate, fleet.RequestMade), fleet.Rotation{}, "no rotation is in progress"},
-		"the last step":      {open(fleet.RequestRotate, fleet.RequestClosing), fleet.Rotation{}, ""},
+		"nothing to finish":  {open(fleet.OperationRekey, fleet.OperationRunning), fleet.Rotation{}, "no rotation is in progress"},
+		"nothing has begun":  {open(fleet.OperationRotate, fleet.OperationPending), fleet.Rotation{}, "no rotation is in progress"},
+		"the last step":      {open(fleet.OperationRotate, fleet.OperationClosing), fleet.Rotation{}, ""},
 		"the first release":  {first, next, "has reported from n2;"},
 		"which is left out":  {first, fleet.Rotation{Sealed: "new@k1", Without: []string{"n2"}}, ""},
 		"which has left": {func(to *town) {
@@ -256,7 +256,7 @@ func TestAGroupThatDoesNotServe(t *testing.T) {
 // TestALostOperation checks that a lost rotation is recreated with its phase and grace period.
 func TestALostOperation(t *testing.T) {
 	t.Parallel()
-	for steps, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching} {
+	for steps, phase := range []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching} {
 		to := newTown(t)
 		to.rotate(time.Hour)
 		for range steps + 1 {
@@ -272,7 +272,7 @@ func TestALostOperation(t *testing.T) {
 		if s := to.step(); len(s.Requests) != 1 || s.Requests[0].Phase != phase {
 			t.Fatalf("%+v", s)
 		}
-		to.rest("r0", fleet.RequestGrace, "UTC")
+		to.rest("r0", fleet.OperationGrace, "UTC")
 		if to.wants(3, "new@k1", "", "old@k1"); len(to.W.Requests) != 1 {
 			t.Error(to.W.Requests)
 		}
@@ -316,37 +316,37 @@ func TestKey(t *testing.T) {
 			t.Errorf("the old key: %q, want %q", got, want)
 		}
 	}
-	to.rest(to.rotate(time.Hour), fleet.RequestGrace, "UTC")
-	to.W.Requests["a"] = fleet.Request{ID: "a", Phase: fleet.RequestDone, Marks: &fleet.Marks{}}
-	to.W.Requests["b"] = fleet.Request{ID: "b", Phase: fleet.RequestDone, Rotation: fleet.Rotation{Sealed: "aborted@k1"}}
-	to.W.Requests["c"] = fleet.Request{ID: "c", Phase: fleet.RequestMade, Marks: &fleet.Marks{}, Halted: true, Kind: fleet.RequestRollout}
-	to.W.Requests["d"] = fleet.Request{ID: "d", Phase: fleet.RequestDone}
+	to.rest(to.rotate(time.Hour), fleet.OperationGrace, "UTC")
+	to.W.Requests["a"] = fleet.Operation{ID: "a", Phase: fleet.OperationDone, Marks: &fleet.SpecEntries{}}
+	to.W.Requests["b"] = fleet.Operation{ID: "b", Phase: fleet.OperationDone, Rotation: fleet.Rotation{Sealed: "aborted@k1"}}
+	to.W.Requests["c"] = fleet.Operation{ID: "c", Phase: fleet.OperationPending, Marks: &fleet.SpecEntries{}, Halted: true, Kind: fleet.OperationRollout}
+	to.W.Requests["d"] = fleet.Operation{ID: "d", Phase: fleet.OperationDone}
 	to.keys, to.stuck["n2"] = []string{"k1"}, true
 	to.edit = func(r *fleet.Report) { r.Keys = r.Keys[:1] }
-	id := to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"})
-	to.rest(id, fleet.RequestMade, "no key k2")
+	id := to.ask(fleet.OperationRekey, fleet.Rotation{Recipient: "k2"})
+	to.rest(id, fleet.OperationPending, "no key k2")
 	to.keys = []string{"k2"}
-	to.rest(id, fleet.RequestMade, "missing on n1, n2, n3; copy the key file there, and restart the agent")
+	to.rest(id, fleet.OperationPending, "missing on n1, n2, n3; copy the key file there, and restart the agent")
 	to.edit = func(*fleet.Report) {}
-	to.rest(id, fleet.RequestBegun, "no key k1")
+	to.rest(id, fleet.OperationRunning, "no key k1")
 	needed("first run redfleet key rotate")
 	to.keys = []string{"k1", "k2"}
-	to.rest(id, fleet.RequestBegun, "waiting for n2")
+	to.rest(id, fleet.OperationRunning, "waiting for n2")
 	to.Dead["n2"] = true
-	to.rest(id, fleet.RequestBegun, "redfleet key rotate --without n2")
+	to.rest(id, fleet.OperationRunning, "redfleet key rotate --without n2")
 	needed("the disk of n2 may")
 	needed("", "n2")
 	if to.wants(4, "new@k2", "", "old@k2"); to.secrets["main"].Changed != 3 {
 		t.Error("the instances are told of a change")
 	}
-	second := operation.New("s", "test", to.Now, fleet.RequestRekey, []string{"main", "more"})
+	second := operation.New("s", "test", to.Now, fleet.OperationRekey, []string{"main", "more"})
 	second.Rotation = fleet.Rotation{Recipient: "k2", Without: []string{"n2"}}
 	to.W.Requests["s"] = second
 	to.step()
 	if s := to.step(); len(s.Requests) != 3 || len(s.Events) != 1 || !strings.HasSuffix(kinds.All().Words(second), "k2") {
 		t.Errorf("%+v", s)
 	}
-	to.rest(id, fleet.RequestDone, "took over")
+	to.rest(id, fleet.OperationDone, "took over")
 	if r := to.W.Requests; r["s"].Refused || r["a"].Marks != nil || r["b"].Rotation.Sealed != "" || r["c"].Marks == nil {
 		t.Errorf("%+v", r)
 	}
@@ -359,12 +359,12 @@ func TestKey(t *testing.T) {
 func TestAPasswordFromBeforeTheKey(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
-	to.rest(to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"}), fleet.RequestDone, "from the file")
+	to.rest(to.ask(fleet.OperationRekey, fleet.Rotation{Recipient: "k2"}), fleet.OperationDone, "from the file")
 	to.keys = []string{"k2"}
 	id := to.rotate(0)
-	to.rest(id, fleet.RequestMade, "no key k1")
+	to.rest(id, fleet.OperationPending, "no key k1")
 	to.keys = []string{"k1", "k2"}
-	to.rest(id, fleet.RequestDone, clean)
+	to.rest(id, fleet.OperationDone, clean)
 	to.wants(5, "new@k2", "", "")
 }
 
@@ -375,15 +375,15 @@ func TestTheKeyOfALargeFleet(t *testing.T) {
 		name := fmt.Sprintf("g%d", i)
 		to.W.Groups[name], to.secrets[name] = fleet.Group{Name: name}, fleet.Secret{Group: name, Sealed: "x@k1"}
 	}
-	id := to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"})
+	id := to.ask(fleet.OperationRekey, fleet.Rotation{Recipient: "k2"})
 	to.step()
 	if first, second := to.step(), to.step(); len(first.Secrets) != operation.AtOnce || len(second.Secrets) != 1 {
 		t.Errorf("%d and %d at once", len(first.Secrets), len(second.Secrets))
 	}
 	delete(to.secrets, "g7")
-	to.rest(id, fleet.RequestBegun, "no secret")
+	to.rest(id, fleet.OperationRunning, "no secret")
 	to.stuck["n3"], to.has["n3"] = true, fleet.Secret{Version: 9, Sealed: "old"}
-	to.rest(id, fleet.RequestBegun, "Consul has lost")
+	to.rest(id, fleet.OperationRunning, "Consul has lost")
 
 	to.W.Reports["gone"] = fleet.ReportRecord{}
 	var spare []string
@@ -405,17 +405,17 @@ func TestANewcomerInTheGrace(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
 	id := to.rotate(40 * time.Second)
-	to.rest(id, fleet.RequestGrace, "UTC")
+	to.rest(id, fleet.OperationGrace, "UTC")
 	to.Join("n4")
 	rec, nodes := to.W.Groups["main"], []string{"n1", "n2", "n3", "n4"}
 	rec.Members = &fleet.Membership{Change: 1, Servers: nodes, Sentinels: nodes, Quorum: 3}
 	to.W.Groups["main"], to.stuck["n4"] = rec, true
-	to.rest(id, fleet.RequestGrace, "waiting for n4")
+	to.rest(id, fleet.OperationGrace, "waiting for n4")
 	if got := to.W.Goals["n4"].Instances; len(got) != 2 || got[0].SecretVersion != 3 || got[1].SecretVersion != 3 {
 		t.Errorf("%+v", got)
 	}
 	to.stuck["n4"] = false
-	to.rest(id, fleet.RequestDone, clean)
+	to.rest(id, fleet.OperationDone, clean)
 }
 
 // TestANewPasswordIsNoWayBack checks that Back is ignored if a new password is given, as it is
@@ -423,7 +423,7 @@ func TestANewcomerInTheGrace(t *testing.T) {
 func TestANewPasswordIsNoWayBack(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
-	to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Back: true})
+	to.ask(fleet.OperationRotate, fleet.Rotation{Sealed: "new@k1", Back: true})
 	to.step()
 	to.wants(2, "old@k1", "new@k1", "")
 }

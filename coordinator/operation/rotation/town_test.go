@@ -89,7 +89,7 @@ func (to *town) report() {
 	}
 }
 
-func (to *town) ask(kind fleet.RequestKind, how fleet.Rotation) string {
+func (to *town) ask(kind fleet.OperationKind, how fleet.Rotation) string {
 	r := operation.New(fmt.Sprintf("r%d", len(to.W.Requests)), "test", to.Now, kind, []string{"main"})
 	r.Rotation = how
 	to.W.Requests[r.ID] = r
@@ -97,7 +97,7 @@ func (to *town) ask(kind fleet.RequestKind, how fleet.Rotation) string {
 }
 
 func (to *town) rotate(grace time.Duration) string {
-	return to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Grace: fleet.Duration(grace)})
+	return to.ask(fleet.OperationRotate, fleet.Rotation{Sealed: "new@k1", Grace: fleet.Duration(grace)})
 }
 
 // step advances the clock by 1 s and applies one step.
@@ -122,7 +122,7 @@ func (to *town) step() operation.Step {
 
 // rest runs for 30 s and checks the operation's phase and message. After each step, all live nodes
 // must accept each other's passwords.
-func (to *town) rest(id string, phase fleet.RequestPhase, says string) fleet.Request {
+func (to *town) rest(id string, phase fleet.OperationPhase, says string) fleet.Operation {
 	to.t.Helper()
 	text := func(sealed string) string { return strings.Split(sealed, "@")[0] }
 	for range 30 {

@@ -10,20 +10,20 @@ import (
 )
 
 // maxRemovedUsers limits the names of removed users that a secret keeps.
-const maxRemovedUsers = 5 * fleet.MostUsers
+const maxRemovedUsers = 5 * fleet.MaxUsers
 
 // usersKind returns the operation that applies the spec's users. One version of the secret proposes
 // them, changing no instance. The next applies them, unless a node's engine rejected them.
 func usersKind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestUsers, Phases: []fleet.RequestPhase{fleet.RequestJudging, fleet.RequestSetting}, Next: nextUsers, Undo: fleet.GroupSpec.WithUsersOf,
-		Words: func(r fleet.Request) string {
+		Name: fleet.OperationUsers, Phases: []fleet.OperationPhase{fleet.OperationValidating, fleet.OperationApplying}, Next: nextUsers, Undo: fleet.GroupSpec.WithUsersOf,
+		Words: func(r fleet.Operation) string {
 			return "user update for group " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
 
-func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func nextUsers(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
 		return operation.Finish(w, r, true, "group "+group+" is not serving")
@@ -51,17 +51,17 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	own := want.WantsOwnUsers()
 	sec.Users = sec.Users.Copy()
 	switch r.Phase {
-	case fleet.RequestMade:
+	case fleet.OperationPending:
 		sec.Version++
 		sec.Users.Proposed, sec.Users.Proposal = want.Users, sec.Version
-		s, due := operation.Advance(w, r, fleet.RequestJudging, "")
+		s, due := operation.Advance(w, r, fleet.OperationValidating, "")
 		put(&s, w, sec)
 		for _, other := range earlierRotations(w, r.Kind, r.Groups, "") { // a halted operation would stay open
 			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over")
 			s.Requests = append(s.Requests, ended.Requests...)
 		}
 		return s, due
-	case fleet.RequestJudging:
+	case fleet.OperationValidating:
 		return decide(w, r, sec, own, o)
 	}
 	if sec.Users.Own != own { // every instance has the previous step
@@ -76,7 +76,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 }
 
 // decide accepts or discards the proposed users.
-func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
+func decide(w fleet.State, r fleet.Operation, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
 	waits, refused := validationResults(w, sec)
 	if refused == "" && len(waits) > 0 {
 		return operation.Wait(r, "waiting for the engine on "+waits[0]+" to validate the users")
@@ -94,7 +94,7 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 		s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" keeps its current users", refused))
 		return s, due
 	}
-	if sec.TLS == nil || next.Users.Roster().ByCertificate() == sec.Users.Roster().ByCertificate() {
+	if sec.TLS == nil || next.Users.UserList().ByCertificate() == sec.Users.UserList().ByCertificate() {
 		return applyUsers(w, r, next, own)
 	}
 	// Enabling or disabling certificate logins needs a sentinel restart, as a revocation does.
@@ -110,14 +110,14 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 }
 
 // applyUsers applies the secret's users and moves redfleet's internal users one step toward own.
-func applyUsers(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
+func applyUsers(w fleet.State, r fleet.Operation, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
 	sec.Users.Own, sec.Users.Change = sec.Users.Own.Towards(own), sec.Version+1
-	return change(w, r, fleet.RequestSetting, sec)
+	return change(w, r, fleet.OperationApplying, sec)
 }
 
 // validationResults returns the nodes that have yet to validate the proposal, and any rejection. Nodes that
 // lack the proposal were excluded and are ignored.
-func validationResults(w fleet.World, sec fleet.Secret) (waits []string, refused string) {
+func validationResults(w fleet.State, sec fleet.Secret) (waits []string, refused string) {
 	if sec.Users.Proposal == 0 {
 		return nil, "Consul has lost the proposed users; apply the spec again"
 	}
@@ -161,14 +161,14 @@ func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string
 		}
 		sec.Users.All = append(sec.Users.All, u)
 	}
-	gone := slices.DeleteFunc(slices.Concat(was.Gone, fleet.UserNames(was.Roster().Users)), func(name string) bool { return sec.Users.Find(name) != nil })
+	gone := slices.DeleteFunc(slices.Concat(was.Gone, fleet.UserNames(was.UserList().Users)), func(name string) bool { return sec.Users.Find(name) != nil })
 	sec.Users.Gone = gone[max(0, len(gone)-maxRemovedUsers):]
 	return secrets.Reseal(sec, sec.Recipient) // a given password may predate a key rotation
 }
 
-func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.Step, bool) {
+func finishUsers(w fleet.State, r fleet.Operation, sec fleet.Secret) (operation.Step, bool) {
 	outcome := "group " + sec.Group + " has no application users"
-	if names := fleet.UserNames(sec.Users.Roster().Users); len(names) > 0 {
+	if names := fleet.UserNames(sec.Users.UserList().Users); len(names) > 0 {
 		outcome = "each instance of group " + sec.Group + " has the users " + listNames(names)
 	}
 	if sec.Users.Own == fleet.OwnUsersUsed {

@@ -26,7 +26,7 @@ func withUsers(t *testing.T) (*town, map[string]string) {
 
 func (to *town) apply(without []string, users ...fleet.UserSpec) string {
 	to.W.Spec.Spec.Groups[0].Users, to.W.Spec.Spec.Groups[0].OwnUsers = users, new(false)
-	return to.ask(fleet.RequestUsers, fleet.Rotation{Without: without})
+	return to.ask(fleet.OperationUsers, fleet.Rotation{Without: without})
 }
 
 func user(name string) fleet.UserSpec { return fleet.UserSpec{Name: name, Commands: []string{"+get"}} }
@@ -35,7 +35,7 @@ func user(name string) fleet.UserSpec { return fleet.UserSpec{Name: name, Comman
 func (to *town) hasUsers(names, gone []string) *fleet.Users {
 	to.t.Helper()
 	u := to.secrets["main"].Users.Copy()
-	if !slices.Equal(fleet.UserNames(u.Roster().Users), names) || !slices.Equal(fleet.UserNames(to.W.Groups["main"].Roster.Users), names) || !slices.Equal(u.Gone, gone) {
+	if !slices.Equal(fleet.UserNames(u.UserList().Users), names) || !slices.Equal(fleet.UserNames(to.W.Groups["main"].Roster.Users), names) || !slices.Equal(u.Gone, gone) {
 		to.t.Fatalf("the secret has %+v and the record %+v, want %v without %v", u, to.W.Groups["main"].Roster, names, gone)
 	}
 	return u
@@ -45,29 +45,29 @@ func TestUsersComeAndGo(t *testing.T) {
 	to, _ := withUsers(t)
 	filed, certified := user("filed"), user("certified")
 	filed.Password.File, certified.Certificate = "/f", true
-	to.rest(to.apply(nil, filed), fleet.RequestDone, "was not stored with the spec; apply the spec again; no server was changed")
+	to.rest(to.apply(nil, filed), fleet.OperationDone, "was not stored with the spec; apply the spec again; no server was changed")
 	to.W.Spec.Passwords = map[string]string{"main/filed": "given@k1"}
-	to.rest(to.apply(nil, user("a"), filed, certified), fleet.RequestDone, "has the users a, filed, certified")
+	to.rest(to.apply(nil, user("a"), filed, certified), fleet.OperationDone, "has the users a, filed, certified")
 	first := to.hasUsers([]string{"a", "filed", "certified"}, nil)
 	if first.All[0].Sealed == "" || first.All[1].Sealed != "given@k1" || first.All[2].Sealed != "" || first.Change != to.secrets["main"].Changed || first.Proposal != 0 {
 		t.Fatalf("%+v", first)
 	}
-	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "has the users a")
+	to.rest(to.apply(nil, user("a")), fleet.OperationDone, "has the users a")
 	if u := to.hasUsers([]string{"a"}, []string{"filed", "certified"}); u.All[0].Sealed != first.All[0].Sealed {
 		t.Errorf("a user that stays got the password %s", u.All[0].Sealed)
 	}
-	to.rest(to.apply(nil, user("filed")), fleet.RequestDone, "has the users filed")
+	to.rest(to.apply(nil, user("filed")), fleet.OperationDone, "has the users filed")
 	to.hasUsers([]string{"filed"}, []string{"certified", "a"})
-	to.rest(to.apply(nil), fleet.RequestDone, "has no application users")
+	to.rest(to.apply(nil), fleet.OperationDone, "has no application users")
 }
 
 func TestUsersAreOnAllOrNone(t *testing.T) {
 	to, refuses := withUsers(t)
 	refuses["n3"] = "silent"
 	id := to.apply(nil, user("a"))
-	to.rest(id, fleet.RequestJudging, "waiting for the engine on n3 to validate the users")
+	to.rest(id, fleet.OperationValidating, "waiting for the engine on n3 to validate the users")
 	refuses["n2"] = "no such command"
-	if r := to.rest(id, fleet.RequestDone, "rejected by n2 (n2: no such command); no server was changed"); !r.Refused || to.secrets["main"].Changed != 0 {
+	if r := to.rest(id, fleet.OperationDone, "rejected by n2 (n2: no such command); no server was changed"); !r.Refused || to.secrets["main"].Changed != 0 {
 		t.Errorf("refused: %v; the secret: %+v", r.Refused, to.secrets["main"])
 	}
 	to.hasUsers(nil, nil)
@@ -76,25 +76,25 @@ func TestUsersAreOnAllOrNone(t *testing.T) {
 	id = to.apply(nil, user("a"))
 	to.step()
 	to.stuck["n2"] = true
-	to.rest(id, fleet.RequestSetting, "waiting for n2")
+	to.rest(id, fleet.OperationApplying, "waiting for n2")
 	to.stuck["n2"] = false
-	to.rest(id, fleet.RequestDone, "has the users a")
+	to.rest(id, fleet.OperationDone, "has the users a")
 }
 
 func TestUsersWaitForANodeThatIsAway(t *testing.T) {
 	to, _ := withUsers(t)
 	to.Dead["n3"] = true
-	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestDone, "skipped until their agents reach Consul: n3")
+	to.rest(to.apply([]string{"n3"}, user("a")), fleet.OperationDone, "skipped until their agents reach Consul: n3")
 	waiting := to.apply(nil, user("b"))
-	to.rest(waiting, fleet.RequestMade, "apply the spec with --without n3")
+	to.rest(waiting, fleet.OperationPending, "apply the spec with --without n3")
 	to.hasUsers([]string{"a"}, nil)
-	to.rest(to.apply([]string{"n3"}, user("b")), fleet.RequestDone, "reach Consul: n3")
-	to.rest(waiting, fleet.RequestDone, "took over")
+	to.rest(to.apply([]string{"n3"}, user("b")), fleet.OperationDone, "reach Consul: n3")
+	to.rest(waiting, fleet.OperationDone, "took over")
 }
 
 func TestUsersNeedNewAgents(t *testing.T) {
 	to := newTown(t)
-	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "on n1, n2, n3 runs an older version: upgrade it first; nothing was changed")
+	to.rest(to.apply(nil, user("a")), fleet.OperationDone, "on n1, n2, n3 runs an older version: upgrade it first; nothing was changed")
 	to.wants(1, "old@k1", "", "")
 
 	to, _ = withUsers(t) // once it has begun, "nothing was changed" would be untrue
@@ -102,19 +102,19 @@ func TestUsersNeedNewAgents(t *testing.T) {
 	to.step()
 	judges := to.edit
 	to.edit = func(r *fleet.Report) { judges(r); r.KnowsTLS = false }
-	to.rest(id, fleet.RequestDone, "has the users a")
+	to.rest(id, fleet.OperationDone, "has the users a")
 }
 
 func TestUsersLeaveOutNoNodeThatRuns(t *testing.T) {
 	to, _ := withUsers(t)
 	to.stuck["n3"] = true
-	to.W.Silent = map[string]fleet.Silence{fleet.Placed("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
-	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestJudging, "start the agent or stop the instances")
+	to.W.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
+	to.rest(to.apply([]string{"n3"}, user("a")), fleet.OperationValidating, "start the agent or stop the instances")
 }
 
 func TestAUserIsRotatedAlone(t *testing.T) {
 	to, _ := withUsers(t)
-	to.rest(to.apply(nil, user("a"), user("b")), fleet.RequestDone, "a, b")
+	to.rest(to.apply(nil, user("a"), user("b")), fleet.OperationDone, "a, b")
 	old := to.secrets["main"].Users.All[0].Sealed
 	ask := func(how fleet.Rotation) string { return to.ask(how.Kind(), how) }
 	has := func(shown, former string) {
@@ -125,24 +125,24 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 		}
 	}
 	hour := fleet.Duration(time.Hour)
-	to.rest(ask(fleet.Rotation{User: "c", Sealed: "x@k1"}), fleet.RequestDone, "has no user c with a password; nothing was changed")
-	to.rest(ask(fleet.Rotation{User: "c"}), fleet.RequestDone, "has no user c with a password; nothing was changed")
+	to.rest(ask(fleet.Rotation{User: "c", Sealed: "x@k1"}), fleet.OperationDone, "has no user c with a password; nothing was changed")
+	to.rest(ask(fleet.Rotation{User: "c"}), fleet.OperationDone, "has no user c with a password; nothing was changed")
 	first := ask(fleet.Rotation{User: "a", Sealed: "new@k1", Grace: hour})
-	to.rest(first, fleet.RequestGrace, "UTC")
-	to.rest(ask(fleet.Rotation{User: "b", Sealed: "other@k1"}), fleet.RequestDone, "user b of group main has one password; no failed logins since the change")
-	to.rest(first, fleet.RequestGrace, "UTC")
+	to.rest(first, fleet.OperationGrace, "UTC")
+	to.rest(ask(fleet.Rotation{User: "b", Sealed: "other@k1"}), fleet.OperationDone, "user b of group main has one password; no failed logins since the change")
+	to.rest(first, fleet.OperationGrace, "UTC")
 	has("new@k1", old)
 	back := ask(fleet.Rotation{User: "a", Back: true, Grace: hour})
-	to.rest(back, fleet.RequestGrace, "UTC")
+	to.rest(back, fleet.OperationGrace, "UTC")
 	has(old, "new@k1")
 
 	clear(to.W.Requests) // as after a recovery
 	to.step()
-	if r := to.rest("r0", fleet.RequestGrace, "UTC"); r.Kind != fleet.RequestRotateUser || r.Rotation.User != "a" || !r.Rotation.Back {
+	if r := to.rest("r0", fleet.OperationGrace, "UTC"); r.Kind != fleet.OperationRotateUser || r.Rotation.User != "a" || !r.Rotation.Back {
 		t.Fatalf("%+v", r)
 	}
-	to.rest(to.apply(nil, user("b")), fleet.RequestDone, "has the users b")
-	to.rest("r0", fleet.RequestDone, "user a of group main no longer has a password")
+	to.rest(to.apply(nil, user("b")), fleet.OperationDone, "has the users b")
+	to.rest("r0", fleet.OperationDone, "user a of group main no longer has a password")
 }
 
 // TestOwnUsersGoStepByStep checks that no node authenticates as a user that another node lacks.
@@ -157,12 +157,12 @@ func TestOwnUsersGoStepByStep(t *testing.T) {
 		to.W.Spec.Spec.Groups[0].OwnUsers = &c.own
 		to.step()
 		to.stuck["n2"] = true
-		to.rest(id, fleet.RequestSetting, "waiting for n2")
+		to.rest(id, fleet.OperationApplying, "waiting for n2")
 		if own := to.secrets["main"].OwnUsers(); own != fleet.OwnUsersMade {
 			t.Fatalf("step %d while a node has %d", own, to.has["n2"].OwnUsers())
 		}
 		to.stuck["n2"] = false
-		if to.rest(id, fleet.RequestDone, c.says); to.W.Groups["main"].Roster.Own != c.end {
+		if to.rest(id, fleet.OperationDone, c.says); to.W.Groups["main"].Roster.Own != c.end {
 			t.Fatalf("it ends at step %d", to.W.Groups["main"].Roster.Own)
 		}
 	}
@@ -180,22 +180,22 @@ func TestSentinelsRestartForTheFirstUserByCertificate(t *testing.T) {
 	}
 	to.report()
 	withdrawn := func() int { return to.secrets["main"].TLS.Withdrawn }
-	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "has the users a")
+	to.rest(to.apply(nil, user("a")), fleet.OperationDone, "has the users a")
 	if has = withdrawn(); has != 2 {
 		t.Fatalf("a user with a password has the sentinels restart: version %d", has)
 	}
 	shop := user("shop")
 	shop.Certificate = true
 	id := to.apply(nil, user("a"), shop)
-	to.rest(id, fleet.RequestSetting, "waiting for n1")
+	to.rest(id, fleet.OperationApplying, "waiting for n1")
 	if sec := to.secrets["main"]; withdrawn() != sec.Users.Change || to.W.Groups["main"].Certified.Changed != sec.Users.Change {
 		t.Fatalf("%+v, with the users of version %d", sec.TLS, sec.Users.Change)
 	}
 	has = 99
 	to.report()
-	to.rest(id, fleet.RequestDone, "has the users a, shop")
+	to.rest(id, fleet.OperationDone, "has the users a, shop")
 	was := withdrawn()
-	if to.rest(to.apply(nil, user("a")), fleet.RequestDone, "has the users a"); withdrawn() == was {
+	if to.rest(to.apply(nil, user("a")), fleet.OperationDone, "has the users a"); withdrawn() == was {
 		t.Error("the last such user went, and the sentinels still log certificates in")
 	}
 }
@@ -205,11 +205,11 @@ func TestSentinelsRestartForTheFirstUserByCertificate(t *testing.T) {
 func TestShortestGrace(t *testing.T) {
 	for name, want := range map[string]int{"a": 3, "": 1} {
 		to, _ := withUsers(t)
-		to.rest(to.apply(nil, user("a")), fleet.RequestDone, "a")
+		to.rest(to.apply(nil, user("a")), fleet.OperationDone, "a")
 		how := fleet.Rotation{User: name, Sealed: "new@k1"}
 		id, seconds := to.ask(how.Kind(), how), 0
 		for range 30 {
-			if to.step(); to.W.Requests[id].Phase == fleet.RequestGrace {
+			if to.step(); to.W.Requests[id].Phase == fleet.OperationGrace {
 				seconds++
 			}
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 // nodes returns the current state of the nodes in want.
-func (v view) nodes(want fleet.GroupSpec) (out []cluster.Machine) {
+func (v view) nodes(want fleet.GroupSpec) (out []cluster.Node) {
 	for _, node := range want.Nodes {
-		m, has := cluster.Machine{Name: node, Zone: v.w.Reports[node].Report.Zone, Taken: v.usedPorts(node)}, 0
+		m, has := cluster.Node{Name: node, Zone: v.w.Reports[node].Report.Zone, Taken: v.usedPorts(node)}, 0
 		for _, s := range v.now.Shards {
 			for _, i := range s.Servers {
 				if i.Node != node {
@@ -53,7 +53,7 @@ func (v view) capacity(want fleet.GroupSpec, node string, has int) int {
 	if each := maxmemory(want.Config); each > 0 && r.Memory > 0 {
 		cores = min(cores, int(memory/each))
 	}
-	return min(max(cores, has, 1), fleet.MostSeatsOnNode)
+	return min(max(cores, has, 1), fleet.MaxInstancesPerNode)
 }
 
 func maxmemory(config fleet.Directives) int64 {
@@ -91,7 +91,7 @@ func (v view) usedPorts(node string) (ports []int) {
 		for _, part := range topology.Of(g.Topology).Parts(g) {
 			if g.Name != v.rec.Name && slices.Contains(part.Nodes, node) {
 				if ports = append(ports, part.Port); part.Kind == fleet.KindRedis && g.UsesTLS() {
-					ports = append(ports, part.Port+g.FirstWay().Shift)
+					ports = append(ports, part.Port+g.InitialTLSMode().Shift)
 				}
 			}
 		}

@@ -58,7 +58,7 @@ func (c run) applyJobResult(done operation.Done) (operation.Step, bool) {
 	switch why := slotmove.GiveUp(*at, done.Err, done.Code, most); {
 	case why != "":
 		at.Failures = 0
-		if c.r.Kind == fleet.RequestScale {
+		if c.r.Kind == fleet.OperationScale {
 			return operation.Halt(c.r, fmt.Sprintf("%s; then run redfleet operations resume %s, or scale back to the previous size", why, c.r.ID))
 		}
 		return operation.Halt(c.r, fmt.Sprintf("%s; then run redfleet operations resume %s, or start another move, which replaces this one", why, c.r.ID))
@@ -67,7 +67,7 @@ func (c run) applyJobResult(done operation.Done) (operation.Step, bool) {
 	case done.Task == operation.TaskProveEmpty:
 		return c.removeMembers(c.leavers(func(s health.Shard) bool { return s.Leaves }))
 	}
-	return operation.Step{Requests: []fleet.Request{c.r}}, true
+	return operation.Step{Requests: []fleet.Operation{c.r}}, true
 }
 
 // move moves the slots and calls then once the reports, on which later steps rely, show the result.

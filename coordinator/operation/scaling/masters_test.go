@@ -78,9 +78,9 @@ func TestDrainedNodeGetsNoMaster(t *testing.T) {
 	to := moving(t)
 	places(to, "n1", false)
 	places(to, "n4", true)
-	to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestJoining })
+	to.edit("a", func(r *fleet.Operation) { r.Phase = fleet.OperationJoining })
 	places(to, "n4", false)
-	to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestMoving })
+	to.edit("a", func(r *fleet.Operation) { r.Phase = fleet.OperationMoving })
 	to.drain("n4")
 	to.end("", nil)
 	to.is("a", awaitsReports)
@@ -96,8 +96,8 @@ func TestDrainedNodeGetsNoMaster(t *testing.T) {
 	to = newTown(t, 6, 3, 1)
 	at.Layout(to.w).Shards[0].Seats[0].Leaves = true
 	to.follow()
-	to.ask("a", fleet.RequestScale, fleet.ClusterRequest{})
-	to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestParting })
+	to.ask("a", fleet.OperationScale, fleet.ClusterOperation{})
+	to.edit("a", func(r *fleet.Operation) { r.Phase = fleet.OperationRemoving })
 	to.drain("n4")
 	places(to, "n4", true)
 	to.is("a", "parting: "+waits)
@@ -111,8 +111,8 @@ func TestRetriesEndInAHalt(t *testing.T) {
 		to := newTown(t, 6, 3, 1)
 		at.Layout(to.w).Shards[0].Seats[0].Leaves = true
 		to.follow()
-		to.ask("a", fleet.RequestScale, fleet.ClusterRequest{})
-		to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestParting })
+		to.ask("a", fleet.OperationScale, fleet.ClusterOperation{})
+		to.edit("a", func(r *fleet.Operation) { r.Phase = fleet.OperationRemoving })
 		to.is("a", "parting: n4:6379 is taking over…")
 		return to
 	}

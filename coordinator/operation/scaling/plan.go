@@ -55,7 +55,7 @@ func (p Plan) Changes() bool {
 
 // Scale plans the changes that make a cluster match want. leave lists shards to remove, which must
 // own no slots.
-func Scale(w fleet.World, want fleet.GroupSpec, leave ...int) Plan {
+func Scale(w fleet.State, want fleet.GroupSpec, leave ...int) Plan {
 	v, why := viewOf(w, want.Name)
 	if why != "" {
 		return newPlan(want.Name).refuse("%s", why)
@@ -69,7 +69,7 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 		return p.refuse("%s", why)
 	}
 	want.Port, want.Cluster = old.Port, old.Cluster
-	l, err := cluster.Relay(v.rec.ID+request, old, want, v.nodes(want), v.emptyFirst(want, leave)...)
+	l, err := cluster.PlaceChange(v.rec.ID+request, old, want, v.nodes(want), v.emptyFirst(want, leave)...)
 	if errors.Is(err, cluster.ErrNoRoom) {
 		err = fmt.Errorf("%w; %s", err, capacityAdvice(want))
 	}
@@ -105,7 +105,7 @@ func (v view) needsRebalance(l *fleet.Layout) bool {
 		}
 	}
 	last := v.w.Requests[v.rec.Cluster.Request]
-	return len(last.Cluster.Moves) > 0 && (last.Phase == fleet.RequestJoining || last.Phase == fleet.RequestMoving)
+	return len(last.Cluster.Moves) > 0 && (last.Phase == fleet.OperationJoining || last.Phase == fleet.OperationMoving)
 }
 
 // emptyFirst adds shards without slots to leave while there are too many shards.
@@ -170,7 +170,7 @@ func (v view) absent(want fleet.GroupSpec) string {
 // checkNewNodes checks that the nodes new to the cluster can join it, comparing them with a node that has a
 // live server.
 func (v view) checkNewNodes(want fleet.GroupSpec, l *fleet.Layout) error {
-	first := slices.DeleteFunc(l.Seated(), func(node string) bool { return slices.Contains(v.rec.Cluster.Seated(), node) })
+	first := slices.DeleteFunc(l.OccupiedNodes(), func(node string) bool { return slices.Contains(v.rec.Cluster.OccupiedNodes(), node) })
 	for _, node := range first {
 		if why := v.rec.CannotJoin(want, v.w.Reports[node].Report); why != "" {
 			return errors.New(why)
@@ -200,7 +200,7 @@ func (p *Plan) show(v view, l *fleet.Layout) {
 	for n, s := range l.Shards {
 		one := ShardPlan{Shard: s.Number, Slots: owners[s.Number], Then: then[s.Number], Stay: []string{}, Come: []string{}, Go: []string{}, Leaves: s.Leaves}
 		for _, seat := range s.Seats {
-			switch _, _, had := v.rec.Cluster.Seat(seat.ID); {
+			switch _, _, had := v.rec.Cluster.Member(seat.ID); {
 			case !had:
 				one.Come = append(one.Come, seat.Name())
 			case seat.Leaves:

@@ -115,13 +115,13 @@ func TestPlans(t *testing.T) {
 			to.spec().TLS = fleet.TLSOn
 		}, replaced},
 		"second ports of others": {func(to *town) {
-			beside(to, fleet.InstanceGoal{Kind: fleet.KindRedis, Addr: fleet.Addr{Port: 6000}, TLS: fleet.Way{Stage: fleet.TLSOn, Shift: 380}})
-			beside(to, fleet.InstanceGoal{Kind: fleet.KindSentinel, Addr: fleet.Addr{Port: 6001}, TLS: fleet.Way{Stage: fleet.TLSOn, Shift: 380}})
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindRedis, Addr: fleet.Addr{Port: 6000}, TLS: fleet.TLSMode{Stage: fleet.TLSOn, Shift: 380}})
+			beside(to, fleet.InstanceGoal{Kind: fleet.KindSentinel, Addr: fleet.Addr{Port: 6001}, TLS: fleet.TLSMode{Stage: fleet.TLSOn, Shift: 380}})
 			to.w.Spec.Spec.Groups = append(to.w.Spec.Spec.Groups, fleet.GroupSpec{Name: "other", Topology: fleet.Replication, Nodes: []string{"n4"}, Port: 5881, TLS: fleet.TLSBoth})
 			to.spec().Instances = 2
 		}, four + " +n4:6382 +n5:6381"},
 		"its own second port": {func(to *town) {
-			at.EditGroup(to.w, func(g *fleet.Group) { g.TLS = fleet.Way{Stage: fleet.TLSBoth, Shift: 9} })
+			at.EditGroup(to.w, func(g *fleet.Group) { g.TLS = fleet.TLSMode{Stage: fleet.TLSBoth, Shift: 9} })
 			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6389}})
 		}, four + " +n4:6381 +n5:6381"},
 		"taken ports": {func(to *town) {
@@ -129,7 +129,7 @@ func TestPlans(t *testing.T) {
 			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6381 - fleet.BusOffset}, Cluster: &fleet.ClusterGoal{}})
 			beside(to, fleet.InstanceGoal{Addr: fleet.Addr{Port: 6386 - fleet.BusOffset}})
 			each(to, func(r *fleet.Report) {
-				r.HTTP, r.Foreign = "[::]:6382", []fleet.Foreign{{Addr: fleet.Addr{Port: 16383}}}
+				r.HTTP, r.Foreign = "[::]:6382", []fleet.Unmanaged{{Addr: fleet.Addr{Port: 16383}}}
 				r.Instances = append(r.Instances, fleet.InstanceReport{Addr: fleet.Addr{Port: 6384}})
 			})
 			to.w.Spec.Spec.Groups = append(to.w.Spec.Spec.Groups, fleet.GroupSpec{Name: "other", Topology: fleet.Replication, Nodes: []string{"n4"}, Port: 6385})
@@ -196,13 +196,13 @@ func TestWhichShardsLeave(t *testing.T) {
 func TestSlotsAreEvenedWhereTheLastScaleDidNotGetToThat(t *testing.T) {
 	some := []fleet.SlotMove{{}}
 	for _, c := range []struct {
-		phase fleet.RequestPhase
+		phase fleet.OperationPhase
 		moves []fleet.SlotMove
 		evens bool
-	}{{fleet.RequestJoining, some, true}, {fleet.RequestMoving, some, true}, {fleet.RequestDone, some, false}, {fleet.RequestJoining, nil, false}} {
+	}{{fleet.OperationJoining, some, true}, {fleet.OperationMoving, some, true}, {fleet.OperationDone, some, false}, {fleet.OperationJoining, nil, false}} {
 		to := newTown(t, 6, 3, 1)
 		at.MoveSlots(to.w, slotsOf("0"), 2)
-		at.Layout(to.w).Request, to.w.Requests["a"] = "a", fleet.Request{Phase: c.phase, Cluster: fleet.ClusterRequest{Moves: c.moves}}
+		at.Layout(to.w).Request, to.w.Requests["a"] = "a", fleet.Operation{Phase: c.phase, Cluster: fleet.ClusterOperation{Moves: c.moves}}
 		if p := scaling.Scale(to.w, *to.spec()); p.Changes() != c.evens || !slices.Equal(p.Shards[0].Stay, []string{"n1:6379", "n4:6379"}) {
 			t.Errorf("%+v: %+v", c, p)
 		}

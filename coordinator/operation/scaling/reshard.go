@@ -8,7 +8,7 @@ import (
 )
 
 // Reshard plans the moves that choose returns. It calls choose only if slot ownership is known.
-func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) Plan {
+func Reshard(w fleet.State, group string, choose func(Owners) []fleet.SlotMove) Plan {
 	p := newPlan(group)
 	v, why := viewOf(w, group)
 	if why == "" {
@@ -27,7 +27,7 @@ func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) 
 
 // whyNotReady returns why slots cannot be chosen now, or "".
 func (v view) whyNotReady() string {
-	if slices.ContainsFunc(v.rec.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.Leaves }) {
+	if slices.ContainsFunc(v.rec.Cluster.Members(), func(seat fleet.ShardMember) bool { return seat.Leaves }) {
 		return "the cluster is being scaled; wait for that, or complete it: redfleet cluster scale " + v.rec.Name
 	}
 	return v.whyUnsettled()
@@ -48,7 +48,7 @@ func (v view) whyInvalid(moves []fleet.SlotMove) string {
 	for _, own := range owners.After(moves) {
 		voters += min(1, len(own))
 	}
-	if len(moves) > 0 && voters < fleet.LeastShards {
+	if len(moves) > 0 && voters < fleet.MinShards {
 		return "fewer than 3 masters would own slots, which leaves too few voters for a failover; keep a slot on the shard, or add another shard first"
 	}
 	return ""
@@ -56,7 +56,7 @@ func (v view) whyInvalid(moves []fleet.SlotMove) string {
 
 func (c run) reshard() (operation.Step, bool) {
 	stuck := c.r.Cluster.Failures > 0 || !operation.Begun(c.r) && c.whyNotReady() != ""
-	for _, r := range c.others(fleet.RequestScale) { // the scale may be removing a dead node
+	for _, r := range c.others(fleet.OperationScale) { // the scale may be removing a dead node
 		if stuck && !operation.Begun(r) {
 			return operation.Finish(c.w, c.r, true, "made no progress and was superseded by operation "+r.ID)
 		}
@@ -72,5 +72,5 @@ func (c run) reshard() (operation.Step, bool) {
 	if why := c.whyInvalid(c.r.Cluster.Moves); why != "" {
 		return operation.Finish(c.w, c.r, true, why)
 	}
-	return c.begin(fleet.RequestMoving, fleet.RequestReshard), true
+	return c.begin(fleet.OperationMoving, fleet.OperationReshard), true
 }

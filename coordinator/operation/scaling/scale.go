@@ -31,16 +31,16 @@ func (c run) scale() (operation.Step, bool) {
 	if !operation.Begun(c.r) {
 		return c.writeLayout()
 	}
-	for _, newer := range c.others(fleet.RequestScale) { // newer may be queued behind an operation that waits for this one
+	for _, newer := range c.others(fleet.OperationScale) { // newer may be queued behind an operation that waits for this one
 		if s, _ := (run{c.view, newer, c.o}).writeLayout(); !operation.Begun(newer) && newer.Paused == "" && len(s.Groups) > 0 {
 			return s, true
 		}
 	}
 	switch c.r.Phase {
-	case fleet.RequestJoining:
+	case fleet.OperationJoining:
 		return c.join()
-	case fleet.RequestMoving:
-		return c.move(func() (operation.Step, bool) { return c.advance(fleet.RequestParting) })
+	case fleet.OperationMoving:
+		return c.move(func() (operation.Step, bool) { return c.advance(fleet.OperationRemoving) })
 	}
 	return c.removeLeavers()
 }
@@ -55,7 +55,7 @@ func (c run) writeLayout() (operation.Step, bool) {
 		return c.wait(p.Refused[0])
 	}
 	c.r.Cluster.Moves, c.rec.Cluster = p.Moves, p.layout
-	s := c.begin(fleet.RequestJoining, fleet.RequestScale, fleet.RequestReshard)
+	s := c.begin(fleet.OperationJoining, fleet.OperationScale, fleet.OperationReshard)
 	s.Groups = []fleet.Group{c.rec}
 	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "scaling cluster "+c.rec.Name+" to "+c.size(), "requested by an operator: operation "+c.r.ID)}
 	return s, true
@@ -66,7 +66,7 @@ func (c run) size() string {
 	return fmt.Sprintf("%s with %s each, on %s", health.Count(g.Shards, "shard"), health.Count(g.Copies()-1, "replica"), strings.Join(g.Nodes, ", "))
 }
 
-func (c run) advance(to fleet.RequestPhase) (operation.Step, bool) {
+func (c run) advance(to fleet.OperationPhase) (operation.Step, bool) {
 	c.r.Cluster.Failures = 0
 	return operation.Advance(c.w, c.r, to, "")
 }
@@ -85,9 +85,9 @@ func (c run) join() (operation.Step, bool) {
 		c.r.Cluster.Moves, c.r.Cluster.Progress = Even(c.rec.Cluster, c.owners()), fleet.SlotProgress{}
 	}
 	if len(c.r.Cluster.Moves) == 0 {
-		return c.advance(fleet.RequestParting)
+		return c.advance(fleet.OperationRemoving)
 	}
-	return c.advance(fleet.RequestMoving)
+	return c.advance(fleet.OperationMoving)
 }
 
 // waitForInstances waits, or halts if an instance that stays in the cluster keeps failing to start.
@@ -109,7 +109,7 @@ func (c run) leaversOwn() bool {
 }
 
 // leavers returns the leaving members of the matching shards.
-func (c run) leavers(such func(health.Shard) bool) (out []fleet.Seat) {
+func (c run) leavers(such func(health.Shard) bool) (out []fleet.ShardMember) {
 	for _, s := range c.now.Shards {
 		for _, seat := range s.Seats {
 			if seat.Leaves && such(s) {
@@ -128,7 +128,7 @@ func (c run) removeLeavers() (operation.Step, bool) {
 		return c.waitForInstances(why)
 	}
 	if c.leaversOwn() {
-		return c.advance(fleet.RequestJoining)
+		return c.advance(fleet.OperationJoining)
 	}
 	for _, s := range c.now.Shards {
 		if len(slots(s)) > 0 && !slices.Contains(stayingInstances(s), s.Master) {
@@ -136,7 +136,7 @@ func (c run) removeLeavers() (operation.Step, bool) {
 			if c.w.Drained(heir.Node) {
 				return c.awaitUndrain(heir.Node)
 			}
-			if cluster.Says(heir).Stood || cluster.Says(s.Master).Replaced {
+			if cluster.ReportOf(heir).Stood || cluster.ReportOf(s.Master).Replaced {
 				return c.wait(fmt.Sprintf("shard %d failed over recently, and the engine does not allow another election yet", s.Number))
 			}
 			return c.startJob(operation.TaskFailover, heir.ID, fmt.Sprintf("%s is taking over from %s as master of shard %d", heir.Name(), s.Master.Name(), s.Number))
@@ -160,7 +160,7 @@ func (c run) successor(s health.Shard) *health.Instance {
 				n++
 			}
 		}
-		if cluster.Says(i).Stood {
+		if cluster.ReportOf(i).Stood {
 			n += len(c.now.Shards)
 		}
 		if c.w.Drained(i.Node) {
@@ -172,7 +172,7 @@ func (c run) successor(s health.Shard) *health.Instance {
 }
 
 // removeMembers removes members from the layout, and any shard left empty.
-func (c run) removeMembers(seats []fleet.Seat) (operation.Step, bool) {
+func (c run) removeMembers(seats []fleet.ShardMember) (operation.Step, bool) {
 	l := c.rec.Cluster.Clone()
 	l.Change++
 	var names []string
@@ -181,14 +181,14 @@ func (c run) removeMembers(seats []fleet.Seat) (operation.Step, bool) {
 	}
 	for i := range l.Shards {
 		s := &l.Shards[i]
-		if s.Seats = slices.DeleteFunc(s.Seats, func(seat fleet.Seat) bool { return slices.Contains(l.Retired, seat.ID) }); len(s.Seats) == 0 {
+		if s.Seats = slices.DeleteFunc(s.Seats, func(seat fleet.ShardMember) bool { return slices.Contains(l.Retired, seat.ID) }); len(s.Seats) == 0 {
 			l.Numbered = max(l.Numbered, s.Number)
 		}
 	}
 	l.Shards = slices.DeleteFunc(l.Shards, func(s fleet.Shard) bool { return len(s.Seats) == 0 })
 	l.Retired = l.Retired[max(0, len(l.Retired)-max(maxRetired, len(seats))):]
 	c.rec.Cluster = l
-	return operation.Step{Requests: []fleet.Request{c.r}, Groups: []fleet.Group{c.rec},
+	return operation.Step{Requests: []fleet.Operation{c.r}, Groups: []fleet.Group{c.rec},
 		Events: []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "removed from the cluster: "+health.List(names), "operation "+c.r.ID+"; their directories are set aside")}}, true
 }
 
@@ -209,7 +209,7 @@ func (c run) remembers(node string, i fleet.InstanceReport) string {
 	if i.Redis == nil || i.Redis.Cluster == nil {
 		return ""
 	}
-	says, seat := i.Redis.Cluster, fleet.Seat{Node: node, Port: i.Addr.Port}
+	says, seat := i.Redis.Cluster, fleet.ShardMember{Node: node, Port: i.Addr.Port}
 	retired := func(id string) bool { return slices.Contains(c.rec.Cluster.Retired, id) }
 	switch {
 	case retired(says.ID):

@@ -26,9 +26,9 @@ func moving(t *testing.T) *town {
 func TestScaleOut(t *testing.T) {
 	to := moving(t)
 	to.end("", fleet.SlotProgress{Slots: 100, Of: 4096, Keys: 50, KeysOf: 900, Bytes: 3 << 19, Took: 1, Left: fleet.Duration(61400 * time.Millisecond)})
-	to.edit("a", func(r *fleet.Request) { r.Paused = "kim" })
+	to.edit("a", func(r *fleet.Operation) { r.Paused = "kim" })
 	to.is("a", "moving: paused by kim")
-	to.edit("a", func(r *fleet.Request) { r.Paused = "" })
+	to.edit("a", func(r *fleet.Operation) { r.Paused = "" })
 	to.is("a", "moving: 100 of 4096 slots, 50 of 900 keys, 1.5 MiB, about 1m1s left [move]")
 	if c := to.job.For.Cluster; c.Round != 1 || c.Progress.Slots != 100 {
 		t.Errorf("the next job is for %+v", c)
@@ -92,7 +92,7 @@ func TestScaleHaltsWhenAnInstanceDoesNotStart(t *testing.T) {
 		to.scale("a", 4)
 		to.step()
 		since := func(d time.Duration) bool {
-			to.edit("a", func(r *fleet.Request) { r.Since = to.w.Now.Add(-d) })
+			to.edit("a", func(r *fleet.Operation) { r.Since = to.w.Now.Add(-d) })
 			to.is("a", "joining: …")
 			return to.w.Requests["a"].Halted
 		}
@@ -126,7 +126,7 @@ func TestJobsThatFail(t *testing.T) {
 	to.is("a", "moving: n1 is silent (attempt 2 of 300) [move]")
 	to.end("cannot be moved: a key", nil)
 	to.is("a", "moving: halted: cannot be moved: a key; then run redfleet operations resume a, or scale back to the previous size")
-	to.edit("a", func(r *fleet.Request) { r.Halted = false })
+	to.edit("a", func(r *fleet.Operation) { r.Halted = false })
 	to.is("a", "moving: 1 of 4096 slots [move]")
 	to.end("n1 is silent", nil)
 	to.step()
@@ -211,13 +211,13 @@ func TestMastersLeaveByFailover(t *testing.T) {
 	} {
 		to := newTown(t, 4, 3, 1)
 		l := at.Layout(to.w)
-		l.Shards[0].Seats = []fleet.Seat{l.Shards[0].Seats[0], {Node: "n2", Port: 7000, ID: "x"}, {Node: "n4", Port: 7000, ID: "y"}}
+		l.Shards[0].Seats = []fleet.ShardMember{l.Shards[0].Seats[0], {Node: "n2", Port: 7000, ID: "x"}, {Node: "n4", Port: 7000, ID: "y"}}
 		l.Shards[0].Seats[0].Leaves = true
-		l.Shards = append(l.Shards, fleet.Shard{Number: 4, Seats: []fleet.Seat{{Node: "n4", Port: 7001, ID: "z"}}})
+		l.Shards = append(l.Shards, fleet.Shard{Number: 4, Seats: []fleet.ShardMember{{Node: "n4", Port: 7001, ID: "z"}}})
 		to.follow()
 		edit(to)
-		to.ask("a", fleet.RequestScale, fleet.ClusterRequest{})
-		to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestParting })
+		to.ask("a", fleet.OperationScale, fleet.ClusterOperation{})
+		to.edit("a", func(r *fleet.Operation) { r.Phase = fleet.OperationRemoving })
 		for _, recent := range []*bool{&to.says(1, 0).Replaced, &to.says(1, 1).Stood} {
 			was, stood := *recent, to.says(1, 2).Stood
 			*recent, to.says(1, 2).Stood = true, true
@@ -310,13 +310,13 @@ func TestTakingOverPastAnother(t *testing.T) {
 	to := newTown(t, 6, 3, 1)
 	to.scale("a", 4)
 	to.step()
-	to.ask("b", fleet.RequestReshard, fleet.ClusterRequest{})
+	to.ask("b", fleet.OperationReshard, fleet.ClusterOperation{})
 	to.scale("c", 2)
 	to.is("a", "joining: waiting for n4:6380 to start")
 	to.spec().Shards = 3
-	to.edit("c", func(r *fleet.Request) { r.Paused = "kim" })
+	to.edit("c", func(r *fleet.Operation) { r.Paused = "kim" })
 	to.is("a", "joining: waiting for n4:6380 to start")
-	to.edit("c", func(r *fleet.Request) { r.Paused, r.Groups = "", []string{"other"} })
+	to.edit("c", func(r *fleet.Operation) { r.Paused, r.Groups = "", []string{"other"} })
 	to.is("c", `done: the fleet has no group "other"`)
 	to.scale("d", 3)
 	to.is("a", "done: operation d took over")
@@ -327,7 +327,7 @@ func TestItWaitsToBegin(t *testing.T) {
 	to := newTown(t, 6, 3, 1)
 	to.scale("a", 4, "n1", "n2", "n3", "n9")
 	to.is("a", "made: no agent is reporting from n9…")
-	r, spec, err := func() (fleet.Request, fleet.SpecRecord, error) {
+	r, spec, err := func() (fleet.Operation, fleet.SpecRecord, error) {
 		r := to.w.Requests["a"]
 		r.Before = newTown(t, 6, 3, 1).w.Spec.Spec.Groups
 		return scaling.Kinds().Abort(to.w, r, "kim")
@@ -345,7 +345,7 @@ func TestAShardWithoutSlotsIsTakenOut(t *testing.T) {
 	to := newTown(t, 8, 4, 1)
 	to.empty(2)
 	to.spec().Shards = 3
-	to.ask("a", fleet.RequestScale, fleet.ClusterRequest{Shards: []int{2}})
+	to.ask("a", fleet.OperationScale, fleet.ClusterOperation{Shards: []int{2}})
 	to.step()
 	to.follow()
 	to.is("a", "parting: verifying that the departing shards are empty [prove-empty]")
@@ -358,9 +358,9 @@ func TestAShardWithoutSlotsIsTakenOut(t *testing.T) {
 }
 
 func TestMoveSlots(t *testing.T) {
-	moves := fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: slotsOf("0-9"), From: 1, To: 2}, {Slots: slotsOf("16383"), From: 3, To: 2}}}
+	moves := fleet.ClusterOperation{Moves: []fleet.SlotMove{{Slots: slotsOf("0-9"), From: 1, To: 2}, {Slots: slotsOf("16383"), From: 3, To: 2}}}
 	to := newTown(t, 6, 3, 1)
-	to.ask("a", fleet.RequestReshard, moves)
+	to.ask("a", fleet.OperationReshard, moves)
 	to.says(1, 0).Open = slotsOf("1")
 	to.is("a", "made: n1:6379 has open slots 1")
 	if _, _, err := scaling.Kinds().Abort(to.w, to.w.Requests["a"], "kim"); err != nil || scaling.Kinds().Words(to.w.Requests["a"]) != "resharding of cluster main (11 slots)" {
@@ -375,13 +375,13 @@ func TestMoveSlots(t *testing.T) {
 	to.end("cannot be moved: a key", nil)
 	at.MoveSlots(to.w, slotsOf("0-3"), 2)
 	to.is("a", "moving: halted: cannot be moved: a key; then run redfleet operations resume a, or start another move…")
-	to.ask("b", fleet.RequestReshard, moves)
+	to.ask("b", fleet.OperationReshard, moves)
 	to.showMoves()
 	to.is("a", "done: operation b took over [move]")
 	to.endMoves()
 	to.is("b", "done: done: cluster main has the requested slot assignment; 11 slots moved in 2s (keys: 7)")
 	at.MoveSlots(to.w, slotsOf("3"), 3)
-	to.ask("c", fleet.RequestReshard, moves)
+	to.ask("c", fleet.OperationReshard, moves)
 	if to.is("c", "done: slots 3 have changed owner; run the command again"); !to.w.Requests["c"].Refused {
 		t.Error("it is not refused")
 	}
@@ -389,9 +389,9 @@ func TestMoveSlots(t *testing.T) {
 
 func TestMovesThatAreStuckGiveWay(t *testing.T) {
 	const gave = "done: made no progress and was superseded by operation b"
-	moves := fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: slotsOf("0-9"), From: 1, To: 2}}}
+	moves := fleet.ClusterOperation{Moves: []fleet.SlotMove{{Slots: slotsOf("0-9"), From: 1, To: 2}}}
 	to := newTown(t, 6, 3, 1)
-	to.ask("a", fleet.RequestReshard, moves)
+	to.ask("a", fleet.OperationReshard, moves)
 	to.scale("b", 4)
 	to.is("a", "moving: 0 of 10 slots [move]")
 	to.says(1, 0).Open = slotsOf("1")
@@ -404,9 +404,9 @@ func TestMovesThatAreStuckGiveWay(t *testing.T) {
 
 	to = newTown(t, 6, 3, 1)
 	to.says(1, 0).Open = slotsOf("1")
-	to.ask("0", fleet.RequestScale, fleet.ClusterRequest{})
-	to.edit("0", func(r *fleet.Request) { r.Phase, r.Halted = fleet.RequestMoving, true })
-	to.ask("a", fleet.RequestReshard, moves)
+	to.ask("0", fleet.OperationScale, fleet.ClusterOperation{})
+	to.edit("0", func(r *fleet.Operation) { r.Phase, r.Halted = fleet.OperationMoving, true })
+	to.ask("a", fleet.OperationReshard, moves)
 	to.is("a", "made: n1:6379 has open slots 1")
 	to.scale("b", 4)
 	to.is("a", gave)

@@ -16,14 +16,14 @@ import (
 // Kinds returns the scale and reshard operations.
 func Kinds() operation.Kinds {
 	return operation.Kinds{{
-		Name: fleet.RequestScale, Phases: []fleet.RequestPhase{fleet.RequestJoining, fleet.RequestMoving, fleet.RequestParting},
+		Name: fleet.OperationScale, Phases: []fleet.OperationPhase{fleet.OperationJoining, fleet.OperationMoving, fleet.OperationRemoving},
 		Next: ofCluster(run.scale), Inherits: true, Undo: fleet.GroupSpec.WithSizeOf,
-		Words: func(r fleet.Request) string {
+		Words: func(r fleet.Operation) string {
 			return "scaling of cluster " + strings.Join(r.Groups, ", ")
 		},
 	}, {
-		Name: fleet.RequestReshard, Phases: []fleet.RequestPhase{fleet.RequestMoving}, Next: ofCluster(run.reshard), KeepsSpec: true,
-		Words: func(r fleet.Request) string {
+		Name: fleet.OperationReshard, Phases: []fleet.OperationPhase{fleet.OperationMoving}, Next: ofCluster(run.reshard), KeepsSpec: true,
+		Words: func(r fleet.Operation) string {
 			return fmt.Sprintf("resharding of cluster %s (%s)", strings.Join(r.Groups, ", "), health.Count(Count(r.Cluster.Moves), "slot"))
 		},
 	}}
@@ -32,13 +32,13 @@ func Kinds() operation.Kinds {
 // run is one evaluation of an operation.
 type run struct {
 	view
-	r fleet.Request
+	r fleet.Operation
 	o operation.Options
 }
 
 // ofCluster wraps next so that it runs only if the cluster exists and has no running job.
-func ofCluster(next func(run) (operation.Step, bool)) func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
-	return func(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func ofCluster(next func(run) (operation.Step, bool)) func(fleet.State, fleet.Operation, operation.Options) (operation.Step, bool) {
+	return func(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 		v, why := viewOf(w, strings.Join(r.Groups, ", "))
 		if why != "" {
 			return operation.Finish(w, r, true, why)
@@ -54,15 +54,15 @@ func ofCluster(next func(run) (operation.Step, bool)) func(fleet.World, fleet.Re
 }
 
 // others returns the cluster's other open operations of a kind, oldest first.
-func (c run) others(kind fleet.RequestKind) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(c.w), func(r fleet.Request) bool {
+func (c run) others(kind fleet.OperationKind) []fleet.Operation {
+	return slices.DeleteFunc(operation.Open(c.w), func(r fleet.Operation) bool {
 		return r.Kind != kind || r.ID == c.r.ID || !slices.Equal(r.Groups, c.r.Groups)
 	})
 }
 
 // begin enters the first phase and ends the running operations of the given kinds, whose plans are
 // now outdated.
-func (c run) begin(phase fleet.RequestPhase, ends ...fleet.RequestKind) operation.Step {
+func (c run) begin(phase fleet.OperationPhase, ends ...fleet.OperationKind) operation.Step {
 	s, _ := operation.Advance(c.w, c.r, phase, "")
 	for _, kind := range ends {
 		for _, other := range c.others(kind) {

@@ -18,7 +18,7 @@ import (
 // town is a cluster whose reports the test controls.
 type town struct {
 	t *testing.T
-	w fleet.World
+	w fleet.State
 	// job is the current job, and done its result.
 	job  *operation.Job
 	done *operation.Done
@@ -27,13 +27,13 @@ type town struct {
 
 func newTown(t *testing.T, nodes, shards, replicas int) *town {
 	to := &town{t: t, w: at.HealthyCluster(nodes, shards, replicas)}
-	to.w.Requests = map[string]fleet.Request{}
+	to.w.Requests = map[string]fleet.Operation{}
 	return to
 }
 
 func (to *town) spec() *fleet.GroupSpec { return &to.w.Spec.Spec.Groups[0] }
 
-func (to *town) ask(id string, kind fleet.RequestKind, c fleet.ClusterRequest) {
+func (to *town) ask(id string, kind fleet.OperationKind, c fleet.ClusterOperation) {
 	r := operation.New(id, "test", to.w.Now, kind, []string{at.Group})
 	r.Cluster = c
 	to.w.Requests[id] = r
@@ -44,10 +44,10 @@ func (to *town) scale(id string, shards int, nodes ...string) {
 	if to.spec().Shards = shards; len(nodes) > 0 {
 		to.spec().Nodes = nodes
 	}
-	to.ask(id, fleet.RequestScale, fleet.ClusterRequest{})
+	to.ask(id, fleet.OperationScale, fleet.ClusterOperation{})
 }
 
-func (to *town) edit(id string, edit func(*fleet.Request)) {
+func (to *town) edit(id string, edit func(*fleet.Operation)) {
 	r := to.w.Requests[id]
 	edit(&r)
 	to.w.Requests[id] = r
@@ -60,7 +60,7 @@ func (to *town) step() bool {
 	switchover := shardfailover.Kind()
 	switchover.Own = nil
 	kinds := append(scaling.Kinds(), switchover)
-	s, due := kinds.Next(to.w, operation.Options{ID: func() string { return "s" + fmt.Sprint(len(to.w.Requests)) }, Job: func(r fleet.Request) (*operation.Done, bool) {
+	s, due := kinds.Next(to.w, operation.Options{ID: func() string { return "s" + fmt.Sprint(len(to.w.Requests)) }, Job: func(r fleet.Operation) (*operation.Done, bool) {
 		if to.done != nil && to.job.For.ID == r.ID && to.job.For.Cluster.Round == r.Cluster.Round {
 			return to.done, false
 		}
@@ -99,7 +99,7 @@ func (to *town) is(id, want string) {
 	r := to.w.Requests[id]
 	got := fmt.Sprintf("%s: %s%s", r.Phase, r.Waits, r.Outcome)
 	if to.job != nil && to.done == nil {
-		seat, _, _ := at.Layout(to.w).Seat(to.job.To)
+		seat, _, _ := at.Layout(to.w).Member(to.job.To)
 		got += strings.Replace(fmt.Sprintf(" [%s %s]", to.job.Task, seat.Name()), " :0", "", 1)
 	}
 	if start, open := strings.CutSuffix(want, "…"); got != want && (!open || !strings.HasPrefix(got, start)) {

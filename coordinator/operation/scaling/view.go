@@ -12,13 +12,13 @@ import (
 
 // view is the record and reported state of a serving cluster.
 type view struct {
-	w   fleet.World
+	w   fleet.State
 	rec fleet.Group
 	now health.Group
 }
 
 // viewOf returns the group's view, or why it is not a serving cluster.
-func viewOf(w fleet.World, group string) (_ view, why string) {
+func viewOf(w fleet.State, group string) (_ view, why string) {
 	rec := w.Groups[group]
 	switch g, named := w.Spec.Spec.Group(group); {
 	case !named:
@@ -42,13 +42,13 @@ func (v view) owners() Owners {
 	return owners
 }
 
-func slots(s health.Shard) fleet.Slots { return cluster.Says(s.Master).Slots }
+func slots(s health.Shard) fleet.Slots { return cluster.ReportOf(s.Master).Slots }
 
 // whyUnsettled returns why the masters' reports leave slot ownership unclear, or "".
 func (v view) whyUnsettled() string {
 	rest, view := fleet.AllSlots(), ""
 	for _, s := range v.now.Shards {
-		switch says := cluster.Says(s.Master); {
+		switch says := cluster.ReportOf(s.Master); {
 		case len(says.Open) > 0:
 			return fmt.Sprintf("%s has open slots %s", s.Master.Name(), says.Open.Brief())
 		case len(says.Slots) == 0:
@@ -92,7 +92,7 @@ func (v view) whyUnhealthy() string {
 	}
 	for _, s := range v.now.Shards {
 		for _, i := range stayingInstances(s) {
-			says := cluster.Says(i)
+			says := cluster.ReportOf(i)
 			unknown := slices.Concat(says.Missing, says.Unreached)
 			at := slices.IndexFunc(all, func(o *health.Instance) bool { return slices.Contains(unknown, o.ID) })
 			switch {
@@ -102,7 +102,7 @@ func (v view) whyUnhealthy() string {
 				return fmt.Sprintf("waiting for %s to reach %s on the cluster bus (port + %d)", i.Name(), all[at].Name(), fleet.BusOffset)
 			case !says.OK:
 				return "waiting for " + i.Name() + " to accept commands"
-			case i != s.Master && !cluster.InStep(s, i):
+			case i != s.Master && !cluster.InSync(s, i):
 				return fmt.Sprintf("waiting for %s to sync with the master of shard %d", i.Name(), s.Number)
 			}
 		}
@@ -116,7 +116,9 @@ func (v view) behind(node string) bool {
 	return l == nil || l.Change != v.rec.Cluster.Change || v.w.Reports[node].Report.Epoch < v.w.Goals[node].Epoch
 }
 
-func (v view) isOnline(node string) bool { return v.w.Reports[node].Alive && v.w.Silence(node) == "" }
+func (v view) isOnline(node string) bool {
+	return v.w.Reports[node].Alive && v.w.WhyUnresponsive(node) == ""
+}
 
 func (v view) whyDown(i *health.Instance) string {
 	switch {

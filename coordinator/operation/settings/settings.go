@@ -21,21 +21,21 @@ const applyTimeout = 30 * time.Second
 // Kind returns the settings operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: applyTimeout,
+		Name: fleet.OperationSettings, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Brief: true, Limit: applyTimeout,
 		Undo: fleet.GroupSpec.WithSettingsOf,
-		Words: func(r fleet.Request) string {
+		Words: func(r fleet.Operation) string {
 			return "new settings for " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	switch groups, others := serving(w, r); {
-	case r.Phase == fleet.RequestMade && slices.ContainsFunc(groups, w.RolledOut):
+	case r.Phase == fleet.OperationPending && slices.ContainsFunc(groups, w.InRollout):
 		return leaveToRollout(w, r)
 	case len(groups) == 0:
 		return operation.Finish(w, r, true, "no longer serving: "+strings.Join(others, ", ")+"; nothing was changed")
-	case r.Phase == fleet.RequestMade:
+	case r.Phase == fleet.OperationPending:
 		return beginChange(w, r, groups)
 	default:
 		return finishWhenApplied(w, r, groups, others, o.Late)
@@ -44,18 +44,18 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 
 // leaveToRollout drops the groups that also have a rollout. Their spec may now include directives
 // that need a restart, and the rollout applies all directives.
-func leaveToRollout(w fleet.World, r fleet.Request) (operation.Step, bool) {
-	rest := slices.DeleteFunc(slices.Clone(r.Groups), w.RolledOut)
+func leaveToRollout(w fleet.State, r fleet.Operation) (operation.Step, bool) {
+	rest := slices.DeleteFunc(slices.Clone(r.Groups), w.InRollout)
 	if len(rest) == 0 {
 		return operation.Finish(w, r, false, "the rollout of "+strings.Join(r.Groups, ", ")+" will apply these settings")
 	}
 	r.Groups = rest
-	return operation.Step{Requests: []fleet.Request{r}}, true
+	return operation.Step{Requests: []fleet.Operation{r}}, true
 }
 
 // serving splits the request's groups into those that are serving and those that were removed or
 // are being recreated.
-func serving(w fleet.World, r fleet.Request) (groups, others []string) {
+func serving(w fleet.State, r fleet.Operation) (groups, others []string) {
 	for _, name := range r.Groups {
 		if _, named := w.Spec.Spec.Group(name); named && w.Groups[name].Phase == fleet.PhaseServing {
 			groups = append(groups, name)
@@ -68,9 +68,9 @@ func serving(w fleet.World, r fleet.Request) (groups, others []string) {
 
 // beginChange copies the spec's settings to the group records, from which package plan builds the
 // goals.
-func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Step, bool) {
+func beginChange(w fleet.State, r fleet.Operation, groups []string) (operation.Step, bool) {
 	spec := w.Spec.Spec.WithDefaults()
-	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
+	s, due := operation.Advance(w, r, fleet.OperationRunning, "")
 	for _, name := range groups {
 		g, _ := spec.Group(name)
 		rec := w.Groups[name].WithNodeTimeout(g)
@@ -85,7 +85,7 @@ func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Ste
 }
 
 // finishWhenApplied completes the operation once every running server has applied or rejected the settings.
-func finishWhenApplied(w fleet.World, r fleet.Request, groups, others []string, late bool) (operation.Step, bool) {
+func finishWhenApplied(w fleet.State, r fleet.Operation, groups, others []string, late bool) (operation.Step, bool) {
 	var asked, waits, refused []string // asked: the goal is already updated
 	later := map[string][]string{}
 	for _, name := range groups {
@@ -142,12 +142,12 @@ func finishWhenApplied(w fleet.World, r fleet.Request, groups, others []string, 
 
 // describeWhenApplied describes when a server will get the settings that it lacks. A live change needs an agent
 // that supports it, and an adopted server must have moved to redfleet's unit.
-func describeWhenApplied(w fleet.World, node string, rep *fleet.InstanceReport) string {
+func describeWhenApplied(w fleet.State, node string, rep *fleet.InstanceReport) string {
 	report := w.Reports[node]
 	switch {
-	case !report.Alive || w.Silence(node) != "":
+	case !report.Alive || w.WhyUnresponsive(node) != "":
 		return "not reporting, to be updated on return"
-	case rep != nil && rep.Unit.State == fleet.UnitActive && rep.Under == "" && report.Report.TellsSettings():
+	case rep != nil && rep.Unit.State == fleet.UnitActive && rep.Under == "" && report.Report.ReportsSettings():
 		return "delayed, to be updated while running"
 	}
 	return "to be updated at the next start"

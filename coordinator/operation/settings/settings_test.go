@@ -25,7 +25,7 @@ func changing(t *testing.T, was, will string) *operationtest.Town {
 	}
 	to.W.Now = to.Now
 	to.W.Spec.Spec.Groups[0].Config = fleet.Directives{"maxmemory": {will}}
-	to.W.Requests["r0"] = operation.New("r0", "test", to.Now, fleet.RequestSettings, []string{assesstest.Group})
+	to.W.Requests["r0"] = operation.New("r0", "test", to.Now, fleet.OperationSettings, []string{assesstest.Group})
 	return to
 }
 
@@ -54,7 +54,7 @@ func TestSettingsAreAskedFor(t *testing.T) {
 		"it was removed since":      {was: "1gb", will: "2gb", edit: func(to *operationtest.Town) { delete(to.W.Groups, assesstest.Group) }, refused: true},
 		"the spec names it no more": {was: "1gb", will: "2gb", edit: func(to *operationtest.Town) { to.W.Spec.Spec.Groups = nil }, refused: true},
 		"another request goes first": {was: "1gb", will: "2gb", edit: func(to *operationtest.Town) {
-			to.W.Requests["a"] = fleet.Request{ID: "a", Kind: fleet.RequestReplace, Node: "n3", Phase: fleet.RequestForgetting}
+			to.W.Requests["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationReplace, Node: "n3", Phase: fleet.OperationForgetting}
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestSettingsAreAskedFor(t *testing.T) {
 				return
 			}
 			want := &fleet.Settings{Change: 1, Request: "r0", Config: fleet.Directives{"maxmemory": {tc.will}}, MasterFirst: tc.masterFirst}
-			if len(s.Groups) != 1 || s.Requests[0].Phase != fleet.RequestBegun {
+			if len(s.Groups) != 1 || s.Requests[0].Phase != fleet.OperationRunning {
 				t.Fatalf("the step is %+v", s)
 			}
 			if d := cmp.Diff(want, s.Groups[0].Settings); d != "" {
@@ -139,7 +139,7 @@ func TestWhoHasTheSettings(t *testing.T) {
 		"the agent of one went when it had them": {edit: gone},
 		"the agent of one is not heard": {edit: after(30*time.Second, func(to *operationtest.Town) {
 			late(to)
-			to.W.Silent = map[string]fleet.Silence{fleet.Placed("n2", assesstest.ServerID()): {Index: 1, Why: "is not responding"}}
+			to.W.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n2", assesstest.ServerID()): {Index: 1, Why: "is not responding"}}
 		}), outcome: isAway},
 		"one was never started": {edit: func(to *operationtest.Town) {
 			assesstest.Edit(to.W, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
@@ -189,7 +189,7 @@ func TestWhoHasTheSettings(t *testing.T) {
 			}
 			r := s.Requests[0]
 			if tc.waits != "" {
-				if r.Phase == fleet.RequestDone || r.Waits != tc.waits {
+				if r.Phase == fleet.OperationDone || r.Waits != tc.waits {
 					t.Errorf("the request is %+v", r)
 				}
 				return
@@ -199,7 +199,7 @@ func TestWhoHasTheSettings(t *testing.T) {
 				word = "will get"
 			}
 			want := "done: the servers of " + assesstest.Group + " " + word + " their new settings" + tc.outcome
-			if r.Phase != fleet.RequestDone || r.Outcome != want || r.Refused != tc.refused {
+			if r.Phase != fleet.OperationDone || r.Outcome != want || r.Refused != tc.refused {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}
 			if !slices.ContainsFunc(s.Events, func(e fleet.Event) bool { return e.Group == assesstest.Group }) {
@@ -214,16 +214,16 @@ func TestWhoHasTheSettings(t *testing.T) {
 func TestSettingsBesideARollout(t *testing.T) {
 	for name, tc := range map[string]struct {
 		groups, left []string
-		phase, then  fleet.RequestPhase
+		phase, then  fleet.OperationPhase
 	}{
-		"its only group": {[]string{"main"}, []string{"main"}, fleet.RequestMade, fleet.RequestDone},
-		"one of two":     {[]string{"gone", "main"}, []string{"gone"}, fleet.RequestMade, fleet.RequestMade},
-		"it has begun":   {[]string{"gone", "main"}, []string{"gone", "main"}, fleet.RequestBegun, fleet.RequestDone},
+		"its only group": {[]string{"main"}, []string{"main"}, fleet.OperationPending, fleet.OperationDone},
+		"one of two":     {[]string{"gone", "main"}, []string{"gone"}, fleet.OperationPending, fleet.OperationPending},
+		"it has begun":   {[]string{"gone", "main"}, []string{"gone", "main"}, fleet.OperationRunning, fleet.OperationDone},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := changing(t, "1gb", "2gb")
-			to.W.Requests["r0"] = fleet.Request{ID: "r0", Kind: fleet.RequestSettings, Phase: tc.phase, Groups: tc.groups}
-			to.W.Requests["r1"] = operation.New("r1", "test", to.Now, fleet.RequestRollout, []string{"main"})
+			to.W.Requests["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationSettings, Phase: tc.phase, Groups: tc.groups}
+			to.W.Requests["r1"] = operation.New("r1", "test", to.Now, fleet.OperationRollout, []string{"main"})
 			s, _ := to.Next(operation.Options{})
 			if r := s.Requests[0]; r.ID != "r0" || r.Phase != tc.then || r.Refused || !slices.Equal(r.Groups, tc.left) || len(s.Groups) > 0 {
 				t.Errorf("%+v", s)

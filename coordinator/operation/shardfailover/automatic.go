@@ -20,7 +20,7 @@ const (
 	maxAttempts = 5
 )
 
-func startAutomatic(w fleet.World, o operation.Options) (operation.Step, bool) {
+func startAutomatic(w fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, g := range w.Spec.Spec.Groups {
 		c := Look(w, g.Name)
 		if len(c.Shards) == 0 {
@@ -32,35 +32,35 @@ func startAutomatic(w fleet.World, o operation.Options) (operation.Step, bool) {
 		}
 		if due {
 			r.ID = o.ID()
-			return operation.Step{Requests: []fleet.Request{r}}, true
+			return operation.Step{Requests: []fleet.Operation{r}}, true
 		}
 	}
 	return operation.Step{}, false
 }
 
 // pastSwitchovers returns the cluster's switchovers, oldest first.
-func (c Cluster) pastSwitchovers() (list []fleet.Request) {
+func (c Cluster) pastSwitchovers() (list []fleet.Operation) {
 	for _, r := range c.w.Requests {
-		if r.Kind == fleet.RequestShardFailover && slices.Contains(r.Groups, c.Spec.Name) {
+		if r.Kind == fleet.OperationShardFailover && slices.Contains(r.Groups, c.Spec.Name) {
 			list = append(list, r)
 		}
 	}
-	slices.SortFunc(list, func(a, b fleet.Request) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(list, func(a, b fleet.Operation) int { return strings.Compare(a.ID, b.ID) })
 	return list
 }
 
 // canStart reports whether the switchover r could start now.
-func (c Cluster) canStart(r fleet.Request) bool {
+func (c Cluster) canStart(r fleet.Operation) bool {
 	m, _ := c.Plan(r, r.Cluster.Shards[0])
 	return m.Error == ""
 }
 
 // forStoppingMaster returns a switchover for a master that systemd is stopping. The master serves while its
 // unit waits in `redfleet yield`.
-func (c Cluster) forStoppingMaster() (fleet.Request, bool) {
+func (c Cluster) forStoppingMaster() (fleet.Operation, bool) {
 	for _, r := range c.pastSwitchovers() {
-		if r.Phase != fleet.RequestDone || r.Refused && c.w.Now.Sub(r.Since) < reportTimeout {
-			return fleet.Request{}, false
+		if r.Phase != fleet.OperationDone || r.Refused && c.w.Now.Sub(r.Since) < reportTimeout {
+			return fleet.Operation{}, false
 		}
 	}
 	for _, s := range c.Shards {
@@ -73,15 +73,15 @@ func (c Cluster) forStoppingMaster() (fleet.Request, bool) {
 			return r, true
 		}
 	}
-	return fleet.Request{}, false
+	return fleet.Operation{}, false
 }
 
 // forSpreading returns the next safe switchover that spreads the masters. It overrides an operator's
 // choice only as a last resort.
-func (c Cluster) forSpreading() (fleet.Request, bool) {
+func (c Cluster) forSpreading() (fleet.Operation, bool) {
 	chosen, waits := c.operatorChoices()
 	if waits || !c.isStable() || slices.ContainsFunc(c.Shards, c.awaitsOldMaster) {
-		return fleet.Request{}, false
+		return fleet.Operation{}, false
 	}
 	r, due := c.nextSpreading(c.choices(chosen), c.choices(nil))
 	return r, due && c.canStart(r)
@@ -92,19 +92,19 @@ func (c Cluster) forSpreading() (fleet.Request, bool) {
 // reports show, bounds the wait.
 func (c Cluster) awaitsOldMaster(s health.Shard) bool {
 	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool {
-		if i == s.Master || cluster.InStep(s, i) {
+		if i == s.Master || cluster.InSync(s, i) {
 			return false
 		}
 		nodeIsUp := slices.ContainsFunc(c.Servers, func(o *health.Instance) bool { return o.Node == i.Node && o.Up })
-		return cluster.Says(i).Replaced || cluster.Says(s.Master).Stood && nodeIsUp
+		return cluster.ReportOf(i).Replaced || cluster.ReportOf(s.Master).Stood && nodeIsUp
 	})
 }
 
 // nextSpreading returns the next switchover that spreads the masters, by the preferred choices if they allow one.
-func (c Cluster) nextSpreading(preferred, all []cluster.Choice) (fleet.Request, bool) {
-	shard, to, due := cluster.Apart(preferred)
+func (c Cluster) nextSpreading(preferred, all []cluster.Choice) (fleet.Operation, bool) {
+	shard, to, due := cluster.NextSpread(preferred)
 	if !due {
-		shard, to, due = cluster.Apart(all)
+		shard, to, due = cluster.NextSpread(all)
 	}
 	r := New("", fleet.BySpreadMasters, c.w.Now, c.Spec.Name, shard)
 	r.Code, r.To, r.Cluster.Failures = fleet.CodeSpreadMasters, to, c.failures()
@@ -150,14 +150,14 @@ func (c Cluster) operatorChoices() (chosen map[int]string, waits bool) {
 // ignores rotations and halted operations, which can last days, and TLS changes, which wait for the
 // masters to be spread.
 func (c Cluster) isStable() bool {
-	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Request) bool {
-		return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted && r.Kind != fleet.RequestTLS
+	if slices.ContainsFunc(operation.Open(c.w), func(r fleet.Operation) bool {
+		return slices.Contains(r.Groups, c.Spec.Name) && !r.Rotates() && !r.Halted && r.Kind != fleet.OperationTLS
 	}) {
 		return false
 	}
 	rest, seen := fleet.AllSlots(), map[string]bool{}
 	for _, s := range c.owners() {
-		says := cluster.Says(s.Master)
+		says := cluster.ReportOf(s.Master)
 		if !says.OK || len(says.Open) > 0 {
 			return false
 		}

@@ -13,21 +13,21 @@ import (
 // was adds a failover that ended some time ago.
 func (to *town) was(by string, refused bool, ago time.Duration, moves ...Move) {
 	r := with(New(fmt.Sprintf("%02d", len(to.Requests)), by, to.Now, at.Group), moves)
-	r.Phase, r.Refused, r.Since = fleet.RequestDone, refused, to.Now.Add(-ago)
+	r.Phase, r.Refused, r.Since = fleet.OperationDone, refused, to.Now.Add(-ago)
 	to.Requests[r.ID] = r
 }
 
-func (to *town) open(r fleet.Request) {
+func (to *town) open(r fleet.Operation) {
 	if r.Groups == nil {
 		r.Groups = []string{at.Group}
 	}
-	r.ID, r.Phase = "open", fleet.RequestBegun
+	r.ID, r.Phase = "open", fleet.OperationRunning
 	to.Requests[r.ID] = r
 }
 
 func (to *town) own() string {
 	to.Spec.Spec.Groups = append([]fleet.GroupSpec{{Name: "first"}}, to.Spec.Spec.Groups...)
-	s, due := startAutomatic(to.World, to.options())
+	s, due := startAutomatic(to.State, to.options())
 	if !due {
 		return ""
 	}
@@ -61,19 +61,19 @@ func TestApart(t *testing.T) {
 		{func(to *town) { to.at(1, 0).Redis.Link = "down" }, chain},
 		{func(to *town) { to.at(1, 0).Redis.Link, to.says(1, 0).Replaced = "down", true }, ""},
 		{func(to *town) { to.says(1, 0).Replaced, to.says(1, 1).Stood = true, true }, back},
-		{func(to *town) { at.StopSeat(to.World, to.seat(1, 0)) }, chain},
-		{func(to *town) { at.StopSeat(to.World, to.seat(1, 0)); to.says(1, 1).Stood = true }, ""},
+		{func(to *town) { at.StopSeat(to.State, to.seat(1, 0)) }, chain},
+		{func(to *town) { at.StopSeat(to.State, to.seat(1, 0)); to.says(1, 1).Stood = true }, ""},
 		{func(to *town) { to.says(3, 0).OK = false }, ""},
 		{func(to *town) { to.says(3, 0).Open = fleet.SlotsOf(1) }, ""},
 		{func(to *town) { to.says(3, 0).Map = "other" }, ""},
-		{func(to *town) { at.StopSeat(to.World, to.seat(3, 0)) }, ""},
-		{func(to *town) { at.MoveSlots(to.World, to.says(2, 0).Slots, 3) }, ""},
-		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestScale, Paused: "ann"}) }, ""},
-		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestRollout, Halted: true}) }, back},
-		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestRotate}) }, back},
-		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestTLS}) }, back},
+		{func(to *town) { at.StopSeat(to.State, to.seat(3, 0)) }, ""},
+		{func(to *town) { at.MoveSlots(to.State, to.says(2, 0).Slots, 3) }, ""},
+		{func(to *town) { to.open(fleet.Operation{Kind: fleet.OperationScale, Paused: "ann"}) }, ""},
+		{func(to *town) { to.open(fleet.Operation{Kind: fleet.OperationRollout, Halted: true}) }, back},
+		{func(to *town) { to.open(fleet.Operation{Kind: fleet.OperationRotate}) }, back},
+		{func(to *town) { to.open(fleet.Operation{Kind: fleet.OperationTLS}) }, back},
 		{func(to *town) {
-			to.open(fleet.Request{Kind: fleet.RequestShardFailover, Groups: []string{"first"}, Since: to.Now})
+			to.open(fleet.Operation{Kind: fleet.OperationShardFailover, Groups: []string{"first"}, Since: to.Now})
 		}, back},
 		{func(to *town) { to.was("operation 1", false, 0); to.was("systemd on n1", true, 0) }, back},
 		{func(to *town) { chose(time.Minute - 1)(to); chose(time.Hour)(to) }, ""},
@@ -107,11 +107,11 @@ func TestOnlyAnOldMasterOnARunningNodeIsAwaited(t *testing.T) {
 	to.move(1, 1)
 	to.says(1, 1).Stood = true
 	for _, stop := range []struct {
-		seat    fleet.Seat
+		seat    fleet.ShardMember
 		awaited bool
 	}{{to.seat(1, 0), true}, {to.seat(3, 1), false}} { // the two instances of n1
-		at.StopSeat(to.World, stop.seat)
-		if c := Look(to.World, at.Group); c.awaitsOldMaster(c.shard(1)) != stop.awaited {
+		at.StopSeat(to.State, stop.seat)
+		if c := Look(to.State, at.Group); c.awaitsOldMaster(c.shard(1)) != stop.awaited {
 			t.Errorf("after %s stopped: awaited = %t", stop.seat.Name(), !stop.awaited)
 		}
 	}
@@ -126,13 +126,13 @@ func TestYields(t *testing.T) {
 	}{
 		{func(*town) {}, away},
 		{func(to *town) {
-			at.StopSeat(to.World, to.seat(1, 0))
-			to.open(fleet.Request{Kind: fleet.RequestRollout})
+			at.StopSeat(to.State, to.seat(1, 0))
+			to.open(fleet.Operation{Kind: fleet.OperationRollout})
 		}, away},
 		{func(to *town) { to.upgrade(); to.at(2, 0).Redis.Version, to.at(3, 0).Redis.Version = "7.0.15", "8.0.2" }, away},
 		{func(to *town) { to.at(2, 0).Redis.Ending = true }, ""},
 		{func(to *town) { to.at(2, 1).Unit.Stopping = true }, ""},
-		{func(to *town) { to.open(fleet.Request{Kind: fleet.RequestShardFailover}) }, ""},
+		{func(to *town) { to.open(fleet.Operation{Kind: fleet.OperationShardFailover}) }, ""},
 		{func(to *town) { to.was("ann", true, reportTimeout-1) }, ""},
 		{func(to *town) { to.was("ann", true, reportTimeout); to.was("ann", false, 0) }, away},
 	} {
@@ -149,9 +149,9 @@ func TestTheLastAutomaticAttemptSaysSo(t *testing.T) {
 	to := newTown(1)
 	to.move(1, 1)
 	for attempt := 1; attempt <= maxAttempts; attempt++ {
-		r, _ := Look(to.World, at.Group).forSpreading()
+		r, _ := Look(to.State, at.Group).forSpreading()
 		for _, moved := range []bool{true, false} {
-			s, _ := finish(to.World, r, []Move{{Shard: 1, Moved: moved}})
+			s, _ := finish(to.State, r, []Move{{Shard: 1, Moved: moved}})
 			if got := s.Requests[0].Outcome; strings.HasSuffix(got, "run redfleet failover main --shard 1 --to n1") != (attempt == maxAttempts && !moved) {
 				t.Errorf("attempt %d: %s", attempt, got)
 			}

@@ -18,13 +18,13 @@ const electionCooldown = 4
 // Cluster is the reported state of a cluster.
 type Cluster struct {
 	health.Group
-	w fleet.World
+	w fleet.State
 }
 
 // Look returns the group's state, with no shards if it is not a cluster or is still starting. A
 // cluster in its first verification is included, since it could never pass if a failover had put
 // masters on one node.
-func Look(w fleet.World, group string) Cluster {
+func Look(w fleet.State, group string) Cluster {
 	if rec := w.Groups[group]; rec.Cluster == nil || rec.Phase == fleet.PhaseStarting {
 		return Cluster{}
 	}
@@ -42,7 +42,7 @@ func (c Cluster) shard(number int) health.Shard {
 
 // Owns reports whether the shard has a running master with slots. Only such shards vote or can fail
 // over.
-func Owns(s health.Shard) bool { return len(cluster.Says(s.Master).Slots) > 0 }
+func Owns(s health.Shard) bool { return len(cluster.ReportOf(s.Master).Slots) > 0 }
 
 // shows reports whether the agents have reported the new master.
 func (c Cluster) shows(m Move) bool {
@@ -51,7 +51,7 @@ func (c Cluster) shows(m Move) bool {
 }
 
 // Due returns the shards whose masters the request has yet to move.
-func (c Cluster) Due(r fleet.Request) (numbers []int) {
+func (c Cluster) Due(r fleet.Operation) (numbers []int) {
 	if len(r.Cluster.Shards) == 0 {
 		for _, s := range c.Shards {
 			if Owns(s) && s.Master.Node == r.Node {
@@ -71,11 +71,11 @@ func (c Cluster) Due(r fleet.Request) (numbers []int) {
 // as long as its master and qualify.
 func (c Cluster) Heirs(s health.Shard) []*health.Instance {
 	heirs := slices.DeleteFunc(slices.Clone(s.Servers), func(i *health.Instance) bool {
-		leaves := slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool { return seat.ID == i.ID && seat.Leaves })
+		leaves := slices.ContainsFunc(s.Seats, func(seat fleet.ShardMember) bool { return seat.ID == i.ID && seat.Leaves })
 		return leaves && !s.Leaves || c.whyUnfit(s, i) != ""
 	})
 	rank := func(i *health.Instance) (n int) {
-		if cluster.Says(i).Stood {
+		if cluster.ReportOf(i).Stood {
 			n = len(c.Shards)
 		}
 		for _, other := range c.Shards {
@@ -93,7 +93,7 @@ func (c Cluster) whyUnfit(s health.Shard, i *health.Instance) string {
 	switch {
 	case c.w.Drained(i.Node):
 		return fmt.Sprintf("%s is drained; run redfleet undrain %[1]s first", i.Node)
-	case !cluster.InStep(s, i):
+	case !cluster.InSync(s, i):
 		return i.Name() + " is not in sync with its master"
 	case i.Report.Unit.Stopping:
 		return i.Name() + " is being stopped"
@@ -102,7 +102,7 @@ func (c Cluster) whyUnfit(s health.Shard, i *health.Instance) string {
 }
 
 // successor returns the replica to promote for r, or why there is none.
-func (c Cluster) successor(r fleet.Request, s health.Shard) (*health.Instance, string) {
+func (c Cluster) successor(r fleet.Operation, s health.Shard) (*health.Instance, string) {
 	if r.To == "" && r.Cluster.To == "" {
 		if heirs := c.Heirs(s); len(heirs) > 0 {
 			return heirs[0], ""
@@ -119,7 +119,7 @@ func (c Cluster) successor(r fleet.Request, s health.Shard) (*health.Instance, s
 
 // Plan returns the shard's switchover, with Error set if it is not possible now. lasts is how long
 // that error can persist in a healthy cluster, or 0 if waiting is not known to help.
-func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration) {
+func (c Cluster) Plan(r fleet.Operation, number int) (m Move, lasts time.Duration) {
 	s := c.shard(number)
 	not := func(why string) Move { return Move{Shard: number, Error: why} }
 	switch {
@@ -129,8 +129,8 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 		return not("it has no running master"), 0
 	case !Owns(s):
 		return not("it owns no slots, so it cannot hold an election"), 0
-	case len(cluster.Says(s.Master).Open) > 0:
-		return not("it has open slots: " + cluster.Says(s.Master).Open.Brief()), 0
+	case len(cluster.ReportOf(s.Master).Open) > 0:
+		return not("it has open slots: " + cluster.ReportOf(s.Master).Open.Brief()), 0
 	}
 	if why := c.w.NoReturn(c.Spec.Name, s.Master.Node); why != "" && !slices.Contains(r.Force, fleet.ForceNoReturn) {
 		return not(why), 0
@@ -139,7 +139,7 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 	if why != "" {
 		return not(why), 0
 	}
-	if cluster.Says(to).Stood || cluster.Says(s.Master).Replaced {
+	if cluster.ReportOf(to).Stood || cluster.ReportOf(s.Master).Replaced {
 		return not("it failed over recently, and the engine does not allow another election yet"), electionCooldown * c.Spec.Cluster.NodeTimeout.Std()
 	}
 	return Move{Shard: number, From: s.Master.Name(), To: to.Name(), ID: to.ID}, 0

@@ -27,7 +27,7 @@ const (
 // Kind returns the shard switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestShardFailover, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Words: describe, Own: startAutomatic,
+		Name: fleet.OperationShardFailover, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Words: describe, Own: startAutomatic,
 		Brief: true, KeepsSpec: true, Patience: queueTimeout,
 	}
 }
@@ -35,8 +35,8 @@ func Kind() operation.Kind {
 // New returns a request to switch each shard over to its best replica. Set Node to move only
 // masters on that node (all of them if shards is empty), To to choose the target node, or
 // Cluster.To to choose the instance. The request ends as Refused if a master fails to move.
-func New(id, by string, now time.Time, group string, shards ...int) fleet.Request {
-	r := operation.New(id, by, now, fleet.RequestShardFailover, []string{group})
+func New(id, by string, now time.Time, group string, shards ...int) fleet.Operation {
+	r := operation.New(id, by, now, fleet.OperationShardFailover, []string{group})
 	r.Cluster.Shards = shards
 	return r
 }
@@ -57,17 +57,17 @@ type Move struct {
 }
 
 // Moves returns the operation's moves so far.
-func Moves(r fleet.Request) (moves []Move) {
+func Moves(r fleet.Operation) (moves []Move) {
 	_ = json.Unmarshal(r.Result, &moves) // empty before the first move
 	return moves
 }
 
-func with(r fleet.Request, moves []Move) fleet.Request {
+func with(r fleet.Operation, moves []Move) fleet.Operation {
 	r.Result, _ = json.Marshal(moves) // cannot fail for this type
 	return r
 }
 
-func describe(r fleet.Request) string {
+func describe(r fleet.Operation) string {
 	group := strings.Join(r.Groups, ", ")
 	var numbers []string
 	for _, n := range r.Cluster.Shards {
@@ -82,7 +82,7 @@ func describe(r fleet.Request) string {
 	return fmt.Sprintf("switchover of shard %s of %s", health.List(numbers), group)
 }
 
-func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
+func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	c := Look(w, strings.Join(r.Groups, ","))
 	if len(c.Shards) == 0 {
 		return operation.Finish(w, r, true, "the group is not a serving cluster; nothing was changed")
@@ -110,15 +110,15 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 }
 
 // begin starts one shard's switchover or records why it cannot. The phase restarts for each shard.
-func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step, bool) {
+func begin(c Cluster, r fleet.Operation, moves []Move, number int) (operation.Step, bool) {
 	m, lasts := c.Plan(r, number)
 	switch {
-	case m.Error != "" && r.Phase == fleet.RequestMade:
-		return operation.Advance(c.w, r, fleet.RequestBegun, "")
+	case m.Error != "" && r.Phase == fleet.OperationPending:
+		return operation.Advance(c.w, r, fleet.OperationRunning, "")
 	case m.Error != "" && c.w.Now.Sub(r.Since) < lasts+reportTimeout:
 		return operation.Wait(r, fmt.Sprintf("shard %d: %s", number, m.Error))
 	}
-	s, due := operation.Advance(c.w, with(r, append(moves, m)), fleet.RequestBegun, "")
+	s, due := operation.Advance(c.w, with(r, append(moves, m)), fleet.OperationRunning, "")
 	if m.Error == "" {
 		s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskFailover, To: m.ID}
 	}
@@ -127,7 +127,7 @@ func begin(c Cluster, r fleet.Request, moves []Move, number int) (operation.Step
 
 // recordResult records the last job's result. A failure ends the operation, because even failed attempts
 // pause writes.
-func recordResult(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, busy bool) (operation.Step, bool) {
+func recordResult(w fleet.State, r fleet.Operation, moves []Move, done *operation.Done, busy bool) (operation.Step, bool) {
 	m := &moves[len(moves)-1]
 	switch {
 	case busy:
@@ -141,9 +141,9 @@ func recordResult(w fleet.World, r fleet.Request, moves []Move, done *operation.
 	}
 	m.Moved = true
 	_ = json.Unmarshal(done.Result, &m.Held) // empty if the target was already master
-	s, due := operation.Advance(w, with(r, moves), fleet.RequestBegun, "")
+	s, due := operation.Advance(w, with(r, moves), fleet.OperationRunning, "")
 	e := operation.Event(w, r.Groups[0], r, m.String(), "requested by "+r.By+": operation "+r.ID)
-	e.Marks = []fleet.Mark{{At: r.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held, Text: "operation " + r.ID + ", by " + r.By}}
+	e.Marks = []fleet.TraceEvent{{At: r.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held, Text: "operation " + r.ID + ", by " + r.By}}
 	s.Events = []fleet.Event{e}
 	return s, due
 }
@@ -156,7 +156,7 @@ func (m Move) String() string {
 	return fmt.Sprintf("the master of shard %d moved from %s to %s", m.Shard, m.From, m.To)
 }
 
-func finish(w fleet.World, r fleet.Request, moves []Move) (operation.Step, bool) {
+func finish(w fleet.State, r fleet.Operation, moves []Move) (operation.Step, bool) {
 	var told []string
 	for _, m := range moves {
 		told = append(told, m.String())

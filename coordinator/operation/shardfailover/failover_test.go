@@ -16,21 +16,21 @@ import (
 // town has three shards on three nodes. Shard 1 has its master on n1 and its replicas on the
 // following nodes.
 type town struct {
-	fleet.World
+	fleet.State
 	done *operation.Done
 	busy bool
 }
 
 func newTown(replicas int) *town {
-	to := &town{World: at.HealthyCluster(3, 3, replicas)}
-	to.Requests = map[string]fleet.Request{}
+	to := &town{State: at.HealthyCluster(3, 3, replicas)}
+	to.Requests = map[string]fleet.Operation{}
 	return to
 }
 
-func (to *town) seat(shard, n int) fleet.Seat           { return at.Seat(to.World, shard, n) }
-func (to *town) says(shard, n int) *fleet.ClusterReport { return at.Says(to.World, to.seat(shard, n)) }
-func (to *town) at(shard, n int) *fleet.InstanceReport  { return at.At(to.World, to.seat(shard, n)) }
-func (to *town) move(shard, n int)                      { at.MoveMaster(to.World, to.seat(shard, n)) }
+func (to *town) seat(shard, n int) fleet.ShardMember    { return at.Seat(to.State, shard, n) }
+func (to *town) says(shard, n int) *fleet.ClusterReport { return at.Says(to.State, to.seat(shard, n)) }
+func (to *town) at(shard, n int) *fleet.InstanceReport  { return at.At(to.State, to.seat(shard, n)) }
+func (to *town) move(shard, n int)                      { at.MoveMaster(to.State, to.seat(shard, n)) }
 
 func (to *town) drain(node string) {
 	goal := to.Goals[node]
@@ -40,21 +40,21 @@ func (to *town) drain(node string) {
 
 // upgrade puts shard 1's replica on an engine whose data its master cannot read.
 func (to *town) upgrade() {
-	at.EditGroup(to.World, func(g *fleet.Group) {
+	at.EditGroup(to.State, func(g *fleet.Group) {
 		g.Settings = &fleet.Settings{Upgrade: &fleet.Upgrade{}, Rolling: &fleet.Rolling{}}
 	})
 	to.at(1, 0).Redis.Version, to.at(2, 0).Redis.Version = "7.0.15", "8.0.2"
 }
 
 func (to *town) options() operation.Options {
-	return operation.Options{ID: func() string { return "new" }, Job: func(fleet.Request) (*operation.Done, bool) { return to.done, to.busy }}
+	return operation.Options{ID: func() string { return "new" }, Job: func(fleet.Operation) (*operation.Done, bool) { return to.done, to.busy }}
 }
 
 // step applies the next step of r, as if its phase had lasted for stood.
-func (to *town) step(r *fleet.Request, stood time.Duration) operation.Step {
+func (to *town) step(r *fleet.Operation, stood time.Duration) operation.Step {
 	r.Since = to.Now.Add(-stood)
 	to.Requests[r.ID] = *r
-	s, due := operation.Kinds{Kind()}.Next(to.World, to.options())
+	s, due := operation.Kinds{Kind()}.Next(to.State, to.options())
 	if to.done = nil; due != (len(s.Requests) > 0 || s.Job != nil) {
 		panic("a step that is not due, or an empty one")
 	}
@@ -67,43 +67,43 @@ func (to *town) step(r *fleet.Request, stood time.Duration) operation.Step {
 func TestPlan(t *testing.T) {
 	for i, c := range []struct {
 		replicas int
-		edit     func(*town, *fleet.Request)
+		edit     func(*town, *fleet.Operation)
 		want     string
 	}{
-		{1, func(*town, *fleet.Request) {}, "n1:6379>n2:6380"},
-		{1, func(_ *town, r *fleet.Request) { r.Cluster.Shards[0] = 4 }, "no such shard"},
-		{1, func(to *town, _ *fleet.Request) { at.StopSeat(to.World, to.seat(1, 0)) }, "no running master"},
-		{1, func(to *town, _ *fleet.Request) { at.MoveSlots(to.World, to.says(1, 0).Slots, 2) }, "owns no slots"},
-		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Open = fleet.SlotsOf(7) }, "open slots: 7"},
-		{1, func(to *town, _ *fleet.Request) { to.upgrade() }, "no return"},
-		{1, func(to *town, r *fleet.Request) { to.upgrade(); r.Force = []string{fleet.ForceNoReturn} }, ">n2"},
-		{1, func(to *town, _ *fleet.Request) { to.at(1, 1).Redis.Link = "down" }, "no available in-sync replica"},
-		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Redis.Link, r.To = "down", "n2" }, "n2:6380 is not in sync"},
-		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Unit.Stopping, r.To = true, "n2" }, "being stopped"},
-		{1, func(to *town, r *fleet.Request) { to.drain("n2"); r.To = "n2" }, "n2 is drained"},
-		{1, func(to *town, r *fleet.Request) {
+		{1, func(*town, *fleet.Operation) {}, "n1:6379>n2:6380"},
+		{1, func(_ *town, r *fleet.Operation) { r.Cluster.Shards[0] = 4 }, "no such shard"},
+		{1, func(to *town, _ *fleet.Operation) { at.StopSeat(to.State, to.seat(1, 0)) }, "no running master"},
+		{1, func(to *town, _ *fleet.Operation) { at.MoveSlots(to.State, to.says(1, 0).Slots, 2) }, "owns no slots"},
+		{1, func(to *town, _ *fleet.Operation) { to.says(1, 0).Open = fleet.SlotsOf(7) }, "open slots: 7"},
+		{1, func(to *town, _ *fleet.Operation) { to.upgrade() }, "no return"},
+		{1, func(to *town, r *fleet.Operation) { to.upgrade(); r.Force = []string{fleet.ForceNoReturn} }, ">n2"},
+		{1, func(to *town, _ *fleet.Operation) { to.at(1, 1).Redis.Link = "down" }, "no available in-sync replica"},
+		{1, func(to *town, r *fleet.Operation) { to.at(1, 1).Redis.Link, r.To = "down", "n2" }, "n2:6380 is not in sync"},
+		{1, func(to *town, r *fleet.Operation) { to.at(1, 1).Unit.Stopping, r.To = true, "n2" }, "being stopped"},
+		{1, func(to *town, r *fleet.Operation) { to.drain("n2"); r.To = "n2" }, "n2 is drained"},
+		{1, func(to *town, r *fleet.Operation) {
 			to.drain("n2")
 			r.To, to.at(1, 1).Redis.Link, to.says(1, 0).Replaced = "n2", "down", true
 		}, "n2 is drained"},
-		{1, func(to *town, r *fleet.Request) {
+		{1, func(to *town, r *fleet.Operation) {
 			r.To, to.at(1, 1).Redis.Link, to.at(1, 1).Unit.Stopping = "n2", "down", true
 		}, "not in sync"},
-		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Slots, to.says(1, 0).Open = nil, fleet.SlotsOf(7) }, "owns no slots"},
-		{1, func(_ *town, r *fleet.Request) { r.To = "n3" }, "no replica at n3"},
-		{1, func(to *town, _ *fleet.Request) { to.says(1, 1).Stood = true }, "election yet 20s"},
-		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Replaced = true }, "election yet 20s"},
-		{2, func(to *town, r *fleet.Request) { r.Cluster.To = to.seat(1, 2).ID }, ">n3"},
-		{2, func(to *town, _ *fleet.Request) {
-			at.Layout(to.World).Shards[0].Seats[1].Leaves = true
-			at.Relayout(to.World, at.Layout(to.World))
+		{1, func(to *town, _ *fleet.Operation) { to.says(1, 0).Slots, to.says(1, 0).Open = nil, fleet.SlotsOf(7) }, "owns no slots"},
+		{1, func(_ *town, r *fleet.Operation) { r.To = "n3" }, "no replica at n3"},
+		{1, func(to *town, _ *fleet.Operation) { to.says(1, 1).Stood = true }, "election yet 20s"},
+		{1, func(to *town, _ *fleet.Operation) { to.says(1, 0).Replaced = true }, "election yet 20s"},
+		{2, func(to *town, r *fleet.Operation) { r.Cluster.To = to.seat(1, 2).ID }, ">n3"},
+		{2, func(to *town, _ *fleet.Operation) {
+			at.Layout(to.State).Shards[0].Seats[1].Leaves = true
+			at.Relayout(to.State, at.Layout(to.State))
 		}, ">n3"},
-		{2, func(to *town, _ *fleet.Request) { to.move(3, 2) }, ">n3"},
-		{2, func(to *town, _ *fleet.Request) { at.MoveSlots(to.World, to.says(3, 0).Slots, 2) }, ">n3"},
-		{2, func(to *town, _ *fleet.Request) { to.move(2, 1); to.says(1, 1).Stood = true }, ">n3"},
+		{2, func(to *town, _ *fleet.Operation) { to.move(3, 2) }, ">n3"},
+		{2, func(to *town, _ *fleet.Operation) { at.MoveSlots(to.State, to.says(3, 0).Slots, 2) }, ">n3"},
+		{2, func(to *town, _ *fleet.Operation) { to.move(2, 1); to.says(1, 1).Stood = true }, ">n3"},
 	} {
 		to, r := newTown(c.replicas), New("r", "ann", at.Now(), at.Group, 1)
 		c.edit(to, &r)
-		m, lasts := Look(to.World, at.Group).Plan(r, r.Cluster.Shards[0])
+		m, lasts := Look(to.State, at.Group).Plan(r, r.Cluster.Shards[0])
 		if got := fmt.Sprint(m.From, ">", m.To, m.Error, " ", lasts); !strings.Contains(got, c.want) || (lasts != 0) != strings.Contains(c.want, "yet") {
 			t.Errorf("case %d: %s, want %s", i, got, c.want)
 		}
@@ -116,7 +116,7 @@ func TestDue(t *testing.T) {
 	due := func(node, toNode, toID string, shards ...int) string {
 		r := New("r", "ann", to.Now, at.Group, shards...)
 		r.Node, r.To, r.Cluster.To = node, toNode, toID
-		return fmt.Sprint(Look(to.World, at.Group).Due(r), " ", describe(r))
+		return fmt.Sprint(Look(to.State, at.Group).Due(r), " ", describe(r))
 	}
 	for got, want := range map[string]string{
 		due("n2", "n1", ""):                 "[1 2] switchover of the masters of main from n2",
@@ -128,7 +128,7 @@ func TestDue(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
-	if at.MoveSlots(to.World, to.says(2, 0).Slots, 3); !strings.HasPrefix(due("n2", "", ""), "[1] ") {
+	if at.MoveSlots(to.State, to.says(2, 0).Slots, 3); !strings.HasPrefix(due("n2", "", ""), "[1] ") {
 		t.Error("a master without slots is to move")
 	}
 }
@@ -164,7 +164,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	to.busy = false
 	late := r
 	want("reports that stay so", to.step(&late, reportTimeout), to.seat(2, 1).ID, "")
-	at.StopSeat(to.World, to.seat(1, 0))
+	at.StopSeat(to.State, to.seat(1, 0))
 	want("no master reported", to.step(&r, 0), "", "")
 	to.move(1, 1)
 	want("the second", to.step(&r, 0), to.seat(2, 1).ID, "")
@@ -177,7 +177,7 @@ func TestOneAfterTheOther(t *testing.T) {
 func TestWaitsForTheEngineAndGoesOn(t *testing.T) {
 	to, r := newTown(1), New("r", "ann", at.Now(), at.Group, 1, 2)
 	to.says(1, 1).Stood = true
-	if to.step(&r, 0); r.Phase != fleet.RequestBegun {
+	if to.step(&r, 0); r.Phase != fleet.OperationRunning {
 		t.Fatalf("its wait has no beginning: %+v", r)
 	}
 	if to.step(&r, 25*time.Second-1); !strings.Contains(r.Waits, "shard 1: it failed over recently") {
@@ -204,7 +204,7 @@ func TestNothingToDo(t *testing.T) {
 		{func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }, "true the group is not a serving cluster"},
 		{func(g *fleet.Group) { g.Phase, g.Cluster = fleet.PhaseServing, nil }, "true the group is not a serving cluster"},
 	} {
-		at.EditGroup(to.World, c.edit)
+		at.EditGroup(to.State, c.edit)
 		r := New("r", "ann", to.Now, at.Group)
 		if to.step(&r, 0); !strings.HasPrefix(fmt.Sprint(r.Refused, " ", r.Outcome), c.want) || !Kind().Brief || !Kind().KeepsSpec {
 			t.Errorf("%+v", r)

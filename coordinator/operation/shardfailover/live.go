@@ -15,7 +15,7 @@ type Views = map[string]nodesconf.View
 // Obstacle returns why replica to must not attempt a failover now, or "". An attempt without votes
 // pauses the shard's writes for 5 s, and a replica does not know its master's open slots.
 func Obstacle(l *fleet.Layout, views Views, to string) string {
-	seat, shard, _ := l.Seat(to)
+	seat, shard, _ := l.Member(to)
 	own, answers := views[to]
 	from := own.Self().Follows
 	switch master := views[from]; {
@@ -59,7 +59,7 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 // Leads reports whether instance to owns slots, all responding masters agree, and its shard has no
 // other master.
 func Leads(l *fleet.Layout, views Views, to string) bool {
-	_, shard, _ := l.Seat(to)
+	_, shard, _ := l.Member(to)
 	slots := views[to].Self().Slots
 	for id, v := range views {
 		n, _ := v.Node(to)

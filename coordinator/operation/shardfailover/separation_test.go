@@ -13,8 +13,8 @@ func TestSeparation(t *testing.T) {
 	stood := func(to *town) { to.says(1, 0).Stood = true }
 	noReturn := func(to *town) {
 		to.upgrade()
-		for _, seat := range at.Layout(to.World).Seats() {
-			at.At(to.World, seat).Redis.Version = map[bool]string{true: "7.0.15", false: "8.0.2"}[seat.Node == "n2"]
+		for _, seat := range at.Layout(to.State).Members() {
+			at.At(to.State, seat).Redis.Version = map[bool]string{true: "7.0.15", false: "8.0.2"}[seat.Node == "n2"]
 		}
 	}
 	for name, c := range map[string]struct {
@@ -39,7 +39,7 @@ func TestSeparation(t *testing.T) {
 		for i, node := range c.joining {
 			joining = append(joining, health.Shard{Shard: fleet.Shard{Number: 4 + i}, Master: &health.Instance{Node: node}})
 		}
-		r, due, possible := Look(to.World, at.Group).Separation(joining)
+		r, due, possible := Look(to.State, at.Group).Separation(joining)
 		if due != c.due || possible != c.possible || due && (r.To != "n1" || r.Cluster.Shards[0] != 1) {
 			t.Errorf("%s: due %t, possible %t, shards %v to %q", name, due, possible, r.Cluster.Shards, r.To)
 		}

@@ -35,14 +35,14 @@ func (f Finding) Access() (secret.Password, redis.Network) { return f.password, 
 
 // Check evaluates the preconditions. It changes nothing.
 func Check(ctx context.Context, o Options) (Finding, error) {
-	w, err := records.LoadWorld(ctx, o.Client, o.Fleet, time.Now(), false)
+	w, err := records.LoadState(ctx, o.Client, o.Fleet, time.Now(), false)
 	if err == nil {
 		w, err = records.WithServiceOf(ctx, o.Client, o.Fleet, o.Group, w)
 	}
 	if err != nil {
 		return Finding{}, err
 	}
-	if halt := fleetstatus.Foreign(w); w.Control == nil && halt != "" {
+	if halt := fleetstatus.WhyHalted(w); w.Control == nil && halt != "" {
 		return Finding{}, fmt.Errorf("%w: %s", ErrRefused, halt)
 	}
 	if why := w.Dormant(o.Group); why != "" {
@@ -60,7 +60,7 @@ func Check(ctx context.Context, o Options) (Finding, error) {
 		return Finding{}, err
 	}
 	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group), Sentinels: querySentinels(ctx, via, t, password, true)}
-	for _, r := range drill.InTheWay(o.kind(), o.Group, operation.Open(w)) {
+	for _, r := range drill.BlockingOperations(o.kind(), o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
 	claim, _, err := o.Client.Get(ctx, fleet.KeysOf(o.Fleet).Claim(o.Group))
@@ -73,13 +73,13 @@ func Check(ctx context.Context, o Options) (Finding, error) {
 	if o.kind() == drill.Failover {
 		o.Force = Tolerated(w, o.Group, o.Force)
 	}
-	return Finding{Target: t, Judgement: drill.Judge(t, facts, o.Force), password: password, via: via}, nil
+	return Finding{Target: t, Judgement: drill.Check(t, facts, o.Force), password: password, via: via}, nil
 }
 
 // Tolerated returns the checks that a switchover ignores: the forced ones, and drift during a
 // rollout, which may be waiting for an operation that needs the switchover.
-func Tolerated(w fleet.World, group string, forced []string) []string {
-	if w.RolledOut(group) {
+func Tolerated(w fleet.State, group string, forced []string) []string {
+	if w.InRollout(group) {
 		return append(slices.Clip(forced), assess.CheckDrift)
 	}
 	return forced
@@ -140,7 +140,7 @@ func querySentinels(ctx context.Context, via redis.Network, t drill.Target, pass
 }
 
 // loadCredentials decrypts the group's secret and returns its password and connection settings.
-func loadCredentials(ctx context.Context, o Options, w fleet.World) (password secret.Password, via redis.Network, _ error) {
+func loadCredentials(ctx context.Context, o Options, w fleet.State) (password secret.Password, via redis.Network, _ error) {
 	at := fleet.KeysOf(o.Fleet).Secret(o.Group)
 	entry, found, err := o.Client.Get(ctx, at)
 	if err != nil {
@@ -153,10 +153,10 @@ func loadCredentials(ctx context.Context, o Options, w fleet.World) (password se
 	if err != nil {
 		return password, via, err
 	}
-	password, err = o.Key.Open(rec.Sealed, rec.Recipient)
+	password, err = o.Key.Decrypt(rec.Sealed, rec.Recipient)
 	if err != nil {
 		return password, via, fmt.Errorf("decrypting the password of group %q: %w", o.Group, err)
 	}
-	issuer, err := pki.Open(o.Key, rec)
-	return password, o.Network.Over(w.Way(o.Group), issuer.ClientConfig()).For(fleet.ForRedfleet, rec.OwnUsers()), err
+	issuer, err := pki.DecryptIssuer(o.Key, rec)
+	return password, o.Network.Over(w.TLSMode(o.Group), issuer.ClientConfig()).For(fleet.ForRedfleet, rec.OwnUsers()), err
 }

@@ -31,14 +31,14 @@ func recordPause(ctx context.Context, o Options, out switchover.Outcome, failed 
 	if out.To.Node == "" {
 		return
 	}
-	m := fleet.Mark{At: out.HeldAt, Word: fleet.MarkHeld, Of: out.From.Node, To: out.To.Node, For: fleet.Duration(out.Held.Round(time.Millisecond))}
+	m := fleet.TraceEvent{At: out.HeldAt, Word: fleet.MarkHeld, Of: out.From.Node, To: out.To.Node, For: fleet.Duration(out.Held.Round(time.Millisecond))}
 	if failed != nil && !errors.Is(failed, switchover.ErrAstray) {
 		m.Text = failed.Error()
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	_ = recordEvent(ctx, o, fleet.Event{At: m.At, Who: o.Who, Group: o.Group, Node: m.Of, Kind: fleet.EventTrace,
-		What: "writes on " + m.Of + " were paused for " + m.For.String(), Why: m.Text, Marks: []fleet.Mark{m}})
+		What: "writes on " + m.Of + " were paused for " + m.For.String(), Why: m.Text, Marks: []fleet.TraceEvent{m}})
 }
 
 func recordEvent(ctx context.Context, o Options, e fleet.Event) error {

@@ -42,7 +42,7 @@ func Locked(ctx context.Context, s Store, effects effect.Runner, name, who, leas
 		}
 		unlock(ctx, lease != "", func(ctx context.Context) error {
 			return effects.Do(ctx, LabelUnlock, func(ctx context.Context) error {
-				return consul.Patiently(ctx, nil, func(ctx context.Context) error {
+				return consul.WithRetry(ctx, nil, func(ctx context.Context) error {
 					if lease == "" {
 						return s.DestroySession(ctx, id)
 					}
@@ -111,7 +111,7 @@ func unlock(ctx context.Context, goesOn bool, try func(ctx context.Context) erro
 		if ctx.Err() != nil {
 			break
 		}
-		if !errors.Is(err, consul.ErrOut) || !goesOn {
+		if !errors.Is(err, consul.ErrUnavailable) || !goesOn {
 			return
 		}
 		select {

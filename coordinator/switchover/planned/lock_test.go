@@ -34,7 +34,7 @@ func (l *leaderless) end(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if time.Now().Before(l.back) {
-		return fmt.Errorf("%w: it answered 500: No cluster leader", consul.ErrOut)
+		return fmt.Errorf("%w: it answered 500: No cluster leader", consul.ErrUnavailable)
 	}
 	l.freed = time.Now()
 	return nil

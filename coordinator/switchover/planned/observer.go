@@ -97,7 +97,7 @@ func (ob Observer) Unsettled(ctx context.Context, master string) string {
 }
 
 // failing describes the first failed check that was not forced.
-func (ob Observer) failing(w fleet.World, a fleet.Assessment) string {
+func (ob Observer) failing(w fleet.State, a fleet.Assessment) string {
 	// After a switchover, co-located masters are not spread again for a minute.
 	forced := map[string]bool{cluster.CheckMasters: ob.Options.kind() == drill.Failover}
 	for _, name := range ob.Options.Force {

@@ -18,7 +18,7 @@ import (
 )
 
 // checkShard is Check for a shard of a cluster.
-func checkShard(ctx context.Context, o Options, w fleet.World) (Finding, error) {
+func checkShard(ctx context.Context, o Options, w fleet.State) (Finding, error) {
 	t, found := drill.ShardOf(w, assess.Group(w, o.Group), o.Fleet, o.Shard, o.kind())
 	if !found {
 		return Finding{}, fmt.Errorf("%w: shard %d of %q has no master with slots; see: redfleet status %[3]s", ErrRefused, o.Shard, o.Group)
@@ -28,10 +28,10 @@ func checkShard(ctx context.Context, o Options, w fleet.World) (Finding, error) 
 		return Finding{}, err
 	}
 	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group)}
-	for _, r := range drill.InTheWay(o.kind(), o.Group, operation.Open(w)) {
+	for _, r := range drill.BlockingOperations(o.kind(), o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}
-	return Finding{Target: t, Judgement: drill.JudgeShard(t, facts, queryCluster(ctx, via, t, password), o.Force), password: password, via: via}, nil
+	return Finding{Target: t, Judgement: drill.CheckShard(t, facts, queryCluster(ctx, via, t, password), o.Force), password: password, via: via}, nil
 }
 
 // queryCluster queries all cluster instances concurrently and returns the responses.

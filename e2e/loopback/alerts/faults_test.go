@@ -157,9 +157,9 @@ func manualConfigSet(nth int, directive, value string) injection {
 // canaryDies leaves a rollout soaking, so its stage must run last.
 func canaryDies(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.run(t, "restart", g.name, "--soak 1h --yes")
-	s.waitState(t, func(w fleet.World) (bool, string) {
+	s.waitState(t, func(w fleet.State) (bool, string) {
 		for _, r := range w.Requests {
-			if r.Phase == fleet.RequestSoak && r.Canary.Group == g.name {
+			if r.Phase == fleet.OperationSoak && r.Canary.Group == g.name {
 				s.signal(t, g.server(number(r.Canary.Node)), syscall.SIGKILL)
 				return true, ""
 			}

@@ -46,7 +46,7 @@ func planned() stage {
 					s.powerOff(t, 6)
 					time.Sleep(alertTimeout) // long enough for any alert
 					s.startAgent(t, 6)
-					s.waitState(t, func(w fleet.World) (bool, string) { return w.Silence("n6") == "", "n6 is not heard" })
+					s.waitState(t, func(w fleet.State) (bool, string) { return w.WhyUnresponsive("n6") == "", "n6 is not heard" })
 					s.run(t, "undrain n6")
 				})
 			},
@@ -76,12 +76,12 @@ func planned() stage {
 				step(t, "cluster-rebalance", slots, func() { s.change(t, func() {}, "cluster rebalance scaled") })
 			},
 		})
-		s.waitState(t, func(w fleet.World) (bool, string) {
+		s.waitState(t, func(w fleet.State) (bool, string) {
 			for _, r := range w.Requests {
-				if r.Refused && !r.Rotates() && r.Kind != fleet.RequestRepair && r.Part == "" {
+				if r.Refused && !r.Rotates() && r.Kind != fleet.OperationRepair && r.Part == "" {
 					t.Fatalf("%s was not carried out: %s", r.Kind, r.Outcome)
 				}
-				if r.Phase != fleet.RequestDone {
+				if r.Phase != fleet.OperationDone {
 					return false, string(r.Kind) + " waits for " + r.Waits
 				}
 			}
@@ -104,7 +104,7 @@ func (s *site) rotateKey(t *testing.T) {
 	s.stopDaemon("c1", syscall.SIGTERM)
 	s.stopDaemon("c2", syscall.SIGTERM)
 	s.startCoordinators(t)
-	s.waitState(t, func(w fleet.World) (bool, string) {
+	s.waitState(t, func(w fleet.State) (bool, string) {
 		return !slices.ContainsFunc(s.nodes, func(node int) bool { return len(w.Reports[name(node)].Report.Keys) < 2 }), "an agent lacks the new key"
 	})
 	s.run(t, "key rotate --yes --wait")

@@ -158,7 +158,7 @@ func (s *site) shell(ctx context.Context, line string, env ...string) fleettest.
 func (s *site) submit(t *testing.T, line string, env ...string) {
 	t.Helper()
 	if strings.Contains(line, "node remove") {
-		s.waitState(t, func(w fleet.World) (bool, string) {
+		s.waitState(t, func(w fleet.State) (bool, string) {
 			err := admin.Queued(w)
 			return err == nil, fmt.Sprint(err)
 		})
@@ -198,7 +198,7 @@ func (s *site) apply(t *testing.T, edit func(), flags ...string) {
 }
 
 // waitState polls the records until holds returns true.
-func (s *site) waitState(t *testing.T, holds func(fleet.World) (bool, string)) {
+func (s *site) waitState(t *testing.T, holds func(fleet.State) (bool, string)) {
 	t.Helper()
 	waittest.NoError(t, 5*time.Minute, func() error {
 		w, err := s.World(t.Context())
@@ -216,9 +216,9 @@ func (s *site) waitState(t *testing.T, holds func(fleet.World) (bool, string)) {
 // waitIdle waits until a group is verified, and has no operation.
 func (s *site) waitIdle(t *testing.T, g *group) {
 	t.Helper()
-	s.waitState(t, func(w fleet.World) (bool, string) {
+	s.waitState(t, func(w fleet.State) (bool, string) {
 		for _, r := range w.Requests {
-			if r.Phase != fleet.RequestDone && slices.Contains(r.Groups, g.name) {
+			if r.Phase != fleet.OperationDone && slices.Contains(r.Groups, g.name) {
 				return false, fmt.Sprintf("%s of %s waits for %s", r.Kind, g.name, r.Waits)
 			}
 		}

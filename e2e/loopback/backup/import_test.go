@@ -106,7 +106,7 @@ func busyClients(t *testing.T, c goredis.UniversalClient, oneSlot bool) (refused
 		})
 	}
 	t.Cleanup(func() { stop(); running.Wait() })
-	waittest.For(t, redistest.Patience, "the clients write", func() bool { return writes.Load() > 0 })
+	waittest.For(t, redistest.Timeout, "the clients write", func() bool { return writes.Load() > 0 })
 	return func() ([]int64, int64) {
 		defer time.AfterFunc(20*time.Second, stop).Stop()
 		if running.Wait(); ctx.Err() != nil {

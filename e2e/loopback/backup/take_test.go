@@ -40,7 +40,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	// Kill the command during the upload. The next run uploads the rest.
 	slow := r.Command(r.t.Context(), "backup", "main", "--to", r.store, "--rate", "1KB")
 	fleettest.Must(t, slow.Start())
-	waittest.For(t, redistest.Patience, "it sends", func() bool {
+	waittest.For(t, redistest.Timeout, "it sends", func() bool {
 		begun, _ := filepath.Glob(filepath.Join(r.store, r.Name, "main", "backups", "*"))
 		return len(begun) > 0
 	})
@@ -95,7 +95,7 @@ func (r *rig) checkLogContinues(listed func() backup.Listing) {
 	for _, command := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait", "--soak", "1s"}} {
 		r.Run(command...)
 		after := time.Now()
-		waittest.For(t, redistest.Patience, "the log continues after "+command[0], func() bool {
+		waittest.For(t, redistest.Timeout, "the log continues after "+command[0], func() bool {
 			w := listed().Windows
 			return len(w) > 0 && w[len(w)-1].To.After(after)
 		})

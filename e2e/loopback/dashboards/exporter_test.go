@@ -66,7 +66,7 @@ func TestSameAsTheExporterLong(t *testing.T) {
 	}
 	instances["sentinel"].Do("SENTINEL", "SET", "main", "auth-pass", proxytest.Password)
 	instances["sentinel"].Do("SENTINEL", "RESET", "main")
-	waittest.For(t, redistest.Patience, "the sentinel knows the replica", func() bool { return strings.Contains(instances["sentinel"].Info("master0"), "slaves=1") })
+	waittest.For(t, redistest.Timeout, "the sentinel knows the replica", func() bool { return strings.Contains(instances["sentinel"].Info("master0"), "slaves=1") })
 	master.Do("SET", "key", "value", "EX", 1000)
 	master.Do("GET", "key")
 	master.Do("EVAL", "for i = 1, 3e7 do end return 1", 0) // for the slow log and the latency monitor
@@ -85,7 +85,7 @@ func compare(t *testing.T, program string, s proxytest.Server, sentinel bool) {
 	defer ours.Close()
 	fleettest.StartProcess(t, exec.Command("env", "REDIS_PASSWORD="+proxytest.Password, program, "-redis.addr", s.Addr.String(), "-web.listen-address", theirs))
 	theirs = "http://" + theirs + "/metrics"
-	waittest.For(t, redistest.Patience, "the exporter answers", func() bool { _, err := fleettest.Get(theirs); return err == nil })
+	waittest.For(t, redistest.Timeout, "the exporter answers", func() bool { _, err := fleettest.Get(theirs); return err == nil })
 	scrape(t, ours.URL) // so that the server has run the commands of both
 	before, want, after := scrape(t, ours.URL), scrape(t, theirs), scrape(t, ours.URL)
 	same := 0

@@ -35,8 +35,8 @@ func TestUnderShippedPolicies(t *testing.T) {
 	}
 
 	viewer := acl.Client(t, policy.Viewer(f.Name).HCL())
-	waittest.For(t, servingIn, "a viewer sees the group serve", func() bool { // polls, like WaitServing
-		w, err := records.LoadWorld(t.Context(), viewer, f.Name, time.Now(), true)
+	waittest.For(t, servingTimeout, "a viewer sees the group serve", func() bool { // polls, like WaitServing
+		w, err := records.LoadState(t.Context(), viewer, f.Name, time.Now(), true)
 		if err != nil {
 			t.Fatalf("a viewer cannot read the fleet: %v", err)
 		}
@@ -86,15 +86,15 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 	f.StartCoordinator(1, nil)
 	f.StartAgent(1, nil)
 	if strings.Contains(dropped.Name, "/request/") { // an operation that the coordinator can only close
-		putRecord(t, f, f.Keys.Request("1"), fleet.Request{Format: fleet.Format, ID: "1", Kind: fleet.RequestReplace, Node: "n9", Phase: fleet.RequestMade})
+		putRecord(t, f, f.Keys.Operation("1"), fleet.Operation{Format: fleet.Format, ID: "1", Kind: fleet.OperationReplace, Node: "n9", Phase: fleet.OperationPending})
 	}
 	if dropped.Name == f.Keys.Drill() {
-		r := operation.New("1", "test", time.Now(), fleet.RequestFailover, []string{"main"})
+		r := operation.New("1", "test", time.Now(), fleet.OperationFailover, []string{"main"})
 		r.Node = "n1"
-		putRecord(t, f, f.Keys.Request("1"), r)
+		putRecord(t, f, f.Keys.Operation("1"), r)
 	}
 	killed, asked := false, false
-	waittest.For(t, servingIn, "a refusal for want of "+dropped.String(), func() bool {
+	waittest.For(t, servingTimeout, "a refusal for want of "+dropped.String(), func() bool {
 		// Restarting an instance makes the agent write an event.
 		if a, err := f.Assessment(t.Context()); err == nil && a.State == fleet.GroupServing && !killed {
 			kill(t, f, 1, fleet.KindRedis)
@@ -120,10 +120,10 @@ func submitSettingsChange(t *testing.T, f *Fleet) {
 	if err != nil || unread != nil {
 		t.Fatal(err, unread)
 	}
-	s := fleet.AskedSettings{Was: w.Spec.Spec.Groups[0], Next: w.Spec.Spec.Groups[0]}
+	s := fleet.SubmittedSettings{Was: w.Spec.Spec.Groups[0], Next: w.Spec.Spec.Groups[0]}
 	s.Next.Config = fleet.Directives{"timeout": {"5"}}
-	putRecord(t, f, f.Keys.Desk(fleet.Desk{Group: "main", Admin: true})+"01000000000000000000000000",
-		fleet.Ask{Format: fleet.Format, Term: lease.Session, Settings: &s, Request: &fleet.Request{Kind: fleet.RequestSettings, Groups: []string{"main"}}})
+	putRecord(t, f, f.Keys.Inbox(fleet.Inbox{Group: "main", Admin: true})+"01000000000000000000000000",
+		fleet.Submission{Format: fleet.Format, Term: lease.Session, Settings: &s, Request: &fleet.Operation{Kind: fleet.OperationSettings, Groups: []string{"main"}}})
 }
 
 // rawReports returns the raw agent reports, which include the instances' errors.
@@ -139,8 +139,8 @@ func rawReports(t *testing.T, f *Fleet) string {
 }
 
 // missingPermissions returns the permissions that log reports as missing.
-func missingPermissions(log string) []consul.Right {
-	var out []consul.Right
+func missingPermissions(log string) []consul.Permission {
+	var out []consul.Permission
 	for line := range strings.Lines(strings.ReplaceAll(log, `\"`, `"`)) {
 		if _, text, found := strings.Cut(line, "missing permission "); found {
 			resource, rest, _ := strings.Cut(text, ` "`)
@@ -148,7 +148,7 @@ func missingPermissions(log string) []consul.Right {
 			access := strings.FieldsFunc(rest, func(r rune) bool { return r < 'a' || r > 'z' })
 			resource, prefix := strings.CutSuffix(resource, "_prefix")
 			if len(access) > 0 {
-				out = append(out, consul.Right{Resource: resource, Prefix: prefix, Name: name, Access: access[0]})
+				out = append(out, consul.Permission{Resource: resource, Prefix: prefix, Name: name, Access: access[0]})
 			}
 		}
 	}

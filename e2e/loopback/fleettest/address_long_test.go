@@ -42,7 +42,7 @@ func newAddressChange(t *testing.T, edit func(*fleet.GroupSpec)) *addressChange 
 	for i := 1; i <= 3; i++ {
 		r.startNode(i, i)
 	}
-	r.roles(f.WaitServing(servingIn))
+	r.roles(f.WaitServing(servingTimeout))
 	fill(t, f.Redis(r.master), "before")
 	waitKeyCount(t, f, manyKeys)
 	return r
@@ -235,7 +235,7 @@ func (r *addressChange) checkCloneIsRejected() {
 	Must(t, os.RemoveAll(copied.StateDir+"/run")) // the processes are not copied
 	before, _ := f.World(t.Context())
 	f.StartAgent(clone, func(o *agent.Options) { o.Config.Node = node(r.master) })
-	waittest.For(t, servingIn, "the clone reports why it starts nothing", func() bool {
+	waittest.For(t, servingTimeout, "the clone reports why it starts nothing", func() bool {
 		w, _ := f.World(t.Context())
 		all := w.Reports[node(r.master)].Report.Instances
 		return len(all) > 0 && strings.Contains(all[0].Reason, "this node is at "+f.Host(clone))

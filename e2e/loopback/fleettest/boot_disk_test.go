@@ -73,7 +73,7 @@ func TestBootWithBrokenState(t *testing.T) {
 			if err == nil {
 				t.Fatalf("the fence let it start: %v", start)
 			}
-			if !holds(err.Error(), tc.want...) {
+			if !containsAll(err.Error(), tc.want...) {
 				t.Errorf("the refusal is %q, want %q in it", err, tc.want)
 			}
 			if ReadFile(t, conf) != before {
@@ -112,7 +112,7 @@ func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	}
 	startUnit(t, f, 1, sentinelID)
 	startUnit(t, f, 2, sentinelID)
-	start, err := fenceOn(t, f, master, servingIn) // it still has its data
+	start, err := fenceOn(t, f, master, servingTimeout) // it still has its data
 	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 	if !strings.Contains(ReadFile(t, stateFile(f, master)), `"started": true`) {
 		t.Error("the start was not remembered")
@@ -136,7 +136,7 @@ func TestBootWithAnOutdatedRole(t *testing.T) {
 	wantHeld(t, err, "no-majority")
 	startUnit(t, f, 1, sentinelID)
 	startUnit(t, f, 2, sentinelID)
-	start, err := fenceOn(t, f, replica, servingIn)
+	start, err := fenceOn(t, f, replica, servingTimeout)
 	wantStart(t, start, err, addrOf(f, master), "follow")
 	if !strings.Contains(ReadFile(t, confFile(f, replica)), "\nreplicaof "+f.Host(master)+" 6379\n") {
 		t.Error("the role was not written")
@@ -165,7 +165,7 @@ func TestBootInterrupted(t *testing.T) {
 			if label == apply.LabelBegin { // data that the server would ignore
 				replaceAOFWithSnapshot(t, instanceDir(f, master, fleet.KindRedis))
 			}
-			wait := servingIn // for the sentinels to start
+			wait := servingTimeout // for the sentinels to start
 			if label == boot.LabelDown {
 				wait = time.Second
 			} else if reached[boot.LabelDown] == 2 && reached[boot.LabelClear] == 0 && at == effect.Before {
@@ -190,7 +190,7 @@ func TestBootInterrupted(t *testing.T) {
 			t.Errorf("%s was interrupted %d times, want before and after", label, reached[label])
 		}
 	}
-	start, err := fenceOn(t, f, master, servingIn)
+	start, err := fenceOn(t, f, master, servingTimeout)
 	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 	if !strings.Contains(ReadFile(t, confFile(f, master)), "\nreplica-read-only yes\n") {
 		t.Error("after the cuts the file is not what it should be")

@@ -81,7 +81,7 @@ func TestBootOnAMinority(t *testing.T) {
 		t.Errorf("a fence that held the server changed its file to:\n%s", redacted(now))
 	}
 	startUnit(t, f, master%3+1, sentinelID)
-	start, err := fenceOn(t, f, master, servingIn)
+	start, err := fenceOn(t, f, master, servingTimeout)
 	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 }
 
@@ -94,7 +94,7 @@ func TestBootAfterAStall(t *testing.T) {
 	startUnit(t, f, master%3+1, sentinelID)
 	still, noted, maximum, rules := true, 0, 1, []string{}
 	start, err := boot.Fence(t.Context(), boot.Options{
-		Config: f.AgentConfig(master), Instance: redisID, Wait: servingIn,
+		Config: f.AgentConfig(master), Instance: redisID, Wait: servingTimeout,
 		Tell: func(h boot.Held) {
 			if rules = append(rules, h.Rule); noted > 0 && h.Rule != "stale-answers" {
 				maximum++ // a sentinel can reply late on a busy host, which causes another start attempt
@@ -138,7 +138,7 @@ func TestBootWithoutItsData(t *testing.T) {
 		startUnit(t, f, i, redisID)
 	}
 	for _, i := range others(master) {
-		waittest.For(t, servingIn, "a replica shows the data", func() bool {
+		waittest.For(t, servingTimeout, "a replica shows the data", func() bool {
 			info, err := f.Redis(i).Observe(t.Context())
 			return err == nil && info.Keys > 0
 		})
@@ -197,7 +197,7 @@ func TestBootQueriesEachPeerOnce(t *testing.T) {
 	dials := map[string]*atomic.Int32{}
 	for _, i := range others(master) {
 		server, sentinel := f.Redis(i), f.Sentinel(i)
-		waittest.NoError(t, servingIn, func() error { return errors.Join(server.Ping(t.Context()), sentinel.Ping(t.Context())) })
+		waittest.NoError(t, servingTimeout, func() error { return errors.Join(server.Ping(t.Context()), sentinel.Ping(t.Context())) })
 		for _, port := range []int{redisPort, sentinelPort} {
 			dials[fleet.Addr{Host: f.Host(i), Port: port}.String()] = new(atomic.Int32)
 		}

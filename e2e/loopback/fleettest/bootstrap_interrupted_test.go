@@ -203,7 +203,7 @@ func checkRoles(t *testing.T, f *Fleet, master fleet.Addr) {
 	for i := 1; i <= bootstrapNodes; i++ {
 		server, self := f.Redis(i), fleet.Addr{Host: f.Host(i), Port: 6379}
 		var role redis.Role
-		waittest.For(t, servingIn, fmt.Sprintf("n%d answers", i), func() (ok bool) {
+		waittest.For(t, servingTimeout, fmt.Sprintf("n%d answers", i), func() (ok bool) {
 			var err error
 			role, err = server.Role(t.Context())
 			return err == nil
@@ -215,7 +215,7 @@ func checkRoles(t *testing.T, f *Fleet, master fleet.Addr) {
 		if role.Role != want.Role || role.Master != want.Master {
 			t.Errorf("n%d is %s of %s, want %s of %s", i, role.Role, role.Master, want.Role, want.Master)
 		}
-		waittest.For(t, servingIn, fmt.Sprintf("the probe key is gone from n%d", i), func() bool { // a failed step is retried after a second
+		waittest.For(t, servingTimeout, fmt.Sprintf("the probe key is gone from n%d", i), func() bool { // a failed step is retried after a second
 			_, found, err := server.Get(t.Context(), fleet.ProbeKey("main"))
 			return err == nil && !found
 		})

@@ -99,12 +99,12 @@ func existingData(t *testing.T) scenario {
 // checkData checks that the node with data became master, and that every node has the data, has AOF
 // enabled and can be promoted.
 func checkData(t *testing.T, f *Fleet) {
-	if a := f.WaitServing(servingIn); a.Master.Node != "n2" {
+	if a := f.WaitServing(servingTimeout); a.Master.Node != "n2" {
 		t.Errorf("the master is %s, not n2, which had the data", a.Master.Node)
 	}
 	for i := 1; i <= bootstrapNodes; i++ {
 		server := f.Redis(i)
-		waittest.For(t, servingIn, fmt.Sprintf("n%d has the data, AOF and priority 100", i), func() bool {
+		waittest.For(t, servingTimeout, fmt.Sprintf("n%d has the data, AOF and priority 100", i), func() bool {
 			got, _, err := server.Get(t.Context(), keptKey)
 			conf, errConf := server.ConfigGet(t.Context(), "appendonly", "replica-priority")
 			return errors.Join(err, errConf) == nil && got == keptValue &&
@@ -140,7 +140,7 @@ func lostState() scenario {
 		name: "lost state folder", coordinators: 1, labels: []effect.Label{publish.LabelTakeOver},
 		prepare: func(t *testing.T, f *Fleet) {
 			m := f.killableAgent(1, nil)
-			waittest.For(t, servingIn, "the first run of n1 reports", func() bool {
+			waittest.For(t, servingTimeout, "the first run of n1 reports", func() bool {
 				e, found, err := f.Client.Get(t.Context(), f.Keys.Report("n1"))
 				return err == nil && found && e.Session != ""
 			})
@@ -163,7 +163,7 @@ func staleService() scenario {
 			Must(t, err)
 		},
 		check: func(t *testing.T, f *Fleet) {
-			waittest.For(t, servingIn, "the left service is gone", func() bool { // the report is written before the services
+			waittest.For(t, servingTimeout, "the left service is gone", func() bool { // the report is written before the services
 				known, err := f.Client.AgentServices(t.Context())
 				return err == nil && known["left"].ID == ""
 			})
@@ -196,7 +196,7 @@ func manyEvents() scenario {
 			}
 		},
 		check: func(t *testing.T, f *Fleet) {
-			waittest.For(t, servingIn, fmt.Sprintf("the history has %d events at most", kept), func() bool {
+			waittest.For(t, servingTimeout, fmt.Sprintf("the history has %d events at most", kept), func() bool {
 				keys, err := f.Client.Keys(t.Context(), f.Keys.Events())
 				return err == nil && len(keys) <= kept
 			})
@@ -221,7 +221,7 @@ func spareNode() scenario {
 		name: "spare node", coordinators: 1, labels: []effect.Label{coordinator.LabelKeys},
 		prepare: func(t *testing.T, f *Fleet) { reportNodes(t, f, []string{"spare"}) },
 		check: func(t *testing.T, f *Fleet) {
-			waittest.For(t, servingIn, "the spare node has a key to watch", func() bool {
+			waittest.For(t, servingTimeout, "the spare node has a key to watch", func() bool {
 				e, found, err := f.Client.Get(t.Context(), f.Keys.Goal("spare"))
 				return err == nil && found && len(e.Value) == 0
 			})

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// servingIn is the timeout for bootstrap. It allows for a busy host: a sentinel that stalls for
+	// servingTimeout is the timeout for bootstrap. It allows for a busy host: a sentinel that stalls for
 	// 2 s, as in an fsync, enters TILT for 30 s, which delays verification.
-	servingIn = 45 * time.Second
+	servingTimeout = 45 * time.Second
 	// failoverTimeout is the timeout for a failover and the rejoin after it. With quickDetection, a stall
 	// can cause a second one. Sentinel takes about 10 s to demote a master that came back (S12).
 	failoverTimeout = 60 * time.Second
@@ -35,15 +35,15 @@ func slowDetection(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(
 func bringUp(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
 	_, addr := StandIn(t)
-	return bringOn(t, addr, n, edit)
+	return bringUpOn(t, addr, n, edit)
 }
 
-func bringOn(t *testing.T, consulAddr string, n int, edit func(*fleet.GroupSpec)) *Fleet {
+func bringUpOn(t *testing.T, consulAddr string, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
 	f := New(t, &nets, consulAddr)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(n, edit)})
 	f.startDaemons(n)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	return f
 }
 
@@ -96,7 +96,7 @@ func checkReplication(t *testing.T, f *Fleet, n int) {
 			continue
 		}
 		r := f.Redis(i)
-		waittest.For(t, servingIn, "the write on replica n"+fmt.Sprint(i), func() bool {
+		waittest.For(t, servingTimeout, "the write on replica n"+fmt.Sprint(i), func() bool {
 			got, _, err := r.Get(t.Context(), "greeting")
 			return err == nil && got == value
 		})
@@ -104,7 +104,7 @@ func checkReplication(t *testing.T, f *Fleet, n int) {
 			t.Errorf("a write on replica n%d gave %v, want READONLY", i, err)
 		}
 	}
-	waittest.For(t, servingIn, "the probe key is gone", func() bool { // a failed step is retried after a second
+	waittest.For(t, servingTimeout, "the probe key is gone", func() bool { // a failed step is retried after a second
 		_, found, err := f.Redis(master).Get(t.Context(), fleet.ProbeKey("main"))
 		return err == nil && !found
 	})

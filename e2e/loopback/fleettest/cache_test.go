@@ -71,7 +71,7 @@ func TestFullMemory(t *testing.T) {
 		t.Errorf("the group is %s: %s", a.State, a.Reason)
 	}
 	Must(t, c.FlushAll(t.Context()).Err())
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	waittest.For(t, detectionTimeout, "one event of it, and one of its end", func() bool {
 		return countEvents(t, f, "on "+node(master)+" refuses writes (OOM)") == 1 && countEvents(t, f, "has memory for writes again") == 1
 	})

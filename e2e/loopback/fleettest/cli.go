@@ -241,7 +241,7 @@ func (r *Rig) WriteSpec(format string, args ...any) string {
 }
 
 // State reads the fleet's records.
-func (r *Rig) State() fleet.World {
+func (r *Rig) State() fleet.State {
 	r.t.Helper()
 	w, err := r.World(r.t.Context())
 	Must(r.t, err)
@@ -249,7 +249,7 @@ func (r *Rig) State() fleet.World {
 }
 
 // WaitState waits until ok accepts the fleet's records.
-func (r *Rig) WaitState(what string, ok func(fleet.World) bool) {
+func (r *Rig) WaitState(what string, ok func(fleet.State) bool) {
 	r.t.Helper()
 	waittest.For(r.t, 90*time.Second, what, func() bool { return ok(r.State()) })
 }

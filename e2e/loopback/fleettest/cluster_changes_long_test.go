@@ -56,7 +56,7 @@ func newClusterUnderChange(t *testing.T, beside ...string) *clusterUnderChange {
 		}
 		c.agent(i)
 	}
-	f.WaitFor(servingIn, "verified, and recorded so", func(a fleet.Assessment) bool {
+	f.WaitFor(servingTimeout, "verified, and recorded so", func(a fleet.Assessment) bool {
 		return assess.Verified(a) && f.state(t).Groups["main"].Phase == fleet.PhaseServing
 	})
 	return c
@@ -69,19 +69,19 @@ func (c *clusterUnderChange) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, spec
 	edit(&next.Groups[0])
 	w := c.f.state(c.t)
 	p := specdiff.Compare(next, w, plan.Made(w))
-	p.JudgeSettings(c.t.Context(), w,
+	p.ValidateSettings(c.t.Context(), w,
 		func(ctx context.Context, _ string, configs ...fleet.Directives) ([]engine.Verdict, error) {
-			return own.Judge(ctx, configs...)
+			return own.Validate(ctx, configs...)
 		},
 		func(ctx context.Context, _ string) (map[string]string, error) { return own.Defaults(ctx) })
 	return next, p
 }
 
 // apply checks that the edit needs an operation of the given kind, and submits it.
-func (c *clusterUnderChange) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) string {
+func (c *clusterUnderChange) apply(kind fleet.OperationKind, edit func(*fleet.GroupSpec)) string {
 	c.t.Helper()
 	next, p := c.plan(edit)
-	if len(p.Set) != 1 || p.Set[0].Rolls != (kind == fleet.RequestRollout) {
+	if len(p.Set) != 1 || p.Set[0].Rolls != (kind == fleet.OperationRollout) {
 		c.t.Fatalf("it takes no %s: %+v", kind, p)
 	}
 	c.t.Log(p.Lines(c.f.state(c.t), nil))
@@ -90,14 +90,14 @@ func (c *clusterUnderChange) apply(kind fleet.RequestKind, edit func(*fleet.Grou
 	return c.submit(kind)
 }
 
-func (c *clusterUnderChange) submit(kind fleet.RequestKind) string {
+func (c *clusterUnderChange) submit(kind fleet.OperationKind) string {
 	r := newRollout(time.Second, rolloutTimeout)
 	r.Kind = kind
 	return submit(c.t, c.f, r)
 }
 
 // waitOperation waits until an operation satisfies so.
-func (c *clusterUnderChange) waitOperation(id string, cond func(fleet.Request) bool) (r fleet.Request) {
+func (c *clusterUnderChange) waitOperation(id string, cond func(fleet.Operation) bool) (r fleet.Operation) {
 	c.t.Helper()
 	last := ""
 	c.waitUntil(c.t, rolloutTimeout, "operation "+id+" goes on", func() bool {
@@ -117,7 +117,7 @@ func (c *clusterUnderChange) waitOperation(id string, cond func(fleet.Request) b
 // waitDone waits until an operation is done and all checks pass.
 func (c *clusterUnderChange) waitDone(id string) {
 	c.t.Helper()
-	c.waitOperation(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused })
+	c.waitOperation(id, func(r fleet.Operation) bool { return r.Phase == fleet.OperationDone && !r.Refused })
 	c.waitVerified()
 }
 
@@ -217,7 +217,7 @@ func TestClusterSettingsLong(t *testing.T) {
 	t.Parallel()
 	c := newClusterUnderChange(t)
 	_, done := c.startWriters("settings")
-	id := c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) {
+	id := c.apply(fleet.OperationSettings, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxclients": {"900"}, "cluster-allow-reads-when-down": {"yes"}}
 		g.Cluster.NodeTimeout = fleet.Duration(3 * time.Second)
 	})
@@ -225,7 +225,7 @@ func TestClusterSettingsLong(t *testing.T) {
 	c.checkDirective("maxclients", "900")
 	c.checkDirective("cluster-allow-reads-when-down", "yes")
 	c.checkDirective("cluster-node-timeout", "3000")
-	c.waitDone(c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(4 * time.Second) }))
+	c.waitDone(c.apply(fleet.OperationSettings, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(4 * time.Second) }))
 	c.checkDirective("cluster-node-timeout", "4000")
 
 	i := c.f.Cluster().Shards[0].Servers[1]
@@ -250,11 +250,11 @@ func TestClusterSettingsLong(t *testing.T) {
 	c.spec.Groups[0].Config = maps.Clone(working)
 	c.spec.Groups[0].Config["databases"] = []string{"0"} // bypasses apply's validation
 	c.f.Apply(fleet.SpecRecord{Spec: c.spec})
-	id = c.submit(fleet.RequestRollout)
-	if r := c.waitOperation(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
+	id = c.submit(fleet.OperationRollout)
+	if r := c.waitOperation(id, func(r fleet.Operation) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
 		t.Error("it does not mention why")
 	}
-	c.waitDone(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = working }))
+	c.waitDone(c.apply(fleet.OperationRollout, func(g *fleet.GroupSpec) { g.Config = working }))
 	done()
 	if got := c.startCounts(); got[3] != 1 || got[4] == 1 {
 		t.Errorf("the instances were started %v times; want those of one node to be touched", got)
@@ -269,20 +269,20 @@ func TestClusterRotationLong(t *testing.T) {
 	f, old := c.f, c.f.Password()
 	kept := fillCluster(t, f, 6000)
 	use, done := c.startWriters("rotate")
-	move := newOperation(fleet.RequestReshard)
-	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: fleet.AllSlots().Lowest(3000), From: 1, To: 2}}, KeysPerSecond: 100}
+	move := newOperation(fleet.OperationReshard)
+	move.Cluster = fleet.ClusterOperation{Moves: []fleet.SlotMove{{Slots: fleet.AllSlots().Lowest(3000), From: 1, To: 2}}, KeysPerSecond: 100}
 	submit(t, f, move)
-	c.waitOperation(move.ID, func(r fleet.Request) bool { return r.Cluster.Progress.Slots > 0 })
+	c.waitOperation(move.ID, func(r fleet.Operation) bool { return r.Cluster.Progress.Slots > 0 })
 
 	id, password := beginRotation(t, f, rotationGrace)
-	c.waitOperation(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace })
+	c.waitOperation(id, func(r fleet.Operation) bool { return r.Phase == fleet.OperationGrace })
 	use(password)
-	c.waitOperation(submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{}), func(r fleet.Request) bool { return r.Phase == fleet.RequestWatching })
+	c.waitOperation(submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{}), func(r fleet.Operation) bool { return r.Phase == fleet.OperationWatching })
 	r := f.state(t).Requests[move.ID]
-	if r.Phase != fleet.RequestMoving {
+	if r.Phase != fleet.OperationMoving {
 		t.Fatalf("the slots do not move any more: %+v", r)
 	}
-	r = c.waitOperation(move.ID, func(now fleet.Request) bool { return now.Cluster.Progress.Keys > r.Cluster.Progress.Keys })
+	r = c.waitOperation(move.ID, func(now fleet.Operation) bool { return now.Cluster.Progress.Keys > r.Cluster.Progress.Keys })
 	r.Cluster.KeysPerSecond = 0
 	submit(t, f, r)
 	c.waitDone(move.ID)
@@ -297,7 +297,7 @@ func TestClusterRotationLong(t *testing.T) {
 	both, err := f.Key.Renewed()
 	Must(t, err)
 	c.setFleetKey(both)
-	c.waitDone(submitRotation(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()}))
+	c.waitDone(submitRotation(t, f, fleet.OperationRekey, fleet.Rotation{Recipient: both.Newest()}))
 	c.setFleetKey(both.For(both.Newest()).Alone())
 	master := f.Cluster().Shards[0].Master
 	killClusterInstance(t, f, master)
@@ -326,7 +326,7 @@ func TestClusterUpgradeLong(t *testing.T) {
 	_, done := c.startWriters("upgrade")
 	c.watchAvailability()
 	c.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelStart})
-	c.waitDone(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.EngineVersion, g.Config = "8.8", fleet.Directives{"tcp-backlog": {"100"}} }))
+	c.waitDone(c.apply(fleet.OperationRollout, func(g *fleet.GroupSpec) { g.EngineVersion, g.Config = "8.8", fleet.Directives{"tcp-backlog": {"100"}} }))
 	done()
 	c.checkAllInterrupted(t)
 	c.checkDirective("tcp-backlog", "100")
@@ -345,13 +345,13 @@ func TestClusterEngineLong(t *testing.T) {
 	_, done := c.startWriters("engine")
 	c.watchAvailability()
 	valkey := func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineValkey, "9.1" }
-	id := c.apply(fleet.RequestRollout, valkey)
-	c.waitOperation(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestWaves })
-	back := c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineRedis, "" })
+	id := c.apply(fleet.OperationRollout, valkey)
+	c.waitOperation(id, func(r fleet.Operation) bool { return r.Phase == fleet.OperationWaves })
+	back := c.apply(fleet.OperationRollout, func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineRedis, "" })
 	c.waitDone(back)
 	c.checkVersion("redis_version:" + enginetest.Installed(t).Version.String())
 	c.checkStarts(1, 1, 1, 1, 3, 3)
-	c.waitDone(c.apply(fleet.RequestRollout, valkey))
+	c.waitDone(c.apply(fleet.OperationRollout, valkey))
 	done()
 	c.checkVersion("valkey_version:9.1.0")
 	c.checkStarts(2, 2, 2, 2, 4, 4)
@@ -368,19 +368,19 @@ func TestClusterRemoveLong(t *testing.T) {
 	defer taken.Close()
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, func(g *fleet.GroupSpec) { g.Port = 7000 })})
 	c.start(3)
-	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
-	waittest.For(t, servingIn, "the others run, and their masters have written", func() bool {
+	f.WaitFor(servingTimeout, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
+	waittest.For(t, servingTimeout, "the others run, and their masters have written", func() bool {
 		return 2 <= len(slices.DeleteFunc(f.Cluster().Servers, func(i *health.Instance) bool { return !i.Up || i.Report.Redis.ProbeSeen == "" }))
 	})
 	c.waitDone(correctSpec(t, f, f.ClusterSpec(3, nil)))
 
 	kept, was := fillCluster(t, f, 300), f.Cluster()
 	kept()
-	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused }
+	done := func(r fleet.Operation) bool { return r.Phase == fleet.OperationDone && !r.Refused }
 	c.waitOperation(removeGroup(t, f), done)
-	waittest.For(t, servingIn, "nothing is left but its data", func() bool {
+	waittest.For(t, servingTimeout, "nothing is left but its data", func() bool {
 		w := f.state(t)
-		return len(w.Services) == 0 && !w.Has("main") && len(w.Left("main")) == 3
+		return len(w.Services) == 0 && !w.Has("main") && len(w.NodesWithLeftovers("main")) == 3
 	})
 	keys := 0
 	for _, s := range was.Shards {
@@ -397,8 +397,8 @@ func TestClusterRemoveLong(t *testing.T) {
 	c.waitVerified()
 	kept()
 	c.waitOperation(removeGroup(t, f), done)
-	waittest.For(t, servingIn, "its directories are released", func() bool { return !f.state(t).Has("main") })
-	c.waitOperation(c.submit(fleet.RequestPurge), done)
+	waittest.For(t, servingTimeout, "its directories are released", func() bool { return !f.state(t).Has("main") })
+	c.waitOperation(c.submit(fleet.OperationPurge), done)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	c.waitVerified()
 	if n, err := clusterClient(t, f).Exists(t.Context(), "kept-0").Result(); n != 0 || err != nil {

@@ -59,15 +59,15 @@ func (c *fenceCluster) readLayout() {
 // checkViews returns an error unless the instances form one healthy cluster.
 func (c *fenceCluster) checkViews() error {
 	maps, masters := map[string]bool{}, 0
-	for _, member := range c.layout.Seats() {
+	for _, member := range c.layout.Members() {
 		s := redis.DialTimeout(member.Addr(), c.Password(), replyTimeout)
 		v, ok, err := s.Cluster(c.t.Context())
 		info, errInfo := s.Observe(c.t.Context())
 		_ = s.Close()
 		r := v.Report(c.layout)
-		_, shard, _ := c.layout.Seat(member.ID)
+		_, shard, _ := c.layout.Member(member.ID)
 		switch {
-		case err != nil || errInfo != nil || !ok || r.ID != member.ID || len(v.Nodes) != len(c.layout.Seats()) || len(r.Missing)+len(r.Failing)+len(r.Unreached)+len(r.Open) > 0:
+		case err != nil || errInfo != nil || !ok || r.ID != member.ID || len(v.Nodes) != len(c.layout.Members()) || len(r.Missing)+len(r.Failing)+len(r.Unreached)+len(r.Open) > 0:
 			return fmt.Errorf("%s says %+v, %w", member.Name(), r, errors.Join(err, errInfo))
 		case info.Role == fleet.RoleMaster && r.Slots.String() == shard.Begins.String():
 			masters++
@@ -148,8 +148,8 @@ func noDamage(string) error { return nil }
 func (c *fenceCluster) waitPersisted() {
 	c.t.Helper()
 	for _, i := range c.Cluster().Servers {
-		waittest.For(c.t, servingIn, "the keys are on disk", func() bool {
-			return holds(c.send(i, "INFO persistence"), "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_buffer_length:0\r\n")
+		waittest.For(c.t, servingTimeout, "the keys are on disk", func() bool {
+			return containsAll(c.send(i, "INFO persistence"), "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_buffer_length:0\r\n")
 		})
 	}
 }
@@ -157,7 +157,7 @@ func (c *fenceCluster) waitPersisted() {
 // waitHeld waits until a node reports an instance as down with words in the reason.
 func waitHeld(t *testing.T, f *Fleet, n int, words string) {
 	t.Helper()
-	waittest.For(t, servingIn, fmt.Sprintf("n%d says %q", n, words), func() bool {
+	waittest.For(t, servingTimeout, fmt.Sprintf("n%d says %q", n, words), func() bool {
 		w, _ := f.World(t.Context())
 		return slices.ContainsFunc(w.Reports[node(n)].Report.Instances, func(i fleet.InstanceReport) bool {
 			return i.State != fleet.Running && strings.Contains(i.Reason, words)
@@ -176,7 +176,7 @@ func TestClusterBootstrapInterruptedLong(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		r.startNode(i, i)
 	}
-	r.waitUntil(t, 2*servingIn, "it serves after every interruption", func() bool {
+	r.waitUntil(t, 2*servingTimeout, "it serves after every interruption", func() bool {
 		a, err := f.Assessment(t.Context())
 		return err == nil && a.State == fleet.GroupServing && failingChecks(a) == "" && !slices.ContainsFunc(r.armed(), func(c *crashPoint) bool { return !c.taken.Load() })
 	})
@@ -200,9 +200,9 @@ func TestClusterFormsOnceLong(t *testing.T) {
 			}
 		})
 	}
-	waittest.For(t, servingIn, "all instances run", func() bool {
+	waittest.For(t, servingTimeout, "all instances run", func() bool {
 		all := f.Cluster().Servers
-		return len(all) == 6 && !slices.ContainsFunc(all, func(i *health.Instance) bool { return !cluster.Says(i).OK })
+		return len(all) == 6 && !slices.ContainsFunc(all, func(i *health.Instance) bool { return !cluster.ReportOf(i).OK })
 	})
 	first := f.Cluster().Shards[0].Master
 	stopAgent(t, f, instanceNode(first))
@@ -210,7 +210,7 @@ func TestClusterFormsOnceLong(t *testing.T) {
 	Must(t, os.RemoveAll(filepath.Dir(f.AgentConfig(instanceNode(first)).DataDir)))
 	f.StartAgent(instanceNode(first), nil)
 	goOn.Store(true)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	fenceClusterOf(t, f).waitHealthy("the first master was wiped")
 	if n := strings.Count(eventLines(t, f), "created the cluster layout"); n != 1 {
 		t.Errorf("it was placed %d times", n)
@@ -240,7 +240,7 @@ func TestClusterRejoinsLong(t *testing.T) {
 
 	stopAgent(t, c.Fleet, instanceNode(replica))
 	c.send(replica, "CLUSTER RESET HARD", fmt.Sprintf("CLUSTER MEET %s %d", master.Addr.Host, master.Addr.Port))
-	waittest.For(t, servingIn, "it is known by a new id", func() bool {
+	waittest.For(t, servingTimeout, "it is known by a new id", func() bool {
 		v, _, _ := c.At(other.Addr).Cluster(t.Context())
 		return len(v.Report(c.layout).Strangers) == 1
 	})
@@ -251,7 +251,7 @@ func TestClusterRejoinsLong(t *testing.T) {
 	conf := redistest.Write(t, dir, "ghost.conf", fmt.Appendf(nil, "bind %s\ndir %s\ncluster-enabled yes\ncluster-announce-ip %[1]s\nprotected-mode no\n", host, dir))
 	ghost := redistest.Start(t, conf, net.JoinHostPort(host, "6379"), "")
 	ghost.Do("CLUSTER", "MEET", master.Addr.Host, master.Addr.Port)
-	waittest.For(t, servingIn, "the stranger is known", func() bool { return strings.Contains(c.send(other, "CLUSTER NODES"), host+":") })
+	waittest.For(t, servingTimeout, "the stranger is known", func() bool { return strings.Contains(c.send(other, "CLUSTER NODES"), host+":") })
 	ghost.Stop(syscall.SIGKILL)
 	c.waitHealthy("a ghost")
 
@@ -307,10 +307,10 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	restarted := time.Now()
 	c.StartAgent(instanceNode(empty), nil)
 	c.StartAgent(instanceNode(successor), nil)
-	waittest.For(t, servingIn, "new agents know who has just changed roles", func() bool {
+	waittest.For(t, servingTimeout, "new agents know who has just changed roles", func() bool {
 		w, _ := c.World(t.Context())
 		master, replica := c.pair(0)
-		return time.Since(restarted) > time.Second && w.Reports[successor.Node].Alive && cluster.Says(master).Stood && cluster.Says(replica).Replaced
+		return time.Since(restarted) > time.Second && w.Reports[successor.Node].Alive && cluster.ReportOf(master).Stood && cluster.ReportOf(replica).Replaced
 	})
 	killClusterInstance(t, c.Fleet, stale)
 	c.waitHealthy("a master with an old snapshot")
@@ -431,7 +431,7 @@ func TestClusterNamesLong(t *testing.T) {
 	for i := 1; i <= 6; i++ {
 		f.StartAgent(i, func(o *agent.Options) { o.Config.AnnounceHostname = node(i) + ".localhost" })
 	}
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	c := &fenceCluster{Fleet: f, t: t, kept: func() {}}
 	c.readLayout()
 	old, _ := c.pair(0)
@@ -440,12 +440,12 @@ func TestClusterNamesLong(t *testing.T) {
 	w := f.state(t)
 	for n, shard := range c.layout.Shards {
 		master, replica := c.pair(n)
-		waittest.For(t, servingIn, "clients are sent to a name", func() bool {
+		waittest.For(t, servingTimeout, "clients are sent to a name", func() bool {
 			return strings.Contains(c.send(old, "SET {"+shard.Probe+"}x y"), " "+master.Node+".localhost:6379")
 		})
 		for role, i := range map[string]*health.Instance{"master": master, "replica": replica} {
 			tag := fmt.Sprintf("shard-%d-%s", shard.Number, role)
-			waittest.For(t, servingIn, "Consul has "+tag+" on "+i.Node, func() bool {
+			waittest.For(t, servingTimeout, "Consul has "+tag+" on "+i.Node, func() bool {
 				all, _ := f.Client.Services(t.Context(), w.Goals[i.Node].Instances[0].Service)
 				all = slices.DeleteFunc(all, func(s fleet.ServiceEntry) bool { return !slices.Contains(s.Tags, tag) })
 				return len(all) == 1 && all[0].Addr == i.Addr && slices.Contains(all[0].Tags, role) && slices.Contains(all[0].Tags, fmt.Sprintf("shard-%d", shard.Number))
@@ -461,10 +461,10 @@ func TestClusterBootFenceLong(t *testing.T) {
 	c := newFenceCluster(t, 6, nil)
 	c.waitPersisted()
 	was := c.Cluster()
-	waittest.For(t, servingIn, "every agent knows that it serves", func() bool {
+	waittest.For(t, servingTimeout, "every agent knows that it serves", func() bool {
 		return !slices.ContainsFunc(was.Servers, func(i *health.Instance) bool {
 			b, _ := os.ReadFile(stateFile(c.Fleet, instanceNode(i)))
-			return !holds(string(b), `"had_data": true`, `"served": true`)
+			return !containsAll(string(b), `"had_data": true`, `"served": true`)
 		})
 	})
 	c.stopDaemons(6)
@@ -517,7 +517,7 @@ func TestClusterNewAddressesLong(t *testing.T) {
 		}
 		waittest.For(t, 2*failoverTimeout, "the goals have the new addresses", func() bool {
 			c.readLayout()
-			return !slices.ContainsFunc(c.layout.Seats(), func(s fleet.Seat) bool {
+			return !slices.ContainsFunc(c.layout.Members(), func(s fleet.ShardMember) bool {
 				return to[nodeNumber(t, s.Node)] > 0 && s.Host != c.Host(to[nodeNumber(t, s.Node)])
 			})
 		})
@@ -540,7 +540,7 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	target, replica := c.pair(3)
 	shards := c.Cluster().Shards
 	key := "{" + shards[0].Probe + "}moved"
-	waittest.For(t, servingIn, "the probe is cleared", func() bool { return strings.HasSuffix(c.send(target, "DBSIZE"), "\n0\n") })
+	waittest.For(t, servingTimeout, "the probe is cleared", func() bool { return strings.HasSuffix(c.send(target, "DBSIZE"), "\n0\n") })
 	c.stopDaemons(0) // the coordinator, which would close the slot
 	c.send(source, "SET "+key+" here")
 	take := fmt.Sprintf("SLOTSRANGE %d %d", fleet.SlotCount-shards[3].Begins.Count(), fleet.SlotCount-1)
@@ -550,15 +550,15 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 		return v.Self()
 	}
 	linked := func() bool {
-		return holds(c.send(replica, "INFO replication"), "master_link_status:up", "master_host:"+target.Addr.Host, fmt.Sprint("master_port:", target.Addr.Port))
+		return containsAll(c.send(replica, "INFO replication"), "master_link_status:up", "master_host:"+target.Addr.Host, fmt.Sprint("master_port:", target.Addr.Port))
 	}
-	waittest.For(t, servingIn, "the slots are gone", func() bool { return len(self(target).Slots) == 0 })
+	waittest.For(t, servingTimeout, "the slots are gone", func() bool { return len(self(target).Slots) == 0 })
 	c.send(replica, "CLUSTER REPLICATE "+source.ID)
 	c.send(target, "CLUSTER REPLICATE "+source.ID)
-	waittest.For(t, servingIn, "the shard is by itself again", func() bool {
+	waittest.For(t, servingTimeout, "the shard is by itself again", func() bool {
 		v, ok, _ := c.At(source.Addr).Cluster(t.Context())
 		seen, _ := v.Node(target.ID)
-		return ok && !seen.Replica && linked() && holds(c.send(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
+		return ok && !seen.Replica && linked() && containsAll(c.send(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
 	})
 
 	slot := fleet.SlotOf(key)
@@ -568,8 +568,8 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	if output != "OK\nOK\nOK\n" {
 		t.Fatalf("the key was not moved: %s", output)
 	}
-	one := func(i *health.Instance) bool { return holds(c.send(i, "INFO keyspace"), "db0:keys=1,") }
-	waittest.For(t, servingIn, "the replica has the key", func() bool { return one(replica) })
+	one := func(i *health.Instance) bool { return containsAll(c.send(i, "INFO keyspace"), "db0:keys=1,") }
+	waittest.For(t, servingTimeout, "the replica has the key", func() bool { return one(replica) })
 	killClusterInstance(t, f, target)
 	target, replica = replica, target
 	waittest.For(t, failoverTimeout, "the replica has taken over", func() bool { return self(replica).Follows == target.ID && linked() })

@@ -38,13 +38,13 @@ func moveEngines(t *testing.T, test func(t *testing.T, engine string)) {
 }
 
 func (r *moveRig) kill(id string) error {
-	member, _, _ := r.layout.Seat(id)
+	member, _, _ := r.layout.Member(id)
 	n, _ := strconv.Atoi(member.Node[1:])
 	return r.Units(n).Kill(r.t.Context(), member.Instance("main"))
 }
 
 func (r *moveRig) restartAgent(id string) {
-	member, _, _ := r.layout.Seat(id)
+	member, _, _ := r.layout.Member(id)
 	n, _ := strconv.Atoi(member.Node[1:])
 	r.must(r.agents[member.Node].Stop())
 	r.agents[member.Node] = r.StartAgent(n, nil)
@@ -265,7 +265,7 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 		all := masters[3].Self().Slots
 		r.put(map[string]string{moveKeys("big-", all.Without(all.Lowest(5000)), 1)[0]: strings.Repeat(rand.Text(), 2<<20)})
 		r.must(r.send(masters[3].Myself, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)").Err())
-		request := &fleet.ClusterRequest{KeysPerSecond: 200, Moves: []fleet.SlotMove{{Slots: all.Lowest(2000), From: 3, To: 1}, {Slots: all.Without(all.Lowest(2000)), From: 3, To: 2}}}
+		request := &fleet.ClusterOperation{KeysPerSecond: 200, Moves: []fleet.SlotMove{{Slots: all.Lowest(2000), From: 3, To: 1}, {Slots: all.Without(all.Lowest(2000)), From: 3, To: 2}}}
 		r.must(r.runJob(t.Context(), request, nil))
 		r.checkSlotsClosed()
 		p := request.Progress
@@ -356,7 +356,7 @@ func TestClusterMoveCoordinatorsLong(t *testing.T) {
 	r.LeaseTTL = shortLeaseTTL
 	request, _, _ := r.nextMove(500)
 	stop := r.startCounters(request.Moves[0].Slots, 10, 500)
-	asked := newOperation(fleet.RequestReshard)
+	asked := newOperation(fleet.OperationReshard)
 	asked.Cluster = *request
 	submit(t, r.Fleet, asked)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*failoverTimeout)
@@ -370,7 +370,7 @@ func TestClusterMoveCoordinatorsLong(t *testing.T) {
 		}
 	}
 	r.StartCoordinator(1, nil)
-	if done := waitOperation(t, r.Fleet, asked.ID, failoverTimeout, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }); done.Refused {
+	if done := waitOperation(t, r.Fleet, asked.ID, failoverTimeout, func(r fleet.Operation) bool { return r.Phase == fleet.OperationDone }); done.Refused {
 		t.Fatal(done.Outcome)
 	}
 	stop()
@@ -395,7 +395,7 @@ func TestClusterMoveSizesLong(t *testing.T) {
 		r.checkSlotsClosed()
 		r.checkReachable()
 	}
-	refusedEarly := func(request *fleet.ClusterRequest, says string) {
+	refusedEarly := func(request *fleet.ClusterOperation, says string) {
 		t.Helper()
 		_, err := r.keeper(nil).Preflight(t.Context(), *request, time.Minute)
 		refused(err, says)

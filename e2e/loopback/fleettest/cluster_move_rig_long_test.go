@@ -57,7 +57,7 @@ func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
 		}
 		r.agents[fmt.Sprint("n", i)] = r.StartAgent(i, nil)
 	}
-	r.WaitServing(servingIn)
+	r.WaitServing(servingTimeout)
 	w, err := r.World(t.Context())
 	r.must(errors.Join(err, c.Stop()))
 	r.pw, err = secret.NewPassword(r.Password())
@@ -116,7 +116,7 @@ func (r *moveRig) masters() (masters slotmove.Masters) {
 
 // send sends one command, or two separated by ";", to an instance and returns the last reply.
 func (r *moveRig) send(id string, args ...any) *goredis.Cmd {
-	member, _, _ := r.layout.Seat(id)
+	member, _, _ := r.layout.Member(id)
 	c := goredis.NewClient(&goredis.Options{Addr: member.Addr().String(), Password: r.pw.Reveal(), Protocol: 2, MaxRetries: -1, PoolSize: 1, DisableIdentity: true})
 	defer func() { _ = c.Close() }()
 	if i := slices.Index(args, any(";")); i >= 0 {
@@ -127,22 +127,22 @@ func (r *moveRig) send(id string, args ...any) *goredis.Cmd {
 }
 
 // runJob runs one move job and stores its progress in request.
-func (r *moveRig) runJob(ctx context.Context, request *fleet.ClusterRequest, hook effect.Hook) error {
+func (r *moveRig) runJob(ctx context.Context, request *fleet.ClusterOperation, hook effect.Hook) error {
 	k := r.keeper(hook)
 	defer k.Close()
-	result, err := k.Do(ctx, operation.Job{Task: operation.TaskMove, For: fleet.Request{Cluster: *request}})
+	result, err := k.Do(ctx, operation.Job{Task: operation.TaskMove, For: fleet.Operation{Cluster: *request}})
 	request.Progress = result.(fleet.SlotProgress)
 	return err
 }
 
 // finish runs jobs until all slots have moved, and checks the result.
-func (r *moveRig) finish(request *fleet.ClusterRequest, hook effect.Hook) {
+func (r *moveRig) finish(request *fleet.ClusterOperation, hook effect.Hook) {
 	r.t.Helper()
 	r.runJobs(request, hook)
 	r.check(request)
 }
 
-func (r *moveRig) runJobs(request *fleet.ClusterRequest, hook effect.Hook) {
+func (r *moveRig) runJobs(request *fleet.ClusterOperation, hook effect.Hook) {
 	r.t.Helper()
 	waittest.NoError(r.t, failoverTimeout, func() error {
 		if err := r.runJob(r.t.Context(), request, hook); err != nil || request.Progress.Slots == request.Progress.Of {
@@ -152,7 +152,7 @@ func (r *moveRig) runJobs(request *fleet.ClusterRequest, hook effect.Hook) {
 	})
 }
 
-func (r *moveRig) check(request *fleet.ClusterRequest) {
+func (r *moveRig) check(request *fleet.ClusterOperation) {
 	r.t.Helper()
 	masters := r.masters()
 	for _, m := range request.Moves {
@@ -206,13 +206,13 @@ func (r *moveRig) checkReachable() {
 
 // nextMove returns a move of n slots between shards 1 and 2. The target is the shard with the lower
 // epoch, which forces an epoch bump.
-func (r *moveRig) nextMove(n int) (request *fleet.ClusterRequest, from, to nodesconf.View) {
+func (r *moveRig) nextMove(n int) (request *fleet.ClusterOperation, from, to nodesconf.View) {
 	masters, m := r.masters(), fleet.SlotMove{From: 1, To: 2}
 	if masters[1].Self().Epoch < masters[2].Self().Epoch {
 		m.From, m.To = 2, 1
 	}
 	m.Slots = masters[m.From].Self().Slots.Lowest(n)
-	return &fleet.ClusterRequest{Moves: []fleet.SlotMove{m}, ByKeys: true}, masters[m.From], masters[m.To]
+	return &fleet.ClusterOperation{Moves: []fleet.SlotMove{m}, ByKeys: true}, masters[m.From], masters[m.To]
 }
 
 // moveKeys returns n key names that hash to slots.

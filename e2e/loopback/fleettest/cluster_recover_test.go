@@ -21,7 +21,7 @@ func TestClusterRecoverLong(t *testing.T) {
 	spec := f.ClusterSpec(3, nil)
 	f.Apply(fleet.SpecRecord{Spec: spec})
 	f.startDaemons(3)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	kept := fillCluster(t, f, 1000)
 	t.Run("SlotOf is the engine's", func(t *testing.T) { sameSlotsAsTheEngine(t, clusterClient(t, f)) })
 	settled(t, f)

@@ -35,12 +35,12 @@ import (
 )
 
 // waitDone waits for a completed operation that satisfies match.
-func waitDone(t *testing.T, f *Fleet, what string, match func(fleet.Request) bool) (r fleet.Request) {
+func waitDone(t *testing.T, f *Fleet, what string, match func(fleet.Operation) bool) (r fleet.Operation) {
 	t.Helper()
 	waittest.NoError(t, failoverTimeout, func() error {
 		all := f.state(t).Requests
 		for _, r = range all {
-			if r.Phase == fleet.RequestDone && match(r) {
+			if r.Phase == fleet.OperationDone && match(r) {
 				return nil
 			}
 		}
@@ -61,7 +61,7 @@ func TestClusterSpreadLong(t *testing.T) {
 			for shard := range 3 {
 				f.WaitFor(failoverTimeout, "free to vote", func(a fleet.Assessment) bool {
 					return assess.Verified(a) && !slices.ContainsFunc(f.Cluster().Shards[shard].Servers, func(i *health.Instance) bool {
-						return cluster.Says(i).Stood || cluster.Says(i).Replaced
+						return cluster.ReportOf(i).Stood || cluster.ReportOf(i).Replaced
 					})
 				})
 				old, began := f.Cluster().Shards[shard].Master, time.Now()
@@ -78,7 +78,7 @@ func TestClusterSpreadLong(t *testing.T) {
 			}
 			w, _ := f.World(t.Context())
 			for _, r := range w.Requests {
-				if r.Refused || n == 6 || r.Kind != fleet.RequestShardFailover {
+				if r.Refused || n == 6 || r.Kind != fleet.OperationShardFailover {
 					t.Errorf("%s by %s: %s", r.Kind, r.By, r.Outcome)
 				}
 			}
@@ -104,7 +104,7 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	for i := range 3 {
 		f.StartAgent(i+1, nil)
 	}
-	before := f.WaitFor(servingIn, "verified", assess.Verified)
+	before := f.WaitFor(servingTimeout, "verified", assess.Verified)
 	w := startWriters(t, 1, 0, setOn(t, clusterClient(t, f)))
 	r := shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", 1, 2, 3)
 	submit(t, f, r)
@@ -115,7 +115,7 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	}
 	_ = first.Stop()
 	f.StartCoordinator(2, nil)
-	r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID })
+	r = waitDone(t, f, "its id", func(done fleet.Operation) bool { return done.ID == r.ID })
 	w.stop()
 	after := f.WaitFor(failoverTimeout, "verified", assess.Verified)
 	for i, s := range after.Shards {
@@ -133,8 +133,8 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	t.Parallel()
 	f := bringUpCluster(t, 3, nil)
 	kept := fillCluster(t, f, 1000)
-	paused := newOperation(fleet.RequestReshard)
-	paused.Phase, paused.Paused = fleet.RequestMoving, "a test"
+	paused := newOperation(fleet.OperationReshard)
+	paused.Phase, paused.Paused = fleet.OperationMoving, "a test"
 	submit(t, f, paused)
 	var ms []*health.Instance
 	for _, s := range f.Cluster().Shards {
@@ -159,7 +159,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	slot := func(n int) int { return fleet.SlotOf(keys[n]) }
 	repaired := func(words ...string) {
 		t.Helper()
-		waitDone(t, f, words[0], func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, words...) })
+		waitDone(t, f, words[0], func(r fleet.Operation) bool { return !r.Refused && containsAll(r.Outcome, words...) })
 		f.WaitFor(failoverTimeout, "verified", assess.Verified)
 		kept()
 	}
@@ -172,7 +172,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	send(0, 2, keys[1])
 	say(0, "CLUSTER SETSLOT %d MIGRATING %s", slot(2), ms[2].ID)
 	repaired(fmt.Sprintf("migration of slots %d from", slot(0)), "has keys that clients cannot reach", fmt.Sprintf("%d are open only on", slot(2)))
-	if n, err := clusterClient(t, f).Exists(t.Context(), "{"+keys[0]+"}stays").Result(); n != 1 || !cluster.Says(f.Cluster().Shards[1].Master).Slots.Has(slot(0)) {
+	if n, err := clusterClient(t, f).Exists(t.Context(), "{"+keys[0]+"}stays").Result(); n != 1 || !cluster.ReportOf(f.Cluster().Shards[1].Master).Slots.Has(slot(0)) {
 		t.Errorf("the slot has not moved with all its keys: %d, %v", n, err)
 	}
 
@@ -197,7 +197,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	}
 	r := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})
 	submit(t, f, r)
-	if r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID }); r.Refused {
+	if r = waitDone(t, f, "its id", func(done fleet.Operation) bool { return done.ID == r.ID }); r.Refused {
 		t.Error(r.Outcome)
 	}
 	kept()
@@ -256,7 +256,7 @@ func TestClusterPartialTakeoverLong(t *testing.T) {
 	// forget removes 200 slots from the view of a shard's replica, and runs more commands in the same transaction.
 	forget := func(shard health.Shard, more string) (*health.Instance, fleet.Slots) {
 		replica := shard.Servers[slices.IndexFunc(shard.Servers, func(i *health.Instance) bool { return i != shard.Master })]
-		slots := cluster.Says(shard.Master).Slots.Lowest(200)
+		slots := cluster.ReportOf(shard.Master).Slots.Lowest(200)
 		commands := fmt.Sprintf("MULTI\nCLUSTER DELSLOTSRANGE %d %d\n%sEXEC", slots[0].First, slots[0].Last, more)
 		if reply := cli(t, f, instanceNode(replica), replica.Addr.Port, commands); strings.Contains(reply, "ERR") {
 			t.Fatal(reply)
@@ -266,7 +266,7 @@ func TestClusterPartialTakeoverLong(t *testing.T) {
 
 	// The engine's own failover splits the shard, and the coordinator repairs it.
 	forget(f.Cluster().Shards[0], "CLUSTER FAILOVER TAKEOVER\n")
-	waitDone(t, f, "the split", func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, "has a second master") })
+	waitDone(t, f, "the split", func(r fleet.Operation) bool { return !r.Refused && containsAll(r.Outcome, "has a second master") })
 	f.WaitFor(failoverTimeout, "verified", assess.Verified)
 	kept()
 
@@ -276,8 +276,8 @@ func TestClusterPartialTakeoverLong(t *testing.T) {
 	server := redis.Network{}.Server(replica.Addr, f.Password())
 	defer server.Close()
 	Must(t, server.TakeOver(t.Context(), unknown, nil))
-	if v, _, err := server.Cluster(t.Context()); err != nil || !slices.Equal(v.Self().Slots, cluster.Says(shard.Master).Slots) {
-		t.Errorf("the new master has slots %s, want %s: %v", v.Self().Slots, cluster.Says(shard.Master).Slots, err)
+	if v, _, err := server.Cluster(t.Context()); err != nil || !slices.Equal(v.Self().Slots, cluster.ReportOf(shard.Master).Slots) {
+		t.Errorf("the new master has slots %s, want %s: %v", v.Self().Slots, cluster.ReportOf(shard.Master).Slots, err)
 	}
 	kept()
 }

@@ -28,7 +28,7 @@ func TestServicesAreRegisteredAgain(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	restoreSnapshot(t, f)
 	same()
@@ -45,16 +45,16 @@ func restoreSnapshot(t *testing.T, f *Fleet) {
 	old := requestConsul(t, http.MethodGet, f.Consul, "/v1/snapshot", nil)
 	at := epochs(t, f)
 	deleteKeys(t, f, f.Keys.Goal("n1"), f.Keys.Goal("n2"), f.Keys.Goal("n3"))
-	waittest.For(t, toldIn, "all nodes follow a newer plan", func() bool { return epochs(t, f).lowest > at.highest })
+	waittest.For(t, reportTimeout, "all nodes follow a newer plan", func() bool { return epochs(t, f).lowest > at.highest })
 
 	at = epochs(t, f)
 	requestConsul(t, http.MethodPut, f.Consul, "/v1/snapshot", bytes.NewReader(old))
-	waittest.For(t, toldIn, "all nodes follow a plan above all earlier ones", func() bool {
+	waittest.For(t, reportTimeout, "all nodes follow a plan above all earlier ones", func() bool {
 		now := epochs(t, f)
 		return now.lowest > at.highest && now.committed >= now.highest
 	})
 	waitMasterTag(t, f, f.master(t))
-	if !holds(f.Log.String(), "Consul was restored from an older snapshot") {
+	if !containsAll(f.Log.String(), "Consul was restored from an older snapshot") {
 		t.Error("the restore was not logged")
 	}
 }
@@ -69,7 +69,7 @@ func deregisterNode(t *testing.T, f *Fleet) {
 		requestConsul(t, http.MethodPut, f.Consul, "/v1/catalog/"+action, strings.NewReader(body))
 	}
 	deleteKeys(t, f, f.Keys.Goal("n1"), f.Keys.Goal("n2"), f.Keys.Goal("n3")) // a new plan makes the agents report
-	waittest.For(t, 2*toldIn, "all services are registered again", func() bool { return allPassing(t, f) && epochs(t, f).lowest > at.highest })
+	waittest.For(t, 2*reportTimeout, "all services are registered again", func() bool { return allPassing(t, f) && epochs(t, f).lowest > at.highest })
 }
 
 // allPassing reports whether all six services pass and have one tag each.
@@ -107,7 +107,7 @@ func startOutage(t *testing.T, f *Fleet, s *devconsultest.Server) {
 	t.Helper()
 	s.SetError(http.StatusInternalServerError)
 	for i := 1; i <= 3; i++ {
-		waittest.For(t, toldIn, "the watches of "+node(i)+" fail", func() bool { return holds(f.Log.String(), "watching "+f.Keys.Goal(node(i))+" failed") })
+		waittest.For(t, reportTimeout, "the watches of "+node(i)+" fail", func() bool { return containsAll(f.Log.String(), "watching "+f.Keys.Goal(node(i))+" failed") })
 	}
 }
 
@@ -116,7 +116,7 @@ func startOutage(t *testing.T, f *Fleet, s *devconsultest.Server) {
 func TestExpiredSession(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	for _, node := range []string{"n1", "n2", "n3"} {
 		e, found, err := f.Client.Get(t.Context(), f.Keys.Report(node))
@@ -127,7 +127,7 @@ func TestExpiredSession(t *testing.T) {
 	}
 	startOutage(t, f, s)
 	s.SetError(0)
-	f.WaitFor(toldIn, "all agents have a session again", func(a fleet.Assessment) bool {
+	f.WaitFor(reportTimeout, "all agents have a session again", func(a fleet.Assessment) bool {
 		for _, node := range []string{"n1", "n2", "n3"} {
 			if e, found, err := f.Client.Get(t.Context(), f.Keys.Report(node)); err != nil || !found || e.Session == "" {
 				return false
@@ -146,26 +146,26 @@ func TestLostGroupRecords(t *testing.T) {
 	f := bringUp(t, 3, nil)
 	settled(t, f)
 	Must(t, f.Redis(1).Set(t.Context(), "kept", "x"))
-	waittest.For(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
+	waittest.For(t, servingTimeout, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
 	same := undisturbed(t, f)
 	deleteKeys(t, f, f.Keys.Spec(), f.Keys.Group("main"), f.Keys.Secret("main"), f.Keys.Goal("n1"), f.Keys.Goal("n2"), f.Keys.Goal("n3"))
-	waittest.For(t, toldIn, "the group is recorded again", func() bool {
+	waittest.For(t, reportTimeout, "the group is recorded again", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Has("main") && len(w.Goals) == 3
 	})
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	same()
 	waitKeyCount(t, f, 2) // undisturbed writes a key too
 
 	deleteKeys(t, f, f.Keys.Group("main"))
-	waittest.For(t, toldIn, "verify names the way", func() bool {
+	waittest.For(t, reportTimeout, "verify names the way", func() bool {
 		w, err := f.World(t.Context())
-		return err == nil && holds(w.Problems[f.Keys.Group("main")], "delete that key too (consul kv delete), run redfleet group remove main, then apply")
+		return err == nil && containsAll(w.Problems[f.Keys.Group("main")], "delete that key too (consul kv delete), run redfleet group remove main, then apply")
 	})
 	deleteKeys(t, f, f.Keys.Secret("main"))
-	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, removeGroup(t, f)))
+	waittest.For(t, 2*servingTimeout, "the group is removed", isDone(t, f, removeGroup(t, f)))
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	waitKeyCount(t, f, 2)
 }
 
@@ -175,7 +175,7 @@ func TestLostGroupRecords(t *testing.T) {
 func TestUnsyncedChecks(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, quickDetection)
+	f := bringUpOn(t, addr, 3, quickDetection)
 	redises := map[int]*redis.Server{1: f.Redis(1), 2: f.Redis(2), 3: f.Redis(3)} // needs the password from Consul
 	old := f.master(t)
 
@@ -192,7 +192,7 @@ func TestUnsyncedChecks(t *testing.T) {
 	s.HoldChecks(true)
 	s.FailChecks()
 	s.SetError(0)
-	waittest.For(t, toldIn, "all services are passing, with one master", func() bool {
+	waittest.For(t, reportTimeout, "all services are passing, with one master", func() bool {
 		entries, err := f.Client.Services(t.Context(), "test-main")
 		masters := slices.DeleteFunc(entries, func(e fleet.ServiceEntry) bool {
 			return !slices.Contains(e.Tags, "master") || e.Addr.Host == f.Host(old)
@@ -205,7 +205,7 @@ func TestUnsyncedChecks(t *testing.T) {
 func TestOnRealConsul(t *testing.T) {
 	t.Parallel()
 	addr, dns := consultest.StartRealDNS(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	master := f.master(t)
 	waitDNS(t, f, dns, "master.test-main", []int{master})
 	waitDNS(t, f, dns, "replica.test-main", others(master))

@@ -87,7 +87,7 @@ func TestPromotedNodeIsLost(t *testing.T) {
 	cli(t, f, stays, redisPort, "CONFIG SET masterauth wrong") // cannot follow a new master
 	cli(t, f, gone, redisPort, "CONFIG SET replica-priority 10")
 	cli(t, f, old, sentinelPort, "SENTINEL DEBUG info-period 100")
-	waittest.For(t, servingIn, "the sentinel would take the one that is to go", func() bool {
+	waittest.For(t, servingTimeout, "the sentinel would take the one that is to go", func() bool {
 		list, err := f.Sentinel(old).Replicas(t.Context(), "main")
 		return err == nil && slices.ContainsFunc(list, func(r redis.Instance) bool { return r.Addr.Host == f.Host(gone) && r.Priority == 10 })
 	})

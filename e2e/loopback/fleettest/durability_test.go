@@ -34,7 +34,7 @@ func TestBoundedMaster(t *testing.T) {
 	elapsed, last := stopwatch(50*time.Millisecond), time.Duration(0) // a stalled server's timers stall too
 	for ; ; time.Sleep(2 * time.Millisecond) {
 		err := r.Set(t.Context(), "after the cut", "x")
-		if holds(fmt.Sprint(err), "NOREPLICAS") {
+		if containsAll(fmt.Sprint(err), "NOREPLICAS") {
 			break
 		}
 		Must(t, err)
@@ -51,7 +51,7 @@ func TestBoundedMaster(t *testing.T) {
 		t.Errorf("the group is %s: %s", a.State, a.Reason)
 	}
 	signal(t, f, others(master)[0], fleet.KindRedis, syscall.SIGCONT)
-	waittest.For(t, servingIn, "a write with one replica back", func() bool { return r.Set(t.Context(), "back", "x") == nil })
+	waittest.For(t, servingTimeout, "a write with one replica back", func() bool { return r.Set(t.Context(), "back", "x") == nil })
 	signal(t, f, others(master)[1], fleet.KindRedis, syscall.SIGCONT)
 	checkReplication(t, f, 3)
 }

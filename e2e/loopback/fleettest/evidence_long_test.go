@@ -126,7 +126,7 @@ func (s *crashScenario) startedByAgent() (asMaster bool) {
 	s.t.Helper()
 	units, server := s.Units(s.old), s.Redis(s.old)
 	var role redis.Role
-	waittest.For(s.t, servingIn, "the old master runs, by its agent, and answers", func() bool {
+	waittest.For(s.t, servingTimeout, "the old master runs, by its agent, and answers", func() bool {
 		st, err := units.Status(s.t.Context(), redisID)
 		if err != nil || st.State != fleet.UnitActive {
 			return false

@@ -68,7 +68,7 @@ func (s *crashScenario) waitReady() {
 	t := s.t
 	t.Helper()
 	s.old = s.master(t)
-	waittest.For(t, servingIn, "the master's agent knows that the group serves", func() bool {
+	waittest.For(t, servingTimeout, "the master's agent knows that the group serves", func() bool {
 		return strings.Contains(ReadFile(t, stateFile(s.Fleet, s.old)), `"served": true`)
 	})
 	waittest.For(t, failoverTimeout, "each sentinel could promote a replica", s.promotable)
@@ -147,7 +147,7 @@ func (s *crashScenario) record() {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { _ = s.rec.Clean(context.Background()) })
-	waittest.For(s.t, servingIn, "clients write", func() bool { n, _ := s.rec.Acknowledged(); return n > 5 })
+	waittest.For(s.t, servingTimeout, "clients write", func() bool { n, _ := s.rec.Acknowledged(); return n > 5 })
 }
 
 // waitHealthy waits until the group is healthy and the claim is released. Clients must not have seen two
@@ -158,7 +158,7 @@ func (s *crashScenario) waitHealthy() (master int) {
 	master = nodeNumber(s.t, s.WaitServing(failoverTimeout).Master.Node)
 	ctx, cancel := context.WithTimeout(s.t.Context(), failoverTimeout)
 	defer cancel()
-	if err := s.rec.Look(ctx); err != nil {
+	if err := s.rec.ReadBack(ctx); err != nil {
 		s.t.Error(err)
 	}
 	waittest.For(s.t, failoverTimeout, "the claim is given up", func() bool {

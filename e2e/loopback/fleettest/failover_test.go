@@ -68,7 +68,7 @@ func waitMaster(t *testing.T, f *Fleet, old int) int {
 }
 
 // epoch returns the sentinels' highest config epoch, which is 0 until the first failover.
-func epoch(w fleet.World) uint64 {
+func epoch(w fleet.State) uint64 {
 	var highest uint64
 	for _, r := range w.Reports {
 		for _, i := range r.Report.Instances {
@@ -128,7 +128,7 @@ func TestFailover(t *testing.T) {
 		before := invocations(t, f, 3)
 		kill(t, f, other, fleet.KindRedis)
 		kill(t, f, other, fleet.KindSentinel)
-		waittest.For(t, servingIn, "both run again", func() bool {
+		waittest.For(t, servingTimeout, "both run again", func() bool {
 			now := invocations(t, f, 3)
 			return countRestarted(before, now) == 2 && len(now) == len(before)
 		})

@@ -94,7 +94,7 @@ func settingFaults() []fault {
 			check: assess.CheckOffsets, what: "a replica that was emptied",
 			do: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.master, redisPort, "MSET a 1 b 1 c 1 d 1", "WAIT 2 5000") // or the keys can come after the FLUSHALL
-				waittest.For(t, servingIn, "the agent has seen the keys", func() bool {
+				waittest.For(t, servingTimeout, "the agent has seen the keys", func() bool {
 					w, err := g.World(t.Context())
 					return err == nil && slices.ContainsFunc(w.Reports[node(g.one)].Report.Instances, func(i fleet.InstanceReport) bool {
 						return i.Dataset != nil && i.Dataset.Present

@@ -127,7 +127,7 @@ func stuckFaults() []fault {
 				signal(t, g.Fleet, g.one, fleet.KindSentinel, syscall.SIGSTOP)
 				time.Sleep(2500 * time.Millisecond) // TILT comes after 2 s
 				signal(t, g.Fleet, g.one, fleet.KindSentinel, syscall.SIGCONT)
-				waittest.For(t, servingIn, "SENTINEL FAILOVER is taken", func() bool { // once it has seen the replicas again
+				waittest.For(t, servingTimeout, "SENTINEL FAILOVER is taken", func() bool { // once it has seen the replicas again
 					return g.Sentinel(g.one).Failover(t.Context(), "main") == nil
 				})
 			},

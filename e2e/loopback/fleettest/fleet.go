@@ -251,8 +251,8 @@ func (f *Fleet) Apply(rec fleet.SpecRecord) {
 }
 
 // World reads the fleet's records.
-func (f *Fleet) World(ctx context.Context) (fleet.World, error) {
-	return records.LoadWorld(ctx, f.Client, f.Name, time.Now(), true)
+func (f *Fleet) World(ctx context.Context) (fleet.State, error) {
+	return records.LoadState(ctx, f.Client, f.Name, time.Now(), true)
 }
 
 // Assessment returns the status of group main.
@@ -314,7 +314,7 @@ func (f *Fleet) PasswordOf(group string) string {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	p, err := f.Key.Open(sec.Sealed, sec.Recipient)
+	p, err := f.Key.Decrypt(sec.Sealed, sec.Recipient)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -39,22 +39,22 @@ func TestFrozenCoordinator(t *testing.T) {
 		return string(e.Value)
 	}
 	first := startKilled(t, f, killPlan{Coordinator: config("c1")})
-	waittest.For(t, servingIn, "c1 leads", func() bool { return strings.Contains(holder(), "c1") })
+	waittest.For(t, servingTimeout, "c1 leads", func() bool { return strings.Contains(holder(), "c1") })
 	startKilled(t, f, killPlan{Coordinator: config("c2")})
 	for i := range 3 {
 		f.StartAgent(i+1, nil)
 	}
-	waittest.For(t, servingIn, "the agents report", func() bool {
+	waittest.For(t, servingTimeout, "the agents report", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && len(w.Reports) == 3
 	})
 	Must(t, syscall.Kill(first.pid, syscall.SIGSTOP))
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	waittest.For(t, sessionExpiry, "c2 leads", func() bool { return strings.Contains(holder(), "c2") })
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	before := rawGroupRecord(t, f)
 	Must(t, syscall.Kill(first.pid, syscall.SIGCONT))
-	waittest.For(t, servingIn, "c1 knows that it no longer leads", func() bool {
+	waittest.For(t, servingTimeout, "c1 knows that it no longer leads", func() bool {
 		for _, line := range strings.Split(f.Log.String(), "\n") {
 			if strings.Contains(line, "is no longer the leader") && strings.Contains(line, "coordinator c1") {
 				return true
@@ -62,7 +62,7 @@ func TestFrozenCoordinator(t *testing.T) {
 		}
 		return false
 	})
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	if after := rawGroupRecord(t, f); before != after {
 		t.Errorf("the group record changed after c1 woke:\n%s\n%s", before, after)
 	}

@@ -25,12 +25,12 @@ import (
 )
 
 // waitOperation polls an operation until ok returns true.
-func waitOperation(t *testing.T, f *Fleet, id string, limit time.Duration, ok func(fleet.Request) bool) (r fleet.Request) {
+func waitOperation(t *testing.T, f *Fleet, id string, limit time.Duration, ok func(fleet.Operation) bool) (r fleet.Operation) {
 	t.Helper()
 	waittest.NoError(t, limit, func() error {
-		e, _, err := f.Client.Get(t.Context(), f.Keys.Request(id))
+		e, _, err := f.Client.Get(t.Context(), f.Keys.Operation(id))
 		if err == nil {
-			r, err = records.Decode[fleet.Request](e.Key, e.Value)
+			r, err = records.Decode[fleet.Operation](e.Key, e.Value)
 		}
 		if err != nil || ok(r) {
 			return err
@@ -57,7 +57,7 @@ func newGatesScenario(t *testing.T, hook effect.Hook) gatesScenario {
 	f.StartAgent(1, nil)
 	f.StartAgent(2, func(o *agent.Options) { o.Hook = hook })
 	f.StartAgent(3, nil)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	return gatesScenario{Fleet: f, t: t, before: invocations(t, f, 3), done: application(t, f)}
 }
 
@@ -68,7 +68,7 @@ func (s gatesScenario) startRollout(deadline time.Duration) string {
 
 func (s gatesScenario) waitSoaking(id string) {
 	s.t.Helper()
-	if r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Request) bool { return r.Phase == fleet.RequestSoak || r.Halted }); r.Halted {
+	if r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Operation) bool { return r.Phase == fleet.OperationSoak || r.Halted }); r.Halted {
 		s.t.Fatal(r.Waits)
 	}
 }
@@ -77,7 +77,7 @@ func (s gatesScenario) waitSoaking(id string) {
 // master writable.
 func (s gatesScenario) waitHalted(id, why string) {
 	s.t.Helper()
-	r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Request) bool { return r.Halted })
+	r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Operation) bool { return r.Halted })
 	if s.t.Log(r.Waits); !strings.Contains(r.Waits, why) {
 		s.t.Errorf("it does not mention %q", why)
 	}
@@ -98,16 +98,16 @@ func (s gatesScenario) checkStarts(times int) {
 // rollBack rolls back to the original spec and checks that measurements stop.
 func (s gatesScenario) rollBack(kind string) {
 	s.t.Helper()
-	if r := waitOperation(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutTimeout, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
+	if r := waitOperation(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutTimeout, func(r fleet.Operation) bool { return r.Phase == fleet.OperationDone || r.Halted }); r.Halted {
 		s.t.Fatal(r.Waits)
 	}
-	s.WaitServing(servingIn)
+	s.WaitServing(servingTimeout)
 	s.t.Log("change kind="+kind, s.done())
 	if databases, _ := setting(s.t, s.Fleet, 2, "databases"); databases != "16" {
 		s.t.Errorf("the canary has %s databases", databases)
 	}
 	s.checkStarts(3)
-	waittest.For(s.t, servingIn, "no report has vitals", func() bool {
+	waittest.For(s.t, servingTimeout, "no report has vitals", func() bool {
 		w, err := s.World(s.t.Context())
 		for _, r := range w.Reports {
 			for _, i := range r.Report.Instances {
@@ -148,8 +148,8 @@ func TestChangeCanaryUnreachableLong(t *testing.T) {
 	s := newGatesScenario(t, nil)
 	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
 	id := s.startRollout(rolloutTimeout)
-	waitOperation(t, s.Fleet, id, rolloutTimeout/3, func(r fleet.Request) bool {
-		return holds(r.Waits, "the save gate is closed: the server on n1")
+	waitOperation(t, s.Fleet, id, rolloutTimeout/3, func(r fleet.Operation) bool {
+		return containsAll(r.Waits, "the save gate is closed: the server on n1")
 	})
 	s.checkStarts(1)
 	s.done()
@@ -190,9 +190,9 @@ func TestChangeCanaryDegradedLong(t *testing.T) {
 		s.waitHalted(id, why)
 	}
 	meanwhile(0, "the latency gate is closed: the server on n2", "CLIENT", "PAUSE", 200)
-	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutTimeout, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
+	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutTimeout, func(fleet.Operation) bool { return true }), []fleet.Gate{fleet.GateLatency})
 	Must(t, err)
-	putRecord(t, s.Fleet, s.Keys.Request(id), r)
+	putRecord(t, s.Fleet, s.Keys.Operation(id), r)
 	meanwhile(10*time.Millisecond, "the errors gate is closed: the server on n2", "NOSUCHCOMMAND")
 	t.Log("change kind=canary-worse", s.done())
 }

@@ -41,7 +41,7 @@ func replaceDirectory(t *testing.T, dir string) {
 // forceStart waits until the rule holds the instance, and starts it as fence --force does.
 func forceStart(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string) {
 	t.Helper()
-	waittest.NoError(t, servingIn, func() error {
+	waittest.NoError(t, servingTimeout, func() error {
 		o, err := boot.PlanOverride(t.Context(), boot.Options{Config: f.AgentConfig(node), Instance: id}, rule)
 		if err == nil {
 			Must(t, o.Apply(t.Context()))
@@ -76,7 +76,7 @@ func TestSyncLoopLong(t *testing.T) {
 		t.Errorf("%d further full syncs after %d", syncs()-before, before)
 	}
 	forceStart(t, f, replica, redisID, converge.RuleSyncLoop)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	if got := cli(t, f, replica, redisPort, "GET kept"); !strings.Contains(got, "yes") {
 		t.Errorf("the replica has %q", got)
 	}
@@ -96,11 +96,11 @@ func TestForcedStartLong(t *testing.T) {
 	}
 	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
 	forceStart(t, f, master, redisID, fence.RuleNoMajority)
-	f.WaitFor(servingIn, "the master serves", func(fleet.Assessment) bool {
+	f.WaitFor(servingTimeout, "the master serves", func(fleet.Assessment) bool {
 		got, _, _ := f.Redis(master).Get(t.Context(), "kept")
 		return got == "yes"
 	})
 	f.StartAgent(master%3+1, nil)
 	f.StartAgent((master+1)%3+1, nil)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 }

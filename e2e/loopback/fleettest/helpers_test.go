@@ -124,7 +124,7 @@ func poweredOffFleet(t *testing.T, downAfter time.Duration) (f *Fleet, master in
 	f = bringUp(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
 	master = f.master(t)
 	Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
-	waittest.For(t, servingIn, "every agent has seen the data", func() bool {
+	waittest.For(t, servingTimeout, "every agent has seen the data", func() bool {
 		for i := 1; i <= 3; i++ {
 			b, _ := os.ReadFile(stateFile(f, i))
 			if !strings.Contains(string(b), `"had_data": true`) || !strings.Contains(string(b), `"served": true`) {
@@ -144,9 +144,9 @@ func poweredOffFleet(t *testing.T, downAfter time.Duration) (f *Fleet, master in
 // after the first sync can be late, and a slow fsync delays writes by 2 s.
 func waitPersisted(t *testing.T, f *Fleet, i int) {
 	t.Helper()
-	waittest.For(t, servingIn, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
+	waittest.For(t, servingTimeout, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
 		info := cli(t, f, i, redisPort, "INFO persistence")
-		return holds(info, "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_last_bgrewrite_status:ok\r\n", "aof_buffer_length:0\r\n")
+		return containsAll(info, "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_last_bgrewrite_status:ok\r\n", "aof_buffer_length:0\r\n")
 	})
 }
 
@@ -162,7 +162,7 @@ func addrOf(f *Fleet, i int) fleet.Addr { return fleet.Addr{Host: f.Host(i), Por
 func waitFenceHolds(t *testing.T, f *Fleet, i int, rules ...string) {
 	t.Helper()
 	var held *boot.Held
-	waittest.For(t, servingIn, fmt.Sprintf("n%d is held by the rule %s", i, strings.Join(rules, " or ")), func() bool {
+	waittest.For(t, servingTimeout, fmt.Sprintf("n%d is held by the rule %s", i, strings.Join(rules, " or ")), func() bool {
 		start, err := fenceOn(t, f, i, 0)
 		if !errors.As(err, &held) || held.Reason == "" {
 			t.Fatalf("the fence gave %v, %v, want it to hold the server by the rule %s", start, err, strings.Join(rules, " or "))
@@ -252,7 +252,7 @@ func bringUpCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(n, edit)})
 	f.startDaemons(n)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	return f
 }
 
@@ -472,7 +472,7 @@ func (o killPlan) hook(_ context.Context, l effect.Label, at effect.Point) error
 	select {} // wait for the signal
 }
 
-func holds(text string, parts ...string) bool {
+func containsAll(text string, parts ...string) bool {
 	for _, p := range parts {
 		if !strings.Contains(text, p) {
 			return false
@@ -544,7 +544,7 @@ const statusDelay = 10 * time.Second
 // master waits until the group is serving, and returns the number of its master's node.
 func (f *Fleet) master(t *testing.T) int {
 	t.Helper()
-	return nodeNumber(t, f.WaitServing(servingIn).Master.Node)
+	return nodeNumber(t, f.WaitServing(servingTimeout).Master.Node)
 }
 
 // newFleet prepares a fleet on its own in-memory Consul.
@@ -584,7 +584,7 @@ const pollStep = 500 * time.Millisecond
 func node(i int) string { return fmt.Sprintf("n%d", i) }
 
 // state reads the fleet's records.
-func (f *Fleet) state(t *testing.T) fleet.World {
+func (f *Fleet) state(t *testing.T) fleet.State {
 	t.Helper()
 	w, err := f.World(t.Context())
 	Must(t, err)

@@ -102,7 +102,7 @@ func noted[T any](h *history, e consul.Entry) (T, bool) {
 // check fails the test unless there was exactly one value of each kind, and returns the group.
 func (h *history) check(t *testing.T) fleet.Group {
 	t.Helper()
-	waittest.For(t, servingIn, "the history has read the records", func() bool { // the watch can lag behind direct reads
+	waittest.For(t, servingTimeout, "the history has read the records", func() bool { // the watch can lag behind direct reads
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return len(h.decisions) > 0 && len(h.secrets) > 0 && len(h.fleets) > 0

@@ -67,20 +67,20 @@ func TestUnreadableRecords(t *testing.T) {
 	same := undisturbed(t, f)
 	t.Run("a corrupted report", func(t *testing.T) {
 		var a fleet.Assessment
-		waittest.For(t, toldIn, "status reports that n2's report cannot be read", func() bool {
+		waittest.For(t, reportTimeout, "status reports that n2's report cannot be read", func() bool {
 			put(t, f, f.Keys.Report("n2"), "{half a rep") // repeated, since the agent overwrites it on any change
 			var err error
 			a, err = f.Assessment(t.Context())
-			return err == nil && holds(failingChecks(a), "n2: its report cannot be read")
+			return err == nil && containsAll(failingChecks(a), "n2: its report cannot be read")
 		})
 		if a.Master == nil {
 			t.Errorf("no master is shown\n%s", failingChecks(a))
 		}
-		if holds(failingChecks(a), "n1: its report") || holds(failingChecks(a), "n3: its report") {
+		if containsAll(failingChecks(a), "n1: its report") || containsAll(failingChecks(a), "n3: its report") {
 			t.Errorf("the others' reports are not read either:\n%s", failingChecks(a))
 		}
 		cli(t, f, 2, redisPort, "CONFIG SET replica-priority 90") // triggers a new report
-		f.WaitFor(toldIn, "reported again", func(a fleet.Assessment) bool { return !holds(failingChecks(a), "n2: its report") })
+		f.WaitFor(reportTimeout, "reported again", func(a fleet.Assessment) bool { return !containsAll(failingChecks(a), "n2: its report") })
 	})
 	t.Run("a goal that cannot be read, without a coordinator", func(t *testing.T) {
 		stopCoordinator(f)
@@ -89,8 +89,8 @@ func TestUnreadableRecords(t *testing.T) {
 			"from a newer format": {futureGoal(t, f, "n2"), "upgrade redfleet on this host"},
 		} {
 			put(t, f, f.Keys.Goal("n2"), c.value)
-			f.WaitFor(toldIn, name+" goal is reported", func(a fleet.Assessment) bool {
-				return holds(failingChecks(a), "n2: rejected the goal in Consul and kept the previous one", c.says)
+			f.WaitFor(reportTimeout, name+" goal is reported", func(a fleet.Assessment) bool {
+				return containsAll(failingChecks(a), "n2: rejected the goal in Consul and kept the previous one", c.says)
 			})
 			same()
 		}
@@ -100,44 +100,44 @@ func TestUnreadableRecords(t *testing.T) {
 	})
 	t.Run("the coordinator rewrites the goal", func(t *testing.T) {
 		f.StartCoordinator(1, nil)
-		f.WaitServing(servingIn)
+		f.WaitServing(servingTimeout)
 		same()
 	})
 	t.Run("a control record that cannot be read", func(t *testing.T) {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Control())
 		Must(t, err)
 		put(t, f, f.Keys.Control(), "nonsense")
-		waittest.For(t, toldIn, "the coordinator reports why it writes nothing", func() bool {
-			return holds(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Control()+": the record cannot be read")
+		waittest.For(t, reportTimeout, "the coordinator reports why it writes nothing", func() bool {
+			return containsAll(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Control()+": the record cannot be read")
 		})
 		for _, node := range []string{"n1", "n2", "n3"} { // agents read control when their goal changes
 			goal, _, err := f.Client.Get(t.Context(), f.Keys.Goal(node))
 			Must(t, err)
 			put(t, f, goal.Key, strings.Replace(string(goal.Value), "{", `{"later":true,`, 1))
 		}
-		f.WaitFor(toldIn, "refused by the agents", func(a fleet.Assessment) bool {
-			return holds(failingChecks(a), "n1: rejected the control record in Consul", "n2: rejected the control", "n3: rejected the control")
+		f.WaitFor(reportTimeout, "refused by the agents", func(a fleet.Assessment) bool {
+			return containsAll(failingChecks(a), "n1: rejected the control record in Consul", "n2: rejected the control", "n3: rejected the control")
 		})
 		same()
 		put(t, f, f.Keys.Control(), string(e.Value))
-		f.WaitServing(servingIn)
+		f.WaitServing(servingTimeout)
 	})
 	t.Run("a group record that cannot be read", func(t *testing.T) {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Group("main"))
 		Must(t, err)
 		put(t, f, f.Keys.Group("main"), "nonsense")
-		a := f.WaitFor(toldIn, "reported by status", func(a fleet.Assessment) bool {
-			return holds(a.Reason, "the group's record "+f.Keys.Group("main")+" cannot be read", "nothing will be changed")
+		a := f.WaitFor(reportTimeout, "reported by status", func(a fleet.Assessment) bool {
+			return containsAll(a.Reason, "the group's record "+f.Keys.Group("main")+" cannot be read", "nothing will be changed")
 		})
 		if a.State != fleet.GroupDegraded || a.Master == nil {
 			t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 		}
-		waittest.For(t, toldIn, "reported by the coordinator", func() bool {
-			return holds(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Group("main"))
+		waittest.For(t, reportTimeout, "reported by the coordinator", func() bool {
+			return containsAll(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Group("main"))
 		})
 		same()
 		put(t, f, f.Keys.Group("main"), string(e.Value))
-		f.WaitServing(servingIn)
+		f.WaitServing(servingTimeout)
 	})
 }
 
@@ -150,13 +150,13 @@ func TestDamagedFiles(t *testing.T) {
 	for _, name := range []string{"node.json", "session.json"} {
 		stopAgent(t, f, 2)
 		restore := damage(t, filepath.Join(f.AgentConfig(2).StateDir, name))
-		err := f.StartAgent(2, nil).Wait(t, toldIn)
-		if path := filepath.Join(f.AgentConfig(2).StateDir, name); err == nil || !holds(err.Error(), path, "damaged", "move it away") {
+		err := f.StartAgent(2, nil).Wait(t, reportTimeout)
+		if path := filepath.Join(f.AgentConfig(2).StateDir, name); err == nil || !containsAll(err.Error(), path, "damaged", "move it away") {
 			t.Errorf("with a damaged %s the agent reports %v", name, err)
 		}
 		restore()
 		f.StartAgent(2, nil)
-		f.WaitServing(servingIn)
+		f.WaitServing(servingTimeout)
 		same()
 	}
 	for _, name := range []string{"secret-main.json", "instances/redis-main-6379.json"} {
@@ -164,13 +164,13 @@ func TestDamagedFiles(t *testing.T) {
 		path := filepath.Join(f.AgentConfig(2).StateDir, name)
 		restore := damage(t, path)
 		f.StartAgent(2, nil)
-		f.WaitFor(toldIn, "status reports that "+name+" is damaged", func(a fleet.Assessment) bool {
-			return holds(failingChecks(a), "on n2", path, "damaged")
+		f.WaitFor(reportTimeout, "status reports that "+name+" is damaged", func(a fleet.Assessment) bool {
+			return containsAll(failingChecks(a), "on n2", path, "damaged")
 		})
 		stopAgent(t, f, 2)
 		restore()
 		f.StartAgent(2, nil)
-		f.WaitServing(servingIn)
+		f.WaitServing(servingTimeout)
 		same()
 	}
 
@@ -180,8 +180,8 @@ func TestDamagedFiles(t *testing.T) {
 	Must(t, os.WriteFile(identity, []byte("another-group"), 0o600))
 	kill(t, f, 2, fleet.KindRedis)
 	f.StartAgent(2, nil)
-	f.WaitFor(toldIn, "status reports that the directory is another group's", func(a fleet.Assessment) bool {
-		return holds(failingChecks(a), "n2: redis-main-6379 has group ID another-group",
+	f.WaitFor(reportTimeout, "status reports that the directory is another group's", func(a fleet.Assessment) bool {
+		return containsAll(failingChecks(a), "n2: redis-main-6379 has group ID another-group",
 			"the directory of redis-main-6379 belongs to group another-group")
 	})
 	if _, runs := invocations(t, f, 3)["n2/redis-main-6379"]; runs {
@@ -238,7 +238,7 @@ func TestTwoFleetsOnOneConsul(t *testing.T) {
 		f.startDaemons(3)
 	}
 	for name, f := range fleets {
-		f.WaitServing(servingIn)
+		f.WaitServing(servingTimeout)
 		w := f.state(t)
 		if got, want := addresses(w), []string{f.Host(1), f.Host(2), f.Host(3)}; !cmp.Equal(got, want) {
 			t.Errorf("fleet %s holds reports from %v, want %v", name, got, want)
@@ -253,7 +253,7 @@ func TestTwoFleetsOnOneConsul(t *testing.T) {
 	}
 }
 
-func addresses(w fleet.World) []string {
+func addresses(w fleet.State) []string {
 	var out []string
 	for i := 1; i <= len(w.Reports); i++ {
 		out = append(out, w.Reports[fmt.Sprintf("n%d", i)].Report.Address)

@@ -55,7 +55,7 @@ type moment struct {
 }
 
 func (m *moment) firstFile(t *testing.T) {
-	waittest.For(t, servingIn, "the master has the data", func() bool { return keysAt(t, m.Fleet, 1) >= manyKeys })
+	waittest.For(t, servingTimeout, "the master has the data", func() bool { return keysAt(t, m.Fleet, 1) >= manyKeys })
 	m.killAndVerify(t, []int{1}, "x")
 }
 
@@ -72,7 +72,7 @@ func (m *moment) sync(t *testing.T, round int) {
 	}
 	m.StartAgent(late, nil)
 	again := m.Redis(late)
-	waittest.For(t, servingIn, "the replica runs again", func() bool { _, err := again.Observe(t.Context()); return err == nil })
+	waittest.For(t, servingTimeout, "the replica runs again", func() bool { _, err := again.Observe(t.Context()); return err == nil })
 	m.killAndVerify(t, victims(round, late, master), value)
 }
 

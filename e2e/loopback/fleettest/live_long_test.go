@@ -84,7 +84,7 @@ func liveDifferences(t *testing.T, server *redis.Server, want map[string]string)
 
 func waitLive(t *testing.T, server *redis.Server, want map[string]string) {
 	t.Helper()
-	waittest.NoError(t, servingIn, func() error { return errors.Join(liveDifferences(t, server, want)...) })
+	waittest.NoError(t, servingTimeout, func() error { return errors.Join(liveDifferences(t, server, want)...) })
 }
 
 // TestChangeLiveOneByOneLong checks that each directive that CONFIG SET can change is applied
@@ -103,7 +103,7 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 		last = changeSettings(t, f, f.Spec(1, edit))
 		waitLive(t, server, want)
 	}
-	waittest.For(t, servingIn, "the last request is done", isDone(t, f, last))
+	waittest.For(t, servingTimeout, "the last request is done", isDone(t, f, last))
 	if n := serverStarts(t, f, 1); n != 1 {
 		t.Errorf("the server was started %d times", n)
 	}
@@ -122,7 +122,7 @@ func TestChangeLiveLong(t *testing.T) {
 		config[s.name], want[s.name] = []string{s.given}, s.reads
 	}
 	before, done := invocations(t, f, 3), application(t, f)
-	waittest.For(t, 2*servingIn, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
+	waittest.For(t, 2*servingTimeout, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
 	replica := others(f.master(t))[0]
 	for i := 1; i <= 3; i++ {
 		waitLive(t, f.Redis(i), want)
@@ -162,7 +162,7 @@ func TestChangeDriftLong(t *testing.T) {
 	}
 	cli(t, f, replica, redisPort, "CONFIG REWRITE")
 	cli(t, f, replica, sentinelPort, "SENTINEL SET main failover-timeout 7000 quorum 3")
-	f.WaitFor(servingIn, "verify names each, and values", func(a fleet.Assessment) bool {
+	f.WaitFor(servingTimeout, "verify names each, and values", func(a fleet.Assessment) bool {
 		w, _ := f.World(t.Context())
 		r := w.Reports[node(replica)].Report
 		shown := r.Instance(redisID).Redis.Drift
@@ -176,14 +176,14 @@ func TestChangeDriftLong(t *testing.T) {
 	before, done := invocations(t, f, 3), application(t, f)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, spec(fleet.OnDriftRevert))})
 	waitLive(t, server, was)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	if _, hz := setting(t, f, replica, "hz"); hz != "10" || countEvents(t, f, `reverted failover-timeout from \"7000\" to \"5000\"`) != 1 {
 		t.Errorf("its file has hz %s, and the events are\n%s", hz, eventLines(t, f))
 	}
 
 	// Exceed the spec's maxmemory, and keep changing hz as a script would.
 	cli(t, f, master, redisPort, "MULTI", "CONFIG SET maxmemory 100mb", "SETRANGE large 30000000 x", "EXEC")
-	waittest.For(t, 2*servingIn, "the agent gives up", func() bool {
+	waittest.For(t, 2*servingTimeout, "the agent gives up", func() bool {
 		cli(t, f, master, redisPort, "CONFIG SET hz 77")
 		return countEvents(t, f, `keeps hz \"77\"`) > 0
 	})

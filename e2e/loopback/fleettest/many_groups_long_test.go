@@ -40,7 +40,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	t.Cleanup(func() { stop(); work.Wait() })
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, nil)
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.OperationRollout, nil)
 	var servers []*manyServer
 	load := map[*goredis.Client]*writers{}
 	for _, g := range next.Groups {
@@ -59,7 +59,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
 	f.Apply(fleet.SpecRecord{Spec: next})
 	submit(t, f, r)
-	if r = waitOperation(t, f, r.ID, limit, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
+	if r = waitOperation(t, f, r.ID, limit, func(r fleet.Operation) bool { return r.Phase == fleet.OperationDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
 		t.Fatalf("%s%s; the windows are %+v", r.Waits, r.Outcome, r.Windows)
 	}
 	t.Log(r.Outcome)

@@ -29,17 +29,17 @@ func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	w := f.state(t)
 	next, made := f.Spec(3, edit), plan.Made(w)
 	p := specdiff.Compare(next, w, made)
-	if p.JudgeShapes(w, made, replace.Foresee); len(p.Refused) > 0 || !p.Reshapes("main") {
+	if p.ValidateShapes(w, made, replace.Foresee); len(p.Refused) > 0 || !p.Reshapes("main") {
 		t.Fatalf("the plan is %+v", p)
 	}
-	return applySpec(t, f, next, newOperation(fleet.RequestReshape))
+	return applySpec(t, f, next, newOperation(fleet.OperationReshape))
 }
 
 // waitReshaped waits for an operation to finish and checks that every armed interruption occurred. It shortens
 // the sentinels' INFO period so that discovering replicas does not take 10 s.
 func (s *interruptedRun) waitReshaped(t *testing.T, id string) (outcome string) {
 	t.Helper()
-	var r fleet.Request
+	var r fleet.Operation
 	quick := map[string]bool{}
 	s.waitUntil(t, reshapeTimeout, "the operation is done", func() bool {
 		w, err := s.f.World(t.Context())
@@ -56,7 +56,7 @@ func (s *interruptedRun) waitReshaped(t *testing.T, id string) (outcome string) 
 			t.Log(time.Now().Format("04:05.0"), now.Waits)
 		}
 		r = w.Requests[id]
-		return r.Phase == fleet.RequestDone || r.Halted
+		return r.Phase == fleet.OperationDone || r.Halted
 	})
 	if r.Refused || r.Halted {
 		t.Fatalf("the operation is %+v", r)
@@ -92,7 +92,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 	}
 	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelMonitor})
 	s.waitReshaped(t, reshapeTo(t, f, to(20*time.Second, 3)))
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	for i := 1; i <= 3; i++ {
 		want(i, 20*time.Second, 3)
 	}
@@ -109,7 +109,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 		t.Errorf("the outcome is %q", outcome)
 	}
 	s.agent(away)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	for i := 1; i <= 3; i++ {
 		want(i, 4*time.Second, 2)
 	}
@@ -135,13 +135,13 @@ func TestChangeMembersLong(t *testing.T) {
 	}
 	three, five := []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3", "n4", "n5"}
 	f, s := startInterruptible(t, 5, on(three, three))
-	master := f.WaitServing(servingIn).Master.Node
+	master := f.WaitServing(servingTimeout).Master.Node
 	before, done := invocations(t, f, 3), application(t, f)
 
 	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelStart})
 	first := reshapeTo(t, f, on(five[:4], three))
 	s.waitReshaped(t, reshapeTo(t, f, on(five[:4], five)))
-	a := f.WaitServing(servingIn)
+	a := f.WaitServing(servingTimeout)
 	if len(a.Replicas) != 3 || len(a.Sentinels) != 5 || a.Quorum.Required != 3 || a.Master.Node != master || !isDone(t, f, first)() {
 		t.Errorf("the group is %+v", a)
 	}
@@ -149,7 +149,7 @@ func TestChangeMembersLong(t *testing.T) {
 	rest := slices.DeleteFunc(slices.Clone(five[:4]), func(node string) bool { return node == master })
 	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelRetire, apply.LabelForget})
 	s.waitReshaped(t, reshapeTo(t, f, on(rest, three)))
-	a = f.WaitServing(servingIn)
+	a = f.WaitServing(servingTimeout)
 	if len(a.Replicas) != 2 || len(a.Sentinels) != 3 || a.Quorum.Required != 2 || a.Master.Node == master {
 		t.Errorf("the group is %+v", a)
 	}
@@ -161,7 +161,7 @@ func TestChangeMembersLong(t *testing.T) {
 	}
 
 	s.waitReshaped(t, reshapeTo(t, f, on(five[:4], five))) // as `spec revert` does
-	if a = f.WaitServing(servingIn); len(a.Replicas) != 3 || len(a.Sentinels) != 5 {
+	if a = f.WaitServing(servingTimeout); len(a.Replicas) != 3 || len(a.Sentinels) != 5 {
 		t.Errorf("the group is %+v", a)
 	}
 	t.Log("change kind=members", done())
@@ -177,7 +177,7 @@ func TestChangeGrowLong(t *testing.T) {
 	w := startWriters(t, 1, 20*time.Millisecond, setOn(t, f.client(t, master))) // clients do not use Sentinel yet
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSentinel, apply.LabelStart})
 	s.waitReshaped(t, reshapeTo(t, f, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(5 * time.Second) }))
-	a := f.WaitServing(servingIn)
+	a := f.WaitServing(servingTimeout)
 	w.stop()
 	if n := countRestarted(before, invocations(t, f, 3)); n != 0 || a.Topology != fleet.Sentinel || len(a.Sentinels) != 3 || nodeNumber(t, a.Master.Node) != master {
 		t.Errorf("%d processes were restarted, and the group is %+v", n, a)

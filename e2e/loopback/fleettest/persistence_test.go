@@ -40,7 +40,7 @@ func TestRestoredDump(t *testing.T) {
 			t.Parallel()
 			f := newFleet(t)
 			f.startDaemons(bootstrapNodes)
-			waittest.For(t, servingIn, "all nodes report", func() bool {
+			waittest.For(t, servingTimeout, "all nodes report", func() bool {
 				w, err := f.World(t.Context())
 				return err == nil && len(w.Reports) == bootstrapNodes
 			})
@@ -102,7 +102,7 @@ func TestKilledInTheFirstRewrite(t *testing.T) {
 			t.Parallel()
 			f := bootstrapFromDump(t, dump, edit)
 			for range 2 {
-				waittest.For(t, servingIn, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
+				waittest.For(t, servingTimeout, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
 				kill(t, f, 1, fleet.KindRedis)
 			}
 			waitKeyCount(t, f, manyKeys)
@@ -119,7 +119,7 @@ func keysDump(t *testing.T) []byte {
 	fill(t, source.Redis(1), "k")
 	signal(t, source, 1, fleet.KindRedis, syscall.SIGTERM)
 	path := filepath.Join(instanceDir(source, 1, fleet.KindRedis), "dump.rdb")
-	waittest.For(t, servingIn, "the snapshot is written", func() bool {
+	waittest.For(t, servingTimeout, "the snapshot is written", func() bool {
 		info, err := os.Stat(path)
 		return err == nil && info.Size() > manyKeys
 	})
@@ -141,7 +141,7 @@ func bootstrapFromDump(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *
 		g.Config = fleet.Directives{"rdb-key-save-delay": {keyDelay}, "repl-backlog-size": {"16384"}}
 	})})
 	f.startDaemons(3)
-	waittest.For(t, servingIn, "the group is decided upon", func() bool {
+	waittest.For(t, servingTimeout, "the group is decided upon", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Groups["main"].ID != ""
 	})
@@ -172,7 +172,7 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 		return true
 	}
 	changeSettings(t, f, f.Spec(3, spec("no")))
-	waittest.For(t, servingIn, "it is off on every server", off)
+	waittest.For(t, servingTimeout, "it is off on every server", off)
 	for i := 1; i <= 3; i++ {
 		stopAgent(t, f, i)
 	}
@@ -183,7 +183,7 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 		f.StartAgent(i, nil)
 	}
 	waitKeyCount(t, f, manyKeys)
-	waittest.For(t, servingIn, "it is off again", off)
+	waittest.For(t, servingTimeout, "it is off again", off)
 }
 
 // TestKilledAfterASync powers off all nodes while a replica rewrites its AOF after a full sync. The
@@ -199,7 +199,7 @@ func TestKilledAfterASync(t *testing.T) {
 	master := f.master(t)
 	one, other := others(master)[0], others(master)[1]
 	Must(t, f.Redis(master).Set(t.Context(), "before", "x"))
-	waittest.For(t, servingIn, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
+	waittest.For(t, servingTimeout, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
 	waitPersisted(t, f, one)
 	stopAgent(t, f, one)
 	const stalled = "rdb-key-save-delay 100000" // the rewrite would take 200 s
@@ -274,14 +274,14 @@ func TestFullSyncWhileRunning(t *testing.T) {
 	late := others(master)[0]
 	fill(t, f.Redis(master), "k")
 	waitKeyCount(t, f, manyKeys)
-	waittest.For(t, servingIn, "it may be promoted", func() bool { return !storedState(t, f, late).RaisePriority })
+	waittest.For(t, servingTimeout, "it may be promoted", func() bool { return !storedState(t, f, late).RaisePriority })
 	signal(t, f, late, fleet.KindRedis, syscall.SIGSTOP)
 	cli(t, f, master, redisPort, "CLIENT KILL TYPE replica")
 	fill(t, f.Redis(master), "more")
 	signal(t, f, late, fleet.KindRedis, syscall.SIGCONT)
-	waittest.For(t, servingIn, "it would start as one that may not be promoted", func() bool { return storedState(t, f, late).RaisePriority })
+	waittest.For(t, servingTimeout, "it would start as one that may not be promoted", func() bool { return storedState(t, f, late).RaisePriority })
 	waitKeyCount(t, f, 2*manyKeys)
-	waittest.For(t, servingIn, "it may be promoted again", func() bool { return !storedState(t, f, late).RaisePriority })
+	waittest.For(t, servingTimeout, "it may be promoted again", func() bool { return !storedState(t, f, late).RaisePriority })
 }
 
 // storedState returns the agent's stored state for its server.
@@ -304,7 +304,7 @@ func TestNewerDump(t *testing.T) {
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.startDaemons(3)
 	const words = "Can't handle RDB format version 9999"
-	waittest.For(t, servingIn, "the engine's last words in the report", func() bool {
+	waittest.For(t, servingTimeout, "the engine's last words in the report", func() bool {
 		w, err := f.World(t.Context())
 		if err != nil {
 			return false
@@ -318,7 +318,7 @@ func TestNewerDump(t *testing.T) {
 	})
 	time.Sleep(4 * time.Second) // twenty starts without backoff
 	starts := func() int { return strings.Count(ReadFile(t, filepath.Join(dir, "redis.log")), words) }
-	waittest.For(t, servingIn, "a third start", func() bool { return starts() >= 3 })
+	waittest.For(t, servingTimeout, "a third start", func() bool { return starts() >= 3 })
 	if n := starts(); n > 7 {
 		t.Errorf("it was started %d times", n)
 	}

@@ -32,7 +32,7 @@ func recoverer(f *Fleet, hook effect.Hook) recovery.Options {
 func offered(t *testing.T, f *Fleet, o recovery.Options) recovery.Finding {
 	t.Helper()
 	var found recovery.Finding
-	waittest.For(t, toldIn, "the agents' offers can be recovered from", func() bool {
+	waittest.For(t, reportTimeout, "the agents' offers can be recovered from", func() bool {
 		var err error
 		found, err = recovery.Look(t.Context(), o)
 		return err == nil && len(found.Refused) == 0
@@ -50,7 +50,7 @@ func recoverTo(t *testing.T, f *Fleet, o recovery.Options, found recovery.Findin
 		}
 	}
 	Must(t, recovery.Write(t.Context(), o, found))
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	goneAgain(t, f)
 	settled(t, f)
 	got := standing(t, f)
@@ -88,7 +88,7 @@ func standing(t *testing.T, f *Fleet) recoverable {
 // goneAgain waits until the coordinator has removed the offers.
 func goneAgain(t *testing.T, f *Fleet) {
 	t.Helper()
-	waittest.For(t, toldIn, "what was offered is removed", func() bool {
+	waittest.For(t, reportTimeout, "what was offered is removed", func() bool {
 		keys, err := f.Client.Keys(t.Context(), f.Keys.Recoveries())
 		return err == nil && len(keys) == 0
 	})
@@ -97,7 +97,7 @@ func goneAgain(t *testing.T, f *Fleet) {
 // settled waits until every node follows its committed goal. Goals that did not change keep an older epoch.
 func settled(t *testing.T, f *Fleet) {
 	t.Helper()
-	waittest.For(t, toldIn, "all nodes follow their goals", func() bool {
+	waittest.For(t, reportTimeout, "all nodes follow their goals", func() bool {
 		w := f.state(t)
 		for node, g := range w.Goals {
 			if w.Control == nil || g.Epoch > w.Control.Committed || w.Reports[node].Report.Epoch != g.Epoch {
@@ -113,11 +113,11 @@ func settled(t *testing.T, f *Fleet) {
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	settled(t, f)
 	o := recoverer(f, nil)
-	if found, err := recovery.Look(t.Context(), o); err != nil || !holds(strings.Join(found.Refused, "\n"), "Consul is not empty") {
+	if found, err := recovery.Look(t.Context(), o); err != nil || !containsAll(strings.Join(found.Refused, "\n"), "Consul is not empty") {
 		t.Errorf("a Consul that is whole: %v, refused %q", err, found.Refused)
 	}
 	for round := range 2 { // agents offer again after a second loss
@@ -138,27 +138,27 @@ func TestRecover(t *testing.T) {
 // checkLossIsReported checks that a total Consul loss is reported, changes nothing on the nodes, and
 // forms no new group over the old one.
 func checkLossIsReported(t *testing.T, f *Fleet, same func()) {
-	a := f.WaitFor(toldIn, "all agents report again", func(a fleet.Assessment) bool {
-		return holds(a.Reason, "3 agents report it") && a.Master != nil
+	a := f.WaitFor(reportTimeout, "all agents report again", func(a fleet.Assessment) bool {
+		return containsAll(a.Reason, "3 agents report it") && a.Master != nil
 	})
-	if a.State == fleet.GroupServing || !holds(a.Reason, "Consul has no spec for group main", "nothing was changed on the nodes") {
+	if a.State == fleet.GroupServing || !containsAll(a.Reason, "Consul has no spec for group main", "nothing was changed on the nodes") {
 		t.Errorf("status says %s: %s", a.State, a.Reason)
 	}
-	waittest.For(t, toldIn, "no agent reports a restored snapshot", func() bool {
+	waittest.For(t, reportTimeout, "no agent reports a restored snapshot", func() bool {
 		return !slices.ContainsFunc(slices.Collect(maps.Values(f.state(t).Reports)), func(r fleet.ReportRecord) bool {
 			return r.Report.Problem == fleet.GoalDiverged
 		})
 	})
 	same()
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	a = f.WaitFor(toldIn, "told that Consul was emptied", func(a fleet.Assessment) bool {
-		return holds(a.Reason, "Consul was emptied or rebuilt", "nothing was changed on the nodes")
+	a = f.WaitFor(reportTimeout, "told that Consul was emptied", func(a fleet.Assessment) bool {
+		return containsAll(a.Reason, "Consul was emptied or rebuilt", "nothing was changed on the nodes")
 	})
 	if a.State != fleet.GroupDegraded || a.Master == nil {
 		t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 	}
-	waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
-		return holds(f.Log.String(), "writes to Consul are suspended: node n1 belongs to fleet", "Consul is empty or was rebuilt")
+	waittest.For(t, reportTimeout, "the coordinator says why it writes nothing", func() bool {
+		return containsAll(f.Log.String(), "writes to Consul are suspended: node n1 belongs to fleet", "Consul is empty or was rebuilt")
 	})
 	time.Sleep(time.Second) // time for a wrong election
 	for _, key := range []string{f.Keys.Control(), f.Keys.Group("main"), f.Keys.Secret("main"), f.Keys.Goal("n1")} {
@@ -174,7 +174,7 @@ func checkLossIsReported(t *testing.T, f *Fleet, same func()) {
 func TestRecoverRefuses(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	settled(t, f)
 	s.LoseAll()
@@ -183,7 +183,7 @@ func TestRecoverRefuses(t *testing.T) {
 	refusal := func(what, want string) {
 		t.Helper()
 		now, err := recovery.Look(t.Context(), o)
-		if err != nil || !holds(strings.Join(now.Refused, "\n"), want) {
+		if err != nil || !containsAll(strings.Join(now.Refused, "\n"), want) {
 			t.Errorf("%s: %v, refused %q, want %q", what, err, now.Refused, want)
 		}
 	}
@@ -220,12 +220,12 @@ func TestRecoverRefuses(t *testing.T) {
 	o.Without = []string{"n3"}
 	found = offered(t, f, o)
 	Must(t, recovery.Write(t.Context(), o, found))
-	waittest.For(t, toldIn, "the node that was left out has a goal again", func() bool {
+	waittest.For(t, reportTimeout, "the node that was left out has a goal again", func() bool {
 		e, found, err := f.Client.Get(t.Context(), f.Keys.Goal("n3"))
 		return err == nil && found && len(e.Value) > 0
 	})
 	f.StartAgent(3, nil)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	same()
 }
 
@@ -256,10 +256,10 @@ func TestRecoverUnderShippedPolicies(t *testing.T) {
 		}
 		cancel()
 		if err == nil {
-			t.Errorf("it needs no %v", rule.Right)
+			t.Errorf("it needs no %v", rule.Permission)
 		}
 		if _, there, err := f.Client.Get(t.Context(), f.Keys.Control()); err != nil || there {
-			t.Fatalf("without %v the control record was written (%v)", rule.Right, err)
+			t.Fatalf("without %v the control record was written (%v)", rule.Permission, err)
 		}
 		found = offered(t, f, recoverer(f, nil)) // a denied run's writes remain
 	}

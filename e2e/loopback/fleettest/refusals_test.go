@@ -22,8 +22,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// toldIn is the timeout for a refusal to be reported.
-const toldIn = 15 * time.Second
+// reportTimeout is the timeout for a refusal to be reported.
+const reportTimeout = 15 * time.Second
 
 // startForming starts a coordinator and three agents; edit may change node n2's options.
 func startForming(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
@@ -65,8 +65,8 @@ func TestNodeThatCannotServe(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			f := startForming(t, c.edit)
-			a := f.WaitFor(toldIn, "forming with the reason", func(a fleet.Assessment) bool {
-				return a.State == fleet.GroupForming && holds(a.Reason, c.says...)
+			a := f.WaitFor(reportTimeout, "forming with the reason", func(a fleet.Assessment) bool {
+				return a.State == fleet.GroupForming && containsAll(a.Reason, c.says...)
 			})
 			t.Log(a.Reason)
 			if got := invocations(t, f, 3); len(got) > 0 {
@@ -91,12 +91,12 @@ func TestPortInUse(t *testing.T) {
 	comm, err := os.ReadFile("/proc/self/comm")
 	Must(t, err)
 	who := fmt.Sprintf("port 6379 is in use by %s (pid %d)", strings.TrimSpace(string(comm)), os.Getpid())
-	a := f.WaitFor(toldIn, "status names the owner of the port", func(a fleet.Assessment) bool {
-		return a.State != fleet.GroupServing && holds(a.Reason, "redis-main-6379 on n2", who)
+	a := f.WaitFor(reportTimeout, "status names the owner of the port", func(a fleet.Assessment) bool {
+		return a.State != fleet.GroupServing && containsAll(a.Reason, "redis-main-6379 on n2", who)
 	})
 	t.Log(a.Reason)
 	Must(t, taken.Close())
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 
 	// Lose the supervisor's records while the instance keeps running.
 	stopAgent(t, f, 2)
@@ -105,8 +105,8 @@ func TestPortInUse(t *testing.T) {
 	Must(t, os.Rename(run, run+".lost"))
 	before := invocations(t, f, 3)
 	f.StartAgent(2, nil)
-	a = f.WaitFor(toldIn, "status reports that the process is the instance's own", func(a fleet.Assessment) bool {
-		return holds(failingChecks(a), "redis-main-6379 on n2", "an earlier process of this instance")
+	a = f.WaitFor(reportTimeout, "status reports that the process is the instance's own", func(a fleet.Assessment) bool {
+		return containsAll(failingChecks(a), "redis-main-6379 on n2", "an earlier process of this instance")
 	})
 	t.Log(failingChecks(a))
 	stopAgent(t, f, 2)
@@ -137,7 +137,7 @@ func TestFleetKey(t *testing.T) {
 		"readable by others": {open, []string{open, "chmod"}},
 	} {
 		d := f.StartAgent(1, func(o *agent.Options) { o.Config.KeyFile = c.file })
-		if err := d.Wait(t, toldIn); err == nil || !holds(err.Error(), c.says...) || strings.Contains(err.Error(), "AGE-SECRET") {
+		if err := d.Wait(t, reportTimeout); err == nil || !containsAll(err.Error(), c.says...) || strings.Contains(err.Error(), "AGE-SECRET") {
 			t.Errorf("%s: the agent reports %v, want %q", name, err, c.says)
 		}
 	}
@@ -147,8 +147,8 @@ func TestFleetKey(t *testing.T) {
 	wrong := filepath.Join(f.Dir, "other.key")
 	Must(t, other.WriteKey(wrong))
 	f = startForming(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
-	a := f.WaitFor(toldIn, "status reports that the key is another", func(a fleet.Assessment) bool {
-		return holds(failingChecks(a), "redis-main-6379 on n2", secret.ErrWrongKey.Error(), f.Key.Recipient(), other.Recipient())
+	a := f.WaitFor(reportTimeout, "status reports that the key is another", func(a fleet.Assessment) bool {
+		return containsAll(failingChecks(a), "redis-main-6379 on n2", secret.ErrWrongKey.Error(), f.Key.Recipient(), other.Recipient())
 	})
 	t.Log(a.Reason)
 	for name := range invocations(t, f, 3) {
@@ -164,7 +164,7 @@ func TestTwoAgents(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.StartAgent(1, nil)
-	waittest.For(t, toldIn, "n1 reports", func() bool {
+	waittest.For(t, reportTimeout, "n1 reports", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Reports["n1"].Alive
 	})
@@ -190,8 +190,8 @@ func TestTwoAgents(t *testing.T) {
 	} {
 		o := agent.Options{Config: f.AgentConfig(1), Log: f.Logger("second agent")}
 		c.edit(&o)
-		err := f.run(name, func(ctx context.Context) error { return agent.Run(ctx, o) }).Wait(t, toldIn)
-		if !errors.Is(err, c.is) || !holds(err.Error(), c.says...) {
+		err := f.run(name, func(ctx context.Context) error { return agent.Run(ctx, o) }).Wait(t, reportTimeout)
+		if !errors.Is(err, c.is) || !containsAll(err.Error(), c.says...) {
 			t.Errorf("%s: %v, want %v with %q", name, err, c.is, c.says)
 		}
 	}
@@ -221,7 +221,7 @@ func TestConsulRefuses(t *testing.T) {
 			s.SetFaults(c.fault)
 			f.startDaemons(3)
 			for _, who := range []string{"agent n1", "agent n2", "agent n3", "coordinator c1"} {
-				waittest.For(t, toldIn, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
+				waittest.For(t, reportTimeout, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
 			}
 			time.Sleep(2500 * time.Millisecond) // time for unwanted repeats
 			if got := invocations(t, f, 3); len(got) > 0 {
@@ -233,7 +233,7 @@ func TestConsulRefuses(t *testing.T) {
 				}
 			}
 			s.SetFaults(devconsultest.Faults{})
-			f.WaitServing(servingIn + 10*time.Second)
+			f.WaitServing(servingTimeout + 10*time.Second)
 		})
 	}
 }

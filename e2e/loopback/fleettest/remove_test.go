@@ -36,7 +36,7 @@ func correctSpec(t *testing.T, f *Fleet, next fleet.Spec) string {
 	}
 	rec, _, err := specdiff.Record(w.Spec, next, p, nil, nil)
 	Must(t, err)
-	r := newOperation(fleet.RequestRemake)
+	r := newOperation(fleet.OperationRemake)
 	r.Groups = slices.Clone(p.Drop)
 	for _, g := range p.Remake {
 		r.Groups = append(r.Groups, g.Name)
@@ -48,7 +48,7 @@ func correctSpec(t *testing.T, f *Fleet, next fleet.Spec) string {
 func isDone(t *testing.T, f *Fleet, id string) func() bool {
 	return func() bool {
 		w, err := f.World(t.Context())
-		return err == nil && w.Requests[id].Phase == fleet.RequestDone
+		return err == nil && w.Requests[id].Phase == fleet.OperationDone
 	}
 }
 
@@ -62,11 +62,11 @@ func TestCorrectSpecInterrupted(t *testing.T) {
 	s := newInterruptedRun(f, removeLabels())
 	s.arm(nil)
 	s.start(3)
-	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
-	waittest.For(t, servingIn, "it is half started: its sentinels run", func() bool { return len(invocations(t, f, 3)) == 3 })
+	f.WaitFor(servingTimeout, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
+	waittest.For(t, servingTimeout, "it is half started: its sentinels run", func() bool { return len(invocations(t, f, 3)) == 3 })
 	s.arm(removeLabels())
 	id := correctSpec(t, f, f.Spec(3, nil))
-	s.waitUntil(t, 2*servingIn, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, 2*servingTimeout, "the request is done", isDone(t, f, id))
 	s.waitServing(t)
 	s.checkAllInterrupted(t)
 	w := f.state(t)
@@ -91,12 +91,12 @@ func TestCorrectSpecInterrupted(t *testing.T) {
 func TestRemoveAndRecreate(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
-	master := f.WaitServing(servingIn).Master.Node
+	master := f.WaitServing(servingTimeout).Master.Node
 	Must(t, f.Redis(nodeNumber(t, master)).Set(t.Context(), "kept", "value"))
 	s.arm(removeLabels())
 	id := removeGroup(t, f)
-	s.waitUntil(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	s.waitUntil(t, servingIn, "nothing of the group is left but its data", func() bool {
+	s.waitUntil(t, 2*servingTimeout, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingTimeout, "nothing of the group is left but its data", func() bool {
 		w, err := f.World(t.Context())
 		if err != nil || len(w.Groups) > 0 || len(w.Services) > 0 {
 			return false
@@ -123,7 +123,7 @@ func TestRemoveAndRecreate(t *testing.T) {
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Port = 26380 })})
 	s.waitServing(t)
 	for i := range 3 {
-		waittest.For(t, servingIn, "the data is there again", func() bool {
+		waittest.For(t, servingTimeout, "the data is there again", func() bool {
 			got, _, err := f.Redis(i+1).Get(t.Context(), "kept")
 			return err == nil && got == "value"
 		})
@@ -136,18 +136,18 @@ func TestRemoveAndRecreate(t *testing.T) {
 func TestFleetNameReuse(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
-	old := bringOn(t, addr, 3, nil)
-	left, err := uninstall.Look(t.Context(), old.Client, old.Name)
+	old := bringUpOn(t, addr, 3, nil)
+	left, err := uninstall.Inspect(t.Context(), old.Client, old.Name)
 	if err != nil || left.Refusal() == nil {
 		t.Fatalf("a fleet that serves could be removed from Consul (%v)", err)
 	}
 	removeFleet(t, old)
 
-	if left, err = uninstall.Look(t.Context(), old.Client, old.Name); err != nil {
+	if left, err = uninstall.Inspect(t.Context(), old.Client, old.Name); err != nil {
 		t.Fatal(err)
 	}
 	Must(t, left.Remove(t.Context(), old.Client))
-	again := bringOn(t, addr, 3, nil)
+	again := bringUpOn(t, addr, 3, nil)
 	if again.Key.Recipient() == old.Key.Recipient() {
 		t.Error("the new fleet has the old one's key: this shows nothing")
 	}
@@ -174,7 +174,7 @@ func TestStartWithABackup(t *testing.T) {
 	backup := snapshot(t)
 	f := bringUp(t, bootstrapNodes, nil)
 	Must(t, f.Redis(f.master(t)).Set(t.Context(), "newer", "x"))
-	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, removeGroup(t, f)))
+	waittest.For(t, 2*servingTimeout, "the group is removed", isDone(t, f, removeGroup(t, f)))
 	for i := 1; i <= bootstrapNodes; i++ {
 		data := f.AgentConfig(i).DataDir
 		Must(t, os.Rename(apply.Dir(data, redisID), filepath.Join(data, "main-before")))

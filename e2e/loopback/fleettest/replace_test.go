@@ -62,7 +62,7 @@ func startInterruptible(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
 	s := newInterruptedRun(f, nil)
 	s.start(agents)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	return f, s
 }
 
@@ -161,7 +161,7 @@ func (s *interruptedRun) start(n int) {
 // waitServing restarts killed daemons until the group is serving and all checks pass.
 func (s *interruptedRun) waitServing(t *testing.T) {
 	t.Helper()
-	s.waitUntil(t, 2*servingIn, "the group serves", func() bool {
+	s.waitUntil(t, 2*servingTimeout, "the group serves", func() bool {
 		a, err := s.f.Assessment(t.Context())
 		return err == nil && a.State == fleet.GroupServing && failingChecks(a) == ""
 	})
@@ -200,26 +200,26 @@ func deleteKeys(t *testing.T, f *Fleet, keys ...string) {
 }
 
 // newOperation returns an operation on group main.
-func newOperation(kind fleet.RequestKind) fleet.Request {
+func newOperation(kind fleet.OperationKind) fleet.Operation {
 	return operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
 }
 
 // newRollout returns a rollout of group main that restarts one server at a time.
-func newRollout(soak, deadline time.Duration) fleet.Request {
-	r := newOperation(fleet.RequestRollout)
+func newRollout(soak, deadline time.Duration) fleet.Operation {
+	r := newOperation(fleet.OperationRollout)
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
 	return r
 }
 
 // submit stores an operation and returns its ID.
-func submit(t *testing.T, f *Fleet, r fleet.Request) string {
+func submit(t *testing.T, f *Fleet, r fleet.Operation) string {
 	t.Helper()
-	putRecord(t, f, f.Keys.Request(r.ID), r)
+	putRecord(t, f, f.Keys.Operation(r.ID), r)
 	return r.ID
 }
 
 // applySpec stores a spec with the operation that carries it out, and returns the operation's ID.
-func applySpec(t *testing.T, f *Fleet, spec fleet.Spec, r fleet.Request) string {
+func applySpec(t *testing.T, f *Fleet, spec fleet.Spec, r fleet.Operation) string {
 	t.Helper()
 	f.Apply(fleet.SpecRecord{Spec: spec})
 	return submit(t, f, r)
@@ -228,7 +228,7 @@ func applySpec(t *testing.T, f *Fleet, spec fleet.Spec, r fleet.Request) string 
 // removeGroup submits the removal of group main.
 func removeGroup(t *testing.T, f *Fleet) string {
 	t.Helper()
-	return applySpec(t, f, fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}, newOperation(fleet.RequestRemove))
+	return applySpec(t, f, fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}, newOperation(fleet.OperationRemove))
 }
 
 // replaceNode submits a node replacement like `redfleet node remove`.
@@ -271,9 +271,9 @@ func TestReplaceInterrupted(t *testing.T) {
 	id := replaceNode(t, f, left, "n4")
 	var quick *redis.SentinelClient
 	quickened := false
-	s.waitUntil(t, 2*servingIn, "the request is done", func() bool {
+	s.waitUntil(t, 2*servingTimeout, "the request is done", func() bool {
 		w, err := f.World(t.Context())
-		if err == nil && w.Requests[id].Phase == fleet.RequestDone {
+		if err == nil && w.Requests[id].Phase == fleet.OperationDone {
 			return true
 		}
 		if quick == nil { // the new sentinel too, once it runs
@@ -285,7 +285,7 @@ func TestReplaceInterrupted(t *testing.T) {
 		}
 		return false
 	})
-	a := f.WaitServing(servingIn)
+	a := f.WaitServing(servingTimeout)
 	checkReplaced(t, f, a, leaving)
 	s.checkAllInterrupted(t)
 	now := invocations(t, f, 3)

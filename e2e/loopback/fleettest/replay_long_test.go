@@ -44,7 +44,7 @@ func TestReplayOfACrashLong(t *testing.T) {
 func TestReplayWithoutConsulLong(t *testing.T) {
 	t.Parallel()
 	server, addr := StandIn(t)
-	f := bringOn(t, addr, 3, quickDetection)
+	f := bringUpOn(t, addr, 3, quickDetection)
 	old := f.master(t)
 	s := newWriteProbe(t, f, "n", threeServers(f))
 	time.Sleep(masterPollDelay)

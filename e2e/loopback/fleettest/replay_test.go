@@ -51,7 +51,7 @@ func newWriteProbe(t *testing.T, f *Fleet, key string, servers map[string]fleet.
 			}
 		})
 	}
-	waittest.For(t, servingIn, "a write is taken", func() bool {
+	waittest.For(t, servingTimeout, "a write is taken", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return len(s.last) > 0

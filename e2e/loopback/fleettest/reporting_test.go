@@ -35,7 +35,7 @@ func TestSilentAgents(t *testing.T) {
 	for i := range 3 {
 		agents[node(i+1)] = f.killableAgent(i+1, nil)
 	}
-	master := f.WaitServing(servingIn).Master.Node
+	master := f.WaitServing(servingTimeout).Master.Node
 	elapsed := stopwatch(pollStep)
 	agents[master].kill()
 	for elapsed() < statusDelay {
@@ -50,14 +50,14 @@ func TestSilentAgents(t *testing.T) {
 		t.Errorf("%s: %s (%v)", a.State, a.Reason, err)
 	}
 	agents[master] = agents[master].restart()
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 
 	elapsed = stopwatch(pollStep)
 	for _, m := range agents {
 		m.kill()
 	}
 	f.killAll()
-	a = f.WaitFor(servingIn, "no agent reports", func(a fleet.Assessment) bool {
+	a = f.WaitFor(servingTimeout, "no agent reports", func(a fleet.Assessment) bool {
 		if took := elapsed(); took > statusDelay {
 			t.Fatalf("the status still shows a master after %s, want %s", took, statusDelay)
 		}
@@ -72,7 +72,7 @@ func TestSilentAgents(t *testing.T) {
 			t.Errorf("the session of %s has ended, and that told it", node)
 		}
 	}
-	waitEvent(t, f, servingIn, "no node of the group has reported for")
+	waitEvent(t, f, servingTimeout, "no node of the group has reported for")
 }
 
 // TestTwoMastersAreReported checks that status reports two masters when a frozen master resumes after a
@@ -157,7 +157,7 @@ func TestFailoverEvents(t *testing.T) {
 		old := master
 		c.do(old)
 		master = waitMaster(t, f, old)
-		line := fleet.Moved(node(master), node(old)) + ": " + c.why
+		line := fleet.MasterChangeText(node(master), node(old)) + ": " + c.why
 		waitEvent(t, f, failoverTimeout, line)
 	}
 	if n := countEvents(t, f, `"kind":"failover"`); n != 2 {
@@ -202,7 +202,7 @@ func TestDemotionInterrupted(t *testing.T) {
 		}}
 	}
 	s.start(3)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	sentinel, old := f.Sentinel(2), f.Redis(1)
 	waittest.NoError(t, failoverTimeout, func() error { return sentinel.Failover(t.Context(), "main") })
 	waittest.For(t, failoverTimeout, "no sentinel names the old master", func() bool { return sentinelsNaming(t, f, 1) == 0 })

@@ -42,12 +42,12 @@ func TestFailStatic(t *testing.T) {
 	was := bootIDs(t, f)
 	f.startDaemons(3)
 	waitNewReports(t, f, was)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	same()
 
 	running := invocations(t, f, 3)
 	kill(t, f, master%3+1, fleet.KindSentinel) // started again from its own file
-	waittest.For(t, servingIn, "the sentinel runs again", func() bool {
+	waittest.For(t, servingTimeout, "the sentinel runs again", func() bool {
 		now := invocations(t, f, 3)
 		return countRestarted(running, now) == 1 && len(now) == len(running)
 	})
@@ -115,7 +115,7 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
 	f := bringUp(t, 3, quickDetection)
 	old := f.master(t)
-	waittest.For(t, servingIn, "the agents know that their files hold nothing", func() bool {
+	waittest.For(t, servingTimeout, "the agents know that their files hold nothing", func() bool {
 		known := 0
 		for i := 1; i <= 3; i++ {
 			// The mark has the time of the last write, which is when the probe was deleted.
@@ -158,12 +158,12 @@ func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	t.Parallel()
 	f := bringUp(t, 1, withoutSentinels)
 	memory := func() converge.Memory { return storedState(t, f, 1) }
-	waittest.For(t, servingIn, "the empty server's files are known to be empty", func() bool { return memory().EmptyMark != "" })
+	waittest.For(t, servingTimeout, "the empty server's files are known to be empty", func() bool { return memory().EmptyMark != "" })
 	cli(t, f, 1, 6379, "SET kept yes")
-	waittest.For(t, servingIn, "the agent has seen the data", func() bool { return memory().HadData })
+	waittest.For(t, servingTimeout, "the agent has seen the data", func() bool { return memory().HadData })
 	before := memory().EmptyMark
 	cli(t, f, 1, 6379, "CONFIG SET appendonly no", "FLUSHALL")
-	waittest.For(t, servingIn, "the agent has seen it empty", func() bool { return !memory().HadData })
+	waittest.For(t, servingTimeout, "the agent has seen it empty", func() bool { return !memory().HadData })
 	if now := memory().EmptyMark; now != before {
 		t.Errorf("files with a key are marked as empty: %q, before the key %q", now, before)
 	}
@@ -184,7 +184,7 @@ func bootIDs(t *testing.T, f *Fleet) map[string]string {
 // reports.
 func waitNewReports(t *testing.T, f *Fleet, before map[string]string) {
 	t.Helper()
-	waittest.For(t, servingIn, "every agent reports again", func() bool {
+	waittest.For(t, servingTimeout, "every agent reports again", func() bool {
 		now := bootIDs(t, f)
 		return now["n1"] != before["n1"] && now["n2"] != before["n2"] && now["n3"] != before["n3"]
 	})
@@ -205,9 +205,9 @@ func TestNoEmptyMaster(t *testing.T) {
 			})
 			master := f.master(t)
 			Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
-			waittest.For(t, servingIn, "the agent has seen the data", func() bool { return storedState(t, f, master).HadData })
+			waittest.For(t, servingTimeout, "the agent has seen the data", func() bool { return storedState(t, f, master).HadData })
 			// Replication is asynchronous, so an immediate kill could lose the write.
-			waittest.For(t, servingIn, "every replica has the data", func() bool {
+			waittest.For(t, servingTimeout, "every replica has the data", func() bool {
 				for i := 1; i <= 3; i++ {
 					if got, _, err := f.Redis(i).Get(t.Context(), "kept"); err != nil || got != "yes" {
 						return false
@@ -258,7 +258,7 @@ func TestLostDirectory(t *testing.T) {
 			node := f.master(t)%3 + 1
 			before := invocations(t, f, 3)
 			wipeInstance(t, f, node, id)
-			waittest.For(t, servingIn, "the instance runs again", func() bool {
+			waittest.For(t, servingTimeout, "the instance runs again", func() bool {
 				st, err := f.Units(node).Status(t.Context(), id)
 				return err == nil && st.State == fleet.UnitActive
 			})

@@ -40,11 +40,11 @@ func serverStarts(t *testing.T, f *Fleet, i int) int {
 func TestRollout(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, withConfig(fleet.Directives{"tcp-backlog": {"100"}}))
-	was := f.WaitServing(servingIn).Master.Node
+	was := f.WaitServing(servingTimeout).Master.Node
 	before, done := invocations(t, f, 3), application(t, f)
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelRedis, apply.LabelStart})
 	s.waitUntil(t, rolloutTimeout, "the rollout is done", isDone(t, f, rollOut(t, f, fleet.Directives{"databases": {"32"}})))
-	if f.WaitServing(servingIn).Master.Node == was {
+	if f.WaitServing(servingTimeout).Master.Node == was {
 		t.Error("the master was not moved")
 	}
 	t.Log("change kind=restart", done())
@@ -68,7 +68,7 @@ func TestRolloutHalts(t *testing.T) {
 	f := bringUp(t, 3, withConfig(nil))
 	before, done := invocations(t, f, 3), application(t, f)
 	id := rollOut(t, f, fleet.Directives{"databases": {"0"}})
-	var r fleet.Request
+	var r fleet.Operation
 	waittest.For(t, rolloutTimeout/3, "it halts", func() bool {
 		w, err := f.World(t.Context())
 		r = w.Requests[id]
@@ -78,7 +78,7 @@ func TestRolloutHalts(t *testing.T) {
 		t.Error("it does not mention why")
 	}
 	waittest.For(t, rolloutTimeout, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	t.Log("change kind=revert", done())
 	if n := countRestarted(before, invocations(t, f, 3)); n != 1 || !isDone(t, f, id)() {
 		t.Errorf("%d processes were touched, want 1, and the first rollout ended", n)

@@ -36,7 +36,7 @@ const rotationTimeout = 90 * time.Second
 
 const rotationGrace = fleet.Duration(time.Hour)
 
-func submitRotation(t *testing.T, f *Fleet, kind fleet.RequestKind, how fleet.Rotation) string {
+func submitRotation(t *testing.T, f *Fleet, kind fleet.OperationKind, how fleet.Rotation) string {
 	t.Helper()
 	r := newOperation(kind)
 	r.Rotation = how
@@ -48,14 +48,14 @@ func beginRotation(t *testing.T, f *Fleet, grace fleet.Duration) (id, password s
 	t.Helper()
 	p, err := secret.GeneratePassword(rand.Reader)
 	Must(t, err)
-	sealed, err := secret.Seal(f.Key.Recipient(), p)
+	sealed, err := secret.Encrypt(f.Key.Recipient(), p)
 	Must(t, err)
-	return submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
+	return submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
 }
 
 // rotationAt returns a function that reports whether an operation is in phase, with waits in its
 // wait reason.
-func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, waits string) func() bool {
+func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.OperationPhase, waits string) func() bool {
 	last := ""
 	return func() bool {
 		r := f.state(t).Requests[id]
@@ -70,10 +70,10 @@ func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, wai
 	}
 }
 
-func finishRotation(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Request {
+func finishRotation(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Operation {
 	t.Helper()
-	id := submitRotation(t, f, fleet.RequestRotate, how)
-	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	id := submitRotation(t, f, fleet.OperationRotate, how)
+	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.OperationDone, ""))
 	return f.state(t).Requests[id]
 }
 
@@ -167,14 +167,14 @@ func TestChangeRotationLong(t *testing.T) {
 	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, agent.LabelGoal, agent.LabelSecret, apply.LabelAccept, apply.LabelShow, apply.LabelOnly, apply.LabelRemember}
 	s.arm(labels)
 	id, password := beginRotation(t, f, rotationGrace)
-	s.waitUntil(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, "two passwords"))
+	s.waitUntil(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.OperationGrace, "two passwords"))
 	s.checkAllInterrupted(t)
 	use(f.Password())
 	s.arm(labels)
-	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{})
-	s.waitUntil(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	id = submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{})
+	s.waitUntil(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.OperationDone, ""))
 	s.checkAllInterrupted(t)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	t.Log("change kind=rotation", done())
 	checkNoFailedLogins(t, f, redisPort, sentinelPort)
 	if n := countRestarted(before, invocations(t, f, 3)); n != 0 || strings.Contains(eventLines(t, f), "a login from") {
@@ -193,30 +193,30 @@ func TestChangeRotationLong(t *testing.T) {
 func TestChangeRotationRollbackLong(t *testing.T) {
 	t.Parallel()
 	f := bringUp(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.Open = true })
-	was, old := f.WaitServing(servingIn).Master.Node, f.Password()
+	was, old := f.WaitServing(servingTimeout).Master.Node, f.Password()
 	use, done := rotationClients(t, f, true)
 	id, password := beginRotation(t, f, rotationGrace)
-	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.OperationGrace, ""))
 	if events := eventLines(t, f); strings.Contains(events, "state is degraded, was serving") {
 		t.Errorf("the group was called degraded:\n%s", events)
 	}
 	use(password)
-	move := newOperation(fleet.RequestFailover)
+	move := newOperation(fleet.OperationFailover)
 	move.Node = was
 	submit(t, f, move)
-	waittest.For(t, rotationTimeout, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
-	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
-	waittest.For(t, rotationTimeout, "the grace period restarts", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationTimeout, "the master has moved", rotationAt(t, f, move.ID, fleet.OperationDone, ""))
+	id = submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
+	waittest.For(t, rotationTimeout, "the grace period restarts", rotationAt(t, f, id, fleet.OperationGrace, ""))
 	use(f.Password())
-	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{})
-	waittest.For(t, rotationTimeout, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
+	id = submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{})
+	waittest.For(t, rotationTimeout, "the new password is gone", rotationAt(t, f, id, fleet.OperationWatching, ""))
 	checkNoFailedLogins(t, f, redisPort)
 	late := redis.Network{Dialer: &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(f.Net + "99")}}}
 	waittest.For(t, rotationTimeout, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
 	if outcome := f.state(t).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || countEvents(t, f, "a login from "+f.Net+"99") != 1 {
 		t.Errorf("who was late is not named once: %s\n%s", outcome, rawReports(t, f))
 	}
-	if f.WaitServing(servingIn).Master.Node == was {
+	if f.WaitServing(servingTimeout).Master.Node == was {
 		t.Error("the master was not moved")
 	}
 	t.Log("change kind=rotation-back", done())
@@ -242,7 +242,7 @@ func TestChangeRotationPowerLossLong(t *testing.T) {
 	stopAgent(t, f, master)
 	f.StartAgent(master, held)
 	id, password := beginRotation(t, f, 0)
-	for step, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
+	for step, phase := range []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching, fleet.OperationClosing} {
 		waittest.For(t, rotationTimeout, "the other nodes have made the step", func() bool {
 			w, have := f.state(t), 0
 			for _, r := range w.Reports {
@@ -262,14 +262,14 @@ func TestChangeRotationPowerLossLong(t *testing.T) {
 			startUnit(t, f, i, sentinelID)
 		}
 		for _, i := range append([]int{master}, others(master)...) {
-			if _, err := fenceOn(t, f, i, servingIn); err != nil {
+			if _, err := fenceOn(t, f, i, servingTimeout); err != nil {
 				t.Fatal(err)
 			}
 			startUnit(t, f, i, redisID)
 		}
 		waitReplicated(t, f, master, others(master)...)
 		for i := 1; i <= 3; i++ {
-			waittest.For(t, servingIn, "each sentinel reaches all", func() bool {
+			waittest.For(t, servingTimeout, "each sentinel reaches all", func() bool {
 				v, err := f.Sentinel(i).Observe(t.Context(), "main", false)
 				seen := slices.Concat(v.Report.Peers, v.Report.Replicas)
 				return err == nil && len(seen) == 4 && !slices.ContainsFunc(seen, func(s fleet.SeenInstance) bool { return !s.Reached })
@@ -283,8 +283,8 @@ func TestChangeRotationPowerLossLong(t *testing.T) {
 		steps.Store(1)
 		f.StartAgent(master, held)
 	}
-	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
-	f.WaitServing(servingIn)
+	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.OperationDone, ""))
+	f.WaitServing(servingTimeout)
 	checkOnlyPassword(t, f, password, old, false)
 }
 
@@ -296,12 +296,12 @@ func TestChangeRotationOfflineNodeLong(t *testing.T) {
 	away, old := f.master(t), f.Password()
 	stopAgent(t, f, away)
 	id, password := beginRotation(t, f, 0)
-	waittest.For(t, rotationTimeout, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waiting for "+node(away)))
-	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{Without: []string{node(away)}})
-	waittest.For(t, rotationTimeout, "it does not lock out what runs", rotationAt(t, f, id, fleet.RequestAccepting, "would be locked out"))
+	waittest.For(t, rotationTimeout, "it waits", rotationAt(t, f, id, fleet.OperationAccepting, "waiting for "+node(away)))
+	id = submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{Without: []string{node(away)}})
+	waittest.For(t, rotationTimeout, "it does not lock out what runs", rotationAt(t, f, id, fleet.OperationAccepting, "would be locked out"))
 	kill(t, f, away, fleet.KindRedis)
 	kill(t, f, away, fleet.KindSentinel)
-	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.OperationDone, ""))
 	f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Node != node(away) })
 	startUnit(t, f, away, sentinelID)
 	_, err := fenceOn(t, f, away, 0)
@@ -320,22 +320,22 @@ func TestChangeRotationOfflineNodeLong(t *testing.T) {
 func TestChangeRotationConsulLossLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	old, snapshot := f.Password(), s.Snapshot()
 	id, password := beginRotation(t, f, rotationGrace)
-	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.OperationGrace, ""))
 	resumed := func() bool {
 		open := operation.Open(f.state(t))
-		return len(open) == 1 && open[0].Phase == fleet.RequestGrace && open[0].Rotation.Grace == rotationGrace && f.Password() == password
+		return len(open) == 1 && open[0].Phase == fleet.OperationGrace && open[0].Rotation.Grace == rotationGrace && f.Password() == password
 	}
 	s.Restore(snapshot)
 	waittest.For(t, rotationTimeout, "the operation continues after the restore", resumed)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	loseRecords(t, f)
 	rebuild(t, f)
 	waittest.For(t, rotationTimeout, "the operation continues after the recovery", resumed)
 	finishRotation(t, f, fleet.Rotation{})
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	checkNoFailedLogins(t, f, redisPort, sentinelPort)
 	checkOnlyPassword(t, f, password, old, false)
 }
@@ -351,7 +351,7 @@ func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
 func TestChangeKeyConsulRestoreLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringUpOn(t, addr, 3, nil)
 	password := f.Password()
 	both, err := f.Key.Renewed()
 	Must(t, err)
@@ -362,13 +362,13 @@ func TestChangeKeyConsulRestoreLong(t *testing.T) {
 	f.stopDaemons(3)
 	snapshot := s.Snapshot()
 	restartWith(both)
-	id := submitRotation(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()})
-	waittest.For(t, rotationTimeout, "the key is rotated", rotationAt(t, f, id, fleet.RequestDone, ""))
+	id := submitRotation(t, f, fleet.OperationRekey, fleet.Rotation{Recipient: both.Newest()})
+	waittest.For(t, rotationTimeout, "the key is rotated", rotationAt(t, f, id, fleet.OperationDone, ""))
 	f.stopDaemons(3)
 	s.Restore(snapshot)
 	restartWith(both.For(both.Newest()).Alone())
 	waittest.For(t, rotationTimeout, "the records name the new key", func() bool { return f.state(t).Control.Recipient == both.Newest() })
-	if f.WaitServing(servingIn); f.Password() != password {
+	if f.WaitServing(servingTimeout); f.Password() != password {
 		t.Error("the password has changed")
 	}
 }
@@ -381,21 +381,21 @@ func TestChangeKeyLong(t *testing.T) {
 	master, old, before := f.master(t), f.Password(), invocations(t, f, 3)
 	use, done := rotationClients(t, f, false)
 	id, password := beginRotation(t, f, rotationGrace)
-	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.OperationGrace, ""))
 	use(password)
 	both, err := f.Key.Renewed()
 	Must(t, err)
 	replaceKey(t, f, both)
 	away, newest := others(master)[0], both.Newest()
 	stopAgent(t, f, away)
-	id = submitRotation(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
-	waittest.For(t, rotationTimeout, "it waits for the coordinator", rotationAt(t, f, id, fleet.RequestMade, "does not have the key"))
+	id = submitRotation(t, f, fleet.OperationRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
+	waittest.For(t, rotationTimeout, "it waits for the coordinator", rotationAt(t, f, id, fleet.OperationPending, "does not have the key"))
 	stopCoordinator(f)
 	f.StartCoordinator(1, nil)
-	waittest.For(t, rotationTimeout, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
+	waittest.For(t, rotationTimeout, "it waits for the agents", rotationAt(t, f, id, fleet.OperationPending, "is missing on"))
 	restartAgent(t, f, master)
 	restartAgent(t, f, others(master)[1])
-	waittest.For(t, rotationTimeout, "all secrets are re-encrypted", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationTimeout, "all secrets are re-encrypted", rotationAt(t, f, id, fleet.OperationDone, ""))
 	if why := rotation.Needed(f.state(t), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
 		t.Errorf("who needs the old key: %q", why)
 	}
@@ -409,7 +409,7 @@ func TestChangeKeyLong(t *testing.T) {
 	}
 	f.startDaemons(3)
 	finishRotation(t, f, fleet.Rotation{})
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	t.Log("change kind=key", done())
 	if why, n := rotation.Needed(f.state(t), nil, newest, nil), countRestarted(before, invocations(t, f, 3)); why != "" || n != 0 {
 		t.Errorf("%d processes were restarted; who needs the old key: %q", n, why)

@@ -28,11 +28,11 @@ func TestSecretsStaySecret(t *testing.T) {
 	f := newFleet(t)
 	p, err := secret.NewPassword(password)
 	Must(t, err)
-	sealed, err := secret.Seal(f.Key.Recipient(), p)
+	sealed, err := secret.Encrypt(f.Key.Recipient(), p)
 	Must(t, err)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil), Passwords: map[string]string{"main": sealed}})
 	f.startDaemons(3)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	if got := f.Password(); got != password {
 		t.Fatal("the group does not use the operator's password")
 	}
@@ -69,9 +69,9 @@ func provokeErrors(t *testing.T, f *Fleet, master int) {
 	replica := f.Redis(master%3 + 1)
 	right := f.Password()
 	Must(t, replica.ConfigSet(t.Context(), "masterauth", "wrong"))
-	f.WaitFor(servingIn, "the wrong masterauth is seen", func(a fleet.Assessment) bool { return failingChecks(a) != "" })
+	f.WaitFor(servingTimeout, "the wrong masterauth is seen", func(a fleet.Assessment) bool { return failingChecks(a) != "" })
 	Must(t, replica.ConfigSet(t.Context(), "masterauth", right))
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 }
 
 // leakLocation is a location to which a secret could leak.
@@ -159,7 +159,7 @@ func (s searcher) plantProcess(word string) {
 	cmd.Env = []string{"CONTROL=" + word}
 	Must(s.t, cmd.Start())
 	s.t.Cleanup(func() { cancel(); _ = cmd.Wait() })
-	waittest.For(s.t, servingIn, "the control process is there", func() bool {
+	waittest.For(s.t, servingTimeout, "the control process is there", func() bool {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", cmd.Process.Pid))
 		return err == nil && bytes.Contains(env, []byte(word))
 	})

@@ -37,7 +37,7 @@ func setting(t *testing.T, f *Fleet, i int, name string) (live, file string) {
 
 func changeSettings(t *testing.T, f *Fleet, spec fleet.Spec) string {
 	t.Helper()
-	return applySpec(t, f, spec, newOperation(fleet.RequestSettings))
+	return applySpec(t, f, spec, newOperation(fleet.OperationSettings))
 }
 
 // TestChangeSettings checks that a new maxmemory is applied live despite interruptions, reaches a
@@ -67,15 +67,15 @@ func TestChangeSettings(t *testing.T) {
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSettings})
 	id := changeSettings(t, f, spec("64mb"))
 	has64mb := everywhere("maxmemory", fmt.Sprint(64<<20), "64mb")
-	s.waitUntil(t, 3*servingIn, "the check drift holds", func() bool {
+	s.waitUntil(t, 3*servingTimeout, "the check drift holds", func() bool {
 		a, err := f.Assessment(t.Context())
 		return err == nil && slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift && c.OK })
 	})
 	if !has64mb() {
 		t.Error("the check drift holds before each server has its settings")
 	}
-	s.waitUntil(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	s.waitUntil(t, servingIn, "each server has 64mb", has64mb)
+	s.waitUntil(t, 2*servingTimeout, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingTimeout, "each server has 64mb", has64mb)
 	s.checkAllInterrupted(t)
 	if n := countRestarted(before, invocations(t, f, 3)); n > 0 {
 		t.Errorf("%d processes were restarted", n)
@@ -95,20 +95,20 @@ func TestChangeSettings(t *testing.T) {
 		}
 	})
 	Must(t, os.Chmod(confFile(f, replica), 0o640)) // triggers an immediate rewrite
-	waittest.For(t, 2*servingIn, "the agent has run CONFIG REWRITE", rewritten.Load)
+	waittest.For(t, 2*servingTimeout, "the agent has run CONFIG REWRITE", rewritten.Load)
 	if live, file := setting(t, f, replica, "hz"); live != "77" || file == "77" {
 		t.Errorf("hz is %s, and %q in redis.conf; want 77 in memory only", live, file)
 	}
 	kill(t, f, replica, fleet.KindRedis)
-	waittest.For(t, servingIn, "it runs again with what was written down alone", func() bool {
+	waittest.For(t, servingTimeout, "it runs again with what was written down alone", func() bool {
 		maxmemory, _ := setting(t, f, replica, "maxmemory")
 		hz, _ := setting(t, f, replica, "hz")
 		return maxmemory == fmt.Sprint(96<<20) && hz == "10"
 	})
 	cli(t, f, replica, redisPort, "CONFIG SET hz 33", "CONFIG REWRITE", "CONFIG SET replica-serve-stale-data no")
 	id = changeSettings(t, f, spec("48mb"))
-	s.waitUntil(t, servingIn, "the request is done", isDone(t, f, id))
-	s.waitUntil(t, servingIn, "each server has 48mb", everywhere("maxmemory", fmt.Sprint(48<<20), "48mb"))
+	s.waitUntil(t, servingTimeout, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingTimeout, "each server has 48mb", everywhere("maxmemory", fmt.Sprint(48<<20), "48mb"))
 	if live, file := setting(t, f, replica, "hz"); live != "10" || file == "33" {
 		t.Errorf("hz is %s, and %q in its file: what was changed manually is to be taken back", live, file)
 	}
@@ -119,8 +119,8 @@ func TestChangeSettings(t *testing.T) {
 	// A directive removed from the spec returns to its default, also after a restart.
 	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 0")
 	id = changeSettings(t, f, f.Spec(3, nil))
-	s.waitUntil(t, servingIn, "the request is done", isDone(t, f, id))
-	s.waitUntil(t, servingIn, "no server has a limit", func() bool {
+	s.waitUntil(t, servingTimeout, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingTimeout, "no server has a limit", func() bool {
 		return !slices.ContainsFunc([]int{1, 2, 3}, func(i int) bool {
 			limit, written := setting(t, f, i, "maxmemory")
 			policy, _ := setting(t, f, i, "maxmemory-policy")
@@ -136,8 +136,8 @@ func TestSwitchoverKeepsConfigSetTemporary(t *testing.T) {
 	f := bringUp(t, 3, nil)
 	old := f.master(t)
 	cli(t, f, old, redisPort, "CONFIG SET hz 77")
-	r := newOperation(fleet.RequestFailover)
-	r.Node, r.Within, r.Force = node(old), fleet.Duration(servingIn), []string{assess.CheckDrift}
+	r := newOperation(fleet.OperationFailover)
+	r.Node, r.Within, r.Force = node(old), fleet.Duration(servingTimeout), []string{assess.CheckDrift}
 	submit(t, f, r)
 	waittest.For(t, failoverTimeout, "the old master's new role is in its file, and hz is not", func() bool {
 		_, follows := setting(t, f, old, "replicaof")

@@ -130,7 +130,7 @@ func bringUpWithMasterAgent(t *testing.T, edit func(*Fleet, *agent.Options)) *Fl
 	f.StartAgent(1, func(o *agent.Options) { edit(f, o) })
 	f.StartAgent(2, nil)
 	f.StartAgent(3, nil)
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	return f
 }
 
@@ -156,7 +156,7 @@ func TestShutdownThatFails(t *testing.T) {
 	Must(t, errors.Join(os.RemoveAll(dump), os.MkdirAll(filepath.Join(dump, "no file can take its place"), 0o700)))
 	delayShutdown(requesting, t, f)
 	err := f.client(t, 1).WithTimeout(failoverTimeout).Do(t.Context(), "SHUTDOWN", "SAVE").Err()
-	if !holds(fmt.Sprint(err), "Errors trying to SHUTDOWN") || requesting.Err() == nil {
+	if !containsAll(fmt.Sprint(err), "Errors trying to SHUTDOWN") || requesting.Err() == nil {
 		t.Fatalf("SHUTDOWN returned %v; the agent was about to request a failover: %t", err, requesting.Err() != nil)
 	}
 	resume()
@@ -183,7 +183,7 @@ func delayShutdown(ctx context.Context, t *testing.T, f *Fleet) {
 		t.Fatal(err)
 	}
 	fmt.Fprintf(conn, "PSYNC %s %d\r\n", info.ReplID, info.Offset+1)
-	waittest.For(t, servingIn, "the master has a third replica", func() bool {
+	waittest.For(t, servingTimeout, "the master has a third replica", func() bool {
 		info, err := master.Observe(ctx)
 		return err == nil && len(info.Replicas) == 3
 	})

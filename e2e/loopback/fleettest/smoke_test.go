@@ -24,7 +24,7 @@ func TestBootOfAStaleMaster(t *testing.T) {
 		startUnit(t, f, i, redisID)
 	}
 	for _, i := range others(master) {
-		waittest.For(t, servingIn, "the others are there, and their sentinels could promote one", func() bool {
+		waittest.For(t, servingTimeout, "the others are there, and their sentinels could promote one", func() bool {
 			view, err := f.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && f.Redis(i).Ping(t.Context()) == nil &&
 				slices.ContainsFunc(view.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable })
@@ -50,7 +50,7 @@ func TestClusterBringUp(t *testing.T) {
 		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
 			t.Parallel()
 			f := bringUpCluster(t, n, slowDetection)
-			a := f.WaitFor(servingIn, "verified", assess.Verified)
+			a := f.WaitFor(servingTimeout, "verified", assess.Verified)
 			if len(a.Shards) != 3 || len(a.Indispensable) > 0 {
 				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Indispensable)
 			}

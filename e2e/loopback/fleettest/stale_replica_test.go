@@ -33,7 +33,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 		Must(t, r.Set(t.Context(), fmt.Sprint("key", i), "x"))
 	}
 	start, err := boot.Fence(t.Context(), boot.Options{
-		Config: f.AgentConfig(one), Instance: redisID, Wait: servingIn, Network: &spyNetwork{noTimeout: addrOf(f, master).String()},
+		Config: f.AgentConfig(one), Instance: redisID, Wait: servingTimeout, Network: &spyNetwork{noTimeout: addrOf(f, master).String()},
 	})
 	wantStart(t, start, err, addrOf(f, master), "follow", "as-it-was")
 	if conf := ReadFile(t, confFile(f, one)); !strings.Contains(conf, "\nreplica-priority 0\n") {
@@ -43,7 +43,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	startUnit(t, f, one, redisID)
 	back := f.Redis(one)
 	down := f.Sentinel(one)
-	waittest.For(t, servingIn, "the sentinels find the master down and the replica up", func() bool {
+	waittest.For(t, servingTimeout, "the sentinels find the master down and the replica up", func() bool {
 		view, err := down.Observe(t.Context(), "main", false)
 		if err != nil || !strings.Contains(view.Report.MasterFlags, "o_down") {
 			return false
@@ -62,7 +62,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	}
 	signal(t, f, master, fleet.KindRedis, syscall.SIGCONT)
 	for i := 1; i <= 3; i++ { // else the other replica could be promoted before it reads what it was sent
-		waittest.For(t, servingIn, fmt.Sprintf("the sentinel of n%d finds the master up", i), func() bool {
+		waittest.For(t, servingTimeout, fmt.Sprintf("the sentinel of n%d finds the master up", i), func() bool {
 			view, err := f.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && !strings.Contains(view.Report.MasterFlags, "down")
 		})
@@ -87,11 +87,11 @@ func TestForeignDataIsHeld(t *testing.T) {
 	info, err := f.Redis(master).Observe(t.Context())
 	Must(t, err)
 	dir := instanceDir(f, one, fleet.KindRedis)
-	waittest.For(t, servingIn, "the replica has the key", func() bool {
+	waittest.For(t, servingTimeout, "the replica has the key", func() bool {
 		_, found, err := f.Redis(one).Get(t.Context(), "kept")
 		return err == nil && found
 	})
-	waittest.For(t, servingIn, "the agent has noted the lineage", func() bool {
+	waittest.For(t, servingTimeout, "the agent has noted the lineage", func() bool {
 		_, noted, _ := strings.Cut(ReadFile(t, stateFile(f, one)), `"lineages": "`) // the first is its own ID from before the sync
 		noted, _, _ = strings.Cut(noted, `"`)
 		return strings.Contains(noted, info.ReplID)

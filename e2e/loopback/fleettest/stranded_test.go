@@ -38,11 +38,11 @@ func TestStrandedInterrupted(t *testing.T) {
 		list, err := f.Sentinel(i).Replicas(t.Context(), "main")
 		return err == nil && slices.ContainsFunc(list, func(r redis.Instance) bool { return r.Addr.Host == f.Host(lost) })
 	}
-	s.waitUntil(t, servingIn, "the replica follows the master, and all sentinels know it", func() bool {
+	s.waitUntil(t, servingTimeout, "the replica follows the master, and all sentinels know it", func() bool {
 		info, err := f.Redis(lost).Observe(t.Context())
 		return err == nil && info.LinkUp && info.Master.Host == f.Host(master) && knows(1) && knows(2) && knows(3)
 	})
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	s.checkAllInterrupted(t)
 	if got, _, err := f.Redis(lost).Get(t.Context(), "kept"); got != "value" || err != nil {
 		t.Errorf("the replica reports %q, %v", got, err)
@@ -59,7 +59,7 @@ func TestStrandedInterrupted(t *testing.T) {
 func (s *interruptedRun) strand(t *testing.T, lost, other, master int) {
 	t.Helper()
 	Must(t, s.f.Redis(lost).ReplicaOf(t.Context(), fleet.Addr{Host: s.f.Host(other), Port: 6379}))
-	s.waitUntil(t, servingIn, "the master does not list the replica any more", func() bool {
+	s.waitUntil(t, servingTimeout, "the master does not list the replica any more", func() bool {
 		info, err := s.f.Redis(master).Observe(t.Context())
 		return err == nil && len(info.Replicas) == 1
 	})

@@ -29,8 +29,8 @@ func TestFirstWriteAfterVerified(t *testing.T) {
 			master := f.master(t)
 			checkReplicated(t, f, master, "first")
 			wipe(t, f, others(master)[0])
-			f.WaitFor(servingIn, "the loss in the verdict", func(a fleet.Assessment) bool { return failingChecks(a) != "" })
-			f.WaitServing(servingIn)
+			f.WaitFor(servingTimeout, "the loss in the verdict", func(a fleet.Assessment) bool { return failingChecks(a) != "" })
+			f.WaitServing(servingTimeout)
 			checkReplicated(t, f, master, "again")
 		})
 	}

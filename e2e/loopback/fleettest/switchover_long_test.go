@@ -25,7 +25,7 @@ import (
 const switchoverTimeout = 2 * time.Minute
 
 // runOperation submits an operation and returns it once it is done.
-func runOperation(t *testing.T, s *interruptedRun, kind fleet.RequestKind, edit func(*fleet.Request)) fleet.Request {
+func runOperation(t *testing.T, s *interruptedRun, kind fleet.OperationKind, edit func(*fleet.Operation)) fleet.Operation {
 	t.Helper()
 	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, nil)
 	r.Within = fleet.Duration(switchoverTimeout)
@@ -37,9 +37,9 @@ func runOperation(t *testing.T, s *interruptedRun, kind fleet.RequestKind, edit 
 	return r
 }
 
-func switchTo(t *testing.T, s *interruptedRun, node int) fleet.Request {
+func switchTo(t *testing.T, s *interruptedRun, node int) fleet.Operation {
 	t.Helper()
-	return runOperation(t, s, fleet.RequestFailover, func(r *fleet.Request) { r.Groups, r.To = []string{"main"}, fmt.Sprintf("n%d", node) })
+	return runOperation(t, s, fleet.OperationFailover, func(r *fleet.Operation) { r.Groups, r.To = []string{"main"}, fmt.Sprintf("n%d", node) })
 }
 
 // switchAndCheck switches over to node and checks that all priorities are restored, live and in the
@@ -49,7 +49,7 @@ func switchAndCheck(t *testing.T, s *interruptedRun, node int) {
 	if r := switchTo(t, s, node); r.Refused {
 		t.Fatalf("to n%d: %s", node, r.Outcome)
 	}
-	if master := s.f.WaitServing(servingIn).Master.Node; nodeNumber(t, master) != node {
+	if master := s.f.WaitServing(servingTimeout).Master.Node; nodeNumber(t, master) != node {
 		t.Fatalf("the master is on %s, and was to go to n%d", master, node)
 	}
 	switchPriorities(t, s, "100", "100", "100")
@@ -109,16 +109,16 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	}
 }
 
-func submitDrain(t *testing.T, s *interruptedRun, kind fleet.RequestKind, node int) fleet.Request {
+func submitDrain(t *testing.T, s *interruptedRun, kind fleet.OperationKind, node int) fleet.Operation {
 	t.Helper()
-	return runOperation(t, s, kind, func(r *fleet.Request) { r.Node = fmt.Sprintf("n%d", node) })
+	return runOperation(t, s, kind, func(r *fleet.Operation) { r.Node = fmt.Sprintf("n%d", node) })
 }
 
 // drainNode drains a node, kills its instances like a reboot, and checks that it returns as a
 // replica with priority 0.
 func drainNode(t *testing.T, s *interruptedRun, node int) {
 	t.Helper()
-	if r := submitDrain(t, s, fleet.RequestDrain, node); r.Refused {
+	if r := submitDrain(t, s, fleet.OperationDrain, node); r.Refused {
 		t.Fatal(r.Outcome)
 	}
 	if role, err := s.f.Redis(node).Role(t.Context()); err != nil || role.Role != fleet.RoleReplica {
@@ -127,11 +127,11 @@ func drainNode(t *testing.T, s *interruptedRun, node int) {
 	starts := serverStarts(t, s.f, node)
 	signal(t, s.f, node, fleet.KindRedis, syscall.SIGKILL)
 	signal(t, s.f, node, fleet.KindSentinel, syscall.SIGKILL)
-	s.waitUntil(t, servingIn, "it is back", func() bool {
+	s.waitUntil(t, servingTimeout, "it is back", func() bool {
 		in, err := s.f.Redis(node).Observe(t.Context())
 		return err == nil && in.LinkUp && serverStarts(t, s.f, node) > starts
 	})
-	if a := s.f.WaitServing(servingIn); !slices.Equal(a.Drained, []string{fmt.Sprintf("n%d", node)}) {
+	if a := s.f.WaitServing(servingTimeout); !slices.Equal(a.Drained, []string{fmt.Sprintf("n%d", node)}) {
 		t.Errorf("drained are %v", a.Drained)
 	}
 	want := []string{"100", "100", "100"}
@@ -141,7 +141,7 @@ func drainNode(t *testing.T, s *interruptedRun, node int) {
 
 func undrainNode(t *testing.T, s *interruptedRun, node int) {
 	t.Helper()
-	if r := submitDrain(t, s, fleet.RequestUndrain, node); r.Refused {
+	if r := submitDrain(t, s, fleet.OperationUndrain, node); r.Refused {
 		t.Fatal(r.Outcome)
 	}
 	switchPriorities(t, s, "100", "100", "100")
@@ -166,7 +166,7 @@ func TestChangeDrainLong(t *testing.T) {
 			node = others(node)[0]
 		}
 		drainNode(t, s, node)
-		if r := submitDrain(t, s, fleet.RequestDrain, node%3+1); !r.Refused || !strings.Contains(r.Outcome, "1 of 3 sentinels would be left") {
+		if r := submitDrain(t, s, fleet.OperationDrain, node%3+1); !r.Refused || !strings.Contains(r.Outcome, "1 of 3 sentinels would be left") {
 			t.Errorf("a second node: %s", r.Outcome)
 		}
 		if r := switchTo(t, s, node); !r.Refused || !strings.Contains(r.Outcome, "is drained") {

@@ -35,7 +35,7 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *interruptedRun) {
 		f.PutEngine(i, beside)
 		s.agent(i)
 	}
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	return f, s
 }
 
@@ -45,7 +45,7 @@ func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, specdi
 	w := f.state(t)
 	next := f.Spec(3, func(g *fleet.GroupSpec) { *g = g.WithEngine(e) })
 	p := specdiff.Compare(next, w, plan.Made(w))
-	p.JudgeSettings(t.Context(), w, nil, nil)
+	p.ValidateSettings(t.Context(), w, nil, nil)
 	return next, p
 }
 
@@ -66,9 +66,9 @@ func waitUpgraded(t *testing.T, s *interruptedRun, id string) {
 		if r.Halted || r.Refused {
 			t.Fatalf("it has not ended well: %s%s", r.Waits, r.Outcome)
 		}
-		return r.Phase == fleet.RequestDone
+		return r.Phase == fleet.OperationDone
 	})
-	s.f.WaitServing(servingIn)
+	s.f.WaitServing(servingTimeout)
 }
 
 // checkVersions checks each instance's version and, unless starts is 0, how often it was started.
@@ -173,10 +173,10 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Hour)
-	s.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Requests[id].Phase == fleet.RequestSoak })
+	s.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Requests[id].Phase == fleet.OperationSoak })
 	r := f.state(t).Requests[id]
 	r.Paused = "test"
-	putRecord(t, f, f.Keys.Request(id), r)
+	putRecord(t, f, f.Keys.Operation(id), r)
 	canary := nodeNumber(t, r.Canary.Node)
 	cli(t, f, canary, redisPort, "CONFIG SET replica-priority 1")
 	s.waitUntil(t, rolloutTimeout, "a sentinel prefers the canary", func() bool {
@@ -186,7 +186,7 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	s.waitUntil(t, rolloutTimeout, "the canary is the master", func() bool { return strings.HasPrefix(cli(t, f, canary, redisPort, "ROLE"), "OK\nmaster") })
 	forceFullSync(t, f, 6-master-canary, canary)
 	f.WaitFor(time.Minute, "all servers are in sync with the canary", func(a fleet.Assessment) bool {
-		runs, _ := f.state(t).Runs(fmt.Sprint("n", 6-master-canary), "main")
+		runs, _ := f.state(t).RunningEngine(fmt.Sprint("n", 6-master-canary), "main")
 		return a.Master != nil && a.Master.Node == r.Canary.Node && runs.Version == "8.8.0" &&
 			!slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Link != "up" })
 	})
@@ -195,7 +195,7 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	}
 	r = f.state(t).Requests[id]
 	r.Paused, r.Rollout.Soak = "", fleet.Duration(time.Second)
-	putRecord(t, f, f.Keys.Request(id), r)
+	putRecord(t, f, f.Keys.Operation(id), r)
 	waitUpgraded(t, s, id)
 	checkVersions(t, f, "redis_version:8.8.0", 0)
 }

@@ -86,7 +86,7 @@ func TestVerifyBinary(t *testing.T) {
 		t.Errorf("a broken group: ok %v", v.OK)
 	}
 	cli(t, f, replica, redisPort, "CONFIG SET masterauth "+f.Password())
-	f.WaitServing(servingIn)
+	f.WaitServing(servingTimeout)
 	verifies(exitGood) // healed
 
 	s.SetError(500)
@@ -118,7 +118,7 @@ func startForVerify(t *testing.T, f *Fleet, s *devconsultest.Server, bin string)
 	return func(want int, broken ...string) (v verifyOutput) {
 		t.Helper()
 		var code int
-		waittest.NoError(t, servingIn, func() error {
+		waittest.NoError(t, servingTimeout, func() error {
 			writes.Lock()
 			defer writes.Unlock()
 			s.HoldChecks(true)
@@ -146,7 +146,7 @@ func startForVerify(t *testing.T, f *Fleet, s *devconsultest.Server, bin string)
 func verify(t *testing.T, bin string, f *Fleet) (v verifyOutput, code int) {
 	t.Helper()
 	// The binary retries for up to Patience if Consul has no leader.
-	ctx, cancel := context.WithTimeout(t.Context(), consul.Patience+servingIn)
+	ctx, cancel := context.WithTimeout(t.Context(), consul.RetryWindow+servingTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, "verify", "-o", "json")
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "REDFLEET_FLEET=" + f.Name, "CONSUL_HTTP_ADDR=" + f.Consul}

@@ -74,7 +74,9 @@ func (w *writers) check(t *testing.T, c goredis.Cmdable) string {
 	if lost > 0 || len(w.acked) == 0 {
 		t.Errorf("%d of %d acknowledged writes are lost (%v)", lost, len(w.acked), err)
 	}
-	if i := slices.IndexFunc(w.errs, func(err error) bool { return holds(err.Error(), "WRONGPASS") || holds(err.Error(), "NOAUTH") }); i >= 0 {
+	if i := slices.IndexFunc(w.errs, func(err error) bool {
+		return containsAll(err.Error(), "WRONGPASS") || containsAll(err.Error(), "NOAUTH")
+	}); i >= 0 {
 		t.Errorf("a login failed: %v", w.errs[i])
 	}
 	return fmt.Sprintf("acked=%d lost=%d errors=%d longest_stall_ms=%d", len(w.acked), lost, len(w.errs), w.stall.Milliseconds())

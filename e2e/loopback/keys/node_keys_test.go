@@ -42,7 +42,7 @@ func (s *site) start(node int, file string) {
 	}
 	s.keys[node] = filepath.Join(s.Dir, file)
 	s.Agents[node] = s.StartAgent(node, func(o *agent.Options) { o.Config.KeyFile = s.keys[node] })
-	s.WaitState("a report of "+name, func(w fleet.World) bool { return w.Reports[name].Alive && w.Reports[name].Report.Boot != boot })
+	s.WaitState("a report of "+name, func(w fleet.State) bool { return w.Reports[name].Alive && w.Reports[name].Report.Boot != boot })
 }
 
 // writeSpec writes the spec.
@@ -65,7 +65,7 @@ func (s *site) waitDecryptable(group, want string) {
 			s.t.Logf("last: %s opens for %s", group, got)
 		}
 	}()
-	s.WaitState(group+" opens for "+want, func(fleet.World) bool {
+	s.WaitState(group+" opens for "+want, func(fleet.State) bool {
 		e, _, errGet := s.Client.Get(s.t.Context(), s.Keys.Secret(group))
 		sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
 		fleettest.Must(s.t, errors.Join(errGet, err))
@@ -73,13 +73,13 @@ func (s *site) waitDecryptable(group, want string) {
 		for node := 1; node <= len(s.keys); node++ {
 			key, err := secret.LoadKey(s.keys[node])
 			fleettest.Must(s.t, err)
-			_, errPassword := key.Open(sec.Sealed, sec.Recipient)
-			issuer, _ := pki.Open(key, sec)
+			_, errPassword := key.Decrypt(sec.Sealed, sec.Recipient)
+			issuer, _ := pki.DecryptIssuer(key, sec)
 			if errPassword == nil || issuer != nil {
 				nodes = append(nodes, fmt.Sprint("n", node))
 			}
-			if sec.TLS != nil && key.Machine() != "" {
-				if _, err := pki.OpenAuthority(key, fleet.Authority{Key: sec.TLS.Authority.Key, Chain: sec.TLS.Authority.Chain, Recipient: key.Recipient()}); err == nil {
+			if sec.TLS != nil && key.Node() != "" {
+				if _, err := pki.DecryptAuthority(key, fleet.Authority{Key: sec.TLS.Authority.Key, Chain: sec.TLS.Authority.Chain, Recipient: key.Recipient()}); err == nil {
 					s.t.Fatalf("n%d opens the fleet's CA", node)
 				}
 			}
@@ -147,7 +147,7 @@ func TestNodeKeysLong(t *testing.T) {
 	s.Run("verify", "--wait")
 
 	standIn.LoseAll()
-	s.WaitState("each agent's offer", func(fleet.World) bool {
+	s.WaitState("each agent's offer", func(fleet.State) bool {
 		offers, _ := s.Client.Keys(t.Context(), s.Keys.Recoveries())
 		return len(offers) == len(s.Agents)
 	})
@@ -180,7 +180,7 @@ func TestNodeKeysLong(t *testing.T) {
 // waitRoute waits for the group's route to include certificates.
 func (s *site) waitRoute(group string) (route fleet.Route) {
 	s.t.Helper()
-	s.WaitState("the route of "+group, func(fleet.World) bool {
+	s.WaitState("the route of "+group, func(fleet.State) bool {
 		e, _, _ := s.Client.Get(s.t.Context(), s.Keys.Route(group))
 		route, _ = records.Decode[fleet.Route](e.Key, e.Value)
 		return route.Certificates != nil

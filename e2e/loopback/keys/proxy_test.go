@@ -25,7 +25,7 @@ import (
 func (s *site) startProxy(file, consul string, says func(fleet.ProxyGroup) bool) (stop func()) {
 	s.t.Helper()
 	stop = s.StartProxy(filepath.Join(s.Dir, file), func(c *specfile.ProxyConfig) { c.Consul.Address = consul })
-	s.WaitState("the proxy's word", func(w fleet.World) bool {
+	s.WaitState("the proxy's word", func(w fleet.State) bool {
 		p := w.Proxies["p1"]
 		if says == nil {
 			conn, err := new(net.Dialer).DialContext(s.t.Context(), "tcp", s.Host(9)+":7379")
@@ -47,7 +47,7 @@ func TestProxyLong(t *testing.T) {
 	s.start(2, "fleet.key")
 	const group = "[[group]]\nname = \"main\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\n"
 	s.apply(group)
-	stop := s.startProxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
+	stop := s.startProxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.RouteIdle })
 	s.writeSpec(group + `tls = "both"`)
 	s.Fails("proxy p1 would lose access to the group", "apply", "spec.toml", "--yes")
 	stop()
@@ -60,9 +60,9 @@ func TestProxyLong(t *testing.T) {
 	e, _, errGet := s.Client.Get(t.Context(), s.Keys.Secret("main"))
 	sec, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
 	own, errKey := secret.LoadKey(filepath.Join(s.Dir, "main.key"))
-	issuer, err := pki.Open(s.Key, sec)
+	issuer, err := pki.DecryptIssuer(s.Key, sec)
 	fleettest.Must(s.t, errors.Join(errGet, errDecode, errKey, err))
-	if _, err := own.Open(sec.Sealed, sec.Recipient); err == nil || route.Certificates.Authority.Key != "" {
+	if _, err := own.Decrypt(sec.Sealed, sec.Recipient); err == nil || route.Certificates.Authority.Key != "" {
 		t.Error("a proxy gets more than the group's issuer")
 	}
 	client := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: s.Host(9), GetClientCertificate: issuer.ClientConfig().GetClientCertificate}
@@ -80,6 +80,6 @@ func TestProxyLong(t *testing.T) {
 	serves()
 	stop()
 	s.startProxy("other.key", s.Consul, func(g fleet.ProxyGroup) bool {
-		return g.State == fleet.Astray && strings.Contains(g.Why, "not for group main")
+		return g.State == fleet.RouteWrong && strings.Contains(g.Why, "not for group main")
 	})
 }

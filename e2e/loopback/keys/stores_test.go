@@ -32,7 +32,7 @@ func (s *site) startVault() (address string, post func(path string, body any) ma
 		s.t.Helper()
 		text, err := json.Marshal(body)
 		fleettest.Must(s.t, err)
-		s.WaitState("Vault takes "+path, func(fleet.World) bool {
+		s.WaitState("Vault takes "+path, func(fleet.State) bool {
 			ask, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, address+"/v1/"+path, bytes.NewReader(text))
 			fleettest.Must(s.t, err)
 			ask.Header.Set("X-Vault-Token", "root")

@@ -42,8 +42,8 @@ func TestFollowsALostNodeLong(t *testing.T) {
 		t.Errorf("the dialog does not have the command's prompt:\n%s", question)
 	}
 	s.Answer("no")
-	if exit, text := s.WaitExit(); exit != 2 || len(s.operations(fleet.RequestFailover)) > 0 {
-		t.Errorf("after a no: exit code %d, operations %v\n%s", exit, s.operations(fleet.RequestFailover), text)
+	if exit, text := s.WaitExit(); exit != 2 || len(s.operations(fleet.OperationFailover)) > 0 {
+		t.Errorf("after a no: exit code %d, operations %v\n%s", exit, s.operations(fleet.OperationFailover), text)
 	}
 	s.checkUpdate("planned-failover", pagetest.Has(`[data-master="n3"]`),
 		func() { s.OpenDialog(toN3); s.Answer("yes") },
@@ -101,9 +101,9 @@ func TestFollowsARolloutLong(t *testing.T) {
 	s := newSite(t)
 	s.Go("#/group/main")
 	before := s.master("main")
-	phase := func(p fleet.RequestPhase) func() bool {
+	phase := func(p fleet.OperationPhase) func() bool {
 		return func() bool {
-			all := s.operations(fleet.RequestRollout)
+			all := s.operations(fleet.OperationRollout)
 			return len(all) > 0 && all[len(all)-1].Phase == p
 		}
 	}
@@ -111,22 +111,22 @@ func TestFollowsARolloutLong(t *testing.T) {
 		func() { s.OpenDialog(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))
 	s.Await(pagetest.HasText("dialog .printed", "soak"))
 	s.Close() // the rollout continues
-	first := s.operations(fleet.RequestRollout)[0].ID
+	first := s.operations(fleet.OperationRollout)[0].ID
 	of := fmt.Sprintf("[data-operation=%q]", first)
 
 	s.press(of+" "+pagetest.Button("operations pause"), "paused")
-	if s.operations(fleet.RequestRollout)[0].Paused == "" {
+	if s.operations(fleet.OperationRollout)[0].Paused == "" {
 		t.Error("it is not paused")
 	}
 	s.Go("#/operations")
 	s.Run("restart", "main", "--yes")
 	s.press(pagetest.Button("operations abort"), "aborted")
-	if second := s.operations(fleet.RequestRollout)[0]; second.ID == first || second.Phase != fleet.RequestDone || !second.Refused {
+	if second := s.operations(fleet.OperationRollout)[0]; second.ID == first || second.Phase != fleet.OperationDone || !second.Refused {
 		t.Errorf("the second one is not aborted: %+v", second)
 	}
 	s.press(of+" "+pagetest.Button("operations resume"), "resumed")
 	s.checkUpdate("rollout-waves", pagetest.Has(of+`[data-phase="waves"]`), func() {}, phase("waves"))
-	s.checkUpdate("rollout-done", pagetest.Has(of+`[data-state="done"]`), func() {}, phase(fleet.RequestDone))
+	s.checkUpdate("rollout-done", pagetest.Has(of+`[data-state="done"]`), func() {}, phase(fleet.OperationDone))
 	if s.master("main") == before {
 		t.Errorf("the master is still on %s, so it was not restarted", before)
 	}

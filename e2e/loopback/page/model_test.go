@@ -89,7 +89,7 @@ func modelGroup(name string, state fleet.GroupState, nodes ...string) *api.Group
 
 func modelNode(name, group, problem string) *api.Node {
 	return &api.Node{SaidAt: time.Now(), Node: fleetstatus.Node{Name: name, Address: name, Zone: group, OK: problem == "", Problem: problem,
-		Engines: []fleet.EngineReport{}, Instances: []fleetstatus.Runs{{ID: fleet.InstanceID(name), Group: group, Kind: fleet.KindRedis, State: fleet.Running}}}}
+		Engines: []fleet.EngineReport{}, Instances: []fleetstatus.Instance{{ID: fleet.InstanceID(name), Group: group, Kind: fleet.KindRedis, State: fleet.Running}}}}
 }
 
 // TestTenThousandNodesLong checks that the UI paginates with unhealthy entries first, and that
@@ -146,7 +146,7 @@ func TestEveryTextLong(t *testing.T) {
 		Nodes:  map[string]*api.Node{markup: modelNode(markup, markup, markup)},
 		Events: map[string]*fleet.Event{markup: {At: time.Now(), Who: markup, Node: markup, Group: markup, What: markup, Why: markup, Kind: fleet.EventFailover}},
 		Operations: map[string]*operation.Entry{markup: {ID: markup, What: markup, Groups: []string{markup}, By: markup, Paused: markup, Waits: markup,
-			Phase: fleet.RequestMade, Phases: []fleet.RequestPhase{markup}, At: time.Now(), Since: time.Now()}},
+			Phase: fleet.OperationPending, Phases: []fleet.OperationPhase{markup}, At: time.Now(), Since: time.Now()}},
 	})
 	p := pagetest.Open(t, m.url)
 	name := url.PathEscape(markup)

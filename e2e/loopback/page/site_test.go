@@ -57,7 +57,7 @@ func (s *site) node(name string) fleetstatus.Node {
 }
 
 // operations returns the operations of a kind, newest first.
-func (s *site) operations(kind fleet.RequestKind) []operation.Entry {
+func (s *site) operations(kind fleet.OperationKind) []operation.Entry {
 	s.t.Helper()
 	all := slices.DeleteFunc(document[operation.List](s, "operations", "--all").Operations, func(e operation.Entry) bool { return e.Kind != kind })
 	slices.Reverse(all)

@@ -62,7 +62,7 @@ func (s *site) byKeyboard() {
 		s.Type(leave)
 		s.Await(pagetest.Has("dialog:empty") + "&&" + pagetest.Has(pagetest.Button("drain")+":focus"))
 	}
-	if made := s.operations(fleet.RequestDrain); len(made) > 0 {
+	if made := s.operations(fleet.OperationDrain); len(made) > 0 {
 		s.t.Fatalf("nobody agreed to %v", made)
 	}
 	agree := func(command string) {
@@ -97,7 +97,7 @@ func (s *site) checkCrossOrigin() {
 			<form method="post" enctype="text/plain" target="answer" action="%sv1/drain"><input name='{"node": "n3", "deadline": "1m", "skip": [], "x": "' value='"}'></form>`, s.url)
 	}))
 	defer other.Close()
-	before := len(s.operations(fleet.RequestDrain))
+	before := len(s.operations(fleet.OperationDrain))
 	s.Visit(other.URL)
 	got := pagetest.Eval[[]string](s.Page, fmt.Sprintf(`(async () => {
 		const post = (how) => fetch(%s, {method: 'POST', body: '{"node": "n3"}', ...how}).then((r) => r.type, () => 'blocked');
@@ -108,7 +108,7 @@ func (s *site) checkCrossOrigin() {
 	if !slices.Equal(got, []string{"opaque", "blocked", "loaded"}) {
 		s.t.Errorf("the posts came to %v", got)
 	}
-	if len(s.operations(fleet.RequestDrain)) != before || s.node("n3").Drained != nil {
+	if len(s.operations(fleet.OperationDrain)) != before || s.node("n3").Drained != nil {
 		s.t.Error("the page of another site has drained a node")
 	}
 	s.Visit(s.url)

@@ -157,13 +157,13 @@ func files(t *testing.T, path string, to time.Time) restore.Source {
 
 // record takes a backup and its log while the generator writes, and returns a moment after each round.
 func (l *lab) record(t *testing.T, g *generator) (moments []restorePoint) {
-	waittest.For(t, redistest.Patience, "the replica is in sync", func() bool { return l.replica.Info("master_link_status") == "up" })
+	waittest.For(t, redistest.Timeout, "the replica is in sync", func() bool { return l.replica.Info("master_link_status") == "up" })
 	// The snapshot comes from the replica, which can diverge if a field expires while a command is
 	// in flight.
 	g.minTTL = 5000
 	g.round()
 	g.minTTL = 0
-	waittest.For(t, redistest.Patience, "the replica has all", func() bool { return g.master.must("WAIT", 1, 100) == int64(1) })
+	waittest.For(t, redistest.Timeout, "the replica has all", func() bool { return g.master.must("WAIT", 1, 100) == int64(1) })
 	servers := shards.Servers{Addrs: []fleet.Addr{l.master.addr, l.replica.addr}}
 	l.repo.Effects = effect.New(func(_ context.Context, label effect.Label, at effect.Point) error {
 		if label == backup.LabelPause && at == effect.Before {
@@ -198,7 +198,7 @@ func (l *lab) record(t *testing.T, g *generator) (moments []restorePoint) {
 // nextSecond waits until the log can restore a second that begins after the master's next expiry cycles.
 func (l *lab) nextSecond(t *testing.T) (second time.Time) {
 	after := time.Now().Add(100 * time.Millisecond)
-	waittest.For(t, redistest.Patience, "the log has another second", func() bool {
+	waittest.For(t, redistest.Timeout, "the log has another second", func() bool {
 		listing, err := l.repo.List(t.Context())
 		fleettest.Must(t, err)
 		for _, w := range listing.Windows {
@@ -211,7 +211,7 @@ func (l *lab) nextSecond(t *testing.T) (second time.Time) {
 
 // check restores source, compares the result with held, and returns the number of items compared.
 func (l *lab) check(t *testing.T, what string, source restore.Source, held state) int {
-	waittest.For(t, redistest.Patience, "the last restore has disconnected", func() bool {
+	waittest.For(t, redistest.Timeout, "the last restore has disconnected", func() bool {
 		return !strings.Contains(fmt.Sprint(l.target.Client.ClientList(t.Context())), "name=redfleet")
 	})
 	r, err := restore.Prepare(t.Context(), source, shards.Servers{Addrs: []fleet.Addr{l.target.addr}}, l.options)

@@ -89,7 +89,7 @@ func TestRedis8ReplicationFaultsLong(t *testing.T) {
 	}
 
 	fleettest.Must(t, os.WriteFile(filepath.Join(l.master.dir, "redis.conf"), []byte("appendonly yes\ncrash-memcheck-enabled no\nport 0\nunixsocket s\n"), 0o600))
-	ctx, cancel := context.WithTimeout(t.Context(), redistest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), redistest.Timeout)
 	defer cancel()
 	restart := exec.CommandContext(ctx, "redis-server", "redis.conf")
 	restart.Dir = l.master.dir

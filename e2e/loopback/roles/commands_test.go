@@ -39,9 +39,9 @@ const pendingID = "01000000000000000000000009"
 
 func (s *site) blockQueues() {
 	for i, group := range []string{"main", "other", "shards"} {
-		r := operation.New(fmt.Sprintf("%s%d", pendingID[:25], i), "test", time.Now(), fleet.RequestRollout, []string{group})
+		r := operation.New(fmt.Sprintf("%s%d", pendingID[:25], i), "test", time.Now(), fleet.OperationRollout, []string{group})
 		r.Paused = "test"
-		s.put(s.Keys.Request(r.ID), r)
+		s.put(s.Keys.Operation(r.ID), r)
 	}
 }
 
@@ -54,16 +54,16 @@ func (s *site) resetFunc(spec, paused string) func() {
 		ops := []consul.Op{consul.Set(s.Keys.Spec(), []byte(spec))}
 		for _, r := range operation.Open(w) {
 			if r.ID > pendingID {
-				ops = append(ops, consul.Delete(s.Keys.Request(r.ID)))
+				ops = append(ops, consul.Delete(s.Keys.Operation(r.ID)))
 			}
 		}
 		s.write(ops...)
-		r := operation.Upon(*w.Spec, *w.Spec, operation.New(pendingID, "test", time.Now(), fleet.RequestRollout, []string{"main"}))
+		r := operation.Upon(*w.Spec, *w.Spec, operation.New(pendingID, "test", time.Now(), fleet.OperationRollout, []string{"main"}))
 		r.Paused = paused
-		s.put(s.Keys.Request(pendingID), r)
+		s.put(s.Keys.Operation(pendingID), r)
 		s.waitIdle()
 		waittest.NoError(s.t, time.Minute, func() error {
-			f, err := records.LoadFolder(s.t.Context(), s.Client, s.Name, "main", time.Now())
+			f, err := records.LoadGroupState(s.t.Context(), s.Client, s.Name, "main", time.Now())
 			filed := f.World.Requests[pendingID]
 			return fleettest.Expect(err == nil && filed.At.Equal(r.At) && len(operation.Open(f.World)) == 2, "the view of group main is out of date")
 		})

@@ -64,40 +64,40 @@ func (s *site) forgeries() {
 	lease, _, err := s.Client.Get(ctx, k.Lease())
 	fleettest.Must(s.t, err)
 	was, _ := w.Spec.Spec.Group("main")
-	asks := func(kind fleet.RequestKind, groups ...string) fleet.Ask {
+	asks := func(kind fleet.OperationKind, groups ...string) fleet.Submission {
 		how := fleet.Rollout{Deadline: fleet.Duration(time.Minute), MaxUnavailable: 1}
-		return fleet.Ask{Format: fleet.Format, Term: lease.Session, Request: &fleet.Request{Kind: kind, Groups: groups, Node: "n2", Rollout: how, Rotation: fleet.Rotation{Back: true}}}
+		return fleet.Submission{Format: fleet.Format, Term: lease.Session, Request: &fleet.Operation{Kind: kind, Groups: groups, Node: "n2", Rollout: how, Rotation: fleet.Rotation{Back: true}}}
 	}
-	sets := func(edit func(*fleet.GroupSpec)) fleet.Ask {
-		ask := asks(fleet.RequestSettings, "main")
-		ask.Settings = &fleet.AskedSettings{Was: was, Next: was}
+	sets := func(edit func(*fleet.GroupSpec)) fleet.Submission {
+		ask := asks(fleet.OperationSettings, "main")
+		ask.Settings = &fleet.SubmittedSettings{Was: was, Next: was}
 		edit(&ask.Settings.Next)
 		return ask
 	}
-	never := []fleet.Ask{asks(fleet.RequestRemove, "main"), asks(fleet.RequestReplace, "main"), asks(fleet.RequestRekey), asks(fleet.RequestRepair, "shards"),
+	never := []fleet.Submission{asks(fleet.OperationRemove, "main"), asks(fleet.OperationReplace, "main"), asks(fleet.OperationRekey), asks(fleet.OperationRepair, "shards"),
 		sets(func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"enable-module-command": {"yes"}} }), sets(func(g *fleet.GroupSpec) { g.Port++ })}
-	ofAdmin := []fleet.Ask{asks(fleet.RequestRotate, "main"), sets(func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"timeout": {"1"}} })}
-	ofFleet := []fleet.Ask{asks(fleet.RequestDrain), asks(fleet.RequestRollout, "shards"), asks(fleet.RequestRotate, "other")}
-	operators, own, admins := fleet.Desk{}, fleet.Desk{Group: "main"}, fleet.Desk{Group: "main", Admin: true}
+	ofAdmin := []fleet.Submission{asks(fleet.OperationRotate, "main"), sets(func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"timeout": {"1"}} })}
+	ofFleet := []fleet.Submission{asks(fleet.OperationDrain), asks(fleet.OperationRollout, "shards"), asks(fleet.OperationRotate, "other")}
+	operators, own, admins := fleet.Inbox{}, fleet.Inbox{Group: "main"}, fleet.Inbox{Group: "main", Admin: true}
 	before := s.state()
 	for _, c := range []struct {
 		aclToken
-		desks map[fleet.Desk][]fleet.Ask
+		desks map[fleet.Inbox][]fleet.Submission
 	}{
 		{s.createToken("viewer", ""), nil},
 		{s.createToken("viewer", "main"), nil},
-		{s.createToken("operator", ""), map[fleet.Desk][]fleet.Ask{operators: slices.Concat(never, ofAdmin)}},
-		{s.createToken("operator", "main"), map[fleet.Desk][]fleet.Ask{own: slices.Concat(never, ofAdmin, ofFleet)}},
-		{s.createToken("admin", "main"), map[fleet.Desk][]fleet.Ask{own: ofAdmin, admins: slices.Concat(never, ofFleet)}},
+		{s.createToken("operator", ""), map[fleet.Inbox][]fleet.Submission{operators: slices.Concat(never, ofAdmin)}},
+		{s.createToken("operator", "main"), map[fleet.Inbox][]fleet.Submission{own: slices.Concat(never, ofAdmin, ofFleet)}},
+		{s.createToken("admin", "main"), map[fleet.Inbox][]fleet.Submission{own: ofAdmin, admins: slices.Concat(never, ofFleet)}},
 	} {
 		client, err := s.Client.As(c.secret)
 		fleettest.Must(s.t, err)
 		id := ulid.Make().String()
-		keys := []string{k.Spec(), k.SpecPart("main/x"), k.Request(id), k.Secret("main"), k.Group("main"), k.Goal("n1"), k.Control(), k.Lease(), k.Drill(), k.Claim("main"),
-			k.Route("main"), k.Proxy("app1"), k.Audit() + id, k.Revisions() + "1", k.Folders(), k.Excerpt("other")}
-		for _, d := range []fleet.Desk{operators, own, admins, {Group: "other"}, {Group: "other", Admin: true}} {
+		keys := []string{k.Spec(), k.SpecPart("main/x"), k.Operation(id), k.Secret("main"), k.Group("main"), k.Goal("n1"), k.Control(), k.Lease(), k.Drill(), k.Claim("main"),
+			k.Route("main"), k.Proxy("app1"), k.Audit() + id, k.Revisions() + "1", k.GroupPrefixes(), k.GroupView("other")}
+		for _, d := range []fleet.Inbox{operators, own, admins, {Group: "other"}, {Group: "other", Admin: true}} {
 			if c.desks[d] == nil {
-				keys = append(keys, k.Desk(d)+id)
+				keys = append(keys, k.Inbox(d)+id)
 			}
 		}
 		for _, key := range keys {
@@ -116,11 +116,11 @@ func (s *site) forgeries() {
 }
 
 // checkRefused writes submissions to their inboxes and checks that each is refused.
-func (s *site) checkRefused(client *consul.Client, who string, desks map[fleet.Desk][]fleet.Ask) {
+func (s *site) checkRefused(client *consul.Client, who string, desks map[fleet.Inbox][]fleet.Submission) {
 	left := map[string]string{}
 	for desk, asks := range desks {
 		for _, ask := range asks {
-			key := s.Keys.Desk(desk) + ulid.Make().String()
+			key := s.Keys.Inbox(desk) + ulid.Make().String()
 			value, _ := json.Marshal(ask) // records always encode
 			_, err := client.Txn(s.t.Context(), consul.Set(key, value))
 			fleettest.Must(s.t, err)
@@ -129,7 +129,7 @@ func (s *site) checkRefused(client *consul.Client, who string, desks map[fleet.D
 	}
 	for key, ask := range left {
 		waittest.NoError(s.t, time.Minute, func() error {
-			var answer fleet.Answer
+			var answer fleet.Receipt
 			e, _, err := client.Get(s.t.Context(), key)
 			return fleettest.Expect(errors.Join(err, json.Unmarshal(e.Value, &answer)) == nil && answer.Refused != "", "the request %s of %s was not refused: %s", ask, who, e.Value)
 		})

@@ -152,8 +152,8 @@ func (s *site) state() map[string]string {
 	fleettest.Must(s.t, err)
 	k, all := s.Keys, map[string]string{}
 	for _, e := range entries {
-		_, onDesk := k.DeskOf(e.Key)
-		seen := slices.ContainsFunc([]string{k.Reports(), k.Newsroom(), k.Folders(), k.Audit()}, func(prefix string) bool { return strings.HasPrefix(e.Key, prefix) })
+		_, onDesk := k.InboxOf(e.Key)
+		seen := slices.ContainsFunc([]string{k.Reports(), k.NewsPrefix(), k.GroupPrefixes(), k.Audit()}, func(prefix string) bool { return strings.HasPrefix(e.Key, prefix) })
 		if strings.HasPrefix(e.Key, k.Events()) { // old events are pruned, and new ones keep arriving after a failover
 			continue
 		}
@@ -171,7 +171,7 @@ func (s *site) waitIdle() {
 		w, err := s.World(s.t.Context())
 		for _, r := range operation.Open(w) {
 			waits := r.Paused != "" && strings.HasPrefix(r.Waits, "paused by ") || r.Paused == "" && strings.HasPrefix(r.Waits, "waiting for 0")
-			if !waits && (r.Phase != fleet.RequestGrace || !strings.HasPrefix(r.Waits, "two passwords")) {
+			if !waits && (r.Phase != fleet.OperationGrace || !strings.HasPrefix(r.Waits, "two passwords")) {
 				return fmt.Errorf("%s is %s: %s", r.Kind, r.Phase, r.Waits)
 			}
 		}

@@ -51,7 +51,7 @@ type application struct {
 type kind struct{ proxied, secure bool }
 
 // kindsAt returns the client kinds that a group serves at stage.
-func kindsAt(stage fleet.Stage) []kind {
+func kindsAt(stage fleet.TLSStage) []kind {
 	all := []kind{{proxied: true}, {secure: stage.From(fleet.TLSSwitched)}}
 	if stage.From(fleet.TLSPrepared) {
 		all = append(all, kind{proxied: true, secure: true})
@@ -208,7 +208,7 @@ func (a *application) lost() (n int) {
 
 // step logs the result of a stage just reached and fails the test on client errors or lost writes.
 // failOver kills the master and reports whether the group recovered.
-func (a *application) step(stage fleet.Stage, failOver func() bool) {
+func (a *application) step(stage fleet.TLSStage, failOver func() bool) {
 	a.t.Helper()
 	a.use(kindsAt(stage)...)
 	errs := a.takeErrors()
@@ -222,7 +222,7 @@ func (a *application) step(stage fleet.Stage, failOver func() bool) {
 }
 
 // shared returns the client kinds served at both stages.
-func shared(from, to fleet.Stage) []kind {
+func shared(from, to fleet.TLSStage) []kind {
 	return slices.DeleteFunc(kindsAt(from), func(k kind) bool { return !slices.Contains(kindsAt(to), k) })
 }
 

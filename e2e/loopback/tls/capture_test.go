@@ -69,11 +69,11 @@ func (r *rig) capture() (end func() []byte) {
 }
 
 // via returns the network for the group and its proxy, using TLS if the stage requires it.
-func (r *rig) via(stage fleet.Stage) redis.Network {
+func (r *rig) via(stage fleet.TLSStage) redis.Network {
 	if stage != fleet.TLSOn {
 		return redis.Network{}
 	}
-	return redis.Network{}.Over(fleet.Way{Stage: stage}, r.issuer().ClientConfig())
+	return redis.Network{}.Over(fleet.TLSMode{Stage: stage}, r.issuer().ClientConfig())
 }
 
 // TestCaptureLong checks that with TLS no packet contains a password or value during bootstrap,
@@ -81,7 +81,7 @@ func (r *rig) via(stage fleet.Stage) redis.Network {
 // TLS.
 func TestCaptureLong(t *testing.T) {
 	t.Parallel()
-	for _, stage := range []fleet.Stage{fleet.TLSOn, fleet.TLSOff} {
+	for _, stage := range []fleet.TLSStage{fleet.TLSOn, fleet.TLSOff} {
 		t.Run(string(stage), func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, fleet.Sentinel, "")
@@ -92,7 +92,7 @@ func TestCaptureLong(t *testing.T) {
 				master, _ := r.master()
 				for how, at := range map[string]fleet.Addr{"at the master": master, "through the proxy": {Host: r.Host(9), Port: 7379}} {
 					server, value := r.via(stage).Server(at, r.Password()), rand.Text()[:16] // a longer value would be compressed in a snapshot
-					r.WaitState("a write "+how+" "+when, func(fleet.World) bool { return server.Set(t.Context(), how+when, value) == nil })
+					r.WaitState("a write "+how+" "+when, func(fleet.State) bool { return server.Set(t.Context(), how+when, value) == nil })
 					_ = server.Close()
 					secrets["the value written "+how+" "+when] = value
 				}
@@ -105,7 +105,7 @@ func TestCaptureLong(t *testing.T) {
 			_, node := r.master()
 			r.kill(node)
 			r.Agents[node] = r.StartAgent(node, nil)
-			r.WaitState("another master", func(fleet.World) bool {
+			r.WaitState("another master", func(fleet.State) bool {
 				a, err := r.Assessment(t.Context())
 				return err == nil && a.State == fleet.GroupServing && int(a.Master.Node[1]-'0') != node
 			})

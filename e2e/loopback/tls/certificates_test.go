@@ -251,7 +251,7 @@ func (r *rig) loadInvalidCertificates(former *pki.Issuer) {
 	}
 	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "belongs to another group": r.issuerOf("other"), "belongs to another fleet": r.otherFleetIssuer()} {
 		show(by, time.Now())
-		r.WaitState("verify reports that it "+says, func(fleet.World) bool {
+		r.WaitState("verify reports that it "+says, func(fleet.State) bool {
 			out := r.Try("verify", "main", "-o", "json").Stdout
 			return strings.Contains(out, fmt.Sprintf("the certificate of redis-main-6379 on n%d %s", node, says))
 		})
@@ -267,7 +267,7 @@ func (r *rig) issuerOf(group string) *pki.Issuer {
 	r.t.Helper()
 	e, _, errGet := r.Client.Get(r.t.Context(), r.Keys.Secret(group))
 	sealed, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
-	issuer, err := pki.Open(r.Key, sealed)
+	issuer, err := pki.DecryptIssuer(r.Key, sealed)
 	fleettest.Must(r.t, errors.Join(errGet, errDecode, err))
 	return issuer
 }
@@ -279,7 +279,7 @@ func (r *rig) otherFleetIssuer() *pki.Issuer {
 	fleettest.Must(r.t, err)
 	first, errNew := ca.NewIssuer("main", r.Key.Recipient(), time.Now())
 	c := &fleet.Certificates{CertificatesSpec: fleet.CertificatesSpec{Life: fleet.DefaultCertificateLife}, Authority: ca.Record, Issuer: first}
-	issuer, err := pki.Open(r.Key, fleet.Secret{Group: "main", TLS: c})
+	issuer, err := pki.DecryptIssuer(r.Key, fleet.Secret{Group: "main", TLS: c})
 	fleettest.Must(r.t, errors.Join(errNew, err))
 	return issuer
 }

@@ -22,7 +22,7 @@ func directCommands(t *testing.T, topology fleet.Topology) *rig {
 	defer through.Close()
 	has := func(key, want string) {
 		t.Helper()
-		r.WaitState(key+" is "+want, func(fleet.World) bool { got, _, err := through.Get(t.Context(), key); return err == nil && got == want })
+		r.WaitState(key+" is "+want, func(fleet.State) bool { got, _, err := through.Get(t.Context(), key); return err == nil && got == want })
 	}
 	old, password, store := proxytest.Start(t), filepath.Join(t.TempDir(), "password"), t.TempDir()
 	fleettest.Must(t, os.WriteFile(password, []byte(proxytest.Password), 0o600))

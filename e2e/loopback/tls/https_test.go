@@ -41,7 +41,7 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 	if _, err := r.Client.Txn(t.Context(), consul.Delete(r.Keys.Authority())); err != nil {
 		t.Fatal(err)
 	}
-	r.WaitState("the CA is back", func(fleet.World) bool {
+	r.WaitState("the CA is back", func(fleet.State) bool {
 		return strings.TrimSpace(r.Try("tls", "ca").Stdout) == strings.TrimSpace(string(text))
 	})
 
@@ -52,7 +52,7 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: yours.RootCAs, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}}
 	for _, at := range []string{page + "/", metrics + "/metrics", r.AgentConfig(1).HTTP + "/metrics", r.Host(9) + ":6481/metrics"} {
 		for scheme, want := range map[string]int{"https://": http.StatusOK, "http://": http.StatusBadRequest} {
-			r.WaitState(fmt.Sprintf("%s%s answers %d", scheme, at, want), func(fleet.World) bool {
+			r.WaitState(fmt.Sprintf("%s%s answers %d", scheme, at, want), func(fleet.State) bool {
 				answer, err := web.Get(scheme + at)
 				return err == nil && answer.Body.Close() == nil && answer.StatusCode == want
 			})

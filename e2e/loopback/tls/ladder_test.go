@@ -54,7 +54,7 @@ func (r *rig) migrateAndRevert() {
 	r.apply(fleet.TLSOff, "--wait")
 	r.pauseAtEachStage()
 	app, at := r.application(fleet.TLSOff), fleet.TLSOff
-	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
+	for _, end := range []fleet.TLSStage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
 		for first := true; at != end; first = false {
 			next := at.Towards(end)
 			app.only(shared(at, next)...)
@@ -98,7 +98,7 @@ func (r *rig) failOver(app *application) bool {
 // waitsFor waits until the newest TLS operation's wait reason contains text.
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
-	r.WaitState("an operation that reports "+text, func(w fleet.World) bool {
+	r.WaitState("an operation that reports "+text, func(w fleet.State) bool {
 		open := openMigrations(w)
 		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
 	})
@@ -126,10 +126,10 @@ func (r *rig) plaintextEnds() {
 	}
 	before := r.connections()
 	r.apply(fleet.TLSOn, "--end-clear-clients", "--wait")
-	plaintextClosed := func(fleet.World) bool {
+	plaintextClosed := func(fleet.State) bool {
 		return !slices.ContainsFunc(r.connections(), func(c string) bool { return slices.Contains(before, c) })
 	}
-	if r.topology == fleet.Cluster && !plaintextClosed(fleet.World{}) {
+	if r.topology == fleet.Cluster && !plaintextClosed(fleet.State{}) {
 		r.t.Error("apply --wait has returned before the cluster bus has reconnected")
 	}
 	r.WaitState("the plaintext connections are closed", plaintextClosed)
@@ -182,7 +182,7 @@ func TestSwitchInterruptedLong(t *testing.T) {
 	old, node := r.master()
 	r.hangAgentAt(node, effect.Before)
 	r.resume()
-	r.WaitState("the others wait for the master", func(w fleet.World) bool {
+	r.WaitState("the others wait for the master", func(w fleet.State) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
 		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != fleet.WaitsForMaster })
 	})
@@ -206,7 +206,7 @@ func TestSwitchInterruptedLong(t *testing.T) {
 	_, node = r.master()
 	r.hangAgentAt(node, effect.After)
 	r.apply(fleet.TLSBoth)
-	r.WaitState("the others have followed", func(w fleet.World) bool {
+	r.WaitState("the others have followed", func(w fleet.State) bool {
 		way := w.Groups["main"].TLS
 		return way.Stage == fleet.TLSReady && reached(w, fmt.Sprint("n", node%3+1), way)
 	})
@@ -222,7 +222,7 @@ func TestSwitchInterruptedLong(t *testing.T) {
 	_, node = r.master()
 	r.hangAgentAt(node, effect.After)
 	r.apply(fleet.TLSOn)
-	r.WaitState("the others have followed", func(w fleet.World) bool {
+	r.WaitState("the others have followed", func(w fleet.State) bool {
 		way := w.Groups["main"].TLS
 		return way.Stage == fleet.TLSSwitched && reached(w, fmt.Sprint("n", node%3+1), way)
 	})
@@ -244,7 +244,7 @@ func TestSwitchInterruptedLong(t *testing.T) {
 	if _, err := r.Client.Txn(t.Context(), consul.Set(recorded.Key, recorded.Value)); err != nil {
 		t.Fatal(err)
 	}
-	r.WaitState("the record has the stage again", func(w fleet.World) bool { return w.Groups["main"].TLS == is })
+	r.WaitState("the record has the stage again", func(w fleet.State) bool { return w.Groups["main"].TLS == is })
 }
 
 // hangAgentAt restarts an agent so that it hangs before or after changing its server's listeners.

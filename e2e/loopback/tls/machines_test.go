@@ -80,7 +80,7 @@ func (m *machines) run(ctx context.Context, args ...string) string {
 	return r.Stdout
 }
 
-func (m *machines) apply(ctx context.Context, stage fleet.Stage) {
+func (m *machines) apply(ctx context.Context, stage fleet.TLSStage) {
 	m.t.Helper()
 	times := map[fleet.Topology]string{fleet.Sentinel: `sentinel = { down_after = "3s", failover_timeout = "6s" }`, fleet.Cluster: `cluster = { node_timeout = "3s" }` + "\ninstances = 2"}
 	spec := fmt.Sprintf(`[fleet]
@@ -113,7 +113,7 @@ func (m *machines) migrateAndRevert(ctx context.Context) {
 	}
 	at := fleet.TLSOff
 	app.use(kindsAt(at)...)
-	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
+	for _, end := range []fleet.TLSStage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
 		for first := true; at != end; first = false {
 			next := at.Towards(end)
 			if app.only(shared(at, next)...); first {
@@ -136,7 +136,7 @@ func (m *machines) findOperation(ctx context.Context) {
 		m.t.Fatal(err)
 	}
 	for _, r := range status.Requests {
-		if r.Kind == fleet.RequestTLS {
+		if r.Kind == fleet.OperationTLS {
 			m.operationID = r.ID
 		}
 	}
@@ -144,7 +144,7 @@ func (m *machines) findOperation(ctx context.Context) {
 
 // waitStage pauses the operation at stage, which lasts two seconds, and waits for every instance to
 // reach it.
-func (m *machines) waitStage(ctx context.Context, stage, end fleet.Stage) {
+func (m *machines) waitStage(ctx context.Context, stage, end fleet.TLSStage) {
 	m.t.Helper()
 	keys := fleet.KeysOf(machinetest.FleetName)
 	read := func(key string, into any) bool {

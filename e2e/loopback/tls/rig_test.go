@@ -67,21 +67,21 @@ func (r *rig) spec(more string) string {
 }
 
 // apply applies a spec with tls set to stage.
-func (r *rig) apply(stage fleet.Stage, flags ...string) string {
+func (r *rig) apply(stage fleet.TLSStage, flags ...string) string {
 	r.t.Helper()
 	return r.Run(append([]string{"apply", r.spec(fmt.Sprintf("tls = %q", stage)), "--yes"}, flags...)...)
 }
 
 // waitStage waits until every instance reports stage.
-func (r *rig) waitStage(stage fleet.Stage) {
+func (r *rig) waitStage(stage fleet.TLSStage) {
 	r.t.Helper()
-	r.WaitState("all at the stage "+string(stage), func(w fleet.World) bool {
+	r.WaitState("all at the stage "+string(stage), func(w fleet.State) bool {
 		way := w.Groups["main"].TLS
 		return way.Stage == stage && reached(w, "n1", way) && reached(w, "n2", way) && reached(w, "n3", way)
 	})
 }
 
-func reached(w fleet.World, node string, way fleet.Way) bool {
+func reached(w fleet.State, node string, way fleet.TLSMode) bool {
 	for _, i := range w.Reports[node].Report.Instances {
 		if i.TLS.Step != way.Step {
 			return false
@@ -103,7 +103,7 @@ func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error 
 	for _, open := range openMigrations(w) {
 		open.Paused = "the test"
 		value, errEncode := records.Encode(open)
-		_, errWrite := r.Client.Txn(ctx, consul.Set(r.Keys.Request(open.ID), value))
+		_, errWrite := r.Client.Txn(ctx, consul.Set(r.Keys.Operation(open.ID), value))
 		err = errors.Join(err, errEncode, errWrite)
 	}
 	return err
@@ -116,8 +116,8 @@ func (r *rig) pauseAtEachStage() {
 }
 
 // openMigrations returns the unfinished TLS operations.
-func openMigrations(w fleet.World) []fleet.Request {
-	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestTLS })
+func openMigrations(w fleet.State) []fleet.Operation {
+	return slices.DeleteFunc(operation.Open(w), func(r fleet.Operation) bool { return r.Kind != fleet.OperationTLS })
 }
 
 // resume resumes the paused TLS operation.
@@ -130,7 +130,7 @@ func (r *rig) issuer() *pki.Issuer {
 	r.t.Helper()
 	e, _, errGet := r.Client.Get(r.t.Context(), r.Keys.Secret("main"))
 	sealed, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
-	issuer, err := pki.Open(r.Key, sealed)
+	issuer, err := pki.DecryptIssuer(r.Key, sealed)
 	if err := errors.Join(errGet, errDecode, err); err != nil || issuer == nil {
 		r.t.Fatalf("the group's issuer: %v", err)
 	}
@@ -145,7 +145,7 @@ func (r *rig) master() (fleet.Addr, int) {
 }
 
 // application starts writers of every kind served at stage.
-func (r *rig) application(stage fleet.Stage) *application {
+func (r *rig) application(stage fleet.TLSStage) *application {
 	r.t.Helper()
 	master, _ := r.master()
 	a := &application{t: r.t, password: r.Password(), dial: (&net.Dialer{}).DialContext, proxy: r.proxyAddr(), topology: r.topology, direct: []string{master.String()},

@@ -280,7 +280,7 @@ func (f *releasedFleet) checkPowerLoss() {
 // the group can be removed once a current coordinator leads.
 func (f *releasedFleet) removedUnderTheRelease() {
 	f.t.Helper()
-	asked := func() fleet.Request { return slices.Collect(maps.Values(f.world().Requests))[0] }
+	asked := func() fleet.Operation { return slices.Collect(maps.Values(f.world().Requests))[0] }
 	f.setOnlyCoordinator(f.present)
 	slow := f.daemons["agent n3"].Process // freezing it stalls the removal
 	fleettest.Must(f.t, slow.Signal(syscall.SIGSTOP))
@@ -294,7 +294,7 @@ func (f *releasedFleet) removedUnderTheRelease() {
 	})
 	f.setOnlyCoordinator(f.released)
 	eventually(f.t, waitLimit, "the release refuses it", func() string {
-		if r := asked(); r.Phase != fleet.RequestDone || !r.Refused {
+		if r := asked(); r.Phase != fleet.OperationDone || !r.Refused {
 			return fmt.Sprintf("the request is %+v", r)
 		}
 		return ""

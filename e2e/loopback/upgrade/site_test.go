@@ -188,9 +188,9 @@ func (s *site) killAll() {
 	})
 }
 
-func (s *site) world() fleet.World {
+func (s *site) world() fleet.State {
 	s.t.Helper()
-	w, err := records.LoadWorld(s.t.Context(), s.client, "shop", time.Now(), true)
+	w, err := records.LoadState(s.t.Context(), s.client, "shop", time.Now(), true)
 	fleettest.Must(s.t, err)
 	return w
 }

@@ -47,7 +47,7 @@ func TestEachPermissionIsNeededLong(t *testing.T) {
 			}
 			engine := enginetest.Installed(t).Name
 			for _, w := range workloads() {
-				rights := redis.Rights(w.purpose, fleet.InstanceGoal{Kind: w.kind, Topology: w.topology, Engine: engine})
+				rights := redis.Permissions(w.purpose, fleet.InstanceGoal{Kind: w.kind, Topology: w.topology, Engine: engine})
 				for _, without := range append([]string{""}, rights...) {
 					// Only Valkey 9.0.0 sentinels send FAILOVER by default.
 					key := fmt.Sprint(w.purpose, w.kind, without)
@@ -124,7 +124,7 @@ func (b *bench) server(conf string) instance {
 func (b *bench) pair() (master, replica instance) {
 	master = b.server("busy-reply-threshold 10")
 	replica = b.server(fmt.Sprintf("busy-reply-threshold 10\nreplicaof %s %d", master.addr.Host, master.addr.Port))
-	waittest.For(b.t, redistest.Patience, "the link is up", func() bool { return replica.Info("master_link_status") == "up" })
+	waittest.For(b.t, redistest.Timeout, "the link is up", func() bool { return replica.Info("master_link_status") == "up" })
 	return master, replica
 }
 
@@ -135,7 +135,7 @@ func (b *bench) cluster(conf string) (owner, other instance) {
 	owner.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 	owner.Do("CLUSTER", "MEET", other.addr.Host, other.addr.Port)
 	for _, i := range b.started {
-		waittest.For(b.t, redistest.Patience, "the cluster serves", func() bool {
+		waittest.For(b.t, redistest.Timeout, "the cluster serves", func() bool {
 			info := fmt.Sprint(i.Do("CLUSTER", "INFO"))
 			return strings.Contains(info, "cluster_state:ok") && strings.Contains(info, "cluster_known_nodes:2")
 		})

@@ -83,9 +83,9 @@ func controlSentinel(b *bench) job {
 	return func(ctx context.Context) error {
 		hearing, heard := context.WithCancel(ctx)
 		defer heard()
-		_ = b.network().Hear(hearing, s.addr, groupPassword, []string{"+sdown"}, func(string, string) { heard() })
+		_ = b.network().SubscribeSentinel(hearing, s.addr, groupPassword, []string{"+sdown"}, func(string, string) { heard() })
 		return errors.Join(ctx.Err(), errOf(c.Observe(ctx, "main", true)), errOf(c.Users(ctx)), errOf(c.FailedLogins(ctx, time.Second)), c.SetQuorum(ctx, "main", 3),
-			b.network().Tell(ctx, s.addr, groupPassword, redis.Hello{Addr: fleet.Addr{Host: b.unusedAddr().Host, Port: 1}, MyID: strings.Repeat("a", 40), MasterName: "main", Master: b.unusedAddr()}))
+			b.network().SendHello(ctx, s.addr, groupPassword, redis.Hello{Addr: fleet.Addr{Host: b.unusedAddr().Host, Port: 1}, MyID: strings.Repeat("a", 40), MasterName: "main", Master: b.unusedAddr()}))
 	}
 }
 

@@ -32,7 +32,7 @@ func (r *run) checkHealth(ctx context.Context, since time.Duration) error {
 		return err
 	}
 	for _, g := range r.groups {
-		if err := g.recorder.Look(ctx); err != nil {
+		if err := g.recorder.ReadBack(ctx); err != nil {
 			return fmt.Errorf("group %s: %w", g.name, err)
 		}
 	}

@@ -74,7 +74,7 @@ func (s *scenario) waitHealthy(ctx context.Context, t *testing.T) {
 	waittest.For(t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > seen+100 })
 	ctx, cancel := context.WithTimeout(ctx, syncLimit)
 	defer cancel()
-	machinetest.Check(t, s.recorder.Look(ctx))
+	machinetest.Check(t, s.recorder.ReadBack(ctx))
 }
 
 func (s *scenario) ready(ctx context.Context, do func(context.Context, *scenario) error) error {

@@ -98,7 +98,7 @@ func putEngine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name str
 		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s (%v)", name, err)
 	}
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
-		r, err := n.RunInput(ctx, bytes.NewReader(packed), "sh", "-ec", `mkdir -p "$0"; tar -C "$0" -x`, engine.UsualFolder)
+		r, err := n.RunInput(ctx, bytes.NewReader(packed), "sh", "-ec", `mkdir -p "$0"; tar -C "$0" -x`, engine.DefaultDir)
 		if err == nil && r.Code != 0 {
 			err = fmt.Errorf("unpacking %s on %s: %s", name, n.Name, r.Stderr)
 		}

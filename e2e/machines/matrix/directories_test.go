@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/rdbtest"
 )
 
-// TestDataDirectories checks what each engine loads from each data directory in rdbtest.Folders, before and
+// TestDataDirectories checks what each engine loads from each data directory in rdbtest.Directories, before and
 // after rdb.Begin (hazard D3). It uses a chroot of the image, not a node.
 func TestDataDirectories(t *testing.T) {
 	for _, r := range rows() {
@@ -23,7 +23,7 @@ func TestDataDirectories(t *testing.T) {
 			log.SetLevel(logrus.WarnLevel)
 			root, err := machine.Prepare(machinetest.Context(t, 10*time.Minute), machine.Options{Suite: r.suite, Engines: r.engines, Log: log})
 			machinetest.Check(t, err)
-			for _, f := range rdbtest.Folders() {
+			for _, f := range rdbtest.Directories() {
 				t.Run(f.Name, func(t *testing.T) {
 					t.Parallel()
 					tryDirectory(t, root, r.engine, f)
@@ -33,7 +33,7 @@ func TestDataDirectories(t *testing.T) {
 	}
 }
 
-func tryDirectory(t *testing.T, root, engine string, f rdbtest.Folder) {
+func tryDirectory(t *testing.T, root, engine string, f rdbtest.Directory) {
 	load := func(dir string, appendonly bool) rdbtest.Outcome {
 		// A private bind mount leaves the image unchanged.
 		const enter = `mount --bind "$1" "$2/mnt" && program=$3 root=$2 && shift 3 && exec chroot "$root" "$program" "$@"`
@@ -44,7 +44,7 @@ func tryDirectory(t *testing.T, root, engine string, f rdbtest.Folder) {
 		want       rdbtest.Outcome
 	}{{true, f.On}, {false, f.Off}} {
 		dir := t.TempDir()
-		f.Make(t, dir)
+		f.Create(t, dir)
 		if got := load(dir, c.appendonly); got != c.want {
 			t.Errorf("with appendonly %t it gives %+v, want %+v", c.appendonly, got, c.want)
 		}
@@ -53,7 +53,7 @@ func tryDirectory(t *testing.T, root, engine string, f rdbtest.Folder) {
 		return
 	}
 	dir := t.TempDir()
-	f.Make(t, dir)
+	f.Create(t, dir)
 	if _, err := rdb.Begin(dir, rdb.DefaultNames(), f.AOFWasOff, f.AOFIsEmpty, time.Now()); err != nil {
 		t.Fatal(err)
 	}

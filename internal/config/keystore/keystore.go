@@ -22,7 +22,7 @@ const loadTimeout = 20 * time.Second
 // Fleet loads the fleet key. It rejects node and proxy keys.
 func Fleet(ctx context.Context, path string) (secret.Key, error) {
 	key, err := load(ctx, path, fromVault)
-	if own := key.Machine(); own != "" {
+	if own := key.Node(); own != "" {
 		return secret.Key{}, fmt.Errorf("%s is a node key (%s), but the fleet key is required", path, own)
 	}
 	return key, err
@@ -34,7 +34,7 @@ func Node(ctx context.Context, path, node string) (secret.Key, error) {
 		return nil, fmt.Errorf("%s refers to Vault, but a node must be able to start its servers while Vault is unreachable; create a "+
 			"node key with: redfleet key machine NODE", path)
 	})
-	if own := key.Machine(); own != "" && (node != "" || key.Proxy()) && own != node {
+	if own := key.Node(); own != "" && (node != "" || key.Proxy()) && own != node {
 		return secret.Key{}, fmt.Errorf("%s is the key of another node (%s), not of %s; create one with: redfleet key machine %s", path, own, node, node)
 	}
 	return key, err

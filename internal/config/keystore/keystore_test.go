@@ -31,7 +31,7 @@ func says(err error, want string) bool {
 func TestWhoseKeyItIs(t *testing.T) {
 	t.Parallel()
 	fleets, _ := secret.GenerateKey()
-	own, _ := fleets.OfMachine("n1")
+	own, _ := fleets.OfNode("n1")
 	proxys, _ := fleets.OfProxy(nil)
 	for _, c := range []struct {
 		key                  secret.Key
@@ -48,7 +48,7 @@ func TestWhoseKeyItIs(t *testing.T) {
 		}
 		_, agent := keystore.Node(t.Context(), path, c.node)
 		if _, command := keystore.Fleet(t.Context(), path); !says(agent, c.agent) || !says(command, c.command) {
-			t.Errorf("the key of %q on %s: %v; %v", c.key.Machine(), c.node, agent, command)
+			t.Errorf("the key of %q on %s: %v; %v", c.key.Node(), c.node, agent, command)
 		}
 	}
 }

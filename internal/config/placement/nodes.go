@@ -12,7 +12,7 @@ import (
 
 // nodePool tracks the fleet's nodes and the instances placed on them so far.
 type nodePool struct {
-	world fleet.World
+	world fleet.State
 	names []string
 	load  map[string]int
 	taken map[socket]bool
@@ -23,7 +23,7 @@ type socket struct {
 	port int
 }
 
-func newNodePool(w fleet.World) *nodePool {
+func newNodePool(w fleet.State) *nodePool {
 	return &nodePool{world: w, names: slices.Sorted(maps.Keys(w.Reports)), load: map[string]int{}, taken: map[socket]bool{}}
 }
 
@@ -37,7 +37,7 @@ func (m *nodePool) occupy(nodes []string, port int) {
 func (m *nodePool) zone(node string) string { return m.world.Reports[node].Report.Zone }
 
 func (m *nodePool) isLive(node string) bool {
-	return m.world.Reports[node].Alive && m.world.Silence(node) == ""
+	return m.world.Reports[node].Alive && m.world.WhyUnresponsive(node) == ""
 }
 
 // countInZone counts the nodes that share node's zone.

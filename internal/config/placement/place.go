@@ -12,7 +12,7 @@ import (
 
 // Spec resolves the placements in s to node names and explains each choice. master returns the node
 // of a group's master, or "".
-func Spec(s fleet.Spec, w fleet.World, master func(group string) string) (fleet.Spec, []fleet.Choice, error) {
+func Spec(s fleet.Spec, w fleet.State, master func(group string) string) (fleet.Spec, []fleet.Choice, error) {
 	s.Groups = slices.Clone(s.Groups)
 	m := newNodePool(w)
 	var placed []*group
@@ -74,7 +74,7 @@ func (g *group) explain(node, does, reason string) {
 func (g *group) keep(master func(string) string) {
 	for _, node := range g.was.Nodes {
 		if _, known := g.world.Reports[node]; known && g.missingLabel(node, g.spec.Place.Labels) != "" {
-			g.explain(node, fleet.Goes, "it "+g.missingLabel(node, g.spec.Place.Labels))
+			g.explain(node, fleet.PlacementRemove, "it "+g.missingLabel(node, g.spec.Place.Labels))
 			continue
 		}
 		g.nodes = append(g.nodes, node)
@@ -82,10 +82,10 @@ func (g *group) keep(master func(string) string) {
 	for len(g.nodes) > g.spec.Place.Count {
 		node, reason := g.nodeToRemove(master(g.spec.Name))
 		g.nodes = slices.DeleteFunc(g.nodes, func(n string) bool { return n == node })
-		g.explain(node, fleet.Goes, fmt.Sprintf("count is %d, and %s", g.spec.Place.Count, reason))
+		g.explain(node, fleet.PlacementRemove, fmt.Sprintf("count is %d, and %s", g.spec.Place.Count, reason))
 	}
 	for _, node := range g.nodes {
-		g.explain(node, fleet.Stays, "the group already runs there")
+		g.explain(node, fleet.PlacementKeep, "the group already runs there")
 		g.claim(node)
 	}
 }
@@ -123,7 +123,7 @@ func (g *group) fill() error {
 		if g.zone(node) != "" {
 			reason = fmt.Sprintf("its zone has the fewest of the group's servers (%d), and within that zone %s", g.countInZone(node, g.nodes), reason)
 		}
-		g.explain(node, fleet.Comes, reason)
+		g.explain(node, fleet.PlacementAdd, reason)
 		g.nodes = append(g.nodes, node)
 		g.claim(node)
 	}

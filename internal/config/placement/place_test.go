@@ -13,8 +13,8 @@ import (
 
 // site returns a fleet whose nodes have Redis and the label role = "redis". A node's first letter
 // is its zone.
-func site(nodes string) fleet.World {
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
+func site(nodes string) fleet.State {
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{}}
 	for node := range strings.FieldsSeq(nodes) {
 		w.Reports[node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: node, Zone: node[:1],
 			Labels: map[string]string{"role": "redis"}, Engines: []fleet.EngineReport{{Name: "redis", Version: "7.0.15"}}}}
@@ -42,8 +42,8 @@ func by(count int) string {
 func TestSpec(t *testing.T) {
 	const has = `nodes = ["a2", "a1", "b2"]`
 	const otherPorts = "\nport = 7000\nsentinel = { port = 27000 }"
-	change := func(node string, edit func(*fleet.ReportRecord)) func(fleet.World) {
-		return func(w fleet.World) {
+	change := func(node string, edit func(*fleet.ReportRecord)) func(fleet.State) {
+		return func(w fleet.State) {
 			r := w.Reports[node]
 			edit(&r)
 			w.Reports[node] = r
@@ -53,7 +53,7 @@ func TestSpec(t *testing.T) {
 	unlabelled := func(r *fleet.ReportRecord) { r.Report.Labels["role"] = "web" }
 	for name, tc := range map[string]struct {
 		was, asked []string
-		since      func(fleet.World)
+		since      func(fleet.State)
 		master     string
 		// want lists each group's servers and sentinels; says is a substring of the reasons or the
 		// error.

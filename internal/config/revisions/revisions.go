@@ -22,8 +22,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kept is the maximum number of revisions.
-const Kept = 50
+// MaxRevisions is the maximum number of revisions.
+const MaxRevisions = 50
 
 // maxUnpackedSize bounds a spec's JSON: 10,000 groups take 5 MB.
 const maxUnpackedSize = 64 << 20
@@ -125,9 +125,9 @@ func summary(lines []specdiff.Line) string {
 	return strings.Join(items, ", ")
 }
 
-// Keep records that next replaced before at the given Consul index. Only next's Spec, At, By and
+// Record records that next replaced before at the given Consul index. Only next's Spec, At, By and
 // Verb are used. If the spec has changed again since, the later writer records both.
-func Keep(ctx context.Context, c *consul.Client, before fleet.Spec, next Revision, index uint64) error {
+func Record(ctx context.Context, c *consul.Client, before fleet.Spec, next Revision, index uint64) error {
 	keys := fleet.KeysOf(next.Spec.Fleet.Name)
 	all, err := numbers(ctx, c, keys)
 	var last Revision
@@ -144,7 +144,7 @@ func Keep(ctx context.Context, c *consul.Client, before fleet.Spec, next Revisio
 		}
 		made.At, made.By, made.Verb = r.At, r.By, r.Verb
 		all = append(all, made.Number)
-		old := all[:min(max(0, len(all)-Kept), Kept)]
+		old := all[:min(max(0, len(all)-MaxRevisions), MaxRevisions)]
 		if err := write(ctx, c, keys, made, index, old); errors.Is(err, consul.ErrConflict) {
 			return nil
 		} else if err != nil {

@@ -58,7 +58,7 @@ func byName(spec fleet.Spec) map[string]*fleet.GroupSpec {
 
 // Undone returns a warning for each earlier change that applying next would reverse, as an outdated file does: a removed
 // node that comes back, or any value that a command other than apply has changed. list may be empty.
-func Undone(list []Revision, w fleet.World, next fleet.Spec) (warnings []string) {
+func Undone(list []Revision, w fleet.State, next fleet.Spec) (warnings []string) {
 	if w.Spec == nil {
 		return nil
 	}

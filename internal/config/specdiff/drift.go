@@ -24,7 +24,7 @@ type ByHand struct {
 }
 
 // ByHand returns the manual changes in the retained groups.
-func (p Plan) ByHand(w fleet.World) (out []ByHand) {
+func (p Plan) ByHand(w fleet.State) (out []ByHand) {
 	groups, set := map[string]fleet.GroupSpec{}, map[string]bool{}
 	for _, g := range p.Keep {
 		groups[g.Name] = g
@@ -82,7 +82,7 @@ func driftOutcome(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool)
 }
 
 // onDrift records a change of on_drift, which needs no operation, and returns next without it.
-func (p *Plan) onDrift(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+func (p *Plan) onDrift(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	l := Line{Group: next.Name, Nodes: nodesOf(next), Key: "on_drift", From: cmp.Or(old.OnDrift, fleet.OnDriftLeave),
 		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents apply it immediately"}
 	next.OnDrift = old.OnDrift
@@ -90,7 +90,7 @@ func (p *Plan) onDrift(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec
 		return next
 	}
 	for _, node := range l.Nodes {
-		if r, reports := w.Reports[node]; reports && l.To == fleet.OnDriftRevert && !r.Report.TellsSettings() {
+		if r, reports := w.Reports[node]; reports && l.To == fleet.OnDriftRevert && !r.Report.ReportsSettings() {
 			p.refuse(next.Name, "on_drift = \"revert\" is not supported by the agent on "+node+", which runs version 0.1.0: upgrade it first")
 			return next
 		}

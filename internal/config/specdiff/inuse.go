@@ -8,7 +8,7 @@ import (
 
 // InUse replaces the default sentinels in next with those in use, which differ after a node was
 // removed or replaced. It skips the groups in named, which list their sentinels explicitly.
-func InUse(next fleet.Spec, w fleet.World, named []string) fleet.Spec {
+func InUse(next fleet.Spec, w fleet.State, named []string) fleet.Spec {
 	if w.Spec == nil {
 		return next
 	}

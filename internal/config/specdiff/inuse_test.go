@@ -12,7 +12,7 @@ func TestInUse(t *testing.T) {
 		return fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main", Nodes: nodes, Topology: fleet.Sentinel, Sentinel: fleet.SentinelSpec{Nodes: sentinels, Quorum: quorum}}}}.WithDefaults()
 	}
 	four, inUse := []string{"n1", "n2", "n3", "n4"}, group([]string{"n1", "n2", "n3", "n4"}, []string{"n1", "n2", "n3", "n4"}, 3)
-	w := fleet.World{Spec: &fleet.SpecRecord{Spec: inUse}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Members: &fleet.Membership{Retired: []string{"n5"}}}}}
+	w := fleet.State{Spec: &fleet.SpecRecord{Spec: inUse}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Members: &fleet.Membership{Retired: []string{"n5"}}}}}
 	for name, c := range map[string]struct {
 		next  fleet.Spec
 		named []string

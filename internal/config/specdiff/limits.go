@@ -80,7 +80,7 @@ func kibibytes(n int) int { return (n + 1023) >> 10 }
 
 // agentPorts refuses a group that needs an agent's own port and so could never start. Older agents
 // do not report their port.
-func (p *Plan) agentPorts(w fleet.World) {
+func (p *Plan) agentPorts(w fleet.State) {
 	groups := slices.Concat(p.Make, p.Remake)
 	for _, r := range p.Reshape {
 		groups = append(groups, r.Group)

@@ -85,7 +85,7 @@ func (l Line) String() string {
 }
 
 // Lines returns all changes, sorted by group. initial holds the operator's initial masters.
-func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
+func (p Plan) Lines(w fleet.State, initial map[string]string) []Line {
 	var now fleet.SpecRecord
 	if w.Spec != nil {
 		now = *w.Spec
@@ -133,7 +133,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	return lines
 }
 
-func (p Plan) createLine(w fleet.World, g fleet.GroupSpec) Line {
+func (p Plan) createLine(w fleet.State, g fleet.GroupSpec) Line {
 	l := Line{Group: g.Name, Nodes: nodesOf(g), To: fmt.Sprintf("made: %s at port %d", g.Topology, g.Port), Effect: Live, Reason: "new group"}
 	if held := dataOn(w, g.Name); len(held) > 0 {
 		l.Effect, l.Reason = MovesData, "data for this group name exists on "+strings.Join(held, ", ")+"; the replicas sync from the initial master"
@@ -152,7 +152,7 @@ func nodesOf(g fleet.GroupSpec) []string {
 	return append([]string{}, slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes))))...)
 }
 
-func (s Set) lines(w fleet.World) (lines []Line) {
+func (s Set) lines(w fleet.State) (lines []Line) {
 	name, nodes := s.Group.Name, serverNodes(w, s.Group)
 	if s.Rolls {
 		nodes = s.restarted(w)

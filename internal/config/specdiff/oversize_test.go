@@ -39,7 +39,7 @@ func TestOversizedSpecIsRefused(t *testing.T) {
 		"directives that shrink":        {spec(config(200), config(200)), spec(config(200), config(190)), ""},
 		"several instances on one node": {spec(), spec(cluster), `group "g0": the goal of node n1`},
 	} {
-		p := Compare(c.next, fleet.World{Spec: &fleet.SpecRecord{Spec: c.now}}, nil)
+		p := Compare(c.next, fleet.State{Spec: &fleet.SpecRecord{Spec: c.now}}, nil)
 		if got := strings.Join(p.Refused, "\n"); !strings.HasPrefix(got, c.want) || len(p.Refused) != min(1, len(c.want)) {
 			t.Errorf("%s: refused with %q, want %q", name, got, c.want)
 		}

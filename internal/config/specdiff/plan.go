@@ -27,7 +27,7 @@ type Plan struct {
 	Remake []fleet.GroupSpec
 	Drop   []string
 	Data   map[string][]string
-	// Set lists serving groups whose directives change. Before JudgeSettings, any textual
+	// Set lists serving groups whose directives change. Before ValidateSettings, any textual
 	// difference counts.
 	Set []Set
 	// Reshape lists shape changes of serving groups. Groups in Reshape, Scale, TLS and Users are
@@ -55,10 +55,10 @@ type Plan struct {
 	policies  []Line
 }
 
-// Compare plans the change to next. ComparePasswords and JudgeSettings complete the plan, as they
+// Compare plans the change to next. ComparePasswords and ValidateSettings complete the plan, as they
 // need the key and the engine. made holds the groups as deployed, which can differ from the stored
 // spec. again lists groups whose settings must be reapplied.
-func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, again ...string) Plan {
+func Compare(next fleet.Spec, w fleet.State, made map[string]fleet.GroupSpec, again ...string) Plan {
 	var now fleet.Spec
 	if w.Spec != nil {
 		now = w.Spec.Spec
@@ -115,9 +115,9 @@ func deployedAs(is, g fleet.GroupSpec) bool {
 }
 
 // removed reports whether the group's removal is pending.
-func removed(w fleet.World, name string) bool {
+func removed(w fleet.State, name string) bool {
 	for _, r := range w.Requests {
-		if r.Kind == fleet.RequestRemove && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
+		if r.Kind == fleet.OperationRemove && r.Phase != fleet.OperationDone && slices.Contains(r.Groups, name) {
 			return true
 		}
 	}
@@ -125,7 +125,7 @@ func removed(w fleet.World, name string) bool {
 }
 
 // compare plans the changes to a serving group.
-func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet.GroupSpec, next fleet.GroupSpec) {
+func (p *Plan) compare(w fleet.State, old fleet.GroupSpec, made map[string]fleet.GroupSpec, next fleet.GroupSpec) {
 	// Prefer affects only the initial master. ComparePasswords checks a password file's content,
 	// whatever its path.
 	old.Prefer = next.Prefer
@@ -158,14 +158,14 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		was = Folded(is).Config
 	}
 	switch {
-	case onlySettings(old, next) && otherEngine(w, next) && !w.RolledOut(next.Name):
+	case onlySettings(old, next) && otherEngine(w, next) && !w.InRollout(next.Name):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0 && known && !changing(w, next.Name) && len(otherDifferences(is, next)) > 0:
 		p.refuse(next.Name, "the spec matches the one in Consul, but the running group differs: "+strings.Join(otherDifferences(is, next), "; ")+
 			"; update the spec to match the running group, and apply it")
 	case slices.Contains(p.Again, next.Name) && onlySettings(old, next),
-		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // even if the rollout has not reached the group
-		!w.RolledOut(next.Name) && len(differs) == 0 && !was.Alike(next.WithDurability()):
+		w.InRollout(next.Name) && len(differs) > 0 && onlySettings(old, next), // even if the rollout has not reached the group
+		!w.InRollout(next.Name) && len(differs) == 0 && !was.Equal(next.WithDurability()):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0:
 		p.Keep = append(p.Keep, next)
@@ -184,9 +184,9 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 }
 
 // changing reports whether the group has an open operation.
-func changing(w fleet.World, name string) bool {
+func changing(w fleet.State, name string) bool {
 	for _, r := range w.Requests {
-		if r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
+		if r.Phase != fleet.OperationDone && slices.Contains(r.Groups, name) {
 			return true
 		}
 	}
@@ -194,9 +194,9 @@ func changing(w fleet.World, name string) bool {
 }
 
 // replacing returns the ID of a node replacement in the group that can still be aborted, or "".
-func replacing(w fleet.World, name string) string {
+func replacing(w fleet.State, name string) string {
 	for id, r := range w.Requests {
-		if r.Kind == fleet.RequestReplace && r.Phase == fleet.RequestMade && len(r.Before) > 0 && slices.Contains(r.Groups, name) {
+		if r.Kind == fleet.OperationReplace && r.Phase == fleet.OperationPending && len(r.Before) > 0 && slices.Contains(r.Groups, name) {
 			return id
 		}
 	}
@@ -226,7 +226,7 @@ func (p *Plan) Refuse(group fleet.GroupSpec, why string) {
 }
 
 // missing returns the groups' nodes without a live agent.
-func missing(groups []fleet.GroupSpec, w fleet.World) []string {
+func missing(groups []fleet.GroupSpec, w fleet.State) []string {
 	nodes := map[string]bool{}
 	for _, g := range groups {
 		for _, n := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {

@@ -45,7 +45,7 @@ func TestDifferences(t *testing.T) {
 // reported until the spec matches the running group.
 func TestTheSpecSaysWhatDoesNotRun(t *testing.T) {
 	runs, corrected := group(nil), group(func(g *fleet.GroupSpec) { g.Port = 6390 })
-	w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{corrected}}}, Groups: map[string]fleet.Group{runs.Name: {Phase: fleet.PhaseServing}}}
+	w := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{corrected}}}, Groups: map[string]fleet.Group{runs.Name: {Phase: fleet.PhaseServing}}}
 	made := map[string]fleet.GroupSpec{runs.Name: runs}
 	apply := func(g fleet.GroupSpec) Plan { return Compare(fleet.Spec{Groups: []fleet.GroupSpec{g}}, w, made) }
 	if p := apply(corrected); !strings.Contains(strings.Join(p.Refused, ""), "port is 6379, not 6390") {
@@ -54,24 +54,24 @@ func TestTheSpecSaysWhatDoesNotRun(t *testing.T) {
 	if p := apply(runs); len(p.Refused) > 0 || !p.Restated {
 		t.Errorf("as it runs: %+v", p)
 	}
-	w.Requests = map[string]fleet.Request{"r": {Kind: fleet.RequestReplace, Phase: fleet.RequestMade, Groups: []string{runs.Name}}}
+	w.Requests = map[string]fleet.Operation{"r": {Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}}}
 	replaced := group(func(g *fleet.GroupSpec) { g.Nodes = []string{"n1", "n2", "n4"}; g.Sentinel.Nodes = g.Nodes })
 	w.Spec.Spec.Groups[0] = replaced
 	if p := apply(replaced); len(p.Refused)+len(p.Reshape) > 0 || len(p.Keep) != 1 {
 		t.Errorf("an operation is on its way to that: %+v", p)
 	}
-	w.Requests["r"] = fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade, Groups: []string{runs.Name}, Before: []fleet.GroupSpec{runs}}
+	w.Requests["r"] = fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}, Before: []fleet.GroupSpec{runs}}
 	if p := apply(runs); !strings.Contains(strings.Join(p.Refused, ""), "redfleet operations abort r") {
 		t.Errorf("somebody's operation would be taken back: %+v", p)
 	}
-	w.Requests["r"] = fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade, Groups: []string{runs.Name}}
+	w.Requests["r"] = fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}}
 	if p := apply(runs); len(p.Refused) > 0 {
 		t.Errorf("what cannot be aborted is taken back by a spec: %+v", p)
 	}
 }
 
 func TestCompareNamesNodesWithoutAnAgent(t *testing.T) {
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true}, "n2": {}}}
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true}, "n2": {}}}
 	p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{group(nil)}}, w, nil)
 	if diff := cmp.Diff([]string{"n2", "n3"}, p.Missing); diff != "" {
 		t.Error(diff)
@@ -88,7 +88,7 @@ func TestWhatCountsNoMore(t *testing.T) {
 		return group(func(g *fleet.GroupSpec) { g.Prefer, g.Password = prefer, fleet.PasswordSpec{File: file} })
 	}
 	was := with("n1", "/root/a")
-	w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{was}}}, Groups: map[string]fleet.Group{was.Name: {Phase: fleet.PhaseServing}}}
+	w := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{was}}}, Groups: map[string]fleet.Group{was.Name: {Phase: fleet.PhaseServing}}}
 	for name, c := range map[string]struct {
 		next fleet.GroupSpec
 		kept bool

@@ -68,12 +68,12 @@ func encryptPassword(g fleet.GroupSpec, key Key, files secret.Files) (string, er
 	if err != nil {
 		return "", fmt.Errorf("the password of group %q: %w", g.Name, err)
 	}
-	return secret.Seal(k.Recipient(), password)
+	return secret.Encrypt(k.Recipient(), password)
 }
 
 // ComparePasswords refuses each retained group whose password file differs from the stored
 // password. A group that never served is recreated instead.
-func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
+func (p *Plan) ComparePasswords(w fleet.State, key Key) error {
 	if w.Spec == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 }
 
 // isFleetKey reports whether key matches the fleet key in Consul, if any.
-func isFleetKey(w fleet.World, key Key) bool {
+func isFleetKey(w fleet.State, key Key) bool {
 	k, err := key()
 	return err == nil && (w.Control == nil || w.Control.Recipient == "" || k.Holds(w.Control.Recipient))
 }
@@ -115,14 +115,14 @@ func samePassword(g fleet.GroupSpec, sealed string, key Key, files secret.Files)
 	if err != nil {
 		return false, err
 	}
-	was, err := k.Open(sealed, "another key")
+	was, err := k.Decrypt(sealed, "another key")
 	return err == nil && was.Equal(is), err
 }
 
 // InitialMasters parses --initial-master values: GROUP=NODE, or NODE if the spec has one group. It
 // rejects a group that has elected its master, unless the election is unconfirmed, as when data was
 // found afterwards.
-func InitialMasters(given []string, next fleet.Spec, w fleet.World) (map[string]string, error) {
+func InitialMasters(given []string, next fleet.Spec, w fleet.State) (map[string]string, error) {
 	out := map[string]string{}
 	for _, text := range given {
 		group, node, ok := strings.Cut(text, "=")

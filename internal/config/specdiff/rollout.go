@@ -17,7 +17,7 @@ func needsStart(changes []Directive) bool {
 }
 
 // cannotRoll returns why a change that needs restarts is refused.
-func (s Set) cannotRoll(w fleet.World) (why []string) {
+func (s Set) cannotRoll(w fleet.State) (why []string) {
 	var names []string
 	for _, d := range s.Changes {
 		if !d.Live {
@@ -37,7 +37,7 @@ func (s Set) cannotRoll(w fleet.World) (why []string) {
 
 // CannotRestart returns why a rolling restart that is transparent to clients is impossible for the
 // group, or "".
-func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
+func CannotRestart(w fleet.State, g fleet.GroupSpec) string {
 	least, _ := strconv.Atoi(cmp.Or(g.WithDurability().Value("min-replicas-to-write"), g.Config.Value("min-slaves-to-write")))
 	copies, l := g.Copies(), w.Groups[g.Name].Cluster
 	if l != nil { // more replicas may be yet to come
@@ -56,7 +56,7 @@ func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 	}
 	for _, node := range g.Nodes {
 		r, reported := w.Reports[node]
-		if reported && !r.Report.TellsSettings() {
+		if reported && !r.Report.ReportsSettings() {
 			return "the agent on " + node + " runs version 0.1.0, which does not support rolling restarts; upgrade it"
 		}
 		for _, rep := range serversOf(r.Report, g.Name) {
@@ -70,7 +70,7 @@ func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 
 // mastersDatabases returns the master's database count, which a rollout halted at its canary has
 // not changed.
-func mastersDatabases(w fleet.World, s Set) int {
+func mastersDatabases(w fleet.State, s Set) int {
 	for _, node := range mastersOf(w, s.Group) {
 		if goal := w.InstanceGoal(node, s.Group.Name, fleet.KindRedis); goal != nil {
 			return databases(goal.Config)
@@ -91,11 +91,11 @@ func databases(config fleet.Directives) int {
 }
 
 // restarted returns the nodes whose servers a rollout restarts.
-func (s Set) restarted(w fleet.World) []string {
+func (s Set) restarted(w fleet.State) []string {
 	next := s.Group.WithDurability()
 	return slices.DeleteFunc(serverNodes(w, s.Group), func(node string) bool {
 		return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
-			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Alike(next) && (s.Upgrade == nil || !slices.Contains(s.Upgrade.Servers, node))
+			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Equal(next) && (s.Upgrade == nil || !slices.Contains(s.Upgrade.Servers, node))
 		})
 	})
 }

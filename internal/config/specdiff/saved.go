@@ -53,12 +53,12 @@ type Asked struct {
 	Rollout       fleet.Rollout `json:"rollout"`
 	// Without are nodes for which a change of users does not wait.
 	Without []string `json:"without,omitempty"`
-	// EndClearClients is the flag of that name.
+	// EndPlaintextClients is the flag of that name.
 	EndClearClients bool `json:"end_clear_clients,omitempty"`
 }
 
 // Save combines a plan with the state that it assumes.
-func Save(name string, p Plan, w fleet.World, initial map[string]string, asked Asked, changes bool) Saved {
+func Save(name string, p Plan, w fleet.State, initial map[string]string, asked Asked, changes bool) Saved {
 	lines := p.Lines(w, initial)
 	s := Saved{Format: savedFormat, Fleet: name, Changes: changes, Lines: lines, ByHand: p.ByHand(w), WaitsFor: append([]string{}, p.Missing...), Asked: asked, State: stateOf(w, lines)}
 	text, _ := json.Marshal([]any{s.Asked, s.State}) // cannot fail
@@ -69,7 +69,7 @@ func Save(name string, p Plan, w fleet.World, initial map[string]string, asked A
 
 // stateOf returns the fleet ID, a hash of each group's spec, and the IDs and open operations of the
 // groups in lines.
-func stateOf(w fleet.World, lines []Line) map[string]string {
+func stateOf(w fleet.State, lines []Line) map[string]string {
 	state := map[string]string{}
 	if w.Control != nil {
 		state["the fleet's identity"] = w.Control.FleetID
@@ -88,7 +88,7 @@ func stateOf(w fleet.World, lines []Line) map[string]string {
 		}
 	}
 	for id, r := range w.Requests {
-		if r.Phase != fleet.RequestDone && slices.ContainsFunc(r.Groups, func(name string) bool { return touched[name] }) {
+		if r.Phase != fleet.OperationDone && slices.ContainsFunc(r.Groups, func(name string) bool { return touched[name] }) {
 			state["operation "+id] = string(r.Kind)
 		}
 	}
@@ -116,8 +116,8 @@ func ReadSaved(name string, text []byte) (Saved, error) {
 	return s, nil
 }
 
-// Moved describes how the current state and plan lines differ from the saved ones.
-func (s Saved) Moved(w fleet.World, lines []Line) (found []string) {
+// Outdated describes how the current state and plan lines differ from the saved ones.
+func (s Saved) Outdated(w fleet.State, lines []Line) (found []string) {
 	now := stateOf(w, s.Lines)
 	facts := maps.Clone(now)
 	maps.Copy(facts, s.State)

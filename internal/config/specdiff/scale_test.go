@@ -31,13 +31,13 @@ func TestScales(t *testing.T) {
 		"topology is cluster":       {is: three, old: three, next: shaped("n1 n2 n3", "")},
 		"not cluster":               {is: shaped("n1 n2 n3", ""), old: shaped("n1 n2 n3", ""), next: three},
 	} {
-		l := &fleet.Layout{Shards: []fleet.Shard{{Seats: []fleet.Seat{{Leaves: c.leaves}}}}}
-		w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Cluster: l}}}
+		l := &fleet.Layout{Shards: []fleet.Shard{{Seats: []fleet.ShardMember{{Leaves: c.leaves}}}}}
+		w := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Cluster: l}}}
 		if c.open {
-			w.Requests = map[string]fleet.Request{"r": {Kind: fleet.RequestScale, Groups: []string{"main"}}}
+			w.Requests = map[string]fleet.Operation{"r": {Kind: fleet.OperationScale, Groups: []string{"main"}}}
 		}
 		p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, w, map[string]fleet.GroupSpec{"main": c.is})
-		p.JudgeScales(func(want fleet.GroupSpec) Scaling {
+		p.ValidateScales(func(want fleet.GroupSpec) Scaling {
 			switch {
 			case want.Shards == 2:
 				return Scaling{Refused: []string{"too few"}}

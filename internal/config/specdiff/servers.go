@@ -9,9 +9,9 @@ import (
 
 // serverNodes returns the nodes that run a group's servers, sorted. A cluster may use only some of
 // its nodes.
-func serverNodes(w fleet.World, g fleet.GroupSpec) []string {
+func serverNodes(w fleet.State, g fleet.GroupSpec) []string {
 	if l := w.Groups[g.Name].Cluster; l != nil {
-		return l.Seated()
+		return l.OccupiedNodes()
 	}
 	return slices.Sorted(slices.Values(g.Nodes))
 }
@@ -22,7 +22,7 @@ func serversOf(r fleet.Report, group string) []fleet.InstanceReport {
 
 // mastersOf returns the nodes whose live agents report a master. It returns nil unless there is
 // exactly one or, in a cluster, every shard has one.
-func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
+func mastersOf(w fleet.State, g fleet.GroupSpec) (nodes []string) {
 	l, shards := w.Groups[g.Name].Cluster, map[int]bool{}
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) { // the new spec may omit the master's node
 		for _, rep := range serversOf(w.Reports[node].Report, g.Name) {
@@ -31,7 +31,7 @@ func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
 			}
 			nodes = append(nodes, node)
 			if l != nil && rep.Redis.Cluster != nil {
-				_, shard, _ := l.Seat(rep.Redis.Cluster.ID)
+				_, shard, _ := l.Member(rep.Redis.Cluster.ID)
 				shards[shard.Number] = true
 			}
 		}
@@ -43,7 +43,7 @@ func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
 }
 
 // moveLines returns the switchovers needed to restart the given nodes.
-func (s Set) moveLines(w fleet.World, restarted []string) []Line {
+func (s Set) moveLines(w fleet.State, restarted []string) []Line {
 	l := Line{Group: s.Group.Name, To: "the master moves", Effect: Failover, Reason: s.whyMove("the master restarts last, as a replica")}
 	if s.Group.Topology == fleet.Cluster {
 		l.To, l.Reason = "the masters move", s.whyMove("node by node, so that each restarts as a replica")
@@ -56,7 +56,7 @@ func (s Set) moveLines(w fleet.World, restarted []string) []Line {
 }
 
 // nodeTimeout returns a change of a cluster's node timeout, which is applied like a directive.
-func nodeTimeout(w fleet.World, g fleet.GroupSpec) []Directive {
+func nodeTimeout(w fleet.State, g fleet.GroupSpec) []Directive {
 	l := w.Groups[g.Name].Cluster
 	if l == nil || l.Cluster.NodeTimeout == g.Cluster.NodeTimeout {
 		return nil
@@ -82,8 +82,8 @@ func CannotSwitchTogether(g fleet.GroupSpec, how fleet.Rollout) string {
 	return "cluster masters switch over node by node, not in one window; omit --masters-together, or roll out the cluster separately"
 }
 
-// JudgeRollout validates how for the groups that need a rollout. Call it after JudgeSettings.
-func (p *Plan) JudgeRollout(how fleet.Rollout) {
+// ValidateRollout validates how for the groups that need a rollout. Call it after ValidateSettings.
+func (p *Plan) ValidateRollout(how fleet.Rollout) {
 	p.Set = slices.DeleteFunc(p.Set, func(s Set) bool {
 		why := CannotSwitchTogether(s.Group, how)
 		if !s.Rolls || why == "" {

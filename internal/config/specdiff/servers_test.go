@@ -16,33 +16,33 @@ import (
 // TestPlanOfARunningCluster uses three shards with masters on n1, n2 and n3.
 func TestPlanOfARunningCluster(t *testing.T) {
 	t.Parallel()
-	redis8 := func(_ fleet.World, g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "8.0" }
-	timeout := func(_ fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
+	redis8 := func(_ fleet.State, g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "8.0" }
+	timeout := func(_ fleet.State, g *fleet.GroupSpec, r *fleet.Rollout) {
 		g.Cluster.NodeTimeout, r.MastersTogether = fleet.Duration(time.Minute), fleet.Duration(time.Minute)
 	}
 	for name, tc := range map[string]struct {
 		nodes, replicas int
-		edit            func(fleet.World, *fleet.GroupSpec, *fleet.Rollout)
+		edit            func(fleet.State, *fleet.GroupSpec, *fleet.Rollout)
 		want            []string
 	}{
 		"an upgrade":       {3, 1, redis8, []string{"n1,n2,n3 engine: redis 7.0.15 → redis 8.0 (restart)", "n1,n2,n3 switch over the masters (failover) the point of no return"}},
 		"a node is spare":  {7, 1, redis8, []string{"main n1,n2,n3,n4,n5,n6 engine:", "main n1,n2,n3 switch over the masters"}},
 		"without replicas": {3, 0, redis8, []string{"its shards have no replica to take over"}},
 		"the node timeout": {3, 0, timeout, []string{"n1,n2,n3 cluster.node_timeout: 5s → 1m"}},
-		"while it forms": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
+		"while it forms": {3, 1, func(w fleet.State, g *fleet.GroupSpec, r *fleet.Rollout) {
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
 			timeout(w, g, r)
 		}, []string{"recreate"}},
-		"in one window": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) { redis8(w, g, r); timeout(w, g, r) }, []string{"omit --masters-together"}},
-		"a shard has no master": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
+		"in one window": {3, 1, func(w fleet.State, g *fleet.GroupSpec, r *fleet.Rollout) { redis8(w, g, r); timeout(w, g, r) }, []string{"omit --masters-together"}},
+		"a shard has no master": {3, 1, func(w fleet.State, g *fleet.GroupSpec, r *fleet.Rollout) {
 			assesstest.StopSeat(w, assesstest.Seat(w, 3, 0))
 			redis8(w, g, r)
 		}, []string{"the group has no known master"}},
-		"one master is too new": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
+		"one master is too new": {3, 1, func(w fleet.State, g *fleet.GroupSpec, r *fleet.Rollout) {
 			assesstest.At(w, assesstest.Seat(w, 3, 0)).Redis.Version = "8.8.0"
 			redis8(w, g, r)
 		}, []string{"its master on n3 runs redis 8.8.0, whose data redis 8.0.2 cannot read"}},
-		"writes need the replica": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
+		"writes need the replica": {3, 1, func(w fleet.State, g *fleet.GroupSpec, r *fleet.Rollout) {
 			g.Config = fleet.Directives{"min-replicas-to-write": {"1"}}
 			w.Spec.Spec.Groups[0].Config = g.Config
 			assesstest.EditGroup(w, func(rec *fleet.Group) { rec.Settings = &fleet.Settings{Config: g.Config} })
@@ -55,16 +55,16 @@ func TestPlanOfARunningCluster(t *testing.T) {
 				r.Report.HTTP, r.Report.Beside = node+":6480", []fleet.EngineReport{{Name: "redis", Version: "8.0.2"}}
 			})
 		}
-		for _, seat := range assesstest.Layout(w).Seats() {
+		for _, seat := range assesstest.Layout(w).Members() {
 			assesstest.At(w, seat).Redis.Version = "7.0.15"
 		}
 		next, how := w.Spec.Spec.WithDefaults(), fleet.Rollout{}
 		tc.edit(w, &next.Groups[0], &how)
 		p := specdiff.Compare(next, w, plan.Made(w))
-		p.JudgeSettings(t.Context(), w, func(context.Context, string, ...fleet.Directives) ([]engine.Verdict, error) {
+		p.ValidateSettings(t.Context(), w, func(context.Context, string, ...fleet.Directives) ([]engine.Verdict, error) {
 			return make([]engine.Verdict, 2), nil
 		}, nil)
-		p.JudgeRollout(how)
+		p.ValidateRollout(how)
 		lines := p.Lines(w, nil)
 		if len(lines) != len(tc.want) {
 			t.Errorf("%s: the lines are %+v, want %q", name, lines, tc.want)

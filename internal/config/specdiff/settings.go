@@ -13,11 +13,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
-// Judge validates configs with the engine of the given spec name.
-type Judge func(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error)
+// Validator validates configs with the engine of the given spec name.
+type Validator func(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error)
 
-// Usual returns an engine's default settings.
-type Usual func(ctx context.Context, name string) (map[string]string, error)
+// EngineDefaults returns an engine's default settings.
+type EngineDefaults func(ctx context.Context, name string) (map[string]string, error)
 
 // Set is a change to a serving group's directives.
 type Set struct {
@@ -59,11 +59,11 @@ func onlySettings(old, next fleet.GroupSpec) bool {
 	return len(Differences(old.WithSettingsOf(next), next)) == 0
 }
 
-// JudgeSettings uses each group's engine to classify differing directives as equivalent, a live
+// ValidateSettings uses each group's engine to classify differing directives as equivalent, a live
 // change or a rollout. Any change to a group with an open rollout also needs a rollout.
-func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, validator Judge, usual Usual) {
+func (p *Plan) ValidateSettings(ctx context.Context, w fleet.State, validator Validator, usual EngineDefaults) {
 	for _, s := range p.Set {
-		s.was = redisconf.OneName(s.was)
+		s.was = redisconf.WithoutAliases(s.was)
 		next := s.Group.WithDurability()
 		s.Upgrade = upgradeOf(w, s.Group)
 		verdicts, err := s.validate(ctx, validator, next)
@@ -85,7 +85,7 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, validator Judge
 			}
 		}
 		s.Changes = append(s.Changes, nodeTimeout(w, s.Group)...)
-		if s.Rolls = needsStart(s.Changes) || s.Upgrade != nil || w.RolledOut(s.Group.Name); s.Rolls {
+		if s.Rolls = needsStart(s.Changes) || s.Upgrade != nil || w.InRollout(s.Group.Name); s.Rolls {
 			refused = slices.Concat(refused, s.cannotRoll(w), s.cannotUpgrade(w))
 		}
 		switch {
@@ -105,7 +105,7 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, validator Judge
 
 // validateForming recreates a forming group unless the engine confirms that its directives are
 // equivalent.
-func (p *Plan) validateForming(w fleet.World, s Set, verdicts []engine.Verdict, err error) {
+func (p *Plan) validateForming(w fleet.State, s Set, verdicts []engine.Verdict, err error) {
 	if err == nil && rejectedDirective(verdicts[0], s.was) == nil && len(nodeTimeout(w, s.Group)) == 0 {
 		if changes, refused := compareSettings(verdicts[0], verdicts[1], false, nil); len(changes)+len(refused) == 0 {
 			p.Keep, p.Restated = append(p.Keep, s.Group), p.Restated || s.restated
@@ -189,7 +189,7 @@ func valueOf(v engine.Verdict, name string) string {
 }
 
 // evictsFull returns a warning if policy would make a master that is out of memory start evicting.
-func evictsFull(w fleet.World, group, policy string) string {
+func evictsFull(w fleet.State, group, policy string) string {
 	if policy == "" || policy == "noeviction" {
 		return ""
 	}
@@ -204,7 +204,7 @@ func evictsFull(w fleet.World, group, policy string) string {
 }
 
 // evicts returns a warning if the change lowers maxmemory or reverts a manual change of it.
-func evicts(w fleet.World, group, was, will string) string {
+func evicts(w fleet.State, group, was, will string) string {
 	if redisconf.LessMemory(was, will) {
 		return "maxmemory is reduced: depending on maxmemory-policy, data above the limit is evicted immediately or writes are refused"
 	}

@@ -22,7 +22,7 @@ type Reshape struct {
 }
 
 // Foresee returns the objections to a shape change, and the node that the master must leave.
-type Foresee func(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string)
+type Foresee func(w fleet.State, is, want fleet.GroupSpec) (refused []string, moves string)
 
 // fixedInGroup returns why a shape change is impossible in place, or "".
 func fixedInGroup(is, next fleet.GroupSpec) string {
@@ -55,8 +55,8 @@ func fixedInGroup(is, next fleet.GroupSpec) string {
 
 // reshape records a shape change relative to the running group, since the stored spec may be ahead.
 // It reports whether the group is refused.
-func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
-	reshaping, replacing := openOperation(w, next.Name, fleet.RequestReshape), openOperation(w, next.Name, fleet.RequestReplace)
+func (p *Plan) reshape(w fleet.State, old, is, next fleet.GroupSpec) (refused bool) {
+	reshaping, replacing := openOperation(w, next.Name, fleet.OperationReshape), openOperation(w, next.Name, fleet.OperationReplace)
 	underWay := len(reshaping)+len(replacing) > 0
 	m := w.Groups[next.Name].Members
 	unfinished := len(reshaping) > 0 || m != nil && m.Joining != nil // even if its operation was lost
@@ -68,36 +68,36 @@ func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bo
 		return true
 	}
 	for _, r := range replacing {
-		if r.Phase == fleet.RequestMade {
+		if r.Phase == fleet.OperationPending {
 			p.refuse(next.Name, fmt.Sprintf("operation %s will change its nodes but has not started; wait for it, or abort it first "+
 				"(redfleet operations abort %[1]s)", r.ID))
 			return true
 		}
 	}
-	if rolling := openOperation(w, next.Name, fleet.RequestRollout); len(rolling) > 0 && is.Service != next.Service {
+	if rolling := openOperation(w, next.Name, fleet.OperationRollout); len(rolling) > 0 && is.Service != next.Service {
 		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" is restarting its servers, because the rollout looks them "+
 			"up by that name; wait for it to finish")
 		return true
 	}
-	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is, Rolled: w.RolledOut(next.Name)})
+	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is, Rolled: w.InRollout(next.Name)})
 	return false
 }
 
-func openOperation(w fleet.World, group string, kind fleet.RequestKind) (out []fleet.Request) {
+func openOperation(w fleet.State, group string, kind fleet.OperationKind) (out []fleet.Operation) {
 	for _, r := range w.Requests {
-		if r.Kind == kind && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, group) {
+		if r.Kind == kind && r.Phase != fleet.OperationDone && slices.Contains(r.Groups, group) {
 			out = append(out, r)
 		}
 	}
-	slices.SortFunc(out, func(a, b fleet.Request) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b fleet.Operation) int { return cmp.Compare(a.ID, b.ID) })
 	return out
 }
 
-// JudgeShapes validates each shape change against the current group. Call it after JudgeSettings.
-func (p *Plan) JudgeShapes(w fleet.World, made map[string]fleet.GroupSpec, foresee Foresee) {
+// ValidateShapes validates each shape change against the current group. Call it after ValidateSettings.
+func (p *Plan) ValidateShapes(w fleet.State, made map[string]fleet.GroupSpec, foresee Foresee) {
 	for _, s := range p.Set {
 		if is, runs := made[s.Group.Name]; runs {
-			if why := s.stopsWrites(is, w.RolledOut(is.Name)); why != "" {
+			if why := s.stopsWrites(is, w.InRollout(is.Name)); why != "" {
 				p.refuse(is.Name, why)
 			}
 		}

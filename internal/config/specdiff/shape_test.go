@@ -26,12 +26,12 @@ func TestShapes(t *testing.T) {
 	usual, more := shaped(three, three), shaped(four, three)
 	with := func(edit func(*fleet.GroupSpec)) fleet.GroupSpec { return shaped(three, three, edit) }
 	renamed := with(func(g *fleet.GroupSpec) { g.Service = "shop-x" })
-	open := func(kind fleet.RequestKind, phase fleet.RequestPhase) fleet.Request {
-		return fleet.Request{ID: "r", Kind: kind, Phase: phase, Groups: []string{"main"}}
+	open := func(kind fleet.OperationKind, phase fleet.OperationPhase) fleet.Operation {
+		return fleet.Operation{ID: "r", Kind: kind, Phase: phase, Groups: []string{"main"}}
 	}
 	for name, c := range map[string]struct {
 		is, old, next fleet.GroupSpec
-		request       fleet.Request
+		request       fleet.Operation
 		joining       *fleet.Joining
 		lines         []string
 		refused       string
@@ -43,13 +43,13 @@ func TestShapes(t *testing.T) {
 		"it grows": {is: shaped(three, ""), old: shaped(three, ""), next: usual, lines: []string{
 			`n1,n2,n3 topology: "replication" → "sentinel" (live)`, "n1,n2,n3 add a sentinel (live)"}},
 		"the service":            {is: usual, old: usual, next: renamed, lines: []string{`n1,n2,n3 service: "shop-main" → "shop-x" (live)`}},
-		"during a rollout":       {is: usual, old: usual, next: renamed, request: open(fleet.RequestRollout, fleet.RequestWaves), refused: "while operation r is restarting"},
-		"it is under way":        {is: usual, old: more, next: more, request: open(fleet.RequestReshape, fleet.RequestBegun)},
+		"during a rollout":       {is: usual, old: usual, next: renamed, request: open(fleet.OperationRollout, fleet.OperationWaves), refused: "while operation r is restarting"},
+		"it is under way":        {is: usual, old: more, next: more, request: open(fleet.OperationReshape, fleet.OperationRunning)},
 		"it was left undone":     {is: usual, old: more, next: more, lines: []string{"n4 add a replica (moves data)"}},
 		"its operation was lost": {is: usual, old: usual, next: usual, joining: &fleet.Joining{Await: true}, lines: []string{"n1,n2,n3 no change (live)"}},
-		"it is taken back":       {is: usual, old: more, next: usual, request: open(fleet.RequestReshape, fleet.RequestMade), lines: []string{"n1,n2,n3 no change (live)"}},
-		"a node remove waits":    {is: usual, old: shaped("n1 n2", three), next: more, request: open(fleet.RequestReplace, fleet.RequestMade), refused: "redfleet operations abort r"},
-		"one is at work":         {is: usual, old: usual, next: more, request: open(fleet.RequestReplace, fleet.RequestSettling), lines: []string{"n4 add a replica (moves data)"}},
+		"it is taken back":       {is: usual, old: more, next: usual, request: open(fleet.OperationReshape, fleet.OperationPending), lines: []string{"n1,n2,n3 no change (live)"}},
+		"a node remove waits":    {is: usual, old: shaped("n1 n2", three), next: more, request: open(fleet.OperationReplace, fleet.OperationPending), refused: "redfleet operations abort r"},
+		"one is at work":         {is: usual, old: usual, next: more, request: open(fleet.OperationReplace, fleet.OperationSettling), lines: []string{"n4 add a replica (moves data)"}},
 		"the wrong way":          {is: usual, old: usual, next: shaped(three, ""), refused: "topology is sentinel, not replication"},
 		"the sentinels' port":    {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Port = 1 }), refused: "sentinel.port is 26379, not 1"},
 		"names":                  {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
@@ -60,11 +60,11 @@ func TestShapes(t *testing.T) {
 			refused: "until the new replicas join"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Members: &fleet.Membership{Joining: c.joining}}},
-				Requests: map[string]fleet.Request{"r": c.request}}
+			w := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Members: &fleet.Membership{Joining: c.joining}}},
+				Requests: map[string]fleet.Operation{"r": c.request}}
 			made := map[string]fleet.GroupSpec{"main": c.is}
 			p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, w, made)
-			p.JudgeShapes(w, made, func(_ fleet.World, is, want fleet.GroupSpec) ([]string, string) {
+			p.ValidateShapes(w, made, func(_ fleet.State, is, want fleet.GroupSpec) ([]string, string) {
 				return nil, strings.Join(without(is.Nodes[:1], want.Nodes), "")
 			})
 			if len(p.Refused) != min(1, len(c.refused)) || !strings.Contains(strings.Join(p.Refused, ""), c.refused) || p.Reshapes("main") != (len(c.lines) > 0) {

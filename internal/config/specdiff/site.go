@@ -10,7 +10,7 @@ import (
 
 // site records a change of the other site's servers, which needs no operation, and returns next
 // without it.
-func (p *Plan) site(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+func (p *Plan) site(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	want, is := next.Site, w.Site(next.Name)
 	next.Site = old.Site
 	switch {
@@ -42,9 +42,9 @@ func siteText(s *fleet.SiteSpec) string {
 	return text
 }
 
-func olderAgent(w fleet.World, g fleet.GroupSpec) string {
+func olderAgent(w fleet.State, g fleet.GroupSpec) string {
 	for _, node := range nodesOf(g) {
-		if r, reports := w.Reports[node]; reports && !r.Report.TellsSettings() {
+		if r, reports := w.Reports[node]; reports && !r.Report.ReportsSettings() {
 			return node
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func TestChangesOfTheSite(t *testing.T) {
 	other := &fleet.SiteSpec{Servers: []string{"10.9.0.1"}}
 	for name, tc := range map[string]struct {
-		w             fleet.World
+		w             fleet.State
 		site          *fleet.SiteSpec
 		http, refused string
 	}{

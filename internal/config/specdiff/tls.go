@@ -11,10 +11,10 @@ import (
 )
 
 // tls records a serving group's TLS change, a separate operation, and returns next without it.
-func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+func (p *Plan) tls(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	rec, name := w.Groups[next.Name], next.Name
 	is, want := cmp.Or(rec.TLS.Stage, fleet.TLSOff), cmp.Or(next.TLS, fleet.TLSOff)
-	moving := len(openOperation(w, name, fleet.RequestTLS)) > 0
+	moving := len(openOperation(w, name, fleet.OperationTLS)) > 0
 	line := Line{Group: name, Nodes: nodesOf(next), Key: "tls", From: string(is), To: string(want), Effect: Live}
 	switch why := cannotTLS(w, next); {
 	case rec.TLS.HasSecond() && next.UsesTLS() && next.SecondPort() != old.Port+rec.TLS.Shift && next.Port == old.Port:
@@ -37,7 +37,7 @@ func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 }
 
 // tlsImpact describes a TLS change's effect on clients.
-func tlsImpact(is fleet.Stage, g fleet.GroupSpec) string {
+func tlsImpact(is fleet.TLSStage, g fleet.GroupSpec) string {
 	restarts := ""
 	if g.Topology == fleet.Sentinel {
 		restarts = "; the sentinels restart"
@@ -54,7 +54,7 @@ func tlsImpact(is fleet.Stage, g fleet.GroupSpec) string {
 }
 
 // cannotTLS returns a known reason why the group cannot use TLS, or "".
-func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
+func cannotTLS(w fleet.State, g fleet.GroupSpec) string {
 	rec := w.Groups[g.Name]
 	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
 		return "it was adopted, and can use TLS once all its instances have moved to redfleet's units and it has dedicated sentinels"
@@ -83,7 +83,7 @@ func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
 	return ""
 }
 
-func sharesSentinels(w fleet.World, g fleet.GroupSpec) bool {
+func sharesSentinels(w fleet.State, g fleet.GroupSpec) bool {
 	return slices.ContainsFunc(g.Nodes, func(node string) bool {
 		goal := w.InstanceGoal(node, g.Name, fleet.KindRedis)
 		return goal != nil && len(goal.Shared.Watching()) > 0
@@ -91,7 +91,7 @@ func sharesSentinels(w fleet.World, g fleet.GroupSpec) bool {
 }
 
 // newWithTLS refuses new TLS groups or members that cannot support TLS.
-func (p *Plan) newWithTLS(w fleet.World) {
+func (p *Plan) newWithTLS(w fleet.State) {
 	groups := slices.Concat(p.Make, p.Remake)
 	for _, r := range p.Reshape {
 		groups = append(groups, r.Group)
@@ -120,8 +120,8 @@ func markSecured(rec *fleet.SpecRecord, created []fleet.GroupSpec, initial map[s
 	}
 }
 
-// EndClearClients lets groups proceed to tls = "on" despite connected plaintext clients.
-func (p *Plan) EndClearClients(w fleet.World, next fleet.Spec) {
+// EndPlaintextClients lets groups proceed to tls = "on" despite connected plaintext clients.
+func (p *Plan) EndPlaintextClients(w fleet.State, next fleet.Spec) {
 	for _, g := range next.Groups {
 		rec := w.Groups[g.Name]
 		if g.TLS != fleet.TLSOn || rec.Phase != fleet.PhaseServing || rec.TLS.Switched() {

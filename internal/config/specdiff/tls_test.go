@@ -10,21 +10,21 @@ import (
 )
 
 func TestChangesOfTLS(t *testing.T) {
-	older := func(w fleet.World) {
+	older := func(w fleet.State) {
 		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.KnowsTLS = false })
 	}
-	six := func(w fleet.World) {
+	six := func(w fleet.State) {
 		assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) {
 			r.Report.Engines = []fleet.EngineReport{{Name: "redis", Version: "6.2.6"}}
 		})
 	}
-	moving := func(w fleet.World) {
-		w.Requests["r"] = fleet.Request{Kind: fleet.RequestTLS, Phase: fleet.RequestBegun, Groups: []string{assesstest.Group}}
+	moving := func(w fleet.State) {
+		w.Requests["r"] = fleet.Operation{Kind: fleet.OperationTLS, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}}
 	}
 	for name, tc := range map[string]struct {
-		is, spec, next fleet.Stage
+		is, spec, next fleet.TLSStage
 		port           int
-		edit           func(fleet.World)
+		edit           func(fleet.State)
 		moves          bool
 		refused        string
 	}{
@@ -46,8 +46,8 @@ func TestChangesOfTLS(t *testing.T) {
 			}
 			assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.KnowsTLS = true })
 		}
-		assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS = fleet.Way{Stage: tc.is, Shift: fleet.TLSOffset} })
-		if w.Requests, w.Spec.Spec.Groups[0].TLS = map[string]fleet.Request{}, tc.spec; tc.edit != nil {
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS = fleet.TLSMode{Stage: tc.is, Shift: fleet.TLSOffset} })
+		if w.Requests, w.Spec.Spec.Groups[0].TLS = map[string]fleet.Operation{}, tc.spec; tc.edit != nil {
 			tc.edit(w)
 		}
 		next := w.Spec.Spec.WithDefaults()

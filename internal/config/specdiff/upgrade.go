@@ -30,7 +30,7 @@ type Upgrade struct {
 func (u Upgrade) String() string { return "engine " + u.To + ", was " + u.From }
 
 // otherEngine reports whether any of the group's goals has a different engine than g.
-func otherEngine(w fleet.World, g fleet.GroupSpec) bool {
+func otherEngine(w fleet.State, g fleet.GroupSpec) bool {
 	return slices.ContainsFunc(nodesOf(g), func(node string) bool {
 		return slices.ContainsFunc([]fleet.Kind{fleet.KindRedis, fleet.KindSentinel}, func(kind fleet.Kind) bool {
 			goal := w.InstanceGoal(node, g.Name, kind)
@@ -40,7 +40,7 @@ func otherEngine(w fleet.World, g fleet.GroupSpec) bool {
 }
 
 // upgradeOf returns the group's engine change, or nil.
-func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
+func upgradeOf(w fleet.State, g fleet.GroupSpec) *Upgrade {
 	if !otherEngine(w, g) {
 		return nil
 	}
@@ -68,20 +68,20 @@ func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
 }
 
 // restarts reports whether the node's instance of that kind changes engine.
-func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind fleet.Kind) bool {
+func (u *Upgrade) restarts(w fleet.State, node string, g fleet.GroupSpec, kind fleet.Kind) bool {
 	goal, r := w.InstanceGoal(node, g.Name, kind), w.Reports[node].Report
 	if goal == nil || goal.EngineSpec().String() == u.To {
 		return false
 	}
 	u.From = goal.EngineSpec().String()
-	if runs, known := w.Runs(node, g.Name); known && kind == fleet.KindRedis {
+	if runs, known := w.RunningEngine(node, g.Name); known && kind == fleet.KindRedis {
 		u.From = runs.String()
 	}
 	switch rep := r.Instance(goal.ID); {
 	case kind == fleet.KindRedis: // see CannotRestart
 	case rep != nil && rep.Under != "":
 		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; restart that unit manually once to move it to redfleet's unit")
-	case !r.TellsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
+	case !r.ReportsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
 		u.refused = append(u.refused, "the agent on "+node+" runs version 0.1.0, which does not support rolling restarts; upgrade it")
 	}
 	return true
@@ -89,12 +89,12 @@ func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind f
 
 // refuseNewMembers refuses new members, which would start with the old engine and may lack it. An open
 // rollout can still be reverted.
-func (u *Upgrade) refuseNewMembers(w fleet.World, g fleet.GroupSpec) {
+func (u *Upgrade) refuseNewMembers(w fleet.State, g fleet.GroupSpec) {
 	l := w.Groups[g.Name].Cluster
 	for _, part := range topology.Of(g.Topology).Parts(g) {
 		for _, node := range part.Nodes {
 			spare := l != nil && slices.Contains(l.Nodes, node) // a cluster need not use every node
-			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !spare && !w.RolledOut(g.Name) {
+			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !spare && !w.InRollout(g.Name) {
 				u.refused = append(u.refused, "the spec also adds a member on "+node+"; apply the engine change and the membership change separately")
 				return
 			}
@@ -103,16 +103,16 @@ func (u *Upgrade) refuseNewMembers(w fleet.World, g fleet.GroupSpec) {
 }
 
 func installAdvice(want fleet.EngineSpec, r fleet.Report) string {
-	if want.Version == "" || !r.TellsSettings() {
+	if want.Version == "" || !r.ReportsSettings() {
 		return ""
 	}
-	return fmt.Sprintf(" (install it at %s, or set install = %q in the engine table)", engine.Place("", want), fleet.InstallApt)
+	return fmt.Sprintf(" (install it at %s, or set install = %q in the engine table)", engine.BinaryPath("", want), fleet.InstallApt)
 }
 
 // checkDataFormat checks that the new engine can read the servers' data.
-func (u *Upgrade) checkDataFormat(w fleet.World, g fleet.GroupSpec) {
-	masters := slices.DeleteFunc(mastersOf(w, g), func(node string) bool { _, known := w.Runs(node, g.Name); return !known })
-	if len(masters) == 0 && w.RolledOut(g.Name) && readsAll(w, g) { // the master may be down because its engine is too old
+func (u *Upgrade) checkDataFormat(w fleet.State, g fleet.GroupSpec) {
+	masters := slices.DeleteFunc(mastersOf(w, g), func(node string) bool { _, known := w.RunningEngine(node, g.Name); return !known })
+	if len(masters) == 0 && w.InRollout(g.Name) && readsAll(w, g) { // the master may be down because its engine is too old
 		return
 	}
 	if len(masters) == 0 {
@@ -129,8 +129,8 @@ func (u *Upgrade) checkDataFormat(w fleet.World, g fleet.GroupSpec) {
 }
 
 // reads reports whether all upgraded servers can read the data of the given master.
-func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
-	writes, _ := w.Runs(master, g.Name)
+func (u *Upgrade) reads(w fleet.State, g fleet.GroupSpec, master string) bool {
+	writes, _ := w.RunningEngine(master, g.Name)
 	if slices.Contains(u.Servers, master) {
 		u.From = writes.String()
 	}
@@ -140,7 +140,7 @@ func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
 		if version, _ := r.Engine(g.EngineSpec()); version != "" {
 			gets.Version = version
 		}
-		switch runs, known := w.Runs(node, g.Name); {
+		switch runs, known := w.RunningEngine(node, g.Name); {
 		case gets.Version == "": // refused elsewhere
 		case !gets.Reads(writes):
 			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read, so a replica would end up "+
@@ -157,7 +157,7 @@ func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
 
 // readsAll reports whether the new engine on each node can read the data of every engine on the
 // group's nodes.
-func readsAll(w fleet.World, g fleet.GroupSpec) bool {
+func readsAll(w fleet.State, g fleet.GroupSpec) bool {
 	var writers []fleet.EngineReport
 	for _, node := range g.Nodes {
 		writers = slices.Concat(writers, w.Reports[node].Report.Engines, w.Reports[node].Report.Beside)
@@ -172,8 +172,8 @@ func readsAll(w fleet.World, g fleet.GroupSpec) bool {
 
 // validate validates the directives, unless only the engine changes: the operator's host need not have
 // it.
-func (s Set) validate(ctx context.Context, validator Judge, next fleet.Directives) ([]engine.Verdict, error) {
-	if s.Upgrade != nil && s.was.Alike(next) {
+func (s Set) validate(ctx context.Context, validator Validator, next fleet.Directives) ([]engine.Verdict, error) {
+	if s.Upgrade != nil && s.was.Equal(next) {
 		return make([]engine.Verdict, 2), nil
 	}
 	verdicts, err := validator(ctx, s.Group.EngineSpec().String(), s.was, next)
@@ -184,7 +184,7 @@ func (s Set) validate(ctx context.Context, validator Judge, next fleet.Directive
 }
 
 // cannotUpgrade returns why the engine change is refused.
-func (s Set) cannotUpgrade(w fleet.World) []string {
+func (s Set) cannotUpgrade(w fleet.State) []string {
 	u := s.Upgrade
 	if u == nil {
 		return nil

@@ -17,7 +17,7 @@ const removesUser = "its connections are closed and its password is deleted"
 const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
 
 // users records the changes to a serving group's current users and returns next without them.
-func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+func (p *Plan) users(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	has := w.Groups[next.Name].Roster
 	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, next.WantsOwnUsers())...)
 	due := len(lines) > 0 || w.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
@@ -108,10 +108,10 @@ func byName(tree map[string]any) {
 	}
 }
 
-// SealUsers stores in rec the encrypted passwords of new users with a password file, and drops all
+// EncryptUserPasswords stores in rec the encrypted passwords of new users with a password file, and drops all
 // other user passwords. It fails if a file differs from an existing user's password. inUse reads a
 // serving group's secret.
-func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse func(group string) (fleet.Secret, error)) error {
+func (p Plan) EncryptUserPasswords(rec *fleet.SpecRecord, w fleet.State, key Key, inUse func(group string) (fleet.Secret, error)) error {
 	maps.DeleteFunc(rec.Passwords, func(of, _ string) bool { return strings.Contains(of, fleet.UserPassword("", "")) })
 	for _, g := range rec.Spec.Groups {
 		fromFiles := slices.DeleteFunc(slices.Clone(g.Users), func(u fleet.UserSpec) bool { return u.Password.File == "" })
@@ -147,9 +147,9 @@ func encryptUserPassword(u fleet.UserSpec, sec fleet.Secret, key Key, files secr
 	}
 	its, has := sec.OfUser(u.Name)
 	if !has {
-		return secret.Seal(k.Recipient(), password)
+		return secret.Encrypt(k.Recipient(), password)
 	}
-	is, err := k.Open(its.Sealed, its.Recipient)
+	is, err := k.Decrypt(its.Sealed, its.Recipient)
 	if err == nil && !is.Equal(password) {
 		err = fmt.Errorf("%s does not match the current password; run redfleet credentials rotate %s --user %s --password-file %[1]s to change it", u.Password.File, sec.Group, u.Name)
 	}

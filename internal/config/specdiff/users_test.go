@@ -16,7 +16,7 @@ func user(name, command string) fleet.UserSpec {
 }
 
 // withUsers returns a serving group with the given users in its spec and on its servers.
-func withUsers(spec, has []fleet.UserSpec) fleet.World {
+func withUsers(spec, has []fleet.UserSpec) fleet.State {
 	w := assesstest.Healthy(fleet.Sentinel, 3)
 	for node, g := range w.Goals {
 		for i := range g.Instances {
@@ -72,17 +72,17 @@ func TestUsersFromFiles(t *testing.T) {
 	}
 	p := Plan{Files: func(path string) ([]byte, error) { return []byte(path[1:]), nil }}
 	inUse, _ := secret.NewPassword("one")
-	sealed, _ := secret.Seal(key.Recipient(), inUse)
+	sealed, _ := secret.Encrypt(key.Recipient(), inUse)
 	seal := func(file string) (map[string]string, error) {
 		had, added := fleet.UserSpec{Name: "had", Password: fleet.PasswordSpec{File: file}}, fleet.UserSpec{Name: "added", Password: fleet.PasswordSpec{File: "/two"}}
 		w := withUsers([]fleet.UserSpec{had, added, user("made", "+get")}, nil)
 		w.Spec.Passwords = map[string]string{"main": "the group's", "main/gone": "x", "main/had": "x"}
-		return w.Spec.Passwords, p.SealUsers(w.Spec, w, func() (secret.Key, error) { return key, nil }, func(group string) (fleet.Secret, error) {
+		return w.Spec.Passwords, p.EncryptUserPasswords(w.Spec, w, func() (secret.Key, error) { return key, nil }, func(group string) (fleet.Secret, error) {
 			return fleet.Secret{Group: group, Users: &fleet.Users{All: []fleet.User{{UserSpec: had, Sealed: sealed}}}}, nil
 		})
 	}
 	got, err := seal("/one")
-	if added, _ := key.Open(got["main/added"], ""); err != nil || len(got) != 2 || got["main"] == "" || added.Reveal() != "two" {
+	if added, _ := key.Decrypt(got["main/added"], ""); err != nil || len(got) != 2 || got["main"] == "" || added.Reveal() != "two" {
 		t.Errorf("%v, %v", got, err)
 	}
 	if _, err := seal("/another"); err == nil || !strings.Contains(err.Error(), "rotate main --user had --password-file /another") {

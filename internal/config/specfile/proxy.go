@@ -44,7 +44,7 @@ type ProxyConfig struct {
 	Group map[string]ProxyGroupConfig `toml:"group,omitempty"`
 	// TLS is the TLS mode. `"both"` accepts plaintext and, for TLS groups, TLS on the same port.
 	// `"on"` requires TLS except on Unix sockets. Default: `"both"`.
-	TLS fleet.Stage `toml:"tls,omitempty"`
+	TLS fleet.TLSStage `toml:"tls,omitempty"`
 	// KeyFile is the proxy key, required for groups with TLS or users. Default:
 	// `"/etc/redfleet/proxy.key"`.
 	KeyFile string `toml:"key_file,omitempty"`
@@ -94,7 +94,7 @@ type ProxyGroupConfig struct {
 	// authenticate with it. Requires a `LoadCredential` line.
 	PasswordFile string `toml:"password_file,omitempty"`
 	// TLS overrides `tls` for this group. Default: the top-level value.
-	TLS fleet.Stage `toml:"tls,omitempty"`
+	TLS fleet.TLSStage `toml:"tls,omitempty"`
 	// InDoubt overrides `in_doubt` for this group. Default: the top-level value.
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
 }
@@ -115,7 +115,7 @@ func (c ProxyConfig) ClosesInDoubt(group string) bool {
 }
 
 // TLSOf returns the effective TLS setting for a group's clients.
-func (c ProxyConfig) TLSOf(group string) fleet.Stage {
+func (c ProxyConfig) TLSOf(group string) fleet.TLSStage {
 	return cmp.Or(c.Group[group].TLS, c.TLS, fleet.TLSBoth)
 }
 

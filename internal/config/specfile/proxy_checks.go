@@ -62,7 +62,7 @@ func (c ProxyConfig) problems() checks {
 	return k
 }
 
-func (k *checks) clients(path string, tls fleet.Stage) {
+func (k *checks) clients(path string, tls fleet.TLSStage) {
 	if tls != "" && tls != fleet.TLSBoth && tls != fleet.TLSOn {
 		k.addf(path, `unknown value %q; use "both" to accept plaintext and TLS, or "on" to require TLS`, tls)
 	}

@@ -67,5 +67,5 @@ func (k *checks) vaultAddress(path, address string) {
 	}
 }
 
-// Handed returns the path of the systemd credential for file, or file if there is none.
-func Handed(credentials, file string) string { return credential(credentials, file) }
+// CredentialPath returns the path of the systemd credential for file, or file if there is none.
+func CredentialPath(credentials, file string) string { return credential(credentials, file) }

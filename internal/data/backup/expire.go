@@ -35,13 +35,13 @@ func (k Keep) expires(backups []Entry, now time.Time) []bool {
 		// The last verification may be signed with another key.
 		unread := e.Manifest == nil && e.has(proofFile)
 		unknown := e.ProofProblem != "" || e.Unreadable && e.has(proofFile)
-		last := !proven && (e.Proven() || unread && !proof || unknown)
+		last := !proven && (e.Verified() || unread && !proof || unknown)
 		unlisted := e.Unreadable && len(e.files) == 0
 		goes[i] = k != Keep{} && good >= max(1, k.Count) && now.Sub(e.At) >= k.For && !last && !unlisted
 		if e.Good() && !unknown { // its verification may have failed
 			good++
 		}
-		proven, proof = proven || e.Proven(), proof || unread && !unknown
+		proven, proof = proven || e.Verified(), proof || unread && !unknown
 	}
 	return goes
 }

@@ -36,8 +36,8 @@ type Entry struct {
 // Good reports whether the backup has no known problem.
 func (e Entry) Good() bool { return e.Problem == "" && (e.Proof == nil || e.Proof.OK) }
 
-// Proven reports whether the backup is good and verified by a restore.
-func (e Entry) Proven() bool { return e.Good() && e.Proof != nil }
+// Verified reports whether the backup is good and verified by a restore.
+func (e Entry) Verified() bool { return e.Good() && e.Proof != nil }
 
 // Listing describes a group's stored backups and log.
 type Listing struct {

@@ -180,7 +180,7 @@ func TestSnapshotDoesNotHideAWrite(t *testing.T) {
 		return nil
 	}
 	s.follow()
-	_, err := Ask(t.Context(), s.To, stopped)
+	_, err := RequestCutOver(t.Context(), s.To, stopped)
 	refusedWith(t, err, "stop all its writers first")
 }
 

@@ -42,7 +42,7 @@ type Options struct {
 	// Overwrite allows deleting the group's existing keys.
 	Overwrite bool
 	// CutOver, if set, is performed as soon as the group is in sync. Otherwise the import waits for
-	// Ask.
+	// RequestCutOver.
 	CutOver *CutOver
 	// Begun is called once, after all checks and before the first change. An error aborts the
 	// import.

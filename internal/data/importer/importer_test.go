@@ -97,7 +97,7 @@ func (s *scene) do(args ...any) {
 
 func (s *scene) cutOver(how CutOver) Result {
 	s.t.Helper()
-	r, err := Ask(s.t.Context(), s.To, how)
+	r, err := RequestCutOver(s.t.Context(), s.To, how)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -282,7 +282,7 @@ func TestAWorkerThatOnlyRemovesIsAWriter(t *testing.T) {
 		return nil
 	}
 	s.follow()
-	_, err := Ask(t.Context(), s.To, stopped)
+	_, err := RequestCutOver(t.Context(), s.To, stopped)
 	refusedWith(t, err, "stop all its writers first")
 }
 
@@ -308,7 +308,7 @@ func TestAPauseThatRunsOut(t *testing.T) {
 			return nil
 		}
 		s.follow()
-		_, err := Ask(t.Context(), s.To, CutOver{Pause: 500 * time.Millisecond})
+		_, err := RequestCutOver(t.Context(), s.To, CutOver{Pause: 500 * time.Millisecond})
 		refusedWith(t, err, "longer --pause")
 		s.do("SET", "still", "open")
 		s.cutOver(usual)
@@ -327,9 +327,9 @@ func TestASourceThatCannotBeTold(t *testing.T) {
 	refusedWith(t, err, "--writers-stopped")
 	s.CutOver = nil
 	s.follow()
-	_, err = Ask(t.Context(), s.To, usual)
+	_, err = RequestCutOver(t.Context(), s.To, usual)
 	refusedWith(t, err, "--writers-stopped")
-	_, err = Ask(t.Context(), s.To, stopped)
+	_, err = RequestCutOver(t.Context(), s.To, stopped)
 	refusedWith(t, err, "stop all its writers first")
 	stop()
 	if r := s.cutOver(stopped); len(r.Fenced) != 0 || len(r.Warnings) != 1 {
@@ -346,7 +346,7 @@ func TestRefusals(t *testing.T) {
 		_, err := Run(t.Context(), o)
 		return err
 	}
-	_, err := Ask(t.Context(), s.To, usual)
+	_, err := RequestCutOver(t.Context(), s.To, usual)
 	refusedWith(t, err, "no import into this group is running")
 	s.new.Set(t.Context(), "own", 1, 0)
 	refusedWith(t, run(func(*Options) {}), ErrNotEmpty.Error()+" (keys: 1)")
@@ -360,7 +360,7 @@ func TestRefusals(t *testing.T) {
 	s.follow()
 	refusedWith(t, run(func(*Options) {}), keycopy.ErrClaimed.Error())
 	s.new.Set(t.Context(), "stray", 1, 0)
-	_, err = Ask(t.Context(), s.To, usual)
+	_, err = RequestCutOver(t.Context(), s.To, usual)
 	refusedWith(t, err, "another client has written")
 	s.do("SET", "still", "open")
 }

@@ -50,7 +50,7 @@ func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channe
 	ctx, d.stop = context.WithCancel(ctx)
 	go func() {
 		defer close(d.ended)
-		_ = group.Network.Hear(ctx, master, group.Password, []string{channel}, func(_, text string) { received(d, text) })
+		_ = group.Network.SubscribeSentinel(ctx, master, group.Password, []string{channel}, func(_, text string) { received(d, text) })
 	}()
 	return d
 }
@@ -107,8 +107,8 @@ func (d *inbox) reply(ctx context.Context, to cutOverRequest, r Result, err erro
 	_, _ = d.publish(context.WithoutCancel(ctx), replyChannel, a) // the requester notices when the import exits
 }
 
-// Ask requests a cut-over from the group's running import and returns its result.
-func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error) {
+// RequestCutOver requests a cut-over from the group's running import and returns its result.
+func RequestCutOver(ctx context.Context, group shards.Servers, how CutOver) (Result, error) {
 	found, err := group.Find(ctx)
 	if err != nil {
 		return Result{}, err

@@ -181,7 +181,7 @@ func resolveWallClock(day, wall time.Time, zone *time.Location) (time.Time, erro
 	for _, shift := range []time.Duration{-time.Hour, time.Hour, -time.Hour / 2, time.Hour / 2} {
 		if other := t.Add(shift); other.Format(time.DateTime) == t.Format(time.DateTime) {
 			return t, fmt.Errorf("occurred twice, because the clocks were set back; write %q or %q",
-				t.Format(Shown), other.Format(Shown))
+				t.Format(TimeLayout), other.Format(TimeLayout))
 		}
 	}
 	return t, nil

@@ -24,8 +24,8 @@ func Labels() []effect.Label { return []effect.Label{LabelMark, LabelClear, Labe
 var (
 	// ErrNotNamed means data would be lost, so nothing was changed.
 	ErrNotNamed = errors.New("the group has data that the restore would remove")
-	// ErrCut means the restore was interrupted after changing the group.
-	ErrCut = errors.New("the restore is incomplete, and the group has only part of the data")
+	// ErrInterrupted means the restore was interrupted after changing the group.
+	ErrInterrupted = errors.New("the restore is incomplete, and the group has only part of the data")
 )
 
 // Result describes the group after a restore.
@@ -73,7 +73,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 		})
 	})
 	if err != nil && began {
-		err = fmt.Errorf("%w: %w", ErrCut, err)
+		err = fmt.Errorf("%w: %w", ErrInterrupted, err)
 	}
 	return done, err
 }

@@ -43,7 +43,7 @@ func (o Options) report(what string, share float64) {
 
 // Installed returns the engines in PATH and those installed side by side.
 func Installed(ctx context.Context) []engine.Engine {
-	all, _ := engine.Beside(ctx, engine.Find, engine.Programs(""))
+	all, _ := engine.Installed(ctx, engine.Find, engine.Programs(""))
 	for _, name := range fleet.Engines() {
 		if e, err := engine.Find(ctx, name, ""); err == nil {
 			all = append(all, e)
@@ -60,7 +60,7 @@ func (o Options) engines(ctx context.Context, like string) ([]engine.Engine, err
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: loading the data requires redis-server or valkey-server on this host, in PATH or in %s; install a "+
-			"version close to %s", engine.ErrMissing, engine.UsualFolder, like)
+			"version close to %s", engine.ErrMissing, engine.DefaultDir, like)
 	}
 	slices.SortStableFunc(all, func(a, b engine.Engine) int {
 		return cmp.Or(cmp.Compare(distance(a, like), distance(b, like)), b.Version.Compare(a.Version))

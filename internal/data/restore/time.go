@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Shown is the display layout for times. It includes the zone, and ParseMoment accepts it.
-const Shown = "2006-01-02 15:04:05 -07:00"
+// TimeLayout is the display layout for times. It includes the zone, and ParseTime accepts it.
+const TimeLayout = "2006-01-02 15:04:05 -07:00"
 
 // errNoTime reports an unknown format. Like all parser errors, it is printed after the input.
 var errNoTime = errors.New(`is not a recognized time format; write it as 12:03:17, "2026-12-26 12:03:17", ` +
@@ -23,9 +23,9 @@ var (
 	spanTerm = regexp.MustCompile(`(?i)^(\d*\.?\d+|an? ) ?([a-zµ]+),? ?(?:and )?`)
 )
 
-// ParseMoment parses a second in the past, as people type it or paste it from a log. The date defaults to today and
+// ParseTime parses a second in the past, as people type it or paste it from a log. The date defaults to today and
 // the zone to that of now. Text that could mean two different times is refused.
-func ParseMoment(text string, now time.Time) (time.Time, error) {
+func ParseTime(text string, now time.Time) (time.Time, error) {
 	typed := strings.NewReplacer("\u2212", "-", "\u2013", "-", "\ufeff", "").Replace(text)
 	t, err := parseSpelling(strings.Trim(strings.Join(strings.Fields(typed), " "), ` "'“”[]`), now)
 	if err != nil {
@@ -33,7 +33,7 @@ func ParseMoment(text string, now time.Time) (time.Time, error) {
 	}
 	if t = t.Truncate(time.Second); t.After(now) {
 		return t, fmt.Errorf("%q means %s, which is in the future; specify the date or time zone",
-			text, t.Format(Shown))
+			text, t.Format(TimeLayout))
 	}
 	return t, nil
 }

@@ -54,7 +54,7 @@ func TestParseMoment(t *testing.T) {
 		"2026-10-25 02:30:00 +01:00": {"2026-10-25 02:30:00 CET"},
 	} {
 		for _, text := range spellings {
-			if at, err := ParseMoment(text, now); err != nil || at.Format(Shown) != want || at.Nanosecond() != 0 {
+			if at, err := ParseTime(text, now); err != nil || at.Format(TimeLayout) != want || at.Nanosecond() != 0 {
 				t.Errorf("%q: %s, %v; want %s", text, at, err, want)
 			}
 		}
@@ -76,7 +76,7 @@ func TestParseMoment(t *testing.T) {
 		},
 	} {
 		for _, text := range spellings {
-			if at, err := ParseMoment(text, now); err == nil || !strings.Contains(err.Error(), want) {
+			if at, err := ParseTime(text, now); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: %s, %v; want an error with %q", text, at, err, want)
 			}
 		}
@@ -88,11 +88,11 @@ func TestParseMomentReadsWhatRedfleetPrints(t *testing.T) {
 		now := time.Date(2026, 12, 26, 14, 0, 0, 0, zone(t, name))
 		for _, at := range []time.Time{now, now.AddDate(0, -5, 0)} {
 			for _, text := range []string{
-				at.Format(Shown), at.Format(time.DateTime), at.Format(time.RFC3339Nano), at.Format("2006-01-02 15:04 MST"),
+				at.Format(TimeLayout), at.Format(time.DateTime), at.Format(time.RFC3339Nano), at.Format("2006-01-02 15:04 MST"),
 				at.Format("2006-01-02 15:04:05.000 MST"), at.Format("2 Jan 15:04:05"), at.String(),
 				at.UTC().Format(time.DateTime + " MST"), at.UTC().Format("20060102T150405Z"),
 			} {
-				if got, err := ParseMoment(text, now); err != nil || !got.Equal(at) {
+				if got, err := ParseTime(text, now); err != nil || !got.Equal(at) {
 					t.Errorf("%q in %s: %s, %v", text, name, got, err)
 				}
 			}

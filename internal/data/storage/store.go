@@ -84,7 +84,7 @@ func Open(ctx context.Context, where string, access Access) (Store, error) {
 	}
 	s := &timeoutStore{name: strings.TrimSpace(where), timeout: cmp.Or(access.Patience, time.Minute)}
 	switch address.Kind {
-	case fleet.StoreFolder:
+	case fleet.StoreDirectory:
 		s.place = &localDir{root: address.Path, fstab: "/etc/fstab"}
 	case fleet.StoreS3:
 		s.place, err = newBucket(address, access)

@@ -34,15 +34,15 @@ type Log struct {
 	Entries []fleet.Audit `json:"entries"`
 }
 
-// Tell submits an entry for the coordinators to copy.
-func Tell(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
+// Submit submits an entry for the coordinators to copy.
+func Submit(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
 	return write(ctx, c, keys.Event(a.ID), a.Event())
 }
 
-// Witness logs a call that this coordinator served. It also submits the entry, in case its ACL
+// LogServed logs a call that this coordinator served. It also submits the entry, in case its ACL
 // policy predates the log.
-func Witness(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
-	return errors.Join(write(ctx, c, keys.Audit()+witnessedPrefix+a.ID, a), Tell(ctx, c, keys, a))
+func LogServed(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
+	return errors.Join(write(ctx, c, keys.Audit()+witnessedPrefix+a.ID, a), Submit(ctx, c, keys, a))
 }
 
 func write(ctx context.Context, c *consul.Client, key string, record any) error {

@@ -34,9 +34,9 @@ func TestKeep(t *testing.T) {
 	var running sync.WaitGroup
 	defer func() { cancel(); running.Wait() }()
 	seen := fleet.Audit{ID: ulid.MustNewDefault(time.Now().Add(-time.Hour)).String(), Who: "Ann", Witness: "c1"}
-	must(Witness(ctx, c, keys, seen))
+	must(LogServed(ctx, c, keys, seen))
 	seen.Who = "somebody else"
-	must(Tell(ctx, c, keys, seen))
+	must(Submit(ctx, c, keys, seen))
 	var fillers []consul.Op
 	for i := range MaxEntries + 100 {
 		fillers = append(fillers, consul.Set(fmt.Sprintf("%s7%04d", keys.Audit()+submittedPrefix, i), fmt.Appendf(nil, `{"id": "7%04d"}`, i))) // far in the future
@@ -46,11 +46,11 @@ func TestKeep(t *testing.T) {
 		must(err)
 	}
 	last := fleet.Audit{ID: ulid.Make().String(), Who: "Bob", Witness: "c1"}
-	must(Tell(ctx, c, keys, last))
+	must(Submit(ctx, c, keys, last))
 
 	log, _ := test.NewNullLogger()
-	running.Go(func() { Keep(ctx, c, keys, log) })
-	running.Go(func() { Keep(ctx, c, keys, log) })
+	running.Go(func() { Maintain(ctx, c, keys, log) })
+	running.Go(func() { Maintain(ctx, c, keys, log) })
 	waittest.NoError(t, waittest.Limit, func() error {
 		has, _ := c.Keys(ctx, keys.Audit())
 		if len(has) == MaxEntries+1 {

@@ -20,9 +20,9 @@ import (
 // batchDelay is the pause after each pass, which batches bursts. Events are retained much longer.
 const batchDelay = time.Second
 
-// Keep copies submitted entries to the log and trims it until ctx is done. Every coordinator can
+// Maintain copies submitted entries to the log and trims it until ctx is done. Every coordinator can
 // run it, since writes are create-only.
-func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.FieldLogger) {
+func Maintain(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.FieldLogger) {
 	copied, warned := map[string]fleet.Audit{}, false
 	_ = c.WatchPrefix(ctx, keys.Events(), func(events []consul.Entry) { // fails only when ctx is done
 		now := submittedEntries(events)
@@ -35,7 +35,7 @@ func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.Fie
 					"prints how to update the policies")
 			}
 			_ = ctxtime.Sleep(ctx, batchDelay) // the loop ends with the context
-			if !errors.Is(err, consul.ErrOut) && !errors.Is(err, consul.ErrConflict) {
+			if !errors.Is(err, consul.ErrUnavailable) && !errors.Is(err, consul.ErrConflict) {
 				break
 			}
 		}

@@ -79,7 +79,7 @@ func TestNotConsul(t *testing.T) {
 	}
 }
 
-// TestWebPage checks that a web page or redirect fails without retries, as ErrOut with an
+// TestWebPage checks that a web page or redirect fails without retries, as ErrUnavailable with an
 // explanation.
 func TestWebPage(t *testing.T) {
 	t.Parallel()
@@ -94,11 +94,11 @@ func TestWebPage(t *testing.T) {
 	t.Cleanup(moved.Close)
 	for address, want := range map[string]string{page.URL: "is not Consul", moved.URL: "; use " + server + " as the Consul address"} {
 		c := devconsultest.Client(t, consul.Options{Address: address})
-		err := consul.Patiently(t.Context(), func(err error) { t.Errorf("it asks again after %v", err) }, func(ctx context.Context) error {
+		err := consul.WithRetry(t.Context(), func(err error) { t.Errorf("it asks again after %v", err) }, func(ctx context.Context) error {
 			_, err := c.Txn(ctx, consul.Set("redfleet/shop/spec", nil))
 			return err
 		})
-		if !errors.Is(err, consul.ErrOut) || !strings.Contains(err.Error(), want) {
+		if !errors.Is(err, consul.ErrUnavailable) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want %q", address, err, want)
 		}
 	}

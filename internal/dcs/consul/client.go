@@ -207,7 +207,7 @@ func (c *Client) WithOnWrite(fn func(context.Context, []Op)) *Client {
 	}
 }
 
-// Leader returns the address of Consul's leader, or ErrOut if there is none. It is the cheapest
+// Leader returns the address of Consul's leader, or ErrUnavailable if there is none. It is the cheapest
 // check that Consul accepts writes.
 func (c *Client) Leader(ctx context.Context) (string, error) {
 	const what = "looking up the Consul leader"
@@ -217,7 +217,7 @@ func (c *Client) Leader(ctx context.Context) (string, error) {
 		return err
 	})
 	if err == nil && leader == "" {
-		return "", fmt.Errorf("%s: %w: no cluster leader", what, ErrOut)
+		return "", fmt.Errorf("%s: %w: no cluster leader", what, ErrUnavailable)
 	}
 	return leader, err
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Right is a Consul ACL permission, as in `key "redfleet/shop/spec" write`.
-type Right struct {
+// Permission is a Consul ACL permission, as in `key "redfleet/shop/spec" write`.
+type Permission struct {
 	// Resource is key, service, session, node, agent or acl.
 	Resource string
 	// Prefix makes Name match as a prefix.
@@ -19,7 +19,7 @@ type Right struct {
 }
 
 // String formats the permission as in a policy.
-func (r Right) String() string {
+func (r Permission) String() string {
 	resource := r.Resource
 	if r.Prefix {
 		resource += "_prefix"
@@ -34,7 +34,7 @@ func (r Right) String() string {
 type DeniedError struct {
 	// Rights holds the missing permission, or the candidates if Consul filtered a response without
 	// naming one.
-	Rights []Right
+	Rights []Permission
 	// Accessor is the token's public ID, or empty if anonymous or unknown. Errors never contain a
 	// token's secret.
 	Accessor string
@@ -64,7 +64,7 @@ var deniedPattern = regexp.MustCompile(`(?:AccessorID '([^']*)'|anonymous token)
 func deniedError(text string) error {
 	text = strings.TrimSpace(text)
 	if m := deniedPattern.FindStringSubmatch(text); m != nil {
-		return &DeniedError{Accessor: m[1], Rights: []Right{{Resource: m[2], Access: m[3], Name: m[4]}}}
+		return &DeniedError{Accessor: m[1], Rights: []Permission{{Resource: m[2], Access: m[3], Name: m[4]}}}
 	}
 	if strings.Contains(text, "ACL not found") {
 		return fmt.Errorf("%w: unknown token (deleted, expired, or from another Consul cluster)", ErrDenied)

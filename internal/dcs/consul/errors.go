@@ -14,9 +14,9 @@ import (
 
 // Error classes, for errors.Is.
 var (
-	// ErrOut means that Consul is unreachable, has no leader or failed internally. A write may
+	// ErrUnavailable means that Consul is unreachable, has no leader or failed internally. A write may
 	// still have been applied. It must not cause any change on a node (promise fail-static).
-	ErrOut = errors.New("cannot reach Consul")
+	ErrUnavailable = errors.New("cannot reach Consul")
 	// ErrDenied means that Consul rejected the token; retrying does not help. If the missing
 	// permission is known, the error is a *DeniedError.
 	ErrDenied = errors.New("Consul refused the token")
@@ -54,7 +54,7 @@ func classify(ctx context.Context, what string, err error) error {
 		return fmt.Errorf("%s: %w: %w; %s", what, errMisconfigured, err, advice)
 	}
 	// No valid response: refused, reset, timed out or garbled.
-	return fmt.Errorf("%s: %w: %w%s", what, ErrOut, err, portHint(err))
+	return fmt.Errorf("%s: %w: %w%s", what, ErrUnavailable, err, portHint(err))
 }
 
 func statusError(s api.StatusError) error {
@@ -78,7 +78,7 @@ func statusError(s api.StatusError) error {
 	case strings.Contains(body, "HTTP request to an HTTPS server"):
 		return errors.New("Consul requires HTTPS; prefix the address with https://")
 	case s.Code >= 500 || s.Code == http.StatusTooManyRequests:
-		return fmt.Errorf("%w: HTTP %d: %s", ErrOut, s.Code, body)
+		return fmt.Errorf("%w: HTTP %d: %s", ErrUnavailable, s.Code, body)
 	default:
 		return fmt.Errorf("Consul returned HTTP %d: %s", s.Code, body)
 	}
@@ -122,10 +122,10 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// Once returns an OnError callback that suppresses repeats. For each watch or lease, it calls notify
+// SuppressRepeats returns an OnError callback that suppresses repeats. For each watch or lease, it calls notify
 // on the first failure, on a different class of error and on recovery. It is safe for concurrent
 // use and serializes calls to notify.
-func Once(notify func(what string, err error)) func(what string, err error) {
+func SuppressRepeats(notify func(what string, err error)) func(what string, err error) {
 	var mu sync.Mutex
 	failing := map[string]string{}
 	return func(what string, err error) {
@@ -148,7 +148,7 @@ func kindOf(err error) string {
 	if err == nil {
 		return ""
 	}
-	for _, kind := range []error{ErrOut, ErrDenied, ErrSessionGone, ErrLeaseLost, ErrConflict} {
+	for _, kind := range []error{ErrUnavailable, ErrDenied, ErrSessionGone, ErrLeaseLost, ErrConflict} {
 		if errors.Is(err, kind) {
 			return kind.Error()
 		}

@@ -48,12 +48,12 @@ func TestErrorsOfEveryCall(t *testing.T) {
 		faults devconsultest.Faults
 		want   error
 	}{
-		"no leader":          {devconsultest.Faults{Error: 500}, consul.ErrOut},
-		"rate limited":       {devconsultest.Faults{Error: 429}, consul.ErrOut},
-		"a proxy's bad day":  {devconsultest.Faults{Error: 502}, consul.ErrOut},
-		"connection dropped": {devconsultest.Faults{Drop: true}, consul.ErrOut},
-		"answer lost":        {devconsultest.Faults{Drop: true, AfterEffect: true}, consul.ErrOut},
-		"frozen":             {devconsultest.Faults{Freeze: true}, consul.ErrOut},
+		"no leader":          {devconsultest.Faults{Error: 500}, consul.ErrUnavailable},
+		"rate limited":       {devconsultest.Faults{Error: 429}, consul.ErrUnavailable},
+		"a proxy's bad day":  {devconsultest.Faults{Error: 502}, consul.ErrUnavailable},
+		"connection dropped": {devconsultest.Faults{Drop: true}, consul.ErrUnavailable},
+		"answer lost":        {devconsultest.Faults{Drop: true, AfterEffect: true}, consul.ErrUnavailable},
+		"frozen":             {devconsultest.Faults{Freeze: true}, consul.ErrUnavailable},
 		"token refused":      {devconsultest.Faults{Error: 403}, consul.ErrDenied},
 	}
 	for name, tt := range tests {
@@ -94,7 +94,7 @@ func TestAnswerWithoutEnd(t *testing.T) {
 		}))
 		t.Cleanup(server.Close)
 		_, err := devconsultest.Client(t, consul.Options{Address: server.URL}).Leader(t.Context())
-		if !errors.Is(err, consul.ErrOut) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2000 {
+		if !errors.Is(err, consul.ErrUnavailable) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2000 {
 			t.Errorf("%.300s; want %q", err, want)
 		}
 	}
@@ -104,7 +104,7 @@ func TestNobodyListens(t *testing.T) {
 	t.Parallel()
 	c := clients("127.0.0.1:1")(t)
 	for call, do := range calls(c) {
-		if err := do(t.Context()); !errors.Is(err, consul.ErrOut) {
+		if err := do(t.Context()); !errors.Is(err, consul.ErrUnavailable) {
 			t.Errorf("%s: error %v, want that Consul is out", call, err)
 		}
 	}
@@ -117,7 +117,7 @@ func TestCallerWhoGaveUpHearsOfThatOnly(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for call, do := range calls(c) {
-		if err := do(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, consul.ErrOut) {
+		if err := do(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, consul.ErrUnavailable) {
 			t.Errorf("%s: error %v, want only that it was cancelled", call, err)
 		}
 	}

@@ -153,7 +153,7 @@ func (c *Client) checkUnfiltered(ctx context.Context, prefix string, need []stri
 	case !meta.ResultsFilteredByACLs && (found > 0 || meta.DefaultACLPolicy != "deny"):
 		return nil
 	case meta.ResultsFilteredByACLs && len(need) == 0:
-		return &DeniedError{Rights: []Right{{Resource: "key", Prefix: true, Name: prefix, Access: "read"}}}
+		return &DeniedError{Rights: []Permission{{Resource: "key", Prefix: true, Name: prefix, Access: "read"}}}
 	case len(need) == 0:
 		need = []string{prefix}
 	}

@@ -27,13 +27,13 @@ func TestLeaseFencesItself(t *testing.T) {
 		says string
 	}{
 		"renewals are lost on the way": {
-			fail: func(s *fakeStore) { s.renewError = ErrOut }, after: 0, lost: testTTL - time.Second, says: "in time",
+			fail: func(s *fakeStore) { s.renewError = ErrUnavailable }, after: 0, lost: testTTL - time.Second, says: "in time",
 		},
 		"renewals hang": {
 			fail: func(s *fakeStore) { s.renewHangs = true }, after: 0, lost: testTTL - time.Second,
 		},
 		"renewals are lost after some went well": {
-			fail: func(s *fakeStore) { s.renewError = ErrOut }, after: time.Minute, lost: testTTL - time.Second,
+			fail: func(s *fakeStore) { s.renewError = ErrUnavailable }, after: time.Minute, lost: testTTL - time.Second,
 		},
 		"the session is no longer valid": {
 			fail: func(s *fakeStore) { s.renewError = ErrSessionGone }, after: 0, lost: testTTL/3 + time.Second, says: "session",
@@ -92,7 +92,7 @@ func TestGuardRefusesAfterTheDeadline(t *testing.T) {
 			if _, err := h.Guard(); err != nil {
 				t.Errorf("while held: %v", err)
 			}
-			s.with(func() { s.renewError = ErrOut })
+			s.with(func() { s.renewError = ErrUnavailable })
 			// Like a suspended process: the clock advanced before any timer fired.
 			time.Sleep(time.Until(h.Deadline()))
 			if _, err := h.Guard(); !errors.Is(err, ErrLeaseLost) {
@@ -121,7 +121,7 @@ func TestLeaseSurvivesABlip(t *testing.T) {
 		done := errors.New("done")
 		err := s.lease().Run(t.Context(), func(ctx context.Context, held *Held) error {
 			for range 20 {
-				s.with(func() { s.renewError = ErrOut })
+				s.with(func() { s.renewError = ErrUnavailable })
 				time.Sleep(6 * time.Second)
 				s.with(func() { s.renewError = nil })
 				time.Sleep(8 * time.Second)
@@ -288,7 +288,7 @@ func TestLeaseTellsEachOutage(t *testing.T) {
 	}{
 		"campaigning": {func(s *fakeStore) { s.createErrors = 2 }, func(*fakeStore) {}},
 		"renewing": {func(*fakeStore) {}, func(s *fakeStore) {
-			s.with(func() { s.renewError = ErrOut })
+			s.with(func() { s.renewError = ErrUnavailable })
 			time.Sleep(6 * time.Second)
 			s.with(func() { s.renewError = nil })
 		}},
@@ -337,7 +337,7 @@ func TestLeaseGivesUpInTime(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				s := newFakeStore()
-				s.giveUpHangs, s.giveUpError = hangs, ErrOut
+				s.giveUpHangs, s.giveUpError = hangs, ErrUnavailable
 				done := errors.New("done")
 				began := time.Now()
 				if err := s.lease().Run(t.Context(), func(context.Context, *Held) error { return done }); !errors.Is(err, done) {
@@ -428,8 +428,8 @@ func TestGuardedTxn(t *testing.T) {
 			if entries, err := held.Txn(ctx, Set("a", nil)); err != nil || len(entries) != 0 {
 				t.Errorf("an empty answer: %d entries, %v", len(entries), err)
 			}
-			s.txnError = ErrOut
-			if _, err := held.Txn(ctx, Set("a", nil)); !errors.Is(err, ErrOut) {
+			s.txnError = ErrUnavailable
+			if _, err := held.Txn(ctx, Set("a", nil)); !errors.Is(err, ErrUnavailable) {
 				t.Errorf("an error: %v", err)
 			}
 			return done
@@ -510,7 +510,7 @@ func (s *fakeStore) CreateSession(context.Context, string, time.Duration, time.D
 	defer s.mu.Unlock()
 	if s.createErrors > 0 {
 		s.createErrors--
-		return "", ErrOut
+		return "", ErrUnavailable
 	}
 	if s.onCreate != nil {
 		s.onCreate()
@@ -532,7 +532,7 @@ func (s *fakeStore) RenewSession(ctx context.Context, _ string) error {
 	s.mu.Unlock()
 	if hangs {
 		<-ctx.Done()
-		return ErrOut
+		return ErrUnavailable
 	}
 	return err
 }
@@ -560,7 +560,7 @@ func (s *fakeStore) Acquire(_ context.Context, _ string, _ []byte, session strin
 	}
 	if s.acquireAnswersLost > 0 {
 		s.acquireAnswersLost--
-		return false, ErrOut
+		return false, ErrUnavailable
 	}
 	return true, nil
 }

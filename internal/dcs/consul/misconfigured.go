@@ -17,14 +17,14 @@ import (
 )
 
 // errMisconfigured means that a server responds, but the address, scheme or certificates are wrong.
-// Retrying does not help. It matches ErrOut, since nothing is known and nothing may change.
+// Retrying does not help. It matches ErrUnavailable, since nothing is known and nothing may change.
 var errMisconfigured error = misconfiguredError{}
 
 type misconfiguredError struct{}
 
 func (misconfiguredError) Error() string { return "the Consul connection is misconfigured" }
 
-func (misconfiguredError) Is(target error) bool { return target == ErrOut }
+func (misconfiguredError) Is(target error) bool { return target == ErrUnavailable }
 
 // misconfigurationAdvice returns advice if err indicates a misconfiguration, or "".
 func misconfigurationAdvice(err error) string {

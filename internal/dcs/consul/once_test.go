@@ -11,8 +11,8 @@ import (
 func TestOnceTellsEachOutageOnce(t *testing.T) {
 	t.Parallel()
 	var told []string
-	hear := Once(func(what string, err error) { told = append(told, fmt.Sprintf("%s: %v", what, err)) })
-	out := func(port int) error { return fmt.Errorf("port %d: %w", port, ErrOut) }
+	hear := SuppressRepeats(func(what string, err error) { told = append(told, fmt.Sprintf("%s: %v", what, err)) })
+	out := func(port int) error { return fmt.Errorf("port %d: %w", port, ErrUnavailable) }
 	hear("a", nil) // nothing failed before
 	hear("a", out(1))
 	hear("a", out(2))

@@ -20,14 +20,14 @@ type authorizeItem struct {
 	Allow                     bool `json:",omitempty"`
 }
 
-// MaxRights is Consul's limit of permissions per query.
-const MaxRights = 64
+// MaxPermissions is Consul's limit of permissions per query.
+const MaxPermissions = 64
 
 // Missing returns the permissions that the client's token lacks, without exercising them. A prefix
 // is checked as a name. It returns none if ACLs are disabled, and ErrDenied for an unknown token.
 //
 // It uses /v1/internal/acl/authorize, as Consul's UI does.
-func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
+func (c *Client) Missing(ctx context.Context, rights []Permission) ([]Permission, error) {
 	var items, answers []authorizeItem
 	for _, r := range rights {
 		items = append(items, authorizeItem{Resource: r.Resource, Segment: r.Name, Access: r.Access})
@@ -43,7 +43,7 @@ func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
 	case len(answers) != len(rights):
 		return nil, fmt.Errorf("checking the token's permissions in Consul: got %d results, expected %d", len(answers), len(rights))
 	}
-	var missing []Right
+	var missing []Permission
 	for i, a := range answers {
 		if !a.Allow {
 			missing = append(missing, rights[i])

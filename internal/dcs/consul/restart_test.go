@@ -23,7 +23,7 @@ func TestLookAgainBetweenRequests(t *testing.T) {
 			cancel()
 		}
 		return nil, &api.QueryMeta{LastIndex: 50}, nil
-	}, func([]Entry) { c.LookAgain() })
+	}, func([]Entry) { c.RestartWatches() })
 	if want := []uint64{0, 0, 50}; !slices.Equal(indexes, want) {
 		t.Errorf("the requests waited for the indexes %v, want %v", indexes, want)
 	}

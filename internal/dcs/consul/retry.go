@@ -10,20 +10,20 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// Patience is how long a command retries during a Consul leader election. By default, Consul takes
+// RetryWindow is how long a command retries during a Consul leader election. By default, Consul takes
 // 5 to 10 s to detect a dead leader and as long to elect another. Meanwhile it blocks requests for
 // up to 7 s, longer than the request timeout.
-const Patience = 20 * time.Second
+const RetryWindow = 20 * time.Second
 
-// Patiently retries the read-only function read on ErrOut for up to Patience, and returns the last
+// WithRetry retries the read-only function read on ErrUnavailable for up to RetryWindow, and returns the last
 // error. It does not retry if nothing listens or the connection is misconfigured, which no election
 // causes. notify, if not nil, receives the first failure.
-func Patiently(ctx context.Context, notify func(error), read func(context.Context) error) error {
+func WithRetry(ctx context.Context, notify func(error), read func(context.Context) error) error {
 	began := time.Now()
 	wait := newBackoff(250*time.Millisecond, 2*time.Second, RandomJitter, "asking again")
 	for {
 		err := read(ctx)
-		if !errors.Is(err, ErrOut) || errors.Is(err, errMisconfigured) || isNoListener(err) || ctx.Err() != nil {
+		if !errors.Is(err, ErrUnavailable) || errors.Is(err, errMisconfigured) || isNoListener(err) || ctx.Err() != nil {
 			return err
 		}
 		if notify != nil {
@@ -31,7 +31,7 @@ func Patiently(ctx context.Context, notify func(error), read func(context.Contex
 			notify = nil
 		}
 		d := wait.NextBackOff()
-		if time.Since(began)+d > Patience || ctxtime.Sleep(ctx, d) != nil {
+		if time.Since(began)+d > RetryWindow || ctxtime.Sleep(ctx, d) != nil {
 			return err
 		}
 	}

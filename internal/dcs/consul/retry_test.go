@@ -56,18 +56,18 @@ func TestPatiently(t *testing.T) {
 				e := &election{until: time.Now().Add(test.leaderless), fails: test.fails}
 				c := clientOver(t, e)
 				began, told := time.Now(), 0
-				err := consul.Patiently(t.Context(), func(error) { told++ }, func(ctx context.Context) error {
+				err := consul.WithRetry(t.Context(), func(error) { told++ }, func(ctx context.Context) error {
 					_, err := c.Leader(ctx)
 					return err
 				})
-				if (err == nil) != test.good || err != nil && !errors.Is(err, consul.ErrOut) {
+				if (err == nil) != test.good || err != nil && !errors.Is(err, consul.ErrUnavailable) {
 					t.Errorf("the error is %v", err)
 				}
 				if e.asked < test.least || e.asked > test.most || told != test.told {
 					t.Errorf("asked %d times, want %d to %d; told %d times, want %d", e.asked, test.least, test.most, told, test.told)
 				}
-				if took := time.Since(began); took > consul.Patience {
-					t.Errorf("it took %s, more than %s", took, consul.Patience)
+				if took := time.Since(began); took > consul.RetryWindow {
+					t.Errorf("it took %s, more than %s", took, consul.RetryWindow)
 				}
 			})
 		})
@@ -81,13 +81,13 @@ func TestPatientlyEnds(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()
-		err := consul.Patiently(ctx, nil, func(ctx context.Context) error { _, err := c.Leader(ctx); return err })
+		err := consul.WithRetry(ctx, nil, func(ctx context.Context) error { _, err := c.Leader(ctx); return err })
 		if took := time.Since(began); err == nil || took > time.Second {
 			t.Errorf("a caller that gave up after a second waited %s: %v", took, err)
 		}
 		asked := 0
 		wrong := errors.New("wrong")
-		if err := consul.Patiently(t.Context(), nil, func(context.Context) error { asked++; return wrong }); !errors.Is(err, wrong) || asked != 1 {
+		if err := consul.WithRetry(t.Context(), nil, func(context.Context) error { asked++; return wrong }); !errors.Is(err, wrong) || asked != 1 {
 			t.Errorf("asked %d times for what is wrong: %v", asked, err)
 		}
 	})
@@ -113,7 +113,7 @@ func TestAnAddressWithoutAPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Leader(t.Context()); !errors.Is(err, consul.ErrOut) || !strings.HasSuffix(err.Error(), says) {
+		if _, err := c.Leader(t.Context()); !errors.Is(err, consul.ErrUnavailable) || !strings.HasSuffix(err.Error(), says) {
 			t.Errorf("%s: %v, want %q", address, err, says)
 		}
 	}

@@ -117,7 +117,7 @@ func (c *Client) Services(ctx context.Context, name string) ([]fleet.ServiceEntr
 			out = append(out, serviceEntry(e))
 		}
 		if meta.ResultsFilteredByACLs {
-			return &DeniedError{Rights: []Right{{Resource: "service", Name: name, Access: "read"}, {Resource: "node", Prefix: true, Access: "read"}}}
+			return &DeniedError{Rights: []Permission{{Resource: "service", Name: name, Access: "read"}, {Resource: "node", Prefix: true, Access: "read"}}}
 		}
 		return nil
 	})

@@ -31,7 +31,7 @@ func (c *Client) CreateSession(ctx context.Context, name string, ttl, lockDelay 
 		return err
 	})
 	if err == nil && created.ID == "" {
-		err = fmt.Errorf("creating the session %s: %w: the response has no session ID", name, ErrOut)
+		err = fmt.Errorf("creating the session %s: %w: the response has no session ID", name, ErrUnavailable)
 	}
 	return created.ID, err
 }

@@ -20,12 +20,12 @@ const httpCheckPrefix = "HTTP "
 
 // silenceOf returns why a service entry is unresponsive, or nil if it responds or is not yet
 // checked, as after a Consul agent starts.
-func silenceOf(checks api.HealthChecks) *fleet.Silence {
-	var found *fleet.Silence
+func silenceOf(checks api.HealthChecks) *fleet.MissedCheck {
+	var found *fleet.MissedCheck
 	for _, c := range checks {
 		why := whySilent(c)
 		if why != "" && (found == nil || c.ModifyIndex > found.Index) {
-			found = &fleet.Silence{Why: why, Index: c.ModifyIndex}
+			found = &fleet.MissedCheck{Why: why, Index: c.ModifyIndex}
 		}
 	}
 	return found
@@ -44,12 +44,12 @@ func whySilent(c *api.HealthCheck) string {
 }
 
 // WatchSilent calls fn with the fleet's instances whose Consul checks get no response, keyed by
-// fleet.Placed, initially and after each change. It uses one blocking query, plus one request while
+// fleet.QualifiedID, initially and after each change. It uses one blocking query, plus one request while
 // a node is down. It returns as WatchKey does.
 //
 // Consul does not identify what it filters out, so permissions are checked first. ErrDenied names
 // any that is missing.
-func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[string]fleet.Silence)) error {
+func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[string]fleet.MissedCheck)) error {
 	prefix := name + "-"
 	return c.watch(ctx, WatchingSilent, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 		if q.WaitIndex == 0 {
@@ -64,9 +64,9 @@ func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[strin
 		entries, err := c.silentServices(q.Context(), prefix, critical)
 		return entries, meta, err
 	}, func(entries []Entry) {
-		out := map[string]fleet.Silence{}
+		out := map[string]fleet.MissedCheck{}
 		for _, e := range entries {
-			out[strings.TrimPrefix(e.Key, prefix)] = fleet.Silence{Why: string(e.Value), Index: e.Index}
+			out[strings.TrimPrefix(e.Key, prefix)] = fleet.MissedCheck{Why: string(e.Value), Index: e.Index}
 		}
 		fn(out)
 	})
@@ -76,7 +76,7 @@ func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[strin
 const WatchingSilent = "watching Consul's checks"
 
 func (c *Client) checkCanReadServices(ctx context.Context, services string) error {
-	missing, err := c.Missing(ctx, []Right{
+	missing, err := c.Missing(ctx, []Permission{
 		{Resource: "service", Prefix: true, Name: services, Access: "read"}, {Resource: "node", Prefix: true, Access: "read"},
 	})
 	if err == nil && len(missing) > 0 {

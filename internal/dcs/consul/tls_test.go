@@ -63,7 +63,7 @@ func TestTLS(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			calls := 0
-			err := consul.Patiently(t.Context(), nil, func(ctx context.Context) error {
+			err := consul.WithRetry(t.Context(), nil, func(ctx context.Context) error {
 				calls++
 				_, err := devconsultest.Client(t, consul.Options{Address: front, TLS: tt.tls}).List(ctx, "redfleet/")
 				return err

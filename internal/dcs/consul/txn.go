@@ -43,7 +43,7 @@ func (e *ConflictError) Unwrap() []error {
 // value. Delete, DeleteCAS and CheckMissing yield the zero Entry.
 //
 // It fails with *ConflictError for a failed condition, ErrTooLarge above 128 steps or 512 KiB (see
-// Split), ErrDenied, or ErrOut, after which the outcome is unknown.
+// Split), ErrDenied, or ErrUnavailable, after which the outcome is unknown.
 func (c *Client) Txn(ctx context.Context, ops ...Op) ([]Entry, error) {
 	results, err := c.txn(ctx, ops)
 	if err != nil || len(ops) == 0 {

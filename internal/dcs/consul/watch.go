@@ -142,7 +142,7 @@ func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time
 	)
 	for ctx.Err() == nil {
 		request, round, done := c.inRound(ctx)
-		if round != lastRound { // LookAgain can also come between two requests
+		if round != lastRound { // RestartWatches can also come between two requests
 			index, lastRound = 0, round
 		}
 		entries, meta, wait, err := c.blockingQuery(request, what, index, ask)
@@ -257,7 +257,7 @@ type rounds struct {
 	end     context.CancelFunc
 }
 
-// context returns a context that the next LookAgain cancels.
+// context returns a context that the next RestartWatches cancels.
 func (r *rounds) context() context.Context {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -267,9 +267,9 @@ func (r *rounds) context() context.Context {
 	return r.current
 }
 
-// LookAgain makes every watch reread immediately. Call it when Consul has lost its state: a query
+// RestartWatches makes every watch reread immediately. Call it when Consul has lost its state: a query
 // with an old index blocks until the new index catches up, for up to 10 minutes (hazard K4).
-func (c *Client) LookAgain() {
+func (c *Client) RestartWatches() {
 	c.rounds.mu.Lock()
 	defer c.rounds.mu.Unlock()
 	if c.rounds.end != nil {

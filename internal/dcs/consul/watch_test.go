@@ -103,14 +103,14 @@ func TestWatchTellsChangesOnly(t *testing.T) {
 	}
 }
 
-// TestLookAgain checks that LookAgain restarts a watch stuck on a high index, as after Consul lost
+// TestLookAgain checks that RestartWatches restarts a watch stuck on a high index, as after Consul lost
 // its state, and discards the interrupted request's response. Watches started later are unaffected.
 func TestLookAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c := &Client{jitter: RandomJitter, timeout: time.Second, wait: maxWait, onError: func(what string, err error) { t.Errorf("%s: %v", what, err) }}
-		c.LookAgain() // before any watch
+		c.RestartWatches() // before any watch
 		var asked []uint64
 		var told []string
 		ended := make(chan error, 1)
@@ -138,7 +138,7 @@ func TestLookAgain(t *testing.T) {
 		if d := cmp.Diff([]uint64{0, 50}, asked); d != "" {
 			t.Fatalf("asked for before (-want +got):\n%s", d)
 		}
-		c.LookAgain()
+		c.RestartWatches()
 		synctest.Wait()
 		cancel()
 		if err := <-ended; !errors.Is(err, context.Canceled) {
@@ -153,7 +153,7 @@ func TestLookAgain(t *testing.T) {
 	})
 }
 
-// TestFollow checks that follow watches until satisfied, then sleeps until a wake-up, LookAgain or
+// TestFollow checks that follow watches until satisfied, then sleeps until a wake-up, RestartWatches or
 // the maximum wait.
 func TestFollow(t *testing.T) {
 	t.Parallel()
@@ -181,7 +181,7 @@ func TestFollow(t *testing.T) {
 			{"a moment later", func() { time.Sleep(maxWait - time.Second) }, []uint64{0, 5}},
 			{"after the longest wait", func() { time.Sleep(2 * time.Second) }, []uint64{0, 5, 0, 7, 8}},
 			{"woken", func() { wake <- struct{}{} }, []uint64{0, 5, 0, 7, 8, 0, 10, 11}},
-			{"told to look again", c.LookAgain, []uint64{0, 5, 0, 7, 8, 0, 10, 11, 0, 13, 14}},
+			{"told to look again", c.RestartWatches, []uint64{0, 5, 0, 7, 8, 0, 10, 11, 0, 13, 14}},
 		} {
 			step.do()
 			synctest.Wait()
@@ -355,7 +355,7 @@ func TestAConsulThatHasJustStarted(t *testing.T) {
 	_, list := c.List(t.Context(), "k")
 	_, keys := c.Keys(t.Context(), "k")
 	_, read := c.Read(t.Context(), []string{"k"}, nil)
-	if !errors.Is(get, ErrOut) || !errors.Is(list, ErrOut) || !errors.Is(keys, ErrOut) || !errors.Is(read, ErrOut) {
+	if !errors.Is(get, ErrUnavailable) || !errors.Is(list, ErrUnavailable) || !errors.Is(keys, ErrUnavailable) || !errors.Is(read, ErrUnavailable) {
 		t.Errorf("Get: %v, List: %v, Keys: %v, Read: %v", get, list, keys, read)
 	}
 }

@@ -264,12 +264,12 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-// TestAnswerLostAfterTheEffect checks that a write can take effect and still return ErrOut.
+// TestAnswerLostAfterTheEffect checks that a write can take effect and still return ErrUnavailable.
 func TestAnswerLostAfterTheEffect(t *testing.T) {
 	t.Parallel()
 	server, c := devconsultest.Connect(t, devconsul.Options{})
 	server.SetFaults(devconsultest.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
-	if _, err := c.Txn(t.Context(), consul.Set(key, []byte("1"))); !errors.Is(err, consul.ErrOut) {
+	if _, err := c.Txn(t.Context(), consul.Set(key, []byte("1"))); !errors.Is(err, consul.ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
 	if e, found, err := c.Get(t.Context(), key); !found || string(e.Value) != "1" || err != nil {

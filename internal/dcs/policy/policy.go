@@ -15,7 +15,7 @@ import (
 
 // Rule is one permission and the reason for it.
 type Rule struct {
-	consul.Right
+	consul.Permission
 	Why string
 }
 
@@ -63,9 +63,9 @@ func Agent(name string, node Node) Policy {
 		keys(k.Claims(), write, "the locks for requesting a failover"),
 		keys(k.Events(), write, "events"),
 		key(k.Recovery(node.Name), write, "the state that this node offers after Consul loses data"),
-		{consul.Right{Resource: "session", Name: node.Consul, Access: write}, "the session that reserves the node name"},
-		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: write}, "service registrations of its instances"},
-		{consul.Right{Resource: "agent", Name: node.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
+		{consul.Permission{Resource: "session", Name: node.Consul, Access: write}, "the session that reserves the node name"},
+		{consul.Permission{Resource: "service", Prefix: true, Name: name + "-", Access: write}, "service registrations of its instances"},
+		{consul.Permission{Resource: "agent", Name: node.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
 	}}
 }
 
@@ -79,18 +79,18 @@ func Coordinator(name string, nodes ...Node) Policy {
 		keys(k.Groups(), write, "group records"),
 		keys(k.Goals(), write, "node goals"),
 		keys(k.Secret(""), write, "encrypted group passwords"),
-		keys(k.Requests(), write, "operations"),
+		keys(k.Operations(), write, "operations"),
 		keys(k.Claims(), write, "the failover locks, which agents watch"),
 		keys(k.Events(), write, "recording and pruning events"),
 		keys(k.Recoveries(), write, "deleting recovery offers"),
 		key(k.Drill(), write, "the switchover lock"),
-		keys(k.Folders(), write, "per-group records and submitted operations"),
+		keys(k.GroupPrefixes(), write, "per-group records and submitted operations"),
 		keys(k.Spec(), write, "spec changes submitted by group admins"),
 		keys(k.Audit(), write, "the audit log"),
 	}}
 	p.Rules = append(p.Rules, catalog(name)...)
 	for _, node := range consulNames(nodes) {
-		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lease's session on a coordinator's node"})
+		p.Rules = append(p.Rules, Rule{consul.Permission{Resource: "session", Name: node, Access: write}, "the lease's session on a coordinator's node"})
 	}
 	return p
 }
@@ -104,9 +104,9 @@ func Proxy(name string, proxy Node) Policy {
 		keys(k.Proxies(), read, "the other proxies, to which it redirects clients on shutdown"),
 		key(k.Proxy(proxy.Name), write, "this proxy's report"),
 		keys(k.Events(), write, "events"),
-		{consul.Right{Resource: "session", Name: proxy.Consul, Access: write}, "the session that reserves the proxy name"},
-		{consul.Right{Resource: "service", Name: fleet.ProxyService(name), Access: write}, "service registrations of its ports"},
-		{consul.Right{Resource: "agent", Name: proxy.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
+		{consul.Permission{Resource: "session", Name: proxy.Consul, Access: write}, "the session that reserves the proxy name"},
+		{consul.Permission{Resource: "service", Name: fleet.ProxyService(name), Access: write}, "service registrations of its ports"},
+		{consul.Permission{Resource: "agent", Name: proxy.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
 	}}
 }
 
@@ -128,14 +128,14 @@ func Operator(name string, nodes ...Node) Policy {
 		keys(k.Spec(), write, "redfleet apply"),
 		keys(k.Revisions(), write, "redfleet spec history and revert"),
 		keys(k.Audit(), read, "redfleet audit"),
-		keys(k.Requests(), write, "redfleet node remove"),
+		keys(k.Operations(), write, "redfleet node remove"),
 		key(k.Drill(), write, "the lock of redfleet drill"),
 		keys(k.Events(), write, "recording who requested a failover"),
 		keys(k.Proxies(), write, "redfleet proxy forget"),
-		key(k.Folders(), read, "redfleet fleet migrate: checks that the leader supports a per-group spec"),
+		key(k.GroupPrefixes(), read, "redfleet fleet migrate: checks that the leader supports a per-group spec"),
 	}, catalog(name)...)}
 	for _, node := range consulNames(nodes) {
-		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the session of redfleet drill, on the node where the command runs"})
+		p.Rules = append(p.Rules, Rule{consul.Permission{Resource: "session", Name: node, Access: write}, "the session of redfleet drill, on the node where the command runs"})
 	}
 	return p
 }
@@ -155,7 +155,7 @@ func Recovery(name string, nodes ...Node) Policy {
 		keys(k.Events(), write, "the recovery event"),
 	}}
 	for _, node := range consulNames(nodes) {
-		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lock's session, on the node where the command runs"})
+		p.Rules = append(p.Rules, Rule{consul.Permission{Resource: "session", Name: node, Access: write}, "the lock's session, on the node where the command runs"})
 	}
 	return p
 }
@@ -172,7 +172,7 @@ func Viewer(name string) Policy {
 		keys(k.Goals(), read, "node goals"),
 		keys(k.Reports(), read, "agent reports"),
 		keys(k.Proxies(), read, "proxy reports"),
-		keys(k.Requests(), read, "operations"),
+		keys(k.Operations(), read, "operations"),
 		keys(k.Events(), read, "events"),
 		keys(k.Revisions(), read, "earlier revisions of the spec"),
 		keys(k.Audit(), read, "the audit log"),
@@ -183,16 +183,16 @@ func Viewer(name string) Policy {
 // the group.
 func GroupViewer(name, group, service string) Policy {
 	return Policy{Role: RoleViewer, Fleet: name, Group: group, Rules: []Rule{
-		keys(fleet.KeysOf(name).Folder(group), read, "the group's records: status, verify and events"),
-		{consul.Right{Resource: "service", Name: service, Access: read}, "the group's service and its health checks"},
-		{consul.Right{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that this service is on"},
+		keys(fleet.KeysOf(name).GroupPrefix(group), read, "the group's records: status, verify and events"),
+		{consul.Permission{Resource: "service", Name: service, Access: read}, "the group's service and its health checks"},
+		{consul.Permission{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that this service is on"},
 	}}
 }
 
 // GroupOperator extends GroupViewer to operating the group and reading its encrypted password.
 func GroupOperator(name, group, service string) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
-	p.Role, p.Rules[0] = RoleOperator, keys(k.Folder(group), write, "the group's records: status, verify, events and failover")
+	p.Role, p.Rules[0] = RoleOperator, keys(k.GroupPrefix(group), write, "the group's records: status, verify, events and failover")
 	p.Rules = append(p.Rules, key(k.Secret(group), read, "redfleet credentials show, which also needs the fleet key"))
 	return p
 }
@@ -200,8 +200,8 @@ func GroupOperator(name, group, service string) Policy {
 // catalog returns the rules for reading the catalog, which needs both service and node access.
 func catalog(name string) []Rule {
 	return []Rule{
-		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: read}, "the groups' services and their health checks"},
-		{consul.Right{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that these services are on"},
+		{consul.Permission{Resource: "service", Prefix: true, Name: name + "-", Access: read}, "the groups' services and their health checks"},
+		{consul.Permission{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that these services are on"},
 	}
 }
 
@@ -211,11 +211,11 @@ const (
 )
 
 func key(name, access, why string) Rule {
-	return Rule{consul.Right{Resource: "key", Name: name, Access: access}, why}
+	return Rule{consul.Permission{Resource: "key", Name: name, Access: access}, why}
 }
 
 func keys(prefix, access, why string) Rule {
-	return Rule{consul.Right{Resource: "key", Prefix: true, Name: prefix, Access: access}, why}
+	return Rule{consul.Permission{Resource: "key", Prefix: true, Name: prefix, Access: access}, why}
 }
 
 // All returns a fleet's standard policies, agents first.
@@ -275,22 +275,22 @@ func (p Policy) HCL() string {
 	return b.String()
 }
 
-// Rights returns the policy's permissions.
-func (p Policy) Rights() []consul.Right {
-	out := make([]consul.Right, len(p.Rules))
+// Permissions returns the policy's permissions.
+func (p Policy) Permissions() []consul.Permission {
+	out := make([]consul.Permission, len(p.Rules))
 	for i, r := range p.Rules {
-		out[i] = r.Right
+		out[i] = r.Permission
 	}
 	return out
 }
 
 // Grants reports whether any rule grants r.
-func (p Policy) Grants(r consul.Right) bool {
+func (p Policy) Grants(r consul.Permission) bool {
 	return slices.ContainsFunc(p.Rules, func(rule Rule) bool { return rule.Grants(r) })
 }
 
 // Grants reports whether the rule grants want. Write access implies read access.
-func (r Rule) Grants(want consul.Right) bool {
+func (r Rule) Grants(want consul.Permission) bool {
 	if r.Resource != want.Resource || r.Access == read && want.Access == write {
 		return false
 	}
@@ -300,10 +300,10 @@ func (r Rule) Grants(want consul.Right) bool {
 	return r.Name == want.Name && !want.Prefix
 }
 
-// Least returns the least privileged standard policy that grants all of rights, if any.
-func Least(name string, node Node, rights ...consul.Right) (Policy, bool) {
+// LeastPrivileged returns the least privileged standard policy that grants all of rights, if any.
+func LeastPrivileged(name string, node Node, rights ...consul.Permission) (Policy, bool) {
 	for _, p := range []Policy{Viewer(name), Operator(name), Agent(name, node), Coordinator(name, node)} {
-		if !slices.ContainsFunc(rights, func(r consul.Right) bool { return !p.Grants(r) }) {
+		if !slices.ContainsFunc(rights, func(r consul.Permission) bool { return !p.Grants(r) }) {
 			return p, true
 		}
 	}

@@ -10,11 +10,11 @@ import (
 
 func TestGrants(t *testing.T) {
 	t.Parallel()
-	key := func(prefix bool, name, access string) consul.Right {
-		return consul.Right{Resource: "key", Prefix: prefix, Name: name, Access: access}
+	key := func(prefix bool, name, access string) consul.Permission {
+		return consul.Permission{Resource: "key", Prefix: prefix, Name: name, Access: access}
 	}
 	for _, tt := range []struct {
-		rule, want consul.Right
+		rule, want consul.Permission
 		grants     bool
 	}{
 		{key(false, "a", "read"), key(false, "a", "read"), true},
@@ -25,15 +25,15 @@ func TestGrants(t *testing.T) {
 		{key(true, "a", "read"), key(false, "ab", "read"), true},
 		{key(true, "a", "read"), key(true, "ab", "read"), true},
 		{key(true, "ab", "read"), key(true, "a", "read"), false},
-		{key(true, "", "read"), consul.Right{Resource: "node", Name: "x", Access: "read"}, false},
+		{key(true, "", "read"), consul.Permission{Resource: "node", Name: "x", Access: "read"}, false},
 	} {
-		if got := (Rule{Right: tt.rule}).Grants(tt.want); got != tt.grants {
+		if got := (Rule{Permission: tt.rule}).Grants(tt.want); got != tt.grants {
 			t.Errorf("%v grants %v: %v, want %v", tt.rule, tt.want, got, tt.grants)
 		}
 	}
 }
 
-// TestLeast checks that Least returns the least privileged role with a permission.
+// TestLeast checks that LeastPrivileged returns the least privileged role with a permission.
 func TestLeast(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -47,7 +47,7 @@ func TestLeast(t *testing.T) {
 		"writing a goal":       {"key", "redfleet/shop/goal/n1", "write", RoleCoordinator},
 		"another fleet's spec": {"key", "redfleet/other/spec", "write", ""},
 	} {
-		p, found := Least("shop", Node{Name: "n1", Consul: "n1"}, consul.Right{Resource: tt.resource, Name: tt.name, Access: tt.access})
+		p, found := LeastPrivileged("shop", Node{Name: "n1", Consul: "n1"}, consul.Permission{Resource: tt.resource, Name: tt.name, Access: tt.access})
 		if p.Role != tt.want || found != (tt.want != "") {
 			t.Errorf("%s: %q, want %q", name, p.Role, tt.want)
 		}
@@ -62,10 +62,10 @@ func TestRulesAreUnderTheFleet(t *testing.T) {
 		for _, r := range p.Rules {
 			own := strings.HasPrefix(r.Name, "redfleet/shop/") || strings.HasPrefix(r.Name, "redfleet/shop.") // fleet names contain no dot
 			if r.Resource == "key" && !own || r.Why == "" {
-				t.Errorf("%s has %v (%s)", p.Name(), r.Right, r.Why)
+				t.Errorf("%s has %v (%s)", p.Name(), r.Permission, r.Why)
 			}
 			if !strings.Contains(p.HCL(), "# "+r.Why+"\n") {
-				t.Errorf("the text of %s does not say why it has %v", p.Name(), r.Right)
+				t.Errorf("the text of %s does not say why it has %v", p.Name(), r.Permission)
 			}
 		}
 	}

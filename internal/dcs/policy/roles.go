@@ -17,7 +17,7 @@ func OfFleet(name string, r rbac.Role, nodes ...Node) Policy {
 				p.Rules[i] = keys(k.Events(), write, "events")
 			}
 		}
-		p.Rules = append(p.Rules, keys(k.Desk(fleet.Desk{}), write, "submitting a failover, restart, drain or pause"))
+		p.Rules = append(p.Rules, keys(k.Inbox(fleet.Inbox{}), write, "submitting a failover, restart, drain or pause"))
 	}
 	p.Role, p.Person = string(r), true
 	return p
@@ -27,11 +27,11 @@ func OfFleet(name string, r rbac.Role, nodes ...Node) Policy {
 func OfGroup(name, group, service string, r rbac.Role) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
 	if r.Covers(rbac.Operator) {
-		p.Rules[0] = keys(k.Folder(group), write, "reading the group's records, and submitting a failover, restart or pause")
+		p.Rules[0] = keys(k.GroupPrefix(group), write, "reading the group's records, and submitting a failover, restart or pause")
 	}
 	if r == rbac.Admin {
 		p.Rules = append(p.Rules,
-			keys(k.Desk(fleet.Desk{Group: group, Admin: true}), write, "submitting a settings change or password rotation"),
+			keys(k.Inbox(fleet.Inbox{Group: group, Admin: true}), write, "submitting a settings change or password rotation"),
 			key(k.Secret(group), read, "redfleet credentials: the group's encrypted password"))
 	}
 	p.Role, p.Person = string(r), true

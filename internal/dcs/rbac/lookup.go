@@ -30,17 +30,17 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 	}
 	h.Name, h.Accessor = token.Description, token.Accessor
 	k := fleet.KeysOf(name)
-	var looks []consul.Right
+	var looks []consul.Permission
 	for _, key := range k.Open() {
 		looks = append(looks, right(key, "read"))
 	}
-	operates, changes := []consul.Right{right(k.Desk(fleet.Desk{}), "write")}, Changes(name)
+	operates, changes := []consul.Permission{right(k.Inbox(fleet.Inbox{}), "write")}, Changes(name)
 	missing, err := c.Missing(ctx, slices.Concat(looks, operates, changes))
 	if err != nil {
 		return h, err
 	}
-	for i, needs := range [][]consul.Right{nil, operates, changes} {
-		if !slices.ContainsFunc(slices.Concat(looks, needs), func(r consul.Right) bool { return slices.Contains(missing, r) }) {
+	for i, needs := range [][]consul.Permission{nil, operates, changes} {
+		if !slices.ContainsFunc(slices.Concat(looks, needs), func(r consul.Permission) bool { return slices.Contains(missing, r) }) {
 			h.Fleet = All()[i]
 		}
 	}
@@ -52,20 +52,20 @@ func Of(ctx context.Context, c *consul.Client, name string) (Holder, error) {
 
 // readGroupRoles fills in the per-group roles. Consul lists only the groups that the token can read.
 func (h Holder) readGroupRoles(ctx context.Context, c *consul.Client, k fleet.Keys) error {
-	keys, err := c.OpenKeys(ctx, k.Folders())
+	keys, err := c.OpenKeys(ctx, k.GroupPrefixes())
 	if err != nil {
 		return err
 	}
 	var groups []string
 	for _, key := range keys {
-		if group, _, _ := strings.Cut(strings.TrimPrefix(key, k.Folders()), "/"); key == k.Excerpt(group) {
+		if group, _, _ := strings.Cut(strings.TrimPrefix(key, k.GroupPrefixes()), "/"); key == k.GroupView(group) {
 			groups = append(groups, group)
 		}
 	}
-	for some := range slices.Chunk(groups, consul.MaxRights/2) {
-		var rights []consul.Right
+	for some := range slices.Chunk(groups, consul.MaxPermissions/2) {
+		var rights []consul.Permission
 		for _, group := range some {
-			rights = append(rights, right(k.Desk(fleet.Desk{Group: group}), "write"), right(k.Desk(fleet.Desk{Group: group, Admin: true}), "write"))
+			rights = append(rights, right(k.Inbox(fleet.Inbox{Group: group}), "write"), right(k.Inbox(fleet.Inbox{Group: group, Admin: true}), "write"))
 		}
 		missing, err := c.Missing(ctx, rights)
 		if err != nil {
@@ -87,12 +87,12 @@ func (h Holder) readGroupRoles(ctx context.Context, c *consul.Client, k fleet.Ke
 }
 
 // Changes returns the permissions of a fleet admin. Write access to requests allows any operation,
-// so other roles submit through a fleet.Desk.
-func Changes(name string) []consul.Right {
+// so other roles submit through a fleet.Inbox.
+func Changes(name string) []consul.Permission {
 	k := fleet.KeysOf(name)
-	return []consul.Right{right(k.Spec(), "write"), right(k.Requests(), "write")}
+	return []consul.Permission{right(k.Spec(), "write"), right(k.Operations(), "write")}
 }
 
-func right(key, access string) consul.Right {
-	return consul.Right{Resource: "key", Name: key, Access: access}
+func right(key, access string) consul.Permission {
+	return consul.Permission{Resource: "key", Name: key, Access: access}
 }

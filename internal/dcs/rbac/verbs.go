@@ -80,12 +80,12 @@ func Named(name string) (Verb, bool) {
 	return Verb{}, false
 }
 
-// Desk returns where a holder other than a fleet admin submits a permitted command for group.
-func (h Holder) Desk(v Verb, group string) fleet.Desk {
+// Inbox returns where a holder other than a fleet admin submits a permitted command for group.
+func (h Holder) Desk(v Verb, group string) fleet.Inbox {
 	if h.Fleet.Covers(v.Needs) {
-		return fleet.Desk{}
+		return fleet.Inbox{}
 	}
-	return fleet.Desk{Group: group, Admin: v.Needs == Admin}
+	return fleet.Inbox{Group: group, Admin: v.Needs == Admin}
 }
 
 // Verbs returns the commands that h may run on groups, or on the whole fleet if none are given.

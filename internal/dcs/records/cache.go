@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Known caches decoded records between reads, because decoding unchanged records is the main cost
+// Cache caches decoded records between reads, because decoding unchanged records is the main cost
 // in a large fleet. Callers must not modify the returned records.
-type Known struct {
+type Cache struct {
 	// only, if set, is the one group whose spec part was read.
 	only    string
 	spec    recordCache[fleet.SpecRecord]
@@ -19,7 +19,7 @@ type Known struct {
 	reports recordCache[fleet.Report]
 }
 
-func (k *Known) begin() {
+func (k *Cache) begin() {
 	k.spec.begin()
 	k.index.begin()
 	k.groups.begin()

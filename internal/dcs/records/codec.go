@@ -1,5 +1,5 @@
 // Package records reads and writes a fleet's JSON records in Consul, checks their format, and
-// assembles them into a fleet.World.
+// assembles them into a fleet.State.
 //
 // It makes no decisions. The agent, coordinator and CLI all read through it, so they reject the
 // same records with the same errors.
@@ -114,7 +114,7 @@ func ownName(record any) (string, bool) {
 		return r.Group, true
 	case *fleet.ProxyReport:
 		return r.Name, true
-	case *fleet.Request:
+	case *fleet.Operation:
 		return r.ID, true
 	}
 	return "", false

@@ -55,7 +55,7 @@ func FuzzWorld(f *testing.F) {
 		damaged := []string{
 			keys.Spec(), keys.Control(), keys.Group("main"), keys.Goal("n1"), keys.Report("n1"), keys.Lease(), keys.Event("e"), keys.Prefix() + "other/x",
 		}[which%8]
-		w := records.WorldOf("shop", []consul.Entry{
+		w := records.StateOf("shop", []consul.Entry{
 			{Key: damaged, Value: data, Index: 5},
 			{Key: keys.Report("n2"), Value: []byte(`{"format":1,"node":"n2","at":"2026-01-01T00:00:00Z"}`), Index: 6, Session: "s"},
 		}, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))

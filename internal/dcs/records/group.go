@@ -12,10 +12,10 @@ import (
 
 // LoadGroup reads only what is needed to assess one group: its nodes' goals and reports, and its
 // service. If a record is missing, it reads the whole fleet.
-func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
+func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.State, error) {
 	w, err := groupRecords(ctx, c, name, group, now)
 	if errors.Is(err, consul.ErrConflict) || errors.Is(err, consul.ErrTooLarge) {
-		w, err = LoadWorld(ctx, c, name, now, false)
+		w, err = LoadState(ctx, c, name, now, false)
 	}
 	if err != nil {
 		return w, err
@@ -23,28 +23,28 @@ func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now ti
 	return WithServiceOf(ctx, c, name, group, w)
 }
 
-func groupRecords(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
+func groupRecords(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.State, error) {
 	k := fleet.KeysOf(name)
-	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.SpecPart(group + "/"), k.Requests()})
+	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.SpecPart(group + "/"), k.Operations()})
 	if err != nil {
-		return fleet.World{}, err
+		return fleet.State{}, err
 	}
-	known := Known{only: group}
-	for w := known.WorldOf(name, entries, now); ; {
+	known := Cache{only: group}
+	for w := known.StateOf(name, entries, now); ; {
 		nodes := nodesOf(w, group)
 		keys := []string{k.Control()} // read atomically with the reports, which must not be newer
 		for _, node := range nodes {
 			keys = append(keys, k.Goal(node), k.Report(node), k.News(node))
 		}
 		more, err := c.Read(ctx, keys, nil)
-		if w = known.WorldOf(name, slices.Concat(entries, more), now); err != nil || len(nodesOf(w, group)) <= len(nodes) {
+		if w = known.StateOf(name, slices.Concat(entries, more), now); err != nil || len(nodesOf(w, group)) <= len(nodes) {
 			return w, err
 		}
 	}
 }
 
 // nodesOf returns a group's nodes, including departing nodes named only in peers' goals.
-func nodesOf(w fleet.World, group string) []string {
+func nodesOf(w fleet.State, group string) []string {
 	nodes := w.Parts().Nodes(group)
 	for _, goal := range w.Goals {
 		for _, i := range goal.Instances {
@@ -61,7 +61,7 @@ func nodesOf(w fleet.World, group string) []string {
 }
 
 // WithServiceOf adds the catalog entries of one group to the records.
-func WithServiceOf(ctx context.Context, c Reader, name, group string, w fleet.World) (_ fleet.World, err error) {
+func WithServiceOf(ctx context.Context, c Reader, name, group string, w fleet.State) (_ fleet.State, err error) {
 	w.Services, err = Services(ctx, c, w.Parts().Of(group).Spec)
 	w.Silent = Silent(name, w.Services)
 	return w, err

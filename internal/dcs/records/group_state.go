@@ -11,15 +11,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// UnkeptError means no coordinator maintains a group's per-group records, so they may be stale.
-// Like consul.ErrOut, it is temporary and leaves the state unknown.
-type UnkeptError struct {
+// UnmaintainedError means no coordinator maintains a group's per-group records, so they may be stale.
+// Like consul.ErrUnavailable, it is temporary and leaves the state unknown.
+type UnmaintainedError struct {
 	Fleet, Group string
 	// Empty means the records were never written.
 	Empty bool
 }
 
-func (e *UnkeptError) Error() string {
+func (e *UnmaintainedError) Error() string {
 	if e.Empty {
 		return fmt.Sprintf("the key prefix of group %q is empty: fleet %q has no such group, or no coordinator has published it; that "+
 			"requires a coordinator and a coordinator policy newer than version 0.1.0", e.Group, e.Fleet)
@@ -28,34 +28,34 @@ func (e *UnkeptError) Error() string {
 		"token for the whole fleet", e.Group)
 }
 
-// Is matches consul.ErrOut unless e.Empty is set.
-func (e *UnkeptError) Is(target error) bool { return target == consul.ErrOut && !e.Empty }
+// Is matches consul.ErrUnavailable unless e.Empty is set.
+func (e *UnmaintainedError) Is(target error) bool { return target == consul.ErrUnavailable && !e.Empty }
 
 // GroupState is a group's state, read from its per-group records.
 type GroupState struct {
-	World fleet.World
+	World fleet.State
 	// Term is the session of the coordinator that maintains them.
 	Term string
 }
 
-// LoadFolder reads a group with a token limited to its per-group records. If the token permits, it
+// LoadGroupState reads a group with a token limited to its per-group records. If the token permits, it
 // adds Consul's health checks, which do not depend on a coordinator.
-func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now time.Time) (GroupState, error) {
-	e, found, err := c.Get(ctx, fleet.KeysOf(name).Excerpt(group))
+func LoadGroupState(ctx context.Context, c *consul.Client, name, group string, now time.Time) (GroupState, error) {
+	e, found, err := c.Get(ctx, fleet.KeysOf(name).GroupView(group))
 	switch {
 	case err != nil:
 		return GroupState{}, err
 	case e.Session == "":
-		return GroupState{}, &UnkeptError{Fleet: name, Group: group, Empty: !found}
+		return GroupState{}, &UnmaintainedError{Fleet: name, Group: group, Empty: !found}
 	}
-	excerpt, err := Decode[fleet.Excerpt](e.Key, e.Value)
+	excerpt, err := Decode[fleet.GroupView](e.Key, e.Value)
 	if err != nil {
 		return GroupState{}, err
 	}
 	if excerpt.TooLarge {
 		return GroupState{}, fmt.Errorf("group %q has too many nodes to publish under its key prefix; use a token for the whole fleet", group)
 	}
-	f := GroupState{World: excerpt.World(now), Term: e.Session}
+	f := GroupState{World: excerpt.State(now), Term: e.Session}
 	services, err := Services(ctx, c, f.World.Spec)
 	if errors.Is(err, consul.ErrDenied) {
 		return f, nil

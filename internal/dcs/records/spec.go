@@ -30,7 +30,7 @@ type specIndex struct {
 }
 
 // wholeSpec reads the spec at e in either form. The index is nil for a spec in one record.
-func (k *Known) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entry) (fleet.SpecRecord, *specIndex, error) {
+func (k *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entry) (fleet.SpecRecord, *specIndex, error) {
 	rec, err := k.spec.read(e)
 	if !errors.Is(err, ErrNewer) {
 		return rec, nil, err
@@ -108,7 +108,7 @@ func SpecOf(name string, entries []consul.Entry) (StoredSpec, error) {
 			s.parts[e.Key] = e.Value
 		}
 	}
-	var known Known
+	var known Cache
 	known.begin()
 	rec, index, err := known.wholeSpec(s.keys, s.head, entries)
 	if err != nil && !errors.Is(err, ErrEmpty) {

@@ -105,7 +105,7 @@ func (s *shelf) write(rec fleet.SpecRecord, byGroup bool) SpecChange {
 func (s *shelf) has(want fleet.SpecRecord, keys int) {
 	s.t.Helper()
 	entries := s.entries()
-	w := WorldOf("shop", entries, time.Now())
+	w := StateOf("shop", entries, time.Now())
 	if diff := cmp.Diff(&want, w.Spec); diff != "" || len(w.Problems) > 0 {
 		s.t.Fatalf("problems %v, and the spec:\n%s", w.Problems, diff)
 	}
@@ -217,7 +217,7 @@ func TestSpecWithoutAPart(t *testing.T) {
 		if _, err := s.client.Txn(t.Context(), harm(s.write(manyGroups(3), true).Parts[1].Key())); err != nil {
 			t.Fatal(err)
 		}
-		w := WorldOf("shop", s.entries(), time.Now())
+		w := StateOf("shop", s.entries(), time.Now())
 		_, err := SpecOf("shop", s.entries())
 		if problem := w.Problems[fleet.KeysOf("shop").Spec()]; w.Spec != nil || !strings.Contains(problem, want) || err == nil {
 			t.Errorf("want %q; the problem is %q, a writer's error %v", want, problem, err)

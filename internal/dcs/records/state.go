@@ -23,15 +23,15 @@ type Reader interface {
 
 var _ Reader = (*consul.Client)(nil)
 
-// LoadWorld reads all of a fleet's records in one atomic request, plus each group's catalog entries
-// if withServices is set. It returns only Consul errors; unreadable records go into World.Problems.
+// LoadState reads all of a fleet's records in one atomic request, plus each group's catalog entries
+// if withServices is set. It returns only Consul errors; unreadable records go into State.Problems.
 // It needs no access to secrets, which a viewer token hides.
-func LoadWorld(ctx context.Context, c Reader, name string, now time.Time, withServices bool) (fleet.World, error) {
+func LoadState(ctx context.Context, c Reader, name string, now time.Time, withServices bool) (fleet.State, error) {
 	entries, err := c.List(ctx, fleet.KeysOf(name).Prefix(), fleet.KeysOf(name).Open()...)
 	if err != nil {
-		return fleet.World{}, fmt.Errorf("reading the records of fleet %q: %w", name, err)
+		return fleet.State{}, fmt.Errorf("reading the records of fleet %q: %w", name, err)
 	}
-	w := WorldOf(name, entries, now)
+	w := StateOf(name, entries, now)
 	if !withServices {
 		return w, nil
 	}
@@ -43,7 +43,7 @@ func LoadWorld(ctx context.Context, c Reader, name string, now time.Time, withSe
 
 // WithLeader records that there is no leader if the lease does not exist. It queries Consul,
 // because the lease may just be hidden from the token, which leaves the leader unknown.
-func WithLeader(ctx context.Context, c Reader, name string, w fleet.World) fleet.World {
+func WithLeader(ctx context.Context, c Reader, name string, w fleet.State) fleet.State {
 	if w.Leader != nil {
 		return w
 	}
@@ -54,9 +54,9 @@ func WithLeader(ctx context.Context, c Reader, name string, w fleet.World) fleet
 	return w
 }
 
-// Silent returns the services that do not respond to Consul's checks, keyed by fleet.Placed.
-func Silent(name string, entries []fleet.ServiceEntry) map[string]fleet.Silence {
-	out := map[string]fleet.Silence{}
+// Silent returns the services that do not respond to Consul's checks, keyed by fleet.QualifiedID.
+func Silent(name string, entries []fleet.ServiceEntry) map[string]fleet.MissedCheck {
+	out := map[string]fleet.MissedCheck{}
 	for _, e := range entries {
 		if placed, ours := strings.CutPrefix(e.ID, name+"-"); ours && e.Silence != nil {
 			out[placed] = *e.Silence
@@ -82,22 +82,22 @@ func Services(ctx context.Context, c Reader, spec *fleet.SpecRecord) ([]fleet.Se
 	return all, nil
 }
 
-// WorldOf builds a World from the entries under the fleet's prefix, without I/O. An unreadable
+// StateOf builds a State from the entries under the fleet's prefix, without I/O. An unreadable
 // record does not affect the others. Events, secrets and unknown keys are ignored.
-func WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
-	return (&Known{}).WorldOf(name, entries, now)
+func StateOf(name string, entries []consul.Entry, now time.Time) fleet.State {
+	return (&Cache{}).StateOf(name, entries, now)
 }
 
-// WorldOf is like the function WorldOf but reuses unchanged records.
-func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
+// StateOf is like the function StateOf but reuses unchanged records.
+func (k *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fleet.State {
 	k.begin()
 	keys := fleet.KeysOf(name)
-	w := fleet.World{
+	w := fleet.State{
 		Now:      now,
 		Groups:   map[string]fleet.Group{},
 		Goals:    map[string]fleet.Goal{},
 		Reports:  map[string]fleet.ReportRecord{},
-		Requests: map[string]fleet.Request{},
+		Requests: map[string]fleet.Operation{},
 		Problems: map[string]string{},
 	}
 	for _, e := range entries {
@@ -131,8 +131,8 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 			addReport(&w, e, rep, err)
 		case e.Key == keys.Proxy(fleet.Base(e.Key)):
 			addProxy(&w, e)
-		case strings.HasPrefix(e.Key, keys.Requests()):
-			if r, ok := decode[fleet.Request](&w, e); ok {
+		case strings.HasPrefix(e.Key, keys.Operations()):
+			if r, ok := decode[fleet.Operation](&w, e); ok {
 				w.Requests[r.ID] = r
 			}
 		}
@@ -145,9 +145,9 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 // recordReportChanges records the index at which each report's content last changed, since reports are also
 // rewritten as heartbeats. A news key that does not match its report, as after a downgrade, is
 // ignored.
-func recordReportChanges(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
+func recordReportChanges(w *fleet.State, keys fleet.Keys, entries []consul.Entry) {
 	for _, e := range entries {
-		node, ours := strings.CutPrefix(e.Key, keys.Newsroom())
+		node, ours := strings.CutPrefix(e.Key, keys.NewsPrefix())
 		if r, found := w.Reports[node]; ours && found && r.Report.News != 0 && strconv.FormatInt(r.Report.News, 10) == string(e.Value) {
 			r.Said = e.Index
 			w.Reports[node] = r
@@ -157,7 +157,7 @@ func recordReportChanges(w *fleet.World, keys fleet.Keys, entries []consul.Entry
 
 // lostGroups flags groups that have a secret but no record. Both are created in one transaction, so
 // the record was deleted and the group must not be treated as new (promise one-election).
-func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
+func lostGroups(w *fleet.State, keys fleet.Keys, entries []consul.Entry) {
 	if w.Spec == nil {
 		return
 	}
@@ -179,20 +179,20 @@ func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 }
 
 // decode parses a record. It adds any error but ErrEmpty to w.Problems.
-func decode[T any](w *fleet.World, e consul.Entry) (T, bool) {
+func decode[T any](w *fleet.State, e consul.Entry) (T, bool) {
 	v, err := Decode[T](e.Key, e.Value)
 	noteProblem(w, e, err)
 	return v, err == nil
 }
 
-func noteProblem(w *fleet.World, e consul.Entry, err error) {
+func noteProblem(w *fleet.State, e consul.Entry, err error) {
 	if err != nil && !errors.Is(err, ErrEmpty) {
 		w.Problems[e.Key] = err.Error()
 	}
 }
 
 // specOf resolves the defaults, so that no reader has to.
-func (k *Known) specOf(w *fleet.World, keys fleet.Keys, e consul.Entry, entries []consul.Entry) *fleet.SpecRecord {
+func (k *Cache) specOf(w *fleet.State, keys fleet.Keys, e consul.Entry, entries []consul.Entry) *fleet.SpecRecord {
 	rec, _, err := k.wholeSpec(keys, e, entries)
 	if err != nil {
 		noteProblem(w, e, err)
@@ -202,7 +202,7 @@ func (k *Known) specOf(w *fleet.World, keys fleet.Keys, e consul.Entry, entries 
 	return &rec
 }
 
-func addReport(w *fleet.World, e consul.Entry, rep fleet.Report, err error) {
+func addReport(w *fleet.State, e consul.Entry, rep fleet.Report, err error) {
 	node := fleet.Base(e.Key)
 	if node == "" {
 		return
@@ -218,7 +218,7 @@ func addReport(w *fleet.World, e consul.Entry, rep fleet.Report, err error) {
 }
 
 // addProxy adds a proxy report. Errors stay out of w.Problems, which would stop the coordinator.
-func addProxy(w *fleet.World, e consul.Entry) {
+func addProxy(w *fleet.State, e consul.Entry) {
 	report, err := Decode[fleet.ProxyReport](e.Key, e.Value)
 	if errors.Is(err, ErrEmpty) || !fleet.ValidName(fleet.Base(e.Key)) {
 		return

@@ -20,7 +20,7 @@ func entry(key, value, session string) consul.Entry {
 }
 
 func TestWorldOf(t *testing.T) {
-	w := WorldOf("shop", []consul.Entry{
+	w := StateOf("shop", []consul.Entry{
 		entry("", "", ""),
 		entry("control", `{"format":1,"fleet_id":"f","committed":4}`, ""),
 		entry("event/01", `{"what":"elected"}`, ""),
@@ -79,13 +79,13 @@ func (f *fakeReader) List(_ context.Context, prefix string, _ ...string) ([]cons
 
 func (f *fakeReader) Services(_ context.Context, name string) ([]fleet.ServiceEntry, error) {
 	f.asked = append(f.asked, name)
-	return []fleet.ServiceEntry{{Service: name, ID: "shop-n1-redis-" + name, Silence: &fleet.Silence{Why: "is silent", Index: 7}}}, f.err
+	return []fleet.ServiceEntry{{Service: name, ID: "shop-n1-redis-" + name, Silence: &fleet.MissedCheck{Why: "is silent", Index: 7}}}, f.err
 }
 
 func TestLoadWorld(t *testing.T) {
 	spec := entry("spec", `{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"main","nodes":["n1"]},{"name":"b","service":"other","nodes":["n1"],"port":7000}]}}`, "")
 	f := &fakeReader{entries: []consul.Entry{spec, entry("lease", "c1", "s")}}
-	w, err := LoadWorld(context.Background(), f, "shop", now, true)
+	w, err := LoadState(context.Background(), f, "shop", now, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,23 +96,23 @@ func TestLoadWorld(t *testing.T) {
 		t.Errorf("world: %+v", w)
 	}
 
-	if s := w.Silent[fleet.Placed("n1", "redis-other")]; len(w.Silent) != 2 || s.Index != 7 {
+	if s := w.Silent[fleet.QualifiedID("n1", "redis-other")]; len(w.Silent) != 2 || s.Index != 7 {
 		t.Errorf("silent: %v", w.Silent)
 	}
 
-	w, err = LoadWorld(context.Background(), f, "shop", now, false)
+	w, err = LoadState(context.Background(), f, "shop", now, false)
 	if err != nil || w.Services != nil {
 		t.Errorf("services %v were read unasked (%v)", w.Services, err)
 	}
 
-	f.err = consul.ErrOut
-	if _, err = LoadWorld(context.Background(), f, "shop", now, true); !errors.Is(err, consul.ErrOut) {
-		t.Errorf("error %v, want %v", err, consul.ErrOut)
+	f.err = consul.ErrUnavailable
+	if _, err = LoadState(context.Background(), f, "shop", now, true); !errors.Is(err, consul.ErrUnavailable) {
+		t.Errorf("error %v, want %v", err, consul.ErrUnavailable)
 	}
 }
 
 func TestLoadWorldOfNothing(t *testing.T) {
-	w, err := LoadWorld(context.Background(), &fakeReader{}, "shop", now, true)
+	w, err := LoadState(context.Background(), &fakeReader{}, "shop", now, true)
 	if err != nil || w.Spec != nil || w.Services == nil {
 		t.Errorf("an empty Consul gave %+v, %v", w, err)
 	}
@@ -131,7 +131,7 @@ func TestLeader(t *testing.T) {
 		"never taken": {nil, false, ""},
 		"hidden":      {nil, true, "unknown"},
 	} {
-		w, err := LoadWorld(context.Background(), leaseReader{&fakeReader{entries: c.entries}, c.hidden}, "shop", now, true)
+		w, err := LoadState(context.Background(), leaseReader{&fakeReader{entries: c.entries}, c.hidden}, "shop", now, true)
 		got := "unknown"
 		if w.Leader != nil {
 			got = *w.Leader
@@ -159,12 +159,12 @@ func (r leaseReader) List(ctx context.Context, prefix string, need ...string) ([
 // created together.
 func TestASecretWithoutItsGroup(t *testing.T) {
 	spec := entry("spec", `{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"main","nodes":["n1"]}]}}`, "")
-	w := WorldOf("shop", []consul.Entry{entry("secret/main", `{"format":1}`, ""), entry("secret/of-no-group", `{"format":1}`, ""), spec}, now)
+	w := StateOf("shop", []consul.Entry{entry("secret/main", `{"format":1}`, ""), entry("secret/of-no-group", `{"format":1}`, ""), spec}, now)
 	const key = "redfleet/shop/group/main"
 	if p := w.Problems[key]; len(w.Problems) != 1 || !strings.Contains(p, key+" is missing, but redfleet/shop/secret/main") {
 		t.Errorf("problems: %v", w.Problems)
 	}
-	if w = WorldOf("shop", []consul.Entry{entry("secret/main", ``, ""), spec}, now); len(w.Problems) != 0 {
+	if w = StateOf("shop", []consul.Entry{entry("secret/main", ``, ""), spec}, now); len(w.Problems) != 0 {
 		t.Errorf("of a secret that was never written: %v", w.Problems)
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
-// Look records which sequence numbers each server has. Call it when the group is healthy, because a
+// ReadBack records which sequence numbers each server has. Call it when the group is healthy, because a
 // previously acknowledged write that any server lacks counts as lost. Look records nothing and
 // fails if a server is unreachable or a replica does not catch up before ctx is done.
-func (r *Recorder) Look(ctx context.Context) error {
+func (r *Recorder) ReadBack(ctx context.Context) error {
 	now := r.now()
 	if err := r.barrier(ctx); err != nil {
 		return err

@@ -27,7 +27,7 @@ func TestRecordOfACrash(t *testing.T) {
 	}
 	more(t, r, 200)
 	waittest.For(t, waittest.Limit, "WAIT has confirmed 50 writes", func() bool { return confirmedWrites(r) >= 50 })
-	if err := r.Look(ctx); err != nil {
+	if err := r.ReadBack(ctx); err != nil {
 		t.Fatal(err)
 	}
 	killed := r.now()
@@ -37,7 +37,7 @@ func TestRecordOfACrash(t *testing.T) {
 	g.servers["n1"].Stop(syscall.SIGKILL)
 	dead := r.now()
 	g.sentinel.Do("SENTINEL", "SET", "main", "down-after-milliseconds", 2000)
-	if err := r.Look(ctx); err == nil {
+	if err := r.ReadBack(ctx); err == nil {
 		t.Error("a look at a group with a dead server says nothing")
 	}
 	// headless is how long the sentinel names no new master.

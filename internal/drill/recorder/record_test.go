@@ -62,7 +62,7 @@ func (g *group) start(t *testing.T, node string, lines ...string) (port int) {
 func (g *group) options() Options {
 	return Options{Group: "main", Servers: g.addresses, Sentinels: []string{g.sentinelAddress}, Password: password,
 		WaitWriters: 1, Writers: 1, WritePause: 2 * time.Millisecond, ProbePause: 5 * time.Millisecond, ReadPause: 10 * time.Millisecond,
-		Limit: redistest.Patience}
+		Limit: redistest.Timeout}
 }
 
 // more waits for n more acknowledged writes.
@@ -98,7 +98,7 @@ func TestRecordFindsALoss(t *testing.T) {
 	})
 	g.servers["n1"].Do("REPLICAOF", host, port)
 	waittest.For(t, waittest.Limit, "the old master follows", func() bool { return g.servers["n1"].Info("master_link_status") == "up" })
-	if err := r.Look(ctx); err != nil {
+	if err := r.ReadBack(ctx); err != nil {
 		t.Fatal(err)
 	}
 	h := history.History{Length: r.now(), Groups: []history.Group{r.Stop()}}

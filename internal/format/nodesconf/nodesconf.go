@@ -254,7 +254,7 @@ func formatOpenSlots(open map[int]string, mark string) (words []string) {
 func (v View) Report(l *fleet.Layout) fleet.ClusterReport {
 	self := v.Self()
 	r := fleet.ClusterReport{ID: self.ID, Epoch: self.Epoch, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map()}
-	for _, seat := range l.Seats() {
+	for _, seat := range l.Members() {
 		switch n, known := v.Node(seat.ID); {
 		case !known:
 			r.Missing = append(r.Missing, seat.ID)
@@ -265,7 +265,7 @@ func (v View) Report(l *fleet.Layout) fleet.ClusterReport {
 		}
 	}
 	for _, n := range v.Nodes {
-		if _, _, seated := l.Seat(n.ID); !seated && !n.Handshake && n.ID != self.ID {
+		if _, _, seated := l.Member(n.ID); !seated && !n.Handshake && n.ID != self.ID {
 			r.Strangers = append(r.Strangers, n.ID)
 		}
 	}

@@ -135,7 +135,7 @@ func TestReport(t *testing.T) {
 	layout := func(letters ...string) *fleet.Layout {
 		var s fleet.Shard
 		for _, l := range letters {
-			s.Seats = append(s.Seats, fleet.Seat{ID: id(l)})
+			s.Seats = append(s.Seats, fleet.ShardMember{ID: id(l)})
 		}
 		return &fleet.Layout{Shards: []fleet.Shard{s}}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
-// ErrTorn means the snapshot is incomplete. Diagnosis is left to the engine.
-var ErrTorn = errors.New("the RDB file has no header or no end marker")
+// ErrTruncated means the snapshot is incomplete. Diagnosis is left to the engine.
+var ErrTruncated = errors.New("the RDB file has no header or no end marker")
 
 // Begin makes the next start with AOF on load the newest data if the engine would otherwise ignore
 // it. The snapshot becomes the base of the AOF, as after the engine's first rewrite. The data is in
@@ -36,14 +36,14 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	if aofIsEmpty {
 		f.AOFIsEmpty()
 	}
-	if !f.PassedOver() {
+	if !f.IgnoresNewest() {
 		return "", nil
 	}
 	aofDir := filepath.Join(dir, names.AOFDir)
 	snapshot := f.next == nil
 	if snapshot {
 		if !f.rdbComplete {
-			return "", fmt.Errorf("%s: %w", filepath.Join(dir, names.RDB), ErrTorn)
+			return "", fmt.Errorf("%s: %w", filepath.Join(dir, names.RDB), ErrTruncated)
 		}
 		if err := f.linkSnapshotAsBase(dir, names, now); err != nil {
 			return "", err

@@ -49,9 +49,9 @@ type Reader struct {
 	Synced bool
 }
 
-// Unread explains why the engine would not load the newest data and how to fix that, or returns "".
+// UnreadableBy explains why the engine would not load the newest data and how to fix that, or returns "".
 // The engine itself would silently start empty or with older data.
-func (f Files) Unread(by Reader) string {
+func (f Files) UnreadableBy(by Reader) string {
 	newest := f.Newest()
 	manifest := newest == Successor || newest == AOF && f.AOF && !f.aof.single
 	switch {

@@ -39,13 +39,13 @@ func TestUnread(t *testing.T) {
 		"an AOF of Valkey 9":     {append([]rdbtest.File{{Path: base, Content: valkeys}}, folder[1:]...), "written by Valkey", "written by Valkey", ""},
 	} {
 		dir := t.TempDir()
-		rdbtest.Folder{Files: c.files}.Make(t, dir)
+		rdbtest.Directory{Files: c.files}.Create(t, dir)
 		files := inspect(t, dir)
 		for engine, by := range map[string]struct {
 			rdb.Reader
 			want string
 		}{"Redis 6.2": {rdb.Reader{OneFile: true}, c.redis6}, "Redis 7.0": {rdb.Reader{}, c.redis7}, "Valkey 9": {rdb.Reader{Valkey: true}, c.valkey9}} {
-			if got := files.Unread(by.Reader); (got == "") != (by.want == "") || !strings.Contains(got, by.want) {
+			if got := files.UnreadableBy(by.Reader); (got == "") != (by.want == "") || !strings.Contains(got, by.want) {
 				t.Errorf("%s: %s says %q, want %q", name, engine, got, by.want)
 			}
 		}

@@ -12,13 +12,13 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/rdbtest"
 )
 
-// TestFolders checks a real server, Inspect and Begin against rdbtest.Folders.
+// TestFolders checks a real server, Inspect and Begin against rdbtest.Directories.
 //
 //suite:engines
 func TestFolders(t *testing.T) {
 	t.Parallel()
 	found := enginetest.Installed(t)
-	for _, f := range rdbtest.Folders() {
+	for _, f := range rdbtest.Directories() {
 		t.Run(f.Name, func(t *testing.T) {
 			t.Parallel()
 			if found.Version.Major() < 7 {
@@ -30,7 +30,7 @@ func TestFolders(t *testing.T) {
 				want       rdbtest.Outcome
 			}{{true, f.On}, {false, f.Off}} {
 				dir := t.TempDir()
-				f.Make(t, dir)
+				f.Create(t, dir)
 				files := inspect(t, dir)
 				if got := load(t, dir, c.appendonly); got != c.want {
 					t.Errorf("with appendonly %t the server gives %+v, want %+v", c.appendonly, got, c.want)
@@ -42,7 +42,7 @@ func TestFolders(t *testing.T) {
 				}
 			}
 			dir := t.TempDir()
-			f.Make(t, dir)
+			f.Create(t, dir)
 			files, want := inspect(t, dir), f.Begun
 			if f.AOFWasOff {
 				files.AOFWasOff(true)
@@ -50,7 +50,7 @@ func TestFolders(t *testing.T) {
 			if f.AOFIsEmpty {
 				files.AOFIsEmpty()
 			}
-			if files.Behind() != f.Behind || (files.Lost() != "") != f.Lost || files.PassedOver() && want == (rdbtest.Outcome{}) && !f.Emptied && f.Off != (rdbtest.Outcome{Refuses: true}) {
+			if files.Behind() != f.Behind || (files.Lost() != "") != f.Lost || files.IgnoresNewest() && want == (rdbtest.Outcome{}) && !f.Emptied && f.Off != (rdbtest.Outcome{Refuses: true}) {
 				t.Errorf("behind %t, want %t; lost %q, want %t; the newest is %s", files.Behind(), f.Behind, files.Lost(), f.Lost, files.Newest())
 			}
 			if files.OnlyWithAOF() != f.AOFFirst {
@@ -61,7 +61,7 @@ func TestFolders(t *testing.T) {
 			}
 			held := contents(t, dir)
 			if _, err := rdb.Begin(dir, rdb.DefaultNames(), f.AOFWasOff, f.AOFIsEmpty, time.Now()); err != nil {
-				if !files.PassedOver() || f.Off != (rdbtest.Outcome{Refuses: true}) {
+				if !files.IgnoresNewest() || f.Off != (rdbtest.Outcome{Refuses: true}) {
 					t.Fatal(err)
 				}
 				return
@@ -85,12 +85,12 @@ func TestFolders(t *testing.T) {
 
 // loadBefore7 checks what Redis before 7.0 loads. It skips rdb.Begin, which writes a manifest: for
 // these versions the agent sets appendonly to load the newest data.
-func loadBefore7(t *testing.T, f rdbtest.Folder) {
+func loadBefore7(t *testing.T, f rdbtest.Directory) {
 	t.Helper()
 	on, off := f.Before7()
 	for appendonly, want := range map[bool]rdbtest.Outcome{true: on, false: off} {
 		dir := t.TempDir()
-		f.Make(t, dir)
+		f.Create(t, dir)
 		if got := load(t, dir, appendonly); got != want {
 			t.Errorf("with appendonly %t the server gives %+v, want %+v", appendonly, got, want)
 		}

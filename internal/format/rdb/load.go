@@ -89,8 +89,8 @@ func (f Files) unfinished() bool {
 	return t != nil && !t.ModTime().Before(f.aof.written) && !t.ModTime().Before(f.aof.begun)
 }
 
-// PassedOver reports whether a start with AOF on would ignore the newest data. Begin fixes that.
-func (f Files) PassedOver() bool {
+// IgnoresNewest reports whether a start with AOF on would ignore the newest data. Begin fixes that.
+func (f Files) IgnoresNewest() bool {
 	newest := f.Newest()
 	return newest == Snapshot || newest == Successor
 }
@@ -109,7 +109,7 @@ func (f Files) Behind() bool {
 
 // Lost explains why existing data cannot be made loadable, or returns "".
 func (f Files) Lost() string {
-	if !f.Loose || f.PassedOver() {
+	if !f.Loose || f.IgnoresNewest() {
 		return ""
 	}
 	return "the append-only files have no manifest, so the server would ignore them and start empty: restore the manifest, or move the " +

@@ -19,9 +19,9 @@ func perMaster(sub string) bool {
 	return false
 }
 
-// OneName removes aliases of the same directive, which groups from earlier versions can contain.
+// WithoutAliases removes aliases of the same directive, which groups from earlier versions can contain.
 // The last one wins, as in the engine.
-func OneName(config fleet.Directives) fleet.Directives {
+func WithoutAliases(config fleet.Directives) fleet.Directives {
 	out, last := fleet.Directives{}, map[string]string{}
 	for _, name := range config.Names() {
 		delete(out, last[Canonical(name)])

@@ -79,5 +79,5 @@ func SafeUnquoted(arg string) bool {
 }
 
 // Split splits a line into arguments as the engine does. Spec values share this syntax; see
-// fleet.Words.
-func Split(line string) ([]string, error) { return fleet.Words(line) }
+// fleet.SplitArgs.
+func Split(line string) ([]string, error) { return fleet.SplitArgs(line) }

@@ -14,8 +14,8 @@ import (
 const (
 	maxLineLength     = 64 << 10
 	maxArgsBeforeAuth = 10
-	// StrangerLength limits an argument before authentication.
-	StrangerLength = 16 << 10
+	// MaxLengthBeforeAuth limits an argument before authentication.
+	MaxLengthBeforeAuth = 16 << 10
 )
 
 // ProtocolError describes malformed input as Redis does. It is fatal to the connection.
@@ -62,7 +62,7 @@ func (c *Commands) Next(input []byte, limit int, stranger bool) (command []byte,
 		switch {
 		case !ok || length < 0 || length > limit:
 			return nil, 0, ProtocolError("invalid bulk length")
-		case stranger && length > StrangerLength:
+		case stranger && length > MaxLengthBeforeAuth:
 			return nil, 0, ProtocolError("unauthenticated bulk length")
 		case end == 0 || end+length+2 > len(input):
 			return nil, 0, nil
@@ -85,7 +85,7 @@ func (c *Commands) inline(input []byte) (command []byte, used int, err error) {
 		return nil, 0, nil
 	}
 	used, c.at = c.at+end+1, 0
-	words, err := fleet.Words(string(input[:used]))
+	words, err := fleet.SplitArgs(string(input[:used]))
 	switch {
 	case err != nil:
 		return nil, 0, ProtocolError("unbalanced quotes in request")

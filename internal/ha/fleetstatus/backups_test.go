@@ -10,7 +10,7 @@ import (
 
 func TestBackupsCheck(t *testing.T) {
 	const every = fleet.Period(time.Hour)
-	last := &fleet.BackupNote{ID: "b1"}
+	last := &fleet.BackupSummary{ID: "b1"}
 	for name, c := range map[string]struct {
 		status *fleet.BackupStatus
 		ok     bool

@@ -15,7 +15,7 @@ const CheckBinaries = "binaries"
 // WithBinaries adds a failed check if a daemon still runs a binary that was deleted or replaced, as after an upgrade
 // that did not restart it. Only `verify` uses it, so it blocks no operation. If groups are named, only their nodes
 // and proxies count.
-func (v Verdict) WithBinaries(w fleet.World, groups ...string) Verdict {
+func (v Verdict) WithBinaries(w fleet.State, groups ...string) Verdict {
 	var daemons []string
 	for node, r := range w.Reports {
 		concerned := len(groups) == 0 || slices.ContainsFunc(r.Report.Instances, func(i fleet.InstanceReport) bool { return slices.Contains(groups, i.Group) })

@@ -8,7 +8,7 @@ import (
 
 func TestDeletedBinaries(t *testing.T) {
 	node, proxy := fleet.Report{DeletedBinary: []string{"redfleet-coordinator", "redfleet-proxy"}}, fleet.ProxyReport{DeletedBinary: true}
-	w := fleet.World{
+	w := fleet.State{
 		Reports: map[string]fleet.ReportRecord{"gone": {Report: node}, "current": {Alive: true}},
 		Proxies: map[string]fleet.ProxyRecord{"gone": {Report: proxy}, "current": {Alive: true}},
 	}

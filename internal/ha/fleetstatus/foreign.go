@@ -9,12 +9,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Foreign explains why coordinators must not write if an agent belongs to a fleet unknown to this
+// WhyHalted explains why coordinators must not write if an agent belongs to a fleet unknown to this
 // Consul (hazards K5, K8). Otherwise it returns "".
 //
 // If Consul has a fleet, a foreign report counts only while its agent is alive or the spec names
 // its node. Shutting down or removing that node therefore clears the condition.
-func Foreign(w fleet.World) string {
+func WhyHalted(w fleet.State) string {
 	if w.Control == nil && damaged(w) {
 		return "" // the unreadable control record is reported separately
 	}
@@ -39,13 +39,13 @@ func Foreign(w fleet.World) string {
 	return ""
 }
 
-func ofAnotherFleet(node, id string, w fleet.World) string {
+func ofAnotherFleet(node, id string, w fleet.State) string {
 	return fmt.Sprintf("node %s belongs to fleet %s, but Consul's records belong to fleet %s: two fleets share this key prefix, the "+
 		"node was in another fleet before, or Consul was rebuilt and its snapshot must be restored. ", node, id, w.Control.FleetID)
 }
 
 // damaged reports whether the control record, redfleet/<fleet>/control, is unreadable.
-func damaged(w fleet.World) bool {
+func damaged(w fleet.State) bool {
 	for key := range w.Problems {
 		if parts := strings.Split(key, "/"); len(parts) == 3 && parts[2] == "control" {
 			return true
@@ -55,7 +55,7 @@ func damaged(w fleet.World) bool {
 }
 
 // isInSpec reports whether the spec places any group on node.
-func isInSpec(w fleet.World, node string) bool {
+func isInSpec(w fleet.State, node string) bool {
 	return w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.WithDefaults().Groups, func(g fleet.GroupSpec) bool {
 		return slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)
 	})

@@ -25,25 +25,25 @@ type Node struct {
 	Labels  map[string]string `json:"labels,omitempty"`
 	// Engines lists the default engines, then additional versions.
 	Engines   []fleet.EngineReport `json:"engines"`
-	Instances []Runs               `json:"instances"`
+	Instances []Instance           `json:"instances"`
 	// Stale is true while the agent is offline. Its last report then supplies Instances, except those removed since.
 	Stale bool `json:"stale,omitempty"`
 	// Drained is set while the node is drained.
 	Drained *fleet.Drain `json:"drained,omitempty"`
 }
 
-// Runs is an instance as last reported by its agent. Role is set only for servers.
-type Runs struct {
-	ID    fleet.InstanceID `json:"id"`
-	Group string           `json:"group"`
-	Kind  fleet.Kind       `json:"kind"`
-	State fleet.State      `json:"state"`
-	Role  fleet.Role       `json:"role,omitempty"`
+// Instance is an instance as last reported by its agent. Role is set only for servers.
+type Instance struct {
+	ID    fleet.InstanceID    `json:"id"`
+	Group string              `json:"group"`
+	Kind  fleet.Kind          `json:"kind"`
+	State fleet.InstanceState `json:"state"`
+	Role  fleet.Role          `json:"role,omitempty"`
 }
 
 // NewNodes lists the nodes of a fleet by name. An offline node cannot report that it was removed, so the goals decide:
 // instances that were removed are left out, and so is a node that was removed from all its groups.
-func NewNodes(name string, w fleet.World) Nodes {
+func NewNodes(name string, w fleet.State) Nodes {
 	out := Nodes{Fleet: name, Nodes: []Node{}}
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(w.Reports)), func(node string) bool {
 		goals := w.Goals[node].Instances
@@ -59,7 +59,7 @@ func NewNodes(name string, w fleet.World) Nodes {
 		r := w.Reports[node]
 		n := Node{
 			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
-			Problem: problemOf(w, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.Beside...), Instances: []Runs{},
+			Problem: problemOf(w, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.Beside...), Instances: []Instance{},
 		}
 		n.OK, n.Stale, n.Drained = n.Problem == "", offline(w, node), w.Goals[node].Drained
 		for _, i := range r.Report.Instances {
@@ -67,7 +67,7 @@ func NewNodes(name string, w fleet.World) Nodes {
 			if n.Stale && slices.ContainsFunc(w.Goals[node].Instances, removed) {
 				continue
 			}
-			runs := Runs{ID: i.ID, Group: i.Group, Kind: i.Kind, State: i.State}
+			runs := Instance{ID: i.ID, Group: i.Group, Kind: i.Kind, State: i.State}
 			if i.Redis != nil && i.State == fleet.Running {
 				runs.Role = i.Redis.Role
 			}
@@ -78,11 +78,13 @@ func NewNodes(name string, w fleet.World) Nodes {
 	return out
 }
 
-func offline(w fleet.World, node string) bool { return !w.Reports[node].Alive || w.Silence(node) != "" }
+func offline(w fleet.State, node string) bool {
+	return !w.Reports[node].Alive || w.WhyUnresponsive(node) != ""
+}
 
-func problemOf(w fleet.World, node string) string {
+func problemOf(w fleet.State, node string) string {
 	r, reported := w.Reports[node]
-	switch silence := w.Silence(node); {
+	switch silence := w.WhyUnresponsive(node); {
 	case !reported:
 		return "listed in the spec, but no agent has reported"
 	case r.Problem != "":

@@ -12,8 +12,8 @@ import (
 func TestASilentNode(t *testing.T) {
 	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
 	report := fleet.ReportRecord{Alive: true, Index: 5, Report: fleet.Report{Instances: []fleet.InstanceReport{{ID: id, State: fleet.Running}}}}
-	w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": report, "n2": report},
-		Silent: map[string]fleet.Silence{fleet.Placed("n1", id): {Why: "does not answer Consul's check", Index: 6}}}
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": report, "n2": report},
+		Silent: map[string]fleet.MissedCheck{fleet.QualifiedID("n1", id): {Why: "does not answer Consul's check", Index: 6}}}
 	nodes := NewNodes("shop", w).Nodes
 	if n := nodes[0]; n.OK || !strings.Contains(n.Problem, "does not answer") {
 		t.Errorf("%+v", n)
@@ -27,14 +27,14 @@ func TestASilentNode(t *testing.T) {
 func TestARemovedNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		alive, inSpec bool
-		assigned      []fleet.State
+		assigned      []fleet.InstanceState
 		want          string
 	}{
-		"a member":                 {assigned: []fleet.State{fleet.Running, fleet.Running}, want: "n1 stale a b"},
-		"removed from one group":   {assigned: []fleet.State{fleet.Held, fleet.Running}, want: "n1 stale b"},
-		"removed from both":        {assigned: []fleet.State{fleet.Held, fleet.Held}},
-		"removed, and named again": {inSpec: true, assigned: []fleet.State{fleet.Held, fleet.Held}, want: "n1 stale"},
-		"removed, and reporting":   {alive: true, assigned: []fleet.State{fleet.Held, fleet.Held}, want: "n1 a b"},
+		"a member":                 {assigned: []fleet.InstanceState{fleet.Running, fleet.Running}, want: "n1 stale a b"},
+		"removed from one group":   {assigned: []fleet.InstanceState{fleet.Held, fleet.Running}, want: "n1 stale b"},
+		"removed from both":        {assigned: []fleet.InstanceState{fleet.Held, fleet.Held}},
+		"removed, and named again": {inSpec: true, assigned: []fleet.InstanceState{fleet.Held, fleet.Held}, want: "n1 stale"},
+		"removed, and reporting":   {alive: true, assigned: []fleet.InstanceState{fleet.Held, fleet.Held}, want: "n1 a b"},
 		"its goal is lost":         {want: "n1 stale a b"},
 	} {
 		report, goal := fleet.ReportRecord{Alive: c.alive}, fleet.Goal{}
@@ -46,7 +46,7 @@ func TestARemovedNode(t *testing.T) {
 				goal.Instances = append(goal.Instances, fleet.InstanceGoal{ID: id, Assigned: c.assigned[i]})
 			}
 		}
-		w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": report}, Goals: map[string]fleet.Goal{"n1": goal}}
+		w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": report}, Goals: map[string]fleet.Goal{"n1": goal}}
 		if c.inSpec {
 			w.Spec = &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{{Name: "c", Nodes: []string{"n1"}}}}}
 		}

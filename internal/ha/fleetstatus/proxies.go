@@ -17,7 +17,7 @@ const CheckProxies = "proxies"
 
 // WithProxies adds the proxies and their checks to each assessment. The coordinator's own
 // assessment omits them, because a proxy can run on any host and must not block operations.
-func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
+func WithProxies(w fleet.State, groups []fleet.Assessment) []fleet.Assessment {
 	groups, names := slices.Clone(groups), slices.Sorted(maps.Keys(w.Proxies))
 	for i := range groups {
 		a, faulty := &groups[i], false
@@ -46,7 +46,7 @@ const lastReported = "as last reported; its node's agent is offline"
 
 // onOfflineNode reports whether a proxy has the name of a node whose agent is offline. The proxy may still run, or
 // may be dead: its session outlives it by up to 30 s.
-func onOfflineNode(w fleet.World, proxy string) bool {
+func onOfflineNode(w fleet.State, proxy string) bool {
 	_, isNode := w.Reports[proxy]
 	return isNode && offline(w, proxy)
 }
@@ -79,11 +79,11 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 		p.State, p.Why = string(fleet.ProxyGone), "its Consul session has ended"
 		return p, false
 	case r.State == fleet.ProxyServing:
-		p.State, p.Why, p.OK = printable(string(g.State)), printable(g.Why), g.State == fleet.Leads || g.State == fleet.Idle
+		p.State, p.Why, p.OK = printable(string(g.State)), printable(g.Why), g.State == fleet.RouteActive || g.State == fleet.RouteIdle
 	}
 	p.Masters = g.Masters
 	for _, m := range g.Masters {
-		if g.State == fleet.Leads && len(masters) > 0 && !slices.Contains(masters, m) {
+		if g.State == fleet.RouteActive && len(masters) > 0 && !slices.Contains(masters, m) {
 			p.OK, p.Why = false, printable(fmt.Sprintf("its target %s is not a known master", m))
 			return p, true
 		}
@@ -113,7 +113,7 @@ func proxiesCheck(a fleet.Assessment, faulty bool) fleet.Check {
 		c.OK = c.OK || p.OK && !faulty
 		ended = ended || p.State == string(fleet.ProxyGone) || p.State == string(fleet.ProxyStopped)
 		state := p.State
-		if state == string(fleet.Leads) {
+		if state == string(fleet.RouteActive) {
 			state = "routing"
 		}
 		if p.Why != "" {

@@ -11,11 +11,11 @@ import (
 
 func TestProxies(t *testing.T) {
 	one, two, three := fleet.Addr{Host: "10.0.0.1", Port: 6379}, fleet.Addr{Host: "10.0.0.2", Port: 6379}, fleet.Addr{Host: "10.0.0.3", Port: 6379}
-	proxy := func(alive bool, state fleet.ProxyState, leading fleet.Leading, why string, masters ...fleet.Addr) fleet.ProxyRecord {
-		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: state, Reach: fleet.Reach{Address: "10.0.1.1"}, Groups: []fleet.ProxyGroup{{Group: "main", State: leading, Why: why, Masters: masters}}}}
+	proxy := func(alive bool, state fleet.ProxyState, leading fleet.RouteStatus, why string, masters ...fleet.Addr) fleet.ProxyRecord {
+		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: state, Endpoints: fleet.Endpoints{Address: "10.0.1.1"}, Groups: []fleet.ProxyGroup{{Group: "main", State: leading, Why: why, Masters: masters}}}}
 	}
 	leads := func(masters ...fleet.Addr) fleet.ProxyRecord {
-		return proxy(true, fleet.ProxyServing, fleet.Leads, "", masters...)
+		return proxy(true, fleet.ProxyServing, fleet.RouteActive, "", masters...)
 	}
 	main := fleet.Assessment{Name: "main", Master: &fleet.MasterStatus{Addr: one}}
 	cluster := fleet.Assessment{Name: "main", Shards: []fleet.ShardStatus{{Master: &fleet.MasterStatus{Addr: one}}, {Master: &fleet.MasterStatus{Addr: two}}}}
@@ -25,19 +25,19 @@ func TestProxies(t *testing.T) {
 		ok    bool
 		seen  string
 	}{
-		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "a is routing, b is idle"},
-		{main, fleet.ProxyRecord{Alive: true, Problem: "garbage"}, proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "b is idle"},
-		{main, leads(one), proxy(false, fleet.ProxyServing, fleet.Leads, "", two), true, "a is routing, b is gone (its Consul session has ended)"},
-		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Astray, "no\x1bmaster"), true, "a is routing, b is astray (no master)"},
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.RouteIdle, ""), true, "a is routing, b is idle"},
+		{main, fleet.ProxyRecord{Alive: true, Problem: "garbage"}, proxy(true, fleet.ProxyServing, fleet.RouteIdle, ""), true, "b is idle"},
+		{main, leads(one), proxy(false, fleet.ProxyServing, fleet.RouteActive, "", two), true, "a is routing, b is gone (its Consul session has ended)"},
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.RouteWrong, "no\x1bmaster"), true, "a is routing, b is astray (no master)"},
 		{main, leads(one), leads(two), false, "a is routing, b is routing (its target 10.0.0.2:6379 is not a known master)"},
-		{main, proxy(true, fleet.ProxyLeaving, fleet.Leads, "", one), proxy(false, fleet.ProxyStopped, fleet.Leads, "", one), false, "a is leaving, b is stopped"},
+		{main, proxy(true, fleet.ProxyLeaving, fleet.RouteActive, "", one), proxy(false, fleet.ProxyStopped, fleet.RouteActive, "", one), false, "a is leaving, b is stopped"},
 		{cluster, leads(two, one), leads(one), true, "a is routing, b is routing"},
 		{cluster, leads(one, three), leads(one, two), false, "a is routing (its target 10.0.0.3:6379 is not a known master), b is routing"},
 		{fleet.Assessment{Name: "main"}, leads(one), leads(one), true, "a is routing, b is routing"},
 	} {
 		c.a.Report.Name, c.b.Report.Name = "a", "b"
 		groups := []fleet.Assessment{c.group, {Name: "other"}}
-		got := WithProxies(fleet.World{Proxies: map[string]fleet.ProxyRecord{"a": c.a, "b": c.b}}, groups)
+		got := WithProxies(fleet.State{Proxies: map[string]fleet.ProxyRecord{"a": c.a, "b": c.b}}, groups)
 		if checks := got[0].Checks; len(checks) != 1 || checks[0].OK != c.ok || checks[0].Seen != c.seen {
 			t.Errorf("got %+v, want %t with %q", checks, c.ok, c.seen)
 		}
@@ -54,22 +54,22 @@ func TestProxies(t *testing.T) {
 // another is healthy.
 func TestProxyLockout(t *testing.T) {
 	users, key := []fleet.UserSpec{{Name: "shop"}}, "age1now"
-	own, noOwn := fleet.Roster{Users: users, Own: fleet.OwnUsersUsed}, fleet.Roster{Users: users}
-	certified := fleet.Roster{Users: []fleet.UserSpec{{Name: "shop", Certificate: true}}}
-	idle := func(keys ...string) fleet.ProxyGroup { return fleet.ProxyGroup{State: fleet.Idle, Keys: keys} }
-	leads := fleet.ProxyGroup{State: fleet.Leads}
-	lockedOut := fleet.ProxyGroup{State: fleet.Astray, LockedOut: true, Why: "refused"}
+	own, noOwn := fleet.UserList{Users: users, Own: fleet.OwnUsersUsed}, fleet.UserList{Users: users}
+	certified := fleet.UserList{Users: []fleet.UserSpec{{Name: "shop", Certificate: true}}}
+	idle := func(keys ...string) fleet.ProxyGroup { return fleet.ProxyGroup{State: fleet.RouteIdle, Keys: keys} }
+	leads := fleet.ProxyGroup{State: fleet.RouteActive}
+	lockedOut := fleet.ProxyGroup{State: fleet.RouteWrong, LockedOut: true, Why: "refused"}
 	record := func(alive bool, g fleet.ProxyGroup) fleet.ProxyRecord {
 		g.Group = "main"
 		report := fleet.ProxyReport{State: fleet.ProxyServing, Groups: []fleet.ProxyGroup{g}}
 		return fleet.ProxyRecord{Alive: alive, Report: report}
 	}
 	for name, c := range map[string]struct {
-		roster fleet.Roster
+		roster fleet.UserList
 		proxy  fleet.ProxyRecord
 		why    string
 	}{
-		"no users":             {fleet.Roster{Own: fleet.OwnUsersUsed}, record(true, lockedOut), ""},
+		"no users":             {fleet.UserList{Own: fleet.OwnUsersUsed}, record(true, lockedOut), ""},
 		"certificates only":    {certified, record(true, idle()), ""},
 		"no key":               {own, record(true, idle()), fleet.ProxyNeedsKey},
 		"no key, and gone":     {own, record(false, idle()), ""},
@@ -79,7 +79,7 @@ func TestProxyLockout(t *testing.T) {
 		"a client's password":  {own, record(true, leads), ""},
 		"an outdated password": {own, record(true, lockedOut), "refused"},
 	} {
-		got := WithProxies(fleet.World{
+		got := WithProxies(fleet.State{
 			Control: &fleet.Control{Recipient: key},
 			Groups:  map[string]fleet.Group{"main": {Roster: c.roster}},
 			Proxies: map[string]fleet.ProxyRecord{"a": c.proxy, "b": record(true, leads)},

@@ -40,27 +40,27 @@ type Status struct {
 
 // Request is the progress of an operation.
 type Request struct {
-	ID   string            `json:"id"`
-	Kind fleet.RequestKind `json:"kind"`
+	ID   string              `json:"id"`
+	Kind fleet.OperationKind `json:"kind"`
 	// Node is the replaced or drained node, or the previous master. With is the replacement node, or empty. To is the
 	// target of a switchover. Into is the target group of a restore or import.
-	Node   string             `json:"node"`
-	With   string             `json:"with"`
-	To     string             `json:"to,omitempty"`
-	Into   string             `json:"into,omitempty"`
-	Groups []string           `json:"groups"`
-	Phase  fleet.RequestPhase `json:"phase"`
-	Waits  string             `json:"waits"`
+	Node   string               `json:"node"`
+	With   string               `json:"with"`
+	To     string               `json:"to,omitempty"`
+	Into   string               `json:"into,omitempty"`
+	Groups []string             `json:"groups"`
+	Phase  fleet.OperationPhase `json:"phase"`
+	Waits  string               `json:"waits"`
 	// User and Cluster are used only for text output.
-	User    string               `json:"-"`
-	Cluster fleet.ClusterRequest `json:"-"`
+	User    string                 `json:"-"`
+	Cluster fleet.ClusterOperation `json:"-"`
 }
 
 // WithFleet adds the unfinished operations and the coordinator state.
-func (s Status) WithFleet(w fleet.World) Status {
-	s.Leader, s.Halted = w.Leader, Foreign(w)
+func (s Status) WithFleet(w fleet.State) Status {
+	s.Leader, s.Halted = w.Leader, WhyHalted(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
-		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
+		if r := w.Requests[id]; r.Phase != fleet.OperationDone {
 			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, User: r.Rotation.User,
 				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Cluster: r.Cluster})
 		}
@@ -93,7 +93,7 @@ type Verdict struct {
 
 // New collects the fleet-wide checks and those of the groups in only, or of all groups if only is
 // empty. The verdict is OK if the spec has a group and every check passes.
-func New(w fleet.World, groups []fleet.Assessment, only ...string) Verdict {
+func New(w fleet.State, groups []fleet.Assessment, only ...string) Verdict {
 	v := Verdict{Checks: fleetChecks(w)}
 	for _, g := range groups {
 		if len(only) > 0 && !slices.Contains(only, g.Name) {
@@ -111,10 +111,10 @@ func (v Verdict) Failed() []fleet.Check {
 }
 
 // fleetChecks returns the fleet-wide checks, which keep an empty fleet from passing trivially.
-func fleetChecks(w fleet.World) []fleet.Check {
+func fleetChecks(w fleet.State) []fleet.Check {
 	spec := fleet.Check{Name: CheckSpec, Want: "a spec with at least one group"}
 	switch {
-	case w.Spec == nil && Foreign(w) != "":
+	case w.Spec == nil && WhyHalted(w) != "":
 		spec.Seen = "no spec in Consul, but the agents already belong to a fleet: do not apply a spec until Consul's records are restored"
 	case w.Spec == nil:
 		spec.Seen = "no spec in Consul; write one with: redfleet apply FILE"
@@ -129,13 +129,13 @@ func fleetChecks(w fleet.World) []fleet.Check {
 			Name: CheckRecords, Seen: w.Problems[key], Want: "all records are readable",
 		})
 	}
-	if halt := Foreign(w); halt != "" {
+	if halt := WhyHalted(w); halt != "" {
 		checks = append(checks, fleet.Check{Name: CheckRecords, Seen: halt, Want: "all agents belong to this fleet"})
 	}
 	return append(checks, drained(w)...)
 }
 
-func drained(w fleet.World) (checks []fleet.Check) {
+func drained(w fleet.State) (checks []fleet.Check) {
 	for node, goal := range w.Goals {
 		if d := goal.Drained; d != nil {
 			checks = append(checks, fleet.Check{Name: CheckDrained, OK: true, Want: "redfleet undrain " + node + " when maintenance is complete",

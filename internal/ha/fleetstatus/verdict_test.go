@@ -63,7 +63,7 @@ func TestStatusJSONOfNothing(t *testing.T) {
 }
 
 func TestVerifyJSON(t *testing.T) {
-	w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main"}}}}}
+	w := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main"}}}}}
 	got, err := json.Marshal(New(w, []fleet.Assessment{serving()}))
 	if err != nil {
 		t.Fatal(err)
@@ -83,19 +83,19 @@ func TestNewVerdict(t *testing.T) {
 	}
 	both := []fleet.Assessment{check("a", true), check("b", false)}
 	tests := map[string]struct {
-		world  fleet.World
+		world  fleet.State
 		groups []fleet.Assessment
 		only   []string
 		failed []string
 	}{
-		"all hold":            {fleet.World{Spec: spec}, []fleet.Assessment{check("a", true)}, nil, nil},
-		"one fails":           {fleet.World{Spec: spec}, both, nil, []string{"roles"}},
-		"only the good group": {fleet.World{Spec: spec}, both, []string{"a"}, nil},
-		"only the bad group":  {fleet.World{Spec: spec}, both, []string{"b"}, []string{"roles"}},
-		"no spec":             {fleet.World{}, nil, nil, []string{"spec"}},
-		"a spec of nothing":   {fleet.World{Spec: &fleet.SpecRecord{}}, nil, nil, []string{"spec"}},
+		"all hold":            {fleet.State{Spec: spec}, []fleet.Assessment{check("a", true)}, nil, nil},
+		"one fails":           {fleet.State{Spec: spec}, both, nil, []string{"roles"}},
+		"only the good group": {fleet.State{Spec: spec}, both, []string{"a"}, nil},
+		"only the bad group":  {fleet.State{Spec: spec}, both, []string{"b"}, []string{"roles"}},
+		"no spec":             {fleet.State{}, nil, nil, []string{"spec"}},
+		"a spec of nothing":   {fleet.State{Spec: &fleet.SpecRecord{}}, nil, nil, []string{"spec"}},
 		"unreadable record": {
-			fleet.World{Spec: spec, Problems: map[string]string{"k": "k: garbage"}},
+			fleet.State{Spec: spec, Problems: map[string]string{"k": "k: garbage"}},
 			[]fleet.Assessment{check("a", true)}, nil, []string{"records"},
 		},
 	}

@@ -14,7 +14,7 @@ import (
 // See: docs/operations/troubleshooting.md#proxy-problems
 const CheckVirtualAddress = "virtual-address"
 
-func virtualAddressChecks(w fleet.World, a fleet.Assessment) (checks []fleet.Check) {
+func virtualAddressChecks(w fleet.State, a fleet.Assessment) (checks []fleet.Check) {
 	sharing := map[string][]fleet.ProxyRecord{}
 	for _, p := range a.Proxies {
 		if p.Virtual != "" {
@@ -29,7 +29,7 @@ func virtualAddressChecks(w fleet.World, a fleet.Assessment) (checks []fleet.Che
 
 // virtualAddressCheck passes if exactly one running proxy has the address. It also passes if none is known to have it
 // and some proxies are too old to report it.
-func virtualAddressCheck(w fleet.World, group, address string, proxies []fleet.ProxyRecord) fleet.Check {
+func virtualAddressCheck(w fleet.State, group, address string, proxies []fleet.ProxyRecord) fleet.Check {
 	var holders, unknown []string
 	for _, p := range proxies {
 		switch r := p.Report; {

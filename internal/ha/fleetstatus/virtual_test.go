@@ -10,7 +10,7 @@ import (
 func TestVirtualAddress(t *testing.T) {
 	proxy := func(alive bool, holds *bool) fleet.ProxyRecord {
 		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: fleet.ProxyServing, Virtual: "10.0.0.10", HoldsVirtual: holds,
-			Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.Idle}}}}
+			Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.RouteIdle}}}}
 	}
 	holder, spare, old, gone := proxy(true, new(true)), proxy(true, new(false)), proxy(true, nil), proxy(false, new(true))
 	stopped, ofOtherGroup := holder, holder
@@ -30,7 +30,7 @@ func TestVirtualAddress(t *testing.T) {
 		{ofOtherGroup, spare, false, "no running proxy"},
 	} {
 		c.a.Report.Name, c.b.Report.Name = "a", "b"
-		checks := WithProxies(fleet.World{Proxies: map[string]fleet.ProxyRecord{"a": c.a, "b": c.b}}, []fleet.Assessment{{Name: "main"}})[0].Checks
+		checks := WithProxies(fleet.State{Proxies: map[string]fleet.ProxyRecord{"a": c.a, "b": c.b}}, []fleet.Assessment{{Name: "main"}})[0].Checks
 		if got := checks[len(checks)-1]; len(checks) != 2 || got.Name != CheckVirtualAddress || got.OK != c.ok || !strings.Contains(got.Seen, c.seen) {
 			t.Errorf("got %+v, want %t with %q", checks, c.ok, c.seen)
 		}
@@ -40,10 +40,10 @@ func TestVirtualAddress(t *testing.T) {
 // TestProxyOnAnOfflineNode covers the time between the loss of a node and the end of its proxy's session.
 func TestProxyOnAnOfflineNode(t *testing.T) {
 	for _, alive := range []bool{true, false} {
-		w := fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Alive: alive}}, Proxies: map[string]fleet.ProxyRecord{}}
+		w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: alive}}, Proxies: map[string]fleet.ProxyRecord{}}
 		for _, name := range []string{"app", "n1"} {
 			w.Proxies[name] = fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{Name: name, State: fleet.ProxyServing,
-				Virtual: "10.0.0.9", HoldsVirtual: new(true), Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.Idle}}}}
+				Virtual: "10.0.0.9", HoldsVirtual: new(true), Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.RouteIdle}}}}
 		}
 		a := WithProxies(w, []fleet.Assessment{{Name: "main"}})[0]
 		if app, n1 := a.Proxies[0], a.Proxies[1]; app.Why != "" || !n1.OK || strings.Contains(n1.Why, "last reported") == alive {

@@ -87,9 +87,9 @@ type Check struct {
 	// Needs is the kind of instance that the check examines. The check is inconclusive unless at
 	// least one is up.
 	Needs fleet.Kind
-	// Look evaluates only running instances, so that an outage is reported once. It is nil for
+	// Run evaluates only running instances, so that an outage is reported once. It is nil for
 	// checks common to several topologies, which coordinator/assess implements.
-	Look func(Group, *Finding)
+	Run func(Group, *Finding)
 }
 
 // Finding collects the results of one check.
@@ -101,11 +101,11 @@ type Finding struct {
 	Rests []*Instance
 }
 
-// Rest records that the check used these instances' reports.
-func (f *Finding) Rest(on ...*Instance) { f.Rests = append(f.Rests, on...) }
+// RelyOn records that the check used these instances' reports.
+func (f *Finding) RelyOn(on ...*Instance) { f.Rests = append(f.Rests, on...) }
 
 // Fail records a problem, joining parts with spaces.
 func (f *Finding) Fail(parts ...string) { f.Bad = append(f.Bad, strings.Join(parts, " ")) }
 
 // Name returns the display name of a cluster instance, such as n1:6380.
-func (i *Instance) Name() string { return fleet.Seat{Node: i.Node, Port: i.Addr.Port}.Name() }
+func (i *Instance) Name() string { return fleet.ShardMember{Node: i.Node, Port: i.Addr.Port}.Name() }

@@ -165,7 +165,7 @@ func (s *scene) summary(r Replay) []Fact {
 		add("lost", "nothing that %s had when its agent last checked", r.From)
 	}
 	for _, m := range s.waited() {
-		add("proxy", "%s: %s", m.Of, Waits(m.Mark))
+		add("proxy", "%s: %s", m.Of, DescribeImpact(m.TraceEvent))
 	}
 	return facts
 }

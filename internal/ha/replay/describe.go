@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// Told returns a readable event for a node's marks. Its kind is EventSentinel if any came from a
+// EventOf returns a readable event for a node's marks. Its kind is EventSentinel if any came from a
 // sentinel.
-func Told(group, node string, marks []fleet.Mark) fleet.Event {
+func EventOf(group, node string, marks []fleet.TraceEvent) fleet.Event {
 	e := fleet.Event{Group: group, Kind: fleet.EventTrace, What: "observed on " + node, Marks: marks}
 	var words, said []string
 	for _, m := range marks {
@@ -32,7 +32,7 @@ func Told(group, node string, marks []fleet.Mark) fleet.Event {
 }
 
 // describe describes a mark. Sentinel marks omit the subject.
-func describe(m fleet.Mark) string {
+func describe(m fleet.TraceEvent) string {
 	if m.BySentinel() {
 		return sentinelTemplate(m)
 	}
@@ -54,7 +54,7 @@ func describe(m fleet.Mark) string {
 	case fleet.MarkHeld:
 		return "writes to " + m.Of + " are paused for " + formatDuration(m.For.Std())
 	case fleet.MarkWaited:
-		return "proxy " + m.Of + " routes to the new master: " + Waits(m)
+		return "proxy " + m.Of + " routes to the new master: " + DescribeImpact(m)
 	case fleet.MarkDropped:
 		return health.Count(m.Count, "earlier trace event") + " omitted"
 	}
@@ -76,7 +76,7 @@ func describe(m fleet.Mark) string {
 	})
 }
 
-func sentinelTemplate(m fleet.Mark) string {
+func sentinelTemplate(m fleet.TraceEvent) string {
 	if m.Role == "sentinel" {
 		m.Of = "sentinel " + m.Of
 	}
@@ -115,7 +115,7 @@ func sentinelTemplate(m fleet.Mark) string {
 }
 
 // fill expands a mark's template, or returns the raw Word if it is from a newer version.
-func fill(m fleet.Mark, sentences map[string]string) string {
+func fill(m fleet.TraceEvent, sentences map[string]string) string {
 	s, known := sentences[m.Word]
 	if !known {
 		return strings.TrimSpace(m.Word + " " + m.Of)
@@ -123,8 +123,8 @@ func fill(m fleet.Mark, sentences map[string]string) string {
 	return strings.NewReplacer("OF", m.Of, "TO", m.To).Replace(s)
 }
 
-// Waits describes the impact on a proxy's clients.
-func Waits(m fleet.Mark) string {
+// DescribeImpact describes the impact on a proxy's clients.
+func DescribeImpact(m fleet.TraceEvent) string {
 	waited, failed := "no command waited", "no errors"
 	if m.Count > 0 {
 		waited = fmt.Sprintf("%s waited up to %s", health.Count(m.Count, "command"), formatDuration(m.For.Std()))

@@ -23,9 +23,9 @@ type history map[string]fleet.Event
 
 func (h history) add(e fleet.Event) { h[fmt.Sprintf("%04d", len(h))] = e }
 
-func (h history) mark(ms int, node string, m fleet.Mark) {
+func (h history) mark(ms int, node string, m fleet.TraceEvent) {
 	m.At = at(ms)
-	e := Told("main", node, []fleet.Mark{m})
+	e := EventOf("main", node, []fleet.TraceEvent{m})
 	e.Node = node
 	h.add(e)
 }
@@ -38,17 +38,17 @@ func (h history) move(ms int, from, to string) {
 
 // lose records the loss of a master at ms and a failover led by sentinel n3.
 func (h history) lose(ms int, from, to string, epoch uint64) {
-	h.mark(ms, "n3", fleet.Mark{Word: fleet.MarkLastAnswer, Of: from})
-	h.mark(ms+900, "n3", fleet.Mark{Word: fleet.MarkUnanswered, Of: from})
+	h.mark(ms, "n3", fleet.TraceEvent{Word: fleet.MarkLastAnswer, Of: from})
+	h.mark(ms+900, "n3", fleet.TraceEvent{Word: fleet.MarkUnanswered, Of: from})
 	for _, word := range []string{"+sdown", "+odown", "+try-failover"} {
-		h.mark(ms+5900, "n3", fleet.Mark{Word: word, Of: from, Role: "master", Epoch: epoch})
+		h.mark(ms+5900, "n3", fleet.TraceEvent{Word: word, Of: from, Role: "master", Epoch: epoch})
 	}
-	h.mark(ms+5910, "n3", fleet.Mark{Word: "+vote-for-leader", Of: "n3", Epoch: epoch})
-	h.mark(ms+5920, to, fleet.Mark{Word: "+vote-for-leader", Of: "n3", Epoch: epoch})
-	h.mark(ms+6000, "n3", fleet.Mark{Word: "+elected-leader", Of: from, Epoch: epoch})
-	h.mark(ms+6100, "n3", fleet.Mark{Word: "+failover-state-wait-promotion", Of: to})
-	h.mark(ms+6500, to, fleet.Mark{Word: fleet.MarkPromoted, Of: to, Offset: 1000})
-	h.mark(ms+6500, to, fleet.Mark{Word: fleet.MarkServes, Of: to})
+	h.mark(ms+5910, "n3", fleet.TraceEvent{Word: "+vote-for-leader", Of: "n3", Epoch: epoch})
+	h.mark(ms+5920, to, fleet.TraceEvent{Word: "+vote-for-leader", Of: "n3", Epoch: epoch})
+	h.mark(ms+6000, "n3", fleet.TraceEvent{Word: "+elected-leader", Of: from, Epoch: epoch})
+	h.mark(ms+6100, "n3", fleet.TraceEvent{Word: "+failover-state-wait-promotion", Of: to})
+	h.mark(ms+6500, to, fleet.TraceEvent{Word: fleet.MarkPromoted, Of: to, Offset: 1000})
+	h.mark(ms+6500, to, fleet.TraceEvent{Word: fleet.MarkServes, Of: to})
 	h.move(ms+6510, from, to)
 }
 
@@ -59,10 +59,10 @@ func (r Replay) says() string { return fmt.Sprint(r.Summary, r.Unknown) }
 // TestEachFailoverHasItsOwnMarks includes a false alarm and duplicate events.
 func TestEachFailoverHasItsOwnMarks(t *testing.T) {
 	h := history{}
-	h.mark(-50000, "n2", fleet.Mark{Word: "+sdown", Of: "n1"})
-	h.mark(-49000, "n2", fleet.Mark{Word: "-sdown", Of: "n1"})
+	h.mark(-50000, "n2", fleet.TraceEvent{Word: "+sdown", Of: "n1"})
+	h.mark(-49000, "n2", fleet.TraceEvent{Word: "-sdown", Of: "n1"})
 	h.lose(0, "n1", "n2", 1)
-	h.mark(9000, "n1", fleet.Mark{Word: fleet.MarkFollows, Of: "n1", To: "n2"})
+	h.mark(9000, "n1", fleet.TraceEvent{Word: fleet.MarkFollows, Of: "n1", To: "n2"})
 	h.lose(10000, "n2", "n1", 2)
 	h.lose(20000, "n1", "n2", 3)
 	for _, e := range maps.Clone(h) {
@@ -89,19 +89,21 @@ func TestWhatIsSaid(t *testing.T) {
 		want string
 	}{
 		"nothing of a lost node's offset": {func(history) {}, "Whether writes were lost"},
-		"a master that was cut off": {func(h history) { h.mark(9500, "n1", fleet.Mark{Word: fleet.MarkLastSeen, Of: "n1", Offset: 1700}) },
+		"a master that was cut off": {func(h history) {
+			h.mark(9500, "n1", fleet.TraceEvent{Word: fleet.MarkLastSeen, Of: "n1", Offset: 1700})
+		},
 			"3.00 s after the promotion; writes that it accepted in that time are lost} {lost at least 700 bytes"},
-		"a look before the end tells not all": {func(h history) { h.mark(-300, "n1", fleet.Mark{Word: fleet.MarkLastSeen, Of: "n1", Offset: 900}) },
+		"a look before the end tells not all": {func(h history) { h.mark(-300, "n1", fleet.TraceEvent{Word: fleet.MarkLastSeen, Of: "n1", Offset: 900}) },
 			"Which writes n1 accepted after its agent last checked"},
-		"a master that was told to end": {func(h history) { h.mark(100, "n1", fleet.Mark{Word: fleet.MarkEnding, Of: "n1", Offset: 1000}) }, "nothing: n2 has every write"},
+		"a master that was told to end": {func(h history) { h.mark(100, "n1", fleet.TraceEvent{Word: fleet.MarkEnding, Of: "n1", Offset: 1000}) }, "nothing: n2 has every write"},
 		"a hold that lapsed": {func(h history) {
-			h.mark(5800, "n1", fleet.Mark{Word: fleet.MarkHeld, Of: "n1", For: fleet.Duration(time.Second), Text: "it ran out"})
+			h.mark(5800, "n1", fleet.TraceEvent{Word: fleet.MarkHeld, Of: "n1", For: fleet.Duration(time.Second), Text: "it ran out"})
 		}, "{warning it ran out}] [Whether writes were lost"},
 		"a proxy": {func(h history) {
-			h.mark(6600, "", fleet.Mark{Word: fleet.MarkWaited, Of: "app1", Count: 12, Errors: 1, For: fleet.Duration(5 * time.Second)})
+			h.mark(6600, "", fleet.TraceEvent{Word: fleet.MarkWaited, Of: "app1", Count: 12, Errors: 1, For: fleet.Duration(5 * time.Second)})
 		}, "app1: 12 commands waited up to 5.00 s; 1 error"},
 		"a plan that came to nothing": {func(h history) { h.add(fleet.PlannedFailover(at(-9000), "Ann", "redfleet failover", "main", "n1")) }, "{why it was down}"},
-		"a return after an hour":      {func(h history) { h.mark(3600e3, "n1", fleet.Mark{Word: fleet.MarkFollows, Of: "n1", To: "n2"}) }, "new master. The clock skew"},
+		"a return after an hour":      {func(h history) { h.mark(3600e3, "n1", fleet.TraceEvent{Word: fleet.MarkFollows, Of: "n1", To: "n2"}) }, "new master. The clock skew"},
 	} {
 		h := history{}
 		h.lose(0, "n1", "n2", 1)
@@ -115,11 +117,11 @@ func TestWhatIsSaid(t *testing.T) {
 // TestAMasterThatNeedsAReplica checks that promotion alone does not end the write gap.
 func TestAMasterThatNeedsAReplica(t *testing.T) {
 	h := history{}
-	h.mark(0, "n1", fleet.Mark{Word: fleet.MarkLastSeen, Of: "n1"})
-	h.mark(400, "n1", fleet.Mark{Word: fleet.MarkEnded, Of: "n1"})
-	h.mark(600, "n3", fleet.Mark{Word: "+promoted-slave", Of: "n2"})
-	h.mark(1500, "n2", fleet.Mark{Word: fleet.MarkPromoted, Of: "n2", Count: 1})
-	h.mark(1500, "n2", fleet.Mark{Word: fleet.MarkServes, Of: "n2"})
+	h.mark(0, "n1", fleet.TraceEvent{Word: fleet.MarkLastSeen, Of: "n1"})
+	h.mark(400, "n1", fleet.TraceEvent{Word: fleet.MarkEnded, Of: "n1"})
+	h.mark(600, "n3", fleet.TraceEvent{Word: "+promoted-slave", Of: "n2"})
+	h.mark(1500, "n2", fleet.TraceEvent{Word: fleet.MarkPromoted, Of: "n2", Count: 1})
+	h.mark(1500, "n2", fleet.TraceEvent{Word: fleet.MarkServes, Of: "n2"})
 	h.move(1500, "n1", "n2")
 	if g := h.replay(0).Clients.Gap; g == nil || g.MostMS != 1500 || g.LeastMS != 0 {
 		t.Errorf("%+v", g)
@@ -142,7 +144,7 @@ func TestTextStaysText(t *testing.T) {
 	const nasty = "<script>&\"'\x00\x1b\xff\uffff]]>"
 	whole := history{}
 	whole.lose(0, "n1"+nasty, "n2", 1)
-	whole.mark(6200, nasty, fleet.Mark{Word: nasty, Of: nasty})
+	whole.mark(6200, nasty, fleet.TraceEvent{Word: nasty, Of: nasty})
 	for lacks := range whole {
 		h := maps.Clone(whole)
 		if h[lacks].Move == nil {

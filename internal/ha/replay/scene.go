@@ -20,9 +20,9 @@ const (
 	aftermath = 30 * time.Second
 )
 
-// mark is a fleet.Mark with its lane. The zero value means none.
+// mark is a fleet.TraceEvent with its lane. The zero value means none.
 type mark struct {
-	fleet.Mark
+	fleet.TraceEvent
 	lane string
 }
 
@@ -75,7 +75,7 @@ func marksOf(group string, events map[string]fleet.Event, shard int) (all marks)
 	for _, id := range slices.Sorted(maps.Keys(events)) {
 		e := events[id]
 		if e.Planned(group, e.Node) {
-			e.Marks = []fleet.Mark{{At: e.At, Word: fleet.MarkPlanned, Of: e.Node, Text: e.Why}}
+			e.Marks = []fleet.TraceEvent{{At: e.At, Word: fleet.MarkPlanned, Of: e.Node, Text: e.Why}}
 		}
 		for _, one := range e.Marks {
 			m := mark{one, e.Node}
@@ -221,11 +221,11 @@ func (s *scene) steps() []Step {
 	}
 	told, returned := s.marks, s.returned()
 	if !s.promoted.known() { // use the failover event instead
-		told = append(slices.Clone(told), mark{fleet.Mark{At: s.At, Word: fleet.MarkPromoted, Of: s.To}, nodeOf(s.To)})
+		told = append(slices.Clone(told), mark{fleet.TraceEvent{At: s.At, Word: fleet.MarkPromoted, Of: s.To}, nodeOf(s.To)})
 		slices.SortStableFunc(told, func(a, b mark) int { return a.At.Compare(b.At) })
 	}
 	for _, m := range told {
-		text, n := describe(m.Mark), len(steps)
+		text, n := describe(m.TraceEvent), len(steps)
 		switch {
 		case !s.shown(m, returned):
 		case m.Word == fleet.MarkServes && n > 0 && steps[n-1].Word == fleet.MarkPromoted && steps[n-1].At.Equal(m.At):

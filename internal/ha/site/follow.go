@@ -61,11 +61,11 @@ func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.
 // the other site's replicas, or its master. A master with min-replicas-to-write is excluded,
 // because a standby must not keep it writable when it is partitioned from its own replicas.
 func (c Case) upstreams() Servers {
-	active := c.Others.Those(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
+	active := c.Others.Filter(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
 	for _, class := range []Servers{
-		c.earlierPeers().Those(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
-		active.Those(func(s Server) bool { return s.Link && !s.Hidden }),
-		active.Those(func(s Server) bool { return s.Master && !s.Counts }),
+		c.earlierPeers().Filter(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
+		active.Filter(func(s Server) bool { return s.Link && !s.Hidden }),
+		active.Filter(func(s Server) bool { return s.Master && !s.Counts }),
 	} {
 		if len(class) > 0 {
 			return class

@@ -29,7 +29,7 @@ type Promotion struct {
 
 // Promote predicts the outcome of a promotion from the site's state and the servers' replies.
 func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
-	ready := own.Those(func(s Server) bool { return !s.Loading })
+	ready := own.Filter(func(s Server) bool { return !s.Loading })
 	switch {
 	case is.State == fleet.SiteActive:
 		return p, errors.New("it is already the active site")
@@ -81,16 +81,16 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	return p, nil
 }
 
-// LastWritesIn is how long a lossy promotion still waits for the last writes if the other site is
+// LastWritesTimeout is how long a lossy promotion still waits for the last writes if the other site is
 // reachable.
-const LastWritesIn = 5 * time.Second
+const LastWritesTimeout = 5 * time.Second
 
 // Lossy returns the promotion that applies if the operator accepts data loss.
 func (p Promotion) Lossy() Promotion {
 	if p.Planned {
 		p.Planned, p.Says = false, fmt.Sprintf("The other site's master is %d bytes ahead of %s. The promotion requests that it stop "+
 			"and waits up to %s: writes not replicated by then are lost.",
-			*p.Behind, p.Node, LastWritesIn)
+			*p.Behind, p.Node, LastWritesTimeout)
 	}
 	return p
 }

@@ -81,7 +81,7 @@ func (c Case) park(reason string) []Step {
 		return c.step(Park, Server{}, reason)
 	}
 	steps := c.step(Yield, Server{}, reason)
-	steps[0].Heirs = c.Others.Those(func(s Server) bool { return s.Mark.State == fleet.SiteClaiming })
+	steps[0].Heirs = c.Others.Filter(func(s Server) bool { return s.Mark.State == fleet.SiteClaiming })
 	return steps
 }
 
@@ -136,7 +136,7 @@ func (c Case) attach() ([]Step, string) {
 	if !c.Own.Asked() {
 		return nil, "querying the other local servers"
 	}
-	masters := c.Own.Those(func(s Server) bool {
+	masters := c.Own.Filter(func(s Server) bool {
 		return s.Node != c.Self.Node && s.Master && s.Mark.State.Serves() && s.Mark.Epoch >= c.Memory.Epoch
 	})
 	switch first := c.Memory.First == c.Self.Node; {
@@ -161,7 +161,7 @@ func (c Case) attach() ([]Step, string) {
 // fellBack reports whether the server restarted and a promotion would now choose a peer.
 func (c Case) fellBack() bool {
 	data := []fleet.SiteData{c.Self.SiteData}
-	for _, s := range c.Own.Those(func(s Server) bool { return s.Node != c.Self.Node && s.Keys > 0 }) {
+	for _, s := range c.Own.Filter(func(s Server) bool { return s.Node != c.Self.Node && s.Keys > 0 }) {
 		data = append(data, s.SiteData)
 	}
 	return c.Self.Silent < 0 && (Furthest(data) != 0 || c.Self.Keys == 0 && len(data) > 1)
@@ -186,7 +186,7 @@ func Report(c Case) fleet.SiteReport {
 	r := fleet.SiteReport{Site: m.Site, Detached: m.Detached, Reached: len(c.Others.Answering())}
 	r.Rival = m.State.Owns() && c.Others.has(func(s Server) bool { return s.Mark.State.Owns() && s.Mark.Epoch == m.Epoch })
 	r.Link = m.State.Follows() && c.Fed(self)
-	for _, s := range c.Others.Those(func(s Server) bool { return r.Link && s.ReplID == self.ReplID }) {
+	for _, s := range c.Others.Filter(func(s Server) bool { return r.Link && s.ReplID == self.ReplID }) {
 		r.Behind = max(r.Behind, s.Offset-self.Offset)
 	}
 	r.Whole = m.State == fleet.SiteClaiming && self.Answered && !c.Others.has(func(s Server) bool { return s.Master }) &&

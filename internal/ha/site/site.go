@@ -117,13 +117,13 @@ func (all Servers) has(is func(Server) bool) bool {
 	return found
 }
 
-// Those returns the servers that replied and match the predicate.
-func (all Servers) Those(is func(Server) bool) Servers {
+// Filter returns the servers that replied and match the predicate.
+func (all Servers) Filter(is func(Server) bool) Servers {
 	return slices.DeleteFunc(slices.Clone(all), func(s Server) bool { return !s.Answered || !is(s) })
 }
 
 // Answering returns the servers that replied.
-func (all Servers) Answering() Servers { return all.Those(func(Server) bool { return true }) }
+func (all Servers) Answering() Servers { return all.Filter(func(Server) bool { return true }) }
 
 // Asked reports whether every server has a recent query result.
 func (all Servers) Asked() bool {
@@ -134,10 +134,10 @@ func (all Servers) Asked() bool {
 // server. A higher epoch fences a site that owned the group.
 func Learn(s fleet.Site, own, others Servers) fleet.Site {
 	epoch := s.Epoch
-	for _, v := range others.Those(func(v Server) bool { return v.Mark.State.Owns() }) {
+	for _, v := range others.Filter(func(v Server) bool { return v.Mark.State.Owns() }) {
 		epoch = max(epoch, v.Mark.Epoch)
 	}
-	for _, v := range own.Those(func(v Server) bool { return !v.Mark.State.Owns() }) {
+	for _, v := range own.Filter(func(v Server) bool { return !v.Mark.State.Owns() }) {
 		epoch = max(epoch, v.Mark.Epoch)
 	}
 	if epoch > s.Epoch && s.State.Owns() {

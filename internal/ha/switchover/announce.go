@@ -31,8 +31,8 @@ type Vote struct {
 	Epoch uint64
 }
 
-// Word is the next step in announcing a new master.
-type Word struct {
+// Announcement is the next step in announcing a new master.
+type Announcement struct {
 	Do Action
 	// Master was promoted in Epoch by the sentinel with this ID.
 	Master fleet.Member
@@ -44,11 +44,11 @@ type Word struct {
 	Why  string
 }
 
-func announcement(do Action, format string, args ...any) Word {
-	return Word{Do: do, Why: fmt.Sprintf(format, args...)}
+func announcement(do Action, format string, args ...any) Announcement {
+	return Announcement{Do: do, Why: fmt.Sprintf(format, args...)}
 }
 
-// Spread returns the next step in announcing a promotion early. The leading sentinel notices the
+// NextAnnouncement returns the next step in announcing a promotion early. The leading sentinel notices the
 // promotion only at its next INFO, a second later, and meanwhile the other sentinels misdirect
 // clients. Spread announces only what the leader has decided and the chosen server confirms, in the
 // same hello that the leader is about to send.
@@ -57,7 +57,7 @@ func announcement(do Action, format string, args ...any) Word {
 // news before its INFO, however, so the other replicas are reconfigured first. They would otherwise
 // wait a full failover-timeout (hazard S12). If that would need a full sync, or anything is
 // unexpected, Spread leaves the failover to Sentinel.
-func Spread(a Asked, v Vote, servers []Server, sentinels []Sentinel) Word {
+func NextAnnouncement(a Asked, v Vote, servers []Server, sentinels []Sentinel) Announcement {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	lead := f.sentinel(a.Of.Addr)
 	switch {
@@ -65,7 +65,7 @@ func Spread(a Asked, v Vote, servers []Server, sentinels []Sentinel) Word {
 		return announcement(Wait, "the sentinel on %s is not responding (%s)", a.Of.Node, lead.Error)
 	case lead.Report.Master != a.Old:
 		return announcement(Over, "the sentinel on %s already reports master %s and will notify the others", a.Of.Node, lead.Report.Master)
-	case !lead.UnderWay():
+	case !lead.FailoverInProgress():
 		return announcement(Wait, "the sentinel on %s shows no failover", a.Of.Node)
 	}
 	i := slices.IndexFunc(lead.Report.Replicas, func(r fleet.SeenInstance) bool { return hasFlag(r.Flags, "promoted") })
@@ -103,7 +103,7 @@ func newest(master fleet.Addr, sentinels []Sentinel) (epoch uint64) {
 
 // repointReplicas returns the step that points the other replicas at m, or a zero Word if none is left.
 // Like Sentinel, it skips unresponsive replicas that the leader considers down.
-func repointReplicas(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
+func repointReplicas(a Asked, lead Sentinel, m Server, servers []Server) (w Announcement) {
 	for _, s := range servers {
 		switch {
 		case s.Addr == a.Old, s.Addr == m.Addr, s.Follows(m.Addr):
@@ -130,11 +130,11 @@ func countedOut(s Sentinel, replica fleet.Addr) bool {
 
 // notifySentinels returns the step that notifies sentinels that still name the old master. If one runs its
 // own failover or names a third server, the conflict is left to Sentinel.
-func notifySentinels(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w Word) {
+func notifySentinels(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w Announcement) {
 	for _, s := range sentinels {
 		switch {
 		case s.Addr == a.Of.Addr, s.Error != "", s.Report.Master == m.Addr:
-		case s.Report.Master != a.Old || s.UnderWay():
+		case s.Report.Master != a.Old || s.FailoverInProgress():
 			return announcement(Over, "the sentinel on %s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
 		case slices.ContainsFunc(s.Report.Peers, func(p fleet.SeenInstance) bool { return p.ID == v.ID && p.Addr == a.Of.Addr }):
 			w.Do, w.To = Tell, append(w.To, s.Member)

@@ -43,7 +43,7 @@ func promotion() told {
 	return t
 }
 
-func (t told) spread() Word { return Spread(t.a, t.v, t.servers, t.sentinels) }
+func (t told) spread() Announcement { return NextAnnouncement(t.a, t.v, t.servers, t.sentinels) }
 
 // follows makes n3 a replica of the promoted server.
 func (t *told) follows() { t.servers[2].Master = t.servers[1].Addr }
@@ -153,7 +153,7 @@ func TestOnlyWhatWasDecided(t *testing.T) {
 			return
 		}
 		lead, chosen := p.sentinels[2], p.servers[1]
-		if lead.Error != "" || !lead.UnderWay() || chosen.Error != "" || chosen.Role != fleet.RoleMaster || w.Master != chosen.Member || w.Epoch != p.v.Epoch {
+		if lead.Error != "" || !lead.FailoverInProgress() || chosen.Error != "" || chosen.Role != fleet.RoleMaster || w.Master != chosen.Member || w.Epoch != p.v.Epoch {
 			r.Fatalf("%+v", w)
 		}
 		for _, m := range w.To {

@@ -20,7 +20,7 @@ func Chooses(s fleet.SentinelReport, replica fleet.Addr) bool {
 // whyNotTarget explains why a replica other than Course.To could be promoted, or returns "". On a
 // failover request, Sentinel refreshes priorities older than a second but may choose before the
 // replies arrive. Both its cached priorities and the current ones must therefore favor the target.
-func whyNotTarget(c Course, f Facts) string {
+func whyNotTarget(c Params, f Facts) string {
 	if c.To == "" {
 		return ""
 	}

@@ -49,13 +49,13 @@ type Sentinel struct {
 	Report fleet.SentinelReport
 }
 
-// UnderWay reports whether the sentinel is running a failover.
-func (s Sentinel) UnderWay() bool {
+// FailoverInProgress reports whether the sentinel is running a failover.
+func (s Sentinel) FailoverInProgress() bool {
 	return strings.Contains(s.Report.MasterFlags, "failover_in_progress")
 }
 
-// Course contains the fixed parameters of a switchover.
-type Course struct {
+// Params contains the fixed parameters of a switchover.
+type Params struct {
 	DownAfter time.Duration
 	// Master is the old master. Ask is the sentinel that receives the failover request.
 	Master fleet.Member
@@ -84,9 +84,9 @@ type Facts struct {
 	// time since Course.Ask last responded, at most SinceAsked.
 	Demoted, Promoted bool
 	Silent            time.Duration
-	// Heirs lists the replication IDs of servers promoted with all acknowledged writes. If one
+	// Successors lists the replication IDs of servers promoted with all acknowledged writes. If one
 	// stops responding, Sentinel promotes a successor from its history.
-	Heirs []string
+	Successors []string
 	// Late is set if the caller stalled just before sending the request.
 	Late bool
 	// Stop is set if the switchover was canceled.
@@ -138,11 +138,11 @@ func Pause(downAfter time.Duration) time.Duration { return min(downAfter*3/5, ma
 // after the request, writes are paused for at most 90% of down-after: half a pause before the
 // request and a full pause after it.
 //
-// A live caller extends the pause beyond down-after while the failover runs (see HoldOn), even
+// A live caller extends the pause beyond down-after while the failover runs (see ShouldRenewPause), even
 // though other sentinels may then consider the master down. Unpausing would be worse: the chosen
 // replica can take over at any time, and writes acknowledged until then would be lost.
 func CatchUp(downAfter time.Duration) time.Duration { return Pause(downAfter) / 3 }
 
-// HoldOn reports whether to renew the pause because half of it has elapsed. It is false before the
+// ShouldRenewPause reports whether to renew the pause because half of it has elapsed. It is false before the
 // request, so that a failed attempt lasts at most one pause.
-func HoldOn(c Course, f Facts) bool { return f.Asked && f.Left <= Pause(c.DownAfter)/2 }
+func ShouldRenewPause(c Params, f Facts) bool { return f.Asked && f.Left <= Pause(c.DownAfter)/2 }

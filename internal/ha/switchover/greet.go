@@ -10,7 +10,7 @@ import (
 // sentinel would otherwise send clients to the old master for up to another second. The
 // announcement is the next hello of the peer from. It ends the sentinel's failover, so Greet
 // returns a zero Word while that failover has work left.
-func Greet(a Asked, master fleet.Addr, servers []Server, sentinels []Sentinel) (from fleet.Member, w Word) {
+func Greet(a Asked, master fleet.Addr, servers []Server, sentinels []Sentinel) (from fleet.Member, w Announcement) {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	lead, m := f.sentinel(a.Of.Addr), f.server(master)
 	if lead.Report.Master != a.Old || repointReplicas(a, lead, m, servers).Do != "" {
@@ -19,7 +19,7 @@ func Greet(a Asked, master fleet.Addr, servers []Server, sentinels []Sentinel) (
 	for _, s := range sentinels {
 		known := slices.ContainsFunc(lead.Report.Peers, func(p fleet.SeenInstance) bool { return p.ID == s.Report.MyID && p.Addr == s.Addr })
 		if known && s.Report.Master == master {
-			return s.Member, Word{Do: Tell, Master: m.Member, Epoch: s.Report.ConfigEpoch, ID: s.Report.MyID, To: []fleet.Member{a.Of}}
+			return s.Member, Announcement{Do: Tell, Master: m.Member, Epoch: s.Report.ConfigEpoch, ID: s.Report.MyID, To: []fleet.Member{a.Of}}
 		}
 	}
 	return from, w

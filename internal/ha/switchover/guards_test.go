@@ -11,24 +11,24 @@ func TestWhichReasonIsTold(t *testing.T) {
 	t.Parallel()
 	late := func(f *Facts) { f.Late, f.Since = true, CatchUp(downAfter) }
 	for name, tt := range map[string]struct {
-		edit func(c *Course, f *Facts)
+		edit func(c *Params, f *Facts)
 		want Action
 		says string
 	}{
-		"in sync at the last moment": {func(_ *Course, f *Facts) { f.Since = CatchUp(downAfter) }, Ask, "offset 1000"},
-		"the first sentinel is asked": {func(c *Course, f *Facts) {
+		"in sync at the last moment": {func(_ *Params, f *Facts) { f.Since = CatchUp(downAfter) }, Ask, "offset 1000"},
+		"the first sentinel is asked": {func(c *Params, f *Facts) {
 			c.Ask = at(1)
 			f.Sentinels[2].Error = "timeout"
 		}, Ask, "offset 1000"},
-		"told to stop, and no master any more":      {func(_ *Course, f *Facts) { f.Stop, f.Servers[0].ReplID = true, "new" }, Back, "was cancelled"},
-		"no master any more, and held up":           {func(_ *Course, f *Facts) { late(f); f.Servers[0].ReplID = "new" }, Back, "no longer the master"},
-		"held up, and the pause is over":            {func(_ *Course, f *Facts) { late(f); f.Left = 0 }, Back, "stalled"},
-		"no master any more, and the pause is over": {func(_ *Course, f *Facts) { f.Servers[0].ReplID, f.Left = "new", 0 }, Back, "no longer the master"},
-		"the pause is over, and TILT":               {func(_ *Course, f *Facts) { f.Left, f.Sentinels[1].Report.Tilt = 0, true }, Back, "the write pause"},
-		"the master and the sentinel are silent": {func(_ *Course, f *Facts) {
+		"told to stop, and no master any more":      {func(_ *Params, f *Facts) { f.Stop, f.Servers[0].ReplID = true, "new" }, Back, "was cancelled"},
+		"no master any more, and held up":           {func(_ *Params, f *Facts) { late(f); f.Servers[0].ReplID = "new" }, Back, "no longer the master"},
+		"held up, and the pause is over":            {func(_ *Params, f *Facts) { late(f); f.Left = 0 }, Back, "stalled"},
+		"no master any more, and the pause is over": {func(_ *Params, f *Facts) { f.Servers[0].ReplID, f.Left = "new", 0 }, Back, "no longer the master"},
+		"the pause is over, and TILT":               {func(_ *Params, f *Facts) { f.Left, f.Sentinels[1].Report.Tilt = 0, true }, Back, "the write pause"},
+		"the master and the sentinel are silent": {func(_ *Params, f *Facts) {
 			f.Servers[0].Error, f.Sentinels[1].Error = "timeout", "timeout"
 		}, Wait, "the master on n1 is not responding"},
-		"a silent replica has no priority": {func(_ *Course, f *Facts) {
+		"a silent replica has no priority": {func(_ *Params, f *Facts) {
 			f.Servers[2] = Server{Member: at(3), Error: "timeout"}
 		}, Wait, "the replica on n3 is not responding"},
 	} {

@@ -53,7 +53,7 @@ func step(do Action, format string, args ...any) Step {
 // Next returns the next step for facts returned by Seen.Add. It never promotes a server. It demotes
 // the old master only in favor of a server that most sentinels name in a higher epoch, that reports
 // itself as master, and that has all acknowledged writes (promise sentinel-owns-master).
-func Next(c Course, f Facts) Step {
+func Next(c Params, f Facts) Step {
 	if f.Asked {
 		return afterRequest(c, f)
 	}
@@ -76,7 +76,7 @@ func Next(c Course, f Facts) Step {
 }
 
 // whyUnfit returns a reason not to request the failover, or "".
-func whyUnfit(c Course, f Facts) string {
+func whyUnfit(c Params, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
 	case f.Stop:
@@ -108,9 +108,9 @@ func whyUnfit(c Course, f Facts) string {
 	return ""
 }
 
-// InVain returns a reason not to pause writes yet, or "". For example, a disconnected promotable
+// WhyNotReady returns a reason not to pause writes yet, or "". For example, a disconnected promotable
 // replica could not catch up within the pause.
-func InVain(c Course, f Facts) string {
+func WhyNotReady(c Params, f Facts) string {
 	c.ReplID, c.Offset = f.server(c.Master.Addr).ReplID, 0
 	for _, s := range f.Servers {
 		if s.Error == "" && s.Role == fleet.RoleReplica && s.Priority != 0 && !s.LinkUp {
@@ -124,7 +124,7 @@ func InVain(c Course, f Facts) string {
 // acknowledged writes. All such replicas must catch up, because Sentinel chooses by offsets up to
 // 10 s old. A replica with priority 0 or without a response is ignored once the sentinel excludes
 // it too.
-func whyBehind(c Course, f Facts) string {
+func whyBehind(c Params, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
 	case m.Error != "":
@@ -176,7 +176,7 @@ func promotable(s Sentinel, addr fleet.Addr) bool {
 }
 
 // afterRequest returns the next step after the failover request.
-func afterRequest(c Course, f Facts) Step {
+func afterRequest(c Params, f Facts) Step {
 	masters := promotedOf(c, f)
 	switch len(masters) {
 	case 0:
@@ -208,7 +208,7 @@ func leavePaused(format string, args ...any) Step {
 }
 
 // afterPromotion returns the next step after m was promoted.
-func afterPromotion(c Course, f Facts, m Server) Step {
+func afterPromotion(c Params, f Facts, m Server) Step {
 	if !hasAllWrites(c, f, m) {
 		return leavePaused("the server on %s was promoted without all writes acknowledged by the master on %s (offset %d of %.8s, expected %d of %.8s)",
 			m.Node, c.Master.Node, m.SecondOffset-1, m.ReplID2, c.Offset, c.ReplID)
@@ -223,7 +223,7 @@ func afterPromotion(c Course, f Facts, m Server) Step {
 
 // demoteStep returns the next step in demoting the old master in favor of m. An unresponsive old master
 // may only be stalled, so demotion is retried until it is confirmed or the port is closed.
-func demoteStep(c Course, f Facts, m Server) Step {
+func demoteStep(c Params, f Facts, m Server) Step {
 	switch old := f.server(c.Master.Addr); {
 	case old.Follows(m.Addr):
 		return step(Done, "the server on %s is the master", m.Node)
@@ -241,17 +241,17 @@ func demoteStep(c Course, f Facts, m Server) Step {
 }
 
 // hasAllWrites reports whether m was promoted with all of the old master's acknowledged writes.
-func hasAllWrites(c Course, f Facts, m Server) bool {
-	return (m.ReplID2 == c.ReplID || slices.Contains(f.Heirs, m.ReplID2)) && m.SecondOffset > c.Offset
+func hasAllWrites(c Params, f Facts, m Server) bool {
+	return (m.ReplID2 == c.ReplID || slices.Contains(f.Successors, m.ReplID2)) && m.SecondOffset > c.Offset
 }
 
 // namedByMajority reports whether most sentinels name master in an epoch above c.Epoch.
-func namedByMajority(c Course, f Facts, master fleet.Addr) bool {
+func namedByMajority(c Params, f Facts, master fleet.Addr) bool {
 	return countNaming(c, f, master) > len(f.Sentinels)/2
 }
 
 // countNaming counts the sentinels that name master in an epoch above c.Epoch.
-func countNaming(c Course, f Facts, master fleet.Addr) (n int) {
+func countNaming(c Params, f Facts, master fleet.Addr) (n int) {
 	for _, s := range f.Sentinels {
 		if s.Error == "" && s.Report.Master == master && s.Report.ConfigEpoch > c.Epoch {
 			n++
@@ -262,7 +262,7 @@ func countNaming(c Course, f Facts, master fleet.Addr) (n int) {
 
 // beforePromotion returns the next step while no other server reports being master. Writes stay paused
 // while the failover runs or a promoted server is unresponsive.
-func beforePromotion(c Course, f Facts) Step {
+func beforePromotion(c Params, f Facts) Step {
 	ask := f.sentinel(c.Ask.Addr)
 	patient := f.SinceAsked < HoldAfterAsk
 	switch {
@@ -270,7 +270,7 @@ func beforePromotion(c Course, f Facts) Step {
 		return awaitSentinels(f, "a server was promoted but is not responding as master")
 	case f.Refused != "":
 		return step(Back, "the sentinel on %s refused: %s", c.Ask.Node, f.Refused)
-	case ask.Error == "" && ask.UnderWay():
+	case ask.Error == "" && ask.FailoverInProgress():
 		if patient {
 			return step(Wait, "the sentinel on %s is running the failover", c.Ask.Node)
 		}

@@ -20,8 +20,8 @@ func at(n int) fleet.Member {
 	return fleet.Member{Node: "n" + string(rune('0'+n)), Addr: fleet.Addr{Host: "10.0.0." + string(rune('0'+n)), Port: 6379}}
 }
 
-func course() Course {
-	return Course{DownAfter: downAfter, Master: at(1), Ask: at(2), Epoch: 7, ReplID: lineage, Offset: offset}
+func course() Params {
+	return Params{DownAfter: downAfter, Master: at(1), Ask: at(2), Epoch: 7, ReplID: lineage, Offset: offset}
 }
 
 // inSync returns facts in which all replicas are in sync, so Next returns Ask.
@@ -90,7 +90,7 @@ func TestInVain(t *testing.T) {
 	} {
 		f := inSync()
 		tt.edit(&f.Servers[2])
-		if got := InVain(course(), f); !strings.Contains(got, tt.says) || (got == "") != (tt.says == "") {
+		if got := WhyNotReady(course(), f); !strings.Contains(got, tt.says) || (got == "") != (tt.says == "") {
 			t.Errorf("%s: %q, want %q", name, got, tt.says)
 		}
 	}
@@ -207,8 +207,10 @@ func TestNextAfterAsking(t *testing.T) {
 		"two are master for too long": {promoted, func(f *Facts) {
 			f.Servers[2].Role, f.Sentinels[0].Error, f.SinceAsked = fleet.RoleMaster, "x", demoteTimeout
 		}, Leave, "n2 and n3 both"},
-		"promoted after another one":       {promoted, func(f *Facts) { f.Servers[1].ReplID2, f.Heirs = "c", []string{"c"} }, Demote, ""},
-		"the same, and it lacks something": {promoted, func(f *Facts) { f.Servers[1].ReplID2, f.Servers[1].SecondOffset, f.Heirs = "c", offset, []string{"c"} }, Leave, "without all"},
+		"promoted after another one": {promoted, func(f *Facts) { f.Servers[1].ReplID2, f.Successors = "c", []string{"c"} }, Demote, ""},
+		"the same, and it lacks something": {promoted, func(f *Facts) {
+			f.Servers[1].ReplID2, f.Servers[1].SecondOffset, f.Successors = "c", offset, []string{"c"}
+		}, Leave, "without all"},
 		"the old one follows it":           {promoted, func(f *Facts) { f.Servers[0].Role, f.Servers[0].Master = fleet.RoleReplica, at(2).Addr }, Done, ""},
 		"the old one follows another":      {promoted, func(f *Facts) { f.Servers[0].Role, f.Servers[0].Master = fleet.RoleReplica, at(3).Addr }, Demote, ""},
 		"the old one is silent":            {promoted, func(f *Facts) { f.Servers[0] = Server{Member: at(1), Error: "timeout"} }, Demote, "n2 is the master"},
@@ -358,7 +360,7 @@ func TestHoldOn(t *testing.T) {
 		left  time.Duration
 		want  bool
 	}{{true, half + 1, false}, {true, half, true}, {true, 0, true}, {false, half, false}, {false, 0, false}} {
-		if got := HoldOn(course(), Facts{Asked: tt.asked, Left: tt.left}); got != tt.want {
+		if got := ShouldRenewPause(course(), Facts{Asked: tt.asked, Left: tt.left}); got != tt.want {
 			t.Errorf("asked %v, %s left: %v", tt.asked, tt.left, got)
 		}
 	}

@@ -53,7 +53,7 @@ func (s stall) at(t time.Duration) bool { return t >= s.from && t < s.to }
 // simulated is a switchover in a three-node group. Times count from the first pause.
 type simulated struct {
 	random *rand.Rand
-	c      Course
+	c      Params
 	// inSync is when the replicas catch up.
 	now, inSync        time.Duration
 	servers, sentinels [3]stall
@@ -127,7 +127,7 @@ func (g *simulated) run() (how, bad string) {
 		if g.asked == g.now && g.until >= g.c.DownAfter {
 			return "asked", "whoever dies now leaves the writes held for down-after"
 		}
-		if f.Left = g.left(); HoldOn(g.c, f) {
+		if f.Left = g.left(); ShouldRenewPause(g.c, f) {
 			g.pause()
 		}
 		g.pass(100 * ms)

@@ -33,7 +33,7 @@ func (s *Seen) Demote(left time.Duration) {
 
 // Add records one poll and returns f combined with earlier observations. An expired pause counts
 // even if no poll saw it, because the caller may have been frozen.
-func (s *Seen) Add(c Course, f Facts) Facts {
+func (s *Seen) Add(c Params, f Facts) Facts {
 	old := f.server(c.Master.Addr)
 	if f.Left <= 0 {
 		s.Late()
@@ -43,7 +43,7 @@ func (s *Seen) Add(c Course, f Facts) Facts {
 	}
 	s.safe = s.safe || old.Gone || old.Role == fleet.RoleReplica
 	s.promoted = s.promoted || len(promotedOf(c, f)) > 0 || elsewhere(c, f)
-	f.Heirs = s.successors
+	f.Successors = s.successors
 	for _, m := range f.Servers { // replicas also reveal an unresponsive new master
 		if m.Error == "" && m.Addr != c.Master.Addr && hasAllWrites(c, f, m) && !slices.Contains(s.successors, m.ReplID) {
 			s.successors = append(s.successors, m.ReplID)
@@ -53,7 +53,7 @@ func (s *Seen) Add(c Course, f Facts) Facts {
 	if f.sentinel(c.Ask.Addr).Error == "" {
 		s.answered = f.Since
 	}
-	f.Demoted, f.Promoted, f.Silent, f.Heirs = s.demoted, s.promoted, f.Since-s.answered, s.successors
+	f.Demoted, f.Promoted, f.Silent, f.Successors = s.demoted, s.promoted, f.Since-s.answered, s.successors
 	if s.Lapsed {
 		f.Left = 0
 	}
@@ -61,7 +61,7 @@ func (s *Seen) Add(c Course, f Facts) Facts {
 }
 
 // promotedOf returns the servers other than the old master that report being master.
-func promotedOf(c Course, f Facts) (out []Server) {
+func promotedOf(c Params, f Facts) (out []Server) {
 	for _, s := range f.Servers {
 		if s.Addr != c.Master.Addr && s.Error == "" && s.Role == fleet.RoleMaster {
 			out = append(out, s)
@@ -71,7 +71,7 @@ func promotedOf(c Course, f Facts) (out []Server) {
 }
 
 // elsewhere reports whether a sentinel names a different master in a higher epoch.
-func elsewhere(c Course, f Facts) bool {
+func elsewhere(c Params, f Facts) bool {
 	return slices.ContainsFunc(f.Sentinels, func(s Sentinel) bool {
 		return s.Error == "" && s.Report.Master != c.Master.Addr && s.Report.ConfigEpoch > c.Epoch
 	})

@@ -12,8 +12,8 @@ import (
 
 // Decide reads the vote of the sentinel that received the failover request and returns the
 // announcement for the polled state.
-func (g *Group) Decide(ctx context.Context, a switchover.Asked, servers []switchover.Server, sentinels []switchover.Sentinel) switchover.Word {
-	ctx, cancel := context.WithTimeout(ctx, LookIn)
+func (g *Group) Decide(ctx context.Context, a switchover.Asked, servers []switchover.Server, sentinels []switchover.Sentinel) switchover.Announcement {
+	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
 	defer cancel()
 	var vote switchover.Vote
 	for i, s := range sentinels {
@@ -21,19 +21,19 @@ func (g *Group) Decide(ctx context.Context, a switchover.Asked, servers []switch
 			vote.ID, vote.Epoch, _ = g.sentinels[i].Vote(ctx, a.Old) // on error the vote is empty and nothing is announced
 		}
 	}
-	return switchover.Spread(a, vote, servers, sentinels)
+	return switchover.NextAnnouncement(a, vote, servers, sentinels)
 }
 
 // Repoint points the replicas in w.To at the promoted server. They need no full sync, because none
 // is ahead of its offset at promotion.
-func (g *Group) Repoint(ctx context.Context, w switchover.Word) error {
+func (g *Group) Repoint(ctx context.Context, w switchover.Announcement) error {
 	return toEach(w.To, func(m fleet.Member) error { return g.Server(m.Addr).ReplicaOf(ctx, w.Master.Addr) })
 }
 
-// Depose makes old a replica of master and, like Sentinel, disconnects its clients so that they
+// Demote makes old a replica of master and, like Sentinel, disconnects its clients so that they
 // rediscover the master. It also lifts any write pause, which would block replication and is
 // unnecessary on a replica.
-func (g *Group) Depose(ctx context.Context, old, master fleet.Addr) error {
+func (g *Group) Demote(ctx context.Context, old, master fleet.Addr) error {
 	server := g.Server(old)
 	if err := server.ReplicaOf(ctx, master); err != nil {
 		return err
@@ -41,11 +41,11 @@ func (g *Group) Depose(ctx context.Context, old, master fleet.Addr) error {
 	return errors.Join(server.EndClients(ctx), server.Unpause(ctx))
 }
 
-// TellSentinels sends the sentinels in w.To the hello that the failover leader will send shortly
+// NotifySentinels sends the sentinels in w.To the hello that the failover leader will send shortly
 // afterwards.
-func (g *Group) TellSentinels(ctx context.Context, a switchover.Asked, w switchover.Word) error {
+func (g *Group) NotifySentinels(ctx context.Context, a switchover.Asked, w switchover.Announcement) error {
 	hello := redis.Hello{Addr: a.Of.Addr, MyID: w.ID, CurrentEpoch: w.Epoch, MasterName: g.target.MasterName, Master: w.Master.Addr, ConfigEpoch: w.Epoch}
-	return toEach(w.To, func(m fleet.Member) error { return g.via.Tell(ctx, m.Addr, g.announcement, hello) })
+	return toEach(w.To, func(m fleet.Member) error { return g.via.SendHello(ctx, m.Addr, g.announcement, hello) })
 }
 
 // toEach calls do concurrently, so that an unresponsive member delays no other.

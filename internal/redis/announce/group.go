@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// LookIn is the timeout of one poll. A frozen instance delays the entire poll by this long.
-const LookIn = 400 * time.Millisecond
+// PollTimeout is the timeout of one poll. A frozen instance delays the entire poll by this long.
+const PollTimeout = 400 * time.Millisecond
 
 // Target describes the group to poll.
 type Target struct {
@@ -71,16 +71,16 @@ func (g *Group) Server(addr fleet.Addr) *redis.Server {
 	return nil
 }
 
-// Look polls all servers and sentinels concurrently. It changes nothing.
-func (g *Group) Look(ctx context.Context) ([]switchover.Server, []switchover.Sentinel) {
-	ctx, cancel := context.WithTimeout(ctx, LookIn)
+// Poll polls all servers and sentinels concurrently. It changes nothing.
+func (g *Group) Poll(ctx context.Context) ([]switchover.Server, []switchover.Sentinel) {
+	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
 	defer cancel()
 	servers := make([]switchover.Server, len(g.servers))
 	sentinels := make([]switchover.Sentinel, len(g.sentinels))
 	var all sync.WaitGroup
 	for i, c := range g.servers {
 		all.Go(func() {
-			servers[i] = Ask(ctx, g.target.Servers[i], c)
+			servers[i] = QueryServer(ctx, g.target.Servers[i], c)
 			servers[i].Master = fleet.Unalias(g.target.Servers, servers[i].Master)
 		})
 	}
@@ -99,8 +99,8 @@ func (g *Group) Look(ctx context.Context) ([]switchover.Server, []switchover.Sen
 	return servers, sentinels
 }
 
-// Ask returns the replication state of one server.
-func Ask(ctx context.Context, m fleet.Member, c *redis.Server) switchover.Server {
+// QueryServer returns the replication state of one server.
+func QueryServer(ctx context.Context, m fleet.Member, c *redis.Server) switchover.Server {
 	in, err := c.Observe(ctx)
 	switch {
 	case err != nil:

@@ -160,7 +160,7 @@ func TestJudgeRefuses(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			verdicts, err := e.Judge(t.Context(), tt.config)
+			verdicts, err := e.Validate(t.Context(), tt.config)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -277,7 +277,7 @@ func TestAStartThatHangsIsEnded(t *testing.T) {
 		cancel()
 	}()
 	defer func() { cancel(); <-watched }()
-	_, err := e.Judge(ctx, fleet.Directives{"maxmemory": {"1gb"}})
+	_, err := e.Validate(ctx, fleet.Directives{"maxmemory": {"1gb"}})
 	if err == nil || !strings.Contains(err.Error(), "not ready in time") {
 		t.Errorf("got %v", err)
 	}
@@ -291,7 +291,7 @@ func TestAStartThatHangsIsEnded(t *testing.T) {
 func TestAnotherRefusal(t *testing.T) {
 	e := installed(t)
 	e.Server = program(t, "echo 'cannot load a library'; exit 1")
-	_, err := e.Judge(t.Context(), fleet.Directives{"maxmemory": {"1gb"}})
+	_, err := e.Validate(t.Context(), fleet.Directives{"maxmemory": {"1gb"}})
 	want := "cannot validate these directives with " + e.String() + ": the engine did not start: cannot load a library"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
@@ -310,7 +310,7 @@ func TestAStartThatFailsOnce(t *testing.T) {
 		starts := filepath.Join(t.TempDir(), "starts")
 		e.Server = program(t, "echo >>'"+starts+"'; if [ $(wc -l <'"+starts+"') = "+fails+" ]; then exit 1; fi; exec "+server+` "$@"`)
 		config := fleet.Directives{"maxmemory": {"1gb"}, "hz": {"20"}, "tcp-keepalive": {"60"}}
-		v, err := e.Judge(t.Context(), config)
+		v, err := e.Validate(t.Context(), config)
 		if err != nil || len(v[0].Problems) > 0 || len(v[0].Settings) != len(config) {
 			t.Errorf("start %s fails: %v, %+v", fails, err, v)
 		}

@@ -89,7 +89,7 @@ func (c *validator) explain(ctx context.Context) error {
 	if len(configs) == 0 {
 		return nil
 	}
-	verdicts, err := c.engine.Judge(ctx, configs...)
+	verdicts, err := c.engine.Validate(ctx, configs...)
 	if err != nil {
 		return err
 	}

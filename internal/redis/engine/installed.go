@@ -12,9 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// UsualFolder is the default directory for additional engine versions, each installed as
+// DefaultDir is the default directory for additional engine versions, each installed as
 // NAME-VERSION/bin/NAME-server.
-const UsualFolder = "/opt/redfleet/engines"
+const DefaultDir = "/opt/redfleet/engines"
 
 // Program is a binary in the engines directory whose version has not been queried yet.
 type Program struct {
@@ -23,9 +23,9 @@ type Program struct {
 	Size, Modified int64
 }
 
-// Programs lists the binaries in an engines directory (UsualFolder if empty) without running them.
+// Programs lists the binaries in an engines directory (DefaultDir if empty) without running them.
 func Programs(dir string) (found []Program) {
-	dir = cmp.Or(dir, UsualFolder)
+	dir = cmp.Or(dir, DefaultDir)
 	entries, _ := os.ReadDir(dir) // missing on most nodes
 	for _, entry := range entries {
 		name, _, _ := strings.Cut(entry.Name(), "-")
@@ -37,9 +37,9 @@ func Programs(dir string) (found []Program) {
 	return found
 }
 
-// Beside queries the version of each binary and returns the engines, newest first. Unusable
+// Installed queries the version of each binary and returns the engines, newest first. Unusable
 // binaries are reported with the version from their directory name.
-func Beside(ctx context.Context, find Finder, programs []Program) (engines []Engine, unusable []fleet.EngineReport) {
+func Installed(ctx context.Context, find Finder, programs []Program) (engines []Engine, unusable []fleet.EngineReport) {
 	for _, p := range programs {
 		e, err := find(ctx, p.Name, p.Path)
 		if err == nil {
@@ -56,7 +56,7 @@ func Beside(ctx context.Context, find Finder, programs []Program) (engines []Eng
 // Choose returns the first engine that satisfies want.
 func Choose(want fleet.EngineSpec, among []Engine) (Engine, bool) {
 	for _, e := range among {
-		if e.Version != nil && want.Takes(e.Name, e.Version.String()) {
+		if e.Version != nil && want.Accepts(e.Name, e.Version.String()) {
 			return e, true
 		}
 	}
@@ -69,7 +69,7 @@ func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, dir, p
 	if want.Version == "" {
 		return find(ctx, want.Name, path)
 	}
-	beside, _ := Beside(ctx, find, slices.DeleteFunc(Programs(dir), func(p Program) bool { return p.Name != want.Name }))
+	beside, _ := Installed(ctx, find, slices.DeleteFunc(Programs(dir), func(p Program) bool { return p.Name != want.Name }))
 	if e, found := Choose(want, beside); found {
 		return e, nil
 	}
@@ -77,10 +77,10 @@ func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, dir, p
 	if e, found := Choose(want, []Engine{own}); found && err == nil {
 		return e, nil
 	}
-	return Engine{}, fmt.Errorf("%w: %s was not found; install it at %s", ErrMissing, want, Place(dir, want))
+	return Engine{}, fmt.Errorf("%w: %s was not found; install it at %s", ErrMissing, want, BinaryPath(dir, want))
 }
 
-// Place returns the path of e's binary in an engines directory.
-func Place(dir string, e fleet.EngineSpec) string {
-	return filepath.Join(cmp.Or(dir, UsualFolder), e.Name+"-"+e.Version, "bin", programOf(e.Name))
+// BinaryPath returns the path of e's binary in an engines directory.
+func BinaryPath(dir string, e fleet.EngineSpec) string {
+	return filepath.Join(cmp.Or(dir, DefaultDir), e.Name+"-"+e.Version, "bin", programOf(e.Name))
 }

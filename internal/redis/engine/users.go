@@ -11,9 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// JudgeUsers validates a group's users against the engine. Problem paths start with "user[n]". An
+// ValidateUsers validates a group's users against the engine. Problem paths start with "user[n]". An
 // error means that the engine could not be queried.
-func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology fleet.Topology) (v Verdict, err error) {
+func (e Engine) ValidateUsers(ctx context.Context, users []fleet.UserSpec, topology fleet.Topology) (v Verdict, err error) {
 	if !fleet.HasUsers(e.Version.String()) {
 		v.Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot block an application's commands to a sentinel or " +
 			"grant read-only access to keys; users need Redis 7.0 or Valkey"}}

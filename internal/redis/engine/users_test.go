@@ -29,7 +29,7 @@ func TestJudgeUsers(t *testing.T) {
 		{fleet.Cluster, "+get", "~*", "", "the slot map"},
 		{fleet.Cluster, "+get +cluster|slots", "~*", "", ""},
 	} {
-		v, err := e.JudgeUsers(t.Context(), []fleet.UserSpec{{Name: "a", Commands: []string{c.commands}, Keys: []string{c.keys}}}, c.topology)
+		v, err := e.ValidateUsers(t.Context(), []fleet.UserSpec{{Name: "a", Commands: []string{c.commands}, Keys: []string{c.keys}}}, c.topology)
 		var problems []string
 		for _, p := range v.Problems {
 			_, rule, _ := strings.Cut(p.Message, " refuses ")

@@ -39,18 +39,18 @@ type Verdict struct {
 	Warnings []fleet.Problem
 }
 
-// Judge validates configs against the engine and returns one Verdict for each, in order. Values
+// Validate validates configs against the engine and returns one Verdict for each, in order. Values
 // must be compared through these results, never as text. An error means that the engine could not
 // be queried.
 //
-// Judge starts a temporary server with one value per directive. The server exits at the first
-// invalid line, so Judge removes that line and restarts it (about 10 ms). Further values are tested
+// Validate starts a temporary server with one value per directive. The server exits at the first
+// invalid line, so Validate removes that line and restarts it (about 10 ms). Further values are tested
 // with CONFIG SET if possible, so a thousand groups cost little more than one.
-func (e Engine) Judge(ctx context.Context, configs ...fleet.Directives) ([]Verdict, error) {
+func (e Engine) Validate(ctx context.Context, configs ...fleet.Directives) ([]Verdict, error) {
 	return e.ValidateUntil(ctx, math.MaxInt, configs...)
 }
 
-// ValidateUntil is like Judge but stops after maxRefusals rejections, since each costs a start.
+// ValidateUntil is like Validate but stops after maxRefusals rejections, since each costs a start.
 // Directives not reached by then have neither a setting nor a problem.
 func (e Engine) ValidateUntil(ctx context.Context, maxRefusals int, configs ...fleet.Directives) ([]Verdict, error) {
 	if e.Model != nil {

@@ -21,7 +21,7 @@ import (
 //suite:engines
 func TestJudge(t *testing.T) {
 	e := installed(t)
-	got, err := e.Judge(t.Context(),
+	got, err := e.Validate(t.Context(),
 		fleet.Directives{"notify-keyspace-events": {"Ex"}, "maxmemory": {"512mb"}, "slave-serve-stale-data": {"no"}, "databases": {"32"}},
 		fleet.Directives{"notify-keyspace-events": {"xE"}, "MAXMEMORY": {"512MB"}, "replica-serve-stale-data": {"yes"}, "databases": {"33"}},
 		fleet.Directives{"save": {"900 1", "300 10"}, "maxmemory": {"1gb", "2gb"}, "always-show-logo": {"yes"}, "activedefrag": {"maybe"}},
@@ -60,7 +60,7 @@ func TestJudgeKeepsMaxclients(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{strconv.Itoa(n), strconv.Itoa(n + 1000), "100"} {
-		got, err := e.Judge(t.Context(), fleet.Directives{"maxclients": {want}})
+		got, err := e.Validate(t.Context(), fleet.Directives{"maxclients": {want}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestJudgeOfManyGroups(t *testing.T) {
 		configs = append(configs, fleet.Directives{"maxmemory": {fmt.Sprintf("%dmb", 100+i)}, "appendonly": {"yes"},
 			"maxmemory-policy": {[]string{"allkeys-lru", "noeviction", "volatile-ttl"}[i%3]}, "databases": {fmt.Sprint(16 + i%2)}})
 	}
-	got, err := e.Judge(t.Context(), configs...)
+	got, err := e.Validate(t.Context(), configs...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestJudgeOfManyMistakes(t *testing.T) {
 	for i := range 3000 {
 		config[fmt.Sprintf("made-up-%d", i)] = []string{"1"}
 	}
-	got, err := e.Judge(t.Context(), config)
+	got, err := e.Validate(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestCanonicalIsTheEngines(t *testing.T) {
 			config[name] = []string{redisconf.Quote(value)}
 		}
 	}
-	v, err := e.Judge(t.Context(), config)
+	v, err := e.Validate(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Folder is a data directory as left by a crash, an operator or another version. Each file holds a
+// Directory is a data directory as left by a crash, an operator or another version. Each file holds a
 // distinct key, so the keys show what was loaded.
-type Folder struct {
+type Directory struct {
 	Name string
 	// Files is ordered oldest first, one second apart.
 	Files []File
@@ -53,19 +53,19 @@ const (
 	names1   = "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
 )
 
-// Folders returns the test cases. Their names describe how they arise.
-func Folders() []Folder {
+// Directories returns the test cases. Their names describe how they arise.
+func Directories() []Directory {
 	return slices.Concat(settledCases(), rewriteCases(), emptyOrSingleAOFCases())
 }
 
 func keys(s string) Outcome { return Outcome{Keys: s} }
 
 // settledCases returns directories in which no rewrite was running, including damaged ones.
-func settledCases() []Folder {
+func settledCases() []Directory {
 	snapshot := RDB("snapshot")
 	torn := snapshot[:len(snapshot)-12]
 	refuses := Outcome{Refuses: true}
-	return []Folder{
+	return []Directory{
 		{Name: "nothing"},
 		{
 			Name:  "a snapshot alone: a backup that was put there, a server that ran with appendonly no",
@@ -130,9 +130,9 @@ func settledCases() []Folder {
 }
 
 // rewriteCases returns directories left during an AOF rewrite.
-func rewriteCases() []Folder {
+func rewriteCases() []Directory {
 	snapshot := RDB("snapshot")
-	return []Folder{
+	return []Directory{
 		{
 			Name:  "a first AOF that was not written yet: AOF was turned on, and the server killed",
 			Files: []File{{dump, snapshot}, {temp, Set("temp")}}, Off: keys("snapshot"), Begun: keys("snapshot"), Behind: true,
@@ -196,9 +196,9 @@ func rewriteCases() []Folder {
 }
 
 // emptyOrSingleAOFCases returns directories with an AOF that has no keys, or with the single AOF of Redis 6.
-func emptyOrSingleAOFCases() []Folder {
+func emptyOrSingleAOFCases() []Directory {
 	snapshot := RDB("snapshot")
-	return []Folder{
+	return []Directory{
 		{
 			Name:  "an AOF without a key, and a newer snapshot: killed in the first sync, or a backup put over a server that was empty",
 			Files: []File{{base1, RDB()}, {manifest, names1}, {incr1, ""}, {dump, snapshot}},
@@ -251,7 +251,7 @@ func emptyOrSingleAOFCases() []Folder {
 }
 
 // Before7 returns the outcomes before Redis 7.0, which loads only the single AOF when AOF is on.
-func (f Folder) Before7() (on, off Outcome) {
+func (f Directory) Before7() (on, off Outcome) {
 	for _, file := range f.Files {
 		switch {
 		case file.Path == single && file.Content != "":
@@ -265,8 +265,8 @@ func (f Folder) Before7() (on, off Outcome) {
 	return on, off
 }
 
-// Make writes the files into dir.
-func (f Folder) Make(t testing.TB, dir string) {
+// Create writes the files into dir.
+func (f Directory) Create(t testing.TB, dir string) {
 	t.Helper()
 	at := time.Now().Add(-time.Minute)
 	for _, file := range f.Files {

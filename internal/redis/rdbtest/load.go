@@ -60,7 +60,7 @@ func keysOf(addr string) ([]string, error) {
 		return nil, err
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(redistest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(redistest.Timeout)); err != nil {
 		return nil, err
 	}
 	if _, err := conn.Write([]byte("KEYS *\r\nPING\r\n")); err != nil {

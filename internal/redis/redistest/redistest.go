@@ -22,8 +22,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// Patience is the timeout of a single step, such as a reply or a shutdown.
-const Patience = 10 * time.Second
+// Timeout is the timeout of a single step, such as a reply or a shutdown.
+const Timeout = 10 * time.Second
 
 // Proc is one running process.
 type Proc struct {
@@ -97,7 +97,7 @@ func (p *Proc) Stop(sig syscall.Signal) {
 	}
 	select {
 	case <-p.running.Done():
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		_ = p.cmd.Process.Kill()
 		<-p.running.Done()
 		p.t.Errorf("redis-server did not end on %v", sig)

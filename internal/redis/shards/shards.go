@@ -174,7 +174,7 @@ func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
 }
 
 // Of returns the group's servers that the goals assign to run.
-func Of(w fleet.World, group, password string) Servers {
+func Of(w fleet.State, group, password string) Servers {
 	s := Servers{Password: password, Cluster: w.Cluster(group) != nil, Own: w.Groups[group].Roster.Own}
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
 		for _, g := range w.Goals[node].Instances {
@@ -187,16 +187,16 @@ func Of(w fleet.World, group, password string) Servers {
 }
 
 // Open is like Of, but decrypts the password from sec and uses TLS if the group does.
-func Open(w fleet.World, key secret.Key, sec fleet.Secret, via redis.Network) (Servers, error) {
-	password, err := key.Open(sec.Sealed, sec.Recipient)
+func Open(w fleet.State, key secret.Key, sec fleet.Secret, via redis.Network) (Servers, error) {
+	password, err := key.Decrypt(sec.Sealed, sec.Recipient)
 	if err != nil {
 		return Servers{}, fmt.Errorf("decrypting the password of group %q: %w", sec.Group, err)
 	}
-	issuer, err := pki.Open(key, sec)
+	issuer, err := pki.DecryptIssuer(key, sec)
 	if err != nil {
 		return Servers{}, err
 	}
 	s := Of(w, sec.Group, password.Reveal())
-	s.Network = via.Over(w.Way(sec.Group), issuer.ClientConfig())
+	s.Network = via.Over(w.TLSMode(sec.Group), issuer.ClientConfig())
 	return s, nil
 }

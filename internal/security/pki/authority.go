@@ -41,12 +41,12 @@ func NewAuthority(seal secret.Key, name string, now time.Time) (*Authority, erro
 		return nil, err
 	}
 	a := &Authority{Record: fleet.Authority{Format: fleet.Format, Fleet: name, Chain: PEM(own)}, chain: []*x509.Certificate{own}, key: key}
-	return a, a.Seal(seal)
+	return a, a.Encrypt(seal)
 }
 
-// TakeAuthority imports an existing CA from PEM. chain holds its certificate, then its parents.
+// ImportAuthority imports an existing CA from PEM. chain holds its certificate, then its parents.
 // Errors never contain key material.
-func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Authority, error) {
+func ImportAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Authority, error) {
 	if strings.Contains(key, "ENCRYPTED") {
 		return nil, errors.New("the CA key has a passphrase; use an unencrypted copy: openssl pkey -in FILE -out COPY")
 	}
@@ -58,7 +58,7 @@ func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Au
 	if err := a.checkUsable(now); err != nil {
 		return nil, fmt.Errorf("%q cannot be the fleet CA: %w", a.chain[0].Subject, err)
 	}
-	return a, a.Seal(seal)
+	return a, a.Encrypt(seal)
 }
 
 // checkUsable checks that clients would accept certificates issued under the CA.
@@ -93,8 +93,8 @@ func authority(record fleet.Authority, key string) (*Authority, error) {
 	return &Authority{Record: record, chain: chain, key: signer}, nil
 }
 
-// OpenAuthority decrypts a CA record.
-func OpenAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
+// DecryptAuthority decrypts a CA record.
+func DecryptAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
 	if !key.Holds(record.Recipient) {
 		return nil, fmt.Errorf("fleet CA: %w: it was encrypted for %s, but the local key is %s", secret.ErrWrongKey, record.Recipient, key.Recipient())
 	}
@@ -109,8 +109,8 @@ func OpenAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
 	return authority(record, string(text))
 }
 
-// Seal encrypts the CA's private key for key and stores it in a.Record.
-func (a *Authority) Seal(key secret.Key) error {
+// Encrypt encrypts the CA's private key for key and stores it in a.Record.
+func (a *Authority) Encrypt(key secret.Key) error {
 	text, err := keyPEM(a.key)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (a *Authority) NewIssuer(group, recipient string, now time.Time) (i fleet.I
 	if err != nil {
 		return i, err
 	}
-	if i.Key, err = secret.Seal(recipient, text); err != nil {
+	if i.Key, err = secret.Encrypt(recipient, text); err != nil {
 		return i, err
 	}
 	i.Own = PEM(own)
@@ -189,24 +189,24 @@ func earliestExpiry(chain []*x509.Certificate) time.Time {
 	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 
-// Reseal returns a copy of c with its private keys re-encrypted for key, or nil if c is nil.
-func Reseal(key secret.Key, c *fleet.Certificates) (_ *fleet.Certificates, err error) {
+// Reencrypt returns a copy of c with its private keys re-encrypted for key, or nil if c is nil.
+func Reencrypt(key secret.Key, c *fleet.Certificates) (_ *fleet.Certificates, err error) {
 	if c = c.Clone(); c == nil {
 		return nil, nil
 	}
 	for _, i := range c.Issuers() {
-		if i.Key, err = key.Reseal(i.Key); err != nil {
+		if i.Key, err = key.Reencrypt(i.Key); err != nil {
 			return nil, fmt.Errorf("re-encrypting the issuer: %w", err)
 		}
 	}
 	if c.Authority.Recipient == key.Recipient() {
 		return c, nil
 	}
-	a, err := OpenAuthority(key, c.Authority)
+	a, err := DecryptAuthority(key, c.Authority)
 	if err != nil {
 		return nil, err
 	}
-	err = a.Seal(key)
+	err = a.Encrypt(key)
 	c.Authority = a.Record
 	return c, err
 }

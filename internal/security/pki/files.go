@@ -44,13 +44,13 @@ func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
 		least = t.record.Withdrawn
 	}
 	lacks := func(host string) bool { return host != "" && c.VerifyHostname(host) != nil }
-	return Version(c) < least || renewalDue(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Judge(c, x509.ExtKeyUsageServerAuth, now) != nil
+	return Version(c) < least || renewalDue(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Validate(c, x509.ExtKeyUsageServerAuth, now) != nil
 }
 
 // Report returns the status of an instance that presents c and whose files are written.
 func (t *Trust) Report(h Holder, c *x509.Certificate, now time.Time) *fleet.CertificateReport {
 	r := &fleet.CertificateReport{Has: Version(c), Ends: c.NotAfter, Due: t.Due(h, c, now)}
-	if why := t.Judge(c, x509.ExtKeyUsageServerAuth, now); why != nil {
+	if why := t.Validate(c, x509.ExtKeyUsageServerAuth, now); why != nil {
 		r.Has, r.Refused = 0, why.Says
 	} else if h.Kind == fleet.KindSentinel && r.Has >= t.record.Withdrawn { // it finds later additions in tls-ca-cert-dir
 		r.Has = t.record.Changed
@@ -75,7 +75,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	o := i.now.Load()
 	life := o.record.Life.Std()
 	if h.Kind == fleet.KindSentinel {
-		life = fleet.MostCertificateLife.Std() // renewal requires a restart
+		life = fleet.MaxCertificateLife.Std() // renewal requires a restart
 		if err := writeByName(h.Dir, o.anchors()); err != nil {
 			return err
 		}

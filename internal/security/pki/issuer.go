@@ -31,8 +31,8 @@ type issuerVersion struct {
 	peerTrust *Trust
 }
 
-// Open decrypts the issuer in a group's secret. It returns nil if there is none.
-func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
+// DecryptIssuer decrypts the issuer in a group's secret. It returns nil if there is none.
+func DecryptIssuer(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 	if sec.TLS == nil {
 		return nil, nil
 	}
@@ -40,7 +40,7 @@ func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := key.Open(sec.TLS.Issuer.Key, sec.Recipient)
+	text, err := key.Decrypt(sec.TLS.Issuer.Key, sec.Recipient)
 	if err != nil {
 		return nil, fmt.Errorf("the issuer of group %s: %w", sec.Group, err)
 	}
@@ -80,7 +80,7 @@ func (i *Issuer) Trust() *Trust { return i.now.Load().peerTrust }
 // *Refusal before data is sent.
 func (i *Issuer) ClientConfig() *tls.Config {
 	return i.Asking(func(c *x509.Certificate) error {
-		return asError(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now()))
+		return asError(i.Trust().Validate(c, x509.ExtKeyUsageServerAuth, time.Now()))
 	})
 }
 
@@ -88,7 +88,7 @@ func (i *Issuer) ClientConfig() *tls.Config {
 // replace them.
 func (i *Issuer) RenewingConfig() *tls.Config {
 	return i.Asking(func(c *x509.Certificate) error {
-		return asError(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
+		return asError(i.Trust().Validate(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
 	})
 }
 
@@ -117,7 +117,7 @@ func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
 		ClientAuth:     tls.RequireAnyClientCert,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
 		VerifyConnection: verifyConnection(func(c *x509.Certificate) error {
-			return asError(i.Trust().Judge(c, x509.ExtKeyUsageClientAuth, time.Now()))
+			return asError(i.Trust().Validate(c, x509.ExtKeyUsageClientAuth, time.Now()))
 		}),
 	}
 }

@@ -45,7 +45,7 @@ func (g *group) beside(name string) *group {
 	return &group{key: g.key, ca: g.ca, sec: fleet.Secret{Group: name, Recipient: g.key.Recipient(), TLS: c}}
 }
 
-func (g *group) issuer() *Issuer { return must(Open(g.key, g.sec)) }
+func (g *group) issuer() *Issuer { return must(DecryptIssuer(g.key, g.sec)) }
 
 func (g *group) change(edit func(*fleet.Certificates)) {
 	g.sec.TLS = g.sec.TLS.Clone()
@@ -167,20 +167,20 @@ func TestAnotherKey(t *testing.T) {
 	g := newFleet()
 	both := must(g.key.Renewed())
 	next, was := both.For(both.Newest()), g.sec
-	g.sec.TLS = must(Reseal(next, g.sec.TLS))
-	_, errIssuer := Open(next.Alone(), g.sec)
-	_, errCA := OpenAuthority(next.Alone(), g.sec.TLS.Authority)
-	_, errWas := Open(g.key, was)
+	g.sec.TLS = must(Reencrypt(next, g.sec.TLS))
+	_, errIssuer := DecryptIssuer(next.Alone(), g.sec)
+	_, errCA := DecryptAuthority(next.Alone(), g.sec.TLS.Authority)
+	_, errWas := DecryptIssuer(g.key, was)
 	if err := errors.Join(errIssuer, errCA, errWas); err != nil {
 		t.Error(err)
 	}
-	_, errIssuer = Open(g.key, g.sec)
-	_, errCA = OpenAuthority(g.key, g.sec.TLS.Authority)
+	_, errIssuer = DecryptIssuer(g.key, g.sec)
+	_, errCA = DecryptAuthority(g.key, g.sec.TLS.Authority)
 	if !errors.Is(errIssuer, secret.ErrWrongKey) || !errors.Is(errCA, secret.ErrWrongKey) {
 		t.Errorf("the old key: %v, %v", errIssuer, errCA)
 	}
 	was.TLS.Issuer.Key = g.beside("other").sec.TLS.Issuer.Key
-	if _, err := Open(g.key, was); !errors.Is(err, secret.ErrDamaged) {
+	if _, err := DecryptIssuer(g.key, was); !errors.Is(err, secret.ErrDamaged) {
 		t.Errorf("the key of another issuer: %v", err)
 	}
 }
@@ -207,18 +207,18 @@ func TestTheUsersCA(t *testing.T) {
 		"no certificate found":     {private, good},
 		"has a passphrase":         {good, strings.ReplaceAll(private, "PRIVATE", "ENCRYPTED PRIVATE")},
 	} {
-		if _, err := TakeAuthority(g.key, "shop", given[0], given[1], now); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := ImportAuthority(g.key, "shop", given[0], given[1], now); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("want %q: %v", says, err)
 		}
 	}
 	before, one := g.issuer(), strings.ReplaceAll("subject=for redfleet\n"+private+good+PEM(root), "\n", "\r\n")
-	ca := must(OpenAuthority(g.key, must(TakeAuthority(g.key, g.ca.Record.Fleet, one, one, now)).Record))
+	ca := must(DecryptAuthority(g.key, must(ImportAuthority(g.key, g.ca.Record.Fleet, one, one, now)).Record))
 	client := g.client(now)
 	g.change(func(c *fleet.Certificates) { must(0, ca.Adopt(c)) })
 	if ca.Record.Chain != good+PEM(root) || !g.issuer().Trust().Summary().Ends.Equal(root.NotAfter) {
 		t.Errorf("the record has\n%s\nand ends at %s", ca.Record.Chain, g.issuer().Trust().Summary().Ends)
 	}
-	renewed := must(TakeAuthority(g.key, "shop", good+PEM(must(sign(&template, nil, rootKey.Public(), rootKey))), private, now))
+	renewed := must(ImportAuthority(g.key, "shop", good+PEM(must(sign(&template, nil, rootKey.Public(), rootKey))), private, now))
 	if got := g.issuer().Trust().Summary().Authority; got != ca.Fingerprint() || got == renewed.Fingerprint() {
 		t.Errorf("the group names its CA %s; that is %s, and with a renewed root %s", got, ca.Fingerprint(), renewed.Fingerprint())
 	}

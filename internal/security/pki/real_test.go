@@ -37,13 +37,13 @@ func (g *group) ping(t *testing.T, addr string, c *tls.Certificate) error {
 		t.Fatalf("the instance's own certificate: %v", err) // the client certificate is verified later
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(redistest.Patience))
+	_ = conn.SetDeadline(time.Now().Add(redistest.Timeout))
 	_, _ = conn.Write([]byte("PING\r\n"))
 	_, err = bufio.NewReader(conn).ReadString('\n')
 	return err
 }
 
-// TestRefusals checks that a real server and Judge reject the same certificates.
+// TestRefusals checks that a real server and Validate reject the same certificates.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	g, now := newFleet(), time.Now()
@@ -76,7 +76,7 @@ func TestRefusals(t *testing.T) {
 	server.Do("CONFIG", "SET", "tls-cert-file", filepath.Join(h.Dir, OwnFile))
 	for _, c := range cases {
 		var got Reason
-		if why := g.issuer().Trust().Judge(c.c.Leaf, x509.ExtKeyUsageClientAuth, now); why != nil {
+		if why := g.issuer().Trust().Validate(c.c.Leaf, x509.ExtKeyUsageClientAuth, now); why != nil {
 			got = why.Reason
 		}
 		if err := g.ping(t, addr, c.c); got != c.want || (err == nil) != (c.want == "") {
@@ -135,7 +135,7 @@ func TestAStrangerIsShownNoPassword(t *testing.T) {
 			t.Run(who+" to a master "+which, func(t *testing.T) {
 				l := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 				defer l.Close()
-				_ = l.SetDeadline(time.Now().Add(redistest.Patience))
+				_ = l.SetDeadline(time.Now().Add(redistest.Timeout))
 				dial(t, strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
 				heard := hear(tls.Server(must(l.Accept()), showing(c, &tls.Config{MinVersion: tls.VersionTLS12})), password)
 				if own := which == "of the group"; own && !strings.Contains(heard, password) || !own && heard != "" {
@@ -149,7 +149,7 @@ func TestAStrangerIsShownNoPassword(t *testing.T) {
 // hear acts as a master and returns its input once word arrives or the connection closes.
 func hear(c net.Conn, word string) (heard string) {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(redistest.Patience))
+	_ = c.SetDeadline(time.Now().Add(redistest.Timeout))
 	for b := make([]byte, 4096); !strings.Contains(heard, word); {
 		n, err := c.Read(b)
 		if heard += string(b[:n]); err != nil {

@@ -103,9 +103,9 @@ func refuse(why Reason, format string, a ...any) *Refusal {
 	return &Refusal{Reason: why, Says: fmt.Sprintf(format, a...)}
 }
 
-// Judge returns why the group's instances would reject c for use, or nil if they accept it. The
+// Validate returns why the group's instances would reject c for use, or nil if they accept it. The
 // names in c affect only the explanation.
-func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {
+func (t *Trust) Validate(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {
 	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
 	switch {
 	case issuer < 0 && !slices.ContainsFunc(t.clients, c.Equal):

@@ -22,28 +22,28 @@ var ErrWrongKey = errors.New("encrypted with another fleet key")
 // ErrDamaged indicates that the ciphertext is corrupt.
 var ErrDamaged = errors.New("the encrypted secret is damaged")
 
-// Seal encrypts a password for recipient and returns a base64-encoded age file.
-func Seal(recipient string, password Password) (string, error) {
+// Encrypt encrypts a password for recipient and returns a base64-encoded age file.
+func Encrypt(recipient string, password Password) (string, error) {
 	return encryptWithPrefix(recipient, "", password)
 }
 
-// SealFor is like Seal, but binds the password to a group, for callers who may manage only that
+// EncryptForGroup is like Encrypt, but binds the password to a group, for callers who may manage only that
 // group. Without the binding, they could submit another group's ciphertext and read its password on
-// their own servers. See Key.SealAnew.
-func SealFor(recipient, group string, password Password) (string, error) {
+// their own servers. See Key.EncryptAgain.
+func EncryptForGroup(recipient, group string, password Password) (string, error) {
 	return encryptWithPrefix(recipient, groupPrefix(group), password)
 }
 
 // groupPrefix returns a group-specific prefix that no valid password starts with.
 func groupPrefix(group string) string { return "for " + group + "\n" }
 
-// SealAnew checks that sealed came from SealFor for group, and re-encrypts it with Seal.
-func (k Key) SealAnew(sealed, recipient, group string) (string, error) {
+// EncryptAgain checks that sealed came from EncryptForGroup for group, and re-encrypts it with Encrypt.
+func (k Key) EncryptAgain(sealed, recipient, group string) (string, error) {
 	password, err := k.decryptWithPrefix(sealed, recipient, groupPrefix(group))
 	if err != nil {
 		return "", err
 	}
-	return Seal(recipient, password)
+	return Encrypt(recipient, password)
 }
 
 func encryptWithPrefix(recipient, mark string, password Password) (string, error) {
@@ -72,9 +72,9 @@ func encryptTo(mark string, password Password, to ...age.Recipient) (string, err
 	return base64.StdEncoding.EncodeToString(out.Bytes()), nil
 }
 
-// Open decrypts the result of Seal. It returns ErrWrongKey or ErrDamaged if decryption fails.
+// Decrypt decrypts the result of Encrypt. It returns ErrWrongKey or ErrDamaged if decryption fails.
 // recipient is the public key named in the record, and is used only in errors.
-func (k Key) Open(sealed, recipient string) (Password, error) {
+func (k Key) Decrypt(sealed, recipient string) (Password, error) {
 	return k.decryptWithPrefix(sealed, recipient, "")
 }
 
@@ -114,16 +114,16 @@ func (k Key) decryptWithPrefix(sealed, recipient, mark string) (Password, error)
 	return p, nil
 }
 
-// SealSuccessor encrypts the new password of a user for the proxies of its group. Decrypting takes both the password of
+// EncryptSuccessor encrypts the new password of a user for the proxies of its group. Decrypting takes both the password of
 // the proxy user and the user's old password, so a proxy learns it only for users whose clients it serves.
-func SealSuccessor(next Password, proxy, old string) string {
+func EncryptSuccessor(next Password, proxy, old string) string {
 	nonce := make([]byte, chacha20poly1305.NonceSizeX)
 	_, _ = rand.Read(nonce) // it never fails
 	return base64.StdEncoding.EncodeToString(successorCipher(proxy, old).Seal(nonce, nonce, []byte(next.Reveal()), nil))
 }
 
-// OpenSuccessor decrypts the result of SealSuccessor. ok is false if either password is wrong.
-func OpenSuccessor(sealed, proxy, old string) (next string, ok bool) {
+// DecryptSuccessor decrypts the result of EncryptSuccessor. ok is false if either password is wrong.
+func DecryptSuccessor(sealed, proxy, old string) (next string, ok bool) {
 	raw, _ := base64.StdEncoding.DecodeString(sealed) // corrupt input fails below
 	var nonce [chacha20poly1305.NonceSizeX]byte
 	n := copy(nonce[:], raw)

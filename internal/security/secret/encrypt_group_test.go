@@ -16,22 +16,22 @@ func TestSealedForOneGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	marked, _ := secret.SealFor(to, "cart", longest)
-	plain, _ := secret.Seal(to, longest)
+	marked, _ := secret.EncryptForGroup(to, "cart", longest)
+	plain, _ := secret.Encrypt(to, longest)
 
-	resealed, err := key.SealAnew(marked, to, "cart")
+	resealed, err := key.EncryptAgain(marked, to, "cart")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := key.Open(resealed, to); err != nil || got.Reveal() != longest.Reveal() {
+	if got, err := key.Decrypt(resealed, to); err != nil || got.Reveal() != longest.Reveal() {
 		t.Errorf("encrypted again, it is another password: %v", err)
 	}
 	for name, c := range map[string][2]string{"another group's": {marked, "car"}, "one for no group": {plain, "cart"}} {
-		if _, err := key.SealAnew(c[0], to, c[1]); err == nil || !strings.Contains(err.Error(), "not encrypted for this group") {
+		if _, err := key.EncryptAgain(c[0], to, c[1]); err == nil || !strings.Contains(err.Error(), "not encrypted for this group") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := key.Open(marked, to); err == nil {
+	if _, err := key.Decrypt(marked, to); err == nil {
 		t.Error("the mark was taken for a part of the password")
 	}
 }

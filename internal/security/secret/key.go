@@ -20,7 +20,7 @@ type Key struct {
 	identity *age.X25519Identity
 	all      []*age.X25519Identity
 	fleet    string
-	// node and origins are set for a derived key. nodes lists the nodes that Reseal also
+	// node and origins are set for a derived key. nodes lists the nodes that Reencrypt also
 	// encrypts for.
 	node           string
 	origins, nodes []string

@@ -20,9 +20,9 @@ import (
 // key that each key was derived from.
 const nodeComment, originsComment = "# redfleet machine: ", "# made from: "
 
-// OfMachine derives a node's key, which decrypts the secrets shared with that node through Among.
+// OfNode derives a node's key, which decrypts the secrets shared with that node through ForNodes.
 // During a rotation the result contains two keys.
-func (k Key) OfMachine(node string) (Key, error) {
+func (k Key) OfNode(node string) (Key, error) {
 	if k.identity == nil || k.node != "" {
 		return Key{}, errors.New("a node key can only be derived from the fleet key")
 	}
@@ -50,8 +50,8 @@ func derive(from *age.X25519Identity, node string) (*age.X25519Identity, error) 
 	return id, nil
 }
 
-// Machine returns the node that the key belongs to, or "" for the fleet key.
-func (k Key) Machine() string { return k.node }
+// Node returns the node that the key belongs to, or "" for the fleet key.
+func (k Key) Node() string { return k.node }
 
 // Origins returns the public fleet keys that k contains or was derived from, oldest first.
 func (k Key) Origins() []string {
@@ -61,10 +61,10 @@ func (k Key) Origins() []string {
 	return k.Recipients()
 }
 
-// Among returns a copy of k whose Reseal encrypts for the fleet key and exactly these nodes.
-func (k Key) Among(nodes []string) Key { k.nodes = slices.Sorted(slices.Values(nodes)); return k }
+// ForNodes returns a copy of k whose Reencrypt encrypts for the fleet key and exactly these nodes.
+func (k Key) ForNodes(nodes []string) Key { k.nodes = slices.Sorted(slices.Values(nodes)); return k }
 
-// recipients returns the recipients that Reseal encrypts for.
+// recipients returns the recipients that Reencrypt encrypts for.
 func (k Key) recipients() ([]age.Recipient, error) {
 	to := []age.Recipient{k.identity.Recipient()}
 	for _, node := range k.nodes {

@@ -31,7 +31,7 @@ func filed(t *testing.T, key secret.Key) secret.Key {
 
 func opens(t *testing.T, key secret.Key, sealed string) bool {
 	t.Helper()
-	_, err := key.Open(sealed, "")
+	_, err := key.Decrypt(sealed, "")
 	if err != nil && !errors.Is(err, secret.ErrWrongKey) {
 		t.Fatal(err)
 	}
@@ -41,13 +41,13 @@ func opens(t *testing.T, key secret.Key, sealed string) bool {
 func TestAMachineOpensWhatIsSealedAmongIt(t *testing.T) {
 	t.Parallel()
 	fleets, other := given(secret.GenerateKey()), given(secret.GenerateKey())
-	keys := map[string]secret.Key{"fleet": fleets, "n1 of another fleet": given(other.OfMachine("n1")), "proxy": given(fleets.OfProxy(nil))}
+	keys := map[string]secret.Key{"fleet": fleets, "n1 of another fleet": given(other.OfNode("n1")), "proxy": given(fleets.OfProxy(nil))}
 	for _, node := range []string{"n1", "n2", "n3"} {
-		keys[node] = filed(t, given(fleets.OfMachine(node)))
+		keys[node] = filed(t, given(fleets.OfNode(node)))
 	}
-	sealed := given(secret.Seal(fleets.Recipient(), given(secret.NewPassword("correct-horse"))))
+	sealed := given(secret.Encrypt(fleets.Recipient(), given(secret.NewPassword("correct-horse"))))
 	for _, among := range [][]string{{"n2", "n1"}, {"n1"}, {"n3", "n1"}, nil} {
-		sealed = given(fleets.Among(among).Reseal(sealed))
+		sealed = given(fleets.ForNodes(among).Reencrypt(sealed))
 		for name, key := range keys {
 			if want := name == "fleet" || slices.Contains(among, name); opens(t, key, sealed) != want {
 				t.Errorf("among %v: %s opens it: %v", among, name, !want)
@@ -56,14 +56,14 @@ func TestAMachineOpensWhatIsSealedAmongIt(t *testing.T) {
 		if stanzas := strings.Count(string(given(base64.StdEncoding.DecodeString(sealed))), "\n-> "); among == nil && stanzas != 1 {
 			t.Errorf("for the fleet's key alone it has %d stanzas", stanzas)
 		}
-		if slices.Reverse(among); given(fleets.Among(among).Reseal(sealed)) != sealed {
+		if slices.Reverse(among); given(fleets.ForNodes(among).Reencrypt(sealed)) != sealed {
 			t.Errorf("among %v it is sealed once more", among)
 		}
 	}
-	if n1 := keys["n1"]; n1.Machine() != "n1" || !slices.Equal(n1.Origins(), fleets.Recipients()) || n1.Holds(fleets.Recipient()) {
-		t.Errorf("n1's key is that of %q, from %v", n1.Machine(), n1.Origins())
+	if n1 := keys["n1"]; n1.Node() != "n1" || !slices.Equal(n1.Origins(), fleets.Recipients()) || n1.Holds(fleets.Recipient()) {
+		t.Errorf("n1's key is that of %q, from %v", n1.Node(), n1.Origins())
 	}
-	if _, err := keys["n1"].OfMachine("n2"); err == nil {
+	if _, err := keys["n1"].OfNode("n2"); err == nil {
 		t.Error("one machine makes the key of another")
 	}
 }
@@ -73,7 +73,7 @@ func TestAMachineOpensWhatIsSealedAmongIt(t *testing.T) {
 func TestAMachinesKeyStaysTheSame(t *testing.T) {
 	t.Parallel()
 	fleets := given(secret.ParseKey("test", []byte("AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX")))
-	got := given(fleets.OfMachine("n1")).Recipient() + " " + given(fleets.ForProxy("main")).Recipient()
+	got := given(fleets.OfNode("n1")).Recipient() + " " + given(fleets.ForProxy("main")).Recipient()
 	if want := "age1c7lrmz02x5rnjsuptyxsx09muceh5fj7ad6pcvz0uenj9wu5ycpqu8kcvs age1whqyejhseqwlaxek96zhdgau8kvynk00ahf7g7drwza0w549n9qsku3z0p"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -85,7 +85,7 @@ func TestKeysOfProxies(t *testing.T) {
 	all, some := filed(t, given(both.OfProxy(nil))), filed(t, given(both.OfProxy([]string{"a", "b"})))
 	for _, recipient := range both.Recipients() {
 		sealedFor := func(group string) string {
-			return given(secret.Seal(given(both.For(recipient).ForProxy(group)).Recipient(), given(secret.NewPassword("issuer"))))
+			return given(secret.Encrypt(given(both.For(recipient).ForProxy(group)).Recipient(), given(secret.NewPassword("issuer"))))
 		}
 		if !opens(t, given(all.ForProxy("c")), sealedFor("c")) || !opens(t, given(some.ForProxy("a")), sealedFor("a")) || opens(t, some, sealedFor("c")) {
 			t.Errorf("with %s a proxy opens other routes than its own", recipient)
@@ -94,7 +94,7 @@ func TestKeysOfProxies(t *testing.T) {
 	if !slices.Equal(some.Origins(), both.Recipients()) || !some.Proxy() || !all.Proxy() || both.Proxy() {
 		t.Errorf("it is from %v", some.Origins())
 	}
-	for name, key := range map[string]secret.Key{"for other groups": some, "a node's": given(both.OfMachine("n1")), "none": {}} {
+	for name, key := range map[string]secret.Key{"for other groups": some, "a node's": given(both.OfNode("n1")), "none": {}} {
 		if _, err := key.ForProxy("c"); err == nil {
 			t.Errorf("a key that is %s is taken", name)
 		}
@@ -104,7 +104,7 @@ func TestKeysOfProxies(t *testing.T) {
 func TestAMachinesFileWithoutItsComments(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "n1.key")
-	if err := given(given(secret.GenerateKey()).OfMachine("n1")).WriteKey(path); err != nil {
+	if err := given(given(secret.GenerateKey()).OfNode("n1")).WriteKey(path); err != nil {
 		t.Fatal(err)
 	}
 	for _, comment := range []string{"# made from", "# redfleet machine"} {

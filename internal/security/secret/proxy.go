@@ -15,7 +15,7 @@ const allProxies, proxyOf = "proxy of all groups", "proxy of: "
 
 // OfProxy derives the key of a proxy that serves groups, or all groups if the list is empty.
 func (k Key) OfProxy(groups []string) (Key, error) {
-	all, err := k.OfMachine(allProxies)
+	all, err := k.OfNode(allProxies)
 	if err != nil || len(groups) == 0 {
 		return all, err
 	}

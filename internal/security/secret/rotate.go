@@ -44,14 +44,14 @@ func (k Key) Renewed() (Key, error) {
 	return k, err
 }
 
-// Reseal re-encrypts a password for Recipient and the nodes set by Among. It returns sealed
+// Reencrypt re-encrypts a password for Recipient and the nodes set by ForNodes. It returns sealed
 // unchanged if it is empty or already has those recipients.
-func (k Key) Reseal(sealed string) (string, error) {
-	file, _ := base64.StdEncoding.DecodeString(sealed) // Open reports the error
-	if _, err := k.Alone().Open(sealed, ""); err == nil && k.encryptedForNodes(file) || sealed == "" {
+func (k Key) Reencrypt(sealed string) (string, error) {
+	file, _ := base64.StdEncoding.DecodeString(sealed) // Decrypt reports the error
+	if _, err := k.Alone().Decrypt(sealed, ""); err == nil && k.encryptedForNodes(file) || sealed == "" {
 		return sealed, nil
 	}
-	password, err := k.Open(sealed, "another key")
+	password, err := k.Decrypt(sealed, "another key")
 	if err != nil {
 		return "", fmt.Errorf("re-encrypting: %w", err)
 	}

@@ -32,20 +32,20 @@ func TestTwoKeys(t *testing.T) {
 	if next.Digest(password) != old.Digest(password) {
 		t.Error("a machine that has the old key alone makes another digest")
 	}
-	sealed, _ := secret.Seal(old.Recipient(), password)
-	resealed, err := next.Reseal(sealed)
-	if got, errOpen := next.Alone().Open(resealed, ""); err != nil || errOpen != nil || !got.Equal(password) {
+	sealed, _ := secret.Encrypt(old.Recipient(), password)
+	resealed, err := next.Reencrypt(sealed)
+	if got, errOpen := next.Alone().Decrypt(resealed, ""); err != nil || errOpen != nil || !got.Equal(password) {
 		t.Errorf("the new key alone: %v, %v", err, errOpen)
 	}
-	if _, err := old.Open(resealed, ""); !errors.Is(err, secret.ErrWrongKey) {
+	if _, err := old.Decrypt(resealed, ""); !errors.Is(err, secret.ErrWrongKey) {
 		t.Errorf("the old key: %v", err)
 	}
 	for _, same := range []string{resealed, ""} {
-		if got, err := next.Reseal(same); got != same || err != nil {
+		if got, err := next.Reencrypt(same); got != same || err != nil {
 			t.Errorf("what needs no sealing is another text: %v", err)
 		}
 	}
-	if _, err := stranger.Reseal(sealed); !errors.Is(err, secret.ErrWrongKey) {
+	if _, err := stranger.Reencrypt(sealed); !errors.Is(err, secret.ErrWrongKey) {
 		t.Errorf("another fleet's key: %v", err)
 	}
 }

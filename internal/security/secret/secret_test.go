@@ -129,9 +129,9 @@ func TestErrorsShowNothing(t *testing.T) {
 	_, notKey := LoadKey(write(t, planted+"\n", 0o600))
 	_, cutKey := LoadKey(write(t, private[:len(private)-1]+"\n", 0o600))
 	_, threeKeys := LoadKey(write(t, strings.Repeat(private+"\n", 3), 0o600))
-	_, noRecipient := Seal("not-a-recipient", password(t, planted))
-	_, noBase64 := k.Open(planted, k.Recipient())
-	_, noAge := k.Open(base64.StdEncoding.EncodeToString([]byte(planted)), k.Recipient())
+	_, noRecipient := Encrypt("not-a-recipient", password(t, planted))
+	_, noBase64 := k.Decrypt(planted, k.Recipient())
+	_, noAge := k.Decrypt(base64.StdEncoding.EncodeToString([]byte(planted)), k.Recipient())
 	for _, text := range []string{
 		bad(blank), bad(file), bad(mode), bad(notKey), bad(cutKey), bad(threeKeys), bad(noRecipient), bad(noBase64), bad(noAge),
 	} {
@@ -145,22 +145,22 @@ func TestSealAndOpen(t *testing.T) {
 	t.Parallel()
 	k, other := key(t), key(t)
 	p := password(t, planted)
-	sealed, err := Seal(k.Recipient(), p)
+	sealed, err := Encrypt(k.Recipient(), p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if raw, err := base64.StdEncoding.DecodeString(sealed); err != nil || bytes.Contains(raw, []byte(planted)) {
 		t.Errorf("stored as plaintext: %v", err)
 	}
-	again, err := Seal(k.Recipient(), p)
+	again, err := Encrypt(k.Recipient(), p)
 	if err != nil || again == sealed {
 		t.Errorf("two seals of one password are the same: %v", err)
 	}
-	got, err := k.Open(sealed, k.Recipient())
+	got, err := k.Decrypt(sealed, k.Recipient())
 	if err != nil || !got.Equal(p) || got.Reveal() != planted {
 		t.Errorf("open: %v", err)
 	}
-	_, err = other.Open(sealed, k.Recipient())
+	_, err = other.Decrypt(sealed, k.Recipient())
 	if !errors.Is(err, ErrWrongKey) || !strings.Contains(err.Error(), k.Recipient()) || !strings.Contains(err.Error(), other.Recipient()) {
 		t.Errorf("open with another key: %v", err)
 	}
@@ -172,14 +172,14 @@ func TestSealAndOpen(t *testing.T) {
 		"empty":        "",
 		"no base64":    "%%%",
 	} {
-		if _, err := k.Open(text, k.Recipient()); !errors.Is(err, ErrDamaged) {
+		if _, err := k.Decrypt(text, k.Recipient()); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: %v; want %v", name, err, ErrDamaged)
 		}
 	}
-	if _, err := Seal(k.Recipient(), Password{}); err == nil {
+	if _, err := Encrypt(k.Recipient(), Password{}); err == nil {
 		t.Error("no password was sealed")
 	}
-	if _, err := (Key{}).Open(sealed, k.Recipient()); !errors.Is(err, ErrNoKey) {
+	if _, err := (Key{}).Decrypt(sealed, k.Recipient()); !errors.Is(err, ErrNoKey) {
 		t.Errorf("open without a key: %v", err)
 	}
 }

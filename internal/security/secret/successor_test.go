@@ -11,11 +11,11 @@ func TestSuccessorNeedsBothPasswords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed := secret.SealSuccessor(next, "proxy", "old")
-	if got, ok := secret.OpenSuccessor(sealed, "proxy", "old"); !ok || got != next.Reveal() {
+	sealed := secret.EncryptSuccessor(next, "proxy", "old")
+	if got, ok := secret.DecryptSuccessor(sealed, "proxy", "old"); !ok || got != next.Reveal() {
 		t.Errorf("got %q, %v", got, ok)
 	}
-	if sealed == secret.SealSuccessor(next, "proxy", "old") {
+	if sealed == secret.EncryptSuccessor(next, "proxy", "old") {
 		t.Error("the nonce is repeated")
 	}
 	for name, args := range map[string][3]string{
@@ -24,7 +24,7 @@ func TestSuccessorNeedsBothPasswords(t *testing.T) {
 		"truncated":              {sealed[:8], "proxy", "old"},
 		"not base64":             {"?", "proxy", "old"},
 	} {
-		if got, ok := secret.OpenSuccessor(args[0], args[1], args[2]); ok || got != "" {
+		if got, ok := secret.DecryptSuccessor(args[0], args[1], args[2]); ok || got != "" {
 			t.Errorf("%s: got %q, %v", name, got, ok)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// Slowest is how long a client may take to send its request.
-	Slowest = 10 * time.Second
+	// RequestTimeout is how long a client may take to send its request.
+	RequestTimeout = 10 * time.Second
 
 	pollInterval  = time.Minute
 	retryInterval = 2 * time.Second
@@ -67,7 +67,7 @@ func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config,
 func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.FieldLogger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var open atomic.Int64
-	server := &http.Server{Handler: h, ReadHeaderTimeout: Slowest / 2, ReadTimeout: Slowest, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
+	server := &http.Server{Handler: h, ReadHeaderTimeout: RequestTimeout / 2, ReadTimeout: RequestTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    log.New(warningWriter{logger}, "", 0),
 		ConnState: func(c net.Conn, state http.ConnState) {

@@ -7,10 +7,10 @@ import (
 	"sync"
 )
 
-// Either returns a listener that accepts both TLS and plaintext, or l if config is nil. This keeps
-// Consul's checks, which expose no secrets, independent of certificates. Use Secure for handlers
+// DetectTLS returns a listener that accepts both TLS and plaintext, or l if config is nil. This keeps
+// Consul's checks, which expose no secrets, independent of certificates. Use RequireTLS for handlers
 // that require TLS.
-func Either(l net.Listener, config *tls.Config) net.Listener {
+func DetectTLS(l net.Listener, config *tls.Config) net.Listener {
 	if config == nil {
 		return l
 	}
@@ -59,7 +59,7 @@ func (u *detectingConn) Read(b []byte) (int, error) { return u.detect().Read(b) 
 // Write writes b, encrypting it if the client uses TLS.
 func (u *detectingConn) Write(b []byte) (int, error) { return u.detect().Write(b) }
 
-// LocalAddr returns an address from which Secure can recover the connection.
+// LocalAddr returns an address from which RequireTLS can recover the connection.
 func (u *detectingConn) LocalAddr() net.Addr { return connAddr{u.Conn.LocalAddr(), u} }
 
 type connAddr struct {
@@ -83,8 +83,8 @@ func (c *replayConn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Secure wraps h to reject plaintext requests on a listener from Either.
-func Secure(h http.Handler) http.Handler {
+// RequireTLS wraps h to reject plaintext requests on a listener from DetectTLS.
+func RequireTLS(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if at, both := r.Context().Value(http.LocalAddrContextKey).(connAddr); both {
 			if _, secure := at.of.detect().(*tls.Conn); !secure {

@@ -64,7 +64,7 @@ func Local(host netip.Addr) error {
 }
 
 // Assigned reports whether a local interface has the address now. Unlike Local it is not misled by
-// ip_nonlocal_bind, and unlike Own it needs no netlink socket. Connecting a UDP socket sends nothing.
+// ip_nonlocal_bind, and unlike HostAddrs it needs no netlink socket. Connecting a UDP socket sends nothing.
 func Assigned(addr netip.Addr) bool {
 	// IPv4 refuses to route from an address that is not assigned. IPv6 chooses the destination as the source if it is.
 	var from *net.UDPAddr
@@ -80,8 +80,8 @@ func Assigned(addr netip.Addr) bool {
 	return ok && source.AddrPort().Addr().Unmap() == addr
 }
 
-// Own returns the host's addresses, except loopback and link-local ones.
-func Own() []netip.Addr {
+// HostAddrs returns the host's addresses, except loopback and link-local ones.
+func HostAddrs() []netip.Addr {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil

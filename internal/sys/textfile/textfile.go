@@ -21,7 +21,7 @@ const MaxSize = 4 << 20
 func Read(path string) ([]byte, error) {
 	path = Path(path)
 	var b []byte
-	err := Waiting(func() (err error) {
+	err := Interruptible(func() (err error) {
 		b, err = readAll(path, os.O_RDONLY, MaxSize, nil)
 		return err
 	})
@@ -104,10 +104,10 @@ func Path(path string) string {
 // ErrInterrupted indicates that a signal arrived while waiting for input.
 var ErrInterrupted = errors.New("interrupted while waiting for input")
 
-// Waiting runs a blocking read, and abandons it with ErrInterrupted on a termination signal. This
+// Interruptible runs a blocking read, and abandons it with ErrInterrupted on a termination signal. This
 // is needed because reads from terminals and pipes ignore contexts, and redfleet catches these
 // signals to shut down gracefully.
-func Waiting(read func() error) error {
+func Interruptible(read func() error) error {
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		ends = append(ends, syscall.SIGHUP)

@@ -139,7 +139,7 @@ func Typed(in io.Reader, name string) bool {
 // readLine reads one line without buffering the answers to later prompts. It fails only if it is interrupted.
 func readLine(in io.Reader) (string, error) {
 	var line []byte
-	if err := textfile.Waiting(func() error {
+	if err := textfile.Interruptible(func() error {
 		for b := make([]byte, 1); b[0] != '\n'; line = append(line, b[0]) {
 			if n, _ := io.ReadFull(in, b); n == 0 {
 				break

@@ -56,7 +56,7 @@ instances, and reports their state. The instances keep running when the agent st
 			if err != nil {
 				return err
 			}
-			cfg.KeyFile = specfile.Handed(os.Getenv("CREDENTIALS_DIRECTORY"), cfg.KeyFile)
+			cfg.KeyFile = specfile.CredentialPath(os.Getenv("CREDENTIALS_DIRECTORY"), cfg.KeyFile)
 			log, err := newLogger(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "agent", cfg.Node)
 			if err != nil {
 				return err
@@ -176,7 +176,7 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 	var running sync.WaitGroup
 	pictures := picture.Follow(client, cfg.Fleet)
 	running.Go(func() { pictures.Run(ctx) })
-	running.Go(func() { audit.Keep(ctx, client, fleet.KeysOf(cfg.Fleet), log) })
+	running.Go(func() { audit.Maintain(ctx, client, fleet.KeysOf(cfg.Fleet), log) })
 	var notified notify.Counts
 	running.Go(func() {
 		if err := notify.Run(ctx, notify.Options{Config: cfg, Log: log, Journal: notify.Journaled(cfg), Counts: &notified}); err != nil {
@@ -217,6 +217,6 @@ func httpsConfig(ctx context.Context, cfg specfile.CoordinatorConfig, client *co
 		if err != nil {
 			return nil, err
 		}
-		return pki.OpenAuthority(key, record)
+		return pki.DecryptAuthority(key, record)
 	}, names...), nil
 }

@@ -149,7 +149,7 @@ func (f *forcedStart) authorize(ctx context.Context, name string) (*consul.Clien
 		return client, nil
 	}
 	switch {
-	case errors.Is(err, consul.ErrOut):
+	case errors.Is(err, consul.ErrUnavailable):
 		f.conn.Progress(fmt.Sprintf("warning: your role is not checked, and redfleet audit will not list this override: %v", err))
 		return nil, nil //nolint:nilnil // see above
 	case err != nil:

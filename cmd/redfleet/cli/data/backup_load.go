@@ -133,7 +133,7 @@ func (f *exportFlags) run(cmd *cobra.Command, group string) (err error) {
 	}
 	var to time.Time
 	if cmd.Flags().Changed("to") {
-		if to, err = restore.ParseMoment(f.to, time.Now()); err != nil {
+		if to, err = restore.ParseTime(f.to, time.Now()); err != nil {
 			return admin.Usagef("--to %w", err)
 		}
 	}
@@ -152,7 +152,7 @@ func (f *exportFlags) run(cmd *cobra.Command, group string) (err error) {
 		if all := storedGroups(ctx, b.store); !slices.Contains(all, b.fleet+"/"+group) {
 			err = withStoredGroups(err, all)
 		} else if !to.IsZero() {
-			err = fmt.Errorf("--to is understood as %s, and %w", to.Format(restore.Shown), err)
+			err = fmt.Errorf("--to is understood as %s, and %w", to.Format(restore.TimeLayout), err)
 		}
 	}
 	if err != nil {

@@ -111,7 +111,7 @@ func (f *importFlags) run(cmd *cobra.Command, group string) error {
 	}
 	var r importer.Result
 	if f.from == "" {
-		r, err = importer.Ask(cmd.Context(), g.Servers, f.how)
+		r, err = importer.RequestCutOver(cmd.Context(), g.Servers, f.how)
 	} else {
 		r, err = f.copyKeys(cmd, g, from)
 	}
@@ -133,7 +133,7 @@ func (f *importFlags) copyKeys(cmd *cobra.Command, g admin.LiveGroup, from impor
 	if f.cutOver {
 		o.CutOver = &f.how
 	}
-	end, err := f.conn.Session().BeginCopy(cmd.Context(), fleet.RequestImport, group)
+	end, err := f.conn.Session().BeginCopy(cmd.Context(), fleet.OperationImport, group)
 	if err != nil {
 		return importer.Result{}, nothingChanged(err)
 	}

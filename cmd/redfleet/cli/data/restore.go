@@ -140,7 +140,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 		}
 	}
 	what := fmt.Sprintf("%s, as of %s", r.Source, r.At.UTC().Format(time.RFC3339))
-	end, err := f.conn.Session().BeginCopy(ctx, fleet.RequestRestore, group)
+	end, err := f.conn.Session().BeginCopy(ctx, fleet.OperationRestore, group)
 	if err != nil {
 		return nothingChanged(err)
 	}
@@ -169,7 +169,7 @@ func (f *restoreFlags) failed(cmd *cobra.Command, group, what string, err error)
 	case errors.Is(err, restore.ErrNotNamed):
 		_ = f.conn.Session().RecordEvent(cmd.Context(), group, "restore refused: clients wrote to the group after it was checked", what) // the error reports it too
 		return overwriteError(fmt.Errorf("%w: clients have just written to the group", err), group)
-	case !errors.Is(err, restore.ErrCut):
+	case !errors.Is(err, restore.ErrInterrupted):
 		_ = f.conn.Session().RecordEvent(cmd.Context(), group, "restore stopped before changing any data", what)
 		return nothingChanged(err)
 	}

@@ -36,7 +36,7 @@ func (f *restoreFlags) source(cmd *cobra.Command, group string) (s restoreSource
 	s = restoreSource{zone: time.Local, close: func() {}}
 	var to time.Time
 	if cmd.Flags().Changed("to") { // an empty variable in a script must not mean the newest backup
-		if to, err = restore.ParseMoment(f.to, time.Now()); err != nil {
+		if to, err = restore.ParseTime(f.to, time.Now()); err != nil {
 			return s, admin.Usagef("--to %w", err)
 		}
 		s.zone = to.Location()
@@ -95,7 +95,7 @@ func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Ti
 	}
 	if own, _ := b.store.List(cmd.Context(), b.fleet+"/"+group+"/backups"); len(own) > 0 {
 		if !to.IsZero() {
-			err = fmt.Errorf("--to was interpreted as %s: %w", to.Format(restore.Shown), err)
+			err = fmt.Errorf("--to was interpreted as %s: %w", to.Format(restore.TimeLayout), err)
 		}
 		return err
 	}

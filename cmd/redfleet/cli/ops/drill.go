@@ -74,12 +74,12 @@ Exit codes: 0 completed and healthy again · 1 refused or failed · 2 not confir
 		}[kind],
 		ValidArgsFunction: cmdutil.CompleteGroups,
 	})
-	if kind.OnMachine() {
+	if kind.OnNode() {
 		cmd.Flags().StringVar(&via, "via", "", "`COMMAND` prefix for running as root on the master's node, containing {node} or {address}")
 		param.MarkLocal(cmd.Flags(), "via")
 	}
 	if kind == drill.Isolate {
-		cmd.Flags().DurationVar(&partition, "for", drill.UsualCut, "duration of the partition")
+		cmd.Flags().DurationVar(&partition, "for", drill.DefaultIsolation, "duration of the partition")
 	}
 	return cmd
 }
@@ -112,7 +112,7 @@ Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 		Args: cmdutil.ExactArgs("kill|isolate", "GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind := drill.Kind(args[0])
-			if !kind.OnMachine() {
+			if !kind.OnNode() {
 				return admin.Usagef("unknown action %q%s; use kill or isolate", args[0], admin.DidYouMean(args[0], []string{string(drill.Kill), string(drill.Isolate)}))
 			}
 			if err := admin.CheckPartition(cut); err != nil {
@@ -145,7 +145,7 @@ Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 		},
 	}
 	cmdutil.ConfigFlag(cmd, &config, "/etc/redfleet/agent.toml")
-	cmd.Flags().DurationVar(&cut, "for", drill.UsualCut, "with isolate: duration of the partition")
+	cmd.Flags().DurationVar(&cut, "for", drill.DefaultIsolation, "with isolate: duration of the partition")
 	cmd.Flags().IntVar(&shard, "shard", 0, "`NUMBER` of the server's shard, in a cluster")
 	cmdutil.YesFlag(cmd, &yes)
 	return cmd

@@ -181,7 +181,7 @@ func printOrGrant(cmd *cobra.Command, conn *cmdutil.Connection, out cmdutil.Form
 	if err != nil {
 		return err
 	}
-	if err := g.Make(cmd.Context(), client); err != nil {
+	if err := g.Create(cmd.Context(), client); err != nil {
 		return err
 	}
 	if g.Differs {

@@ -100,11 +100,11 @@ func removeFleet(cmd *cobra.Command, conn *cmdutil.Connection, out cmdutil.Forma
 	if err != nil {
 		return err
 	}
-	left, err := uninstall.Look(ctx, client, name)
+	left, err := uninstall.Inspect(ctx, client, name)
 	if err != nil {
 		return err
 	}
-	if left.Nothing() {
+	if left.Empty() {
 		return out.Printf(cmd, left, "Consul has no records of fleet %s: its name is free\n", name)
 	}
 	if !out.JSON() {

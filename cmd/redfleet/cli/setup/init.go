@@ -123,7 +123,7 @@ func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w
 		return err
 	}
 	address := cmp.Or(conn.Address, os.Getenv("CONSUL_HTTP_ADDR"))
-	plan.Consul, plan.Environment = join.Kept(env), env // the daemons do not inherit this environment
+	plan.Consul, plan.Environment = join.ConsulConfig(env), env // the daemons do not inherit this environment
 	next := view.Next{Consul: address, Environment: env}
 	if machines := next.MachinesConsul(); machines != specfile.DefaultConsul {
 		plan.Consul.Address = machines

@@ -179,7 +179,7 @@ func (r joinRun) run(ctx context.Context) error {
 	if err := consul.ForgetEnvironment(); err != nil {
 		return err
 	}
-	o.Tell = func(err error) { r.progress(fmt.Sprintf("%v; retrying for up to %s", err, consul.Patience)) }
+	o.Tell = func(err error) { r.progress(fmt.Sprintf("%v; retrying for up to %s", err, consul.RetryWindow)) }
 	plan, err := join.Prepare(ctx, o)
 	if errors.Is(err, join.ErrTaken) {
 		return admin.WithCode(admin.ExitLocked, err)

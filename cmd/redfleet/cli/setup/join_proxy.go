@@ -93,7 +93,7 @@ func describeProxy(plan *join.Plan) string {
 			continue
 		}
 		text += fmt.Sprintf("  %s: %s accepts writes, %s reads from replicas\n", g.Group, fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort})
-		if g.State == fleet.Astray {
+		if g.State == fleet.RouteWrong {
 			text += "    currently unavailable: " + g.Why + "\n"
 		}
 	}

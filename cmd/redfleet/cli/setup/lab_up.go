@@ -149,7 +149,7 @@ type LabUpDocument struct {
 
 func newLabUpDocument(r lab.Result) LabUpDocument {
 	return LabUpDocument{
-		Dir: r.Lab.Dir, Env: r.Lab.EnvFile(), Fleet: lab.Fleet, Group: lab.Group, Consul: r.Lab.ConsulAddr(), Page: r.Lab.Page(),
+		Dir: r.Lab.Dir, Env: r.Lab.EnvFile(), Fleet: lab.Fleet, Group: lab.Group, Consul: r.Lab.ConsulAddr(), Page: r.Lab.WebURL(),
 		Started: r.Took > 0, TookS: r.Took.Seconds(), Status: r.Status, Proxies: r.Lab.Plan.Proxies(),
 	}
 }
@@ -172,7 +172,7 @@ func printLab(w io.Writer, r lab.Result) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "\nweb UI: %s\n\n%s\n", r.Lab.Page(), view.Hints(hints(r), s))
+	_, err := fmt.Fprintf(w, "\nweb UI: %s\n\n%s\n", r.Lab.WebURL(), view.Hints(hints(r), s))
 	return err
 }
 

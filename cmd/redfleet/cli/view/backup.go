@@ -45,7 +45,7 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 			row[7], problems = s.bad("unusable"), append(problems, e.Problem)
 		case e.ProofProblem != "":
 			row[7], problems = s.warn("verification unreadable"), append(problems, e.ProofProblem)
-		case e.Proven():
+		case e.Verified():
 			row[7] = s.good("verified " + Age(now.Sub(e.Proof.At)) + " ago")
 		case e.Proof != nil:
 			row[7], problems = s.bad("verification failed"), append(problems, e.ID+": "+e.Proof.Problem)
@@ -127,10 +127,10 @@ func Exported(w io.Writer, group string, x restore.Exported, s Style) error {
 
 // RestorePlan writes what a restore would load and discard. Times are in now's time zone.
 func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
-	fmt.Fprintf(w, "%s: %s as of %s, %s ago\n", p.Source, keys(p.Keys), p.At.In(now.Location()).Format(restore.Shown), Age(now.Sub(p.At)))
+	fmt.Fprintf(w, "%s: %s as of %s, %s ago\n", p.Source, keys(p.Keys), p.At.In(now.Location()).Format(restore.TimeLayout), Age(now.Sub(p.At)))
 	for _, file := range p.Files {
 		if len(p.Files) > 1 || file.Name != p.Source {
-			fmt.Fprintf(w, "  %s: %s as of %s\n", file.Name, keys(file.Keys), file.At.In(now.Location()).Format(restore.Shown))
+			fmt.Fprintf(w, "  %s: %s as of %s\n", file.Name, keys(file.Keys), file.At.In(now.Location()).Format(restore.TimeLayout))
 		}
 	}
 	if p.Keys == 0 {

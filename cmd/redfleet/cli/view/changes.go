@@ -107,7 +107,7 @@ func writeDrift(w io.Writer, all []specdiff.ByHand, s Style) error {
 func Placement(w io.Writer, choices []fleet.Choice, s Style) error {
 	changes := map[string]bool{}
 	for _, c := range choices {
-		changes[c.Group] = changes[c.Group] || c.Does != fleet.Stays
+		changes[c.Group] = changes[c.Group] || c.Does != fleet.PlacementKeep
 	}
 	t := newTable(s, "group", "node", "zone", "placement", "why")
 	wrap(t, reasonWidth, 5)

@@ -49,7 +49,7 @@ func engines(list []fleet.EngineReport) string {
 }
 
 // formatInstances formats the group and role of each instance.
-func formatInstances(list []fleetstatus.Runs) string {
+func formatInstances(list []fleetstatus.Instance) string {
 	var out []string
 	for _, i := range list {
 		what := string(i.Role)
@@ -72,7 +72,7 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 	}
 	open := false
 	for _, o := range l.Operations {
-		open = open || o.Phase != fleet.RequestDone
+		open = open || o.Phase != fleet.OperationDone
 		summary := fmt.Sprintf("%s: %s", s.bold(o.What), progress(o, s))
 		if reason := strings.TrimPrefix(o.Waits+o.Outcome, "done: "); reason != "" && o.Paused == "" {
 			summary += "; " + reason
@@ -98,7 +98,7 @@ func progress(o operation.Entry, s Style) string {
 		word = fmt.Sprintf("%s, %d of %d", o.Phase, n+1, len(o.Phases))
 	}
 	switch {
-	case o.Phase == fleet.RequestDone && !o.Refused:
+	case o.Phase == fleet.OperationDone && !o.Refused:
 		return s.good(word)
 	case o.Refused:
 		return s.bad("not carried out")

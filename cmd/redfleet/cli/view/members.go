@@ -49,7 +49,7 @@ func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
 	t := newTable(s, "proxy", "address", "read port", "state")
 	for _, p := range all {
 		words := []string{s.greenIf(p.OK, p.State)}
-		if p.State == string(fleet.Idle) {
+		if p.State == string(fleet.RouteIdle) {
 			p.Why = cmp.Or(p.Why, "no client has logged in yet")
 		}
 		if p.Why != "" {

@@ -22,7 +22,7 @@ import (
 func Preview(w io.Writer, preview admin.Preview, s Style) (err error) {
 	switch p := preview.(type) {
 	case admin.Submitted:
-		if _, err = fmt.Fprintln(w, p); p.Operation.Kind == fleet.RequestRemove {
+		if _, err = fmt.Fprintln(w, p); p.Operation.Kind == fleet.OperationRemove {
 			_, err = fmt.Fprintln(w, "remove the group from your spec file too, or the next apply will recreate it")
 		}
 	case admin.ApplyPreview:

@@ -52,7 +52,7 @@ func recoveredGroups(w io.Writer, d recovery.Document, s Style) error {
 			masters := make([]string, len(g.Shards))
 			for i, shard := range g.Shards {
 				if masters[i] = s.warn("not seen"); shard.Master != nil {
-					masters[i] = fleet.Seat{Node: shard.Master.Node, Port: shard.Master.Addr.Port}.Name()
+					masters[i] = fleet.ShardMember{Node: shard.Master.Node, Port: shard.Master.Addr.Port}.Name()
 				}
 			}
 			master = strings.Join(masters, ", ")

@@ -49,8 +49,8 @@ func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 
 // describeOperation describes an operation.
 func describeOperation(r fleetstatus.Request) string {
-	words := kinds.All().Words(fleet.Request{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
-	if r.Kind == fleet.RequestReplace {
+	words := kinds.All().Words(fleet.Operation{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
+	if r.Kind == fleet.OperationReplace {
 		words += " in " + strings.Join(r.Groups, ", ")
 	}
 	return words

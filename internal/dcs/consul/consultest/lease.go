@@ -210,7 +210,7 @@ func (e *env) term(ctx context.Context, client *consul.Client, held *consul.Held
 		}
 	}
 	// A conflict on the number also means a lost lease, since only holders write it.
-	if !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrOut) {
+	if !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrUnavailable) {
 		return err
 	}
 	<-ctx.Done()

@@ -240,12 +240,12 @@ func silence(t *testing.T, e *env) {
 	e.register(t, refuses)
 	e.register(t, dead)
 	ctx, stop := context.WithCancel(t.Context())
-	var watched fleet.Silence
-	_ = e.WatchSilent(ctx, e.name, func(now map[string]fleet.Silence) {
-		if _, wrong := now[fleet.Placed("n1", "a")]; wrong {
+	var watched fleet.MissedCheck
+	_ = e.WatchSilent(ctx, e.name, func(now map[string]fleet.MissedCheck) {
+		if _, wrong := now[fleet.QualifiedID("n1", "a")]; wrong {
 			t.Errorf("an agent that answers is silent: %v", now)
 		}
-		if found, ok := now[fleet.Placed("n2", "a")]; ok {
+		if found, ok := now[fleet.QualifiedID("n2", "a")]; ok {
 			watched = found
 			stop()
 		}

@@ -61,7 +61,7 @@ func renewAndDestroy(t *testing.T, e *env) {
 
 func shortTTL(t *testing.T, e *env) {
 	_, err := e.CreateSession(t.Context(), e.name, 5*time.Second, 0) // the default minimum is 10 s
-	if err == nil || errors.Is(err, consul.ErrOut) {
+	if err == nil || errors.Is(err, consul.ErrUnavailable) {
 		t.Errorf("error %v, want one about the TTL", err)
 	}
 }

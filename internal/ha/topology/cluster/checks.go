@@ -35,15 +35,15 @@ const (
 // Checks returns the common per-shard checks followed by the cluster-wide checks.
 func (Topology) Checks(common []health.Check) []health.Check {
 	return append(common,
-		health.Check{Name: CheckSlots, Needs: fleet.KindRedis, Look: checkSlots},
-		health.Check{Name: CheckState, Needs: fleet.KindRedis, Look: checkState},
-		health.Check{Name: CheckAgreement, Needs: fleet.KindRedis, Look: checkAgreement},
-		health.Check{Name: CheckBus, Needs: fleet.KindRedis, Look: checkBus},
-		health.Check{Name: CheckMasters, Needs: fleet.KindRedis, Look: checkMasters})
+		health.Check{Name: CheckSlots, Needs: fleet.KindRedis, Run: checkSlots},
+		health.Check{Name: CheckState, Needs: fleet.KindRedis, Run: checkState},
+		health.Check{Name: CheckAgreement, Needs: fleet.KindRedis, Run: checkAgreement},
+		health.Check{Name: CheckBus, Needs: fleet.KindRedis, Run: checkBus},
+		health.Check{Name: CheckMasters, Needs: fleet.KindRedis, Run: checkMasters})
 }
 
-// Says returns an instance's cluster report, or the zero value if it is down.
-func Says(i *health.Instance) fleet.ClusterReport {
+// ReportOf returns an instance's cluster report, or the zero value if it is down.
+func ReportOf(i *health.Instance) fleet.ClusterReport {
 	if i == nil || !i.Up || i.Report.Redis.Cluster == nil {
 		return fleet.ClusterReport{}
 	}
@@ -74,7 +74,7 @@ func live(g health.Group, ids []string) []string {
 func unserved(g health.Group) fleet.Slots {
 	rest := fleet.AllSlots()
 	for _, i := range g.Servers {
-		rest = rest.Without(Says(i).Slots)
+		rest = rest.Without(ReportOf(i).Slots)
 	}
 	return rest
 }
@@ -83,7 +83,7 @@ func unserved(g health.Group) fleet.Slots {
 // are moving or have just moved.
 func lost(g health.Group) bool {
 	live := health.Live(g.Servers)
-	inFlux := g.Moving || g.Changing && slices.ContainsFunc(live, func(i *health.Instance) bool { return Says(i).Map != Says(live[0]).Map })
+	inFlux := g.Moving || g.Changing && slices.ContainsFunc(live, func(i *health.Instance) bool { return ReportOf(i).Map != ReportOf(live[0]).Map })
 	return len(unserved(g)) > 0 && (!inFlux || len(masterlessShards(g)) > 0)
 }
 
@@ -101,7 +101,7 @@ func masterlessShards(g health.Group) []health.Shard {
 
 func checkSlots(g health.Group, f *health.Finding) {
 	f.Want, f.Seen = "every slot has exactly one master, and none is open", fmt.Sprintf("%d on %s", fleet.SlotCount, health.Count(len(voters(g)), "master"))
-	f.Rest(health.Live(g.Servers)...)
+	f.RelyOn(health.Live(g.Servers)...)
 	if lost(g) {
 		f.Fail("no running master owns slots", unserved(g).Brief())
 	}
@@ -111,7 +111,7 @@ func checkSlots(g health.Group, f *health.Finding) {
 	}
 	var claimed fleet.Slots
 	for _, i := range g.Servers {
-		says := Says(i)
+		says := ReportOf(i)
 		if twice := claimed.Common(says.Slots); len(twice) > 0 {
 			f.Fail(i.Name(), "claims slots that another master also claims:", twice.Brief())
 		}
@@ -123,10 +123,10 @@ func checkSlots(g health.Group, f *health.Finding) {
 
 func checkState(g health.Group, f *health.Finding) {
 	f.Want, f.Seen = "cluster_state is ok on every server", "ok on "+health.Count(len(health.Live(g.Servers)), "server")
-	f.Rest(health.Live(g.Servers)...)
+	f.RelyOn(health.Live(g.Servers)...)
 	var down []string
 	for _, i := range health.Live(g.Servers) {
-		if !Says(i).OK {
+		if !ReportOf(i).OK {
 			down = append(down, i.ID)
 		}
 	}
@@ -139,8 +139,8 @@ func checkAgreement(g health.Group, f *health.Finding) {
 	f.Want, f.Seen = "every server knows exactly the other members and sees the same slot owners", health.Count(len(health.Live(g.Servers)), "server")+" agree"
 	views := map[string][]string{}
 	for _, i := range health.Live(g.Servers) {
-		f.Rest(i)
-		says := Says(i)
+		f.RelyOn(i)
+		says := ReportOf(i)
 		if says.ID != i.ID {
 			f.Fail(i.Name(), "does not have its assigned cluster node ID")
 			continue
@@ -167,8 +167,8 @@ func checkBus(g health.Group, f *health.Finding) {
 	up := health.Live(g.Servers)
 	f.Want, f.Seen = "all servers reach each other on the cluster bus", health.Count(len(up)*(len(up)-1), "pair")+" connected"
 	for _, i := range up {
-		f.Rest(i)
-		if silent := live(g, slices.Concat(Says(i).Failing, Says(i).Unreached)); len(silent) > 0 {
+		f.RelyOn(i)
+		if silent := live(g, slices.Concat(ReportOf(i).Failing, ReportOf(i).Unreached)); len(silent) > 0 {
 			f.Fail(i.Name(), "cannot reach", names(g, silent), fmt.Sprintf("on the cluster bus (server port + %d)", fleet.BusOffset))
 		}
 	}
@@ -178,7 +178,7 @@ func checkBus(g health.Group, f *health.Finding) {
 func checkMasters(g health.Group, f *health.Finding) {
 	masters, on := voters(g), votersOn(g)
 	for _, s := range masters {
-		f.Rest(s.Master)
+		f.RelyOn(s.Master)
 	}
 	f.Want, f.Seen = "no node has half of the masters, or two copies of a shard", fmt.Sprintf("%s on %s", health.Count(len(masters), "master"), health.Count(len(on), "node"))
 	for _, node := range Crowded(g) {
@@ -209,5 +209,5 @@ func votersOn(g health.Group) map[string]int {
 
 // voters returns the shards whose masters are running and own slots.
 func voters(g health.Group) []health.Shard {
-	return slices.DeleteFunc(slices.Clone(g.Shards), func(s health.Shard) bool { return len(Says(s.Master).Slots) == 0 })
+	return slices.DeleteFunc(slices.Clone(g.Shards), func(s health.Shard) bool { return len(ReportOf(s.Master).Slots) == 0 })
 }

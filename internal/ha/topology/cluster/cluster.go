@@ -11,7 +11,7 @@ type Topology struct{}
 // Parts returns one part for each port that the spec may use. The layout lists the actual
 // instances.
 func (Topology) Parts(g fleet.GroupSpec) (parts []fleet.Part) {
-	for i := range min(g.PerNode(), fleet.MostSeatsOnNode) {
+	for i := range min(g.PerNode(), fleet.MaxInstancesPerNode) {
 		parts = append(parts, fleet.Part{Kind: fleet.KindRedis, Nodes: g.Nodes, Port: g.Port + i})
 	}
 	return parts

@@ -35,7 +35,7 @@ func (t Topology) First(c fence.Case) fence.Decision {
 // before the coordinator records that the cluster is formed.
 func shardHasRun(cl *fence.Cluster) bool {
 	_, shard := cl.Goal.Own()
-	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
+	return !slices.ContainsFunc(shard.Seats, func(s fleet.ShardMember) bool {
 		return !slices.ContainsFunc(cl.Peers, func(v nodesconf.View) bool {
 			n, _ := v.Node(s.ID)
 			return n.Answered
@@ -91,7 +91,7 @@ func with(d fence.Decision, v nodesconf.View) fence.Decision {
 }
 
 func follow(c fence.Case, v nodesconf.View, master string) fence.Decision {
-	seat, shard, _ := c.Cluster.Goal.Seat(master)
+	seat, shard, _ := c.Cluster.Goal.Member(master)
 	return with(fence.Follow(c, "follow", seat.Addr(), fmt.Sprintf("the master of shard %d is %s", shard.Number, seat.Name())), asReplica(v, master))
 }
 
@@ -101,7 +101,7 @@ func follow(c fence.Case, v nodesconf.View, master string) fence.Decision {
 func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	was := c.Cluster.Own.Self()
-	if _, other, seated := c.Cluster.Goal.Seat(was.Follows); seated && c.Self.HasData {
+	if _, other, seated := c.Cluster.Goal.Member(was.Follows); seated && c.Self.HasData {
 		if n, owns := owner(other, v); owns {
 			return follow(c, v, n.ID)
 		}
@@ -200,7 +200,7 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	if !found {
 		return d
 	}
-	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
+	seat, _, _ := c.Cluster.Goal.Member(says.Myself)
 	claims, _ := says.Node(v.Myself)
 	votes := len(claims.Slots) > 0 && c.DownFor < voteTimeout && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
 		mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
@@ -237,7 +237,7 @@ func failed(c fence.Case) bool {
 // allAnswer reports whether all other servers of the shard responded.
 func allAnswer(c fence.Case) bool {
 	own, shard := c.Cluster.Goal.Own()
-	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
+	return !slices.ContainsFunc(shard.Seats, func(s fleet.ShardMember) bool {
 		_, answers := viewOf(c.Cluster.Peers, s.ID)
 		return s != own && !answers
 	})

@@ -45,7 +45,7 @@ func seatGoal(own string, more ...string) *fleet.ClusterGoal {
 		if i == len(g.Shards) {
 			g.Shards = append(g.Shards, fleet.Shard{Number: i + 1, Begins: slotsFrom([]string{slotsA, slotsB, slotsC, ""}[i])})
 		}
-		g.Shards[i].Seats = append(g.Shards[i].Seats, fleet.Seat{Node: id, Host: id, Port: 6379, ID: id})
+		g.Shards[i].Seats = append(g.Shards[i].Seats, fleet.ShardMember{Node: id, Host: id, Port: 6379, ID: id})
 	}
 	return g
 }

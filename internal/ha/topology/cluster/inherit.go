@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// LayOver places a new cluster that begins with existing shards. Each has its slots in Begins, and instances with node and
+// PlaceOver places a new cluster that begins with existing shards. Each has its slots in Begins, and instances with node and
 // port; the first one is its master, and stays. Missing replicas are added, and further shards share the other slots.
-func LayOver(groupID string, g fleet.GroupSpec, machines []Machine, shards []fleet.Shard) (*fleet.Layout, error) {
+func PlaceOver(groupID string, g fleet.GroupSpec, machines []Node, shards []fleet.Shard) (*fleet.Layout, error) {
 	old, machines, free := (&fleet.Layout{Change: -1, Shards: shards}).Clone(), slices.Clone(machines), fleet.AllSlots()
 	for i := range old.Shards {
 		s := &old.Shards[i]
@@ -17,7 +17,7 @@ func LayOver(groupID string, g fleet.GroupSpec, machines []Machine, shards []fle
 		for k, seat := range s.Seats {
 			s.Seats[k].ID = ID(groupID, seat.Node, seat.Port)
 		}
-		if at := slices.IndexFunc(machines, func(m Machine) bool { return m.Name == s.Seats[0].Node }); at >= 0 {
+		if at := slices.IndexFunc(machines, func(m Node) bool { return m.Name == s.Seats[0].Node }); at >= 0 {
 			machines[at].Masters = append(machines[at].Masters, s.Seats[0].Port)
 		}
 	}
@@ -25,7 +25,7 @@ func LayOver(groupID string, g fleet.GroupSpec, machines []Machine, shards []fle
 	if least := len(shards) + min(1, free.Count()); g.Shards < least || empty > free.Count() {
 		return nil, fmt.Errorf("the data needs shards = %d", least)
 	}
-	l, err := Relay(groupID, old, g, machines)
+	l, err := PlaceChange(groupID, old, g, machines)
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ func knownView(c fence.Case) nodesconf.View {
 	goal, own := c.Cluster.Goal, c.Cluster.Own
 	out := nodesconf.View{Myself: goal.ID, CurrentEpoch: own.CurrentEpoch}
 	words := masterEntries(c)
-	for _, seat := range goal.Seats() {
+	for _, seat := range goal.Members() {
 		out.Nodes = append(out.Nodes, nodesconf.Node{ID: seat.ID, Addr: seat.Addr()})
 	}
 	free := fleet.AllSlots()

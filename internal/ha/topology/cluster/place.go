@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Machine describes a node for placement.
-type Machine struct {
+// Node describes a node for placement.
+type Node struct {
 	Name, Zone string
 	// Room is the node's limit on instances of this cluster.
 	Room int
@@ -23,9 +23,9 @@ type Machine struct {
 	Masters, Down []int
 }
 
-// Lay places a new cluster and divides the slots evenly. machines must be in spec order.
-func Lay(groupID string, g fleet.GroupSpec, machines []Machine) (*fleet.Layout, error) {
-	l, err := Relay(groupID, &fleet.Layout{Change: -1}, g, machines)
+// Place places a new cluster and divides the slots evenly. machines must be in spec order.
+func Place(groupID string, g fleet.GroupSpec, machines []Node) (*fleet.Layout, error) {
+	l, err := PlaceChange(groupID, &fleet.Layout{Change: -1}, g, machines)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +46,11 @@ func probeTag(group string, slots fleet.Slots) string {
 	}
 }
 
-// Relay returns the layout that takes a cluster from old to the spec g. An instance moves only if
+// PlaceChange returns the layout that takes a cluster from old to the spec g. An instance moves only if
 // it must, or if its node is over capacity or has two more instances than another. Surplus
 // instances and shards are marked as leaving. Shards in leave or already leaving go first, then the
 // last ones. salt is mixed into new node IDs.
-func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine, leave ...int) (*fleet.Layout, error) {
+func PlaceChange(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Node, leave ...int) (*fleet.Layout, error) {
 	if _, why := g.Unplaceable(); why != "" {
 		return nil, errors.New(why)
 	}
@@ -78,7 +78,7 @@ var ErrNoRoom = errors.New("the instances do not fit on the nodes")
 // placing is a layout under construction.
 type placing struct {
 	l      *fleet.Layout
-	nodes  []Machine
+	nodes  []Node
 	copies int
 }
 
@@ -111,7 +111,7 @@ func (p *placing) dropSurplus() {
 	}
 	for _, s := range p.l.Shards {
 		for len(staying(s)) > p.copies {
-			spare := slices.MaxFunc(staying(s), func(a, b fleet.Seat) int { return slices.Compare(p.removalScore(s, a), p.removalScore(s, b)) })
+			spare := slices.MaxFunc(staying(s), func(a, b fleet.ShardMember) int { return slices.Compare(p.removalScore(s, a), p.removalScore(s, b)) })
 			s.Seats[slices.Index(s.Seats, spare)].Leaves = true
 		}
 	}
@@ -119,7 +119,7 @@ func (p *placing) dropSurplus() {
 
 // removalScore scores an instance for removal, highest first. The criteria, in order, are: down, sharing a
 // zone, not a master, on a fuller node, and newer.
-func (p *placing) removalScore(s fleet.Shard, seat fleet.Seat) []int {
+func (p *placing) removalScore(s fleet.Shard, seat fleet.ShardMember) []int {
 	m := p.node(seat.Node)
 	return []int{boolToInt(slices.Contains(m.Down, seat.Port)), p.inZone(s, m.Zone), boolToInt(!slices.Contains(m.Masters, seat.Port)), p.membersOn(m.Name), slices.Index(s.Seats, seat)}
 }
@@ -131,7 +131,7 @@ func boolToInt(holds bool) int {
 	return 0
 }
 
-func (p *placing) crowded(m Machine) bool { return p.membersOn(m.Name) > m.Room }
+func (p *placing) crowded(m Node) bool { return p.membersOn(m.Name) > m.Room }
 
 // rebalanceOne moves one instance off a node that is over capacity or has two more than another. It reports
 // whether it moved any.
@@ -168,11 +168,11 @@ func (p *placing) rebalanceOne() bool {
 }
 
 // shift moves an instance to node, reusing the shard's departing instance there if any.
-func shift(s *fleet.Shard, seat fleet.Seat, node string) {
+func shift(s *fleet.Shard, seat fleet.ShardMember, node string) {
 	if there := on(s.Seats, node); there >= 0 {
 		s.Seats[there].Leaves = false
 	} else {
-		s.Seats = append(s.Seats, fleet.Seat{Node: node})
+		s.Seats = append(s.Seats, fleet.ShardMember{Node: node})
 	}
 	if at := slices.Index(s.Seats, seat); seat.ID == "" {
 		s.Seats = slices.Delete(s.Seats, at, at+1)
@@ -181,12 +181,12 @@ func shift(s *fleet.Shard, seat fleet.Seat, node string) {
 	}
 }
 
-func on(seats []fleet.Seat, node string) int {
-	return slices.IndexFunc(seats, func(seat fleet.Seat) bool { return seat.Node == node })
+func on(seats []fleet.ShardMember, node string) int {
+	return slices.IndexFunc(seats, func(seat fleet.ShardMember) bool { return seat.Node == node })
 }
 
-func staying(s fleet.Shard) []fleet.Seat {
-	return slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.Seat) bool { return seat.Leaves })
+func staying(s fleet.Shard) []fleet.ShardMember {
+	return slices.DeleteFunc(slices.Clone(s.Seats), func(seat fleet.ShardMember) bool { return seat.Leaves })
 }
 
 // fill adds the missing instances to the shards round-robin. It can overfill a node.
@@ -197,9 +197,9 @@ func (p *placing) fill() {
 			if s.Leaves || len(staying(*s)) > has {
 				continue
 			}
-			free := slices.DeleteFunc(slices.Clone(p.nodes), func(m Machine) bool { return on(s.Seats, m.Name) >= 0 })
-			best := slices.MinFunc(free, func(a, b Machine) int { return slices.Compare(p.rank(*s, a), p.rank(*s, b)) })
-			s.Seats = append(s.Seats, fleet.Seat{Node: best.Name})
+			free := slices.DeleteFunc(slices.Clone(p.nodes), func(m Node) bool { return on(s.Seats, m.Name) >= 0 })
+			best := slices.MinFunc(free, func(a, b Node) int { return slices.Compare(p.rank(*s, a), p.rank(*s, b)) })
+			s.Seats = append(s.Seats, fleet.ShardMember{Node: best.Name})
 		}
 	}
 }
@@ -207,23 +207,23 @@ func (p *placing) fill() {
 // rank scores a node for a new instance, lowest first. A master prefers free capacity, then few
 // masters on the node, then in the zone. A replica prefers another zone, then an emptier node, then
 // the node after its master's, which staggers the replicas.
-func (p *placing) rank(s fleet.Shard, m Machine) []int {
+func (p *placing) rank(s fleet.Shard, m Node) []int {
 	own, seats := staying(s), p.membersOn(m.Name)
 	if len(own) == 0 {
-		return []int{boolToInt(seats >= m.Room), p.firstInstancesOn(func(o Machine) bool { return o.Name == m.Name }), p.firstInstancesOn(func(o Machine) bool { return o.Zone == m.Zone }), seats}
+		return []int{boolToInt(seats >= m.Room), p.firstInstancesOn(func(o Node) bool { return o.Name == m.Name }), p.firstInstancesOn(func(o Node) bool { return o.Zone == m.Zone }), seats}
 	}
 	return []int{p.inZone(s, m.Zone), seats, (p.index(m.Name) - p.index(own[0].Node) + len(p.nodes)) % len(p.nodes)}
 }
 
 func (p *placing) index(node string) int {
-	return slices.IndexFunc(p.nodes, func(m Machine) bool { return m.Name == node })
+	return slices.IndexFunc(p.nodes, func(m Node) bool { return m.Name == node })
 }
 
 // node returns the named node, which must be in the spec.
-func (p *placing) node(node string) Machine { return p.nodes[p.index(node)] }
+func (p *placing) node(node string) Node { return p.nodes[p.index(node)] }
 
 // firstInstancesOn counts the shards whose first instance is on a node that satisfies such.
-func (p *placing) firstInstancesOn(such func(Machine) bool) (n int) {
+func (p *placing) firstInstancesOn(such func(Node) bool) (n int) {
 	for _, s := range p.l.Shards {
 		if own := staying(s); len(own) > 0 && such(p.node(own[0].Node)) {
 			n++
@@ -254,7 +254,7 @@ func (p *placing) inZone(s fleet.Shard, zone string) (n int) {
 
 // assignIDs assigns each new instance a unique ID and the lowest free port whose bus port is free.
 func (p *placing) assignIDs(salt string) error {
-	for place := range len(p.l.Seats()) { // the masters first, so that they have the spec's port
+	for place := range len(p.l.Members()) { // the masters first, so that they have the spec's port
 		for _, s := range p.l.Shards {
 			if place >= len(s.Seats) || s.Seats[place].ID != "" {
 				continue
@@ -275,7 +275,7 @@ func (p *placing) assignIDs(salt string) error {
 func (p *placing) taken(node string, port int) bool {
 	others := p.node(node).Taken
 	return slices.Contains(others, port) || slices.Contains(others, port+fleet.BusOffset) ||
-		slices.ContainsFunc(p.l.Seats(), func(o fleet.Seat) bool { return o.Node == node && o.Port == port })
+		slices.ContainsFunc(p.l.Members(), func(o fleet.ShardMember) bool { return o.Node == node && o.Port == port })
 }
 
 // ID derives a deterministic cluster node ID of 40 hex digits from parts.

@@ -13,14 +13,14 @@ import (
 
 // placeSite returns a spec and nodes n1, n2, ... with capacity for their share. zones is empty or
 // has one letter per node.
-func placeSite(nodes, shards, replicas int, zones string) (fleet.GroupSpec, []cluster.Machine) {
+func placeSite(nodes, shards, replicas int, zones string) (fleet.GroupSpec, []cluster.Node) {
 	g := fleet.GroupSpec{Name: "main", Topology: fleet.Cluster, Port: 7000, Shards: shards, Replicas: &replicas}
-	machines := make([]cluster.Machine, nodes)
+	machines := make([]cluster.Node, nodes)
 	for i := range nodes {
 		g.Nodes = append(g.Nodes, fmt.Sprint("n", i+1))
 	}
 	for i, name := range g.Nodes {
-		if machines[i] = (cluster.Machine{Name: name, Room: g.PerNode()}); zones != "" {
+		if machines[i] = (cluster.Node{Name: name, Room: g.PerNode()}); zones != "" {
 			machines[i].Zone = zones[i : i+1]
 		}
 	}
@@ -50,7 +50,7 @@ func undrawn(text string) *fleet.Layout {
 		_, _ = fmt.Sscanf(strings.TrimPrefix(words[0], "-"), "%d", &s.Number)
 		for _, word := range words[1:] {
 			node, port, _ := strings.Cut(strings.TrimPrefix(word, "-"), ":")
-			seat := fleet.Seat{Node: node, ID: word, Leaves: word[0] == '-'}
+			seat := fleet.ShardMember{Node: node, ID: word, Leaves: word[0] == '-'}
 			_, _ = fmt.Sscan(port, &seat.Port)
 			seat.Port += 7000
 			s.Seats = append(s.Seats, seat)
@@ -74,7 +74,7 @@ func TestLay(t *testing.T) {
 		{3, 5, 0, "", "1: n1, 2: n2, 3: n3, 4: n1:1, 5: n2:1"},
 	} {
 		g, machines := placeSite(c.nodes, c.shards, c.replicas, c.zones)
-		l, err := cluster.Lay("id", g, machines)
+		l, err := cluster.Place("id", g, machines)
 		if err != nil || drawn(l) != c.want {
 			t.Errorf("%+v: %s, %v", c, drawn(l), err)
 			continue
@@ -91,14 +91,14 @@ func TestLay(t *testing.T) {
 		}
 	}
 	g, machines := placeSite(3, 2, 1, "")
-	if _, err := cluster.Lay("id", g, machines); err == nil || !strings.Contains(err.Error(), "too few") {
+	if _, err := cluster.Place("id", g, machines); err == nil || !strings.Contains(err.Error(), "too few") {
 		t.Error(err)
 	}
 }
 
 func TestRelay(t *testing.T) {
 	const six, three = "1: n1 n4, 2: n2 n5, 3: n3 n6", "1: n1 n2:1, 2: n2 n3:1, 3: n3 n1:1"
-	type machines = []cluster.Machine
+	type machines = []cluster.Node
 	rooms := func(room ...int) func(machines) {
 		return func(m machines) {
 			for i := range m {
@@ -146,7 +146,7 @@ func TestRelay(t *testing.T) {
 			c.edit(m)
 		}
 		old := undrawn(c.was)
-		l, err := cluster.Relay("id", old, g, m, c.leave...)
+		l, err := cluster.PlaceChange("id", old, g, m, c.leave...)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = drawn(l)
@@ -164,7 +164,7 @@ func TestRelayAssignsNewIDs(t *testing.T) {
 	ids := map[string]bool{}
 	for i, salt := range []string{"a", "b", "b"} {
 		old.Change = i / 2
-		l, err := cluster.Relay(salt, old, g, machines)
+		l, err := cluster.PlaceChange(salt, old, g, machines)
 		if err != nil || l.Shards[3].Number != 7 || len(l.Shards[3].Seats[0].ID) != 40 {
 			t.Fatal(l, err)
 		}
@@ -175,7 +175,7 @@ func TestRelayAssignsNewIDs(t *testing.T) {
 	}
 	for port, fits := range map[int]bool{55534: true, 55535: false} {
 		g.Port, machines[3].Taken = port, []int{port}
-		if _, err := cluster.Relay("id", old, g, machines); (err == nil) != fits || !fits && !strings.Contains(err.Error(), "is 55536, and its cluster bus would be at 65536") {
+		if _, err := cluster.PlaceChange("id", old, g, machines); (err == nil) != fits || !fits && !strings.Contains(err.Error(), "is 55536, and its cluster bus would be at 65536") {
 			t.Errorf("from port %d: %v", port, err)
 		}
 	}
@@ -192,25 +192,25 @@ func TestPlacementHolds(t *testing.T) {
 			if _, why := g.Unplaceable(); why != "" {
 				continue
 			}
-			made, err := cluster.Lay("id", g, machines)
+			made, err := cluster.Place("id", g, machines)
 			placed(t, made, err, g, machines)
 			if last != nil {
-				made, err = cluster.Relay("id", last, g, machines)
+				made, err = cluster.PlaceChange("id", last, g, machines)
 				placed(t, made, err, g, machines)
 			}
 			last = made.Clone()
 			last.Shards = slices.DeleteFunc(last.Shards, func(s fleet.Shard) bool { return s.Leaves })
 			for i, s := range last.Shards {
-				last.Shards[i].Seats = slices.DeleteFunc(s.Seats, func(seat fleet.Seat) bool { return seat.Leaves })
+				last.Shards[i].Seats = slices.DeleteFunc(s.Seats, func(seat fleet.ShardMember) bool { return seat.Leaves })
 			}
-			if again, err := cluster.Relay("id", last, g, machines); err != nil || drawn(again) != drawn(last) {
+			if again, err := cluster.PlaceChange("id", last, g, machines); err != nil || drawn(again) != drawn(last) {
 				t.Fatalf("%s in %s does not stay: %s, %v", drawn(last), zones, drawn(again), err)
 			}
 		}
 	}
 }
 
-func placed(t *testing.T, l *fleet.Layout, err error, g fleet.GroupSpec, machines []cluster.Machine) {
+func placed(t *testing.T, l *fleet.Layout, err error, g fleet.GroupSpec, machines []cluster.Node) {
 	t.Helper()
 	if err != nil {
 		t.Fatalf("%d shards of %d on %+v: %v", g.Shards, g.Copies(), machines, err)

@@ -14,10 +14,10 @@ type Choice struct {
 	Others []string
 }
 
-// Apart returns the next switchover that spreads masters more evenly, if any. It searches for a
+// NextSpread returns the next switchover that spreads masters more evenly, if any. It searches for a
 // chain of shards from one node to a node with at least two fewer masters. The last shard in the
 // chain moves first, so that no step worsens the balance.
-func Apart(choices []Choice) (shard int, to string, due bool) {
+func NextSpread(choices []Choice) (shard int, to string, due bool) {
 	load := mastersOn(choices)
 	from := slices.Sorted(maps.Keys(load))
 	slices.SortStableFunc(from, func(a, b string) int { return load[b] - load[a] })
@@ -63,7 +63,7 @@ func Spreads(l *fleet.Layout) bool {
 		}
 	}
 	for range len(choices) * len(choices) {
-		shard, to, due := Apart(choices)
+		shard, to, due := NextSpread(choices)
 		if !due {
 			break
 		}

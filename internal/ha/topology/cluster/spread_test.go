@@ -26,7 +26,7 @@ func TestApart(t *testing.T) {
 		for i, word := range strings.Fields(shards) {
 			choices = append(choices, Choice{i + 1, word[:1], strings.Split(word[1:], "")})
 		}
-		if shard, to, due := Apart(choices); due != (want != "") || due && fmt.Sprint(shard, " ", to) != want {
+		if shard, to, due := NextSpread(choices); due != (want != "") || due && fmt.Sprint(shard, " ", to) != want {
 			t.Errorf("%s: %d to %q, want %q", shards, shard, to, want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestSpreads(t *testing.T) {
 		for _, word := range strings.Fields(shards) {
 			var s fleet.Shard
 			for _, node := range strings.Split(word, "") {
-				s.Seats = append(s.Seats, fleet.Seat{Node: strings.ToLower(node), Leaves: node < "a"})
+				s.Seats = append(s.Seats, fleet.ShardMember{Node: strings.ToLower(node), Leaves: node < "a"})
 			}
 			l.Shards = append(l.Shards, s)
 		}

@@ -15,7 +15,7 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 	if lost(g) {
 		return fleet.GroupDown, whyLost(g)
 	}
-	if at := slices.IndexFunc(voters(g), func(s health.Shard) bool { return !Says(s.Master).OK }); at >= 0 {
+	if at := slices.IndexFunc(voters(g), func(s health.Shard) bool { return !ReportOf(s.Master).OK }); at >= 0 {
 		s := voters(g)[at]
 		return fleet.GroupDown, fmt.Sprintf("%s, the master of shard %d, refuses commands (CLUSTERDOWN): it has just started, or cannot "+
 			"reach the other masters.", s.Master.Name(), s.Number)
@@ -29,7 +29,7 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 // risks describes the failures that the cluster would not survive, and shards with one copy left.
 func risks(g health.Group) (text string) {
 	alone := slices.DeleteFunc(voters(g), func(s health.Shard) bool {
-		return len(s.Servers) == 1 || slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return InStep(s, i) })
+		return len(s.Servers) == 1 || slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return InSync(s, i) })
 	})
 	if len(alone) > 0 {
 		text = " No replica is in sync in " + numbers(alone) + "."
@@ -59,7 +59,7 @@ func whyLost(g health.Group) string {
 	}
 	dead := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return len(health.Live(s.Servers)) > 0 })
 	stuck := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool {
-		return slices.ContainsFunc(health.Live(s.Servers), func(i *health.Instance) bool { return !Says(i).Unelectable })
+		return slices.ContainsFunc(health.Live(s.Servers), func(i *health.Instance) bool { return !ReportOf(i).Unelectable })
 	})
 	way := "bring a node back, or run redfleet cluster repair " + g.Spec.Name + " for other options."
 	switch {
@@ -120,14 +120,14 @@ func survives(g health.Group, gone func(*health.Instance) bool) bool {
 	for _, s := range voters(g) {
 		if !gone(s.Master) {
 			left++
-		} else if !slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return !gone(i) && InStep(s, i) }) {
+		} else if !slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return !gone(i) && InSync(s, i) }) {
 			return false
 		}
 	}
 	return left >= fleet.Majority(len(voters(g)))
 }
 
-// InStep reports whether i is a replica in sync with its shard's master.
-func InStep(s health.Shard, i *health.Instance) bool {
-	return s.Master != nil && Says(i).Follows == s.Master.ID && i.Report.Redis.Link == "up" && !i.Report.Redis.LacksKeys
+// InSync reports whether i is a replica in sync with its shard's master.
+func InSync(s health.Shard, i *health.Instance) bool {
+	return s.Master != nil && ReportOf(i).Follows == s.Master.ID && i.Report.Redis.Link == "up" && !i.Report.Redis.LacksKeys
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
-// Care lists the corrections that make a running instance match the layout. None loses data.
-type Care struct {
+// Correction lists the corrections that make a running instance match the layout. None loses data.
+type Correction struct {
 	// Forget lists the IDs of departed members. Each agent repeats CLUSTER FORGET until its
 	// instance knows none of them (hazard R5).
 	Forget []string
@@ -22,49 +22,49 @@ type Care struct {
 	Reason  string
 }
 
-// Tend returns the corrections for an instance, given its view and whether it has keys.
-func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
+// Corrections returns the corrections for an instance, given its view and whether it has keys.
+func Corrections(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Correction {
 	self := v.Self()
 	if self.ID != goal.ID {
-		return Care{Restart: !Foreign(goal, v) && (self.Replica || !keys), Reason: "it does not have its assigned cluster node ID, possibly after a hard reset"}
+		return Correction{Restart: !Foreign(goal, v) && (self.Replica || !keys), Reason: "it does not have its assigned cluster node ID, possibly after a hard reset"}
 	}
 	if ghosts := stalePeersOf(goal, v); len(ghosts) > 0 {
-		return Care{Forget: ghosts, Reason: "it still lists instances that have left the cluster"}
+		return Correction{Forget: ghosts, Reason: "it still lists instances that have left the cluster"}
 	}
 	_, shard := goal.Own()
 	if _, owns := owner(shard, v); shard.Leaves && !owns || len(self.Slots)+len(v.Importing) > 0 {
-		return Care{}
+		return Correction{}
 	}
 	master, found := leader(shard, v)
 	follows, _ := v.Node(self.Follows)
 	if len(master.Slots) == 0 && unlisted(goal, follows) {
-		return Care{}
+		return Correction{}
 	}
 	astray := self.Replica && (!shard.Has(self.Follows) || len(follows.Slots) == 0 && master.ID != follows.ID)
 	if !found {
 		spare := !keys || len(follows.Slots) > 0 // its master has all of its keys
-		return Care{Reset: spare && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
+		return Correction{Reset: spare && shard.Seats[0].ID == self.ID && withoutMaster(shard, v), Reason: fmt.Sprintf("shard %d has no slots and no master", shard.Number)}
 	}
 	switch {
 	case master.ID == self.ID, master.Failing, self.Replica && !astray:
-		return Care{}
+		return Correction{}
 	case keys && !self.Replica:
-		return Care{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another master", shard.Number)}
+		return Correction{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another master", shard.Number)}
 	}
-	return Care{Replicate: master.ID, Reason: fmt.Sprintf("it should be a replica in shard %d", shard.Number)}
+	return Correction{Replicate: master.ID, Reason: fmt.Sprintf("it should be a replica in shard %d", shard.Number)}
 }
 
 // unlisted reports whether n owns slots although the goal does not list it. The goal may be outdated: n can have joined the
 // shard, and taken over, while this node could not reach Consul.
 func unlisted(goal *fleet.ClusterGoal, n nodesconf.Node) bool {
-	_, _, seated := goal.Seat(n.ID)
+	_, _, seated := goal.Member(n.ID)
 	return !seated && len(n.Slots) > 0
 }
 
 // Foreign reports whether a view with an unexpected ID belongs to another cluster or another
 // member. A reset instance is not foreign: it has no slots, and knows this cluster or no peers.
 func Foreign(goal *fleet.ClusterGoal, v nodesconf.View) bool {
-	seated := func(n nodesconf.Node) bool { _, _, is := goal.Seat(n.ID); return is }
+	seated := func(n nodesconf.Node) bool { _, _, is := goal.Member(n.ID); return is }
 	return len(v.Self().Slots) > 0 || seated(v.Self()) || len(v.Nodes) > 1 && !slices.ContainsFunc(v.Nodes, seated)
 }
 
@@ -72,7 +72,7 @@ func Foreign(goal *fleet.ClusterGoal, v nodesconf.View) bool {
 // A responding peer may be a new member that the goal does not list yet.
 func stalePeersOf(goal *fleet.ClusterGoal, v nodesconf.View) (ids []string) {
 	for _, n := range v.Nodes {
-		_, _, seated := goal.Seat(n.ID)
+		_, _, seated := goal.Member(n.ID)
 		needed := seated || n.Handshake || len(n.Slots) > 0 || n.ID == v.Self().Follows
 		if !needed && (n.Failing || n.NoAddr || slices.Contains(goal.Retired, n.ID)) {
 			ids = append(ids, n.ID)
@@ -98,7 +98,7 @@ func leader(s fleet.Shard, v nodesconf.View) (nodesconf.Node, bool) {
 }
 
 func withoutMaster(s fleet.Shard, v nodesconf.View) bool {
-	return covered(v) && !slices.ContainsFunc(s.Seats, func(seat fleet.Seat) bool {
+	return covered(v) && !slices.ContainsFunc(s.Seats, func(seat fleet.ShardMember) bool {
 		n, _ := v.Node(seat.ID)
 		return !n.Replica
 	})
@@ -112,9 +112,9 @@ func covered(v nodesconf.View) bool {
 	return slots == fleet.SlotCount
 }
 
-// Strangers returns the members that an instance does not know, or knows at a wrong address.
-func Strangers(goal *fleet.ClusterGoal, v nodesconf.View) (seats []fleet.Seat) {
-	for _, seat := range goal.Seats() {
+// UnknownMembers returns the members that an instance does not know, or knows at a wrong address.
+func UnknownMembers(goal *fleet.ClusterGoal, v nodesconf.View) (seats []fleet.ShardMember) {
+	for _, seat := range goal.Members() {
 		n, known := v.Node(seat.ID)
 		met := slices.ContainsFunc(v.Nodes, func(o nodesconf.Node) bool { return o.Handshake && o.Addr == seat.Addr() })
 		if v.Myself == goal.ID && seat.ID != goal.ID && !met && (!known || n.Addr != seat.Addr()) {

@@ -17,7 +17,7 @@ func TestTendWithAnOutdatedGoal(t *testing.T) {
 		"a1>x a2:1=1-99 x:4=0":    "a2",
 		"a1>x a2 x y:4=" + slotsA: "a2",
 	} {
-		if care := Tend(seatGoal("a1"), sees("a1", view+others), true); care.Reset || care.Replicate != want {
+		if care := Corrections(seatGoal("a1"), sees("a1", view+others), true); care.Reset || care.Replicate != want {
 			t.Errorf("%s: %+v", view, care)
 		}
 	}
@@ -73,7 +73,7 @@ func TestTend(t *testing.T) {
 		"each follows the other":            {d1, "d1", asMade + " d1>d2 d2>d1", false, "reset"},
 		"and has what may be the only copy": {d1, "d1", asMade + " d1>d2 d2>d1", true, ""},
 	} {
-		care := Tend(c.goal, sees(c.myself, c.view), c.keys)
+		care := Corrections(c.goal, sees(c.myself, c.view), c.keys)
 		got := ""
 		for word, does := range map[string]bool{"restart": care.Restart, "reset": care.Reset,
 			"replicate " + care.Replicate: care.Replicate != "", "forget " + strings.Join(care.Forget, " "): care.Forget != nil} {
@@ -92,13 +92,13 @@ func TestStrangers(t *testing.T) {
 	v := sees("a1", "a1 a2>a1 b1 x~ y c2>c1")
 	v.Nodes[0].Addr, v.Nodes[2].Addr, v.Nodes[3].Addr, v.Nodes[4].Addr = fleet.Addr{}, at("old"), at("b2"), at("c1")
 	var got []string
-	for _, seat := range Strangers(seatGoal("a1"), v) {
+	for _, seat := range UnknownMembers(seatGoal("a1"), v) {
 		got = append(got, seat.ID)
 	}
 	if strings.Join(got, " ") != "b1 c1" {
 		t.Errorf("it is to meet %v", got)
 	}
-	if got := Strangers(seatGoal("a1"), sees("x", "x")); got != nil {
+	if got := UnknownMembers(seatGoal("a1"), sees("x", "x")); got != nil {
 		t.Errorf("under another id it is to meet %v", got)
 	}
 }

@@ -42,7 +42,7 @@ const (
 // Checks inserts the Sentinel checks before the last common check, and appends CheckFailover.
 func (Topology) Checks(common []health.Check) []health.Check {
 	on := func(name string, look func(health.Group, *health.Finding)) health.Check {
-		return health.Check{Name: name, Needs: fleet.KindSentinel, Look: look}
+		return health.Check{Name: name, Needs: fleet.KindSentinel, Run: look}
 	}
 	last := len(common) - 1
 	return slices.Concat(common[:last], []health.Check{
@@ -62,11 +62,11 @@ func checkMaster(g health.Group, f *health.Finding) {
 	if g.Master == nil {
 		f.Fail("no server is master")
 	} else {
-		f.Rest(g.Master)
+		f.RelyOn(g.Master)
 		f.Seen = fmt.Sprintf("%s name %s", health.Count(len(health.Live(g.Sentinels)), "sentinel"), g.Master.Node)
 	}
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		r := s.Report.Sentinel
 		switch {
 		case g.Master != nil && r.Master != g.Master.Addr:
@@ -93,7 +93,7 @@ func checkPeers(g health.Group, f *health.Finding) {
 	f.Want = fmt.Sprintf("every sentinel knows exactly the %d others by address and ID", len(g.Sentinels)-1)
 	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		if id := s.Report.Sentinel.MyID; id != s.ID {
 			f.Fail("the sentinel on", s.Node, "has ID", id+",", "not", s.ID)
 		}
@@ -133,7 +133,7 @@ func checkReplicas(g health.Group, f *health.Finding) {
 	f.Want = "every sentinel lists exactly the group's replicas"
 	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		r := s.Report.Sentinel
 		who := "the sentinel on " + s.Node
 		for _, m := range g.Servers {
@@ -161,7 +161,7 @@ func checkReach(g health.Group, f *health.Finding) {
 	f.Want = "every sentinel has had a reply from every other since it started"
 	pairs := 0
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		for _, p := range s.Report.Sentinel.Peers {
 			other := health.At(health.Live(g.Sentinels), p.Addr)
 			if other == nil || other == s {
@@ -185,7 +185,7 @@ func checkQuorum(g health.Group, f *health.Finding) {
 	f.Want = fmt.Sprintf("quorum %d, and CKQUORUM passes on every sentinel", want)
 	f.Seen = fmt.Sprintf("OK on %s", health.Count(len(health.Live(g.Sentinels)), "sentinel"))
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		r := s.Report.Sentinel
 		if r.Quorum != want {
 			f.Fail(fmt.Sprintf("the sentinel on %s has quorum %d", s.Node, r.Quorum))
@@ -204,7 +204,7 @@ func checkQuorum(g health.Group, f *health.Finding) {
 func checkMajority(g health.Group, f *health.Finding) {
 	q := g.Quorum
 	f.Want = fmt.Sprintf("at least %d of %s reachable", g.Quorum.Majority, health.Count(len(g.Sentinels), "sentinel"))
-	f.Rest(health.Live(g.Sentinels)...)
+	f.RelyOn(health.Live(g.Sentinels)...)
 	seen := fmt.Sprintf("%d of %d reachable", q.Reachable, len(g.Sentinels))
 	if notes := placement(g); len(notes) > 0 {
 		seen += " (note: " + strings.Join(notes, "; ") + ")"
@@ -247,7 +247,7 @@ func checkPromotable(g health.Group, f *health.Finding) {
 	var without []string
 	sees := 0
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		if health.SeesPromotable(s.Report.Sentinel) {
 			sees++
 		} else {
@@ -274,7 +274,7 @@ func checkFailover(g health.Group, f *health.Finding) {
 	f.Want = "no failover in progress; wait for it to complete before restarting anything"
 	f.Seen = "none in progress on " + health.Count(len(health.Live(g.Sentinels)), "sentinel")
 	for _, s := range health.Live(g.Sentinels) {
-		f.Rest(s)
+		f.RelyOn(s)
 		if health.Flagged(s.Report.Sentinel.MasterFlags, "failover_in_progress") {
 			f.Fail("the sentinel on", s.Node, "is performing a failover")
 		}

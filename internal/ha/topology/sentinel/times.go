@@ -8,9 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
-// Quickest returns m with the lowest down-after and quorum of any sentinel, for callers that must
+// WithLowestThresholds returns m with the lowest down-after and quorum of any sentinel, for callers that must
 // act before a sentinel does. Settings can differ during a change or after a node was offline.
-func Quickest(m fleet.Monitor, views []fence.SentinelView) fleet.Monitor {
+func WithLowestThresholds(m fleet.Monitor, views []fence.SentinelView) fleet.Monitor {
 	for _, v := range views {
 		m.DownAfter = min(m.DownAfter, cmp.Or(fleet.Duration(v.DownAfter), m.DownAfter))
 		m.Quorum = min(m.Quorum, cmp.Or(v.Quorum, m.Quorum))
