@@ -102,6 +102,7 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 		for i, v := range all {
 			wg.Go(func() {
 				client := redis.DialTimeout(v.Addr, g.Servers.Password, siteTimeout)
+				defer client.Close()
 				all[i] = client.Site(ctx, group)
 				all[i].Node = v.Node
 			})

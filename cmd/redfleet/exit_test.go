@@ -14,6 +14,8 @@ func TestUsage(t *testing.T) {
 		"flag value":   {[]string{"events", "--since", "soon"}, "--since"},
 		"output":       {[]string{"status", "-o", "jsn"}, `did you mean "json"?`},
 		"missing":      {[]string{"apply"}, "FILE is missing"},
+		"svg, watch":   {[]string{"status", "-o", "svg", "--watch"}, "cannot be combined with --watch"},
+		"svg, list":    {[]string{"replay", "main", "-o", "svg", "--list"}, "cannot be combined with --list"},
 		"too many":     {[]string{"version", "now"}, `unexpected argument "now"`},
 		"two groups":   {[]string{"verify", "a", "b"}, "usage:"},
 		"no fleet":     {[]string{"status"}, "REDFLEET_FLEET"},

@@ -32,7 +32,7 @@ func effects() map[string]string {
 		"ShowLogin": "redis", "SetAuth": "redis", "SetSentinelLogin": "redis", "SetUsers": "redis", "Redis.LoadCertificate": "redis", "Relisten": "redis", "Redis.End": "redis",
 		// Consul
 		"Txn": "consul", "Acquire": "consul", "Client.Release": "consul", "CreateSession": "consul", "DestroySession": "consul",
-		"Register": "consul", "Deregister": "consul", "lease.Run": "consul", "t.txn": "consul",
+		"Register": "consul", "Deregister": "consul", "lease.Run": "consul", "txn": "consul",
 	}
 }
 

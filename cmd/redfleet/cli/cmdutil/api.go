@@ -86,7 +86,7 @@ func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) er
 	}
 	t := &Terminal{In: from.In, Out: from.Out, Err: from.Err, Format: call.format, render: call.render}
 	if from.Streamed || !call.format.JSON() || !call.prompts() && !c.TextInAPI {
-		if err := call.checkPrompt(); err != nil {
+		if err := c.checkFormat(call); err != nil {
 			return err
 		}
 		return t.finish(call.run(ctx, client, t))

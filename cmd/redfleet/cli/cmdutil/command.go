@@ -31,8 +31,10 @@ type App struct {
 
 // Options selects the optional features of a command.
 type Options struct {
-	// Key adds --key, and SVG adds -o svg. Offline omits the Consul flags.
-	Key, SVG, Offline bool
+	// Key adds --key. Offline omits the Consul flags.
+	Key, Offline bool
+	// SVGUnless, if set, adds -o svg and names the boolean flag that cannot be combined with it.
+	SVGUnless string
 	// Documents lists a value of each JSON document, if the result has several forms.
 	Documents []any
 	// TextInAPI makes the API respond with text unless JSON is requested, as it did before the command had any.
@@ -80,7 +82,7 @@ func Define[Request, Result any](app *App, method Method[Request, Result],
 	c := &command{Options: o, cobra: cmd, bind: func(flags *pflag.FlagSet) *invocation {
 		request := new(Request)
 		call := &invocation{flags: flags, params: param.Bind(flags, request), request: request}
-		call.format.define(flags, o.SVG)
+		call.format.define(flags, o.SVGUnless != "")
 		call.run = func(ctx context.Context, client *admin.Client, ui admin.UI) (result any, _ error) {
 			found, err := method(client, ctx, *request, ui)
 			if found != nil {
@@ -119,7 +121,7 @@ func (c *command) run(cmd *cobra.Command, conn *Connection, call *invocation, ar
 		defer CatchSIGPIPE()()
 	}
 	t := &Terminal{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Format: call.format, render: call.render}
-	if err := call.checkPrompt(); err != nil {
+	if err := c.checkFormat(call); err != nil {
 		return err
 	}
 	return t.finish(call.run(cmd.Context(), conn.newClient(args), t))
@@ -131,9 +133,11 @@ func (call *invocation) prompts() bool {
 	return asks && request.Prompts()
 }
 
-// checkPrompt rejects a request that would have to prompt in the middle of JSON output.
-func (call *invocation) checkPrompt() error {
+// checkFormat rejects a request that cannot be drawn, or that would have to prompt in the middle of JSON output.
+func (c *command) checkFormat(call *invocation) error {
 	switch {
+	case call.format == "svg" && call.flags.Lookup(c.SVGUnless).Value.String() == "true":
+		return admin.Usagef("-o svg draws a single diagram and cannot be combined with --%s", c.SVGUnless)
 	case !call.format.JSON() || !call.prompts():
 		return nil
 	case call.flags.Lookup("dry-run") != nil:

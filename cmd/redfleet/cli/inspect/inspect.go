@@ -29,7 +29,7 @@ func Commands(app *cmdutil.App) []*cobra.Command {
 }
 
 func newStatus(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Status, printStatus, cmdutil.Options{SVG: true}, &cobra.Command{
+	return cmdutil.Define(app, (*admin.Client).Status, printStatus, cmdutil.Options{SVGUnless: "watch"}, &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show the groups of a fleet: state, master, replicas, sentinels",
 		Long: `Shows each group's state and the reason for it, its master, replication status, sentinels and proxies, and a cluster's
@@ -46,10 +46,7 @@ With GROUP, shows only that group, and a group-scoped token is sufficient (redfl
 }
 
 func printStatus(t *cmdutil.Terminal, status *fleetstatus.Status) error {
-	switch {
-	case t.Format == "svg" && t.Watching:
-		return admin.Usagef("-o svg draws a snapshot and cannot be combined with --watch")
-	case t.Format == "svg":
+	if t.Format == "svg" {
 		return view.SVG(t.Out, *status)
 	}
 	err := errors.Join(view.Status(t.Out, *status, t.Style()), view.Leader(t.Out, *status, t.Style()))
@@ -125,7 +122,7 @@ func printAudit(t *cmdutil.Terminal, log *audit.Log) error {
 }
 
 func newReplay(app *cmdutil.App) *cobra.Command {
-	options := cmdutil.Options{SVG: true, Documents: []any{replay.Replay{}, admin.FailoverList{}}}
+	options := cmdutil.Options{SVGUnless: "list", Documents: []any{replay.Replay{}, admin.FailoverList{}}}
 	return cmdutil.Define(app, (*admin.Client).Replay, printReplay, options, &cobra.Command{
 		Use:   "replay GROUP",
 		Short: "Show the timeline of a failover and its impact on clients",
@@ -147,8 +144,6 @@ func printReplay(t *cmdutil.Terminal, r *admin.ReplayResult) error {
 		return replay.SVG(t.Out, *r.Timeline, time.Local)
 	case r.Timeline != nil:
 		return view.Replay(t.Out, *r.Timeline, time.Local, t.Style())
-	case t.Format == "svg":
-		return admin.Usagef("-o svg draws a single failover and cannot be combined with --list")
 	case len(r.List.Failovers) == 0:
 		return t.Printf("the history has no failover of group %s\n", r.List.Group)
 	}

@@ -100,7 +100,7 @@ func printFailover(t *cmdutil.Terminal, r *admin.FailoverResult) error {
 	var lines []string
 	switch {
 	case r.Group != nil:
-		return t.Lines(r.Group.Summary()...)
+		return printOutcome(t, r.Group.Summary()...)
 	case r.Cluster == nil:
 		return nil
 	case r.Cluster.Operation == "":
@@ -113,7 +113,13 @@ func printFailover(t *cmdutil.Terminal, r *admin.FailoverResult) error {
 			lines = append(lines, m.String())
 		}
 	}
-	return t.Lines(append(lines, r.Cluster.Warnings...)...)
+	return printOutcome(t, append(lines, r.Cluster.Warnings...)...)
+}
+
+// printOutcome ignores a failed write, because exit code 1 would tell a script that no master has moved.
+func printOutcome(t *cmdutil.Terminal, lines ...string) error {
+	_ = t.Lines(lines...)
+	return nil
 }
 
 func newDrain(app *cmdutil.App) *cobra.Command {
@@ -160,7 +166,7 @@ func printDrain(t *cmdutil.Terminal, r *admin.DrainResult) error {
 	if t.Failed {
 		return nil
 	}
-	return t.Lines(r.Outcome)
+	return printOutcome(t, r.Outcome)
 }
 
 func newNode(app *cmdutil.App) *cobra.Command {

@@ -1,0 +1,27 @@
+package ops
+
+import (
+	"io"
+	"testing"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/internal/drill"
+)
+
+// TestClosedOutputDoesNotFailASwitchover checks that the exit code describes the operation. A script that retries
+// after a failure would otherwise move the master again.
+func TestClosedOutputDoesNotFailASwitchover(t *testing.T) {
+	reader, writer := io.Pipe()
+	reader.Close()
+	terminal := &cmdutil.Terminal{Out: writer}
+	for name, err := range map[string]error{
+		"group":   printFailover(terminal, &admin.FailoverResult{Group: &drill.Switched{}}),
+		"cluster": printFailover(terminal, &admin.FailoverResult{Cluster: &admin.ShardFailover{}}),
+		"drain":   printDrain(terminal, &admin.DrainResult{Outcome: "n1 is drained"}),
+	} {
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
