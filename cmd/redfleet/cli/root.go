@@ -100,7 +100,7 @@ func addGroup(root *cobra.Command, id, title string, commands []*cobra.Command) 
 	}
 }
 
-// addAliases adds the NOUN VERB spellings that an operator would guess.
+// addAliases adds spellings that an operator would guess, such as "node drain".
 func addAliases(root *cobra.Command) {
 	for _, a := range []struct{ parent, name, target, short string }{
 		{"group", "list", "status", "List the groups and their state"},
