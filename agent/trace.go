@@ -15,8 +15,12 @@ import (
 // resubscribeInterval is the minimum interval between subscriptions to a sentinel.
 const resubscribeInterval = time.Second
 
+// switchMasterDelay is the time from a sentinel's change of master to an extra pass. A coordinator demotes the old
+// master within it. If the coordinator has died, the pass must do so before the write pause expires.
+const switchMasterDelay = 200 * time.Millisecond
+
 // sentinelSubscriber subscribes to the local sentinels in the background and buffers their events for `redfleet
-// replay`. No decision depends on it.
+// replay`. An event can trigger a pass, but no decision depends on it.
 type sentinelSubscriber struct {
 	work sync.WaitGroup
 
@@ -84,6 +88,9 @@ func (a *agent) subscribe(ctx context.Context, g fleet.InstanceGoal, password se
 	a.subscriber.work.Go(func() {
 		defer stop()
 		err := via.SubscribeSentinel(ctx, g.Addr, g.SentinelPassword(password.Reveal()), witness.Words(), func(word, text string) {
+			if word == "+switch-master" {
+				time.AfterFunc(switchMasterDelay, a.updates.wakeUp)
+			}
 			now := a.now()
 			a.subscriber.mu.Lock()
 			defer a.subscriber.mu.Unlock()

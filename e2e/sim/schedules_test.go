@@ -35,6 +35,11 @@ func TestSentinelSchedules(t *testing.T) {
 			at 14.431114333s: apply-second-group target=n1 other=n2 for=0s
 			at 18.573665178s: freeze-agent target=n3 other=n2 for=11.291495223s
 			at 20.57651447s: failover target=master other= for=15s`},
+		"the write pause of a dead coordinator expires between two polls": {shows: "demoting the server on n1", schedule: `seed 711753 plain=false persist=true evidence=true
+			proxies first=n2
+			on "switchover: have the other replicas follow the new master" before 1: kill-self target=self other= for=0s
+			at 1.244928718s: apply target=main other= for=0s
+			at 12.424763275s: node-remove-failover target=master other= for=7.5s`},
 		"the master crashes before its restarted replicas have synced": {shows: fence.RuleQuickRestart, schedule: `seed 200814 plain=false persist=true evidence=true
 			on "agent: bring changed settings to a server" before 2: consul-rollback target=self other= for=4.296200668s
 			on "coordinator: remove what agents offered to an empty Consul" before 2: kill-self target=self other= for=0s
