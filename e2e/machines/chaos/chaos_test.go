@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view/viewtest"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill/history"
 )
@@ -90,7 +91,7 @@ func (r *run) write(base, figures string, h history.History, result history.Resu
 }
 
 func tables(w io.Writer, figures string, result history.Result) error {
-	if err := view.HistoryKinds(w, result, view.Style{}); err != nil {
+	if err := viewtest.HistoryKinds(w, result); err != nil {
 		return err
 	}
 	fmt.Fprintln(w)

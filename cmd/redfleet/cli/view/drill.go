@@ -3,7 +3,6 @@ package view
 import (
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -67,83 +66,4 @@ func millis(d time.Duration) string {
 		return "-"
 	}
 	return fmt.Sprintf("%d ms", d.Milliseconds())
-}
-
-// HistoryKinds writes the results per fault kind as "found ≤ bound". A bare number has no bound,
-// and "-" is 0. Each group has columns for lost writes, the time with two writable masters, and the
-// time that a partitioned master accepted writes.
-func HistoryKinds(w io.Writer, r history.Result, s Style) error {
-	kinds := r.Kinds()
-	names := map[string]bool{}
-	for _, k := range kinds {
-		for name := range k.Groups {
-			names[name] = true
-		}
-	}
-	groups := slices.Sorted(maps.Keys(names))
-	header := []string{"fault", "n", "recovery time", "lost with WAIT"}
-	for _, what := range []string{"lost", "two masters ms", "isolated ms"} {
-		for _, g := range groups {
-			header = append(header, what+", "+g)
-		}
-	}
-	t := newTable(s, header...)
-	wrap(t, 14, columnsFrom(4, len(header))...)
-	for _, k := range kinds {
-		t.AppendRow(kindRow(k, groups))
-	}
-	return write(w, "", t)
-}
-
-func columnsFrom(first, last int) (columns []int) {
-	for c := first; c <= last; c++ {
-		columns = append(columns, c)
-	}
-	return columns
-}
-
-func kindRow(k history.Kind, groups []string) table.Row {
-	var lost, dual, isolated table.Row
-	for _, name := range groups {
-		held, ok := k.Groups[name]
-		if !ok {
-			lost, dual, isolated = append(lost, ""), append(dual, ""), append(isolated, "")
-			continue
-		}
-		f, c := held.Found, held.Claim
-		lost = append(lost, formatBound(f.Lost, c.Lost))
-		dual = append(dual, formatDurationBound(f.Dual, c.Dual))
-		isolated = append(isolated, formatDurationBound(f.Isolated, c.Isolated))
-	}
-	row := table.Row{k.Name, fmt.Sprint(k.Faults), formatRecovery(k), formatBound(k.All.Found.LostWaited, k.All.Claim.LostWaited)}
-	return slices.Concat(row, lost, dual, isolated)
-}
-
-func formatBound(found, most int) string {
-	switch {
-	case most != history.Unclaimed:
-		return fmt.Sprintf("%d ≤ %d", found, most)
-	case found == 0:
-		return "-"
-	}
-	return fmt.Sprint(found)
-}
-
-func formatDurationBound(found, most time.Duration) string {
-	if most == history.Unclaimed {
-		return formatBound(int(found.Milliseconds()), history.Unclaimed)
-	}
-	return formatBound(int(found.Milliseconds()), int(most.Milliseconds()))
-}
-
-// formatRecovery formats the time to recovery and the number of faults without recovery.
-func formatRecovery(k history.Kind) string {
-	text := fmt.Sprintf("%.1f s", k.Whole.Seconds())
-	switch {
-	case k.Broken == k.Faults:
-		return "never"
-	case k.Broken > 0:
-		return fmt.Sprintf("%s, %d never", text, k.Broken)
-	}
-	return text
 }
