@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -208,8 +209,5 @@ func (l *Lab) exitError(ctx context.Context, name fleet.InstanceID) error {
 }
 
 func orUnknown(exit string) string {
-	if exit == "" {
-		return "exit status unknown"
-	}
-	return exit
+	return cmp.Or(exit, "exit status unknown")
 }

@@ -6,6 +6,7 @@
 package setup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -130,9 +131,7 @@ func (p Plan) PolicyNodes(known map[netip.Addr]string) []policy.Node {
 	var out []policy.Node
 	for _, n := range p.Nodes {
 		name := known[n.Address]
-		if name == "" {
-			name = n.Name
-		}
+		name = cmp.Or(name, n.Name)
 		out = append(out, policy.Node{Name: n.Name, Consul: name})
 	}
 	return out

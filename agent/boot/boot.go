@@ -10,6 +10,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -189,9 +190,7 @@ func (m nodeState) decide(ctx context.Context, observer *observe.Observer) (rule
 		held.Reason = fmt.Sprintf("its directory %s is missing; the agent creates it: systemctl start redfleet-agent",
 			apply.Dir(m.config.DataDir, id))
 	}
-	if held.Rule == "" {
-		held.Rule = notReady
-	}
+	held.Rule = cmp.Or(held.Rule, notReady)
 	if i := slices.IndexFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Promote }); i >= 0 {
 		return ruledStep{Step: out.Steps[i]}, held
 	}

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -89,8 +90,6 @@ func reason(argv []string, out []byte, err error) string {
 	if err != nil {
 		said = strings.TrimSpace(said + " (" + strings.TrimPrefix(err.Error(), string(LabelApply)+": ") + ")")
 	}
-	if said == "" {
-		said = "no output; a container may lack permission to change this setting"
-	}
+	said = cmp.Or(said, "no output; a container may lack permission to change this setting")
 	return strings.Join(argv, " ") + ": " + said
 }

@@ -7,9 +7,11 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -137,10 +139,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, routes map[string
 }
 
 func notFound(path string, routes map[string]route) *Problem {
-	var paths []string
-	for known := range routes {
-		paths = append(paths, known)
-	}
+	paths := slices.Collect(maps.Keys(routes))
 	do := "GET /v1/openapi.json lists the endpoints"
 	if near, ok := fleet.Nearest(path, paths); ok {
 		do = "did you mean " + near + "? " + do

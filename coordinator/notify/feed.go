@@ -3,6 +3,7 @@ package notify
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -69,11 +70,7 @@ func (f *feed) forget() {
 	if len(f.seen) <= 2*maxRememberedIDs {
 		return
 	}
-	lists := make([]int, 0, len(f.seen))
-	for _, list := range f.seen {
-		lists = append(lists, list)
-	}
-	slices.Sort(lists)
+	lists := slices.Sorted(maps.Values(f.seen))
 	for key, list := range f.seen {
 		if list < lists[len(lists)-maxRememberedIDs] {
 			delete(f.seen, key)

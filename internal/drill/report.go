@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -121,8 +122,5 @@ func (r Report) Summary() []string {
 }
 
 func orNone(node string) string {
-	if node == "" {
-		return "an unknown node (no sentinel majority)"
-	}
-	return node
+	return cmp.Or(node, "an unknown node (no sentinel majority)")
 }

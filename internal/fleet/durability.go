@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -49,9 +50,7 @@ func (g GroupSpec) WithDurability() Directives {
 		return g.Config
 	}
 	out := make(Directives, len(g.Config)+len(set))
-	for name, values := range g.Config {
-		out[name] = values
-	}
+	maps.Copy(out, g.Config)
 	for name, value := range set {
 		out[name] = []string{value}
 	}

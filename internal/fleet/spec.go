@@ -2,7 +2,8 @@ package fleet
 
 import (
 	"fmt"
-	"sort"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -261,11 +262,8 @@ func directiveValues(raw any) ([]string, error) {
 
 // Names returns the sorted directive names.
 func (d Directives) Names() []string {
-	names := make([]string, 0, len(d))
-	for name := range d {
-		names = append(names, name)
-	}
-	sort.Strings(names)
+	names := slices.AppendSeq(make([]string, 0, len(d)), maps.Keys(d))
+	slices.Sort(names)
 	return names
 }
 

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -102,9 +103,7 @@ func parseSSH(u *url.URL) (StoreAddress, error) {
 		return StoreAddress{}, errors.New("the store URL must be ssh://user@host/directory or ssh://user@host:port/directory")
 	}
 	port := u.Port()
-	if port == "" {
-		port = "22"
-	}
+	port = cmp.Or(port, "22")
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return StoreAddress{}, fmt.Errorf("the store URL has the invalid port %s; use 1 to 65535", port)
 	}

@@ -14,6 +14,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -200,12 +201,7 @@ func (c conn) pipeline(ctx context.Context, commands ...[]any) ([]*goredis.Cmd, 
 // anyFailed distinguishes an error reply from a rejected password, after which go-redis sets no
 // error on any command.
 func anyFailed(replies []*goredis.Cmd) bool {
-	for _, r := range replies {
-		if r.Err() != nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(replies, func(r *goredis.Cmd) bool { return r.Err() != nil })
 }
 
 func command(args ...any) []any { return args }

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -209,9 +210,7 @@ func directive(r *goredis.Cmd) string {
 func (in *Info) parseField(key, value string) {
 	switch key {
 	case "redis_version":
-		if in.Version == "" {
-			in.Version = value
-		}
+		in.Version = cmp.Or(in.Version, value)
 	case "valkey_version":
 		in.Version = value
 	case "server_name":
@@ -325,9 +324,7 @@ func parseReplica(list string) Replica {
 
 // finishParsing fills in what needs the whole reply.
 func (in *Info) finishParsing() {
-	if in.Engine == "" {
-		in.Engine = fleet.EngineRedis
-	}
+	in.Engine = cmp.Or(in.Engine, fleet.EngineRedis)
 	if in.Master == site.Nowhere() {
 		in.Master = fleet.Addr{}
 	}

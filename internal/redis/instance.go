@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -53,12 +54,7 @@ type Instance struct {
 
 // Has reports whether a flag is set.
 func (i *Instance) Has(flag string) bool {
-	for one := range strings.SplitSeq(i.Flags, ",") {
-		if one == flag {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(strings.Split(i.Flags, ","), flag)
 }
 
 // Down reports whether the instance is subjectively or objectively down.

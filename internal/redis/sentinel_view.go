@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -133,9 +134,7 @@ func (s *SentinelClient) unexpected(at int, r *goredis.Cmd) error {
 func (v *View) parseField(key, value string) {
 	switch key {
 	case "redis_version":
-		if v.Report.Version == "" {
-			v.Report.Version = value
-		}
+		v.Report.Version = cmp.Or(v.Report.Version, value)
 	case "valkey_version":
 		v.Report.Version = value
 	case "run_id":

@@ -4,6 +4,7 @@ package specdiff
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -248,10 +249,7 @@ func Differences(old, next fleet.GroupSpec) []string {
 }
 
 func orUnset(v string) string {
-	if v == "" {
-		return "not set"
-	}
-	return v
+	return cmp.Or(v, "not set")
 }
 
 // settings flattens a group to spec keys such as sentinel.quorum or config.maxmemory, ignoring node

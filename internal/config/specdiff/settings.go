@@ -173,10 +173,7 @@ func ofSeveralLines(name string) bool {
 func ignored(s engine.Setting) bool { return s.Value == "" && !s.Live }
 
 func quoted(value string) string {
-	if value == "" {
-		return `""`
-	}
-	return value
+	return cmp.Or(value, `""`)
 }
 
 func valueOf(v engine.Verdict, name string) string {

@@ -61,9 +61,7 @@ func (c AgentConfig) WithDefaults() AgentConfig {
 		}
 		setDefault(&c.HTTP, net.JoinHostPort(ListenHost(c.Address, c.Bind), strconv.Itoa(fleet.AgentPort)))
 	}
-	if c.Priority == 0 {
-		c.Priority = defaultPriority
-	}
+	c.Priority = cmp.Or(c.Priority, defaultPriority)
 	setDefault(&c.KeyFile, defaultKeyFile)
 	setDefault(&c.DataDir, defaultDataDir)
 	setDefault(&c.StateDir, filepath.Join(c.DataDir, "state"))

@@ -59,9 +59,7 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 // WithDefaults returns c with unset fields set to their defaults.
 func (c CoordinatorConfig) WithDefaults() CoordinatorConfig {
 	c.Consul = c.Consul.withDefaults()
-	if c.LeaseTTL == 0 {
-		c.LeaseTTL = defaultLeaseTTL
-	}
+	c.LeaseTTL = cmp.Or(c.LeaseTTL, defaultLeaseTTL)
 	setDefault(&c.KeyFile, defaultKeyFile)
 	c.HTTP, c.Metrics = listenAddress(c.HTTP, fleet.PagePort), listenAddress(c.Metrics, fleet.MetricsPort)
 	setDefault(&c.LogLevel, defaultLogLevel)

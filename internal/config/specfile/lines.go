@@ -1,6 +1,7 @@
 package specfile
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -25,9 +26,7 @@ func (l lines) of(path string) int {
 
 // child returns the path of a key in a table. An empty key is quoted, as in TOML.
 func child(path, key string) string {
-	if key == "" {
-		key = `""`
-	}
+	key = cmp.Or(key, `""`)
 	if path == "" {
 		return key
 	}

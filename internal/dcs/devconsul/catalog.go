@@ -75,12 +75,7 @@ func (s *Server) healthState(r *http.Request) reply {
 }
 
 func hasAll(have, want []string) bool {
-	for _, tag := range want {
-		if !slices.Contains(have, tag) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(want, func(tag string) bool { return !slices.Contains(have, tag) })
 }
 
 func (s *Server) catalogServices(r *http.Request) reply {

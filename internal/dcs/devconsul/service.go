@@ -1,6 +1,7 @@
 package devconsul
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -54,9 +55,7 @@ func (s *Server) serviceRegister(r *http.Request) reply {
 	if reg.Name == "" {
 		return textReply(http.StatusBadRequest, "Missing service name")
 	}
-	if reg.ID == "" {
-		reg.ID = reg.Name
-	}
+	reg.ID = cmp.Or(reg.ID, reg.Name)
 	checks, err := s.parseChecks(&reg)
 	if err != nil {
 		return textReply(http.StatusBadRequest, "%v", err)
@@ -96,9 +95,7 @@ func (s *Server) parseChecks(reg *api.AgentServiceRegistration) ([]check, error)
 		if c.name == "" {
 			c.name = fmt.Sprintf("Service '%s' check", reg.Name)
 		}
-		if c.status == "" {
-			c.status = api.HealthCritical
-		}
+		c.status = cmp.Or(c.status, api.HealthCritical)
 		out = append(out, c)
 	}
 	return out, nil
@@ -113,9 +110,7 @@ func (s *Server) parseCheck(d *api.AgentServiceCheck) (checkDefinition, error) {
 	if d.HTTP == "" {
 		return def, fmt.Errorf("this stand-in supports only HTTP checks")
 	}
-	if def.beforeWarning == 0 {
-		def.beforeWarning = def.beforeCritical
-	}
+	def.beforeWarning = cmp.Or(def.beforeWarning, def.beforeCritical)
 	var err error
 	if def.interval, err = time.ParseDuration(d.Interval); err != nil {
 		return def, fmt.Errorf("invalid check interval: %w", err)

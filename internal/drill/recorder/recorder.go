@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,12 +63,8 @@ func (o *Options) defaults() error {
 	if len(o.Servers) == 0 || len(o.Sentinels)+len(o.Cluster) == 0 || o.Group == "" {
 		return errors.New("a recording needs a group's name, its servers, and its sentinels or its cluster")
 	}
-	if o.MasterName == "" {
-		o.MasterName = o.Group
-	}
-	if o.Prefix == "" {
-		o.Prefix = "redfleet-history"
-	}
+	o.MasterName = cmp.Or(o.MasterName, o.Group)
+	o.Prefix = cmp.Or(o.Prefix, "redfleet-history")
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}

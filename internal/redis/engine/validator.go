@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,9 +101,7 @@ func (c *validator) nextBatch() []*probe {
 	for _, unknown := range []bool{true, false} {
 		for _, t := range c.pending {
 			key := t.own
-			if key == "" {
-				key = t.name
-			}
+			key = cmp.Or(key, t.name)
 			if (t.own == "") == unknown && !taken[key] {
 				taken[key] = true
 				session = append(session, t)

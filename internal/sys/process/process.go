@@ -19,8 +19,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
-	"sort"
+	"slices"
 	"strings"
 	"sync"
 
@@ -110,11 +111,8 @@ func (s *Supervisor) List() ([]fleet.InstanceID, error) {
 			}
 		}
 	}
-	names := make([]fleet.InstanceID, 0, len(seen))
-	for name := range seen {
-		names = append(names, name)
-	}
-	sort.Slice(names, func(i, j int) bool { return names[i] < names[j] })
+	names := slices.AppendSeq(make([]fleet.InstanceID, 0, len(seen)), maps.Keys(seen))
+	slices.Sort(names)
 	return names, nil
 }
 

@@ -47,7 +47,7 @@ type Coordinator struct {
 func (app *App) Verbs(host Coordinator) (all []api.Verb) {
 	for _, role := range rbac.Verbs() {
 		for _, c := range app.commands {
-			if v := c.verb; v.Name == role.Name {
+			if v := c.endpoint; v.Name == role.Name {
 				v.Handle = func(ctx context.Context, call api.Call) api.End {
 					return End(c.serve(ctx, host, call), v.Name, call.Fleet)
 				}
@@ -62,7 +62,7 @@ func (app *App) Verbs(host Coordinator) (all []api.Verb) {
 func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) error {
 	call := c.bind(pflag.NewFlagSet("", pflag.ContinueOnError))
 	var args []string
-	for _, p := range c.verb.Params {
+	for _, p := range c.endpoint.Params {
 		for _, value := range from.Values[p.Name] {
 			if p.Type == "boolean" {
 				value = cmp.Or(value, "true")
@@ -70,12 +70,12 @@ func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) er
 			if p.Arg {
 				args = append(args, value)
 			} else if err := call.flags.Set(p.Name, value); err != nil {
-				return admin.Usagef("%w; see: redfleet %s --help", err, c.verb.Name)
+				return admin.Usagef("%w; see: redfleet %s --help", err, c.endpoint.Name)
 			}
 		}
 	}
 	if err := call.params.Complete(args); err != nil {
-		return admin.Usagef("%w; usage: redfleet %s%s [flags]", err, c.verb.Name, strings.TrimPrefix(c.cobra.Use, c.cobra.Name()))
+		return admin.Usagef("%w; usage: redfleet %s%s [flags]", err, c.endpoint.Name, strings.TrimPrefix(c.cobra.Use, c.cobra.Name()))
 	}
 	client := &admin.Client{
 		Target: admin.Fleet{Name: from.Fleet, Client: from.Client, KeyFile: host.KeyFile},

@@ -45,9 +45,9 @@ type Options struct {
 type command struct {
 	Options
 	cobra *cobra.Command
-	// verb describes the command to the API. App.Finish completes it.
-	verb api.Verb
-	bind func(*pflag.FlagSet) *invocation
+	// endpoint describes the command to the API. App.Finish completes it.
+	endpoint api.Verb
+	bind     func(*pflag.FlagSet) *invocation
 }
 
 // invocation is a request that is being filled in from the command line or an API call.
@@ -102,7 +102,7 @@ func Define[Request, Result any](app *App, method Method[Request, Result],
 		conn.AddKeyFlag(cmd)
 	}
 	completeChoices(cmd)
-	c.verb.Params = describeParams(cmd, call)
+	c.endpoint.Params = describeParams(cmd, call)
 	cmd.RunE = func(typed *cobra.Command, args []string) error {
 		conn.cmd = typed // differs from cmd for an alias
 		return c.run(typed, conn, call, args)
@@ -115,9 +115,9 @@ func (c *command) run(cmd *cobra.Command, conn *Connection, call *invocation, ar
 		return admin.Usagef("%w; usage: %s", err, cmd.UseLine())
 	}
 	if address := apiAddress(cmd); address != "" {
-		return runRemotely(cmd, address, c.verb, args)
+		return runRemotely(cmd, address, c.endpoint, args)
 	}
-	if !c.verb.Reads {
+	if !c.endpoint.Reads {
 		defer CatchSIGPIPE()()
 	}
 	t := &Terminal{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Format: call.format, render: call.render}
@@ -158,7 +158,7 @@ func (app *App) Finish() {
 		if !offered {
 			continue
 		}
-		c.verb = api.Verb{Verb: role, Summary: c.cobra.Short, Description: c.cobra.Long, Params: c.verb.Params,
+		c.endpoint = api.Verb{Verb: role, Summary: c.cobra.Short, Description: c.cobra.Long, Params: c.endpoint.Params,
 			Documents: c.Documents, TextByDefault: c.TextInAPI}
 		c.cobra.Flags().String("api", "", "run the command through the coordinator at `ADDRESS`, without direct access to Consul ($REDFLEET_API)")
 		param.MarkLocal(c.cobra.Flags(), "api")

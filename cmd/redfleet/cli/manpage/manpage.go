@@ -7,6 +7,7 @@
 package manpage
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -161,9 +162,7 @@ func pageOf(cmd *cobra.Command) Page {
 		Description: cmd.Long,
 		Examples:    cmd.Example,
 	}
-	if p.Description == "" {
-		p.Description = cmd.Short + "."
-	}
+	p.Description = cmp.Or(p.Description, cmd.Short+".")
 	commands := Section{Title: "COMMANDS"}
 	for _, sub := range cmd.Commands() {
 		if Documented(sub) {

@@ -66,9 +66,7 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 				return err
 			}
 			plan.Topology = fleet.Topology(topology)
-			if plan.Dir == "" {
-				plan.Dir = plan.Fleet
-			}
+			plan.Dir = cmp.Or(plan.Dir, plan.Fleet)
 			doc := &initDocument{Fleet: plan.Fleet, Dir: plan.Dir}
 			if err := initFleet(cmd.Context(), plan, &conn, out.Text(cmd), doc); err != nil {
 				return err

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -49,10 +50,7 @@ func result(c fleet.Check, s Style) string {
 func seconds(f float64) time.Duration { return time.Duration(f * float64(time.Second)) }
 
 func orDash(t string) string {
-	if t == "" {
-		return "-"
-	}
-	return t
+	return cmp.Or(t, "-")
 }
 
 // widthBeforeFound is the width of the longest check name and of "ignored warning", plus padding.
