@@ -80,10 +80,10 @@ func Check(h History) Result {
 			countReads(g, w, &found)
 			countLost(g, w, gone[g.Name][i], &found)
 			row.Groups[g.Name] = found
-			row.All.add(found)
+			row.All.Add(found)
 		}
 		row.All.Unasked = len(row.Restarts)
-		r.Total.add(row.All)
+		r.Total.Add(row.All)
 		r.Rows = append(r.Rows, row)
 		r.Violations = append(r.Violations, row.violations()...)
 	}
@@ -108,8 +108,8 @@ func windowsOf(h History) []window {
 	return all
 }
 
-// add sums the counters and keeps the maximum of each duration.
-func (f *Found) add(o Found) {
+// Add sums the counters and keeps the maximum of each duration.
+func (f *Found) Add(o Found) {
 	f.Acknowledged += o.Acknowledged
 	f.Waited += o.Waited
 	f.Failed += o.Failed

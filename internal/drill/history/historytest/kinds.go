@@ -1,9 +1,12 @@
-package history
+// Package historytest summarizes checked histories for the reports of chaos tests.
+package historytest
 
 import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // Kind aggregates the results and claims of all faults of one kind.
@@ -21,12 +24,12 @@ type Kind struct {
 
 // Held pairs a group's aggregate results for one fault kind with the loosest of its claims.
 type Held struct {
-	Found Found
-	Claim Claim
+	Found history.Found
+	Claim history.Claim
 }
 
 // Kinds returns the results per fault kind, sorted by name.
-func (r Result) Kinds() (kinds []Kind) {
+func Kinds(r history.Result) (kinds []Kind) {
 	for _, row := range r.Rows {
 		f := row.Fault
 		if f == nil {
@@ -52,15 +55,15 @@ func (r Result) Kinds() (kinds []Kind) {
 	return kinds
 }
 
-func (h Held) with(f Found, c Claim) Held {
-	h.Found.add(f)
-	h.Claim = h.Claim.looser(c)
+func (h Held) with(f history.Found, c history.Claim) Held {
+	h.Found.Add(f)
+	h.Claim = looserClaim(h.Claim, c)
 	return h
 }
 
 // LostAgainstClaim returns the number of acknowledged writes lost when no loss was allowed, as
 // during planned actions and faults that affect no server.
-func (r Result) LostAgainstClaim() (lost int) {
+func LostAgainstClaim(r history.Result) (lost int) {
 	for _, row := range r.Rows {
 		if row.Fault == nil {
 			lost += row.All.Lost
@@ -75,16 +78,16 @@ func (r Result) LostAgainstClaim() (lost int) {
 	return lost
 }
 
-// looser merges two claims, keeping the more permissive limits.
-func (c Claim) looser(o Claim) Claim {
+// looserClaim merges two claims, keeping the more permissive limits.
+func looserClaim(c, o history.Claim) history.Claim {
 	c.Lost, c.LostWaited = looser(c.Lost, o.Lost), looser(c.LostWaited, o.LostWaited)
 	c.Dual, c.Isolated, c.Gap = looser(c.Dual, o.Dual), looser(c.Isolated, o.Isolated), looser(c.Gap, o.Gap)
 	return c
 }
 
 func looser[T int | time.Duration](a, b T) T {
-	if a == Unclaimed || b == Unclaimed {
-		return Unclaimed
+	if a == history.Unclaimed || b == history.Unclaimed {
+		return history.Unclaimed
 	}
 	return max(a, b)
 }
