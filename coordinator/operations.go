@@ -1,9 +1,12 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -102,4 +105,17 @@ func (t *term) pruneOperations(ctx context.Context, w fleet.State) error {
 		return nil
 	}
 	return t.writeLabeled(ctx, LabelPrune, ops[:min(len(ops), opsPerTxn)])
+}
+
+// byArrival returns the events in Consul index order. In ID order, an event from a node with a slow
+// clock could be pruned before any notification was sent.
+func byArrival(keys fleet.Keys, entries []consul.Entry) (events []consul.Entry) {
+	folder := keys.Events()
+	for _, e := range entries {
+		if strings.HasPrefix(e.Key, folder) {
+			events = append(events, e)
+		}
+	}
+	slices.SortStableFunc(events, func(a, b consul.Entry) int { return cmp.Compare(a.Index, b.Index) })
+	return events
 }

@@ -139,3 +139,15 @@ func (t *term) addSecrets(w fleet.State, step operation.Step, add func(key strin
 	control.Recipient = step.Recipient
 	return add(t.keys.Control(), control)
 }
+
+// withUsers adds the spec's users to a new group's secret, so that its first server has them.
+func (t *term) withUsers(w fleet.State, sec fleet.Secret) (fleet.Secret, error) {
+	spec := w.Spec.Spec.WithDefaults()
+	g, _ := spec.Group(sec.Group)
+	own := g.WantsOwnUsers()
+	if len(g.Users) == 0 && own == fleet.NoOwnUsers {
+		return sec, nil
+	}
+	sec.Changed, sec.Users = sec.Version, &fleet.Users{Change: sec.Version, Own: own}
+	return rotation.WithUsers(sec, g.Users, w.Spec.Passwords, &secretStore{t: t, w: w})
+}

@@ -2,15 +2,20 @@ package preflight
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // Input is what the checks inspect. If an optional field is zero, the checks that need it report
@@ -107,3 +112,45 @@ func (in *Input) unplanned() Finding {
 
 // unread returns the finding for a check skipped for lack of records.
 func (in *Input) unread() Finding { return none("needs the fleet's records (see consul)") }
+
+// storedNode returns the agent's stored identity, or the zero value.
+func (in *Input) storedNode() (state.Node, error) {
+	s, err := state.OpenExisting(in.path(in.Config.StateDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return state.Node{}, nil
+	}
+	if err != nil {
+		return state.Node{}, err
+	}
+	return s.Node()
+}
+
+// storedGoal returns the agent's stored goal.
+func (in *Input) storedGoal() (fleet.Goal, bool, error) {
+	s, err := state.OpenExisting(in.path(in.Config.StateDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fleet.Goal{}, false, nil
+	}
+	if err != nil {
+		return fleet.Goal{}, false, err
+	}
+	return s.Goal()
+}
+
+// number returns the value of an integer directive, or 0 if unset.
+func number(d fleet.Directives, name string) int {
+	n, err := strconv.Atoi(d.Value(name))
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// bytesOf returns the value of a size directive in bytes, or 0 if unset.
+func bytesOf(d fleet.Directives, name string) int64 {
+	n, _ := redisconf.Size(d.Value(name))
+	return n
+}
+
+// mib formats n bytes as MiB.
+func mib(n int64) string { return strconv.FormatInt(n>>20, 10) + " MiB" }

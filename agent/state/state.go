@@ -7,6 +7,7 @@
 package state
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,8 +17,10 @@ import (
 	"sync/atomic"
 
 	"github.com/google/renameio/v2"
+	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // Store is an agent's state directory.
@@ -141,4 +144,45 @@ func (s *Store) write(name string, v any) error {
 		return fmt.Errorf("cannot save the agent's state: %w", err)
 	}
 	return nil
+}
+
+// ForgetInstance locks and deletes the state of an instance whose group was removed.
+func (s *Store) ForgetInstance(id fleet.InstanceID) error {
+	path := filepath.Join(s.dir, instanceFile(id))
+	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return fmt.Errorf("cannot delete the state of %s: %w", id, err)
+	}
+	defer lock.Close() // releases the lock
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return fmt.Errorf("cannot lock %s: %w", lock.Name(), err)
+	}
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("cannot delete the state of %s: %w", id, err)
+	}
+	return s.ClearDown(id)
+}
+
+// Reread caches an instance's decoded state for repeated reads. It reads the file every time and
+// skips decoding if the bytes are unchanged. T must contain no pointers. The zero value is ready to
+// use. It is not safe for concurrent use.
+type Reread[T comparable] struct {
+	content []byte
+	value   T
+}
+
+// Instance is like calling Store.Instance with a zero T.
+func (r *Reread[T]) Instance(s *Store, id fleet.InstanceID) (T, error) {
+	b, err := safefile.Read(filepath.Join(s.dir, instanceFile(id)))
+	if err == nil && r.content != nil && bytes.Equal(b, r.content) {
+		return r.value, nil
+	}
+	var v T
+	if err != nil || json.Unmarshal(b, &v) != nil { // let Store.Instance interpret the error
+		var plain T
+		_, err := s.Instance(id, &plain)
+		return plain, err
+	}
+	r.content, r.value = b, v
+	return v, nil
 }

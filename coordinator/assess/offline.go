@@ -3,6 +3,7 @@ package assess
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -90,4 +91,14 @@ func (v *view) instancesCheckFirst(missing []fleet.Check) []fleet.Check {
 		}
 	}
 	return slices.Concat([]fleet.Check{missing[1], missing[0]}, missing[2:])
+}
+
+// undrainHint returns a hint to undrain nodes when no replica is promotable. A drained node's
+// agent would revert a manually set priority.
+func (v *view) undrainHint() string {
+	drained := v.w.DrainedIn(v.g.Name)
+	if len(drained) == 0 {
+		return ""
+	}
+	return "; a drained node cannot be promoted until you run redfleet undrain " + strings.Join(drained, ", ")
 }

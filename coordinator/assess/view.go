@@ -206,3 +206,16 @@ func (v *view) nodes() []string { return elect.Nodes(v.g) }
 func (v *view) instancesOn(node string) []*member {
 	return filter(slices.Concat(v.servers, v.sentinels), func(m *member) bool { return m.node == node })
 }
+
+// formatSeconds formats d in whole seconds.
+func formatSeconds(d time.Duration) string { return d.Round(time.Second).String() }
+
+func ago(d time.Duration) string { return formatSeconds(d) + " old" }
+
+func nodesOf(members []*member) []string {
+	out := make([]string, len(members))
+	for i, m := range members {
+		out[i] = m.node
+	}
+	return out
+}

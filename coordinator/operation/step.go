@@ -1,6 +1,10 @@
 package operation
 
 import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -67,4 +71,29 @@ func (k Kinds) InWords(r fleet.Operation) string {
 		text += "; " + r.Waits
 	}
 	return text
+}
+
+// fullBytes leaves room in a transaction for the records of one more group.
+const fullBytes = 96 << 10
+
+// Full reports whether a step should take no further group, so that it fits one transaction (hazard K3).
+func (s Step) Full() bool {
+	groups, _ := json.Marshal(s.Groups) // the write reports an error
+	secrets, _ := json.Marshal(s.Secrets)
+	return len(s.Groups) >= AtOnce || len(groups)+len(secrets) >= fullBytes
+}
+
+// WaitUnlessFailing is Wait for an operation that depends on the agents. It halts if an agent reports that an action on
+// an instance of the operation's groups keeps failing, and needed says that the operation depends on that action.
+func WaitUnlessFailing(w fleet.State, r fleet.Operation, why string, needed func(node string, f fleet.Failure) bool) (Step, bool) {
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
+		report := w.Reports[node]
+		for _, i := range report.Report.Instances {
+			if report.Alive && Begun(r) && i.Failure != (fleet.Failure{}) && slices.Contains(r.Groups, i.Group) && needed(node, i.Failure) {
+				return Halt(r, fmt.Sprintf("the action %s keeps failing for %s on %s: %s. Fix that, then run redfleet operations resume %s",
+					i.Failure.Action, i.ID, node, i.Failure.Error, r.ID))
+			}
+		}
+	}
+	return Wait(r, why)
 }

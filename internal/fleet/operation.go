@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
 )
 
@@ -198,4 +199,73 @@ type Membership struct {
 type Forget struct {
 	Node  string `json:"node"`
 	Token string `json:"token"`
+}
+
+// Window is a pre-announced period for a rollout's switchovers, by the coordinator's clock.
+type Window struct {
+	// Opens and Closes are the earliest and latest start of a switchover.
+	Opens  time.Time `json:"opens"`
+	Closes time.Time `json:"closes"`
+	// Over is true once the window is finished. Switched counts the masters switched in a finished window. Span is the
+	// time from the first switchover to the last.
+	Over     bool     `json:"over"`
+	Switched int      `json:"switched"`
+	Span     Duration `json:"span"`
+}
+
+// Window returns the rollout's announced or open window, if any.
+func (r Operation) Window() (_ Window, found bool) {
+	if len(r.Windows) == 0 || r.Phase == OperationDone {
+		return Window{}, false
+	}
+	last := r.Windows[len(r.Windows)-1]
+	return last, !last.Over
+}
+
+// Awaited reports whether r is a switchover in an unfinished window, whose rollout still needs its
+// result.
+func (w State) Awaited(r Operation) bool {
+	_, found := w.Requests[r.Part].Window()
+	return found
+}
+
+// Missed reports whether r is a switchover that may not start because its window has closed.
+func (w State) Missed(r Operation) bool {
+	win, found := w.Requests[r.Part].Window()
+	return r.Part != "" && (!found || !w.Now.Before(win.Closes))
+}
+
+// PlannedFailover returns the event that a command records before a switchover. The new master's
+// agent uses it to explain the promotion.
+func PlannedFailover(at time.Time, who, verb, group, from string) Event {
+	return Event{At: at, Who: who, Group: group, Node: from, What: plannedBy, Code: CodeSwitchoverRequested,
+		Why: verb + ", by " + who}
+}
+
+// Planned reports whether e is a PlannedFailover of group from the given node.
+func (e *Event) Planned(group, from string) bool {
+	return e.Group == group && e.Node == from && e.WhatCode() == CodeSwitchoverRequested
+}
+
+// MasterChangeText returns the event text for a change of master.
+func MasterChangeText(to, from string) string { return "master is " + to + ", was " + from }
+
+// PreferredPriority is the replica-priority of a switchover's target.
+const PreferredPriority = 1
+
+// Move is a change of master between nodes, or between a shard's instances (named as in n1:6380).
+type Move struct {
+	// From is the old master, if known. To is the new master. Shard is set in a cluster.
+	From  string `json:"from,omitempty"`
+	To    string `json:"to"`
+	Shard int    `json:"shard,omitempty"`
+}
+
+// Event returns the event that records m.
+func (m Move) Event(group, why string) Event {
+	what := MasterChangeText(m.To, m.From)
+	if m.Shard > 0 {
+		what = fmt.Sprintf("%s is the master of shard %d now", m.To, m.Shard)
+	}
+	return Event{Group: group, What: what, Why: why, Kind: EventFailover, Move: &m}
 }

@@ -1,6 +1,11 @@
 package fleet
 
-import "time"
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
 
 // The default ports of a proxy.
 const (
@@ -131,4 +136,57 @@ type ProxyGroup struct {
 	PasswordFile bool `json:"password_file,omitempty"`
 	// LockedOut is set while it cannot serve named users for lack of a login. Why has the reason.
 	LockedOut bool `json:"locked_out,omitempty"`
+}
+
+// KeylessProxies returns a message naming the running proxies that could not decrypt the selected
+// groups' routes under the public fleet key recipient, or "".
+func (w State) KeylessProxies(recipient string, such func(ProxyGroup) bool) string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(w.Proxies)), func(name string) bool {
+		p := w.Proxies[name]
+		return !p.Alive || !slices.ContainsFunc(p.Report.Groups, func(g ProxyGroup) bool { return such(g) && !slices.Contains(g.Keys, recipient) })
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	more := ""
+	if len(names) > 1 {
+		more = fmt.Sprintf(" and %d more", len(names)-1)
+	}
+	return "proxy " + names[0] + more + " would lose access to the group because of a missing key or an outdated version; first run: " +
+		"redfleet key proxy FILE"
+}
+
+// ProxyRecord is a proxy's report with its Consul metadata.
+type ProxyRecord struct {
+	Report ProxyReport
+	// Alive is set while the proxy's session holds the record.
+	Alive bool
+	// Problem is set when the record could not be read; Report is then empty.
+	Problem string
+}
+
+// ProxyGone is the state of a proxy whose session has ended although it was not stopped.
+const ProxyGone ProxyState = "gone"
+
+// ProxyStatus is one proxy of a group in an assessment.
+type ProxyStatus struct {
+	Name string `json:"name"`
+	// Address and ReadAddress are the endpoints for writes and for replica reads. Both are empty while the proxy has no
+	// route, as before the group has served.
+	Address     Addr `json:"address"`
+	ReadAddress Addr `json:"read_address"`
+	// State is `leads` (routing), `idle` (no client has authenticated yet), `astray` (has no master or cannot listen),
+	// `leaving`, `stopped` or `gone`.
+	State string `json:"state"`
+	// OK is true if the proxy routes to the master or is idle, and can serve the group's named users. Why explains a
+	// failure or an uncertainty.
+	OK  bool   `json:"ok"`
+	Why string `json:"why,omitempty"`
+	// Masters lists the masters that a live proxy routes to. Local is true for a local proxy. Virtual and Outside are
+	// its virtual and external IP addresses. Version is its redfleet version.
+	Masters []Addr `json:"masters,omitempty"`
+	Local   bool   `json:"local,omitempty"`
+	Virtual string `json:"virtual,omitempty"`
+	Outside string `json:"outside,omitempty"`
+	Version string `json:"version"`
 }

@@ -1,6 +1,9 @@
 package fleet
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Report holds the facts that one agent observed, under 4 KiB with one group. It is written on
 // every change, and every 90 s as a heartbeat.
@@ -292,5 +295,16 @@ func (r *Report) Instance(id InstanceID) *InstanceReport {
 			return &r.Instances[i]
 		}
 	}
+	return nil
+}
+
+// UnmarshalJSON normalizes the node's address and host name with Host, because older agents report
+// them as configured.
+func (r *Report) UnmarshalJSON(b []byte) error {
+	type plain Report
+	if err := json.Unmarshal(b, (*plain)(r)); err != nil {
+		return err
+	}
+	r.Address, r.Hostname = Host(r.Address), Host(r.Hostname)
 	return nil
 }

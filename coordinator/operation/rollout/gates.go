@@ -147,3 +147,32 @@ func Resume(r fleet.Operation, skip []fleet.Gate) (fleet.Operation, error) {
 	}
 	return operation.Resume(r)
 }
+
+// yieldsToMembership lets a change of members go first if it has begun, or if a node of the group is lost. A rollout needs a healthy
+// group, which it would not get while the change that repairs the group waits for it.
+func yieldsToMembership(w fleet.State, r, other fleet.Operation) bool {
+	if !slices.Contains([]fleet.OperationKind{fleet.OperationReplace, fleet.OperationReshape, fleet.OperationScale}, other.Kind) {
+		return false
+	}
+	if operation.Begun(other) {
+		return true
+	}
+	for node, goal := range w.Goals {
+		shared := func(i fleet.InstanceGoal) bool {
+			return i.Assigned == fleet.Running && slices.Contains(r.Groups, i.Group) && slices.Contains(other.Groups, i.Group)
+		}
+		if (!w.Reports[node].Alive || w.WhyUnresponsive(node) != "") && slices.ContainsFunc(goal.Instances, shared) {
+			return true
+		}
+	}
+	return false
+}
+
+// drained makes the group wait while it has a drained node, which may go down at any time.
+func (g group) drained() (_ decision, waits bool) {
+	nodes := g.w.DrainedIn(g.rec.Name)
+	if len(nodes) == 0 {
+		return decision{}, false
+	}
+	return g.wait(nodes[0]+" is drained", "redfleet undrain "+nodes[0]), true
+}

@@ -3,6 +3,7 @@
 package health
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -109,3 +110,16 @@ func (f *Finding) Fail(parts ...string) { f.Bad = append(f.Bad, strings.Join(par
 
 // Name returns the display name of a cluster instance, such as n1:6380.
 func (i *Instance) Name() string { return fleet.ShardMember{Node: i.Node, Port: i.Addr.Port}.Name() }
+
+// Reached reports whether Sentinel flags show an instance as connected and not down.
+func Reached(flags string) bool { return !Flagged(flags, "s_down", "o_down", "disconnected") }
+
+// Flagged reports whether Sentinel flags contain any of words.
+func Flagged(flags string, words ...string) bool {
+	return slices.ContainsFunc(strings.Split(flags, ","), func(f string) bool { return slices.Contains(words, f) })
+}
+
+// SeesPromotable reports whether the sentinel reaches a replica that it could promote.
+func SeesPromotable(s *fleet.SentinelReport) bool {
+	return slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable && Reached(r.Flags) })
+}

@@ -3,6 +3,8 @@
 package topology
 
 import (
+	"cmp"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -38,4 +40,15 @@ type Topology interface {
 type Judge interface {
 	// Verdict returns the group's state, given the relevant failed checks.
 	Verdict(health.Group, []fleet.Check) (state fleet.GroupState, reason string)
+}
+
+// Changed returns g with the membership and Sentinel settings recorded in m. A group with monitor
+// settings has the sentinel topology.
+func Changed(g fleet.GroupSpec, m fleet.Membership) fleet.GroupSpec {
+	if m.Monitor != nil {
+		g = g.WithMonitor(*m.Monitor)
+		g.Topology, g.Sentinel.Port = fleet.Sentinel, cmp.Or(m.SentinelPort, g.Sentinel.Port)
+	}
+	g.Service = cmp.Or(m.Service, g.Service)
+	return Of(g.Topology).WithMembers(g, m)
 }
