@@ -151,7 +151,7 @@ func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next f
 	var ops []consul.Op
 	add := func(key string, record any) error {
 		b, err := records.Encode(record)
-		ops = append(ops, consul.CAS(key, b, indexOf(entries, key)))
+		ops = append(ops, consul.CAS(key, b, consul.IndexOf(entries, key)))
 		return err
 	}
 	keys := fleet.KeysOf(e.s.name)
@@ -167,15 +167,6 @@ func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next f
 		return err
 	}
 	return e.put(ctx, *spec, ops...)
-}
-
-func indexOf(entries []consul.Entry, key string) uint64 {
-	for _, e := range entries {
-		if e.Key == key {
-			return e.Index
-		}
-	}
-	return 0
 }
 
 // selectOperation returns the operation with id, or the only open operation if id is empty.

@@ -58,7 +58,7 @@ func (t *term) writeBackupStatus(ctx context.Context, entries []consul.Entry, w 
 			return err
 		}
 		key := t.keys.Group(g.Name)
-		ops = append(ops, consul.CAS(key, b, indexOf(entries, key)))
+		ops = append(ops, consul.CAS(key, b, consul.IndexOf(entries, key)))
 	}
 	if len(ops) == 0 {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -65,12 +66,12 @@ func (h *healthTracker) update(w fleet.State, now time.Time) []fleet.Event {
 // nodeEvents reports the nodes that were lost or have returned. A node counts as lost once its agent is offline and a
 // group is affected, so a quick restart of the agent goes unnoticed.
 func (h *healthTracker) nodeEvents(w fleet.State, now time.Time) (events []fleet.Event) {
-	maps.DeleteFunc(h.offline, func(node string, _ bool) bool { return len(assignedGroups(w, node)) == 0 })
+	maps.DeleteFunc(h.offline, func(node string, _ bool) bool { return len(drain.GroupsOn(w, node)) == 0 })
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		if trouble.Heard(w, node) != h.offline[node] {
 			continue
 		}
-		groups := assignedGroups(w, node)
+		groups := drain.GroupsOn(w, node)
 		e := fleet.Event{At: now, Node: node, Group: strings.Join(groups, ",")}
 		var states []string
 		for _, name := range groups {
@@ -91,15 +92,4 @@ func (h *healthTracker) nodeEvents(w fleet.State, now time.Time) (events []fleet
 		events = append(events, e)
 	}
 	return events
-}
-
-// assignedGroups returns the sorted names of the groups that should run an instance on node.
-func assignedGroups(w fleet.State, node string) (groups []string) {
-	for _, i := range w.Goals[node].Instances {
-		if i.Assigned == fleet.Running {
-			groups = append(groups, i.Group)
-		}
-	}
-	slices.Sort(groups)
-	return slices.Compact(groups)
 }

@@ -72,7 +72,7 @@ func (t *term) removeObsoleteOffers(ctx context.Context, entries []consul.Entry,
 	_, obsolete := t.pendingOffers(entries, w)
 	var ops []consul.Op
 	for _, key := range obsolete[:min(len(obsolete), opsPerTxn/2)] {
-		ops = append(ops, consul.CheckIndex(key, indexOf(entries, key)), consul.Delete(key))
+		ops = append(ops, consul.CheckIndex(key, consul.IndexOf(entries, key)), consul.Delete(key))
 	}
 	if len(ops) == 0 {
 		return nil
@@ -205,7 +205,7 @@ func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, w fleet.S
 		if err != nil {
 			return false, err
 		}
-		ops = append(ops, consul.CAS(key, value, indexOf(entries, key)))
+		ops = append(ops, consul.CAS(key, value, consul.IndexOf(entries, key)))
 	}
 	for _, name := range step.Remove {
 		ops = append(ops, consul.Delete(t.keys.Group(name)), consul.Delete(t.keys.Secret(name)), consul.Delete(t.keys.Claim(name)))

@@ -59,7 +59,7 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, w 
 	var ops []consul.Op
 	add := func(key string, record any) error {
 		b, err := records.Encode(record)
-		ops = append(ops, consul.CAS(key, b, indexOf(entries, key)))
+		ops = append(ops, consul.CAS(key, b, consul.IndexOf(entries, key)))
 		return err
 	}
 	for _, r := range step.Requests {

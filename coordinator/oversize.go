@@ -175,7 +175,7 @@ func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, w flee
 		return err
 	}
 	key := t.keys.Operation(r.ID)
-	if err := t.writeLabeled(ctx, LabelRequest, append(ops, consul.CAS(key, value, indexOf(entries, key)))); err != nil {
+	if err := t.writeLabeled(ctx, LabelRequest, append(ops, consul.CAS(key, value, consul.IndexOf(entries, key)))); err != nil {
 		return err
 	}
 	t.events.logEvents(events)

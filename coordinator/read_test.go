@@ -145,7 +145,7 @@ func TestRestIsTheWhole(t *testing.T) {
 		},
 		"it writes itself": func(t *testing.T, s *scene, wr *writer, _ string) {
 			err := wr.writeLabeled(t.Context(), LabelGoals, []consul.Op{consul.Set(s.keys.Goal("n1"), []byte("{}")), consul.Create(s.keys.Goal("n9"), nil),
-				consul.Delete(s.keys.Goal("n3")), consul.CheckIndex(s.keys.Control(), indexOf(s.entries(), s.keys.Control()))})
+				consul.Delete(s.keys.Goal("n3")), consul.CheckIndex(s.keys.Control(), consul.IndexOf(s.entries(), s.keys.Control()))})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -188,7 +188,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 				quiet = true
 			}
 		}
-		before := indexOf(entries(), s.keys.Report("n1"))
+		before := consul.IndexOf(entries(), s.keys.Report("n1"))
 		r := s.world().Reports["n1"].Report
 		r.At = r.At.Add(time.Minute)
 		s.says("n1", session, r, false)
@@ -197,7 +197,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 			t.Error("a sign of life was heard")
 		case <-time.After(200 * time.Millisecond):
 		}
-		if now := indexOf(entries(), s.keys.Report("n1")); now != before {
+		if now := consul.IndexOf(entries(), s.keys.Report("n1")); now != before {
 			t.Errorf("the report was read again: index %d, was %d", now, before)
 		}
 		later := wr.now().Add(time.Hour)
@@ -233,7 +233,7 @@ func TestWhatEndsRest(t *testing.T) {
 			saved := s.server.Snapshot()
 			s.put(s.keys.Spec(), []byte("{}"))
 			s.waitFor("the spec is read", func() bool {
-				return indexOf(wr.latest(t.Context(), nil), s.keys.Spec()) == indexOf(s.entries(), s.keys.Spec())
+				return consul.IndexOf(wr.latest(t.Context(), nil), s.keys.Spec()) == consul.IndexOf(s.entries(), s.keys.Spec())
 			})
 			// Wait until all watches, including the lease's, are blocked again. A restore
 			// interrupts only pending queries.

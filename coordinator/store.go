@@ -82,7 +82,7 @@ func (s *store) rereadAll(ctx context.Context) ([]consul.Entry, error) {
 
 // beginPass records the indexes that the pass's writes check.
 func (s *store) beginPass(entries []consul.Entry, w fleet.State) {
-	s.controlIndex, s.specIndex = indexOf(entries, s.keys.Control()), indexOf(entries, s.keys.Spec())
+	s.controlIndex, s.specIndex = consul.IndexOf(entries, s.keys.Control()), consul.IndexOf(entries, s.keys.Spec())
 	s.basis = consul.Entry{}
 	s.advanceBasis(entries)
 	s.adoptions = map[string][]consul.Op{}
@@ -92,7 +92,7 @@ func (s *store) beginPass(entries []consul.Entry, w fleet.State) {
 		}
 		key := s.keys.Operation(r.ID)
 		for _, group := range r.Groups {
-			s.adoptions[group] = append(s.adoptions[group], consul.CheckIndex(key, indexOf(entries, key)))
+			s.adoptions[group] = append(s.adoptions[group], consul.CheckIndex(key, consul.IndexOf(entries, key)))
 		}
 	}
 }
@@ -122,15 +122,6 @@ func (s *store) txn(ctx context.Context, ops []consul.Op) error {
 		s.source.Mirror.Wrote(ops, results, s.now())
 	}
 	return nil
-}
-
-func indexOf(entries []consul.Entry, key string) uint64 {
-	for _, e := range entries {
-		if e.Key == key {
-			return e.Index
-		}
-	}
-	return 0
 }
 
 // advanceBasis advances s.basis to the newest such record in entries.

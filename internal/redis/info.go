@@ -339,12 +339,7 @@ func numbered(key, word string) bool {
 	if !ok || digits == "" {
 		return false
 	}
-	for i := range len(digits) {
-		if digits[i] < '0' || digits[i] > '9' {
-			return false
-		}
-	}
-	return true
+	return strings.Trim(digits, "0123456789") == ""
 }
 
 func seconds(value string) time.Duration { return time.Duration(number(value)) * time.Second }

@@ -11,6 +11,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
@@ -131,10 +132,7 @@ type importer struct {
 
 // isTransient reports whether err is transient, as after a failover or flush.
 func isTransient(err error) bool {
-	for _, known := range []error{errRestart, keycopy.ErrChanged, shards.ErrUnsettled, redis.ErrUnreachable, redis.ErrLoading, redis.ErrMoved, redis.ErrFlushed} {
-		if errors.Is(err, known) {
-			return true
-		}
-	}
-	return false
+	known := []error{errRestart, keycopy.ErrChanged, shards.ErrUnsettled,
+		redis.ErrUnreachable, redis.ErrLoading, redis.ErrMoved, redis.ErrFlushed}
+	return slices.ContainsFunc(known, func(target error) bool { return errors.Is(err, target) })
 }

@@ -168,3 +168,13 @@ func (c *Client) checkUnfiltered(ctx context.Context, prefix string, need []stri
 func sizeError(what string, have, limit int) error {
 	return fmt.Errorf("%w: %d %s, the limit is %d", ErrTooLarge, have, what, limit)
 }
+
+// IndexOf returns the index of the entry with the given key, or 0 if there is none.
+func IndexOf(entries []Entry, key string) uint64 {
+	for _, e := range entries {
+		if e.Key == key {
+			return e.Index
+		}
+	}
+	return 0
+}

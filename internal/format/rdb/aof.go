@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -202,12 +203,7 @@ type manifestEntry struct {
 }
 
 func namedBy(listed []manifestEntry, name string) bool {
-	for _, e := range listed {
-		if e.name == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(listed, func(e manifestEntry) bool { return e.name == name })
 }
 
 var errManifest = errors.New("the engine cannot read this manifest")
