@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
@@ -210,7 +210,7 @@ func operatorsNode() policy.Node { return policy.Node{Consul: consultest.NodeNam
 func drillLock(t *testing.T, acl *consultest.ACL, p policy.Policy) error {
 	t.Helper()
 	ran := false
-	err := rehearsal.Locked(t.Context(), acl.Client(t, p.HCL()), effect.New(nil), p.Fleet, "a test", "", time.Minute, func(context.Context, string) error {
+	err := planned.Locked(t.Context(), acl.Client(t, p.HCL()), effect.New(nil), p.Fleet, "a test", "", time.Minute, func(context.Context, string) error {
 		ran = true
 		return nil
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
+	"github.com/redfleet/redfleet/coordinator/switchover/planned"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -54,8 +55,8 @@ func (l *labSite) failover() {
 	l.command("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is already on "+d.MasterAfter+"; nothing was changed", "")
 	open, err := secret.LoadKey(key)
 	must(l.t, err)
-	_, err = rehearsal.Failover(l.t.Context(), rehearsal.Options{Client: l.client(), Fleet: "lab", Group: "main", From: old, Key: open, Timeout: time.Minute, Effects: effect.New(nil)})
-	if !errors.Is(err, rehearsal.ErrElsewhere) || !errors.Is(err, rehearsal.ErrRefused) {
+	_, err = planned.Run(l.t.Context(), planned.Options{Client: l.client(), Fleet: "lab", Group: "main", From: old, Key: open, Timeout: time.Minute, Effects: effect.New(nil)})
+	if !errors.Is(err, planned.ErrElsewhere) || !errors.Is(err, planned.ErrRefused) {
 		l.t.Errorf("from where the master is not: %v", err)
 	}
 	l.command("failover", "main", "--key", key, "--from", d.MasterAfter).want(l.t, exitPending, "", "The master of main is on "+d.MasterAfter)
@@ -146,7 +147,7 @@ func TestDrillLock(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	under := func(f func(ctx context.Context) error) error {
-		return rehearsal.Locked(t.Context(), s.client, effect.New(nil), "shop", "me", "", time.Minute, func(ctx context.Context, _ string) error { return f(ctx) })
+		return planned.Locked(t.Context(), s.client, effect.New(nil), "shop", "me", "", time.Minute, func(ctx context.Context, _ string) error { return f(ctx) })
 	}
 	own := errors.New("nothing was changed: the replica lags")
 	var second error
@@ -157,7 +158,7 @@ func TestDrillLock(t *testing.T) {
 	if first.Error() != own.Error() {
 		t.Errorf("%q, want %q", first, own)
 	}
-	if !errors.Is(second, rehearsal.ErrLocked) || second.Error() != "another drill or switchover is in progress in this fleet (me); if it was killed, its lock expires automatically" {
+	if !errors.Is(second, planned.ErrLocked) || second.Error() != "another drill or switchover is in progress in this fleet (me); if it was killed, its lock expires automatically" {
 		t.Errorf("the second: %v", second)
 	}
 	if err := under(func(context.Context) error { return nil }); err != nil {

@@ -33,7 +33,7 @@ var publicFields = map[string]string{
 	"internal/data/backup/Shard":  "source engine version rdb keys expiring fading base tail",
 	"internal/fleet/EngineReport": "name version",
 	"internal/fleet/Event":        "at who node group what why shared_why kind move marks",
-	"internal/fleet/Mark":         "at word of",
+	"internal/fleet/TraceEvent":   "at word of",
 }
 
 var (

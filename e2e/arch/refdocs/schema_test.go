@@ -44,7 +44,7 @@ func typeSchema(t *testing.T, tables map[string][]key, goType string) object {
 		return object{"type": "array", "items": typeSchema(t, tables, item)}
 	}
 	switch goType {
-	case "string", "Duration", "Period", "Rate", "Topology", "Stage", "Durability":
+	case "string", "Duration", "Period", "Rate", "Topology", "TLSStage", "Durability":
 		return object{"type": "string"}
 	case "int":
 		return object{"type": "integer"}
