@@ -232,7 +232,14 @@ func TestRefusals(t *testing.T) {
 		edit  func(*town)
 		says  string
 	}{
-		"a stranger":      {3, "n9", func(*town) {}, "the fleet has no node n9"},
+		"a stranger": {3, "n9", func(*town) {}, "the fleet has no node n9"},
+		"sentinels not yet in the goal": {3, "n1", func(to *town) {
+			to.OnEachGoal(func(g *fleet.InstanceGoal) {
+				if g.Kind == fleet.KindRedis {
+					g.Monitor = nil
+				}
+			})
+		}, "main: the group has no sentinels, so no replica can replace the master on n1"},
 		"drained already": {3, "n2", func(to *town) { to.mark("n2") }, ""},
 		"a second of 3":   {3, "n2", func(to *town) { to.mark("n2"); to.mark("n3") }, "main: 1 of 3 sentinels would be left, and a failover needs 2 (already drained: n3)"},
 		"a second of 5":   {5, "n1", func(to *town) { to.mark("n3") }, ""},

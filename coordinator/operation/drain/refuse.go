@@ -96,7 +96,7 @@ func (g group) copiesLost() string {
 		switch {
 		case replicas == 0:
 			return "no copy of its data would be left"
-		case g.a.Quorum == nil:
+		case g.a.Quorum == nil, server.Goal.Monitor == nil:
 			return "the group has no sentinels, so no replica can replace the master on " + g.a.Master.Node
 		case g.promotableCount() == 0:
 			return "no remaining replica can be promoted yet"
