@@ -209,6 +209,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 	if err != nil {
 		return nil, err
 	}
+	s.AuditGroup(group) // the operation lists no groups
 	write := func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), datacopy.RenewEvery/2)
 		defer cancel()

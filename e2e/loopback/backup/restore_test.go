@@ -119,6 +119,9 @@ func TestPointInTimeRestoreLong(t *testing.T) {
 					t.Errorf("%s has %d keys", at, len(got))
 				}
 			}
+			if log := r.Run("audit", "copy", "-o", "json"); !strings.Contains(log, `"verb": "restore"`) {
+				t.Errorf("the group's audit log lacks the restores:\n%s", log)
+			}
 			report(t, "to-the-second-"+name, missing+later, "restores=%d writes=%d missing=%d later=%d failovers=1 slack_ms=%d", len(moments), len(writes), missing, later, slack.Milliseconds())
 		})
 	}
