@@ -95,7 +95,7 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 	if b.Followed {
 		summary = append(summary, "log streaming")
 	} else if !b.LogUntil.IsZero() {
-		summary = append(summary, s.warn("log stopped "+ago(b.LogUntil)))
+		summary = append(summary, s.warn("log not streaming, last recovery point "+ago(b.LogUntil)))
 	}
 	schedule := "no schedule"
 	if b.Every > 0 {

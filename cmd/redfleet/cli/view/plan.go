@@ -14,7 +14,14 @@ import (
 
 // Plan writes the changes that applying a spec would make.
 func Plan(w io.Writer, fleetName string, p specdiff.Plan, initial map[string]string, s Style) error {
-	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", "initial master")
+	last := "change"
+	if len(p.Make)+len(initial) > 0 {
+		last = "initial master"
+		if len(p.Set)+len(p.Remake)+len(p.Drop)+len(p.Keep) > 0 {
+			last += " or change"
+		}
+	}
+	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", last)
 	for _, g := range p.Make {
 		begin := "elected"
 		if g.Site != nil && g.Site.Standby {
