@@ -32,7 +32,8 @@ func TestConsulOut(t *testing.T) {
 	} {
 		t.Run(strings.Join(args[:1], " "), func(t *testing.T) {
 			args := append(args, "--consul", noConsul, "--fleet", "shop")
-			redfleet(t, args...).want(t, exitUnreachable, "", "Consul")
+			redfleet(t, args...).want(t, exitUnreachable, "",
+				"cannot reach Consul at "+noConsul+": connection refused\nnext: check that Consul is running, or set --consul\n")
 		})
 	}
 }

@@ -7,6 +7,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -25,6 +26,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/setup"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/spec"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -40,6 +42,10 @@ func Run(ctx context.Context, release string, args []string, stdin io.Reader, st
 	cmd, err := root.ExecuteContextC(ctx)
 	name, _ := cmd.Flags().GetString("fleet") // empty if there is no such flag
 	end := cmdutil.End(err, cmdutil.Name(cmd), cmp.Or(name, os.Getenv("REDFLEET_FLEET")))
+	var dial *consul.DialError
+	if end.Do == "" && errors.As(err, &dial) && cmd.Flags().Lookup("consul") != nil {
+		end.Do = "check that Consul is running, or set --consul"
+	}
 	if end.Error != "" {
 		fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), end.Error)
 	}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/url"
+	"os"
 	"strings"
 	"sync"
 
@@ -53,8 +56,45 @@ func classify(ctx context.Context, what string, err error) error {
 	if advice := misconfigurationAdvice(err); advice != "" {
 		return fmt.Errorf("%s: %w: %w; %s", what, errMisconfigured, err, advice)
 	}
-	// No valid response: refused, reset, timed out or garbled.
-	return fmt.Errorf("%s: %w: %w%s", what, ErrUnavailable, err, portHint(err))
+	if dial := asDialError(err); dial != nil {
+		return fmt.Errorf("%s: %w", what, dial)
+	}
+	// No valid response: reset, timed out or garbled.
+	return fmt.Errorf("%s: %w: %w", what, ErrUnavailable, err)
+}
+
+// DialError means that no connection to Consul could be opened. It matches ErrUnavailable.
+type DialError struct {
+	text string
+	err  error
+}
+
+// Error names the address and the cause, without the request's URL.
+func (e *DialError) Error() string { return e.text }
+
+// Unwrap returns ErrUnavailable and the HTTP client's error.
+func (e *DialError) Unwrap() []error { return []error{ErrUnavailable, e.err} }
+
+// asDialError describes err if it is a failed dial, and returns nil otherwise.
+func asDialError(err error) *DialError {
+	var request *url.Error
+	var dial *net.OpError
+	if !errors.As(err, &request) || !errors.As(err, &dial) || dial.Op != "dial" {
+		return nil
+	}
+	u, invalid := url.Parse(request.URL)
+	if invalid != nil {
+		return nil
+	}
+	address, cause, hint := u.Host, dial.Err, portHint(u)
+	if socket, ok := dial.Addr.(*net.UnixAddr); ok {
+		address, hint = socket.Name, ""
+	}
+	var call *os.SyscallError
+	if errors.As(cause, &call) {
+		cause = call.Err
+	}
+	return &DialError{fmt.Sprintf("%v at %s: %v%s", ErrUnavailable, address, cause, hint), err}
 }
 
 func statusError(s api.StatusError) error {

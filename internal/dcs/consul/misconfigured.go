@@ -88,14 +88,8 @@ func wantsTLS() bool {
 
 // portHint returns advice for a failed dial to an address without a port, which defaults to the
 // scheme's port rather than Consul's.
-func portHint(err error) string {
-	var request *url.Error
-	var dial *net.OpError
-	if !errors.As(err, &request) || !errors.As(err, &dial) || dial.Op != "dial" || !strings.HasPrefix(dial.Net, "tcp") {
-		return ""
-	}
-	u, err := url.Parse(request.URL)
-	if err != nil || u.Port() != "" {
+func portHint(u *url.URL) string {
+	if u.Port() != "" {
 		return ""
 	}
 	port, own := "80", "8500"

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -115,6 +116,26 @@ func TestAnAddressWithoutAPort(t *testing.T) {
 		}
 		if _, err := c.Leader(t.Context()); !errors.Is(err, consul.ErrUnavailable) || !strings.HasSuffix(err.Error(), says) {
 			t.Errorf("%s: %v, want %q", address, err, says)
+		}
+	}
+}
+
+// TestDialError checks that a failed dial names the address instead of the URL, and keeps its cause.
+func TestDialError(t *testing.T) {
+	t.Parallel()
+	for want, dial := range map[string]*net.OpError{
+		"127.0.0.1:1: connection refused": {Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)},
+		"/consul.sock: no such file or directory": {
+			Op: "dial", Net: "unix", Addr: &net.UnixAddr{Name: "/consul.sock"}, Err: os.NewSyscallError("connect", syscall.ENOENT),
+		},
+	} {
+		c, err := consul.New(consul.Options{Address: "127.0.0.1:1", Transport: &election{fails: dial}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Leader(t.Context())
+		if !errors.Is(err, consul.ErrUnavailable) || !errors.Is(err, dial.Err) || !strings.HasSuffix(err.Error(), ": cannot reach Consul at "+want) {
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }
