@@ -195,7 +195,7 @@ func reencryptSpec(e *editor, key secret.Key) (rec *fleet.SpecRecord, err error)
 // KeyMachineRequest is the request of [Client.KeyMachine].
 type KeyMachineRequest struct {
 	Nodes   []string      `arg:"node,optional"`
-	Dir     string        `flag:"dir,local" default:"." help:"<FOLDER> for the files"`
+	Dir     string        `flag:"dir,local" default:"." help:"<DIR> for the files"`
 	Timeout time.Duration `flag:"timeout" default:"2m" help:"maximum <TIME> to wait for nodes that are already serving, such as 30s"`
 }
 

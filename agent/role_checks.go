@@ -41,7 +41,7 @@ func (r *roleChecks) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	want := req.URL.Query().Get("tag")
 	switch {
 	case serves && (want == "" || want == tag):
-		fmt.Fprintf(w, "%s is %s\n", id, cmp.Or(tag, "up, and nobody's to use for now"))
+		fmt.Fprintf(w, "%s is %s\n", id, cmp.Or(tag, "up, but not available to clients"))
 	case serves:
 		http.Error(w, fmt.Sprintf("%s is %s, not %s", id, tag, want), http.StatusServiceUnavailable)
 	case said != "":

@@ -39,7 +39,7 @@ func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy)
 	}()
 	defer func() { stop(); <-ended }()
 
-	wait := &waiter{lab: l, client: client, proxies: proxies}
+	wait := &waiter{lab: l, client: client, proxies: proxies, reportedAt: time.Now()}
 	for {
 		var again <-chan time.Time
 		if wait.onServices {
@@ -112,7 +112,7 @@ func (s *waiter) verify(w fleet.State) bool {
 // report reports state changes, and periodically the reason for an unchanged state.
 func (s *waiter) report(g fleet.Assessment) {
 	switch {
-	case g.State != s.reported:
+	case g.State != s.reported && len(s.proxies) == 0: // the wait for the group, before that for proxies, has shown it
 		s.lab.progress("%s", g.State)
 	case time.Since(s.reportedAt) > progressInterval:
 		s.lab.progress("%s: %s", g.State, g.Reason)

@@ -43,7 +43,7 @@ func TestInitRefusesAnOldConsul(t *testing.T) {
 func TestJoinRefusesAnOldConsul(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "shop")
-	redfleet(t, "init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes).want(t, exitGood, "made", "")
+	redfleet(t, "init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes).want(t, exitGood, "created", "")
 	for _, o := range []join.Options{{KeyFile: filepath.Join(dir, "fleet.key")}, {Fleet: "shop", Proxy: &join.ProxyOptions{}}} {
 		o.Node, o.Etc, o.Consul = "n1", t.TempDir(), consulOfVersion(t, "1.13.9")
 		if _, err := join.Prepare(t.Context(), o); err == nil || !strings.Contains(err.Error(), "has version 1.13.9") {

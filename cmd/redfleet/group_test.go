@@ -32,7 +32,7 @@ func TestGroupRemove(t *testing.T) {
 	if n := len(s.spec().Spec.Groups); n != 0 {
 		t.Errorf("the spec has %d groups", n)
 	}
-	s.run("status").want(t, exitGood, "removal of group main: made", "")
+	s.run("status").want(t, exitGood, "removal of group main: pending", "")
 	s.run("group", "remove", "main", "--yes").want(t, exitOther, "", "is already removing it")
 }
 

@@ -29,7 +29,7 @@ func TestInitMakesTokens(t *testing.T) {
 
 	args = append(args, "--token-file", acl.RootFile(t))
 	first := redfleet(t, args...)
-	first.want(t, exitGood, "made   Consul policy redfleet-shop-agent-n2", "")
+	first.want(t, exitGood, "created  Consul policy redfleet-shop-agent-n2", "")
 	before := tree(t, dir)
 	root := acl.Root(t)
 	for _, title := range []string{"agent-n1", "agent-n2", "agent-n3", "coordinator", "operator", "viewer", "recovery"} {
@@ -52,7 +52,7 @@ func TestInitMakesTokens(t *testing.T) {
 
 	// A file that was lost is written again, with the same token.
 	must(t, os.Remove(filepath.Join(dir, "tokens", "viewer.token")))
-	if got := redfleet(t, args...); got.code != exitGood || strings.Count(got.stdout, "made ") != 1 {
+	if got := redfleet(t, args...); got.code != exitGood || strings.Count(got.stdout, "created  ") != 1 {
 		t.Errorf("a run after a lost file: %+v", got)
 	}
 	if tree(t, dir) != before {

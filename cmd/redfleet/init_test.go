@@ -38,7 +38,7 @@ func TestInitMakesWhatAFleetBeginsWith(t *testing.T) {
 				t.Error(err)
 			}
 			before := tree(t, dir)
-			if got := redfleet(t, args...); got.code != exitGood || strings.Contains(got.stdout, "made ") || strings.Contains(got.stdout, "kept ") {
+			if got := redfleet(t, args...); got.code != exitGood || strings.Contains(got.stdout, "created  ") || strings.Contains(got.stdout, "kept ") {
 				t.Errorf("a second run: %+v", got)
 			}
 			if tree(t, dir) != before {
@@ -93,11 +93,11 @@ func TestInitRefuses(t *testing.T) {
 			t.Fatalf("%s: it made the folder all the same", name)
 		}
 	}
-	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "made", "")
+	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "created", "")
 	redfleet(t, "init", "--dir", dir, "--fleet", "other", "--nodes", shopNodes).want(t, exitOther, "", `contains the key of fleet "shop"`)
 	mine := filepath.Join(dir, "fleet.toml")
 	must(t, os.WriteFile(mine, []byte("# mine\n"), 0o600))
-	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "kept   "+mine, "")
+	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "kept     "+mine, "")
 	if text, err := os.ReadFile(mine); err != nil || string(text) != "# mine\n" {
 		t.Errorf("%s is now %q, %v", mine, text, err)
 	}
@@ -122,7 +122,7 @@ func TestInitForAPrivateAuthority(t *testing.T) {
 	} {
 		t.Setenv("CONSUL_HTTP_AUTH", auth)
 		dir := filepath.Join(t.TempDir(), "shop")
-		redfleet(t, "init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes).want(t, exitGood, "made", "")
+		redfleet(t, "init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes).want(t, exitGood, "created", "")
 		c, _, err := specfile.AgentSettings(filepath.Join(dir, "agent.toml")) // the copies do not exist on this host
 		if err != nil || c.Consul != want {
 			t.Errorf("%+v, %v; want %+v", c.Consul, err, want)

@@ -75,7 +75,7 @@ func TestNodeRemove(t *testing.T) {
 	if err != nil || r.Node != "n3" || r.Phase != fleet.OperationPending {
 		t.Errorf("the request is %+v, %v", r, err)
 	}
-	s.run("status").want(t, exitGood, "removal of n3 in main: made", "")
+	s.run("status").want(t, exitGood, "removal of n3 in main: pending", "")
 	s.run("node", "remove", "n2", "--yes").want(t, exitLocked, "", "has not started")
 }
 

@@ -22,7 +22,7 @@ func TestOperations(t *testing.T) {
 	before := s.spec()
 	s.run("node", "remove", "n3", "--yes").want(t, exitGood, "operation ", "")
 	id := onlyRequest(t, s).ID
-	s.run("operations").want(t, exitGood, "removal of n3: made", "")
+	s.run("operations").want(t, exitGood, "removal of n3: pending", "")
 	s.run("operations", "puase").want(t, exitUsage, "", `did you mean "pause"`)
 	s.run("operations", "pause", "X").want(t, exitUsage, "", "there is no operation X")
 	s.run("operations", "pause", "a", "b").want(t, exitUsage, "", "usage: redfleet operations pause [ID]")
@@ -31,7 +31,7 @@ func TestOperations(t *testing.T) {
 	if r := onlyRequest(t, s); r.Paused != cmdutil.Username() {
 		t.Errorf("the request is %+v", r)
 	}
-	s.run("operations").want(t, exitGood, "removal of n3: made, paused by "+cmdutil.Username(), "")
+	s.run("operations").want(t, exitGood, "removal of n3: pending, paused by "+cmdutil.Username(), "")
 	s.run("operations", "pause").want(t, exitOther, "", "already paused")
 	s.run("operations", "resume").want(t, exitGood, "resumed: removal of n3 ("+id+")", "")
 	s.run("operations", "abort").want(t, exitGood, "aborted: removal of n3", "")

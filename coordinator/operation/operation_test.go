@@ -504,10 +504,14 @@ func TestMarksTakenBack(t *testing.T) {
 
 func TestInWords(t *testing.T) {
 	for want, r := range map[string]fleet.Operation{
-		"a toy goes through g: one":                 {Kind: "toy", Phase: "one"},
-		"a toy goes through g: one; for rain":       {Kind: "toy", Phase: "one", Waits: "for rain"},
-		"a toy goes through g: done; it rained":     {Kind: "toy", Phase: fleet.OperationDone, Outcome: "it rained"},
-		"rotate: made; waiting for a newer release": {Kind: "rotate", Phase: fleet.OperationPending, Waits: "waiting for a newer release"},
+		"a toy goes through g: one":                    {Kind: "toy", Phase: "one"},
+		"a toy goes through g: running":                {Kind: "toy", Phase: fleet.OperationRunning},
+		"a toy goes through g: validating":             {Kind: "toy", Phase: fleet.OperationValidating},
+		"a toy goes through g: applying":               {Kind: "toy", Phase: fleet.OperationApplying},
+		"a toy goes through g: removing":               {Kind: "toy", Phase: fleet.OperationRemoving},
+		"a toy goes through g: one; for rain":          {Kind: "toy", Phase: "one", Waits: "for rain"},
+		"a toy goes through g: done; it rained":        {Kind: "toy", Phase: fleet.OperationDone, Outcome: "it rained"},
+		"rotate: pending; waiting for a newer release": {Kind: "rotate", Phase: fleet.OperationPending, Waits: "waiting for a newer release"},
 	} {
 		r.Groups = []string{"g"}
 		if got := kinds(nil).InWords(r); got != want {

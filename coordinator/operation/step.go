@@ -63,7 +63,7 @@ func (k Kinds) Words(r fleet.Operation) string {
 
 // InWords describes r and its progress.
 func (k Kinds) InWords(r fleet.Operation) string {
-	text := k.Words(r) + ": " + string(r.Phase)
+	text := k.Words(r) + ": " + r.Phase.DisplayName()
 	if r.Outcome != "" {
 		return text + "; " + strings.TrimPrefix(r.Outcome, "done: ")
 	}

@@ -45,6 +45,24 @@ const (
 // OperationPhase is the progress of an operation.
 type OperationPhase string
 
+// DisplayName returns the name of p for text output. Records and JSON keep the value of p.
+func (p OperationPhase) DisplayName() string {
+	switch p {
+	case OperationPending:
+		return "pending"
+	case OperationRunning:
+		return "running"
+	case OperationValidating:
+		return "validating"
+	case OperationApplying:
+		return "applying"
+	case OperationRemoving:
+		return "removing"
+	default:
+		return string(p)
+	}
+}
+
 // The phases of an operation. A phase ends only when its result is observed, so a new leader can
 // resume it (promise resumable).
 const (

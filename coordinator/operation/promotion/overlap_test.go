@@ -100,12 +100,12 @@ func TestOperationsAfterASwitch(t *testing.T) {
 		"a resumed rollout":    {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Rollout: rollout, Resumed: true}, "waves; main: " + inactive},
 		"an overdue rollout":   {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Rollout: fleet.Rollout{MaxUnavailable: 1}}, "waves; halted: main: timed out after 0s: " + inactive},
 		"a queued reshape":     {fleet.SiteClaiming, fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationPending}, "done; " + inactive},
-		"a running reshape":    {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationRunning}, "begun; " + inactive},
+		"a running reshape":    {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationRunning}, "running; " + inactive},
 		"a queued replacement": {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending}, "done; " + inactive},
 		"a fenced replacement": {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationLeaving, Node: "n4"}, "settling; waiting for group main"},
 		"a standby's":          {fleet.SiteStandby, fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationLeaving, Node: "n4"}, "done; removal of n4 completed"},
 		"a running switchover": {fleet.SiteFenced, fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationSteering, To: "n2"}, "done; the group has no known master (this site is fenced"},
-		"settings":             {fleet.SiteClaiming, fleet.Operation{Kind: fleet.OperationSettings, Phase: fleet.OperationPending}, "begun; waiting for redis-main"},
+		"settings":             {fleet.SiteClaiming, fleet.Operation{Kind: fleet.OperationSettings, Phase: fleet.OperationPending}, "running; waiting for redis-main"},
 	} {
 		tc.other.ID = "1"
 		to := townAt(t, tc.site, tc.other)

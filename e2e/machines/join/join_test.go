@@ -116,7 +116,7 @@ func TestJoin(t *testing.T) {
 		nodes = append(nodes, fmt.Sprintf("%s=%s", n.Name, n.Address))
 	}
 	want(t, s.host(ctx, t, "init", "--fleet", fleetName, "--dir", s.dir, "--nodes", strings.Join(nodes, ","), "--token-file", s.management),
-		0, "made   Consul policy redfleet-shop-viewer")
+		0, "created  Consul policy redfleet-shop-viewer")
 	for _, n := range s.Nodes {
 		s.copyTo(ctx, t, n)
 	}
@@ -273,7 +273,7 @@ func (s *site) checkConflictingJoins(ctx context.Context, t *testing.T) {
 	other := filepath.Join(t.TempDir(), "other")
 	r, err := s.Lab.Run(ctx, s.binary, "init", "--fleet", fleetName, "--dir", other, "--nodes", "n1=198.51.100.11,n2=198.51.100.12,n3=198.51.100.13")
 	machinetest.Check(t, err)
-	want(t, r, 0, "made")
+	want(t, r, 0, "created")
 	key, err := os.ReadFile(filepath.Join(other, "fleet.key"))
 	machinetest.Check(t, err)
 	n := s.Nodes[2]

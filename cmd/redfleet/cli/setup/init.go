@@ -78,7 +78,7 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	out.AddFlag(cmd)
 	f := cmd.Flags()
 	f.StringSliceVar(&nodes, "nodes", nil, "nodes as `NAME=ADDRESS`,… where each address is reachable from the other nodes")
-	f.StringVar(&plan.Dir, "dir", "", "`FOLDER` to create (default: the fleet name)")
+	f.StringVar(&plan.Dir, "dir", "", "`DIR` to create (default: the fleet name)")
 	f.StringVar(&plan.Engine, "engine", fleet.EngineRedis, "the `ENGINE` of the first group: redis or valkey")
 	f.StringVar(&topology, "topology", string(fleet.Sentinel), "the first group's `TOPOLOGY`: sentinel, replication or cluster")
 	cmdutil.Choices(cmd, "engine", fleet.Engines())

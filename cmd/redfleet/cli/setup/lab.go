@@ -40,7 +40,7 @@ The fleet is named "lab" and its group "main". All files are kept in one directo
 type labFlags struct{ dir string }
 
 func (l *labFlags) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&l.dir, "dir", "", "the lab's `FOLDER` (default: $REDFLEET_LAB_DIR or .lab)")
+	cmd.Flags().StringVar(&l.dir, "dir", "", "the lab's `DIR` (default: $REDFLEET_LAB_DIR or .lab)")
 	_ = cmd.MarkFlagDirname("dir") // fails only for an undefined flag
 }
 

@@ -21,9 +21,13 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 	for _, e := range events {
 		about := strings.Trim(e.Group+"@"+e.Node, "@")
 		head := fmt.Sprintf("  %-14s %-10s ", e.Who, orDash(about))
-		summary := s.bold(e.What)
+		why := ""
 		if e.Why != "" {
-			summary += ": " + e.Why
+			why = ": " + e.Why
+		}
+		summary := s.bold(e.What) + why
+		if e.IsTraceOnly() {
+			head, summary = head+"  ", s.dim(e.What+why)
 		}
 		if _, err := fmt.Fprintln(w, s.dim(e.At.In(zone).Format(stamp))+wrapNextTo(head, summary, s)); err != nil {
 			return err

@@ -93,9 +93,9 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 
 // progress formats an operation's phase and its position among all phases.
 func progress(o operation.Entry, s Style) string {
-	word := string(o.Phase)
+	word := o.Phase.DisplayName()
 	if n := slices.Index(o.Phases, o.Phase); n >= 0 && len(o.Phases) > 1 {
-		word = fmt.Sprintf("%s, %d of %d", o.Phase, n+1, len(o.Phases))
+		word = fmt.Sprintf("%s, %d of %d", word, n+1, len(o.Phases))
 	}
 	switch {
 	case o.Phase == fleet.OperationDone && !o.Refused:

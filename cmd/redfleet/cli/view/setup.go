@@ -21,13 +21,13 @@ func SetupFiles(w io.Writer, outcomes []setup.Outcome) error {
 	for _, o := range outcomes {
 		switch {
 		case o.Beside != "":
-			fmt.Fprintf(&b, "kept   %s  (already exists; the new version is in %s)\n", o.Path, o.Beside)
+			fmt.Fprintf(&b, "kept     %s  (already exists; the new version is in %s)\n", o.Path, o.Beside)
 		case o.Differs:
-			fmt.Fprintf(&b, "kept   %s  (already exists and differs from what init would write)\n", o.Path)
+			fmt.Fprintf(&b, "kept     %s  (already exists and differs from what init would write)\n", o.Path)
 		case o.New:
-			fmt.Fprintf(&b, "made   %s\n", o.Path)
+			fmt.Fprintf(&b, "created  %s\n", o.Path)
 		default:
-			fmt.Fprintf(&b, "there  %s\n", o.Path)
+			fmt.Fprintf(&b, "exists   %s\n", o.Path)
 		}
 	}
 	_, err := io.WriteString(w, b.String())
@@ -41,16 +41,16 @@ func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
 	for _, g := range grants {
 		switch {
 		case g.Differs:
-			fmt.Fprintf(&b, "kept   Consul policy %s  (its rules differ from redfleet's; to update them, run:\n"+
-				"       consul acl policy update -name %s -rules @%s)\n", g.Policy.Name(), g.Policy.Name(), plan.RulesFile(g.Policy.Title()))
+			fmt.Fprintf(&b, "kept     Consul policy %s  (its rules differ from redfleet's; to update them, run:\n"+
+				"         consul acl policy update -name %s -rules @%s)\n", g.Policy.Name(), g.Policy.Name(), plan.RulesFile(g.Policy.Title()))
 		case g.NewPolicy:
-			fmt.Fprintf(&b, "made   Consul policy %s\n", g.Policy.Name())
+			fmt.Fprintf(&b, "created  Consul policy %s\n", g.Policy.Name())
 		default:
-			fmt.Fprintf(&b, "there  Consul policy %s\n", g.Policy.Name())
+			fmt.Fprintf(&b, "exists   Consul policy %s\n", g.Policy.Name())
 		}
-		state := "there"
+		state := "exists "
 		if g.NewToken {
-			state = "made "
+			state = "created"
 		}
 		fmt.Fprintf(&b, "%s  its token in %s\n", state, g.File)
 	}

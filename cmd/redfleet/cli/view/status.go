@@ -36,7 +36,7 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 // requests writes the unfinished operations.
 func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 	for _, r := range list {
-		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, describeOperation(r), s.warn(string(r.Phase)))
+		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, describeOperation(r), s.warn(r.Phase.DisplayName()))
 		if r.Waits != "" {
 			line += "; " + r.Waits
 		}

@@ -134,10 +134,12 @@ roles  main   FAILED  61s   two masters
 			return Events(b, []fleet.Event{
 				{At: when, Who: "agent n1", Node: "n1", Group: "main", What: "started again", Why: "it was down"},
 				{At: when, Who: "c1", What: "took the lease"},
+				{At: when, Who: "c1", Kind: fleet.EventTrace, What: "a detail", Why: "its cause"},
 			}, zone, plain)
 		}, `
 2026-01-02 04:04:05.006  agent n1       main@n1    started again: it was down
 2026-01-02 04:04:05.006  c1             -          took the lease
+2026-01-02 04:04:05.006  c1             -            a detail: its cause
 `},
 		"processes": {func(b *strings.Builder) error {
 			return Processes(b, []lab.Process{

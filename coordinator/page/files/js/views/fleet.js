@@ -47,8 +47,9 @@ function headline(groups, unwell) {
 
 function sum(title, sorted, words) {
   const shares = Object.entries(words).map(([tone, word]) => ({ tone, word, n: sorted[tone].length })).filter((s) => s.n);
+  const total = shares.reduce((all, s) => all + s.n, 0);
   return h('div.sum', { 'data-sum': title },
-    h('p', h('span.figure', number(shares.reduce((all, s) => all + s.n, 0))), h('span.dim', title.toLowerCase())),
+    h('p', h('span.figure', number(total)), h('span.dim', (total === 1 ? title.slice(0, -1) : title).toLowerCase())),
     h('div.meter', { 'aria-hidden': 'true' }, shares.map((s) => h('span', { key: s.tone, class: s.tone, '--share': s.n }))),
     h('p.legend', shares.map((s) => status(s.tone, `${number(s.n)} ${s.word}`))));
 }

@@ -19,6 +19,8 @@ export const operationList = (operations) => h('ul.list.panel', operations.map(r
 
 const marked = (o) => ({ key: o.id, 'data-operation': o.id, 'data-kind': o.kind, 'data-phase': o.phase, 'data-state': operationHealth(o).word });
 
+const phaseNames = { made: 'pending', begun: 'running', judging: 'validating', setting: 'applying', parting: 'removing' };
+
 function running(o) {
   const { tone, word } = operationHealth(o);
   const phases = ['made', ...o.phases];
@@ -28,7 +30,7 @@ function running(o) {
     h('div.line', status(tone, o.paused ? `paused by ${o.paused}` : word), h('div.actions', hold(o))),
     h('p.name', capital(o.what)),
     h('ol.phases', { class: tone }, phases.map((phase, i) => h('li', { class: i < reached && 'past', 'aria-current': i === reached && 'step' },
-      phase, i === reached && h('span.dim', ` ${span(now() - Date.parse(o.since))}`)))),
+      phaseNames[phase] ?? phase, i === reached && h('span.dim', ` ${span(now() - Date.parse(o.since))}`)))),
     o.waits && h('p', sentence(o.waits)),
     window && h('p', 'Masters switch between ', time(window.opens), ' and ', time(window.closes), '.'),
     h('p.dim.fine', links('group', o.groups), o.groups.length > 0 && ' · ', `by ${o.by}, `, ago(o.at)));
