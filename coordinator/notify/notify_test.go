@@ -383,6 +383,8 @@ func TestPolicies(t *testing.T) {
 	}
 
 	write(path, old)
+	s.tell("not noted") // only a denied write reveals the change
+	h.want("not noted")
 	s.await("it has found out", func() bool { return strings.Count(d.log(), "may not write") == 2 })
 	s.tell("in memory again")
 	h.want("in memory again")
