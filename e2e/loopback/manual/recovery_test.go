@@ -109,6 +109,7 @@ func restoreSnapshot(t *testing.T, title string) {
 	s.run("redfleet apply fleet.toml --wait")
 
 	s.run(s.span("consul snapshot restore"))
+	s.waitOutput("recovered from the agents for group sessions", "events")
 	s.run(s.span("redfleet events"))
 	s.runRest()
 	s.checkData(1, 2, 3)
