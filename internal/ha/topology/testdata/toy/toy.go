@@ -38,10 +38,10 @@ func (Topology) Return(c fence.Case) fence.Decision {
 // Checks replaces the single-master checks with a shard check.
 func (Topology) Checks(common []health.Check) []health.Check {
 	hold := slices.DeleteFunc(slices.Clone(common), func(c health.Check) bool { return c.Name != "reports" && c.Name != "instances" })
-	return append(hold, health.Check{Name: "shards", Needs: fleet.KindRedis, Look: func(g health.Group, f *health.Finding) {
+	return append(hold, health.Check{Name: "shards", Needs: fleet.KindRedis, Run: func(g health.Group, f *health.Finding) {
 		f.Want, f.Seen = "each server a master", health.Count(len(g.Servers), "master")
 		for _, s := range health.Live(g.Servers) {
-			f.Rest(s)
+			f.RelyOn(s)
 			if s.Report.Redis.Role != fleet.RoleMaster {
 				f.Fail(s.Node, "is no master")
 			}
