@@ -247,7 +247,9 @@ func (l *ledger) recordLostCopies(s clusterMember, kept map[string]bool, truncat
 		if e := l.keys[key]; e != nil && !kept[key] {
 			e.lostBy[s.name], e.truncated = true, e.truncated || truncated
 			for _, o := range members {
-				if _, dropped := l.dropped.Load(o.addr.String()); dropped && o.shard == s.shard && len(o.state.Slots)+len(o.state.Keys) == 0 {
+				// A member that had lost all its data before the key migrated to this shard has no copy either.
+				_, dropped := l.dropped.Load(o.addr.String())
+				if (dropped || l.emptied[o.name]) && o.shard == s.shard && len(o.state.Slots)+len(o.state.Keys) == 0 {
 					e.lostBy[o.name] = true
 				}
 			}
