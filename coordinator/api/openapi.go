@@ -62,8 +62,9 @@ func (d *describer) operation(id, summary, description string, content object) o
 }
 
 func (d *describer) command(v Verb) object {
-	if v.TextByDefault {
-		v.Documents = append([]any{Text{}}, v.Documents...)
+	if v.TextByDefault { // generated clients rely on the schema of the default response
+		v.Documents = nil
+		v.Description += "\n\nWith output=json, the response is the command's JSON document instead of text."
 	}
 	content := d.content(v.Documents...)
 	content[typeLines] = object{"schema": d.schema(Line{})}
