@@ -99,6 +99,9 @@ func (api openAPI) contract() (out []string) {
 				walk(at, element)
 			}
 		default:
+			if strings.Contains(at, ".requestBody.") && strings.HasSuffix(at, ".required") {
+				return // a parameter may become optional
+			}
 			out = append(out, fmt.Sprint(at, " = ", v))
 		}
 	}
