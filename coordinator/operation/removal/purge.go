@@ -36,7 +36,7 @@ func Purges(w fleet.State, group string) (nodes, away []string) {
 func purge(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if slices.ContainsFunc(r.Groups, w.Has) {
-		return operation.Finish(w, r, true, "group "+group+"exists in the fleet, so no more of its data will be deleted")
+		return operation.Finish(w, r, true, "group "+group+" exists in the fleet, so no more of its data will be deleted")
 	}
 	if !operation.Begun(r) {
 		return operation.Advance(w, r, fleet.OperationRunning, "")

@@ -30,7 +30,7 @@ func reshape(w fleet.State, r fleet.Operation, o operation.Options) (operation.S
 	// The spec belongs to the paused successor. Do not wait for a queued one, which may be waiting
 	// for r.
 	if i := slices.IndexFunc(others, func(other fleet.Operation) bool { return other.Paused != "" }); i >= 0 {
-		return operation.Wait(r, "waiting for "+others[i].ID+"to take over")
+		return operation.Wait(r, "waiting for "+others[i].ID+" to take over")
 	}
 	var waits, away []string
 	parts := w.Parts()

@@ -267,7 +267,7 @@ func TestTwoOperators(t *testing.T) {
 	}
 	paused, _ := kinds.All().Pause(v.W.Requests[second], "test")
 	v.W.Requests[second] = paused
-	v.waits(first, "waiting for r01to take over")
+	v.waits(first, "waiting for r01 to take over")
 	v.W.Requests[second], _ = operation.Resume(paused)
 	v.becomes(on("n1 n2 n3 n5", three))
 	if r := v.W.Requests[first]; r.Refused || !slices.Equal(r.Groups, []string{"other"}) || strings.Contains(v.story(), "n4") {
