@@ -135,7 +135,8 @@ func TestClusterChoicesLong(t *testing.T) {
 	id := redistest.Start(t, redistest.Write(t, dir, "stranger.conf", conf), stranger.String(), "").Do("CLUSTER", "MYID").(string)[:8]
 	c.do(s[0].Master, fmt.Sprintf("CLUSTER MEET %s %d", stranger.Host, stranger.Port))
 	c.offers("--forget " + id)
-	c.WaitFor(time.Minute, "the stranger reported", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded })
+	// --forget looks the ID up in the agents' reports.
+	c.WaitFor(time.Minute, "the stranger reported", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, id) })
 	c.run("cluster repair main --yes --forget "+id).want(t, exitGood, "removed it from all node tables", "")
 	c.well()
 
