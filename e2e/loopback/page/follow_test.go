@@ -62,14 +62,14 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(`document.querySelectorAll('[data-kind="failover"]').length === 2 && ` + pagetest.Has(`.pill[data-state="degraded"]`))
 	s.Await(pagetest.Has(`[data-node="n3"][data-state="failing"]:first-child`))
 	s.Await(`document.querySelectorAll('[data-link="up"]').length === 2 && document.querySelectorAll('[data-proxy] .status.good').length === 2`)
+	s.Await(pagetest.HasText(`[data-proxy="n3"].absent`, "offline"))
 	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
 	s.screenshot("group")
 	s.Screen(375, 740, "dark")
 	s.screenshot("phone")
-	s.Screen(1280, 640, "light")
+	s.Screen(1280, 800, "light")
 	s.Go("#/")
 	checkCondition(t, s.Page, "the sick group is the first", pagetest.Has(`[data-group="main"]:first-child`)+"&&"+pagetest.HasText("h1", "1 of 3 groups is degraded"))
-	s.screenshot("fleet")
 	s.replays()
 	s.hidesSentinels()
 	checkPhoneWidth(t, s.Page, "#/", "#/group/main", "#/nodes", "#/node/n3", "#/operations", "#/events", "#/settings", "#/audit")
@@ -78,10 +78,12 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.checkUpdate("node-back", pagetest.Has(`[data-group="main"][data-state="serving"]`),
 		func() { s.Run("lab", "start", "n3") },
 		func() bool { return s.group("main").State == fleet.GroupServing })
+	s.Await(pagetest.HasText("h1", "All 3 groups are serving") + "&&!" + pagetest.Has(".status:not(.good)"))
+	s.Screen(1280, 560, "light")
+	s.screenshot("fleet")
 }
 
 func (s *site) replays() {
-	s.Screen(1280, 800, "light")
 	s.Click(".sum.last a[href^='#/replay/main/']")
 	s.Await("document.querySelector('img.picture[src^=\"blob:\"]')?.naturalWidth > 0 || " + pagetest.Has(".note"))
 	checkCondition(s.t, s.Page, "the replay is drawn", pagetest.Has("img.picture"))

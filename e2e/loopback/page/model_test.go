@@ -118,13 +118,14 @@ func TestTenThousandNodesLong(t *testing.T) {
 	top := pagetest.Eval[float64](p, `window.kept = document.querySelector('[data-group="g40"] a'), kept.focus(), kept.getBoundingClientRect().top`)
 	shown, sent := p.Expect(pagetest.Has(`[data-group="g2400"][data-state="down"]:first-child`)), time.Now()
 	m.changes <- api.Picture{Groups: map[string]*api.Group{"g2400": modelGroup("g2400", fleet.GroupDown, "n9600", "n9601"), "g3": nil},
-		Nodes: map[string]*api.Node{"n9600": modelNode("n9600", "g2400", "its agent is offline")}}
+		Nodes: map[string]*api.Node{"n9600": modelNode("n9600", "g2400", "n9600 is offline")}}
 	change := shown().Sub(sent)
 	t.Logf("page nodes=10000 api=modelled first_picture_ms=%.0f change_ms=%d", first, change.Milliseconds())
 	if change > time.Second {
 		t.Errorf("a change took %s", change)
 	}
 	checkCondition(t, p, "the focus stays, where it was on the screen", fmt.Sprintf("document.activeElement === kept && scrollY > 0 && Math.abs(kept.getBoundingClientRect().top - %f) < 2", top))
+	checkCondition(t, p, "a name keeps its case", pagetest.HasText(`[aria-label="Unhealthy nodes"]`, "n9600 is offline."))
 	checkCondition(t, p, "a group that is gone is not shown", "!"+pagetest.Has(`[data-group="g3"]`))
 	p.Go("#/nodes")
 	checkCondition(t, p, "the sick node is the first", pagetest.Has(`[data-node="n9600"]:first-child`)+"&&"+pagetest.HasText(".pager", "1–50 of 10,000"))
@@ -145,8 +146,9 @@ func TestEveryTextLong(t *testing.T) {
 		Groups: map[string]*api.Group{markup: group, "constructor": modelGroup("constructor", fleet.GroupServing, markup, "n2")},
 		Nodes:  map[string]*api.Node{markup: modelNode(markup, markup, markup)},
 		Events: map[string]*fleet.Event{markup: {At: time.Now(), Who: markup, Node: markup, Group: markup, What: markup, Why: markup, Kind: fleet.EventFailover}},
-		Operations: map[string]*operation.Entry{markup: {ID: markup, What: markup, Groups: []string{markup}, By: markup, Paused: markup, Waits: markup,
-			Phase: fleet.OperationPending, Phases: []fleet.OperationPhase{markup}, At: time.Now(), Since: time.Now()}},
+		Operations: map[string]*operation.Entry{markup: {ID: markup, What: markup, Groups: []string{markup}, By: markup, Paused: markup,
+			Phase: fleet.OperationPending, Phases: []fleet.OperationPhase{markup}, At: time.Now(), Since: time.Now()},
+			"running": {What: "restart", Groups: []string{}, Waits: "for " + markup, Phases: []fleet.OperationPhase{}}},
 	})
 	p := pagetest.Open(t, m.url)
 	name := url.PathEscape(markup)

@@ -95,7 +95,7 @@ func (s *site) checkUserText() {
 		checkEscaped(s.t, s.Page, where)
 	}
 	visit(s.Page, "#/audit")
-	checkCondition(s.t, s.Page, "the audit log names the page", pagetest.HasText(`[data-audit="operations pause"] [data-title="Via"]`, "page"))
+	checkCondition(s.t, s.Page, "the audit log names the web UI", pagetest.HasText(`[data-audit="operations pause"] [data-title="Via"]`, "web UI"))
 	checkCondition(s.t, s.Page, "it names the operation", pagetest.HasText(`[data-audit="restart"]`, "operation "+s.operations(fleet.OperationRollout)[0].ID))
 	s.Go("#/settings")
 	s.Await(pagetest.HasText(".spec", "<b>bold</b>"))

@@ -7,7 +7,7 @@ const button = (action, group, props) => may(action.verb, group)
   && h('button', { type: 'button', key: action.verb, 'data-verb': action.verb, title: action.title, onclick: () => open(action), ...props }, action.label);
 
 export const moveMaster = (g) => g.topology === 'sentinel' && g.master && button({
-  verb: 'failover', label: 'Move master', title: `Move the master of ${g.name}`, command: `redfleet failover ${g.name}`, body: { group: g.name },
+  verb: 'failover', label: 'Switch over', title: `Switch over ${g.name} to a replica`, command: `redfleet failover ${g.name}`, body: { group: g.name },
 }, g.name);
 
 export function makeMaster(g, shard, to) {
@@ -15,15 +15,15 @@ export function makeMaster(g, shard, to) {
   const cluster = g.topology === 'cluster';
   return button({
     verb: 'failover',
-    label: 'Make master',
-    title: `Move the master of ${cluster ? `shard ${shard.shard} of ` : ''}${g.name} to ${to}`,
+    label: 'Promote',
+    title: `Switch over ${cluster ? `shard ${shard.shard} of ` : ''}${g.name} to ${to}`,
     command: `redfleet failover ${g.name}${cluster ? ` --shard ${shard.shard}` : ''} --to ${to}`,
     body: { group: g.name, to, ...(cluster && { shard: [shard.shard] }) },
   }, g.name, { class: 'small', 'data-to': to });
 }
 
 export const restart = (g) => button({
-  verb: 'restart', label: 'Restart', title: `Restart the servers of ${g.name}`, command: `redfleet restart ${g.name} --wait`, body: { group: [g.name], wait: true },
+  verb: 'restart', label: 'Restart', title: `Rolling restart of ${g.name}`, command: `redfleet restart ${g.name} --wait`, body: { group: [g.name], wait: true },
 }, g.name);
 
 export function drain(n, kind) {

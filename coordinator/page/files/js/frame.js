@@ -40,7 +40,7 @@ function pulse() {
 
 function who() {
   const { acl, name, role } = state.self;
-  if (!acl) return h('span.who.dim', { title: 'Consul ACLs are disabled: anyone who can reach the web UI has full access' }, 'no ACL');
+  if (!acl) return h('span.who.dim', { title: 'Consul ACLs are disabled: anyone who can reach the web UI has full access' }, 'ACLs off');
   return [
     h('span.who', { title: name }, token.get() ? name : 'anonymous'),
     h('span.tag', role || 'some groups'),

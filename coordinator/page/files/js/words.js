@@ -1,4 +1,5 @@
 // Numbers and times as people say them.
+import { state } from './state.js';
 
 export const number = (n) => n.toLocaleString('en');
 
@@ -28,6 +29,10 @@ export function clock(at, now) {
   return then.toDateString() === new Date(now).toDateString() ? hour.format(then) : `${day.format(then)} ${hour.format(then)}`;
 }
 
-export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+/** capital capitalizes the first word, unless it is a name: n2 must not become N2. */
+export function capital(text) {
+  const [first] = text.split(/[ :,']/, 1);
+  return /[^a-z]/.test(first) || state.nodes.has(first) || state.groups.has(first) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+}
 
 export const sentence = (text) => (text ? capital(text.trim()).replace(/([^.?!])$/, '$1.') : '');

@@ -156,7 +156,7 @@ func (p *Page) Close() {
 	p.Await(Has("dialog:empty"))
 }
 
-// Press clicks a button, confirms and returns the result of End.
+// Press clicks a button, confirms and returns the result of WaitExit.
 func (p *Page) Press(button string) (exit int, text string) {
 	p.t.Helper()
 	p.OpenDialog(button)

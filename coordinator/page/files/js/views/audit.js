@@ -4,11 +4,13 @@ import { h } from '../dom.js';
 import { fetched, filter, filtered, heading, paged, table, time } from '../parts.js';
 import { newestEvent } from './events.js';
 
+const via = (a) => (a.via === 'page' ? 'web UI' : a.via);
+
 const command = (a) => [a.verb, ...a.args].join(' ');
 
 export function auditView() {
   const read = async () => (await (await get('audit')).json()).entries.sort((a, b) => (a.id < b.id ? 1 : -1));
-  const show = (all) => paged('audit', filtered(all, (a) => [command(a), a.who, a.accessor, a.from, a.via, a.groups, a.operations, a.plan]), entries, 'No audit entries yet.');
+  const show = (all) => paged('audit', filtered(all, (a) => [command(a), a.who, a.accessor, a.from, via(a), a.groups, a.operations, a.plan]), entries, 'No audit entries yet.');
   return [heading('Audit log', filter('entries')), fetched('audit', newestEvent(), read, show)];
 }
 
@@ -18,5 +20,5 @@ function details(a) {
 }
 
 const entries = (some) => table(['Time.tight', 'Command.lead', 'User', 'Source', 'Via.tight'], some.map((a) => ({
-  key: a.id, 'data-audit': a.verb, cells: [time(a.at), [h('code', command(a)), details(a)], h('span', { title: a.accessor }, a.who), h('span.addr', a.from), a.via],
+  key: a.id, 'data-audit': a.verb, cells: [time(a.at), [h('code', command(a)), details(a)], h('span', { title: a.accessor }, a.who), h('span.addr', a.from), via(a)],
 })));

@@ -7,6 +7,9 @@ import { changed, state } from '../state.js';
 // What sentinels and agents saw is many lines for each failover, and its replay is made of them.
 const sighting = (e) => e.kind === 'sentinel' || e.kind === 'trace';
 
+// This event keeps its old text in Consul, because older agents match on it.
+const what = (e) => (e.code === 'switchover-requested' ? 'switchover requested' : e.what);
+
 let withSentinels = true;
 
 /** eventsView shows those of all groups, or of one. */
@@ -18,8 +21,8 @@ export function eventsView(group) {
   };
   return [
     heading(group ? `Events for ${group}` : 'Events',
-      h('div.actions', h('label.check', h('input', { id: 'sentinels', type: 'checkbox', checked: withSentinels, onchange }), 'Sentinel events'), filter('events'))),
-    paged('events', filtered(chosen, (e) => [e.what, e.why, e.who, e.node, e.group, e.kind]), (some) => eventList(some, group), 'No events yet.'),
+      h('div.actions', h('label.check', h('input', { id: 'sentinels', type: 'checkbox', checked: withSentinels, onchange }), 'Sentinel and trace events'), filter('events'))),
+    paged('events', filtered(chosen, (e) => [what(e), e.why, e.who, e.node, e.group, e.kind]), (some) => eventList(some, group), 'No events yet.'),
   ];
 }
 
@@ -33,7 +36,7 @@ export function recentEvents(about, group) {
 export const eventList = (events, group, current) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-kind': e.kind, 'aria-current': e.id === current && 'true' },
   time(e.at),
   h('p.where', !group && e.group && h('span', links('group', groupsOf(e), 2)), e.node && link('node', e.node), e.who !== `agent ${e.node}` && h('span.dim', e.who)),
-  h('div.what', h('p', e.what, e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]), e.why && h('p.dim.why', { title: e.why }, e.why)))));
+  h('div.what', h('p', what(e), e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]), e.why && h('p.dim.why', { title: e.why }, e.why)))));
 
 export const failoversOf = (group) => state.events.all().filter((e) => e.kind === 'failover' && e.group === group);
 

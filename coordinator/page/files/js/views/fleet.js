@@ -76,10 +76,10 @@ function groupRow(g) {
     cells: [
       [link('group', g.name), tone !== 'good' && h('p.reason', g.reason)],
       status(tone, g.state),
-      g.master || g.topology === 'cluster' ? master : h('span.dim', 'none'),
+      g.master || g.topology === 'cluster' ? master : h('span.dim', g.state === 'degraded' ? 'unknown' : 'none'),
       share(replicas.filter((r) => r.link === 'up').length, replicas.length),
       share(g.sentinels.filter((s) => s.ok).length, g.sentinels.length),
-      lag > 0 && bytes(lag),
+      (lag > 0 || replicas.some((r) => r.link === 'up')) && bytes(lag),
     ],
   };
 }

@@ -27,7 +27,7 @@ export function nodeTable(nodes, group) {
         [link('node', n.name), n.problem && h('p.reason', sentence(n.problem))],
         status(tone, word),
         ...(group ? [] : [h('span.addr', n.address), n.zone]),
-        h('span.runs', { class: !n.ok && 'dim' }, !n.ok && instances.length > 0 && h('span.fine', 'was'), instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
+        h('span.runs', { class: !n.ok && 'dim' }, !n.ok && instances.length > 0 && h('span.fine', 'last reported:'), instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
         ago(n.said_at),
         drain(n, 'small'),
       ],

@@ -31,7 +31,7 @@ function running(o) {
     h('p.name', capital(o.what)),
     h('ol.phases', { class: tone }, phases.map((phase, i) => h('li', { class: i < reached && 'past', 'aria-current': i === reached && 'step' },
       phaseNames[phase] ?? phase, i === reached && h('span.dim', ` ${span(now() - Date.parse(o.since))}`)))),
-    o.waits && h('p', sentence(o.waits)),
+    o.waits && !o.paused && h('p', sentence(o.waits)),
     window && h('p', 'Masters switch between ', time(window.opens), ' and ', time(window.closes), '.'),
     h('p.dim.fine', links('group', o.groups), o.groups.length > 0 && ' · ', `by ${o.by}, `, ago(o.at)));
 }

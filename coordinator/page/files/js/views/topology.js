@@ -29,7 +29,7 @@ function tags(g, node) {
 
 function tree(g, shard) {
   const m = shard.master;
-  const [tone, word] = [missing(g)[0], 'no master'];
+  const [tone, word] = [missing(g)[0], g.state === 'degraded' ? 'master unknown' : 'no master'];
   return h('div.tree',
     m ? h('div.card.master', { 'data-master': m.node }, h('p.line', link('node', m.node), h('span.role', 'master'), tags(g, m.node)), h('p.addr', m.addr))
       : h('div.card.absent', { class: tone }, status(tone, word)),
@@ -42,7 +42,7 @@ function replica(g, shard, r) {
   return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
     h('span.wire', { class: tone }, status(tone, word)),
     h('div.card', { class: !up && `absent ${tone}` },
-      h('div', h('p.line', link('node', r.node), h('span.role', 'replica'), tags(g, r.node)), h('p.addr', r.addr)),
+      h('div', h('p.line', link('node', r.node), h('span.role', !shard.master && unheard(g, r.node) ? 'role unknown' : 'replica'), tags(g, r.node)), h('p.addr', r.addr)),
       up && shard.master && !g.drained?.includes(r.node) && makeMaster(g, shard, r.node)));
 }
 
@@ -55,9 +55,9 @@ const quorum = (q) => q && h('p.line',
   h('span.dim', `${q.reachable} reachable · quorum ${q.required} · majority ${q.majority}`), q.ok ? status('good', 'can fail over') : status('bad', 'cannot fail over'));
 
 function proxy(p) {
-  const tone = p.ok ? 'good' : { stopped: 'idle', leaving: 'busy' }[p.state] ?? 'bad';
+  const tone = p.ok ? (p.why ? 'warn' : 'good') : { stopped: 'idle', leaving: 'busy' }[p.state] ?? 'bad';
   return h('li.card', { key: p.name, class: tone === 'bad' && 'absent bad', 'data-proxy': p.name },
-    h('p.name', p.name), status(tone, { leads: 'routing', astray: 'not routing' }[p.state] ?? p.state), h('p.addr', p.address), p.why && h('p.dim.fine', p.why));
+    h('p.name', p.name), status(tone, { leads: 'routing', astray: 'not routing', gone: 'offline' }[p.state] ?? p.state), h('p.addr', p.address), p.why && h('p.dim.fine', p.why));
 }
 
 const shardTone = (s) => (!s.master ? 'bad' : (s.replicas ?? []).some((r) => r.link !== 'up') ? 'warn' : 'good');
@@ -70,7 +70,7 @@ function cluster(g) {
   const slots = (s) => ranges(s).reduce((all, r) => all + r.size, 0);
   const served = shards.filter((s) => s.master).reduce((all, s) => all + slots(s), 0);
   const one = (s) => h('div.band', { key: s.shard, 'data-shard': s.shard },
-    h('div.caption', h('h3', `Shard ${s.shard}`, s.leaves && h('span.tag', 'being removed')), h('span.dim.slots', { title: s.slots }, `${count(slots(s), 'slot')}${s.slots ? `: ${s.slots}` : ''}`)),
+    h('div.caption', h('h3', `Shard ${s.shard}`, s.leaves && h('span.tag', 'being removed')), s.master && h('span.dim.slots', { title: s.slots }, `${count(slots(s), 'slot')}${s.slots ? `: ${s.slots}` : ''}`)),
     tree(g, s));
   return [
     h('div.band',
@@ -78,7 +78,7 @@ function cluster(g) {
       h('div.slotmap', { 'aria-hidden': 'true' }, shards.flatMap((s) => ranges(s).filter((r) => r.size >= 16).map((r) => h('span', {
         class: shardTone(s), '--from': r.from / allSlots, '--size': r.size / allSlots,
       }, r.size > allSlots / 25 && s.shard)))),
-      g.would_not_survive?.length > 0 && h('p.dim', `The cluster would not survive the loss of: ${g.would_not_survive.join(', ')}.`)),
+      g.would_not_survive?.length > 0 && h('p.dim', `The cluster would not survive the loss of ${g.would_not_survive.join(' or ')}.`)),
     paged('shards', sickFirst(shards, shardTone), (some) => some.map(one), 'No shards yet.', 12),
   ];
 }
