@@ -42,7 +42,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			seat, shard := g.Cluster.Own()
 			e := fleet.Move{From: a.tracedMaster(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group,
-				"it was a replica and took over")
+				"Redis Cluster promoted a replica")
 			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil
 			}

@@ -30,7 +30,7 @@ type caller struct {
 
 func (c caller) anonymous() bool { return c.token == consul.Anonymous || c.Accessor == "" }
 
-const tokenAdvice = "send a Consul token as Authorization: Bearer TOKEN; create one with `redfleet role policy ROLE --create FILE`"
+const tokenAdvice = "use a Consul token with a role in this fleet; to create one, run redfleet role policy ROLE --create FILE"
 
 func tokenOf(r *http.Request) string {
 	token := r.Header.Get("X-Consul-Token")
@@ -54,7 +54,8 @@ func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	case err != nil:
 		return c, problemf(http.StatusServiceUnavailable, "try again when Consul is back; Redis and Sentinel keep running without it", "cannot verify the token: %v", err)
 	case c.Stranger() && c.anonymous():
-		return c, problemf(http.StatusUnauthorized, tokenAdvice, "a token is required to access fleet %q", s.o.Fleet)
+		return c, problemf(http.StatusUnauthorized, tokenAdvice,
+			"a token is required to access fleet %q (header Authorization: Bearer TOKEN)", s.o.Fleet)
 	case c.Stranger():
 		return c, problemf(http.StatusForbidden, tokenAdvice, "this token has no role in fleet %q", s.o.Fleet)
 	case c.anonymous() && canWrite(c.Holder):
