@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -159,7 +161,7 @@ func TestFrozenOldMasterLong(t *testing.T) {
 
 // TestChosenFreezesLong checks that the pause is extended if the chosen replica freezes during
 // promotion, because it takes over as soon as it resumes. Beyond down-after, other sentinels could
-// promote a second replica (docs/operations/guarantees.md), so that case has no other candidate.
+// promote a second replica, which TestChosenIsOvertakenLong covers.
 func TestChosenFreezesLong(t *testing.T) {
 	t.Parallel()
 	const frozenFor = 8 * time.Second
@@ -190,4 +192,75 @@ func TestChosenFreezesLong(t *testing.T) {
 			judged(t, g.judge(began), []Outcome{out})
 		})
 	}
+}
+
+// TestChosenIsOvertakenLong freezes the chosen replica until other sentinels have promoted the second
+// one. They consider the master down because the pause blocks their hello messages and the pings
+// behind them. The switchover must follow them and lose no write. Sentinel cannot withdraw the command
+// that it has sent, so the frozen replica resumes as a second master (docs/operations/guarantees.md).
+func TestChosenIsOvertakenLong(t *testing.T) {
+	t.Parallel()
+	g := newPatientGroup(t)
+	g.setPriority("n3", 200)
+	// A sentinel replaces a blocked connection that is 15 s old, and then reaches the master again.
+	g.servers["n1"].Do("CLIENT", "KILL", "TYPE", "normal")
+	g.ready()
+	g.record(2, time.Millisecond)
+	began := g.rec.Now()
+	var out Outcome
+	var err error
+	var running sync.WaitGroup
+	defer running.Wait()
+	o := g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
+		if l == LabelAsk && at == effect.Before {
+			g.signal("n2", syscall.SIGSTOP)
+		}
+		return nil
+	})
+	running.Go(func() { out, err = Run(t.Context(), o) })
+	g.awaitFlag("n1", "n2", "promoted")
+	// The sentinel on n1 would collect the votes if it noticed first, and that on n3 would choose n2
+	// again if it did not consider it down yet.
+	for _, node := range []string{"n2", "n3"} {
+		g.sentinels[node].Do("SENTINEL", "SET", "main", "quorum", 3,
+			"down-after-milliseconds", switchover.ShortestDownAfter.Milliseconds())
+	}
+	g.awaitFlag("n3", "n2", "s_down")
+	g.sentinels["n3"].Do("SENTINEL", "SET", "main", "quorum", 2)
+	running.Wait()
+	if err != nil || out.To.Node != "n3" {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	g.awaitFlag("n1", "n1", "slave")
+	g.writing(100)
+	g.thaw("n2")
+	g.until(func(_ fleet.Member, f facts) string {
+		if f.masters != 2 {
+			return "the replica on n2 has not resumed as a master"
+		}
+		return ""
+	})
+	if master := g.whole(); master.Node != "n3" {
+		t.Errorf("%s is master, want n3", master.Node)
+	}
+	for _, found := range g.judge(began) {
+		if found.Lost > 0 {
+			t.Errorf("acknowledged writes were lost: %+v", found)
+		}
+	}
+}
+
+// awaitFlag waits until the sentinel on one node lists the server on another as a replica with flag.
+func (g *group) awaitFlag(sentinel, replica, flag string) {
+	g.t.Helper()
+	g.until(func(_ fleet.Member, f facts) string {
+		for _, s := range f.sentinels {
+			if s.Node == sentinel && slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool {
+				return r.Addr == g.addr(replica) && strings.Contains(r.Flags, flag)
+			}) {
+				return ""
+			}
+		}
+		return "the sentinel on " + sentinel + " does not list " + replica + " as " + flag
+	})
 }
