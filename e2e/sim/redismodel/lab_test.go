@@ -191,9 +191,17 @@ func (s *stage) await(what string, limit time.Duration, ok func() bool) time.Dur
 	return time.Since(began)
 }
 
+// A sentinel acts only on the ticks of its timer, which are 53 to 100 ms apart. After a master fails,
+// its next PING is up to a ping period and a tick away, and down-after counts from that PING. One tick
+// then detects the failure, and four more get the quorum, get the votes, select a replica and promote it.
+const (
+	earliestPromotion = 4 * (time.Second / 19) // after down-after
+	latestPromotion   = pingPeriod + 6*(time.Second/10)
+)
+
 // promoted waits until server n is master and all sentinels agree, and records the promotion time.
-// It subtracts twice the failover-timeout for each split vote, since those are more frequent on a
-// busy host.
+// Split votes are more frequent on a busy host. Each delays the promotion by twice the
+// failover-timeout and up to maxDesync.
 func (s *stage) promoted(n, sentinels int) {
 	s.t.Helper()
 	took := s.await(fmt.Sprintf("%d is promoted", n), 30*time.Second, func() bool { return s.role(n) == "master" })
@@ -205,11 +213,11 @@ func (s *stage) promoted(n, sentinels int) {
 		}
 		return true
 	})
-	lost := s.state(1).ConfigEpoch - 1
-	took -= time.Duration(lost) * 2 * s.timeout
-	s.time("promotion", took, 3*time.Second)
-	// Virtual time allows a tighter bound: down-after, up to one ping period, and the election.
-	if _, virtual := s.g.(models); virtual && (took < s.downAfter || took > s.downAfter+1500*time.Millisecond) {
+	splits := time.Duration(s.state(1).ConfigEpoch - 1)
+	took -= splits * 2 * s.timeout
+	s.time("promotion", took, latestPromotion-earliestPromotion+splits*maxDesync)
+	_, virtual := s.g.(models)
+	if virtual && (took < s.downAfter+earliestPromotion || took > s.downAfter+latestPromotion) {
 		s.t.Errorf("the model promoted a replica after %v, with a down-after of %v", took, s.downAfter)
 	}
 }

@@ -90,7 +90,8 @@ func replicaReplies(s *stage) {
 	s.see("one replid: %t", s.info(s.redis(1), "replication", "master_replid") == s.info(s.redis(2), "replication", "master_replid"))
 	s.tell(3, "CONFIG SET masterauth "+s.password)
 	took := s.await("3 is in sync", 15*time.Second, func() bool { return s.role(3) == "slave of h1 connected" })
-	s.time("a right password", took, 2*time.Second)
+	// A replica reconnects once a second, and each side may finish the sync a tick of 100 ms later.
+	s.time("a right password", took, time.Second+2*100*time.Millisecond)
 	ended := time.Now()
 	s.end(s.redis(1), syscall.SIGKILL)
 	s.await("2 sees it", 10*time.Second, func() bool { return !strings.HasSuffix(s.role(2), "connected") })
