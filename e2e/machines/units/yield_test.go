@@ -18,7 +18,7 @@ import (
 const longDownAfter = "down_after = \"10m\"\n"
 
 // TestYield checks that a rollout, stopping a master or shutting down its node triggers a switchover
-// and loses no writes.
+// and loses no writes. TestSwitchoverOutage in e2e/sim limits the write gap, on virtual time.
 func TestYield(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
