@@ -57,7 +57,6 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	done := application(t, f)
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutTimeout), MaxUnavailable: maximum,
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
-	r.Rollout.SkipGates = []fleet.Gate{fleet.GateFsync, fleet.GateLatency} // all nodes share one host
 	f.Apply(fleet.SpecRecord{Spec: next})
 	submit(t, f, r)
 	if r = waitOperation(t, f, r.ID, limit, func(r fleet.Operation) bool { return r.Phase == fleet.OperationDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
