@@ -38,15 +38,17 @@ func TestVersionsRise(t *testing.T) {
 		commit(date)
 		versions = append(versions, version())
 	}
-	git("", "tag", "v0.1.0")
+	git("", "tag", "v0.3.0")
 	versions = append(versions, version())
 	commit("2026-10-02T00:00:00Z")
 	versions = append(versions, version())
-	git("", "tag", "v0.1.1")
+	git("", "tag", "v0.3.1")
 	versions = append(versions, version())
-	if versions[4] != "0.1.0" || versions[6] != "0.1.1" || !strings.HasPrefix(versions[0], "0.1~git20260301215959.1.") {
+	if versions[4] != "0.3.0" || versions[6] != "0.3.1" || !strings.HasPrefix(versions[0], "0.2.0+git20260301215959.1.") {
 		t.Errorf("the versions are %q", versions)
 	}
+	// The packages of both releases were built without a tag, as 0.1~git….
+	versions = append([]string{"0.1~git20261228000000.9999.9ca68cbf", "0.1.0", "0.2.0"}, versions...)
 	for i := range versions[1:] {
 		if err := exec.Command("dpkg", "--compare-versions", versions[i], "lt", versions[i+1]).Run(); err != nil {
 			t.Errorf("%s does not sort before %s", versions[i], versions[i+1])
@@ -55,7 +57,7 @@ func TestVersionsRise(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "new"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got := version(); !strings.HasPrefix(got, "0.1.1+git") || !strings.HasSuffix(got, ".modified") {
+	if got := version(); !strings.HasPrefix(got, "0.3.1+git") || !strings.HasSuffix(got, ".modified") {
 		t.Errorf("with a file that is not committed the version is %s", got)
 	}
 }
