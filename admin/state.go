@@ -238,7 +238,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 	return func(failure error) {
 		close(ended)
 		renewing.Wait()
-		r.Phase, r.Since, r.Outcome = fleet.OperationDone, time.Now(), "done"
+		r.Phase, r.Since, r.Outcome = fleet.OperationDone, time.Now(), "the command completed"
 		if failure != nil {
 			r.Refused, r.Outcome = true, "the command failed or was interrupted; see its output"
 		}

@@ -15,7 +15,7 @@ import (
 func (k Kinds) Pause(r fleet.Operation, by string) (fleet.Operation, error) {
 	switch {
 	case r.Phase == fleet.OperationDone:
-		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
+		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.OutcomeText())
 	case r.Into != "":
 		return r, k.runsInCommand(r)
 	case r.Paused != "":
@@ -37,7 +37,7 @@ func (k Kinds) runsInCommand(r fleet.Operation) error {
 func Resume(r fleet.Operation) (fleet.Operation, error) {
 	switch {
 	case r.Phase == fleet.OperationDone:
-		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
+		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.OutcomeText())
 	case r.Paused == "" && !r.Halted:
 		return r, fmt.Errorf("%s is not paused", r.ID)
 	}
@@ -61,7 +61,7 @@ func (k Kinds) Abort(w fleet.State, r fleet.Operation, by string) (fleet.Operati
 	kind, known := k.Of(r.Kind)
 	switch {
 	case r.Phase == fleet.OperationDone:
-		return r, spec, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
+		return r, spec, fmt.Errorf("%s has already finished: %s", r.ID, r.OutcomeText())
 	case r.Into != "":
 		return r, spec, k.runsInCommand(r)
 	case r.Halted && kind.KeepsSpec: // there is no spec to revert

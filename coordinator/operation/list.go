@@ -58,7 +58,7 @@ func (k Kinds) Entry(r fleet.Operation) Entry {
 	kind, _ := k.Of(r.Kind)
 	e := Entry{ID: r.ID, Kind: r.Kind, What: k.Words(r), Groups: append([]string{}, r.Groups...), By: r.By, At: r.At,
 		Phase: r.Phase, Phases: append([]fleet.OperationPhase{}, kind.Phases...), Since: r.Since, Paused: r.Paused, Waits: r.Waits, Halted: r.Halted, Windows: r.Windows,
-		Outcome: r.Outcome, Refused: r.Refused}
+		Outcome: r.OutcomeText(), Refused: r.Refused}
 	if r.Into != "" {
 		e.Groups = []string{r.Into}
 	}

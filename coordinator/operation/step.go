@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -65,7 +64,7 @@ func (k Kinds) Words(r fleet.Operation) string {
 func (k Kinds) InWords(r fleet.Operation) string {
 	text := k.Words(r) + ": " + r.Phase.DisplayName()
 	if r.Outcome != "" {
-		return text + "; " + strings.TrimPrefix(r.Outcome, "done: ")
+		return text + "; " + r.OutcomeText()
 	}
 	if r.Waits != "" {
 		text += "; " + r.Waits

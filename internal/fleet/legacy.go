@@ -71,6 +71,9 @@ func (r Operation) ByCode() Code {
 		codeIf(strings.HasPrefix(r.By, BySystemd), CodeUnitStopping))
 }
 
+// OutcomeText returns r.Outcome without the prefix that earlier versions add, which repeats the phase.
+func (r Operation) OutcomeText() string { return strings.TrimPrefix(r.Outcome, "done: ") }
+
 // ParentID returns the ID of the operation that requested r, if any.
 func (r Operation) ParentID() string {
 	if id, ok := strings.CutPrefix(r.By, ByOperation); ok && r.Parent == "" {

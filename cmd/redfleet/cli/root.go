@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -137,22 +136,20 @@ func help(cmd *cobra.Command, args []string) error {
 	return found.Help()
 }
 
-var unknownFlag = regexp.MustCompile(`^unknown flag: --(.*)$`)
-
 // flagError converts a flag error to a usage error, suggesting the closest match for an unknown
 // flag.
 func flagError(cmd *cobra.Command, err error) error {
-	found := unknownFlag.FindStringSubmatch(err.Error())
-	if found == nil {
+	var unknown *pflag.NotExistError
+	if !errors.As(err, &unknown) || unknown.GetSpecifiedShortnames() != "" {
 		return admin.Usagef("%w; see: %s --help", err, cmd.CommandPath())
 	}
 	var known []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
 	hint := ""
-	if near, ok := fleet.Nearest(found[1], known); ok {
+	if near, ok := fleet.Nearest(unknown.GetSpecifiedName(), known); ok {
 		hint = fmt.Sprintf("; did you mean --%s?", near)
 	}
-	return admin.Usagef("unknown flag --%s%s; see: %s --help", found[1], hint, cmd.CommandPath())
+	return admin.Usagef("unknown flag --%s%s; see: %s --help", unknown.GetSpecifiedName(), hint, cmd.CommandPath())
 }
 
 func completionExamples(cmd *cobra.Command) {

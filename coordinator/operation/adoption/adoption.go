@@ -49,7 +49,7 @@ func next(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step
 		return operation.Finish(w, r, true, "the spec no longer marks the group for adoption")
 	}
 	if _, recorded := w.Groups[name]; recorded {
-		return operation.Finish(w, r, false, "done: each instance of "+name+" moves to redfleet's unit and directory at its next restart")
+		return operation.Finish(w, r, false, "each instance of "+name+" moves to redfleet's unit and directory at its next restart")
 	}
 	if operation.Begun(r) {
 		return operation.Wait(r, assess.Group(w, name).Reason)

@@ -32,8 +32,8 @@ func TestAdoption(t *testing.T) {
 		"as it was shown":               {want: "begun false"},
 		"a machine is gone":             {changed: true, want: "made false adoption is blocked"},
 		"it went right after the begin": {begun: true, changed: true, want: "begun false adoption is blocked"},
-		"the record is made":            {begun: true, recorded: true, want: "done false done: each instance of main"},
-		"an older coordinator made it":  {changed: true, recorded: true, want: "done false done:"},
+		"the record is made":            {begun: true, recorded: true, want: "done false each instance of main"},
+		"an older coordinator made it":  {changed: true, recorded: true, want: "done false each instance of main"},
 		"the group was removed":         {changed: true, unmarked: true, want: "done true the spec no longer marks"},
 	} {
 		w := asked()

@@ -75,7 +75,7 @@ func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step
 	case len(done) == 0:
 		return operation.Finish(w, r, true, "no longer serving: "+strings.Join(r.Groups, ", "))
 	}
-	s, _ = operation.Finish(w, r, false, "done: "+strings.Join(done, ", "))
+	s, _ = operation.Finish(w, r, false, strings.Join(done, ", "))
 	s.Requests = append(s.Requests, superseded(w, r)...)
 	return s, true
 }

@@ -107,7 +107,7 @@ func (u run) advance(to fleet.Site) (operation.Step, bool) {
 }
 
 func (u run) finish(state fleet.SiteState, outcome string) (operation.Step, bool) {
-	s, due := operation.Finish(u.w, u.r, false, "done: "+outcome)
+	s, due := operation.Finish(u.w, u.r, false, outcome)
 	return u.with(s, fleet.Site{Epoch: u.is.Epoch, Turn: u.is.Turn, State: state}, outcome), due
 }
 

@@ -100,7 +100,7 @@ func leaveFleet(w fleet.State, r fleet.Operation, late bool) (operation.Step, bo
 	if waits != "" {
 		return operation.Wait(r, waits)
 	}
-	outcome := "done: " + strings.Join(r.Groups, ", ") + " stopped"
+	outcome := strings.Join(r.Groups, ", ") + " stopped"
 	if len(kept) > 0 {
 		outcome += "; data is kept in the directories " + strings.Join(kept, ", ")
 	}
@@ -111,7 +111,7 @@ func leaveFleet(w fleet.State, r fleet.Operation, late bool) (operation.Step, bo
 	for _, name := range r.Groups {
 		s.Remove = append(s.Remove, name) // the secret may exist even if the record was lost
 		if _, recorded := w.Groups[name]; recorded {
-			s.Events = append(s.Events, operation.Event(w, name, r, "group "+name+" was stopped and its record removed", strings.TrimPrefix(outcome, "done: ")))
+			s.Events = append(s.Events, operation.Event(w, name, r, "group "+name+" was stopped and its record removed", outcome))
 		}
 	}
 	return s, true

@@ -285,7 +285,7 @@ func TestARemovalEnds(t *testing.T) {
 				}
 				return
 			}
-			if want := "done: main stopped" + tc.outcome; r.Phase != fleet.OperationDone || r.Refused || r.Outcome != want {
+			if want := "main stopped" + tc.outcome; r.Phase != fleet.OperationDone || r.Refused || r.Outcome != want {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}
 			// The password is deleted even if the group record is missing.

@@ -295,7 +295,7 @@ func settling(w fleet.State, r fleet.Operation) (operation.Step, bool) {
 			return operation.Wait(r, "waiting for group "+group+" to become healthy; see redfleet verify")
 		}
 	}
-	s, ok := operation.Finish(w, r, false, "done: "+describe(r)+" completed in "+strings.Join(r.Groups, ", "))
+	s, ok := operation.Finish(w, r, false, describe(r)+" completed in "+strings.Join(r.Groups, ", "))
 	for _, group := range r.Groups {
 		s.Events = append(s.Events, operation.Completed(w, group, r, "membership change", describe(r)))
 	}

@@ -235,7 +235,7 @@ func halt(w fleet.State, r fleet.Operation, failed []string) (operation.Step, bo
 }
 
 func finish(w fleet.State, r fleet.Operation, p progress) (operation.Step, bool) {
-	outcome := "done: the servers of " + cmp.Or(listNames(p.done), "no group") + " are running with the settings in the spec"
+	outcome := "the servers of " + cmp.Or(listNames(p.done), "no group") + " are running with the settings in the spec"
 	if left := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return slices.Contains(p.done, name) }); len(left) > 0 {
 		outcome += "; skipped, no longer serving: " + listNames(left)
 	}

@@ -34,7 +34,7 @@ func TestRollout(t *testing.T) {
 	to.started("main n2", "main n3")
 	to.phase(id, fleet.OperationDone)
 	to.started("main n2", "main n3", "main n1")
-	to.says(id, "done: the servers of main are running with the settings in the spec")
+	to.says(id, "the servers of main are running with the settings in the spec")
 	if a := assess.Group(to.W, "main"); !assess.Verified(a) || !slices.Equal(to.moves, []string{"n1"}) || to.W.Requests[id].Refused {
 		t.Errorf("moved from %q; the group is %s", to.moves, a.Reason)
 	}
@@ -162,7 +162,7 @@ func TestWaves(t *testing.T) {
 	delete(to.W.Groups, "f")
 	to.W.Spec.Spec.Groups = to.W.Spec.Spec.Groups[:5]
 	to.phase(id, fleet.OperationDone)
-	to.says(id, "done: the servers of main, b, c, d, e are running with the settings in the spec; skipped, no longer serving: f")
+	to.says(id, "the servers of main, b, c, d, e are running with the settings in the spec; skipped, no longer serving: f")
 	if once := slices.Compact(slices.Sorted(slices.Values(to.starts))); len(to.starts) != 15 || len(once) != 15 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("started %q, %d at once in %d groups", to.starts, to.mostDown, to.mostActive)
 	}

@@ -59,7 +59,7 @@ func TestMastersTogether(t *testing.T) {
 	if !slices.EqualFunc(to.movedAt, slices.Repeat([]time.Time{win.Opens}, 3), time.Time.Equal) || len(to.starts) != 9 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("moved at %v; started %q, %d at once in %d groups", to.movedAt, to.starts, to.mostDown, to.mostActive)
 	}
-	to.says(id, "done: the servers of main, b, c are running with the settings in the spec; 3 masters switched in the window of "+at+" UTC, the last one 0s after the first")
+	to.says(id, "the servers of main, b, c are running with the settings in the spec; 3 masters switched in the window of "+at+" UTC, the last one 0s after the first")
 }
 
 // TestAMasterThatMissesItsWindow checks that switchovers are retried only within the window, and
@@ -84,7 +84,7 @@ func TestAMasterThatMissesItsWindow(t *testing.T) {
 	second := to.announced(id, 2)
 	to.stuck, to.Master = nil, "n1"
 	to.phase(id, fleet.OperationDone)
-	to.says(id, "done: the servers of main, b are running with the settings in the spec; 1 master switched in the window of "+win.Opens.Format(time.DateTime)+
+	to.says(id, "the servers of main, b are running with the settings in the spec; 1 master switched in the window of "+win.Opens.Format(time.DateTime)+
 		" UTC; 1 master switched in the window of "+second.Opens.Format(time.DateTime)+" UTC")
 }
 

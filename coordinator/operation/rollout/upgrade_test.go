@@ -106,7 +106,7 @@ func (to *engineTown) sentinelsStarted(want ...string) {
 
 const (
 	noReturn = "the point of no return is next: the master moves from n1 to a server with redis 8.0, whose data redis 7.0.15 cannot read"
-	ended    = "done: the servers of main"
+	ended    = "the servers of main"
 )
 
 // TestUpgrade checks the order: replicas, a warning for one soak period, the master, then one

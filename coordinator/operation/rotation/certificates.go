@@ -130,7 +130,7 @@ func certify(w fleet.State, r fleet.Operation, o operation.Options) (operation.S
 			away = append(away, node)
 		}
 	}
-	outcome := "done: " + describeCertify(r)
+	outcome := describeCertify(r)
 	if len(away) > 0 {
 		outcome += "; still pending on nodes that are not reporting: " + listNames(slices.Compact(slices.Sorted(slices.Values(away))))
 	}
@@ -254,7 +254,7 @@ func newIssuer(w fleet.State, r fleet.Operation, o operation.Options) (operation
 	c, phase := sec.TLS, fleet.OperationSwitching
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
 	case len(c.Issuers()) == 1:
-		s, due := operation.Finish(w, r, false, "done: group "+group+" now trusts only the new issuer")
+		s, due := operation.Finish(w, r, false, "group "+group+" now trusts only the new issuer")
 		s.Events = append(s.Events, operation.Completed(w, group, r, "issuer rotation", "group "+group+" now trusts only the new issuer"))
 		return s, due
 	case w.Now.Before(until):

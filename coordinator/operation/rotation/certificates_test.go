@@ -173,7 +173,7 @@ func TestAnotherCA(t *testing.T) {
 	if to.step(); !strings.Contains(to.W.Requests[id].Waits, "to sign the issuer of group main") {
 		t.Errorf("%+v", to.W.Requests[id])
 	}
-	to.rest(id, fleet.OperationDone, "done: replacement of the fleet CA")
+	to.rest(id, fleet.OperationDone, "replacement of the fleet CA")
 	to.holds("1 by yours, 3/3")
 }
 

@@ -95,7 +95,7 @@ func rekey(w fleet.State, r fleet.Operation, o operation.Options) (operation.Ste
 		}
 		return operation.Wait(r, "waiting for "+listNames(nodes))
 	}
-	s, _ = operation.Finish(w, r, false, "done: all secrets are encrypted with the new key; run redfleet key drop to remove the old key from the file")
+	s, _ = operation.Finish(w, r, false, "all secrets are encrypted with the new key; run redfleet key drop to remove the old key from the file")
 	s.Requests = append(s.Requests, withoutMarks(w)...)
 	s.Events = append(s.Events, operation.Event(w, "", r, "all secrets are now encrypted with key "+to, r.By+" requested operation "+r.ID))
 	return s, true

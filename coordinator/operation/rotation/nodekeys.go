@@ -151,7 +151,7 @@ func prepare(w fleet.State, r fleet.Operation, o operation.Options) (operation.S
 	}
 	switch {
 	case len(late) == 0:
-		return operation.Finish(w, r, false, "done: "+describeNodeKeys(r))
+		return operation.Finish(w, r, false, describeNodeKeys(r))
 	case waits == "":
 		waits = "waiting for " + listNames(late)
 	}

@@ -191,7 +191,7 @@ func finish(w fleet.State, r fleet.Operation, group string) (operation.Step, boo
 	if away := nodesBehind(w, only(group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
-	s, due := operation.Finish(w, r, false, "done: "+outcome)
+	s, due := operation.Finish(w, r, false, outcome)
 	s.Events = append(s.Events, operation.Event(w, group, r, describe(r)+" completed (operation "+r.ID+")", outcome))
 	return s, due
 }

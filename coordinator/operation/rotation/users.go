@@ -177,7 +177,7 @@ func finishUsers(w fleet.State, r fleet.Operation, sec fleet.Secret) (operation.
 	if away := nodesBehind(w, only(sec.Group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
-	s, due := operation.Finish(w, r, false, "done: "+outcome)
+	s, due := operation.Finish(w, r, false, outcome)
 	s.Events = append(s.Events, operation.Completed(w, sec.Group, r, "user update", outcome))
 	return s, due
 }

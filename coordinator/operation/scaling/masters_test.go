@@ -139,6 +139,6 @@ func TestOutcomeCountsEvictions(t *testing.T) {
 		to := moving(t)
 		to.end("", fleet.SlotProgress{Slots: 4096, Of: 4096, Evicted: evicted})
 		to.showMoves()
-		to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 1s (keys: 0); the receiving shards evicted "+want+" during the move")
+		to.is("a", "done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 1s (keys: 0); the receiving shards evicted "+want+" during the move")
 	}
 }

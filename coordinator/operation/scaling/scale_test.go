@@ -34,7 +34,7 @@ func TestScaleOut(t *testing.T) {
 		t.Errorf("the next job is for %+v", c)
 	}
 	to.endMoves()
-	to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 2s (keys: 7)")
+	to.is("a", "done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 2s (keys: 7)")
 	to.tells("scaling cluster main to 4 shards"+onSix, "change of group main completed (operation a)")
 	if r := to.w.Requests["a"]; r.Refused || at.Layout(to.w).Request != "a" || scaling.Kinds().Words(r) != "scaling of cluster main" {
 		t.Errorf("%+v", r)
@@ -150,7 +150,7 @@ func TestReportsHaveToShowTheMoves(t *testing.T) {
 	to.says(1, 0).Map = "other"
 	to.is("a", waits)
 	to.says(1, 0).Map = to.says(2, 0).Map
-	if to.is("a", "done: done…"); to.w.Requests["a"].Cluster.Failures != 0 {
+	if to.is("a", "done: cluster main has…"); to.w.Requests["a"].Cluster.Failures != 0 {
 		t.Error("the failures of one phase count in the next")
 	}
 }
@@ -198,7 +198,7 @@ func TestScaleIn(t *testing.T) {
 	to.says(2, 0).Strangers, to.says(3, 0).Strangers = []string{left[1].ID}, []string{"no business of it"}
 	to.is("a", "parting: waiting for n2:6379 to forget the removed instances")
 	to.silence("n2")
-	to.is("a", "done: done: cluster main has 3 shards"+onSix+"; 1 slot moved in 2s (keys: 7)")
+	to.is("a", "done: cluster main has 3 shards"+onSix+"; 1 slot moved in 2s (keys: 7)")
 	if want := "removed from the cluster: " + left[0].Name() + " and " + left[1].Name(); !slices.Contains(to.told, want) {
 		t.Error(to.told)
 	}
@@ -235,7 +235,7 @@ func TestMastersLeaveByFailover(t *testing.T) {
 		to.later(10 * time.Second)
 		to.step()
 		to.follow()
-		if to.is("a", "done: done: cluster main has 4 shards with 1 replica each, on n1, n2, n3, n4"); len(at.Layout(to.w).Shards[0].Seats) != 2 || at.Layout(to.w).Numbered != 0 {
+		if to.is("a", "done: cluster main has 4 shards with 1 replica each, on n1, n2, n3, n4"); len(at.Layout(to.w).Shards[0].Seats) != 2 || at.Layout(to.w).Numbered != 0 {
 			t.Errorf("%+v", at.Layout(to.w))
 		}
 	}
@@ -252,13 +252,13 @@ func TestADeadMachineIsReplacedAndNoSlotMoves(t *testing.T) {
 	to.follow()
 	to.is("a", "parting: waiting for n1:6379 to forget the removed instances")
 	to.follow()
-	to.is("a", "done: done: cluster main has 3 shards with 1 replica each, on n1, n2, n3, n4, n5, n7")
+	to.is("a", "done: cluster main has 3 shards with 1 replica each, on n1, n2, n3, n4, n5, n7")
 }
 
 // TestANewShardLosesItsMaster checks that a newer scale operation can remove the dead node or its
 // shard.
 func TestANewShardLosesItsMaster(t *testing.T) {
-	for shards, want := range map[int]string{4: "moving: 0 of 4096 slots [move]", 3: "done: done…"} {
+	for shards, want := range map[int]string{4: "moving: 0 of 4096 slots [move]", 3: "done: cluster main has…"} {
 		to := newTown(t, 6, 3, 1)
 		at.AddNode(to.w, "n7")
 		to.scale("a", 4, "n7", "n1", "n2", "n3", "n4", "n5", "n6")
@@ -352,7 +352,7 @@ func TestAShardWithoutSlotsIsTakenOut(t *testing.T) {
 	to.end("", nil)
 	to.step()
 	to.follow()
-	if to.is("a", "done: done…"); at.Layout(to.w).Shards[1].Number != 3 {
+	if to.is("a", "done: cluster main has…"); at.Layout(to.w).Shards[1].Number != 3 {
 		t.Errorf("%+v", at.Layout(to.w))
 	}
 }
@@ -379,7 +379,7 @@ func TestMoveSlots(t *testing.T) {
 	to.showMoves()
 	to.is("a", "done: operation b took over [move]")
 	to.endMoves()
-	to.is("b", "done: done: cluster main has the requested slot assignment; 11 slots moved in 2s (keys: 7)")
+	to.is("b", "done: cluster main has the requested slot assignment; 11 slots moved in 2s (keys: 7)")
 	at.MoveSlots(to.w, slotsOf("3"), 3)
 	to.ask("c", fleet.OperationReshard, moves)
 	if to.is("c", "done: slots 3 have changed owner; run the command again"); !to.w.Requests["c"].Refused {

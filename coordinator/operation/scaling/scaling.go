@@ -84,7 +84,7 @@ func (c run) finish(outcome string) (operation.Step, bool) {
 	if n := c.r.Cluster.Progress.Evicted; n > 0 {
 		outcome += "; the receiving shards evicted " + health.Count(int(n), "key") + " during the move"
 	}
-	s, due := operation.Finish(c.w, c.r, false, "done: "+outcome)
+	s, due := operation.Finish(c.w, c.r, false, outcome)
 	s.Events = []fleet.Event{operation.Completed(c.w, c.rec.Name, c.r, "change", outcome)}
 	return s, due
 }

@@ -123,7 +123,7 @@ func finishWhenApplied(w fleet.State, r fleet.Operation, groups, others []string
 	if len(later) > 0 {
 		state = "will get"
 	}
-	outcome := fmt.Sprintf("done: the servers of %s %s their new settings", strings.Join(groups, ", "), state)
+	outcome := fmt.Sprintf("the servers of %s %s their new settings", strings.Join(groups, ", "), state)
 	if len(others) > 0 {
 		outcome += "; skipped, no longer serving: " + strings.Join(others, ", ")
 	}
@@ -135,7 +135,7 @@ func finishWhenApplied(w fleet.State, r fleet.Operation, groups, others []string
 	}
 	s, due := operation.Finish(w, r, len(refused) > 0, outcome)
 	for _, name := range groups {
-		s.Events = append(s.Events, operation.Completed(w, name, r, "settings change", strings.TrimPrefix(outcome, "done: ")))
+		s.Events = append(s.Events, operation.Completed(w, name, r, "settings change", outcome))
 	}
 	return s, due
 }

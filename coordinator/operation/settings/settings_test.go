@@ -198,7 +198,7 @@ func TestWhoHasTheSettings(t *testing.T) {
 			if strings.Contains(tc.outcome, "to be updated") {
 				word = "will get"
 			}
-			want := "done: the servers of " + assesstest.Group + " " + word + " their new settings" + tc.outcome
+			want := "the servers of " + assesstest.Group + " " + word + " their new settings" + tc.outcome
 			if r.Phase != fleet.OperationDone || r.Outcome != want || r.Refused != tc.refused {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}

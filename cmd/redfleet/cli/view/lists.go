@@ -74,7 +74,7 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 	for _, o := range l.Operations {
 		open = open || o.Phase != fleet.OperationDone
 		summary := fmt.Sprintf("%s: %s", s.bold(o.What), progress(o, s))
-		if reason := strings.TrimPrefix(o.Waits+o.Outcome, "done: "); reason != "" && o.Paused == "" {
+		if reason := o.Waits + o.Outcome; reason != "" && o.Paused == "" {
 			summary += "; " + reason
 		}
 		if err := writeLines(w, "", summary); err != nil {
