@@ -8,12 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/admin"
@@ -30,6 +28,8 @@ type Terminal struct {
 	// Failed is set if the result that is being printed came with an error, and Watching if it is an update.
 	Failed, Watching bool
 	render           func(*Terminal, any) error
+	// printed is set once Show has written the JSON result.
+	printed bool
 }
 
 // Style returns the table style for Out.
@@ -54,7 +54,7 @@ func (t *Terminal) Lines(lines ...string) (err error) {
 // finish prints the result, if there is one, and returns the command's error.
 func (t *Terminal) finish(result any, err error) error {
 	switch t.Failed = err != nil; {
-	case result == nil:
+	case result == nil, t.printed:
 		return err
 	case t.Format.JSON():
 		return errors.Join(WriteJSON(t.Out, result), err)
@@ -73,11 +73,11 @@ func (t *Terminal) Confirm(_ context.Context, q admin.Question) bool {
 	case q.Name == "":
 		return Confirmed(t.In, t.Err, q.Text)
 	}
-	fmt.Fprint(t.Err, q.Text+" Type the group's name to continue: ")
-	return Typed(t.In, q.Name)
+	return Prompt(t.In, t.Err, q.Text+" Type the group's name to continue: ") == q.Name
 }
 
-// Show prints a preview. With JSON output, it prints only the updates of a watch, one per line.
+// Show prints a preview. With JSON output, it prints only the updates of a watch, one per line, and the findings of
+// adopt, which scripts read before the wait ends.
 func (t *Terminal) Show(preview admin.Preview) error {
 	switch p := preview.(type) {
 	case admin.Update:
@@ -88,6 +88,11 @@ func (t *Terminal) Show(preview admin.Preview) error {
 			fmt.Fprint(t.Out, "\x1b[H\x1b[2J") // clear the screen
 		}
 		return t.render(t, p.Result)
+	case admin.AdoptResult:
+		if t.Format.JSON() && !t.printed {
+			t.printed = true
+			return WriteJSON(t.Out, p)
+		}
 	case admin.NewEvents:
 		if !t.Format.JSON() {
 			return t.render(t, &admin.EventList{Events: p})
@@ -117,23 +122,20 @@ func YesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVar(yes, "yes", false, "skip the confirmation prompt")
 }
 
-// Confirmed prints question and reports whether the answer is yes.
+// Confirmed prints question and reports whether the answer is "y" or "yes".
 func Confirmed(in io.Reader, w io.Writer, question string) bool {
-	fmt.Fprintf(w, "%s [y/N] ", question)
-	return ReadYes(in)
-}
-
-// ReadYes reads a line and reports whether it is "y" or "yes". An interrupt means no.
-func ReadYes(in io.Reader) bool {
-	answer, _ := readLine(in)
-	answer = strings.ToLower(strings.TrimSpace(answer))
+	answer := strings.ToLower(Prompt(in, w, question+" [y/N] "))
 	return answer == "y" || answer == "yes"
 }
 
-// Typed reads a line and reports whether it equals name.
-func Typed(in io.Reader, name string) bool {
-	answer, err := readLine(in)
-	return err == nil && strings.TrimSpace(answer) == name
+// Prompt prints text and returns the answer, which is empty if it is interrupted.
+func Prompt(in io.Reader, w io.Writer, text string) string {
+	fmt.Fprint(w, text)
+	answer, _ := readLine(in)
+	if !strings.HasSuffix(answer, "\n") { // let the next message start on its own line
+		fmt.Fprintln(w)
+	}
+	return strings.TrimSpace(answer)
 }
 
 // readLine reads one line without buffering the answers to later prompts. It fails only if it is interrupted.
@@ -150,78 +152,6 @@ func readLine(in io.Reader) (string, error) {
 		return "", err
 	}
 	return string(line), nil
-}
-
-// Format is the value of -o.
-type Format string
-
-// AddFlag adds -o with the formats table and json.
-func (f *Format) AddFlag(cmd *cobra.Command) {
-	f.define(cmd.Flags(), false)
-	completeChoices(cmd)
-}
-
-func (f *Format) define(flags *pflag.FlagSet, svg bool) {
-	*f = "table"
-	if svg {
-		flags.VarP(formatFlag{f, []string{"table", "json", "svg"}}, "output", "o", "table, json, or svg for a diagram")
-	} else {
-		flags.VarP(formatFlag{f, []string{"table", "json"}}, "output", "o", "table or json")
-	}
-}
-
-// JSON reports whether the format is json.
-func (f *Format) JSON() bool { return *f == "json" }
-
-// Print writes doc to stdout as JSON, or else calls text, which may be nil.
-func (f *Format) Print(cmd *cobra.Command, doc any, text func(io.Writer) error) error {
-	switch {
-	case f.JSON():
-		return WriteJSON(cmd.OutOrStdout(), doc)
-	case text == nil:
-		return nil
-	}
-	return text(cmd.OutOrStdout())
-}
-
-// Printf is like Print with formatted text.
-func (f *Format) Printf(cmd *cobra.Command, doc any, format string, args ...any) error {
-	return f.Print(cmd, doc, func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, format, args...)
-		return err
-	})
-}
-
-// Text returns the writer for text that is printed in every format: stdout, unless that is reserved for JSON.
-func (f *Format) Text(cmd *cobra.Command) io.Writer {
-	if f.JSON() {
-		return cmd.ErrOrStderr()
-	}
-	return cmd.OutOrStdout()
-}
-
-type formatFlag struct {
-	*Format
-	known []string
-}
-
-func (f formatFlag) String() string    { return string(*f.Format) }
-func (f formatFlag) Type() string      { return "FORMAT" }
-func (f formatFlag) Choices() []string { return f.known }
-
-func (f formatFlag) Set(text string) error {
-	if last := len(f.known) - 1; !slices.Contains(f.known, text) {
-		return admin.Usagef("unknown output %q%s; use %s or %s", text, admin.DidYouMean(text, f.known), strings.Join(f.known[:last], ", "), f.known[last])
-	}
-	*f.Format = Format(text)
-	return nil
-}
-
-// WriteJSON writes v as indented JSON.
-func WriteJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }
 
 // Style returns the table style for w: colored on a terminal unless NO_COLOR is set

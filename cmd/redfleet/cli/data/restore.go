@@ -135,7 +135,9 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 	}
 	named := f.overwrite != ""
 	if !named && r.Lost.Any() {
-		if named = f.askName(cmd, group); !named {
+		prompts := !f.yes && !f.out.JSON() && !f.stdinIsData
+		named = prompts && cmdutil.Prompt(cmd.InOrStdin(), stderr, "Type the group name to delete its data: ") == group
+		if !named {
 			return errors.Join(f.out.Print(cmd, doc, nil), overwriteError(restore.ErrNotNamed, group))
 		}
 	}
@@ -187,19 +189,6 @@ func nothingChanged(err error) error {
 func overwriteError(err error, group string) error {
 	return admin.WithCode(admin.ExitPending, fmt.Errorf("nothing was changed: %w; confirm with --overwrite %s, or restore into a new group: "+
 		"redfleet restore NEW --of %s --nodes …", err, group, group))
-}
-
-// askName prompts for the group's name. It returns false if prompts are disabled.
-func (f *restoreFlags) askName(cmd *cobra.Command, group string) bool {
-	if f.yes || f.out.JSON() || f.stdinIsData {
-		return false
-	}
-	fmt.Fprint(cmd.ErrOrStderr(), "Type the group name to delete its data: ")
-	named := cmdutil.Typed(cmd.InOrStdin(), group)
-	if !cmdutil.IsTerminal(cmd.InOrStdin()) {
-		fmt.Fprintln(cmd.ErrOrStderr())
-	}
-	return named
 }
 
 // throttledProgress returns a callback that prints progress every few seconds.
