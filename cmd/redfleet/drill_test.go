@@ -132,6 +132,7 @@ func TestDrillRefuses(t *testing.T) {
 	run("failover", "main", "--force", drill.ReasonMajority).want(t, exitUsage, "", "cannot be overridden")
 	run("failover", "main", "--yes").want(t, exitOther, "", "nothing was changed: group \"main\" cannot fail over because it has no sentinels")
 	redfleet(t, "drill", "failvoer").want(t, exitUsage, "", `did you mean "failover"?`)
+	redfleet(t, "drill", "act", "kill", "main", "-o", "json").want(t, exitUsage, "", "add --yes")
 	redfleet(t, "drill", "act", "failover", "main").want(t, exitUsage, "", "use kill or isolate")
 	if _, found, err := s.client.Get(t.Context(), s.keys.Drill()); found || err != nil {
 		t.Errorf("a refused drill took the lock (%v)", err)

@@ -220,3 +220,38 @@ func TestLabFindsOutBeforeItStarts(t *testing.T) {
 	}
 	l.nothingRuns()
 }
+
+func TestLabChangesAsJSON(t *testing.T) {
+	t.Parallel()
+	l := newLabSite(t)
+	l.up()
+	type document struct {
+		Processes           []lab.Process
+		Dir, Node, Instance string
+		KeptData            bool `json:"kept_data"`
+		PID                 int
+	}
+	run := func(args ...string) document {
+		return decoded[document](t, l.run(append(args, "-o", "json")...).stdout)
+	}
+	before := l.processes()
+	if d := run("kill", "n2", "--only", "agent"); len(d.Processes) != 1 || d.Processes[0] != before["n2/agent-n2"] {
+		t.Errorf("kill: %+v", d)
+	}
+	if d := run("start", "n2"); len(d.Processes) != 1 || d.Processes[0] != l.processes()["n2/agent-n2"] {
+		t.Errorf("start: %+v", d)
+	}
+	if d := run("start", "n2"); d.Processes == nil || len(d.Processes) > 0 {
+		t.Errorf("second start: %+v", d)
+	}
+	out := redfleet(t, "drill", "act", "kill", "main", "--config", filepath.Join(l.dir, "n3", "agent.toml"), "--yes", "-o", "json")
+	if d := decoded[document](t, out.stdout); d.Node != "n3" || d.PID != before["n3/"+d.Instance].PID || d.PID == 0 {
+		t.Errorf("drill act: %+v", out)
+	}
+	if d := run("down", "--keep-data"); d.Dir != l.dir || !d.KeptData {
+		t.Errorf("down --keep-data: %+v", d)
+	}
+	if first, second := run("down"), run("down"); first.Dir != l.dir || first.KeptData || second.Dir != "" {
+		t.Errorf("down: %+v, then %+v", first, second)
+	}
+}

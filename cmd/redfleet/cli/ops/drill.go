@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -91,7 +92,17 @@ func printDrill(t *cmdutil.Terminal, r *admin.DrillResult) (err error) {
 	return errors.Join(err, t.Lines(r.Summary()...))
 }
 
+// actDocument is the JSON of `drill act`.
+type actDocument struct {
+	Node     string           `json:"node"`
+	Instance fleet.InstanceID `json:"instance"`
+	// PID is the killed process. For is the duration of the partition.
+	PID int            `json:"pid,omitempty"`
+	For fleet.Duration `json:"for,omitempty"`
+}
+
 func newDrillAct() *cobra.Command {
+	var out cmdutil.Format
 	var config string
 	var cut time.Duration
 	var yes bool
@@ -115,6 +126,9 @@ Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 			if !kind.OnNode() {
 				return admin.Usagef("unknown action %q%s; use kill or isolate", args[0], admin.DidYouMean(args[0], []string{string(drill.Kill), string(drill.Isolate)}))
 			}
+			if out.JSON() && !yes {
+				return cmdutil.CannotPrompt()
+			}
 			if err := admin.CheckPartition(cut); err != nil {
 				return err
 			}
@@ -129,24 +143,24 @@ Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 			if err := cmdutil.Confirm(cmd, yes, fmt.Sprintf("%s %s on %s?", kind, g.ID, cfg.Node)); err != nil {
 				return err
 			}
+			doc := actDocument{Node: cfg.Node, Instance: g.ID}
 			if kind == drill.Isolate {
 				if err := machine.Isolate(cmd.Context(), cfg, g, cut, effect.New(nil)); err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is isolated from its peers in group %s for %s\n", cfg.Node, g.Group, cut)
+				doc.For = fleet.Duration(cut)
+				return out.Printf(cmd, doc, "%s is isolated from its peers in group %s for %s\n", cfg.Node, g.Group, cut)
+			}
+			if doc.PID, err = machine.Kill(cmd.Context(), cfg, g, effect.New(nil)); err != nil {
 				return err
 			}
-			pid, err := machine.Kill(cmd.Context(), cfg, g, effect.New(nil))
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "killed %s on %s (pid %d)\n", g.ID, cfg.Node, pid)
-			return err
+			return out.Printf(cmd, doc, "killed %s on %s (pid %d)\n", g.ID, cfg.Node, doc.PID)
 		},
 	}
 	cmdutil.ConfigFlag(cmd, &config, "/etc/redfleet/agent.toml")
 	cmd.Flags().DurationVar(&cut, "for", drill.DefaultIsolation, "with isolate: duration of the partition")
 	cmd.Flags().IntVar(&shard, "shard", 0, "`NUMBER` of the server's shard, in a cluster")
 	cmdutil.YesFlag(cmd, &yes)
+	out.AddFlag(cmd)
 	return cmd
 }

@@ -130,9 +130,17 @@ func newLabStatus() *cobra.Command {
 	return cmd
 }
 
+// labDownDocument is the JSON of `lab down`.
+type labDownDocument struct {
+	// Dir is the lab directory, or empty if there was no lab. KeptData is true with --keep-data.
+	Dir      string `json:"dir"`
+	KeptData bool   `json:"kept_data"`
+}
+
 func newLabDown() *cobra.Command {
 	var flags labFlags
-	var keepData bool
+	var out cmdutil.Format
+	var doc labDownDocument
 	cmd := &cobra.Command{
 		Use:   "down",
 		Short: "Stop the lab and delete its files",
@@ -141,36 +149,56 @@ func newLabDown() *cobra.Command {
 		Args: cmdutil.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := flags.with(cmd, func(l *lab.Lab) error {
-				if err := l.Down(cmd.Context(), keepData); err != nil {
-					return err
-				}
-				text := "the lab was removed"
-				if keepData {
-					text = "the lab is stopped; its data is in " + l.Dir
-				}
-				_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
-				return err
+				doc.Dir = l.Dir
+				return l.Down(cmd.Context(), doc.KeptData)
 			})
-			if errors.Is(err, lab.ErrNoLab) { // already down
+			switch {
+			case errors.Is(err, lab.ErrNoLab): // already down
 				fmt.Fprintln(cmd.ErrOrStderr(), err)
-				return nil
+				return out.Print(cmd, labDownDocument{}, nil)
+			case err != nil:
+				return err
+			case doc.KeptData:
+				return out.Printf(cmd, doc, "the lab is stopped; its data is in %s\n", doc.Dir)
 			}
-			return err
+			return out.Printf(cmd, doc, "the lab was removed\n")
 		},
 	}
 	flags.flags(cmd)
-	cmd.Flags().BoolVar(&keepData, "keep-data", false, "keep the files for the next lab up")
+	out.AddFlag(cmd)
+	cmd.Flags().BoolVar(&doc.KeptData, "keep-data", false, "keep the files for the next lab up")
 	return cmd
+}
+
+// labChangeDocument is the JSON of `lab kill` and `lab start`.
+type labChangeDocument struct {
+	// Processes lists the processes that were killed, in their previous state, or that were started.
+	Processes []lab.Process `json:"processes"`
+}
+
+// printChanged prints the processes that were killed or started, even after a failure, which it returns.
+func printChanged(cmd *cobra.Command, out cmdutil.Format, action, none string, list []lab.Process, failed error) error {
+	var text string
+	for _, p := range list {
+		text += fmt.Sprintf("%s %s on %s (pid %d)\n", action, p.Name, p.Node, p.PID)
+	}
+	if text == "" && failed != nil {
+		return failed
+	}
+	doc := labChangeDocument{append([]lab.Process{}, list...)}
+	return errors.Join(out.Printf(cmd, doc, "%s", cmp.Or(text, none+"\n")), failed)
 }
 
 func newLabKill() *cobra.Command {
 	var flags labFlags
+	var out cmdutil.Format
 	var only string
 	cmd := &cobra.Command{
 		Use:   "kill NODE",
 		Short: "Simulate a crash by killing a node's processes (SIGKILL)",
 		Long: `Simulates a power loss by sending SIGKILL to all processes of a lab node, or to one component with --only.
-Processes of other nodes are never killed.`,
+Processes of other nodes are never killed. A running agent restarts a killed server or sentinel as soon as that is
+safe, often within seconds. Agents, coordinators and proxies stay down until redfleet lab start.`,
 		Example: `  redfleet lab kill n1
   redfleet lab kill n1 --only redis`,
 		Args:              cmdutil.ExactArgs("NODE"),
@@ -183,17 +211,12 @@ Processes of other nodes are never killed.`,
 				ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
 				defer cancel()
 				killed, err := l.Kill(ctx, args[0], lab.Part(only))
-				for _, p := range killed {
-					fmt.Fprintf(cmd.OutOrStdout(), "killed %s on %s (pid %d)\n", p.Name, p.Node, p.PID)
-				}
-				if err == nil && len(killed) == 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "no matching process was running on %s\n", args[0])
-				}
-				return err
+				return printChanged(cmd, out, "killed", "no matching process was running on "+args[0], killed, err)
 			})
 		},
 	}
 	flags.flags(cmd)
+	out.AddFlag(cmd)
 	cmd.Flags().StringVar(&only, "only", "", "kill only this `PART`: redis, sentinel, agent, coordinator or proxy")
 	cmdutil.Choices(cmd, "only", lab.Parts())
 	return cmd
@@ -201,6 +224,7 @@ Processes of other nodes are never killed.`,
 
 func newLabStart() *cobra.Command {
 	var flags labFlags
+	var out cmdutil.Format
 	cmd := &cobra.Command{
 		Use:   "start NODE",
 		Short: "Start the agent, coordinator and proxy of a node again",
@@ -212,16 +236,11 @@ according to its goal. A master that was replaced rejoins as a replica.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.with(cmd, func(l *lab.Lab) error {
 				started, err := l.Start(cmd.Context(), args[0])
-				for _, p := range started {
-					fmt.Fprintf(cmd.OutOrStdout(), "started %s (pid %d)\n", p.Name, p.PID)
-				}
-				if err == nil && len(started) == 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "redfleet is already running on %s\n", args[0])
-				}
-				return err
+				return printChanged(cmd, out, "started", "redfleet is already running on "+args[0], started, err)
 			})
 		},
 	}
 	flags.flags(cmd)
+	out.AddFlag(cmd)
 	return cmd
 }
