@@ -182,7 +182,7 @@ func selectOperation(w fleet.State, id string) (fleet.Operation, error) {
 	}
 	switch len(open) {
 	case 0:
-		return fleet.Operation{}, errors.New("nothing is under way")
+		return fleet.Operation{}, errors.New("no operation is in progress")
 	case 1:
 		return open[0], nil
 	}

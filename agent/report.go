@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // minLag is the lag in bytes below which a replica counts as in sync.
@@ -61,6 +62,9 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan converge.Outcome) fleet.InstanceReport {
 	in := a.instances.of(g.ID)
 	failed, planned := in.failure.String(), message{plan.Reasons[g.ID], plan.Codes[g.ID]}
+	if plan.Rules[g.ID] == fence.RuleNoMajority {
+		planned.text += "; to override the rule " + fence.RuleNoMajority + ", see redfleet fence --help"
+	}
 	reason := cmp.Or(message{text: failed}, message{text: s.Facts.Problem}, notServingReason(g, s), planned)
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -83,6 +84,17 @@ func TestCodeMatchesReason(t *testing.T) {
 	} {
 		if r := (&agent{}).instanceReport(g, c.seen, plan); (message{r.Reason, r.Code}) != c.want {
 			t.Errorf("%s: %q with code %q, want %+v", name, r.Reason, r.Code, c.want)
+		}
+	}
+}
+
+// TestReportNamesTheRuleToOverride checks that status can show which rule `fence --force` needs.
+func TestReportNamesTheRuleToOverride(t *testing.T) {
+	g := fleet.InstanceGoal{ID: "redis-main-6379", Kind: fleet.KindRedis, Assigned: fleet.Running}
+	for rule, named := range map[string]bool{"no-majority": true, "await-failover": false} {
+		plan := converge.Outcome{Rules: map[fleet.InstanceID]string{g.ID: rule}, Reasons: map[fleet.InstanceID]string{g.ID: "why"}}
+		if r := (&agent{}).instanceReport(g, observe.Seen{}, plan); strings.Contains(r.Reason, rule) != named {
+			t.Errorf("%s: %q", rule, r.Reason)
 		}
 	}
 }

@@ -63,7 +63,7 @@ type Held struct {
 
 // Error names the rule and the reason.
 func (h *Held) Error() string {
-	return fmt.Sprintf("%s is held by the rule %s: %s", h.Instance, h.Rule, h.Reason)
+	return fmt.Sprintf("%s is blocked by the rule %s: %s", h.Instance, h.Rule, h.Reason)
 }
 
 // Start describes an allowed start, whose role is already in redis.conf.

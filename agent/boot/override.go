@@ -45,7 +45,7 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 		return Override{}, fmt.Errorf("%s is running, or its port is in use (%s); nothing was changed", id, in.PortOwner)
 	}
 	if out := decide(converge.Override{}); out.Rules[id] != rule {
-		return Override{}, fmt.Errorf("%s is not held by the rule %s, so nothing was changed: %s", id, rule, out.Reasons[id])
+		return Override{}, fmt.Errorf("%s is not blocked by the rule %s, so nothing was changed: %s", id, rule, out.Reasons[id])
 	}
 	out := decide(converge.Override{Rule: rule, At: time.Now().UnixMilli()})
 	for _, s := range out.Steps {

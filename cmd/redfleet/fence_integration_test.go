@@ -30,11 +30,11 @@ func TestFenceForce(t *testing.T) {
 	}
 	force(rbac.Admin, "data-wins").want(t, exitUsage, "", "only these rules can be overridden")
 	force(rbac.Operator, "no-majority", "--yes").want(t, exitOther, "", "this command needs the role admin")
-	force(rbac.Admin, "sync-loop", "--yes").want(t, exitOther, "", "is not held by the rule sync-loop")
-	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
+	force(rbac.Admin, "sync-loop", "--yes").want(t, exitOther, "", "is not blocked by the rule sync-loop")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "blocked by the rule no-empty-master")
 
 	must(t, os.WriteFile(filepath.Join(filepath.Dir(config), "state", "instances", id+".json"), []byte(`{"started": true, "replid": "L1"}`), 0o600))
-	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "blocked by the rule no-empty-master")
 	const emptySnapshot = "REDIS0009\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 	must(t, os.WriteFile(filepath.Join(filepath.Dir(conf), "dump.rdb"), []byte(emptySnapshot), 0o600))
 	force(rbac.Admin, "no-majority").want(t, exitPending, "", "the writes to one of the two are lost")

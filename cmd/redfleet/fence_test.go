@@ -63,7 +63,7 @@ func TestFence(t *testing.T) {
 	}
 	master, conf := fenceNode(t, "port 7777\n")
 	o = redfleet(t, "fence", id, "--config", master, "--wait", "300ms")
-	o.want(t, exitHalted, "", id+" is held by the rule no-majority: ")
+	o.want(t, exitHalted, "", id+" is blocked by the rule no-majority: ")
 	o.want(t, exitHalted, "", "nothing was started")
 	if b, err := os.ReadFile(conf); err != nil || string(b) != "port 7777\n" {
 		t.Errorf("a server that is held has its file changed (%v)", err)

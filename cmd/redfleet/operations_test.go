@@ -17,8 +17,8 @@ import (
 func TestOperations(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
-	s.run("operations").want(t, exitGood, "nothing is under way", "")
-	s.run("operations", "pause").want(t, exitOther, "", "nothing is under way")
+	s.run("operations").want(t, exitGood, "no operation is in progress", "")
+	s.run("operations", "pause").want(t, exitOther, "", "no operation is in progress")
 	before := s.spec()
 	s.run("node", "remove", "n3", "--yes").want(t, exitGood, "operation ", "")
 	id := onlyRequest(t, s).ID
@@ -38,7 +38,7 @@ func TestOperations(t *testing.T) {
 	if diff := cmp.Diff(before.Spec, s.spec().Spec); diff != "" {
 		t.Errorf("the spec is not what it was: %s", diff)
 	}
-	s.run("operations").want(t, exitGood, "nothing is under way", "")
+	s.run("operations").want(t, exitGood, "no operation is in progress", "")
 	s.run("operations", "abort", id).want(t, exitOther, "", id+" has already finished")
 	var l operation.List
 	out := s.run("operations", "--all", "-o", "json")

@@ -88,17 +88,17 @@ func Tolerated(w fleet.State, group string, forced []string) []string {
 // Refused returns an ErrRefused that lists the failed preconditions, or nil.
 func (f Finding) Refused() error {
 	var lines []string
+	advice := "fix these problems, or override each with --force NAME"
 	for _, r := range f.Judgement.Refused() {
-		line := fmt.Sprintf("%s: %s", r.Name, r.Why)
-		if drill.Forceable(r.Name) {
-			line += " (use --force " + r.Name + " to override)"
+		lines = append(lines, r.Name+": "+r.Why)
+		if !drill.Forceable(r.Name) {
+			advice = "--force cannot override " + r.Name + "; see: redfleet status " + f.Target.Group
 		}
-		lines = append(lines, line)
 	}
 	if lines == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: group %q is not ready:\n  %s", ErrRefused, f.Target.Group, strings.Join(lines, "\n  "))
+	return fmt.Errorf("%w: group %q is not ready:\n  %s\n%s", ErrRefused, f.Target.Group, strings.Join(lines, "\n  "), advice)
 }
 
 // Elsewhere returns ErrElsewhere if from is set and is not the master's node.

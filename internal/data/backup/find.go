@@ -142,9 +142,9 @@ func (c *chain) explainGap(backups []Entry, to time.Time) string {
 	case !to.After(backups[0].At):
 		return "that is before backup " + backups[0].ID
 	case len(c.parts) == 0:
-		return "the store has no backup log for this group"
+		return "the store has no backup log for this group (log = true in [group.backup] starts one)"
 	case c.parts[len(c.parts)-1].end < to.Unix():
-		return "the log ends before that"
+		return "the log ends before that (retry if that was seconds ago, or check the log in redfleet status)"
 	case slices.ContainsFunc(c.parts, func(p *logPart) bool { return p.has(to.Unix()) }):
 		return "the log has a gap or a missing part between the last backup and that time"
 	}
@@ -180,5 +180,5 @@ func nearest(backups []Entry, windows []Window, to time.Time) string {
 	if len(both) == 0 {
 		return "omit --to"
 	}
-	return strings.Join(both, ", and ")
+	return strings.Join(both, ", and ") + "; pass a time with --to, or a backup with --backup"
 }

@@ -48,7 +48,7 @@ func TestFollow(t *testing.T) {
 	if state := f.now(); state.Problem != "" || !state.NeedsBase.IsZero() || state.Until.Before(last) || source.Info("sync_full") != syncs {
 		t.Errorf("%+v, after %s full syncs", state, source.Info("sync_full"))
 	}
-	refused(t, r.unpackFails("", last.Add(time.Hour)), "the log ends before that", "the nearest earlier recovery point is 2")
+	refused(t, r.unpackFails("", last.Add(time.Hour)), "the log ends before that", "redfleet status", "with --to", "the nearest earlier recovery point is 2")
 	refused(t, r.unpackFails("", first.Add(-time.Hour)), "that is before backup "+older.ID)
 
 	// The log that follows a retained backup is kept regardless of age.

@@ -57,7 +57,7 @@ func classify(ctx context.Context, what string, err error) error {
 		return fmt.Errorf("%s: %w: %w; %s", what, errMisconfigured, err, advice)
 	}
 	if dial := asDialError(err); dial != nil {
-		return fmt.Errorf("%s: %w", what, dial)
+		return dial // the request does not matter
 	}
 	// No valid response: reset, timed out or garbled.
 	return fmt.Errorf("%s: %w: %w", what, ErrUnavailable, err)

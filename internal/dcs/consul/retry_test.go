@@ -134,7 +134,7 @@ func TestDialError(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = c.Leader(t.Context())
-		if !errors.Is(err, consul.ErrUnavailable) || !errors.Is(err, dial.Err) || !strings.HasSuffix(err.Error(), ": cannot reach Consul at "+want) {
+		if !errors.Is(err, consul.ErrUnavailable) || !errors.Is(err, dial.Err) || err.Error() != "cannot reach Consul at "+want {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -39,6 +39,8 @@ type Instance struct {
 	Kind  fleet.Kind          `json:"kind"`
 	State fleet.InstanceState `json:"state"`
 	Role  fleet.Role          `json:"role,omitempty"`
+	// Removed is true if the instance has left its group and only its files remain.
+	Removed bool `json:"removed,omitempty"`
 }
 
 // NewNodes lists the nodes of a fleet by name. An offline node cannot report that it was removed, so the goals decide:
@@ -68,6 +70,7 @@ func NewNodes(name string, w fleet.State) Nodes {
 				continue
 			}
 			runs := Instance{ID: i.ID, Group: i.Group, Kind: i.Kind, State: i.State}
+			runs.Removed = i.Retired || i.State == fleet.Held && i.Unit.State == "" && w.InstanceGoal(node, i.Group, i.Kind) == nil
 			if i.Redis != nil && i.State == fleet.Running {
 				runs.Role = i.Redis.Role
 			}

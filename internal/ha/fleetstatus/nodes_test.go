@@ -64,3 +64,20 @@ func TestARemovedNode(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedInstancesOfALiveNode(t *testing.T) {
+	stopped := fleet.UnitStatus{State: fleet.UnitInactive}
+	report := fleet.Report{Instances: []fleet.InstanceReport{
+		{Group: "retired", State: fleet.Held, Unit: stopped, Retired: true},
+		{Group: "files", State: fleet.Held},
+		{Group: "blocked", State: fleet.Held, Unit: stopped},
+		{Group: "unknown", State: fleet.Held}, // the supervisor did not respond
+	}}
+	goal := fleet.Goal{Instances: []fleet.InstanceGoal{{Group: "unknown", Assigned: fleet.Running}}}
+	w := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true, Report: report}}, Goals: map[string]fleet.Goal{"n1": goal}}
+	for n, i := range NewNodes("shop", w).Nodes[0].Instances {
+		if i.Removed != (n < 2) {
+			t.Errorf("%+v", i)
+		}
+	}
+}

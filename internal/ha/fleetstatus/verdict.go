@@ -51,9 +51,8 @@ type Request struct {
 	Groups []string             `json:"groups"`
 	Phase  fleet.OperationPhase `json:"phase"`
 	Waits  string               `json:"waits"`
-	// User and Cluster are used only for text output.
-	User    string                 `json:"-"`
-	Cluster fleet.ClusterOperation `json:"-"`
+	// Record is used only for text output.
+	Record fleet.Operation `json:"-"`
 }
 
 // WithFleet adds the unfinished operations and the coordinator state.
@@ -61,8 +60,8 @@ func (s Status) WithFleet(w fleet.State) Status {
 	s.Leader, s.Halted = w.Leader, WhyHalted(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase != fleet.OperationDone {
-			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, User: r.Rotation.User,
-				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Cluster: r.Cluster})
+			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into,
+				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Record: r})
 		}
 	}
 	return s

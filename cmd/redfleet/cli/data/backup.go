@@ -74,7 +74,7 @@ func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 	}
 	where := cmp.Or(f.to, g.Spec.Backup.To)
 	if where == "" {
-		return admin.Usagef("the spec has no backup store for group %q; set one with --to: %s", group, storeKinds)
+		return admin.Usagef("the spec has no backup store for group %q; add [group.backup], or pass --to: %s", group, storeKinds)
 	}
 	if !cmd.Flags().Changed("rate") {
 		f.rate = g.Spec.Backup.Rate

@@ -87,7 +87,7 @@ func (a *archive) open(ctx context.Context, group string) (b groupBackups, err e
 			return b, fmt.Errorf("%w; with --from no spec is needed", err)
 		}
 		if where = spec.To; where == "" {
-			return b, admin.Usagef("the spec has no backup store for group %q; set one with --from: %s", group, storeKinds)
+			return b, admin.Usagef("the spec has no backup store for group %q; add [group.backup], or pass --from: %s", group, storeKinds)
 		}
 	}
 	if b.store, err = openStore(ctx, where); err != nil {

@@ -30,8 +30,7 @@ func Backup(w io.Writer, m backup.Manifest, store string, took time.Duration) er
 // Backups writes a group's backups and point-in-time recovery ranges.
 func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, s Style) error {
 	if len(l.Backups) == 0 {
-		_, err := fmt.Fprintf(w, "%s has no backup of %s\n", store, group)
-		return err
+		return writeLines(w, "", store+" has no backup of "+group+"; create one with redfleet backup")
 	}
 	t := newTable(s, "backup", "time", "age", "keys", "shards", "size", "engine", "state")
 	var problems []string
@@ -57,9 +56,10 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 	}
 	lines := append([]string{fmt.Sprintf("%s in %s", s.bold(group), store), t.Render()}, problems...)
 	if len(l.Windows) == 0 {
-		return writeLines(w, "", strings.Join(append(lines, "", "no backup log follows these backups, so point-in-time recovery is not available"), "\n"))
+		const none = "no point-in-time recovery range yet; with log = true in [group.backup], one appears within seconds"
+		return writeLines(w, "", strings.Join(append(lines, "", none), "\n"))
 	}
-	heading := "the log (" + Bytes(l.LogSize) + ") restores each second of this range"
+	heading := "the log (" + Bytes(l.LogSize) + ") allows point-in-time recovery to each second of this range"
 	if len(l.Gaps) > 0 {
 		heading = "the log (" + Bytes(l.LogSize) + ") has " + health.Count(len(l.Gaps), "gap") + " that cannot be restored"
 	}
@@ -162,6 +162,9 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 		fmt.Fprintf(w, "group %s has %s; nothing would be lost\n", group, keys(p.Held))
 	default:
 		fmt.Fprintf(w, "group %s is empty\n", group)
+	}
+	if missing := p.Keys - (p.Held - p.Lost.Absent); p.Held > 0 && missing > 0 {
+		fmt.Fprintf(w, "  %s that the group lacks would be restored, unless expired\n", keys(missing))
 	}
 	if p.Writes > 0 {
 		fmt.Fprintf(w, "  warning: clients are writing to the group (%d changes just now); writes during the restore may be overwritten\n", p.Writes)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/restore"
 )
 
 func TestBackupListNamesTheGaps(t *testing.T) {
@@ -22,5 +23,19 @@ func TestBackupListNamesTheGaps(t *testing.T) {
 	want := "9s restorable 1970-01-01T00:00:10Z 1970-01-01T00:00:11Z 2s gap 1970-01-01T00:00:12Z"
 	if !strings.Contains(text, want) || strings.Contains(text, "each second") {
 		t.Errorf("the listing is:\n%s", &out)
+	}
+}
+
+func TestRestorePlanCountsTheKeysThatReturn(t *testing.T) {
+	for want, p := range map[string]restore.Plan{
+		"2 keys": {Keys: 4, Held: 3, Lost: restore.Loss{Absent: 1, Changed: 1}},
+		"1 key":  {Keys: 4, Held: 3},
+		"":       {Keys: 4, Held: 5, Lost: restore.Loss{Absent: 1}},
+	} {
+		var out strings.Builder
+		RestorePlan(&out, "main", p, time.Now())
+		if strings.Contains(out.String(), want+" that the group lacks") != (want != "") {
+			t.Errorf("want %q:\n%s", want, &out)
+		}
 	}
 }

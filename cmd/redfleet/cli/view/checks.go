@@ -36,8 +36,7 @@ func Verdict(w io.Writer, v fleetstatus.Verdict, s Style) error {
 	if len(failed) > 0 {
 		sum = s.bad(fmt.Sprintf("%d of %d checks failed", len(failed), len(v.Checks)))
 	}
-	_, err := fmt.Fprintln(w, sum)
-	return err
+	return writeLines(w, "", sum)
 }
 
 func result(c fleet.Check, s Style) string {
@@ -74,8 +73,7 @@ func Preflight(w io.Writer, d preflight.Document, s Style) error {
 	if err := write(w, "", t); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(w, preflightSum(d, s))
-	return err
+	return writeLines(w, "", preflightSum(d, s))
 }
 
 func formatCheckStatus(c preflight.Result, s Style) string {

@@ -17,8 +17,7 @@ import (
 // Nodes writes a table of the nodes and their instances.
 func Nodes(w io.Writer, doc fleetstatus.Nodes, s Style) error {
 	if len(doc.Nodes) == 0 {
-		_, err := fmt.Fprintf(w, "fleet %s has no nodes yet; add one with: redfleet join --key FILE\n", s.bold(doc.Fleet))
-		return err
+		return writeLines(w, "", "fleet "+s.bold(doc.Fleet)+" has no nodes yet; add one with: redfleet join --key FILE")
 	}
 	t := newTable(s, "node", "address", "zone", "engine", "agent", "instances")
 	for _, n := range doc.Nodes {
@@ -54,6 +53,10 @@ func formatInstances(list []fleetstatus.Instance) string {
 	for _, i := range list {
 		what := string(i.Role)
 		switch {
+		case i.Removed:
+			what = string(i.Kind) + " removed"
+		case i.State == fleet.Held:
+			what = string(i.Kind) + " not serving"
 		case i.State != fleet.Running:
 			what = string(i.Kind) + " " + string(i.State)
 		case i.Kind == fleet.KindSentinel:
@@ -67,8 +70,7 @@ func formatInstances(list []fleetstatus.Instance) string {
 // Operations writes each operation's description, requester, progress and reason for waiting.
 func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) error {
 	if len(l.Operations) == 0 {
-		_, err := fmt.Fprintf(w, "nothing is under way in fleet %s\n", s.bold(l.Fleet))
-		return err
+		return writeLines(w, "", "no operation is in progress in fleet "+s.bold(l.Fleet))
 	}
 	open := false
 	for _, o := range l.Operations {
@@ -85,8 +87,7 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 		}
 	}
 	if open && l.Leader != nil && *l.Leader == "" {
-		_, err := fmt.Fprintln(w, s.bad("no coordinator is leader")+", so operations cannot continue; start a coordinator")
-		return err
+		return writeLines(w, "", s.bad("no coordinator is leader")+", so operations cannot continue; start a coordinator")
 	}
 	return nil
 }

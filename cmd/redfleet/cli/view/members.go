@@ -83,9 +83,8 @@ func Leader(w io.Writer, st fleetstatus.Status, s Style) error {
 	if st.Leader == nil || *st.Leader != "" {
 		return nil
 	}
-	_, err := fmt.Fprintln(w, "\n"+s.warn("no coordinator is leader")+": running groups still serve and fail over, but new groups and "+
+	return writeLines(w, "", "\n"+s.warn("no coordinator is leader")+": running groups still serve and fail over, but new groups and "+
 		"operations wait for a leader")
-	return err
 }
 
 // certificates returns status lines for certificates that expire soon, or for the next to expire.

@@ -17,8 +17,7 @@ import (
 // Status writes each group's state, the reason for it, and its members.
 func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 	if len(st.Groups) == 0 {
-		_, err := fmt.Fprintf(w, "fleet %s has no groups yet; create one with: redfleet apply FILE\n", s.bold(st.Fleet))
-		return err
+		return writeLines(w, "", "fleet "+s.bold(st.Fleet)+" has no groups yet; create one with: redfleet apply FILE")
 	}
 	for i, g := range st.Groups {
 		if i > 0 {
@@ -36,7 +35,11 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 // requests writes the unfinished operations.
 func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 	for _, r := range list {
-		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, describeOperation(r), s.warn(r.Phase.DisplayName()))
+		what := kinds.All().Words(r.Record)
+		if r.Kind == fleet.OperationReplace {
+			what += " in " + strings.Join(r.Groups, ", ")
+		}
+		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, what, s.warn(r.Phase.DisplayName()))
 		if r.Waits != "" {
 			line += "; " + r.Waits
 		}
@@ -45,15 +48,6 @@ func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 		}
 	}
 	return nil
-}
-
-// describeOperation describes an operation.
-func describeOperation(r fleetstatus.Request) string {
-	words := kinds.All().Words(fleet.Operation{Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, Groups: r.Groups, Cluster: r.Cluster, Rotation: fleet.Rotation{User: r.User}})
-	if r.Kind == fleet.OperationReplace {
-		words += " in " + strings.Join(r.Groups, ", ")
-	}
-	return words
 }
 
 func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
