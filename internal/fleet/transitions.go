@@ -35,7 +35,7 @@ func Transitions() []Transition {
 		{Absent, Running, StepInstall, Prepared, "the instance is not installed on this node"},
 		{Prepared, Running, StepStart, Running, "the instance is installed but has never started"},
 		{Running, Running, StepKeep, Running, "the process is running"},
-		{Held, Running, StepReturn, Running, "the process has run before and is now down"},
+		{Held, Running, StepReturn, Running, "the process had stopped"},
 		{Running, Held, StepRetire, Held, "the node left the group"},
 		{Held, Held, StepRetire, Held, "the node left the group, so the process must not restart"},
 		{Prepared, Held, StepKeep, Prepared, "the node left the group before the process was ever started"},
