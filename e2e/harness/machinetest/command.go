@@ -82,19 +82,21 @@ func (f *Fleet) TryRedfleet(ctx context.Context, n *machine.Node, args ...string
 	return n.Run(ctx, slices.Concat([]string{"env", "REDFLEET_FLEET=" + FleetName}, f.options.Environment, []string{"redfleet"}, args)...)
 }
 
-// logJournals logs the tail of each node's redfleet journals if the test failed.
+// logJournals logs the tail of each node's redfleet journals if the test failed. The daemons get their own tail, or
+// the servers' output would displace theirs.
 func (f *Fleet) logJournals(t testing.TB) {
 	if !t.Failed() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
+	const script = `last() { journalctl --no-pager --quiet --output=short-precise --lines=25 "$@"; }
+last -u redfleet-agent -u redfleet-coordinator -u redfleet-proxy -u redfleet-address
+last -u 'redfleet-redis@*' -u 'redfleet-sentinel@*'`
 	for _, n := range f.Nodes {
-		r, err := n.Run(ctx, "journalctl", "--no-pager", "--quiet", "--output=short-precise", "--lines=25",
-			"--unit=redfleet-agent", "--unit=redfleet-coordinator", "--unit=redfleet-proxy", "--unit=redfleet-address",
-			"--unit=redfleet-redis@*", "--unit=redfleet-sentinel@*")
+		r, err := n.Run(ctx, "sh", "-c", script)
 		if err != nil {
-			t.Logf("the journal of %s cannot be had: %v", n.Name, err)
+			t.Logf("cannot read the journal of %s: %v", n.Name, err)
 			continue
 		}
 		t.Logf("the journal of %s ends with:\n%s", n.Name, r.Stdout)
