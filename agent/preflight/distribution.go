@@ -50,6 +50,10 @@ func checkDistro(in *Input, f distroFact) Finding {
 		case u.Verdict == distro.Refuse:
 			used = append(used, said)
 			do = u.Do
+		case u.Verdict == distro.TakeOut && in.Unattended && in.Plan.wants(u.Ports):
+			// The agent has just tried to mask it, and tries again only while preflight fails.
+			wanted = append(wanted, u.Unit+": it is unused, but has not been stopped and masked yet")
+			do = "the agent keeps trying; if this persists, run systemctl mask --now " + u.Unit
 		case u.Verdict == distro.TakeOut:
 			unused = append(unused, u.Unit)
 		}
