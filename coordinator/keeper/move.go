@@ -55,7 +55,7 @@ type migration struct {
 	views   map[string]nodesconf.View
 	ways    map[string]redis.WholeSlots
 	tally   slotmove.Tally
-	// began is the job's start time, and until the deadline for new batches.
+	// began is the job's start time, and until the deadline for new batches, which the first batch sets.
 	began, until time.Time
 	// failures counts failed atomic slot migrations.
 	failures int
@@ -114,9 +114,8 @@ func (m *migration) work(ctx context.Context) error {
 			return err
 		}
 	}
-	m.until = time.Now().Add(moveDuration)
 	for _, w := range left {
-		if err == nil && time.Now().Before(m.until) || w.Halfway { // continue after an error: later work may fix its cause
+		if err == nil && (m.until.IsZero() || time.Now().Before(m.until)) || w.Halfway { // continue after an error: later work may fix its cause
 			err = cmp.Or(err, m.migratePair(ctx, w))
 		}
 	}

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,6 +144,7 @@ func (p *pair) copyFunctions(ctx context.Context) error {
 // migrateBatches migrates, in batches, slots that only the source claims.
 func (p *pair) migrateBatches(ctx context.Context, slots fleet.Slots) error {
 	counts, err := p.keyCounts(ctx, p.From, slots)
+	p.until = cmp.Or(p.until, time.Now().Add(moveDuration))
 	for err == nil && len(slots) > 0 && (p.Halfway || time.Now().Before(p.until)) {
 		var moved fleet.Slots
 		var tried bool

@@ -34,3 +34,22 @@ func TestSourceLearnsTheNewOwnerOverTheBus(t *testing.T) {
 		t.Fatalf("error %v; the slot was taken at %v and given at %v", err, taken, given)
 	}
 }
+
+// TestSlowPreparationLeavesTimeToMove checks that a job makes progress however long its first calls take.
+func TestSlowPreparationLeavesTimeToMove(t *testing.T) {
+	t.Parallel()
+	masters := proxytest.Cluster(t, 2)
+	masters[0].Do("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)")
+	k, delayed := openKeeper(t, masters), false
+	k.Effects = effect.New(func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if at != effect.After || l != LabelSlotFunctions {
+			return nil
+		}
+		delayed = true
+		return sleep(ctx, moveDuration)
+	})
+	progress, err := k.move(t.Context(), fleet.ClusterOperation{Moves: []fleet.SlotMove{{Slots: fleet.SlotsOf(1), From: 1, To: 2}}, ByKeys: true})
+	if err != nil || !delayed || progress.Slots != 1 {
+		t.Errorf("delayed: %t, progress %+v, error %v", delayed, progress, err)
+	}
+}
