@@ -252,7 +252,7 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 // value and a function.
 func TestClusterMoveEmptiesLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
-		r := newMoveRig(t, engine, 10_000)
+		r := newMoveRig(t, engine, 10_000, slowDetection)
 		masters := r.masters()
 		r.layout.Shards[2].Leaves = true
 		prove := func() error {

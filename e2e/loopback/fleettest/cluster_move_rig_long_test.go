@@ -42,12 +42,15 @@ type moveRig struct {
 }
 
 // newMoveRig starts a cluster on an engine from .ci/engines, or on the host's if engine is "".
-func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
+func newMoveRig(t *testing.T, engine string, keys int, edits ...func(*fleet.GroupSpec)) *moveRig {
 	t.Helper()
 	r := &moveRig{Fleet: newFleet(t), t: t, agents: map[string]*Daemon{}, want: map[string]string{}}
 	r.Apply(fleet.SpecRecord{Spec: r.ClusterSpec(6, func(g *fleet.GroupSpec) {
 		if engine != "" {
 			g.Engine, g.EngineVersion, _ = strings.Cut(engine, "-")
+		}
+		for _, edit := range edits {
+			edit(g)
 		}
 	})})
 	c := r.StartCoordinator(1, nil)
