@@ -43,7 +43,7 @@ func purge(w fleet.State, r fleet.Operation, o operation.Options) (operation.Ste
 	}
 	nodes, away := Purges(w, group)
 	if len(nodes) == 0 {
-		outcome := "done: deleted the data of group " + group
+		outcome := "deleted the data of group " + group
 		if len(away) > 0 {
 			outcome += ", except on " + strings.Join(away, ", ") + ", where the agent is not reporting; run the purge again when it returns"
 		}

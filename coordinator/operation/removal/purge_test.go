@@ -23,8 +23,8 @@ func TestPurge(t *testing.T) {
 		"or is there again":      {group: assesstest.Group, phase: fleet.OperationRunning, want: "refused group main exists in the fleet, so no more of its data will be deleted"},
 		"it waits":               {group: "old", phase: fleet.OperationRunning, left: true, want: "begun waiting for n2"},
 		"not for ever":           {group: "old", phase: fleet.OperationRunning, left: true, late: true, want: "refused data is still on n2; see redfleet events, and check that the agent there is newer than version 0.1.0"},
-		"nor for one that's off": {group: "old", phase: fleet.OperationRunning, left: true, away: true, want: "done done: deleted the data of group old, except on n2, where the agent is not reporting; run the purge again when it returns"},
-		"all is gone":            {group: "old", phase: fleet.OperationRunning, late: true, want: "done done: deleted the data of group old"},
+		"nor for one that's off": {group: "old", phase: fleet.OperationRunning, left: true, away: true, want: "done deleted the data of group old, except on n2, where the agent is not reporting; run the purge again when it returns"},
+		"all is gone":            {group: "old", phase: fleet.OperationRunning, late: true, want: "done deleted the data of group old"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) {

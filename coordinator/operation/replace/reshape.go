@@ -110,7 +110,7 @@ func reshaped(w fleet.State, r fleet.Operation, away []string) (operation.Step, 
 	if len(gone) > 0 {
 		outcome += "; skipped, no longer serving: " + strings.Join(gone, ", ")
 	}
-	s, due := operation.Finish(w, r, false, "done: "+outcome)
+	s, due := operation.Finish(w, r, false, outcome)
 	for _, name := range groups {
 		s.Events = append(s.Events, operation.Completed(w, name, r, "change of members and sentinels", outcome))
 	}

@@ -76,7 +76,7 @@ func TestReshape(t *testing.T) {
 			if d := cmp.Diff(c.story+"change of members and sentinels of group main completed (operation r00)\n", v.story()); d != "" || v.moves != c.moves {
 				t.Errorf("after %d failovers:\n%s", v.moves, d)
 			}
-			if r, a := v.W.Requests[id], assess.Group(v.W, at.Group); r.Refused || r.Outcome != "done: members and sentinels of main match the spec" || !assess.Verified(a) {
+			if r, a := v.W.Requests[id], assess.Group(v.W, at.Group); r.Refused || r.Outcome != "members and sentinels of main match the spec" || !assess.Verified(a) {
 				t.Errorf("%+v; %s", r, a.Reason)
 			}
 		})
@@ -278,7 +278,7 @@ func TestTwoOperators(t *testing.T) {
 	v.until("the other one has its settings", func() bool { return v.W.Groups["other"].Members.Monitor.ParallelSyncs == 1 })
 	v.waits(id, "group main: waiting for the server on n4 (it is stuck)")
 	delete(v.W.Groups, at.Group)
-	if v.step(); v.W.Requests[id].Outcome != "done: members and sentinels of other match the spec; skipped, no longer serving: main" {
+	if v.step(); v.W.Requests[id].Outcome != "members and sentinels of other match the spec; skipped, no longer serving: main" {
 		t.Errorf("%+v", v.W.Requests[id])
 	}
 	id = v.apply(on(three, three, other, retuned))
