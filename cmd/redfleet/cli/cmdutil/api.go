@@ -77,10 +77,11 @@ func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) er
 	if err := call.params.Complete(args); err != nil {
 		return admin.Usagef("%w; usage: redfleet %s%s [flags]", err, c.endpoint.Name, strings.TrimPrefix(c.cobra.Use, c.cobra.Name()))
 	}
+	channel := strings.Replace(from.Via, "page", "web UI", 1)
 	client := &admin.Client{
 		Target: admin.Fleet{Name: from.Fleet, Client: from.Client, KeyFile: host.KeyFile},
 		Files:  sentFiles(from.Files),
-		Caller: admin.Caller{Name: cmp.Or(from.Holder.Name, from.Holder.Accessor, from.Via+" at "+from.From),
+		Caller: admin.Caller{Name: cmp.Or(from.Holder.Name, from.Holder.Accessor, channel+" at "+from.From),
 			From: from.From, Via: from.Via, Args: auditArgs(call.flags, args),
 			Remote: &admin.Remote{Holder: from.Holder, Coordinator: host.Name, Consul: host.Consul}},
 	}
