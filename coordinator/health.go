@@ -47,7 +47,7 @@ func (h *healthTracker) update(w fleet.State, now time.Time) []fleet.Event {
 			slices.ContainsFunc(headlines, func(e fleet.Event) bool {
 				return h.offline[e.Node] && slices.Contains(e.Groups(), a.Name)
 			})
-		e := fleet.Event{At: now, Group: a.Name, Why: a.Reason}
+		e := fleet.Event{At: now, Group: a.Name, Why: a.Reason, Code: fleet.CodeGroupHealth}
 		switch {
 		case !known || explained:
 			continue
@@ -84,7 +84,7 @@ func (h *healthTracker) nodeEvents(w fleet.State, now time.Time) (events []fleet
 			delete(h.offline, node)
 			e.What = "node " + node + " is back online"
 		case len(states) > 0:
-			h.offline[node] = true
+			h.offline[node], e.Code = true, fleet.CodeNodeOffline
 			e.What, e.Why = "node "+node+" is offline", "its agent does not respond; "+strings.Join(states, ", ")
 		default:
 			continue

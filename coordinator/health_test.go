@@ -21,12 +21,12 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 		want   []string
 	}{
 		"a replica's node": {[]func(fleet.State){healthy, lost("n3"), lost("n3"), healthy}, []string{
-			"main@n3 node n3 is offline", "main@n3 node n3 is back online",
-			"main@ group main: state is serving, was degraded"}},
+			"main@n3 node n3 is offline [node-offline]", "main@n3 node n3 is back online []",
+			"main@ group main: state is serving, was degraded [group-health]"}},
 		"the master's node": {[]func(fleet.State){healthy, lost("n1")}, []string{
-			"main@n1 node n1 is offline", "main@ group main: state is down, was serving"}},
+			"main@n1 node n1 is offline [node-offline]", "main@ group main: state is down, was serving [group-health]"}},
 		"only a server": {[]func(fleet.State){healthy, stopped}, []string{
-			"main@ group main: state is degraded, was serving"}},
+			"main@ group main: state is degraded, was serving [group-health]"}},
 		"lost before the term": {[]func(fleet.State){lost("n3"), lost("n3")}, nil},
 	} {
 		h := newHealthTracker()
@@ -35,7 +35,7 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 			w := at.Healthy(fleet.Sentinel, 3)
 			edit(w)
 			for _, e := range h.update(w, w.Now) {
-				got = append(got, e.Group+"@"+e.Node+" "+e.What)
+				got = append(got, e.Group+"@"+e.Node+" "+e.What+" ["+string(e.Code)+"]")
 			}
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" {

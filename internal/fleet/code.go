@@ -25,6 +25,10 @@ const (
 	CodeWaitsForMaster Code = "waits-for-master"
 	// CodeSwitchoverRequested is the Event.What of a PlannedFailover.
 	CodeSwitchoverRequested Code = "switchover-requested"
+	// CodeNodeOffline is the Event.What of a lost node.
+	CodeNodeOffline Code = "node-offline"
+	// CodeGroupHealth is the Event.What of a change in a group's health, which follows from another event.
+	CodeGroupHealth Code = "group-health"
 )
 
 // The codes of Operation.By, for operations that no operator requested.

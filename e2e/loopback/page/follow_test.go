@@ -64,6 +64,9 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(`document.querySelectorAll('[data-link="up"]').length === 2 && document.querySelectorAll('[data-proxy] .status.good').length === 2`)
 	s.Await(pagetest.HasText(`[data-proxy="n3"].absent`, "offline"))
 	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
+	s.Await(pagetest.Has(`[data-code="node-offline"]`))
+	checkCondition(t, s.Page, "the lost node is the headline, without its effects on the group's health",
+		"!"+pagetest.Has(`[data-code="node-offline"] + [data-code="group-health"], [data-code="group-health"] + [data-code="node-offline"]`))
 	s.screenshot("group")
 	s.Screen(375, 740, "dark")
 	s.screenshot("phone")

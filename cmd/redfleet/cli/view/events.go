@@ -26,8 +26,13 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 			why = ": " + e.Why
 		}
 		summary := s.bold(e.What) + why
-		if e.IsTraceOnly() {
+		switch {
+		case e.IsTraceOnly():
 			head, summary = head+"  ", s.dim(e.What+why)
+		case e.Code == fleet.CodeNodeOffline:
+			summary = s.bad(e.What) + why
+		case e.Code == fleet.CodeGroupHealth:
+			summary = e.What + s.dim(why)
 		}
 		if _, err := fmt.Fprintln(w, s.dim(e.At.In(zone).Format(stamp))+wrapNextTo(head, summary, s)); err != nil {
 			return err

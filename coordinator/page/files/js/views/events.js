@@ -10,6 +10,13 @@ const sighting = (e) => e.kind === 'sentinel' || e.kind === 'trace';
 // This event keeps its old text in Consul, because older agents match on it.
 const what = (e) => (e.code === 'switchover-requested' ? 'switchover requested' : e.what);
 
+// The changes in a group's health around the loss of one of its nodes are the effects of that one event.
+const withoutEffects = (events) => {
+  const losses = events.filter((e) => e.code === 'node-offline');
+  const explains = (loss, e) => groupsOf(loss).includes(e.group) && Math.abs(Date.parse(loss.at) - Date.parse(e.at)) < 30_000;
+  return events.filter((e) => e.code !== 'group-health' || !losses.some((loss) => explains(loss, e)));
+};
+
 let withSentinels = true;
 
 /** eventsView shows those of all groups, or of one. */
@@ -27,13 +34,13 @@ export function eventsView(group) {
 }
 
 export function recentEvents(about, group) {
-  const events = state.events.all().filter((e) => !sighting(e) && about(e)).slice(0, 6);
+  const events = withoutEffects(state.events.all()).filter((e) => !sighting(e) && about(e)).slice(0, 6);
   return section('Recent events', h('a', { href: group ? address('events', group) : address('events') }, 'All events'),
     events.length ? eventList(events, group) : empty('No recent events.'));
 }
 
 /** eventList leaves out the name of the group whose view it is in. */
-export const eventList = (events, group, current) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-kind': e.kind, 'aria-current': e.id === current && 'true' },
+export const eventList = (events, group, current) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-kind': e.kind, 'data-code': e.code, 'aria-current': e.id === current && 'true' },
   time(e.at),
   h('p.where', !group && e.group && h('span', links('group', groupsOf(e), 2)), e.node && link('node', e.node), e.who !== `agent ${e.node}` && h('span.dim', e.who)),
   h('div.what', h('p', what(e), e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]), e.why && h('p.dim.why', { title: e.why }, e.why)))));
