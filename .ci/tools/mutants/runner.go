@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 	"sync"
+	"time"
 )
 
 // runner builds each test binary on first use and runs it for each mutant.
@@ -27,7 +29,10 @@ type outcome struct {
 	timedOut   bool
 }
 
-// testAll tests the mutants on all cores.
+// progressEvery is the number of mutants between two progress lines.
+const progressEvery = 200
+
+// testAll tests the mutants on all cores, and prints its progress to stderr.
 func (r *runner) testAll(ctx context.Context, mutants []*mutant, equivalent equivalents) ([]outcome, error) {
 	outcomes := make([]outcome, len(mutants))
 	jobs := make(chan int)
@@ -50,8 +55,12 @@ func (r *runner) testAll(ctx context.Context, mutants []*mutant, equivalent equi
 			}
 		})
 	}
+	began := time.Now()
 	for i := range mutants {
 		jobs <- i
+		if n := i + 1; n%progressEvery == 0 {
+			fmt.Fprintf(os.Stderr, "mutant %d of %d after %s\n", n, len(mutants), time.Since(began).Round(time.Second))
+		}
 	}
 	close(jobs)
 	wg.Wait()
