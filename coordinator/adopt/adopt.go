@@ -147,11 +147,8 @@ func (s *search) checkName(w fleet.State) {
 
 func has(w fleet.State, group string) bool {
 	_, made := w.Groups[group]
-	wanted := false
-	if w.Spec != nil {
-		_, wanted = w.Spec.Spec.Group(group)
-	}
-	return made || wanted
+	named := func(g fleet.GroupSpec) bool { return g.Name == group }
+	return made || w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.Groups, named)
 }
 
 // findSentinels collects the sentinels that monitor the master, inferring its name if needed.

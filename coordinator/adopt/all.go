@@ -107,8 +107,11 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 func freeName(w fleet.State, master string, given map[string]bool) string {
 	stem := strings.Trim(notInName.ReplaceAllString(strings.ToLower(master), "-"), "-")
 	name := stem
-	for n := 2; given[name] || has(w, name); n++ {
-		name = stem + "-" + strconv.Itoa(n)
+	for n := range 10_000 { // Find refuses a name that is still taken
+		if !given[name] && !has(w, name) {
+			break
+		}
+		name = stem + "-" + strconv.Itoa(n+2)
 	}
 	return name
 }

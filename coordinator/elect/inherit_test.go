@@ -25,7 +25,7 @@ func TestClusterOverData(t *testing.T) {
 		"two masters":        {[]string{"n1 6379 0-99", a, b, c}, "n1:6379 and n2:6380 disagree about slots 0-99"},
 		"an outdated copy":   {[]string{"n1 6379 0-50 replica", a, b, c}, "disagree about slots 0-50"},
 		"moving slots":       {[]string{a + " moving", b, c}, "slots were moving"},
-		"no slots":           {[]string{"n1 6379 ,"}, "n1:6379 has data but had no slots"},
+		"no slots":           {[]string{"n1 6379 ,", b, c}, "n1:6379 has data but had no slots"},
 		"too few shards":     {[]string{"n1 6379 0-9", b, c}, "the data needs shards = 4"},
 		"too many shards":    {[]string{"n1 6379 0-199", c}, "the data needs shards = 2"},
 		"too many on a node": {[]string{a, b, "n2 6381 200-16383"}, "would not be placed"},

@@ -92,6 +92,38 @@ func TestMoveIsPermanent(t *testing.T) {
 	}
 }
 
+// TestUnmoved checks that an adopted instance blocks changes only while a responsive agent may still run it under its
+// original unit.
+func TestUnmoved(t *testing.T) {
+	t.Parallel()
+	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
+	under := []fleet.InstanceReport{{ID: id, Under: "redis.service"}}
+	for name, tc := range map[string]struct {
+		instances                    []fleet.InstanceReport
+		moved, dead, silent, blocked bool
+	}{
+		"under its original unit":   {instances: under, blocked: true},
+		"not reported yet":          {blocked: true},
+		"under redfleet's unit":     {instances: []fleet.InstanceReport{{ID: id}}},
+		"recorded as moved":         {moved: true},
+		"its agent is offline":      {instances: under, dead: true},
+		"its agent is unresponsive": {instances: under, silent: true},
+	} {
+		was := fleet.AdoptedInstance{Node: "n1", Kind: fleet.KindRedis, Addr: fleet.Addr{Port: 6379},
+			From: fleet.Origin{Unit: "redis.service", Moved: tc.moved}}
+		w := fleet.State{
+			Groups:  map[string]fleet.Group{"main": {Adopted: &fleet.Adoption{Instances: []fleet.AdoptedInstance{was}}}},
+			Reports: map[string]fleet.ReportRecord{"n1": {Alive: !tc.dead, Report: fleet.Report{Instances: tc.instances}}},
+		}
+		if tc.silent {
+			w.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n1", id): {Why: "is not responding"}}
+		}
+		if why := Unmoved(w, "main"); (why != "") != tc.blocked {
+			t.Errorf("%s: Unmoved = %q, want blocked=%t", name, why, tc.blocked)
+		}
+	}
+}
+
 // TestAdoptionAwaitsItsTurn checks that no group is created while its adoption is paused or has not
 // begun.
 func TestAdoptionAwaitsItsTurn(t *testing.T) {

@@ -234,7 +234,7 @@ func groupOrder(goals []fleet.Goal) []string {
 	}
 	var out []string
 	left := slices.Sorted(maps.Keys(before))
-	for len(left) > 0 {
+	for range len(left) {
 		next := slices.MinFunc(left, func(a, b string) int {
 			return cmp.Or(cmp.Compare(waits(before[a], left), waits(before[b], left)), cmp.Compare(a, b))
 		})
