@@ -18,14 +18,36 @@ func TestUnmovedInstanceBlocksReplacement(t *testing.T) {
 		to.Join("n4")
 		to.Dead["n3"] = dead
 		to.Report()
-		assesstest.Redis(to.W, "n3").Under = "redis.service"
-		assesstest.EditGroup(to.W, func(g *fleet.Group) {
-			g.Adopted = &fleet.Adoption{Instances: []fleet.AdoptedInstance{
-				{Node: "n3", Kind: fleet.KindRedis, Addr: assesstest.Server("n3"), From: fleet.Origin{Unit: "redis.service"}},
-			}}
-		})
+		leaveUnmoved(to.W)
 		if refused := strings.Join(replace.Replace(to.W, "n3", "n4").Refused, "; "); strings.Contains(refused, "still runs under redis.service") == dead {
 			t.Errorf("dead=%t: refused with %q", dead, refused)
 		}
 	}
+}
+
+// TestUnmovedAmongOtherRefusals checks that an unmoved instance is reported before a missing master, but after an
+// inactive site, where restarting the unit would not help.
+func TestUnmovedAmongOtherRefusals(t *testing.T) {
+	masterless := assesstest.Healthy(fleet.Sentinel, 3)
+	assesstest.Redis(masterless, "n1").Redis = nil
+	for want, w := range map[string]fleet.State{
+		"still runs under redis.service": masterless,
+		"is not the active site":         assesstest.AtSite(fleet.Site{Epoch: 2, State: fleet.SiteStandby}),
+	} {
+		assesstest.AddNode(w, "n4")
+		leaveUnmoved(w)
+		if refused := strings.Join(replace.Replace(w, "n3", "n4").Refused, "; "); !strings.Contains(refused, want) {
+			t.Errorf("refused with %q, want %q", refused, want)
+		}
+	}
+}
+
+// leaveUnmoved marks the server on n3 as adopted and still under its original unit.
+func leaveUnmoved(w fleet.State) {
+	assesstest.Redis(w, "n3").Under = "redis.service"
+	assesstest.EditGroup(w, func(g *fleet.Group) {
+		g.Adopted = &fleet.Adoption{Instances: []fleet.AdoptedInstance{
+			{Node: "n3", Kind: fleet.KindRedis, Addr: assesstest.Server("n3"), From: fleet.Origin{Unit: "redis.service"}},
+		}}
+	})
 }
