@@ -301,10 +301,11 @@ func wrongPeerPassword(s *stage) {
 	s.see("1 does not: %s", s.entry(1, "flags"))
 }
 
-// twoFailovers requests a failover from two sentinels concurrently.
+// twoFailovers requests a failover from two sentinels concurrently. Only server 2 is eligible: the first promotion
+// closes the other sentinel's link to it, so the order of their timers would decide whether server 3 is promoted too.
 func twoFailovers(s *stage) {
 	s.prefer(2)
-	s.group(3)
+	s.group(3, "replica-priority 0")
 	var second sync.WaitGroup
 	said := ""
 	second.Go(func() { said = s.ask(s.sentinel(2), "SENTINEL", "FAILOVER", groupName) }) // concurrent, so that the failovers overlap
