@@ -27,9 +27,9 @@ func ShardOf(w fleet.State, a fleet.Assessment, name string, number int, kind Ki
 	}
 	spec, _ := w.Spec.Spec.Group(a.Name)
 	t := Target{Fleet: name, Group: a.Name, Kind: kind, Durability: string(spec.Durability), Shard: Shard{Number: number}}
-	for n := 0; t.Shard.Tag == ""; n++ {
-		if tag := strconv.Itoa(n); a.Shards[at].Slots.Has(fleet.SlotOf(tag)) {
-			t.Shard.Tag = tag
+	for n := range 1 << 17 { // every slot has a tag among these numbers
+		if t.Shard.Tag = strconv.Itoa(n); a.Shards[at].Slots.Has(fleet.SlotOf(t.Shard.Tag)) {
+			break
 		}
 	}
 	for _, s := range l.Shards {

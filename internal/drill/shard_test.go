@@ -46,6 +46,10 @@ func TestShard(t *testing.T) {
 	judge("n3 bus", bad, nil, follower)
 	judge("n3", bad, []string{"bus"}, follower)
 
+	a.Shards[0].Slots = fleet.SlotsOf(1469) // the slot with the highest numeric tag
+	if last, _ := drill.ShardOf(w, a, "shop", 1, drill.Kill); fleet.SlotOf(last.Shard.Tag) != 1469 {
+		t.Errorf("the tag %q is not in slot 1469", last.Shard.Tag)
+	}
 	a.Shards[0].Slots, w.Control = nil, nil
 	if _, found := drill.ShardOf(w, a, "shop", 2, drill.Kill); found {
 		t.Error("found without goals")

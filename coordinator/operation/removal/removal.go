@@ -40,11 +40,7 @@ type Stopped struct {
 func RemoveGroup(w fleet.State, name string) Removal {
 	p := Removal{Group: name, Instances: []Stopped{}, Refused: []string{}, Warnings: []string{}}
 	_, recorded := w.Groups[name]
-	named := false
-	if w.Spec != nil {
-		_, named = w.Spec.Spec.Group(name)
-	}
-	if !recorded && !named {
+	if !recorded && !w.Parts().Named(name) {
 		known := slices.Sorted(maps.Keys(w.Groups))
 		p.Refused = append(p.Refused, fmt.Sprintf("the fleet has no group %q; it has %q", name, known))
 		return p

@@ -61,7 +61,12 @@ func PlaceChange(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []N
 	p.countShards(g.Shards, leave)
 	p.dropSurplus()
 	p.fill()
-	for p.rebalanceOne() {
+	for range 2 * len(l.Members()) * len(l.Members()) { // each move lowers the overflow or the sum of squared counts
+		move := p.bestMove()
+		if move == nil {
+			break
+		}
+		move()
 	}
 	if at := slices.IndexFunc(machines, p.crowded); at >= 0 {
 		return nil, fmt.Errorf("%w: %s would run %d, but its limit is %d", ErrNoRoom, machines[at].Name, p.membersOn(machines[at].Name), machines[at].Room)
@@ -133,11 +138,9 @@ func boolToInt(holds bool) int {
 
 func (p *placing) crowded(m Node) bool { return p.membersOn(m.Name) > m.Room }
 
-// rebalanceOne moves one instance off a node that is over capacity or has two more than another. It reports
-// whether it moved any.
-func (p *placing) rebalanceOne() bool {
+// bestMove returns a move of one instance off a node that is over capacity or has two more than another, or nil.
+func (p *placing) bestMove() (move func()) {
 	var best []int
-	var move func()
 	seats := map[string]int{}
 	for _, m := range p.nodes {
 		seats[m.Name] = p.membersOn(m.Name)
@@ -161,10 +164,7 @@ func (p *placing) rebalanceOne() bool {
 			}
 		}
 	}
-	if move != nil {
-		move()
-	}
-	return move != nil
+	return move
 }
 
 // shift moves an instance to node, reusing the shard's departing instance there if any.
@@ -260,7 +260,10 @@ func (p *placing) assignIDs(salt string) error {
 				continue
 			}
 			seat, port := &s.Seats[place], p.l.Port
-			for p.taken(seat.Node, port) {
+			for range math.MaxUint16 {
+				if !p.taken(seat.Node, port) {
+					break
+				}
 				port++
 			}
 			if port+fleet.BusOffset > math.MaxUint16 {
