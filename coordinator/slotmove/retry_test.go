@@ -16,3 +16,16 @@ func TestGiveUpNamesTheMostSpecificCause(t *testing.T) {
 	same(t, timeout+" (3 timeouts in a row): "+timeoutAdvice, GiveUp(r, timeout, CodeOf(ErrTimeout), 5))
 	same(t, "refused (5 attempts failed in a row): fix the cause", GiveUp(r, "refused", "", 5))
 }
+
+func TestCodeOf(t *testing.T) {
+	for want, err := range map[fleet.Code]error{
+		fleet.CodeKeyTooSlow:      errors.Join(ErrCannot, ErrTimeout),
+		fleet.CodeCannotMove:      ErrCannot,
+		fleet.CodeTransferTimeout: ErrTimeout,
+		"":                        errors.New("refused"),
+	} {
+		if got := CodeOf(err); got != want {
+			t.Errorf("CodeOf(%q) = %q, want %q", err, got, want)
+		}
+	}
+}

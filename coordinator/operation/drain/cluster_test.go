@@ -75,7 +75,10 @@ func TestClusterIsDrainedAndUndrained(t *testing.T) {
 	other := fleet.Operation{ID: "o", Kind: fleet.OperationScale, Phase: fleet.OperationRemoving, Groups: []string{at.Group}}
 	w.Requests["o"] = other
 	step(fleet.OperationDrain, "main: waiting for operation o")
-	for _, idle := range []fleet.Operation{{Kind: fleet.OperationScale, Paused: "ann"}, {Kind: fleet.OperationRotate}, {Kind: fleet.OperationRollout},
+	w.Requests["o"] = fleet.Operation{ID: "o", Kind: fleet.OperationSettings, Phase: fleet.OperationRunning, Groups: other.Groups}
+	step(fleet.OperationDrain, "main: waiting for operation o")
+	for _, idle := range []fleet.Operation{{Kind: fleet.OperationSettings, Paused: "ann"}, {Kind: fleet.OperationTLS},
+		{Kind: fleet.OperationScale, Paused: "ann"}, {Kind: fleet.OperationRotate}, {Kind: fleet.OperationRollout},
 		{Kind: fleet.OperationScale, Phase: fleet.OperationMoving}, {Kind: fleet.OperationReshard, Phase: fleet.OperationMoving}} {
 		other.Kind, other.Paused, other.Phase = idle.Kind, idle.Paused, cmp.Or(idle.Phase, other.Phase)
 		w.Requests["o"] = other

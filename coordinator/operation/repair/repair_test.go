@@ -100,6 +100,14 @@ func TestOwn(t *testing.T) {
 		}
 	}
 	halted := fleet.Operation{Halted: true}
+	haltedWith := func(edit func(*fleet.Operation)) func(fleet.State) {
+		return func(w fleet.State) {
+			move(halted, 0, "", 0)(w)
+			r := w.Requests["00"]
+			edit(&r)
+			w.Requests["00"] = r
+		}
+	}
 	for i, c := range []struct {
 		harm func(fleet.State)
 		due  bool
@@ -113,6 +121,8 @@ func TestOwn(t *testing.T) {
 		{move(halted, 0, "v", 2*time.Hour), true},
 		{move(halted, 0, "r", time.Minute), true},
 		{move(halted, 0, "v", time.Minute), false},
+		{haltedWith(func(r *fleet.Operation) { r.Groups = []string{"other"} }), false},
+		{haltedWith(func(r *fleet.Operation) { r.Cluster.Moves = nil }), false},
 		{func(w fleet.State) {
 			move(halted, 0, "", 0)(w)
 			at.MoveSlots(w, says(w, 2, 0).Slots, 3)

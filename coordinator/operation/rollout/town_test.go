@@ -89,7 +89,10 @@ func (to *town) ask(config fleet.Directives, edit func(*fleet.Rollout), groups .
 func (to *town) pass() {
 	to.Now = to.Now.Add(time.Second)
 	to.W.Now = to.Now
-	for range 400 {
+	for steps := 0; ; steps++ {
+		if steps == 400 {
+			to.t.Fatalf("the coordinator does not settle within %d steps", steps)
+		}
 		if to.Plan() {
 			continue
 		}

@@ -27,7 +27,7 @@ func TestObstacle(t *testing.T) {
 	}{
 		{func(Views) {}, ""},
 		{func(v Views) { delete(v, "c"); v["b"].Importing[3] = "c" }, ""},
-		{func(v Views) { v["a"].Nodes[1].Failed = true }, "still considers n2:1 failed"},
+		{func(v Views) { v["a"].Nodes[1].Failed = true }, "another server of the shard still considers n2:1 failed"},
 		{func(v Views) { v["c"].Nodes[1].Failed = true }, "another master still considers n2:1 failed"},
 		{func(v Views) { v["s"].Nodes[1].Failed = true }, ""},
 		{func(v Views) { delete(v, "r") }, "n2:1 is not responding"},

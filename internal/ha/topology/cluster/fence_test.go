@@ -332,8 +332,11 @@ func TestClusterKnown(t *testing.T) {
 		"others, of one that was replica": {downCase(a1, "a1>a2:1"+others, answer(asMade, "c2")), asMade},
 		"the epoch of one without slots":  {downCase(a1, "a1:7"+others), "a1:7 a2>a1" + others},
 		"an owner without a seat":         {downCase(a1, asMade+" x:5=0 y:6 z:7=1~ w>x:9=2"), "a1:1=1-99 a2>a1" + others + " x:5=0"},
-		"of two owners the newer":         {downCase(seatGoal("a1", "a3"), "a1:1=0 a2:1=1 a3>a2"+others), "a1:1=0 a2:1=1 a3>a1" + others},
-		"an owner without an epoch":       {downCase(a1, "a1>a2 a2=0"+others, answer("a1 c2>c1 a2=0", "c2"), answer("b2", "b2")), "a1>a2 a2=0" + others},
+		"a replica's own claim":           {downCase(a1, asMade, answer("w>x:9=2", "w")), asMade},
+		"promoted after a tie of epochs": {downCase(a1, "a1:4="+slotsA+" a2>a1"+others, answer("a1:4 a2:4="+slotsA, "a2"),
+			answer("c2>c1 a1:5="+slotsA, "c2")), "a1:5=" + slotsA + " a2>a1" + others},
+		"of two owners the newer":   {downCase(seatGoal("a1", "a3"), "a1:1=0 a2:1=1 a3>a2"+others), "a1:1=0 a2:1=1 a3>a1" + others},
+		"an owner without an epoch": {downCase(a1, "a1>a2 a2=0"+others, answer("a1 c2>c1 a2=0", "c2"), answer("b2", "b2")), "a1>a2 a2=0" + others},
 	} {
 		if got := written(knownView(c.Case)); got != c.want {
 			t.Errorf("%s: %s\nwant %s", name, got, c.want)
