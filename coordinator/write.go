@@ -117,10 +117,8 @@ func (t *term) newSecret(w fleet.State, g fleet.Group) (fleet.Secret, error) {
 	if err != nil {
 		return rec, err
 	}
-	if rec.Sealed, err = secret.Encrypt(rec.Recipient, password); err != nil {
-		return rec, err
-	}
-	return rec, nil
+	rec.Sealed, err = secret.Encrypt(rec.Recipient, password)
+	return rec, err
 }
 
 // writeGoals writes the goals, the groups' new phases and, in the last batch, the commit record.

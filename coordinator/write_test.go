@@ -300,7 +300,7 @@ func TestWritesOfAStalePlanStopAtTheFirstBatch(t *testing.T) {
 	}
 }
 
-// TestAPlanUponGroupsThatAreGone checks that no goal is written from a group record lost in a
+// TestAPlanUponGroupsThatAreGone checks that no goal is written from a record lost in a
 // Consul restore that kept the last commit (promises one-election and resumable).
 func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 	t.Parallel()
@@ -348,6 +348,18 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 			return err
 		})
 	})
+	keys := fleet.KeysOf("shop")
+	for name, key := range map[string]string{"the spec": keys.Spec(), "an operation": keys.Operation("r1")} {
+		t.Run(name, func(t *testing.T) {
+			begun(t, func(ctx context.Context, s *scene, wr *writer) error {
+				w, saved := s.world(), s.server.Snapshot()
+				s.put(key, []byte("{}"))
+				wr.beginPass(s.entries(), w)
+				s.server.Restore(saved)
+				return wr.writeGoals(ctx, w, plan.Plan{Epoch: 2, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n0", Epoch: 2}}})
+			})
+		})
+	}
 }
 
 // TestWritesOfALargePlan checks that the last of several transactions commits the plan.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 const id fleet.InstanceID = "redis-main-6379"
@@ -73,10 +72,10 @@ func TestDownFor(t *testing.T) {
 		t.Errorf("before any note it was down for %v", d)
 	}
 	note()
-	waittest.For(t, waittest.Limit, "the downtime grows", func() bool { return downFor() >= 30*time.Millisecond })
+	time.Sleep(30 * time.Millisecond)
 	note()
 	if d := downFor(); d < 30*time.Millisecond {
-		t.Errorf("a second note reset the downtime: %v", d)
+		t.Errorf("30 ms after the first of two notes it was down for %v", d)
 	}
 	path := filepath.Join(dir, downFile(id))
 	for name, text := range map[string]string{

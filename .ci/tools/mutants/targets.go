@@ -64,7 +64,7 @@ func targets() []target {
 	checks := []depth{unit("coordinator/assess")}
 	lease := []depth{{name: "unit", dir: "internal/dcs/consul", run: "^Test(Lease|Guard|Campaign)"}, {name: "near", dir: "internal/dcs/devconsul"}, simulated()}
 	writes := []depth{
-		{name: "unit", dir: "coordinator", run: "^Test(Writes|AStalePlan)"},
+		{name: "unit", dir: "coordinator", run: "^Test(Writes|Store|AStalePlan)"},
 		{name: "near", dir: "coordinator", run: "^Test(LargePlans|LostAnswers|APassword)"},
 	}
 	return append(out,

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -313,7 +314,7 @@ func TestGeneratePassword(t *testing.T) {
 	counts := map[rune]int{}
 	const rounds = 2000
 	for range rounds {
-		p, err := GeneratePassword(rand.Reader)
+		p, err := GeneratePassword(io.LimitReader(rand.Reader, 10*passwordLength))
 		if err != nil || p.Validate() != nil || len(p.Reveal()) != passwordLength {
 			t.Fatalf("%d characters, %v", len(p.Reveal()), err)
 		}

@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -105,7 +106,11 @@ func TestQuickRestart(t *testing.T) {
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := fence.Return(Topology{}, crashed(func(c *fence.Case) { c.Restart = true; tc.edit(c) }))
+			c := crashed(func(c *fence.Case) { c.Restart = true; tc.edit(c) })
+			d := fence.Return(Topology{}, c)
+			if d.Start && strings.Contains(d.Reason, "on_crash") != c.Restart {
+				t.Errorf("with on_crash = restart %t, the reason is %q", c.Restart, d.Reason)
+			}
 			if d.Start != tc.start || d.Start && d.Rule != fence.RuleQuickRestart || d.Follow != (fleet.Addr{}) {
 				t.Errorf("got %+v", d)
 			}
