@@ -55,10 +55,8 @@ func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.V
 			counts := k.countProxies(ctx, live)
 			return len(counts) == len(live) && sum(counts) == 0
 		})
-		// An instance answers a publisher before it writes the message to the cluster bus. After one more reply from
-		// every instance, all messages are written, and after another they are read, unless the network delays them.
-		for i := 0; paused && i < 2; i++ {
-			k.countProxies(ctx, live)
+		if paused {
+			k.flushBus(ctx, views, live, slots, owner)
 		}
 	}
 	if err := change(); err != nil {
@@ -70,6 +68,28 @@ func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.V
 		pollUntil(ctx, 2*k.ProxyTimeout, func() bool { return sum(k.countProxies(ctx, live)) >= proxies })
 	}
 	return nil
+}
+
+// flushBus waits until the old and the new owner of the slots have received every published message. One that arrived
+// after a subscriber's move would be lost at the old owner, and delivered a second time at the new one.
+func (k *Keeper) flushBus(ctx context.Context, views map[string]nodesconf.View, live []string, slots fleet.Slots, owner string) {
+	ctx, cancel := context.WithTimeout(ctx, k.ProxyTimeout)
+	defer cancel()
+	var masters []*redis.Server
+	receivers := []string{owner}
+	for _, id := range live {
+		if owned := views[id].Self().Slots; len(owned) > 0 {
+			masters = append(masters, k.servers[id])
+			if id != owner && !slices.Equal(slots.Without(owned), slots) {
+				receivers = append(receivers, id)
+			}
+		}
+	}
+	var flushing sync.WaitGroup
+	defer flushing.Wait()
+	for _, id := range receivers {
+		flushing.Go(func() { _ = k.Network.AwaitBus(ctx, k.servers[id].Addr(), k.Password.Reveal(), masters) })
+	}
 }
 
 // countProxies returns how many proxies are registered and not holding commands, for each instance that answers.

@@ -51,6 +51,51 @@ func (c slowConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// delayBus routes the cluster bus through relays that delay the messages of a channel. Redis itself does that now and
+// then, because its outgoing bus links use Nagle's algorithm.
+func delayBus(t *testing.T, servers []proxytest.Server, channel string) {
+	t.Helper()
+	pass := func(from, to net.Conn) {
+		defer func() { _ = to.Close() }()
+		for b := make([]byte, 1<<20); ; {
+			n, err := from.Read(b)
+			if bytes.Contains(b[:n], []byte(channel)) {
+				time.Sleep(100 * time.Millisecond)
+			}
+			if _, failed := to.Write(b[:n]); err != nil || failed != nil {
+				return
+			}
+		}
+	}
+	var ports []string
+	for _, s := range servers {
+		bus := net.JoinHostPort(s.Addr.Host, fmt.Sprint(s.Do("CONFIG", "GET", "cluster-port").([]any)[1]))
+		listener, err := net.Listen("tcp", net.JoinHostPort(s.Addr.Host, "0"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = listener.Close() })
+		go func() {
+			for in, err := listener.Accept(); err == nil; in, err = listener.Accept() {
+				if out, err := net.Dial("tcp", bus); err == nil {
+					go pass(in, out)
+					go pass(out, in)
+				}
+			}
+		}()
+		port := listener.Addr().(*net.TCPAddr).Port
+		s.Do("CONFIG", "SET", "cluster-announce-bus-port", port)
+		ports = append(ports, fmt.Sprint("@", port))
+	}
+	for _, s := range servers {
+		waittest.For(t, waittest.Limit, "all bus links use the relays", func() bool {
+			nodes := fmt.Sprint(s.Do("CLUSTER", "NODES"))
+			return !strings.Contains(nodes, "disconnected") &&
+				!slices.ContainsFunc(ports, func(port string) bool { return !strings.Contains(nodes, port) })
+		})
+	}
+}
+
 func startProxy(t *testing.T, servers []proxytest.Server, dialer redis.Dialer) (address string) {
 	t.Helper()
 	options := discovery.Options{Dialer: dialer, Log: proxytest.DiscardLog(), Changed: func() {}, Timeout: waittest.Limit}
@@ -136,6 +181,7 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	for _, s := range servers {
 		s.Do("ACL", "SETUSER", "app", "on", ">secret", "+subscribe", "+psubscribe", "+ssubscribe", "allchannels")
 	}
+	delayBus(t, servers, "news")
 	var toPublishers, toSubscribers slowDialer
 	publishing, subscribing := startProxy(t, servers, &toPublishers), startProxy(t, servers, &toSubscribers)
 	k := openKeeper(t, masters, replicas)

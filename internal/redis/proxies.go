@@ -129,20 +129,58 @@ type frames struct {
 
 // Attend registers a proxy on a master.
 func (n Network) Attend(ctx context.Context, master fleet.Addr, password string) (*Presence, error) {
-	conn, _ := n.dialOnce(ctx, "tcp", master.String())
-	p := &Presence{frames{conn: conn}}
+	in, err := n.subscribe(ctx, master, password, noticeChannel, writersChannel)
+	if err != nil {
+		return nil, err
+	}
+	_ = in.conn.SetDeadline(time.Time{})
+	return &Presence{in}, nil
+}
+
+// subscribe returns a connection whose subscriptions are confirmed. It has the deadline of ctx.
+func (n Network) subscribe(ctx context.Context, addr fleet.Addr, password string, channels ...string) (frames, error) {
+	conn, _ := n.dialOnce(ctx, "tcp", addr.String())
+	in := frames{conn: conn}
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
-	_, err := conn.Write(slices.Concat(resp.Command(n.Auth(password)...), resp.Command("SUBSCRIBE", noticeChannel, writersChannel)))
-	for i := 0; i < 3 && err == nil; i++ {
-		_, err = p.frame()
+	_, err := conn.Write(slices.Concat(resp.Command(n.Auth(password)...), resp.Command(append([]string{"SUBSCRIBE"}, channels...)...)))
+	for i := 0; i <= len(channels) && err == nil; i++ {
+		_, err = in.frame()
 	}
 	if err != nil {
-		p.Close()
-		return nil, fmt.Errorf("SUBSCRIBE on %s: %w", master, err)
+		in.Close()
+		return in, fmt.Errorf("SUBSCRIBE on %s: %w", addr, err)
 	}
-	_ = conn.SetDeadline(time.Time{})
-	return p, nil
+	return in, nil
+}
+
+// AwaitBus waits until the receiver has read all that the senders have written to the cluster bus, or until the deadline
+// of ctx. A bus link keeps its order, so each sender publishes a marker, which proxies ignore.
+func (n Network) AwaitBus(ctx context.Context, receiver fleet.Addr, password string, senders []*Server) error {
+	if n.As != "" {
+		n.As = fleet.ForProxy // the only internal user that may subscribe to the notices
+	}
+	in, err := n.subscribe(ctx, receiver, password, noticeChannel)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	marker := fmt.Sprintf("flush %s %d", receiver, time.Now().UnixMicro())
+	for _, s := range senders {
+		if _, err := s.do(ctx, "PUBLISH", noticeChannel, marker); err != nil {
+			return err
+		}
+	}
+	for missing := len(senders); missing > 0; {
+		frame, err := in.frame()
+		if err != nil {
+			return fmt.Errorf("wait for the cluster bus on %s: %w", receiver, err)
+		}
+		if items := resp.Items(frame); len(items) == 3 && resp.Text(items[2]) == marker {
+			missing--
+		}
+	}
+	return nil
 }
 
 func (p *frames) frame() ([]byte, error) {
