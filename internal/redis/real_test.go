@@ -2,6 +2,7 @@ package redis_test
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -90,8 +91,13 @@ func answers(addr fleet.Addr) bool {
 	if _, err := c.Write([]byte("PING\r\n")); err != nil {
 		return false
 	}
-	n, err := c.Read(make([]byte, 64))
-	return err == nil && n > 0
+	if _, err := c.Read(make([]byte, 1)); err != nil {
+		return false
+	}
+	// Close alone leaves the client listed while a child of a parallel test, not yet executed, shares the descriptor.
+	_ = c.(*net.TCPConn).CloseWrite()
+	_, err = io.Copy(io.Discard, c)
+	return err == nil
 }
 
 // kill kills the process and waits for it.
