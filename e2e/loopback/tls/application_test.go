@@ -67,11 +67,17 @@ type writer struct {
 }
 
 func (a *application) client(k kind) goredis.UniversalClient {
-	o := goredis.UniversalOptions{Addrs: a.direct, Username: a.user, Password: a.password, Dialer: a.dial, MaxRetries: -1, DialerRetries: 1, PoolSize: 1000}
+	// go-redis keeps asking a dead sentinel if the attempt to connect to it lasts for the whole DialTimeout.
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		return a.dial(ctx, network, addr)
+	}
+	o := goredis.UniversalOptions{Addrs: a.direct, Username: a.user, Password: a.password, Dialer: dial, MaxRetries: -1, DialerRetries: 1, PoolSize: 1000}
 	if k.secure {
 		config := a.config()
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := a.dial(ctx, network, addr)
+			conn, err := dial(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}
