@@ -42,8 +42,10 @@ func All() []Bug {
 		{"the fence is skipped: a server starts as what it was", "no-empty-master, data-wins", "", []Edit{
 			{"internal/ha/fence/fence.go", "return r.Return(c)", "return Start(\"as-it-was\", c.Self.Follows, \"the fence is skipped\")"},
 		}},
-		{"an agent follows an older goal", "resumable", "", []Edit{
+		{"an agent follows an older goal", "resumable", "consul-rollback", []Edit{
 			{"agent/state/accept.go", "case g.Epoch < n.Epoch:", "case g.Epoch < n.Epoch && false:"},
+			// An older goal also lacks the current one among its ancestors.
+			{"agent/recovery.go", "return o.goal.record.Omits(*a.goal)", "return false"},
 		}},
 		{"a file is regenerated instead of merged", "sentinel-state-kept", "", []Edit{
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
