@@ -157,7 +157,7 @@ func (k *killedProcess) start(o killPlan) (*exec.Cmd, error) {
 		return nil, err
 	}
 	cmd := exec.CommandContext(k.ctx, os.Args[0])
-	cmd.Env = append(os.Environ(), killPlanVariable+"="+path)
+	cmd.Env = append(os.Environ(), killPlanVariable+"="+path, "TMPDIR="+k.f.Dir) // a killed agent leaves temporary files
 	cmd.Stdout, cmd.Stderr = k.f.Log, k.f.Log
 	if _, err := cmd.StdinPipe(); err != nil { // closes when the test process exits
 		return nil, err
