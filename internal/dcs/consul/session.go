@@ -52,10 +52,18 @@ func (c *Client) RenewSession(ctx context.Context, id string) error {
 		gone = err == nil && len(entries) == 0
 		return err
 	})
-	if err == nil && gone {
-		return fmt.Errorf("%s: %w", what, ErrSessionGone)
+	if err != nil || !gone {
+		return err
 	}
-	return err
+	// A restarted leader answers renewals before it has replayed its log. An abandoned session would keep its locks
+	// for twice its TTL.
+	switch _, found, err := c.ReadSession(ctx, id); {
+	case err != nil:
+		return err
+	case found:
+		return fmt.Errorf("%s: %w: its leader is still starting", what, ErrUnavailable)
+	}
+	return fmt.Errorf("%s: %w", what, ErrSessionGone)
 }
 
 // DestroySession destroys the session, if it exists.
@@ -79,7 +87,7 @@ type Session struct {
 // ReadSession looks a session up; found is false when it has ended.
 func (c *Client) ReadSession(ctx context.Context, id string) (s Session, found bool, err error) {
 	err = c.call(ctx, "reading the session "+id, func(ctx context.Context) error {
-		entry, _, err := c.api.Session().Info(id, queryOptions(ctx))
+		entry, _, err := c.api.Session().Info(id, consistentOptions(ctx))
 		if err != nil || entry == nil {
 			return err
 		}
