@@ -78,7 +78,12 @@ func clusterKinds() []kind {
 func busBlocked(n *machine.Node) *fault {
 	const ports = "tcp dport 16379-16380 drop;"
 	hold := minorityWriteLimit + 2*time.Second
-	return &fault{target: n.Name, hold: hold, isolated: n.Name, claim: partitioned(hold),
+	claim := func(g group) history.Claim {
+		c := partitioned(hold)(g)
+		c.Fenced = history.Unclaimed // n's proxy still reaches every master; Isolated limits the writes to n's own
+		return c
+	}
+	return &fault{target: n.Name, hold: hold, isolated: n.Name, claim: claim,
 		start: func(ctx context.Context) error {
 			return n.Nft(ctx, "table ip bus { chain in { type filter hook input priority 0; "+ports+" }; chain out { type filter hook output priority 0; "+ports+" }; }")
 		},
