@@ -44,6 +44,9 @@ func NewProxySchedule(seed uint64) Schedule {
 	if s.Proxy == "n2" && r.IntN(2) == 0 {
 		cut.Kind = CutOneWay
 	}
+	if r.IntN(4) == 0 { // heals just before TCP's fifth retransmission, which then finds the old master still a master
+		cut.For = 6150 * time.Millisecond
+	}
 	s.Events = []Event{{At: time.Second, Kind: Apply, Target: "main"}, cut}
 	return s
 }

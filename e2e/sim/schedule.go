@@ -132,8 +132,17 @@ func NewSchedule(seed uint64) Schedule {
 	s.addMaintenance()
 	s.addSecurityChange()
 	s.addProxies()
+	s.addUnansweredElection()
 	s.sort()
 	return s
+}
+
+// addUnansweredElection makes some schedules lose the answer to the write that records the first election.
+func (s *Schedule) addUnansweredElection() {
+	if r := seededRand(s.Seed).source("election"); r.IntN(25) == 0 {
+		s.Events = append(s.Events, Event{Label: coordinator.LabelDecision, Point: effect.Before, Nth: 1, Kind: ConsulMute,
+			Target: "self", For: 200*time.Millisecond + random(r, 10*time.Second)})
+	}
 }
 
 func (s *Schedule) sort() {

@@ -34,6 +34,8 @@ const InProxies = "proxies"
 
 // All returns every bug.
 func All() []Bug {
+	// Agents that check a goal's ancestry refuse a restored goal and have their own merged, whatever the epochs are.
+	noAncestry := Edit{"agent/recovery.go", "return o.goal.record.Omits(*a.goal)", "return false"}
 	return []Bug{
 		{"the lease is not checked in the transaction", "fenced-leader", "", []Edit{
 			{"internal/dcs/consul/held.go", "append([]Op{guard}, ops...)...)", "append([]Op{}, ops...)...)\n\t_ = guard"},
@@ -44,8 +46,7 @@ func All() []Bug {
 		}},
 		{"an agent follows an older goal", "resumable", "consul-rollback", []Edit{
 			{"agent/state/accept.go", "case g.Epoch < n.Epoch:", "case g.Epoch < n.Epoch && false:"},
-			// An older goal also lacks the current one among its ancestors.
-			{"agent/recovery.go", "return o.goal.record.Omits(*a.goal)", "return false"},
+			noAncestry,
 		}},
 		{"a file is regenerated instead of merged", "sentinel-state-kept", "", []Edit{
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
@@ -55,6 +56,7 @@ func All() []Bug {
 		}},
 		{"a plan does not go above the epochs in the reports", "resumable", "consul-rollback", []Edit{
 			{"coordinator/plan/goals.go", "highest = max(highest, r.Report.Epoch)", "_ = r.Report.Epoch"},
+			noAncestry,
 		}},
 		{"a Consul that was rebuilt is taken for a new fleet, by plan, election and agents", "one-election", "consul-loss", []Edit{
 			{"coordinator/plan/plan.go", "if reason := whyUnsafe(w); reason != \"\" {", "if reason := whyUnsafe(w); reason != \"\" && false {"},
@@ -102,7 +104,7 @@ func All() []Bug {
 		{"a master of a cluster starts again without a look at its data or its replicas", "no-empty-master", InCluster, []Edit{
 			{"internal/ha/topology/cluster/fence.go", "asOwner(c, v)", `fence.Start("as-it-was", fleet.Addr{}, "the fence is skipped")`},
 		}},
-		{"the election overwrites, and is repeated without a look after a lost answer", "one-election", "consul-answers-lost", []Edit{
+		{"the election overwrites, and is repeated without a look after a lost answer", "one-election", "consul-answers-lost target=self", []Edit{
 			{"coordinator/write.go", "consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)", "consul.Set(t.keys.Group(g.Name), b), consul.Set(t.keys.Secret(g.Name), sealed)"},
 			{"coordinator/write.go", "ops = append(ops, consul.Create(t.keys.Control(), b))", "ops = append(ops, consul.Set(t.keys.Control(), b))"},
 			{"coordinator/lead.go", "t.writeInDoubt, wait = true, retryDelay", "wait = retryDelay"},
