@@ -36,6 +36,8 @@ func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 			s := newSite(t, nets, "redis-8.8.0", "valkey-9.1.0")
 			if engine != "" {
 				s.engine = inSpec(engine)
+				// apply checks changed directives with an engine of the same name on its own host.
+				s.Env = append(s.Env, "PATH="+os.Getenv("PATH")+":"+filepath.Join(s.AgentConfig(1).EnginesDir, engine, "bin"))
 			}
 			test(t, s)
 		})
