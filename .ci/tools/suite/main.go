@@ -1,5 +1,5 @@
 // Suite runs the tests of one suite once each. It fails if a test fails, is skipped or does not run, or if the suite
-// is empty.
+// is empty. It removes the processes and temporary files that tests leave behind.
 //
 //	suite [flags] [PACKAGE...]
 //
@@ -19,10 +19,11 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, os.Stdout, os.Args[1:])
 	if stop(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -78,13 +79,12 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 // goTest runs the go command to its end. Ctrl-C reaches the tests directly, and they need time to clean up.
 func goTest(ctx context.Context, r *report, args []string) {
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "go", args...)
-	cmd.Stderr = os.Stderr
-	events, err := cmd.StdoutPipe()
+	events, output, err := os.Pipe()
 	if err == nil {
-		err = cmd.Start()
-	}
-	if err == nil {
-		err = errors.Join(r.read(events), events.Close(), cmd.Wait())
+		cmd.Stdout, cmd.Stderr = output, os.Stderr
+		ended := make(chan error)
+		go func() { ended <- errors.Join(runConfined(cmd), output.Close()) }()
+		err = errors.Join(r.read(events), events.Close(), <-ended)
 	}
 	if err != nil && len(r.problems) == 0 {
 		r.problems = append(r.problems, "go test: "+err.Error())

@@ -41,3 +41,31 @@ func TestSuite(t *testing.T) {
 		})
 	}
 }
+
+func TestInterruptedTestLeavesNothing(t *testing.T) {
+	const source = `package p
+import ("os"; "os/exec"; "syscall"; "testing")
+func TestA(t *testing.T) {
+	out, _ := exec.Command("sh", "-c", "setsid sleep 60 >/dev/null 2>&1 & echo /proc/$!").Output()
+	os.WriteFile("left", append(out, t.TempDir()...), 0o600)
+	syscall.Kill(os.Getpid(), syscall.SIGINT)
+	select {}
+}`
+	t.Chdir(t.TempDir())
+	if err := os.CopyFS(".", fstest.MapFS{"go.mod": {Data: []byte("module m\n")}, "p_test.go": {Data: []byte(source)}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := run(t.Context(), t.Output(), nil); err == nil {
+		t.Error("an interrupted test passed")
+	}
+	left, err := os.ReadFile("left")
+	paths := strings.Fields(string(left))
+	if len(paths) != 2 {
+		t.Fatalf("the test recorded %q (%v), want a process and a directory", left, err)
+	}
+	for _, path := range paths {
+		if _, err := os.Stat(path); !os.IsNotExist(err) {
+			t.Errorf("%s is left (%v)", path, err)
+		}
+	}
+}
