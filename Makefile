@@ -211,7 +211,7 @@ bench-masters: deps build # kill the masters of 30 real groups simultaneously
 	go run ./e2e/bench masters
 
 .PHONY: fuzz
-fuzz: # fuzz each parser of external input for 5 minutes (or FUZZ_TIME=30s) and save new inputs
+fuzz: # fuzz each parser of external input for 1 minute (or FUZZ_TIME=10m) and save new inputs
 	@.ci/fuzz
 
 .PHONY: mutants
