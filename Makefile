@@ -61,7 +61,7 @@ test-system: images ## the package on systemd machines, with a short chaos run; 
 
 .PHONY: release-check
 release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs root
-	@.ci/release-check '$(PARTS)'
+	@.ci/release-check '$(value PARTS)'
 
 .PHONY: test-apps
 test-apps: ## job queues and socket.io through the proxy, during changes and crashes
@@ -151,7 +151,7 @@ sim: ## the simulation: SEEDS=1000 FIRST=1 TOPOLOGY=cluster; SEED=123 traces one
 
 .PHONY: test-overlap
 test-overlap: ## each operation against each interruption; CELLS=REGEX selects some
-	@go run ./e2e/sim/simulate --topology overlap --cells '$(CELLS)'
+	@go run ./e2e/sim/simulate --topology overlap --cells '$(value CELLS)'
 
 .PHONY: sim-cuts
 sim-cuts: # each kind of operation in the simulation, with a kill at each of its labelled steps
