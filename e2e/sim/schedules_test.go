@@ -60,6 +60,12 @@ func TestSentinelSchedules(t *testing.T) {
 			at 20.500388809s: kill-and-restart-redis target=master other=n1 for=20ms
 			at 30.553991969s: kill-coordinator target=n4 other=n1 for=3.737333154s
 			at 40.510257382s: duplicate-node target=n4 other=n3 for=10.296182211s`},
+		"a master promoted during bootstrap loses its disk in a power loss": {shows: "which does not respond as master", schedule: `seed 686488196 plain=true persist=true evidence=false
+			on "agent: try a write on a replica" before 2: kill-self target=self other= for=0s
+			at 690.492363ms: apply target=main other= for=0s
+			at 10.629265996s: freeze-redis target=master other=n3 for=3.265s
+			at 15.304010155s: lose-disk target=n2 other=n3 for=1.157s
+			at 15.729895661s: power-off-all target=n2 other=n1 for=3.088s`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := ParseSchedule(c.schedule)

@@ -74,6 +74,9 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 				"the group is forming with %s as its master, but the sentinel on %s names %s", c.Seed.Master, v.Node, v.Names))
 		}
 	}
+	if d, held := holdIfReplaced(c); held && c.Self.NoRole {
+		return d
+	}
 	reason := fmt.Sprintf("the group is forming with %s as its master; %d sentinels responded", c.Seed.Master, answered)
 	elected := c.Seed.Master == c.Self.Addr
 	switch {

@@ -25,6 +25,10 @@ func names(master fleet.Addr, n int, edit func(*fence.SentinelView)) []fence.Sen
 	return out
 }
 
+func written(master fleet.Addr) *fleet.Seed {
+	return &fleet.Seed{Master: master, Fresh: true, Written: true}
+}
+
 func silent(n int) []fence.SentinelView { return make([]fence.SentinelView, n) }
 
 func canPromote(a fleet.Addr) func(*fence.SentinelView) {
@@ -270,6 +274,10 @@ func TestDecide(t *testing.T) {
 			fence.Case{Self: fence.Self{Addr: addr("n3"), Follows: me}, Seed: seed, Sentinels: silent(3)}, true, me, "forming"},
 		"while forming a replica that lost its folder follows too": {
 			fence.Case{Self: fence.Self{Addr: addr("n3"), NoRole: true}, Seed: seed, Sentinels: silent(3)}, true, me, "forming"},
+		"forming: after writes, a server that lost its directory may have been promoted": {
+			fence.Case{Self: fence.Self{Addr: addr("n3"), NoRole: true}, Seed: written(me), Sentinels: silent(3)}, false, fleet.Addr{}, "forming-disagree"},
+		"forming: one that kept its role was not": {
+			fence.Case{Self: fence.Self{Addr: addr("n3"), Follows: me}, Seed: written(me), Sentinels: silent(3)}, true, me, "forming"},
 		"while forming a master that was demoted stays a replica": {
 			fence.Case{Self: replica, Seed: seed, Sentinels: silent(3)}, true, other, "as-it-was"},
 		"while forming a replica that was promoted follows nobody without a majority": {
@@ -371,6 +379,16 @@ func TestFirst(t *testing.T) {
 		"a minority of them that names another is no word": {elected(append(names(other, 1, nil), silent(2)...)), true, fleet.Addr{}, "seed"},
 		"one has promoted another, and one has not heard of it": {
 			elected(append(append(names(me, 1, nil), names(other, 1, nil)...), silent(1)...)), false, fleet.Addr{}, "forming-disagree"},
+		"an empty replica after writes, while the elected master is silent": {
+			fence.Case{Self: fence.Self{Addr: me}, Seed: written(other), Sentinels: silent(3)}, false, fleet.Addr{}, "forming-disagree"},
+		"and another server is master": {
+			fence.Case{Self: fence.Self{Addr: me}, Seed: written(other), Servers: emptied(addr("n3"))}, false, fleet.Addr{}, "forming-disagree"},
+		"and the elected master is a replica": {fence.Case{Self: fence.Self{Addr: me}, Seed: written(other),
+			Servers: []fence.ServerView{{Addr: other, Answered: true, Role: fleet.RoleReplica}}}, false, fleet.Addr{}, "forming-disagree"},
+		"and a majority names the elected master": {
+			fence.Case{Self: fence.Self{Addr: me}, Seed: written(other), Sentinels: append(names(other, 2, nil), silent(1)...)}, true, other, "seed"},
+		"an empty replica after writes, while the elected master responds": {
+			fence.Case{Self: fence.Self{Addr: me}, Seed: written(other), Servers: emptied(other)}, true, other, "seed"},
 		"an elected replica": {fence.Case{Self: fence.Self{Addr: me}, Seed: &fleet.Seed{Master: other}}, true, other, "seed"},
 		"a snapshot was copied here since the election, and they have promoted another": {fence.Case{Self: fence.Self{Addr: me, HasData: true},
 			Seed: &fleet.Seed{Master: me, Fresh: true}, Sentinels: names(other, 2, nil),

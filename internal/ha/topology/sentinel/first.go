@@ -2,6 +2,7 @@ package sentinel
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
@@ -49,6 +50,9 @@ func movedOn(c fence.Case, named fleet.Addr, majority bool) bool {
 func forming(c fence.Case) fence.Decision {
 	named, votes, answered := majorityMaster(c.Sentinels)
 	need := len(c.Sentinels)/2 + 1
+	if d, held := holdIfReplaced(c); held && votes < need {
+		return d
+	}
 	switch {
 	case c.Seed.Master != c.Self.Addr:
 	case votes >= need && named != c.Self.Addr:
@@ -65,4 +69,16 @@ func forming(c fence.Case) fence.Decision {
 			"it was elected as the initial master, but the %d responding sentinels name different masters: waiting for them to agree", answered))
 	}
 	return fence.Forming(c)
+}
+
+// holdIfReplaced holds an empty server that was not elected, once clients have written and until the elected master
+// responds as master. This server may have been promoted and then lost its disk. The others would then refuse to
+// follow it while it runs empty, and the sentinels would have no replica to promote.
+func holdIfReplaced(c fence.Case) (fence.Decision, bool) {
+	leads := func(s fence.ServerView) bool { return s.Addr == c.Seed.Master && s.Role == fleet.RoleMaster }
+	if !c.Seed.Written || c.Seed.Master == c.Self.Addr || c.Self.HasData || slices.ContainsFunc(c.Servers, leads) {
+		return fence.Decision{}, false
+	}
+	return fence.Hold("forming-disagree", fmt.Sprintf(
+		"the group is forming with %s as its master, which does not respond as master: waiting for it or for a majority of the sentinels", c.Seed.Master)), true
 }
