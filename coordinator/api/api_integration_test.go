@@ -14,10 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestManyAndSlowClients checks that 1,000 streams receive a change, and that stalled clients are
-// disconnected without blocking other calls.
-func TestManyAndSlowClients(t *testing.T) {
-	t.Parallel()
+// TestManyClients checks that 1,000 streams receive a change. It runs alone, because they keep a core busy.
+func TestManyClients(t *testing.T) {
 	s := newSite(t)
 	streams := make([]pictures, 1000)
 	for i := range streams {
@@ -31,8 +29,12 @@ func TestManyAndSlowClients(t *testing.T) {
 		}
 	}
 	t.Logf("%d streams had a change after %s", len(streams), time.Since(began).Round(time.Millisecond))
+}
 
-	s = newSite(t)
+// TestSlowClients checks that stalled clients are disconnected without blocking other calls.
+func TestSlowClients(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
 	for i := range 40 { // more than the socket buffers hold
 		s.tell(fmt.Sprint("1", i), strings.Repeat("x", 200<<10))
 	}

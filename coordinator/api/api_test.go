@@ -40,8 +40,8 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t}
-	s.stand, s.client = devconsultest.Connect(t, devconsul.Options{})
+	stand, addr := devconsultest.Start(t, devconsul.Options{})
+	s := &site{t: t, stand: stand, client: devconsultest.Client(t, consul.Options{Address: addr, Timeout: waittest.Limit})}
 	log, _ := test.NewNullLogger()
 	pictures := picture.Follow(s.client, "shop")
 	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: pictures, Page: http.NotFoundHandler(), Log: log, Run: echo,
