@@ -70,7 +70,8 @@ func (w *World) changeGroup(e Event) {
 		stuck := more
 		stuck.Nodes = []string{"n1", "n2", "nowhere"}
 		if err := w.editSpec(func(rec *fleet.SpecRecord) { rec.Spec.Groups = append(rec.Spec.Groups, stuck) }); err != nil {
-			w.fail("simulation", "%v", err)
+			w.trace(operatorName, "%s: %v", e, err) // a later fault of the schedule may have emptied Consul
+			return
 		}
 		edit = func(rec *fleet.SpecRecord) { rec.Spec.Groups[1] = more }
 	}
