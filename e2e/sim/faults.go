@@ -267,9 +267,7 @@ func (w *World) powerOff(n *node) {
 			p.kill()
 		}
 	}
-	if w.schedule.Cluster > 0 {
-		w.systemd[n.host].endFences()
-	}
+	w.systemd[n.host].endFences()
 }
 
 func (w *World) powerOn(n *node) {
