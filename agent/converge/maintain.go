@@ -49,6 +49,8 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	switch {
 	case r.BranchedOff:
 		add(LowerPriority, "it has diverged and is waiting for a full sync, but Sentinel would rank it by its offset (S19)")
+	case missedFirstWrites(g, in):
+		add(LowerPriority, "it is empty and not in sync, and clients have written to the group (S19)")
 	case g.Drained && r.Priority != 0:
 		add(LowerPriority, "its node is drained")
 	case g.Drained, !in.Memory.RaisePriority:
@@ -60,6 +62,12 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	// Settings come last: they fail while redis.conf is unwritable, which would block later steps.
 	return slices.Concat(steps, prefer(g, in), planProbe(g, r), endStranded(g, r), planClusterRepair(g, in),
 		planTLS(g, in), planSettings(g, in))
+}
+
+// missedFirstWrites reports whether a replica that started promotable, while its group was empty, now lacks all data.
+func missedFirstWrites(g *fleet.InstanceGoal, in Instance) bool {
+	r := in.Redis
+	return clientsWrote(g) && g.Cluster == nil && r.Role == fleet.RoleReplica && !r.LinkUp && !in.Memory.HadData && r.Priority != 0
 }
 
 // planSettings plans applying the goal's directives to a running server. Goals can arrive late, so it

@@ -68,6 +68,29 @@ func TestWrittenWhileForming(t *testing.T) {
 	}
 }
 
+// TestReplicaMissesFirstWrites checks that a running replica stops being promotable if it has none of a forming group's
+// data (S19).
+func TestReplicaMissesFirstWrites(t *testing.T) {
+	for name, edit := range map[string]func(*fleet.InstanceGoal, *Instance){
+		"":                  func(*fleet.InstanceGoal, *Instance) {},
+		"nobody wrote":      func(g *fleet.InstanceGoal, _ *Instance) { g.Seed.Written = false },
+		"a cluster":         func(g *fleet.InstanceGoal, _ *Instance) { g.Cluster = &fleet.ClusterGoal{} },
+		"the master":        func(_ *fleet.InstanceGoal, in *Instance) { in.Redis.Role = fleet.RoleMaster },
+		"it is linked":      func(_ *fleet.InstanceGoal, in *Instance) { in.Redis.LinkUp = true },
+		"it has data":       func(_ *fleet.InstanceGoal, in *Instance) { in.Memory.HadData = true },
+		"it has priority 0": func(_ *fleet.InstanceGoal, in *Instance) { in.Redis.Priority = 0 },
+	} {
+		g := &goal(fleet.KindRedis, seeded("n2", true)).Instances[0]
+		in := Instance{Redis: &Redis{Role: fleet.RoleReplica, Priority: 100, AOF: true}}
+		g.Seed.Written = true
+		edit(g, &in)
+		steps := planMaintenance(g, in, Facts{})
+		if lowers := len(steps) > 0 && steps[0].Kind == LowerPriority; lowers != (name == "") {
+			t.Errorf("%q: got %+v", name, steps)
+		}
+	}
+}
+
 // TestEmptyFolder checks that Step.Empty, which triggers a final check of the directory, is set
 // only for a first start without files.
 func TestEmptyFolder(t *testing.T) {

@@ -43,7 +43,6 @@ func TestSentinelSchedules(t *testing.T) {
 		"the master crashes before its restarted replicas have synced": {shows: fence.RuleQuickRestart, schedule: `seed 200814 plain=false persist=true evidence=true
 			on "agent: bring changed settings to a server" before 2: consul-rollback target=self other= for=4.296200668s
 			on "coordinator: remove what agents offered to an empty Consul" before 2: kill-self target=self other= for=0s
-			on "agent: set a sentinel's quorum" after 1: power-off target=self other= for=4.729321247s
 			on "agent: start an instance" after 2: kill-self target=self other= for=0s
 			on "agent: claim a group for a failover" after 1: kill-self target=self other= for=1.547090653s
 			at 882.632811ms: apply target=main other= for=0s
@@ -52,6 +51,7 @@ func TestSentinelSchedules(t *testing.T) {
 			at 8.909881273s: cut target=n4 other=n2 for=15s
 			at 8.909881273s: cut target=n4 other=n3 for=15s
 			at 9.409881273s: node-replace target=n3 other=n4 for=20s
+			at 9.579611s: power-off target=n2 other= for=4.729321247s
 			at 9.619014351s: slow-network target=n2 other=n1 for=5.116957016s
 			at 10.70784907s: end-in-sync target=n2 other= for=8.364943533s
 			at 11.040231666s: node-replace target=n4 other=n3 for=20s
@@ -66,6 +66,15 @@ func TestSentinelSchedules(t *testing.T) {
 			at 10.629265996s: freeze-redis target=master other=n3 for=3.265s
 			at 15.304010155s: lose-disk target=n2 other=n3 for=1.157s
 			at 15.729895661s: power-off-all target=n2 other=n1 for=3.088s`},
+		"the first master gets data after its replicas have started, then freezes": {shows: "lower-priority", schedule: `seed 686489972 plain=false persist=true evidence=false
+			proxies first=n2
+			on "agent: make the folder of an instance" after 1: consul-late target=self other= for=4.423852226s
+			on "agent: make the newest data the base of the AOF" after 1: power-off target=self other= for=1.439s
+			at 840.115691ms: apply target=main other= for=0s
+			at 1.070588196s: restore-dump target=n1 other= for=0s
+			at 4.513532251s: lose-disk target=n3 other=n1 for=5.536198799s
+			at 4.841867756s: kill-agent target=n1 other=n2 for=0s
+			at 14.024216162s: freeze-host target=n1 other=n3 for=3.735s`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := ParseSchedule(c.schedule)
