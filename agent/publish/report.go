@@ -136,12 +136,16 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 		ops = append(ops, consul.Delete(news), consul.Lock(news, newsOf(r), p.session))
 	}
 	err = p.Effects.Do(ctx, LabelReport, func(ctx context.Context) error {
+		watched := p.Client.WatchedIndex()
 		results, err := p.Client.Txn(ctx, ops...)
 		if err != nil {
 			return err
 		}
 		p.holdsNews = r.News != 0
 		p.recordWrite(results, r)
+		if p.index < watched { // Consul was emptied before this session existed, so no lost session reveals it
+			p.Client.RestartWatches()
+		}
 		return nil
 	})
 	if errors.Is(err, consul.ErrConflict) {

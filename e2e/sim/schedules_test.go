@@ -66,6 +66,13 @@ func TestSentinelSchedules(t *testing.T) {
 			at 10.629265996s: freeze-redis target=master other=n3 for=3.265s
 			at 15.304010155s: lose-disk target=n2 other=n3 for=1.157s
 			at 15.729895661s: power-off-all target=n2 other=n1 for=3.088s`},
+		"Consul is emptied between a new agent's first read and its session": {shows: "recovered, without [n1]", schedule: `seed 686490486 plain=false persist=true evidence=false
+			proxies first=n1
+			on "agent: write redis.conf" before 2: consul-loss target=self other= for=0s
+			on "recover: hold the lock" after 1: consul-loss target=self other= for=0s
+			at 764.761661ms: apply target=main other= for=0s
+			at 10.363589105s: lose-disk target=n1 other=n2 for=9.741841606s
+			at 20.134282138s: recover target= other= for=15s`},
 		"the first master gets data after its replicas have started, then freezes": {shows: "lower-priority", schedule: `seed 686489972 plain=false persist=true evidence=false
 			proxies first=n2
 			on "agent: make the folder of an instance" after 1: consul-late target=self other= for=4.423852226s

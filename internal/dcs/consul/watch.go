@@ -177,6 +177,7 @@ func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time
 			c.onBack()
 		}
 		seen = meta.LastIndex
+		c.rounds.observe(seen)
 		if index != 0 && meta.LastIndex == index && meta.RequestTime < wait {
 			// An early return without a change can mean a snapshot restore, which answers open
 			// queries from the old state. The new state may take long to reach this index (hazard
@@ -255,6 +256,22 @@ type rounds struct {
 	mu      sync.Mutex
 	current context.Context //nolint:containedctx // it stands for the requests that are open
 	end     context.CancelFunc
+	// highest is the highest index that a watch has received in the current round.
+	highest uint64
+}
+
+func (r *rounds) observe(index uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.highest = max(r.highest, index)
+}
+
+// WatchedIndex returns the highest index that a watch has received since RestartWatches. If a later write gets a lower
+// one, Consul has lost its state.
+func (c *Client) WatchedIndex() uint64 {
+	c.rounds.mu.Lock()
+	defer c.rounds.mu.Unlock()
+	return c.rounds.highest
 }
 
 // context returns a context that the next RestartWatches cancels.
@@ -274,7 +291,7 @@ func (c *Client) RestartWatches() {
 	defer c.rounds.mu.Unlock()
 	if c.rounds.end != nil {
 		c.rounds.end()
-		c.rounds.current, c.rounds.end = nil, nil
+		c.rounds.current, c.rounds.end, c.rounds.highest = nil, nil, 0
 	}
 }
 
