@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
@@ -26,6 +27,8 @@ type Client struct {
 	Caller Caller
 	// Files reads the specs, plans and password files that requests name. If nil, they are read from this host.
 	Files secret.Files
+	// FindEngine finds the engines that validate directives. If nil, those of this host are used.
+	FindEngine engine.Finder
 }
 
 // Target provides access to a fleet. A command calls only the methods that it needs, after validating its request.
@@ -164,6 +167,7 @@ type Session struct {
 	target  Target
 	caller  Caller
 	files   secret.Files
+	finder  engine.Finder
 	ui      UI
 	command string
 
@@ -180,7 +184,7 @@ type Session struct {
 
 // Begin starts a run of the command, which is named as it is typed after "redfleet".
 func (c *Client) Begin(command string, ui UI) *Session {
-	s := &Session{target: c.Target, caller: c.Caller, files: c.Files, ui: ui, command: command}
+	s := &Session{target: c.Target, caller: c.Caller, files: c.Files, finder: c.FindEngine, ui: ui, command: command}
 	s.access, s.audit.entry = direct{s}, c.Caller.auditEntry(command)
 	return s
 }

@@ -149,7 +149,8 @@ type SpecCheck struct {
 func (c *Client) SpecCheck(ctx context.Context, r SpecCheckRequest, ui UI) (_ *SpecCheck, err error) {
 	s := c.Begin("spec check", ui)
 	defer s.end(&err)
-	found, err := speccheck.File(ctx, r.File, speccheck.Options{RedisServer: r.RedisServer, ValkeyServer: r.ValkeyServer})
+	where := speccheck.Options{RedisServer: r.RedisServer, ValkeyServer: r.ValkeyServer, Find: c.FindEngine}
+	found, err := speccheck.File(ctx, r.File, where)
 	if err != nil {
 		return nil, err
 	}

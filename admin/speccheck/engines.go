@@ -2,6 +2,8 @@ package speccheck
 
 import (
 	"context"
+	"errors"
+	"math"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -10,9 +12,15 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
+// errNotLocal is the error of the checks that an engine with a Model cannot perform.
+var errNotLocal = errors.New("this check needs an engine on this host")
+
 // Options configures a check. An engine whose path is empty is looked up in PATH.
 type Options struct {
 	RedisServer, ValkeyServer string
+	// Find, if set, replaces the search for local engines. An engine with a Model only validates directives, and
+	// reports its own failure as a problem without a path.
+	Find engine.Finder
 	// Files reads the password files that the spec names.
 	Files secret.Files
 	// Exhaustive keeps asking the engines after maxErrors errors.
@@ -46,12 +54,15 @@ func (e *Engines) Find(ctx context.Context, name string) (engine.Engine, error) 
 	if want.Name == fleet.EngineValkey {
 		path = e.paths.ValkeyServer
 	}
-	if path == "" && want.Version != "" {
+	find := engine.Finder(engine.Find)
+	if e.paths.Find != nil {
+		find = e.paths.Find
+	} else if path == "" && want.Version != "" {
 		if eng, err := engine.FindVersion(ctx, engine.Find, want, "", ""); err == nil {
 			path = eng.Server
 		}
 	}
-	eng, err := engine.Find(ctx, want.Name, path)
+	eng, err := find(ctx, want.Name, path)
 	e.known[name] = found{eng, err}
 	return eng, err
 }
@@ -61,6 +72,9 @@ func (e *Engines) Defaults(ctx context.Context, name string) (map[string]string,
 	eng, err := e.Find(ctx, name)
 	if err != nil {
 		return nil, err
+	}
+	if eng.Model != nil {
+		return nil, errNotLocal
 	}
 	usual, err := eng.Defaults(ctx)
 	if err != nil {
@@ -80,5 +94,16 @@ func (e *Engines) Validate(ctx context.Context, name string, configs ...fleet.Di
 	if err != nil {
 		return nil, err
 	}
-	return eng.Validate(ctx, configs...)
+	return validateUntil(ctx, eng, math.MaxInt, configs)
+}
+
+// validateUntil is engine.Engine.ValidateUntil, but returns the failure of a Model as an error.
+func validateUntil(ctx context.Context, e engine.Engine, limit int, configs []fleet.Directives) ([]engine.Verdict, error) {
+	verdicts, err := e.ValidateUntil(ctx, limit, configs...)
+	for _, v := range verdicts {
+		if len(v.Problems) > 0 && v.Problems[0].Path == "" {
+			return nil, errors.New(v.Problems[0].Message)
+		}
+	}
+	return verdicts, err
 }

@@ -51,11 +51,19 @@ func (e *Engines) checkFreeMemory(ctx context.Context, g fleet.GroupSpec, v engi
 	if err != nil {
 		return nil, err
 	}
+	directives := []string{"maxmemory", "databases", "maxclients", "repl-backlog-size"}
+	if eng.Model != nil { // it cannot be measured, but a missing unit is still detected
+		if own < limit {
+			return nil, errNotLocal
+		}
+		return []finding{{directives: directives, message: fmt.Sprintf("the limit is %d bytes, but the replication backlog and "+
+			"internal connections alone use %d; raise the limit and check the unit, as in 512mb", limit, own)}}, nil
+	}
 	empty, err := eng.Empty(ctx, g.Config, v)
 	if err != nil || empty+own <= limit {
 		return nil, err
 	}
-	return []finding{{directives: []string{"maxmemory", "databases", "maxclients", "repl-backlog-size"}, message: fmt.Sprintf(
+	return []finding{{directives: directives, message: fmt.Sprintf(
 		"the limit is %d bytes, but an empty server needs %d: %s uses %d, and the replication backlog and internal connections use %d; "+
 			"it would evict every key and reject every write; raise the limit and check the unit, as in 512mb", limit, empty+own, eng, empty, own)}}, nil
 }

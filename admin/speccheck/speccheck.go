@@ -121,7 +121,7 @@ func (r *Result) validateWithEngine(ctx context.Context, engines *Engines, name 
 		if engines.paths.Exhaustive {
 			limit = math.MaxInt
 		}
-		verdicts, err = e.ValidateUntil(ctx, limit, configs...)
+		verdicts, err = validateUntil(ctx, e, limit, configs)
 	}
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of %s: %s", listNames("group", names), err))
@@ -186,6 +186,9 @@ func (r *Result) checkUsers(ctx context.Context, engines *Engines, files secret.
 	}
 	if err == nil {
 		v, err = e.ValidateUsers(ctx, g.Users, g.Topology)
+	}
+	if err == nil && e.Model != nil && len(v.Problems) == 0 { // only the version was checked
+		err = errNotLocal
 	}
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the users of group %q, which its nodes will validate: %s", g.Name, err))

@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+func TestApplyWithTheEngineOfAnAgent(t *testing.T) {
+	local := enginetest.Installed(t)
+	key, err := secret.GenerateKey()
+	must(t, err)
+	const always = 100
+	for _, c := range []struct {
+		name, directive, value string
+		// answers is the number of requests after which the agent fails.
+		answers int32
+		want    string
+		applies bool
+	}{
+		{"live", "maxmemory", "100mb", always, "[maxmemory 104857600] Rolls:false", true},
+		{"restart", "databases", "32", always, "[databases 32] Rolls:true", true},
+		{"rejected", "maxmemory-policy", "often", always, "config.maxmemory-policy: " + local.String() + " refuses", false},
+		{"no unit", "maxmemory", "100", always, "check the unit", false},
+		{"no agent", "hz", "20", 0, "no agent is available", false},
+		{"agent lost", "hz", "20", 3, "did not validate the directives", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var requests atomic.Int32
+			agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if requests.Add(1) > c.answers {
+					panic(http.ErrAbortHandler)
+				}
+				directives.Handler(key).ServeHTTP(w, r)
+			}))
+			defer agent.Close()
+			s, ui, record := newSite(t), &recorder{answer: true}, shopRecord()
+			record.Spec.Groups[0].Engine = local.Name
+			s.put(s.keys.Spec(), record)
+			elected(s)
+			client := s.admin()
+			client.FindEngine = directives.Finder(key, []string{agent.Listener.Addr().String()})
+			request := param.Defaults[ApplyRequest]()
+			request.Spec = &record.Spec
+			request.Spec.Groups[0].Config = fleet.Directives{c.directive: {c.value}}
+			_, err := client.Apply(t.Context(), request, ui)
+			output := fmt.Sprintf("%v\n%+v\n%q", err, ui.previews, ui.progress)
+			written := len(s.spec().Spec.Groups[0].Config) > 0
+			if (err == nil) != c.applies || written != c.applies || !strings.Contains(output, c.want) {
+				t.Errorf("written: %v; want %q in\n%s", written, c.want, output)
+			}
+		})
+	}
+}
