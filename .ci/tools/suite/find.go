@@ -33,7 +33,7 @@ func (s selection) find(dirs []string) (map[string][]string, error) {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && path != "." && (d.Name()[0] == '.' || d.Name() == "testdata") {
+		if d.IsDir() && path != "." && (d.Name()[0] == '.' || d.Name() == "testdata" || isModule(path)) {
 			return fs.SkipDir
 		}
 		dir := filepath.Dir(path)
@@ -61,6 +61,12 @@ func (s selection) find(dirs []string) (map[string][]string, error) {
 		return nil, errors.New("no test is selected; check the build tag and the patterns")
 	}
 	return tests, nil
+}
+
+// isModule reports whether dir is the root of another module, whose tests go test cannot run from here.
+func isModule(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "go.mod"))
+	return err == nil
 }
 
 // inFile returns a file's tests that have the selected tag and mark. A test that no suite would run is an error.

@@ -30,7 +30,11 @@ func TestSuite(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
-			if err := os.CopyFS(".", fstest.MapFS{"go.mod": {Data: []byte("module m\n")}, "p/p_test.go": {Data: []byte(tc.source)}}); err != nil {
+			files := fstest.MapFS{
+				"go.mod": {Data: []byte("module m\n")}, "p/p_test.go": {Data: []byte(tc.source)},
+				"other/go.mod": {Data: []byte("module other\n")}, "other/p_test.go": {Data: []byte(head + bad)}, // never run
+			}
+			if err := os.CopyFS(".", files); err != nil {
 				t.Fatal(err)
 			}
 			var out strings.Builder
