@@ -12,6 +12,7 @@ BUILD_VCS := $(if $(shell git rev-parse --verify --quiet HEAD 2>/dev/null),true,
 # With these, the binary, the tests and the linter share the build cache, also between clones.
 export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell go env GOFLAGS) -trimpath)
+GO_BUILD = build -buildvcs=$(BUILD_VCS) -ldflags "-s -w $(if $(filter true,$(BUILD_VCS)),-X main.release=$$(packaging/version.sh))"
 
 .PHONY: help
 help:
@@ -19,7 +20,7 @@ help:
 
 .PHONY: build
 build: ## bin/redfleet, one static binary
-	go build -buildvcs=$(BUILD_VCS) -ldflags "-s -w $(if $(filter true,$(BUILD_VCS)),-X main.release=$$(packaging/version.sh))" -o bin/redfleet ./cmd/redfleet
+	go $(GO_BUILD) -o bin/redfleet ./cmd/redfleet
 
 .PHONY: deps
 deps: # install the Redis server, Sentinel and client with apt, if missing
@@ -58,6 +59,10 @@ test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest a
 test-system: IMAGES := bookworm
 test-system: images ## the package on systemd machines, with a short chaos run; needs root
 	FAULTS=6 .ci/machines -marked ci
+
+.PHONY: test-kubernetes
+test-kubernetes: ## the image, the chart and the operator on three kubelets; needs root
+	.ci/kubernetes
 
 .PHONY: release-check
 release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs root
@@ -98,6 +103,18 @@ deb: ## the reproducible Debian package, in dist/
 .PHONY: rpm
 rpm: # the same files as an .rpm; untested
 	@packaging/build.sh rpm
+
+IMAGE ?= localhost/redfleet:dev
+ARCHS ?= amd64 arm64
+
+.PHONY: image
+image: ## the reproducible container image, in dist/: IMAGE=NAME:TAG ARCHS='amd64 arm64'
+	for arch in $(ARCHS); do \
+		GOOS=linux GOARCH=$$arch go $(GO_BUILD) -o bin/image/$$arch/redfleet ./cmd/redfleet; \
+		GOOS=linux GOARCH=$$arch go -C kubernetes $(GO_BUILD) -o ../bin/image/$$arch/redfleet-operator ./cmd/redfleet-operator; \
+	done
+	@mkdir -p dist
+	go -C .ci/tools run ./image -name $(IMAGE) -o $(CURDIR)/dist/redfleet-image.tar $(ARCHS:%=$(CURDIR)/bin/image/%)
 
 FULL := REDFLEET_FULL=1 .ci/loopback -tag long -v -parallel 1 -timeout 180m
 

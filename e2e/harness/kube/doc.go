@@ -1,0 +1,16 @@
+// Package kube runs a Kubernetes cluster with three nodes on one host, for tests. It is not a supported Go API.
+//
+// The control plane, and each node with its kubelet, kube-proxy and containerd, run in namespaces and cgroups of their
+// own. The network has no route out. The host's files and kernel settings are read-only, apart from the cluster's
+// directory, which holds all state and logs.
+//
+//	198.51.100.1       API server and DNS
+//	198.51.100.11-13   nodes n1 to n3
+//	203.0.113.0/24     pods
+//	192.0.2.0/24       Services
+//
+// No image can be pulled. Up loads stand-ins for the stock images: localhost/redis:7, localhost/redis:8 and
+// localhost/valkey:9.
+//
+// The package requires root, cgroup v1 and `.ci/install kubernetes`.
+package kube

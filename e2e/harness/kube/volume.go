@@ -1,0 +1,68 @@
+package kube
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// volumesPerNode is enough for all tests of a package, since a released volume is not used again.
+const volumesPerNode = 40
+
+const storageClass = `
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: kubernetes.io/no-provisioner
+volumeBindingMode: WaitForFirstConsumer
+`
+
+const localVolume = `---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: %[1]s}
+spec:
+  storageClassName: local
+  capacity: {storage: 10Gi}
+  accessModes: [ReadWriteOnce]
+  local: {path: /var/lib/volumes/%[1]s}
+  nodeAffinity:
+    required:
+      nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [%[2]s]}]}]
+`
+
+// createVolumes creates the default storage class and its volumes, which have names such as n1-7.
+func (c *Cluster) createVolumes(ctx context.Context) error {
+	manifest := []byte(storageClass)
+	for _, node := range Nodes() {
+		for i := range volumesPerNode {
+			name := fmt.Sprintf("%s-%d", node, i)
+			if err := os.MkdirAll(c.volumeDir(name), 0o755); err != nil {
+				return err
+			}
+			manifest = fmt.Appendf(manifest, localVolume, name, node)
+		}
+	}
+	return c.Apply(ctx, string(manifest), "--server-side", "--validate=false")
+}
+
+func (c *Cluster) volumeDir(name string) string {
+	node, _, _ := strings.Cut(name, "-")
+	return c.path(node, "lib", "volumes", name)
+}
+
+// WipeVolume deletes all files on a PersistentVolume.
+func (c *Cluster) WipeVolume(name string) error {
+	if filepath.Base(name) != name {
+		return fmt.Errorf("%q is not the name of a volume", name)
+	}
+	entries, err := os.ReadDir(c.volumeDir(name))
+	for _, entry := range entries {
+		if err := os.RemoveAll(filepath.Join(c.volumeDir(name), entry.Name())); err != nil {
+			return err
+		}
+	}
+	return err
+}
