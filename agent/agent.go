@@ -49,6 +49,7 @@ type agent struct {
 	claims     *claims
 	exported   metricsState
 	binaries   deletedBinaries
+	probes     probes
 
 	node    state.Node
 	goal    *fleet.Goal
@@ -80,6 +81,7 @@ type environment struct {
 	now      func() time.Time
 	boot     string
 	outside  Outside
+	stopping stopSignal
 }
 
 // Run runs the agent until ctx is canceled. It returns only errors that retrying cannot fix:
@@ -94,6 +96,7 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	a.handleProbes(server.mux)
 	server.listener = httpd.DetectTLS(server.listener, a.httpsConfig())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.serve(ctx) })
@@ -102,6 +105,7 @@ func Run(ctx context.Context, o Options) error {
 	group.Go(func() error { return a.loop(ctx) })
 	group.Go(func() error { return a.survey(ctx) })
 	group.Go(func() error { return a.binaries.watch(ctx, a.units) })
+	group.Go(func() error { return a.wakeOnStop(ctx) })
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -114,7 +118,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	a := &agent{
 		environment: environment{
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
-			platform: host, outside: o.Outside.withDefaults(host),
+			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping,
 		},
 		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{},
 		subscriber: newSentinelSubscriber(o.Config.Node), passwords: map[string]groupSecret{},
@@ -164,7 +168,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.applier.Starter = a.units
 	a.applier.Adopter, _ = a.units.(apply.Adopter)
-	a.observer = observe.New(a.cfg.DataDir, a.store, a.units, a.now)
+	a.observer = observe.New(a.cfg.DataDir, a.store, a.stopping.mark(a.units), a.now)
 	a.observer.OwnUsers = a.ownUsers
 	a.observer.Address, a.observer.Hostname, a.observer.Bind = a.cfg.Address, a.cfg.AnnounceHostname, a.cfg.Bind
 	a.observer.Network, a.observer.StrandedFor = a.outside.Network, cmp.Or(o.StrandedFor, observe.StrandedFor)

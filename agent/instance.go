@@ -36,6 +36,8 @@ type instanceState struct {
 	// crashLooping is set while the instance is reported as crash-looping.
 	crashLooping bool
 	lastOutput   logExcerpt
+	// heldRestart is the last restart that was reported as above restart_limit.
+	heldRestart int
 }
 
 // instanceStates holds the state of every instance that the agent has seen. The zero value is ready to use.

@@ -131,6 +131,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.speedUpShutdowns(ctx, seen)
 	outcome := converge.Plan(*a.goal, facts)
 	a.applyPreflightGate(ctx, facts, &outcome)
+	a.withholdSteps(&outcome)
 	a.reportRoleChanges(ctx, seen)
 	a.reportProblems(seen)
 	a.addLogExcerpts(ctx, facts, outcome)

@@ -41,6 +41,9 @@ type Options struct {
 	// Hook lets tests interrupt the agent at each labelled effect. It is nil in production.
 	Hook    effect.Hook
 	Outside Outside
+	// Stopping is closed when the container begins to stop. The agent then reports its instances as stopping, and
+	// starts none. It is nil outside a container.
+	Stopping <-chan struct{}
 	// StrandedFor is how long a replica must be stranded before it is restarted. Zero means
 	// observe.StrandedFor.
 	StrandedFor time.Duration

@@ -55,6 +55,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.Instances = append(r.Instances, a.leftovers(assigned)...)
 	r.Foreign = a.unmanaged.notAdopted(a.goal)
 	a.updateExporter(seen)
+	a.updateProbes(seen)
 	a.pub.Offer(a.recovery())
 	a.pub.Publish(r, a.services(seen, plan.Reasons))
 }
@@ -82,6 +83,9 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	r.Users, r.Failure = in.users.reported(), in.failure.reported()
 	if r.State == fleet.Running {
 		r.Reason, r.Code = s.Facts.Problem, "" // an unreadable file would block the next start
+		if r.Reason == "" && planned.code == fleet.CodeAwaitsReplacement {
+			r.Code = planned.code
+		}
 	}
 	switch {
 	case s.Info != nil:

@@ -54,6 +54,7 @@ func (r *roleChecks) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 // roleServer serves the role checks and the metrics on one address.
 type roleServer struct {
 	listener net.Listener
+	mux      *http.ServeMux
 	server   *http.Server
 }
 
@@ -67,7 +68,8 @@ func (r *roleChecks) listen(ctx context.Context, via Network, addr string, metri
 	mux.Handle("GET /role/{instance}", r)
 	mux.Handle("GET /metrics", metrics)
 	mux.HandleFunc("GET "+preflight.ClockPath, serveClock)
-	return &roleServer{listener: l, server: &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}}, nil
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
+	return &roleServer{listener: l, mux: mux, server: server}, nil
 }
 
 // serveClock serves this host's time for other nodes' preflight checks.

@@ -22,6 +22,9 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 		return err
 	}
 	t := apply.Target{Goal: g, Password: password, Rotated: a.credentials(g), Issuer: a.passwords[g.GroupID].Issuer}
+	if s.Kind == converge.StartRedis && s.Fenced && a.aboveRestartLimit(g) {
+		t.Goal.Restart = *a.cfg.RestartLimit // a start after a crash does not count as the replacement
+	}
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
 	t.Network = a.observer.Via(g)
 	if s.Kind == converge.SetBack {

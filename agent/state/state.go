@@ -68,6 +68,9 @@ func (s *Store) RunDir() string { return RunDir(s.dir) }
 // RunDir is Store.RunDir for the state directory dir.
 func RunDir(dir string) string { return filepath.Join(dir, "run") }
 
+// LogDir returns the directory for the instances' logs in a container, given the state directory.
+func LogDir(dir string) string { return filepath.Join(dir, "log") }
+
 // Node reads node.json, returning the zero Node if it is missing.
 func (s *Store) Node() (Node, error) {
 	var n Node

@@ -19,6 +19,9 @@ const (
 const (
 	// CodeGoalDiverged is the Report.Problem of a node whose goal in Consul does not descend from its own.
 	CodeGoalDiverged Code = "goal-diverged"
+	// CodeAwaitsReplacement is the InstanceReport.Code of a running server that is due for a restart above its agent's
+	// restart_limit. It has no Reason, because the server is healthy.
+	CodeAwaitsReplacement Code = "awaits-replacement"
 	// CodeUnreachable is the PeerProbe.Error of a probe that got no response.
 	CodeUnreachable Code = "unreachable"
 	// CodeWaitsForMaster is the TLSReport.Waits of a replica whose master must switch first.

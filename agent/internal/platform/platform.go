@@ -1,9 +1,10 @@
-// Package platform holds what differs between the ways to run a node's instances: as systemd units, or as plain
-// processes. It is not a supported Go API.
+// Package platform holds what differs between the ways to run a node's instances: as systemd units, as plain
+// processes, or in a container. It is not a supported Go API.
 package platform
 
 import (
 	"context"
+	"os"
 
 	"github.com/sirupsen/logrus"
 
@@ -55,8 +56,11 @@ type Supervisor interface {
 
 // For returns the platform that the agent's settings select.
 func For(cfg specfile.AgentConfig) Platform {
-	if cfg.Supervisor == specfile.SupervisorProcess {
+	switch cfg.Supervisor {
+	case specfile.SupervisorProcess:
 		return processPlatform{cfg: cfg}
+	case specfile.SupervisorContainer:
+		return containerPlatform{processPlatform{cfg: cfg}, os.DirFS("/sys/fs/cgroup")}
 	}
 	return systemdPlatform{cfg: cfg}
 }

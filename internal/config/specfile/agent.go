@@ -26,9 +26,12 @@ const (
 
 // ReadAgent reads agent.toml, fills in defaults and validates it. Errors are as for ReadSpec. The
 // fleet key is validated only when it is loaded.
-func ReadAgent(path string) (AgentConfig, error) {
+func ReadAgent(path string) (AgentConfig, error) { return Source{File: path}.Agent() }
+
+// Agent is like ReadAgent.
+func (s Source) Agent() (AgentConfig, error) {
 	var c AgentConfig
-	f, err := read(path, &c)
+	f, err := s.read(&c)
 	if err != nil {
 		return AgentConfig{}, err
 	}
@@ -111,12 +114,16 @@ func setDefault(field *string, value string) {
 const (
 	// SupervisorSystemd runs each instance as a systemd unit.
 	SupervisorSystemd = "systemd"
-	// SupervisorProcess runs plain processes, for the lab and containers.
+	// SupervisorProcess runs plain processes, for the lab.
 	SupervisorProcess = "process"
+	// SupervisorContainer runs plain processes under redfleet run.
+	SupervisorContainer = "container"
 )
 
 // Supervisors returns the supervisor names in the order used in help text.
-func Supervisors() []string { return []string{SupervisorSystemd, SupervisorProcess} }
+func Supervisors() []string {
+	return []string{SupervisorSystemd, SupervisorProcess, SupervisorContainer}
+}
 
 // Destinations of instance logs under systemd.
 const (
@@ -151,6 +158,9 @@ func (c AgentConfig) problems() checks {
 		k.absolute("engines_dir", c.EnginesDir)
 	}
 	k.oneOf("supervisor", c.Supervisor, Supervisors())
+	if c.RestartLimit != nil && *c.RestartLimit < 0 {
+		k.addf("restart_limit", "%d is negative; use 0 or more", *c.RestartLimit)
+	}
 	k.user("user", c.User)
 	k.oneOf("instance_log", c.InstanceLog, []string{LogJournal, LogFile})
 	k.logging(c.LogLevel, c.LogFormat)

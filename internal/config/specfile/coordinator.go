@@ -29,8 +29,13 @@ const (
 // credential replaces the secret file with the same base name, because the coordinator's user
 // cannot read the original.
 func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
+	return Source{File: path}.Coordinator(credentials)
+}
+
+// Coordinator is like ReadCoordinator.
+func (s Source) Coordinator(credentials string) (CoordinatorConfig, error) {
 	var c CoordinatorConfig
-	f, err := read(path, &c)
+	f, err := s.read(&c)
 	if err != nil {
 		return CoordinatorConfig{}, err
 	}

@@ -1,10 +1,12 @@
 package specfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/BurntSushi/toml"
@@ -23,6 +25,8 @@ type file struct {
 	undecoded []string
 	// sets is true if the file sets any key.
 	sets bool
+	// variables maps keys to the environment variables under which their problems are reported.
+	variables map[string]string
 }
 
 // read decodes a file into the struct that into points to. It returns an error if the file is
@@ -92,6 +96,10 @@ func (f *file) result(checked []fleet.Problem) error {
 	all := append(f.problems, withoutUndecoded(checked, f.undecoded)...)
 	if len(all) == 0 {
 		return nil
+	}
+	for i, p := range all {
+		key, _, _ := strings.Cut(p.Path, "[")
+		all[i].Path = cmp.Or(f.variables[key], p.Path)
 	}
 	return &Error{File: f.name, Problems: withLines(all, f.at)}
 }

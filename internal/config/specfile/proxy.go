@@ -146,8 +146,13 @@ func (c ProxyConfig) WithDefaults() ProxyConfig {
 
 // ReadProxy is like ReadCoordinator, for proxy.toml.
 func ReadProxy(path, credentials string) (ProxyConfig, error) {
+	return Source{File: path}.Proxy(credentials)
+}
+
+// Proxy is like ReadProxy.
+func (s Source) Proxy(credentials string) (ProxyConfig, error) {
 	var c ProxyConfig
-	f, err := read(path, &c)
+	f, err := s.read(&c)
 	if err != nil {
 		return ProxyConfig{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -53,17 +54,21 @@ const maxFile = 64 << 10
 // Errors never include the file's content.
 func ReadPrivate(path string) ([]byte, error) {
 	return textfile.ReadRegular(path, maxFile, func(info fs.FileInfo) error {
-		if mode := info.Mode().Perm(); mode&0o077 != 0 && !isSystemdCredential(info) {
+		if mode := info.Mode().Perm(); mode&0o077 != 0 && !isMountedSecret(info) {
 			return fmt.Errorf("%s can be read by others (mode %04o): chmod 600 %s", path, mode, path)
 		}
 		return nil
 	})
 }
 
-// isSystemdCredential reports whether the file looks like a systemd credential (LoadCredential=): owned by
-// root with mode 0440. The group bits reflect an ACL entry for the unit's user, so only that user
-// and root can read it.
-func isSystemdCredential(info fs.FileInfo) bool {
+// isMountedSecret reports whether the file was provided to this process by systemd (LoadCredential=) or the kubelet:
+// owned by root with mode 0440. Under systemd the group is root, and its bits reflect an ACL entry for the unit's user.
+// In a pod it is the fsGroup.
+func isMountedSecret(info fs.FileInfo) bool {
 	owner, ok := info.Sys().(*syscall.Stat_t)
-	return ok && owner.Uid == 0 && owner.Gid == 0 && info.Mode().Perm() == 0o440
+	if !ok || owner.Uid != 0 || info.Mode().Perm() != 0o440 {
+		return false
+	}
+	groups, _ := syscall.Getgroups() // on failure, the file is refused
+	return slices.Contains(append(groups, 0, syscall.Getegid()), int(owner.Gid))
 }

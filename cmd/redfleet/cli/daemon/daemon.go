@@ -1,5 +1,5 @@
 // Package daemon defines the commands that systemd runs: the agent, coordinator and proxy, and the hooks of the Redis
-// units.
+// units. It also defines run, their counterpart in a container.
 //
 // It is not a supported Go API.
 package daemon
@@ -20,6 +20,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/container"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/api"
@@ -39,11 +40,13 @@ import (
 
 // Commands returns the top-level commands of this group.
 func Commands(app *cmdutil.App) []*cobra.Command {
-	return []*cobra.Command{newAgent(app), newCoordinator(app), newProxy(app), newFence(), newYield(), newTakeover(), newDevConsul()}
+	return []*cobra.Command{newAgent(app), newCoordinator(app), newProxy(app), newRun(app), newFence(), newYield(),
+		newTakeover(), newDevConsul()}
 }
 
 func newAgent(app *cmdutil.App) *cobra.Command {
 	var config string
+	var supervised bool
 	cmd := &cobra.Command{
 		Use:   "agent --config FILE",
 		Short: "Run the agent on this node",
@@ -65,9 +68,15 @@ instances, and reports their state. The instances keep running when the agent st
 			if err := gotune.Apply(); err != nil {
 				log.WithError(err).Debug("cannot set the timer slack; the agent will use slightly more CPU time")
 			}
-			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log, Version: app.Version})
+			o := agent.Options{Config: cfg, ConfigFile: config, Log: log, Version: app.Version}
+			if supervised {
+				o.Stopping = container.Stopping(cmd.InOrStdin())
+			}
+			return agent.Run(cmd.Context(), o)
 		},
 	}
+	cmd.Flags().BoolVar(&supervised, "supervised", false, "run under redfleet run, which closes stdin when it stops")
+	_ = cmd.Flags().MarkHidden("supervised") // fails only for an undefined flag
 	cmdutil.ConfigFlag(cmd, &config, "/etc/redfleet/agent.toml")
 	return cmd
 }

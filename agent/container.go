@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// stopSignal is Options.Stopping.
+type stopSignal <-chan struct{}
+
+func (s stopSignal) received() bool {
+	select {
+	case <-s:
+		return true
+	default:
+		return false
+	}
+}
+
+// mark returns units that report running instances as stopping after the signal, as systemd does during ExecStop. The
+// coordinator then performs a switchover.
+func (s stopSignal) mark(units observe.Units) observe.Units {
+	if s == nil {
+		return units
+	}
+	return stoppingUnits{units, s}
+}
+
+type stoppingUnits struct {
+	units    observe.Units
+	stopping stopSignal
+}
+
+func (u stoppingUnits) Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
+	status, err := u.units.Status(ctx, name)
+	status.Stopping = status.State == fleet.UnitActive && u.stopping.received()
+	return status, err
+}
+
+// wakeOnStop starts a pass as soon as the container begins to stop.
+func (a *agent) wakeOnStop(ctx context.Context) error {
+	select {
+	case <-a.stopping:
+		a.updates.wakeUp()
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+// withholdSteps removes the steps that belong to the next container: all starts and restarts once this one is
+// stopping, and restarts above restart_limit.
+func (a *agent) withholdSteps(out *converge.Outcome) {
+	out.Steps = slices.DeleteFunc(out.Steps, func(s converge.Step) bool {
+		if s.Kind != converge.StartRedis && s.Kind != converge.StartSentinel && s.Kind != converge.Restart {
+			return false
+		}
+		if a.stopping.received() {
+			out.Reasons[s.Instance] = "its container is stopping"
+			return true
+		}
+		g, _ := a.instanceGoal(s.Instance)
+		if s.Kind != converge.Restart || !a.aboveRestartLimit(g) {
+			return false
+		}
+		out.Codes[g.ID] = fleet.CodeAwaitsReplacement
+		if in := a.instances.of(g.ID); in.heldRestart != g.Restart {
+			in.heldRestart = g.Restart
+			what := string(g.ID) + " on " + a.cfg.Node + " is waiting for its container to be replaced"
+			a.log.Infof("%s; the new one needs restart_limit = %d", what, g.Restart)
+			a.pub.Tell(fleet.Event{Group: g.Group, What: what, Why: s.Reason})
+		}
+		return true
+	})
+}
+
+// aboveRestartLimit reports whether g asks for a restart of a server that only a new container may perform.
+func (a *agent) aboveRestartLimit(g fleet.InstanceGoal) bool {
+	return a.cfg.RestartLimit != nil && g.Kind == fleet.KindRedis && g.Restart > *a.cfg.RestartLimit
+}

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// stuckAfter is how long a pass may take before the agent counts as stuck. A pass never waits for a load or a sync.
+const stuckAfter = time.Minute
+
+// probes holds the result of the last pass for /live and /ready. It is shared with the HTTP server.
+type probes struct{ last atomic.Pointer[probeResult] }
+
+type probeResult struct {
+	at time.Time
+	// unready is why the node is not ready, or "".
+	unready string
+}
+
+// handleProbes serves /live, which passes while the main loop runs, and /ready, which also needs serving instances.
+func (a *agent) handleProbes(mux *http.ServeMux) {
+	a.probes.last.Store(&probeResult{a.now(), "the agent is starting"})
+	probe := func(readiness bool) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			last := a.probes.last.Load()
+			switch age := a.now().Sub(last.at); {
+			case age > stuckAfter:
+				http.Error(w, fmt.Sprintf("the agent has been stuck for %s", age.Round(time.Second)), http.StatusServiceUnavailable)
+			case readiness && last.unready != "":
+				http.Error(w, last.unready, http.StatusServiceUnavailable)
+			default:
+				fmt.Fprintln(w, "ok")
+			}
+		}
+	}
+	mux.Handle("GET /live", probe(false))
+	mux.Handle("GET /ready", probe(true))
+}
+
+func (a *agent) updateProbes(seen map[fleet.InstanceID]observe.Seen) {
+	a.probes.last.Store(&probeResult{a.now(), whyUnready(a.goal, seen)})
+}
+
+// whyUnready returns "" if every assigned server is a master or a replica in sync, and the reason otherwise. A node
+// without servers is ready when its sentinels respond.
+func whyUnready(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) string {
+	if goal == nil {
+		return "the node has no goal yet"
+	}
+	reason := "no instance is running"
+	for _, g := range goal.Instances {
+		switch s := seen[g.ID]; {
+		case g.Assigned != fleet.Running, g.Kind == fleet.KindSentinel && s.Sentinel == nil:
+			continue
+		case g.Kind == fleet.KindSentinel:
+		case s.Info == nil:
+			return string(g.ID) + " is not responding"
+		case s.Info.Loading:
+			return string(g.ID) + " is loading its data"
+		case s.Info.Role != fleet.RoleMaster && !s.Info.LinkUp:
+			return string(g.ID) + " is not in sync with its master"
+		}
+		reason = ""
+	}
+	return reason
+}

@@ -1,0 +1,127 @@
+package daemon
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/google/renameio/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/agent/container"
+	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/internal/config/keystore"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/proxy"
+)
+
+// runCommand holds the flags of run.
+type runCommand struct {
+	app      *cmdutil.App
+	settings specfile.Source
+	install  string
+	wait     time.Duration
+}
+
+func newRun(app *cmdutil.App) *cobra.Command {
+	r := &runCommand{app: app, settings: specfile.Source{Getenv: os.Getenv}}
+	cmd := &cobra.Command{
+		Use:   "run [agent|proxy]",
+		Short: "Run a daemon as a container's main process",
+		Long: `Runs a daemon, by default the agent, as the main process of a container, and logs to stdout. Settings come from the
+environment: REDFLEET_KEY for a key of the daemon's settings file, and REDFLEET_CONSUL_KEY for a key under [consul].
+Lists are comma-separated. The variables override --config.
+
+The agent is restarted if it exits, which does not affect Redis. On SIGTERM, a master is switched over first. Then the
+servers, the sentinels and the agent stop.`,
+		Example: `  REDFLEET_FLEET=shop REDFLEET_NODE=n1 REDFLEET_ADDRESS=10.0.0.11 REDFLEET_DATA_DIR=/data/redfleet redfleet run
+  redfleet run --install /redfleet     # in an init container`,
+		ValidArgs: []string{"agent", "proxy"},
+		RunE:      r.run,
+	}
+	cmdutil.ConfigFlag(cmd, &r.settings.File, "")
+	cmd.Flags().StringVar(&r.install, "install", "", "copy this binary to `DIR`/redfleet and exit")
+	// The default leaves half of a pod's default grace period for saving the data.
+	cmd.Flags().DurationVar(&r.wait, "wait", 15*time.Second, "how long a stopping master waits for its switchover")
+	return cmd
+}
+
+func (r *runCommand) run(cmd *cobra.Command, args []string) error {
+	switch {
+	case len(args) > 1, len(args) == 1 && r.install != "":
+		return admin.Usagef("too many arguments; see: redfleet run --help")
+	case r.install != "":
+		return install(r.install)
+	case len(args) == 0, args[0] == "agent":
+		return r.agent(cmd)
+	case args[0] == "proxy":
+		return r.proxy(cmd)
+	}
+	return admin.Usagef("unknown daemon %q; see: redfleet run --help", args[0])
+}
+
+// install copies the running binary to dir. It replaces an earlier copy atomically, since that may be running.
+func install(dir string) error {
+	binary, err := os.ReadFile("/proc/self/exe")
+	if err == nil {
+		err = renameio.WriteFile(filepath.Join(dir, "redfleet"), binary, 0o755, renameio.WithTempDir(dir),
+			renameio.IgnoreUmask())
+	}
+	if err != nil {
+		return fmt.Errorf("cannot install redfleet in %s: %w", dir, err)
+	}
+	return nil
+}
+
+func (r *runCommand) agent(cmd *cobra.Command) error {
+	cfg, err := r.settings.Agent()
+	if err != nil {
+		return err
+	}
+	// The agent checks these too, but restarting it would not help.
+	if _, err := keystore.Node(cmd.Context(), cfg.KeyFile, cfg.Node); err != nil {
+		return fmt.Errorf("REDFLEET_KEY_FILE: %w", err)
+	}
+	if err := preflight.CheckNames(cfg.PreflightIgnore); err != nil {
+		return fmt.Errorf("REDFLEET_PREFLIGHT_IGNORE: %w", err)
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	log, err := newLogger(cmd.OutOrStdout(), cfg.LogLevel, cfg.LogFormat, "container", cfg.Node)
+	if err != nil {
+		return err
+	}
+	defer ignoreHangup(log)()
+	return container.Run(cmd.Context(), container.Options{Config: cfg, Program: program, Wait: r.wait, Log: log})
+}
+
+func (r *runCommand) proxy(cmd *cobra.Command) error {
+	cfg, err := r.settings.Proxy("")
+	if err != nil {
+		return err
+	}
+	log, err := newLogger(cmd.OutOrStdout(), cfg.LogLevel, cfg.LogFormat, "proxy", cfg.Name)
+	if err != nil {
+		return err
+	}
+	defer ignoreHangup(log)()
+	handover, err := proxy.Run(cmd.Context(),
+		proxy.Options{Config: cfg, Version: r.app.Version, Log: log, TLS: &proxy.TLSHandover{}})
+	if handover != nil {
+		_ = handover.Close() // no process follows in this container
+	}
+	return err
+}
+
+// agentFile returns the value of --config. In a container, its default is the file that run has written.
+func agentFile(cmd *cobra.Command, config string) string {
+	if dir := os.Getenv("REDFLEET_DATA_DIR"); dir != "" && !cmd.Flags().Changed("config") {
+		return container.SettingsFile(dir)
+	}
+	return config
+}
