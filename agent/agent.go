@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/directives"
 	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/preflight"
@@ -97,6 +98,9 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	a.handleProbes(server.mux)
+	if a.cfg.Supervisor == specfile.SupervisorContainer { // the operator's image has no engine
+		server.mux.Handle("POST /directives/", directives.Handler(a.key))
+	}
 	server.listener = httpd.DetectTLS(server.listener, a.httpsConfig())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.serve(ctx) })
