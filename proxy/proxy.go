@@ -5,6 +5,23 @@
 // The subpackages are relay, which forwards commands; discovery, which polls the servers; routing, which chooses the
 // master; poll, which wraps epoll; and fdpack, which passes sockets to the next process.
 //
+// One goroutine serves each group. A command is resent only if it was not completely written, is
+// harmless, or was explicitly refused by the server. The client's other pending commands finish
+// first, which preserves their order. Client libraries tie state to their connection, so the proxy
+// either recreates that state on a new master or closes the connection. Scripts are loaded with their
+// user's credentials, so the script cache grants no permissions. After a switchover, each proxy
+// restores its subscribers and waits for the other proxies before writing.
+//
+// A proxy has only a proxy key. It cannot decrypt group passwords, since that would put the fleet key
+// on every application host. Once a client presents the group password, the proxy follows rotations
+// by reading masterauth, or requirepass if internal users are enabled. While a named user is rotated,
+// the route contains the new password, encrypted with the old one and that of redfleet-proxy. A proxy
+// learns it only if a client has presented the old one.
+//
+// For a handover, the proxy stops reading, waits for pending replies, and sends all sockets and their
+// state into one Unix socket. On a reload, it executes its binary again with that descriptor. On a
+// restart, systemd holds the descriptor.
+//
 // This package and its subpackages are not a supported Go API.
 package proxy
 

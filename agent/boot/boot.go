@@ -7,6 +7,9 @@
 // role.
 //
 // An interrupted fence starts nothing, and the next run decides again (promise resumable).
+//
+// If the agent wrote the role, it could race with an automatic restart. The fence also implements the
+// backoff for crash loops, because RestartSteps requires systemd 254.
 package boot
 
 import (

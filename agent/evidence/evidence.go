@@ -4,6 +4,14 @@
 // SENTINEL FAILOVER needs no vote (hazard S18), and a restart of the old master could produce two
 // masters (S20). Unless every condition is met, the failover is therefore left to Sentinel's normal
 // detection.
+//
+// Among other conditions, the port must be closed, no other server may be master, the quorum must be
+// at least a majority, and a majority of the sentinels must agree on the epoch and have 1.5 s of
+// down-after left.
+//
+// The agent first syncs a gave_up marker to disk, which prevents a start as master. The boot fence
+// authorizes a master under the same lock, so only one of them can succeed. The agent then locks
+// claim/<group> in Consul and sends a single request.
 package evidence
 
 import (

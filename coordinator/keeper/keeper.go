@@ -1,5 +1,19 @@
 // Package keeper runs operation jobs on the servers of a cluster. Pure functions decide what to do
 // from the servers' live state.
+//
+// Key-by-key slot migration has these steps:
+//  1. The target's epoch is raised above the source's, so that its claim will win.
+//  2. Up to 64 slots, holding about 4,000 keys, are opened on the target and then on the source.
+//  3. The source sends up to 100 keys per MIGRATE, which blocks the source while it sends and the
+//     target while it loads. It is not pipelined, which would also raise client latency. The target's
+//     replicas must catch up after every 1,000 keys.
+//  4. When the replicas of both masters have caught up, the target claims the slots, and then the
+//     source releases them.
+//  5. Those replicas must learn of the new owner before more slots are opened.
+//
+// Atomic migration requests up to 1,024 slots per task. A failed task is retried with 128 slots, and
+// then key by key. With either method, a slot counts as moved when every master reports the target as
+// its owner and none has it open.
 package keeper
 
 import (

@@ -3,6 +3,9 @@
 //
 // The cache can be slightly stale, so writes based on it must use check-and-set. If it may be
 // inconsistent, the mirror returns an error and the caller must reload all records.
+//
+// The leader watches everything instead before the first group has goals, while planning is blocked,
+// after a Consul restore, and while any agent writes no news key.
 package mirror
 
 import (

@@ -1,5 +1,9 @@
 // Package plan derives new group records, goals and events from a fleet's records. It performs no
 // I/O; package coordinator writes each Plan under the lease.
+//
+// When a node's new address is accepted, sentinels restart with updated files and running replicas
+// receive REPLICAOF. Instances at new addresses start once all live members have updated and the
+// remaining sentinels cannot form a majority.
 package plan
 
 import (

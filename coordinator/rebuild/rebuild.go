@@ -3,6 +3,15 @@
 //
 // IDs, passwords, goals and epochs all come from the agents, so no agent sees a new goal and no
 // instance restarts (promises fail-static and sentinel-owns-master).
+//
+// After a snapshot restore, agents offer their goals for merging. Each goal is signed with the fleet
+// key and lists its 16 predecessors. The coordinator waits 3 s for more offers, or up to 45 s for the
+// other members of a dropped group. It compares change counters rather than clocks, so an offer can
+// arrive late.
+//
+// The coordinator continues above the highest reported epoch, and forms no group until every live
+// agent has reported. If it saw the committed epoch decrease, it skips 1,000 epochs, which another
+// leader may have used. A new leader can still reuse one, which agents detect from the signature.
 package rebuild
 
 import (

@@ -2,6 +2,12 @@
 // following the decisions of internal/ha/switchover.
 //
 // The master's write pause is bounded, so writes resume automatically if the process dies.
+//
+// The pause also blocks Sentinel's hello messages and the pings queued behind them, so its length
+// keeps an abandoned switchover below down-after.
+//
+// If the sentinel stops responding before the promotion, writes resume after one more pause, and a
+// late promotion can lose them.
 package switchover
 
 import (

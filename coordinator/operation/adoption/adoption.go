@@ -1,5 +1,14 @@
 // Package adoption implements the takeover of a manually built group. Package plan creates the
 // group's record once the operation has started.
+//
+// An instance moves to redfleet's unit at its next start, by renaming its data. Otherwise systemd
+// could restart the old unit without the fence, and purging the distribution's package would delete
+// /var/lib/redis.
+//
+// A group that leaves shared sentinels keeps its master name, since two names would form two
+// electorates that could each promote a replica. A shared sentinel receives SENTINEL REMOVE. Its
+// peers forget it through redis.ForgetPeer, which relies on undocumented behavior, so each step is
+// verified and each engine tested.
 package adoption
 
 import (

@@ -1,4 +1,10 @@
 // Package kinds lists the operation kinds.
+//
+// Of the operations on one group, those that have started go first, and then the oldest. Group
+// removals, live settings changes and switchovers are short, and suspend the others. A node
+// replacement or rollout takes over from an earlier one, which may be waiting for a dead node. Drain,
+// undrain and password rotation do not queue, to avoid deadlocks. queue.go in package operation has
+// the exceptions.
 package kinds
 
 import (

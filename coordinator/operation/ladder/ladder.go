@@ -1,4 +1,11 @@
 // Package ladder switches serving groups between plaintext and TLS, one fleet.TLSStage at a time.
+//
+// The stages are off, prepared, both, ready, switched and on. Each waits for every instance, and for
+// at least two seconds so that proxies learn of it.
+//
+// An agent that exits as its server switches resumes on restart, and the last stage then also closes
+// existing TLS connections once. After a reboot, a server starts at the stage in its goal, and a
+// sentinel as it last ran.
 package ladder
 
 import (

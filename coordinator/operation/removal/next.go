@@ -1,5 +1,7 @@
 // Package removal implements the operations that remove a group, recreate a group that never
 // served, and purge a removed group's data. Only the purge deletes data.
+//
+// A purge stays in the goals for at most two minutes, so that an old goal cannot delete data later.
 package removal
 
 import (

@@ -4,6 +4,10 @@
 //
 // Each step is derived from observed state, so a new leader can resume at any point (promise
 // resumable).
+//
+// A change made through the spec stores no plan. It applies the next difference each time, so a newer
+// spec can take over. A group's first sentinels wait until every server's agent knows about them, or
+// a fence could start an old master without consulting them.
 package replace
 
 import (

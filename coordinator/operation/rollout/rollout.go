@@ -1,6 +1,20 @@
 // Package rollout implements the rolling restart of serving groups with the spec's directives. A
 // canary server restarts first and must stay healthy for a while; then several groups proceed in
 // parallel. Each group restarts one server at a time, and its master only after a switchover.
+//
+// One goal at a time receives the new directives and a restart number. The agent restarts a server
+// that last started under a lower number, so each restarts exactly once despite interruptions. Agents
+// measure the gates only during a rollout, which keeps idle reports unchanged. The baseline is in the
+// group record, for any coordinator to read.
+//
+// In a rollout that changes the engine:
+//   - The unit's drop-in is rewritten before the stop, so a rollback also reaches a server in a
+//     restart loop.
+//   - Data compatibility is rechecked before each server, because a failover may have happened.
+//   - A rollback sets unreadable files aside only on a replica of a responding master, and translates
+//     newer directive names such as primaryauth.
+//   - Sentinels are upgraded last, so an early rollback leaves them alone.
+//   - apt packages are only unpacked, because installing them would prevent a rollback.
 package rollout
 
 import (

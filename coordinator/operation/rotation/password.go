@@ -4,6 +4,14 @@
 // A password changes in three steps, each a new version of the group's secret: all instances accept
 // the new password, then use it, then drop the old one. Each step waits until every instance has
 // the previous one, so any two instances share a password (promise never-locked-out).
+//
+// These steps are the phases accepting, switching and, after grace, closing. Finally, watching
+// collects failed logins for 5 s. The agent saves the configuration between the steps, so an instance
+// always accepts the password in its own file. The phase follows from the agents' secret, so it
+// survives the loss of Consul.
+//
+// New users are first validated by every node (judging) and then applied (setting). Internal users
+// are added and removed in two steps, so that nothing logs in as a user that an instance lacks.
 package rotation
 
 import (
