@@ -2,8 +2,20 @@ package imports
 
 import (
 	"os"
+	"regexp"
 	"testing"
 )
+
+// TestMainModuleNeedsNoKubernetes covers tests and indirect dependencies, which the rules do not see.
+func TestMainModuleNeedsNoKubernetes(t *testing.T) {
+	text, err := os.ReadFile("../../../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, required := range regexp.MustCompile(`\S*(k8s\.io/|redfleet/kubernetes)\S*`).FindAll(text, -1) {
+		t.Errorf("go.mod requires %s; only kubernetes/go.mod may", required)
+	}
+}
 
 // TestImportsRunDownward checks the module against all layout rules.
 func TestImportsRunDownward(t *testing.T) {

@@ -31,7 +31,7 @@ type pkg struct {
 type module map[string]*pkg
 
 // readModule parses the module in root. Like the go command, it skips testdata, vendor and
-// directories starting with a dot or underscore.
+// directories starting with a dot or underscore. Of the nested modules, it reads only kubernetes/.
 func readModule(root fs.FS) (module, error) {
 	m := module{}
 	err := fs.WalkDir(root, ".", func(file string, entry fs.DirEntry, err error) error {
@@ -60,7 +60,7 @@ func passOver(root fs.FS, dir string) bool {
 		return true
 	}
 	_, err := fs.Stat(root, path.Join(dir, "go.mod"))
-	return err == nil // a nested module
+	return err == nil && dir != "kubernetes" // a nested module
 }
 
 func (m module) add(root fs.FS, file string) error {

@@ -19,7 +19,7 @@ func rules() []rule {
 		{"imports run downward only", downward},
 		{"a test's helper is in no shipped package", noTestHelpers},
 		{"a library has its own package", librariesHaveOwners},
-		{"internal/fleet rests on the standard library alone", fleetAlone},
+		{"internal/fleet rests on the standard library alone", standardOnly("internal/fleet")},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},
 	}
@@ -39,7 +39,7 @@ func layers() [][]string {
 		{"systemd", "templates"},
 		{"agent", "coordinator", "proxy"},
 		{"admin"},
-		{"cmd"},
+		{"cmd", "kubernetes"},
 		{"e2e"},
 		{"packaging", "vagrant"},
 	}
@@ -113,6 +113,8 @@ func libraryOwners() map[string][]string {
 		"github.com/minio":             {"internal/data/storage", "internal/data/storage/storetest"},
 		"github.com/pkg/sftp":          {"internal/data/storage"},
 		"github.com/chromedp":          {"e2e/loopback/page/pagetest"},
+		"k8s.io":                       {"kubernetes/..."},
+		"sigs.k8s.io":                  {"kubernetes/..."},
 	}
 }
 
@@ -136,20 +138,23 @@ func librariesHaveOwners(m module) (broken []string) {
 	return broken
 }
 
-func fleetAlone(m module) (broken []string) {
-	p := m["internal/fleet"]
-	if p == nil {
-		return []string{"internal/fleet: there is no such package"}
-	}
-	for target, at := range p.own {
-		broken = append(broken, fmt.Sprintf("%s: internal/fleet imports %s", at, target))
-	}
-	for target, at := range p.others {
-		if first, _, _ := strings.Cut(target, "/"); strings.Contains(first, ".") {
-			broken = append(broken, fmt.Sprintf("%s: internal/fleet imports %s", at, target))
+// standardOnly returns a check that a package imports only the standard library.
+func standardOnly(dir string) func(module) []string {
+	return func(m module) (broken []string) {
+		p := m[dir]
+		if p == nil {
+			return []string{dir + ": there is no such package"}
 		}
+		for target, at := range p.own {
+			broken = append(broken, fmt.Sprintf("%s: %s imports %s", at, dir, target))
+		}
+		for target, at := range p.others {
+			if first, _, _ := strings.Cut(target, "/"); strings.Contains(first, ".") {
+				broken = append(broken, fmt.Sprintf("%s: %s imports %s", at, dir, target))
+			}
+		}
+		return broken
 	}
-	return broken
 }
 
 // pure returns the decision-making packages, which depend only on their arguments, including the
@@ -170,7 +175,7 @@ func outside() []string {
 }
 
 // pureReachesNothing reports direct and transitive I/O imports in pure packages. It skips
-// internal/fleet, which imports net for addresses and is checked by fleetAlone.
+// internal/fleet, which imports net for addresses and is checked by standardOnly.
 func pureReachesNothing(m module) (broken []string) {
 	for _, start := range pure() {
 		if m[start] == nil {
