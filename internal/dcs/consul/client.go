@@ -36,7 +36,7 @@ const (
 type Options struct {
 	// Address is host:port, or a URL with http, https or unix as its scheme.
 	Address string
-	// Token is an ACL token. TokenFile takes precedence.
+	// Token is an ACL token. TokenFile takes precedence, and is read again for each request.
 	Token     string
 	TokenFile string
 	// Auth is user:password for HTTP basic authentication at a reverse proxy. AuthFile takes
@@ -94,7 +94,7 @@ func New(o Options) (*Client, error) {
 	transport := newTransport()
 	cfg := api.DefaultConfig()
 	cfg.Transport = transport
-	err := o.applyTo(cfg)
+	tokenFile, err := o.applyTo(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -105,6 +105,9 @@ func New(o Options) (*Client, error) {
 	}
 	cfg.HttpClient.CheckRedirect = checkRedirect
 	cfg.HttpClient.Transport = shortErrors{consistentReads{cfg.HttpClient.Transport}}
+	if tokenFile != "" {
+		cfg.HttpClient.Transport = &rotatingToken{next: cfg.HttpClient.Transport, path: tokenFile}
+	}
 	client, err := api.NewClient(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("setting up the Consul client for %s: %w", cfg.Address, err)
@@ -125,17 +128,18 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
-// applyTo overrides the environment's values in cfg with the options, and normalizes them.
-func (o Options) applyTo(cfg *api.Config) (err error) {
+// applyTo overrides the environment's values in cfg with the options, and normalizes them. It returns the file from
+// which it read the token, if any.
+func (o Options) applyTo(cfg *api.Config) (tokenFile string, err error) {
 	if o.Address != "" {
 		cfg.Address = o.Address
 	}
 	if cfg.Address, err = Address(cfg.Address); err != nil {
-		return err
+		return "", err
 	}
 	o.TLS.applyTo(&cfg.TLSConfig)
 	if err := o.basicAuth(cfg); err != nil {
-		return err
+		return "", err
 	}
 	switch {
 	case o.TokenFile != "":
@@ -145,13 +149,13 @@ func (o Options) applyTo(cfg *api.Config) (err error) {
 	}
 	if cfg.TokenFile == "" {
 		cfg.Token, err = checkToken("the token (CONSUL_HTTP_TOKEN)", cfg.Token)
-		return err
+		return "", err
 	}
 	token, err := readToken(cfg.TokenFile)
 	if err == nil && token != "" { // otherwise use the api package's fallbacks
-		cfg.Token, cfg.TokenFile = token, ""
+		tokenFile, cfg.Token, cfg.TokenFile = cfg.TokenFile, token, ""
 	}
-	return err
+	return tokenFile, err
 }
 
 // newTransport reuses connections to save round trips. Keepalives detect a dead peer in about 25 s,
@@ -192,6 +196,9 @@ func (c *Client) As(token string) (*Client, error) {
 		return nil, err
 	}
 	cfg.Token, cfg.TokenFile = cmp.Or(cfg.Token, Anonymous), ""
+	if own, ok := cfg.HttpClient.Transport.(*rotatingToken); ok { // a revoked token must not become the current one
+		cfg.HttpClient = &http.Client{Transport: own.next, CheckRedirect: checkRedirect}
+	}
 	client, err := api.NewClient(&cfg)
 	if err != nil {
 		return nil, fmt.Errorf("setting up the Consul client for %s: %w", cfg.Address, err)

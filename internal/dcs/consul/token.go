@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/consul/api"
@@ -35,6 +37,27 @@ func readToken(path string) (string, error) {
 		return "", fmt.Errorf("reading the Consul token: %w", err)
 	}
 	return checkToken(path, string(text))
+}
+
+// rotatingToken replaces the token that a client read at its start with the file's current one, since Kubernetes
+// rotates it. It keeps the last valid token while the file is missing, empty or malformed.
+type rotatingToken struct {
+	next   http.RoundTripper
+	path   string
+	latest atomic.Pointer[string]
+}
+
+func (t *rotatingToken) RoundTrip(req *http.Request) (*http.Response, error) {
+	if info, err := os.Stat(t.path); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+		if token, err := readToken(t.path); err == nil && token != "" {
+			t.latest.Store(&token)
+		}
+	}
+	if token := t.latest.Load(); token != nil {
+		req = req.Clone(req.Context())
+		req.Header.Set("X-Consul-Token", *token)
+	}
+	return t.next.RoundTrip(req)
 }
 
 // checkToken accepts one word that is valid in an HTTP header, and explains common mistakes.

@@ -1,12 +1,15 @@
 package consul_test
 
 import (
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 )
 
 // TestTokenFiles checks that New names a malformed token file without revealing its content.
@@ -41,4 +44,43 @@ func TestTokenFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARotatedTokenFileIsReadAgain(t *testing.T) {
+	t.Parallel()
+	jwt := func(n int) string {
+		return fmt.Sprintf("eyJhbGciOiJSUzI1NiJ9.%s.c2ln-_%d", strings.Repeat("eyJhdWQi", 128), n)
+	}
+	path := filepath.Join(t.TempDir(), "token")
+	write := func(text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var sent string
+	server := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sent = r.Header.Get("X-Consul-Token")
+		fmt.Fprint(w, `"leader"`)
+	})
+	expect := func(c *consul.Client, when, want string) {
+		t.Helper()
+		if _, err := c.Leader(t.Context()); err != nil || sent != want {
+			t.Errorf("%s: sent %q, %v; want %q", when, sent, err, want)
+		}
+	}
+	write(jwt(1))
+	c, err := consul.New(consul.Options{Address: "consul", TokenFile: path, Transport: devconsul.Direct{Handler: server}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(c, "at first", jwt(1))
+	write(jwt(2))
+	expect(c, "after a rotation", jwt(2))
+	write("")
+	expect(c, "while the file is empty", jwt(2))
+	caller, err := c.As(jwt(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(caller, "for a caller with the old token", jwt(1))
 }
