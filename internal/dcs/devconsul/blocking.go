@@ -65,7 +65,7 @@ func (s *Server) await(r *http.Request, changed <-chan struct{}, timeout <-chan 
 		return true
 	case <-timeout:
 	case <-r.Context().Done():
-	case <-s.done:
+	case <-s.life.Done():
 	}
 	return false
 }

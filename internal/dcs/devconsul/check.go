@@ -24,15 +24,18 @@ type checkRunner struct {
 	failures  int
 }
 
-// startCheck starts a service check. The caller holds mu.
-func (s *Server) startCheck(service string, c check) {
-	if !s.opts.NoChecks {
-		s.runners[c.id] = startCheck(s, service, c.id, c.def)
+// startChecks starts the checks of a service. The caller holds mu.
+func (s *Server) startChecks(x *service) {
+	if s.opts.NoChecks || s.life.Err() != nil {
+		return
+	}
+	for _, c := range x.checks {
+		s.runners[c.id] = startCheck(s, x.def.ID, c.id, c.def)
 	}
 }
 
 func startCheck(s *Server, service, id string, def checkDefinition) *checkRunner {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(s.life)
 	r := &checkRunner{
 		server: s, service: service, check: id, def: def, cancel: cancel, ended: make(chan struct{}),
 		// As in Consul, the counters start at their thresholds, so the first result applies

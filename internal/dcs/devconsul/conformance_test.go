@@ -1,6 +1,8 @@
 package devconsul_test
 
 import (
+	"net/http/httptest"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +21,23 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	_, addr := devconsultest.Start(t, devconsul.Options{MinInterval: 50 * time.Millisecond})
+	consultest.Run(t, clients(addr),
+		consultest.Options{Address: addr, TTL: time.Minute, Interval: 50 * time.Millisecond})
+}
+
+func TestConformanceOfADurableServer(t *testing.T) {
+	t.Parallel()
+	backend := devconsul.FileBackend(filepath.Join(t.TempDir(), "state"))
+	s, err := devconsul.Open(t.Context(), backend, devconsul.Options{MinInterval: 50 * time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv := httptest.NewServer(s.Handler())
+	t.Cleanup(func() {
+		s.Close()
+		srv.Close()
+	})
+	addr := srv.Listener.Addr().String()
 	consultest.Run(t, clients(addr),
 		consultest.Options{Address: addr, TTL: time.Minute, Interval: 50 * time.Millisecond})
 }

@@ -15,8 +15,7 @@ func (s *Server) LoseAll() { s.replace(newState()) }
 // false. A Consul agent does this for 15 to 30 s if a registration coincides with its anti-entropy
 // sync (K10).
 func (s *Server) HoldChecks(on bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockForChange()()
 	switch {
 	case !on:
 		s.syncChecks()
@@ -34,8 +33,7 @@ func (s *Server) FailChecksOf(address string) { s.failChecks(address, "no route 
 
 // failChecks fails the checks at address, or all if it is empty.
 func (s *Server) failChecks(address, output string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockForChange()()
 	for _, x := range sortedServices(s.state) {
 		if address != "" && x.def.Address != address {
 			continue
@@ -59,26 +57,3 @@ func (s *Server) Snapshot() *Snapshot {
 // Restore reverts to a snapshot, including its indexes, like a Consul restored from an old backup.
 // Sessions that have since ended return with their full TTL.
 func (s *Server) Restore(snap *Snapshot) { s.replace(snap.state.clone()) }
-
-func (s *Server) replace(st *state) {
-	s.mu.Lock()
-	stopped := s.stopAll()
-	s.state = st
-	select {
-	case <-s.done:
-	default:
-		for _, x := range st.sessions {
-			s.startTimer(x)
-		}
-		for _, x := range st.services {
-			for _, c := range x.checks {
-				s.startCheck(x.def.ID, c)
-			}
-		}
-	}
-	s.wake()
-	s.mu.Unlock()
-	for _, r := range stopped {
-		r.wait()
-	}
-}

@@ -91,7 +91,7 @@ func (s *Server) kvPut(r *http.Request) reply {
 		return textReply(http.StatusInternalServerError, "%v", err)
 	}
 	ok, problem := true, ""
-	s.change(func(st *state) bool {
+	err = s.change(mutation{apply: func(st *state) bool {
 		switch {
 		case q.Has("cas"):
 			ok = st.cas(p, want)
@@ -109,7 +109,10 @@ func (s *Server) kvPut(r *http.Request) reply {
 			st.put(p, true)
 		}
 		return ok
-	})
+	}})
+	if err != nil {
+		return errorReply(err)
+	}
 	if problem != "" {
 		return textReply(http.StatusInternalServerError, "%s", problem)
 	}
@@ -129,7 +132,7 @@ func (s *Server) kvDelete(r *http.Request) reply {
 		return textReply(http.StatusInternalServerError, "%v", err)
 	}
 	ok := true
-	s.change(func(st *state) bool {
+	err = s.change(mutation{apply: func(st *state) bool {
 		switch {
 		case q.Has("recurse"):
 			st.removeTree(key)
@@ -139,19 +142,11 @@ func (s *Server) kvDelete(r *http.Request) reply {
 			st.remove(key)
 		}
 		return ok
-	})
-	return jsonReply(ok)
-}
-
-// change runs do atomically at the next index. If do returns false, it must not have changed
-// anything.
-func (s *Server) change(do func(st *state) bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.index++
-	if do(s.state) {
-		s.wake()
+	}})
+	if err != nil {
+		return errorReply(err)
 	}
+	return jsonReply(ok)
 }
 
 func conflicting(q url.Values, flags ...string) bool {

@@ -1,12 +1,35 @@
-// Package devconsul is an in-memory implementation of the part of Consul's HTTP API that redfleet
-// uses: KV with CAS, locks and transactions, blocking queries, sessions with TTL and lock-delay,
-// and services with HTTP checks. It is for `redfleet lab` and tests, never for production.
+// Package devconsul implements the part of Consul's HTTP API that redfleet uses: KV with CAS, locks and
+// transactions, blocking queries, sessions with TTL and lock-delay, and services with HTTP checks. [New] keeps the
+// state in memory, for `redfleet lab` and tests. [Open] keeps it in a [Backend], for containers.
 //
 // Clients connect over HTTP through consul/api, and the conformance suite in
 // internal/dcs/consul/consultest runs against both this server and Consul. Responses follow Consul
-// 1.20. Gossip, Raft and ACLs are not implemented; tokens are ignored.
+// 1.20. Gossip, Raft and ACLs are not implemented; tokens are ignored. Package devconsultest adds fault injection.
 //
-// Package devconsultest adds fault injection.
+// # Durability
+//
+// A change is saved before it is answered or visible. If the save fails, the request fails as in a Consul without a
+// leader. The server then answers only stale reads until it has overwritten whatever that save left. As in Consul,
+// a write that returned an error may still be applied, here if the server stops before that.
+//
+// Session renewals, check results and the heartbeats of agents' reports cause no save, so a fleet at rest writes
+// nothing. After a restart, checks and live agents' reports get a higher index than the previous server can have
+// used, so no index goes backwards. An agent's next write then conflicts, and it publishes everything again.
+//
+// The blob stays under 1,000,000 bytes. The oldest events and audit entries are dropped to make room; if that is not
+// enough, the write is refused.
+//
+// # Takeover
+//
+// Each save names the version that it replaces, and Open rewrites the blob. An earlier server therefore cannot
+// acknowledge any write once Open has returned, however long it was frozen. It checks the blob before it answers
+// from memory, so it accepts consistent reads for at most 1 s after the takeover, and other reads and session
+// renewals for at most Options.MinTTL (10 s). Stale reads and open blocking queries end once any request has noticed
+// the takeover.
+//
+// The coordinator's lease stays safe for two reasons. Its writes check the session in the transaction that is saved.
+// And a holder that renews with the earlier server stops within MinTTL plus one TTL of the takeover, while the new
+// server keeps its session for two TTLs.
 package devconsul
 
 import (
@@ -53,10 +76,17 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Server is an in-memory Consul. Its handler is safe for concurrent use.
+// Server stands in for Consul. Its handler is safe for concurrent use.
 type Server struct {
 	opts Options
 
+	// saver is nil unless the server is durable.
+	saver  *saver
+	fenced chan struct{}
+
+	// turn is held for the whole of a change, including its save, and mu only briefly. The state changes only with
+	// both held, and can be read with either.
+	turn  chan struct{}
 	mu    sync.Mutex
 	state *state
 	// changed is closed and replaced on every state change.
@@ -68,28 +98,61 @@ type Server struct {
 
 	// waiting counts the blocked queries.
 	waiting atomic.Int64
-	done    chan struct{}
-	closed  sync.Once
+	// life ends when the server is closed or fenced.
+	life context.Context //nolint:containedctx // saves outlive the requests that cause them
+	end  context.CancelCauseFunc
 }
 
-// New returns an empty Server. The caller must call Close.
+// New returns an empty Server that saves nothing. The caller must call Close.
 func New(o Options) *Server {
+	life, end := context.WithCancelCause(context.Background())
 	return &Server{
 		opts:    o.withDefaults(),
 		state:   newState(),
 		changed: make(chan struct{}),
 		timers:  map[string]*time.Timer{},
 		runners: map[string]*checkRunner{},
-		done:    make(chan struct{}),
+		fenced:  make(chan struct{}),
+		turn:    make(chan struct{}, 1),
+		life:    life,
+		end:     end,
 	}
 }
 
 // Close unblocks all requests, stops all timers and checks, and waits for them.
 func (s *Server) Close() {
-	s.closed.Do(func() { close(s.done) })
-	s.mu.Lock()
+	s.end(errClosed)
+	unlock := s.lockForChange()
 	stopped := s.stopAll()
-	s.mu.Unlock()
+	unlock()
+	for _, r := range stopped {
+		r.wait()
+	}
+}
+
+// lockForChange takes the turn and mu, for a change that is not saved.
+func (s *Server) lockForChange() (unlock func()) {
+	s.turn <- struct{}{}
+	s.mu.Lock()
+	return func() {
+		s.mu.Unlock()
+		<-s.turn
+	}
+}
+
+// replace sets the state, and starts its timers and checks.
+func (s *Server) replace(st *state) {
+	unlock := s.lockForChange()
+	stopped := s.stopAll()
+	s.state = st
+	for _, x := range st.sessions {
+		s.startTimer(x)
+	}
+	for _, x := range st.services {
+		s.startChecks(x)
+	}
+	s.wake()
+	unlock()
 	for _, r := range stopped {
 		r.wait()
 	}
@@ -121,7 +184,7 @@ func (s *Server) wake() {
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	api := func(pattern string, h func(*http.Request) reply) {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h(r).write(w) })
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.respond(r, h).write(w) })
 	}
 	api("GET /v1/kv/{key...}", s.kvGet)
 	api("PUT /v1/kv/{key...}", s.kvPut)

@@ -60,18 +60,24 @@ func (s *Server) serviceRegister(r *http.Request) reply {
 	if err != nil {
 		return textReply(http.StatusBadRequest, "%v", err)
 	}
-	stopped := s.store(&service{
-		def: api.AgentService{
-			ID: reg.ID, Service: reg.Name, Tags: append([]string{}, reg.Tags...), Meta: reg.Meta,
-			Address: reg.Address, Port: reg.Port, Weights: api.AgentWeights{Passing: 1, Warning: 1},
-			Datacenter: datacenter,
-		},
-		checks: checks,
-	})
-	for _, old := range stopped {
-		old.wait()
+	x := newService(&reg)
+	x.checks = checks
+	unlock := s.lockForChange()
+	s.syncChecks()
+	unlock()
+	if _, err := s.setService(reg.ID, x); err != nil {
+		return errorReply(err)
 	}
 	return reply{status: http.StatusOK}
+}
+
+// newService returns a service without its checks.
+func newService(reg *api.AgentServiceRegistration) *service {
+	return &service{def: api.AgentService{
+		ID: reg.ID, Service: reg.Name, Tags: append([]string{}, reg.Tags...), Meta: reg.Meta,
+		Address: reg.Address, Port: reg.Port, Weights: api.AgentWeights{Passing: 1, Warning: 1},
+		Datacenter: datacenter,
+	}}
 }
 
 func (s *Server) parseChecks(reg *api.AgentServiceRegistration) ([]check, error) {
@@ -124,40 +130,51 @@ func (s *Server) parseCheck(d *api.AgentServiceCheck) (checkDefinition, error) {
 	return def, nil
 }
 
-// store adds or replaces a service and returns the runners it stopped. An existing check keeps its
-// status, but its runner is restarted.
-func (s *Server) store(x *service) []*checkRunner {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.syncChecks()
-	s.state.index++
-	x.index = s.state.index
-	for i := range x.checks {
-		x.checks[i].index = x.index
-	}
+// setService adds or replaces a service, or removes it if x is nil, and restarts its checks. It returns the
+// previous service.
+func (s *Server) setService(id string, x *service) (old *service, err error) {
 	var stopped []*checkRunner
-	if old := s.state.services[x.def.ID]; old != nil {
-		for i, c := range x.checks {
-			if prev := slices.IndexFunc(old.checks, func(o check) bool { return o.id == c.id }); prev >= 0 {
-				x.checks[i].status, x.checks[i].output = old.checks[prev].status, old.checks[prev].output
-				if slices.Equal(x.def.Tags, old.def.Tags) {
-					x.checks[i].index = old.checks[prev].index
-				}
+	err = s.change(mutation{apply: func(st *state) bool {
+		switch old = st.services[id]; {
+		case x != nil:
+			x.succeed(old, st.index)
+			st.services[id] = x
+		case old != nil:
+			delete(st.services, id)
+		default:
+			return false
+		}
+		st.serviceIndex = st.index
+		return true
+	}, then: func() {
+		if old != nil {
+			stopped = s.stopChecks(old)
+		}
+		if x != nil {
+			s.startChecks(x)
+		}
+	}})
+	for _, r := range stopped {
+		r.wait()
+	}
+	return old, err
+}
+
+// succeed prepares x to replace old, which may be nil. An existing check keeps its status.
+func (x *service) succeed(old *service, index uint64) {
+	x.index = index
+	for i, c := range x.checks {
+		x.checks[i].index = index
+		if old == nil {
+			continue
+		}
+		if prev := slices.IndexFunc(old.checks, func(o check) bool { return o.id == c.id }); prev >= 0 {
+			x.checks[i].status, x.checks[i].output = old.checks[prev].status, old.checks[prev].output
+			if slices.Equal(x.def.Tags, old.def.Tags) {
+				x.checks[i].index = old.checks[prev].index
 			}
 		}
-		stopped = s.stopChecks(old)
 	}
-	s.state.services[x.def.ID] = x
-	s.state.serviceIndex = s.state.index
-	select {
-	case <-s.done:
-	default:
-		for _, c := range x.checks {
-			s.startCheck(x.def.ID, c)
-		}
-	}
-	s.wake()
-	return stopped
 }
 
 func (s *Server) stopChecks(x *service) []*checkRunner {
@@ -174,19 +191,9 @@ func (s *Server) stopChecks(x *service) []*checkRunner {
 
 func (s *Server) serviceDeregister(r *http.Request) reply {
 	id := r.PathValue("id")
-	s.mu.Lock()
-	x := s.state.services[id]
-	var stopped []*checkRunner
-	if x != nil {
-		stopped = s.stopChecks(x)
-		s.state.index++
-		s.state.serviceIndex = s.state.index
-		delete(s.state.services, id)
-		s.wake()
-	}
-	s.mu.Unlock()
-	for _, old := range stopped {
-		old.wait()
+	x, err := s.setService(id, nil)
+	if err != nil {
+		return errorReply(err)
 	}
 	if x == nil {
 		return textReply(http.StatusNotFound,
@@ -197,8 +204,7 @@ func (s *Server) serviceDeregister(r *http.Request) reply {
 
 // setCheck records a check result, unless r has been stopped.
 func (s *Server) setCheck(r *checkRunner, status, output string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockForChange()()
 	switch {
 	case s.runners[r.check] != r:
 	case s.withheld != nil:
@@ -210,7 +216,7 @@ func (s *Server) setCheck(r *checkRunner, status, output string) {
 
 type result struct{ status, output string }
 
-// publishResult writes a check result to the catalog. The caller holds mu.
+// publishResult writes a check result to the catalog. The caller holds the turn and mu.
 func (s *Server) publishResult(service, id string, found result) {
 	x := s.state.services[service]
 	if x == nil {
@@ -229,7 +235,7 @@ func (s *Server) publishResult(service, id string, found result) {
 	s.wake()
 }
 
-// syncChecks writes the withheld results to the catalog. The caller holds mu.
+// syncChecks writes the withheld results to the catalog. The caller holds the turn and mu.
 func (s *Server) syncChecks() {
 	for id, found := range s.withheld {
 		if r := s.runners[id]; r != nil {
@@ -239,7 +245,7 @@ func (s *Server) syncChecks() {
 	clear(s.withheld)
 }
 
-// sortedServices returns the services sorted by ID. The caller holds mu.
+// sortedServices returns the services sorted by ID.
 func sortedServices(st *state) []*service {
 	var out []*service
 	for _, id := range slices.Sorted(maps.Keys(st.services)) {

@@ -20,6 +20,9 @@ const (
 	maxTTL           = 24 * time.Hour
 )
 
+// expiryRetry is the pause after the expiry of a session could not be saved.
+const expiryRetry = time.Second
+
 // session is immutable once stored.
 type session struct {
 	id        string
@@ -60,12 +63,14 @@ func (s *Server) sessionCreate(r *http.Request) reply {
 		return textReply(http.StatusInternalServerError, "%v", err)
 	}
 	x.id = id.String()
-	s.change(func(st *state) bool {
+	err = s.change(mutation{apply: func(st *state) bool {
 		x.index = st.index
 		st.sessions[x.id] = x
-		s.startTimer(x)
 		return true
-	})
+	}, then: func() { s.startTimer(x) }})
+	if err != nil {
+		return errorReply(err)
+	}
 	return jsonReply(map[string]string{"ID": x.id})
 }
 
@@ -116,32 +121,40 @@ func parseSession(body []byte) (*session, error) {
 
 // startTimer schedules the session to expire after Options.TTLFactor TTLs. The caller holds mu.
 func (s *Server) startTimer(x *session) {
-	if old := s.timers[x.id]; old != nil {
-		old.Stop()
-	}
-	if x.ttl <= 0 {
+	s.stopTimer(x.id)
+	if x.ttl <= 0 || s.life.Err() != nil {
 		return
 	}
 	var t *time.Timer
 	t = time.AfterFunc(x.ttl*time.Duration(s.opts.TTLFactor), func() {
-		s.change(func(st *state) bool {
-			// A renewal may have replaced the timer since it fired.
-			return s.timers[x.id] == t && s.endSession(st, x.id)
+		// A renewal may have replaced the timer since it fired.
+		err := s.change(mutation{
+			apply: func(st *state) bool { return s.timers[x.id] == t && st.endSession(x.id) },
+			then:  func() { s.stopTimer(x.id) },
 		})
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err != nil && s.timers[x.id] == t && s.life.Err() == nil {
+			t.Reset(expiryRetry)
+		}
 	})
 	s.timers[x.id] = t
 }
 
-// endSession removes a session, releases or deletes its keys according to its behavior, and starts
-// their lock-delays. The caller holds mu.
-func (s *Server) endSession(st *state, id string) bool {
-	x := st.sessions[id]
-	if x == nil {
-		return false
-	}
+// stopTimer cancels the expiry of a session. The caller holds mu.
+func (s *Server) stopTimer(id string) {
 	if t := s.timers[id]; t != nil {
 		t.Stop()
 		delete(s.timers, id)
+	}
+}
+
+// endSession removes a session, releases or deletes its keys according to its behavior, and starts
+// their lock-delays.
+func (st *state) endSession(id string) bool {
+	x := st.sessions[id]
+	if x == nil {
+		return false
 	}
 	delete(st.sessions, id)
 	for _, p := range st.list("") {
@@ -162,18 +175,35 @@ func (s *Server) endSession(st *state, id string) bool {
 
 func (s *Server) sessionRenew(r *http.Request) reply {
 	id := r.PathValue("id")
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x := s.state.sessions[id]
+	// Even a renewal that fails restarts the TTL, so that an outage of the backend ends no live client's session.
+	s.restartTTL(id)
+	if err := s.confirm(s.opts.MinTTL); err != nil {
+		return errorReply(err)
+	}
+	x := s.restartTTL(id) // its expiry may have been saved meanwhile
 	if x == nil {
 		return textReply(http.StatusNotFound, "Session id '%s' not found", id)
 	}
-	s.startTimer(x)
 	return jsonReply([]*api.SessionEntry{x.entry()})
 }
 
+// restartTTL returns the renewed session, or nil if there is none.
+func (s *Server) restartTTL(id string) *session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x := s.state.sessions[id]
+	if x != nil {
+		s.startTimer(x)
+	}
+	return x
+}
+
 func (s *Server) sessionDestroy(r *http.Request) reply {
-	s.change(func(st *state) bool { return s.endSession(st, r.PathValue("id")) })
+	id := r.PathValue("id")
+	err := s.change(mutation{apply: func(st *state) bool { return st.endSession(id) }, then: func() { s.stopTimer(id) }})
+	if err != nil {
+		return errorReply(err)
+	}
 	return jsonReply(true)
 }
 

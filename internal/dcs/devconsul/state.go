@@ -24,6 +24,8 @@ type state struct {
 	// tombstones holds the tombstone index of each deleted key, which advances the index of the key's
 	// prefixes.
 	tombstones map[string]uint64
+	// listFloor is the lowest index of a prefix. It stands for the tombstones that a durable server has dropped.
+	listFloor uint64
 	// kvIndex is the index of the last KV write.
 	kvIndex  uint64
 	sessions map[string]*session
@@ -157,7 +159,7 @@ func (st *state) listIndex(prefix string, entries []*api.KVPair) uint64 {
 	if index == 0 || prefix == "" {
 		return st.kvIndex
 	}
-	return index
+	return max(index, st.listFloor)
 }
 
 // lock stores p and locks it for p.Session. ok is false if another session holds the lock. problem

@@ -30,7 +30,18 @@ func (s *Server) txn(r *http.Request) reply {
 			return textReply(http.StatusBadRequest, "this stand-in supports only KV operations")
 		}
 	}
-	results, errs := s.runTxn(ops)
+	var results api.TxnResults
+	var errs api.TxnErrors
+	m := mutation{apply: func(st *state) bool {
+		results, errs = st.runTxn(ops)
+		return len(errs) == 0
+	}}
+	if r.URL.Query().Has("consistent") { // the client sets it only for reads
+		m.age = consistentAge
+	}
+	if err := s.change(m); err != nil {
+		return errorReply(err)
+	}
 	if len(errs) > 0 {
 		return jsonStatus(http.StatusConflict, api.TxnResponse{Errors: errs})
 	}
@@ -38,14 +49,11 @@ func (s *Server) txn(r *http.Request) reply {
 }
 
 // runTxn applies ops to a copy of the state and commits the copy only if all succeed.
-func (s *Server) runTxn(ops api.TxnOps) (api.TxnResults, api.TxnErrors) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.index++
+func (st *state) runTxn(ops api.TxnOps) (api.TxnResults, api.TxnErrors) {
 	var errs api.TxnErrors
 	now := time.Now()
 	for i, op := range ops {
-		if op.KV.Verb == api.KVLock && s.state.delayed(op.KV.Key, now) {
+		if op.KV.Verb == api.KVLock && st.delayed(op.KV.Key, now) {
 			errs = append(errs, &api.TxnError{
 				OpIndex: i, What: fmt.Sprintf("failed to lock key %q due to lock delay", op.KV.Key),
 			})
@@ -54,7 +62,7 @@ func (s *Server) runTxn(ops api.TxnOps) (api.TxnResults, api.TxnErrors) {
 	if len(errs) > 0 {
 		return nil, errs
 	}
-	try := s.state.clone()
+	try := st.clone()
 	var results api.TxnResults
 	for i, op := range ops {
 		entries, problem := try.step(op.KV)
@@ -68,9 +76,7 @@ func (s *Server) runTxn(ops api.TxnOps) (api.TxnResults, api.TxnErrors) {
 	if len(errs) > 0 {
 		return nil, errs
 	}
-	// Update in place: blocking queries would treat a new pointer as a restore.
-	*s.state = *try
-	s.wake()
+	*st = *try
 	return results, nil
 }
 

@@ -2,7 +2,6 @@
 package devconsultest
 
 import (
-	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -53,18 +52,4 @@ func InProcess(t testing.TB, o devconsul.Options) *consul.Client {
 
 // Direct is a transport that calls a devconsul handler in-process. It supports all faults except
 // Drop, which needs a connection.
-type Direct struct{ Handler http.Handler }
-
-// RoundTrip implements http.RoundTripper.
-func (d Direct) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	if r.Body == nil {
-		r.Body = http.NoBody
-	}
-	w := httptest.NewRecorder()
-	d.Handler.ServeHTTP(w, r)
-	if err := r.Context().Err(); err != nil {
-		return nil, err
-	}
-	return w.Result(), nil
-}
+type Direct = devconsul.Direct

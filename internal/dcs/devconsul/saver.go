@@ -1,0 +1,136 @@
+package devconsul
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// saveTimeout leaves a part of requestTimeout to find out whether an unanswered save was applied.
+	saveTimeout = 3 * time.Second
+	// maxBlob is below the size limit of a Kubernetes Secret. Keys and values cannot grow beyond
+	// fullBlob, so that sessions and deletions always fit.
+	maxBlob  = 1_000_000
+	fullBlob = 950_000
+)
+
+var (
+	errFenced = errors.New("another server has taken over the stored state")
+	errFull   = errors.New("the store is full")
+)
+
+// saver writes a server's state to its Backend. Except for confirmedWithin, its methods need the
+// server's turn.
+type saver struct {
+	backend Backend
+	// last is the stamp of the last attempt. saved is the sequence number of the last success, and size
+	// the size of that state.
+	last  stamp
+	saved uint64
+	size  int
+	// version is the blob's version at the last save or load.
+	version string
+	// inDoubt is set from a failed save until a successful one. The failed one may still be applied until
+	// the version changes.
+	inDoubt bool
+	// confirmed is the start of the last request that showed the blob to be this server's; nil if inDoubt.
+	confirmed atomic.Pointer[time.Time]
+}
+
+// save stores st, from which it may drop history. It returns errFenced if another server has written.
+func (v *saver) save(ctx context.Context, st *state) error {
+	if v.inDoubt {
+		if _, err := v.load(ctx); err != nil {
+			return err
+		}
+	}
+	v.last.sequence++
+	data, err := v.encode(st)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	err = v.write(ctx, data)
+	if errors.Is(err, ErrConflict) { // with an earlier attempt, or with an edit of the backend's metadata
+		err = v.write(ctx, data)
+	}
+	if v.inDoubt = err != nil; v.inDoubt {
+		v.confirmed.Store(nil)
+		return err
+	}
+	v.saved, v.size = v.last.sequence, st.size()
+	v.confirmed.Store(&began)
+	return nil
+}
+
+// encode returns st as a blob within the size limits.
+func (v *saver) encode(st *state) ([]byte, error) {
+	for {
+		data, err := encodeBlob(st, v.last)
+		switch {
+		case err != nil || len(data) <= fullBlob:
+			return data, err
+		case st.dropHistory():
+		case len(data) < maxBlob && st.size() <= v.size:
+			return data, nil
+		default:
+			return nil, fmt.Errorf("%w: this write would make it %d bytes after compression, and the limit is %d; "+
+				"remove groups, users or directives", errFull, len(data), fullBlob)
+		}
+	}
+}
+
+// write makes one attempt to save. After an error it loads the blob, which may be data after all.
+func (v *saver) write(ctx context.Context, data []byte) error {
+	limited, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	next, err := v.backend.Save(limited, data, v.version)
+	if err == nil {
+		v.version = next
+		return nil
+	}
+	switch found, loadErr := v.load(ctx); {
+	case errors.Is(loadErr, errFenced):
+		return loadErr
+	case found == v.last:
+		return nil
+	}
+	return fmt.Errorf("saving the state: %w", err)
+}
+
+// load updates the version, and returns the blob's stamp if the version changed. It returns errFenced if the blob is
+// another server's, was deleted, or was replaced with an older copy.
+func (v *saver) load(ctx context.Context) (stamp, error) {
+	data, version, err := v.backend.Load(ctx)
+	if err != nil {
+		return stamp{}, fmt.Errorf("loading the state: %w", err)
+	}
+	if version == v.version {
+		return stamp{}, nil
+	}
+	found, _, err := openBlob(data)
+	if err != nil || found.writer != v.last.writer || found.sequence < v.saved {
+		return stamp{}, errFenced
+	}
+	v.version = version
+	return found, nil
+}
+
+// confirm checks that the blob is still this server's.
+func (v *saver) confirm(ctx context.Context) error {
+	began := time.Now()
+	_, err := v.load(ctx)
+	if err == nil {
+		v.confirmed.Store(&began)
+	}
+	return err
+}
+
+// confirmedWithin reports whether the blob was this server's less than age ago.
+func (v *saver) confirmedWithin(age time.Duration) bool {
+	at := v.confirmed.Load()
+	return at != nil && time.Since(*at) < age
+}

@@ -1,0 +1,42 @@
+package devconsul
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"net/http"
+)
+
+// Transport returns a transport that connects a client to s in memory.
+func (s *Server) Transport() http.RoundTripper { return Direct{Handler: s.Handler()} }
+
+// Direct is a transport that calls a handler in the same process, and buffers its response.
+type Direct struct{ Handler http.Handler }
+
+// RoundTrip implements http.RoundTripper.
+func (d Direct) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	if r.Body == nil {
+		r.Body = http.NoBody
+	}
+	defer r.Body.Close()
+	w := &responseBuffer{header: http.Header{}}
+	d.Handler.ServeHTTP(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return &http.Response{
+		StatusCode: cmp.Or(w.status, http.StatusOK), Header: w.header, Request: r,
+		Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()),
+	}, nil
+}
+
+// responseBuffer is an http.ResponseWriter that keeps the response in memory.
+type responseBuffer struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (w *responseBuffer) Header() http.Header    { return w.header }
+func (w *responseBuffer) WriteHeader(status int) { w.status = cmp.Or(w.status, status) }
