@@ -1,0 +1,226 @@
+package v1alpha1
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/intstr"
+)
+
+// RedisGroup is a highly available Sentinel group or Redis Cluster.
+//
+// +kubebuilder:object:root=true
+// +kubebuilder:subresource:status
+// +kubebuilder:printcolumn:name=Ready,type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
+// +kubebuilder:printcolumn:name=Master,type=string,JSONPath=`.status.master`
+// +kubebuilder:printcolumn:name=Members,type=integer,JSONPath=`.status.members`
+// +kubebuilder:printcolumn:name=Health,type=string,JSONPath=`.status.health`
+// +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name=Progress,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Progressing")].message`
+// +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,28}[a-z0-9])?$')",message="metadata.name must be 1 to 30 lower-case letters, digits and hyphens, and start with a letter"
+type RedisGroup struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+
+	Spec   Spec   `json:"spec"`
+	Status Status `json:"status,omitempty"`
+}
+
+// RedisGroupList is a list of RedisGroups.
+//
+// +kubebuilder:object:root=true
+type RedisGroupList struct {
+	metav1.TypeMeta `json:",inline"`
+	metav1.ListMeta `json:"metadata,omitempty"`
+	Items           []RedisGroup `json:"items"`
+}
+
+// Spec is the desired state of the group.
+//
+// +kubebuilder:validation:XValidation:rule="self.topology == 'cluster' || !has(self.shards) && !has(self.replicas)",message="shards and replicas need topology: cluster; a Sentinel group has members"
+// +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.members)",message="members is not allowed in a cluster, which has shards and replicas"
+type Spec struct {
+	// Image of the engine, such as redis:8.0. A change replaces the pods one at a time.
+	// +kubebuilder:validation:MinLength=1
+	Image string `json:"image"`
+	// Engine in the image. Cannot be changed.
+	// +kubebuilder:validation:Enum=redis;valkey
+	// +kubebuilder:default=redis
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="engine cannot be changed; import into a new group"
+	Engine string `json:"engine,omitempty"`
+	// Topology of the group. Cannot be changed.
+	// +kubebuilder:validation:Enum=sentinel;cluster
+	// +kubebuilder:default=sentinel
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="topology cannot be changed; import into a new group"
+	Topology string `json:"topology,omitempty"`
+	// Number of servers in a Sentinel group, 3 by default.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=9
+	Members int `json:"members,omitempty"`
+	// Number of shards in a cluster, 3 by default.
+	// +kubebuilder:validation:Minimum=3
+	// +kubebuilder:validation:Maximum=30
+	Shards int `json:"shards,omitempty"`
+	// Number of replicas of each shard, 1 by default.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=3
+	Replicas int `json:"replicas,omitempty"`
+	// Number of proxies behind the group's Service.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:default=2
+	Proxies int32 `json:"proxies,omitempty"`
+	// Volume of each member. Cannot be changed.
+	// +kubebuilder:default={}
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="storage cannot be changed; resize the PersistentVolumeClaims instead"
+	Storage *Storage `json:"storage,omitempty"`
+	// CPU and memory of each member. A change replaces the pods one at a time.
+	Resources corev1.ResourceRequirements `json:"resources,omitempty"`
+	// Strategic merge patch for the pod template of the members, whose container is named redis. A change replaces
+	// the pods one at a time.
+	// +kubebuilder:pruning:PreserveUnknownFields
+	PodTemplate *runtime.RawExtension `json:"podTemplate,omitempty"`
+	// Strategic merge patch for the pod template of the proxies, whose container is named proxy.
+	// +kubebuilder:pruning:PreserveUnknownFields
+	ProxyTemplate *runtime.RawExtension `json:"proxyTemplate,omitempty"`
+	// Directives of redis.conf. Quote yes and no.
+	Config map[string]intstr.IntOrString `json:"config,omitempty"`
+	// Guarantee for acknowledged writes, fast by default.
+	// +kubebuilder:validation:Enum=fast;bounded;acknowledged
+	Durability string `json:"durability,omitempty"`
+	// Time after which an unresponsive master is replaced, 5s by default.
+	DownAfter Duration `json:"downAfter,omitempty"`
+	// Time for which the first restarted member must stay healthy before the others follow.
+	// +kubebuilder:default="30s"
+	Soak Duration `json:"soak,omitempty"`
+	// Your own password, instead of a generated one. A new value starts a rotation.
+	PasswordSecret *SecretKey `json:"passwordSecret,omitempty"`
+	// Time for which the old password stays valid in a rotation.
+	// +kubebuilder:default="24h"
+	PasswordGrace Duration `json:"passwordGrace,omitempty"`
+	// ACL users of applications.
+	// +listType=map
+	// +listMapKey=name
+	Users []User `json:"users,omitempty"`
+	// TLS mode. With on, the proxies also refuse plaintext clients. Quote the value.
+	// +kubebuilder:validation:Enum=off;both;on
+	TLS string `json:"tls,omitempty"`
+	// Scheduled backups.
+	Backup *Backup `json:"backup,omitempty"`
+	// Data that a new group starts with.
+	Init *Init `json:"init,omitempty"`
+	// What happens to the volumes, the key and the records when the resource is deleted.
+	// +kubebuilder:validation:Enum=Retain;Delete
+	// +kubebuilder:default=Retain
+	DeletionPolicy string `json:"deletionPolicy,omitempty"`
+}
+
+// Duration is a time such as 500ms, 5s or 1h30m. It is a string so that no stored value can fail to decode.
+//
+// +kubebuilder:validation:Pattern=`^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)){1,4}$`
+type Duration string
+
+// Storage describes a member's volume.
+type Storage struct {
+	// Size of the volume.
+	// +kubebuilder:default="1Gi"
+	Size *resource.Quantity `json:"size,omitempty"`
+	// StorageClass of the volume, instead of the default one.
+	StorageClassName *string `json:"storageClassName,omitempty"`
+}
+
+// SecretKey selects a value of a Secret in the resource's namespace.
+type SecretKey struct {
+	// Name of the Secret.
+	Name string `json:"name"`
+	// Key in the Secret.
+	// +kubebuilder:default=password
+	Key string `json:"key,omitempty"`
+}
+
+// User is an ACL user.
+type User struct {
+	// User name.
+	Name string `json:"name"`
+	// Command rules, such as +@read.
+	Commands []string `json:"commands"`
+	// Key patterns, such as ~cart:*.
+	Keys []string `json:"keys,omitempty"`
+	// Pub/Sub patterns, such as &news.
+	Channels []string `json:"channels,omitempty"`
+	// The user's own password, instead of a generated one. A new value starts a rotation.
+	PasswordSecret *SecretKey `json:"passwordSecret,omitempty"`
+}
+
+// Bucket is a backup store.
+type Bucket struct {
+	// Location, as s3://bucket/prefix, optionally with ?region=NAME or ?endpoint=URL.
+	// +kubebuilder:validation:Pattern=`^s3://.+`
+	URL string `json:"url"`
+	// Name of a Secret whose key credentials has the format of ~/.aws/credentials.
+	CredentialsSecret string `json:"credentialsSecret"`
+}
+
+// Backup is a backup schedule.
+type Backup struct {
+	Bucket `json:",inline"`
+	// Schedule in cron format.
+	// +kubebuilder:default="0 3 * * *"
+	Schedule string `json:"schedule,omitempty"`
+	// Number of backups to retain.
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:default=7
+	Keep int `json:"keep,omitempty"`
+}
+
+// Init is the source of a new group's data. The proxies start once it has been copied.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.restore) != has(self.__import__)",message="set either restore or import"
+type Init struct {
+	// Restores the newest backup.
+	Restore *Restore `json:"restore,omitempty"`
+	// Copies a running Redis, which then rejects writes.
+	Import *Import `json:"import,omitempty"`
+}
+
+// Restore selects a backup.
+type Restore struct {
+	Bucket `json:",inline"`
+	// Name of the RedisGroup that was backed up, if it differs. Its key Secret must exist in this namespace.
+	Of string `json:"of,omitempty"`
+}
+
+// Import selects a running Redis.
+type Import struct {
+	// Source, as redis://HOST:PORT or redis://SENTINEL:PORT/MASTER-NAME.
+	// +kubebuilder:validation:Pattern=`^rediss?://[^@]*$`
+	From string `json:"from"`
+	// Password of the source.
+	PasswordSecret *SecretKey `json:"passwordSecret,omitempty"`
+}
+
+// Condition types.
+const (
+	// Ready is true while the group passes verification and a proxy serves it.
+	Ready = "Ready"
+	// Progressing is true while the group differs from the spec. Its message says what it waits for.
+	Progressing = "Progressing"
+)
+
+// Status is the observed state of the group.
+type Status struct {
+	// Member that is the master or, in a cluster, all masters.
+	Master string `json:"master,omitempty"`
+	// Number of members whose server runs.
+	Members int `json:"members,omitempty"`
+	// State of the group, as in redfleet status.
+	Health string `json:"health,omitempty"`
+	// Hash of the image, resources and pod template for which a rollout was last started.
+	Revision string `json:"revision,omitempty"`
+	// Whether the group has served and has its initial data.
+	Initialized bool `json:"initialized,omitempty"`
+	// The conditions Ready and Progressing.
+	// +listType=map
+	// +listMapKey=type
+	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}

@@ -1,0 +1,480 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    controller-gen.kubebuilder.io/version: v0.23.0
+  name: redisgroups.redfleet.io
+spec:
+  group: redfleet.io
+  names:
+    kind: RedisGroup
+    listKind: RedisGroupList
+    plural: redisgroups
+    singular: redisgroup
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.master
+      name: Master
+      type: string
+    - jsonPath: .status.members
+      name: Members
+      type: integer
+    - jsonPath: .status.health
+      name: Health
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="Progressing")].message
+      name: Progress
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: RedisGroup is a highly available Sentinel group or Redis Cluster.
+        properties:
+          apiVersion:
+            description: |-
+              APIVersion defines the versioned schema of this representation of an object.
+              Servers should convert recognized schemas to the latest internal value, and
+              may reject unrecognized values.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            type: string
+          kind:
+            description: |-
+              Kind is a string value representing the REST resource this object represents.
+              Servers may infer this from the endpoint the client submits requests to.
+              Cannot be updated.
+              In CamelCase.
+              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Spec is the desired state of the group.
+            properties:
+              backup:
+                description: Scheduled backups.
+                properties:
+                  credentialsSecret:
+                    description: Name of a Secret whose key credentials has the format
+                      of ~/.aws/credentials.
+                    type: string
+                  keep:
+                    default: 7
+                    description: Number of backups to retain.
+                    minimum: 1
+                    type: integer
+                  schedule:
+                    default: 0 3 * * *
+                    description: Schedule in cron format.
+                    type: string
+                  url:
+                    description: Location, as s3://bucket/prefix, optionally with
+                      ?region=NAME or ?endpoint=URL.
+                    pattern: ^s3://.+
+                    type: string
+                required:
+                - credentialsSecret
+                - url
+                type: object
+              config:
+                additionalProperties:
+                  anyOf:
+                  - type: integer
+                  - type: string
+                  x-kubernetes-int-or-string: true
+                description: Directives of redis.conf. Quote yes and no.
+                type: object
+              deletionPolicy:
+                default: Retain
+                description: What happens to the volumes, the key and the records
+                  when the resource is deleted.
+                enum:
+                - Retain
+                - Delete
+                type: string
+              downAfter:
+                description: Time after which an unresponsive master is replaced,
+                  5s by default.
+                pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)){1,4}$
+                type: string
+              durability:
+                description: Guarantee for acknowledged writes, fast by default.
+                enum:
+                - fast
+                - bounded
+                - acknowledged
+                type: string
+              engine:
+                default: redis
+                description: Engine in the image. Cannot be changed.
+                enum:
+                - redis
+                - valkey
+                type: string
+                x-kubernetes-validations:
+                - message: engine cannot be changed; import into a new group
+                  rule: self == oldSelf
+              image:
+                description: Image of the engine, such as redis:8.0. A change replaces
+                  the pods one at a time.
+                minLength: 1
+                type: string
+              init:
+                description: Data that a new group starts with.
+                properties:
+                  import:
+                    description: Copies a running Redis, which then rejects writes.
+                    properties:
+                      from:
+                        description: Source, as redis://HOST:PORT or redis://SENTINEL:PORT/MASTER-NAME.
+                        pattern: ^rediss?://[^@]*$
+                        type: string
+                      passwordSecret:
+                        description: Password of the source.
+                        properties:
+                          key:
+                            default: password
+                            description: Key in the Secret.
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - from
+                    type: object
+                  restore:
+                    description: Restores the newest backup.
+                    properties:
+                      credentialsSecret:
+                        description: Name of a Secret whose key credentials has the
+                          format of ~/.aws/credentials.
+                        type: string
+                      of:
+                        description: Name of the RedisGroup that was backed up, if
+                          it differs. Its key Secret must exist in this namespace.
+                        type: string
+                      url:
+                        description: Location, as s3://bucket/prefix, optionally with
+                          ?region=NAME or ?endpoint=URL.
+                        pattern: ^s3://.+
+                        type: string
+                    required:
+                    - credentialsSecret
+                    - url
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: set either restore or import
+                  rule: has(self.restore) != has(self.__import__)
+              members:
+                description: Number of servers in a Sentinel group, 3 by default.
+                maximum: 9
+                minimum: 1
+                type: integer
+              passwordGrace:
+                default: 24h
+                description: Time for which the old password stays valid in a rotation.
+                pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)){1,4}$
+                type: string
+              passwordSecret:
+                description: Your own password, instead of a generated one. A new
+                  value starts a rotation.
+                properties:
+                  key:
+                    default: password
+                    description: Key in the Secret.
+                    type: string
+                  name:
+                    description: Name of the Secret.
+                    type: string
+                required:
+                - name
+                type: object
+              podTemplate:
+                description: |-
+                  Strategic merge patch for the pod template of the members, whose container is named redis. A change replaces
+                  the pods one at a time.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              proxies:
+                default: 2
+                description: Number of proxies behind the group's Service.
+                format: int32
+                minimum: 1
+                type: integer
+              proxyTemplate:
+                description: Strategic merge patch for the pod template of the proxies,
+                  whose container is named proxy.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              replicas:
+                description: Number of replicas of each shard, 1 by default.
+                maximum: 3
+                minimum: 1
+                type: integer
+              resources:
+                description: CPU and memory of each member. A change replaces the
+                  pods one at a time.
+                properties:
+                  claims:
+                    description: |-
+                      Claims lists the names of resources, defined in spec.resourceClaims,
+                      that are used by this container.
+
+                      This field depends on the
+                      DynamicResourceAllocation feature gate.
+
+                      This field is immutable. It can only be set for containers.
+                    items:
+                      description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                      properties:
+                        name:
+                          description: |-
+                            Name must match the name of one entry in pod.spec.resourceClaims of
+                            the Pod where this field is used. It makes that resource available
+                            inside a container.
+                          type: string
+                        request:
+                          description: |-
+                            Request is the name chosen for a request in the referenced claim.
+                            If empty, everything from the claim is made available, otherwise
+                            only the result of this request.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  limits:
+                    additionalProperties:
+                      anyOf:
+                      - type: integer
+                      - type: string
+                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                      x-kubernetes-int-or-string: true
+                    description: |-
+                      Limits describes the maximum amount of compute resources allowed.
+                      More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/
+                    type: object
+                  requests:
+                    additionalProperties:
+                      anyOf:
+                      - type: integer
+                      - type: string
+                      pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                      x-kubernetes-int-or-string: true
+                    description: |-
+                      Requests describes the minimum amount of compute resources required.
+                      If Requests is omitted for a container, it defaults to Limits if that is explicitly specified,
+                      otherwise to an implementation-defined value. Requests cannot exceed Limits.
+                      More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/
+                    type: object
+                type: object
+              shards:
+                description: Number of shards in a cluster, 3 by default.
+                maximum: 30
+                minimum: 3
+                type: integer
+              soak:
+                default: 30s
+                description: Time for which the first restarted member must stay healthy
+                  before the others follow.
+                pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)){1,4}$
+                type: string
+              storage:
+                default: {}
+                description: Volume of each member. Cannot be changed.
+                properties:
+                  size:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    default: 1Gi
+                    description: Size of the volume.
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                    x-kubernetes-int-or-string: true
+                  storageClassName:
+                    description: StorageClass of the volume, instead of the default
+                      one.
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: storage cannot be changed; resize the PersistentVolumeClaims
+                    instead
+                  rule: self == oldSelf
+              tls:
+                description: TLS mode. With on, the proxies also refuse plaintext
+                  clients. Quote the value.
+                enum:
+                - "off"
+                - both
+                - "on"
+                type: string
+              topology:
+                default: sentinel
+                description: Topology of the group. Cannot be changed.
+                enum:
+                - sentinel
+                - cluster
+                type: string
+                x-kubernetes-validations:
+                - message: topology cannot be changed; import into a new group
+                  rule: self == oldSelf
+              users:
+                description: ACL users of applications.
+                items:
+                  description: User is an ACL user.
+                  properties:
+                    channels:
+                      description: Pub/Sub patterns, such as &news.
+                      items:
+                        type: string
+                      type: array
+                    commands:
+                      description: Command rules, such as +@read.
+                      items:
+                        type: string
+                      type: array
+                    keys:
+                      description: Key patterns, such as ~cart:*.
+                      items:
+                        type: string
+                      type: array
+                    name:
+                      description: User name.
+                      type: string
+                    passwordSecret:
+                      description: The user's own password, instead of a generated
+                        one. A new value starts a rotation.
+                      properties:
+                        key:
+                          default: password
+                          description: Key in the Secret.
+                          type: string
+                        name:
+                          description: Name of the Secret.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                  required:
+                  - commands
+                  - name
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+            required:
+            - image
+            type: object
+            x-kubernetes-validations:
+            - message: 'shards and replicas need topology: cluster; a Sentinel group
+                has members'
+              rule: self.topology == 'cluster' || !has(self.shards) && !has(self.replicas)
+            - message: members is not allowed in a cluster, which has shards and replicas
+              rule: self.topology != 'cluster' || !has(self.members)
+          status:
+            description: Status is the observed state of the group.
+            properties:
+              conditions:
+                description: The conditions Ready and Progressing.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: |-
+                        lastTransitionTime is the last time the condition transitioned from one status to another.
+                        This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: |-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      description: |-
+                        observedGeneration represents the .metadata.generation that the condition was set based upon.
+                        For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date
+                        with respect to the current state of the instance.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    reason:
+                      description: |-
+                        reason contains a programmatic identifier indicating the reason for the condition's last transition.
+                        Producers of specific condition types may define expected values and meanings for this field,
+                        and whether the values are considered a guaranteed API.
+                        The value should be a CamelCase string.
+                        This field may not be empty.
+                      maxLength: 1024
+                      minLength: 1
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      maxLength: 316
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              health:
+                description: State of the group, as in redfleet status.
+                type: string
+              initialized:
+                description: Whether the group has served and has its initial data.
+                type: boolean
+              master:
+                description: Member that is the master or, in a cluster, all masters.
+                type: string
+              members:
+                description: Number of members whose server runs.
+                type: integer
+              revision:
+                description: Hash of the image, resources and pod template for which
+                  a rollout was last started.
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: metadata.name must be 1 to 30 lower-case letters, digits and hyphens,
+            and start with a letter
+          rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,28}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}

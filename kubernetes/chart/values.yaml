@@ -1,0 +1,11 @@
+# redfleet's image. `make image` builds it; push it to a registry that your nodes can reach.
+image: ""
+resources:
+  requests: {cpu: 50m, memory: 128Mi}
+nodeSelector: {}
+# Redis keeps serving without the operator, but switchovers need it, so it leaves a lost node early.
+tolerations:
+  - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+  - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+# Creates a PodMonitor for all members and proxies. Needs the Prometheus operator.
+podMonitor: false

@@ -1,0 +1,34 @@
+// Redfleet-operator runs RedisGroup resources. The chart in kubernetes/chart installs it.
+package main
+
+import (
+	"flag"
+	"log/slog"
+	"os"
+
+	"github.com/go-logr/logr"
+	"github.com/sirupsen/logrus"
+	"k8s.io/klog/v2"
+	"sigs.k8s.io/controller-runtime/pkg/client/config"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+	"sigs.k8s.io/controller-runtime/pkg/manager/signals"
+
+	"github.com/redfleet/redfleet/kubernetes/operator"
+)
+
+func main() {
+	o := operator.Options{Log: logrus.StandardLogger()}
+	flag.StringVar(&o.Image, "image", "", "redfleet's `image`, for proxies and init containers")
+	flag.StringVar(&o.OwnNamespace, "namespace", "", "the `namespace` of the operator's Lease and certificate")
+	flag.StringVar(&o.StoreAddress, "store-address", "", "the `host:port` of the Service in front of the operator")
+	if flag.Parse(); o.Image == "" || o.OwnNamespace == "" || o.StoreAddress == "" {
+		flag.Usage()
+		os.Exit(64)
+	}
+	logger := logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil))
+	log.SetLogger(logger)
+	klog.SetLogger(logger)
+	if err := operator.Run(signals.SetupSignalHandler(), config.GetConfigOrDie(), o); err != nil {
+		logrus.Fatal(err)
+	}
+}

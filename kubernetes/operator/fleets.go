@@ -1,0 +1,148 @@
+package operator
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/kubernetes/store"
+)
+
+// openFleet is a resource's store and coordinator. Only its reconciliation uses the fields from attempt on.
+type openFleet struct {
+	// identity changes with everything that the fleet was opened with.
+	identity string
+	target   admin.Fleet
+	key      secret.Key
+	handler  http.Handler
+	// ended is closed when the store was fenced or the coordinator failed.
+	ended <-chan struct{}
+	close func()
+
+	// attempt identifies the spec of the last apply, and failure is its error. It is retried at retryAt.
+	attempt string
+	failure error
+	retryAt time.Time
+	// revision is Status.Revision, which the cache may not show yet.
+	revision string
+}
+
+// fleets holds the open fleets.
+type fleets struct {
+	client client.Client
+	log    logrus.FieldLogger
+	// changed is called when a fleet's records change.
+	changed func(client.ObjectKey)
+	// open maps a resource's client.ObjectKey to its *openFleet.
+	open sync.Map
+}
+
+// storeOf returns the store for a Kubernetes user, or nil.
+func (fs *fleets) storeOf(user string) http.Handler {
+	account, isAccount := strings.CutPrefix(user, "system:serviceaccount:")
+	account, isOurs := strings.CutSuffix(account, accountSuffix)
+	namespace, name, _ := strings.Cut(account, ":")
+	if f, found := fs.open.Load(client.ObjectKey{Namespace: namespace, Name: name}); found && isAccount && isOurs {
+		return f.(*openFleet).handler
+	}
+	return nil
+}
+
+// get returns the group's fleet, which it opens if necessary.
+func (fs *fleets) get(ctx context.Context, g group, key secret.Key) (*openFleet, error) {
+	id, identity := client.ObjectKeyFromObject(g.RedisGroup), hash(g.UID, g.deletesData(), key.FileContent())
+	if found, ok := fs.open.Load(id); ok {
+		f := found.(*openFleet)
+		select {
+		case <-f.ended:
+		default:
+			if f.identity == identity {
+				return f, nil
+			}
+		}
+		fs.close(id)
+	}
+	f, err := fs.start(ctx, g, key)
+	if err != nil {
+		return nil, err
+	}
+	f.identity = identity
+	fs.open.Store(id, f)
+	return f, nil
+}
+
+func (fs *fleets) close(id client.ObjectKey) {
+	if f, found := fs.open.LoadAndDelete(id); found {
+		f.(*openFleet).close()
+	}
+}
+
+// closeAll releases every coordinator's lease, so that the next operator need not wait for it to expire.
+func (fs *fleets) closeAll() {
+	var closing sync.WaitGroup
+	for id := range fs.open.Range {
+		closing.Go(func() { fs.close(id.(client.ObjectKey)) })
+	}
+	closing.Wait()
+}
+
+func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFleet, err error) {
+	id, name := client.ObjectKeyFromObject(g.RedisGroup), g.Name
+	dir, err := os.MkdirTemp("", "fleet-") // the coordinator reads its key from a file
+	if err != nil {
+		return nil, err
+	}
+	keyFile := filepath.Join(dir, fleetKeyFile)
+	var server *devconsul.Server
+	if err = os.WriteFile(keyFile, key.FileContent(), 0o600); err == nil {
+		server, err = devconsul.Open(ctx, store.Secret{Client: fs.client, Meta: g.retainedMeta(name + "-state")}, devconsul.Options{})
+	}
+	if err != nil {
+		_ = os.RemoveAll(dir)
+		return nil, err
+	}
+	config := specfile.CoordinatorConfig{Fleet: name, Name: "operator", KeyFile: keyFile, Consul: specfile.ConsulConfig{Address: "store:8500"}}
+	records, _ := consul.New(consul.Options{Address: config.Consul.Address, Transport: server.Transport()}) // these options are valid
+	log := fs.log.WithField("resource", id.String())
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var all sync.WaitGroup
+	all.Go(func() {
+		defer stop()
+		if err := coordinator.Run(running, coordinator.Options{Config: config.WithDefaults(), Log: log, Transport: server.Transport()}); err != nil {
+			log.WithError(err).Error("the coordinator failed")
+		}
+	})
+	all.Go(func() { audit.Maintain(running, records, fleet.KeysOf(name), log) })
+	all.Go(func() {
+		_ = records.WatchPrefix(running, fleet.KeysOf(name).Prefix(), func([]consul.Entry) { fs.changed(id) })
+	})
+	all.Go(func() { _ = records.WatchSilent(running, name, func(map[string]fleet.MissedCheck) { fs.changed(id) }) })
+	all.Go(func() {
+		select {
+		case <-server.Fenced():
+			log.Warn("the Secret with the records was changed elsewhere; loading it again")
+			stop()
+			fs.changed(id)
+		case <-running.Done():
+		}
+	})
+	return &openFleet{
+		target: admin.Fleet{Name: name, Client: records, KeyFile: keyFile}, key: key, handler: server.Handler(), ended: running.Done(),
+		close: func() { stop(); all.Wait(); server.Close(); _ = os.RemoveAll(dir) },
+	}, nil
+}

@@ -1,0 +1,114 @@
+package operator
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
+)
+
+// parse returns the group shop with the CRD's defaults and the given fields.
+func parse(t *testing.T, spec string) group {
+	t.Helper()
+	g := group{&v1alpha1.RedisGroup{}, Options{Image: "redfleet:1", StoreAddress: "redfleet.ops.svc:8500"}}
+	g.Name, g.Namespace = "shop", "apps"
+	for _, text := range []string{"{image: 'redis:8', engine: redis, topology: sentinel, proxies: 2, storage: {size: 1Gi}, deletionPolicy: Retain}", "{" + spec + "}"} {
+		if err := yaml.UnmarshalStrict([]byte(text), &g.Spec); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return g
+}
+
+func TestValidateNamesTheField(t *testing.T) {
+	for spec, field := range map[string]string{
+		"":                                  "",
+		"members: 1":                        "",
+		"topology: cluster, tls: 'on'":      "",
+		"config: {databases: 4}":            "",
+		"config: {port: 1}":                 "spec.config.port: ",
+		"downAfter: 1ms":                    "spec.downAfter: ",
+		"topology: cluster, downAfter: 1ms": "spec.downAfter: ",
+		"users: [{name: default, commands: [+get]}]":           "spec.users[0].name: ",
+		"podTemplate: {spec: {nodeSelecter: {a: b}}}":          `spec.podTemplate: unknown field "spec.nodeSelecter"`,
+		"proxyTemplate: {spec: {containers: [{name: redis}]}}": "spec.proxyTemplate: ",
+		"podTemplate: {spec: {containers: [{name: redis}]}}":   "",
+		"podTemplate: {spec: {containers: [{name: [1, 2]}]}}":  "spec.podTemplate: ",
+	} {
+		err := parse(t, spec).validate()
+		if problem := invalid(""); (err != nil) != (field != "") || err != nil && (!errors.As(err, &problem) || !strings.HasPrefix(string(problem), field)) {
+			t.Errorf("%s: got %v, want %q", spec, err, field)
+		}
+	}
+}
+
+func TestWantedMembersOfACluster(t *testing.T) {
+	layout := &fleet.Layout{}
+	stored := fleet.GroupSpec{Name: "shop", Topology: fleet.Cluster, Shards: 4, Replicas: new(1)}
+	for n, seats := range [][]int{{0, 4}, {1, 7}, {2, 5}, {3, 6}} {
+		shard := fleet.Shard{Number: n + 1}
+		for _, m := range seats {
+			shard.Seats = append(shard.Seats, fleet.ShardMember{Node: fmt.Sprint("shop-", m)})
+			stored.Nodes = append(stored.Nodes, fmt.Sprint("shop-", m))
+		}
+		layout.Shards = append(layout.Shards, shard)
+	}
+	w := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{stored}}}, Groups: map[string]fleet.Group{"shop": {Cluster: layout}}}
+	for spec, want := range map[string]string{
+		"shards: 4":              "0 4 1 7 2 5 3 6",
+		"shards: 3":              "0 1 2 4 5 7",
+		"shards: 5":              "0 1 2 3 4 5 6 7 8 9",
+		"shards: 3, replicas: 2": "0 1 10 2 4 5 7 8 9",
+	} {
+		if got := strings.ReplaceAll(strings.Join(parse(t, "topology: cluster, "+spec).wantedMembers(w), " "), "shop-", ""); got != want {
+			t.Errorf("%s: got %s, want %s", spec, got, want)
+		}
+	}
+}
+
+func TestMemberGetsANewTemplateOnlyInItsTurn(t *testing.T) {
+	old := parse(t, "")
+	set, err := old.statefulSet("shop-0", "192.0.2.5", 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	upgraded, changed := parse(t, "members: 5, config: {maxmemory: 1gb}"), parse(t, "image: 'redis:9'")
+	upgraded.Image = "redfleet:2"
+	for name, c := range map[string]struct {
+		g                 group
+		address           string
+		restart           int
+		unprotected, want bool
+	}{
+		"a new operator and new directives": {upgraded, "192.0.2.5", 2, true, false},
+		"a new image, before its turn":      {changed, "192.0.2.5", 2, false, false},
+		"its turn":                          {changed, "192.0.2.5", 3, false, true},
+		"a new image for a stuck pod":       {changed, "192.0.2.5", 2, true, true},
+		"a new Service":                     {old, "192.0.2.6", 2, false, true},
+	} {
+		if got := needsTemplate(set.Spec.Template, c.g.revision(), c.address, c.restart, c.unprotected); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
+func TestPodTemplateCannotChangeTheOperatorsLabels(t *testing.T) {
+	g := parse(t, `backup: {url: "s3://b", credentialsSecret: s3}, podTemplate: {metadata: {labels: {team: a, redfleet.io/member: x}, annotations: null},
+		spec: {containers: [{name: log, image: log}]}}`)
+	set, err := g.statefulSet("shop-0", "", 0)
+	if pod := set.Spec.Template; err != nil || pod.Labels["team"] != "a" || pod.Labels[labelMember] != "shop-0" || pod.Annotations[annotationRevision] == "" ||
+		len(pod.Spec.Containers) != 2 {
+		t.Errorf("got %v and %+v", err, pod)
+	}
+	job, err := g.backupCronJob()
+	if pod := job.Spec.JobTemplate.Spec.Template; err != nil || slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == "log" }) {
+		t.Errorf("a Job has the sidecar: %v, %+v", err, pod)
+	}
+}

@@ -1,0 +1,197 @@
+package operator
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
+	strictjson "sigs.k8s.io/json"
+
+	"github.com/redfleet/redfleet/kubernetes/store"
+)
+
+const (
+	// engineUser is the user of the stock Redis and Valkey images.
+	engineUser = 999
+	// binary is where the init container puts redfleet in a pod with the engine's image.
+	binary = "/redfleet/redfleet"
+	// stopSeconds covers a switchover and the server's last snapshot.
+	stopSeconds = 120
+)
+
+// pod returns what all of the group's pods share: the restricted security profile, and access to the records. key is
+// the entry of the key Secret that the pod gets.
+func (g group) pod(component, key string, c corev1.Container, env map[string]string) corev1.PodTemplateSpec {
+	address, ca, token := "https://"+g.StoreAddress, "/etc/redfleet/"+caFile, "/etc/redfleet/token"
+	all := map[string]string{
+		"REDFLEET_FLEET": g.Name, "REDFLEET_KEY_FILE": "/etc/redfleet/" + key,
+		"REDFLEET_CONSUL_ADDRESS": address, "REDFLEET_CONSUL_CA_FILE": ca, "REDFLEET_CONSUL_TOKEN_FILE": token,
+		"CONSUL_HTTP_ADDR": address, "CONSUL_CACERT": ca, "CONSUL_HTTP_TOKEN_FILE": token,
+	}
+	maps.Copy(all, env)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		c.Env = append(c.Env, corev1.EnvVar{Name: name, Value: all[name]})
+	}
+	c.SecurityContext, c.TerminationMessagePolicy = restricted(), corev1.TerminationMessageFallbackToLogsOnError
+	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: "access", MountPath: "/etc/redfleet", ReadOnly: true},
+		corev1.VolumeMount{Name: "tmp", MountPath: "/tmp"})
+	access := corev1.ProjectedVolumeSource{DefaultMode: new(int32(0o440)), Sources: []corev1.VolumeProjection{
+		{Secret: secretFiles(g.keySecret(), corev1.KeyToPath{Key: key, Path: key}, corev1.KeyToPath{Key: caFile, Path: caFile})},
+		{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Audience: store.Audience, Path: "token", ExpirationSeconds: new(int64(24 * 3600))}},
+	}}
+	return corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: g.labels(component)}, Spec: corev1.PodSpec{
+		Containers: []corev1.Container{c}, ServiceAccountName: g.account(), AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false),
+		Volumes: []corev1.Volume{{Name: "access", VolumeSource: corev1.VolumeSource{Projected: &access}}, emptyDir("tmp")},
+		SecurityContext: &corev1.PodSecurityContext{
+			RunAsNonRoot: new(true), RunAsUser: new(int64(engineUser)), RunAsGroup: new(int64(engineUser)), FSGroup: new(int64(engineUser)),
+			FSGroupChangePolicy: new(corev1.FSGroupChangeOnRootMismatch), SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+		},
+	}}
+}
+
+// enginePod returns a pod that runs redfleet in the engine's image.
+func (g group) enginePod(component string, c corev1.Container, env map[string]string) corev1.PodTemplateSpec {
+	shared := corev1.VolumeMount{Name: "redfleet", MountPath: "/redfleet"}
+	c.Name, c.Image, c.Resources, c.VolumeMounts = "redis", g.Spec.Image, g.Spec.Resources, append(c.VolumeMounts, shared)
+	t := g.pod(component, fleetKeyFile, c, env)
+	shared.MountPath = "/install"
+	t.Spec.Volumes = append(t.Spec.Volumes, emptyDir(shared.Name))
+	t.Spec.InitContainers = []corev1.Container{{Name: "install", Image: g.Image, Args: []string{"run", "--install", shared.MountPath},
+		Resources: g.Spec.Resources, SecurityContext: restricted(), VolumeMounts: []corev1.VolumeMount{shared}}}
+	return t
+}
+
+// statefulSet returns a member. Its agent announces address, and restarts its server only up to the number restart.
+func (g group) statefulSet(member, address string, restart int) (*appsv1.StatefulSet, error) {
+	t := g.enginePod(componentMember, corev1.Container{
+		Command:        []string{binary, "run"},
+		Env:            []corev1.EnvVar{fromField("POD_IP", "status.podIP"), fromField("REDFLEET_ZONE", "spec.nodeName")},
+		Ports:          []corev1.ContainerPort{{Name: "redis", ContainerPort: redisPort}, {Name: "metrics", ContainerPort: agentPort}},
+		VolumeMounts:   []corev1.VolumeMount{{Name: "data", MountPath: "/data"}},
+		LivenessProbe:  probe("/live", agentPort, 10, 6),
+		ReadinessProbe: probe("/ready", agentPort, 2, 2),
+	}, map[string]string{
+		"REDFLEET_NODE": member, "REDFLEET_ADDRESS": address, "REDFLEET_BIND": "0.0.0.0", "REDFLEET_HTTP": fmt.Sprint("$(POD_IP):", agentPort),
+		"REDFLEET_DATA_DIR": "/data/redfleet", "REDFLEET_RESTART_LIMIT": strconv.Itoa(restart),
+	})
+	t.Spec.TerminationGracePeriodSeconds = new(int64(stopSeconds))
+	spread(&t)
+	t.Labels[labelMember] = member
+	t.Annotations = map[string]string{annotationRevision: g.revision(), annotationRestart: strconv.Itoa(restart),
+		"kubectl.kubernetes.io/default-container": "redis"}
+	selector := &metav1.LabelSelector{MatchLabels: maps.Clone(t.Labels)}
+	claim := corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "data"}, Spec: corev1.PersistentVolumeClaimSpec{
+		AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, StorageClassName: g.Spec.Storage.StorageClassName,
+		Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *g.Spec.Storage.Size}},
+	}}
+	err := merge(&t, g.Spec.PodTemplate, "spec.podTemplate")
+	return &appsv1.StatefulSet{ObjectMeta: g.meta(member, componentMember), Spec: appsv1.StatefulSetSpec{
+		Replicas: new(int32(1)), ServiceName: member, Selector: selector, Template: t, VolumeClaimTemplates: []corev1.PersistentVolumeClaim{claim},
+		UpdateStrategy: appsv1.StatefulSetUpdateStrategy{Type: appsv1.OnDeleteStatefulSetStrategyType}, PersistentVolumeClaimRetentionPolicy: g.claimRetention(),
+	}}, err
+}
+
+func (g group) claimRetention() *appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy {
+	return &appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{
+		WhenDeleted: appsv1.PersistentVolumeClaimRetentionPolicyType(g.Spec.DeletionPolicy), WhenScaled: appsv1.RetainPersistentVolumeClaimRetentionPolicyType}
+}
+
+// proxyDeployment returns the proxies. They refuse plaintext if tlsOnly is set.
+func (g group) proxyDeployment(tlsOnly bool) (*appsv1.Deployment, error) {
+	env := map[string]string{"REDFLEET_BIND": "0.0.0.0", "REDFLEET_HOSTNAME": g.host(), "REDFLEET_STATE_DIR": "/tmp/state", "REDFLEET_IN_DOUBT": "close"}
+	if tlsOnly {
+		env["REDFLEET_TLS"] = "on"
+	}
+	t := g.pod(componentProxy, proxyKeyFile, corev1.Container{
+		Name: "proxy", Image: g.Image, Args: []string{"run", "proxy"},
+		Env:            []corev1.EnvVar{fromField("REDFLEET_NAME", "metadata.name"), fromField("REDFLEET_ADDRESS", "status.podIP")},
+		Ports:          []corev1.ContainerPort{{Name: "metrics", ContainerPort: proxyHTTPPort}},
+		ReadinessProbe: probe("/ready", proxyHTTPPort, 1, 5),
+		Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{
+			corev1.ResourceCPU: resource.MustParse("10m"), corev1.ResourceMemory: resource.MustParse("32Mi")}},
+		// New connections arrive until every node has removed the pod from the Service.
+		Lifecycle: &corev1.Lifecycle{PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: 3}}},
+	}, env)
+	spread(&t)
+	t.Labels[labelReachable] = "true"
+	err := merge(&t, g.Spec.ProxyTemplate, "spec.proxyTemplate")
+	return &appsv1.Deployment{ObjectMeta: g.meta(g.Name+"-proxy", componentProxy), Spec: appsv1.DeploymentSpec{
+		Replicas: new(g.Spec.Proxies), Selector: &metav1.LabelSelector{MatchLabels: g.labels(componentProxy)}, Template: t}}, err
+}
+
+// spread prefers different nodes and zones for pods with the template's labels. It is no requirement, so that a group
+// also runs on a cluster of one node.
+func spread(t *corev1.PodTemplateSpec) {
+	peers := &metav1.LabelSelector{MatchLabels: maps.Clone(t.Labels)}
+	t.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{
+		{Weight: 100, PodAffinityTerm: corev1.PodAffinityTerm{LabelSelector: peers, TopologyKey: corev1.LabelHostname}}}}}
+	t.Spec.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{
+		{MaxSkew: 1, TopologyKey: corev1.LabelTopologyZone, WhenUnsatisfiable: corev1.ScheduleAnyway, LabelSelector: peers}}
+}
+
+// merge applies a user's strategic merge patch to t. Unknown fields are errors.
+func merge(t *corev1.PodTemplateSpec, patch *runtime.RawExtension, field string) error {
+	if patch == nil {
+		return nil
+	}
+	text, err := json.Marshal(t)
+	if err == nil {
+		text, err = strategicpatch.StrategicMergePatch(text, patch.Raw, t)
+	}
+	var merged corev1.PodTemplateSpec
+	var unknown []error
+	if err == nil {
+		unknown, err = strictjson.UnmarshalStrict(text, &merged)
+	}
+	if len(unknown) > 0 {
+		err = unknown[0]
+	}
+	if err != nil {
+		return invalid(field + ": " + err.Error())
+	}
+	if i := slices.IndexFunc(merged.Spec.Containers, func(c corev1.Container) bool { return c.Image == "" }); i >= 0 {
+		return invalid(fmt.Sprintf("%s: the container %q has no image; redfleet's container is named %s", field, merged.Spec.Containers[i].Name, t.Spec.Containers[0].Name))
+	}
+	for _, own := range []struct {
+		from map[string]string
+		into *map[string]string
+	}{{t.Labels, &merged.Labels}, {t.Annotations, &merged.Annotations}} { // the operator relies on these
+		if *own.into == nil {
+			*own.into = map[string]string{}
+		}
+		maps.Copy(*own.into, own.from)
+	}
+	*t = merged
+	return nil
+}
+
+func restricted() *corev1.SecurityContext {
+	return &corev1.SecurityContext{AllowPrivilegeEscalation: new(false), ReadOnlyRootFilesystem: new(true),
+		Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}}}
+}
+
+func probe(path string, port, period, failures int32) *corev1.Probe {
+	return &corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: path, Port: intstr.FromInt32(port)}},
+		PeriodSeconds: period, FailureThreshold: failures, TimeoutSeconds: 3}
+}
+
+func fromField(name, path string) corev1.EnvVar {
+	return corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: path}}}
+}
+
+func emptyDir(name string) corev1.Volume {
+	return corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}
+}
+
+func secretFiles(name string, files ...corev1.KeyToPath) *corev1.SecretProjection {
+	return &corev1.SecretProjection{LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: files}
+}

@@ -1,0 +1,267 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
+)
+
+const (
+	// retryDelay is the delay after a failure. idleInterval bounds the time between passes, since reports age.
+	retryDelay   = 5 * time.Second
+	idleInterval = time.Minute
+)
+
+// pass is one reconciliation of one resource.
+type pass struct {
+	*operator
+	g     group
+	fleet *openFleet
+	state fleet.State
+	// members are those that the spec needs. passwords and current hold the wanted and the valid passwords.
+	members            []string
+	passwords, current map[string]string
+	// waits lists what keeps the group from matching the spec.
+	waits []string
+}
+
+// Reconcile implements reconcile.Reconciler.
+func (o *operator) Reconcile(ctx context.Context, r reconcile.Request) (reconcile.Result, error) {
+	var resource v1alpha1.RedisGroup
+	err := o.cached.Get(ctx, r.NamespacedName, &resource)
+	if apierrors.IsNotFound(err) || resource.DeletionTimestamp != nil {
+		o.fleets.close(r.NamespacedName)
+		return reconcile.Result{}, nil
+	} else if err != nil {
+		return reconcile.Result{}, err
+	}
+	p := &pass{operator: o, g: group{resource.DeepCopy(), o.Options}}
+	failure := p.run(ctx)
+	if err := p.report(ctx, &resource, failure); apierrors.IsConflict(err) { // the cache lags
+		return reconcile.Result{RequeueAfter: 100 * time.Millisecond}, nil
+	} else if err != nil {
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	if failure != nil {
+		return reconcile.Result{RequeueAfter: retryDelay}, nil
+	}
+	return reconcile.Result{RequeueAfter: idleInterval}, nil
+}
+
+func (p *pass) run(ctx context.Context) (err error) {
+	problem := p.g.validate()
+	if problem == nil {
+		p.passwords, problem = p.readPasswords(ctx)
+	}
+	if problem != nil && p.g.Status.Health == "" {
+		return problem
+	}
+	// An existing group needs its store and coordinator even while its resource is invalid.
+	key, err := p.ensureKey(ctx)
+	if err != nil {
+		return err
+	}
+	f, err := p.fleets.get(ctx, p.g, key)
+	if err != nil {
+		return err
+	}
+	if p.state, err = records.LoadState(ctx, f.target.Client, p.g.Name, time.Now(), true); err != nil {
+		return err
+	}
+	if p.fleet = f; problem != nil {
+		return problem
+	}
+	p.members, p.current = p.g.wantedMembers(p.state), p.currentPasswords(ctx)
+	if _, err := ensure(ctx, p.operator, &corev1.ServiceAccount{ObjectMeta: p.g.meta(p.g.account(), "")}); err != nil {
+		return err
+	}
+	// A refused change must not keep the other objects from being maintained.
+	return errors.Join(p.changeGroup(ctx), p.rotatePasswords(ctx), p.publishConnection(ctx), p.ensureBudgets(ctx), p.serveClients(ctx), p.scheduleBackups(ctx))
+}
+
+// changeGroup brings the members and the fleet's spec in line with the resource.
+func (p *pass) changeGroup(ctx context.Context) error {
+	outdated, err := p.ensureMembers(ctx)
+	if err != nil {
+		return err
+	}
+	if applied, err := p.apply(ctx); !applied {
+		return err
+	}
+	return errors.Join(p.startRollout(ctx, outdated), p.removeMembers(ctx))
+}
+
+// admin returns a client for commands, which reads the password files of the spec from passwords.
+func (p *pass) admin(passwords map[string]string) *admin.Client {
+	var agents []string
+	for _, node := range slices.Sorted(maps.Keys(p.state.Reports)) {
+		if r := p.state.Reports[node]; r.Alive && p.state.WhyUnresponsive(node) == "" {
+			agents = append(agents, cmp.Or(r.Report.HTTP, net.JoinHostPort(r.Report.Address, strconv.Itoa(agentPort))))
+		}
+	}
+	return &admin.Client{Target: p.fleet.target, Caller: admin.Caller{Name: "operator", Via: "kubernetes"}, FindEngine: directives.Finder(p.fleet.key, agents),
+		Files: func(path string) ([]byte, error) {
+			if password, known := passwords[path]; known {
+				return []byte(password), nil
+			}
+			return nil, fs.ErrNotExist
+		}}
+}
+
+// problems is a UI that collects the errors in a spec.
+type problems struct {
+	admin.Unattended
+	found []string
+}
+
+func (ui *problems) Progress(text string) {
+	if problem, isError := strings.CutPrefix(text, "error: "); isError {
+		ui.found = append(ui.found, problem)
+	}
+}
+
+// apply applies the spec once for each version, and reports whether the fleet has it.
+func (p *pass) apply(ctx context.Context) (bool, error) {
+	spec, err := p.g.fleetSpec(p.members)
+	if err != nil {
+		return false, err
+	}
+	f, attempt := p.fleet, hash(p.g.UID, p.g.Generation, spec, p.passwords)
+	if f.attempt == attempt && (f.failure == nil || time.Now().Before(f.retryAt)) {
+		return f.failure == nil, f.failure
+	}
+	for _, member := range p.members {
+		if !p.state.Reports[member].Alive && !p.runsInstances(member) {
+			p.waitFor("the agent of " + member)
+			return false, nil
+		}
+	}
+	passwords := maps.Clone(p.passwords)
+	if p.serving() { // only a rotation can change a password that is in use
+		maps.Copy(passwords, p.current)
+	}
+	r, ui := param.Defaults[admin.ApplyRequest](), &problems{}
+	r.Source, r.Soak, r.Yes = admin.Source{File: specName, Spec: &spec}, duration(p.g.Spec.Soak), true
+	result, err := p.admin(passwords).Apply(ctx, r, ui)
+	if err != nil && len(ui.found) > 0 {
+		err = invalidSpec(ui.found)
+	}
+	f.attempt, f.failure, f.retryAt = attempt, err, time.Now().Add(retryDelay)
+	if err == nil && result.Changed {
+		p.started("Apply", "the change of the spec") // the state of this pass is now outdated
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// serveClients copies the initial data, and then starts the proxies.
+func (p *pass) serveClients(ctx context.Context) error {
+	if _, err := ensure(ctx, p.operator, p.g.clientService()); err != nil {
+		return err
+	}
+	if p.g.Spec.Init != nil && !p.g.Status.Initialized {
+		if done, err := p.copyInitialData(ctx); !done {
+			return err
+		}
+	}
+	p.g.Status.Initialized = p.g.Status.Initialized || p.serving()
+	want, err := p.g.proxyDeployment(p.tlsOnly())
+	if err != nil {
+		return err
+	}
+	d, err := ensure(ctx, p.operator, want)
+	if err != nil {
+		return err
+	}
+	if d.Status.ObservedGeneration < d.Generation || d.Status.UpdatedReplicas < p.g.Spec.Proxies || d.Status.ReadyReplicas < p.g.Spec.Proxies {
+		p.waitFor("the proxies")
+	}
+	return p.forgetProxies(ctx)
+}
+
+func (p *pass) copyInitialData(ctx context.Context) (done bool, _ error) {
+	if !p.serving() {
+		return false, nil
+	}
+	job, err := p.g.initJob()
+	if err != nil {
+		return false, err
+	}
+	if err = p.cached.Get(ctx, client.ObjectKeyFromObject(job), job); apierrors.IsNotFound(err) { // a Job cannot be changed
+		_, err = ensure(ctx, p.operator, job)
+	}
+	if slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed }) {
+		return false, fmt.Errorf("spec.init failed; see kubectl logs job/%s, then correct the spec or delete the Job to retry", job.Name)
+	}
+	if job.Status.Succeeded == 0 {
+		p.waitFor("Job " + job.Name + " to copy the initial data")
+	}
+	return job.Status.Succeeded > 0, err
+}
+
+func (p *pass) scheduleBackups(ctx context.Context) error {
+	if p.g.Spec.Backup == nil {
+		return p.prune(ctx, &batchv1.CronJobList{}, componentJob)
+	}
+	if !p.g.Status.Initialized { // a backup of the empty group would become the newest
+		return nil
+	}
+	job, err := p.g.backupCronJob()
+	if err == nil {
+		_, err = ensure(ctx, p.operator, job)
+	}
+	return err
+}
+
+func (p *pass) ensureBudgets(ctx context.Context) error {
+	var names []string
+	for _, budget := range p.g.budgets(p.state.Groups[p.g.Name].Cluster) {
+		if _, err := ensure(ctx, p.operator, budget); err != nil {
+			return err
+		}
+		names = append(names, budget.Name)
+	}
+	return p.prune(ctx, &policyv1.PodDisruptionBudgetList{}, "", names...)
+}
+
+func (p *pass) serving() bool { return p.state.Groups[p.g.Name].Phase == fleet.PhaseServing }
+
+// tlsOnly reports whether the group has completed a change to TLS only, and the spec still asks for it.
+func (p *pass) tlsOnly() bool {
+	return p.g.Spec.TLS == string(fleet.TLSOn) && p.state.Groups[p.g.Name].TLS.Stage == fleet.TLSOn
+}
+
+func (p *pass) isOpen(matches func(fleet.Operation) bool) bool {
+	return slices.ContainsFunc(operation.Open(p.state), matches)
+}
+
+func (p *pass) waitFor(what string) { p.waits = append(p.waits, "waiting for "+what) }
+
+// started records an Event for a change that has begun.
+func (p *pass) started(action, what string) {
+	p.events.Eventf(p.g.RedisGroup, nil, corev1.EventTypeNormal, action, action, "Started %s", what)
+	p.waitFor(what)
+}

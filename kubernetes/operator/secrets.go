@@ -1,0 +1,148 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// secrets reads Secrets on demand and again after a change, so that the operator holds only those that it uses.
+type secrets struct {
+	cached, live client.Client
+	// read maps a client.ObjectKey to its *corev1.Secret.
+	read sync.Map
+}
+
+func (s *secrets) get(ctx context.Context, id client.ObjectKey, into *corev1.Secret) error {
+	current := metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}}
+	if known, ok := s.read.Load(id); ok && s.cached.Get(ctx, id, &current) == nil && current.ResourceVersion == known.(*corev1.Secret).ResourceVersion {
+		known.(*corev1.Secret).DeepCopyInto(into)
+		return nil
+	}
+	s.read.Delete(id)
+	if err := s.live.Get(ctx, id, into); err != nil {
+		return err
+	}
+	s.read.Store(id, into.DeepCopy())
+	return nil
+}
+
+// ensureKey returns the fleet key, which it generates for a new group.
+func (p *pass) ensureKey(ctx context.Context) (key secret.Key, err error) {
+	var found corev1.Secret
+	name := p.g.keySecret()
+	switch err = p.secrets.get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: name}, &found); {
+	case apierrors.IsNotFound(err) && p.g.Status.Health != "":
+		return key, fmt.Errorf("Secret %s is missing, and the group's passwords cannot be decrypted without it; restore it from your copy", name)
+	case apierrors.IsNotFound(err):
+		key, err = secret.GenerateKey()
+		key = key.ForFleet(p.g.Name)
+	case err == nil:
+		key, err = secret.ParseKey("Secret "+name, found.Data[fleetKeyFile])
+	}
+	if err != nil {
+		return key, err
+	}
+	proxyKey, err := key.OfProxy([]string{p.g.Name})
+	if err == nil {
+		_, err = ensure(ctx, p.operator, &corev1.Secret{ObjectMeta: p.g.retainedMeta(name),
+			Data: map[string][]byte{fleetKeyFile: key.FileContent(), proxyKeyFile: proxyKey.FileContent(), caFile: p.ca}})
+	}
+	return key, err
+}
+
+// readPasswords returns the passwords in the user's own Secrets, by passwordPath.
+func (p *pass) readPasswords(ctx context.Context) (map[string]string, error) {
+	passwords, all := map[string]string{}, p.g.passwordSecrets()
+	for _, user := range slices.Sorted(maps.Keys(all)) {
+		from, field := all[user], "spec.passwordSecret"
+		if from == nil {
+			continue
+		}
+		if user != "" {
+			field = "spec.users[" + user + "].passwordSecret"
+		}
+		var s corev1.Secret
+		err := p.secrets.get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: from.Name}, &s)
+		if client.IgnoreNotFound(err) != nil {
+			return nil, err
+		}
+		if _, found := s.Data[from.Key]; !found {
+			return nil, invalid(fmt.Sprintf("%s: there is no Secret %s with the key %s", field, from.Name, from.Key))
+		}
+		password, err := secret.Files(func(string) ([]byte, error) { return s.Data[from.Key], nil }).Password("Secret " + from.Name)
+		if err != nil {
+			return nil, invalid(field + ": " + err.Error())
+		}
+		passwords[passwordPath(user)] = password.Reveal()
+	}
+	return passwords, nil
+}
+
+// currentPasswords returns the passwords that all servers accept, by passwordPath. It lacks those not yet in use.
+func (p *pass) currentPasswords(ctx context.Context) map[string]string {
+	passwords := map[string]string{}
+	for user := range p.g.passwordSecrets() {
+		if c, err := p.admin(nil).CredentialsShow(ctx, admin.CredentialsShowRequest{Group: p.g.Name, User: user}, admin.Unattended{}); err == nil {
+			passwords[passwordPath(user)] = c.Password
+		}
+	}
+	return passwords
+}
+
+// rotatePasswords starts a rotation for each password whose Secret has changed.
+func (p *pass) rotatePasswords(ctx context.Context) error {
+	for _, user := range slices.Sorted(maps.Keys(p.g.passwordSecrets())) {
+		path := passwordPath(user)
+		if want, now := p.passwords[path], p.current[path]; want == "" || now == "" || want == now || !p.serving() {
+			continue
+		}
+		if p.isOpen(func(r fleet.Operation) bool { return r.Rotates() && r.Rotation.User == user }) {
+			p.waitFor("the rotation of a password")
+			continue
+		}
+		r := param.Defaults[admin.CredentialsRotateRequest]()
+		r.Group, r.User, r.Grace, r.PasswordFile, r.Yes = p.g.Name, user, duration(p.g.Spec.PasswordGrace), path, true
+		if _, err := p.admin(p.passwords).CredentialsRotate(ctx, r, admin.Unattended{}); err != nil {
+			return err
+		}
+		p.started("RotatePassword", "the rotation of a password")
+	}
+	return nil
+}
+
+// publishConnection writes the Secret for applications.
+func (p *pass) publishConnection(ctx context.Context) error {
+	password := p.current[passwordPath("")]
+	if password == "" {
+		return nil
+	}
+	port := strconv.Itoa(redisPort)
+	uri := url.URL{Scheme: "redis", User: url.UserPassword("default", password), Host: net.JoinHostPort(p.g.host(), port)}
+	if p.tlsOnly() {
+		uri.Scheme = "rediss"
+	}
+	data := map[string][]byte{"host": []byte(p.g.host()), "port": []byte(port), "password": []byte(password), "uri": []byte(uri.String())}
+	for _, u := range p.g.Spec.Users {
+		if own := p.current[passwordPath(u.Name)]; own != "" {
+			data["password."+u.Name] = []byte(own)
+		}
+	}
+	_, err := ensure(ctx, p.operator, &corev1.Secret{ObjectMeta: p.g.meta(p.g.Name, ""), Data: data})
+	return err
+}

@@ -1,0 +1,55 @@
+package operator
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// memberService returns the Service whose address a member announces. It outlives the member's pods, so peers never
+// see an address change or wait for DNS.
+func (g group) memberService(member string) *corev1.Service {
+	return &corev1.Service{ObjectMeta: g.meta(member, componentMember), Spec: corev1.ServiceSpec{
+		Selector: map[string]string{labelMember: member}, PublishNotReadyAddresses: true,
+		Ports: []corev1.ServicePort{port("redis", redisPort, redisPort), port("tls", 6879, 6879), port("bus", 16379, 16379),
+			port("tls-bus", 16879, 16879), port("sentinel", 26379, 26379), port("agent", agentPort, agentPort)},
+	}}
+}
+
+// clientService returns the Service in front of the proxies.
+func (g group) clientService() *corev1.Service {
+	selector := g.labels(componentProxy)
+	selector[labelReachable] = "true"
+	return &corev1.Service{ObjectMeta: g.meta(g.Name, componentProxy), Spec: corev1.ServiceSpec{
+		Selector: selector, Ports: []corev1.ServicePort{port("redis", redisPort, 7379), port("read", 6380, 8379)}}}
+}
+
+func port(name string, port, target int32) corev1.ServicePort {
+	return corev1.ServicePort{Name: name, Port: port, TargetPort: intstr.FromInt32(target), Protocol: corev1.ProtocolTCP}
+}
+
+// budgets returns one PodDisruptionBudget for the proxies, and one for the members or, in a cluster, for each shard.
+func (g group) budgets(layout *fleet.Layout) []*policyv1.PodDisruptionBudget {
+	budget := func(name, component string, also ...metav1.LabelSelectorRequirement) *policyv1.PodDisruptionBudget {
+		return &policyv1.PodDisruptionBudget{ObjectMeta: g.meta(name, component), Spec: policyv1.PodDisruptionBudgetSpec{
+			Selector:       &metav1.LabelSelector{MatchLabels: g.labels(component), MatchExpressions: also},
+			MaxUnavailable: new(intstr.FromInt32(1)), UnhealthyPodEvictionPolicy: new(policyv1.AlwaysAllow)}}
+	}
+	all := []*policyv1.PodDisruptionBudget{budget(g.Name+"-proxy", componentProxy)}
+	if layout == nil {
+		return append(all, budget(g.Name, componentMember))
+	}
+	for _, s := range layout.Shards {
+		members := metav1.LabelSelectorRequirement{Key: labelMember, Operator: metav1.LabelSelectorOpIn}
+		for _, m := range s.Seats {
+			members.Values = append(members.Values, m.Node)
+		}
+		all = append(all, budget(fmt.Sprintf("%s-shard-%d", g.Name, s.Number), componentMember, members))
+	}
+	return all
+}

@@ -1,0 +1,129 @@
+package operator
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
+)
+
+// invalid is an error in the resource, which names the field.
+type invalid string
+
+func (e invalid) Error() string { return string(e) }
+
+func (g group) isCluster() bool { return fleet.Topology(g.Spec.Topology) == fleet.Cluster }
+
+// shape returns the number of shards and the copies of each. A Sentinel group is one shard.
+func (g group) shape() (shards, copies int) {
+	if g.isCluster() {
+		return cmp.Or(g.Spec.Shards, 3), cmp.Or(g.Spec.Replicas, 1) + 1
+	}
+	return 1, cmp.Or(g.Spec.Members, 3)
+}
+
+// wantedMembers returns the members that the spec needs. A cluster keeps the members of its lowest shards, which
+// are the ones that remain when it shrinks.
+func (g group) wantedMembers(w fleet.State) (members []string) {
+	shards, copies := g.shape()
+	var used []string
+	if layout := w.Groups[g.Name].Cluster; layout != nil {
+		spec := w.Spec.Spec.WithDefaults()
+		if stored, _ := spec.Group(g.Name); stored.Shards == shards && stored.Copies() == copies {
+			return stored.Nodes
+		}
+		for _, s := range layout.Shards[:min(shards, len(layout.Shards))] {
+			for _, m := range s.Seats[:min(copies, len(s.Seats))] {
+				members = append(members, m.Node)
+			}
+		}
+		used = layout.OccupiedNodes()
+	}
+	for n := 0; len(members) < shards*copies; n++ {
+		if !slices.Contains(used, g.member(n)) {
+			members = append(members, g.member(n))
+		}
+	}
+	slices.Sort(members)
+	return members
+}
+
+// passwordPath returns the name under which the spec refers to the password of a user, or of the group.
+func passwordPath(user string) string { return "/password/" + user }
+
+// passwordSecrets returns the Secrets with passwords by user. The group password has the empty name.
+func (g group) passwordSecrets() map[string]*v1alpha1.SecretKey {
+	all := map[string]*v1alpha1.SecretKey{"": g.Spec.PasswordSecret}
+	for _, u := range g.Spec.Users {
+		all[u.Name] = u.PasswordSecret
+	}
+	return all
+}
+
+// fleetSpec returns the spec of a fleet that has only this group.
+func (g group) fleetSpec(members []string) (fleet.Spec, error) {
+	s := g.Spec
+	password := func(user string) (p fleet.PasswordSpec) {
+		if g.passwordSecrets()[user] != nil {
+			p.File = passwordPath(user)
+		}
+		return p
+	}
+	out := fleet.GroupSpec{Name: g.Name, Topology: fleet.Topology(s.Topology), Engine: s.Engine, Nodes: members, Password: password(""),
+		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{}}
+	if shards, copies := g.shape(); g.isCluster() {
+		out.Shards, out.Replicas, out.Instances, out.Cluster.NodeTimeout = shards, new(copies-1), 1, duration(s.DownAfter)
+	} else {
+		out.Sentinel.DownAfter = duration(s.DownAfter)
+	}
+	for name, value := range s.Config {
+		out.Config[name] = []string{value.String()}
+	}
+	for _, u := range s.Users {
+		out.Users = append(out.Users, fleet.UserSpec{Name: u.Name, Password: password(u.Name), Commands: u.Commands, Keys: u.Keys, Channels: u.Channels})
+	}
+	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: g.Name}, Groups: []fleet.GroupSpec{out}}
+	text, err := specfile.SpecText(spec)
+	if err == nil {
+		_, _, err = specfile.ParseSpec(specName, text)
+	}
+	if problems := (*specfile.Error)(nil); errors.As(err, &problems) {
+		return spec, invalidSpec(strings.Split(problems.Error(), "\n"))
+	}
+	return spec, err
+}
+
+// duration converts a value that the CRD has validated. The empty one is 0.
+func duration(d v1alpha1.Duration) fleet.Duration {
+	parsed, _ := time.ParseDuration(string(d))
+	return fleet.Duration(parsed)
+}
+
+// specName is the generated spec's name in messages.
+const specName = "resource"
+
+var specPosition = regexp.MustCompile(`^` + specName + `(:\d+)?: (group\[0\]\.)?`)
+
+// invalidSpec rewrites problems of the generated spec in terms of the resource's fields.
+func invalidSpec(problems []string) invalid {
+	fields := strings.NewReplacer("spec.user[", "spec.users[", "spec.sentinel.down_after", "spec.downAfter",
+		"spec.cluster.node_timeout", "spec.downAfter", ".password.file", ".passwordSecret", "spec.nodes", "spec.members")
+	for i, p := range problems {
+		problems[i] = fields.Replace(specPosition.ReplaceAllString(p, "spec."))
+	}
+	return invalid(strings.Join(problems, "; "))
+}
+
+// validate checks everything that needs neither an engine nor the API server.
+func (g group) validate() error {
+	_, specErr := g.fleetSpec(g.wantedMembers(fleet.State{}))
+	_, memberErr := g.statefulSet(g.member(0), "", 0)
+	_, proxyErr := g.proxyDeployment(false)
+	return cmp.Or(specErr, memberErr, proxyErr)
+}

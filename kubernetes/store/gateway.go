@@ -1,0 +1,106 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/cache"
+	"k8s.io/client-go/util/cert"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// Audience is the audience of the pods' tokens, which the API server itself therefore does not accept.
+const Audience = "redfleet"
+
+const (
+	// reviewLife is how long a token stays accepted after its review, even if its pod has been deleted.
+	reviewLife = 10 * time.Minute
+	// certificateLife is long, because pods read the CA only when they start.
+	certificateLife = 30 * 365 * 24 * time.Hour
+)
+
+// Gateway passes each request to the store that belongs to the caller's ServiceAccount.
+type Gateway struct {
+	client  client.Client
+	storeOf func(user string) http.Handler
+	reviews *cache.Expiring
+}
+
+// NewGateway returns a Gateway. storeOf returns the store of a Kubernetes user, or nil if none is open.
+func NewGateway(c client.Client, storeOf func(user string) http.Handler) *Gateway {
+	return &Gateway{client: c, storeOf: storeOf, reviews: cache.NewExpiring()}
+}
+
+func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	user, err := g.authenticate(r.Context(), r.Header.Get("X-Consul-Token"))
+	switch store := g.storeOf(user); {
+	case err != nil:
+		http.Error(w, "the operator cannot review the token: "+err.Error(), http.StatusServiceUnavailable)
+	case user == "":
+		http.Error(w, "Permission denied: the token is not a ServiceAccount token for "+Audience, http.StatusForbidden)
+	case store == nil:
+		http.Error(w, "the operator has no RedisGroup for "+user+" yet", http.StatusServiceUnavailable)
+	default:
+		store.ServeHTTP(w, r)
+	}
+}
+
+// authenticate returns the token's user, or "" if the token is invalid.
+func (g *Gateway) authenticate(ctx context.Context, token string) (string, error) {
+	id := sha256.Sum256([]byte(token))
+	if user, known := g.reviews.Get(id); known {
+		return user.(string), nil
+	}
+	if token == "" {
+		return "", nil
+	}
+	review := authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{Audience}}}
+	err := g.client.Create(ctx, &review)
+	if err != nil || !review.Status.Authenticated || !slices.Contains(review.Status.Audiences, Audience) {
+		return "", err
+	}
+	g.reviews.Set(id, review.Status.User.Username, reviewLife)
+	return review.Status.User.Username, nil
+}
+
+// Serve serves TLS on address until ctx is done.
+func (g *Gateway) Serve(ctx context.Context, address string, pair tls.Certificate) error {
+	server := &http.Server{
+		Addr: address, Handler: g, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
+		TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS13},
+	}
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	if err := server.ListenAndServeTLS("", ""); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// Certificate returns the gateway's certificate for host, and the chain that pods trust. Both are kept in the Secret
+// at, which is created on first use.
+func Certificate(ctx context.Context, c client.Client, at client.ObjectKey, host string) (_ tls.Certificate, ca []byte, _ error) {
+	var s corev1.Secret
+	err := c.Get(ctx, at, &s)
+	if apierrors.IsNotFound(err) {
+		s = corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: at.Namespace, Name: at.Name}, Type: corev1.SecretTypeTLS, Data: map[string][]byte{}}
+		s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey], err = cert.GenerateSelfSignedCertKeyWithOptions(
+			cert.SelfSignedCertKeyOptions{Host: host, MaxAge: certificateLife})
+		if err == nil {
+			err = c.Create(ctx, &s)
+		}
+	}
+	if err != nil {
+		return tls.Certificate{}, nil, err
+	}
+	pair, err := tls.X509KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
+	return pair, s.Data[corev1.TLSCertKey], err
+}
