@@ -100,6 +100,8 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 			"a library has its own package", "agent imports k8s.io/client-go/rest"},
 		{"the main module imports controller-runtime", "e2e/bad.go", file("e2e", `"sigs.k8s.io/controller-runtime"`),
 			"a library has its own package", "e2e imports sigs.k8s.io/controller-runtime"},
+		{"the plugin needs a library", "kubernetes/cmd/kubectl-redfleet/bad.go", file("main", `"k8s.io/api/core/v1"`),
+			"the kubectl plugin rests on the standard library alone", "kubectl-redfleet imports k8s.io/api/core/v1"},
 		{"the records need a library", "internal/fleet/bad.go", file("fleet", `"github.com/google/uuid"`),
 			"internal/fleet rests on the standard library alone", "internal/fleet imports github.com/google/uuid"},
 		{"the records need another package", "internal/fleet/bad.go", file("fleet", own("internal/dcs/consul")),

@@ -19,6 +19,7 @@ func rules() []rule {
 		{"imports run downward only", downward},
 		{"a test's helper is in no shipped package", noTestHelpers},
 		{"a library has its own package", librariesHaveOwners},
+		{"the kubectl plugin rests on the standard library alone", standardOnly("kubernetes/cmd/kubectl-redfleet")},
 		{"internal/fleet rests on the standard library alone", standardOnly("internal/fleet")},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// fakeKubectl answers get with $PODS, and otherwise prints its arguments and input. Both calls read the input.
+const fakeKubectl = `#!/bin/sh
+read -r input
+case " $* " in
+*" --context=down "*) echo "connection refused" >&2; exit 1 ;;
+*" get pods "*) echo "called $*" >&2; echo "{\"items\": [$PODS]}" ;;
+*) printf '[%s]' "$@"; echo " input=$input"; exit "${EXIT:-0}" ;;
+esac
+`
+
+// podsOf returns the JSON of the pods of the members shop-0, shop-1 and so on.
+func podsOf(states ...suitability) string {
+	var pods []string
+	for i, s := range states {
+		deleted, state, isReady := "null", "running", "False"
+		switch s {
+		case notRunning:
+			state = "waiting"
+		case terminating:
+			deleted, isReady = `"2026-01-01T00:00:00Z"`, "True"
+		case ready:
+			isReady = "True"
+		}
+		pods = append(pods, fmt.Sprintf(`{"metadata": {"name": "shop-%d-0", "deletionTimestamp": %s}, "status": {
+			"conditions": [{"type": "Initialized", "status": "True"}, {"type": "Ready", "status": %q}],
+			"containerStatuses": [{"name": "sidecar", "state": {"running": {}}}, {"name": "redis", "state": {%q: {}}}]}}`,
+			i, deleted, isReady, state))
+	}
+	return strings.Join(pods, ",")
+}
+
+func TestPlugin(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "kubectl"), []byte(fakeKubectl), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	mixed := podsOf(notRunning, terminating, running, ready)
+	for name, c := range map[string]struct {
+		args, pods, exit, path, want string
+		terminal                     bool
+		code                         int
+	}{
+		"a ready member": {args: "shop status --json -n", pods: mixed,
+			want: "[exec][--stdin][--tty=false][--container=redis][shop-3-0][--][/redfleet/redfleet][status][--json][-n] input=yes"},
+		"flags reach get": {args: "-n prod shop --context c status", pods: mixed, want: "called --namespace=prod --context=c " +
+			"get pods --selector=app.kubernetes.io/component=member,app.kubernetes.io/instance=shop --output=json"},
+		"flags reach exec":     {args: "--kubeconfig=f --namespace prod shop status", pods: mixed, want: "[--kubeconfig=f][--namespace=prod][exec]"},
+		"a terminal":           {args: "shop status", pods: mixed, terminal: true, want: "[--tty=true]"},
+		"the exit code":        {args: "shop verify", pods: mixed, exit: "3", code: 3, want: "[verify]"},
+		"no ready member":      {args: "shop status", pods: podsOf(notRunning, terminating, running), want: "[shop-2-0]"},
+		"a named member":       {args: "--member shop-1 shop fence --force", pods: mixed, want: "[shop-1-0][--][/redfleet/redfleet][fence][--force]"},
+		"a stopped member":     {args: "--member shop-0 shop fence", pods: mixed, code: 1, want: "no container of shop-0 is running"},
+		"an unknown member":    {args: "--member shop-9 shop fence", pods: mixed, code: 1, want: "have one: shop-0, shop-1, shop-2, shop-3"},
+		"nothing runs":         {args: "-n a shop status", pods: podsOf(notRunning), code: 1, want: "kubectl --namespace=a describe redisgroup shop"},
+		"an unknown group":     {args: "shop status", code: 1, want: `found no pods of a RedisGroup "shop"`},
+		"kubectl fails":        {args: "--context down shop status", code: 1, want: "connection refused"},
+		"kubectl is missing":   {args: "shop status", path: t.TempDir(), code: 1, want: `"kubectl": executable file not found`},
+		"help":                 {args: "--help", want: "Usage:"},
+		"the help of redfleet": {args: "shop status --help", pods: mixed, want: "[status][--help]"},
+		"no arguments":         {code: 64, want: "specify a RedisGroup and a command"},
+		"no command":           {args: "shop", code: 64, want: "specify a command"},
+		"an invalid name":      {args: "shop,a=b status", code: 64, want: "is not the name of a RedisGroup"},
+		"an unknown flag":      {args: "--json shop status", code: 64, want: "not defined: -json"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("PATH", cmp.Or(c.path, dir))
+			t.Setenv("PODS", c.pods)
+			t.Setenv("EXIT", c.exit)
+			var out, errOut strings.Builder
+			code := run(t.Context(), strings.Fields(c.args), streams{strings.NewReader("yes\n"), &out, &errOut, c.terminal})
+			if got := out.String() + errOut.String(); code != c.code || !strings.Contains(got, c.want) {
+				t.Errorf("got exit code %d and this output, want %d and %q:\n%s", code, c.code, c.want, got)
+			}
+		})
+	}
+}
+
+func TestFilesAreNotTerminals(t *testing.T) {
+	for _, name := range []string{os.DevNull, "main.go"} {
+		f, err := os.Open(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if isTerminal(f) {
+			t.Errorf("%s is taken for a terminal", name)
+		}
+		f.Close()
+	}
+}
