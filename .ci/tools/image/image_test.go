@@ -34,8 +34,8 @@ func fakeBinaries(t *testing.T, mode os.FileMode, modified time.Time) (dirs []st
 		dir := filepath.Join(t.TempDir(), arch)
 		for _, binary := range []string{"redfleet", "redfleet-operator"} {
 			path := filepath.Join(dir, binary)
-			err := errors.Join(
-				os.MkdirAll(dir, 0o755), os.WriteFile(path, []byte(arch+" "+binary), mode), os.Chtimes(path, modified, modified))
+			err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(path, []byte(arch+" "+binary), mode),
+				os.Chtimes(path, modified, modified))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -80,7 +80,8 @@ func TestArchiveHasAnImageForEachArchitecture(t *testing.T) {
 	dir := t.TempDir()
 	for path, data := range untar(t, bytes.NewReader(archive)) {
 		path = filepath.Join(dir, path)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(data), 0o644)); err != nil {
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(data), 0o644))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

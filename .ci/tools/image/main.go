@@ -71,15 +71,16 @@ func pack(imageName string, dirs []string) ([]byte, error) {
 				return nil, err
 			}
 		}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &platform}})
+		entry := mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &platform}}
+		index = mutate.AppendManifests(index, entry)
 	}
 	if _, err := archive.addBlob(index.RawManifest()); err != nil {
 		return nil, err
 	}
 	names := map[string]string{"io.containerd.image.name": imageName, "org.opencontainers.image.ref.name": imageName}
-	top := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: names}})
+	named := mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: names}}
 	var err error
-	if archive["index.json"], err = top.RawManifest(); err != nil {
+	if archive["index.json"], err = mutate.AppendManifests(empty.Index, named).RawManifest(); err != nil {
 		return nil, err
 	}
 	return archive.tar(0o644)

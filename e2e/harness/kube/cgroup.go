@@ -68,7 +68,8 @@ func removeAbandoned(siblings []string) {
 	for _, sibling := range siblings {
 		dirs, _ := filepath.Glob(filepath.Join(filepath.Dir(sibling), cgroupPrefix+"*"))
 		for _, dir := range dirs {
-			if info, err := os.Stat(dir); err == nil && time.Since(info.ModTime()) > time.Minute && len(processes(dir)) == 0 {
+			info, err := os.Stat(dir)
+			if err == nil && time.Since(info.ModTime()) > time.Minute && len(processes(dir)) == 0 {
 				_ = removeCgroup(dir) // another run may be doing the same
 			}
 		}

@@ -69,7 +69,8 @@ func (c *Cluster) Load(ctx context.Context, archives ...string) error {
 	for _, node := range Nodes() {
 		group.Go(func() error {
 			for _, archive := range archives {
-				if _, err := c.output(ctx, node, nil, "ctr", "--namespace=k8s.io", "images", "import", archive); err != nil {
+				_, err := c.output(ctx, node, nil, "ctr", "--namespace=k8s.io", "images", "import", archive)
+				if err != nil {
 					return err
 				}
 			}

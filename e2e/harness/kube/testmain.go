@@ -34,7 +34,8 @@ func runTests(tests func(*Cluster) error) (err error) {
 		}
 		return tests(c)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 	c, err := Up(ctx, filepath.Join(os.TempDir(), fmt.Sprint("kube-", os.Getpid())))
 	if err != nil {

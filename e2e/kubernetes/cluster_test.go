@@ -1,0 +1,62 @@
+//go:build e2e
+
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/e2e/harness/kube"
+)
+
+func TestClusterResharded(t *testing.T) {
+	g := newGroup(t)
+	g.setShards(3)
+	w := g.startWriter(workload{sharded: true})
+	g.setShards(4)
+	g.setShards(3)
+	w.finish("reshard", 0)
+}
+
+func TestClusterPodsDeleted(t *testing.T) {
+	g := newGroup(t)
+	g.setShards(3)
+	w := g.startWriter(workload{mayFail: true, sharded: true})
+	g.kubectl("delete pods --all")
+	g.awaitShards(3)
+	w.finish("cluster-all-deleted", 0)
+}
+
+func (g *group) setShards(shards int) {
+	g.t.Helper()
+	check(g.t, g.apply(fmt.Sprintf("%s, topology: cluster, shards: %d", redis8, shards)))
+	g.awaitShards(shards)
+}
+
+// awaitShards waits until each shard has a replica and slots, and every node has a master.
+func (g *group) awaitShards(shards int) {
+	g.t.Helper()
+	g.awaitSettled(2 * shards)
+	g.await(func() error {
+		masters, err := g.masters()
+		if err != nil || len(masters) != shards {
+			return errors.Join(err, fmt.Errorf("the masters are %v", masters))
+		}
+		nodes := map[string][]string{}
+		for _, master := range masters {
+			node := g.nodeOf(master)
+			nodes[node] = append(nodes[node], master)
+		}
+		if len(nodes) != len(kube.Nodes()) {
+			return fmt.Errorf("the masters are not spread: %v", nodes)
+		}
+		info, err := g.connect(g.options(masters[0])).ClusterInfo(g.t.Context()).Result()
+		healthy := strings.Contains(info, "cluster_state:ok") && infoField(info, "cluster_size") == fmt.Sprint(shards)
+		if err == nil && !healthy {
+			return fmt.Errorf("want %d shards with slots:\n%s", shards, info)
+		}
+		return err
+	})
+}

@@ -1,0 +1,236 @@
+//go:build e2e
+
+package kubernetes
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+)
+
+const memberPods = "--selector=app.kubernetes.io/component=member"
+
+// group is the RedisGroup shop, in a namespace of its own.
+type group struct {
+	t         *testing.T
+	namespace string
+	// clientNode is the node from which the test connects.
+	clientNode string
+}
+
+// resource holds the fields of a RedisGroup that the tests read.
+type resource struct {
+	Metadata struct{ Generation int }
+	Status   struct {
+		Master, Health string
+		Members        int
+		Conditions     []condition
+	}
+}
+
+type condition struct {
+	Type, Status, Message string
+	ObservedGeneration    int
+}
+
+// condition returns a condition of the current generation, or the zero value.
+func (r resource) condition(name string) condition {
+	for _, c := range r.Status.Conditions {
+		if c.Type == name && c.ObservedGeneration == r.Metadata.Generation {
+			return c
+		}
+	}
+	return condition{}
+}
+
+// newGroup creates only the namespace, which enforces the restricted Pod Security Standard.
+func newGroup(t *testing.T) *group {
+	t.Helper()
+	g := &group{t: t, namespace: "test-" + strings.ToLower(rand.Text()[:6]), clientNode: "n1"}
+	kubectl(t, "create namespace %s", g.namespace)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(describe(g.namespace), describe("redfleet"))
+		}
+		g.kubectl("delete redisgroups --all")
+		kubectl(t, "delete namespace %s --wait=false", g.namespace)
+	})
+	kubectl(t, "label namespace %s pod-security.kubernetes.io/enforce=restricted", g.namespace)
+	return g
+}
+
+// startGroup creates a Sentinel group with three members, and waits until it is healthy. The test connects from a node
+// other than the master's.
+func startGroup(t *testing.T, spec string) *group {
+	t.Helper()
+	g := newGroup(t)
+	check(t, g.apply(spec))
+	g.awaitSettled(3)
+	g.clientNode = otherNode(g.nodeOf(g.master()))
+	return g
+}
+
+// apply applies the resource. spec is the inside of a YAML flow mapping.
+func (g *group) apply(spec string) error {
+	manifest := "apiVersion: redfleet.io/v1alpha1\nkind: RedisGroup\nmetadata: {name: shop}\nspec: {" + spec + "}"
+	return cluster.Apply(g.t.Context(), manifest, "--namespace="+g.namespace)
+}
+
+func (g *group) kubectl(format string, args ...any) string {
+	g.t.Helper()
+	return kubectl(g.t, "--namespace=%s %s", g.namespace, fmt.Sprintf(format, args...))
+}
+
+func (g *group) resource() (r resource) {
+	g.t.Helper()
+	check(g.t, json.Unmarshal([]byte(g.kubectl("get redisgroup/shop --output=json")), &r))
+	return r
+}
+
+// secret returns a value of the Secret for applications.
+func (g *group) secret(key string) string {
+	g.t.Helper()
+	value, err := base64.StdEncoding.DecodeString(g.kubectl("get secret/shop --output=jsonpath={.data.%s}", key))
+	check(g.t, err)
+	return string(value)
+}
+
+func (g *group) nodeOf(member string) string {
+	g.t.Helper()
+	return g.kubectl("get pod/%s-0 --output=jsonpath={.spec.nodeName}", member)
+}
+
+// members returns the members that have a pod.
+func (g *group) members() (names []string) {
+	g.t.Helper()
+	pods := g.kubectl("get pods %s --output=jsonpath={.items[*].metadata.name}", memberPods)
+	for pod := range strings.FieldsSeq(pods) {
+		names = append(names, strings.TrimSuffix(pod, "-0"))
+	}
+	return names
+}
+
+// options returns the options of a client of a Service. The client hides no failure by retrying.
+func (g *group) options(service string) *goredis.Options {
+	g.t.Helper()
+	return &goredis.Options{
+		Addr:   net.JoinHostPort(g.kubectl("get service/%s --output=jsonpath={.spec.clusterIP}", service), "6379"),
+		Dialer: cluster.Dialer(g.clientNode), Password: g.secret("password"),
+		DialTimeout: time.Second, ReadTimeout: 20 * time.Second, MaxRetries: -1, DialerRetries: 1,
+		PoolSize: 10000, // after this many dial errors, go-redis dials only once a second
+	}
+}
+
+func (g *group) connect(options *goredis.Options) *goredis.Client {
+	client := goredis.NewClient(options)
+	g.t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// masters asks every server for its role. It fails unless each replica is in sync.
+func (g *group) masters() (masters []string, err error) {
+	for _, member := range g.members() {
+		options := g.options(member)
+		options.ReadTimeout = 3 * time.Second
+		client := goredis.NewClient(options)
+		info, err := client.Info(g.t.Context(), "replication").Result()
+		_ = client.Close()
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", member, err)
+		case infoField(info, "role") == "master":
+			masters = append(masters, member)
+		case infoField(info, "master_link_status") != "up":
+			return nil, fmt.Errorf("%s is not in sync:\n%s", member, info)
+		}
+	}
+	return masters, nil
+}
+
+// master waits until a Sentinel group has exactly one master, with all replicas in sync.
+func (g *group) master() (name string) {
+	g.t.Helper()
+	g.await(func() error {
+		masters, err := g.masters()
+		if err == nil && len(masters) != 1 {
+			return fmt.Errorf("the masters are %v", masters)
+		}
+		name = strings.Join(masters, "")
+		return err
+	})
+	return name
+}
+
+// awaitPods waits until the group has this many members, and all its pods are ready.
+func (g *group) awaitPods(members int) {
+	g.t.Helper()
+	g.await(func() error { return g.podsReady(members) })
+}
+
+func (g *group) podsReady(members int) error {
+	const fields = `{.metadata.name}{.metadata.deletionTimestamp}={.status.conditions[?(@.type=="Ready")].status},`
+	pods, err := cluster.Kubectl(g.t.Context(), "--namespace="+g.namespace, "get", "pods",
+		"--output=jsonpath={range .items[*]}"+fields+"{end}")
+	allReady := strings.Count(pods, "=True,") == strings.Count(pods, ",")
+	if err == nil && (!allReady || strings.Count(pods, "-0=True,") != members) {
+		return fmt.Errorf("want %d ready members; the readiness of the pods is %s", members, pods)
+	}
+	return err
+}
+
+// awaitSettled waits until the resource reports that the group is ready and matches its spec, and the pods and servers
+// confirm that.
+func (g *group) awaitSettled(members int) {
+	g.t.Helper()
+	g.await(func() error {
+		r := g.resource()
+		if r.condition("Ready").Status != "True" || r.condition("Progressing").Status != "False" ||
+			r.Status.Health != "serving" || r.Status.Members != members {
+			return fmt.Errorf("the resource is %+v", r)
+		}
+		if err := g.podsReady(members); err != nil {
+			return err
+		}
+		masters, err := g.masters()
+		reported := strings.FieldsFunc(r.Status.Master, func(c rune) bool { return c == ',' || c == ' ' })
+		if slices.Sort(reported); err == nil && !slices.Equal(masters, reported) {
+			return fmt.Errorf("the masters are %v, but the resource reports %v", masters, reported)
+		}
+		return err
+	})
+}
+
+// awaitService waits until a command passes through the Service, whose endpoints lag behind the proxies' readiness.
+func (g *group) awaitService() {
+	g.t.Helper()
+	client := g.connect(g.options("shop"))
+	g.await(func() error { return client.Exists(g.t.Context(), key(0)).Err() })
+}
+
+// await polls slowly, because each kubectl takes CPU from the cluster.
+func (g *group) await(try func() error) {
+	g.t.Helper()
+	waittest.NoError(g.t, patience, func() error {
+		err := try()
+		if err != nil {
+			time.Sleep(500 * time.Millisecond)
+		}
+		return err
+	})
+}
+
+func infoField(info, name string) string {
+	_, rest, _ := strings.Cut(info, "\n"+name+":")
+	value, _, _ := strings.Cut(rest, "\r")
+	return value
+}
