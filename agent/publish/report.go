@@ -17,7 +17,7 @@ import (
 // second agent, even a clone with the same session.
 func (p *Publisher) writeReport(ctx context.Context, r fleet.Report) error {
 	sign := p.written != nil && sameReport(*p.written, r)
-	if sign && p.Now().Sub(p.written.At) < heartbeatEvery {
+	if sign && p.Now().Sub(p.written.At) < heartbeatEvery && !p.heartbeatInDoubt() {
 		return nil
 	}
 	r.At = p.Now()
@@ -35,6 +35,12 @@ func (p *Publisher) writeReport(ctx context.Context, r fleet.Report) error {
 		p.written = nil // the stored report is unknown, so treat the next as changed
 	}
 	return err
+}
+
+// heartbeatInDoubt reports whether the last write was a heartbeat and an outage followed. The store of a containerized
+// fleet does not save heartbeats, so after a restart it may hold a very old report.
+func (p *Publisher) heartbeatInDoubt() bool {
+	return p.written.News != p.written.At.UnixMilli() && p.outageSinceRenewal()
 }
 
 // muted reports whether writing the news key was recently denied, as with older tokens.
@@ -104,7 +110,7 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 		p.Client.RestartWatches()
 	}
 	p.index, p.renewed = e.Index, p.Now() // a restored Consul has outdated tags in its catalog too
-	return errors.New("the report was changed manually, or the response to a write was lost; writing it again")
+	return errors.New("the report was changed manually, the store restarted, or the response to a write was lost; writing it again")
 }
 
 // acquire locks the report key with this agent's session. It checks the holder before renewing a
