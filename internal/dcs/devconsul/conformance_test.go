@@ -2,7 +2,6 @@ package devconsul_test
 
 import (
 	"net/http/httptest"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,11 +26,7 @@ func TestConformance(t *testing.T) {
 
 func TestConformanceOfADurableServer(t *testing.T) {
 	t.Parallel()
-	backend := devconsul.FileBackend(filepath.Join(t.TempDir(), "state"))
-	s, err := devconsul.Open(t.Context(), backend, devconsul.Options{MinInterval: 50 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s, _ := devconsultest.Open(t, fileBackend(t), devconsul.Options{MinInterval: 50 * time.Millisecond})
 	srv := httptest.NewServer(s.Handler())
 	t.Cleanup(func() {
 		s.Close()
