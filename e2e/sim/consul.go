@@ -171,31 +171,54 @@ func answer(req *http.Request, code int, h http.Header, body []byte) *http.Respo
 
 // consulModel is an in-memory Consul with hooks for the invariant checks.
 type consulModel struct {
-	w       *World
+	w *World
+	// Either server or store is set.
 	server  *devconsul.Server
+	store   *storeModel
 	handler http.Handler
 }
 
 func newConsul(w *World) *consulModel {
-	s := devconsul.New(devconsul.Options{
-		TTLFactor: 1 + w.random.source("consul ttl").IntN(2), NoChecks: true,
-		Random: &stream{r: w.random.source("consul ids")},
-	})
+	o := devconsul.Options{NoChecks: true, Random: &stream{r: w.random.source("consul ids")}}
+	if w.schedule.Durable {
+		m := &storeModel{w: w, options: o}
+		m.open()
+		return &consulModel{w: w, store: m, handler: m}
+	}
+	o.TTLFactor = 1 + w.random.source("consul ttl").IntN(2)
+	s := devconsul.New(o)
 	return &consulModel{w: w, server: s, handler: s.Handler()}
+}
+
+func (c *consulModel) close() {
+	if c.store != nil {
+		c.store.current.Close()
+		return
+	}
+	c.server.Close()
 }
 
 // serve executes a request, which may be a blocking query.
 func (c *consulModel) serve(p *process, req *http.Request, body []byte) *httptest.ResponseRecorder {
+	if c.store != nil {
+		return c.store.serve(p, req, body)
+	}
+	rec, _ := c.execute(c.handler, p, req, body)
+	return rec
+}
+
+// execute passes a request to h and to the checker. It also returns the checker's record, if the request is a write.
+func (c *consulModel) execute(h http.Handler, p *process, req *http.Request, body []byte) (*httptest.ResponseRecorder, *request) {
 	// A write that has arrived is always executed.
 	r := httptest.NewRequestWithContext(req.Context(), req.Method, (&url.URL{Path: req.URL.Path, RawQuery: req.URL.RawQuery}).String(), bytes.NewReader(body))
 	rec := httptest.NewRecorder()
 	before := c.w.checker.beforeConsul(p, req, body)
-	c.handler.ServeHTTP(rec, r)
+	h.ServeHTTP(rec, r)
 	c.w.checker.afterConsul(before, rec)
 	if req.Method != http.MethodGet {
 		c.w.trace(p.name, "consul %s %s %d", req.Method, strings.TrimPrefix(req.URL.Path, "/v1/"), rec.Code)
 	}
-	return rec
+	return rec, before
 }
 
 // request sends a request for the harness itself, unaffected by faults.

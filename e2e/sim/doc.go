@@ -10,6 +10,7 @@
 //	world.go         hosts and their processes
 //	process.go       one run of an agent, coordinator or fence
 //	consul.go        Consul transport and its faults
+//	store.go         the durable store in place of Consul, its faults and schedules
 //	systemd.go       systemd model
 //	packaged.go      distribution units that run a manually built group
 //	adopt.go         operator: adoption
@@ -48,6 +49,8 @@
 //   - No seed covers the replication topology, elections among nodes with data, drills, replacing a
 //     node under its own name, moving an adopted instance to a new unit, per-group spec storage, or
 //     killing or freezing only a proxy.
+//   - The durable store runs only with a Sentinel group and no operations, and its saves take no
+//     time.
 //   - Power loss discards only unsynced Redis data. A frozen daemon stops at its next external
 //     call, and its timers continue.
 //   - Random schedules change settings and recreate or remove groups only if Consul loses no data.

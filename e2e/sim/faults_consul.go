@@ -5,6 +5,8 @@ import "strings"
 func (w *World) hitConsul(e Event, self *process) (func(), bool) {
 	c := w.consul
 	switch e.Kind {
+	case StoreRestart, StoreMute, StoreFreeze:
+		return c.store.hit(e)
 	case ExpireAgent, ExpireLease:
 		return nil, c.expire(e)
 	case Rollback:

@@ -58,10 +58,13 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 	default:
 		w.play(ctx)
 		w.settle(ctx)
+		if s.Durable && len(s.Events) == 1 { // only the spec was applied
+			w.consul.store.checkRest(ctx)
+		}
 	}
 	cancel()
 	w.waits.Wait()
-	w.consul.server.Close()
+	w.consul.close()
 	for at, n := range w.labels {
 		w.cover.label(at.label, at.at, n)
 	}

@@ -88,6 +88,8 @@ type Schedule struct {
 	// Proxy places the first of two proxies on a node, or "apart" like the second. Empty means no
 	// proxies.
 	Proxy string
+	// Durable replaces Consul with the durable store. Its faults replace those that expire sessions or lose data.
+	Durable bool
 	// Overlap is the cell of the overlap table that is played instead of the events.
 	Overlap *Cell
 	Events  []Event
@@ -227,6 +229,9 @@ func (s Schedule) String() string {
 	if s.Proxy != "" {
 		fmt.Fprintf(&b, "proxies first=%s\n", s.Proxy)
 	}
+	if s.Durable {
+		fmt.Fprintln(&b, "store durable")
+	}
 	for _, e := range s.Events {
 		fmt.Fprintln(&b, e)
 	}
@@ -260,6 +265,10 @@ func ParseSchedule(text string) (Schedule, error) {
 			continue
 		}
 		if _, err := fmt.Sscanf(line, "proxies first=%s", &s.Proxy); err == nil {
+			continue
+		}
+		if line == "store durable" {
+			s.Durable = true
 			continue
 		}
 		e, err := parseEvent(line)

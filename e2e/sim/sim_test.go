@@ -16,7 +16,7 @@ var (
 	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so; only the cells that match")
 	dirFlag      = flag.String("sim.dir", "", "make the folders of the runs here")
 	noShrinkFlag = flag.Bool("sim.no-shrink", false, "do not shrink what fails")
-	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule; overlap: the cells of the overlap table")
+	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule; store: those of NewStoreSchedule; overlap: the cells of the overlap table")
 	fileFlag     = flag.String("sim.schedule", "", "run the schedule in this file and print all that happens")
 )
 
@@ -27,6 +27,8 @@ func scheduleOf(seed uint64) Schedule {
 		return NewClusterSchedule(seed)
 	case "overlap":
 		return NewOverlapSchedule(seed)
+	case InStore:
+		return NewStoreSchedule(seed)
 	case "proxies":
 		return NewProxySchedule(seed)
 	}

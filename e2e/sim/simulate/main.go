@@ -42,15 +42,15 @@ func main() {
 	schedule := flag.String("schedule", "", "replay this schedule file and print its trace")
 	withBugs := flag.Bool("bugs", false, "check that the simulation detects each deliberate bug")
 	only := flag.String("only", "", "with --bugs: only bugs whose name contains this text")
-	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, proxies or overlap; each has its own seeds")
+	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, proxies, store or overlap; each has its own seeds")
 	cells := flag.String("cells", "", "with --topology overlap: only the cells that match this regular expression")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	var err error
 	switch {
-	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster) && *topology != bugs.InProxies && *topology != overlapTable:
-		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster, proxies or overlap", *topology)
+	case !slices.Contains([]string{string(fleet.Sentinel), string(fleet.Cluster), bugs.InProxies, sim.InStore, overlapTable}, *topology):
+		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster, proxies, store or overlap", *topology)
 	case *seed != 0 || *schedule != "":
 		err = replay(*topology, *seed, *schedule)
 	case *topology == overlapTable:
@@ -256,7 +256,7 @@ func (t total) failures(topology string, seeds int, known []string) error {
 	missing := t.cover.Missing(seeds)
 	if topology == string(fleet.Cluster) {
 		missing = t.cover.MissingInClusters(seeds)
-	} else if topology == bugs.InProxies { // proxy schedules use few fault kinds
+	} else if topology == bugs.InProxies || topology == sim.InStore { // these schedules use few fault kinds
 		missing = nil
 	}
 	if len(missing) > 0 {
