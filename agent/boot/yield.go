@@ -22,9 +22,9 @@ const (
 	// yieldStopDelay delays the stop after a demotion. The coordinator, which may be on this host as it
 	// shuts down, must still disconnect the clients, or they get READONLY.
 	yieldStopDelay = 500 * time.Millisecond
-	// yieldGossipWait is how long a cluster master may take to learn that a disconnected replica has
-	// taken over.
-	yieldGossipWait = 500 * time.Millisecond
+	// yieldDemotionWait is how long a master may take to be demoted after its last replica has
+	// disconnected to take over or to follow the new master.
+	yieldDemotionWait = 500 * time.Millisecond
 )
 
 // ErrNotYielded is returned if the server is still the master.
@@ -55,12 +55,12 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		}
 	}
 	reports, waited := agentRuns(ctx, o.Config.HTTP), false
-	hears := time.Now().Add(yieldGossipWait)
+	hears := time.Now().Add(yieldDemotionWait)
 	for ; ; waited = true {
 		in, err := server.Observe(ctx)
 		followed := slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State == "online" })
 		if followed {
-			hears = time.Now().Add(yieldGossipWait)
+			hears = time.Now().Add(yieldDemotionWait)
 		}
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
@@ -72,7 +72,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 				time.Sleep(yieldStopDelay)
 			}
 			return fmt.Sprintf("it is a replica of %s", in.Master), nil
-		case err == nil && !followed && (m.instance.Cluster == nil || time.Now().After(hears)):
+		case err == nil && !followed && (m.instance.Cluster == nil && !waited || time.Now().After(hears)):
 			return "", fmt.Errorf("%w and has no connected replica", ErrNotYielded)
 		case err == nil && !reports:
 			return "", fmt.Errorf("%w, and no agent is running here to notify a coordinator", ErrNotYielded)
