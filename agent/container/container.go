@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/BurntSushi/toml"
 	"github.com/google/renameio/v2"
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
@@ -95,12 +94,13 @@ func Run(ctx context.Context, o Options) error {
 
 func writeSettings(cfg specfile.AgentConfig) error {
 	cfg.Supervisor = specfile.SupervisorContainer
-	text, err := toml.Marshal(cfg)
-	if err != nil {
-		return err
+	text := specfile.CommentedAgent(cfg)
+	if cfg.RestartLimit != nil { // not in the file of a host
+		text = fmt.Sprintf("restart_limit = %d\n\n%s", *cfg.RestartLimit, text)
 	}
-	if err = os.MkdirAll(cfg.DataDir, 0o700); err == nil {
-		err = renameio.WriteFile(SettingsFile(cfg.DataDir), text, 0o600, renameio.WithTempDir(cfg.DataDir))
+	err := os.MkdirAll(cfg.DataDir, 0o700)
+	if err == nil {
+		err = renameio.WriteFile(SettingsFile(cfg.DataDir), []byte(text), 0o600, renameio.WithTempDir(cfg.DataDir))
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write the agent's settings: %w; set REDFLEET_DATA_DIR to a directory on a volume that "+
@@ -154,7 +154,8 @@ func (p *agentProcess) start() error {
 	argv := []string{p.Program, "agent", "--supervised", "--config", SettingsFile(p.Config.DataDir)}
 	child, err := os.StartProcess(p.Program, argv, &os.ProcAttr{
 		Files: []*os.File{p.stdin, os.Stdout, os.Stdout},
-		Sys:   &unix.SysProcAttr{Setpgid: true}, // a terminal's Ctrl-C must not reach it
+		// Outside a container, a terminal's Ctrl-C must not reach it, and it must not outlive this process.
+		Sys: &unix.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGTERM},
 	})
 	if err != nil {
 		return err

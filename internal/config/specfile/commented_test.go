@@ -22,7 +22,7 @@ func TestCommentedFilesExplainEachKey(t *testing.T) {
 		config reflect.Type
 		notes  []keyNote
 	}{
-		"agent":         {reflect.TypeFor[AgentConfig](), agentNotes()},
+		"agent":         {reflect.TypeFor[AgentConfig](), append(agentNotes(), keyNote{key: "restart_limit"})}, // only for containers
 		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), append(coordinatorNotes(), keyNote{key: "notify"})},
 		"receiver":      {reflect.TypeFor[Receiver](), receiverNotes()},
 		"proxy":         {reflect.TypeFor[ProxyConfig](), append(proxyNotes(), keyNote{key: "group"})},

@@ -150,23 +150,27 @@ takes over if it fails. Every coordinator serves the web UI, the API and the fle
 			if err != nil {
 				return err
 			}
-			// Without a systemd cache directory, as in a lab, spool under the working directory.
-			cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"), "spool")
 			log, err := newLogger(cmd.ErrOrStderr(), cfg.LogLevel, cfg.LogFormat, "coordinator", cfg.Name)
 			if err != nil {
 				return err
 			}
-			defer ignoreHangup(log)()
-			stop, err := StartServices(cmd.Context(), app, cfg, log)
-			if err != nil {
-				return err
-			}
-			defer stop()
-			return coordinator.Run(cmd.Context(), coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg)})
+			return runCoordinator(cmd.Context(), app, cfg, log)
 		},
 	}
 	cmdutil.ConfigFlag(cmd, &config, "/etc/redfleet/coordinator.toml")
 	return cmd
+}
+
+func runCoordinator(ctx context.Context, app *cmdutil.App, cfg specfile.CoordinatorConfig, log logrus.FieldLogger) error {
+	// Without a systemd cache directory, as in a lab, spool under the working directory.
+	cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"), "spool")
+	defer ignoreHangup(log)()
+	stop, err := StartServices(ctx, app, cfg, log)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	return coordinator.Run(ctx, coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg)})
 }
 
 // StartServices starts the web UI, API, metrics, audit log and notifications, which run on

@@ -23,27 +23,35 @@ type runCommand struct {
 	app      *cmdutil.App
 	settings specfile.Source
 	install  string
+	store    string
+	spec     string
 	wait     time.Duration
 }
 
 func newRun(app *cmdutil.App) *cobra.Command {
 	r := &runCommand{app: app, settings: specfile.Source{Getenv: os.Getenv}}
 	cmd := &cobra.Command{
-		Use:   "run [agent|proxy]",
+		Use:   "run [agent|proxy|coordinator]",
 		Short: "Run a daemon as a container's main process",
 		Long: `Runs a daemon, by default the agent, as the main process of a container, and logs to stdout. Settings come from the
 environment: REDFLEET_KEY for a key of the daemon's settings file, and REDFLEET_CONSUL_KEY for a key under [consul].
 Lists are comma-separated. The variables override --config.
 
 The agent is restarted if it exits, which does not affect Redis. On SIGTERM, a master is switched over first. Then the
-servers, the sentinels and the agent stop.`,
+servers, the sentinels and the agent stop.
+
+With --store, the coordinator replaces Consul. It listens on REDFLEET_CONSUL_ADDRESS without authentication, so keep
+that port private. For a new store, it also creates the fleet key if that is missing.`,
 		Example: `  REDFLEET_FLEET=shop REDFLEET_NODE=n1 REDFLEET_ADDRESS=10.0.0.11 REDFLEET_DATA_DIR=/data/redfleet redfleet run
+  redfleet run coordinator --store /data/store --spec /etc/redfleet/fleet.toml
   redfleet run --install /redfleet     # in an init container`,
-		ValidArgs: []string{"agent", "proxy"},
+		ValidArgs: []string{"agent", "proxy", "coordinator"},
 		RunE:      r.run,
 	}
 	cmdutil.ConfigFlag(cmd, &r.settings.File, "")
 	cmd.Flags().StringVar(&r.install, "install", "", "copy this binary to `DIR`/redfleet and exit")
+	cmd.Flags().StringVar(&r.store, "store", "", "coordinator: keep the fleet's state in `FILE` instead of Consul")
+	cmd.Flags().StringVar(&r.spec, "spec", "", "coordinator: apply the spec in `FILE` at each start, without a prompt")
 	// The default leaves half of a pod's default grace period for saving the data.
 	cmd.Flags().DurationVar(&r.wait, "wait", 15*time.Second, "how long a stopping master waits for its switchover")
 	return cmd
@@ -53,6 +61,10 @@ func (r *runCommand) run(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) > 1, len(args) == 1 && r.install != "":
 		return admin.Usagef("too many arguments; see: redfleet run --help")
+	case len(args) == 1 && args[0] == "coordinator":
+		return r.coordinator(cmd)
+	case r.store != "" || r.spec != "":
+		return admin.Usagef("--store and --spec apply only to redfleet run coordinator")
 	case r.install != "":
 		return install(r.install)
 	case len(args) == 0, args[0] == "agent":
