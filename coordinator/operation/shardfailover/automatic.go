@@ -1,6 +1,7 @@
 package shardfailover
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -102,13 +103,33 @@ func (c Cluster) awaitsOldMaster(s health.Shard) bool {
 
 // nextSpreading returns the next switchover that spreads the masters, by the preferred choices if they allow one.
 func (c Cluster) nextSpreading(preferred, all []cluster.Choice) (fleet.Operation, bool) {
-	shard, to, due := cluster.NextSpread(preferred)
+	shard, to, due := c.nextSpread(preferred)
 	if !due {
-		shard, to, due = cluster.NextSpread(all)
+		shard, to, due = c.nextSpread(all)
 	}
 	r := New("", fleet.BySpreadMasters, c.w.Now, c.Spec.Name, shard)
 	r.Code, r.To, r.Cluster.Failures = fleet.CodeSpreadMasters, to, c.failures()
 	return r, due && r.Cluster.Failures < maxAttempts
+}
+
+// nextSpread is cluster.NextSpread. With one instance per node, as in pods, no two masters share a node, so it spreads
+// them over the zones instead.
+func (c Cluster) nextSpread(choices []cluster.Choice) (shard int, to string, due bool) {
+	if c.Spec.Instances != 1 {
+		return cluster.NextSpread(choices)
+	}
+	zone := func(node string) string { return cmp.Or(c.w.Reports[node].Report.Zone, "node "+node) }
+	zones, heirs := make([]cluster.Choice, len(choices)), map[int][]string{}
+	for i, choice := range choices {
+		zones[i], heirs[choice.Shard] = cluster.Choice{Shard: choice.Shard, Master: zone(choice.Master)}, choice.Others
+		for _, node := range choice.Others {
+			zones[i].Others = append(zones[i].Others, zone(node))
+		}
+	}
+	if shard, to, due = cluster.NextSpread(zones); due {
+		to = heirs[shard][slices.IndexFunc(heirs[shard], func(node string) bool { return zone(node) == to })]
+	}
+	return shard, to, due
 }
 
 // failures counts the failed switchovers that were to separate masters, since the last successful switchover.
