@@ -53,6 +53,8 @@ type Options struct {
 	Inherited *os.File
 	// Replace makes Run return immediately without redirecting clients, because another Run follows.
 	Replace <-chan struct{}
+	// RouteFile, if it exists, has a route record that applies until the cache or Consul has one for that group.
+	RouteFile string
 	// TLS is shared by the runs of one process. It may be nil.
 	TLS *TLSHandover
 	// Timeout, if set, replaces the timeouts of calls to servers, to other proxies and, during shutdown, to Consul.

@@ -31,6 +31,13 @@ func (p *proxy) routesFile() string { return filepath.Join(p.Config.StateDir, "r
 
 func (p *proxy) readRoutes() map[string]fleet.Route {
 	routes := map[string]fleet.Route{}
+	if data, err := os.ReadFile(p.RouteFile); err == nil {
+		if route, err := records.Decode[fleet.Route](p.RouteFile, data); err == nil {
+			routes[route.Group] = route
+		} else {
+			p.Log.WithError(err).Warn("ignoring an unreadable route")
+		}
+	}
 	data, err := os.ReadFile(p.routesFile())
 	if err == nil {
 		var s routeCache

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"encoding/pem"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/agent/container"
@@ -25,6 +27,7 @@ type runCommand struct {
 	install  string
 	store    string
 	spec     string
+	route    string
 	wait     time.Duration
 }
 
@@ -49,9 +52,10 @@ that port private. For a new store, it also creates the fleet key if that is mis
 		RunE:      r.run,
 	}
 	cmdutil.ConfigFlag(cmd, &r.settings.File, "")
-	cmd.Flags().StringVar(&r.install, "install", "", "copy this binary to `DIR`/redfleet and exit")
+	cmd.Flags().StringVar(&r.install, "install", "", "copy this binary and public CA certificates to `DIR`, and exit")
 	cmd.Flags().StringVar(&r.store, "store", "", "coordinator: keep the fleet's state in `FILE` instead of Consul")
 	cmd.Flags().StringVar(&r.spec, "spec", "", "coordinator: apply the spec in `FILE` at each start, without a prompt")
+	cmd.Flags().StringVar(&r.route, "route", "", "proxy: `FILE` with a copy of a group's route record, for starting without Consul")
 	// The default leaves half of a pod's default grace period for saving the data.
 	cmd.Flags().DurationVar(&r.wait, "wait", 15*time.Second, "how long a stopping master waits for its switchover")
 	return cmd
@@ -65,6 +69,8 @@ func (r *runCommand) run(cmd *cobra.Command, args []string) error {
 		return r.coordinator(cmd)
 	case r.store != "" || r.spec != "":
 		return admin.Usagef("--store and --spec apply only to redfleet run coordinator")
+	case r.route != "" && (len(args) == 0 || args[0] != "proxy"):
+		return admin.Usagef("--route applies only to redfleet run proxy")
 	case r.install != "":
 		return install(r.install)
 	case len(args) == 0, args[0] == "agent":
@@ -82,10 +88,23 @@ func install(dir string) error {
 		err = renameio.WriteFile(filepath.Join(dir, "redfleet"), binary, 0o755, renameio.WithTempDir(dir),
 			renameio.IgnoreUmask())
 	}
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "ca-certificates.crt"), publicCAs(), 0o644)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot install redfleet in %s: %w", dir, err)
 	}
 	return nil
+}
+
+// publicCAs returns Mozilla's unconstrained root certificates. An engine's image may have none, and backups need them.
+func publicCAs() (text []byte) {
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return text
 }
 
 func (r *runCommand) agent(cmd *cobra.Command) error {
@@ -123,7 +142,7 @@ func (r *runCommand) proxy(cmd *cobra.Command) error {
 	}
 	defer ignoreHangup(log)()
 	handover, err := proxy.Run(cmd.Context(),
-		proxy.Options{Config: cfg, Version: r.app.Version, Log: log, TLS: &proxy.TLSHandover{}})
+		proxy.Options{Config: cfg, Version: r.app.Version, Log: log, RouteFile: r.route, TLS: &proxy.TLSHandover{}})
 	if handover != nil {
 		_ = handover.Close() // no process follows in this container
 	}
