@@ -128,9 +128,9 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFl
 		}
 	})
 	all.Go(func() { audit.Maintain(running, records, fleet.KeysOf(name), log) })
-	all.Go(func() {
-		_ = records.WatchPrefix(running, fleet.KeysOf(name).Prefix(), func([]consul.Entry) { fs.changed(id) })
-	})
+	for _, prefix := range []string{fleet.KeysOf(name).Prefix(), fleet.KeysOf(name).Routes()} {
+		all.Go(func() { _ = records.WatchPrefix(running, prefix, func([]consul.Entry) { fs.changed(id) }) })
+	}
 	all.Go(func() { _ = records.WatchSilent(running, name, func(map[string]fleet.MissedCheck) { fs.changed(id) }) })
 	all.Go(func() {
 		select {

@@ -15,12 +15,9 @@ import (
 // pod template, for their registry credentials and tolerations.
 func (g group) job(command []string, files ...*corev1.SecretProjection) (batchv1.JobSpec, error) {
 	t := g.enginePod(componentJob, corev1.Container{Command: command},
-		map[string]string{"HOME": "/tmp", "TMPDIR": "/tmp", "AWS_SHARED_CREDENTIALS_FILE": "/etc/redfleet/s3"})
+		map[string]string{"HOME": "/tmp", "SSL_CERT_DIR": "/etc/ssl/certs:/redfleet", "TMPDIR": "/tmp", "AWS_SHARED_CREDENTIALS_FILE": "/etc/redfleet/s3"})
 	t.Spec.RestartPolicy = corev1.RestartPolicyNever
-	for _, f := range files {
-		access := t.Spec.Volumes[0].Projected
-		access.Sources = append(access.Sources, corev1.VolumeProjection{Secret: f})
-	}
+	addFiles(&t, files...)
 	err := merge(&t, g.Spec.PodTemplate, "spec.podTemplate")
 	// A sidecar would keep the Job from completing.
 	t.Spec.Containers = slices.DeleteFunc(t.Spec.Containers, func(c corev1.Container) bool { return c.Name != "redis" })

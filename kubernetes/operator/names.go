@@ -18,6 +18,8 @@ const (
 	fleetKeyFile = "fleet.key"
 	proxyKeyFile = "proxy.key"
 	caFile       = "ca.crt"
+	// routeFile is the entry of the route Secret.
+	routeFile = "route.json"
 
 	labelManager   = "app.kubernetes.io/managed-by"
 	labelInstance  = "app.kubernetes.io/instance"
@@ -49,6 +51,7 @@ type group struct {
 
 func (g group) member(n int) string { return fmt.Sprintf("%s-%d", g.Name, n) }
 func (g group) keySecret() string   { return g.Name + "-key" }
+func (g group) routeSecret() string { return g.Name + "-route" }
 func (g group) account() string     { return g.Name + accountSuffix }
 func (g group) host() string        { return g.Name + "." + g.Namespace + ".svc" }
 func podOf(member string) string    { return member + "-0" }

@@ -58,6 +58,14 @@ func (g group) pod(component, key string, c corev1.Container, env map[string]str
 	}}
 }
 
+// addFiles adds files to /etc/redfleet in the result of group.pod.
+func addFiles(t *corev1.PodTemplateSpec, files ...*corev1.SecretProjection) {
+	access := t.Spec.Volumes[0].Projected
+	for _, f := range files {
+		access.Sources = append(access.Sources, corev1.VolumeProjection{Secret: f})
+	}
+}
+
 // enginePod returns a pod that runs redfleet in the engine's image.
 func (g group) enginePod(component string, c corev1.Container, env map[string]string) corev1.PodTemplateSpec {
 	shared := corev1.VolumeMount{Name: "redfleet", MountPath: "/redfleet"}
@@ -112,7 +120,7 @@ func (g group) proxyDeployment(tlsOnly bool) (*appsv1.Deployment, error) {
 		env["REDFLEET_TLS"] = "on"
 	}
 	t := g.pod(componentProxy, proxyKeyFile, corev1.Container{
-		Name: "proxy", Image: g.Image, Args: []string{"run", "proxy"},
+		Name: "proxy", Image: g.Image, Args: []string{"run", "proxy", "--route", "/etc/redfleet/" + routeFile},
 		Env:            []corev1.EnvVar{fromField("REDFLEET_NAME", "metadata.name"), fromField("REDFLEET_ADDRESS", "status.podIP")},
 		Ports:          []corev1.ContainerPort{{Name: "metrics", ContainerPort: proxyHTTPPort}},
 		ReadinessProbe: probe("/ready", proxyHTTPPort, 1, 5),
@@ -123,6 +131,9 @@ func (g group) proxyDeployment(tlsOnly bool) (*appsv1.Deployment, error) {
 	}, env)
 	spread(&t)
 	t.Labels[labelReachable] = "true"
+	route := secretFiles(g.routeSecret())
+	route.Optional = new(true)
+	addFiles(&t, route)
 	err := merge(&t, g.Spec.ProxyTemplate, "spec.proxyTemplate")
 	return &appsv1.Deployment{ObjectMeta: g.meta(g.Name+"-proxy", componentProxy), Spec: appsv1.DeploymentSpec{
 		Replicas: new(g.Spec.Proxies), Selector: &metav1.LabelSelector{MatchLabels: g.labels(componentProxy)}, Template: t}}, err
@@ -139,10 +150,15 @@ func spread(t *corev1.PodTemplateSpec) {
 }
 
 // merge applies a user's strategic merge patch to t. Unknown fields are errors.
-func merge(t *corev1.PodTemplateSpec, patch *runtime.RawExtension, field string) error {
+func merge(t *corev1.PodTemplateSpec, patch *runtime.RawExtension, field string) (err error) {
 	if patch == nil {
 		return nil
 	}
+	defer func() { // the library panics on some values of the wrong type
+		if recover() != nil {
+			err = invalid(field + ": this is not a valid strategic merge patch")
+		}
+	}()
 	text, err := json.Marshal(t)
 	if err == nil {
 		text, err = strategicpatch.StrategicMergePatch(text, patch.Raw, t)

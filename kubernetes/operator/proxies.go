@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // probeInterval is the interval between probes of a proxy, and their timeout.
@@ -71,6 +72,15 @@ func isReady(pod *corev1.Pod) bool {
 	return pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
 	})
+}
+
+// publishRoute copies the group's route to a Secret, from which a new proxy starts while the operator is down.
+func (p *pass) publishRoute(ctx context.Context) error {
+	route, found, err := p.fleet.target.Client.Get(ctx, fleet.KeysOf(p.g.Name).Route(p.g.Name))
+	if found {
+		_, err = ensure(ctx, p.operator, &corev1.Secret{ObjectMeta: p.g.meta(p.g.routeSecret(), ""), Data: map[string][]byte{routeFile: route.Value}})
+	}
+	return err
 }
 
 // forgetProxies deletes the reports of proxies whose pods are gone.

@@ -199,7 +199,7 @@ func (p *pass) serveClients(ctx context.Context) error {
 	if d.Status.ObservedGeneration < d.Generation || d.Status.UpdatedReplicas < p.g.Spec.Proxies || d.Status.ReadyReplicas < p.g.Spec.Proxies {
 		p.waitFor("the proxies")
 	}
-	return p.forgetProxies(ctx)
+	return errors.Join(p.publishRoute(ctx), p.forgetProxies(ctx))
 }
 
 func (p *pass) copyInitialData(ctx context.Context) (done bool, _ error) {
