@@ -1,0 +1,158 @@
+//go:build e2e
+
+package kubernetes
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/data/storage/storetest"
+)
+
+// bucket starts an S3 server that pods can reach, and returns the fields that refer to it.
+func (g *group) bucket() string {
+	g.t.Helper()
+	s3 := storetest.S3(g.t, g.t.TempDir())
+	location, endpoint, _ := strings.Cut(s3.Where, "?endpoint=")
+	target, err := url.Parse(endpoint)
+	check(g.t, err)
+	listener, err := cluster.Listen(g.t.Context())
+	check(g.t, err)
+	g.t.Cleanup(func() { _ = listener.Close() })
+	go http.Serve(listener, httputil.NewSingleHostReverseProxy(target))
+	g.kubectl("create secret generic s3 --from-file=credentials=%s", s3.Access.S3Credentials)
+	return fmt.Sprintf("url: '%s?endpoint=http://%s', credentialsSecret: s3", location, listener.Addr())
+}
+
+func (g *group) deleteResource() {
+	g.t.Helper()
+	g.kubectl("delete redisgroup/shop --cascade=foreground")
+	g.kubectl("wait --for=delete pods --all --timeout=%s", patience)
+}
+
+// awaitReady waits for the condition Ready. Unlike awaitSettled, it ignores the pods of Jobs.
+func (g *group) awaitReady() {
+	g.t.Helper()
+	g.await(func() error {
+		if r := g.resource(); r.condition("Ready").Status != "True" {
+			return fmt.Errorf("the resource is %+v", r)
+		}
+		return nil
+	})
+	g.awaitService()
+}
+
+func TestBackupDeleteAndRestore(t *testing.T) {
+	g := startGroup(t, redis8)
+	w := g.startWriter(workload{})
+	w.stop()
+	bucket := g.bucket()
+	check(t, g.apply(redis8+", backup: {"+bucket+"}"))
+	g.kubectl("wait --for=create cronjob/shop-backup")
+	g.kubectl("create job now --from=cronjob/shop-backup")
+	g.kubectl("wait job/now --for=condition=Complete --timeout=1m")
+	g.kubectl("delete job/now")
+	g.deleteResource()
+	g.kubectl("delete persistentvolumeclaims --all")
+	g.kubectl("delete secret/shop-state")
+
+	check(t, g.apply(redis8+", init: {restore: {"+bucket+"}}"))
+	g.awaitReady()
+	w.report("restore", 0)
+}
+
+func TestDeletedResourceKeepsItsData(t *testing.T) {
+	g := startGroup(t, redis8)
+	w, password := g.startWriter(workload{}), g.secret("password")
+	w.stop()
+	g.deleteResource()
+	check(t, g.apply(redis8+", deletionPolicy: Delete"))
+	g.awaitSettled(3)
+	g.awaitService()
+	if w.report("recreated", 0); g.secret("password") != password {
+		t.Error("the password has changed")
+	}
+
+	g.deleteResource()
+	g.await(func() error {
+		if left := g.kubectl("get persistentvolumeclaims,secrets,services --output=name"); left != "" {
+			return fmt.Errorf("left after the deletion: %s", left)
+		}
+		return nil
+	})
+}
+
+func TestImport(t *testing.T) {
+	source := startGroup(t, redis8)
+	w := source.startWriter(workload{})
+	w.stop()
+	g := newGroup(t)
+	g.kubectl("create secret generic old --from-literal=password=%s", source.secret("password"))
+	from := source.options(source.master()).Addr
+	check(t, g.apply(redis8+", init: {import: {from: 'redis://"+from+"', passwordSecret: {name: old}}}"))
+	g.awaitReady()
+	w.group = g
+	w.report("import", 0)
+}
+
+func TestSettingsUsersAndTLS(t *testing.T) {
+	g := startGroup(t, redis8)
+	w := g.startWriter(workload{})
+	spec := redis8 + ", config: {maxmemory: 200mb}, users: [{name: app, commands: [+get, +@connection], keys: ['~key:*']}]"
+	check(t, g.apply(spec+", tls: both"))
+	g.awaitSettled(3)
+	w.finish("settings", 0)
+
+	options := g.options("shop")
+	if got := g.connect(options).ConfigGet(t.Context(), "maxmemory").Val(); got["maxmemory"] != fmt.Sprint(200<<20) {
+		t.Errorf("the server has %v", got)
+	}
+	options.Username, options.Password = "app", g.secret(`password\.app`)
+	app := g.connect(options)
+	check(t, app.Get(t.Context(), key(0)).Err())
+	if err := app.Set(t.Context(), key(0), 1, 0).Err(); !strings.Contains(fmt.Sprint(err), "NOPERM") {
+		t.Errorf("a user without +set got %v", err)
+	}
+
+	check(t, g.apply(spec+", tls: 'on'"))
+	g.await(func() error {
+		if r := g.resource(); r.condition("Progressing").Status != "False" || !strings.HasPrefix(g.secret("uri"), "rediss://") {
+			return fmt.Errorf("the resource is %+v", r)
+		}
+		return g.podsReady(3)
+	})
+	g.kubectl("exec shop-0-0 -- /redfleet/redfleet tls issue shop app --out /tmp/app --wait")
+	reply := g.kubectl("exec shop-0-0 -- redis-cli -h %s --tls --cacert /tmp/app/ca.pem --cert /tmp/app/cert.pem --key /tmp/app/key.pem "+
+		"--no-auth-warning -a %s GET %s", g.secret("host"), g.secret("password"), key(0))
+	if reply != "0" {
+		t.Errorf("a TLS client read %q", reply)
+	}
+	if g.connect(g.options("shop")).Get(t.Context(), key(0)).Err() == nil {
+		t.Error("a plaintext client was served")
+	}
+}
+
+// A pod's token opens the records of its own group, and no other token opens any.
+func TestRecordsOfAnotherGroup(t *testing.T) {
+	g := startGroup(t, redis8)
+	other := newGroup(t)
+	check(t, other.apply(redis8+", members: 1, proxies: 1"))
+	other.awaitReady()
+	status := func(token string) (string, error) {
+		return tryKubectl("--namespace=%s exec shop-0-0 -- env -u CONSUL_HTTP_TOKEN_FILE -u REDFLEET_CONSUL_TOKEN_FILE REDFLEET_AGENT_CONFIG=/dev/null CONSUL_HTTP_TOKEN=%s /redfleet/redfleet nodes",
+			g.namespace, token)
+	}
+	if out, err := status(g.kubectl("create token shop-redfleet --audience=redfleet")); err != nil || !strings.Contains(out, "shop-2") {
+		t.Errorf("the group's own token: %v\n%s", err, out)
+	}
+	if out, err := status(other.kubectl("create token shop-redfleet --audience=redfleet")); err != nil || strings.Contains(out, "shop-2") {
+		t.Errorf("another group's token must show only that group: %v\n%s", err, out)
+	}
+	if out, err := status(g.kubectl("create token shop-redfleet")); err == nil {
+		t.Errorf("a token for the API server was accepted:\n%s", out)
+	}
+}
