@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +23,9 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/kubernetes/store"
 )
+
+// checkURL matches the checks of agents and proxies, so that a pod cannot make the operator request other URLs.
+var checkURL = regexp.MustCompile(`^http://([\d.]+|\[[\da-f:]+\]):(6480/role/[\w-]+\?tag=[\w-]*|6481/ready/[\w-]+)$`)
 
 // openFleet is a resource's store and coordinator. Only its reconciliation uses the fields from attempt on.
 type openFleet struct {
@@ -110,7 +114,7 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFl
 	keyFile := filepath.Join(dir, fleetKeyFile)
 	var server *devconsul.Server
 	if err = os.WriteFile(keyFile, key.FileContent(), 0o600); err == nil {
-		server, err = devconsul.Open(ctx, store.Secret{Client: fs.client, Meta: g.retainedMeta(name + "-state")}, devconsul.Options{})
+		server, err = devconsul.Open(ctx, store.Secret{Client: fs.client, Meta: g.retainedMeta(name + "-state")}, devconsul.Options{AllowCheck: checkURL.MatchString})
 	}
 	if err != nil {
 		_ = os.RemoveAll(dir)

@@ -3,6 +3,8 @@ package operator
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
@@ -110,5 +113,24 @@ func TestPodTemplateCannotChangeTheOperatorsLabels(t *testing.T) {
 	job, err := g.backupCronJob()
 	if pod := job.Spec.JobTemplate.Spec.Template; err != nil || slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == "log" }) {
 		t.Errorf("a Job has the sidecar: %v, %+v", err, pod)
+	}
+}
+
+func TestPodsCanRegisterOnlyTheirChecks(t *testing.T) {
+	s := devconsul.New(devconsul.Options{AllowCheck: checkURL.MatchString, NoChecks: true})
+	defer s.Close()
+	for url, want := range map[string]int{
+		"http://192.0.2.1:6480/role/redis-shop-6379?tag=master": http.StatusOK,
+		"http://192.0.2.1:6480/role/sentinel-shop-26379?tag=":   http.StatusOK,
+		"http://[2001:db8::1]:6481/ready/shop":                  http.StatusOK,
+		"http://192.0.2.1:80/role/a?tag=":                       http.StatusBadRequest,
+		"http://192.0.2.1:6481/ready/../metrics":                http.StatusBadRequest,
+		"http://192.0.2.1:6481/ready/a@example.test":            http.StatusBadRequest,
+	} {
+		w, body := httptest.NewRecorder(), fmt.Sprintf(`{"Name": "a", "Check": {"HTTP": %q, "Interval": "2s"}}`, url)
+		s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodPut, "/v1/agent/service/register", strings.NewReader(body)))
+		if w.Code != want {
+			t.Errorf("%s: status %d, want %d", url, w.Code, want)
+		}
 	}
 }

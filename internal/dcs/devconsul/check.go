@@ -2,6 +2,7 @@ package devconsul
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -54,6 +55,9 @@ func (r *checkRunner) run(ctx context.Context) {
 	defer close(r.ended)
 	transport := &http.Transport{DisableKeepAlives: true}
 	client := &http.Client{Transport: transport, Timeout: r.def.timeout}
+	if r.server.opts.AllowCheck != nil {
+		client.CheckRedirect = func(*http.Request, []*http.Request) error { return errors.New("checks do not follow redirects") }
+	}
 	timer := time.NewTimer(rand.N(r.def.interval))
 	defer timer.Stop()
 	for {

@@ -58,6 +58,8 @@ type Options struct {
 	Random io.Reader
 	// NoChecks disables checks, so that each keeps its initial status.
 	NoChecks bool
+	// AllowCheck, if set, limits the URLs of checks, which the server requests on behalf of its clients.
+	AllowCheck func(url string) bool
 }
 
 func (o Options) withDefaults() Options {

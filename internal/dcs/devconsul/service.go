@@ -116,6 +116,9 @@ func (s *Server) parseCheck(d *api.AgentServiceCheck) (checkDefinition, error) {
 	if d.HTTP == "" {
 		return def, fmt.Errorf("this stand-in supports only HTTP checks")
 	}
+	if s.opts.AllowCheck != nil && !s.opts.AllowCheck(d.HTTP) {
+		return def, fmt.Errorf("a check of %s is not allowed", d.HTTP)
+	}
 	def.beforeWarning = cmp.Or(def.beforeWarning, def.beforeCritical)
 	var err error
 	if def.interval, err = time.ParseDuration(d.Interval); err != nil {
