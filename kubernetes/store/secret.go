@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	secretType corev1.SecretType = "redfleet.io/state"
-	stateKey                     = "state"
+	secretType = "redfleet.io/state"
+	stateKey   = "state"
 )
 
 // Secret is a devconsul.Backend whose version is the Secret's resourceVersion. Client must not use a cache.
