@@ -120,7 +120,7 @@ func (g group) proxyDeployment(tlsOnly bool) (*appsv1.Deployment, error) {
 		env["REDFLEET_TLS"] = "on"
 	}
 	t := g.pod(componentProxy, proxyKeyFile, corev1.Container{
-		Name: "proxy", Image: g.Image, Args: []string{"run", "proxy", "--route", "/etc/redfleet/" + routeFile},
+		Name: "proxy", Image: g.Image, Args: []string{"run", "proxy", "--route", "/etc/redfleet/routes/" + g.Name},
 		Env:            []corev1.EnvVar{fromField("REDFLEET_NAME", "metadata.name"), fromField("REDFLEET_ADDRESS", "status.podIP")},
 		Ports:          []corev1.ContainerPort{{Name: "metrics", ContainerPort: proxyHTTPPort}},
 		ReadinessProbe: probe("/ready", proxyHTTPPort, 1, 5),
@@ -131,7 +131,7 @@ func (g group) proxyDeployment(tlsOnly bool) (*appsv1.Deployment, error) {
 	}, env)
 	spread(&t)
 	t.Labels[labelReachable] = "true"
-	route := secretFiles(g.routeSecret())
+	route := secretFiles(g.routeSecret(), corev1.KeyToPath{Key: routeFile, Path: "routes/" + g.Name})
 	route.Optional = new(true)
 	addFiles(&t, route)
 	err := merge(&t, g.Spec.ProxyTemplate, "spec.proxyTemplate")

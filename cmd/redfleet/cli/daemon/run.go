@@ -55,7 +55,7 @@ that port private. For a new store, it also creates the fleet key if that is mis
 	cmd.Flags().StringVar(&r.install, "install", "", "copy this binary and public CA certificates to `DIR`, and exit")
 	cmd.Flags().StringVar(&r.store, "store", "", "coordinator: keep the fleet's state in `FILE` instead of Consul")
 	cmd.Flags().StringVar(&r.spec, "spec", "", "coordinator: apply the spec in `FILE` at each start, without a prompt")
-	cmd.Flags().StringVar(&r.route, "route", "", "proxy: `FILE` with a copy of a group's route record, for starting without Consul")
+	cmd.Flags().StringVar(&r.route, "route", "", "proxy: `FILE` named after a group, with a copy of its route record, for starting without Consul")
 	// The default leaves half of a pod's default grace period for saving the data.
 	cmd.Flags().DurationVar(&r.wait, "wait", 15*time.Second, "how long a stopping master waits for its switchover")
 	return cmd
