@@ -22,6 +22,7 @@ func TestEveryPackageLooksForLeftovers(t *testing.T) {
 			return err
 		}
 		main := strings.Contains(string(text), "os.Exit(machinetest.Main(m))") || strings.Contains(string(text), "os.Exit(NothingLeft(m.Run, os.Stderr))")
+		main = main || strings.Contains(string(text), "os.Exit(kube.Main(") // fails if its cluster cannot be removed
 		looks[path.Dir(file)] = looks[path.Dir(file)] || main
 		return nil
 	})
