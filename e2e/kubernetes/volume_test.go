@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -21,16 +22,27 @@ func TestMasterVolumeLost(t *testing.T) {
 	w.finish("volume-lost", 0)
 }
 
-// Only the replica on the client's node keeps its data.
+// Only the replica on the client's node keeps its data. The group stops, because most sentinels have lost their files.
 func TestTwoVolumesLost(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{})
 	w.stop()
 	g.awaitReplication()
-	g.loseVolumes(slices.DeleteFunc(g.members(), func(member string) bool { return g.nodeOf(member) == g.clientNode })...)
-	g.awaitService()
-	g.awaitSettled(3)
-	w.report("two-volumes-lost", 0)
+	lost := slices.DeleteFunc(g.members(), func(member string) bool { return g.nodeOf(member) == g.clientNode })
+	g.loseVolumes(lost...)
+	g.await(func() error {
+		if ready := g.resource().condition("Ready"); ready.Status != "False" || !strings.Contains(ready.Message, "no-majority") {
+			return fmt.Errorf("the condition is %+v", ready)
+		}
+		return nil
+	})
+	for _, member := range g.members() {
+		keys, err := g.connect(g.options(member)).DBSize(t.Context()).Result()
+		if wiped := slices.Contains(lost, member); wiped && err == nil || !wiped && keys != int64(len(w.acknowledged)) {
+			t.Errorf("%s (wiped: %t) has %d of %d keys: %v", member, wiped, keys, len(w.acknowledged), err)
+		}
+	}
+	t.Logf("kube case=two-volumes-lost message=%q", g.resource().condition("Ready").Message)
 }
 
 func TestAllVolumesLost(t *testing.T) {
