@@ -20,6 +20,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // Delays before the agent is restarted. The delay doubles with each exit, until the agent has run for stableAfter.
@@ -98,10 +99,12 @@ func writeSettings(cfg specfile.AgentConfig) error {
 	if cfg.RestartLimit != nil { // not in the file of a host
 		text = fmt.Sprintf("restart_limit = %d\n\n%s", *cfg.RestartLimit, text)
 	}
-	err := os.MkdirAll(cfg.DataDir, 0o700)
-	if err == nil {
-		err = renameio.WriteFile(SettingsFile(cfg.DataDir), []byte(text), 0o600, renameio.WithTempDir(cfg.DataDir))
-	}
+	err := effect.New(nil).Do(context.Background(), "container: write the agent's settings", func(context.Context) error {
+		if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
+			return err
+		}
+		return renameio.WriteFile(SettingsFile(cfg.DataDir), []byte(text), 0o600, renameio.WithTempDir(cfg.DataDir))
+	})
 	if err != nil {
 		return fmt.Errorf("cannot write the agent's settings: %w; set REDFLEET_DATA_DIR to a directory on a volume that "+
 			"user %d can write", err, os.Geteuid())

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 const (
@@ -55,7 +56,11 @@ func (c *logCopier) copyAll() {
 }
 
 func (c *logCopier) copyFile(name string, size int64) {
-	f, err := os.OpenFile(filepath.Join(c.dir, name), os.O_RDWR, 0)
+	var f *os.File
+	err := effect.New(nil).Do(context.Background(), "container: open a log to copy and shorten it", func(context.Context) (err error) {
+		f, err = os.OpenFile(filepath.Join(c.dir, name), os.O_RDWR, 0)
+		return err
+	})
 	if err != nil {
 		return
 	}

@@ -25,7 +25,9 @@ func (p containerPlatform) MachineID() string { return "container-" + p.cfg.Node
 
 func (p containerPlatform) ConfigureApplier(a *apply.Applier) error {
 	a.LogDir = state.LogDir(p.cfg.StateDir)
-	return os.MkdirAll(a.LogDir, 0o700)
+	return a.Effects.Do(context.Background(), "agent: create the log directory", func(context.Context) error {
+		return os.MkdirAll(a.LogDir, 0o700)
+	})
 }
 
 func (containerPlatform) DownloadEngine(_ context.Context, e fleet.EngineSpec, _ logrus.FieldLogger) error {
