@@ -38,7 +38,7 @@ func TestTwoVolumesLost(t *testing.T) {
 	})
 	for _, member := range g.members() {
 		keys, err := g.connect(g.options(member)).DBSize(t.Context()).Result()
-		if wiped := slices.Contains(lost, member); wiped && err == nil || !wiped && keys != int64(len(w.acknowledged)) {
+		if wiped := slices.Contains(lost, member); wiped && err == nil || !wiped && keys != int64(len(w.acknowledged)+1) { // with the barrier
 			t.Errorf("%s (wiped: %t) has %d of %d keys: %v", member, wiped, keys, len(w.acknowledged), err)
 		}
 	}
