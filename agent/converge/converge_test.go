@@ -280,6 +280,34 @@ func TestPriorityOfAReturningReplica(t *testing.T) {
 	}
 }
 
+// TestPriorityBesideAnIneligibleCopy checks that a rebooted replica leaves the group to its master only if that master
+// can return with its data.
+func TestPriorityBesideAnIneligibleCopy(t *testing.T) {
+	master := addr("n2", 6379)
+	for name, edit := range map[string]func(*fleet.InstanceGoal, *Instance){
+		"":                              func(*fleet.InstanceGoal, *Instance) {},
+		"the master's node is down":     func(_ *fleet.InstanceGoal, in *Instance) { in.Sentinels[1].Answered = false },
+		"its sentinel names another":    func(_ *fleet.InstanceGoal, in *Instance) { in.Sentinels[1].Names = addr("n3", 6379) },
+		"this host did not reboot":      func(_ *fleet.InstanceGoal, in *Instance) { in.Boot = in.Memory.Boot },
+		"there is no AOF":               func(g *fleet.InstanceGoal, _ *Instance) { g.Config = fleet.Directives{"appendonly": {"no"}} },
+		"the other replica is empty":    func(_ *fleet.InstanceGoal, in *Instance) { in.Servers[1].Keys = 0 },
+		"it follows a different master": func(_ *fleet.InstanceGoal, in *Instance) { in.Servers[1].Master = addr("n4", 6379) },
+	} {
+		g := goal(fleet.KindRedis, nil)
+		in := Instance{Identity: group, Memory: Memory{Started: true, HadData: true, ReplID: "mine", Boot: "before"}, Boot: "after",
+			Disk:    Disk{Follows: master, Dataset: fleet.Dataset{Present: true}},
+			Servers: []fence.ServerView{{Addr: master}, {Addr: addr("n3", 6379), Answered: true, Role: fleet.RoleReplica, Master: master, Keys: 3}}}
+		for _, node := range []string{"n1", "n2", "n3"} {
+			in.Sentinels = append(in.Sentinels, fence.SentinelView{Node: node, Answered: true, Names: master, Uptime: time.Second})
+		}
+		edit(&g.Instances[0], &in)
+		out := Plan(g, Facts{Now: time.Now(), Instances: map[fleet.InstanceID]Instance{g.Instances[0].ID: in}})
+		if len(out.Steps) != 1 || (out.Steps[0].Priority == 0) != (name == "") {
+			t.Errorf("%q: got %+v %v", name, out.Steps, out.Reasons)
+		}
+	}
+}
+
 // TestPriorityAfterALossOfPower checks that a rebooted replica, which may lack the last second of
 // writes, yields to a running, promotable replica.
 func TestPriorityAfterALossOfPower(t *testing.T) {

@@ -97,7 +97,7 @@ const uptimeMargin = time.Minute
 func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.Addr) bool {
 	if slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool {
 		return s.Addr == master && s.Answered && (s.Keys > 0 || s.Loading)
-	}) || masterOutlived(c, master) || betterCopyExists(c, master) {
+	}) || masterOutlived(c, master) || betterCopyExists(c, master) || masterReturns(g, c, master) {
 		return true
 	}
 	if _, outrun := fence.Outrun(c); outrun {
@@ -136,6 +136,19 @@ func masterOutlived(c fence.Case, master fleet.Addr) bool {
 func betterCopyExists(c fence.Case, master fleet.Addr) bool {
 	return c.Self.Rebooted && slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
 		return s.Answered && s.Role == fleet.RoleReplica && s.Master == master && s.Keys > 0 && s.Priority > 0 && s.LinkDownFor < 5*c.DownAfter
+	})
+}
+
+// masterReturns reports whether this host rebooted, possibly losing its last second of writes, while an ineligible
+// replica has kept its data and the master's node is back. Promoting this replica would overwrite both of their copies.
+// Without an AOF, or without the master's node, this replica may be the only one that can take over.
+func masterReturns(g *fleet.InstanceGoal, c fence.Case, master fleet.Addr) bool {
+	back := slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
+		return v.Answered && v.Names == master &&
+			slices.ContainsFunc(g.Servers, func(m fleet.Member) bool { return m.Node == v.Node && m.Addr == master })
+	})
+	return back && c.Self.Rebooted && g.Config.Persistent() && slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
+		return s.Answered && s.Role == fleet.RoleReplica && s.Master == master && s.Keys > 0 && s.Priority == 0
 	})
 }
 

@@ -82,6 +82,28 @@ func TestSentinelSchedules(t *testing.T) {
 			at 4.513532251s: lose-disk target=n3 other=n1 for=5.536198799s
 			at 4.841867756s: kill-agent target=n1 other=n2 for=0s
 			at 14.024216162s: freeze-host target=n1 other=n3 for=3.735s`},
+		"the only eligible replica and then the master lose power": {shows: "by the rule no-replica", schedule: `seed 113 plain=false persist=true evidence=false
+			on "agent: set a sentinel's quorum" before 2: freeze-self target=self other= for=24.414623019s
+			on "agent: end the session of its own earlier run" before 1: kill-self target=self other= for=0s
+			on "agent: make the newest data the base of the AOF" after 1: kill-self target=self other= for=0s
+			on "agent: give the claim on a group up" before 3: kill-self target=self other= for=0s
+			on "coordinator: carry out a request" after 1: power-off target=self other= for=8.24612655s
+			on "agent: make the folder of an instance" before 1: kill-self target=self other= for=0s
+			at 946.300124ms: apply target=main other= for=0s
+			at 4.024926955s: apply-second-group target=n2 other=n3 for=0s
+			at 4.258687981s: consul-requests-lost target=c2 other=n1 for=4.671369221s
+			at 7.304727975s: freeze-redis target=n3 other=n1 for=5.268816786s
+			at 8.185020374s: cut target=n4 other=n1 for=15s
+			at 8.185020374s: cut target=n4 other=n2 for=15s
+			at 8.185020374s: cut target=n4 other=n3 for=15s
+			at 8.685020374s: node-replace target=n3 other=n4 for=20s
+			at 9.664170851s: cut target=n1 other=n3 for=776.46238ms
+			at 10.75336965s: apply-again target=n2 other=n3 for=0s
+			at 12.060692637s: node-replace target=n4 other=n3 for=20s
+			at 13.039221775s: freeze-host target=n2 other=n1 for=5.134585901s
+			at 15.702106869s: power-off target=master other=n3 for=6.149647755s
+			at 16.740150982s: kill-redis target=n2 other=n1 for=7.734576099s
+			at 33.718324642s: consul-answers-lost target=n4 other=n1 for=1.677162148s`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := ParseSchedule(c.schedule)
