@@ -11,13 +11,14 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
 
 // containerPlatform runs instances as plain processes under redfleet run.
 type containerPlatform struct {
 	processPlatform
-	// cgroup is /sys/fs/cgroup, where a container sees its own limits.
-	cgroup fs.FS
+	// root has /proc and /sys.
+	root fs.FS
 }
 
 // MachineID ignores /etc/machine-id, which all containers of an image may share.
@@ -37,25 +38,28 @@ func (containerPlatform) DownloadEngine(_ context.Context, e fleet.EngineSpec, _
 // Size returns the limits of the cgroup (v2 or v1) where they are below the host's capacity.
 func (p containerPlatform) Size() (cores int, memory int64) {
 	cores, memory = p.host.Size()
-	for _, file := range []string{"memory.max", "memory/memory.limit_in_bytes"} {
-		if limit, _ := p.numbers(file); limit > 0 {
-			memory = min(memory, limit)
+	// A container sees the host's tree of v2 if it shares the cgroup namespace, but only its own cgroup of v1.
+	for _, dir := range kernel.Cgroups(p.root, os.Getpid()) {
+		for _, file := range []string{"/memory.max", "/memory/memory.limit_in_bytes"} {
+			if limit, _ := p.numbers(dir + file); limit > 0 {
+				memory = min(memory, limit)
+			}
 		}
-	}
-	quota, period := p.numbers("cpu.max")
-	if period == 0 {
-		quota, _ = p.numbers("cpu/cpu.cfs_quota_us")
-		period, _ = p.numbers("cpu/cpu.cfs_period_us")
-	}
-	if quota > 0 && period > 0 {
-		cores = min(cores, int((quota+period-1)/period))
+		quota, period := p.numbers(dir + "/cpu.max")
+		if period == 0 {
+			quota, _ = p.numbers(dir + "/cpu/cpu.cfs_quota_us")
+			period, _ = p.numbers(dir + "/cpu/cpu.cfs_period_us")
+		}
+		if quota > 0 && period > 0 {
+			cores = min(cores, int((quota+period-1)/period))
+		}
 	}
 	return cores, memory
 }
 
 // numbers returns the first two numbers in a cgroup file. They are 0 if the file is missing or says "max".
 func (p containerPlatform) numbers(file string) (first, second int64) {
-	text, _ := fs.ReadFile(p.cgroup, file)
+	text, _ := fs.ReadFile(p.root, file)
 	_, _ = fmt.Sscan(string(text), &first, &second)
 	return first, second
 }

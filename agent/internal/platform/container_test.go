@@ -1,6 +1,8 @@
 package platform
 
 import (
+	"fmt"
+	"os"
 	"testing"
 	"testing/fstest"
 )
@@ -20,12 +22,16 @@ func TestContainerSize(t *testing.T) {
 		"v2 above host": {map[string]string{"cpu.max": "900000000 100000"}, allCores, allMemory},
 		"v1":            {map[string]string{memoryV1: "1048576", quotaV1: "100000", periodV1: "100000"}, 1, 1 << 20},
 		"v1 unlimited":  {map[string]string{memoryV1: "9223372036854771712", quotaV1: "-1", periodV1: "100000"}, allCores, allMemory},
+		"v2 nested": {map[string]string{
+			"pod/redis/memory.max": "max", "pod/redis/cpu.max": "100000 100000",
+			"pod/memory.max": "1048576", "pod/cpu.max": "max 100000", "memory.max": "2097152", "other/memory.max": "4096",
+		}, 1, 1 << 20},
 	} {
-		cgroup := fstest.MapFS{}
+		root := fstest.MapFS{fmt.Sprintf("proc/%d/cgroup", os.Getpid()): {Data: []byte("4:memory:/docker/1\n0::/pod/redis\n")}}
 		for file, text := range tt.files {
-			cgroup[file] = &fstest.MapFile{Data: []byte(text + "\n")}
+			root["sys/fs/cgroup/"+file] = &fstest.MapFile{Data: []byte(text + "\n")}
 		}
-		if cores, memory := (containerPlatform{cgroup: cgroup}).Size(); cores != tt.cores || memory != tt.memory {
+		if cores, memory := (containerPlatform{root: root}).Size(); cores != tt.cores || memory != tt.memory {
 			t.Errorf("%s: %d cores and %d bytes, want %d and %d", name, cores, memory, tt.cores, tt.memory)
 		}
 	}

@@ -60,7 +60,7 @@ func For(cfg specfile.AgentConfig) Platform {
 	case specfile.SupervisorProcess:
 		return processPlatform{cfg: cfg}
 	case specfile.SupervisorContainer:
-		return containerPlatform{processPlatform{cfg: cfg}, os.DirFS("/sys/fs/cgroup")}
+		return containerPlatform{processPlatform{cfg: cfg}, os.DirFS("/")}
 	}
 	return systemdPlatform{cfg: cfg}
 }

@@ -84,9 +84,7 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 		text, _ := fs.ReadFile(root, name) // a missing file means no limit
 		return string(text)
 	}
-	_, group, _ := strings.Cut("\n"+read(fmt.Sprintf("proc/%d/cgroup", pid)), "\n0::")
-	for dir := path.Join("/", strings.TrimSpace(group)); ; dir = path.Dir(dir) {
-		at := path.Join("sys/fs/cgroup", dir)
+	for _, at := range Cgroups(root, pid) {
 		if limit, limited := numberAfter(read(at+"/memory.max"), ""); limited {
 			used, _ := numberAfter(read(at+"/memory.current"), "")
 			stat := read(at + "/memory.stat")
@@ -94,8 +92,17 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 			inactive, _ := numberAfter(stat, "inactive_file ")
 			free = min(free, limit-used+active+inactive) // the page cache is reclaimable
 		}
-		if dir == "/" {
-			return free, nil
+	}
+	return free, nil
+}
+
+// Cgroups returns the directories in root of a process's cgroup (v2) and its ancestors, whose limits all apply.
+func Cgroups(root fs.FS, pid int) (dirs []string) {
+	text, _ := fs.ReadFile(root, fmt.Sprintf("proc/%d/cgroup", pid)) // without it, only the top is known
+	_, group, _ := strings.Cut("\n"+string(text), "\n0::")
+	for dir := path.Join("/", strings.TrimSpace(group)); ; dir = path.Dir(dir) {
+		if dirs = append(dirs, path.Join("sys/fs/cgroup", dir)); dir == "/" {
+			return dirs
 		}
 	}
 }
