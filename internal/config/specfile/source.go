@@ -11,7 +11,8 @@ type Source struct {
 	// File is the settings file. It is optional if Getenv is set.
 	File string
 	// Getenv, if set, reads the variables that override the file: REDFLEET_KEY for each top-level value or list, and
-	// REDFLEET_CONSUL_KEY for [consul]. Lists are comma-separated, and an empty variable counts as unset.
+	// REDFLEET_CONSUL_KEY for [consul]. Lists are comma-separated. Surrounding whitespace is removed, and an empty
+	// variable counts as unset. It is called for no other names.
 	Getenv func(name string) string
 }
 
@@ -41,24 +42,36 @@ func (s Source) override(f *file, table reflect.Value, path string) {
 	for key, i := range fieldsOf(table.Type()) {
 		at := child(path, key)
 		name := "REDFLEET_" + strings.ToUpper(strings.ReplaceAll(at, ".", "_"))
-		text := s.Getenv(name)
-		raw, settable := fromText(table.Field(i).Type(), text)
-		if settable && (text != "" || !f.has(at)) {
+		field := table.Field(i)
+		if !isSettable(field.Type()) {
+			continue
+		}
+		text := strings.TrimSpace(s.Getenv(name))
+		if text != "" || !f.has(at) {
 			f.variables[at] = name
 		}
-		if settable && text != "" {
-			d.assign(at, table.Field(i), raw)
+		switch {
+		case strings.Contains(text, "AGE-SECRET-KEY-"), strings.Contains(text, "PRIVATE KEY-----"): // other messages quote the value
+			d.problemf(at, "expected the path of a file, not the key itself; mount the key as a file")
+		case text != "":
+			d.assign(at, field, fromText(field.Type(), text))
 		}
 	}
 	f.problems, f.undecoded = append(f.problems, d.problems...), append(f.undecoded, d.undecoded...)
 }
 
+// isSettable reports whether a variable can hold a value of type t, which excludes tables.
+func isSettable(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
+		t = t.Elem()
+	}
+	return t.Kind() != reflect.Struct && t.Kind() != reflect.Map
+}
+
 // fromText converts a variable to the TOML value for a field of type t. Invalid text stays a string, which the decoder
-// rejects. Tables are not settable.
-func fromText(t reflect.Type, text string) (raw any, settable bool) {
+// rejects.
+func fromText(t reflect.Type, text string) any {
 	switch t.Kind() {
-	case reflect.Struct, reflect.Map:
-		return nil, false
 	case reflect.Pointer:
 		return fromText(t.Elem(), text)
 	case reflect.Slice:
@@ -66,15 +79,15 @@ func fromText(t reflect.Type, text string) (raw any, settable bool) {
 		for item := range strings.SplitSeq(text, ",") {
 			list = append(list, strings.TrimSpace(item))
 		}
-		return list, t.Elem().Kind() == reflect.String
+		return list
 	case reflect.Int:
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-			return n, true
+			return n
 		}
 	case reflect.Bool:
 		if b, err := strconv.ParseBool(text); err == nil {
-			return b, true
+			return b
 		}
 	}
-	return text, true
+	return text
 }

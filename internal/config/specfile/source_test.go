@@ -47,10 +47,45 @@ func TestProblemsNameTheVariable(t *testing.T) {
 	for _, bad := range []string{
 		"REDFLEET_NODE=", "REDFLEET_ADDRESS=host", "REDFLEET_PRIORITY=high", "REDFLEET_HTTPS=maybe",
 		"REDFLEET_BIND=0.0.0.0,x", "REDFLEET_RESTART_LIMIT=-1", "REDFLEET_CONSUL_TOKEN_FILE=relative",
+		`REDFLEET_NODE="n1"`, `REDFLEET_DATA_DIR="/data"`,
 	} {
 		_, err := Source{Getenv: environment("REDFLEET_FLEET=shop REDFLEET_NODE=n1 REDFLEET_ADDRESS=10.0.0.1 " + bad)}.Agent()
 		if name, _, _ := strings.Cut(bad, "="); err == nil || !strings.HasPrefix(err.Error(), "environment: "+name+": ") {
 			t.Errorf("%s: %v", bad, err)
+		}
+	}
+}
+
+func TestWhitespaceAroundVariables(t *testing.T) {
+	t.Parallel()
+	values := map[string]string{
+		"REDFLEET_FLEET": "shop\n", "REDFLEET_NODE": " n1", "REDFLEET_ADDRESS": "10.0.0.1\r", "REDFLEET_DATA_DIR": "/data ",
+		"REDFLEET_PRIORITY": "7 ", "REDFLEET_BIND": "10.0.0.1, 127.0.0.1", "REDFLEET_LOG_LEVEL": " ",
+	}
+	got, err := Source{Getenv: func(name string) string { return values[name] }}.Agent()
+	want := AgentConfig{
+		Fleet: "shop", Node: "n1", Address: "10.0.0.1", DataDir: "/data", Priority: 7, Bind: []string{"10.0.0.1", "127.0.0.1"},
+	}
+	if d := cmp.Diff(want.WithDefaults(), got); err != nil || d != "" {
+		t.Errorf("error %v (-want +got):\n%s", err, d)
+	}
+}
+
+func TestKeyInAVariableIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	for variable, key := range map[string]string{
+		"REDFLEET_KEY_FILE":        "# the fleet key\nAGE-SECRET-KEY-1HIDDEN\n",
+		"REDFLEET_CONSUL_KEY_FILE": "-----BEGIN EC PRIVATE KEY-----\nHIDDEN\n",
+	} {
+		values := map[string]string{variable: key}
+		s := Source{Getenv: func(name string) string { return values[name] }}
+		_, agent := s.Agent()
+		_, proxy := s.Proxy("")
+		_, coordinator := s.Coordinator("")
+		for _, err := range []error{agent, proxy, coordinator} {
+			if err == nil || strings.Contains(err.Error(), "HIDDEN") || !strings.Contains(err.Error(), variable+": expected the path") {
+				t.Errorf("%s: %v", variable, err)
+			}
 		}
 	}
 }

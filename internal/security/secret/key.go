@@ -79,7 +79,7 @@ func LoadKey(path string) (Key, error) {
 
 // ReadKeyFile reads a key file without parsing it.
 func ReadKeyFile(path string) ([]byte, error) {
-	if strings.HasPrefix(strings.ToUpper(strings.TrimSpace(path)), "AGE-SECRET-KEY-") {
+	if strings.Contains(strings.ToUpper(path), "AGE-SECRET-KEY-1") {
 		return nil, errors.New("expected the path of a key file, not the fleet key itself; pass the file, and remove the key from your shell history")
 	}
 	b, err := ReadPrivate(path)

@@ -351,6 +351,7 @@ func TestASecretInPlaceOfAFile(t *testing.T) {
 		"a password":    {func(s string) error { _, err := ReadPasswordFile(s); return err }, "Geheim-2024", "not the password itself"},
 		"a missing one": {func(s string) error { _, err := ReadPasswordFile(s); return err }, missing, missing},
 		"a key":         {func(s string) error { _, err := LoadKey(s); return err }, "age-secret-key-1abc", "not the fleet key itself"},
+		"a key file":    {func(s string) error { _, err := LoadKey(s); return err }, "# shop\nAGE-SECRET-KEY-1ABC\n", "not the fleet key itself"},
 		"a missing key": {func(s string) error { _, err := LoadKey(s); return err }, missing, missing},
 		"no password":   {func(s string) error { _, err := ReadPasswordFile(s); return err }, ".", "."},
 	} {
