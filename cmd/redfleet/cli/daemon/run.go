@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -22,17 +23,17 @@ import (
 
 // runCommand holds the flags of run.
 type runCommand struct {
-	app      *cmdutil.App
-	settings specfile.Source
-	install  string
-	store    string
-	spec     string
-	route    string
-	wait     time.Duration
+	app     *cmdutil.App
+	config  string
+	install string
+	store   string
+	spec    string
+	route   string
+	wait    time.Duration
 }
 
 func newRun(app *cmdutil.App) *cobra.Command {
-	r := &runCommand{app: app, settings: specfile.Source{Getenv: os.Getenv}}
+	r := &runCommand{app: app}
 	cmd := &cobra.Command{
 		Use:   "run [agent|proxy|coordinator]",
 		Short: "Run a daemon as a container's main process",
@@ -51,7 +52,7 @@ that port private. For a new store, it also creates the fleet key if that is mis
 		ValidArgs: []string{"agent", "proxy", "coordinator"},
 		RunE:      r.run,
 	}
-	cmdutil.ConfigFlag(cmd, &r.settings.File, "")
+	cmdutil.ConfigFlag(cmd, &r.config, "")
 	cmd.Flags().StringVar(&r.install, "install", "", "copy this binary and public CA certificates to `DIR`, and exit")
 	cmd.Flags().StringVar(&r.store, "store", "", "coordinator: keep the fleet's state in `FILE` instead of Consul")
 	cmd.Flags().StringVar(&r.spec, "spec", "", "coordinator: apply the spec in `FILE` at each start, without a prompt")
@@ -108,7 +109,7 @@ func publicCAs() (text []byte) {
 }
 
 func (r *runCommand) agent(cmd *cobra.Command) error {
-	cfg, err := r.settings.Agent()
+	cfg, err := readSettings(r.config, cmd.ErrOrStderr(), specfile.Source.Agent)
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,9 @@ func (r *runCommand) agent(cmd *cobra.Command) error {
 }
 
 func (r *runCommand) proxy(cmd *cobra.Command) error {
-	cfg, err := r.settings.Proxy("")
+	cfg, err := readSettings(r.config, cmd.ErrOrStderr(), func(s specfile.Source) (specfile.ProxyConfig, error) {
+		return s.Proxy("")
+	})
 	if err != nil {
 		return err
 	}
@@ -151,7 +154,7 @@ func (r *runCommand) proxy(cmd *cobra.Command) error {
 
 // agentFile returns the value of --config. In a container, its default is the file that run has written.
 func agentFile(cmd *cobra.Command, config string) string {
-	if dir := os.Getenv("REDFLEET_DATA_DIR"); dir != "" && !cmd.Flags().Changed("config") {
+	if dir := strings.TrimSpace(os.Getenv("REDFLEET_DATA_DIR")); dir != "" && !cmd.Flags().Changed("config") {
 		return container.SettingsFile(dir)
 	}
 	return config

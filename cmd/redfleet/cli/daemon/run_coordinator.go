@@ -24,7 +24,9 @@ import (
 )
 
 func (r *runCommand) coordinator(cmd *cobra.Command) error {
-	cfg, err := r.settings.Coordinator("")
+	cfg, err := readSettings(r.config, cmd.ErrOrStderr(), func(s specfile.Source) (specfile.CoordinatorConfig, error) {
+		return s.Coordinator("")
+	})
 	if err != nil {
 		return err
 	}
