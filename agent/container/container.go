@@ -5,7 +5,9 @@
 package container
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -99,17 +101,33 @@ func writeSettings(cfg specfile.AgentConfig) error {
 	if cfg.RestartLimit != nil { // not in the file of a host
 		text = fmt.Sprintf("restart_limit = %d\n\n%s", *cfg.RestartLimit, text)
 	}
-	err := effect.New(nil).Do(context.Background(), "container: write the agent's settings", func(context.Context) error {
-		if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
-			return err
+	return effect.New(nil).Do(context.Background(), "container: write the agent's settings", func(context.Context) error {
+		err := os.MkdirAll(cfg.DataDir, 0o700)
+		if err == nil {
+			err = renameio.WriteFile(SettingsFile(cfg.DataDir), []byte(text), 0o600, renameio.WithTempDir(cfg.DataDir))
 		}
-		return renameio.WriteFile(SettingsFile(cfg.DataDir), []byte(text), 0o600, renameio.WithTempDir(cfg.DataDir))
+		if err != nil {
+			return unwritable("REDFLEET_DATA_DIR", cfg.DataDir, err)
+		}
+		// The agent would fail too, but be restarted forever.
+		if err := cmp.Or(os.MkdirAll(cfg.StateDir, 0o700), unix.Access(cfg.StateDir, unix.W_OK)); err != nil {
+			return unwritable("REDFLEET_STATE_DIR", cfg.StateDir, err)
+		}
+		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("cannot write the agent's settings: %w; set REDFLEET_DATA_DIR to a directory on a volume that "+
-			"user %d can write", err, os.Geteuid())
+}
+
+// unwritable adds advice to the error of a write in dir, which variable sets.
+func unwritable(variable, dir string, err error) error {
+	advice := "mount a writable volume there, or change " + variable
+	switch {
+	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		advice = "expand the volume or free some space"
+	case errors.Is(err, os.ErrPermission):
+		advice = fmt.Sprintf("mount a volume there that user %d can write (chown it, or set fsGroup in a pod), or change %s",
+			os.Geteuid(), variable)
 	}
-	return nil
+	return fmt.Errorf("cannot write to %s: %w; %s", dir, err, advice)
 }
 
 // agentProcess is the agent as a child process.
