@@ -19,7 +19,7 @@ func TestApplyWithTheEngineOfAnAgent(t *testing.T) {
 	local := enginetest.Installed(t)
 	key, err := secret.GenerateKey()
 	must(t, err)
-	const always = 100
+	const always, unchanged = 100, "Changes:false"
 	for _, c := range []struct {
 		name, directive, value string
 		// answers is the number of requests after which the agent fails.
@@ -29,6 +29,7 @@ func TestApplyWithTheEngineOfAnAgent(t *testing.T) {
 	}{
 		{"live", "maxmemory", "100mb", always, "[maxmemory 104857600] Rolls:false", true},
 		{"restart", "databases", "32", always, "[databases 32] Rolls:true", true},
+		{"the default", "databases", "16", always, unchanged, false},
 		{"rejected", "maxmemory-policy", "often", always, "config.maxmemory-policy: " + local.String() + " refuses", false},
 		{"no unit", "maxmemory", "100", always, "check the unit", false},
 		{"no agent", "hz", "20", 0, "no agent is available", false},
@@ -55,7 +56,7 @@ func TestApplyWithTheEngineOfAnAgent(t *testing.T) {
 			_, err := client.Apply(t.Context(), request, ui)
 			output := fmt.Sprintf("%v\n%+v\n%q", err, ui.previews, ui.progress)
 			written := len(s.spec().Spec.Groups[0].Config) > 0
-			if (err == nil) != c.applies || written != c.applies || !strings.Contains(output, c.want) {
+			if (err == nil) != (c.applies || c.want == unchanged) || written != c.applies || !strings.Contains(output, c.want) {
 				t.Errorf("written: %v; want %q in\n%s", written, c.want, output)
 			}
 		})

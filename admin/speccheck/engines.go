@@ -73,9 +73,6 @@ func (e *Engines) Defaults(ctx context.Context, name string) (map[string]string,
 	if err != nil {
 		return nil, err
 	}
-	if eng.Model != nil {
-		return nil, errNotLocal
-	}
 	usual, err := eng.Defaults(ctx)
 	if err != nil {
 		return nil, err

@@ -58,18 +58,26 @@ func (a remote) find(ctx context.Context, name string) (engine.Engine, error) {
 	if err != nil {
 		return engine.Engine{}, fmt.Errorf("engine version %q: %w", first.Version, err)
 	}
-	model := func(config fleet.Directives) engine.Verdict {
-		answer, err := a.post(ctx, timeout+dialTimeout, request{Engine: name, Config: config})
+	query := func(r request) (response, error) {
+		answer, err := a.post(ctx, timeout+dialTimeout, r)
 		if err == nil && answer.Version != first.Version {
-			err = fmt.Errorf("its engine changed from %s to %s", first.Version, answer.Version)
+			return response{}, fmt.Errorf("its engine changed from %s to %s", first.Version, answer.Version)
 		}
+		return answer, err
+	}
+	defaults := func() (map[string]string, error) {
+		answer, err := query(request{Engine: name, Defaults: true})
+		return answer.Defaults, err
+	}
+	model := func(config fleet.Directives) engine.Verdict {
+		answer, err := query(request{Engine: name, Config: config})
 		if err != nil {
 			reason := fmt.Sprintf("the agent at %s did not validate the directives: %v", a.address, err)
 			return engine.Verdict{Problems: []fleet.Problem{{Message: reason}}}
 		}
 		return answer.Verdict
 	}
-	return engine.Engine{Name: name, Version: version, Server: "agent at " + a.address, Model: model}, nil
+	return engine.Engine{Name: name, Version: version, Server: "agent at " + a.address, Model: model, ModelDefaults: defaults}, nil
 }
 
 func (a remote) post(ctx context.Context, limit time.Duration, r request) (answer response, err error) {

@@ -33,11 +33,14 @@ const (
 type request struct {
 	Engine string           `json:"engine"`
 	Config fleet.Directives `json:"config,omitempty"`
+	// Defaults asks for the engine's default values instead of a verdict.
+	Defaults bool `json:"defaults,omitempty"`
 }
 
 type response struct {
-	Version string         `json:"version"`
-	Verdict engine.Verdict `json:"verdict"`
+	Version  string            `json:"version"`
+	Verdict  engine.Verdict    `json:"verdict"`
+	Defaults map[string]string `json:"defaults,omitempty"`
 }
 
 // directiveName matches the names that redis.conf reads as one word, so that none can hide a reserved directive.
@@ -104,6 +107,10 @@ func (h handler) validate(ctx context.Context, r request) (response, error) {
 	e, err := engine.Find(ctx, r.Engine, "")
 	if err != nil {
 		return response{}, err
+	}
+	if r.Defaults {
+		values, err := e.Defaults(ctx)
+		return response{Version: e.Version.String(), Defaults: values}, err
 	}
 	verdicts, err := e.Validate(ctx, r.Config)
 	if err != nil {

@@ -72,8 +72,8 @@ func (p *Plan) ValidateSettings(ctx context.Context, w fleet.State, validator Va
 			continue
 		}
 		if err != nil {
-			p.refuse(s.Group.Name, fmt.Sprintf("its settings differ, but this host cannot check whether %s can change them at runtime "+
-				"(%v); apply the spec on a host where the engine is installed", s.Group.Engine, err))
+			p.refuse(s.Group.Name, fmt.Sprintf("its settings differ, and only %s can tell whether they can change at runtime, "+
+				"but it could not be queried: %v", s.Group.Engine, err))
 			continue
 		}
 		adopted := w.Groups[s.Group.Name].Adopted != nil

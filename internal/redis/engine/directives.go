@@ -60,9 +60,12 @@ func unlisted() []string {
 // Defaults returns the engine's default values by directive name. It runs a temporary server and
 // omits the directives set for that server (probeLines).
 func (e Engine) Defaults(ctx context.Context) (map[string]string, error) {
+	if e.ModelDefaults != nil {
+		return e.ModelDefaults()
+	}
 	out := map[string]string{}
 	if e.Model != nil {
-		return out, nil // a model has no defaults
+		return out, nil // this model has no defaults
 	}
 	err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		all, err := client.ConfigGet(ctx, "*").Result()

@@ -43,6 +43,8 @@ type Engine struct {
 	Server string
 	// Model, if not nil, validates directives in place of the binary, as in a simulation.
 	Model func(fleet.Directives) Verdict
+	// ModelDefaults, if not nil, returns the default values of the Model.
+	ModelDefaults func() (map[string]string, error)
 }
 
 // String returns the name and version, as in "redis 7.0.15".
