@@ -1,7 +1,11 @@
 package proxy
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
+
+	"github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -22,6 +26,41 @@ func TestOlderRouteKeepsTLS(t *testing.T) {
 		p.mergeRoutes(map[string]fleet.Route{"main": {GroupID: tc.id, Port: 7, TLS: tc.stored}})
 		if got := p.routes["main"]; got.TLS != tc.want || got.Port != 7 || (got.Certificates != nil) != tc.want.Certified() {
 			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestRouteFile(t *testing.T) {
+	const route = `{"format":1,"group":"main","port":1}`
+	for name, tc := range map[string]struct {
+		file           string
+		cached, stored int
+		port, warnings int
+	}{
+		"alone":         {file: route, port: 1},
+		"missing":       {},
+		"damaged":       {file: route[:20], warnings: 1},
+		"and the cache": {file: route, cached: 2, port: 2},
+		"and Consul":    {file: route, stored: 3, port: 3},
+	} {
+		log, logged := test.NewNullLogger()
+		p := &proxy{Options: Options{Log: log, RouteFile: filepath.Join(t.TempDir(), "main")}, inherited: receiveHandover(nil, log)}
+		p.Config.Fleet, p.Config.StateDir = "shop", t.TempDir()
+		if tc.file != "" {
+			if err := os.WriteFile(p.RouteFile, []byte(tc.file), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if tc.cached != 0 {
+			p.routes = map[string]fleet.Route{"main": {Group: "main", Port: tc.cached}}
+			p.saveRoutes()
+		}
+		p.routes = p.readRoutes()
+		if tc.stored != 0 {
+			p.mergeRoutes(map[string]fleet.Route{"main": {Group: "main", Port: tc.stored}})
+		}
+		if got := p.routes["main"].Port; got != tc.port || len(logged.AllEntries()) != tc.warnings {
+			t.Errorf("%s: port %d, want %d; %d warnings", name, got, tc.port, len(logged.AllEntries()))
 		}
 	}
 }

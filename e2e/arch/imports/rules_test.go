@@ -104,8 +104,8 @@ func libraryOwners() map[string][]string {
 		// engine and tempserver query their own servers over a private Unix socket; keycopy moves data
 		// in bulk; machinetest, bench and drill/recorder act as applications.
 		"github.com/redis/go-redis": {"internal/redis", "internal/redis/engine", "internal/data/keycopy", "internal/data/keycopy/keytest", "internal/data/tempserver", "internal/redis/redistest", "e2e/harness/machinetest", "e2e/bench", "internal/drill/recorder"},
-		// lab and container write the files that specfile reads.
-		"github.com/BurntSushi/toml":   {"internal/config/specfile", "admin/lab", "agent/container"},
+		// lab writes the files that specfile reads.
+		"github.com/BurntSushi/toml":   {"internal/config/specfile", "admin/lab"},
 		"github.com/spf13/cobra":       {"cmd/redfleet/..."},
 		"github.com/coreos/go-systemd": {"systemd"},
 		"github.com/godbus/dbus":       {"systemd"},

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -196,9 +197,6 @@ func TestYieldWaits(t *testing.T) {
 	f := bringUp(t, 3, nil)
 	master := f.master(t)
 	f.stopDaemons(3) // prevent switchovers and restarts
-	agent, err := net.Listen("tcp", f.AgentConfig(master).HTTP)
-	Must(t, err)
-	defer agent.Close()
 	yields := func(i int, wait time.Duration) (string, error) {
 		return boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(i), Instance: redisID, Wait: wait})
 	}
@@ -210,16 +208,39 @@ func TestYieldWaits(t *testing.T) {
 	if output, err := yields(replica, time.Minute); err != nil || output != "it is a replica of "+addrOf(f, master).String() {
 		t.Errorf("a replica: %q, %v", output, err)
 	}
+	if _, err := yields(master, time.Minute); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "no agent is running here") {
+		t.Errorf("without an agent: %v", err)
+	}
+	agent, err := net.Listen("tcp", f.AgentConfig(master).HTTP)
+	Must(t, err)
+	defer agent.Close()
 	if _, err := yields(master, 200*time.Millisecond); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "after 200ms") {
 		t.Errorf("the master: %v", err)
 	}
-	_ = agent.Close()
-	if _, err := yields(master, time.Minute); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "no agent is running here") {
-		t.Errorf("without an agent: %v", err)
+
+	t.Log("in a switchover the replicas leave just before the demotion, so a waiting master does not stop with them")
+	client := f.client(t, master)
+	began, last := time.Now(), client.ClientID(t.Context()).Val()
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		_, err := yields(master, time.Minute)
+		if took := time.Since(began); took < 500*time.Millisecond || !strings.Contains(fmt.Sprint(err), "has no connected replica") {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
+	defer waiting.Wait()
+	for polled := false; !polled && time.Since(began) < servingTimeout; time.Sleep(5 * time.Millisecond) {
+		for line := range strings.Lines(client.ClientList(t.Context()).Val()) {
+			var id int64
+			_, _ = fmt.Sscanf(line, "id=%d", &id)
+			observed := strings.Contains(line, "cmd=acl") || strings.Contains(line, "cmd=config")
+			polled = polled || id > last && observed
+		}
 	}
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
 	}
+	waiting.Wait()
 	waittest.For(t, failoverTimeout, "nobody follows the master", func() bool {
 		_, err := yields(master, time.Minute)
 		return errors.Is(err, boot.ErrNotYielded) && strings.Contains(err.Error(), "has no connected replica")
