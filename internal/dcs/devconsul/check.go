@@ -31,7 +31,9 @@ func (s *Server) startChecks(x *service) {
 		return
 	}
 	for _, c := range x.checks {
-		s.runners[c.id] = startCheck(s, x.def.ID, c.id, c.def)
+		if s.opts.SkipCheck == nil || !s.opts.SkipCheck(c.def.url) {
+			s.runners[c.id] = startCheck(s, x.def.ID, c.id, c.def)
+		}
 	}
 }
 
@@ -53,8 +55,7 @@ func (r *checkRunner) wait() { <-r.ended }
 // run repeats the check until ctx is done. A random initial delay staggers the checks.
 func (r *checkRunner) run(ctx context.Context) {
 	defer close(r.ended)
-	transport := &http.Transport{DisableKeepAlives: true}
-	client := &http.Client{Transport: transport, Timeout: r.def.timeout}
+	client := &http.Client{Transport: r.server.checks, Timeout: r.def.timeout}
 	if r.server.opts.AllowCheck != nil {
 		client.CheckRedirect = func(*http.Request, []*http.Request) error { return errors.New("checks do not follow redirects") }
 	}

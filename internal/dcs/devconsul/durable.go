@@ -45,6 +45,7 @@ func Open(ctx context.Context, b Backend, o Options) (*Server, error) {
 		}
 		s := New(o)
 		s.saver = v
+		s.checks.DisableKeepAlives = false // unlike a Consul agent, one process may check hundreds of nodes
 		s.replace(st)
 		return s, nil
 	}

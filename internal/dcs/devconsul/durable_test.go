@@ -199,6 +199,32 @@ func TestOpenRestartsChecksAndSavesNoResults(t *testing.T) {
 	}
 }
 
+func TestChecksReuseAConnectionOrAreSkipped(t *testing.T) {
+	t.Parallel()
+	requests := make(chan *http.Request)
+	target := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		select {
+		case requests <- r:
+		case <-r.Context().Done():
+		}
+	}))
+	t.Cleanup(target.Close)
+	skip := func(url string) bool { return strings.HasSuffix(url, "/skipped") }
+	_, c := devconsultest.Open(t, fileBackend(t), devconsul.Options{MinInterval: time.Millisecond, SkipCheck: skip})
+	for _, name := range []string{"skipped", "run"} {
+		check := &consul.Check{HTTP: target.URL + "/" + name, Interval: 10 * time.Millisecond, Timeout: time.Minute}
+		if err := c.Register(t.Context(), consul.Service{ID: name, Name: name, Check: check}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first := <-requests
+	for range 5 {
+		if r := <-requests; r.URL.Path != "/run" || r.RemoteAddr != first.RemoteAddr {
+			t.Fatalf("a request for %s came from %s, and the first from %s", r.URL, r.RemoteAddr, first.RemoteAddr)
+		}
+	}
+}
+
 // relabelled is a Backend whose version also changes without a save, as a Secret's does when it gets a label.
 type relabelled struct {
 	devconsul.Backend

@@ -15,6 +15,8 @@ const (
 	// fullBlob, so that sessions and deletions always fit.
 	maxBlob  = 1_000_000
 	fullBlob = 950_000
+	// fullState limits keys and values before compression, which a server holds in memory and compresses for each save.
+	fullState = 8_000_000
 )
 
 var (
@@ -71,14 +73,14 @@ func (v *saver) encode(st *state) ([]byte, error) {
 	for {
 		data, err := encodeBlob(st, v.last)
 		switch {
-		case err != nil || len(data) <= fullBlob:
+		case err != nil || len(data) <= fullBlob && st.size() <= fullState:
 			return data, err
 		case st.dropHistory():
 		case len(data) < maxBlob && st.size() <= v.size:
 			return data, nil
 		default:
-			return nil, fmt.Errorf("%w: this write would make it %d bytes after compression, and the limit is %d; "+
-				"remove groups, users or directives", errFull, len(data), fullBlob)
+			return nil, fmt.Errorf("%w: this write would make it %d bytes, or %d after compression, and the limits are "+
+				"%d and %d; remove groups, users or directives", errFull, st.size(), len(data), fullState, fullBlob)
 		}
 	}
 }

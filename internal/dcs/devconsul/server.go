@@ -16,8 +16,8 @@
 // nothing. After a restart, checks and live agents' reports get a higher index than the previous server can have
 // used, so no index goes backwards. An agent's next write then conflicts, and it publishes everything again.
 //
-// The blob stays under 1,000,000 bytes. The oldest events and audit entries are dropped to make room; if that is not
-// enough, the write is refused.
+// The blob stays under 1,000,000 bytes, and its records under 8,000,000 before compression. The oldest events and
+// audit entries are dropped to make room; if that is not enough, the write is refused.
 //
 // # Takeover
 //
@@ -60,6 +60,8 @@ type Options struct {
 	NoChecks bool
 	// AllowCheck, if set, limits the URLs of checks, which the server requests on behalf of its clients.
 	AllowCheck func(url string) bool
+	// SkipCheck, if set, selects the checks that are not run, as with NoChecks.
+	SkipCheck func(url string) bool
 }
 
 func (o Options) withDefaults() Options {
@@ -95,6 +97,8 @@ type Server struct {
 	changed chan struct{}
 	timers  map[string]*time.Timer
 	runners map[string]*checkRunner
+	// checks carries the requests of all checks.
+	checks *http.Transport
 	// withheld maps check IDs to results withheld from the catalog. It is nil unless HoldChecks is on.
 	withheld map[string]result
 
@@ -114,6 +118,7 @@ func New(o Options) *Server {
 		changed: make(chan struct{}),
 		timers:  map[string]*time.Timer{},
 		runners: map[string]*checkRunner{},
+		checks:  &http.Transport{DisableKeepAlives: true, IdleConnTimeout: time.Minute},
 		fenced:  make(chan struct{}),
 		turn:    make(chan struct{}, 1),
 		life:    life,
@@ -130,6 +135,7 @@ func (s *Server) Close() {
 	for _, r := range stopped {
 		r.wait()
 	}
+	s.checks.CloseIdleConnections()
 }
 
 // lockForChange takes the turn and mu, for a change that is not saved.

@@ -32,6 +32,7 @@ func RunBackend(t *testing.T, newBackend func(t *testing.T) devconsul.Backend) {
 		"an earlier server is fenced":          testFenced,
 		"history is dropped to fit":            testHistoryIsDropped,
 		"a write that does not fit is refused": testFull,
+		"repetitive values are limited too":    testFullBeforeCompression,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &store{T: t, backend: &FaultyBackend{Backend: newBackend(t)}, keys: fleet.KeysOf("shop")}
@@ -323,4 +324,13 @@ func testFull(s *store) {
 	s.expect("d", "")
 	s.expect(s.keys.Event("1"), "kept")
 	s.write(consul.Delete("a"), set("d", noise(300_000)))
+}
+
+func testFullBeforeCompression(s *store) {
+	value := strings.Repeat("a", 350_000)
+	for i := range 8_000_000 / len(value) {
+		s.write(set(fmt.Sprint(i), value))
+	}
+	s.refuses(consul.ErrTooLarge, set("last", value))
+	s.write(consul.Delete("0"), set("last", value))
 }
