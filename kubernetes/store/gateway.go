@@ -24,6 +24,9 @@ const Audience = "redfleet"
 const (
 	// reviewLife is how long a token stays accepted after its review, even if its pod has been deleted.
 	reviewLife = 10 * time.Minute
+	// maxReviews limits concurrent reviews. Anyone who reaches the port can cause one, and they share the operator's
+	// allowance at the API server with the saves.
+	maxReviews = 4
 	// certificateLife is long, because pods read the CA only when they start.
 	certificateLife = 30 * 365 * 24 * time.Hour
 )
@@ -33,11 +36,13 @@ type Gateway struct {
 	client  client.Client
 	storeOf func(user string) http.Handler
 	reviews *cache.Expiring
+	// reviewing holds a value for each review in progress.
+	reviewing chan struct{}
 }
 
 // NewGateway returns a Gateway. storeOf returns the store of a Kubernetes user, or nil if none is open.
 func NewGateway(c client.Client, storeOf func(user string) http.Handler) *Gateway {
-	return &Gateway{client: c, storeOf: storeOf, reviews: cache.NewExpiring()}
+	return &Gateway{client: c, storeOf: storeOf, reviews: cache.NewExpiring(), reviewing: make(chan struct{}, maxReviews)}
 }
 
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -62,6 +67,15 @@ func (g *Gateway) authenticate(ctx context.Context, token string) (string, error
 	}
 	if token == "" {
 		return "", nil
+	}
+	select {
+	case g.reviewing <- struct{}{}:
+		defer func() { <-g.reviewing }()
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	if user, known := g.reviews.Get(id); known { // a pod starts several requests together
+		return user.(string), nil
 	}
 	review := authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{Audience}}}
 	err := g.client.Create(ctx, &review)
