@@ -23,7 +23,14 @@ const (
 
 // Handler serves metrics for the snapshot that now returns.
 func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples)) http.Handler {
-	return metrics.Handler(func(ctx context.Context, s metrics.Samples) {
+	return metrics.Handler(Collector(fleet, coordinator, now, more...))
+}
+
+// Collector returns the function that emits the metrics of [Handler], for a process with several coordinators.
+func Collector(
+	fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples),
+) func(context.Context, metrics.Samples) {
+	return func(ctx context.Context, s metrics.Samples) {
 		ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 		defer cancel()
 		p, err := now(ctx)
@@ -42,7 +49,7 @@ func Handler(fleet, coordinator string, now func(context.Context) (*picture.Pict
 		if age < maxSnapshotAge {
 			writeFleet(s, coordinator, p)
 		}
-	})
+	}
 }
 
 func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {

@@ -7,5 +7,9 @@ nodeSelector: {}
 tolerations:
   - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
   - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
-# Creates a PodMonitor for all members and proxies. Needs the Prometheus operator.
+# Creates PodMonitors for the operator and for all members and proxies. Needs the Prometheus operator.
 podMonitor: false
+# Creates a PrometheusRule with redfleet's alerts. They rely on the labels that the PodMonitors set.
+prometheusRule: false
+# Labels by which your Prometheus selects these objects, such as {release: kube-prometheus-stack}.
+monitoringLabels: {}

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+	coordinationv1 "k8s.io/api/coordination/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/redfleet/redfleet/admin"
@@ -24,8 +26,14 @@ import (
 	"github.com/redfleet/redfleet/kubernetes/store"
 )
 
+// coordinatorName is the name of every fleet's coordinator.
+const coordinatorName = "operator"
+
 // checkURL matches the checks of agents and proxies, so that a pod cannot make the operator request other URLs.
 var checkURL = regexp.MustCompile(`^http://([\d.]+|\[[\da-f:]+\]):(6480/role/[\w-]+\?tag=[\w-]*|6481/ready/[\w-]+)$`)
+
+// isProxyCheck reports whether a check is a proxy's. Its result only serves Consul's DNS, so it is not run.
+func isProxyCheck(url string) bool { return strings.Contains(url, ":6481/ready/") }
 
 // openFleet is a resource's store and coordinator. Only its reconciliation uses the fields from attempt on.
 type openFleet struct {
@@ -34,6 +42,7 @@ type openFleet struct {
 	target   admin.Fleet
 	key      secret.Key
 	handler  http.Handler
+	latest   *latestRecords
 	// ended is closed when the store was fenced or the coordinator failed.
 	ended <-chan struct{}
 	close func()
@@ -52,6 +61,9 @@ type fleets struct {
 	log    logrus.FieldLogger
 	// changed is called when a fleet's records change.
 	changed func(client.ObjectKey)
+	// lease is the operator's Lease, and host the name under which this process holds it.
+	lease client.ObjectKey
+	host  string
 	// open maps a resource's client.ObjectKey to its *openFleet.
 	open sync.Map
 }
@@ -81,6 +93,9 @@ func (fs *fleets) get(ctx context.Context, g group, key secret.Key) (*openFleet,
 		}
 		fs.close(id)
 	}
+	if err := fs.checkLease(ctx); err != nil {
+		return nil, err
+	}
 	f, err := fs.start(ctx, g, key)
 	if err != nil {
 		return nil, err
@@ -88,6 +103,19 @@ func (fs *fleets) get(ctx context.Context, g group, key secret.Key) (*openFleet,
 	f.identity = identity
 	fs.open.Store(id, f)
 	return f, nil
+}
+
+// checkLease fails if another operator has the Lease. An operator that was frozen keeps reconciling until its renewal
+// times out, and would otherwise take the stores back from its successor.
+func (fs *fleets) checkLease(ctx context.Context) error {
+	var lease coordinationv1.Lease
+	if err := fs.client.Get(ctx, fs.lease, &lease); err != nil {
+		return err
+	}
+	if holder := lease.Spec.HolderIdentity; holder == nil || !strings.HasPrefix(*holder, fs.host+"_") {
+		return errors.New("another operator has taken over")
+	}
+	return nil
 }
 
 func (fs *fleets) close(id client.ObjectKey) {
@@ -106,7 +134,7 @@ func (fs *fleets) closeAll() {
 }
 
 func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFleet, err error) {
-	id, name := client.ObjectKeyFromObject(g.RedisGroup), g.Name
+	id, name, keys := client.ObjectKeyFromObject(g.RedisGroup), g.Name, fleet.KeysOf(g.Name)
 	dir, err := os.MkdirTemp("", "fleet-") // the coordinator reads its key from a file
 	if err != nil {
 		return nil, err
@@ -114,13 +142,14 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFl
 	keyFile := filepath.Join(dir, fleetKeyFile)
 	var server *devconsul.Server
 	if err = os.WriteFile(keyFile, key.FileContent(), 0o600); err == nil {
-		server, err = devconsul.Open(ctx, store.Secret{Client: fs.client, Meta: g.retainedMeta(name + "-state")}, devconsul.Options{AllowCheck: checkURL.MatchString})
+		server, err = devconsul.Open(ctx, store.Secret{Client: fs.client, Meta: g.retainedMeta(name + "-state")},
+			devconsul.Options{AllowCheck: checkURL.MatchString, SkipCheck: isProxyCheck})
 	}
 	if err != nil {
 		_ = os.RemoveAll(dir)
 		return nil, err
 	}
-	config := specfile.CoordinatorConfig{Fleet: name, Name: "operator", KeyFile: keyFile, Consul: specfile.ConsulConfig{Address: "store:8500"}}
+	config := specfile.CoordinatorConfig{Fleet: name, Name: coordinatorName, KeyFile: keyFile, Consul: specfile.ConsulConfig{Address: "store:8500"}}
 	records, _ := consul.New(consul.Options{Address: config.Consul.Address, Transport: server.Transport()}) // these options are valid
 	log := fs.log.WithField("resource", id.String())
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -131,11 +160,15 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFl
 			log.WithError(err).Error("the coordinator failed")
 		}
 	})
-	all.Go(func() { audit.Maintain(running, records, fleet.KeysOf(name), log) })
-	for _, prefix := range []string{fleet.KeysOf(name).Prefix(), fleet.KeysOf(name).Routes()} {
-		all.Go(func() { _ = records.WatchPrefix(running, prefix, func([]consul.Entry) { fs.changed(id) }) })
-	}
-	all.Go(func() { _ = records.WatchSilent(running, name, func(map[string]fleet.MissedCheck) { fs.changed(id) }) })
+	all.Go(func() { audit.Maintain(running, records, keys, log) })
+	latest := &latestRecords{}
+	all.Go(func() {
+		_ = records.WatchPrefix(running, keys.Prefix(), func(e []consul.Entry) { latest.entries.Store(&e); fs.changed(id) })
+	})
+	all.Go(func() { _ = records.WatchPrefix(running, keys.Routes(), func([]consul.Entry) { fs.changed(id) }) })
+	all.Go(func() {
+		_ = records.WatchSilent(running, name, func(s map[string]fleet.MissedCheck) { latest.silent.Store(&s); fs.changed(id) })
+	})
 	all.Go(func() {
 		select {
 		case <-server.Fenced():
@@ -147,6 +180,6 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFl
 	})
 	return &openFleet{
 		target: admin.Fleet{Name: name, Client: records, KeyFile: keyFile}, key: key, handler: server.Handler(), ended: running.Done(),
-		close: func() { stop(); all.Wait(); server.Close(); _ = os.RemoveAll(dir) },
+		latest: latest, close: func() { stop(); all.Wait(); server.Close(); _ = os.RemoveAll(dir) },
 	}, nil
 }

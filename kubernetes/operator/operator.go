@@ -7,6 +7,7 @@ package operator
 import (
 	"context"
 	"net"
+	"os"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -98,11 +99,16 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 		case <-ctx.Done():
 		}
 	}}
+	o.fleets.lease = client.ObjectKey{Namespace: o.OwnNamespace, Name: manager}
+	if o.fleets.host, err = os.Hostname(); err != nil {
+		return err
+	}
 	serve := ctrl.RunnableFunc(func(ctx context.Context) error {
 		defer o.fleets.closeAll()
 		return store.NewGateway(o.live, o.fleets.storeOf).Serve(ctx, ":"+port, pair)
 	})
-	for _, err := range []error{o.watch(m, changes), m.Add(serve), m.Add(ctrl.RunnableFunc(o.watchProxies)), m.AddHealthzCheck("ping", healthz.Ping)} {
+	for _, err := range []error{o.watch(m, changes), m.Add(serve), m.Add(ctrl.RunnableFunc(o.watchProxies)),
+		m.AddHealthzCheck("ping", healthz.Ping), m.AddMetricsServerExtraHandler(metricsPath, o.fleets.metrics())} {
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,392 @@
+# Alert rules for rule_files in prometheus.yml; see docs/reference/alerts.md. They assume a scrape_interval of 5s
+# and the jobs in scrape.yml. The "do" annotation is a command to paste, and "or" is an alternative.
+#
+# The coordinators identify the cause and suppress conditions that an operation or drain explains, so most
+# rules only set how long a condition must last. The comment below each alert name goes into the manual.
+groups:
+  - name: redfleet
+    interval: 5s
+    rules:
+      # Every coordinator reports on the whole fleet. Use the most recently scraped one that can reach Consul.
+      - record: redfleet:newest
+        expr: topk by (fleet) (1, max by (fleet, coordinator) (timestamp(redfleet_consul_up) and redfleet_consul_up == 1))
+      - record: redfleet:trouble
+        expr: group by (fleet, trouble, group, node, unit, operation, proxy, by_hand) (redfleet_trouble and on (fleet, coordinator) redfleet:newest)
+
+      - alert: RedfleetNoMaster
+        # The group has no known master.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#no-master
+        expr: redfleet:trouble{trouble="NoMaster"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has no master'
+          description: >-
+            No server is known to accept writes. The suggested command shows the cause and how to recover.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetSlotsUnserved
+        # A cluster does not serve all slots.
+        # First step: Bring the nodes back, or run `redfleet cluster repair GROUP`.
+        # See: docs/operations/troubleshooting.md#cluster-problems
+        expr: redfleet:trouble{trouble="SlotsUnserved"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} does not serve all slots'
+          description: >-
+            A shard has no master, or the masters cannot reach each other. Bring the nodes back if possible. The suggested command
+            makes the repairs that cannot lose data, and otherwise lists your options.
+          do: 'redfleet cluster repair {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetQuorumLost
+        # Too few Sentinels remain for a failover.
+        # First step: Bring the nodes back, or restart the units named in the alert.
+        # See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
+        expr: redfleet:trouble{trouble="QuorumLost"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} cannot fail over: its sentinel on {{ $labels.node }} is unavailable'
+          description: >-
+            The master is serving, but too few sentinels are running and connected to replace it. If the node is down or
+            partitioned, fix that first.
+          do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
+
+      - alert: RedfleetWritesRefused
+        # The master has too few replicas or too many clients, or its ACL denies writes.
+        # First step: Run `redfleet status GROUP`. Revert manual changes as for Drift.
+        # See: docs/operations/troubleshooting.md#the-master-refuses-writes
+        expr: redfleet:trouble{trouble="WritesRefused"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: 'the master of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} refuses writes'
+          description: >-
+            {{ if $labels.by_hand }}min-replicas-to-write or maxclients was changed manually. The suggested command restores the
+            values from the spec.{{ else }}The master has too few replicas or too many clients, or its ACL was changed. The suggested
+            command shows the cause and the fix.{{ end }}
+          do: '{{ if $labels.by_hand }}redfleet apply <(redfleet spec show --fleet {{ $labels.fleet }}) --settings {{ $labels.group }} --fleet {{ $labels.fleet }}{{ else }}redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}{{ end }}'
+
+      - alert: RedfleetMemoryFull
+        # The master refuses writes for lack of memory, or uses over 95% of `maxmemory` with `noeviction`.
+        # First step: Delete keys, or raise `maxmemory` in the spec.
+        # See: docs/operations/troubleshooting.md#the-master-refuses-writes
+        expr: |
+          group by (fleet, group, node) (
+            redfleet:trouble{trouble="MemoryFull"}
+            or redis_memory_used_bytes{job="redfleet-agent"} / (redis_memory_max_bytes > 0) > 0.95
+              and on (fleet, instance) redis_instance_info{role="master", maxmemory_policy="noeviction"}
+          )
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: 'the memory of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is full or nearly full'
+          description: >-
+            The master cannot evict keys, so it refuses writes or soon will. Delete keys or raise maxmemory. The suggested command
+            opens the stored spec in an editor and applies it; update your own spec file too.
+          do: 'f=$(mktemp) && redfleet spec show --fleet {{ $labels.fleet }} >$f && ${EDITOR:-vi} $f && redfleet apply $f --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetPersistenceFailing
+        # A server cannot write its data to disk.
+        # First step: Free disk space or memory. Do not stop the server first.
+        # See: docs/operations/troubleshooting.md#a-disk-is-full
+        expr: redfleet:trouble{trouble="PersistenceFailing"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} cannot persist data on {{ $labels.node }}'
+          description: >-
+            The disk is full or faulty, or there is not enough memory to fork. A master in this state refuses writes. Free disk
+            space or memory, and do not stop the server until you have.
+          do: 'ssh root@{{ $labels.node }} "df -h /var/lib/redfleet; free -h"'
+
+      - alert: RedfleetNodeGone
+        # A node or its agent is unreachable.
+        # First step: Start it, or run `redfleet node remove NODE` if it is permanently lost.
+        # See: docs/operations/troubleshooting.md#a-node-is-down
+        expr: redfleet:trouble{trouble="NodeGone"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has lost {{ $labels.node }} or its agent'
+          description: >-
+            The group is serving. Start the node if it is down; otherwise restart its agent. If the node is permanently lost, use
+            redfleet node remove, which prompts for confirmation and accepts --replace-with.
+          do: 'ssh root@{{ $labels.node }} systemctl restart redfleet-agent'
+          or: 'redfleet node remove {{ $labels.node }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetServerDown
+        # A server is unresponsive or blocked from starting.
+        # First step: Run `redfleet status GROUP`. Restart the unit if it hangs.
+        # See: docs/operations/troubleshooting.md#an-instance-does-not-start
+        expr: redfleet:trouble{trouble="ServerDown"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: 'a server of {{ $labels.fleet }}/{{ $labels.group }} is down on {{ $labels.node }}'
+          description: >-
+            The group is serving. redfleet status shows whether the server is unresponsive or blocked from starting, and why.
+            A blocked server starts automatically once the cause is fixed. Restart an unresponsive one.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+          or: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
+
+      - alert: RedfleetSentinelDown
+        # A Sentinel is down or partitioned, but failover is still possible.
+        # First step: Restart its unit, or check the network.
+        # See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
+        expr: redfleet:trouble{trouble="SentinelDown"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: 'the sentinel of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is down or unreachable'
+          description: >-
+            Failover is still possible, but the quorum is at risk. If the sentinel is running, check the network between the nodes.
+          do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
+
+      - alert: RedfleetReplicaLinkDown
+        # A replica is not connected to the master.
+        # First step: Check its journal. Let a full sync finish before restarting it.
+        # See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+        expr: |
+          redfleet:trouble{trouble="ReplicaLinkDown"}
+          # Give a recently restarted server time for its full sync.
+          unless on (fleet, group, node) (redis_master_sync_in_progress == 1 and on (fleet, instance) redis_uptime_in_seconds < 1800)
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: 'the replica of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is not connected to the master'
+          description: >-
+            Promoting this replica would lose data. Check its journal for the cause, and let any full sync finish. A restart
+            reconfigures it with the group's master and password.
+          do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
+
+      - alert: RedfleetReplicaBehind
+        # A replica lags by more than 16 MiB.
+        # First step: Check its CPU, disk and network, and the write load.
+        # See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+        expr: redfleet:trouble{trouble="ReplicaBehind"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: 'the replica of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is more than 16 MiB behind'
+          description: >-
+            A failover to this replica would lose those writes. Check its CPU, disk and network, and the write load. The
+            suggested command shows the current lag.
+          do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetSlotsOpen
+        # Slots are open or claimed twice, and no operation is migrating them.
+        # First step: Run `redfleet cluster repair GROUP`.
+        # See: docs/operations/troubleshooting.md#cluster-problems
+        expr: redfleet:trouble{trouble="SlotsOpen"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has slots that are open or claimed twice'
+          description: >-
+            No operation is migrating these slots, and the coordinator has not repaired them automatically. If a repair could
+            lose keys, the suggested command lists your options.
+          do: 'redfleet cluster repair {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetDrift
+        # A server setting was changed manually.
+        # First step: Update the spec, or revert with `redfleet apply FILE --settings GROUP`.
+        # See: docs/operations/troubleshooting.md#configuration-drift
+        expr: redfleet:trouble{trouble="Drift"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: 'a setting of {{ $labels.fleet }}/{{ $labels.group }} was changed manually on {{ $labels.node }}'
+          description: >-
+            redfleet status shows the setting. The suggested command reverts it. To keep the new value, add it to the spec.
+          do: 'redfleet apply <(redfleet spec show --fleet {{ $labels.fleet }}) --settings {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetOperationHalted
+        # An operation halted after a failure.
+        # First step: Fix the cause, then run `redfleet operations resume ID`.
+        # See: docs/operations/troubleshooting.md#an-operation-has-halted
+        expr: redfleet:trouble{trouble="OperationHalted"}
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: 'an operation has halted in {{ $labels.fleet }}/{{ $labels.group }}'
+          description: >-
+            redfleet operations shows what failed. Fix the cause and resume the operation, or roll back with redfleet spec revert.
+          do: 'redfleet operations resume {{ $labels.operation }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetProxyGone
+        # A proxy crashed or is unreachable.
+        # First step: Restart it, or run `redfleet proxy forget NAME` if it is permanently lost.
+        # See: docs/operations/troubleshooting.md#proxy-problems
+        expr: |
+          group by (fleet, group, proxy) (
+            redfleet:trouble{trouble="ProxyGone"}
+            # Consul takes up to 30 s to notice.
+            or (redfleet_group_proxy_expected and on (fleet, coordinator) redfleet:newest) == 1
+              and on (fleet, proxy) up{job="redfleet-proxy"} == 0
+          )
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: 'the proxy {{ $labels.proxy }} of {{ $labels.fleet }}/{{ $labels.group }} is offline'
+          description: >-
+            The proxy exited unexpectedly or is unreachable. If it is permanently lost, use redfleet proxy forget.
+          do: 'ssh root@{{ $labels.proxy }} systemctl restart redfleet-proxy'
+          or: 'redfleet proxy forget {{ $labels.proxy }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetProxyAstray
+        # A proxy does not route to the master.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#proxy-problems
+        expr: redfleet:trouble{trouble="ProxyAstray"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: 'the proxy {{ $labels.proxy }} is not routing to the master of {{ $labels.fleet }}/{{ $labels.group }}'
+          description: >-
+            The group has a master, but the proxy cannot listen, cannot reach the sentinels or servers, or lacks the key
+            required for named users. The suggested command shows the cause.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetMastersTogether
+        # One node has half of a cluster's masters.
+        # First step: Run `redfleet failover GROUP --from NODE`.
+        # See: docs/operations/troubleshooting.md#cluster-problems
+        expr: redfleet:trouble{trouble="MastersTogether"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.node }} has half of the masters of {{ $labels.fleet }}/{{ $labels.group }}'
+          description: >-
+            The cluster would not survive the loss of this node, and the coordinator has not redistributed the masters. The
+            suggested command moves them, or shows what prevents that.
+          do: 'redfleet failover {{ $labels.group }} --from {{ $labels.node }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetCheckFails
+        # A [check](docs/reference/checks.md) fails that no other alert covers.
+        # First step: Run `redfleet verify GROUP`.
+        # See: docs/operations/troubleshooting.md#first-steps
+        expr: redfleet:trouble{trouble="CheckFails"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a check of {{ $labels.fleet }}/{{ $labels.group }} is failing'
+          description: >-
+            The group is serving, and no other alert covers the cause. The suggested command shows the check and its result.
+          do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetBackupLate
+        # The last verified backup is [too old](docs/guides/backup.md#monitor-the-schedule).
+        # First step: Run `redfleet status GROUP`, or take and verify a backup manually.
+        # See: docs/operations/troubleshooting.md#backups-fail-or-are-late
+        expr: redfleet:trouble{trouble="BackupLate"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the last verified backup of {{ $labels.fleet }}/{{ $labels.group }} is older than its schedule allows'
+          description: >-
+            redfleet status shows the backup's age and any error. The alternative command takes and verifies a backup, which
+            requires the fleet key.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+          or: 'redfleet backup {{ $labels.group }} --fleet {{ $labels.fleet }} && redfleet backup verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetBackupFailing
+        # A backup, its verification, the backup log or retention is failing.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#backups-fail-or-are-late
+        expr: redfleet:trouble{trouble="BackupFailing"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the backups of {{ $labels.fleet }}/{{ $labels.group }} are failing'
+          description: >-
+            The coordinator cannot take or verify a backup, record the backup log, or delete old backups. The suggested command
+            shows the cause and the fix.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetCertificateEnds
+        # A [certificate](docs/security/tls.md) expires soon.
+        # First step: Run `redfleet status GROUP` to identify it.
+        # See: docs/operations/troubleshooting.md#a-certificate-is-refused-or-expiring
+        expr: redfleet:trouble{trouble="CertificateEnds"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a certificate of {{ $labels.fleet }}/{{ $labels.group }} expires soon'
+          description: >-
+            The suggested command identifies the certificate. Agents renew instance certificates. Renew a client certificate with
+            redfleet tls issue, and your own CA with redfleet tls use-ca.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetNotFormed
+        # A new group has not started serving.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#a-new-group-does-not-start
+        expr: redfleet:trouble{trouble="NotFormed"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has not started serving'
+          description: >-
+            The group is in the spec but has never served. The suggested command shows what it is waiting for.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetRecordsWrong
+        # The records in Consul are missing, damaged, or from another fleet.
+        # First step: Run `redfleet verify`.
+        # See: docs/operations/troubleshooting.md#records-are-missing-or-belong-to-another-fleet
+        expr: redfleet:trouble{trouble="RecordsWrong"}
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: 'the records of {{ $labels.fleet }} in Consul are missing, damaged, or from another fleet'
+          description: >-
+            Groups keep serving and can fail over, but no changes are possible. The suggested command shows the problem and
+            whether to run redfleet recover.
+          do: 'redfleet verify --fleet {{ $labels.fleet }}'
+
+      - alert: RedfleetNoLeader
+        # Coordinators are running, but none is the leader.
+        # First step: Run `journalctl -u redfleet-coordinator`.
+        # See: docs/operations/troubleshooting.md#no-coordinator-is-the-leader
+        expr: redfleet:trouble{trouble="NoLeader"}
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: 'no coordinator of {{ $labels.fleet }} is leader'
+          description: >-
+            Groups keep serving and can fail over, but operations cannot proceed. The coordinators are running and can read from
+            Consul. Run the suggested command on a coordinator host to see why they cannot acquire the lease.
+          do: 'journalctl -u redfleet-coordinator -n 20'
+
+      - alert: RedfleetConsulAway
+        # No coordinator can reach Consul.
+        # First step: Check Consul with `consul operator raft list-peers`.
+        # See: docs/operations/troubleshooting.md#consul-is-unreachable
+        expr: max by (fleet) (redfleet_consul_up) == 0
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: 'no coordinator of {{ $labels.fleet }} can reach Consul'
+          description: >-
+            Groups keep serving and can fail over, but no other alert can fire. Bring Consul back online. The suggested command
+            lists its servers and leader.
+          do: 'consul operator raft list-peers'
+
+      - alert: RedfleetNoMetrics
+        # Prometheus cannot scrape any coordinator.
+        # First step: Start the coordinators, and check the scrape targets.
+        # See: docs/operations/troubleshooting.md#no-coordinator-is-the-leader
+        expr: |
+          group by (fleet) (last_over_time(redfleet_consul_up[1d])) unless group by (fleet) (redfleet_consul_up)
+          or absent_over_time(redfleet_consul_up[1d])
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus cannot scrape any coordinator{{ with $labels.fleet }} of {{ . }}{{ end }}'
+          description: >-
+            No other alert can fire. Run the suggested command on the coordinator hosts. If the coordinators are already running,
+            check the metrics setting in coordinator.toml and the Prometheus targets.
+          do: 'systemctl restart redfleet-coordinator'
