@@ -70,7 +70,7 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 	began := time.Now()
 	for i, g := range s.Groups[:r.killed] {
 		for _, n := range f.nodes[i*perGroup : (i+1)*perGroup] {
-			if p := n.units.server(); p != nil && p.TakesWrites() {
+			if p := n.model.Server(); p != nil && p.TakesWrites() {
 				old[g.Name] = n.config.Node
 				p.Signal(syscall.SIGKILL)
 			}
@@ -84,7 +84,7 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 	err = poll(bounded, 10*time.Millisecond, "each group has another master", func() error {
 		for i, g := range s.Groups[:r.killed] {
 			if !slices.ContainsFunc(f.nodes[i*perGroup:(i+1)*perGroup], func(n *modelNode) bool {
-				p := n.units.server()
+				p := n.model.Server()
 				return n.config.Node != old[g.Name] && p != nil && p.TakesWrites()
 			}) {
 				return fmt.Errorf("%s has no new master", g.Name)
@@ -146,7 +146,7 @@ func (f *modelFleet) verified(ctx context.Context) error {
 func (b fleetBench) restartConsul(ctx context.Context, f *modelFleet, r *fleetFaults) (missed, err error) {
 	touched := func() (n int) {
 		for _, node := range f.nodes {
-			n += int(node.units.touched.Load())
+			n += int(node.model.Touched.Load())
 		}
 		return n
 	}

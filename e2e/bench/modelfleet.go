@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/e2e/harness/modelnode"
 	"github.com/redfleet/redfleet/e2e/sim"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -130,14 +131,12 @@ func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 	var world *redismodel.World
 	for i, n := range f.nodes {
 		if i%perGroup == 0 {
-			w := redismodel.New(redismodel.Options{Seed: uint64(i), NoTilt: true, Delay: func(string, string, float64) time.Duration { return 0 }})
+			w := modelnode.NewWorld(i)
 			daemons.Go(func() error { w.Run(ctx); return nil })
 			world = w
 		}
-		n.world, n.units = world, newModelUnits(world, turns)
-		if i < perGroup { // do not throttle the group whose change is timed
-			n.units.turns = nil
-		}
+		n.model = modelnode.New(world, n.config.Address, turns)
+		n.model.Throttled.Store(i >= perGroup) // not the group whose change is timed
 		daemons.Go(func() error { return n.run(ctx, agent.Options{Log: log}) })
 	}
 }

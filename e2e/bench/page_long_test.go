@@ -112,7 +112,7 @@ func (b pageBench) killMaster(ctx context.Context, p *pagetest.Page, group int) 
 	var others []string
 	for _, n := range b.f.nodes[group*perGroup : (group+1)*perGroup] {
 		if n.config.Node == old {
-			n.units.server().Signal(syscall.SIGKILL)
+			n.model.Server().Signal(syscall.SIGKILL)
 		} else {
 			others = append(others, n.config.Node)
 		}

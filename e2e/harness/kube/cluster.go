@@ -29,7 +29,7 @@ type Cluster struct {
 	// Dir contains the logs, such as apiserver.log and n1/kubelet.log.
 	Dir string
 
-	cache   string   // where .ci/install puts Kubernetes and the engines
+	cache   string   // where .ci/install puts the engines
 	cgroups []string // the cluster's directory in each hierarchy
 }
 
@@ -70,7 +70,7 @@ func Up(ctx context.Context, dir string) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(filepath.Join(c.binaries(), "kubelet")); err != nil {
+	if _, err := os.Stat(filepath.Join(Binaries(), "kubelet")); err != nil {
 		return nil, fmt.Errorf("run .ci/install kubernetes: %w", err)
 	}
 	if c.cgroups, err = newCgroups(); err != nil {
@@ -158,7 +158,11 @@ func (c *Cluster) path(elements ...string) string {
 	return filepath.Join(c.Dir, filepath.Join(elements...))
 }
 
-func (c *Cluster) binaries() string { return filepath.Join(c.cache, "kubernetes-1.34.3", "bin") }
+// Binaries returns the directory in which .ci/install puts Kubernetes and helm.
+func Binaries() string {
+	cache, _ := os.UserCacheDir() // without one, no binary is found
+	return filepath.Join(cache, "redfleet", "kubernetes-1.34.3", "bin")
+}
 
 // awaitReady waits for the file with which inside.sh reports that a part has started, and removes it.
 func (c *Cluster) awaitReady(ctx context.Context, part string) error {

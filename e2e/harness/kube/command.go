@@ -70,7 +70,7 @@ func (c *Cluster) command(ctx context.Context, part string, argv []string) (*exe
 // environment omits the caller's variables, such as proxy settings and another cluster's credentials.
 func (c *Cluster) environment() []string {
 	return []string{
-		"PATH=" + c.binaries() + ":/usr/sbin:/usr/bin:/sbin:/bin",
+		"PATH=" + Binaries() + ":/usr/sbin:/usr/bin:/sbin:/bin",
 		"HOME=" + c.Dir, "TMPDIR=" + c.Dir, "KUBECONFIG=" + c.path("admin.conf"),
 	}
 }

@@ -80,6 +80,13 @@ func (p *Process) Running() (running, well bool) {
 	return p.running, p.running && !p.frozen()
 }
 
+// Setting returns the current value of a server's directive.
+func (p *Process) Setting(name string) string {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	return p.body.(*server).set[name]
+}
+
 // TakesWrites reports whether p is a running master that is not frozen, loading, paused or shutting
 // down.
 func (p *Process) TakesWrites() bool {

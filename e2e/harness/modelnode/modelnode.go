@@ -1,0 +1,166 @@
+// Package modelnode gives a real agent a simulated Redis and Sentinel in real time, so that one process can run
+// hundreds of nodes. It is not a supported Go API.
+package modelnode
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/netport"
+)
+
+// Node is an agent's network and the supervisor of its simulated instances.
+type Node struct {
+	// Throttled makes each poll wait for a turn. Touched counts instance starts and stops.
+	Throttled atomic.Bool
+	Touched   atomic.Int64
+
+	world   *redismodel.World
+	address string
+	turns   <-chan time.Time
+	exits   chan fleet.InstanceID
+
+	mu    sync.Mutex
+	units map[fleet.InstanceID]*redismodel.Process
+}
+
+// NewWorld returns a world without latency for the nodes of one group. The caller must run it.
+func NewWorld(seed int) *redismodel.World {
+	noDelay := func(string, string, float64) time.Duration { return 0 }
+	return redismodel.New(redismodel.Options{Seed: uint64(seed), NoTilt: true, Delay: noDelay})
+}
+
+// New returns the node with that address in w. turns is shared by all nodes, and limits their polls together.
+func New(w *redismodel.World, address string, turns <-chan time.Time) *Node {
+	return &Node{world: w, address: address, turns: turns, exits: make(chan fleet.InstanceID, 16),
+		units: map[fleet.InstanceID]*redismodel.Process{}}
+}
+
+// Outside returns the dependencies of the node's agent.
+func (m *Node) Outside() agent.Outside {
+	return agent.Outside{
+		Network: m, FindEngine: redismodel.FindEngine, Supervisor: m, MachineID: m.address,
+		Preflight: func(context.Context, fleet.Goal) preflight.Document { return preflight.Document{OK: true} },
+	}
+}
+
+// DialContext connects to an instance.
+func (m *Node) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	return m.world.DialContext(ctx, m.address, network, addr)
+}
+
+// Local accepts every address as local.
+func (m *Node) Local(netip.Addr) error { return nil }
+
+// Owner reports that no other process owns the port.
+func (m *Node) Owner(netip.AddrPort) (netport.Process, bool) { return netport.Process{}, false }
+
+// Listen opens a real listener for the role checks.
+func (m *Node) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
+	return (&net.ListenConfig{}).Listen(ctx, network, addr)
+}
+
+// Start starts a unit unless it is running.
+func (m *Node) Start(_ context.Context, u fleet.Unit) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.units[u.Name]; p != nil && !ended(p) {
+		return nil
+	}
+	p, err := m.world.Start(redismodel.Program{
+		Conf: u.Argv[1], Sentinel: slices.Contains(u.Argv, "--sentinel"),
+		Exited: func(redismodel.Exit) {
+			select {
+			case m.exits <- u.Name:
+			default: // the agent already has a pending notification
+			}
+		},
+	})
+	if err != nil {
+		return fmt.Errorf("%s did not start: %w", u.Name, err)
+	}
+	m.units[u.Name] = p
+	m.Touched.Add(1)
+	return nil
+}
+
+// Stop sends SIGTERM and waits for the unit to exit.
+func (m *Node) Stop(ctx context.Context, id fleet.InstanceID) error {
+	m.mu.Lock()
+	p := m.units[id]
+	m.mu.Unlock()
+	if p == nil {
+		return nil
+	}
+	m.Touched.Add(1)
+	p.Signal(syscall.SIGTERM)
+	select {
+	case <-p.Done():
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%s is still running: %w", id, ctx.Err())
+	}
+}
+
+// Server returns the node's redis-server, or nil.
+func (m *Node) Server() *redismodel.Process {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, p := range m.units {
+		if strings.HasPrefix(string(id), string(fleet.KindRedis)+"-") {
+			return p
+		}
+	}
+	return nil
+}
+
+// Retire only stops the unit, because nothing else would start it.
+func (m *Node) Retire(ctx context.Context, id fleet.InstanceID) error { return m.Stop(ctx, id) }
+
+// Status returns a unit's state. Every agent poll starts here, so it also throttles polling.
+func (m *Node) Status(ctx context.Context, id fleet.InstanceID) (fleet.UnitStatus, error) {
+	if m.Throttled.Load() {
+		select {
+		case <-m.turns:
+		case <-ctx.Done():
+			return fleet.UnitStatus{}, ctx.Err()
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch p := m.units[id]; {
+	case p == nil:
+		return fleet.UnitStatus{State: fleet.UnitInactive}, nil
+	case ended(p):
+		return fleet.UnitStatus{State: fleet.UnitFailed, Exit: p.Exit().Reason}, nil
+	default:
+		return fleet.UnitStatus{State: fleet.UnitActive, PID: p.PID(), Invocation: fmt.Sprint(p.PID())}, nil
+	}
+}
+
+// Exits returns the channel of exited units.
+func (m *Node) Exits() <-chan fleet.InstanceID { return m.exits }
+
+// Close stops nothing.
+func (m *Node) Close() error { return nil }
+
+func ended(p *redismodel.Process) bool {
+	select {
+	case <-p.Done():
+		return true
+	default:
+		return false
+	}
+}
