@@ -9,13 +9,15 @@ import (
 
 // planSentinelJoin lets a sentinel added to a serving group start without a majority, since all sentinels may
 // be new. It monitors the master that all responding members name, even a stopped master whose
-// fence is waiting for sentinels. For any other sentinel, it returns held.
+// fence is waiting for sentinels. So does a sentinel that lost its file, if an operator overrides no-majority while
+// no master responds. For any other sentinel, it returns held.
 func planSentinelJoin(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decision {
 	self := func(m fleet.Member) bool { return m.Addr == g.Addr && slices.Contains(g.Joining.Sentinels, m.Node) }
-	if g.Joining == nil || !slices.ContainsFunc(g.Sentinels, self) {
+	added := g.Joining != nil && slices.ContainsFunc(g.Sentinels, self)
+	if forced := c.Forced && held.Rule == "no-master"; !added && !forced {
 		return held
 	}
-	if g.Joining.Await {
+	if added && g.Joining.Await {
 		return fence.Hold("await-servers", "it is new, and not all of the servers' agents know about it yet")
 	}
 	named := map[fleet.Addr]bool{}

@@ -18,8 +18,8 @@ func (Topology) First(c fence.Case) fence.Decision {
 		return forming(c)
 	case votes < need:
 		return noMajority(c, fmt.Sprintf(
-			"it is new on this node, and only %d of %d sentinels agree on a master (%d responded); if the other nodes also lost their "+
-				"directories, recreate the group from its data: redfleet group remove, then apply", votes, len(c.Sentinels), answered))
+			"it is new on this node, and only %d of %d sentinels agree on a master (%d responded); if most nodes lost their "+
+				"directories, override this rule for one new sentinel or, if no server runs, recreate the group with redfleet group remove and apply", votes, len(c.Sentinels), answered))
 	case named != c.Self.Addr:
 		if d, held := fence.CameLate(c, named); held {
 			return d
