@@ -91,7 +91,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			f.Set("replica-priority", "0")
 		}
 		f.Set("appendonly", cmp.Or(appendonly, specAppendOnly(t.Goal.Config)))
-		makePortable(t.Goal, f)
+		a.makePortable(t.Goal, f)
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		a.siteConf(&t.Goal, s.Site.Memory, f)
@@ -184,7 +184,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 		}
 	}
 	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
-		makePortable(t.Goal, f)
+		a.makePortable(t.Goal, f)
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		if !s.Fenced {

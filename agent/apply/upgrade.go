@@ -54,14 +54,14 @@ func (a *Applier) setEngine(ctx context.Context, t Target) error {
 }
 
 // prepareDowngrade prepares a replica's downgrade by renaming files that the older engine cannot read, so
-// that it syncs from its master (promise data-wins). It applies only to the restart requested by
+// that it syncs from its master (promise data-wins). On a host, it applies only to the restart requested by
 // the engine change.
 func (a *Applier) prepareDowngrade(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
-	if t.Goal.Upgrade == 0 {
+	if !a.engineMayDiffer(t.Goal) {
 		return s, nil
 	}
 	var m converge.Memory
-	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || m.Restarted >= t.Goal.Upgrade {
+	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || !a.InContainer && m.Restarted >= t.Goal.Upgrade {
 		return s, err
 	}
 	eng, _ := a.Engine(t.Goal)
@@ -71,7 +71,7 @@ func (a *Applier) prepareDowngrade(ctx context.Context, s converge.Step, t Targe
 	}
 	if s.Follow == (fleet.Addr{}) || s.Lineage == "" {
 		return s, fmt.Errorf("its data was written by a newer engine than %s, and no master is available to resync from; wait for one, "+
-			"or apply the spec with the newer engine again", eng)
+			"or go back to the newer engine", eng)
 	}
 	s.Priority, s.SnapshotFirst, s.AOFFirst = 0, false, false
 	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
@@ -82,9 +82,12 @@ func (a *Applier) prepareDowngrade(ctx context.Context, s converge.Step, t Targe
 	})
 }
 
-// makePortable removes engine-specific syntax from f if the instance's engine was ever changed.
-func makePortable(g fleet.InstanceGoal, f *redisconf.File) {
-	if g.Upgrade > 0 {
+// engineMayDiffer reports whether another engine may have written the instance's files.
+func (a *Applier) engineMayDiffer(g fleet.InstanceGoal) bool { return g.Upgrade > 0 || a.InContainer }
+
+// makePortable removes engine-specific syntax from f.
+func (a *Applier) makePortable(g fleet.InstanceGoal, f *redisconf.File) {
+	if a.engineMayDiffer(g) {
 		f.Portable()
 	}
 }
