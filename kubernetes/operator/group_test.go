@@ -32,13 +32,15 @@ func parse(t *testing.T, spec string) group {
 
 func TestValidateNamesTheField(t *testing.T) {
 	for spec, field := range map[string]string{
-		"":                                  "",
-		"members: 1":                        "",
-		"topology: cluster, tls: 'on'":      "",
-		"config: {databases: 4}":            "",
-		"config: {port: 1}":                 "spec.config.port: ",
-		"downAfter: 1ms":                    "spec.downAfter: ",
-		"topology: cluster, downAfter: 1ms": "spec.downAfter: ",
+		"":                             "",
+		"members: 1":                   "",
+		"topology: cluster, tls: 'on'": "",
+		"config: {databases: 4}":       "",
+		"config: {maxmemory: 4294967296, appendonly: yes, save: [900 1, 60 100]}": "",
+		"config: {save: {every: 60}}":                          "spec.config.save: ",
+		"config: {port: 1}":                                    "spec.config.port: ",
+		"downAfter: 1ms":                                       "spec.downAfter: ",
+		"topology: cluster, downAfter: 1ms":                    "spec.downAfter: ",
 		"users: [{name: default, commands: [+get]}]":           "spec.users[0].name: ",
 		"podTemplate: {spec: {nodeSelecter: {a: b}}}":          `spec.podTemplate: unknown field "spec.nodeSelecter"`,
 		"proxyTemplate: {spec: {containers: [{name: redis}]}}": "spec.proxyTemplate: ",
@@ -49,6 +51,15 @@ func TestValidateNamesTheField(t *testing.T) {
 		if problem := invalid(""); (err != nil) != (field != "") || err != nil && (!errors.As(err, &problem) || !strings.HasPrefix(string(problem), field)) {
 			t.Errorf("%s: got %v, want %q", spec, err, field)
 		}
+	}
+}
+
+func TestDirectivesAsYAMLReadsThem(t *testing.T) {
+	g := parse(t, "config: {maxmemory: 17179869184, appendonly: no, lazyfree-lazy-expire: yes, save: [900 1, 60 100], notify-keyspace-events: ''}")
+	spec, err := g.fleetSpec([]string{"shop-0"})
+	const want = `map["appendonly":["no"] "lazyfree-lazy-expire":["yes"] "maxmemory":["17179869184"] "notify-keyspace-events":[""] "save":["900 1" "60 100"]]`
+	if err != nil || fmt.Sprintf("%q", spec.Groups[0].Config) != want {
+		t.Errorf("got %+v, %v", spec, err)
 	}
 }
 
@@ -83,20 +94,22 @@ func TestMemberGetsANewTemplateOnlyInItsTurn(t *testing.T) {
 		t.Fatal(err)
 	}
 	upgraded, changed := parse(t, "members: 5, config: {maxmemory: 1gb}"), parse(t, "image: 'redis:9'")
-	upgraded.Image = "redfleet:2"
+	moved := parse(t, "")
+	upgraded.Image, moved.StoreAddress = "redfleet:2", "redfleet.other.svc:8500"
 	for name, c := range map[string]struct {
 		g                 group
 		address           string
 		restart           int
-		unprotected, want bool
+		immediately, want bool
 	}{
 		"a new operator and new directives": {upgraded, "192.0.2.5", 2, true, false},
 		"a new image, before its turn":      {changed, "192.0.2.5", 2, false, false},
 		"its turn":                          {changed, "192.0.2.5", 3, false, true},
 		"a new image for a stuck pod":       {changed, "192.0.2.5", 2, true, true},
+		"an operator in another namespace":  {moved, "192.0.2.5", 2, false, true},
 		"a new Service":                     {old, "192.0.2.6", 2, false, true},
 	} {
-		if got := needsTemplate(set.Spec.Template, c.g.revision(), c.address, c.restart, c.unprotected); got != c.want {
+		if got := c.g.needsTemplate(set.Spec.Template, c.address, c.restart, c.immediately); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
@@ -113,6 +126,14 @@ func TestPodTemplateCannotChangeTheOperatorsLabels(t *testing.T) {
 	job, err := g.backupCronJob()
 	if pod := job.Spec.JobTemplate.Spec.Template; err != nil || slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return c.Name == "log" }) {
 		t.Errorf("a Job has the sidecar: %v, %+v", err, pod)
+	}
+}
+
+func TestJobsHaveMoreMemoryThanMembers(t *testing.T) {
+	g := parse(t, "resources: {limits: {memory: 256Mi}}")
+	job, err := g.job(nil)
+	if got := job.Template.Spec.Containers[0].Resources.Limits.Memory(); err != nil || got.String() != "768Mi" || g.Spec.Resources.Limits.Memory().String() != "256Mi" {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
 

@@ -2,19 +2,31 @@ package operator
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"strconv"
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
 // job returns a Job that runs command with the engine at hand, and with files in /etc/redfleet. It takes the members'
 // pod template, for their registry credentials and tolerations.
 func (g group) job(command []string, files ...*corev1.SecretProjection) (batchv1.JobSpec, error) {
-	t := g.enginePod(componentJob, corev1.Container{Command: command},
+	resources := *g.Spec.Resources.DeepCopy()
+	if limit, limited := resources.Limits[corev1.ResourceMemory]; limited { // for a server with the data, and the command
+		limit.Add(resource.MustParse("512Mi"))
+		resources.Limits[corev1.ResourceMemory] = limit
+	}
+	t := g.enginePod(componentJob, corev1.Container{Command: command, Resources: resources},
 		map[string]string{"HOME": "/tmp", "SSL_CERT_DIR": "/etc/ssl/certs:/redfleet", "TMPDIR": "/tmp", "AWS_SHARED_CREDENTIALS_FILE": "/etc/redfleet/s3"})
 	t.Spec.RestartPolicy = corev1.RestartPolicyNever
 	addFiles(&t, files...)
@@ -37,7 +49,8 @@ func (g group) backupCronJob() (*batchv1.CronJob, error) {
 	b := g.Spec.Backup
 	job, err := g.job([]string{"/bin/sh", "-c", backupScript, "backup", g.Name, b.URL, strconv.Itoa(b.Keep)}, bucketCredentials(b.Bucket))
 	return &batchv1.CronJob{ObjectMeta: g.meta(g.Name+"-backup", componentJob), Spec: batchv1.CronJobSpec{
-		Schedule: b.Schedule, ConcurrencyPolicy: batchv1.ForbidConcurrent, JobTemplate: batchv1.JobTemplateSpec{Spec: job}}}, err
+		Schedule: b.Schedule, ConcurrencyPolicy: batchv1.ForbidConcurrent,
+		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: g.labels(componentBackup)}, Spec: job}}}, err
 }
 
 // initJob returns the Job that copies the initial data. Both commands refuse a group that has data. The name depends on
@@ -59,4 +72,73 @@ func (g group) initJob() (*batchv1.Job, error) {
 	}
 	job, err := g.job(command, files...)
 	return &batchv1.Job{ObjectMeta: g.meta(g.Name+"-init-"+hash(g.Spec.Init)[:6], componentJob), Spec: job}, err
+}
+
+// initializedKey records in the store that the initial data has been copied. The status alone would lose that when the
+// resource is created again.
+const initializedKey = "kubernetes/initialized"
+
+// copyInitialData runs the Job for spec.init once, and reports whether it has succeeded.
+func (p *pass) copyInitialData(ctx context.Context) (done bool, _ error) {
+	if _, done, err := p.fleet.target.Client.Get(ctx, initializedKey); done || err != nil {
+		return done, err
+	}
+	if !p.g.Status.Initialized {
+		if done, err := p.runInitJob(ctx); !done {
+			return false, err
+		}
+	}
+	_, err := p.fleet.target.Client.Txn(ctx, consul.Set(initializedKey, nil))
+	return err == nil, err
+}
+
+func (p *pass) runInitJob(ctx context.Context) (done bool, _ error) {
+	if !p.serving() {
+		return false, nil
+	}
+	job, err := p.g.initJob()
+	if err != nil {
+		return false, err
+	}
+	if err = p.cached.Get(ctx, client.ObjectKeyFromObject(job), job); apierrors.IsNotFound(err) { // a Job cannot be changed
+		_, err = ensure(ctx, p.operator, job)
+	}
+	if failed(job) {
+		return false, fmt.Errorf("spec.init failed; see kubectl logs job/%s. To retry, correct the spec or delete the Job. If the group "+
+			"has keys from an earlier attempt, delete it with its volumes and Secret %s-state, and create it again", job.Name, p.g.Name)
+	}
+	if job.Status.Succeeded == 0 {
+		p.waitFor("Job " + job.Name + " to copy the initial data")
+	}
+	return job.Status.Succeeded > 0, err
+}
+
+func failed(job *batchv1.Job) bool {
+	return slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed })
+}
+
+// scheduleBackups maintains the CronJob. It returns an error if the newest backup has failed.
+func (p *pass) scheduleBackups(ctx context.Context) error {
+	if p.g.Spec.Backup == nil {
+		return p.prune(ctx, &batchv1.CronJobList{}, componentJob)
+	}
+	if !p.g.Status.Initialized { // a backup of the empty group would become the newest
+		return nil
+	}
+	schedule, err := p.g.backupCronJob()
+	if err == nil {
+		_, err = ensure(ctx, p.operator, schedule)
+	}
+	var jobs batchv1.JobList
+	if err == nil {
+		err = p.cached.List(ctx, &jobs, client.InNamespace(p.g.Namespace), client.MatchingLabels(p.g.labels(componentBackup)))
+	}
+	if err != nil || len(jobs.Items) == 0 {
+		return err
+	}
+	newest := slices.MaxFunc(jobs.Items, func(a, b batchv1.Job) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
+	if failed(&newest) {
+		return fmt.Errorf("the last backup failed; see kubectl logs job/%s", newest.Name)
+	}
+	return nil
 }

@@ -30,11 +30,11 @@ func (p *pass) neededMembers() []string {
 	return slices.Compact(all)
 }
 
-// ensureMembers creates the members and replaces their pods when it is their turn. It reports whether any still has an
-// earlier revision.
-func (p *pass) ensureMembers(ctx context.Context) (outdated bool, _ error) {
+// ensureMembers creates the members and replaces their pods when it is their turn, or now if immediately is set. It
+// reports whether any still has an earlier revision.
+func (p *pass) ensureMembers(ctx context.Context, immediately bool) (outdated bool, _ error) {
 	for _, member := range p.neededMembers() {
-		set, err := p.ensureMember(ctx, member)
+		set, err := p.ensureMember(ctx, member, immediately)
 		if err != nil {
 			return false, err
 		}
@@ -43,7 +43,7 @@ func (p *pass) ensureMembers(ctx context.Context) (outdated bool, _ error) {
 	return outdated, nil
 }
 
-func (p *pass) ensureMember(ctx context.Context, member string) (*appsv1.StatefulSet, error) {
+func (p *pass) ensureMember(ctx context.Context, member string, immediately bool) (*appsv1.StatefulSet, error) {
 	address, err := p.ensureAddress(ctx, member)
 	if err != nil {
 		return nil, err
@@ -64,10 +64,11 @@ func (p *pass) ensureMember(ctx context.Context, member string) (*appsv1.Statefu
 	if client.IgnoreNotFound(err) != nil {
 		return nil, err
 	}
-	// Without a running server or without a replica, there is nothing that a rollout could protect.
-	unprotected := !p.serving() || len(p.neededMembers()) == 1 || whyStuck(&pod) != ""
-	if err != nil || needsTemplate(set.Spec.Template, p.g.revision(), address, restart, unprotected) {
+	if claims := set.Spec.VolumeClaimTemplates; err != nil || p.g.needsTemplate(set.Spec.Template, address, restart, immediately || whyStuck(&pod) != "") {
 		if set, err = p.g.statefulSet(member, address, restart); err == nil {
+			if claims != nil { // they cannot be changed
+				set.Spec.VolumeClaimTemplates = claims
+			}
 			set, err = ensure(ctx, p.operator, set)
 		}
 	} else if want := p.g.claimRetention(); *set.Spec.PersistentVolumeClaimRetentionPolicy != *want {
@@ -82,7 +83,7 @@ func (p *pass) ensureMember(ctx context.Context, member string) (*appsv1.Statefu
 		pod.Labels[appsv1.ControllerRevisionHashLabelKey] == set.Status.UpdateRevision {
 		return set, nil
 	}
-	if !sameTurn(pod.Annotations, set.Spec.Template.Annotations) || announced(pod.Spec) != address {
+	if !sameTurn(pod.Annotations, set.Spec.Template.Annotations) || variable(pod.Spec, "REDFLEET_ADDRESS") != address {
 		p.started("ReplacePod", "the replacement of pod "+pod.Name)
 		return set, p.remove(ctx, &pod)
 	}
@@ -90,20 +91,22 @@ func (p *pass) ensureMember(ctx context.Context, member string) (*appsv1.Statefu
 }
 
 // needsTemplate reports whether a member gets the current template now. It does when a rollout reaches it, which
-// raises its restart number.
-func needsTemplate(has corev1.PodTemplateSpec, revision, address string, restart int, unprotected bool) bool {
+// raises its restart number, and when no rollout could reach it because an address has changed.
+func (g group) needsTemplate(has corev1.PodTemplateSpec, address string, restart int, immediately bool) bool {
 	limit, _ := strconv.Atoi(has.Annotations[annotationRestart])
-	return restart > limit || announced(has.Spec) != address || unprotected && has.Annotations[annotationRevision] != revision
+	current := has.Annotations[annotationRevision] == g.revision()
+	return restart > limit || variable(has.Spec, "REDFLEET_ADDRESS") != address || immediately && !current ||
+		current && variable(has.Spec, "REDFLEET_CONSUL_ADDRESS") != g.storeURL()
 }
 
 func sameTurn(a, b map[string]string) bool {
 	return a[annotationRevision] == b[annotationRevision] && a[annotationRestart] == b[annotationRestart]
 }
 
-// announced returns the address that a member's agent announces.
-func announced(pod corev1.PodSpec) string {
+// variable returns the value of an environment variable in a pod.
+func variable(pod corev1.PodSpec, name string) string {
 	for _, c := range pod.Containers {
-		if i := slices.IndexFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == "REDFLEET_ADDRESS" }); i >= 0 {
+		if i := slices.IndexFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == name }); i >= 0 {
 			return c.Env[i].Value
 		}
 	}
@@ -153,12 +156,28 @@ func (p *pass) startRollout(ctx context.Context, outdated bool) error {
 	}
 	r := param.Defaults[admin.RestartRequest]()
 	r.Groups, r.Soak, r.Yes = []string{p.g.Name}, duration(p.g.Spec.Soak), true
+	if p.raisesMemory(ctx) { // the gate measures the free memory under the old limit
+		r.SkipGates = admin.Gates{fleet.GateMemory}
+	}
 	if _, err := p.admin(nil).Restart(ctx, r, admin.Unattended{}); err != nil {
 		return err
 	}
 	p.g.Status.Revision, p.fleet.revision = p.g.revision(), p.g.revision()
 	p.started("Rollout", "the rollout of new pods")
 	return nil
+}
+
+// raisesMemory reports whether the spec allows more memory than a member has now.
+func (p *pass) raisesMemory(ctx context.Context) bool {
+	var sets appsv1.StatefulSetList
+	_ = p.cached.List(ctx, &sets, client.InNamespace(p.g.Namespace), client.MatchingLabels(p.g.labels(componentMember))) // empty on failure
+	want := p.g.Spec.Resources.Limits.Memory()
+	return slices.ContainsFunc(sets.Items, func(set appsv1.StatefulSet) bool {
+		return slices.ContainsFunc(set.Spec.Template.Spec.Containers, func(c corev1.Container) bool {
+			has := c.Resources.Limits.Memory()
+			return c.Name == "redis" && !has.IsZero() && (want.IsZero() || want.Cmp(*has) > 0)
+		})
+	})
 }
 
 // removeMembers deletes the members that have left, once no operation needs their agents.

@@ -37,6 +37,7 @@ const (
 	componentMember = "member"
 	componentProxy  = "proxy"
 	componentJob    = "job"
+	componentBackup = "backup"
 
 	redisPort     = 6379
 	agentPort     = 6480
@@ -54,6 +55,7 @@ func (g group) keySecret() string   { return g.Name + "-key" }
 func (g group) routeSecret() string { return g.Name + "-route" }
 func (g group) account() string     { return g.Name + accountSuffix }
 func (g group) host() string        { return g.Name + "." + g.Namespace + ".svc" }
+func (g group) storeURL() string    { return "https://" + g.StoreAddress }
 func podOf(member string) string    { return member + "-0" }
 
 // labels returns the labels of the group's objects. component may be empty.

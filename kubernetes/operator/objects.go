@@ -39,7 +39,7 @@ func ensure[T any, P interface {
 	case err != nil:
 		return nil, err
 	case !belongsTo(found, want.GetLabels()[labelInstance]):
-		return nil, fmt.Errorf("%s %s already exists and does not belong to this resource; delete it, or use another name", kind.Kind, id.Name)
+		return nil, foreign(kind.Kind, id.Name)
 	case found.GetAnnotations()[annotationHash] == want.GetAnnotations()[annotationHash]:
 		return found, nil
 	}
@@ -54,6 +54,10 @@ func ensure[T any, P interface {
 		return nil, err
 	}
 	return found, runtime.DefaultUnstructuredConverter.FromUnstructured(applied.Object, found)
+}
+
+func foreign(kind, name string) error {
+	return fmt.Errorf("%s %s already exists and does not belong to this resource; use another name for one of them", kind, name)
 }
 
 func belongsTo(obj client.Object, instance string) bool {

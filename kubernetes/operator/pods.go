@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -31,7 +32,7 @@ const (
 // pod returns what all of the group's pods share: the restricted security profile, and access to the records. key is
 // the entry of the key Secret that the pod gets.
 func (g group) pod(component, key string, c corev1.Container, env map[string]string) corev1.PodTemplateSpec {
-	address, ca, token := "https://"+g.StoreAddress, "/etc/redfleet/"+caFile, "/etc/redfleet/token"
+	address, ca, token := g.storeURL(), "/etc/redfleet/"+caFile, "/etc/redfleet/token"
 	all := map[string]string{
 		"REDFLEET_FLEET": g.Name, "REDFLEET_KEY_FILE": "/etc/redfleet/" + key,
 		"REDFLEET_CONSUL_ADDRESS": address, "REDFLEET_CONSUL_CA_FILE": ca, "REDFLEET_CONSUL_TOKEN_FILE": token,
@@ -69,7 +70,7 @@ func addFiles(t *corev1.PodTemplateSpec, files ...*corev1.SecretProjection) {
 // enginePod returns a pod that runs redfleet in the engine's image.
 func (g group) enginePod(component string, c corev1.Container, env map[string]string) corev1.PodTemplateSpec {
 	shared := corev1.VolumeMount{Name: "redfleet", MountPath: "/redfleet"}
-	c.Name, c.Image, c.Resources, c.VolumeMounts = "redis", g.Spec.Image, g.Spec.Resources, append(c.VolumeMounts, shared)
+	c.Name, c.Image, c.VolumeMounts = "redis", g.Spec.Image, append(c.VolumeMounts, shared)
 	t := g.pod(component, fleetKeyFile, c, env)
 	shared.MountPath = "/install"
 	t.Spec.Volumes = append(t.Spec.Volumes, emptyDir(shared.Name))
@@ -80,15 +81,20 @@ func (g group) enginePod(component string, c corev1.Container, env map[string]st
 
 // statefulSet returns a member. Its agent announces address, and restarts its server only up to the number restart.
 func (g group) statefulSet(member, address string, restart int) (*appsv1.StatefulSet, error) {
+	pod := "$(POD_IP)"
+	if strings.Contains(address, ":") {
+		pod = "[" + pod + "]"
+	}
 	t := g.enginePod(componentMember, corev1.Container{
 		Command:        []string{binary, "run"},
+		Resources:      g.Spec.Resources,
 		Env:            []corev1.EnvVar{fromField("POD_IP", "status.podIP"), fromField("REDFLEET_ZONE", "spec.nodeName")},
 		Ports:          []corev1.ContainerPort{{Name: "redis", ContainerPort: redisPort}, {Name: "metrics", ContainerPort: agentPort}},
 		VolumeMounts:   []corev1.VolumeMount{{Name: "data", MountPath: "/data"}},
 		LivenessProbe:  probe("/live", agentPort, 10, 6),
 		ReadinessProbe: probe("/ready", agentPort, 2, 2),
 	}, map[string]string{
-		"REDFLEET_NODE": member, "REDFLEET_ADDRESS": address, "REDFLEET_BIND": "0.0.0.0", "REDFLEET_HTTP": fmt.Sprint("$(POD_IP):", agentPort),
+		"REDFLEET_NODE": member, "REDFLEET_ADDRESS": address, "REDFLEET_BIND": anyAddress(address), "REDFLEET_HTTP": fmt.Sprint(pod, ":", agentPort),
 		"REDFLEET_DATA_DIR": "/data/redfleet", "REDFLEET_RESTART_LIMIT": strconv.Itoa(restart),
 	})
 	t.Spec.TerminationGracePeriodSeconds = new(int64(stopSeconds))
@@ -113,9 +119,17 @@ func (g group) claimRetention() *appsv1.StatefulSetPersistentVolumeClaimRetentio
 		WhenDeleted: appsv1.PersistentVolumeClaimRetentionPolicyType(g.Spec.DeletionPolicy), WhenScaled: appsv1.RetainPersistentVolumeClaimRetentionPolicyType}
 }
 
-// proxyDeployment returns the proxies. They refuse plaintext if tlsOnly is set.
-func (g group) proxyDeployment(tlsOnly bool) (*appsv1.Deployment, error) {
-	env := map[string]string{"REDFLEET_BIND": "0.0.0.0", "REDFLEET_HOSTNAME": g.host(), "REDFLEET_STATE_DIR": "/tmp/state", "REDFLEET_IN_DOUBT": "close"}
+// anyAddress returns the wildcard address of a Service's IP family.
+func anyAddress(service string) string {
+	if strings.Contains(service, ":") {
+		return "::"
+	}
+	return "0.0.0.0"
+}
+
+// proxyDeployment returns the proxies behind the Service with this address. They refuse plaintext if tlsOnly is set.
+func (g group) proxyDeployment(service string, tlsOnly bool) (*appsv1.Deployment, error) {
+	env := map[string]string{"REDFLEET_BIND": anyAddress(service), "REDFLEET_HOSTNAME": g.host(), "REDFLEET_STATE_DIR": "/tmp/state", "REDFLEET_IN_DOUBT": "close"}
 	if tlsOnly {
 		env["REDFLEET_TLS"] = "on"
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"net"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -98,17 +96,26 @@ func (p *pass) run(ctx context.Context) (err error) {
 	if _, err := ensure(ctx, p.operator, &corev1.ServiceAccount{ObjectMeta: p.g.meta(p.g.account(), "")}); err != nil {
 		return err
 	}
+	if p.g.Status.Initialized && p.removed() { // the records may be lost, and the other objects depend on them
+		return p.changeGroup(ctx)
+	}
 	// A refused change must not keep the other objects from being maintained.
-	return errors.Join(p.changeGroup(ctx), p.rotatePasswords(ctx), p.publishConnection(ctx), p.ensureBudgets(ctx), p.serveClients(ctx), p.scheduleBackups(ctx))
+	return errors.Join(p.changeGroup(ctx), p.rotatePasswords(ctx), p.publishConnection(ctx), p.publishCertificate(ctx),
+		p.ensureBudgets(ctx), p.serveClients(ctx), p.scheduleBackups(ctx))
 }
 
 // changeGroup brings the members and the fleet's spec in line with the resource.
 func (p *pass) changeGroup(ctx context.Context) error {
-	outdated, err := p.ensureMembers(ctx)
+	// A rollout has nothing to protect in a group that has never served, or that has no replica.
+	outdated, err := p.ensureMembers(ctx, !p.serving() && !p.g.Status.Initialized)
 	if err != nil {
 		return err
 	}
 	if applied, err := p.apply(ctx); !applied {
+		return err
+	}
+	if outdated && len(p.neededMembers()) == 1 {
+		_, err = p.ensureMembers(ctx, true)
 		return err
 	}
 	return errors.Join(p.startRollout(ctx, outdated), p.removeMembers(ctx))
@@ -150,8 +157,11 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	f, attempt := p.fleet, hash(p.g.UID, p.g.Generation, spec, p.passwords)
-	if f.attempt == attempt && (f.failure == nil || time.Now().Before(f.retryAt)) {
-		return f.failure == nil, f.failure
+	if f.attempt == attempt && f.failure == nil && !p.removed() {
+		return true, nil
+	}
+	if f.attempt == attempt && f.failure != nil && time.Now().Before(f.retryAt) {
+		return false, f.failure
 	}
 	for _, member := range p.members {
 		if !p.state.Reports[member].Alive && !p.runsInstances(member) {
@@ -179,16 +189,17 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 
 // serveClients copies the initial data, and then starts the proxies.
 func (p *pass) serveClients(ctx context.Context) error {
-	if _, err := ensure(ctx, p.operator, p.g.clientService()); err != nil {
+	service, err := ensure(ctx, p.operator, p.g.clientService())
+	if err != nil {
 		return err
 	}
-	if p.g.Spec.Init != nil && !p.g.Status.Initialized {
+	if p.g.Spec.Init != nil {
 		if done, err := p.copyInitialData(ctx); !done {
 			return err
 		}
 	}
 	p.g.Status.Initialized = p.g.Status.Initialized || p.serving()
-	want, err := p.g.proxyDeployment(p.tlsOnly())
+	want, err := p.g.proxyDeployment(service.Spec.ClusterIP, p.tlsOnly())
 	if err != nil {
 		return err
 	}
@@ -202,40 +213,6 @@ func (p *pass) serveClients(ctx context.Context) error {
 	return errors.Join(p.publishRoute(ctx), p.forgetProxies(ctx))
 }
 
-func (p *pass) copyInitialData(ctx context.Context) (done bool, _ error) {
-	if !p.serving() {
-		return false, nil
-	}
-	job, err := p.g.initJob()
-	if err != nil {
-		return false, err
-	}
-	if err = p.cached.Get(ctx, client.ObjectKeyFromObject(job), job); apierrors.IsNotFound(err) { // a Job cannot be changed
-		_, err = ensure(ctx, p.operator, job)
-	}
-	if slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed }) {
-		return false, fmt.Errorf("spec.init failed; see kubectl logs job/%s, then correct the spec or delete the Job to retry", job.Name)
-	}
-	if job.Status.Succeeded == 0 {
-		p.waitFor("Job " + job.Name + " to copy the initial data")
-	}
-	return job.Status.Succeeded > 0, err
-}
-
-func (p *pass) scheduleBackups(ctx context.Context) error {
-	if p.g.Spec.Backup == nil {
-		return p.prune(ctx, &batchv1.CronJobList{}, componentJob)
-	}
-	if !p.g.Status.Initialized { // a backup of the empty group would become the newest
-		return nil
-	}
-	job, err := p.g.backupCronJob()
-	if err == nil {
-		_, err = ensure(ctx, p.operator, job)
-	}
-	return err
-}
-
 func (p *pass) ensureBudgets(ctx context.Context) error {
 	var names []string
 	for _, budget := range p.g.budgets(p.state.Groups[p.g.Name].Cluster) {
@@ -247,11 +224,14 @@ func (p *pass) ensureBudgets(ctx context.Context) error {
 	return p.prune(ctx, &policyv1.PodDisruptionBudgetList{}, "", names...)
 }
 
+// removed reports whether the fleet's spec lacks the group, as after redfleet group remove.
+func (p *pass) removed() bool { return p.state.Spec == nil || len(p.state.Spec.Spec.Groups) == 0 }
+
 func (p *pass) serving() bool { return p.state.Groups[p.g.Name].Phase == fleet.PhaseServing }
 
-// tlsOnly reports whether the group has completed a change to TLS only, and the spec still asks for it.
+// tlsOnly reports whether the spec asks for TLS only, and the group is not still changing to it.
 func (p *pass) tlsOnly() bool {
-	return p.g.Spec.TLS == string(fleet.TLSOn) && p.state.Groups[p.g.Name].TLS.Stage == fleet.TLSOn
+	return p.g.Spec.TLS == string(fleet.TLSOn) && (!p.serving() || p.state.Groups[p.g.Name].TLS.Stage == fleet.TLSOn)
 }
 
 func (p *pass) isOpen(matches func(fleet.Operation) bool) bool {

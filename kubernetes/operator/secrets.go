@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/redfleet/redfleet/admin"
@@ -47,13 +49,16 @@ func (p *pass) ensureKey(ctx context.Context) (key secret.Key, err error) {
 	var found corev1.Secret
 	name := p.g.keySecret()
 	switch err = p.secrets.get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: name}, &found); {
-	case apierrors.IsNotFound(err) && p.g.Status.Health != "":
-		return key, fmt.Errorf("Secret %s is missing, and the group's passwords cannot be decrypted without it; restore it from your copy", name)
 	case apierrors.IsNotFound(err):
-		key, err = secret.GenerateKey()
-		key = key.ForFleet(p.g.Name)
+		key, err = p.generateKey(ctx)
 	case err == nil:
 		key, err = secret.ParseKey("Secret "+name, found.Data[fleetKeyFile])
+		if err == nil && found.Labels[labelInstance] == "" { // a user has restored the key
+			adopted := found.DeepCopy()
+			adopted.Labels = labels.Merge(found.Labels, p.g.labels(""))
+			err = p.live.Patch(ctx, adopted, client.MergeFrom(&found))
+			p.secrets.read.Delete(client.ObjectKeyFromObject(adopted))
+		}
 	}
 	if err != nil {
 		return key, err
@@ -64,6 +69,20 @@ func (p *pass) ensureKey(ctx context.Context) (key secret.Key, err error) {
 			Data: map[string][]byte{fleetKeyFile: key.FileContent(), proxyKeyFile: proxyKey.FileContent(), caFile: p.ca}})
 	}
 	return key, err
+}
+
+// generateKey returns a new key, unless records or a backup need the missing one.
+func (p *pass) generateKey(ctx context.Context) (secret.Key, error) {
+	err := p.live.Get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: p.g.Name + "-state"}, &corev1.Secret{})
+	if client.IgnoreNotFound(err) != nil {
+		return secret.Key{}, err
+	}
+	if i := p.g.Spec.Init; err == nil || i != nil && i.Restore != nil && cmp.Or(i.Restore.Of, p.g.Name) == p.g.Name {
+		return secret.Key{}, fmt.Errorf("Secret %s is missing, and the group's records and backups cannot be decrypted without it; "+
+			"restore it with: kubectl create secret generic %[1]s --from-file=%s", p.g.keySecret(), fleetKeyFile)
+	}
+	key, err := secret.GenerateKey()
+	return key.ForFleet(p.g.Name), err
 }
 
 // readPasswords returns the passwords in the user's own Secrets, by passwordPath.

@@ -2,7 +2,9 @@ package operator
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -82,8 +84,11 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 	} else {
 		out.Sentinel.DownAfter = duration(s.DownAfter)
 	}
-	for name, value := range s.Config {
-		out.Config[name] = []string{value.String()}
+	for _, name := range slices.Sorted(maps.Keys(s.Config)) {
+		var valid bool
+		if out.Config[name], valid = directiveValues(s.Config[name].Raw); !valid {
+			return fleet.Spec{}, invalid("spec.config." + name + ": expected a string, a number, a boolean or a list of these")
+		}
 	}
 	for _, u := range s.Users {
 		out.Users = append(out.Users, fleet.UserSpec{Name: u.Name, Password: password(u.Name), Commands: u.Commands, Keys: u.Keys, Channels: u.Channels})
@@ -97,6 +102,30 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 		return spec, invalidSpec(strings.Split(problems.Error(), "\n"))
 	}
 	return spec, err
+}
+
+// directiveValues converts a directive's JSON value to one value for each line of redis.conf. YAML reads yes and no as
+// booleans.
+func directiveValues(raw json.RawMessage) (values []string, valid bool) {
+	var items []json.RawMessage
+	if json.Unmarshal(raw, &items) != nil {
+		items = []json.RawMessage{raw}
+	}
+	for _, item := range items {
+		var value any
+		_ = json.Unmarshal(item, &value) // nil on failure
+		switch v := value.(type) {
+		case string:
+			values = append(values, v)
+		case float64:
+			values = append(values, string(item))
+		case bool:
+			values = append(values, map[bool]string{true: "yes", false: "no"}[v])
+		default:
+			return nil, false
+		}
+	}
+	return values, len(values) > 0
 }
 
 // duration converts a value that the CRD has validated. The empty one is 0.
@@ -124,6 +153,6 @@ func invalidSpec(problems []string) invalid {
 func (g group) validate() error {
 	_, specErr := g.fleetSpec(g.wantedMembers(fleet.State{}))
 	_, memberErr := g.statefulSet(g.member(0), "", 0)
-	_, proxyErr := g.proxyDeployment(false)
+	_, proxyErr := g.proxyDeployment("", false)
 	return cmp.Or(specErr, memberErr, proxyErr)
 }

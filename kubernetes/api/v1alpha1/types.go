@@ -2,10 +2,10 @@ package v1alpha1
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
 // RedisGroup is a highly available Sentinel group or Redis Cluster.
@@ -40,6 +40,9 @@ type RedisGroupList struct {
 //
 // +kubebuilder:validation:XValidation:rule="self.topology == 'cluster' || !has(self.shards) && !has(self.replicas)",message="shards and replicas need topology: cluster; a Sentinel group has members"
 // +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.members)",message="members is not allowed in a cluster, which has shards and replicas"
+// +kubebuilder:validation:XValidation:rule="!has(self.init) || has(oldSelf.init)",message="init cannot be added to an existing group; create a new one"
+// +kubebuilder:validation:XValidation:rule="!has(self.backup) || !has(self.members) || self.members > 1",message="backup needs at least 2 members, because it reads from a replica"
+// +kubebuilder:validation:XValidation:rule="!has(self.members) || self.members >= 3 || has(oldSelf.members) && self.members >= oldSelf.members",message="members cannot be reduced below 3"
 type Spec struct {
 	// Image of the engine, such as redis:8.0. A change replaces the pods one at a time.
 	// +kubebuilder:validation:MinLength=1
@@ -54,7 +57,7 @@ type Spec struct {
 	// +kubebuilder:default=sentinel
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="topology cannot be changed; import into a new group"
 	Topology string `json:"topology,omitempty"`
-	// Number of servers in a Sentinel group, 3 by default.
+	// Number of servers in a Sentinel group, 3 by default. It cannot be reduced below 3.
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=9
 	Members int `json:"members,omitempty"`
@@ -68,11 +71,11 @@ type Spec struct {
 	Replicas int `json:"replicas,omitempty"`
 	// Number of proxies behind the group's Service.
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=100
 	// +kubebuilder:default=2
 	Proxies int32 `json:"proxies,omitempty"`
-	// Volume of each member. Cannot be changed.
+	// Volume of each member. A change applies only to new members; resize the existing claims yourself.
 	// +kubebuilder:default={}
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="storage cannot be changed; resize the PersistentVolumeClaims instead"
 	Storage *Storage `json:"storage,omitempty"`
 	// CPU and memory of each member. A change replaces the pods one at a time.
 	Resources corev1.ResourceRequirements `json:"resources,omitempty"`
@@ -83,8 +86,8 @@ type Spec struct {
 	// Strategic merge patch for the pod template of the proxies, whose container is named proxy.
 	// +kubebuilder:pruning:PreserveUnknownFields
 	ProxyTemplate *runtime.RawExtension `json:"proxyTemplate,omitempty"`
-	// Directives of redis.conf. Quote yes and no.
-	Config map[string]intstr.IntOrString `json:"config,omitempty"`
+	// Directives of redis.conf. A list repeats the directive.
+	Config map[string]apiextensionsv1.JSON `json:"config,omitempty"`
 	// Guarantee for acknowledged writes, fast by default.
 	// +kubebuilder:validation:Enum=fast;bounded;acknowledged
 	Durability string `json:"durability,omitempty"`

@@ -86,11 +86,8 @@ spec:
                 type: object
               config:
                 additionalProperties:
-                  anyOf:
-                  - type: integer
-                  - type: string
-                  x-kubernetes-int-or-string: true
-                description: Directives of redis.conf. Quote yes and no.
+                  x-kubernetes-preserve-unknown-fields: true
+                description: Directives of redis.conf. A list repeats the directive.
                 type: object
               deletionPolicy:
                 default: Retain
@@ -179,6 +176,7 @@ spec:
                   rule: has(self.restore) != has(self.__import__)
               members:
                 description: Number of servers in a Sentinel group, 3 by default.
+                  It cannot be reduced below 3.
                 maximum: 9
                 minimum: 1
                 type: integer
@@ -211,6 +209,7 @@ spec:
                 default: 2
                 description: Number of proxies behind the group's Service.
                 format: int32
+                maximum: 100
                 minimum: 1
                 type: integer
               proxyTemplate:
@@ -296,7 +295,8 @@ spec:
                 type: string
               storage:
                 default: {}
-                description: Volume of each member. Cannot be changed.
+                description: Volume of each member. A change applies only to new members;
+                  resize the existing claims yourself.
                 properties:
                   size:
                     anyOf:
@@ -311,10 +311,6 @@ spec:
                       one.
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: storage cannot be changed; resize the PersistentVolumeClaims
-                    instead
-                  rule: self == oldSelf
               tls:
                 description: TLS mode. With on, the proxies also refuse plaintext
                   clients. Quote the value.
@@ -387,6 +383,13 @@ spec:
               rule: self.topology == 'cluster' || !has(self.shards) && !has(self.replicas)
             - message: members is not allowed in a cluster, which has shards and replicas
               rule: self.topology != 'cluster' || !has(self.members)
+            - message: init cannot be added to an existing group; create a new one
+              rule: '!has(self.init) || has(oldSelf.init)'
+            - message: backup needs at least 2 members, because it reads from a replica
+              rule: '!has(self.backup) || !has(self.members) || self.members > 1'
+            - message: members cannot be reduced below 3
+              rule: '!has(self.members) || self.members >= 3 || has(oldSelf.members)
+                && self.members >= oldSelf.members'
           status:
             description: Status is the observed state of the group.
             properties:
