@@ -57,8 +57,9 @@ test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest a
 
 .PHONY: test-system
 test-system: IMAGES := bookworm
-test-system: images ## the package on systemd machines, with a short chaos run; needs root
+test-system: images ## short sets on systemd machines, with chaos, and on Kubernetes; needs root
 	FAULTS=6 .ci/machines -marked ci
+	.ci/kubernetes -marked kubernetes
 
 .PHONY: test-kubernetes
 test-kubernetes: ## the image, the chart and the operator on three kubelets; needs root

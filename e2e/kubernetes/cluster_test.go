@@ -20,6 +20,7 @@ func TestClusterResharded(t *testing.T) {
 	w.finish("reshard", 0)
 }
 
+// valkey-io/valkey-operator#275
 func TestClusterPodsDeleted(t *testing.T) {
 	g := newGroup(t)
 	g.setShards(3)
@@ -27,6 +28,17 @@ func TestClusterPodsDeleted(t *testing.T) {
 	g.kubectl("delete pods --all")
 	g.awaitShards(3)
 	w.finish("cluster-all-deleted", 0)
+}
+
+// OT-CONTAINER-KIT/redis-operator#1677
+func TestBothCopiesOfAShardDrained(t *testing.T) {
+	g := newGroup(t)
+	g.setShards(3)
+	w := g.startWriter(workload{sharded: true})
+	copies := strings.Fields(g.kubectl("get pdb/shop-shard-1 --output=jsonpath={.spec.selector.matchExpressions[0].values[*]}"))
+	g.drainBoth(copies[0], copies[1])
+	g.awaitShards(3)
+	w.finish("shard-drained", 0)
 }
 
 func (g *group) setShards(shards int) {

@@ -3,12 +3,20 @@
 package kubernetes
 
 import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
 	"strings"
 	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/data/storage/storetest"
 )
@@ -58,11 +66,53 @@ func TestBackupDeleteAndRestore(t *testing.T) {
 	g.kubectl("delete job/now")
 	g.deleteResource()
 	g.kubectl("delete persistentvolumeclaims --all")
-	g.kubectl("delete secret/shop-state")
+	fleetKey := g.kubectl(`get secret/shop-key --output=jsonpath={.data.fleet\.key}`)
+	g.kubectl("delete secret/shop-state secret/shop-key")
 
-	check(t, g.apply(redis8+", init: {restore: {"+bucket+"}}"))
+	restore := redis8 + ", init: {restore: {" + bucket + "}}"
+	check(t, g.apply(restore))
+	g.awaitMessage("Progressing", "Secret shop-key is missing")
+	manifest := "apiVersion: v1\nkind: Secret\nmetadata: {name: shop-key}\ndata: {fleet.key: " + fleetKey + "}"
+	check(t, cluster.Apply(t.Context(), manifest, "--namespace="+g.namespace))
 	g.awaitReady()
 	w.report("restore", 0)
+
+	// A resource that is created again from the same manifest keeps its newer data.
+	w = g.startWriter(workload{})
+	w.stop()
+	g.deleteResource()
+	check(t, g.apply(restore+", backup: {url: 's3://missing?endpoint=http://127.0.0.1:1', credentialsSecret: s3}"))
+	g.awaitReady()
+	if w.report("restore-recreated", 0); g.kubectl("get jobs --output=name") != "" {
+		t.Error("the initial data was copied again")
+	}
+	g.kubectl("create job now --from=cronjob/shop-backup")
+	g.kubectl(`patch job/now --type=merge --patch={"spec":{"activeDeadlineSeconds":1}}`)
+	g.awaitMessage("Progressing", "the last backup failed")
+}
+
+// Redis keeps serving while its records are lost, and redfleet recover rebuilds them from the agents.
+func TestRecordsLost(t *testing.T) {
+	g := startGroup(t, redis8+", soak: 1s")
+	w := g.startWriter(workload{})
+	const podIDs = "get pods --output=jsonpath={.items[*].metadata.uid}"
+	pods, password := g.kubectl(podIDs), g.secret("password")
+	start := stopOperator(t)
+	g.kubectl("delete secret/shop-state")
+	check(t, g.apply(redis8+", soak: 1s, resources: {limits: {memory: 1Gi}}"))
+	start()
+	g.awaitMessage("Ready", "redfleet recover")
+	if now := g.kubectl(podIDs); now != pods {
+		t.Errorf("the pods changed from %s to %s", pods, now)
+	}
+	g.await(func() error { // until every agent has reported
+		_, err := g.plugin("shop recover --spec-out /tmp/%s.toml --yes", rand.Text())
+		return err
+	})
+	g.awaitSettled(3)
+	if w.finishSwitchover("records-lost"); g.secret("password") != password {
+		t.Error("the password has changed")
+	}
 }
 
 func TestDeletedResourceKeepsItsData(t *testing.T) {
@@ -102,13 +152,13 @@ func TestImport(t *testing.T) {
 func TestSettingsUsersAndTLS(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{})
-	spec := redis8 + ", config: {maxmemory: 200mb}, users: [{name: app, commands: [+get, +@connection], keys: ['~key:*']}]"
+	spec := redis8 + ", config: {maxmemory: 4294967296, lazyfree-lazy-expire: yes}, users: [{name: app, commands: [+get, +@connection], keys: ['~key:*']}]"
 	check(t, g.apply(spec+", tls: both"))
 	g.awaitSettled(3)
 	w.finish("settings", 0)
 
 	options := g.options("shop")
-	if got := g.connect(options).ConfigGet(t.Context(), "maxmemory").Val(); got["maxmemory"] != fmt.Sprint(200<<20) {
+	if got := g.connect(options).ConfigGet(t.Context(), "maxmemory").Val(); got["maxmemory"] != "4294967296" {
 		t.Errorf("the server has %v", got)
 	}
 	options.Username, options.Password = "app", g.secret(`password\.app`)
@@ -125,15 +175,29 @@ func TestSettingsUsersAndTLS(t *testing.T) {
 		}
 		return g.podsReady(3)
 	})
-	g.kubectl("exec shop-0-0 -- /redfleet/redfleet tls issue shop app --out /tmp/app --wait")
-	reply := g.kubectl("exec shop-0-0 -- redis-cli -h %s --tls --cacert /tmp/app/ca.pem --cert /tmp/app/cert.pem --key /tmp/app/key.pem "+
-		"--no-auth-warning -a %s GET %s", g.secret("host"), g.secret("password"), key(0))
-	if reply != "0" {
-		t.Errorf("a TLS client read %q", reply)
-	}
+	check(t, g.connect(g.withTLS(g.options("shop"))).Get(t.Context(), key(0)).Err())
 	if g.connect(g.options("shop")).Get(t.Context(), key(0)).Err() == nil {
 		t.Error("a plaintext client was served")
 	}
+}
+
+// withTLS makes a client use the certificate for applications, and verify the host in their Secret.
+func (g *group) withTLS(options *goredis.Options) *goredis.Options {
+	g.t.Helper()
+	file := func(name string) []byte {
+		text, err := base64.StdEncoding.DecodeString(g.kubectl("get secret/shop-tls --output=jsonpath={.data.%s}", name))
+		check(g.t, err)
+		return text
+	}
+	pair, err := tls.X509KeyPair(file(`tls\.crt`), file(`tls\.key`))
+	check(g.t, err)
+	config, dial := &tls.Config{ServerName: g.secret("host"), Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}, options.Dialer
+	config.RootCAs.AppendCertsFromPEM(file(`ca\.crt`))
+	options.Dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		return tls.Client(conn, config), err
+	}
+	return options
 }
 
 // A pod's token opens the records of its own group, and no other token opens any.

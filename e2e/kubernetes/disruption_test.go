@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,8 @@ func TestMasterPodDeleted(t *testing.T) {
 	w.finishSwitchover("master-deleted")
 }
 
-// Without the operator there is no coordinator. The old master stays away until its successor has taken writes.
+// OT-CONTAINER-KIT/redis-operator#1158. Without the operator there is no coordinator.
+// The old master stays away until its successor has taken writes.
 func TestMasterPodDeletedWithoutOperator(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true})
@@ -38,6 +40,7 @@ func TestMasterPodDeletedWithoutOperator(t *testing.T) {
 	w.finish("master-deleted-no-operator", downAfter+5*time.Second)
 }
 
+//suite:kubernetes
 func TestDrain(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true}) // the eviction of a proxy closes its connections
@@ -52,21 +55,45 @@ func TestDrain(t *testing.T) {
 	w.finishSwitchover("drain", drained)
 }
 
+const drainMembers = "drain %s --delete-emptydir-data --pod-selector=app.kubernetes.io/component=member --timeout=%s"
+
+// OT-CONTAINER-KIT/redis-operator#1677
 func TestSecondDrainWaits(t *testing.T) {
 	g := startGroup(t, redis8)
-	first, second := g.nodeOf("shop-0"), g.nodeOf("shop-1")
-	w := g.startWriter(workload{mayFail: true})
+	w := g.startWriter(workload{})
+	g.drainBoth("shop-0", "shop-1")
+	g.awaitSettled(3)
+	w.finish("second-drain", time.Second)
+}
+
+// drainBoth drains the nodes of two copies of the same data. The second drain must wait until the first copy is back.
+func (g *group) drainBoth(first, second string) {
+	t := g.t
+	t.Helper()
+	first, second = g.nodeOf(first), g.nodeOf(second)
 	uncordonFirst, uncordonSecond := cordon(t, first), cordon(t, second)
-	const drain = "drain %s --delete-emptydir-data --pod-selector=app.kubernetes.io/component=member --timeout=%s"
-	kubectl(t, drain, first, patience-time.Second)
-	if _, err := tryKubectl(drain, second, 8*time.Second); !strings.Contains(fmt.Sprint(err), "disruption budget") {
+	kubectl(t, drainMembers, first, patience-time.Second)
+	if _, err := tryKubectl(drainMembers, second, 8*time.Second); !strings.Contains(fmt.Sprint(err), "disruption budget") {
 		t.Errorf("want the second drain to wait for the disruption budget, got %v", err)
 	}
 	uncordonFirst()
-	kubectl(t, drain, second, patience-time.Second)
+	kubectl(t, drainMembers, second, patience-time.Second)
 	uncordonSecond()
-	g.awaitSettled(3)
-	w.finish("second-drain", time.Second)
+}
+
+// OT-CONTAINER-KIT/redis-operator#1677: the only server does not block a drain.
+func TestOnlyMemberDrained(t *testing.T) {
+	g := newGroup(t)
+	check(t, g.apply(redis8+", members: 1"))
+	g.awaitSettled(1)
+	w := g.startWriter(workload{mayFail: true})
+	node := g.nodeOf("shop-0")
+	uncordon, began := cordon(t, node), time.Now()
+	kubectl(t, drainMembers, node, patience-time.Second)
+	drained := took("drain", began, 30*time.Second)
+	uncordon()
+	g.awaitSettled(1)
+	w.finish("only-member-drained", 0, drained)
 }
 
 func TestAllPodsDeleted(t *testing.T) {
@@ -78,6 +105,7 @@ func TestAllPodsDeleted(t *testing.T) {
 	w.finish("all-deleted", 10*time.Second)
 }
 
+//suite:kubernetes
 func TestAllPodsDeletedWithoutOperator(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true})
@@ -90,12 +118,21 @@ func TestAllPodsDeletedWithoutOperator(t *testing.T) {
 	g.awaitSettled(3)
 }
 
+// bitnami/charts#9689: the failover does not need DNS.
 func TestMasterNodePoweredOff(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true, replicated: true})
 	master := g.master()
+	check(t, cluster.DropDNS(t.Context(), true))
+	restoreDNS := undo(t, func() { check(t, cluster.DropDNS(context.Background(), false)) })
 	boot := powerOff(t, g.nodeOf(master))
 	w.awaitWrites()
+	for _, member := range slices.DeleteFunc(g.members(), func(m string) bool { return m == master }) {
+		if log := g.kubectl("logs %s-0", member); strings.Contains(log, "+tilt") || !strings.Contains(log, "+switch-master") {
+			t.Errorf("want a failover without TILT on %s:\n%s", member, log)
+		}
+	}
+	restoreDNS()
 	boot()
 	g.awaitSettled(3)
 	g.checkReplica(master)

@@ -91,6 +91,18 @@ func (g *group) kubectl(format string, args ...any) string {
 	return kubectl(g.t, "--namespace=%s %s", g.namespace, fmt.Sprintf(format, args...))
 }
 
+// plugin runs kubectl-redfleet, which .ci/kubernetes builds.
+func (g *group) plugin(format string, args ...any) (string, error) {
+	line := fmt.Sprintf("../../bin/kubectl-redfleet --namespace=%s %s", g.namespace, fmt.Sprintf(format, args...))
+	cmd, err := cluster.Command(g.t.Context(), strings.Fields(line)...)
+	check(g.t, err)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s: %w: %s", line, err, out)
+	}
+	return string(out), err
+}
+
 func (g *group) resource() (r resource) {
 	g.t.Helper()
 	check(g.t, json.Unmarshal([]byte(g.kubectl("get redisgroup/shop --output=json")), &r))
@@ -207,6 +219,17 @@ func (g *group) awaitSettled(members int) {
 			return fmt.Errorf("the masters are %v, but the resource reports %v", masters, reported)
 		}
 		return err
+	})
+}
+
+// awaitMessage waits until a condition's message contains text.
+func (g *group) awaitMessage(condition, text string) {
+	g.t.Helper()
+	g.await(func() error {
+		if r := g.resource(); !strings.Contains(r.condition(condition).Message, text) {
+			return fmt.Errorf("the condition %s lacks %q: %+v", condition, text, r)
+		}
+		return nil
 	})
 }
 

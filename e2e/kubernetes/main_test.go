@@ -16,6 +16,9 @@ import (
 // patience limits every wait. It is far above the goals, so that a slow host does not fail a test.
 const patience = 3 * time.Minute
 
+// image is the name under which .ci/kubernetes builds redfleet's image.
+const image = "localhost/redfleet:test"
+
 // cluster is set once, by TestMain.
 var cluster *kube.Cluster
 
@@ -42,8 +45,14 @@ func installOperator() error {
 	if _, err := cluster.Kubectl(ctx, "--namespace=redfleet", "delete", "pods", "--all"); err != nil {
 		return err
 	}
+	return installChart(image)
+}
+
+func installChart(image string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
 	_, err := cluster.Helm(ctx, "upgrade", "--install", "redfleet", "../../kubernetes/chart", "--namespace=redfleet",
-		"--create-namespace", "--set=image=localhost/redfleet:test", "--wait", "--timeout=2m")
+		"--create-namespace", "--set=image="+image, "--wait", "--timeout=2m")
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, describe("redfleet"))
 	}

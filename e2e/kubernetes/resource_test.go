@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -63,8 +64,8 @@ func TestInvalidResourceChangesNothing(t *testing.T) {
 	const podIDs = "get pods --output=jsonpath={.items[*].metadata.uid}"
 	pods, generation := g.kubectl(podIDs), g.resource().Metadata.Generation
 	for field, value := range map[string]string{
-		"members": "-1", "shards": "3", "topology": "cluster", "engine": "valkey", "downAfter": "soon",
-		"storage": "{size: 2Gi}", "replicaCount": "3",
+		"members": "2", "proxies": "0", "shards": "3", "topology": "cluster", "engine": "valkey", "downAfter": "soon",
+		"init": "{import: {from: 'redis://old'}}", "replicaCount": "3",
 	} {
 		if err := g.apply(redis8 + ", " + field + ": " + value); !strings.Contains(fmt.Sprint(err), field) {
 			t.Errorf("%s: %s: want an error that names the field, got %v", field, value, err)
@@ -76,12 +77,7 @@ func TestInvalidResourceChangesNothing(t *testing.T) {
 
 	// Only the engine can reject a directive, so the API server accepts this. The new image must not be rolled out.
 	check(t, g.apply("image: 'localhost/redis:7', config: {maxmemory-policy: sometimes}"))
-	g.await(func() error {
-		if r := g.resource(); !strings.Contains(r.condition("Progressing").Message, "maxmemory-policy") {
-			return fmt.Errorf("no condition names the directive: %+v", r)
-		}
-		return nil
-	})
+	g.awaitMessage("Progressing", "maxmemory-policy")
 	if images := g.kubectl("get statefulsets --output=jsonpath={..image}"); strings.Contains(images, "redis:7") {
 		t.Errorf("a rejected resource changed the images to %s", images)
 	}
@@ -93,6 +89,9 @@ func TestInvalidResourceChangesNothing(t *testing.T) {
 	w.finish("invalid", 0)
 }
 
+// spotahome/redis-operator#401
+//
+//suite:kubernetes
 func TestImageChanged(t *testing.T) {
 	g := startGroup(t, "image: 'localhost/redis:7', soak: 2s")
 	w := g.startWriter(workload{})
@@ -113,6 +112,33 @@ func TestImageChanged(t *testing.T) {
 	}
 }
 
+// The first member has already written its files with the newer engine.
+func TestImageReverted(t *testing.T) {
+	const redis7 = "image: 'localhost/redis:7'"
+	g := startGroup(t, redis7)
+	w := g.startWriter(workload{})
+	check(t, g.apply(redis8+", soak: 1h"))
+	var canary string
+	g.await(func() error {
+		for _, member := range g.members() {
+			client := g.connect(g.options(member))
+			info := client.Info(t.Context()).Val()
+			if strings.HasPrefix(infoField(info, "redis_version"), "8.") && infoField(info, "master_link_status") == "up" {
+				canary = member
+				return client.BgRewriteAOF(t.Context()).Err()
+			}
+		}
+		return errors.New("no member runs the new image")
+	})
+	w.awaitWrites()
+	check(t, g.apply(redis7+", soak: 1s"))
+	g.awaitSettled(3)
+	w.finish("image-reverted", time.Second)
+	if files := g.kubectl("exec %s-0 -- ls /data/redfleet/redis-shop-6379", canary); strings.Count(files, "appendonlydir") != 2 {
+		t.Errorf("want the newer files to be kept, got:\n%s", files)
+	}
+}
+
 func TestResourcesChanged(t *testing.T) {
 	g := startGroup(t, redis8+", soak: 2s")
 	w := g.startWriter(workload{})
@@ -125,6 +151,49 @@ func TestResourcesChanged(t *testing.T) {
 	}
 }
 
+// A member that is added again finds the volume that it left.
+func TestMembersChanged(t *testing.T) {
+	g := startGroup(t, redis8)
+	w := g.startWriter(workload{})
+	for _, members := range []int{5, 3, 4} {
+		check(t, g.apply(fmt.Sprintf("%s, members: %d, storage: {size: %[2]dGi}", redis8, members)))
+		g.awaitSettled(members)
+		if members == 5 { // a master must be able to leave
+			_, err := g.plugin("shop failover shop --to shop-4 --yes --wait")
+			check(t, err)
+		}
+	}
+	w.finish("members", time.Second)
+	if sizes := g.kubectl("get pvc --output=jsonpath={..spec.resources.requests.storage}"); sizes != "1Gi 1Gi 1Gi 5Gi 5Gi" {
+		t.Errorf("the claims have the sizes %s", sizes)
+	}
+}
+
+// bitnami/charts#24547
+func TestChartUpgraded(t *testing.T) {
+	g := startGroup(t, redis8)
+	w := g.startWriter(workload{mayFail: true}) // the proxies are replaced
+	const memberIDs, next = "get pods " + memberPods + " --output=jsonpath={.items[*].metadata.uid}", "localhost/redfleet:next"
+	password, members := g.secret("password"), g.kubectl(memberIDs)
+	for _, node := range kube.Nodes() {
+		check(t, cluster.Ctr(t.Context(), node, "images", "tag", "--force", image, next))
+	}
+	t.Cleanup(func() { check(t, installChart(image)) })
+	check(t, installChart(next))
+	g.await(func() error {
+		if images := g.kubectl("get pods --selector=app.kubernetes.io/component=proxy --output=jsonpath={..spec.containers[0].image}"); images != next+" "+next {
+			return fmt.Errorf("the proxies run %s", images)
+		}
+		return nil
+	})
+	g.awaitSettled(3)
+	w.finish("chart-upgraded", time.Second)
+	if g.secret("password") != password || g.kubectl(memberIDs) != members || len(w.servers) != 1 {
+		t.Error("the upgrade changed the password, a member's pod or the master")
+	}
+}
+
+// bitnami/charts#24547
 func TestPasswordSecretChanged(t *testing.T) {
 	const before, after = "first-password-0123456789abcdef", "second-password-0123456789abcdef"
 	g := newGroup(t)

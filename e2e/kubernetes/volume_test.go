@@ -5,7 +5,6 @@ package kubernetes
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -22,7 +21,8 @@ func TestMasterVolumeLost(t *testing.T) {
 	w.finish("volume-lost", 0)
 }
 
-// Only the replica on the client's node keeps its data. The group stops, because most sentinels have lost their files.
+// Only the replica on the client's node keeps its data. The group stops, because most sentinels have lost their files,
+// until the command in the guide starts one.
 func TestTwoVolumesLost(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{})
@@ -30,19 +30,20 @@ func TestTwoVolumesLost(t *testing.T) {
 	g.awaitReplication()
 	lost := slices.DeleteFunc(g.members(), func(member string) bool { return g.nodeOf(member) == g.clientNode })
 	g.loseVolumes(lost...)
-	g.await(func() error {
-		if ready := g.resource().condition("Ready"); ready.Status != "False" || !strings.Contains(ready.Message, "no-majority") {
-			return fmt.Errorf("the condition is %+v", ready)
-		}
-		return nil
-	})
-	for _, member := range g.members() {
-		keys, err := g.connect(g.options(member)).DBSize(t.Context()).Result()
-		if wiped := slices.Contains(lost, member); wiped && err == nil || !wiped && keys != int64(len(w.acknowledged)+1) { // with the barrier
-			t.Errorf("%s (wiped: %t) has %d of %d keys: %v", member, wiped, keys, len(w.acknowledged), err)
+	g.awaitMessage("Ready", "no-majority")
+	for _, member := range lost {
+		if g.connect(g.options(member)).Ping(t.Context()).Err() == nil {
+			t.Errorf("%s has started without its data", member)
 		}
 	}
-	t.Logf("kube case=two-volumes-lost message=%q", g.resource().condition("Ready").Message)
+	message := g.resource().condition("Ready").Message
+	g.await(func() error { // the pod may still be starting
+		_, err := g.plugin("--member %s shop fence sentinel-shop-26379 --force no-majority --yes", lost[0])
+		return err
+	})
+	g.awaitSettled(3)
+	g.awaitService()
+	w.report("two-volumes-lost", 0, fmt.Sprintf("message=%q", message))
 }
 
 func TestAllVolumesLost(t *testing.T) {
@@ -70,6 +71,11 @@ func TestAllVolumesLost(t *testing.T) {
 		t.Errorf("the condition is %+v", ready)
 	}
 	t.Logf("kube case=all-volumes-lost message=%q", ready.Message)
+
+	_, err := g.plugin("shop group remove shop --yes") // to start again without data
+	check(t, err)
+	g.awaitSettled(3)
+	g.startWriter(workload{}).finish("started-empty", 0)
 }
 
 // loseVolumes powers the members' nodes off, and boots them again with the members' volumes empty.

@@ -35,7 +35,7 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 	var s selection
 	flags := flag.NewFlagSet("suite", flag.ExitOnError)
 	flags.StringVar(&s.tag, "tag", "", "the suite's build `tag`: integration, long, e2e or cuts; none for make test")
-	flags.StringVar(&s.mark, "marked", "", "only tests with this `mark`: ci or engines")
+	flags.StringVar(&s.mark, "marked", "", "only tests with this `mark`: ci, engines or kubernetes")
 	flags.StringVar(&s.run, "run", "", "only tests that match this `pattern`, as for go test")
 	flags.StringVar(&s.skip, "skip", "", "leave out top-level tests that match this `pattern`")
 	list := flags.Bool("packages", false, "print the packages and run nothing")

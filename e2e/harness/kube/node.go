@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -69,8 +70,7 @@ func (c *Cluster) Load(ctx context.Context, archives ...string) error {
 	for _, node := range Nodes() {
 		group.Go(func() error {
 			for _, archive := range archives {
-				_, err := c.output(ctx, node, nil, "ctr", "--namespace=k8s.io", "images", "import", archive)
-				if err != nil {
+				if err := c.Ctr(ctx, node, "images", "import", archive); err != nil {
 					return err
 				}
 			}
@@ -78,6 +78,27 @@ func (c *Cluster) Load(ctx context.Context, archives ...string) error {
 		})
 	}
 	return group.Wait()
+}
+
+// Ctr runs containerd's client on a node.
+func (c *Cluster) Ctr(ctx context.Context, node string, args ...string) error {
+	_, err := c.output(ctx, node, nil, append([]string{"ctr", "--namespace=k8s.io"}, args...)...)
+	return err
+}
+
+// SetNextPodAddress makes a node give its next pod this address, if it is free.
+func (c *Cluster) SetNextPodAddress(node string, address netip.Addr) error {
+	return os.WriteFile(c.path(node, "lib/cni/networks/pods/last_reserved_ip.0"), []byte(address.Prev().String()), 0o600)
+}
+
+// DropDNS makes the cluster's DNS server stop or resume answering.
+func (c *Cluster) DropDNS(ctx context.Context, drop bool) error {
+	action := "--delete"
+	if drop {
+		action = "--insert"
+	}
+	_, err := c.output(ctx, control, nil, "iptables", action, "INPUT", "--protocol=udp", "--dport=53", "--jump=DROP")
+	return err
 }
 
 // Dialer returns a function that connects from a node's network, where Services and pods are reachable. It takes IP

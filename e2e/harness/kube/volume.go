@@ -9,7 +9,7 @@ import (
 )
 
 // volumesPerNode is enough for all tests of a package, since a released volume is not used again.
-const volumesPerNode = 40
+const volumesPerNode = 70
 
 const storageClass = `
 apiVersion: storage.k8s.io/v1
