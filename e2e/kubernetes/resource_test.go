@@ -155,16 +155,16 @@ func TestResourcesChanged(t *testing.T) {
 func TestMembersChanged(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{})
-	for _, members := range []int{5, 3, 4} {
+	for step, members := range []int{4, 3, 5} {
 		check(t, g.apply(fmt.Sprintf("%s, members: %d, storage: {size: %[2]dGi}", redis8, members)))
 		g.awaitSettled(members)
-		if members == 5 { // a master must be able to leave
-			_, err := g.plugin("shop failover shop --to shop-4 --yes --wait")
+		if step == 0 { // a master must be able to leave
+			_, err := g.plugin("shop failover shop --to shop-3 --yes --wait")
 			check(t, err)
 		}
 	}
 	w.finish("members", time.Second)
-	if sizes := g.kubectl("get pvc --output=jsonpath={..spec.resources.requests.storage}"); sizes != "1Gi 1Gi 1Gi 5Gi 5Gi" {
+	if sizes := g.kubectl("get pvc --output=jsonpath={..spec.resources.requests.storage}"); sizes != "1Gi 1Gi 1Gi 4Gi 5Gi" {
 		t.Errorf("the claims have the sizes %s", sizes)
 	}
 }

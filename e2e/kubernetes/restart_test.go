@@ -150,8 +150,16 @@ func TestLongLoad(t *testing.T) {
 	}
 	_, err := pipe.Exec(t.Context())
 	check(t, err)
-	g.kubectl("delete pod/%s-0", replica)
+	g.awaitReplication()
 	loading := g.connect(g.options(replica))
+	check(t, loading.BgRewriteAOF(t.Context()).Err()) // with this delay, the server responds only while it loads the base file
+	g.await(func() error {
+		if info, err := loading.Info(t.Context(), "persistence").Result(); infoField(info, "aof_rewrite_in_progress") != "0" {
+			return fmt.Errorf("the rewrite has not ended: %w", err)
+		}
+		return nil
+	})
+	g.kubectl("delete pod/%s-0", replica)
 	isLoading := func() error {
 		if info, err := loading.Info(t.Context(), "persistence").Result(); infoField(info, "loading") != "1" {
 			return fmt.Errorf("%s is not loading: %w", replica, err)

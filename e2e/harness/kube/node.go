@@ -97,7 +97,7 @@ func (c *Cluster) DropDNS(ctx context.Context, drop bool) error {
 	if drop {
 		action = "--insert"
 	}
-	_, err := c.output(ctx, control, nil, "iptables", action, "INPUT", "--protocol=udp", "--dport=53", "--jump=DROP")
+	_, err := c.output(ctx, control, nil, "iptables", action, "INPUT", "-p", "udp", "--dport", "53", "-j", "DROP")
 	return err
 }
 
