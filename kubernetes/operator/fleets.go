@@ -65,7 +65,8 @@ type fleets struct {
 	lease client.ObjectKey
 	host  string
 	// open maps a resource's client.ObjectKey to its *openFleet.
-	open sync.Map
+	open        sync.Map
+	compressors sync.Pool
 }
 
 // storeOf returns the store for a Kubernetes user, or nil.
@@ -143,7 +144,7 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key) (_ *openFl
 	var server *devconsul.Server
 	if err = os.WriteFile(keyFile, key.FileContent(), 0o600); err == nil {
 		server, err = devconsul.Open(ctx, store.Secret{Client: fs.client, Meta: g.retainedMeta(name + "-state")},
-			devconsul.Options{AllowCheck: checkURL.MatchString, SkipCheck: isProxyCheck})
+			devconsul.Options{AllowCheck: checkURL.MatchString, SkipCheck: isProxyCheck, Compressors: &fs.compressors})
 	}
 	if err != nil {
 		_ = os.RemoveAll(dir)

@@ -65,7 +65,7 @@ type blobCheck struct {
 	BeforePassing, BeforeWarning, BeforeCritical int
 }
 
-func encodeBlob(st *state, by stamp) ([]byte, error) {
+func encodeBlob(st *state, by stamp, w *gzip.Writer) ([]byte, error) {
 	b := blob{Index: st.index, Delays: st.delays}
 	for _, p := range st.list("") {
 		b.Pairs = append(b.Pairs, blobPair{p.Key, p.Session, p.Value, p.Flags, p.CreateIndex, p.ModifyIndex, p.LockIndex})
@@ -82,7 +82,7 @@ func encodeBlob(st *state, by stamp) ([]byte, error) {
 		b.Services = append(b.Services, saved)
 	}
 	var out bytes.Buffer
-	w := gzip.NewWriter(&out) // about 1 MB, so an idle server keeps none
+	w.Reset(&out)
 	w.Comment = fmt.Sprintf(stampLayout, blobFormat, by.writer, by.sequence)
 	err := errors.Join(gob.NewEncoder(w).Encode(b), w.Close())
 	return out.Bytes(), err

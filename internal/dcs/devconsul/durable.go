@@ -1,12 +1,14 @@
 package devconsul
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -37,7 +39,8 @@ func Open(ctx context.Context, b Backend, o Options) (*Server, error) {
 				return nil, fmt.Errorf("the stored state cannot be read: %w", err)
 			}
 		}
-		v := &saver{backend: b, last: stamp{writer: rand.Text()}, version: version, size: st.size()}
+		v := &saver{backend: b, last: stamp{writer: rand.Text()}, version: version, size: st.size(),
+			compressors: cmp.Or(o.Compressors, &sync.Pool{})}
 		if err := v.save(ctx, st); errors.Is(err, errFenced) && attempt < openAttempts {
 			continue
 		} else if err != nil {

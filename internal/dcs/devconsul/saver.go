@@ -1,9 +1,11 @@
 package devconsul
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -27,7 +29,8 @@ var (
 // saver writes a server's state to its Backend. Except for confirmedWithin, its methods need the
 // server's turn.
 type saver struct {
-	backend Backend
+	backend     Backend
+	compressors *sync.Pool
 	// last is the stamp of the last attempt. saved is the sequence number of the last success, and size
 	// the size of that state.
 	last  stamp
@@ -70,8 +73,13 @@ func (v *saver) save(ctx context.Context, st *state) error {
 
 // encode returns st as a blob within the size limits.
 func (v *saver) encode(st *state) ([]byte, error) {
+	w, pooled := v.compressors.Get().(*gzip.Writer)
+	if !pooled {
+		w = gzip.NewWriter(nil)
+	}
+	defer v.compressors.Put(w)
 	for {
-		data, err := encodeBlob(st, v.last)
+		data, err := encodeBlob(st, v.last, w)
 		switch {
 		case err != nil || len(data) <= fullBlob && st.size() <= fullState:
 			return data, err

@@ -62,6 +62,8 @@ type Options struct {
 	AllowCheck func(url string) bool
 	// SkipCheck, if set, selects the checks that are not run, as with NoChecks.
 	SkipCheck func(url string) bool
+	// Compressors, if set, lets durable servers share their gzip writers, which take 1 MB each.
+	Compressors *sync.Pool
 }
 
 func (o Options) withDefaults() Options {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"log/slog"
 	"os"
+	"runtime/debug"
 
 	"github.com/go-logr/logr"
 	"github.com/sirupsen/logrus"
@@ -16,6 +17,9 @@ import (
 	"github.com/redfleet/redfleet/kubernetes/operator"
 )
 
+// gcPercent trades CPU for memory: the heap grows with the number of groups, but an idle one allocates little.
+const gcPercent = 40
+
 func main() {
 	o := operator.Options{Log: logrus.StandardLogger()}
 	flag.StringVar(&o.Image, "image", "", "redfleet's `image`, for proxies and init containers")
@@ -24,6 +28,9 @@ func main() {
 	if flag.Parse(); o.Image == "" || o.OwnNamespace == "" || o.StoreAddress == "" {
 		flag.Usage()
 		os.Exit(64)
+	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
 	}
 	logger := logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil))
 	log.SetLogger(logger)
