@@ -127,7 +127,7 @@ func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	// The ticker drops late ticks, so polling slows down when the cores are busy.
-	turns := time.NewTicker(time.Second / time.Duration(pollsPerCore*runtime.NumCPU())).C
+	turns := time.NewTicker(time.Second / time.Duration(pollsPerCore*runtime.NumCPU()))
 	var world *redismodel.World
 	for i, n := range f.nodes {
 		if i%perGroup == 0 {
@@ -135,8 +135,10 @@ func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 			daemons.Go(func() error { w.Run(ctx); return nil })
 			world = w
 		}
-		n.model = modelnode.New(world, n.config.Address, turns)
-		n.model.Throttled.Store(i >= perGroup) // not the group whose change is timed
+		n.model = modelnode.New(world, n.config.Address)
+		if i >= perGroup { // do not throttle the group whose change is timed
+			n.model.Turns.Store(turns)
+		}
 		daemons.Go(func() error { return n.run(ctx, agent.Options{Log: log}) })
 	}
 }

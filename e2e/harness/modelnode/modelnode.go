@@ -23,13 +23,13 @@ import (
 
 // Node is an agent's network and the supervisor of its simulated instances.
 type Node struct {
-	// Throttled makes each poll wait for a turn. Touched counts instance starts and stops.
-	Throttled atomic.Bool
-	Touched   atomic.Int64
+	// Turns, if set, makes each poll wait for a tick. Nodes that share a ticker are limited together.
+	Turns atomic.Pointer[time.Ticker]
+	// Touched counts instance starts and stops.
+	Touched atomic.Int64
 
 	world   *redismodel.World
 	address string
-	turns   <-chan time.Time
 	exits   chan fleet.InstanceID
 
 	mu    sync.Mutex
@@ -42,9 +42,9 @@ func NewWorld(seed int) *redismodel.World {
 	return redismodel.New(redismodel.Options{Seed: uint64(seed), NoTilt: true, Delay: noDelay})
 }
 
-// New returns the node with that address in w. turns is shared by all nodes, and limits their polls together.
-func New(w *redismodel.World, address string, turns <-chan time.Time) *Node {
-	return &Node{world: w, address: address, turns: turns, exits: make(chan fleet.InstanceID, 16),
+// New returns the node with that address in w.
+func New(w *redismodel.World, address string) *Node {
+	return &Node{world: w, address: address, exits: make(chan fleet.InstanceID, 16),
 		units: map[fleet.InstanceID]*redismodel.Process{}}
 }
 
@@ -131,9 +131,9 @@ func (m *Node) Retire(ctx context.Context, id fleet.InstanceID) error { return m
 
 // Status returns a unit's state. Every agent poll starts here, so it also throttles polling.
 func (m *Node) Status(ctx context.Context, id fleet.InstanceID) (fleet.UnitStatus, error) {
-	if m.Throttled.Load() {
+	if turns := m.Turns.Load(); turns != nil {
 		select {
-		case <-m.turns:
+		case <-turns.C:
 		case <-ctx.Done():
 			return fleet.UnitStatus{}, ctx.Err()
 		}
