@@ -55,15 +55,20 @@ test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest a
 	.ci/loopback -tag long -marked ci
 	.ci/engines redis-6.2.6 valkey-9.1.0
 
+# These need only an API server. They run after .ci/kubernetes, which installs it and builds the operator.
+OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale
+
 .PHONY: test-system
 test-system: IMAGES := bookworm
 test-system: images ## short sets on systemd machines, with chaos, and on Kubernetes; needs root
 	FAULTS=6 .ci/machines -marked ci
 	.ci/kubernetes -marked kubernetes
+	$(OPERATOR_TESTS) -skip TestManyResources
 
 .PHONY: test-kubernetes
-test-kubernetes: ## the image, the chart and the operator on three kubelets; needs root
+test-kubernetes: ## the image, the chart and the operator on three kubelets, then 200 resources; needs root
 	.ci/kubernetes
+	$(OPERATOR_TESTS) -v
 
 .PHONY: release-check
 release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs root

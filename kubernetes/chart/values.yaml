@@ -1,5 +1,8 @@
 # redfleet's image. `make image` builds it; push it to a registry that your nodes can reach.
 image: ""
+# For a private registry. Each RedisGroup also needs them, in podTemplate and proxyTemplate.
+imagePullSecrets: []
+# The operator uses about 100 MB, plus 2 MB for each RedisGroup.
 resources:
   requests: {cpu: 50m, memory: 128Mi}
 nodeSelector: {}

@@ -19,9 +19,10 @@ spec:
       labels: {app.kubernetes.io/name: redfleet-operator}
     spec:
       serviceAccountName: redfleet
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
-      securityContext: {runAsNonRoot: true, runAsUser: 999, seccompProfile: {type: RuntimeDefault}}
+      securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       volumes:
         - {name: tmp, emptyDir: {medium: Memory}}
       containers:
