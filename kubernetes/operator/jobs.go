@@ -105,7 +105,7 @@ func (p *pass) runInitJob(ctx context.Context) (done bool, _ error) {
 	}
 	if failed(job) {
 		return false, fmt.Errorf("spec.init failed; see kubectl logs job/%s. To retry, correct the spec or delete the Job. If the group "+
-			"has keys from an earlier attempt, delete it with its volumes and Secret %s-state, and create it again", job.Name, p.g.Name)
+			"already has keys, remove spec.init to keep them; to discard them, delete the resource, its volumes and Secret %s-state", job.Name, p.g.Name)
 	}
 	if job.Status.Succeeded == 0 {
 		p.waitFor("Job " + job.Name + " to copy the initial data")
@@ -117,7 +117,7 @@ func failed(job *batchv1.Job) bool {
 	return slices.ContainsFunc(job.Status.Conditions, func(c batchv1.JobCondition) bool { return c.Type == batchv1.JobFailed })
 }
 
-// scheduleBackups maintains the CronJob. It returns an error if the newest backup has failed.
+// scheduleBackups maintains the CronJob, and reports whether the newest backup has failed.
 func (p *pass) scheduleBackups(ctx context.Context) error {
 	if p.g.Spec.Backup == nil {
 		return p.prune(ctx, &batchv1.CronJobList{}, componentJob)
@@ -138,7 +138,7 @@ func (p *pass) scheduleBackups(ctx context.Context) error {
 	}
 	newest := slices.MaxFunc(jobs.Items, func(a, b batchv1.Job) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
 	if failed(&newest) {
-		return fmt.Errorf("the last backup failed; see kubectl logs job/%s", newest.Name)
+		p.waits = append(p.waits, "the last backup failed; see kubectl logs job/"+newest.Name)
 	}
 	return nil
 }

@@ -171,13 +171,22 @@ func (p *pass) startRollout(ctx context.Context, outdated bool) error {
 func (p *pass) raisesMemory(ctx context.Context) bool {
 	var sets appsv1.StatefulSetList
 	_ = p.cached.List(ctx, &sets, client.InNamespace(p.g.Namespace), client.MatchingLabels(p.g.labels(componentMember))) // empty on failure
-	want := p.g.Spec.Resources.Limits.Memory()
+	next, _ := p.g.statefulSet(p.g.member(0), "", 0) // the spec is valid
+	want := memoryLimit(next)
 	return slices.ContainsFunc(sets.Items, func(set appsv1.StatefulSet) bool {
-		return slices.ContainsFunc(set.Spec.Template.Spec.Containers, func(c corev1.Container) bool {
-			has := c.Resources.Limits.Memory()
-			return c.Name == "redis" && !has.IsZero() && (want.IsZero() || want.Cmp(*has) > 0)
-		})
+		has := memoryLimit(&set)
+		return has > 0 && (want == 0 || want > has)
 	})
+}
+
+// memoryLimit returns the limit of a member's server in bytes, or 0.
+func memoryLimit(set *appsv1.StatefulSet) int64 {
+	for _, c := range set.Spec.Template.Spec.Containers {
+		if c.Name == "redis" {
+			return c.Resources.Limits.Memory().Value()
+		}
+	}
+	return 0
 }
 
 // removeMembers deletes the members that have left, once no operation needs their agents.

@@ -106,8 +106,10 @@ func (p *pass) run(ctx context.Context) (err error) {
 
 // changeGroup brings the members and the fleet's spec in line with the resource.
 func (p *pass) changeGroup(ctx context.Context) error {
-	// A rollout has nothing to protect in a group that has never served, or that has no replica.
-	outdated, err := p.ensureMembers(ctx, !p.serving() && !p.g.Status.Initialized)
+	// A rollout has nothing to protect in a group that is forming, or that has no replica. A group without a record may
+	// be serving.
+	_, recorded := p.state.Groups[p.g.Name]
+	outdated, err := p.ensureMembers(ctx, !p.serving() && (recorded || !p.g.Status.Initialized))
 	if err != nil {
 		return err
 	}

@@ -71,13 +71,13 @@ func (p *pass) ensureKey(ctx context.Context) (key secret.Key, err error) {
 	return key, err
 }
 
-// generateKey returns a new key, unless records or a backup need the missing one.
+// generateKey returns a new key, unless pods, records or a backup need the missing one.
 func (p *pass) generateKey(ctx context.Context) (secret.Key, error) {
 	err := p.live.Get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: p.g.Name + "-state"}, &corev1.Secret{})
 	if client.IgnoreNotFound(err) != nil {
 		return secret.Key{}, err
 	}
-	if i := p.g.Spec.Init; err == nil || i != nil && i.Restore != nil && cmp.Or(i.Restore.Of, p.g.Name) == p.g.Name {
+	if i := p.g.Spec.Init; err == nil || p.g.Status.Initialized || i != nil && i.Restore != nil && cmp.Or(i.Restore.Of, p.g.Name) == p.g.Name {
 		return secret.Key{}, fmt.Errorf("Secret %s is missing, and the group's records and backups cannot be decrypted without it; "+
 			"restore it with: kubectl create secret generic %[1]s --from-file=%s", p.g.keySecret(), fleetKeyFile)
 	}
