@@ -169,10 +169,10 @@ func (p *pass) startRollout(ctx context.Context, outdated bool) error {
 
 // raisesMemory reports whether the spec allows more memory than a member has now.
 func (p *pass) raisesMemory(ctx context.Context) bool {
-	var sets appsv1.StatefulSetList
-	_ = p.cached.List(ctx, &sets, client.InNamespace(p.g.Namespace), client.MatchingLabels(p.g.labels(componentMember))) // empty on failure
 	next, _ := p.g.statefulSet(p.g.member(0), "", 0) // the spec is valid
 	want := memoryLimit(next)
+	var sets appsv1.StatefulSetList
+	_ = p.cached.List(ctx, &sets, client.InNamespace(p.g.Namespace), client.MatchingLabels(p.g.labels(componentMember))) // empty on failure
 	return slices.ContainsFunc(sets.Items, func(set appsv1.StatefulSet) bool {
 		has := memoryLimit(&set)
 		return has > 0 && (want == 0 || want > has)
