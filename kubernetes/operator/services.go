@@ -41,8 +41,11 @@ func (g group) budgets(layout *fleet.Layout) []*policyv1.PodDisruptionBudget {
 			MaxUnavailable: new(intstr.FromInt32(1)), UnhealthyPodEvictionPolicy: new(policyv1.AlwaysAllow)}}
 	}
 	all := []*policyv1.PodDisruptionBudget{budget(g.Name+"-proxy", componentProxy)}
-	if layout == nil {
+	if !g.isCluster() {
 		return append(all, budget(g.Name, componentMember))
+	}
+	if layout == nil {
+		return all
 	}
 	for _, s := range layout.Shards {
 		members := metav1.LabelSelectorRequirement{Key: labelMember, Operator: metav1.LabelSelectorOpIn}

@@ -53,6 +53,11 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 	if need := fleet.Majority(voters); votes < need {
 		return fmt.Sprintf("%d of the %d masters would vote for %s, and it needs %d", votes, voters, seat.Name(), need)
 	}
+	for _, n := range own.Nodes { // messages that wait for a link would arrive after the failover (hazard R11)
+		if _, responds := views[n.ID]; responds && n.ID != to && !n.Reached && !n.Failing {
+			return seat.Name() + " is still connecting to another server on the cluster bus"
+		}
+	}
 	return ""
 }
 

@@ -11,8 +11,11 @@ import (
 
 // live returns a cluster with masters a, b and c, in which r replicates a and s replicates b.
 func live() (*fleet.Layout, Views) {
-	nodes := []nodesconf.Node{{ID: "a", Slots: fleet.SlotsOf(1)}, {ID: "r", Replica: true, Follows: "a", Reached: true},
+	nodes := []nodesconf.Node{{ID: "a", Slots: fleet.SlotsOf(1)}, {ID: "r", Replica: true, Follows: "a"},
 		{ID: "b", Slots: fleet.SlotsOf(2)}, {ID: "c", Slots: fleet.SlotsOf(3)}, {ID: "s", Replica: true, Follows: "b"}}
+	for i := range nodes {
+		nodes[i].Reached = true
+	}
 	views := Views{}
 	for _, n := range nodes {
 		views[n.ID] = nodesconf.View{Myself: n.ID, Nodes: slices.Clone(nodes), Migrating: map[int]string{}, Importing: map[int]string{}}
@@ -40,6 +43,9 @@ func TestObstacle(t *testing.T) {
 		{func(v Views) { delete(v, "c"); v["b"].Nodes[1].Reached = false }, "1 of the 3 masters would vote for n2:1, and it needs 2"},
 		{func(v Views) { delete(v, "c"); v["b"].Nodes[1].Follows = "" }, "1 of the 3"},
 		{func(v Views) { v["r"].Nodes[0].Slots = fleet.SlotsOf(1, 7) }, "0 of the 3"},
+		{func(v Views) { v["r"].Nodes[4].Reached = false }, "n2:1 is still connecting"},
+		{func(v Views) { v["r"].Nodes[4].Reached, v["r"].Nodes[4].Failing = false, true }, ""},
+		{func(v Views) { v["r"].Nodes[4].Reached = false; delete(v, "s") }, ""},
 	} {
 		l, views := live()
 		c.edit(views)
