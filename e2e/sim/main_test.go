@@ -7,9 +7,10 @@ import (
 	"testing"
 )
 
-// TestMain reduces GC frequency, because runs allocate heavily but have a small live heap.
+// TestMain makes runs reproducible. The garbage collector reorders goroutines, so run calls it between runs.
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800)
-	runtime.GOMAXPROCS(1) // for reproducible runs
+	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(1 << 30)
+	runtime.GOMAXPROCS(1)
 	os.Exit(m.Run())
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"os"
+	"runtime"
 	"testing"
 	"testing/synctest"
 )
@@ -47,6 +48,7 @@ func run(t *testing.T, s Schedule, keepTrace bool) Result {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+	runtime.GC()
 	var out Result
 	synctest.Test(t, func(t *testing.T) {
 		if out, err = Run(s, dir, keepTrace); err != nil {

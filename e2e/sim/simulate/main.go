@@ -336,8 +336,8 @@ func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64,
 	return &t.bad[0], t.seeds, nil
 }
 
-// repeatableEnv returns an environment in which goroutines switch at the same points in every run: one core, no
-// asynchronous preemption and hardly any garbage collection.
+// repeatableEnv returns an environment in which goroutines switch at the same points in every run: one core and no
+// asynchronous preemption.
 func repeatableEnv() []string {
-	return append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=off", "GOMEMLIMIT=1GiB")
+	return append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1")
 }
