@@ -3,6 +3,7 @@ package systemd
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/coreos/go-systemd/v22/dbus"
 )
@@ -47,6 +48,10 @@ type Daemon struct {
 	Result string
 	// Restarts counts automatic restarts.
 	Restarts int
+	// Enabled is set if the unit starts at boot.
+	Enabled bool
+	// Started is when the last start began. Changed is the last change of state, such as a reload.
+	Started, Changed time.Time
 }
 
 // Daemon returns a consistent snapshot of a unit's state (hazard M3).
@@ -58,9 +63,11 @@ func (m *Manager) Daemon(ctx context.Context, unit string) (Daemon, error) {
 		return Daemon{}, fmt.Errorf("querying systemd for %s: %w", unit, err)
 	}
 	st := stateOf(p)
+	at := func(name string) time.Time { return time.UnixMicro(int64(get[uint64](p, name))) } //nolint:gosec // a date
 	return Daemon{
 		Installed: st.load == "loaded", Active: st.active, Sub: st.sub, Result: st.result,
-		Restarts: int(get[uint32](p, "NRestarts")),
+		Restarts: int(get[uint32](p, "NRestarts")), Enabled: get[string](p, "UnitFileState") == "enabled",
+		Started: at("InactiveExitTimestamp"), Changed: at("StateChangeTimestamp"),
 	}, nil
 }
 

@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -62,9 +66,66 @@ func (p *Plan) Installed(ctx context.Context, u Units) error {
 	return nil
 }
 
+// KeepCurrent makes Start skip the daemons that are enabled, active and newer than the host's files in etc, and
+// makes Await accept their present reports. It compares times, because an interrupted join may have written the
+// files without restarting the daemons. Call it before Write.
+func (p *Plan) KeepCurrent(ctx context.Context, u Units, etc string) error {
+	modified, err := p.lastModified(etc)
+	if err != nil || len(p.Files) > 0 {
+		return err
+	}
+	p.kept = map[string]int{}
+	for _, unit := range p.Daemons() {
+		d, err := u.Daemon(ctx, unit)
+		if err != nil {
+			return err
+		}
+		loaded := d.Started
+		if unit == AddressUnit { // Start only reloads it
+			loaded = d.Changed
+		}
+		if d.Enabled && d.Active == "active" && loaded.After(modified) {
+			p.kept[unit] = d.Restarts
+		}
+	}
+	return nil
+}
+
+// lastModified returns the latest modification time of the files that join manages for the host's daemons.
+func (p *Plan) lastModified(etc string) (last time.Time, err error) {
+	files := map[string][]string{
+		AgentUnit:       {"agent.toml", "consul.token", "fleet.key", filepath.Base(p.Agent.WithDefaults().KeyFile)},
+		CoordinatorUnit: {"coordinator.toml", "coordinator.token"},
+		ProxyUnit:       {"proxy.toml", proxyToken, ProxyKeyName},
+		AddressUnit:     {"keepalived.conf"},
+	}
+	names := []string{caFile, certFile, keyFile, authFile}
+	for _, unit := range p.Daemons() {
+		names = append(names, files[unit]...)
+	}
+	for _, name := range names {
+		switch info, err := os.Stat(filepath.Join(etc, name)); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return last, err
+		case info.ModTime().After(last):
+			last = info.ModTime()
+		}
+	}
+	return last, nil
+}
+
+func (p *Plan) keeps(unit string) bool {
+	_, kept := p.kept[unit]
+	return kept
+}
+
+// ToStart returns the units that Start starts or restarts.
+func (p *Plan) ToStart() []string { return slices.DeleteFunc(p.Daemons(), p.keeps) }
+
 // Start enables and starts or restarts the daemons. Instances are unaffected (promise fail-static).
 func (p *Plan) Start(ctx context.Context, u Units) error {
-	for _, unit := range p.Daemons() {
+	for _, unit := range p.ToStart() {
 		run := u.Run
 		if unit == AddressUnit { // a restart would move the address, and break the connections to it
 			run = u.RunOrReload
@@ -95,6 +156,9 @@ func (p *Plan) Await(ctx context.Context, u Units, progress func(string)) error 
 	}
 	if p.Proxy == nil {
 		return nil
+	}
+	if p.keeps(ProxyUnit) {
+		p.proxyStarted = time.Time{}
 	}
 	return p.await(ctx, u, progress, ProxyUnit, p.Proxy.Consul, p.proxyMissing)
 }
@@ -134,7 +198,7 @@ func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if d.Restarts >= maxRestarts || d.Active == "failed" {
+		if d.Restarts-p.kept[unit] >= maxRestarts || d.Active == "failed" {
 			return "", fmt.Errorf("%s keeps failing (%s, result %s, restarted %d times); see journalctl -u %s", unit, d.Active, d.Result, d.Restarts, unit)
 		}
 		if d.Active != "active" {
@@ -157,7 +221,7 @@ func (p *Plan) agentMissing(ctx context.Context, client *consul.Client) (string,
 		return "waiting for the agent's first report in Consul", nil
 	}
 	report, err := records.Decode[fleet.Report](key, entry.Value)
-	if err != nil || report.Boot == p.boot || report.Address != p.Agent.Address {
+	if err != nil || report.Boot == p.boot && !p.keeps(AgentUnit) || report.Address != p.Agent.Address {
 		return "waiting for the agent's new report in Consul", nil //nolint:nilerr // an outdated report is not an error
 	}
 	return "", nil

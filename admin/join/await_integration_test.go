@@ -66,6 +66,11 @@ func TestAwait(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaits("new report")
+	kept := *plan
+	kept.kept = map[string]int{AgentUnit: 0}
+	if err := kept.Await(limited(time.Minute), up, func(string) {}); err != nil {
+		t.Errorf("with an agent that was left running: %v", err)
+	}
 	report.Boot = "now"
 	if _, err := m.root.Txn(t.Context(), consul.Lock(key, encode(t, report), session)); err != nil {
 		t.Fatal(err)

@@ -3,11 +3,14 @@ package join
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/systemd"
@@ -39,6 +42,57 @@ func TestUnitsMustBeInstalled(t *testing.T) {
 	u := &units{state: systemd.Daemon{Installed: true}}
 	if err := errors.Join(p.Installed(t.Context(), u), p.Start(t.Context(), u)); err != nil || !slices.Equal(u.asked, []string{AgentUnit}) {
 		t.Errorf("%v; it started %v", err, u.asked)
+	}
+}
+
+func TestKeepCurrent(t *testing.T) {
+	t.Parallel()
+	started := time.Now().Add(-time.Hour)
+	all := []string{AgentUnit, ProxyUnit, "reload " + AddressUnit}
+	for name, c := range map[string]struct {
+		newer string // a file modified after the daemons started
+		edit  func(*Plan, *systemd.Daemon)
+		want  []string
+	}{
+		"nothing changed":         {},
+		"restarted long ago":      {edit: func(_ *Plan, d *systemd.Daemon) { d.Restarts = maxRestarts }},
+		"file of an unused unit":  {newer: "coordinator.toml"},
+		"backup file":             {newer: "agent.toml.before-join-20260101T000000"},
+		"interrupted after write": {newer: "agent.toml", want: all},
+		"new proxy token":         {newer: proxyToken, want: all},
+		"new certificate":         {newer: caFile, want: all},
+		"reloaded since": {newer: "keepalived.conf", want: all[:2],
+			edit: func(_ *Plan, d *systemd.Daemon) { d.Changed = time.Now() }},
+		"file to write": {want: all, edit: func(p *Plan, _ *systemd.Daemon) { p.Files = []File{{}} }},
+		"disabled":      {want: all, edit: func(_ *Plan, d *systemd.Daemon) { d.Enabled = false }},
+		"stopped":       {want: all, edit: func(_ *Plan, d *systemd.Daemon) { d.Active = "inactive" }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			etc := t.TempDir()
+			write := func(name string, at time.Time) {
+				path := filepath.Join(etc, name)
+				if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chtimes(path, at, at)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			write("agent.toml", started.Add(-time.Second))
+			if c.newer != "" {
+				write(c.newer, started.Add(time.Second))
+			}
+			p := &Plan{Proxy: &specfile.ProxyConfig{}, Address: true}
+			u := &units{state: systemd.Daemon{Enabled: true, Active: "active", Started: started, Changed: started}}
+			if c.edit != nil {
+				c.edit(p, &u.state)
+			}
+			err := errors.Join(p.KeepCurrent(t.Context(), u, etc), p.Start(t.Context(), u))
+			if err != nil || !slices.Equal(u.asked, c.want) {
+				t.Errorf("started %q, want %q; error: %v", u.asked, c.want, err)
+			}
+			if _, err := p.unitsMissing(t.Context(), u); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
 

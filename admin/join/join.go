@@ -82,6 +82,8 @@ type Plan struct {
 	// have routes.
 	proxyStarted time.Time
 	routed       []string
+	// kept maps the units that stay running to their restart counts. See KeepCurrent.
+	kept map[string]int
 }
 
 // planner builds a Plan.

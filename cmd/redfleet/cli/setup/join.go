@@ -23,9 +23,11 @@ type joinDocument struct {
 	// Node is the name of the node or, on a host with only a proxy, of the proxy.
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	// Daemons lists the units that were started. Files lists the files that were written.
+	// Daemons lists the units that were started or left running. Files lists the files that were written.
 	Daemons []string `json:"daemons"`
 	Files   []string `json:"files"`
+	// Changed is true if a file was written, a package installed or a daemon started.
+	Changed bool `json:"changed"`
 }
 
 type joinFlags struct {
@@ -33,6 +35,7 @@ type joinFlags struct {
 	proxy         joinProxyFlags
 	engine        string
 	installEngine bool
+	ifChanged     bool
 	out           cmdutil.Format
 	yes           bool
 	ignore        []string
@@ -52,6 +55,9 @@ Redis is not started until a spec places an instance on the node.
 The node name defaults to the host name, and the address to the one that the Consul agent advertises. A conflicting
 existing file is an error; --force replaces it and keeps a backup. Unrelated settings in agent.toml are preserved.
 If join is interrupted, run it again to resume.
+
+Every run restarts the daemons. With --if-changed, a daemon keeps running if it is enabled, active, and was started
+after the last change to the files that join manages. If there is nothing to change, preflight is skipped too.
 
 Behind a 1:1 NAT, pass the external address with --address and the local one with --bind. The host must be able to
 reach its own external address.
@@ -113,6 +119,7 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	f.BoolVar(&j.installEngine, "install-engine", false, "install the engine with apt if it is missing")
 	f.StringArrayVar(&j.ignore, "ignore", nil, "`NAME` of a preflight check to ignore; repeatable")
 	f.BoolVar(&o.Force, "force", false, "replace conflicting files and keep backups of them")
+	f.BoolVar(&j.ifChanged, "if-changed", false, "restart a running daemon only if the host's settings, keys or tokens changed since it started")
 	f.BoolVar(&j.yes, "yes", false, "install a missing engine or keepalived without prompting")
 	f.DurationVar(&j.timeout, "timeout", time.Minute, "maximum `TIME` to wait for the daemons' first reports, such as 30s")
 	cmdutil.Choices(cmd, "engine", fleet.Engines())

@@ -62,7 +62,13 @@ func (r joinRun) run(ctx context.Context) error {
 	if err := plan.Installed(ctx, units); err != nil {
 		return err
 	}
+	if r.flags.ifChanged {
+		if err := plan.KeepCurrent(ctx, units, join.Etc); err != nil {
+			return err
+		}
+	}
 	keepalived, err := r.keepalivedToInstall(plan)
+	r.doc.Changed = keepalived || len(plan.ToStart()) > 0 // writing a file restarts every daemon
 	if err == nil && !plan.Alone {
 		err = r.readyNode(ctx, plan, units)
 	}
@@ -75,10 +81,11 @@ func (r joinRun) run(ctx context.Context) error {
 	return r.install(ctx, plan, units)
 }
 
-// readyNode runs preflight and installs the engine if needed.
+// readyNode runs preflight, unless there is nothing to change, and installs the engine if needed.
 func (r joinRun) readyNode(ctx context.Context, plan *join.Plan, units *systemd.Manager) error {
 	missing, err := r.engineToInstall(ctx, plan)
-	if err != nil {
+	r.doc.Changed = r.doc.Changed || missing != ""
+	if err != nil || !r.doc.Changed {
 		return err
 	}
 	if err := r.preflight(ctx, plan, missing != ""); err != nil {
@@ -110,7 +117,11 @@ func (r joinRun) install(ctx context.Context, plan *join.Plan, units *systemd.Ma
 	if err := plan.Start(ctx, units); err != nil {
 		return err
 	}
-	r.progress("started " + strings.Join(plan.Daemons(), ", "))
+	if started := plan.ToStart(); len(started) > 0 {
+		r.progress("started " + strings.Join(started, ", "))
+	} else {
+		r.progress("the daemons are up to date; none was restarted")
+	}
 	limited, cancel := context.WithTimeout(ctx, r.flags.timeout)
 	defer cancel()
 	if err := plan.Await(limited, units, r.progress); err != nil {
