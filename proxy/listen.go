@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
-	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // listener is a net.Listener with its accept loop.
@@ -66,7 +67,7 @@ func (p *proxy) listen(network, address string) (*listener, error) {
 
 // freeBind allows binding an address that another host currently holds.
 func freeBind(_, _ string, raw syscall.RawConn) (err error) {
-	failed := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) })
+	failed := raw.Control(func(fd uintptr) { err = osdep.FreeBind(int(fd)) })
 	return errors.Join(failed, err)
 }
 

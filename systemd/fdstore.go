@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 const (
@@ -21,7 +23,7 @@ func Keep(f *os.File) error {
 	if socket == "" {
 		return nil
 	}
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|osdep.SockCloexec, 0)
 	if err == nil {
 		defer func() { _ = unix.Close(fd) }()
 		err = unix.Sendmsg(fd, []byte("FDSTORE=1\nFDPOLL=0\n"+keptName), unix.UnixRights(int(f.Fd())), &unix.SockaddrUnix{Name: socket}, 0)

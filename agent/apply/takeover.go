@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
@@ -159,7 +160,7 @@ func (a *Applier) checkMovable(from, to string) error {
 
 func device(info fs.FileInfo) uint64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		return st.Dev
+		return uint64(st.Dev) //nolint:unconvert // narrower on macOS
 	}
 	return 0
 }
@@ -188,7 +189,7 @@ func (a *Applier) moveData(ctx context.Context, from, to string) error {
 
 // rename moves from, if it exists, and never overwrites to.
 func rename(from, to string) error {
-	do := func() error { return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) }
+	do := func() error { return osdep.RenameNoReplace(unix.AT_FDCWD, from, unix.AT_FDCWD, to) }
 	err := do()
 	if errors.Is(err, unix.EXDEV) {
 		err = inHostMountNamespace(do)
@@ -216,10 +217,7 @@ func inHostMountNamespace(do func() error) error {
 			return
 		}
 		defer mounts.Close()
-		if err = unix.Unshare(unix.CLONE_FS); err == nil {
-			err = unix.Setns(int(mounts.Fd()), unix.CLONE_NEWNS)
-		}
-		if err == nil {
+		if err = osdep.EnterMountNamespace(int(mounts.Fd())); err == nil {
 			err = do()
 		}
 		done <- err

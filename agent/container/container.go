@@ -23,6 +23,7 @@ import (
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // Delays before the agent is restarted. The delay doubles with each exit, until the agent has run for stableAfter.
@@ -65,7 +66,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := writeSettings(o.Config); err != nil {
 		return err
 	}
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil { // needed if this is not PID 1
+	if err := osdep.AdoptOrphans(); err != nil { // needed if this is not PID 1
 		o.Log.WithError(err).Warn("cannot adopt orphaned processes")
 	}
 	stdin, running, err := os.Pipe()
@@ -173,11 +174,10 @@ func (p *agentProcess) supervise(ctx context.Context, stopping <-chan struct{}) 
 
 func (p *agentProcess) start() error {
 	argv := []string{p.Program, "agent", "--supervised", "--config", SettingsFile(p.Config.DataDir)}
-	child, err := os.StartProcess(p.Program, argv, &os.ProcAttr{
-		Files: []*os.File{p.stdin, os.Stdout, os.Stdout},
-		// Outside a container, a terminal's Ctrl-C must not reach it, and it must not outlive this process.
-		Sys: &unix.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGTERM},
-	})
+	// Outside a container, a terminal's Ctrl-C must not reach it, and it must not outlive this process.
+	sys := &unix.SysProcAttr{Setpgid: true}
+	osdep.SignalOnParentExit(sys, unix.SIGTERM)
+	child, err := os.StartProcess(p.Program, argv, &os.ProcAttr{Files: []*os.File{p.stdin, os.Stdout, os.Stdout}, Sys: sys})
 	if err != nil {
 		return err
 	}

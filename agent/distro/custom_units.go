@@ -67,7 +67,7 @@ func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 		return fleet.Socket{}, []string{"its socket " + file + " (unixsocket) is not visible to the agent, which has no access to /tmp " +
 			"and /home; use a path under /run, or remove the line if no client uses it"}
 	}
-	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: st.Mode & uint32(os.ModePerm)}, nil
+	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: uint32(os.FileMode(st.Mode).Perm())}, nil
 }
 
 func keepSocket(f *fleet.Unmanaged, lines []redisconf.Directive) {

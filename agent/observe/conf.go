@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // confFingerprint captures what determines whether CONFIG REWRITE can succeed: the file, its directory and
@@ -37,7 +38,7 @@ func (o *Observer) fingerprintConf(id fleet.InstanceID) confFingerprint {
 	}
 	var fs syscall.Statfs_t
 	if syscall.Statfs(dir, &fs) == nil {
-		m.readOnly, m.full = fs.Flags&syscall.MS_RDONLY != 0, fs.Bavail == 0
+		m.readOnly, m.full = fs.Flags&osdep.MountReadOnly != 0, fs.Bavail == 0
 	}
 	return m
 }

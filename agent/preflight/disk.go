@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // diskFact describes a directory's file system.
@@ -52,12 +53,12 @@ func (in *Input) diskOf(dir string) (diskFact, error) {
 	if err := unix.Statfs(f.at, &st); err != nil {
 		return f, fmt.Errorf("checking the file system of %s: %w", f.at, err)
 	}
-	f.free, f.files = int64(st.Bavail)*st.Bsize, int64(st.Ffree)
+	f.free, f.files = int64(st.Bavail)*osdep.BlockSize(&st), int64(st.Ffree)
 	if st.Files == 0 {
 		f.files = -1 // inodes are allocated dynamically
 	}
-	f.readOnly = st.Flags&unix.ST_RDONLY != 0
-	f.memory = st.Type == unix.TMPFS_MAGIC || st.Type == unix.RAMFS_MAGIC
+	f.readOnly = st.Flags&osdep.MountReadOnly != 0
+	f.memory = st.Type == osdep.Tmpfs || st.Type == osdep.Ramfs
 	f.denied = unix.Faccessat(unix.AT_FDCWD, f.at, unix.W_OK|unix.X_OK, unix.AT_EACCESS)
 	return f, nil
 }
@@ -113,7 +114,7 @@ func deviceOf(path string) uint64 {
 	if err := unix.Stat(path, &st); err != nil {
 		return 0
 	}
-	return st.Dev
+	return uint64(st.Dev) //nolint:unconvert // narrower on macOS
 }
 
 // minFreeBytes is the space needed to store and replace sentinel.conf, the agent's state and an empty

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // LabelFsync labels the disk probe, the package's only side effect.
@@ -47,7 +48,7 @@ func (p *prober) sample(ctx context.Context, m *Meter) (took time.Duration, know
 	p.began, p.ended = began, ended
 	go func() {
 		err := m.Effects.Do(ctx, LabelFsync, func(context.Context) error {
-			f, err := os.OpenFile(m.Dir, os.O_WRONLY|unix.O_TMPFILE, 0o600) // unnamed, so never left behind
+			f, err := os.OpenFile(m.Dir, os.O_WRONLY|osdep.OTmpfile, 0o600) // unnamed, so never left behind
 			if errors.Is(err, errors.ErrUnsupported) {
 				if f, err = os.CreateTemp(m.Dir, ".fsync"); err == nil {
 					_ = os.Remove(f.Name()) // at worst an empty file remains
@@ -70,5 +71,5 @@ func freeDisk(dir string) (int64, error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, fmt.Errorf("checking the file system of %s: %w", dir, err)
 	}
-	return int64(st.Bavail) * st.Bsize, nil
+	return int64(st.Bavail) * osdep.BlockSize(&st), nil
 }

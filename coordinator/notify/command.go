@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // EX_DATAERR and EX_TEMPFAIL from sysexits.h.
@@ -71,9 +72,7 @@ func runGroup(cmd *exec.Cmd) error {
 		return err
 	}
 	// Wait without reaping, so that the group ID cannot be reused before the kill.
-	for errors.Is(unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
-		continue
-	}
+	osdep.AwaitExit(cmd.Process.Pid)
 	_ = unix.Kill(-cmd.Process.Pid, unix.SIGKILL)
 	if err := cmd.Wait(); err != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Success()) {
 		return err

@@ -13,6 +13,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // maxFDsPerMessage is the kernel's SCM_MAX_FD.
@@ -25,7 +27,7 @@ func Pack(metadata []byte, sockets []int) (packed *os.File, err error) {
 			_ = unix.Close(fd)
 		}
 	}()
-	memory, err := unix.MemfdCreate("note", unix.MFD_CLOEXEC)
+	memory, err := osdep.MemfdCreate("note")
 	if err != nil {
 		return nil, fmt.Errorf("memfd_create: %w", err)
 	}
@@ -34,7 +36,7 @@ func Pack(metadata []byte, sockets []int) (packed *os.File, err error) {
 	if _, err := written.Write(metadata); err != nil {
 		return nil, err
 	}
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|osdep.SockCloexec, 0)
 	if err != nil {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
@@ -52,7 +54,7 @@ func Unpack(packed *os.File) (metadata []byte, sockets []int, err error) {
 	defer packed.Close()
 	control := make([]byte, unix.CmsgSpace(4*maxFDsPerMessage))
 	for {
-		n, size, flags, _, err := unix.Recvmsg(int(packed.Fd()), []byte{0}, control, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
+		n, size, flags, _, err := unix.Recvmsg(int(packed.Fd()), []byte{0}, control, unix.MSG_DONTWAIT|osdep.MsgCmsgCloexec)
 		if err != nil {
 			return nil, sockets, fmt.Errorf("receiving the sockets of the previous run: %w", err)
 		}

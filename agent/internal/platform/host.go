@@ -7,9 +7,9 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"syscall"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
@@ -17,9 +17,7 @@ import (
 type host struct{}
 
 func (host) Size() (cores int, memory int64) {
-	var info syscall.Sysinfo_t
-	_ = syscall.Sysinfo(&info) // fails only for a bad pointer
-	return runtime.NumCPU(), int64(info.Totalram) * int64(info.Unit)
+	return runtime.NumCPU(), osdep.TotalMemory()
 }
 
 func (host) MachineID() string {

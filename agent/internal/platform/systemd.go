@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -67,7 +68,7 @@ func (p systemdPlatform) Kill(
 	if err != nil {
 		return 0, err
 	}
-	fd, err := unix.PidfdOpen(pid, 0)
+	fd, err := osdep.PidfdOpen(pid, 0)
 	if err != nil {
 		return 0, fmt.Errorf("the process of %s (pid %d): %w", g.ID, pid, err)
 	}
@@ -77,7 +78,7 @@ func (p systemdPlatform) Kill(
 		return 0, errors.Join(err, fmt.Errorf("%s has just restarted; nothing was changed", g.ID))
 	}
 	return pid, effects.Do(ctx, label, func(context.Context) error {
-		return unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
+		return osdep.PidfdSignal(fd, unix.SIGKILL)
 	})
 }
 

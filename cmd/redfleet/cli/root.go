@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,7 +38,9 @@ func Run(ctx context.Context, release string, args []string, stdin io.Reader, st
 	root, _ := New(release, stdout, stderr)
 	root.SetIn(stdin)
 	root.SetArgs(args)
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return cmdutil.CheckRepeatedFlags(cmd, args) }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		return cmp.Or(checkPlatform(cmd, runtime.GOOS), cmdutil.CheckRepeatedFlags(cmd, args))
+	}
 	cmd, err := root.ExecuteContextC(ctx)
 	name, _ := cmd.Flags().GetString("fleet") // empty if there is no such flag
 	end := cmdutil.End(err, cmdutil.Name(cmd), cmp.Or(name, os.Getenv("REDFLEET_FLEET")))

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // minRate is the minimum read rate in bytes per second, so that a fork does not last hours on a
@@ -26,8 +26,8 @@ type idleWriter struct {
 func newIdleWriter(to io.Writer, from <-chan struct{}) *idleWriter {
 	g := &idleWriter{to: to, from: from, work: make(chan func())}
 	go func() {
-		runtime.LockOSThread()                                                // so the thread ends with this goroutine
-		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // best effort
+		runtime.LockOSThread()       // so the thread ends with this goroutine
+		_ = osdep.ScheduleWhenIdle() // best effort
 		for f := range g.work {
 			f()
 		}

@@ -70,7 +70,7 @@ func mountPoint(dir string, of fs.FileInfo) string {
 
 func device(info fs.FileInfo) uint64 {
 	st, _ := info.Sys().(*syscall.Stat_t)
-	return st.Dev
+	return uint64(st.Dev) //nolint:unconvert // narrower on macOS
 }
 
 // unmounted returns an fstab(5) mount point at or above dir that is not mounted, or "".

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/sys/kernel"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // ErrNoSpace means the host lacks memory or disk space.
@@ -87,7 +88,7 @@ func (f *Dir) Fits(bytes int64) error {
 	if err := unix.Statfs(f.Path, &disk); err != nil {
 		return err
 	}
-	if free := int64(disk.Bavail) * disk.Frsize; bytes > free-reserve {
+	if free := int64(disk.Bavail) * osdep.BlockSize(&disk); bytes > free-reserve {
 		return fmt.Errorf("%w: the files need %s, and %s has %s free, of which %s is reserved; set TMPDIR to a directory on a larger disk",
 			ErrNoSpace, mib(bytes), filepath.Dir(f.Path), mib(free), mib(reserve))
 	}
@@ -100,9 +101,7 @@ func freeMemory() int64 {
 	if free, err := kernel.FreeMemory(os.DirFS("/"), os.Getpid()); err == nil {
 		return free - reserve
 	}
-	var machine unix.Sysinfo_t
-	_ = unix.Sysinfo(&machine) // it fails only for a bad address
-	return int64(machine.Totalram) * int64(machine.Unit) / 2
+	return osdep.TotalMemory() / 2
 }
 
 func mib(bytes int64) string { return fmt.Sprintf("%d MiB", (max(bytes, 0)+1<<20-1)>>20) }

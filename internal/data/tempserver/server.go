@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // ErrRefused means the engine rejected the files. A newer format yields keycopy.ErrNewer instead.
@@ -121,7 +122,7 @@ func (s *Server) stageSnapshot(path string) (config string, err error) {
 // Address returns the server's address. Going through the directory's descriptor keeps it within the
 // socket path limit.
 func (s *Server) Address() keycopy.Server {
-	return keycopy.Server{Addr: fmt.Sprintf("/proc/self/fd/%d/s", s.dir.handle.Fd()), Name: "the scratch server"}
+	return keycopy.Server{Addr: osdep.ShortPath(s.dir.handle) + "/s", Name: "the scratch server"}
 }
 
 // DropFiles deletes the loaded plaintext files.

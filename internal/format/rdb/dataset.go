@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // Names holds the configured names of a server's data files.
@@ -133,7 +134,7 @@ func (f *Files) inspectRDB(path string) error {
 // changeTime returns a file's ctime.
 func changeTime(info fs.FileInfo) time.Time {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		return time.Unix(st.Ctim.Sec, st.Ctim.Nsec)
+		return osdep.ChangeTime(st)
 	}
 	return info.ModTime()
 }

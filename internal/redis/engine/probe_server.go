@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 const (
@@ -75,8 +76,7 @@ func (e Engine) withProbeServer(ctx context.Context, lines []string, query func(
 		server.Kill()
 	}()
 	// A value such as databases 2000000000 must not exhaust the host's memory.
-	limit := unix.Rlimit{Cur: probeMemory, Max: probeMemory}
-	_ = unix.Prlimit(server.PID, unix.RLIMIT_AS, &limit, nil) // it may have exited
+	_ = osdep.LimitMemory(server.PID, probeMemory) // it may have exited
 	if err := awaitSocket(ctx, server, socket, output); err != nil {
 		return err
 	}

@@ -6,13 +6,15 @@ import (
 	"os/exec"
 	"runtime"
 	"syscall"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
-// Start starts cmd, which the kernel kills if this process dies. Unless Start fails, exited is later called with the
+// Start starts cmd, which Linux kills if this process dies. Unless Start fails, exited is later called with the
 // result of cmd.Wait.
 func Start(cmd *exec.Cmd, exited func(error)) error {
 	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{})
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	osdep.SignalOnParentExit(cmd.SysProcAttr, syscall.SIGKILL)
 	started := make(chan error)
 	go func() {
 		// The signal is sent when the starting thread exits. Other goroutines, such as a backup's, end the thread that

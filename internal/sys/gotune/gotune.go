@@ -7,8 +7,9 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"syscall"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 const (
@@ -32,8 +33,8 @@ func Apply() error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	if _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(timerSlack), 0); errno != 0 {
-		return fmt.Errorf("setting the timer slack: %w", errno)
+	if err := osdep.SetProcessTimerSlack(timerSlack); err != nil {
+		return fmt.Errorf("setting the timer slack: %w", err)
 	}
 	return nil
 }

@@ -7,9 +7,8 @@ import (
 	"net"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // notifyAddress returns a unit's NOTIFY_SOCKET. The address is abstract, so it needs no file and a
@@ -35,22 +34,12 @@ func (s *Supervisor) listenNotify(name fleet.InstanceID) *net.UnixConn {
 // onlyStopping attaches a socket filter that passes only STOPPING=1. Redis also sends a
 // notification for each sync, and would block on a full socket while the supervisor is frozen.
 func onlyStopping(conn *net.UnixConn) error {
-	const stop = 'S'<<24 | 'T'<<16 | 'O'<<8 | 'P'
-	program := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: stop},
-		{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 16},
-		{Code: unix.BPF_RET | unix.BPF_K},
-	}
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err
 	}
 	var set error
-	err = raw.Control(func(fd uintptr) {
-		set = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, //nolint:gosec // a descriptor fits
-			&unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
-	})
+	err = raw.Control(func(fd uintptr) { set = osdep.FilterDatagrams(int(fd), [4]byte([]byte("STOP"))) })
 	return errors.Join(err, set)
 }
 

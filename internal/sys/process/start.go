@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // lockRetryInterval is the retry interval for a held lock.
@@ -158,7 +159,7 @@ func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 // openChild opens a pidfd for a child. The child may have exited, but its PID is not reused until
 // it is reaped.
 func openChild(id identity) (*watchedProcess, error) {
-	fd, err := unix.PidfdOpen(id.PID, unix.PIDFD_NONBLOCK)
+	fd, err := osdep.PidfdOpen(id.PID, osdep.PidfdNonblock)
 	if err != nil {
 		return nil, fmt.Errorf("watch pid %d: %w", id.PID, err)
 	}
@@ -213,19 +214,19 @@ func environment() []string {
 	return env
 }
 
-// defaultTimerSlack is the timer slack that a process has under systemd, in nanoseconds (prctl(2)).
-const defaultTimerSlack = 50_000
+// defaultTimerSlack is the timer slack that a process has under systemd (prctl(2)).
+const defaultTimerSlack = 50 * time.Microsecond
 
 // resetTimerSlack resets this thread's timer slack until back is called, so that a forked child does
 // not inherit the agent's coarse timers (package gotune).
 func resetTimerSlack() (back func()) {
 	runtime.LockOSThread()
-	own, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	if err != nil || unix.Prctl(unix.PR_SET_TIMERSLACK, defaultTimerSlack, 0, 0, 0) != nil {
+	own, err := osdep.TimerSlack()
+	if err != nil || osdep.SetTimerSlack(defaultTimerSlack) != nil {
 		return runtime.UnlockOSThread
 	}
 	return func() {
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(own), 0, 0, 0) //nolint:gosec // it is not negative
+		_ = osdep.SetTimerSlack(own)
 		runtime.UnlockOSThread()
 	}
 }

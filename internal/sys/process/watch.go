@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // watchedProcess is a process monitored through a pidfd, which keeps signals safe from PID reuse.
@@ -26,7 +27,7 @@ type watchedProcess struct {
 
 // openProcess opens a pidfd for id. It returns errGone if the process has exited or its PID was reused.
 func openProcess(id identity) (*watchedProcess, error) {
-	fd, err := unix.PidfdOpen(id.PID, unix.PIDFD_NONBLOCK)
+	fd, err := osdep.PidfdOpen(id.PID, osdep.PidfdNonblock)
 	if errors.Is(err, unix.ESRCH) {
 		return nil, errGone
 	}
@@ -84,7 +85,7 @@ func (w *watchedProcess) signal(sig unix.Signal) error {
 		return w.ignoreClosed(err)
 	}
 	var sent error
-	err = conn.Control(func(fd uintptr) { sent = unix.PidfdSendSignal(int(fd), sig, nil, 0) })
+	err = conn.Control(func(fd uintptr) { sent = osdep.PidfdSignal(int(fd), sig) })
 	if err != nil {
 		return w.ignoreClosed(err)
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // Mkdir creates a directory with its parent's owner, unless it exists. A symbolic link at path is
@@ -107,7 +109,7 @@ func copyTo(source *os.File, dir *os.File, name string) error {
 	at := int(dir.Fd())
 	err = fillFrom(source, at, temp)
 	if err == nil {
-		err = unix.Renameat2(at, temp, at, name, unix.RENAME_NOREPLACE)
+		err = osdep.RenameNoReplace(at, temp, at, name)
 	}
 	if err != nil {
 		_ = unix.Unlinkat(at, temp, 0)
