@@ -133,6 +133,7 @@ func Debootstrap(ctx context.Context, dir, suite string, packages []string) erro
 // the caller exits. An error includes the last lines of output.
 func Isolated(ctx context.Context, stdin io.Reader, argv ...string) error {
 	wrapped := []string{"unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc", "--"}
+	wrapped = append(wrapped, "env", "-u", "TMPDIR") // the host's directory does not exist in a chroot
 	wrapped = append(wrapped, argv...)
 	cmd := hostCommand(ctx, baseMark(), wrapped...)
 	cmd.Stdin = stdin
