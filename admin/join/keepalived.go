@@ -11,14 +11,12 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/redfleet/redfleet/systemd"
 )
 
 const (
 	// Keepalived is the binary that AddressUnit runs.
 	Keepalived = "/usr/sbin/keepalived"
-	// keepalivedUnit is the transient unit in which apt installs it.
+	// keepalivedUnit is the transient unit that installs it.
 	keepalivedUnit = "redfleet-keepalived-install.service"
 )
 
@@ -120,17 +118,15 @@ func deviceOf(virtual netip.Addr) (string, error) {
 		virtual, cmp.Or(strings.Join(networks, ", "), "it has none"))
 }
 
-// keepalivedScript is like installScript, without the version check.
-const keepalivedScript = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-apt-get -q update || echo "redfleet: cannot update the package lists; continuing with the existing ones" >&2
-exec apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install keepalived`
-
-// InstallKeepalived installs keepalived with apt in a transient unit. The package's unit is not
+// InstallKeepalived installs keepalived with apt or dnf in a transient unit. The package's unit is not
 // masked, because it starts only if the operator has configured it.
 func InstallKeepalived(ctx context.Context, j Jobs, progress func(string)) error {
-	progress("installing keepalived with apt; journalctl -fu " + keepalivedUnit + " shows the progress")
-	job := systemd.Job{Unit: keepalivedUnit, Description: "Install keepalived for redfleet", Argv: []string{"/bin/sh", "-c", keepalivedScript}}
-	if err := j.RunJob(ctx, job, func(time.Duration) {}); err != nil {
+	manager, err := packageManager()
+	if err == nil {
+		progress("installing keepalived with " + manager + "; journalctl -fu " + keepalivedUnit + " shows the progress")
+		err = j.RunJob(ctx, installJob(keepalivedUnit, manager, "keepalived", "0"), func(time.Duration) {})
+	}
+	if err != nil {
 		return fmt.Errorf("installing keepalived: %w", err)
 	}
 	return nil
