@@ -59,9 +59,15 @@ test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest a
 OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale
 
 .PHONY: test-system
-test-system: IMAGES := bookworm
-test-system: images ## short sets on systemd machines, with chaos, and on Kubernetes; needs root
+test-system: test-machines test-kubernetes-short ## short sets on systemd machines and on Kubernetes; needs root
+
+.PHONY: test-machines
+test-machines: IMAGES := bookworm
+test-machines: images # the short set on systemd machines, with chaos
 	FAULTS=6 .ci/machines -marked ci
+
+.PHONY: test-kubernetes-short
+test-kubernetes-short: # the short set on Kubernetes; needs cgroup v1
 	.ci/kubernetes -marked kubernetes
 	$(OPERATOR_TESTS) -skip TestManyResources
 
@@ -102,12 +108,22 @@ check: ## linters, import rules, API compatibility and generated docs
 	@.ci/install check
 	.ci/check
 
+.PHONY: vulncheck
+vulncheck: ## govulncheck on redfleet and the operator; needs the Go vulnerability database
+	go -C .ci/vulnmod build -o $(CURDIR)/bin/govulncheck golang.org/x/vuln/cmd/govulncheck
+	bin/govulncheck ./cmd/...
+	bin/govulncheck -C kubernetes ./cmd/...
+
+.PHONY: release
+release: ## all downloads and the apt repository, in dist/release: SIGNING_KEY=ID or none
+	@packaging/release.sh
+
 .PHONY: deb
 deb: ## the reproducible Debian package, in dist/
 	@packaging/build.sh deb
 
 .PHONY: rpm
-rpm: # the same files as an .rpm; untested
+rpm: ## the same files as an .rpm, in dist/
 	@packaging/build.sh rpm
 
 IMAGE ?= localhost/redfleet:dev

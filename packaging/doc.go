@@ -1,4 +1,3 @@
-// Package packaging contains the sources of the .deb and .rpm: nfpm.yaml lists the files, build.sh
-// builds the packages, and scripts/ has the maintainer scripts. It exports nothing; its tests
-// verify the built packages.
+// Package packaging contains the sources of a release: nfpm.yaml lists the files of the .deb and .rpm, scripts/ has
+// their install scripts, build.sh builds them, and release.sh builds everything. It exports nothing.
 package packaging

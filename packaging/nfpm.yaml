@@ -14,12 +14,12 @@ description: |
   highly available Redis and Valkey on plain Linux hosts
   redfleet deploys and manages highly available Redis or Valkey: a master, its
   replicas, and the sentinels that monitor them.
-  .
+
   An agent on each node writes the configuration, runs the servers as systemd
   units and reports their state. A coordinator elects the first master, keeps
   the password consistent across nodes and verifies the deployment. They share
   state through Consul.
-  .
+
   No service starts until you run "redfleet join".
 
 # The units need systemd 247 for LoadCredential=, and the scripts use sysusers and
@@ -90,6 +90,12 @@ contents:
     file_info: {mode: 0644}
   - src: ${STAGE}/completion/redfleet.zsh
     dst: /usr/share/zsh/vendor-completions/_redfleet
+    packager: deb
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${STAGE}/completion/redfleet.zsh
+    dst: /usr/share/zsh/site-functions/_redfleet
+    packager: rpm
     expand: true
     file_info: {mode: 0644}
   - src: ${STAGE}/completion/redfleet.fish
@@ -105,8 +111,18 @@ contents:
   - src: packaging/spec.schema.json
     dst: /usr/share/redfleet/spec.schema.json
     file_info: {mode: 0644}
+  - src: ${STAGE}/manual
+    dst: /usr/share/doc/redfleet
+    type: tree # build.sh sets the modes and times
+    expand: true
+  - src: ${STAGE}/copyright.Debian
+    dst: /usr/share/doc/redfleet/copyright
+    packager: deb
+    expand: true
+    file_info: {mode: 0644}
   - src: ${STAGE}/copyright
     dst: /usr/share/doc/redfleet/copyright
+    packager: rpm
     expand: true
     file_info: {mode: 0644}
   - src: ${STAGE}/changelog.gz
@@ -122,9 +138,19 @@ contents:
     dst: /usr/share/lintian/overrides/redfleet
     packager: deb
     file_info: {mode: 0644}
+  # rpm removes only the directories that a package lists.
+  - {dst: /etc/redfleet, type: dir, packager: rpm, file_info: {mode: 0755}}
+  - {dst: /usr/share/redfleet, type: dir, packager: rpm, file_info: {mode: 0755}}
+  - {dst: /usr/share/redfleet/grafana, type: dir, packager: rpm, file_info: {mode: 0755}}
+  - {dst: /usr/share/redfleet/prometheus, type: dir, packager: rpm, file_info: {mode: 0755}}
 
-# The .rpm has no scripts: systemd's file triggers create the user and directories
-# and reload the units. An RPM upgrade restarts nothing.
+# Each script handles the arguments of both dpkg (a word) and rpm (the number of versions that remain installed).
+scripts:
+  preinstall: packaging/scripts/preinst
+  postinstall: packaging/scripts/postinst
+  preremove: packaging/scripts/prerm
+  postremove: packaging/scripts/postrm
+
 overrides:
   rpm:
     depends:
@@ -132,12 +158,9 @@ overrides:
     suggests:
       - redis
       - consul
-  deb:
-    scripts:
-      preinstall: packaging/scripts/preinst
-      postinstall: packaging/scripts/postinst
-      preremove: packaging/scripts/prerm
-      postremove: packaging/scripts/postrm
 
 deb:
-  compression: xz
+  # gzip unpacks in under half the time of xz. Debian 11's dpkg cannot read zstd.
+  compression: gzip
+rpm:
+  buildhost: redfleet # the default is this host's name

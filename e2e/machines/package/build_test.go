@@ -29,7 +29,9 @@ func TestContents(t *testing.T) {
 		ReplaceAllString(command(ctx, t, nil, "dpkg-deb", "--contents", deb), "$1 $2 $3")
 	var got strings.Builder
 	for line := range strings.Lines(list) {
-		if !strings.HasSuffix(line, "/\n") && !strings.Contains(line, "/man1/") { // man pages are tested in cmd/redfleet
+		// cmd/redfleet tests the man pages, and TestManual the manual.
+		manual := strings.HasPrefix(line, "-rw-r--r-- root/root /usr/share/doc/redfleet/docs/")
+		if !strings.HasSuffix(line, "/\n") && !strings.Contains(line, "/man1/") && !manual {
 			got.WriteString(line)
 		}
 	}
@@ -40,6 +42,24 @@ func TestContents(t *testing.T) {
 	}
 	if depends := command(ctx, t, nil, "dpkg-deb", "--field", deb, "Depends"); depends != "systemd (>= 247)\n" {
 		t.Errorf("the package depends on %q", depends)
+	}
+}
+
+// TestManual checks that the package has every page of the manual, and that their relative links work.
+//
+//suite:ci
+func TestManual(t *testing.T) {
+	ctx := machinetest.Context(t, 2*time.Minute)
+	dir := filepath.Join(machinetest.Binary(ctx, t), "../../share/doc/redfleet")
+	notLinks, link := regexp.MustCompile("(?ms)^ *```.*?^ *```"), regexp.MustCompile(`\]\(([^):#\s]+)[#)]`)
+	for page := range strings.FieldsSeq(command(ctx, t, nil, "git", "-C", root(ctx, t), "ls-files", "README.md", "docs/*.md")) {
+		text, err := os.ReadFile(filepath.Join(dir, page))
+		machinetest.Check(t, err)
+		for _, m := range link.FindAllStringSubmatch(notLinks.ReplaceAllString(string(text), ""), -1) {
+			if _, err := os.Stat(filepath.Join(dir, filepath.Dir(page), m[1])); err != nil {
+				t.Errorf("%s links to %s, which is not in the package", page, m[1])
+			}
+		}
 	}
 }
 
