@@ -16,12 +16,13 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/sshclient"
 )
 
 // sftpStore is a store accessed over SFTP. It uses one connection and reconnects as needed.
 type sftpStore struct {
 	root    string
-	login   login
+	login   sshclient.Login
 	sweeper sweeper
 
 	mu     sync.Mutex
@@ -46,7 +47,7 @@ func (r *sftpStore) connect(ctx context.Context) (*link, error) {
 	if l != nil {
 		return l, nil
 	}
-	conn, err := r.login.dial(ctx)
+	conn, err := dialSSH(ctx, r.login)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +102,7 @@ func (r *sftpStore) withLink(ctx context.Context, f func(*link) error) error {
 	var status *sftp.StatusError
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w; give user %s read and write access to the directory", err, r.login.user)
+		return fmt.Errorf("%w; give user %s read and write access to the directory", err, r.login.User)
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost), unreachable(err):
 		r.drop(l)
 		return fmt.Errorf("the connection was lost (%v); %s", err, checkHostAdvice) //nolint:errorlint // this EOF is no end of an object
