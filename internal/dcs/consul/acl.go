@@ -44,6 +44,54 @@ func (c *Client) CreatePolicy(ctx context.Context, p Policy) error {
 	})
 }
 
+// UpdatePolicy replaces the rules of an existing policy. It needs `acl write`.
+func (c *Client) UpdatePolicy(ctx context.Context, p Policy) error {
+	return c.call(ctx, "updating the ACL policy "+p.Name, func(ctx context.Context) error {
+		old, _, err := c.api.ACL().PolicyReadByName(p.Name, queryOptions(ctx))
+		if old != nil {
+			old.Description, old.Rules = p.Description, p.Rules
+			_, _, err = c.api.ACL().PolicyUpdate(old, writeOptions(ctx))
+		}
+		return err
+	})
+}
+
+// Revoke deletes the named policy and the token with that description, if they exist. It needs `acl write`.
+func (c *Client) Revoke(ctx context.Context, name string) error {
+	token, found, err := c.FindToken(ctx, name)
+	if err != nil {
+		return err
+	}
+	return c.call(ctx, "deleting the ACL token and policy "+name, func(ctx context.Context) error {
+		if found {
+			if _, err := c.api.ACL().TokenDelete(token.Accessor, writeOptions(ctx)); err != nil {
+				return err
+			}
+		}
+		policy, _, err := c.api.ACL().PolicyReadByName(name, queryOptions(ctx))
+		if policy != nil {
+			_, err = c.api.ACL().PolicyDelete(policy.ID, writeOptions(ctx))
+		}
+		return err
+	})
+}
+
+// Bootstrap makes secret the first management token of a new cluster. It needs MinVersionForACLSetup.
+func (c *Client) Bootstrap(ctx context.Context, secret string) error {
+	return c.call(ctx, "bootstrapping Consul's ACLs", func(ctx context.Context) error {
+		_, err := c.api.Raw().Write("/v1/acl/bootstrap", api.BootstrapRequest{BootstrapSecret: secret}, nil, writeOptions(ctx))
+		return err
+	})
+}
+
+// SetAgentToken sets the token that the Consul agent uses for its own node. It needs `agent write`.
+func (c *Client) SetAgentToken(ctx context.Context, secret string) error {
+	return c.call(ctx, "setting the Consul agent's token", func(ctx context.Context) error {
+		_, err := c.api.Agent().UpdateAgentACLToken(secret, writeOptions(ctx))
+		return err
+	})
+}
+
 // FindToken looks up a token, including its secret, by description. It needs `acl write`; with only
 // `acl read`, Consul hides the secret.
 func (c *Client) FindToken(ctx context.Context, description string) (t Token, found bool, err error) {

@@ -58,6 +58,8 @@ type Options struct {
 	// restored from a snapshot and later writes are lost, even if no watched key changed (hazard
 	// K5).
 	OnBack func()
+	// Dial, if set, opens the connections, for example through an SSH tunnel.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Transport, if set, replaces the network, as in the simulation.
 	Transport http.RoundTripper
 	// Jitter staggers periodic requests; nil means RandomJitter. It is called concurrently.
@@ -92,6 +94,9 @@ type Client struct {
 // unreadable token file.
 func New(o Options) (*Client, error) {
 	transport := newTransport()
+	if o.Dial != nil {
+		transport.DialContext, transport.Proxy = o.Dial, nil
+	}
 	cfg := api.DefaultConfig()
 	cfg.Transport = transport
 	tokenFile, err := o.applyTo(cfg)

@@ -21,7 +21,7 @@ type Rule struct {
 
 // Policy is what one role may do in Consul.
 type Policy struct {
-	// Role is agent, coordinator, proxy, operator, viewer or recovery; Node is set for an agent and a proxy.
+	// Role is one of the constants below. Node is set if the policy belongs to a single daemon.
 	Role string
 	Node string
 	// Fleet names the fleet. Group, if set, limits the policy to one group.
@@ -40,6 +40,8 @@ const (
 	RoleOperator    = "operator"
 	RoleViewer      = "viewer"
 	RoleRecovery    = "recovery"
+	// RoleConsul is the Consul agent itself, if redfleet deploy installed it.
+	RoleConsul = "consul"
 )
 
 // Node identifies a fleet node.
@@ -108,6 +110,26 @@ func Proxy(name string, proxy Node) Policy {
 		{consul.Permission{Resource: "service", Name: fleet.ProxyService(name), Access: write}, "service registrations of its ports"},
 		{consul.Permission{Resource: "agent", Name: proxy.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
 	}}
+}
+
+// OfNode returns the policy of the daemon with that role on one node, which shares it with no other daemon.
+func OfNode(name, role string, node Node) Policy {
+	p := Policy{Role: role, Fleet: name}
+	switch role {
+	case RoleAgent:
+		p = Agent(name, node)
+	case RoleCoordinator:
+		p = Coordinator(name, node)
+	case RoleProxy:
+		p = Proxy(name, node)
+	case RoleConsul:
+		p.Rules = []Rule{
+			{consul.Permission{Resource: "node", Name: node.Consul, Access: write}, "registering its own node"},
+			{consul.Permission{Resource: "service", Prefix: true, Name: "", Access: read}, "comparing its services with the catalog"},
+		}
+	}
+	p.Node = node.Name
+	return p
 }
 
 func consulNames(nodes []Node) []string {
@@ -254,6 +276,10 @@ func (p Policy) Description() string {
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
 		RoleOperator: "administrators of " + scope, RoleViewer: "read-only access to " + scope,
 		RoleRecovery: "redfleet recover, after Consul loses data", RoleProxy: "the proxy " + p.Node,
+		RoleConsul: "the Consul agent of " + p.Node,
+	}
+	if p.Node != "" {
+		who[RoleCoordinator] = "the coordinator " + p.Node
 	}
 	if p.Person {
 		who[p.Role] = "the role " + p.Role + " in " + scope
