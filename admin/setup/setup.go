@@ -1,5 +1,5 @@
 // Package setup creates the initial files of a fleet on the operator's host: the fleet key, a
-// commented spec, the daemon settings, and Consul ACL policies and tokens. Existing files are never
+// commented spec, the hosts, the daemon settings, and Consul ACL policies and tokens. Existing files are never
 // overwritten, so a second run creates only what is missing (promise resumable).
 //
 // It is not a supported Go API.
@@ -26,6 +26,12 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
+// The files of a fleet directory that the operator edits.
+const (
+	SpecFile  = "fleet.toml"
+	HostsFile = "hosts.toml"
+)
+
 // Node is a node of the new fleet.
 type Node struct {
 	Name    string
@@ -44,6 +50,10 @@ type Plan struct {
 	Environment consul.Environment
 	// Dir is the output directory. It is created if needed.
 	Dir string
+	// TLS enables TLS in the first group.
+	TLS bool
+	// Deploy holds the settings of hosts.toml, to which Write adds the nodes.
+	Deploy specfile.Hosts
 }
 
 // Outcome is the result of writing one file.
@@ -147,12 +157,13 @@ func (p Plan) Write(policies []policy.Policy) ([]Outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range []struct{ name, text string }{
-		{"fleet.toml", spec},
-		{"agent.toml", p.agentText()},
-		{"coordinator.toml", specfile.CommentedCoordinator(specfile.CoordinatorConfig{Fleet: p.Fleet, Name: p.Nodes[0].Name, Consul: p.Consul})},
-	} {
-		o, err := writeNew(filepath.Join(p.Dir, t.name), []byte(t.text), 0o644)
+	texts := [][2]string{{SpecFile, spec}, {HostsFile, p.hostsText()}}
+	if !p.ForDeploy() {
+		texts = append(texts, [2]string{"agent.toml", p.agentText()},
+			[2]string{"coordinator.toml", specfile.CommentedCoordinator(specfile.CoordinatorConfig{Fleet: p.Fleet, Name: p.Nodes[0].Name, Consul: p.Consul})})
+	}
+	for _, t := range texts {
+		o, err := writeNew(filepath.Join(p.Dir, t[0]), []byte(t[1]), 0o644)
 		if err != nil {
 			return out, err
 		}
@@ -203,6 +214,28 @@ func (p Plan) writeKey() ([]Outcome, error) {
 		return nil, err
 	}
 	return []Outcome{{Path: p.KeyFile(), New: true}}, nil
+}
+
+// ForDeploy reports whether the fleet is meant for `redfleet deploy`, which needs no files for joining manually.
+func (p Plan) ForDeploy() bool { return len(p.Deploy.Packages) > 0 }
+
+// Coordinators is the number of nodes that are suggested as coordinators, proxies and Consul servers.
+const Coordinators = 3
+
+func (p Plan) hostsText() string {
+	hosts := p.Deploy
+	for i, n := range p.Nodes {
+		h := specfile.Host{Name: n.Name, Address: n.Address.String(), Roles: []string{specfile.RoleNode}}
+		if i < Coordinators {
+			h.Roles = append(h.Roles, specfile.RoleCoordinator, specfile.RoleProxy)
+		}
+		// Two Consul servers would survive the loss of neither.
+		if hosts.Consul.Address == "" && (i == 0 || i < Coordinators && len(p.Nodes) >= Coordinators) {
+			h.Roles = append(h.Roles, specfile.RoleConsulServer)
+		}
+		hosts.Hosts = append(hosts.Hosts, h)
+	}
+	return specfile.CommentedHosts(hosts)
 }
 
 // agentText returns agent.toml for the first node, with a comment listing all nodes.

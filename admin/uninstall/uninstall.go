@@ -108,7 +108,7 @@ func (l *Left) Refusal() error {
 		return nil
 	}
 	return fmt.Errorf("%w; still running: %s. Stop redfleet-agent, redfleet-coordinator and redfleet-proxy on every host first "+
-		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to detect a stopped daemon", ErrStillRunning, strings.Join(l.Lives, ", "))
+		"(docs/getting-started/manual-install.md, Uninstall); Consul takes up to 4 minutes to detect a stopped daemon", ErrStillRunning, strings.Join(l.Lives, ", "))
 }
 
 // Remove deletes the records and services. It returns consul.ErrConflict if a record changed since

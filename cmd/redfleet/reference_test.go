@@ -19,7 +19,7 @@ var referenceSections = map[string][]string{
 	"maintain":  {"failover", "restart", "drain", "undrain", "node", "drill", "cluster"},
 	"recover":   {"backup", "restore", "adopt", "import", "site", "recover"},
 	"security":  {"credentials", "user", "tls", "key", "role"},
-	"install":   {"init", "preflight", "join", "fleet", "lab", "agent", "coordinator", "proxy", "run", "fence", "yield", "version", "completion", "man"},
+	"install":   {"init", "deploy", "preflight", "join", "uninstall", "fleet", "lab", "agent", "coordinator", "proxy", "run", "fence", "yield", "version", "completion", "man"},
 }
 
 // TestReferenceCommands generates the commands and flags in docs/reference/cli.md.

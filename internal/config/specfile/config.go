@@ -1,8 +1,11 @@
 package specfile
 
 import (
+	"fmt"
+
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // ConsulConfig configures the connection to Consul.
@@ -188,6 +191,20 @@ func CoordinatorSettings(path string) (c CoordinatorConfig, any bool, err error)
 func ProxySettings(path string) (c ProxyConfig, any bool, err error) {
 	any, err = settings(path, &c)
 	return c, any, err
+}
+
+// ParseSettings decodes a daemon's settings into the AgentConfig, CoordinatorConfig or ProxyConfig that into points to,
+// without validating them. name is used only in errors.
+func ParseSettings(name string, text []byte, into any) error {
+	text, err := textfile.Text(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	f, err := parse(name, text, into)
+	if err != nil {
+		return err
+	}
+	return f.result(nil)
 }
 
 func settings(path string, into any) (bool, error) {

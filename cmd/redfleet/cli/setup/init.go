@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -41,12 +42,17 @@ func newInit() *cobra.Command {
 	topology := ""
 	cmd := &cobra.Command{
 		Use:   "init --fleet NAME --nodes NAME=ADDRESS,…",
-		Short: "Generate the key, configuration files, and Consul policies and tokens for a new fleet",
-		Long: `Creates a directory with the files for a new fleet: the fleet key, a commented fleet.toml (the spec), agent.toml,
-coordinator.toml, and least-privilege Consul ACL policies for each agent, the coordinators, operators and viewers.
+		Short: "Generate the key and the configuration files for a new fleet",
+		Long: `Creates a directory with the files for a new fleet: the fleet key, a commented fleet.toml (the spec), and hosts.toml
+with the hosts and their roles.
 
-With --consul and a token with the "acl write" permission, also creates the policies and a token for each in Consul,
-and saves the tokens in files that only you can read. Without --consul, prints the commands that create them.
+With --package, that is all that redfleet deploy needs, and the first group uses TLS. deploy sets up a new Consul,
+unless --consul gives the address of an existing one on each host.
+
+Without --package, it also writes the files for joining the nodes manually: agent.toml, coordinator.toml, and
+least-privilege Consul ACL policies for each agent, the coordinators, operators and viewers. With --consul and a token
+with the "acl write" permission, it creates the policies and a token for each in Consul, and saves the tokens in files
+that only you can read. Without --consul, it prints the commands that create them.
 
 If Consul uses TLS or a reverse proxy, set its environment variables: CONSUL_CACERT, CONSUL_CLIENT_CERT,
 CONSUL_CLIENT_KEY, CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
@@ -54,7 +60,7 @@ CONSUL_CLIENT_KEY, CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
 Existing files, policies and tokens are never changed. Running init again creates only the missing ones.
 
 Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
-		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13
+		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --package 'dist/redfleet_*.deb' --ssh-user admin
   redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --consul 127.0.0.1:8500 --token-file management.token`,
 		Args: cmdutil.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -67,6 +73,9 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 			}
 			plan.Topology = fleet.Topology(topology)
 			plan.Dir = cmp.Or(plan.Dir, plan.Fleet)
+			if !cmd.Flags().Changed("tls") {
+				plan.TLS = plan.ForDeploy()
+			}
 			doc := &initDocument{Fleet: plan.Fleet, Dir: plan.Dir}
 			if err := initFleet(cmd.Context(), plan, &conn, out.Text(cmd), doc); err != nil {
 				return err
@@ -81,6 +90,10 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	f.StringVar(&plan.Dir, "dir", "", "`DIR` to create (default: the fleet name)")
 	f.StringVar(&plan.Engine, "engine", fleet.EngineRedis, "the `ENGINE` of the first group: redis or valkey")
 	f.StringVar(&topology, "topology", string(fleet.Sentinel), "the first group's `TOPOLOGY`: sentinel, replication or cluster")
+	f.StringArrayVar(&plan.Deploy.Packages, "package", nil, ".deb or .rpm `FILE` for redfleet deploy to install, or a quoted pattern; repeatable")
+	f.StringVar(&plan.Deploy.Consul.Binary, "consul-binary", "", "Consul binary `FILE` for redfleet deploy to install (default: HashiCorp's package)")
+	f.StringVar(&plan.Deploy.SSH.User, "ssh-user", "", "`USER` that redfleet deploy logs in as (default: from your OpenSSH configuration)")
+	f.BoolVar(&plan.TLS, "tls", false, "make the first group use TLS (default: true with --package)")
 	cmdutil.Choices(cmd, "engine", fleet.Engines())
 	cmdutil.Choices(cmd, "topology", fleet.Topologies())
 	_ = cmd.MarkFlagDirname("dir")
@@ -126,7 +139,18 @@ func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w
 	if machines := next.MachinesConsul(); machines != specfile.DefaultConsul {
 		plan.Consul.Address = machines
 	}
+	if err := completeHosts(&plan, conn, next); err != nil {
+		return err
+	}
 	next.Plan = plan
+	if plan.ForDeploy() { // deploy creates the policies, and this host may not reach Consul
+		doc.Policies = []string{}
+		outcomes, err := plan.Write(nil)
+		if err = errors.Join(view.SetupFiles(w, outcomes), err); err != nil {
+			return err
+		}
+		return view.AfterInit(w, next)
+	}
 	if conn.Address == "" {
 		policies, err := writeSetup(w, doc, plan, nil)
 		if err != nil {
@@ -173,6 +197,32 @@ func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w
 	}
 	next.Tokens, doc.Tokens = true, true
 	return errors.Join(view.Grants(w, plan, grants), view.AfterInit(w, next))
+}
+
+// completeHosts adds an existing Consul to the settings of hosts.toml, and makes their paths relative to that file.
+func completeHosts(plan *setup.Plan, conn *cmdutil.Connection, next view.Next) error {
+	c, env := &plan.Deploy.Consul, next.Environment
+	if conn.Address != "" {
+		if c.Binary != "" {
+			return admin.Usagef("--consul names an existing Consul, and --consul-binary installs a new one; omit one of them")
+		}
+		*c = specfile.HostsConsul{Address: next.MachinesConsul(), CAFile: env.CAFile, CertFile: env.CertFile, KeyFile: env.KeyFile,
+			ServerName: env.ServerName, TokenFile: cmp.Or(conn.TokenFile, os.Getenv("CONSUL_HTTP_TOKEN_FILE"))}
+	}
+	paths := []*string{&c.Binary, &c.TokenFile, &c.CAFile, &c.CertFile, &c.KeyFile}
+	for i := range plan.Deploy.Packages {
+		paths = append(paths, &plan.Deploy.Packages[i])
+	}
+	dir, err := filepath.Abs(plan.Dir)
+	for _, path := range paths {
+		if err != nil || *path == "" || filepath.IsAbs(*path) || strings.HasPrefix(*path, "~/") {
+			continue
+		}
+		if *path, err = filepath.Abs(*path); err == nil {
+			*path, err = filepath.Rel(dir, *path)
+		}
+	}
+	return err
 }
 
 func writeSetup(w io.Writer, doc *initDocument, plan setup.Plan, known map[netip.Addr]string) ([]policy.Policy, error) {

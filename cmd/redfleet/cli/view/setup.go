@@ -74,9 +74,6 @@ func TokenCommands(w io.Writer, plan setup.Plan, policies []policy.Policy) error
 	return err
 }
 
-// coordinators is the number of coordinators that init suggests.
-const coordinators = 3
-
 // Next is the input for the instructions printed after `redfleet init`.
 type Next struct {
 	Plan setup.Plan
@@ -92,7 +89,14 @@ func AfterInit(w io.Writer, n Next) error {
 	var b strings.Builder
 	plan := n.Plan
 	fmt.Fprintf(&b, "\nKeep a copy of %s in a safe place: the fleet's passwords cannot be decrypted without it.\n", plan.KeyFile())
-	b.WriteString("\nNext, copy the files to each node:\n\n")
+	hosts := filepath.Join(plan.Dir, setup.HostsFile)
+	if plan.ForDeploy() {
+		fmt.Fprintf(&b, "\nNext, review %s and %s, and run:\n\n  redfleet deploy %s\n", hosts, filepath.Join(plan.Dir, setup.SpecFile), plan.Dir)
+		_, err := io.WriteString(w, b.String())
+		return err
+	}
+	fmt.Fprintf(&b, "\nNext, name the redfleet package in %s, and run: redfleet deploy %s\n", hosts, plan.Dir)
+	b.WriteString("\nTo join the nodes manually instead, copy the files to each node:\n\n")
 	for i, node := range plan.Nodes {
 		host := node.Address.String()
 		if node.Address.Is6() {
@@ -124,7 +128,7 @@ func (n Next) files(i int) []string {
 	if n.Tokens {
 		out = append(out, n.Plan.TokenFile("agent-"+n.Plan.Nodes[i].Name))
 	}
-	if n.Tokens && i < coordinators {
+	if n.Tokens && i < setup.Coordinators {
 		out = append(out, n.Plan.TokenFile(policy.RoleCoordinator))
 	}
 	for _, file := range []string{n.Environment.CAFile, n.Environment.CertFile, n.Environment.KeyFile} {
@@ -144,7 +148,7 @@ func (n Next) join(i int, node setup.Node) string {
 	if n.Tokens {
 		line += fmt.Sprintf(" --token-file agent-%s.token", node.Name)
 	}
-	if i < coordinators {
+	if i < setup.Coordinators {
 		line += " --coordinator"
 		if n.Tokens {
 			line += " --coordinator-token-file coordinator.token"

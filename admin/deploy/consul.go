@@ -1,0 +1,185 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// consulTimeout limits each wait for Consul. A new server gets its vote after 10 s.
+const consulTimeout = 90 * time.Second
+
+// checkExistingConsul checks that the host reaches the existing Consul, and that deploy's token is sufficient.
+func (s *session) checkExistingConsul(ctx context.Context, h *host) error {
+	if err := s.openConsul(h); err != nil {
+		return err
+	}
+	if _, err := h.consul.Leader(ctx); err != nil {
+		return fmt.Errorf("the existing Consul at %s: %w; start its agent on this host", s.hosts.Consul.Address, err)
+	}
+	if h != s.entry {
+		return nil
+	}
+	if s.usesTokens() {
+		_, _, err := h.consul.FindToken(ctx, "redfleet")
+		if errors.Is(err, consul.ErrNoACL) {
+			return fmt.Errorf("%w; remove token_file from %s", err, s.path(setup.HostsFile))
+		}
+		return err
+	}
+	missing, err := h.consul.Missing(ctx, policy.Operator(s.Fleet).Permissions())
+	if len(missing) > 0 {
+		return fmt.Errorf("the existing Consul needs a token; set token_file under [consul] in %s to a management token", s.path(setup.HostsFile))
+	}
+	return err
+}
+
+// checkNames rejects a replacement unless the previous host is known to be dead.
+func (r *run) checkNames(h *host) error {
+	if old := r.members[h.Name]; old.Alive && !h.facts.has(consulDataFile) {
+		return fmt.Errorf("another host at %s is a member of Consul under this name; if it has just died, try again in a few seconds", old.Address)
+	}
+	alive, advice := r.members[h.Replaces].Alive, "try again in a few seconds"
+	if !r.managesConsul() {
+		alive, advice = r.state.Reports[h.Replaces].Alive || r.state.Proxies[h.Replaces].Alive, "run: consul force-leave -prune "+h.Replaces
+	}
+	switch {
+	case alive:
+		return fmt.Errorf("%s seems to be running; if it has just died, %s\nTo replace a running host, add the new one "+
+			"to hosts.toml and the spec, deploy, and then run: redfleet uninstall %s %[1]s", h.Replaces, advice, r.Dir)
+	case r.replacing(h) && r.managesConsul() && (!r.formed || len(r.members) == 0):
+		return fmt.Errorf("cannot check that %s is dead, because Consul has no leader; try again in a few seconds", h.Replaces)
+	}
+	return nil
+}
+
+// checkQuorum keeps new, empty servers from being mistaken for a Consul that has lost most of its own.
+func (r *run) checkQuorum() error {
+	servers := r.where(func(h *host) bool { return h.Has(specfile.RoleConsulServer) })
+	intact := slices.DeleteFunc(slices.Clone(servers), func(h *host) bool { return !h.facts.has(consulDataFile) || !h.facts.isConsulServer() })
+	if 2*len(intact) > len(servers) || !exists(r.TokenFile(policy.RoleOperator)) || !slices.ContainsFunc(r.all, func(h *host) bool { return h.facts.serving() }) {
+		return nil
+	}
+	if len(intact) > 0 {
+		return fmt.Errorf("Consul has lost its quorum: of its servers, only %s still has its data; follow HashiCorp's outage recovery first",
+			health.List(namesOf(intact)))
+	}
+	return fmt.Errorf("no Consul server has its data, although the fleet is running; delete all files in %s except management.token, "+
+		"run deploy again to set up an empty Consul, and then follow \"Consul is lost\" in the manual", r.path("tokens"))
+}
+
+// consulServers returns the names of the hosts that are configured as Consul servers.
+func consulServers(hosts []*host) []string {
+	return namesOf(slices.DeleteFunc(slices.Clone(hosts), func(h *host) bool { return !h.facts.isConsulServer() }))
+}
+
+// startConsul configures and restarts Consul on a host. A new server may form a cluster only if there is none.
+func (r *run) startConsul(ctx context.Context, h *host) error {
+	all, sum := r.consulFiles(h.Host, h.facts.arch)
+	all[consulServersFile] = r.consulServers()
+	if h.Has(specfile.RoleConsulServer) && !r.formed && !h.facts.has(consulDataFile) {
+		all[consulBootstrapFile] = jsonFile(object{"bootstrap_expect": len(r.hosts.With(specfile.RoleConsulServer))})
+	}
+	return r.step(h.Name, h.changeConsul(), func() error {
+		if old, taken := r.members[h.Name]; taken && !old.Alive && !h.facts.has(consulDataFile) {
+			if err := r.entry.consul.Prune(ctx, h.Name); err != nil {
+				return err
+			}
+		}
+		args := []string{sum}
+		if binary, named := r.binaries[h.facts.arch]; named {
+			if err := h.upload(ctx, binary.path, "consul"); err != nil {
+				return err
+			}
+			args = append(args, "upload")
+		}
+		_, err := h.run(ctx, all.archive(), "consul", args...)
+		return err
+	})
+}
+
+// awaitConsul waits until the host's Consul agent accepts the management token, which it creates in a new cluster.
+func (r *run) awaitConsul(ctx context.Context, h *host, bootstrap bool) error {
+	if err := r.openConsul(h); err != nil {
+		return err
+	}
+	err := poll(ctx, consulTimeout, func() error {
+		_, err := h.consul.Leader(ctx)
+		if err == nil {
+			_, err = h.consul.OwnToken(ctx)
+		}
+		if bootstrap && errors.Is(err, consul.ErrDenied) {
+			err = errors.Join(err, h.consul.Bootstrap(ctx, strings.TrimSpace(string(r.secrets[managementSecret]))))
+		}
+		if err == nil {
+			_, err = h.consul.Members(ctx) // OwnToken asked the leader, which may be ahead of this agent
+		}
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("Consul is not ready after %s: %w; check that the hosts reach each other on ports 8300 and 8301 (TCP and UDP), "+
+			"and see journalctl -u consul on this host", consulTimeout, err)
+	}
+	return err
+}
+
+// awaitVoters waits until the Consul servers are healthy and have their votes.
+func (s *session) awaitVoters(ctx context.Context, servers []string) error {
+	if len(servers) == 0 || s.entry.consul.RequireVoters(ctx, servers) == nil {
+		return nil
+	}
+	return s.step("Consul", "verify that every server has a vote", func() error {
+		return poll(ctx, consulTimeout, func() error { return s.entry.consul.RequireVoters(ctx, servers) })
+	})
+}
+
+// completeConsul waits for the agents that were started, and then updates the running ones one at a time.
+func (r *run) completeConsul(ctx context.Context) error {
+	if !r.managesConsul() {
+		return nil
+	}
+	if r.entry == nil || !r.entry.Has(specfile.RoleConsulServer) {
+		r.entry = r.where(func(h *host) bool { return h.Has(specfile.RoleConsulServer) })[0]
+	}
+	if !r.formed {
+		r.ui.Progress("Consul: elect a leader and create the management token")
+	}
+	if err := inTurn([]*host{r.entry}, func(h *host) error { return r.awaitConsul(ctx, h, true) }); err != nil {
+		return err
+	}
+	err := each(r.all, func(h *host) error {
+		if h.plan.consulServers {
+			if err := r.runStep(ctx, h, changeConsulServers, files{consulServersFile: r.consulServers()}, "refresh"); err != nil {
+				return err
+			}
+		}
+		if h.plan.consul && h.facts.runs(consulUnit) { // it may work only with its new settings
+			return nil
+		}
+		return r.awaitConsul(ctx, h, false)
+	})
+	if err != nil {
+		return err
+	}
+	return inTurn(r.where(func(h *host) bool { return h.plan.consul && h.facts.runs(consulUnit) }), func(h *host) error {
+		if h.facts.isConsulServer() {
+			others := slices.DeleteFunc(consulServers(r.all), func(name string) bool { return name == h.Name })
+			if err := r.awaitVoters(ctx, others); err != nil {
+				return err
+			}
+		}
+		if err := r.startConsul(ctx, h); err != nil {
+			return err
+		}
+		return r.awaitConsul(ctx, h, false)
+	})
+}

@@ -1,0 +1,171 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/join"
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+)
+
+// gateTimeout is how long an upgrade waits for the fleet to be healthy.
+const gateTimeout = time.Minute
+
+// install installs the staged packages.
+func (r *run) install(ctx context.Context, h *host) error {
+	var masked, names []string
+	for _, p := range h.plan.packages {
+		names = append(names, "./"+p.stagedName())
+		if p.engine() != "" {
+			masked = append(masked, engine.DistributionUnits(p.engine())...)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return r.runStep(ctx, h, h.changePackages(), nil, "install", append([]string{strings.Join(masked, " ")}, names...)...)
+}
+
+// update changes a serving host. An upgrade needs a healthy fleet before and after it. A host with a stopped daemon
+// is not checked before, because the new package may be the fix.
+func (r *run) update(ctx context.Context, h *host) error {
+	if !h.plan.upgrade {
+		return r.join(ctx, h)
+	}
+	before, err := r.load(ctx)
+	if err != nil {
+		return err
+	}
+	gated := before.Spec != nil && !r.request.SkipGate
+	if gated && h.facts.runsAll(h.Roles) {
+		if err := r.verify(ctx, gateTimeout); err != nil {
+			return admin.WithCode(admin.ExitHalted, fmt.Errorf("not upgraded, because the fleet is not healthy; fix that, or add --skip-health-gate:\n%w", err))
+		}
+	}
+	if err := r.install(ctx, h); err != nil {
+		return err
+	}
+	if err := r.join(ctx, h); err != nil || !gated {
+		return err
+	}
+	err = r.step(h.Name, "verify that the fleet is healthy", func() error {
+		if err := poll(ctx, gateTimeout, func() error { return r.requireRestarted(ctx, h, before) }); err != nil {
+			return err
+		}
+		return r.verify(ctx, gateTimeout)
+	})
+	if err != nil {
+		return admin.WithCode(admin.ExitHalted, fmt.Errorf("%w\nthe remaining hosts were not upgraded", err))
+	}
+	return nil
+}
+
+// requireRestarted returns an error unless the host's daemons are running again and its agent has reported since.
+func (r *run) requireRestarted(ctx context.Context, h *host, before fleet.State) error {
+	now := host{ssh: h.ssh, sudo: h.sudo}
+	if err := r.readFacts(ctx, &now); err != nil {
+		return err
+	}
+	for _, role := range daemonRoles() {
+		if unit := unitOf(role); h.Has(role) && h.facts.runs(unit) && !now.facts.runs(unit) {
+			return fmt.Errorf("%s is not running; see journalctl -u %[1]s", unit)
+		}
+	}
+	state, err := r.load(ctx)
+	if record := state.Reports[h.Name]; err == nil && h.facts.runs(join.AgentUnit) &&
+		(!record.Alive || record.Report.Boot == before.Reports[h.Name].Report.Boot) {
+		return errors.New("the upgraded agent has not reported; see journalctl -u " + join.AgentUnit)
+	}
+	return err
+}
+
+// verify waits until all checks pass, and otherwise returns those that fail.
+func (s *session) verify(ctx context.Context, timeout time.Duration) error {
+	client, err := s.admin()
+	if err != nil {
+		return err
+	}
+	verdict, err := client.Verify(ctx, admin.VerifyRequest{Waiting: admin.Waiting{Wait: true, Timeout: timeout}}, s.ui)
+	if verdict == nil || err == nil {
+		return err
+	}
+	var failed []error
+	for _, c := range verdict.Failed() {
+		failed = append(failed, errors.New(strings.TrimPrefix(c.Group+": "+c.Name+": "+c.Seen, ": ")))
+	}
+	return admin.WithCode(admin.ExitCheckFailed, errors.Join(failed...))
+}
+
+// secretsOf returns the units of a role and patterns for its secrets in /etc/redfleet.
+func secretsOf(role string) (units, files string) {
+	if role == specfile.RoleProxy {
+		return join.AddressUnit + " " + join.ProxyUnit, "proxy.token* proxy.key*"
+	}
+	return join.CoordinatorUnit, "coordinator.token* vault.token notify.* backup.* fleet.key.*"
+}
+
+// join brings the host's daemons in line with its roles.
+func (r *run) join(ctx context.Context, h *host) error {
+	for _, role := range h.plan.disable {
+		units, secrets := secretsOf(role)
+		if err := r.runStep(ctx, h, changeDisable(role), nil, "disable", units, secrets); err != nil {
+			return err
+		}
+	}
+	if !h.plan.join {
+		return nil
+	}
+	input, err := r.joinInput(h.Host, h.facts)
+	if err != nil {
+		return err
+	}
+	all := inheritedFiles(h, r.all)
+	maps.Copy(all, input.files)
+	if h.plan.nodeKey {
+		all[fleetKeyFile] = input.files["key"]
+		if err := r.step(h.Name, changeNodeKey, func() error { return r.prepareNodeKey(ctx, h) }); err != nil {
+			return err
+		}
+	}
+	if len(input.command) == 0 {
+		all[joinSumFile] = file{[]byte(input.sum() + "\n"), true}
+	}
+	return r.step(h.Name, h.changeJoin(), func() (err error) {
+		if input.consulToken != "" {
+			if err := h.consul.SetAgentToken(ctx, input.consulToken); err != nil {
+				return err
+			}
+		}
+		if len(input.command) == 0 {
+			_, err = h.run(ctx, all.archive(), "refresh")
+		} else {
+			_, err = h.run(ctx, all.archive(), "join", slices.Concat([]string{input.sum(), strings.Join(input.engines, " ")}, input.command)...)
+		}
+		return err
+	})
+}
+
+// prepareNodeKey waits until the node has saved its groups' secrets in a form that its node key decrypts.
+func (r *run) prepareNodeKey(ctx context.Context, h *host) error {
+	client, err := r.admin()
+	if err != nil {
+		return err
+	}
+	request := param.Defaults[admin.KeyMachineRequest]()
+	request.Nodes = []string{h.Name}
+	if request.Dir, err = os.MkdirTemp(r.Dir, ".key-"); err != nil {
+		return err
+	}
+	_, err = client.KeyMachine(ctx, request, r.ui)
+	return errors.Join(err, os.RemoveAll(request.Dir))
+}

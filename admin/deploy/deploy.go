@@ -1,0 +1,266 @@
+// Package deploy brings the hosts of a fleet to the state that hosts.toml and the spec describe, over SSH. It reads
+// each host's state, plans the changes, and checks all hosts before it changes any. On the hosts it runs the steps in
+// host.sh and `redfleet join`. It reaches Consul through the SSH connections, so that the management token is never
+// stored on a host.
+//
+// It is not a supported Go API.
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Request is the request of [Deploy].
+type Request struct {
+	Access
+	DryRun   bool          `flag:"dry-run" help:"check the hosts and show the changes without making them"`
+	Yes      bool          `flag:"yes" help:"skip the confirmation prompts for replacing hosts, removing roles and risky changes of the spec"`
+	SkipGate bool          `flag:"skip-health-gate" help:"upgrade redfleet even if the fleet is not healthy"`
+	Timeout  time.Duration `flag:"timeout" default:"15m" help:"maximum time to wait for a replacement, and for the spec to be verified"`
+}
+
+// run is one run of Deploy.
+type run struct {
+	*session
+	request Request
+	result  *Result
+	// formed is set if Consul had a leader at the start. members and state are empty unless it could be read.
+	formed  bool
+	members map[string]consul.Member
+	state   fleet.State
+}
+
+// Deploy installs, changes or upgrades the fleet in a directory.
+func Deploy(ctx context.Context, caller admin.Caller, request Request, ui admin.UI) (*Result, error) {
+	if request.Timeout <= 0 {
+		return nil, admin.Usagef("--timeout is %s; it must be a positive duration, such as 30m", request.Timeout)
+	}
+	d, err := openDirectory(request.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := preflight.CheckNames(d.hosts.IgnoreChecks); err != nil {
+		return nil, fmt.Errorf("%s: ignore_checks: %w", d.path(setup.HostsFile), err)
+	}
+	if err := d.readInputs(ctx); err != nil {
+		return nil, err
+	}
+	r := &run{session: newSession(ctx, d, request.Access, caller, ui), request: request}
+	defer r.close()
+	defer r.removeStaged(ctx)
+	if err := r.check(ctx); err != nil {
+		return nil, refusal(err)
+	}
+	r.result = r.describe()
+	if request.DryRun {
+		return r.result, r.planSpec(ctx)
+	}
+	if err := r.confirm(ctx); err != nil {
+		return nil, err
+	}
+	for _, phase := range []func(context.Context) error{r.prepareHosts, r.completeConsul, r.joinHosts, r.updateHosts, r.applySpec} {
+		if err := phase(ctx); err != nil {
+			return nil, &admin.Error{Code: admin.ExitCode(err), Err: err, Next: "run redfleet deploy " + d.Dir + " again; it continues where it stopped"}
+		}
+	}
+	return r.result, nil
+}
+
+// check inspects all hosts and plans their changes. Apart from staging the packages, it changes nothing.
+func (r *run) check(ctx context.Context) error {
+	r.ui.Progress("connecting to " + r.hostNames())
+	if r.managesConsul() {
+		if err := r.loadConsulSecrets(time.Now()); err != nil {
+			return err
+		}
+	}
+	if err := r.inspect(ctx, r.all); err != nil {
+		return err
+	}
+	if err := each(r.all, func(h *host) (err error) { h.plan, err = r.planHost(h.Host, h.facts); return err }); err != nil {
+		return err
+	}
+	if err := r.readConsul(ctx); err != nil {
+		return err
+	}
+	if !r.formed {
+		if err := r.checkQuorum(); err != nil {
+			return err
+		}
+	}
+	if err := each(r.all, r.checkNames); err != nil {
+		return err
+	}
+	if err := each(r.all, func(h *host) error { return r.stage(ctx, h) }); err != nil {
+		return admin.WithCode(admin.ExitCheckFailed, err)
+	}
+	return nil
+}
+
+// readConsul reads Consul's members and the fleet's records, as far as they exist.
+func (r *run) readConsul(ctx context.Context) (err error) {
+	if err := r.findEntry(r.all); err != nil || r.entry == nil {
+		return err
+	}
+	if !r.managesConsul() {
+		if err := each(r.all, func(h *host) error { return r.checkExistingConsul(ctx, h) }); err != nil {
+			return err
+		}
+		r.formed = true
+		r.state, err = r.load(ctx)
+		return err
+	}
+	// An interrupted first run leaves a Consul without a leader or a management token.
+	if _, err := r.entry.consul.Leader(ctx); err != nil {
+		return ctx.Err()
+	}
+	r.formed = true
+	if r.members, err = r.entry.consul.Members(ctx); errors.Is(err, consul.ErrDenied) {
+		return nil
+	} else if err == nil {
+		r.state, err = r.load(ctx)
+	}
+	if errors.Is(err, consul.ErrDenied) { // grant explains an outdated operator token
+		return nil
+	}
+	return err
+}
+
+// removeStaged deletes the uploaded files, also after a failure or an interrupt.
+func (r *run) removeStaged(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	// What remains is public, and the next upload replaces it.
+	_ = each(r.where(func(h *host) bool { return h.staged }), func(h *host) error { _, err := h.run(ctx, nil, "clean"); return err })
+}
+
+// confirm asks before changes that take something out of service.
+func (r *run) confirm(ctx context.Context) error {
+	var risks []string
+	for _, h := range r.all {
+		for _, role := range h.plan.disable {
+			risks = append(risks, h.Name+" will "+changeDisable(role)+".")
+		}
+		if r.replacing(h) {
+			risks = append(risks, fmt.Sprintf("%s will %s, which must never start again.", h.Name, changeReplace(h)))
+		}
+	}
+	if len(risks) == 0 || r.request.Yes || r.ui.Confirm(ctx, admin.Question{Text: strings.Join(risks, "\n") + "\nContinue?"}) {
+		return nil
+	}
+	return admin.WithCode(admin.ExitPending, admin.ErrNotConfirmed)
+}
+
+// prepareHosts installs the packages and starts Consul wherever that disturbs nothing.
+func (r *run) prepareHosts(ctx context.Context) error {
+	if err := r.saveSecrets(); err != nil {
+		return err
+	}
+	return each(r.all, func(h *host) (err error) {
+		if !h.plan.upgrade {
+			err = r.install(ctx, h)
+		}
+		if err == nil && h.plan.consul && !h.facts.runs(consulUnit) {
+			err = r.startConsul(ctx, h)
+		}
+		return err
+	})
+}
+
+// joinHosts creates the tokens, joins the hosts that run no daemon yet, and replaces dead hosts.
+func (r *run) joinHosts(ctx context.Context) error {
+	replacing := r.where(r.replacing)
+	granted, err := r.grant(ctx)
+	if err != nil {
+		return fmt.Errorf("creating Consul's policies and tokens: %w", err)
+	}
+	r.result.Changed = r.result.Changed || granted
+	env, err := r.environment()
+	if err == nil {
+		err = r.write(envFile, env)
+	}
+	if err != nil {
+		return err
+	}
+	if err := each(r.where(func(h *host) bool { return !h.facts.serving() }), func(h *host) error { return r.join(ctx, h) }); err != nil {
+		return err
+	}
+	return inTurn(replacing, func(h *host) error { return r.replace(ctx, h) })
+}
+
+// updateHosts changes the serving hosts, one at a time. Those that lack a daemon come first, and those that give up a
+// role last.
+func (r *run) updateHosts(ctx context.Context) error {
+	turn := func(h *host) int {
+		if h.facts.runsAll(h.Roles) {
+			return len(h.plan.disable)
+		}
+		return -1
+	}
+	serving := r.where(func(h *host) bool { return h.facts.serving() })
+	slices.SortStableFunc(serving, func(a, b *host) int { return turn(a) - turn(b) })
+	if err := inTurn(serving, func(h *host) error { return r.update(ctx, h) }); err != nil {
+		return err
+	}
+	return each(r.all, func(h *host) error { return r.dropFormerRoles(ctx, h) })
+}
+
+// planSpec adds the changes of the spec to a dry run's result.
+func (r *run) planSpec(ctx context.Context) error {
+	if r.state.Spec == nil {
+		r.result.Changed, r.result.Spec = true, []string{"create " + strings.Join(r.groupNames(), ", ")}
+		return nil
+	}
+	if slices.ContainsFunc(r.all, func(h *host) bool { return h.Has(specfile.RoleNode) && !h.facts.serving() }) {
+		r.result.Spec = []string{"not compared, because some nodes have not joined yet"}
+		return nil
+	}
+	client, err := r.admin()
+	if err != nil {
+		return err
+	}
+	request := param.Defaults[admin.PlanRequest]()
+	request.File = r.path(setup.SpecFile)
+	plan, err := client.Plan(ctx, request, r.ui)
+	if plan != nil {
+		r.result.addSpec(plan.Changes, plan.Lines)
+	}
+	return err
+}
+
+// applySpec applies the spec, and waits until the groups, the proxies and Consul are healthy.
+func (r *run) applySpec(ctx context.Context) error {
+	client, err := r.admin()
+	if err != nil {
+		return err
+	}
+	request := param.Defaults[admin.ApplyRequest]()
+	request.File, request.Yes, request.Waiting = r.path(setup.SpecFile), r.request.Yes, admin.Waiting{Wait: true, Timeout: r.request.Timeout}
+	r.ui.Progress("applying " + request.File)
+	applied, err := client.Apply(ctx, request, r.ui)
+	if err != nil {
+		return err
+	}
+	r.result.addSpec(applied.Changed, applied.Lines)
+	if err := poll(ctx, gateTimeout, func() error { return r.describeGroups(ctx) }); err != nil {
+		return admin.WithCode(admin.ExitCheckFailed, err)
+	}
+	if err = r.verify(ctx, r.request.Timeout); err == nil {
+		err = r.awaitVoters(ctx, namesOf(r.where(func(h *host) bool { return h.Has(specfile.RoleConsulServer) })))
+	}
+	r.result.Verified = err == nil
+	return err
+}

@@ -1,0 +1,229 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
+)
+
+// directory is the operator's fleet directory, which `redfleet init` creates.
+type directory struct {
+	setup.Plan
+	hosts specfile.Hosts
+	key   secret.Key
+
+	// The remaining fields are needed only to deploy.
+	spec     fleet.Spec
+	specText []byte
+	packages []packageFile
+	binaries map[string]consulBinary
+	// secrets holds the credentials of a Consul that deploy manages, by path below the directory. unsaved lists the
+	// new ones.
+	secrets map[string][]byte
+	unsaved []string
+}
+
+// openDirectory reads the hosts and the key. path is the directory, or its hosts.toml.
+func openDirectory(path string) (*directory, error) {
+	path = textfile.Path(path)
+	if filepath.Base(path) == setup.HostsFile {
+		path = filepath.Dir(path)
+	}
+	d := &directory{Plan: setup.Plan{Dir: filepath.Clean(path)}, secrets: map[string][]byte{}}
+	var err error
+	if d.hosts, err = specfile.ReadHosts(d.path(setup.HostsFile)); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s does not exist; pass the directory that redfleet init created, or run init again to add the file", d.path(setup.HostsFile))
+	} else if err != nil {
+		return nil, err
+	}
+	if d.key, err = secret.LoadKey(d.KeyFile()); err != nil {
+		return nil, err
+	}
+	if d.Fleet = d.key.Fleet(); d.key.Node() != "" || d.Fleet == "" {
+		return nil, fmt.Errorf("%s is not a fleet key from redfleet init; copy /etc/redfleet/fleet.key from a coordinator", d.KeyFile())
+	}
+	return d, nil
+}
+
+func (d *directory) path(name string) string { return filepath.Join(d.Dir, name) }
+
+// managesConsul reports whether deploy sets up Consul. Otherwise it never changes Consul's configuration.
+func (d *directory) managesConsul() bool { return d.hosts.Consul.Address == "" }
+
+func (d *directory) usesTokens() bool { return d.managesConsul() || d.hosts.Consul.TokenFile != "" }
+
+// readInputs reads the spec and finds the packages.
+func (d *directory) readInputs(ctx context.Context) (err error) {
+	name := d.path(setup.SpecFile)
+	if d.specText, err = textfile.Read(name); err != nil {
+		return err
+	}
+	checked, err := speccheck.Text(ctx, name, d.specText, speccheck.Options{})
+	if err != nil {
+		return err
+	}
+	if !checked.OK() {
+		return errors.New(strings.Join(specfile.FormatAll(name, checked.Errors), "\n"))
+	}
+	d.spec = checked.Spec.WithDefaults()
+	if err := d.checkSpec(); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if d.packages, err = findPackages(d.hosts.Packages); err != nil {
+		return fmt.Errorf("%s: packages: %w", d.path(setup.HostsFile), err)
+	}
+	if binary := d.hosts.Consul.Binary; binary != "" {
+		if d.binaries, err = findConsul(binary); err != nil {
+			return fmt.Errorf("%s: consul.binary: %w", d.path(setup.HostsFile), err)
+		}
+	}
+	return nil
+}
+
+// checkSpec checks that the spec belongs to the fleet, and names only hosts that are nodes.
+func (d *directory) checkSpec() error {
+	if d.spec.Fleet.Name != d.Fleet {
+		return fmt.Errorf("this is the spec of fleet %q, but %s is the key of fleet %q", d.spec.Fleet.Name, d.KeyFile(), d.Fleet)
+	}
+	nodes := d.hosts.With(specfile.RoleNode)
+	for _, g := range d.spec.Groups {
+		for _, name := range membersOf(g) {
+			if i := slices.IndexFunc(nodes, func(h specfile.Host) bool { return h.Replaces == name }); i >= 0 {
+				return fmt.Errorf("group %s still lists %s; write %s in its place", g.Name, name, nodes[i].Name)
+			}
+			if !slices.ContainsFunc(nodes, func(h specfile.Host) bool { return h.Name == name }) {
+				return fmt.Errorf("group %s lists %s, but %s has no such host with the role %q", g.Name, name, setup.HostsFile, specfile.RoleNode)
+			}
+		}
+	}
+	return nil
+}
+
+func membersOf(g fleet.GroupSpec) []string { return slices.Concat(g.Nodes, g.Sentinel.Nodes) }
+
+// groupsOf returns the groups that have an instance on the node.
+func groupsOf(spec fleet.Spec, node string) (names []string) {
+	for _, g := range spec.WithDefaults().Groups {
+		if slices.Contains(membersOf(g), node) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// engines returns the engines that a host needs. A node without a group gets that of the first group.
+func (d *directory) engines(h specfile.Host) []string {
+	if !h.Has(specfile.RoleNode) {
+		return nil
+	}
+	needed := map[string]bool{}
+	for _, g := range d.spec.Groups {
+		if g.Place != nil || slices.Contains(membersOf(g), h.Name) {
+			needed[g.Engine] = true
+		}
+	}
+	if len(needed) == 0 && len(d.spec.Groups) > 0 {
+		return []string{d.spec.Groups[0].Engine}
+	}
+	return slices.Sorted(maps.Keys(needed))
+}
+
+// loadSecret reads a file into d.secrets. A missing one is generated, but not saved yet.
+func (d *directory) loadSecret(name string, generate func() ([]byte, error)) (err error) {
+	if d.secrets[name], err = secret.ReadPrivate(d.path(name)); errors.Is(err, fs.ErrNotExist) {
+		d.secrets[name], err = generate()
+		d.unsaved = append(d.unsaved, name)
+	}
+	return err
+}
+
+// saveSecrets must succeed before any host receives a generated secret.
+func (d *directory) saveSecrets() error {
+	for _, name := range d.unsaved {
+		if err := d.write(name, d.secrets[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *directory) write(name string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(d.path(name)), 0o700); err != nil {
+		return err
+	}
+	return renameio.WriteFile(d.path(name), content, 0o600, renameio.WithStaticPermissions(0o600))
+}
+
+// tokenRoles returns the policy roles of the daemons on a host.
+func (d *directory) tokenRoles(h specfile.Host) (roles []string) {
+	for role, wanted := range map[string]bool{policy.RoleAgent: h.Has(specfile.RoleNode), policy.RoleCoordinator: h.Has(specfile.RoleCoordinator),
+		policy.RoleProxy: h.Has(specfile.RoleProxy), policy.RoleConsul: d.managesConsul()} {
+		if wanted && d.usesTokens() {
+			roles = append(roles, role)
+		}
+	}
+	slices.Sort(roles)
+	return roles
+}
+
+func (d *directory) tokenFile(role, host string) string { return d.TokenFile(role + "-" + host) }
+
+// issuedRoles returns the policy roles for which a host has a token file.
+func (d *directory) issuedRoles(host string) []string {
+	return slices.DeleteFunc([]string{policy.RoleAgent, policy.RoleCoordinator, policy.RoleProxy, policy.RoleConsul}, func(role string) bool {
+		return !exists(d.tokenFile(role, host)) || !d.usesTokens()
+	})
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// environment returns a shell script that points other commands at the fleet.
+func (d *directory) environment() ([]byte, error) {
+	access := d.consulAccess()
+	if access.Address = ""; d.managesConsul() {
+		access.Address = "https://" + fleet.Addr{Host: d.hosts.With(specfile.RoleConsulServer)[0].Address, Port: consulPort}.String()
+		access.ServerName = consulServerName
+	}
+	if access.TokenFile != "" {
+		access.TokenFile = d.TokenFile(policy.RoleOperator)
+	}
+	text := "# Written by redfleet deploy. Load it with: . " + d.path(envFile) + "\n"
+	for _, v := range [][2]string{
+		{"REDFLEET_FLEET", d.Fleet}, {"REDFLEET_KEY_FILE", d.KeyFile()}, {"CONSUL_HTTP_ADDR", access.Address},
+		{"CONSUL_HTTP_TOKEN_FILE", access.TokenFile}, {"CONSUL_CACERT", access.CAFile}, {"CONSUL_CLIENT_CERT", access.CertFile},
+		{"CONSUL_CLIENT_KEY", access.KeyFile}, {"CONSUL_TLS_SERVER_NAME", access.ServerName},
+	} {
+		name, value := v[0], v[1]
+		if strings.HasSuffix(name, "_FILE") || strings.HasSuffix(name, "CERT") || strings.HasSuffix(name, "_KEY") {
+			var err error
+			if value, err = filepath.Abs(value); err != nil {
+				return nil, err
+			}
+		}
+		if v[1] != "" {
+			text += "export " + name + "=" + shellQuote(value) + "\n"
+		}
+	}
+	return []byte(text), nil
+}
+
+const envFile = "env"

@@ -1,0 +1,236 @@
+#!/bin/sh
+# The steps that redfleet deploy runs on a host, as root: host.sh STEP ARGUMENT…
+# Secrets arrive as a tar archive on standard input, never as arguments. A step that has received its input
+# completes even if the connection is lost, and every step can be repeated.
+set -eu
+umask 022
+export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+staged=/var/cache/redfleet-deploy
+consul_dir=/etc/consul.d/redfleet
+
+has() { command -v "$1" >/dev/null; }
+
+fail() {
+	echo "$*" >&2
+	exit 1
+}
+
+# lock waits for a step that an interrupted run left running.
+lock() {
+	exec 9</run
+	flock -w 900 9 || fail "a step of another redfleet deploy is still running on this host"
+}
+
+# begin changes to a private directory in memory, which is deleted on exit.
+begin() {
+	work=$(mktemp -d /run/redfleet-deploy.XXXXXX)
+	trap 'rm -rf "$work"' EXIT
+	trap 'exit 1' HUP INT PIPE TERM
+	cd "$work"
+}
+
+# receive unpacks standard input, and installs the files below root/.
+receive() {
+	begin
+	tar -xmf - --no-same-owner
+	[ -e complete ] || fail "the connection was lost"
+	lock
+	[ ! -d root ] || find root -type f | sort | while read -r file; do
+		install -D -m "$(stat -c %a "$file")" "$file" "${file#root}.new"
+		sync "${file#root}.new"
+		mv -f "${file#root}.new" "${file#root}"
+	done
+}
+
+# quietly shows a command's output only if it fails, so that a closed connection cannot interrupt it.
+quietly() {
+	"$@" >"$work/log" 2>&1 </dev/null 9<&- || {
+		tail -n 15 "$work/log" >&2
+		return 1
+	}
+}
+
+apt_get() {
+	apt-get -q -y -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold --no-install-recommends "$@"
+}
+
+apt_install() {
+	dpkg --force-confold --configure --pending || true # after a power failure; apt reports what remains
+	apt_get install "$@" || { apt_get update && apt_get install "$@"; }
+}
+
+rpm_install() { rpm --upgrade "$@" || dnf -y install "$@"; }
+
+step_facts() { # PACKAGE…
+	lock
+	echo "arch $(uname -m)"
+	echo "systemd $([ ! -d /run/systemd/system ] || systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')"
+	if has apt-get; then
+		echo "format deb"
+		# shellcheck disable=SC2016 # dpkg's own variables
+		dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n' "$@" 2>/dev/null | grep '^installed ' || true
+	elif has dnf; then
+		echo "format rpm"
+		rpm -q --qf 'installed %{NAME} %{VERSION}-%{RELEASE}\n' "$@" | grep '^installed ' || true
+	fi
+	! has redfleet || redfleet join --help | grep -q -e --if-changed || echo "outdated yes"
+	systemctl list-units --no-legend --plain --state=active consul.service 'redfleet-*.service' 2>/dev/null | sed 's/ .*//; s/^/active /'
+	for path in /etc/systemd/system/consul.service /etc/systemd/system/multi-user.target.wants/redfleet-* /var/lib/consul/node-id \
+		/root/fleet.key /home/*/fleet.key; do
+		[ ! -e "$path" ] || echo "exists $path"
+	done
+	for path in /etc/redfleet/* "$consul_dir/ca.pem" "$consul_dir/deploy.sum" "$consul_dir"*.json; do
+		[ ! -f "$path" ] || [ "$(stat -Lc %s "$path")" -gt 1000000 ] || echo "file $(base64 -w 0 "$path") $path"
+	done
+}
+
+step_upload() { # NAME SIZE
+	mkdir -p "$staged"
+	part=$(mktemp "$staged/.part.XXXXXX")
+	trap 'rm -f "$part"' EXIT
+	cat >"$part"
+	[ "$(stat -c %s "$part")" = "$2" ] || fail "$1 arrived incomplete"
+	chmod 644 "$part"
+	mv -f "$part" "$staged/$1"
+}
+
+step_clean() {
+	lock
+	rm -rf "$staged"
+}
+
+# step_check verifies that the staged redfleet package has the version in its name, and is not a downgrade.
+step_check() { # FILE VERSION [INSTALLED]
+	case $1 in
+	*.deb)
+		version=$(dpkg-deb --field "$staged/$1" Version)
+		older=$([ -z "${3:-}" ] || dpkg --compare-versions "$2" ge "$3" || echo -1)
+		;;
+	*)
+		version=$(rpm -qp --qf '%{VERSION}-%{RELEASE}' "$staged/$1")
+		older=$(rpm --eval "%{lua:print(rpm.vercmp('$2', '${3:-0}'))}")
+		;;
+	esac
+	[ "$version" = "$2" ] || fail "the file contains version $version; keep the package's original file name"
+	[ "$older" != -1 ] || fail "the package is older than the installed redfleet $3; name a newer package in hosts.toml"
+}
+
+# step_preflight runs the binary from the staged package, if FILE is not empty, without installing it.
+step_preflight() { # FILE FLAG…
+	receive
+	redfleet=$staged/redfleet
+	case $1 in
+	*.deb) dpkg-deb --fsys-tarfile "$staged/$1" | tar -xO ./usr/bin/redfleet >"$redfleet" ;;
+	*.rpm) rpm2archive - <"$staged/$1" | tar -xzO ./usr/bin/redfleet >"$redfleet" ;;
+	*) redfleet=/usr/bin/redfleet ;;
+	esac
+	[ -z "$1" ] || chmod 755 "$redfleet"
+	shift
+	"$redfleet" preflight -o json "$@" || [ $? = 3 ]
+}
+
+step_install() { # UNITS FILE…
+	begin
+	lock
+	for unit in $1; do # the distribution's own servers must not start
+		systemctl cat "$unit" >/dev/null 2>&1 || quietly systemctl mask "$unit"
+	done
+	shift
+	cd "$staged"
+	if has apt-get; then quietly apt_install "$@"; else quietly rpm_install "$@"; fi
+}
+
+install_consul_package() {
+	if ! has apt-get; then
+		flavor=$([ -e /etc/fedora-release ] && echo fedora || echo RHEL)
+		[ -e /etc/yum.repos.d/hashicorp.repo ] ||
+			curl -fsSLo /etc/yum.repos.d/hashicorp.repo "https://rpm.releases.hashicorp.com/$flavor/hashicorp.repo" || return
+		dnf -y install consul
+		return
+	fi
+	list=/etc/apt/sources.list.d/hashicorp.list keyring=/usr/share/keyrings/hashicorp.asc
+	if [ ! -e $list ]; then
+		apt_install ca-certificates curl && curl -fsSLo $keyring https://apt.releases.hashicorp.com/gpg || return
+		echo "deb [signed-by=$keyring] https://apt.releases.hashicorp.com $(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release) main" >$list
+	fi
+	apt_get update
+	apt_install consul
+}
+
+step_consul() { # SUM [upload]
+	receive
+	rm -f /etc/redfleet/deploy.sum # joining also gives the Consul agent its token
+	if [ -n "${2:-}" ]; then
+		chmod 755 "$staged/consul"
+		mv -f "$staged/consul" /usr/local/bin/consul.new
+		sync /usr/local/bin/consul.new
+		mv -f /usr/local/bin/consul.new /usr/local/bin/consul
+		: >"$consul_dir/uploaded"
+	elif ! has consul; then
+		quietly install_consul_package || fail "cannot install HashiCorp's consul package; without internet access, set binary under [consul]"
+	fi
+	version=$(consul version | sed -n '1s/^Consul v//p')
+	[ "$(printf '1.15\n%s\n' "$version" | sort -V | head -n 1)" = 1.15 ] ||
+		fail "$(command -v consul) has version $version, and deploy needs Consul 1.15 or later"
+	quietly systemctl enable consul.service
+	quietly systemctl restart consul.service
+	echo "$1" >"$consul_dir/deploy.sum"
+}
+
+# step_refresh installs files that take effect at a later start.
+step_refresh() { receive; }
+
+step_join() { # SUM ENGINES COMMAND…
+	receive
+	sum=$1 engines=$2
+	shift 2
+	[ -n "$engines" ] || quietly "$@"
+	for engine in $engines; do
+		quietly "$@" --engine "$engine" --install-engine
+	done
+	echo "$sum" >/etc/redfleet/deploy.sum
+}
+
+step_disable() { # UNITS FILES
+	begin
+	lock
+	for unit in $1; do
+		! systemctl cat "$unit" >/dev/null 2>&1 || quietly systemctl disable --now "$unit"
+	done
+	# shellcheck disable=SC2086 # patterns
+	[ ! -d /etc/redfleet ] || (cd /etc/redfleet && rm -f $2)
+}
+
+step_stop() { # PATTERN
+	begin
+	lock
+	quietly systemctl stop "$1"
+}
+
+# step_uninstall deletes the data if DATA is "delete". CONSUL is "keep" or "delete" for Consul's data, or empty to leave
+# Consul alone.
+step_uninstall() { # DATA CONSUL
+	begin
+	lock
+	if [ -n "$2" ]; then
+		[ ! -e /etc/systemd/system/consul.service ] || quietly systemctl disable --now consul.service
+		[ ! -e "$consul_dir/uploaded" ] || rm -f /usr/local/bin/consul
+		# With server_metadata.json, a server refuses to start after seven days.
+		rm -f /etc/systemd/system/consul.service "$consul_dir"*.json /var/lib/consul/server_metadata.json
+		find "$consul_dir" -type f ! -name ca.pem -delete # the CA shows whose data is left
+		[ "$2" = keep ] || rm -rf /var/lib/consul /var/lib/private/consul "$consul_dir"
+		quietly systemctl daemon-reload
+	fi
+	if has apt-get; then
+		! dpkg-query -s redfleet >/dev/null 2>&1 || quietly apt_get remove ${1:+--purge} redfleet
+	else
+		! rpm -q redfleet >/dev/null || quietly rpm --erase redfleet
+	fi
+	rm -rf "$staged"
+	[ -z "$1" ] || rm -rf /var/lib/redfleet /etc/redfleet /var/cache/private/redfleet-coordinator /var/cache/redfleet-coordinator
+}
+
+step=$1
+shift
+"step_$step" "$@"

@@ -1,0 +1,216 @@
+package deploy
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// minSystemd is the first version with LoadCredential.
+const minSystemd = 247
+
+// hostPlan lists the changes to one host. They follow from its facts alone, so an interrupted run needs no journal.
+type hostPlan struct {
+	// packages are installed. upgrade is set if they replace the redfleet of running daemons.
+	packages []packageFile
+	upgrade  bool
+	// consul configures and restarts Consul. consulServers only updates its list of servers.
+	consul, consulServers bool
+	// disable lists the roles that the host gives up.
+	disable []string
+	// join runs redfleet join. nodeKey first replaces the fleet key with a node key.
+	join, nodeKey bool
+	// manual is set if the operator manages the host's key, and so must run join.
+	manual bool
+	notes  []string
+}
+
+// own returns the redfleet package that the plan installs, or the zero value.
+func (p hostPlan) own() packageFile {
+	if i := slices.IndexFunc(p.packages, func(f packageFile) bool { return f.name == ownPackage }); i >= 0 {
+		return p.packages[i]
+	}
+	return packageFile{}
+}
+
+// planHost decides what to change on a host, or returns why nothing may be changed.
+func (d *directory) planHost(h specfile.Host, f facts) (p hostPlan, err error) {
+	switch {
+	case f.systemd == 0:
+		return p, errors.New("systemd is not running; redfleet needs it")
+	case f.systemd < minSystemd:
+		return p, fmt.Errorf("systemd has version %d, and redfleet needs %d or later", f.systemd, minSystemd)
+	case f.format == "":
+		return p, errors.New("the host has neither apt nor dnf; install redfleet manually")
+	}
+	if err := cmp.Or(d.checkIdentity(h, f), d.planPackages(&p, h, f), d.planConsul(&p, h, f)); err != nil {
+		return p, err
+	}
+	if old := f.agent.Address; old != "" && fleet.Host(old) != h.Address && f.serving() {
+		return p, fmt.Errorf("the host is serving at %s; correct its address, or to change it, first run there: "+
+			"systemctl stop redfleet-agent redfleet-coordinator redfleet-proxy consul", old)
+	}
+	for _, role := range daemonRoles() {
+		if !h.Has(role) && f.hasRole(role) {
+			p.disable = append(p.disable, role)
+		}
+	}
+	if slices.Contains(p.disable, specfile.RoleNode) {
+		return p, fmt.Errorf("the host runs an agent, but lacks the role %q; add the role, or first run: redfleet uninstall %s %s", specfile.RoleNode, d.Dir, h.Name)
+	}
+	for _, path := range f.exists {
+		if strings.HasSuffix(path, "/fleet.key") {
+			p.notes = append(p.notes, path+" looks like a copy of the fleet key; delete it if you no longer need it")
+		}
+	}
+	return p, d.planJoin(&p, h, f)
+}
+
+// checkIdentity rejects a host that has joined under another name, another fleet or another key.
+func (d *directory) checkIdentity(h specfile.Host, f facts) error {
+	if name := cmp.Or(f.agent.Fleet, f.proxy.Fleet); name != "" && name != d.Fleet {
+		return fmt.Errorf("the host belongs to fleet %q; check its address, or uninstall that fleet", name)
+	}
+	if name := cmp.Or(f.agent.Node, f.proxy.Name); name != "" && name != h.Name {
+		return fmt.Errorf("the host has joined as %q; check its address, or use that name", name)
+	}
+	if key, err := secret.ParseKey(fleetKeyFile, f.files[fleetKeyFile]); err == nil && !slices.Equal(key.Origins(), d.key.Origins()) {
+		return fmt.Errorf("%s does not match %s; copy the current fleet key from a coordinator, or finish the key rotation", fleetKeyFile, d.KeyFile())
+	}
+	return nil
+}
+
+func (d *directory) planPackages(p *hostPlan, h specfile.Host, f facts) error {
+	var offered []string
+	fits := false
+	for _, file := range d.packages {
+		own := file.name == ownPackage
+		if own {
+			offered = append(offered, file.arch+" ."+file.format)
+		}
+		if file.format != f.format || file.arch != f.arch && file.arch != "all" || file.engine() != "" && !h.Has(specfile.RoleNode) {
+			continue
+		}
+		fits = fits || own
+		if version := f.installed[file.name]; version == "" || own && version != file.version {
+			p.packages = append(p.packages, file)
+		}
+	}
+	p.upgrade = p.own().name != "" && f.serving()
+	switch {
+	case !fits && len(offered) > 0:
+		return fmt.Errorf("the host needs an %s .%s package, but %s has redfleet only as %s", f.arch, f.format, setup.HostsFile, health.List(offered))
+	case f.outdated && p.own().name == "":
+		return fmt.Errorf("redfleet %s is too old for deploy; name a newer package under packages in %s", f.installed[ownPackage], d.path(setup.HostsFile))
+	case !fits && f.installed[ownPackage] == "" && (h.Has(specfile.RoleNode) || h.Has(specfile.RoleProxy)):
+		return fmt.Errorf("redfleet is not installed; name its %s .%s file under packages in %s", f.arch, f.format, d.path(setup.HostsFile))
+	}
+	return nil
+}
+
+func (d *directory) planConsul(p *hostPlan, h specfile.Host, f facts) error {
+	if !d.managesConsul() {
+		return nil
+	}
+	wanted, sum := d.consulFiles(h, f.arch)
+	_, hasBinary := d.binaries[f.arch]
+	switch ca := f.files[consulCAFile]; {
+	case ca == nil && (f.runs(consulUnit) || f.has(consulUnitFile) || f.has(consulDataFile)):
+		return fmt.Errorf("the host has a Consul that deploy did not set up; to use it, set address under [consul] in %s, and remove the role %q",
+			d.path(setup.HostsFile), specfile.RoleConsulServer)
+	case ca != nil && (!bytes.Equal(ca, wanted[consulCAFile].content) || slices.Contains(d.unsaved, gossipSecret) || slices.Contains(d.unsaved, managementSecret)):
+		return fmt.Errorf("its Consul was set up with credentials that %s does not have; restore the directory from your backup", d.Dir)
+	case f.isConsulServer() && !h.Has(specfile.RoleConsulServer):
+		return fmt.Errorf("the host is a Consul server, but lacks the role %q; add the role, or first run: redfleet uninstall %s %s",
+			specfile.RoleConsulServer, d.Dir, h.Name)
+	case d.hosts.Consul.Binary != "" && !hasBinary:
+		return fmt.Errorf("the host needs a Consul binary for %s, and %s is for another architecture", f.arch, d.hosts.Consul.Binary)
+	}
+	p.consul = f.text(consulSumFile) != sum || !f.runs(consulUnit)
+	p.consulServers = !p.consul && !bytes.Equal(f.files[consulServersFile], d.consulServers().content)
+	return nil
+}
+
+func (d *directory) planJoin(p *hostPlan, h specfile.Host, f facts) error {
+	input, err := d.joinInput(h, f)
+	if err != nil {
+		return err
+	}
+	text, hasKey := f.files[fleetKeyFile]
+	key, unreadable := secret.ParseKey(fleetKeyFile, text)
+	if hasKey && unreadable != nil || cmp.Or(f.agent.KeyFile, fleetKeyFile) != fleetKeyFile {
+		p.manual = true
+		p.notes = append(p.notes, "its key is not the plain file "+fleetKeyFile+", so deploy does not change its daemons' settings")
+		return nil
+	}
+	p.nodeKey = hasKey && key.Node() == "" && h.Has(specfile.RoleNode) && !h.Has(specfile.RoleCoordinator)
+	p.join = p.consul || p.nodeKey || f.text(joinSumFile) != input.sum() || !f.runsAll(h.Roles)
+	return nil
+}
+
+// The descriptions of the changes, for the plan and for progress messages.
+const (
+	changeConsulServers = "update the list of Consul servers"
+	changeNodeKey       = "replace the fleet key with a node key"
+)
+
+func (h *host) changePackages() string {
+	text := "install redfleet " + h.plan.own().version
+	switch installed := h.facts.installed[ownPackage]; {
+	case h.plan.own().name == "":
+		return "install " + health.Count(len(h.plan.packages), "package")
+	case installed != "":
+		text = "upgrade redfleet from " + installed + " to " + h.plan.own().version
+	}
+	if others := len(h.plan.packages) - 1; others > 0 {
+		text += ", with " + health.Count(others, "other package")
+	}
+	return text
+}
+
+func (h *host) changeConsul() string {
+	switch {
+	case h.facts.runs(consulUnit):
+		return "update and restart Consul"
+	case h.Has(specfile.RoleConsulServer):
+		return "start a Consul server"
+	}
+	return "start a Consul client"
+}
+
+func (h *host) changeJoin() string {
+	if h.facts.serving() {
+		return "update the settings for " + health.List(h.Roles)
+	}
+	return "join as " + health.List(h.Roles)
+}
+
+func changeDisable(role string) string { return "stop the " + role }
+
+// changes describes the host's plan.
+func (h *host) changes() []string {
+	all := []string{}
+	add := func(planned bool, text string) {
+		if planned {
+			all = append(all, text)
+		}
+	}
+	add(len(h.plan.packages) > 0, h.changePackages())
+	add(h.plan.consul, h.changeConsul())
+	add(h.plan.consulServers, changeConsulServers)
+	for _, role := range h.plan.disable {
+		add(true, changeDisable(role))
+	}
+	add(h.plan.nodeKey, changeNodeKey)
+	add(h.plan.join, h.changeJoin())
+	return all
+}

@@ -1,0 +1,157 @@
+package deploy
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/admin/join"
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// deployed returns a directory and its only host, as a successful run leaves them.
+func deployed(t *testing.T) (*directory, *host) {
+	t.Helper()
+	h := specfile.Host{Name: "n1", Address: "10.0.0.11", Roles: []string{specfile.RoleNode, specfile.RoleCoordinator, specfile.RoleProxy, specfile.RoleConsulServer}}
+	d := &directory{Plan: setup.Plan{Fleet: "shop", Dir: t.TempDir()}, hosts: specfile.Hosts{Hosts: []specfile.Host{h}},
+		key: must(secret.GenerateKey()).ForFleet("shop"), secrets: map[string][]byte{},
+		packages: []packageFile{must(parsePackage("redfleet_1.0-1_amd64.deb")), must(parsePackage("redis-server_5%3a7.0.15-1_amd64.deb"))}}
+	if err := d.loadConsulSecrets(time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	d.unsaved = nil
+	f := facts{arch: "amd64", format: "deb", systemd: 252, installed: map[string]string{"redfleet": "1.0-1", "redis-server": "5:6.2.0-1"},
+		active: []string{consulUnit, join.AgentUnit, join.CoordinatorUnit, join.ProxyUnit}, exists: []string{consulUnitFile, consulDataFile},
+		agent: specfile.AgentConfig{Fleet: "shop", Node: h.Name, Address: h.Address},
+		files: map[string][]byte{fleetKeyFile: d.key.FileContent(), consulServersFile: d.consulServers().content}}
+	all, sum := d.consulFiles(h, f.arch)
+	for path, file := range all {
+		f.files[path] = file.content
+	}
+	f.files[consulSumFile], f.files[joinSumFile] = []byte(sum), []byte(must(d.joinInput(h, f)).sum())
+	return d, &host{Host: h, facts: f}
+}
+
+func remove(list []string, item string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return s == item })
+}
+
+func TestPlanHost(t *testing.T) {
+	const rejoin = "update the settings for node, coordinator, proxy and consul-server"
+	for name, c := range map[string]struct {
+		edit func(*directory, *host)
+		// want is the list of changes, or a part of the error after "!".
+		want string
+	}{
+		"up to date, with an older engine": {func(*directory, *host) {}, ""},
+		"empty": {func(_ *directory, h *host) { h.facts = facts{arch: "amd64", format: "deb", systemd: 252} },
+			"install redfleet 1.0-1, with 1 other package; start a Consul server; join as node, coordinator, proxy and consul-server"},
+		"older redfleet":   {func(_ *directory, h *host) { h.facts.installed["redfleet"] = "0.9-1" }, "upgrade redfleet from 0.9-1 to 1.0-1"},
+		"interrupted join": {func(_ *directory, h *host) { delete(h.facts.files, joinSumFile) }, rejoin},
+		"stopped daemon":   {func(_ *directory, h *host) { h.facts.active = remove(h.facts.active, join.ProxyUnit) }, rejoin},
+		"new Consul binary": {func(d *directory, _ *host) { d.binaries = map[string]consulBinary{"amd64": {sum: "1"}} },
+			"update and restart Consul; " + rejoin},
+		"another Consul server": {func(d *directory, _ *host) {
+			d.hosts.Hosts = append(d.hosts.Hosts, specfile.Host{Address: "10.0.0.12", Roles: []string{specfile.RoleConsulServer}})
+		}, changeConsulServers},
+		"no longer a coordinator": {func(_ *directory, h *host) { h.Roles = remove(h.Roles, specfile.RoleCoordinator) },
+			"stop the coordinator; " + changeNodeKey + "; update the settings for node, proxy and consul-server"},
+		"key in Vault": {func(_ *directory, h *host) {
+			h.facts.files[fleetKeyFile], h.facts.files[joinSumFile] = []byte("[vault]"), nil
+		}, ""},
+
+		"old systemd":        {func(_ *directory, h *host) { h.facts.systemd = 239 }, "!needs 247 or later"},
+		"other architecture": {func(_ *directory, h *host) { h.facts.arch = "arm64" }, "!needs an arm64 .deb package"},
+		"other format":       {func(_ *directory, h *host) { h.facts.format = "rpm" }, "!needs an amd64 .rpm package"},
+		"0.2.0, no package":  {func(d *directory, h *host) { d.packages, h.facts.outdated = nil, true }, "!too old for deploy"},
+		"other fleet":        {func(_ *directory, h *host) { h.facts.agent.Fleet = "lab" }, `!belongs to fleet "lab"`},
+		"other name":         {func(_ *directory, h *host) { h.facts.agent.Node = "n2" }, `!has joined as "n2"`},
+		"other address":      {func(_ *directory, h *host) { h.Address = "10.0.0.99" }, "!is serving at 10.0.0.11"},
+		"other key":          {func(d *directory, _ *host) { d.key = must(secret.GenerateKey()) }, "!does not match"},
+		"foreign Consul":     {func(_ *directory, h *host) { delete(h.facts.files, consulCAFile) }, "!deploy did not set up"},
+		"lost gossip key":    {func(d *directory, _ *host) { d.unsaved = []string{gossipSecret} }, "!restore the directory"},
+		"demoted server":     {func(_ *directory, h *host) { h.Roles = remove(h.Roles, specfile.RoleConsulServer) }, "!is a Consul server"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, h := deployed(t)
+			c.edit(d, h)
+			var err error
+			h.plan, err = d.planHost(h.Host, h.facts)
+			if part, refused := strings.CutPrefix(c.want, "!"); refused {
+				if err == nil || !strings.Contains(err.Error(), part) {
+					t.Errorf("got the error %v, want %q", err, part)
+				}
+			} else if got := strings.Join(h.changes(), "; "); got != c.want || err != nil {
+				t.Errorf("got %q, %v; want %q", got, err, c.want)
+			}
+		})
+	}
+}
+
+// TestRestrictedProxy checks that an application host gets only its group's key, from the first run on, and keeps
+// listening on loopback.
+func TestRestrictedProxy(t *testing.T) {
+	d, _ := deployed(t)
+	h := specfile.Host{Name: "app", Address: "10.0.0.20", Roles: []string{specfile.RoleProxy}, JoinFlags: []string{"--local", "--group", "carts"}}
+	joined := facts{proxy: specfile.ProxyConfig{Local: true, Groups: []string{"carts"}}}
+	first := must(d.joinInput(h, facts{}))
+	if first.sum() != must(d.joinInput(h, joined)).sum() {
+		t.Error("the second run would join again")
+	}
+	key := must(secret.ParseKey("proxy.key", first.files["proxy-key"].content))
+	must(key.ForProxy("carts"))
+	if _, err := key.ForProxy("sessions"); err == nil || first.files["key"].content != nil {
+		t.Errorf("the host can decrypt another group; its files are %v", slices.Collect(maps.Keys(first.files)))
+	}
+	h.JoinFlags = nil
+	if command := must(d.joinInput(h, joined)).command; slices.Contains(command, "--address") {
+		t.Errorf("a local proxy that was joined manually would move to the network: %v", command)
+	}
+}
+
+func TestLiveHostIsNotReplaced(t *testing.T) {
+	for name, edit := range map[string]func(*run){
+		"alive in Consul": func(r *run) { r.members["n0"] = consul.Member{Alive: true} },
+		"no leader":       func(r *run) { r.formed = false },
+		"alive in an existing Consul": func(r *run) {
+			r.hosts.Consul.Address, r.state.Reports = "127.0.0.1:8500", map[string]fleet.ReportRecord{"n0": {Alive: true}}
+		},
+	} {
+		d, h := deployed(t)
+		h.Replaces = "n0"
+		r := &run{session: &session{directory: d}, formed: true, members: map[string]consul.Member{"n0": {}}}
+		if err := r.checkNames(h); err != nil {
+			t.Fatalf("a dead host is not replaced: %v", err)
+		}
+		if edit(r); r.checkNames(h) == nil {
+			t.Errorf("%s: the host would be replaced", name)
+		}
+	}
+}
+
+func TestParsePackage(t *testing.T) {
+	for path, want := range map[string]packageFile{
+		"redfleet_0.2.0+git1.2.abc-1_arm64.deb":  {name: "redfleet", version: "0.2.0+git1.2.abc-1", arch: "arm64", format: "deb"},
+		"redis-tools_5%3a7.0.15-1~deb12_all.deb": {name: "redis-tools", version: "5:7.0.15-1~deb12", arch: "all", format: "deb"},
+		"valkey-compat-8.0.1-3.el9.x86_64.rpm":   {name: "valkey-compat", version: "8.0.1-3.el9", arch: "amd64", format: "rpm"},
+		"redfleet.deb":                           {},
+	} {
+		got, err := parsePackage(path)
+		if got.path = ""; got != want || (err != nil) != (want.name == "") {
+			t.Errorf("%s: got %+v, %v", path, got, err)
+		}
+	}
+}

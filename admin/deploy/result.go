@@ -1,0 +1,157 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// Result is the JSON of `deploy` and `uninstall`.
+type Result struct {
+	Fleet string `json:"fleet"`
+	// Dir is the directory with the fleet's secrets.
+	Dir string `json:"dir"`
+	// Changed is true if anything was changed or, in a dry run, would be. Verified is true if all checks passed.
+	Changed  bool         `json:"changed"`
+	Verified bool         `json:"verified"`
+	DryRun   bool         `json:"dry_run"`
+	Hosts    []HostResult `json:"hosts"`
+	// Spec describes the changes of the spec, and Notes what needs attention.
+	Spec   []string      `json:"spec"`
+	Notes  []string      `json:"notes"`
+	Groups []GroupResult `json:"groups"`
+}
+
+// HostResult is one host of a Result.
+type HostResult struct {
+	Name    string   `json:"name"`
+	Address string   `json:"address"`
+	Roles   []string `json:"roles"`
+	// Changes describes what was changed on the host. The wording can change.
+	Changes []string `json:"changes"`
+}
+
+// GroupResult tells clients how to connect to a group.
+type GroupResult struct {
+	Name string `json:"name"`
+	// TLS is true if the group accepts only TLS.
+	TLS bool `json:"tls"`
+	// Proxies lists the addresses that route to the master. Sentinels and MasterName are for Sentinel clients.
+	Proxies    []fleet.Addr `json:"proxies"`
+	Sentinels  []fleet.Addr `json:"sentinels"`
+	MasterName string       `json:"master_name,omitempty"`
+	// Servers lists the first server of each node.
+	Servers []fleet.Addr `json:"servers"`
+}
+
+func (s *session) newResult() *Result {
+	return &Result{Fleet: s.Fleet, Dir: s.Dir, Hosts: []HostResult{}, Spec: []string{}, Notes: []string{}, Groups: []GroupResult{}}
+}
+
+func (s *session) hostNames() string {
+	if len(s.all) > 5 {
+		return health.Count(len(s.all), "host")
+	}
+	return health.List(namesOf(s.all))
+}
+
+func namesOf(hosts []*host) (names []string) {
+	for _, h := range hosts {
+		names = append(names, h.Name)
+	}
+	return names
+}
+
+func (d *directory) groupNames() (names []string) {
+	for _, g := range d.spec.Groups {
+		names = append(names, "group "+g.Name)
+	}
+	return names
+}
+
+// describe returns the planned changes and the notes.
+func (r *run) describe() *Result {
+	result := r.newResult()
+	result.DryRun = r.request.DryRun
+	noted := map[string][]string{}
+	for _, h := range r.all {
+		changes := h.changes()
+		if r.replacing(h) {
+			changes = append(changes, changeReplace(h))
+		}
+		result.Hosts = append(result.Hosts, HostResult{h.Name, h.Address, h.Roles, changes})
+		result.Changed = result.Changed || len(changes) > 0
+		for _, note := range h.plan.notes {
+			noted[note] = append(noted[note], h.Name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.members)) {
+		if !slices.ContainsFunc(r.all, func(h *host) bool { return h.Name == name || h.Replaces == name }) {
+			note := fmt.Sprintf("still a member of Consul, but not in %s; list it again and run redfleet uninstall, or name it in replaces", setup.HostsFile)
+			noted[note] = append(noted[note], name)
+		}
+	}
+	for _, note := range slices.Sorted(maps.Keys(noted)) {
+		result.Notes = append(result.Notes, strings.Join(noted[note], ", ")+": "+note)
+	}
+	if shared := r.TokenFile(policy.RoleCoordinator); exists(shared) && r.usesTokens() &&
+		!slices.ContainsFunc(r.all, func(h *host) bool { return h.plan.manual }) {
+		result.Notes = append(result.Notes, "each coordinator gets its own token; afterwards, delete the shared one from Consul, and "+shared)
+	}
+	for _, g := range r.spec.Groups {
+		if g.TLS != fleet.TLSOn {
+			result.Notes = append(result.Notes, fmt.Sprintf("group %s sends its password and data in plaintext; set tls = \"on\" in the spec to prevent that", g.Name))
+		}
+	}
+	return result
+}
+
+func (r *Result) addSpec(changed bool, lines []specdiff.Line) {
+	r.Changed = r.Changed || changed
+	for _, l := range lines {
+		r.Spec = append(r.Spec, "group "+l.Group+": "+l.Change())
+	}
+}
+
+// describeGroups sets the addresses in the result. It fails while a proxy does not serve a group yet.
+func (r *run) describeGroups(ctx context.Context) error {
+	state, err := r.load(ctx)
+	if err != nil {
+		return err
+	}
+	addresses := func(nodes []string, port int) []fleet.Addr {
+		all := []fleet.Addr{}
+		for _, node := range nodes {
+			all = append(all, fleet.Addr{Host: state.Reports[node].Report.Address, Port: port})
+		}
+		return all
+	}
+	r.result.Groups = r.result.Groups[:0]
+	for _, g := range specOf(state).WithDefaults().Groups {
+		group := GroupResult{Name: g.Name, TLS: g.TLS == fleet.TLSOn, Proxies: []fleet.Addr{}, MasterName: g.Sentinel.MasterName,
+			Sentinels: addresses(g.Sentinel.Nodes, g.Sentinel.Port), Servers: addresses(g.Nodes, g.Port)}
+		for _, h := range r.where(func(h *host) bool { return h.Has(specfile.RoleProxy) }) {
+			report := state.Proxies[h.Name].Report
+			i := slices.IndexFunc(report.Groups, func(p fleet.ProxyGroup) bool {
+				return p.Group == g.Name && (p.State == fleet.RouteActive || p.State == fleet.RouteIdle)
+			})
+			switch {
+			case i >= 0 && !report.Local:
+				group.Proxies = append(group.Proxies, fleet.Addr{Host: report.Address, Port: report.Groups[i].Port})
+			case i < 0 && len(proxyGroups(h.Host, h.facts)) == 0:
+				return fmt.Errorf("the proxy on %s does not serve group %s; see: redfleet status", h.Name, g.Name)
+			}
+		}
+		r.result.Groups = append(r.result.Groups, group)
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// operatorConsul returns a client with the operator token. Until that exists, it uses the management token.
+func (s *session) operatorConsul() (*consul.Client, error) {
+	token, err := secret.ReadPrivate(s.TokenFile(policy.RoleOperator))
+	switch {
+	case errors.Is(err, fs.ErrNotExist), !s.usesTokens():
+		return s.entry.consul, nil
+	case err != nil:
+		return nil, err
+	}
+	return s.entry.consul.As(strings.TrimSpace(string(token)))
+}
+
+// admin returns a client for the commands that an operator would type.
+func (s *session) admin() (*admin.Client, error) {
+	client, err := s.operatorConsul()
+	return &admin.Client{Target: admin.Fleet{Name: s.Fleet, Client: client, KeyFile: s.KeyFile()}, Caller: s.caller}, err
+}
+
+// policies returns a policy for each daemon, and those for people.
+func (s *session) policies(ctx context.Context) (all []policy.Policy, err error) {
+	var known map[netip.Addr]string
+	if !s.managesConsul() { // its agents may have other names
+		if known, err = s.entry.consul.Nodes(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var plan setup.Plan
+	for _, h := range s.all {
+		plan.Nodes = append(plan.Nodes, setup.Node{Name: h.Name, Address: netip.MustParseAddr(h.Address)})
+	}
+	nodes := plan.PolicyNodes(known)
+	for i, h := range s.all {
+		for _, role := range s.tokenRoles(h.Host) {
+			all = append(all, policy.OfNode(s.Fleet, role, nodes[i]))
+		}
+	}
+	return append(all, policy.Operator(s.Fleet, nodes...), policy.Viewer(s.Fleet), policy.Recovery(s.Fleet, nodes...)), nil
+}
+
+// grant creates the missing policies and tokens, and reports whether it changed any. Outdated policies are updated
+// only in a Consul that deploy manages, because an administrator may have edited the others.
+func (s *session) grant(ctx context.Context) (changed bool, err error) {
+	if !s.usesTokens() {
+		return false, nil
+	}
+	policies, err := s.policies(ctx)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(policies, func(p policy.Policy) bool { return !exists(s.TokenFile(p.Title())) }) {
+		s.ui.Progress("Consul: create the policies and tokens")
+	}
+	var changes atomic.Int32
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(8)
+	for _, p := range policies {
+		group.Go(func() error {
+			g := setup.Grant{Policy: p, File: s.TokenFile(p.Title())}
+			err := consul.WithRetry(ctx, nil, func(ctx context.Context) error { return g.Create(ctx, s.entry.consul) })
+			switch {
+			case err != nil:
+				return err
+			case g.NewToken:
+				changes.Add(1)
+				if err := s.awaitToken(ctx, g.File); err != nil {
+					return err
+				}
+			}
+			if g.Differs && !s.managesConsul() {
+				s.ui.Progress(fmt.Sprintf("note: the Consul policy %s differs from redfleet's rules; `redfleet init --consul` prints how to update it", p.Name()))
+			} else if g.Differs {
+				changes.Add(1)
+				s.ui.Progress("Consul: update the policy " + p.Name())
+				return s.entry.consul.UpdatePolicy(ctx, consul.Policy{Name: p.Name(), Description: p.Description(), Rules: p.HCL()})
+			}
+			return nil
+		})
+	}
+	err = group.Wait()
+	return changes.Load() > 0, err
+}
+
+// awaitToken waits until each Consul server accepts a new token. A follower rejects it until it has applied the write.
+func (s *session) awaitToken(ctx context.Context, file string) error {
+	token, err := secret.ReadPrivate(file)
+	if err != nil {
+		return err
+	}
+	return each(s.where(func(h *host) bool { return h.consul != nil && h.Has(specfile.RoleConsulServer) }), func(h *host) error {
+		client, err := h.consul.As(strings.TrimSpace(string(token)))
+		if err != nil {
+			return err
+		}
+		return poll(ctx, consulTimeout, func() error { _, err := client.Members(ctx); return err })
+	})
+}
+
+// revoke deletes the tokens that a host was issued, except those of the roles to keep.
+func (s *session) revoke(ctx context.Context, name string, keep []string) error {
+	for _, role := range s.issuedRoles(name) {
+		if slices.Contains(keep, role) {
+			continue
+		}
+		if err := s.entry.consul.Revoke(ctx, policy.OfNode(s.Fleet, role, policy.Node{Name: name}).Name()); err != nil {
+			return err
+		}
+		if err := os.Remove(s.tokenFile(role, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

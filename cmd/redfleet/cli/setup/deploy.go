@@ -1,0 +1,71 @@
+package setup
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/deploy"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+)
+
+// defineRemote defines a command that works on the hosts of a fleet directory. Consul's variables are ignored, because
+// they may belong to another fleet.
+func defineRemote[Request any](app *cmdutil.App, run func(context.Context, admin.Caller, Request, admin.UI) (*deploy.Result, error),
+	cmd *cobra.Command) *cobra.Command {
+	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return nil, cobra.ShellCompDirectiveFilterDirs
+	}
+	//nolint:revive // the signature of a method expression
+	method := func(c *admin.Client, ctx context.Context, r Request, ui admin.UI) (*deploy.Result, error) {
+		if err := consul.ForgetEnvironment(); err != nil {
+			return nil, err
+		}
+		return run(ctx, c.Caller, r, ui)
+	}
+	render := func(t *cmdutil.Terminal, result *deploy.Result) error { return view.Deployment(t.Out, *result) }
+	return cmdutil.Define(app, method, render, cmdutil.Options{Offline: true}, cmd)
+}
+
+func newDeploy(app *cmdutil.App) *cobra.Command {
+	return defineRemote(app, deploy.Deploy, &cobra.Command{
+		Use:   "deploy DIR",
+		Short: "Install, change or upgrade a fleet over SSH",
+		Long: `Brings the hosts in DIR/hosts.toml to the described state. redfleet init creates that directory. The command checks
+all hosts before it changes any. It then installs redfleet and the engine, sets up Consul with ACLs, TLS and gossip
+encryption, joins the hosts, applies DIR/fleet.toml, and waits until the fleet is verified.
+
+Run it again after any change to these files. It adds hosts, replaces dead ones, upgrades redfleet one host at a time,
+and takes over hosts that were joined manually. If nothing differs, it restarts nothing. If it was interrupted, it
+continues.
+
+It follows your OpenSSH configuration, agent and known_hosts. A user other than root needs sudo without a password.
+
+DIR holds the fleet key and Consul's credentials, so keep a backup of it.
+
+Exit codes: 0 verified · 1 refused or failed · 2 not confirmed · 3 a check failed · 4 the health gate stopped an
+upgrade · 6 cannot reach a host or Consul.`,
+		Example: `  redfleet deploy shop
+  redfleet deploy shop --dry-run
+  redfleet deploy shop --accept-new-host-keys --yes -o json     # in a CI job`,
+	})
+}
+
+func newUninstall(app *cmdutil.App) *cobra.Command {
+	return defineRemote(app, deploy.Uninstall, &cobra.Command{
+		Use:   "uninstall DIR [HOST…]",
+		Short: "Remove redfleet from the hosts of a fleet over SSH",
+		Long: `Stops the fleet in DIR/hosts.toml, and removes the package, the keys and the tokens from its hosts. A Consul that
+redfleet deploy set up is removed too. The data and the engine's packages are kept, so that redfleet deploy can start
+the fleet again. The command prompts for confirmation.
+
+With HOST, it removes only those hosts from the running fleet. They must not be in any group.
+
+Exit codes: 0 uninstalled · 1 refused or failed · 2 not confirmed · 6 cannot reach a host or Consul.`,
+		Example: `  redfleet uninstall shop n4
+  redfleet uninstall shop --delete-data`,
+	})
+}

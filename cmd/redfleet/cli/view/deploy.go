@@ -1,0 +1,81 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/admin/deploy"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// Deployment writes the result of `redfleet deploy` or `redfleet uninstall`.
+func Deployment(w io.Writer, r deploy.Result) error {
+	var b strings.Builder
+	hosts := health.Count(len(r.Hosts), "host")
+	switch {
+	case r.DryRun && r.Changed:
+		fmt.Fprintf(&b, "\nredfleet deploy would make these changes to fleet %s:\n", r.Fleet)
+		for _, h := range r.Hosts {
+			for _, change := range h.Changes {
+				fmt.Fprintf(&b, "  %s: %s\n", h.Name, change)
+			}
+		}
+		for _, change := range r.Spec {
+			fmt.Fprintf(&b, "  spec: %s\n", change)
+		}
+	case r.DryRun:
+		fmt.Fprintf(&b, "\nFleet %s is up to date on %s.\n", r.Fleet, hosts)
+	case !r.Verified:
+		fmt.Fprintf(&b, "\nFleet %s was uninstalled from %s.\n", r.Fleet, hosts)
+	case r.Changed:
+		fmt.Fprintf(&b, "\nFleet %s is deployed and verified on %s.\n", r.Fleet, hosts)
+	default:
+		fmt.Fprintf(&b, "\nFleet %s is verified on %s. Nothing was changed.\n", r.Fleet, hosts)
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintf(&b, "note: %s\n", note)
+	}
+	if r.Verified {
+		connecting(&b, r)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// connecting writes how applications and the operator reach a deployed fleet.
+func connecting(b *strings.Builder, r deploy.Result) {
+	line := func(label string, addresses []fleet.Addr, suffix string) {
+		var texts []string
+		for _, a := range addresses {
+			texts = append(texts, a.String())
+		}
+		if len(texts) > 0 {
+			fmt.Fprintf(b, "  %-10s %s%s\n", label, strings.Join(texts, " "), suffix)
+		}
+	}
+	group := "GROUP"
+	for _, g := range r.Groups {
+		fmt.Fprintf(b, "\nConnect to group %s:\n", g.Name)
+		line("proxies", g.Proxies, "")
+		if line("sentinels", g.Sentinels, ", master name "+g.MasterName); len(g.Sentinels) == 0 {
+			line("servers", g.Servers, "")
+		}
+		if len(r.Groups) == 1 {
+			group = g.Name
+		}
+	}
+	commands := [][2]string{{". " + filepath.Join(r.Dir, "env"), "point the next commands at this fleet"}, {"redfleet status", "the master and its replicas"},
+		{"redfleet credentials show " + group, "the password"}}
+	if slices.ContainsFunc(r.Groups, func(g deploy.GroupResult) bool { return g.TLS }) {
+		commands = append(commands, [2]string{"redfleet tls issue " + group + " app --wait", "a client certificate and the CA"})
+	}
+	b.WriteString("\nNext:\n")
+	for _, c := range commands {
+		fmt.Fprintf(b, "  %-38s # %s\n", c[0], c[1])
+	}
+	fmt.Fprintf(b, "\nBack up the directory %s in a safe place. It holds the fleet key and Consul's credentials, and later\nchanges need it.\n", r.Dir)
+}
