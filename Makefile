@@ -62,7 +62,7 @@ OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./s
 test-system: test-machines test-kubernetes-short ## short sets on systemd machines and on Kubernetes; needs root
 
 .PHONY: test-machines
-test-machines: IMAGES := bookworm
+test-machines: IMAGES := bookworm bookworm/none
 test-machines: images # the short set on systemd machines, with chaos
 	FAULTS=6 .ci/machines -marked ci
 
@@ -75,6 +75,11 @@ test-kubernetes-short: # the short set on Kubernetes; needs cgroup v1
 test-kubernetes: ## the image, the chart and the operator on three kubelets, then 200 resources; needs root
 	.ci/kubernetes
 	$(OPERATOR_TESTS) -v
+
+.PHONY: test-deploy
+test-deploy: IMAGES := bookworm/none trixie/none
+test-deploy: images ## deploy, interrupt, change and uninstall fleets over SSH, and print the times; needs root
+	.ci/machines -v -parallel 1 ./e2e/machines/deploy
 
 .PHONY: release-check
 release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs root

@@ -27,7 +27,7 @@ type Engines string
 const (
 	// SuiteEngines is the suite's Redis and, from trixie on, its Valkey.
 	SuiteEngines Engines = ""
-	// NoEngines is a fresh server with SSH and no engine. Its only apt source, /srv/apt, provides
+	// NoEngines is a fresh server with SSH, sudo and no engine. Its only apt source, /srv/apt, provides
 	// SuiteEngines and Ansible offline. On bullseye, whose Redis is too old, it also has bookworm's
 	// Redis to stand in for another source.
 	NoEngines Engines = "none"
@@ -64,7 +64,7 @@ func newRecipe(o Options) recipe {
 		packages = append(packages, suiteEngines(o.Suite)...)
 	}
 	if o.Engines == NoEngines {
-		packages = append(packages, "openssh-server")
+		packages = append(packages, "openssh-server", "sudo")
 	}
 	packages = append(packages, o.Packages...)
 	slices.Sort(packages)

@@ -133,18 +133,18 @@ func (r reader) consulRuns(ctx context.Context, look string) {
 	})
 }
 
-// install follows install.md.
+// install follows manual-install.md.
 func (r reader) install(ctx context.Context, suite string) {
 	r.t.Helper()
 	began := time.Now()
-	p := open(r.t, "docs/getting-started/install.md").after("\n## Install on servers\n")
+	p := open(r.t, "docs/getting-started/manual-install.md").after("\n## Install on servers\n")
 	r.onEach(ctx, p.after("### 1. ").typed())
 	printed := r.types(ctx, r.Nodes[0], p.after("### 2. ").typed())
 	lines := strings.Split(printed, "\n")
 	apply := p.after("### 4. ").typed()
 	for line := range strings.Lines(p.after("### 3. ").typed() + apply) {
 		if line = strings.TrimSpace(line); line != "" && !slices.Contains(lines, "  "+line) {
-			r.t.Errorf("install.md has a line that init does not print: %s\n%s", line, printed)
+			r.t.Errorf("manual-install.md has a line that init does not print: %s\n%s", line, printed)
 		}
 	}
 	join := map[*machine.Node]string{}
