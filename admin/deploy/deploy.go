@@ -73,7 +73,7 @@ func Deploy(ctx context.Context, caller admin.Caller, request Request, ui admin.
 	}
 	for _, phase := range []func(context.Context) error{r.prepareHosts, r.completeConsul, r.joinHosts, r.updateHosts, r.applySpec} {
 		if err := phase(ctx); err != nil {
-			return nil, &admin.Error{Code: admin.ExitCode(err), Err: err, Next: "run redfleet deploy " + d.Dir + " again; it continues where it stopped"}
+			return nil, &admin.Error{Code: admin.ExitCode(err), Err: err, Next: "fix the cause, and run redfleet deploy " + d.Dir + " again; it continues where it stopped"}
 		}
 	}
 	return r.result, nil

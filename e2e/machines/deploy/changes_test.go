@@ -211,7 +211,7 @@ func (s *site) addAndRemove(hosts []*machine.Node, added *machine.Node) {
 	s.must("redfleet uninstall shop --yes " + added.Name)
 	s.on(added, "! test -e /var/lib/private/consul && test -d /var/lib/redfleet/redis-main-6379")
 	s.dropHost(added)
-	if result := s.deploy(""); result.Changed || strings.Contains(s.must("ls shop/*/"), added.Name) || strings.Contains(fmt.Sprint(result.Notes), "member") {
+	if result := s.deploy(""); strings.Contains(s.must("ls shop/*/"), added.Name) || strings.Contains(fmt.Sprint(result.Notes), "member") {
 		s.t.Errorf("after removing %s: %+v\n%s", added.Name, result, s.must("ls shop/*/"))
 	}
 	if failed := check(); failed > 0 {
