@@ -62,7 +62,7 @@ after the last change to the files that join manages. If there is nothing to cha
 Behind a 1:1 NAT, pass the external address with --address and the local one with --bind. The host must be able to
 reach its own external address.
 
-If Redis or Valkey is missing, --install-engine installs it by running apt in a separate systemd unit. The
+If Redis or Valkey is missing, --install-engine installs it by running apt or dnf in a separate systemd unit. The
 distribution's Redis units are masked so that nothing starts on port 6379.
 
 --proxy also runs a proxy on the host. Without --key, only the proxy is installed, so an application host needs no
@@ -116,7 +116,7 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	f.BoolVar(&o.Coordinator, "coordinator", false, "also run a coordinator on this host")
 	f.StringVar(&o.CoordinatorToken, "coordinator-token-file", "", "`FILE` with the coordinator's Consul token (default: the agent's)")
 	f.StringVar(&j.engine, "engine", "", "`ENGINE` required on this host: redis or valkey (default: any)")
-	f.BoolVar(&j.installEngine, "install-engine", false, "install the engine with apt if it is missing")
+	f.BoolVar(&j.installEngine, "install-engine", false, "install the engine with apt or dnf if it is missing")
 	f.StringArrayVar(&j.ignore, "ignore", nil, "`NAME` of a preflight check to ignore; repeatable")
 	f.BoolVar(&o.Force, "force", false, "replace conflicting files and keep backups of them")
 	f.BoolVar(&j.ifChanged, "if-changed", false, "restart a running daemon only if the host's settings, keys or tokens changed since it started")
@@ -176,7 +176,7 @@ func (p *joinProxyFlags) bind(cmd *cobra.Command) {
 	f.StringVar(&o.Outside, "outside-address", "", "`ADDRESS` at which clients behind a NAT reach the proxy")
 	f.StringVar(&o.Virtual, "virtual-address", "", "unused `ADDRESS` on this network that keepalived assigns to one proxy at a time (virtual IP)")
 	f.BoolVar(&o.Local, "local", false, "make the proxy serve only this host, at 127.0.0.1")
-	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived with apt if --virtual-address needs it")
+	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived with apt or dnf if --virtual-address needs it")
 }
 
 // checkProxyFlags rejects flags for daemons that were not requested.

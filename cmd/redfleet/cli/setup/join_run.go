@@ -138,7 +138,7 @@ func (r joinRun) install(ctx context.Context, plan *join.Plan, units *systemd.Ma
 	return err
 }
 
-// engineToInstall returns the engine to install with apt, or "". A missing engine that will not be
+// engineToInstall returns the engine to install with apt or dnf, or "". A missing engine that will not be
 // installed requires --ignore engine.
 func (r joinRun) engineToInstall(ctx context.Context, plan *join.Plan) (string, error) {
 	paths := map[string]string{fleet.EngineRedis: plan.Agent.RedisServer, fleet.EngineValkey: plan.Agent.ValkeyServer}
@@ -151,9 +151,9 @@ func (r joinRun) engineToInstall(ctx context.Context, plan *join.Plan) (string, 
 	case slices.Contains(r.flags.ignore, "engine"):
 		return "", nil
 	case !cmdutil.IsTerminal(r.in):
-		return "", fmt.Errorf("%s is not installed on this host: add --install-engine to install it with apt, or --ignore engine to join without it", missing)
+		return "", fmt.Errorf("%s is not installed on this host: add --install-engine to install it with apt or dnf, or --ignore engine to join without it", missing)
 	}
-	if !cmdutil.Confirmed(r.in, r.err, missing+" is not installed on this host. Install it with apt now?") {
+	if !cmdutil.Confirmed(r.in, r.err, missing+" is not installed on this host. Install it with apt or dnf now?") {
 		return "", fmt.Errorf("%s is not installed; nothing was changed", missing)
 	}
 	return missing, nil
@@ -203,9 +203,9 @@ func (r joinRun) keepalivedToInstall(plan *join.Plan) (bool, error) {
 	case r.flags.proxy.installKeepalived, r.flags.yes:
 		return true, nil
 	case !cmdutil.IsTerminal(r.in):
-		return false, fmt.Errorf("the virtual address requires keepalived, but %s is missing: add --install-keepalived to install it with apt", join.Keepalived)
+		return false, fmt.Errorf("the virtual address requires keepalived, but %s is missing: add --install-keepalived to install it with apt or dnf", join.Keepalived)
 	}
-	if !cmdutil.Confirmed(r.in, r.err, "The virtual address requires keepalived, which is not installed. Install it with apt now?") {
+	if !cmdutil.Confirmed(r.in, r.err, "The virtual address requires keepalived, which is not installed. Install it with apt or dnf now?") {
 		return false, errors.New("keepalived is not installed; nothing was changed")
 	}
 	return true, nil
