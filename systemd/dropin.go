@@ -60,7 +60,8 @@ func replace(path string, text []byte) (changed bool, err error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, err
 	}
-	if err := renameio.WriteFile(path, text, 0o644); err != nil { //nolint:gosec // unit files are for all to read
+	// The agent's umask would hide the file, and systemd warns each time that it reads such a file.
+	if err := renameio.WriteFile(path, text, 0o644, renameio.IgnoreUmask()); err != nil { //nolint:gosec // unit files are for all to read
 		return false, fmt.Errorf("writing the unit file: %w", err)
 	}
 	return true, nil

@@ -37,8 +37,11 @@ const changedAt = "StateChangeTimestampMonotonic"
 // about 400 properties every second.
 func (s *Supervisor) cachedStatus(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
 	s.mu.Lock()
-	m := s.units[name]
+	m, known := s.units[name]
 	s.mu.Unlock()
+	if known && m.pid == 0 && m.exitAt == 0 && s.isUnloaded(ctx, name) {
+		return fleet.UnitStatus{State: fleet.UnitInactive}, nil
+	}
 	if m.runsSince != 0 {
 		at, err := s.lastChange(ctx, name)
 		if err != nil || at == m.runsSince {
@@ -47,6 +50,20 @@ func (s *Supervisor) cachedStatus(ctx context.Context, name fleet.InstanceID) (f
 	}
 	st, err := s.read(ctx, name)
 	return st.status(), err
+}
+
+// isUnloaded reports whether systemd has no state of the unit. Querying its properties would load it from its files
+// each time. If systemd does not answer, the result is false.
+func (s *Supervisor) isUnloaded(ctx context.Context, name fleet.InstanceID) bool {
+	unit, invalid := UnitName(name)
+	conn, err := s.connection()
+	if invalid != nil || err != nil {
+		return false
+	}
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
+	defer cancel()
+	loaded, err := conn.ListUnitsByPatternsContext(ctx, nil, []string{unit})
+	return err == nil && len(loaded) == 0
 }
 
 func (s *Supervisor) lastChange(ctx context.Context, name fleet.InstanceID) (uint64, error) {

@@ -173,7 +173,7 @@ step_consul() { # SUM [upload]
 	version=$(consul version | sed -n '1s/^Consul v//p')
 	[ "$(printf '1.15\n%s\n' "$version" | sort -V | head -n 1)" = 1.15 ] ||
 		fail "$(command -v consul) has version $version, and deploy needs Consul 1.15 or later"
-	quietly systemctl enable consul.service
+	quietly systemctl enable consul.service # also reloads the unit
 	quietly systemctl restart consul.service
 	echo "$1" >"$consul_dir/deploy.sum"
 }

@@ -65,6 +65,9 @@ func (s *site) checkHostSecrets(n *machine.Node, secrets []string, coordinator b
 	if !strings.Contains(logs, "redfleet-deploy join") {
 		s.t.Errorf("the journal of %s does not show deploy's commands", n.Name)
 	}
+	if strings.Contains(logs, "world-inaccessible") {
+		s.t.Errorf("systemd on %s warns about the mode of a unit file", n.Name)
+	}
 	s.checkNoSecret("the journal or an argument list on "+n.Name, []byte(logs), secrets)
 	find := func(patterns []string, script string) string {
 		r, err := n.RunInput(s.ctx, strings.NewReader(strings.Join(patterns, "\n")), "sh", "-c", script)
