@@ -52,10 +52,13 @@ func refuseDuringAdoption(p specdiff.Plan, next fleet.Spec, now fleet.State) err
 		return nil
 	}
 	for _, g := range next.Groups {
+		if !beingAdopted(now, g.Name) {
+			continue
+		}
 		old, _ := now.Spec.Spec.Group(g.Name)
 		needsMove := old.EngineVersion != g.EngineVersion || slices.Contains(p.Users, g.Name) || slices.Contains(ChangedGroups(p, true), g.Name) ||
 			slices.ContainsFunc(p.TLS, func(l specdiff.Line) bool { return l.Group == g.Name })
-		if needsMove && beingAdopted(now, g.Name) {
+		if needsMove {
 			return fmt.Errorf("group %q is still being adopted; this change is possible once its instances have moved to redfleet's units", g.Name)
 		}
 	}

@@ -82,11 +82,11 @@ func (a *agent) validateUsers(
 	case s.Info != nil && fleet.Series(s.Info.Version) != fleet.Series(e.Version.String()):
 		return fmt.Sprintf("it runs %s, but only %s is installed to validate the users; first run: redfleet restart %s", s.Info.Version, e, g.Group), nil
 	}
-	v, err := e.ValidateUsers(ctx, proposed, g.Topology)
-	if err != nil || len(v.Problems) == 0 {
+	v, err := e.ValidateUsers(ctx, fleet.GroupSpec{Users: proposed, Topology: g.Topology})
+	if err != nil || len(v[0].Problems) == 0 {
 		return "", err
 	}
-	return v.Problems[0].Message, nil
+	return v[0].Problems[0].Message, nil
 }
 
 // reported returns a copy of the results for the publisher, or nil if there are none.

@@ -32,6 +32,8 @@ type Options struct {
 type Engines struct {
 	paths Options
 	known map[string]found
+	// defaults caches the results of Defaults.
+	defaults map[string]map[string]string
 }
 
 type found struct {
@@ -40,7 +42,9 @@ type found struct {
 }
 
 // Engines returns an Engines that finds each engine on first use.
-func (o Options) Engines() *Engines { return &Engines{paths: o, known: map[string]found{}} }
+func (o Options) Engines() *Engines {
+	return &Engines{paths: o, known: map[string]found{}, defaults: map[string]map[string]string{}}
+}
 
 // Find returns the engine for a spec name such as "redis" or "redis 8.0". It falls back to the
 // host's default version.
@@ -67,8 +71,12 @@ func (e *Engines) Find(ctx context.Context, name string) (engine.Engine, error) 
 	return eng, err
 }
 
-// Defaults returns the named engine's defaults for the directives that redfleet does not seed.
+// Defaults returns the named engine's defaults for the directives that redfleet does not seed. The caller must not
+// modify them.
 func (e *Engines) Defaults(ctx context.Context, name string) (map[string]string, error) {
+	if usual, ok := e.defaults[name]; ok {
+		return usual, nil
+	}
 	eng, err := e.Find(ctx, name)
 	if err != nil {
 		return nil, err
@@ -78,10 +86,14 @@ func (e *Engines) Defaults(ctx context.Context, name string) (map[string]string,
 		return nil, err
 	}
 	seeds, err := templates.Seeds(eng.Name)
+	if err != nil {
+		return nil, err
+	}
 	for directive := range seeds {
 		delete(usual, directive)
 	}
-	return usual, err
+	e.defaults[name] = usual
+	return usual, nil
 }
 
 // Validate validates configs with the named engine; see engine.Engine.Validate. Two configs are

@@ -78,13 +78,13 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 		names = append(names, g.EngineSpec().String())
 	}
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if r.continues(ctx, o) {
-			r.validateWithEngine(ctx, engines, name)
+	names = slices.Compact(names)
+	for _, check := range []func(context.Context, *Engines, string){r.validateWithEngine, r.validateUsers} {
+		for _, name := range names {
+			if r.continues(ctx, o) {
+				check(ctx, engines, name)
+			}
 		}
-	}
-	for i := 0; i < len(spec.Groups) && r.continues(ctx, o); i++ {
-		r.checkUsers(ctx, engines, o.Files, i)
 	}
 	if r.Stopped {
 		r.Unchecked = append(r.Unchecked, "the remaining directives and users; correct these errors first")
@@ -172,34 +172,46 @@ func passwordProblems(g fleet.GroupSpec, files secret.Files) []fleet.Problem {
 	return nil
 }
 
-// checkUsers checks the password files of a group's users, and validates their ACL rules with the
-// engine.
-func (r *Result) checkUsers(ctx context.Context, engines *Engines, files secret.Files, i int) {
-	g := r.Spec.Groups[i]
-	if len(g.Users) == 0 {
-		return
-	}
-	var v engine.Verdict
-	e, err := engines.Find(ctx, g.EngineSpec().String())
-	if err == nil && !g.EngineSpec().Accepts(e.Name, e.Version.String()) {
-		err = fmt.Errorf("%s is not installed here", g.EngineSpec())
-	}
-	if err == nil {
-		v, err = e.ValidateUsers(ctx, g.Users, g.Topology)
-	}
-	if err == nil && e.Model != nil && len(v.Problems) == 0 { // only the version was checked
-		err = errNotLocal
-	}
-	if err != nil {
-		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the users of group %q, which its nodes will validate: %s", g.Name, err))
-	} else if asked := fmt.Sprintf("%s (%s)", e, e.Server); !slices.Contains(r.Asked, asked) {
-		r.Asked = append(r.Asked, asked)
-	}
-	for n, u := range g.Users {
-		for _, p := range passwordProblems(fleet.GroupSpec{Password: u.Password}, files) {
-			v.Problems = append(v.Problems, fleet.Problem{Path: fmt.Sprintf("user[%d].%s", n, p.Path), Message: p.Message})
+// validateUsers validates the ACL rules and password files of the users of all groups that use the named engine.
+func (r *Result) validateUsers(ctx context.Context, engines *Engines, name string) {
+	var at []int
+	var groups []fleet.GroupSpec
+	for i, g := range r.Spec.Groups {
+		if g.EngineSpec().String() == name && len(g.Users) > 0 {
+			at, groups = append(at, i), append(groups, g)
 		}
 	}
-	r.Errors = append(r.Errors, specfile.InGroup(i, v.Problems)...)
-	r.Warnings = append(r.Warnings, specfile.InGroup(i, v.Warnings)...)
+	if len(at) == 0 {
+		return
+	}
+	e, err := engines.Find(ctx, name)
+	if err == nil && !groups[0].EngineSpec().Accepts(e.Name, e.Version.String()) {
+		err = fmt.Errorf("%s is not installed here", groups[0].EngineSpec())
+	}
+	var verdicts []engine.Verdict
+	if err == nil {
+		verdicts, err = e.ValidateUsers(ctx, groups...)
+	}
+	if err != nil {
+		verdicts = make([]engine.Verdict, len(groups))
+	}
+	for i := 0; i < len(groups) && r.continues(ctx, engines.paths); i++ {
+		g, v, why := groups[i], verdicts[i], err
+		if why == nil && e.Model != nil && len(v.Problems) == 0 { // only the version was checked
+			why = errNotLocal
+		}
+		if why != nil {
+			r.Unchecked = append(r.Unchecked,
+				fmt.Sprintf("the users of group %q, which its nodes will validate: %s", g.Name, why))
+		} else if asked := fmt.Sprintf("%s (%s)", e, e.Server); !slices.Contains(r.Asked, asked) {
+			r.Asked = append(r.Asked, asked)
+		}
+		for n, u := range g.Users {
+			for _, p := range passwordProblems(fleet.GroupSpec{Password: u.Password}, engines.paths.Files) {
+				v.Problems = append(v.Problems, fleet.Problem{Path: fmt.Sprintf("user[%d].%s", n, p.Path), Message: p.Message})
+			}
+		}
+		r.Errors = append(r.Errors, specfile.InGroup(at[i], v.Problems)...)
+		r.Warnings = append(r.Warnings, specfile.InGroup(at[i], v.Warnings)...)
+	}
 }

@@ -32,13 +32,14 @@ func Made(w fleet.State) map[string]fleet.GroupSpec {
 	if w.Spec != nil {
 		spec = w.Spec.Spec.WithDefaults()
 	}
+	parts := w.Parts()
 	for name, rec := range w.Groups {
 		g, named := spec.Group(name)
 		if !named {
 			g.Name = name
 		}
-		if Standing(w, rec) != nil {
-			out[name] = AsMade(w, g, rec)
+		if own := parts.Of(name); Standing(own, rec) != nil {
+			out[name] = AsMade(own, g, rec)
 		}
 	}
 	return out

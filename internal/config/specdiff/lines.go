@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -92,11 +93,12 @@ func (p Plan) Lines(w fleet.State, initial map[string]string) []Line {
 	}
 	lines := append(append([]Line{}, p.refusals...), p.policies...)
 	lines = append(lines, p.TLS...)
+	parts := w.Parts()
 	for _, g := range p.Make {
-		lines = append(lines, p.createLine(w, g))
+		lines = append(lines, p.createLine(parts.Of(g.Name), g))
 	}
 	for _, g := range p.Remake {
-		l := p.createLine(w, g)
+		l := p.createLine(parts.Of(g.Name), g)
 		l.To, l.Reason = "made anew", "it never served; its instances are stopped"+p.keptData(g.Name)
 		if l.Effect == Live {
 			l.Effect = Restart
@@ -114,7 +116,7 @@ func (p Plan) Lines(w fleet.State, initial map[string]string) []Line {
 		lines = append(lines, s.Lines()...)
 	}
 	for _, s := range p.Set {
-		lines = append(lines, s.lines(w)...)
+		lines = append(lines, s.lines(parts.Of(s.Group.Name))...)
 	}
 	for _, g := range p.Keep {
 		if old, _ := now.Spec.Group(g.Name); p.Restated && !p.Reshapes(g.Name) && p.ScaleLines(g.Name) == nil {
@@ -185,6 +187,9 @@ func (s Set) lines(w fleet.State) (lines []Line) {
 
 // Diff returns a line, without Effect, for each key that differs.
 func Diff(old, next fleet.GroupSpec) (lines []Line) {
+	if reflect.DeepEqual(old, next) { // much faster than settings
+		return nil
+	}
 	a, b := settings(old), settings(next)
 	keys := maps.Clone(a)
 	maps.Copy(keys, b)

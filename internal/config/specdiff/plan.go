@@ -170,13 +170,14 @@ func (p *Plan) compare(w fleet.State, old fleet.GroupSpec, made map[string]fleet
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0:
 		p.Keep = append(p.Keep, next)
-	case known && len(Differences(Folded(is), Folded(next))) == 0 && !old.SameMembers(next) && replacing(w, next.Name) != "":
+	case known && !old.SameMembers(next) && replacing(w, next.Name) != "" &&
+		len(Differences(Folded(is), Folded(next))) == 0:
 		id := replacing(w, next.Name)
 		p.refuse(next.Name, fmt.Sprintf("%s; this spec would undo the pending change of operation %s: add the new nodes to the spec, or "+
 			"abort the operation first (redfleet operations abort %s)",
 			strings.Join(differs, "; "), id, id))
-	case known && len(Differences(Folded(is), Folded(next))) == 0: // reverts a change that was never applied
-		p.Keep, p.Restated = append(p.Keep, next), true
+	case known && was.Equal(next.WithDurability()) && len(Differences(Folded(is), Folded(next))) == 0:
+		p.Keep, p.Restated = append(p.Keep, next), true // reverts a change that was never applied
 	case onlySettings(old, next):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	default:

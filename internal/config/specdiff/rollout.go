@@ -16,8 +16,8 @@ func needsStart(changes []Directive) bool {
 	return slices.ContainsFunc(changes, func(d Directive) bool { return !d.Live })
 }
 
-// cannotRoll returns why a change that needs restarts is refused.
-func (s Set) cannotRoll(w fleet.State) (why []string) {
+// cannotRoll returns why a change that needs restarts is refused. own is the group's part of w.
+func (s Set) cannotRoll(w, own fleet.State) (why []string) {
 	var names []string
 	for _, d := range s.Changes {
 		if !d.Live {
@@ -28,7 +28,7 @@ func (s Set) cannotRoll(w fleet.State) (why []string) {
 	if but := cmp.Or(CannotRestart(w, s.Group), CannotRestart(w, runs)); but != "" && len(names) > 0 {
 		why = append(why, strings.Join(names, ", ")+" cannot be changed without a restart, and "+but)
 	}
-	if has, will := mastersDatabases(w, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
+	if has, will := mastersDatabases(own, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
 		why = append(why, fmt.Sprintf("its master has %d databases, and a server with %d would apply writes for the others to the wrong "+
 			"database; keep %[1]d", has, will))
 	}

@@ -62,11 +62,13 @@ func onlySettings(old, next fleet.GroupSpec) bool {
 // ValidateSettings uses each group's engine to classify differing directives as equivalent, a live
 // change or a rollout. Any change to a group with an open rollout also needs a rollout.
 func (p *Plan) ValidateSettings(ctx context.Context, w fleet.State, validator Validator, usual EngineDefaults) {
-	for _, s := range p.Set {
-		s.was = redisconf.WithoutAliases(s.was)
-		next := s.Group.WithDurability()
-		s.Upgrade = upgradeOf(w, s.Group)
-		verdicts, err := s.validate(ctx, validator, next)
+	for i := range p.Set {
+		s := &p.Set[i]
+		s.was, s.Upgrade = redisconf.WithoutAliases(s.was), upgradeOf(w, s.Group)
+	}
+	parts, results := w.Parts(), validateSets(ctx, validator, p.Set)
+	for i, s := range p.Set {
+		verdicts, err := results[i].verdicts, results[i].err
 		if s.forms {
 			p.validateForming(w, s, verdicts, err)
 			continue
@@ -76,7 +78,7 @@ func (p *Plan) ValidateSettings(ctx context.Context, w fleet.State, validator Va
 				"but it could not be queried: %v", s.Group.Engine, err))
 			continue
 		}
-		adopted := w.Groups[s.Group.Name].Adopted != nil
+		own, adopted := parts.Of(s.Group.Name), w.Groups[s.Group.Name].Adopted != nil
 		var refused []string
 		s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, nil)
 		if (len(refused) > 0 || needsStart(s.Changes)) && !adopted { // a value may equal the default
@@ -86,7 +88,7 @@ func (p *Plan) ValidateSettings(ctx context.Context, w fleet.State, validator Va
 		}
 		s.Changes = append(s.Changes, nodeTimeout(w, s.Group)...)
 		if s.Rolls = needsStart(s.Changes) || s.Upgrade != nil || w.InRollout(s.Group.Name); s.Rolls {
-			refused = slices.Concat(refused, s.cannotRoll(w), s.cannotUpgrade(w))
+			refused = slices.Concat(refused, s.cannotRoll(w, own), s.cannotUpgrade(w))
 		}
 		switch {
 		case len(refused) > 0:
@@ -96,11 +98,43 @@ func (p *Plan) ValidateSettings(ctx context.Context, w fleet.State, validator Va
 			p.Keep = append(p.Keep, s.Group)
 			continue
 		}
-		s.Evicts = cmp.Or(evicts(w, s.Group.Name, valueOf(verdicts[0], "maxmemory"), valueOf(verdicts[1], "maxmemory")),
-			evictsFull(w, s.Group.Name, valueOf(verdicts[1], "maxmemory-policy")))
+		s.Evicts = cmp.Or(evicts(own, s.Group.Name, valueOf(verdicts[0], "maxmemory"), valueOf(verdicts[1], "maxmemory")),
+			evictsFull(own, s.Group.Name, valueOf(verdicts[1], "maxmemory-policy")))
 		p.validated = append(p.validated, s)
 	}
 	p.Set, p.validated = p.validated, nil
+}
+
+// validation holds the verdicts on a group's directives before and after a change.
+type validation struct {
+	verdicts []engine.Verdict
+	err      error
+}
+
+// validateSets validates the directives of all sets, with one query per engine. It skips a set in which only the
+// engine changes, because the operator's host need not have that engine.
+func validateSets(ctx context.Context, validator Validator, sets []Set) []validation {
+	out, byEngine := make([]validation, len(sets)), map[string][]int{}
+	for i, s := range sets {
+		if name := s.Group.EngineSpec().String(); s.Upgrade == nil || !s.was.Equal(s.Group.WithDurability()) {
+			byEngine[name] = append(byEngine[name], i)
+		} else {
+			out[i].verdicts = make([]engine.Verdict, 2)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byEngine)) {
+		var configs []fleet.Directives
+		for _, i := range byEngine[name] {
+			configs = append(configs, sets[i].was, sets[i].Group.WithDurability())
+		}
+		verdicts, err := validator(ctx, name, configs...)
+		for n, i := range byEngine[name] {
+			if out[i].err = err; err == nil { // the spec check has just accepted the new directives
+				out[i] = validation{verdicts[2*n : 2*n+2], rejectedDirective(verdicts[2*n+1], configs[2*n+1])}
+			}
+		}
+	}
+	return out
 }
 
 // validateForming recreates a forming group unless the engine confirms that its directives are

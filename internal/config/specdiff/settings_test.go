@@ -1,10 +1,13 @@
 package specdiff
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
@@ -67,5 +70,41 @@ func TestCompareSettings(t *testing.T) {
 	}
 	if changes, _ := compareSettings(verdict(), verdict(fixed("databases", "32")), false, usual); !needsStart(changes) {
 		t.Errorf("another value than the usual one: %q", changes)
+	}
+}
+
+// TestValidateSetsQueriesEachEngineOnce also checks that each group gets its own verdicts and errors.
+func TestValidateSetsQueriesEachEngineOnce(t *testing.T) {
+	t.Parallel()
+	set := func(name, was, next string, u *Upgrade) Set {
+		g := fleet.GroupSpec{Engine: name, Config: fleet.Directives{"hz": {next}}}
+		return Set{Group: g, was: fleet.Directives{"hz": {was}}, Upgrade: u}
+	}
+	sets := []Set{set("redis", "1", "2", nil), set("valkey", "3", "4", nil), set("redis", "5", "5", &Upgrade{}),
+		set("redis", "6", "bad", nil), set("redis", "7", "8", &Upgrade{})}
+	var got []string
+	validator := func(_ context.Context, name string, configs ...fleet.Directives) (out []engine.Verdict, _ error) {
+		if got = append(got, name); name == "valkey" {
+			return nil, errors.New("not installed")
+		}
+		for _, config := range configs {
+			v := engine.Verdict{}
+			if hz := config.Value("hz"); hz != "bad" {
+				v.Settings = map[string]engine.Setting{"hz": {Name: "hz", Value: hz}}
+			}
+			out = append(out, v)
+		}
+		return out, nil
+	}
+	for _, r := range validateSets(t.Context(), validator, sets) {
+		if r.err != nil {
+			got = append(got, r.err.Error())
+		} else {
+			got = append(got, valueOf(r.verdicts[0], "hz")+">"+valueOf(r.verdicts[1], "hz"))
+		}
+	}
+	const want = "redis, valkey, 1>2, not installed, >, the engine now rejects hz, 7>8"
+	if got := strings.Join(got, ", "); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

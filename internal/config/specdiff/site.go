@@ -11,10 +11,11 @@ import (
 // site records a change of the other site's servers, which needs no operation, and returns next
 // without it.
 func (p *Plan) site(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
-	want, is := next.Site, w.Site(next.Name)
-	next.Site = old.Site
-	switch {
-	case reflect.DeepEqual(old.Site, want):
+	want := next.Site
+	if next.Site = old.Site; reflect.DeepEqual(old.Site, want) {
+		return next
+	}
+	switch is := w.Site(next.Name); {
 	case want == nil && is.Dormant():
 		p.refuse(next.Name, "[group.site] can be removed only at the active site; "+w.Dormant(next.Name))
 	case want != nil && want.Standby && is == nil:

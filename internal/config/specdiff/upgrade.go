@@ -1,7 +1,6 @@
 package specdiff
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -168,19 +167,6 @@ func readsAll(w fleet.State, g fleet.GroupSpec) bool {
 		gets := fleet.EngineReport{Name: g.Engine, Version: version}
 		return slices.ContainsFunc(writers, func(e fleet.EngineReport) bool { return e.Problem == "" && !gets.Reads(e) })
 	})
-}
-
-// validate validates the directives, unless only the engine changes: the operator's host need not have
-// it.
-func (s Set) validate(ctx context.Context, validator Validator, next fleet.Directives) ([]engine.Verdict, error) {
-	if s.Upgrade != nil && s.was.Equal(next) {
-		return make([]engine.Verdict, 2), nil
-	}
-	verdicts, err := validator(ctx, s.Group.EngineSpec().String(), s.was, next)
-	if err != nil {
-		return nil, err
-	}
-	return verdicts, rejectedDirective(verdicts[1], next) // the spec check has just accepted them
 }
 
 // cannotUpgrade returns why the engine change is refused.

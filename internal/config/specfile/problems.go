@@ -76,6 +76,9 @@ func withoutUndecoded(problems []fleet.Problem, spoiled []string) []fleet.Proble
 // Locate adds line numbers to problems found outside this package and sorts them by line. A path
 // that is absent from text gets the line of its nearest enclosing table.
 func Locate(text []byte, problems []fleet.Problem) []fleet.Problem {
+	if len(problems) == 0 {
+		return problems
+	}
 	return withLines(problems, findLines(string(text)))
 }
 

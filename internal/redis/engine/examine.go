@@ -120,16 +120,17 @@ func (c *validator) findLive(ctx context.Context, client *redis.Client, decided 
 		if like == nil {
 			continue
 		}
-		err := client.ConfigSet(ctx, t.name, t.lines[0][0]).Err()
-		if isReply(err) {
+		pipe := client.Pipeline()
+		set, get := pipe.ConfigSet(ctx, t.name, t.lines[0][0]), pipe.ConfigGet(ctx, t.name)
+		_, err := pipe.Exec(ctx)
+		if isReply(set.Err()) {
 			continue // a start reports the reason and, unlike CONFIG SET, adapts to limits
 		}
-		values, err := client.ConfigGet(ctx, t.name).Result()
 		if err != nil {
 			return ctx.Err() // the value broke the connection; the rest are validated by starts
 		}
 		t.own = like.own
-		t.decide(c.engine, values[t.name], 1)
+		t.decide(c.engine, get.Val()[t.name], 1)
 		t.setting.Live = true
 	}
 	return nil

@@ -5,39 +5,53 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ValidateUsers validates a group's users against the engine. Problem paths start with "user[n]". An
-// error means that the engine could not be queried.
-func (e Engine) ValidateUsers(ctx context.Context, users []fleet.UserSpec, topology fleet.Topology) (v Verdict, err error) {
+// ValidateUsers validates each group's users against the engine, and returns one Verdict for each group. Problem paths
+// start with "user[n]". An error means that the engine could not be queried.
+func (e Engine) ValidateUsers(ctx context.Context, groups ...fleet.GroupSpec) ([]Verdict, error) {
+	out := make([]Verdict, len(groups))
 	if !fleet.HasUsers(e.Version.String()) {
-		v.Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot block an application's commands to a sentinel or " +
-			"grant read-only access to keys; users need Redis 7.0 or Valkey"}}
-		return v, nil
-	}
-	if e.Model != nil {
-		return v, nil // a model has no binary to query
-	}
-	err = e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
-		known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
-		for i, u := range users {
-			at := fmt.Sprintf("user[%d]", i)
-			if u.Certificate && len(known) == 0 {
-				v.Problems = append(v.Problems, fleet.Problem{Path: at + ".certificate", Message: e.String() +
-					" does not support certificate login, which needs Redis 8.6 or Valkey 9.0 built with TLS; give the user a password"})
-			}
-			err = errors.Join(err, e.validateUser(ctx, client, at, u, topology, &v))
+		for i := range out {
+			out[i].Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot block an application's commands " +
+				"to a sentinel or grant read-only access to keys; users need Redis 7.0 or Valkey"}}
 		}
-		return err
-	})
-	if err != nil {
-		return Verdict{}, fmt.Errorf("cannot validate these users with %s: %w", e, err)
+		return out, nil
 	}
-	return v, nil
+	for next := 0; next < len(groups) && e.Model == nil; { // a model has no binary to query
+		err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+			known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
+			// Groups share a server only briefly, so that each has most of its time limit.
+			for began := time.Now(); err == nil && next < len(groups) && time.Since(began) < probeTimeout/10; next++ {
+				out[next], err = e.validateUsers(ctx, client, groups[next], len(known) > 0)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("cannot validate these users with %s: %w", e, err)
+		}
+	}
+	return out, nil
+}
+
+// validateUsers validates one group's users, and deletes each from the server afterwards.
+func (e Engine) validateUsers(
+	ctx context.Context, client *redis.Client, g fleet.GroupSpec, hasCertificateLogin bool,
+) (v Verdict, err error) {
+	for i, u := range g.Users {
+		at := fmt.Sprintf("user[%d]", i)
+		if u.Certificate && !hasCertificateLogin {
+			v.Problems = append(v.Problems, fleet.Problem{Path: at + ".certificate", Message: e.String() +
+				" does not support certificate login, which needs Redis 8.6 or Valkey 9.0 built with TLS; give the user a password"})
+		}
+		err = errors.Join(err, e.validateUser(ctx, client, at, u, g.Topology, &v), client.ACLDelUser(ctx, u.Name).Err())
+	}
+	return v, err
 }
 
 // validateUser applies u's ACL rules one at a time, to report each rejected rule.

@@ -12,7 +12,7 @@ import (
 func TestJudgeUsers(t *testing.T) {
 	t.Parallel()
 	e := enginetest.Installed(t)
-	for _, c := range []struct {
+	cases := []struct {
 		topology                 fleet.Topology
 		commands, keys, problems string
 		warnings                 string
@@ -28,16 +28,26 @@ func TestJudgeUsers(t *testing.T) {
 		{fleet.Replication, "+@pubsub", "&*", "", ""},
 		{fleet.Cluster, "+get", "~*", "", "the slot map"},
 		{fleet.Cluster, "+get +cluster|slots", "~*", "", ""},
-	} {
-		v, err := e.ValidateUsers(t.Context(), []fleet.UserSpec{{Name: "a", Commands: []string{c.commands}, Keys: []string{c.keys}}}, c.topology)
+	}
+	var groups []fleet.GroupSpec
+	for _, c := range cases { // the users have one name, and must not inherit each other's rules
+		u := fleet.UserSpec{Name: "a", Commands: []string{c.commands}, Keys: []string{c.keys}}
+		groups = append(groups, fleet.GroupSpec{Topology: c.topology, Users: []fleet.UserSpec{u}})
+	}
+	verdicts, err := e.ValidateUsers(t.Context(), groups...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, c := range cases {
+		v := verdicts[i]
 		var problems []string
 		for _, p := range v.Problems {
 			_, rule, _ := strings.Cut(p.Message, " refuses ")
 			rule, _, _ = strings.Cut(rule, ": ")
 			problems = append(problems, p.Path, rule)
 		}
-		if err != nil || strings.Join(problems, " ") != c.problems || (len(v.Warnings) > 0) != (c.warnings != "") || !strings.Contains(fmt.Sprint(v.Warnings), c.warnings) {
-			t.Errorf("%s %s: %+v, %v", c.commands, c.keys, v, err)
+		if strings.Join(problems, " ") != c.problems || (len(v.Warnings) > 0) != (c.warnings != "") || !strings.Contains(fmt.Sprint(v.Warnings), c.warnings) {
+			t.Errorf("%s %s: %+v", c.commands, c.keys, v)
 		}
 	}
 }
