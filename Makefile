@@ -222,8 +222,9 @@ bench-clients: deps build # how each kind of master change affects the clients o
 	go run ./e2e/bench clients
 
 .PHONY: bench-footprint
-bench-footprint: deps build # resource usage of an idle agent
+bench-footprint: deps build # resource usage of an idle agent, and of spec check and plan with 1,000 groups
 	go run ./e2e/bench footprint
+	go run ./e2e/bench spec
 
 .PHONY: bench-fleet
 bench-fleet: deps build # 10, 100 and 1,000 agents on one Consul, with Redis modelled: bring-up, one change, and idle load

@@ -5,6 +5,7 @@
 //	bench crash       master crash: immediate failover, failed restart, plain Sentinel
 //	bench clients     each kind of failover, with the clients of docs/guides/clients.md
 //	bench footprint   resource usage of an idle agent
+//	bench spec        CPU time of spec check and plan with 1,000 groups
 //	bench fleet       10, 100 and 1,000 real agents with Consul and simulated Redis
 //	bench masters     simultaneous master crashes in many groups of real servers
 //	bench cluster     cluster creation and resharding under load, against redis-cli
@@ -36,6 +37,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench crash [--rounds 20] [--redfleet bin/redfleet]
        bench clients [--rounds 20] [--only planned,crash,shutdown,sentinel-failover,refusal,silence] [--with go-redis,redis-py…] [--redfleet bin/redfleet]
        bench footprint [--window 2m] [--redfleet bin/redfleet]
+       bench spec [--groups 1000] [--redfleet bin/redfleet]
        bench fleet [--agents 10,100,1000] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]
        bench masters [--groups 30] [--redfleet bin/redfleet]
        bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]
@@ -130,6 +132,8 @@ func run(ctx context.Context, args []string) error {
 		return benchBackup(ctx, flags, args[1:], binary)
 	case "tls":
 		return benchTLS(ctx, flags, args[1:], binary)
+	case "spec":
+		return benchSpec(ctx, flags, args[1:], binary)
 	case "footprint":
 		window := flags.Duration("window", 2*time.Minute, "measurement duration")
 		if err := flags.Parse(args[1:]); err != nil {
