@@ -84,7 +84,7 @@ func TestWhatReplicasLack(t *testing.T) {
 			c.Servers[0].Answered, c.Last.Replicas = false, c.Last.Replicas[1:]
 		},
 		"could promote n3:6379, which was not in sync when the master was last seen": func(c *Case) {
-			c.Servers[1].ReplID, c.Last.Replicas = "L9", c.Last.Replicas[:1]
+			c.Servers[1].ReplID, c.Servers[1].LinkDownFor, c.Last.Replicas = "L9", -time.Second, c.Last.Replicas[:1]
 		},
 		"could promote n3:6379, which is behind the master's last known offset or is no longer its replica": func(c *Case) { c.Servers[1].Offset = 99 },
 		"cannot promote n3:6379, which is ahead of the replicas that it can promote": func(c *Case) {
@@ -208,7 +208,7 @@ func TestDecide(t *testing.T) {
 		"another lineage":                 {func(c *Case) { c.Servers[0].ReplID = "L9"; onlyN2(c) }, Wait, "no-sentinel", ""},
 		"it follows another":              {func(c *Case) { c.Servers[0].Master = addr("n3"); onlyN2(c) }, Wait, "no-sentinel", ""},
 		"it loads":                        {func(c *Case) { c.Servers[0].Loading = true; onlyN2(c) }, Wait, "no-sentinel", ""},
-		"it was not in sync at the crash": {func(c *Case) { c.Last.Replicas = []fleet.Addr{addr("n3")}; onlyN2(c) }, Wait, "no-sentinel", ""},
+		"it was not in sync at the crash": {func(c *Case) { unlisted(c, -time.Second); onlyN2(c) }, Wait, "no-sentinel", ""},
 		"nobody can be promoted":          {func(c *Case) { promote(c) }, Wait, "no-sentinel", ""},
 		"sentinels reach no majority":     {func(c *Case) { c.Sentinels[0].Usable, c.Sentinels[1].Usable, c.Sentinels[2].Usable = 1, 1, 1 }, Wait, "no-sentinel", ""},
 		"sentinels have stalled":          {func(c *Case) { c.Sentinels[0].Tilt, c.Sentinels[1].Tilt, c.Sentinels[2].Tilt = true, true, true }, Wait, "no-sentinel", ""},
@@ -219,6 +219,45 @@ func TestDecide(t *testing.T) {
 				t.Errorf("got %+v", d)
 			}
 		})
+	}
+}
+
+// unlisted drops n2 from the master's last list of replicas.
+func unlisted(c *Case, linkDownFor time.Duration) {
+	c.Last.Replicas, c.Servers[0].LinkDownFor = []fleet.Addr{addr("n3")}, linkDownFor
+}
+
+// TestReplicaJustRejoined checks crashes at a time when the agent's or the sentinels' view of a replica is outdated.
+func TestReplicaJustRejoined(t *testing.T) {
+	// n3 is ahead, and the sentinels last saw it with priority 0.
+	ahead := func(priority int, eligible bool, age time.Duration) func(*Case) {
+		return func(c *Case) {
+			onlyN2(c)
+			c.Servers[1].Offset, c.Servers[1].Priority = 121, priority
+			know(c, "n3", fence.Known{Offset: 90, InfoAge: age, Eligible: eligible})
+		}
+	}
+	for name, tc := range map[string]struct {
+		edit func(*Case)
+		want Verdict
+	}{
+		"it connected after the last poll":    {func(c *Case) { unlisted(c, 0) }, Ask},
+		"its link ended with the master":      {func(c *Case) { unlisted(c, time.Second); c.SinceEnd = 0 }, Ask},
+		"the exit was some time ago":          {func(c *Case) { unlisted(c, 2*time.Second); c.SinceEnd = time.Second }, Ask},
+		"its link ended earlier":              {func(c *Case) { unlisted(c, 2*time.Second) }, Wait},
+		"it never connected":                  {func(c *Case) { unlisted(c, -time.Second) }, Wait},
+		"it connected, but is behind":         {func(c *Case) { unlisted(c, 0); c.Servers[0].Offset = 99 }, Wait},
+		"its priority would be refreshed":     {ahead(100, true, time.Second+1), Ask},
+		"it would be preferred":               {ahead(1, true, time.Second+1), Ask},
+		"its priority would not be refreshed": {ahead(100, true, time.Second), Wait},
+		"its priority is still 0":             {ahead(0, true, 2*time.Second), Wait},
+		"it would rank after the other":       {ahead(101, true, 2*time.Second), Wait},
+		"the sentinels are not connected":     {ahead(100, false, 2*time.Second), Wait},
+		"the sentinels would refuse":          {func(c *Case) { ahead(100, true, 2*time.Second)(c); promote(c) }, Wait},
+	} {
+		if d := Decide(crash(tc.edit)); d.Verdict != tc.want {
+			t.Errorf("%s: got %+v", name, d)
+		}
 	}
 }
 

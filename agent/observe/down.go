@@ -231,7 +231,10 @@ func sentinelView(node string, self fleet.Addr, info redis.View) fence.SentinelV
 	v.Knows = make(map[fleet.Addr]fence.Known, len(info.Replicas))
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
-		v.Knows[r.Addr] = fence.Known{Priority: r.Priority, Offset: r.Offset, InfoAge: r.InfoAge}
+		raised := *r
+		raised.Priority = 1
+		v.Knows[r.Addr] = fence.Known{Priority: r.Priority, Offset: r.Offset, InfoAge: r.InfoAge,
+			Eligible: raised.Promotable(&info.Master)}
 		if r.Addr == self {
 			v.SelfSilence = r.LastAnswer
 			v.Awaits = awaits(self, &info, r)
