@@ -11,6 +11,7 @@
 //	bench cluster     cluster creation and resharding under load, against redis-cli
 //	bench proxied     failovers and proxy upgrades, with single-address clients
 //	bench proxy       proxy speed and memory, against HAProxy and no proxy
+//	bench proxy-crash the worst of 100 master crashes, through a proxy
 //	bench backup      backup under load, against redis-cli --rdb
 //	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
 //	bench suite       Redis's test suite, run directly and through a proxy
@@ -43,6 +44,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxied [--rounds N] [--only failover,drain,restart,crash,upgrade,move] [--with go-redis,redis-py…] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxy [--only speed,idle,abuse] [--p 1,16] [--conns 1,50,1000] [--op get,set] [--size 64,16384] [--rounds 3] [--window 800ms] [--idle 10000] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench proxy-crash [--crashes 100] [--groups 5] [--net 127.0.0] [--redfleet bin/redfleet]
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench suite [--only unit/multi,unit/type/list…] [--net 127.0.0] [--redfleet bin/redfleet]`
@@ -118,7 +120,7 @@ func run(ctx context.Context, args []string) error {
 		}}
 		err := withMachine(ctx, *binary, func(m *machine) error { return b.run(ctx, m) })
 		return errors.Join(append(missed, err)...)
-	case "proxied", "proxy", "suite":
+	case "proxied", "proxy", "proxy-crash", "suite":
 		network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 		bench, err := proxyBench(flags, args[1:])
 		if err != nil {

@@ -53,7 +53,14 @@ func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult,
 		return r, err
 	}
 	defer client.Close()
-	added, w, err := l.addGroups(ctx, client, groups)
+	added, err := l.addGroups(ctx, client, groups)
+	if err != nil {
+		return r, err
+	}
+	if err := ctxtime.Sleep(ctx, settle); err != nil {
+		return r, err
+	}
+	w, err := records.LoadState(ctx, client, "lab", time.Now(), false)
 	if err != nil {
 		return r, err
 	}
@@ -89,10 +96,11 @@ func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult,
 	return r, err
 }
 
-// addGroups adds n groups, lets them settle, and returns them with the current records.
-func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (added []fleet.GroupSpec, w fleet.State, err error) {
-	if w, err = records.LoadState(ctx, client, "lab", time.Now(), false); err != nil {
-		return nil, w, err
+// addGroups adds n groups and waits until they are verified.
+func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (added []fleet.GroupSpec, err error) {
+	w, err := records.LoadState(ctx, client, "lab", time.Now(), false)
+	if err != nil {
+		return nil, err
 	}
 	for i := 1; i <= n; i++ {
 		g := fleet.GroupSpec{Name: "g" + strconv.Itoa(i), Port: fleet.DefaultPort + i, Sentinel: fleet.SentinelSpec{Port: fleet.DefaultSentinelPort + i}}
@@ -106,24 +114,20 @@ func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (adde
 	spec.Groups = append(spec.Groups, added...)
 	text, err := specfile.SpecText(spec)
 	if err != nil {
-		return nil, w, err
+		return nil, err
 	}
 	path := filepath.Join(l.m.temp, "masters.toml")
 	if err := os.WriteFile(path, text, 0o600); err != nil {
-		return nil, w, err
+		return nil, err
 	}
 	if _, err := l.run(ctx, "apply", path); err != nil {
-		return nil, w, err
+		return nil, err
 	}
 	if err := poll(ctx, 2*time.Second, "all groups are verified", func() error { return l.verified(ctx) }); err != nil {
-		return nil, w, err
+		return nil, err
 	}
 	progress("%d groups are serving", n)
-	if err := ctxtime.Sleep(ctx, settle); err != nil {
-		return nil, w, err
-	}
-	w, err = records.LoadState(ctx, client, "lab", time.Now(), false)
-	return added, w, err
+	return added, nil
 }
 
 // victim is a master to kill, with its replicas.

@@ -17,6 +17,8 @@ func proxyBench(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 	switch flags.Name() {
 	case "proxied":
 		return proxiedFlags(flags, args)
+	case "proxy-crash":
+		return proxyCrashFlags(flags, args)
 	case "proxy":
 		return speedFlags(flags, args)
 	}

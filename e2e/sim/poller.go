@@ -103,6 +103,8 @@ func (s *socket) Read(b []byte) (int, error) {
 
 func (s *socket) Write(b []byte) (int, error) { return s.conn.Write(b) }
 
+func (s *socket) Writev(parts [][]byte) (int, error) { return s.conn.Write(slices.Concat(parts...)) }
+
 func (s *socket) Want(read, write bool) { s.reads, s.writes = read, write }
 
 func (s *socket) Close() {

@@ -22,10 +22,18 @@ type Epoll struct {
 	// buffered holds TLS sockets with buffered input. record is their shared write buffer.
 	buffered map[*tlsSocket]struct{}
 	record   []byte
+	// joined and vectors are shared by all calls to Writev.
+	joined  []byte
+	vectors [64]unix.Iovec
 }
 
-// maxEvents limits the kernel events per Wait.
-const maxEvents = 256
+const (
+	// maxEvents limits the kernel events per Wait.
+	maxEvents = 256
+	// Writev passes parts to the kernel separately if there are minVectors, and the first has minVectorSize. Otherwise
+	// it is faster to join them in a buffer that stays in the CPU cache, up to maxJoinedSize at a time.
+	minVectors, minVectorSize, maxJoinedSize = 32, 2 << 10, 64 << 10
+)
 
 // NewEpoll returns an empty poller.
 func NewEpoll() (*Epoll, error) {
@@ -152,7 +160,41 @@ func (s *socket) Read(b []byte) (int, error) {
 }
 
 func (s *socket) Write(b []byte) (int, error) {
-	switch n, errno := s.transfer(unix.SYS_SENDTO, b, unix.MSG_NOSIGNAL); errno {
+	return writeResult(s.transfer(unix.SYS_SENDTO, b, unix.MSG_NOSIGNAL))
+}
+
+func (s *socket) Writev(parts [][]byte) (int, error) {
+	if len(parts) < minVectors || len(parts[0]) < minVectorSize {
+		return s.Write(s.poller.join(parts))
+	}
+	vectors := s.poller.vectors[:min(len(parts), len(s.poller.vectors))]
+	for i := range vectors {
+		vectors[i].Base = unsafe.SliceData(parts[i])
+		vectors[i].SetLen(len(parts[i]))
+	}
+	message := unix.Msghdr{Iov: &vectors[0]}
+	message.SetIovlen(len(vectors))
+	n, _, errno := unix.RawSyscall(unix.SYS_SENDMSG, uintptr(s.fd), uintptr(unsafe.Pointer(&message)),
+		unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
+	clear(vectors)
+	return writeResult(int(n), errno)
+}
+
+// join returns the concatenation of parts, or at least its first maxJoinedSize bytes. The next call overwrites it.
+func (p *Epoll) join(parts [][]byte) []byte {
+	if len(parts) == 1 || len(parts[0]) >= maxJoinedSize {
+		return parts[0]
+	}
+	b := p.joined[:0]
+	for i := 0; i < len(parts) && len(b) < maxJoinedSize; i++ {
+		b = append(b, parts[i][:min(len(parts[i]), maxJoinedSize-len(b))]...)
+	}
+	p.joined = b
+	return b
+}
+
+func writeResult(n int, errno unix.Errno) (int, error) {
+	switch errno {
 	case 0:
 		return n, nil
 	case unix.EAGAIN, unix.EINTR:

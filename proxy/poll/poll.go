@@ -36,6 +36,8 @@ type Socket interface {
 	// Read returns 0, nil if no data is available. Write may be partial.
 	Read(b []byte) (int, error)
 	Write(b []byte) (int, error)
+	// Writev is like Write for the concatenation of parts. It can be partial even if the kernel has space left.
+	Writev(parts [][]byte) (int, error)
 	Want(read, write bool)
 	// Undelivered reports whether the peer's TCP has yet to acknowledge written data.
 	Undelivered() bool

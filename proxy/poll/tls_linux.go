@@ -175,6 +175,8 @@ func (s *tlsSocket) Write(b []byte) (n int, _ error) {
 	return n, nil
 }
 
+func (s *tlsSocket) Writev(parts [][]byte) (int, error) { return s.Write(s.poller.join(parts)) }
+
 func (s *tlsSocket) Want(read, write bool) { s.reads = read; s.socket.Want(read, write) }
 
 // Close sends close_notify if possible and closes the socket.

@@ -58,7 +58,7 @@ func (r *Relay) cleanUp() {
 // nudge sends an empty line, which has no reply. After a pause, Valkey 9.1 resumes a long pipeline
 // only when more input arrives (hazard E5).
 func (l *link) nudge() {
-	l.out.enqueue(&l.relay.pool, []byte("\r\n"))
+	l.out.enqueue([]byte("\r\n"))
 	l.markDirty()
 }
 

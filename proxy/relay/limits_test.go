@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -69,6 +70,41 @@ func TestLongPipeline(t *testing.T) {
 	c := r.client()
 	c.Send(slices.Repeat([]string{"GET large", "STRLEN " + strings.Repeat("k", 2000)}, 2000)...)
 	c.Gets(slices.Repeat([]string{value, ":0"}, 2000)...)
+}
+
+// TestBurstOfMixedSizes releases more commands at once than a link's socket accepts, so its writes are partial. The
+// second burst reuses the requests of the first.
+func TestBurstOfMixedSizes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{Wait: waittest.Limit})
+	sizes := slices.Repeat([]int{1, 16 << 10, 3000, 100, 100, 64 << 10, 100_000}, 4)
+	clients := make([]*proxytest.Client, 12)
+	for i := range clients {
+		clients[i] = r.client()
+		clients[i].Want("PING", "+PONG")
+	}
+	for burst := range 2 {
+		value := func(client, n int) string {
+			return strings.Repeat(fmt.Sprintf("%d.%d.%d,", burst, client, n), sizes[n]/6+1)[:sizes[n]]
+		}
+		r.routeTo(r.master, relay.Closed)
+		var writers sync.WaitGroup
+		for i, c := range clients {
+			writers.Go(func() {
+				for n := range sizes {
+					_, _ = c.Write(resp.Command("ECHO", value(i, n))) // the next read reveals a failure
+				}
+			})
+		}
+		waittest.For(t, waittest.Limit, "commands are waiting", func() bool { return r.Stats().Buffered > len(clients)*16<<10 })
+		r.routeTo(r.master, relay.Open)
+		for i, c := range clients {
+			for n := range sizes {
+				c.Gets(value(i, n))
+			}
+		}
+		writers.Wait()
+	}
 }
 
 func TestOversizedCommandAndReply(t *testing.T) {

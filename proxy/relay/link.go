@@ -38,16 +38,39 @@ type link struct {
 
 // linkOutput holds the commands that have not been written to the server yet.
 type linkOutput struct {
-	buffer
+	// parts refers to the requests' own bytes, so that a large value is not copied again. size is their total.
+	parts [][]byte
+	size  int
 	// queued and written count bytes since the link was opened.
 	queued, written int
-	// needsLease means that the buffer may be written only while the write lease is valid.
+	// needsLease means that the commands may be written only while the write lease is valid.
 	needsLease bool
 }
 
-func (o *linkOutput) enqueue(p *pool, data []byte) {
-	o.add(p, data)
-	o.queued += len(data)
+// enqueue appends data, which must not change until it has been written.
+func (o *linkOutput) enqueue(data []byte) {
+	o.parts, o.size, o.queued = append(o.parts, data), o.size+len(data), o.queued+len(data)
+}
+
+// writeTo writes until nothing is left, or the socket is full or fails.
+func (o *linkOutput) writeTo(socket poll.Socket) (err error) {
+	for n := 1; n > 0 && o.size > 0 && err == nil; {
+		n, err = socket.Writev(o.parts)
+		o.drop(n)
+	}
+	return err
+}
+
+// drop records that n bytes have been written.
+func (o *linkOutput) drop(n int) {
+	o.size, o.written = o.size-n, o.written+n
+	done := 0
+	for ; done < len(o.parts) && n >= len(o.parts[done]); done++ {
+		n -= len(o.parts[done])
+	}
+	if o.parts = slices.Delete(o.parts, 0, done); n > 0 {
+		o.parts[0] = o.parts[0][n:]
+	}
 }
 
 // linkInput holds a reply that has not been received completely.
@@ -98,7 +121,7 @@ func (l *link) congested() bool { return l.pending >= maxPending || l.out.size >
 func (l *link) busy() bool { return l.tail != nil && (!l.tail.is(blocks) || l.head != l.tail) }
 
 func (l *link) send(r *request) {
-	l.out.enqueue(&l.relay.pool, r.raw)
+	l.out.enqueue(r.raw)
 	r.state, r.link, r.end, r.replies.received, r.nextOnLink = sent, l, l.out.queued, 0, nil
 	if l.tail == nil {
 		l.head = r
@@ -138,8 +161,7 @@ func (l *link) flush() {
 		}
 	}
 	congested := l.congested()
-	n, err := l.out.writeTo(&l.relay.pool, l.socket.Write)
-	if l.out.written += n; err != nil {
+	if err := l.out.writeTo(l.socket); err != nil {
 		for !l.closed && l.read() { // process the replies already received
 		}
 		l.fail(err)
@@ -229,6 +251,9 @@ func (l *link) handleReply(reply []byte) {
 		if l.head, l.pending = r.nextOnLink, l.pending-1; l.head == nil {
 			l.tail = nil
 		}
+		if r.end > l.out.written { // answered early, so the output still refers to r.raw
+			r.raw = slices.Clone(r.raw)
+		}
 	}
 	unusable := r.is(restoresLink) && l.head != r && resp.Failed(reply) && strings.HasPrefix(resp.Text(reply), "NOPERM")
 	switch s := r.session; {
@@ -276,7 +301,7 @@ func (l *link) close() {
 			r.session.handleLostRequest(r, r.end <= l.out.written)
 		}
 	}
-	l.tail, l.out.buffer, l.in.partial = nil, buffer{}, nil
+	l.tail, l.out.parts, l.out.size, l.in.partial = nil, nil, 0, nil
 }
 
 // unregister removes the link from the relay.

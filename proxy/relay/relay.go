@@ -112,6 +112,8 @@ const (
 	retryInterval, cleanupInterval = 20 * time.Millisecond, 100 * time.Millisecond
 	// clientReadSize and linkReadSize are the read sizes in bytes.
 	clientReadSize, linkReadSize = 64 << 10, 256 << 10
+	// maxClientReads limits a client's reads in one round, so that it cannot delay the others for long.
+	maxClientReads = 5
 )
 
 // New returns a relay with no route. The relay owns o.Poller.

@@ -133,16 +133,21 @@ func (s *session) Ready(e poll.Event) {
 		return
 	}
 	s.markDirty()
-	for more := (e.Read || e.Ended) && !s.ended; more; {
-		more = s.read() && e.Ended && !s.closed // read to EOF, so waiting requests see that the client left
+	for reads := 1; (e.Read || e.Ended) && !s.ended && !s.closed; reads++ {
+		// Read a large pipeline in one round. After a hangup, read to EOF, so waiting requests see it.
+		n := s.read()
+		more := n >= clientReadSize/2 && reads < maxClientReads && s.in.backlog.size == 0 && !s.queue.full()
+		if n == 0 || !more && !e.Ended {
+			break
+		}
 	}
 	if e.Broken {
 		s.closeSocket()
 	}
 }
 
-// read reads client input and reports whether there was any.
-func (s *session) read() bool {
+// read reads client input and returns its length.
+func (s *session) read() int {
 	all, begun := s.relay.scratch.readBuffer(), 0
 	if len(s.in.data) <= chunkSize && s.in.backlog.size == 0 {
 		begun = len(s.in.data)
@@ -154,7 +159,7 @@ func (s *session) read() bool {
 	}
 	switch {
 	case n == 0:
-		return false
+		return 0
 	case s.closing, !s.Spoke && !s.detectTLS(input[:n]):
 	case len(s.in.data) > begun || s.in.backlog.size > 0:
 		s.in.backlog.add(&s.relay.pool, input[:n])
@@ -166,7 +171,7 @@ func (s *session) read() bool {
 		s.in.data = s.relay.pool.saveRemainder(&s.in.chunk, s.in.data)
 	}
 	s.Spoke = true
-	return true
+	return n
 }
 
 // endInput records that the client has left, and decides whether its waiting commands may still run.
