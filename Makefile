@@ -206,7 +206,7 @@ sim-bugs: ## check that the simulation finds every planted bug
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-backup bench-tls ## all benchmarks; docs/reference/benchmarks.md lists the single bench-* targets
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-backup bench-tls ## all benchmarks; docs/reference/benchmarks.md lists the single bench-* targets
 
 .PHONY: bench-bringup
 bench-bringup: deps build # bring-up and failover times, compared with a manual setup
@@ -239,9 +239,13 @@ bench-cluster: deps build # creating a cluster and moving 4,096 slots, compared 
 	go run ./e2e/bench cluster
 
 .PHONY: bench-proxy
-bench-proxy: deps build # the proxy compared with HAProxy and no proxy; with 10,000 idle connections; with misbehaving clients
+bench-proxy: deps build # the proxy compared with HAProxy and no proxy; with 10,000 idle connections; with misbehaving clients; select with FLAGS="--only speed --conns 50"
 	@.ci/install clients
-	go run ./e2e/bench proxy
+	go run ./e2e/bench proxy $(FLAGS)
+
+.PHONY: bench-proxy-crash
+bench-proxy-crash: deps build # the worst of 100 master crashes, through a proxy
+	go run ./e2e/bench proxy-crash
 
 .PHONY: bench-backup
 bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impact on clients, compared with redis-cli --rdb

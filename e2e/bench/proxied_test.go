@@ -13,6 +13,29 @@ func TestTally(t *testing.T) {
 	}
 }
 
+// TestSpeedGoals checks which results fail `make bench-proxy`.
+func TestSpeedGoals(t *testing.T) {
+	result := func(name string, rates ...float64) *endpointResult {
+		return &endpointResult{endpoint: &endpoint{name: name}, rates: rates}
+	}
+	direct, haproxy := result("direct", 100, 200, 100), result("haproxy", 50, 100, 50)
+	plain, pipelined := speedCase{pipeline: 1, conns: 50, size: 64}, speedCase{pipeline: 16, conns: 50, size: 64}
+	for _, c := range []struct {
+		load speedCase
+		ours *endpointResult
+		want string
+	}{
+		{plain, result("", 90, 180, 10), ""},
+		{plain, result("", 89, 170, 100), "0.890 × direct"},
+		{pipelined, result("", 50, 100, 10), ""},
+		{pipelined, result("", 49, 90, 100), "0.980 × haproxy"},
+	} {
+		if err := c.load.judge(direct, haproxy, c.ours); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v: got %v, want %q", c.ours.rates, err, c.want)
+		}
+	}
+}
+
 // TestProxiedGoals checks which results fail `make e2e-proxy`.
 func TestProxiedGoals(t *testing.T) {
 	quick, slow := proxiedObservation{observation: observation{gap: 400 * time.Millisecond}}, proxiedObservation{observation: observation{gap: 600 * time.Millisecond}}

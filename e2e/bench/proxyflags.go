@@ -60,11 +60,12 @@ func proxiedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *ma
 }
 
 func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
-	b := speedBench{print: func(line string) { fmt.Println(line) }}
+	var missed []error
+	b := speedBench{print: func(line string) { fmt.Println(line) }, missed: func(err error) { missed = append(missed, err) }}
 	flags.StringVar(&b.only, "only", "", "comma-separated parts (default all)")
 	flags.StringVar(&b.ops, "op", "", "get or set (default both)")
-	flags.IntVar(&b.rounds, "rounds", 3, "rounds for each endpoint and load")
-	flags.DurationVar(&b.window, "window", 800*time.Millisecond, "duration of each round")
+	flags.IntVar(&b.rounds, "rounds", 5, "rounds for each endpoint and load")
+	flags.DurationVar(&b.window, "window", 250*time.Millisecond, "duration of each round")
 	flags.IntVar(&b.idle, "idle", 10_000, "number of idle connections")
 	pipelines := flags.String("p", "1,16", "pipeline depths")
 	conns := flags.String("conns", "1,50,1000", "connection counts")
@@ -79,7 +80,10 @@ func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 	b.pipelines, errs[0] = parseSizes("--p", *pipelines, 1, 1000)
 	b.conns, errs[1] = parseSizes("--conns", *conns, 1, 9000)
 	b.sizes, errs[2] = parseSizes("--size", *sizes, 1, largeSize)
-	return b.run, errors.Join(append(errs[:], known("--only", b.only, speedParts()), known("--op", b.ops, speedOps()))...)
+	return func(ctx context.Context, m *machine) error {
+		err := b.run(ctx, m)
+		return errors.Join(append(missed, err)...)
+	}, errors.Join(append(errs[:], known("--only", b.only, speedParts()), known("--op", b.ops, speedOps()))...)
 }
 
 // known returns an error if a comma-separated list has an item that is not in names.

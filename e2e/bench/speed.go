@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +20,12 @@ type speedBench struct {
 	window time.Duration
 	idle   int
 	print  func(line string)
+	// missed, if set, receives each target that a load misses.
+	missed func(error)
 }
+
+// Targets for the proxy's rate: of HAProxy's under any load, and of the server's with many plain clients.
+const minHAProxyRatio, minDirectRatio = 1.0, 0.9
 
 func speedParts() []string { return []string{"speed", "idle", "abuse"} }
 
@@ -85,6 +91,9 @@ func (b speedBench) speed(ctx context.Context, s *standalone) error {
 					return fmt.Errorf("%+v: %w", c, err)
 				}
 				b.print(c.line(ways[0], ways[1], ways[2]))
+				if err := c.judge(ways[0], ways[1], ways[2]); err != nil && b.missed != nil {
+					b.missed(err)
+				}
 			}
 			return nil
 		})
@@ -140,15 +149,35 @@ func (w *endpointResult) measure(ctx context.Context, password string, c speedCa
 	})
 }
 
-func (w *endpointResult) rate() float64 {
-	s := slices.Sorted(slices.Values(w.rates))
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
+func (w *endpointResult) rate() float64 { return median(w.rates) }
+
+// ratioTo returns the median of the rounds' ratios, which a change in the host's speed affects less than the rates.
+func (w *endpointResult) ratioTo(other *endpointResult) float64 {
+	ratios := slices.Clone(w.rates)
+	for round := range ratios {
+		ratios[round] /= other.rates[round]
+	}
+	return median(ratios)
+}
+
+// judge returns an error if the proxy misses a target.
+func (c speedCase) judge(direct, haproxy, ours *endpointResult) error {
+	check := func(other *endpointResult, target float64) error {
+		if ratio := ours.ratioTo(other); ratio < target {
+			return fmt.Errorf("%+v: %.3f × %s (target %.1f)", c, ratio, other.name, target)
+		}
+		return nil
+	}
+	if c.pipeline == 1 && c.conns == 50 && c.size == 64 {
+		return errors.Join(check(haproxy, minHAProxyRatio), check(direct, minDirectRatio))
+	}
+	return check(haproxy, minHAProxyRatio)
 }
 
 func (c speedCase) line(direct, haproxy, ours *endpointResult) string {
 	line := fmt.Sprintf("proxy p=%d conns=%d op=%s size=%d direct_rps=%.0f haproxy_rps=%.0f redfleet_rps=%.0f ratio_direct=%.2f ratio_haproxy=%.2f p99_us=%d",
 		c.pipeline, c.conns, c.op, c.size, direct.rate(), haproxy.rate(), ours.rate(),
-		ours.rate()/direct.rate(), ours.rate()/haproxy.rate(), median(ours.p99).Microseconds())
+		ours.ratioTo(direct), ours.ratioTo(haproxy), median(ours.p99).Microseconds())
 	for _, w := range []*endpointResult{direct, haproxy, ours} {
 		line += fmt.Sprintf(" %[1]s_p50_us=%[2]d %[1]s_p99_us=%[3]d", w.name, median(w.p50).Microseconds(), median(w.p99).Microseconds())
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // median returns the middle value, the mean of the middle two, or 0 if values is empty.
-func median(values []time.Duration) time.Duration {
+func median[T time.Duration | float64](values []T) T {
 	if len(values) == 0 {
 		return 0
 	}
