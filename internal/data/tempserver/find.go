@@ -81,7 +81,11 @@ func (in *Input) findGiven(ctx context.Context, given string) ([]Files, error) {
 	if given == Stdin {
 		return in.findPacked(ctx, location{path: Stdin, name: "standard input"})
 	}
-	if _, err := os.Stat(given); err != nil {
+	if _, err := os.Stat(given); errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w on this host; pass --from the path of an RDB file, an AOF directory or a mounted "+
+			"backup store, or pipe in a file from another host: ssh HOST cat FILE | redfleet restore GROUP --from -",
+			given, errors.Unwrap(err))
+	} else if err != nil {
 		return nil, err
 	}
 	path, err := filepath.Abs(given)
