@@ -243,11 +243,12 @@ func (p *attempt) copyAll(ctx context.Context) error {
 		return err
 	}
 	p.Progress(fmt.Sprintf("copying %d keys from %s", all.Keys, p.From))
-	toldAt := time.Now()
+	began := time.Now()
+	toldAt := began
 	_, err = keycopy.Copy(ctx, p.from, p.to, func(done keycopy.Done) {
 		if time.Since(toldAt) >= progressInterval {
 			toldAt = time.Now()
-			p.Progress(fmt.Sprintf("copied %d of about %d keys", done.Keys, all.Keys))
+			p.Progress("copied " + keycopy.Pace(done.Keys, all.Keys, time.Since(began)))
 		}
 	})
 	if err != nil {

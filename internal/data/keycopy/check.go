@@ -203,13 +203,14 @@ func (s *Side) checkPayloadSizes(ctx context.Context, longest int64) error {
 		})
 	}
 	return runBatches(ctx, suspects, func(ctx context.Context, b batch) error {
-		values, err := b.read(ctx)
-		for i, v := range values {
-			if n := int64(len(v.payload)); n > longest {
-				return fmt.Errorf("the value of %s has %d bytes, but the target accepts at most %d per command: raise "+
-					"proto-max-bulk-len and client-query-buffer-limit in its config", Key{b.db, b.names[i]}, n, longest)
+		return b.readParts(ctx, func(l loaded) error {
+			for i, v := range l.values {
+				if n := int64(len(v.payload)); n > longest {
+					return fmt.Errorf("the value of %s has %d bytes, but the target accepts at most %d per command: raise "+
+						"proto-max-bulk-len and client-query-buffer-limit in its config", Key{l.db, l.names[i]}, n, longest)
+				}
 			}
-		}
-		return err
+			return nil
+		})
 	})
 }

@@ -52,7 +52,7 @@ func (d Diff) Differing() int64 { return d.Missing + d.Extra + d.Other }
 func (d *Diff) Add(more Diff) {
 	d.Equal, d.Missing, d.Extra, d.Other = d.Equal+more.Equal, d.Missing+more.Missing, d.Extra+more.Extra, d.Other+more.Other
 	d.Uncompared += more.Uncompared
-	d.Keys = append(d.Keys, more.Keys[:min(len(more.Keys), maxNamed-len(d.Keys))]...)
+	d.Keys = append(d.Keys, more.Keys[:min(len(more.Keys), max(maxNamed-len(d.Keys), 0))]...)
 }
 
 // String returns the counts and a few example keys.
@@ -88,56 +88,56 @@ func (d *Diff) note(k Key, how string) {
 	default:
 		d.Other++
 	}
+	k.Name = strings.Clone(k.Name) // it can share its memory with the value
 	d.Keys = append(d.Keys, Difference{k, how})
 }
 
 // Compare compares all keys in the slots that both sides cover.
 func Compare(ctx context.Context, a, b *Side) (Diff, error) {
-	d, err := gather(ctx, a, b, batch.compare)
-	if err != nil {
-		return d, err
-	}
-	extra, err := gather(ctx, b, a, batch.extra)
-	d.Add(extra)
-	return d, err
+	return Subset(nil).Compare(ctx, a, b, nil)
 }
 
-// Within looks up each key of a in b, to find what replacing a with b could lose. A key that cannot
-// be compared therefore counts as different. Slots that b does not cover are skipped.
-func Within(ctx context.Context, a, b *Side) (Diff, error) {
-	d, err := gather(ctx, a, b, batch.compare)
-	d.Other, d.Uncompared = d.Other+d.Uncompared, 0
-	return d, err
+// tally adds up the results of concurrent comparisons.
+type tally struct {
+	progress func(keys int64)
+
+	mu  sync.Mutex
+	all Diff
 }
 
-// gather splits each batch by the other side's shards, and adds up what compare finds.
-func gather(ctx context.Context, side, other *Side, compare func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
-	var mu sync.Mutex
-	served := func(ctx context.Context, take func(batch) error) error {
-		return side.walkAll(ctx, func(b batch) error {
-			b.names = slices.DeleteFunc(b.names, func(name string) bool { return other.shardOf(name) == nil })
-			return take(b)
-		})
+func (t *tally) add(d Diff) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.all.Add(d); t.progress != nil {
+		t.progress(t.all.Equal + t.all.Differing() + t.all.Uncompared)
 	}
-	err = runBatches(ctx, served, func(ctx context.Context, b batch) error {
+}
+
+func (t *tally) result() Diff {
+	slices.SortFunc(t.all.Keys, func(a, b Difference) int { return strings.Compare(a.Key.Name, b.Key.Name) })
+	return t.all
+}
+
+// gather splits the selected keys on the servers of side by the other side's shards, and adds up what compare finds.
+func (t *tally) gather(ctx context.Context, side, other *Side, in Subset,
+	compare func(batch, context.Context, *shard) (Diff, error),
+) error {
+	return runBatches(ctx, side.walkAll, func(ctx context.Context, b batch) error {
 		names := map[*shard][]string{}
 		for _, name := range b.names {
-			sh := other.shardOf(name)
-			names[sh] = append(names[sh], name)
+			if sh := other.shardOf(name); sh != nil && (in == nil || in(Key{b.db, name})) {
+				names[sh] = append(names[sh], name)
+			}
 		}
 		for sh, own := range names {
 			d, err := compare(batch{b.from, b.db, own}, ctx, sh)
 			if err != nil {
 				return err
 			}
-			mu.Lock()
-			all.Add(d)
-			mu.Unlock()
+			t.add(d)
 		}
 		return nil
 	})
-	slices.SortFunc(all.Keys, func(a, b Difference) int { return strings.Compare(a.Key.Name, b.Key.Name) })
-	return all, err
 }
 
 // lacksDatabase reports whether the server has no database db.
@@ -155,19 +155,15 @@ func (b batch) readFrom(ctx context.Context, other *shard) ([]value, error) {
 
 func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
 	if !other.lacksDatabase(ctx, b.db) {
-		commands := make([]command, len(b.names))
-		for i, name := range b.names {
-			commands[i] = command{"EXISTS", name}
-		}
-		replies, err := other.pipeline(ctx, b.db, commands...)
+		replies, err := batch{other, b.db, b.names}.askEach(ctx, "EXISTS")
 		if err != nil {
 			return d, err
 		}
 		var lacking []string
 		for i, r := range replies {
-			if n, err := r.Int64(); err != nil {
+			if err := r.err(); err != nil {
 				return d, other.wrapError(ctx, "EXISTS", err)
-			} else if n == 0 {
+			} else if r.number == 0 {
 				lacking = append(lacking, b.names[i])
 			}
 		}
@@ -187,8 +183,21 @@ func (v value) expiresSoon(now time.Time) bool {
 }
 
 func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
-	here, err := b.read(ctx)
-	if err != nil {
+	err = b.readParts(ctx, func(l loaded) error {
+		part, err := l.compareWith(ctx, other, b.from.contents)
+		d.Add(part)
+		return err
+	})
+	return d, err
+}
+
+// contentReader reads the values of some keys as commands return them.
+type contentReader func(ctx context.Context, db int, keys []mismatch) ([]content, error)
+
+// compareWith compares the keys with those of other. contents reads the values of l.
+func (l loaded) compareWith(ctx context.Context, other *shard, contents contentReader) (d Diff, err error) {
+	b, err := l.withoutEqualStrings(ctx, other)
+	if d.Equal = int64(len(l.names) - len(b.names)); err != nil || len(b.names) == 0 {
 		return d, err
 	}
 	there, err := b.readFrom(ctx, other)
@@ -201,7 +210,7 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 	}
 	var doubtful []mismatch
 	for i, name := range b.names {
-		k, v, w := Key{b.db, name}, here[i], there[i]
+		k, v, w := Key{b.db, name}, b.values[i], there[i]
 		switch {
 		case v.payload == "" && (w.payload == "" || w.expiresSoon(now)), w.payload == "" && v.expiresSoon(now):
 		case w.payload == "" && v.hasFieldExpiry():
@@ -220,14 +229,14 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 			doubtful = append(doubtful, mismatch{name, v.hasFieldExpiry() || w.hasFieldExpiry(), v.expires, OtherValue})
 		}
 	}
-	resolved, err := b.resolve(ctx, other, doubtful)
+	resolved, err := b.resolve(ctx, other, contents, doubtful)
 	d.Add(resolved)
 	return d, err
 }
 
 // resolve compares the keys whose payloads differ by what commands return for them.
-func (b batch) resolve(ctx context.Context, other *shard, keys []mismatch) (d Diff, err error) {
-	ours, err := b.from.contents(ctx, b.db, keys)
+func (b batch) resolve(ctx context.Context, other *shard, contents contentReader, keys []mismatch) (d Diff, err error) {
+	ours, err := contents(ctx, b.db, keys)
 	if err != nil {
 		return d, err
 	}

@@ -3,6 +3,8 @@ package keycopy
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,13 @@ type Done struct {
 	Keys, Bytes, Gone int64
 }
 
+// Pace describes a pass over about total keys that has reached done after elapsed.
+func Pace(done, total int64, elapsed time.Duration) string {
+	rate := float64(max(done, 1)) / max(elapsed, time.Millisecond).Seconds()
+	left := time.Duration(float64(max(total-done, 0))/rate+0.5) * time.Second
+	return fmt.Sprintf("%d of about %d keys (%.0f keys/s, %s left)", done, total, rate, left)
+}
+
 // Copy copies the function libraries and the keys of all databases, with absolute expiry times. It
 // overwrites existing keys and keeps the target's other keys. progress may be nil and is never
 // called concurrently.
@@ -24,91 +33,130 @@ func Copy(ctx context.Context, from, to *Side, progress func(Done)) (Done, error
 	if err := copyFunctions(ctx, from, to, false); err != nil {
 		return Done{}, err
 	}
-	return transfer(ctx, from.walkAll, to, progress)
+	t := transfer{to: to, progress: progress}
+	err := runBatches(ctx, from.walkAll, t.copyBatch)
+	if err == nil {
+		err = from.runSnapshot(ctx, t.write)
+	}
+	return t.done, err
 }
 
 // CopyKeys copies the given keys. Keys absent from the source are deleted at the target.
 func CopyKeys(ctx context.Context, from, to *Side, keys []Key) (Done, error) {
-	return transfer(ctx, from.walkKeys(keys), to, nil)
+	t := transfer{to: to}
+	err := runBatches(ctx, from.walkKeys(keys), t.copyBatch)
+	return t.done, err
 }
 
-func transfer(ctx context.Context, w walk, to *Side, progress func(Done)) (done Done, err error) {
-	var mu sync.Mutex
-	err = runBatches(ctx, w, func(ctx context.Context, b batch) error {
-		values, err := b.read(ctx)
-		if err != nil {
-			return err
-		}
-		if err := to.write(ctx, b, values); err != nil {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		for _, v := range values {
-			if v.payload == "" {
-				done.Gone++
-			} else {
-				done.Keys, done.Bytes = done.Keys+1, done.Bytes+int64(len(v.payload))
-			}
-		}
-		if progress != nil {
-			progress(done)
-		}
-		return nil
-	})
-	return done, err
+// transfer writes batches to a target, and counts them.
+type transfer struct {
+	to       *Side
+	progress func(Done)
+
+	mu   sync.Mutex
+	done Done
 }
 
-func (s *Side) write(ctx context.Context, b batch, values []value) error {
-	commands, bytes := map[*shard][]command{}, map[*shard]int{}
-	for i, name := range b.names {
-		sh := s.shardOf(name)
-		if sh == nil {
-			return fmt.Errorf("%w: no target master owns the slot of %s", ErrChanged, Key{b.db, name})
-		}
-		c := command{"UNLINK", name}
-		if v := values[i]; v.payload != "" {
-			c = command{"RESTORE", name, v.expires, sh.convert(b.from, v.payload), "REPLACE", "ABSTTL"}
-		}
-		commands[sh], bytes[sh] = append(commands[sh], c), bytes[sh]+len(name)+len(values[i].payload)+commandBytes
+func (t *transfer) copyBatch(ctx context.Context, b batch) error {
+	return b.readParts(ctx, func(l loaded) error { return t.write(ctx, l) })
+}
+
+func (t *transfer) write(ctx context.Context, l loaded) error {
+	parts := l.byShard(t.to)
+	if lost := parts[nil]; lost != nil {
+		return fmt.Errorf("%w: no target master owns the slot of %s", ErrChanged, Key{l.db, lost.names[0]})
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	for sh, own := range commands {
-		g.Go(func() error { return sh.write(ctx, b, own, bytes[sh]) })
+	for sh, own := range parts {
+		g.Go(func() error { return sh.write(ctx, *own) })
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, v := range l.values {
+		if v.payload == "" {
+			t.done.Gone++
+		} else {
+			t.done.Keys, t.done.Bytes = t.done.Keys+1, t.done.Bytes+int64(len(v.payload))
+		}
+	}
+	if t.progress != nil {
+		t.progress(t.done)
+	}
+	return nil
 }
 
-func (sh *shard) write(ctx context.Context, b batch, commands []command, bytes int) error {
-	writes, replicas := len(commands), sh.pace.due(bytes)
-	if replicas > 0 {
-		commands = append(commands, command{"WAIT", replicas, paceWait.Milliseconds()})
+// written is a command of a request, and the index of its first key.
+type written struct {
+	command string
+	key     int
+}
+
+// writeRequest returns the commands that give the keys their values on the server.
+func (sh *shard) writeRequest(l loaded) (r request, commands []written) {
+	size := 0
+	for i, name := range l.names {
+		size += len(name) + len(l.values[i].payload) + commandBytes
 	}
-	replies, err := sh.pipeline(ctx, b.db, commands...)
+	r.bytes = make([]byte, 0, size)
+	var pairs []string
+	var paired []int
+	for i, name := range l.names {
+		v := l.values[i]
+		if v.expires == 0 {
+			if text, short := v.shortString(name); short {
+				pairs, paired = append(pairs, name, text), append(paired, i)
+				continue
+			}
+		}
+		if v.payload == "" {
+			commands = append(commands, written{"UNLINK", i})
+			r.add("UNLINK", name)
+			continue
+		}
+		commands = append(commands, written{"RESTORE", i})
+		r.add("RESTORE", name, strconv.FormatInt(v.expires, 10), sh.convert(l.from, v.payload), "REPLACE", "ABSTTL")
+	}
+	for some := range slices.Chunk(pairs, 2*sh.keysPerCommand()) {
+		commands, paired = append(commands, written{"MSET", paired[0]}), paired[len(some)/2:]
+		r.add("MSET", some...)
+	}
+	return r, commands
+}
+
+func (sh *shard) write(ctx context.Context, l loaded) error {
+	r, commands := sh.writeRequest(l)
+	replicas := sh.pace.due(len(r.bytes))
+	if replicas > 0 {
+		r.add("WAIT", strconv.FormatInt(replicas, 10), strconv.FormatInt(paceWait.Milliseconds(), 10))
+	}
+	replies, err := sh.exchange(ctx, l.db, r)
 	if err != nil {
 		return err
 	}
-	for i, r := range replies[:writes] {
-		switch err := r.Err(); {
+	for i, c := range commands {
+		switch err, key := replies[i].err(), (Key{l.db, l.names[c.key]}); {
 		case err == nil:
-		case refusedAsNewer(err) && !sh.converts[b.from]:
-			return newerFormatError(b.from, sh)
+		case refusedAsNewer(err) && !sh.converts[l.from]:
+			return newerFormatError(l.from, sh)
 		case refusedAsUnreadable(err):
-			return sh.rejectedKey(ctx, b.from, Key{b.db, commands[i][1].(string)}, commands[i][3].(string))
+			return sh.rejectedKey(ctx, l.from, key, l.values[c.key].payload)
 		default:
-			return sh.wrapError(ctx, fmt.Sprint(commands[i][0], " of ", Key{b.db, commands[i][1].(string)}), err)
+			return sh.wrapError(ctx, fmt.Sprint(c.command, " of ", key), err)
 		}
 	}
 	if replicas > 0 {
-		if reached, err := replies[writes].Int64(); err == nil && reached < replicas {
-			sh.pace.replicas.Store(reached)
+		if reached := replies[len(commands)]; reached.err() == nil && reached.number < replicas {
+			sh.pace.replicas.Store(reached.number)
 		}
 	}
 	return nil
 }
 
 const (
-	// commandBytes is the approximate overhead of a RESTORE in the replication stream.
+	// commandBytes is the approximate overhead of a RESTORE.
 	commandBytes = 80
 	// paceBytes is the amount written between WAITs: a quarter of the default soft limit of a
 	// replica's output buffer.

@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // A DUMP payload is a type byte, the value, and a footer with the RDB version and a checksum. The type byte alone
@@ -22,6 +22,9 @@ const (
 	lastSharedType     = 21
 )
 
+// noChecksum ends a payload whose checksum is computed only if it is sent.
+const noChecksum = "\x00\x00\x00\x00\x00\x00\x00\x00"
+
 func versionOf(payload string) uint16 {
 	return binary.LittleEndian.Uint16([]byte(payload[len(payload)-footer:]))
 }
@@ -29,8 +32,7 @@ func versionOf(payload string) uint16 {
 // withFooter appends a version and the checksum to a type byte and value.
 func (sh *shard) withFooter(value string, version uint16) string {
 	payload := binary.LittleEndian.AppendUint16(append(make([]byte, 0, len(value)+footer), value...), version)
-	// Redis uses CRC-64/Jones without the inversions that Go applies.
-	return string(binary.LittleEndian.AppendUint64(payload, ^crc64.Update(^uint64(0), sh.crc, payload)))
+	return string(binary.LittleEndian.AppendUint64(payload, rdb.Checksum(0, sh.crc, payload)))
 }
 
 // isForeign reports whether a version exists only in the engine that the server does not run.
@@ -39,13 +41,16 @@ func (sh *shard) isForeign(version uint16) bool {
 	return version > lastSharedVersion && isValkey != (version >= firstValkeyVersion)
 }
 
-// convert relabels a payload from a source whose version the server rejects. The server still rejects a type that it
-// does not know. A type that it could mistake for one of its own keeps its version.
+// convert makes a payload ready for the server. It relabels one from a source whose version the server rejects. The
+// server still rejects a type that it does not know. A type that it could mistake for one of its own keeps its version.
 func (sh *shard) convert(from *shard, payload string) string {
-	if !sh.converts[from] || payload[0] > lastSharedType && sh.isForeign(versionOf(payload)) {
+	version := versionOf(payload)
+	if sh.converts[from] && (payload[0] <= lastSharedType || !sh.isForeign(version)) {
+		version = portableVersion
+	} else if !strings.HasSuffix(payload, noChecksum) {
 		return payload
 	}
-	return sh.withFooter(payload[:len(payload)-footer], portableVersion)
+	return sh.withFooter(payload[:len(payload)-footer], version)
 }
 
 // format returns the RDB version of a small sample key's payload, or 0 if the server is empty.

@@ -304,6 +304,31 @@ func TestMarkClearClaim(t *testing.T) {
 	waittest.For(t, waittest.Limit, "the claim ends with its side", func() bool { return second.Claim(ctx, "two") == nil })
 }
 
+// TestCopyAfterIdleTimeout checks that a connection which the server has closed meanwhile is not taken for a failover.
+func TestCopyAfterIdleTimeout(t *testing.T) {
+	t.Parallel()
+	a, b := start(t), start(t)
+	a.Do("SET", "k", 1)
+	from, to := a.side(t), b.side(t)
+	copyAll(t, from, to)
+	a.Do("CLIENT", "KILL", "TYPE", "normal")
+	a.Do("SET", "k", 2)
+	time.Sleep(recheckAfter)
+	if _, err := CopyKeys(t.Context(), from, to, []Key{{Name: "k"}}); err != nil || b.Do("GET", "k") != "2" {
+		t.Error(err)
+	}
+}
+
+func TestPace(t *testing.T) {
+	for done, want := range map[int64]string{
+		400: "400 of about 30000 keys (200 keys/s, 2m28s left)", 30002: "30002 of about 30000 keys (15001 keys/s, 0s left)",
+	} {
+		if got := Pace(done, 30000, 2*time.Second); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestCut(t *testing.T) {
 	got := splitBySize(strings.Fields("a b c d e"), []int64{1, batchBytes - 1, 1, 10 * batchBytes, 1})
 	if diff := cmp.Diff([][]string{{"a", "b"}, {"c"}, {"d"}, {"e"}}, got); diff != "" {

@@ -25,15 +25,22 @@ const (
 // would send the rest of a pipeline to the wrong database.
 type link struct {
 	server Server
+	// open ends when the link is closed.
+	open context.Context
+	end  context.CancelFunc
 
 	mu      sync.Mutex
 	clients map[int]*goredis.Client
-	closed  bool
+	idle    map[int][]*bulkConn
 }
 
 type command []any
 
-func newLink(s Server) *link { return &link{server: s, clients: map[int]*goredis.Client{}} }
+func newLink(s Server) *link {
+	l := &link{server: s, clients: map[int]*goredis.Client{}, idle: map[int][]*bulkConn{}}
+	l.open, l.end = context.WithCancel(context.Background())
+	return l
+}
 
 func (l *link) client(db int) *goredis.Client {
 	l.mu.Lock()
@@ -49,7 +56,7 @@ func (l *link) client(db int) *goredis.Client {
 				return nil
 			},
 		})
-		if l.closed {
+		if l.open.Err() != nil {
 			_ = l.clients[db].Close()
 		}
 	}
@@ -88,9 +95,14 @@ func (c failedConn) Write([]byte) (int, error) { return 0, c.err }
 func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed = true
+	l.end()
 	for _, c := range l.clients {
 		_ = c.Close()
+	}
+	for _, idle := range l.idle {
+		for _, c := range idle {
+			_ = c.Close()
+		}
 	}
 }
 

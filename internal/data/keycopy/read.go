@@ -2,13 +2,11 @@ package keycopy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
-	goredis "github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -82,11 +80,10 @@ func (s *Side) walkKeys(keys []Key) walk {
 	}
 }
 
-// runBatches splits the batches of w by batchBytes and processes them concurrently. Very large values are
-// processed one at a time, because several together could block a master until it is marked down.
+// runBatches processes the batches of w concurrently.
 func runBatches(ctx context.Context, w walk, work func(context.Context, batch) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	batches, room := make(chan batch, workers), semaphore.NewWeighted(workers*batchBytes)
+	batches := make(chan batch, workers)
 	g.Go(func() error {
 		defer close(batches)
 		return w(ctx, func(b batch) error {
@@ -101,20 +98,8 @@ func runBatches(ctx context.Context, w walk, work func(context.Context, batch) e
 	for range workers {
 		g.Go(func() error {
 			for b := range batches {
-				sizes, err := b.sizes(ctx)
-				if err != nil {
+				if err := work(ctx, b); err != nil {
 					return err
-				}
-				for _, names := range splitBySize(b.names, sizes) {
-					size := min(sizes[0], workers*batchBytes) // a large value is alone in its part
-					if err := room.Acquire(ctx, size); err != nil {
-						return err
-					}
-					err := work(ctx, batch{b.from, b.db, names})
-					if room.Release(size); err != nil {
-						return err
-					}
-					sizes = sizes[len(names):]
 				}
 			}
 			return nil
@@ -123,16 +108,67 @@ func runBatches(ctx context.Context, w walk, work func(context.Context, batch) e
 	return g.Wait()
 }
 
+// eachPart splits the batch by batchBytes, and calls work for each part in order.
+func (b batch) eachPart(ctx context.Context, work func(part batch, sizes []int64) error) error {
+	sizes, err := b.sizes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, names := range splitBySize(b.names, sizes) {
+		release, err := b.from.reserve(ctx, sizes[0]) // a large value is alone in its part
+		if err != nil {
+			return err
+		}
+		err = work(batch{b.from, b.db, names}, sizes[:len(names)])
+		if release(); err != nil {
+			return err
+		}
+		sizes = sizes[len(names):]
+	}
+	return nil
+}
+
+// reserve waits until size bytes may be processed. Very large values are processed one at a time, because several
+// together could block a master until it is marked down.
+func (sh *shard) reserve(ctx context.Context, size int64) (release func(), _ error) {
+	size = min(size, workers*batchBytes)
+	if sh.room.Acquire(ctx, size) != nil {
+		return nil, context.Cause(ctx)
+	}
+	return func() { sh.room.Release(size) }, nil
+}
+
+// readParts reads the batch's values, and calls work for each part of at most batchBytes.
+func (b batch) readParts(ctx context.Context, work func(loaded) error) error {
+	return b.eachPart(ctx, func(part batch, sizes []int64) error {
+		values, err := part.readSmallStrings(ctx, sizes)
+		if err != nil {
+			return err
+		}
+		var at []int
+		others := batch{from: b.from, db: b.db}
+		for i, v := range values {
+			if v.payload == "" {
+				at, others.names = append(at, i), append(others.names, part.names[i])
+			}
+		}
+		dumped, err := others.read(ctx)
+		if err != nil {
+			return err
+		}
+		for n, i := range at {
+			values[i] = dumped[n]
+		}
+		return work(loaded{part, values})
+	})
+}
+
 // sizes returns each key's estimated size in bytes, or 0 for a missing key.
 func (b batch) sizes(ctx context.Context) ([]int64, error) {
-	commands := make([]command, len(b.names))
-	for i, name := range b.names {
-		commands[i] = command{"MEMORY", "USAGE", name}
-	}
-	replies, err := b.from.pipeline(ctx, b.db, commands...)
+	replies, err := b.askEach(ctx, "MEMORY", "USAGE")
 	sizes := make([]int64, len(replies))
 	for i, r := range replies {
-		if sizes[i], _ = r.Val().(int64); r.Err() != nil && !errors.Is(r.Err(), goredis.Nil) {
+		if sizes[i] = max(r.number, 0); r.err() != nil {
 			sizes[i] = unknownSize
 		}
 	}
@@ -164,45 +200,93 @@ type value struct {
 // footer is the length of a payload's two-byte RDB version and checksum.
 const footer = 10
 
-func (b batch) read(ctx context.Context) ([]value, error) {
-	each := 3
-	if b.from.absolute {
-		each = 2
+// loaded is a batch with its values.
+type loaded struct {
+	batch
+	values []value
+}
+
+func (l *loaded) add(name string, v value) {
+	l.names, l.values = append(l.names, name), append(l.values, v)
+}
+
+// byShard divides the keys among the shards of a side. Those that no shard serves are under nil.
+func (l loaded) byShard(s *Side) map[*shard]*loaded {
+	parts := map[*shard]*loaded{}
+	if sh := s.onlyShard(); sh != nil {
+		parts[sh] = &l
+		return parts
 	}
-	commands := make([]command, 0, each*len(b.names))
+	for i, name := range l.names {
+		sh := s.shardOf(name)
+		if parts[sh] == nil {
+			parts[sh] = &loaded{batch: batch{from: l.from, db: l.db}}
+		}
+		parts[sh].add(name, l.values[i])
+	}
+	return parts
+}
+
+func (b batch) read(ctx context.Context) ([]value, error) {
+	return b.readWith(ctx, "DUMP", func(r reply) string { return r.text })
+}
+
+// readWith reads each key's expiry, and its value with a command whose reply payloadOf converts.
+func (b batch) readWith(ctx context.Context, command string, payloadOf func(reply) string) ([]value, error) {
+	commands := []string{command, "PEXPIRETIME"}
+	if !b.from.absolute { // read TIME per key: the local clock may differ, and DUMP can be slow
+		commands = []string{command, "PTTL", "TIME"}
+	}
+	var r request
 	for _, name := range b.names {
-		if b.from.absolute {
-			commands = append(commands, command{"DUMP", name}, command{"PEXPIRETIME", name})
-		} else { // read TIME per key: the local clock may differ, and DUMP can be slow
-			commands = append(commands, command{"DUMP", name}, command{"PTTL", name}, command{"TIME"})
+		r.add(commands[0], name)
+		if r.add(commands[1], name); !b.from.absolute {
+			r.add(commands[2])
 		}
 	}
-	replies, err := b.from.pipeline(ctx, b.db, commands...)
+	replies, err := b.from.exchange(ctx, b.db, r)
 	if err != nil {
 		return nil, err
 	}
 	values := make([]value, len(b.names))
 	for i := range values {
-		of := replies[each*i : each*(i+1)]
-		for _, r := range of {
-			if err := r.Err(); err != nil && !errors.Is(err, goredis.Nil) {
-				return nil, b.from.wrapError(ctx, fmt.Sprint(r.Args()[0], " of ", Key{b.db, b.names[i]}), err)
+		of := replies[len(commands)*i:][:len(commands)]
+		for n, r := range of {
+			if err := r.err(); err != nil {
+				return nil, b.from.wrapError(ctx, fmt.Sprint(commands[n], " of ", Key{b.db, b.names[i]}), err)
 			}
 		}
-		payload, _ := of[0].Val().(string)
-		switch when, _ := of[1].Val().(int64); {
+		switch payload, when := payloadOf(of[0]), of[1].number; {
 		case len(payload) <= footer || when == -2:
 		case when == -1:
 			values[i] = value{payload: payload}
 		case b.from.absolute:
 			values[i] = value{payload, when}
 		default:
-			now, err := of[2].Int64Slice()
-			if err != nil || len(now) != 2 {
-				return nil, fmt.Errorf("TIME on %s: unexpected reply %v", b.from.server, of[2].Val())
+			now, ok := of[2].unixMilli()
+			if !ok {
+				return nil, fmt.Errorf("TIME on %s: unexpected reply", b.from.server)
 			}
-			values[i] = value{payload, now[0]*1000 + now[1]/1000 + when}
+			values[i] = value{payload, now + when}
 		}
 	}
 	return values, nil
+}
+
+// unixMilli converts the reply to TIME.
+func (r reply) unixMilli() (_ int64, ok bool) {
+	var parts []int64
+	for _, item := range r.items {
+		n, err := strconv.ParseInt(item.text, 10, 64)
+		if item.kind == ':' {
+			n = item.number
+		} else if err != nil {
+			return 0, false
+		}
+		parts = append(parts, n)
+	}
+	if len(parts) != 2 {
+		return 0, false
+	}
+	return parts[0]*1000 + parts[1]/1000, true
 }

@@ -18,8 +18,10 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 )
@@ -82,6 +84,8 @@ type Side struct {
 	shards []*shard
 	bySlot [fleet.SlotCount]*shard
 	stop   func() bool
+	// snapshot has further keys of a source, or is nil.
+	snapshot *Snapshot
 }
 
 type shard struct {
@@ -93,19 +97,23 @@ type shard struct {
 	// absolute is true if PEXPIRETIME is available.
 	absolute bool
 	pace     throttle
+	// refusesMGET is set after the first error reply to it.
+	refusesMGET atomic.Bool
 	// evicted is evicted_keys at Open or the last Clear.
 	evicted atomic.Int64
 	// converts holds the shards of the source whose payloads are relabeled for this server. CheckLive fills it.
 	converts map[*shard]bool
 	crc      *crc64.Table
+	// room limits the bytes being read from all shards of the side.
+	room *semaphore.Weighted
 }
 
 // Open connects to the shards and records their initial state. Canceling ctx closes the side and
 // interrupts pending calls.
 func Open(ctx context.Context, shards ...Shard) (*Side, error) {
-	s, crc := &Side{}, crc64.MakeTable(0x95ac9329ac4bc9b5)
+	s, crc, room := &Side{}, rdb.NewCRCTable(), semaphore.NewWeighted(workers*batchBytes)
 	for _, given := range shards {
-		sh := &shard{link: newLink(given.Master), slots: given.Slots, converts: map[*shard]bool{}, crc: crc}
+		sh := &shard{link: newLink(given.Master), slots: given.Slots, converts: map[*shard]bool{}, crc: crc, room: room}
 		if len(sh.slots) == 0 {
 			sh.slots = fleet.AllSlots()
 		}
@@ -153,10 +161,18 @@ func (s *Side) closeLinks() {
 	}
 }
 
-// shardOf returns the shard that serves a key, or nil.
-func (s *Side) shardOf(name string) *shard {
+// onlyShard returns the shard that serves all keys, or nil.
+func (s *Side) onlyShard() *shard {
 	if len(s.shards) == 1 && s.shards[0].slots[0] == (fleet.AllSlots())[0] {
 		return s.shards[0]
+	}
+	return nil
+}
+
+// shardOf returns the shard that serves a key, or nil.
+func (s *Side) shardOf(name string) *shard {
+	if sh := s.onlyShard(); sh != nil {
+		return sh
 	}
 	return s.bySlot[fleet.SlotOf(name)]
 }
@@ -212,19 +228,25 @@ type Count struct {
 	Databases map[int]int64
 }
 
-// Count sums the key counts of the side's masters.
+func (c *Count) add(more Count) {
+	c.Keys, c.Expiring = c.Keys+more.Keys, c.Expiring+more.Expiring
+	for db, keys := range more.Databases {
+		c.Databases[db] += keys
+	}
+}
+
+// Count sums the key counts of the side's masters and snapshot.
 func (s *Side) Count(ctx context.Context) (Count, error) {
 	total := Count{Databases: map[int]int64{}}
+	if s.snapshot != nil {
+		total.add(s.snapshot.count)
+	}
 	for _, sh := range s.shards {
 		i, err := sh.info(ctx)
 		if err != nil {
 			return Count{}, err
 		}
-		c := i.count()
-		total.Keys, total.Expiring = total.Keys+c.Keys, total.Expiring+c.Expiring
-		for db, keys := range c.Databases {
-			total.Databases[db] += keys
-		}
+		total.add(i.count())
 	}
 	return total, nil
 }

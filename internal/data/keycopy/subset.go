@@ -2,6 +2,7 @@ package keycopy
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 )
@@ -9,7 +10,7 @@ import (
 // EachKey calls visit for every key of the side, one call at a time. A key can be visited more than once.
 func (s *Side) EachKey(ctx context.Context, visit func(Key) error) error {
 	var mu sync.Mutex
-	return s.walkAll(ctx, func(b batch) error {
+	take := func(b batch) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, name := range b.names {
@@ -18,42 +19,73 @@ func (s *Side) EachKey(ctx context.Context, visit func(Key) error) error {
 			}
 		}
 		return nil
-	})
+	}
+	if err := s.walkSnapshot(ctx, func(l loaded, _ int64) error { return take(l.batch) }); err != nil {
+		return err
+	}
+	return s.walkAll(ctx, take)
 }
 
 // Subset selects the keys of a whole data set that one part of it is responsible for, when slots do not define that.
 // It is called concurrently. A nil Subset selects all keys.
 type Subset func(Key) bool
 
-// Within is like the function Within, for the selected keys of whole.
+// Within looks up the selected keys of whole in part, to find what replacing whole with part could lose. A key that
+// cannot be compared therefore counts as different. Slots that part does not cover are skipped.
 func (in Subset) Within(ctx context.Context, whole, part *Side) (Diff, error) {
-	if in == nil {
-		return Within(ctx, whole, part)
+	var t tally
+	changed := func(ctx context.Context, l loaded, sh *shard) error {
+		// The values of whole can be of any size, so they decide how many are read at once.
+		return batch{sh, l.db, l.names}.eachPart(ctx, func(b batch, _ []int64) error {
+			some := loaded{batch{l.from, l.db, b.names}, l.values[:len(b.names)]}
+			l.values = l.values[len(b.names):]
+			d, err := some.compareWith(ctx, sh, part.snapshot.contents(some))
+			d.Missing, d.Keys = 0, slices.DeleteFunc(d.Keys, func(k Difference) bool { return k.How == Missing })
+			t.add(d)
+			return err
+		})
 	}
-	d, err := gather(ctx, whole, part, in.restrict(batch.compare))
+	err := part.compareSnapshot(ctx, whole, changed)
+	if err == nil {
+		err = part.withoutSnapshot(ctx, in, func(rest Subset) error { return t.gather(ctx, whole, part, rest, batch.compare) })
+	}
+	d := t.result()
 	d.Other, d.Uncompared = d.Other+d.Uncompared, 0
 	return d, err
 }
 
-// Compare is like the function Compare, but only the selected keys of whole can count as extra.
-func (in Subset) Compare(ctx context.Context, part, whole *Side) (Diff, error) {
-	if in == nil {
-		return Compare(ctx, part, whole)
+// Compare is like the function Compare, but only the selected keys of whole can count as extra. progress may be nil and
+// is never called concurrently.
+func (in Subset) Compare(ctx context.Context, part, whole *Side, progress func(keys int64)) (Diff, error) {
+	t := tally{progress: progress}
+	before := sameCount(ctx, part, whole)
+	if err := t.gather(ctx, part, whole, nil, batch.compare); err != nil {
+		return t.result(), err
 	}
-	d, err := gather(ctx, part, whole, batch.compare)
-	if err != nil {
-		return d, err
+	err := part.compareSnapshot(ctx, whole, func(ctx context.Context, l loaded, sh *shard) error {
+		d, err := l.compareWith(ctx, sh, part.snapshot.contents(l))
+		t.add(d)
+		return err
+	})
+	// If the keys found equal are all that whole had throughout, none can be extra.
+	if err != nil || t.all.Equal == before && sameCount(ctx, part, whole) == before {
+		return t.result(), err
 	}
-	extra, err := gather(ctx, whole, part, in.restrict(batch.extra))
-	d.Add(extra)
-	return d, err
+	t.progress = nil
+	err = part.withoutSnapshot(ctx, in, func(rest Subset) error { return t.gather(ctx, whole, part, rest, batch.extra) })
+	return t.result(), err
 }
 
-type comparison = func(batch, context.Context, *shard) (Diff, error)
-
-func (in Subset) restrict(compare comparison) comparison {
-	return func(b batch, ctx context.Context, other *shard) (Diff, error) {
-		b.names = slices.DeleteFunc(b.names, func(name string) bool { return !in(Key{b.db, name}) })
-		return compare(b, ctx, other)
+// sameCount returns the number of keys in source if target has as many besides its mark, and otherwise -1.
+func sameCount(ctx context.Context, source, target *Side) int64 {
+	here, errHere := source.Count(ctx)
+	there, errThere := target.Count(ctx)
+	mark, err := target.Marked(ctx)
+	if mark != "" {
+		there.Keys--
 	}
+	if errors.Join(errHere, errThere, err) != nil || here.Keys != there.Keys {
+		return -1
+	}
+	return here.Keys
 }

@@ -68,13 +68,13 @@ func (c *typeCheck) checkBatch(ctx context.Context, b batch) error {
 	if !slices.ContainsFunc(c.to.shards, func(sh *shard) bool { return sh.converts[b.from] }) {
 		b.names = slices.DeleteFunc(b.names, func(name string) bool { return isCommonType(types[name]) })
 	}
-	values, err := b.read(ctx)
-	if err != nil {
-		return err
-	}
+	return b.readParts(ctx, func(l loaded) error { return c.checkValues(ctx, l, types) })
+}
+
+func (c *typeCheck) checkValues(ctx context.Context, b loaded, types map[string]string) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i, v := range values {
+	for i, v := range b.values {
 		key := Key{b.db, b.names[i]}
 		if v.payload == "" || types[key.Name] == noKey {
 			continue
@@ -111,17 +111,13 @@ func (c *typeCheck) try(ctx context.Context, r rejection, payload string) (*reje
 
 // types returns the reply to TYPE for each key.
 func (b batch) types(ctx context.Context) (map[string]string, error) {
-	commands := make([]command, len(b.names))
-	for i, name := range b.names {
-		commands[i] = command{"TYPE", name}
-	}
-	replies, err := b.from.pipeline(ctx, b.db, commands...)
+	replies, err := b.askEach(ctx, "TYPE")
 	types := make(map[string]string, len(replies))
 	for i, r := range replies {
-		if r.Err() != nil {
-			return nil, b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), r.Err())
+		if r.err() != nil {
+			return nil, b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), r.err())
 		}
-		types[b.names[i]] = text(r.Val())
+		types[b.names[i]] = r.text
 	}
 	return types, err
 }

@@ -75,13 +75,24 @@ type Restore struct {
 	// parts holds the parts that fit in memory together; the others are nil.
 	parts  []*loadedPart
 	owners *owners
+	// split is set once a part has left keys in its snapshot. whole prevents that.
+	split, whole bool
 }
 
 // Prepare checks that the source is intact, loads and fits the group, and determines what the group
 // would lose. It changes nothing. The result is valid until ctx is done or Close is called.
 func Prepare(ctx context.Context, source Source, servers shards.Servers, o Options) (_ *Restore, err error) {
 	r := &Restore{Plan: Plan{Source: source.Name, At: source.At}, source: source, servers: servers, o: o, id: rand.Text(), parts: make([]*loadedPart, len(source.parts))}
-	r.owners = newOwners(source.parts)
+	r.owners, r.source.parts = newOwners(source.parts), slices.Clone(source.parts)
+	for i, p := range source.parts {
+		r.source.parts[i].put = func(ctx context.Context, dir *tempserver.Dir) error {
+			if err := p.put(ctx, dir); err != nil || r.whole {
+				return err
+			}
+			r.split = dir.Split(ctx) == nil || r.split // otherwise the scratch server loads all of this part
+			return context.Cause(ctx)
+		}
+	}
 	if err = r.retryOnFailover(ctx, r.check); err != nil {
 		r.Close()
 		return nil, err
@@ -119,6 +130,10 @@ const (
 	retryInterval = 500 * time.Millisecond
 )
 
+func isFailover(err error) bool {
+	return errors.Is(err, keycopy.ErrChanged) || errors.Is(err, shards.ErrUnsettled)
+}
+
 // retryOnFailover runs do, and restarts it if a master changes.
 func (r *Restore) retryOnFailover(ctx context.Context, do func(context.Context) error) error {
 	var since time.Time
@@ -127,7 +142,7 @@ func (r *Restore) retryOnFailover(ctx context.Context, do func(context.Context) 
 		if err == nil {
 			err = do(ctx)
 		}
-		if !errors.Is(err, keycopy.ErrChanged) && !errors.Is(err, shards.ErrUnsettled) {
+		if !isFailover(err) {
 			return err
 		}
 		if since = cmp.Or(since, time.Now()); attempt >= minAttempts && time.Since(since) > retryTimeout {
@@ -196,7 +211,23 @@ func (r *Restore) part(ctx context.Context, i int) (_ *loadedPart, err error) {
 	return r.parts[i], nil
 }
 
-func (r *Restore) check(ctx context.Context) (err error) {
+// check sets the plan. The checks of keys that stay in a snapshot err on the side of caution, so it refuses a restore
+// only after an engine has loaded all the data.
+func (r *Restore) check(ctx context.Context) error {
+	doubt := r.checkParts(ctx)
+	if doubt == nil || !r.split || r.whole || isFailover(doubt) || ctx.Err() != nil {
+		return doubt
+	}
+	r.release()
+	r.whole = true
+	err := r.checkParts(ctx)
+	if errors.Is(err, tempserver.ErrNoSpace) {
+		return fmt.Errorf("%w; and to check that by loading all the data: %w", doubt, err)
+	}
+	return err
+}
+
+func (r *Restore) checkParts(ctx context.Context) (err error) {
 	p := Plan{Source: r.Source, At: r.At, Warnings: r.source.Warnings}
 	if p.Held, err = r.target.UserKeys(ctx); err != nil {
 		return err
@@ -216,7 +247,11 @@ func (r *Restore) check(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		r.o.report("checking"+cmp.Or(r.source.partSuffix(i), " the data")+" against the group", 0)
+		checked := r.o.meter("checking"+cmp.Or(r.source.partSuffix(i), " the data")+" against the group", l.count.Keys)
+		streamed, err := keycopy.CheckSnapshot(ctx, l.Side, r.target, checked)
+		if err != nil {
+			return err
+		}
 		partial, err := l.Marked(ctx)
 		if err != nil {
 			return err
@@ -234,7 +269,7 @@ func (r *Restore) check(ctx context.Context) (err error) {
 			return err
 		}
 		for n, share := range shares {
-			needs[n] += int64(share * float64(l.server.Memory))
+			needs[n] += streamed[n] + int64(share*float64(l.server.Memory))
 		}
 		own, err := l.Functions(ctx)
 		if err != nil {
@@ -244,6 +279,9 @@ func (r *Restore) check(ctx context.Context) (err error) {
 			return err
 		}
 		maps.DeleteFunc(functions, func(name, code string) bool { return own[name] == code })
+		if p.Held == 0 {
+			continue
+		}
 		d, err := r.owners.subset(i).Within(ctx, r.target, l.Side)
 		if err != nil {
 			return err

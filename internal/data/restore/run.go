@@ -64,11 +64,14 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 		if err != nil {
 			return err
 		}
-		return r.o.Effects.Do(ctx, LabelFinish, func(ctx context.Context) (err error) {
+		return r.o.Effects.Do(ctx, LabelFinish, func(ctx context.Context) error {
 			if err := r.target.Mark(ctx, ""); err != nil {
 				return err
 			}
-			done.Keys, err = r.target.UserKeys(ctx)
+			all, err := r.target.Count(ctx)
+			if done.Keys = all.Keys; err == nil && done.Keys != done.Compared.Equal { // this takes a scan of all keys
+				done.Keys, err = r.target.UserKeys(ctx)
+			}
 			return errors.Join(err, r.target.AwaitReplicas(ctx))
 		})
 	})
@@ -86,16 +89,15 @@ func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
 			return done, err
 		}
 		err = r.o.Effects.Do(ctx, LabelCopy, func(ctx context.Context) error {
-			_, err := keycopy.Copy(ctx, l.Side, r.target, func(d keycopy.Done) {
-				r.o.report("copying"+r.source.partSuffix(i), float64(d.Keys)/float64(max(l.count.Keys, d.Keys, 1)))
-			})
+			copied := r.o.meter("copying"+r.source.partSuffix(i), l.count.Keys)
+			_, err := keycopy.Copy(ctx, l.Side, r.target, func(d keycopy.Done) { copied(d.Keys) })
 			return err
 		})
 		if err != nil {
 			return done, err
 		}
-		r.o.report("comparing"+r.source.partSuffix(i), 0)
-		d, err := r.owners.subset(i).Compare(ctx, l.Side, r.target)
+		compared := r.o.meter("comparing"+r.source.partSuffix(i), l.count.Keys)
+		d, err := r.owners.subset(i).Compare(ctx, l.Side, r.target, compared)
 		if err != nil {
 			return done, err
 		}

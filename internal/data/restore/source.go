@@ -1,7 +1,8 @@
 // Package restore restores a group from a backup or data files, and verifies backups.
 //
-// A scratch server loads each source shard, and its keys are copied to the group's masters. Any
-// source thus fits any topology, and load errors surface before the group is changed.
+// The keys of each source shard are copied to the group's masters, so any source fits any topology and no server
+// changes its role. Keys that no logged command touches are read straight from the snapshot. A scratch server loads
+// the others, or everything if that is not possible. Load errors surface before the group is changed.
 package restore
 
 import (
@@ -39,6 +40,13 @@ func (o Options) report(what string, share float64) {
 	if o.Progress != nil {
 		o.Progress(what, share)
 	}
+}
+
+// meter returns a function that reports the rate and the remaining time of a pass over total keys.
+func (o Options) meter(what string, total int64) func(keys int64) {
+	began := time.Now()
+	o.report(what, 0)
+	return func(keys int64) { o.report(what+": "+keycopy.Pace(keys, total, time.Since(began)), 0) }
 }
 
 // Installed returns the engines in PATH and those installed side by side.
@@ -168,7 +176,7 @@ func (s Source) partSuffix(part int) string {
 // errCount means the key counts differ from the manifest.
 var errCount = errors.New("the key counts do not match the backup manifest")
 
-// loadedPart is a part in a scratch server.
+// loadedPart is a part in a scratch server and, if its directory was split, in a snapshot.
 type loadedPart struct {
 	*keycopy.Side
 	dir    *tempserver.Dir
@@ -225,6 +233,11 @@ func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progres
 	}
 	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.Address(), Slots: p.slots}); err != nil {
 		return err
+	}
+	if l.dir.Snapshot != nil {
+		if err := l.Attach(ctx, l.dir.Snapshot); err != nil {
+			return err
+		}
 	}
 	if l.count, err = l.Count(ctx); err != nil || p.counted == nil {
 		return err

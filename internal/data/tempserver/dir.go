@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
@@ -31,6 +32,11 @@ type Dir struct {
 	Path string
 	// handle is locked while the owning process runs.
 	handle *os.File
+
+	// Snapshot is set by Split. It reads from whole. logSize is the size of the commands at that time.
+	Snapshot *keycopy.Snapshot
+	whole    *os.File
+	logSize  int64
 }
 
 // NewDir creates a directory under parent, which defaults to $TMPDIR or /var/tmp (on disk,
@@ -80,7 +86,12 @@ func lockDir(path string) (*Dir, error) {
 }
 
 // Remove deletes the directory, but not the targets of its links.
-func (f *Dir) Remove() error { return errors.Join(os.RemoveAll(f.Path), f.handle.Close()) }
+func (f *Dir) Remove() error {
+	if f.whole != nil {
+		_ = f.whole.Close() // it was only read
+	}
+	return errors.Join(os.RemoveAll(f.Path), f.handle.Close())
+}
 
 // Fits returns ErrNoSpace if the disk lacks space for bytes.
 func (f *Dir) Fits(bytes int64) error {

@@ -1,6 +1,7 @@
 package tempserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ func Start(ctx context.Context, e engine.Engine, f *Dir, progress func(share flo
 	if err := s.start(ctx, settings+config); err != nil {
 		return nil, err
 	}
-	if err := s.load(ctx, base, increments, progress); err != nil {
+	if err := cmp.Or(s.load(ctx, base, increments, progress), f.checkLogsUnchanged(increments)); err != nil {
 		s.Stop()
 		return nil, err
 	}

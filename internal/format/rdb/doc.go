@@ -2,5 +2,5 @@
 // offset. Elections and the boot fence rely on it (promise data-wins), so an unreadable file always
 // counts as data.
 //
-// It reads only file headers, never the dataset.
+// For that it reads only file headers. Scan reads the keys, for restores.
 package rdb

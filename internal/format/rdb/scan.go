@@ -1,0 +1,339 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc64"
+	"io"
+	"strconv"
+	"strings"
+)
+
+// Record is a key or another part of an RDB file. Its strings share a large buffer, so copy any that you keep.
+type Record struct {
+	// Raw is the record as it is in the file.
+	Raw string
+	// IsKey is set if the remaining fields are.
+	IsKey bool
+	DB    int
+	Name  string
+	// Expires is in Unix milliseconds, or 0 for no expiry.
+	Expires int64
+	// Type and Value are the first two parts of the key's DUMP payload.
+	Type  byte
+	Value string
+}
+
+const (
+	opSlotInfo, opFunction, opIdle, opFrequency       = 0xF4, 0xF5, 0xF8, 0xF9
+	opResize, opExpiresMS, opExpiresSeconds, opSelect = 0xFB, 0xFC, 0xFD, 0xFE
+
+	magicLength = 9
+	// scanChunk is the least that Scan reads at a time, and maxRecord the most that it holds.
+	scanChunk = 1 << 20
+	maxRecord = 256 << 20
+)
+
+// NewCRCTable returns the table for Checksum.
+func NewCRCTable() *crc64.Table { return crc64.MakeTable(0x95ac9329ac4bc9b5) }
+
+// Checksum continues the checksum of a file or DUMP payload: CRC-64/Jones without the inversions that Go applies.
+func Checksum(sum uint64, table *crc64.Table, b []byte) uint64 { return ^crc64.Update(^sum, table, b) }
+
+// Scan calls visit for each record of an RDB file, and then verifies the file's checksum. It leaves out the size hints
+// and zeroes the checksum, so the records still form a valid file if any keys are dropped.
+//
+// It knows the types that Redis and Valkey share, which excludes modules and hashes with field expiry. It fails on any
+// other type, on a file without a checksum, and if anything follows the checksum.
+func Scan(in io.Reader, visit func(*Record) error) error {
+	s := scanner{in: in, table: NewCRCTable()}
+	if err := s.fill(); err != nil {
+		return err
+	}
+	r := Record{Raw: s.take(magicLength)}
+	if err := new(Aux).readMagic(strings.NewReader(r.Raw)); err != nil {
+		return err
+	}
+	for wanted := true; ; {
+		if wanted {
+			if err := visit(&r); err != nil {
+				return err
+			}
+		}
+		start := s.at
+		if strings.HasPrefix(s.data[start:], "\xff") {
+			s.at++
+			return errors.Join(s.checkEnd(), visit(&Record{Raw: "\xff" + strings.Repeat("\x00", trailer-1)}))
+		}
+		r = Record{DB: r.DB}
+		wanted = s.record(&r)
+		if r.Raw = s.data[start:s.at]; s.err == nil {
+			continue
+		}
+		if !errors.Is(s.err, io.ErrUnexpectedEOF) {
+			return s.err
+		}
+		s.at, s.err, wanted = start, nil, false
+		if err := s.fill(); err != nil {
+			return err
+		}
+	}
+}
+
+// scanner holds a window on a file. sum is the checksum of what precedes the window.
+type scanner struct {
+	cursor
+	in     io.Reader
+	buffer []byte
+	table  *crc64.Table
+	sum    uint64
+}
+
+// fill drops what was parsed, and reads at least as much again as is left.
+func (s *scanner) fill() error {
+	s.sum = Checksum(s.sum, s.table, s.buffer[:s.at])
+	left := s.data[s.at:]
+	size := len(left) + max(len(left), scanChunk)
+	if size > 2*maxRecord {
+		return fmt.Errorf("a value is larger than %d MiB", maxRecord>>20)
+	}
+	if size > cap(s.buffer) || cap(s.buffer) > 4*size {
+		s.buffer = make([]byte, size+scanChunk)
+	}
+	n, err := io.ReadFull(s.in, s.buffer[copy(s.buffer[:size], left):size])
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
+	} else if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+		return err
+	}
+	s.cursor = cursor{data: string(s.buffer[:len(left)+n])}
+	return nil
+}
+
+// checkEnd verifies that the rest of the file is the checksum.
+func (s *scanner) checkEnd() error {
+	more, err := io.ReadAll(io.LimitReader(s.in, trailer))
+	rest := append([]byte(s.data[s.at:]), more...)
+	switch {
+	case err != nil:
+		return err
+	case len(rest) != trailer-1:
+		return errors.New("the snapshot is truncated, or more data follows it")
+	case binary.LittleEndian.Uint64(rest) != Checksum(s.sum, s.table, s.buffer[:s.at]):
+		return errors.New("the snapshot's checksum is missing or wrong")
+	}
+	return nil
+}
+
+// cursor parses data. After an error, which is io.ErrUnexpectedEOF if data is too short, it returns zero values.
+type cursor struct {
+	data string
+	at   int
+	err  error
+}
+
+func (c *cursor) fail(format string, args ...any) {
+	if c.err == nil {
+		c.err = fmt.Errorf(format, args...)
+	}
+}
+
+func (c *cursor) take(n uint64) string {
+	if c.err == nil && n > uint64(len(c.data)-c.at) {
+		c.err = io.ErrUnexpectedEOF
+	}
+	if c.err != nil {
+		return ""
+	}
+	c.at += int(n)
+	return c.data[c.at-int(n) : c.at]
+}
+
+func (c *cursor) littleEndian(bytes uint64) (n uint64) {
+	for i, b := range []byte(c.take(bytes)) {
+		n |= uint64(b) << (8 * i)
+	}
+	return n
+}
+
+// prefix returns a length, or the number of a special string encoding.
+func (c *cursor) prefix() (n uint64, encoded bool) {
+	first := c.littleEndian(1)
+	switch {
+	case first>>6 == len14:
+		return first&0x3f<<8 | c.littleEndian(1), false
+	case first>>6 != lenWide:
+		return first & 0x3f, first>>6 == lenEncoded
+	case first > 0x81:
+		c.fail("%w: unknown length byte %#x", ErrCorrupt, first)
+	}
+	for _, b := range []byte(c.take(4 << (first & 1))) {
+		n = n<<8 | uint64(b)
+	}
+	return n, false
+}
+
+func (c *cursor) length() uint64 {
+	n, encoded := c.prefix()
+	if encoded {
+		c.fail("%w: a string in place of a length", ErrCorrupt)
+	}
+	return n
+}
+
+func (c *cursor) skipLengths(n int) {
+	for range n {
+		c.length()
+	}
+}
+
+// text reads a string. It decodes only one of at most limit bytes.
+func (c *cursor) text(limit int) (text string, decoded bool) {
+	switch n, encoded := c.prefix(); {
+	case !encoded:
+		text = c.take(n)
+	case n < encLZF:
+		unused := 64 - 8<<n
+		number := int64(c.littleEndian(1<<n)) << unused >> unused
+		if limit < 0 {
+			return "", false
+		}
+		text = strconv.FormatInt(number, 10)
+	case n == encLZF:
+		packedLength, length := c.length(), c.length()
+		packed := c.take(packedLength)
+		if c.err != nil || limit < 0 || length > uint64(limit) {
+			return "", false
+		}
+		full, ok := unpackLZF([]byte(packed), int(length))
+		return string(full), ok
+	default:
+		c.fail("%w: unknown string encoding %d", ErrCorrupt, n)
+	}
+	return text, c.err == nil && len(text) <= limit
+}
+
+func (c *cursor) skipText() { c.text(-1) }
+
+// each reads a count, and calls skip that many times.
+func (c *cursor) each(skip func()) {
+	for n := c.length(); n > 0 && c.err == nil; n-- {
+		skip()
+	}
+}
+
+// ShortString returns the string in the type byte and value of a DUMP payload, if it is one of at most limit bytes.
+func ShortString(typeAndValue string, limit int) (string, bool) {
+	if !strings.HasPrefix(typeAndValue, "\x00") {
+		return "", false
+	}
+	c := cursor{data: typeAndValue, at: 1}
+	if text, decoded := c.text(limit); decoded && c.at == len(c.data) {
+		return text, true
+	}
+	return "", false
+}
+
+// record reads one record, and returns false for a size hint.
+func (c *cursor) record(r *Record) (wanted bool) {
+	for c.err == nil {
+		switch op := byte(c.littleEndian(1)); op {
+		case opAux:
+			name, _ := c.text(maxString)
+			c.skipText()
+			return name != "used-mem" && name != "slot-info"
+		case opFunction:
+			c.skipText()
+			return true
+		case opSelect:
+			r.DB = int(min(c.length(), 1<<31-1))
+			return true
+		case opResize:
+			c.skipLengths(2)
+			return false
+		case opSlotInfo:
+			c.skipLengths(3)
+			return false
+		case opExpiresMS:
+			r.Expires = max(int64(c.littleEndian(8)), 1)
+		case opExpiresSeconds:
+			r.Expires = max(int64(c.littleEndian(4))*1000, 1)
+		case opIdle:
+			c.length()
+		case opFrequency:
+			c.take(1)
+		default:
+			if op > typeStream3 { // a name need not follow
+				c.fail("it has a record of type %d", op)
+			}
+			if r.Name, r.IsKey = c.text(maxString); !r.IsKey {
+				c.fail("a key name is too long or unreadable")
+			}
+			start := c.at
+			c.skipValue(op)
+			r.Type, r.Value = op, c.data[start:c.at]
+			return true
+		}
+	}
+	return false
+}
+
+// The value types (rdb.h).
+const (
+	typeString, typeList, typeSet, typeZset, typeHash, typeZset2              = 0, 1, 2, 3, 4, 5
+	typeZipmap, typeListZiplist, typeIntset, typeZsetZiplist, typeHashZiplist = 9, 10, 11, 12, 13
+	typeQuicklist, typeStream, typeHashListpack, typeZsetListpack             = 14, 15, 16, 17
+	typeQuicklist2, typeStream2, typeSetListpack, typeStream3                 = 18, 19, 20, 21
+)
+
+func (c *cursor) skipValue(kind byte) {
+	switch kind {
+	case typeString, typeZipmap, typeListZiplist, typeIntset, typeZsetZiplist, typeHashZiplist, typeHashListpack,
+		typeZsetListpack, typeSetListpack:
+		c.skipText()
+	case typeList, typeSet, typeQuicklist:
+		c.each(c.skipText)
+	case typeHash:
+		c.each(func() { c.skipText(); c.skipText() })
+	case typeZset:
+		c.each(func() {
+			const firstSpecial = 253 // NaN and the infinities have no digits
+			c.skipText()
+			if digits := c.littleEndian(1); digits < firstSpecial {
+				c.take(digits)
+			}
+		})
+	case typeZset2:
+		c.each(func() { c.skipText(); c.take(8) })
+	case typeQuicklist2:
+		c.each(func() { c.length(); c.skipText() })
+	case typeStream, typeStream2, typeStream3:
+		c.skipStream(kind)
+	default:
+		c.fail("it has a value of type %d", kind)
+	}
+}
+
+func (c *cursor) skipStream(kind byte) {
+	const id, timestamp = 16, 8
+	streamCounters, groupCounters, consumerTimes := 3, 2, uint64(timestamp)
+	if kind >= typeStream2 {
+		streamCounters, groupCounters = 8, 3
+	}
+	if kind >= typeStream3 {
+		consumerTimes += timestamp
+	}
+	c.each(func() { c.skipText(); c.skipText() })
+	c.skipLengths(streamCounters)
+	c.each(func() { // groups
+		c.skipText()
+		c.skipLengths(groupCounters)
+		c.each(func() { c.take(id + timestamp); c.length() }) // pending entries
+		c.each(func() {                                       // consumers
+			c.skipText()
+			c.take(consumerTimes)
+			c.each(func() { c.take(id) })
+		})
+	})
+}
