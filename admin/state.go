@@ -198,9 +198,9 @@ func (s *Session) RecordEvent(ctx context.Context, group, what, why string) erro
 }
 
 // BeginCopy records a restore or import as an operation, and renews the record until end is called
-// with the result. Failing to write the record is only a warning, because the copy may be repairing
-// an outage.
-func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group string) (end func(error), _ error) {
+// with the result and whether the group may have changed. Failing to write the record is only a warning, because
+// the copy may be repairing an outage.
+func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group string) (end func(failure error, changed bool), _ error) {
 	now, err := s.LoadGroup(ctx, group)
 	if err != nil {
 		return nil, err
@@ -235,12 +235,15 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 			}
 		}
 	})
-	return func(failure error) {
+	return func(failure error, changed bool) {
 		close(ended)
 		renewing.Wait()
 		r.Phase, r.Since, r.Outcome = fleet.OperationDone, time.Now(), "the command completed"
 		if failure != nil {
 			r.Refused, r.Outcome = true, "the command failed or was interrupted; see its output"
+		}
+		if failure != nil && changed {
+			r.Result = []byte(fleetstatus.PartialData)
 		}
 		_ = write() // on failure, the record expires
 	}, nil

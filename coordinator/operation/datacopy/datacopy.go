@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 const (
@@ -59,6 +60,7 @@ func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step
 		return operation.Step{}, false
 	}
 	why := fmt.Sprintf("the command has not reported for %s; %s may contain incomplete data: run the %s again", expiry, r.Into, r.Kind)
+	r.Result = []byte(fleetstatus.PartialData)
 	s, due := operation.Finish(w, r, true, why)
 	s.Events = []fleet.Event{operation.Event(w, r.Into, r, "the "+string(r.Kind)+" was interrupted", why)}
 	return s, due

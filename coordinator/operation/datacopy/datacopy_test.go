@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func TestObstacles(t *testing.T) {
@@ -46,5 +47,30 @@ func TestRecordExpiresUnlessRenewed(t *testing.T) {
 	w.Requests["a"] = r
 	if s, due := datacopy.Kinds().Next(w, o); due {
 		t.Errorf("a renewed record gives %+v", s)
+	}
+}
+
+func TestExpiredCopyShowsInStatus(t *testing.T) {
+	r := fleet.Operation{ID: "b", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
+	w := fleet.State{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{"b": r}}
+	step, _ := datacopy.Kinds().Next(w, operation.Options{Known: func(string) time.Duration { return time.Minute }})
+	w.Requests["b"] = step.Requests[0]
+	const done = fleet.OperationDone
+	for name, tc := range map[string]struct {
+		other fleet.Operation
+		want  int
+	}{
+		"an earlier restore":      {fleet.Operation{ID: "a", Into: "g", Phase: done}, 1},
+		"a refused restore":       {fleet.Operation{ID: "c", Into: "g", Phase: done, Refused: true}, 1},
+		"another group's restore": {fleet.Operation{ID: "c", Into: "h", Phase: done}, 1},
+		"a running restore":       {fleet.Operation{ID: "c", Into: "g", Phase: fleet.OperationRunning}, 0},
+		"a completed restore":     {fleet.Operation{ID: "c", Into: "g", Phase: done}, 0},
+		"a removal":               {fleet.Operation{ID: "c", Kind: fleet.OperationRemove, Groups: []string{"g"}, Phase: done}, 0},
+	} {
+		w.Requests[tc.other.ID] = tc.other
+		if s := fleetstatus.NewStatus("f", []fleet.Assessment{{Name: "g"}}).WithFleet(w); len(s.Interrupted) != tc.want {
+			t.Errorf("after %s: %+v", name, s.Interrupted)
+		}
+		delete(w.Requests, tc.other.ID)
 	}
 }

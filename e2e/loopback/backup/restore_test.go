@@ -349,6 +349,21 @@ func TestRestoreInterruptedLong(t *testing.T) {
 	}
 	report(t, "restore-killed", countDifferences(t, want, r.contents("main")), "keys_at_kill=%d", had)
 
+	client.FlushAll(t.Context())
+	cmd = r.Command(r.t.Context(), again...)
+	fleettest.Must(t, cmd.Start())
+	for until := time.Now().Add(time.Minute); client.DBSize(t.Context()).Val() == 0 && time.Now().Before(until); {
+		time.Sleep(time.Millisecond)
+	}
+	cmd.Process.Signal(syscall.SIGINT)
+	const interrupted = "restore into main: interrupted"
+	if err, status := cmd.Wait(), r.Run("status"); err == nil || !strings.Contains(status, interrupted) {
+		t.Errorf("after %v, the status is:\n%s", err, status)
+	}
+	if r.Run(again...); strings.Contains(r.Run("status"), interrupted) {
+		t.Error("the status still shows the interrupted restore")
+	}
+
 	written := false
 	done, err := hooked(false, func(ctx context.Context, l effect.Label, at effect.Point) error {
 		if l == restore.LabelCopy && at == effect.Before && !written {

@@ -32,6 +32,8 @@ type Status struct {
 	Groups []fleet.Assessment `json:"groups"`
 	// Requests lists the unfinished operations, oldest first.
 	Requests []Request `json:"requests"`
+	// Interrupted lists the restores and imports that left a group with partial data.
+	Interrupted []Request `json:"interrupted,omitempty"`
 	// Leader is the leading coordinator, or empty if there is none. Omitted if the token cannot read the lease.
 	Leader *string `json:"leader,omitempty"`
 	// Halted is why the coordinators have stopped writing.
@@ -60,11 +62,20 @@ func (s Status) WithFleet(w fleet.State) Status {
 	s.Leader, s.Halted = w.Leader, WhyHalted(w)
 	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
 		if r := w.Requests[id]; r.Phase != fleet.OperationDone {
-			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into,
-				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Record: r})
+			s.Requests = append(s.Requests, requestOf(r))
+		}
+	}
+	for _, g := range s.Groups {
+		if r, found := interruptedCopy(w, g.Name); found {
+			s.Interrupted = append(s.Interrupted, requestOf(r))
 		}
 	}
 	return s
+}
+
+func requestOf(r fleet.Operation) Request {
+	return Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into,
+		Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Record: r}
 }
 
 // NewStatus gathers the assessments of one fleet. Lists in it are never null.

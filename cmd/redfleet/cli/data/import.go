@@ -138,7 +138,7 @@ func (f *importFlags) copyKeys(cmd *cobra.Command, g admin.LiveGroup, from impor
 		return importer.Result{}, nothingChanged(err)
 	}
 	r, err := importer.Run(cmd.Context(), o)
-	end(err)
+	end(err, begun)
 	switch {
 	case errors.Is(err, importer.ErrNotEmpty):
 		return r, fmt.Errorf("%w; nothing was changed; to remove them, add: --overwrite %s", err, group)

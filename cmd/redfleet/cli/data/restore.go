@@ -47,7 +47,7 @@ func (f *restoreFlags) command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore GROUP",
 		Short: "Restore a group from a backup or RDB/AOF files, with optional point-in-time recovery",
-		Long: `Loads the data into a temporary server on this host and copies the keys to the group's masters, so a backup can be
+		Long: `Copies the keys to the group's masters, from the snapshot or a temporary server on this host, so a backup can be
 restored to any topology and number of shards. Use --to for point-in-time recovery (PITR).
 
 --from is a backup store or data files: an RDB file, an AOF file or directory, or a server's data directory. Files can
@@ -147,11 +147,11 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 		return nothingChanged(err)
 	}
 	if err := f.conn.Session().RecordEvent(ctx, group, "restore started", what); err != nil {
-		end(err)
+		end(err, false)
 		return nothingChanged(err)
 	}
 	done, err := r.Run(ctx, named)
-	if end(err); err != nil {
+	if end(err, errors.Is(err, restore.ErrInterrupted)); err != nil {
 		return f.failed(cmd, group, what, err)
 	}
 	if err := f.conn.Session().RecordEvent(ctx, group, "restore completed: "+health.Count(int(done.Keys), "key"), what); err != nil {

@@ -29,6 +29,13 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 			return err
 		}
 	}
+	for _, r := range st.Interrupted {
+		_, err := fmt.Fprintf(w, "\noperation %s: %s into %s: %s; the group may have only part of the data: run the %[2]s again\n",
+			r.ID, r.Kind, r.Into, s.warn("interrupted"))
+		if err != nil {
+			return err
+		}
+	}
 	return requests(w, st.Requests, s)
 }
 
