@@ -206,7 +206,7 @@ sim-bugs: ## check that the simulation finds every planted bug
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-backup bench-tls ## all benchmarks; docs/reference/benchmarks.md lists the single bench-* targets
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-backup bench-restore bench-tls ## all benchmarks; docs/reference/benchmarks.md lists the single bench-* targets
 
 .PHONY: bench-bringup
 bench-bringup: deps build # bring-up and failover times, compared with a manual setup
@@ -250,6 +250,10 @@ bench-proxy-crash: deps build # the worst of 100 master crashes, through a proxy
 .PHONY: bench-backup
 bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impact on clients, compared with redis-cli --rdb
 	go run ./e2e/bench backup $(if $(GB),--gb $(GB))
+
+.PHONY: bench-restore
+bench-restore: deps build # a restore and an import of 2 million keys (or KEYS=200000), compared with the engine's load and sync
+	go run ./e2e/bench restore $(if $(KEYS),--keys $(KEYS)) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: bench-tls
 bench-tls: deps build # TLS compared with plaintext: GET and SET directly and through a proxy, a bring-up, a failover

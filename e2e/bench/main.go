@@ -13,6 +13,7 @@
 //	bench proxy       proxy speed and memory, against HAProxy and no proxy
 //	bench proxy-crash the worst of 100 master crashes, through a proxy
 //	bench backup      backup under load, against redis-cli --rdb
+//	bench restore     restore and import, against the engine's own load and sync
 //	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
 //	bench suite       Redis's test suite, run directly and through a proxy
 //
@@ -46,6 +47,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench proxy [--only speed,idle,abuse] [--p 1,16] [--conns 1,50,1000] [--op get,set] [--size 64,16384] [--rounds 5] [--window 250ms] [--idle 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxy-crash [--crashes 100] [--groups 3] [--net 127.0.0] [--redfleet bin/redfleet]
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
        bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench suite [--only unit/multi,unit/type/list…] [--net 127.0.0] [--redfleet bin/redfleet]`
 
@@ -132,6 +134,8 @@ func run(ctx context.Context, args []string) error {
 		})
 	case "backup":
 		return benchBackup(ctx, flags, args[1:], binary)
+	case "restore":
+		return benchRestore(ctx, flags, args[1:], binary)
 	case "tls":
 		return benchTLS(ctx, flags, args[1:], binary)
 	case "spec":
