@@ -63,8 +63,6 @@ type agent struct {
 	purged []string
 	// lastStepAt is when a step was last executed, and expectedAt when expected settings were last computed.
 	lastStepAt, expectedAt time.Time
-	// releaseAt is the earliest time of the next attempt to release a claim.
-	releaseAt time.Time
 }
 
 // environment holds the agent's settings and dependencies. newAgent sets them, and all goroutines share them.

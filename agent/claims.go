@@ -118,6 +118,9 @@ type claimState struct {
 	// oldMaster is the failed master that this server replaced. It justifies the role until trustedUntil.
 	oldMaster    fleet.Addr
 	trustedUntil time.Time
+	// releaseAt is the earliest time of the next attempt to release this node's claim. It is per group, because a
+	// claim that is released late prevents the group's next immediate failover.
+	releaseAt time.Time
 }
 
 // handleClaims handles other agents' claims on the node's groups, and releases this agent's claims
@@ -175,10 +178,11 @@ func claimObsolete(g fleet.InstanceGoal, s observe.Seen) bool {
 func (a *agent) releaseClaim(ctx context.Context, g fleet.InstanceGoal, e consul.Entry) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	if a.now().Before(a.releaseAt) {
+	n := &a.instances.of(g.ID).claim
+	if a.now().Before(n.releaseAt) {
 		return
 	}
-	a.releaseAt = a.now().Add(retryFailed)
+	n.releaseAt = a.now().Add(retryFailed)
 	if err := a.pub.Release(ctx, g.Group, e.Value); err != nil && ctx.Err() == nil {
 		a.log.WithError(err).Warn("cannot release the claim on the group; retrying")
 	}
