@@ -62,7 +62,9 @@ func (a *agent) reportBlocked(seen map[fleet.InstanceID]observe.Seen, out conver
 		if a.reportCrashLoop(g, s, out) {
 			continue
 		}
-		if s.Facts.Unit.State == fleet.UnitActive || !s.Facts.Memory.Started {
+		starting := s.Facts.Unit.State == fleet.UnitActivating && s.Facts.Unit.Exit == ""
+		in.firstStart = !s.Facts.Memory.Started || in.firstStart && starting
+		if s.Facts.Unit.State == fleet.UnitActive || in.firstStart {
 			why = ""
 		}
 		if why == in.blockedReason {

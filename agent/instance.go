@@ -33,6 +33,8 @@ type instanceState struct {
 	problems map[string]serverProblem
 	// blockedReason is the last reported reason why the instance stays down.
 	blockedReason string
+	// firstStart is set until the first start of the instance has succeeded or failed.
+	firstStart bool
 	// crashLooping is set while the instance is reported as crash-looping.
 	crashLooping bool
 	lastOutput   logExcerpt
