@@ -138,6 +138,9 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if p.Plan, err = (Planner{Judge: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files}).Plan(ctx, next, now, a.asked); err != nil {
 		return p, err
 	}
+	if err := checkLostAfter(p.Plan, now); err != nil {
+		return p, err
+	}
 	changes := false
 	if len(p.Refused) == 0 {
 		if p.record, changes, err = specdiff.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
@@ -155,6 +158,20 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 		p.saved.Undoes = a.warnOfOutdatedFile(ctx, next)
 	}
 	return p, err
+}
+
+// checkLostAfter refuses to create or reshape a group with lost_after while one of its agents is too old for it.
+func checkLostAfter(p specdiff.Plan, now fleet.State) error {
+	groups := slices.Concat(p.Make, p.Remake)
+	for _, r := range p.Reshape {
+		groups = append(groups, r.Group)
+	}
+	for _, g := range groups {
+		if why := now.CannotDetectLoss(g); why != "" {
+			return fmt.Errorf("group %q: %s", g.Name, why)
+		}
+	}
+	return nil
 }
 
 // warnOfOutdatedFile prints and returns the earlier changes that a spec would undo.

@@ -41,7 +41,7 @@ func (x *failoverAttempt) announcePromotion(ctx context.Context) {
 	if !ok {
 		return
 	}
-	asked := switchover.Asked{Old: x.g.Addr, Of: of}
+	asked := switchover.Asked{Old: x.g.Addr, Of: of, Relay: x.lost != ""}
 	x.a.claims.work.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()

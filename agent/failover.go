@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,8 @@ type failoverAttempt struct {
 	via      redis.Network
 	claim    fleet.Claim
 	marker   converge.GaveUp
+	// lost is the master's node if the attempt is a deputy's. g then omits the members on that node.
+	lost string
 	// pauseErr is the error from the last attempt to pause writes during a shutdown.
 	pauseErr error
 }
@@ -227,12 +230,12 @@ func (x *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 	if !ok {
 		return &declinedError{"no-sentinel", d.Sentinel + " runs no sentinel of the group"}
 	}
-	asked := fleet.TraceEvent{At: x.a.now(), Word: fleet.MarkAsked, Of: x.a.cfg.Node, To: d.Sentinel}
+	asked := fleet.TraceEvent{At: x.a.now(), Word: fleet.MarkAsked, Of: cmp.Or(x.lost, x.a.cfg.Node), To: d.Sentinel}
 	err := x.a.effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
 		// Check as late as possible: if the node froze since the last poll, the sentinels may have
 		// begun their own failover (hazard S18).
-		if since := x.a.now().Sub(x.term.endedAt); since > evidence.Patience(*x.g.Monitor) {
-			return &declinedError{"too-late", fmt.Sprintf("the process exited %s ago", since.Round(time.Millisecond))}
+		if since := x.a.now().Sub(x.term.endedAt); since > evidence.Patience(*x.g.Monitor) || ctx.Err() != nil {
+			return &declinedError{"too-late", fmt.Sprintf("the failure was detected %s ago", since.Round(time.Millisecond))}
 		}
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
@@ -250,7 +253,7 @@ func (x *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 	if err != nil {
 		why += "; its reply was lost: " + err.Error()
 	}
-	x.a.log.WithField("instance", x.g.ID).Infof("asked the sentinel on %s for a failover, %s after detecting the process exit", d.Sentinel, x.a.now().Sub(x.term.endedAt).Round(time.Millisecond))
+	x.a.log.WithField("instance", x.g.ID).Infof("asked the sentinel on %s for a failover, %s after detecting the failure", d.Sentinel, x.a.now().Sub(x.term.endedAt).Round(time.Millisecond))
 	x.a.pub.Tell(fleet.Event{Group: x.g.Group, What: "the sentinel on " + d.Sentinel + " was asked for a failover",
 		Why: why})
 	return nil

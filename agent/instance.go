@@ -22,6 +22,8 @@ type instanceState struct {
 	lastMaster fleet.Addr
 	// masterTerm is set while the server was last seen as a master.
 	masterTerm *masterTerm
+	// loss is set while the instance takes part in detecting a lost node.
+	loss *lossWatch
 	// claim is the last failover claim that affected the server.
 	claim claimState
 	// masterCheck rate-limits checking whether a master without a local sentinel was replaced.

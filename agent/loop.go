@@ -133,6 +133,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.applyPreflightGate(ctx, facts, &outcome)
 	a.withholdSteps(&outcome)
 	a.reportRoleChanges(ctx, seen)
+	a.watchForLoss(ctx, seen)
 	a.reportProblems(seen)
 	a.addLogExcerpts(ctx, facts, outcome)
 	a.reportBlocked(seen, outcome)

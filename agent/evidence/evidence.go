@@ -12,6 +12,8 @@
 // The agent first syncs a gave_up marker to disk, which prevents a start as master. The boot fence
 // authorizes a master under the same lock, so only one of them can succeed. The agent then locks
 // claim/<group> in Consul and sends a single request.
+//
+// If the master's entire node is lost, another agent sends the request: see Lease and DecideLoss.
 package evidence
 
 import (

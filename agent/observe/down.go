@@ -103,8 +103,14 @@ func canSkipPeers(g fleet.InstanceGoal, f converge.Instance) bool {
 // Group queries the group's sentinels and other servers on new connections. The queries are
 // concurrent, so unresponsive peers cost one queryTimeout in total.
 func (o *Observer) Group(ctx context.Context, g fleet.InstanceGoal, password secret.Password) (sentinels []fence.SentinelView, servers []fence.ServerView) {
+	return Group(ctx, o.Via(g), g, password)
+}
+
+// Group is like Observer.Group, for callers outside the main loop.
+func Group(
+	ctx context.Context, via redis.Network, g fleet.InstanceGoal, password secret.Password,
+) (sentinels []fence.SentinelView, servers []fence.ServerView) {
 	var wg sync.WaitGroup
-	via := o.Via(g)
 	wg.Go(func() { sentinels = querySentinels(ctx, via, g, password.Reveal()) })
 	wg.Go(func() { servers = queryServers(ctx, via, g, password.Reveal()) })
 	wg.Wait()

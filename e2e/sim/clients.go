@@ -287,7 +287,7 @@ func specOf(s Schedule, more bool) fleet.Spec {
 		if s.Evidence {
 			g.Sentinel.DownAfter = fleet.Duration(5 * time.Second)
 		}
-		g.Sentinel.FailoverTimeout = fleet.Duration(20 * time.Second)
+		g.Sentinel.FailoverTimeout, g.Sentinel.LostAfter = fleet.Duration(20*time.Second), fleet.Duration(s.LostAfter)
 		g.Config = fleet.Directives{"appendonly": {"yes"}}
 		if !s.Persist {
 			g.Config = fleet.Directives{"appendonly": {"no"}, "save": {""}}

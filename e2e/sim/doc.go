@@ -24,6 +24,7 @@
 //	twin.go          operator: stale Sentinel entries of a cloned node
 //	unannounced.go   unannounced promotions
 //	announcement.go  faults and checks during a promotion announcement
+//	loss.go          faults and checks with lost_after
 //	lagging.go       operator: no promotable replica (S19)
 //	invariants.go    the promise checker
 //	written.go       checks of Consul writes

@@ -109,6 +109,7 @@ func (w *World) hitDaemon(e Event, self *process) (func(), bool) {
 		return nil, false
 	}
 	p := targets[0]
+	w.deputies.disturbed.Store(p.host, w.now()+e.For)
 	switch e.Kind {
 	case FreezeSelf, FreezeAgent, FreezeLeader:
 		p.freeze()

@@ -106,6 +106,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 			w.failovers.handleEvent(who, what)
 			w.unannounced.handleEvent(who, what)
 			w.promotions.handleEvent(what)
+			w.checkLostMaster(who, what)
 			w.ledger.observeModel(who, what)
 		},
 	})

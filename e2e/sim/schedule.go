@@ -82,6 +82,8 @@ type Schedule struct {
 	Persist bool
 	// Evidence makes down-after long enough for a failover on evidence.
 	Evidence bool
+	// LostAfter is the groups' lost_after.
+	LostAfter time.Duration
 	// Cluster is the number of cluster nodes, or 0 for Sentinel. Evidence selects the longer node
 	// timeout.
 	Cluster int
@@ -135,6 +137,7 @@ func NewSchedule(seed uint64) Schedule {
 	s.addSecurityChange()
 	s.addProxies()
 	s.addUnansweredElection()
+	s.addNodeLoss()
 	s.sort()
 	return s
 }
@@ -229,6 +232,9 @@ func (s Schedule) String() string {
 	if s.Proxy != "" {
 		fmt.Fprintf(&b, "proxies first=%s\n", s.Proxy)
 	}
+	if s.LostAfter > 0 {
+		fmt.Fprintf(&b, "lost after=%dns\n", s.LostAfter)
+	}
 	if s.Durable {
 		fmt.Fprintln(&b, "store durable")
 	}
@@ -265,6 +271,9 @@ func ParseSchedule(text string) (Schedule, error) {
 			continue
 		}
 		if _, err := fmt.Sscanf(line, "proxies first=%s", &s.Proxy); err == nil {
+			continue
+		}
+		if _, err := fmt.Sscanf(line, "lost after=%dns", &s.LostAfter); err == nil {
 			continue
 		}
 		if line == "store durable" {

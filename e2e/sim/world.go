@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -67,6 +68,7 @@ type World struct {
 	// unannounced are the servers that were promoted without the others' knowledge.
 	unannounced unannounced
 	promotions  promotions
+	deputies    deputies
 	// promoted is set once the operator has made a stranded replica promotable.
 	promoted bool
 	// recoveredAsAdvised is set once the operator has rebuilt the records, as status advised.
@@ -250,6 +252,9 @@ func (w *World) reached(p *process, l effect.Label, at effect.Point) {
 	w.checker.checkFilesAtLabel(p, l, at)
 	if l == apply.LabelRestart && at == effect.Before { // the server may have become a replica since the last poll
 		w.ledger.poll()
+	}
+	if l == agent.LabelAsk {
+		w.deputies.asked.Store(p.host, w.now())
 	}
 	for _, a := range hit {
 		w.execute(a.event, p)

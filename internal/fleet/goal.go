@@ -140,6 +140,8 @@ type Monitor struct {
 	Change int `json:"change,omitempty"`
 	// OnCrash is empty for OnCrashFailover.
 	OnCrash string `json:"on_crash,omitempty"`
+	// LostAfter is 0 unless the agents detect a lost node; see DetectsLoss.
+	LostAfter Duration `json:"lost_after,omitempty"`
 	// Open is set if the sentinels require no password; see SentinelSpec.
 	Open bool `json:"open,omitempty"`
 }

@@ -29,7 +29,7 @@ func (g GroupSpec) SameMembers(other GroupSpec) bool {
 func (g GroupSpec) Monitor() Monitor {
 	s := g.Sentinel
 	m := Monitor{MasterName: s.MasterName, Quorum: s.Quorum, DownAfter: s.DownAfter, FailoverTimeout: s.FailoverTimeout,
-		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open}
+		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open, LostAfter: s.LostAfter}
 	if g.OnCrash != OnCrashFailover {
 		m.OnCrash = g.OnCrash
 	}
@@ -40,7 +40,7 @@ func (g GroupSpec) Monitor() Monitor {
 func (g GroupSpec) WithMonitor(m Monitor) GroupSpec {
 	s := &g.Sentinel
 	s.MasterName, s.Quorum, s.DownAfter, s.FailoverTimeout = m.MasterName, m.Quorum, m.DownAfter, m.FailoverTimeout
-	s.ParallelSyncs, s.Announce, s.Open = m.ParallelSyncs, m.Announce, m.Open
+	s.ParallelSyncs, s.Announce, s.Open, s.LostAfter = m.ParallelSyncs, m.Announce, m.Open, m.LostAfter
 	g.OnCrash = cmp.Or(m.OnCrash, OnCrashFailover)
 	return g
 }

@@ -140,6 +140,9 @@ type SentinelSpec struct {
 	Quorum int `toml:"quorum,omitzero" json:"quorum,omitempty"`
 	// DownAfter is Sentinel's `down-after-milliseconds`, from 100ms to 1h. Default: `"5s"`.
 	DownAfter Duration `toml:"down_after,omitzero" json:"down_after,omitempty"`
+	// LostAfter is how long the master's entire node may be silent before an [early
+	// failover](docs/internals/failover.md#a-lost-node), from 500ms to a quarter of `down_after`. Default: off.
+	LostAfter Duration `toml:"lost_after,omitzero" json:"lost_after,omitempty"`
 	// FailoverTimeout is Sentinel's `failover-timeout`, from 1s to 1h. Default: `"60s"`.
 	FailoverTimeout Duration `toml:"failover_timeout,omitzero" json:"failover_timeout,omitempty"`
 	// ParallelSyncs is Sentinel's `parallel-syncs`. Default: `1`.

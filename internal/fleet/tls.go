@@ -191,12 +191,14 @@ func (v *validator) tls(path string, g GroupSpec) {
 // master.
 const NeedsNewer = " (tls and users need a newer coordinator)"
 
-// CannotJoin returns why a node cannot join a group that has or is getting TLS or users, or "".
+// CannotJoin returns why a node cannot join a group that has or is getting TLS, users or lost_after, or "".
 func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	has := "TLS"
 	switch {
 	case r.Node == "":
 		return ""
+	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
+		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case g.TLS.Certified() || spec.UsesTLS():
 	case g.Roster.Any() || spec.NeedsUsers():
 		has = "users"

@@ -49,6 +49,7 @@ func (v *validator) sentinel(path string, g GroupSpec) {
 			s.MasterName)
 	}
 	v.downAfter(path+".down_after", s.DownAfter)
+	v.lostAfter(path+".lost_after", g)
 	v.failoverTimeout(path+".failover_timeout", s.FailoverTimeout)
 	if s.ParallelSyncs < 1 {
 		v.errorf(path+".parallel_syncs", "%d is too few: after a failover, at least one replica at a time must sync with the new master; use 1 or more", s.ParallelSyncs)
@@ -146,7 +147,7 @@ func fractional(d Duration) bool { return d%Duration(time.Millisecond) != 0 }
 
 func (s SentinelSpec) isZero() bool {
 	return len(s.Nodes) == 0 && s.Port == 0 && s.MasterName == "" && s.Quorum == 0 && s.DownAfter == 0 &&
-		s.FailoverTimeout == 0 && s.ParallelSyncs == 0 && s.Announce == "" && !s.Open
+		s.FailoverTimeout == 0 && s.ParallelSyncs == 0 && s.Announce == "" && !s.Open && s.LostAfter == 0
 }
 
 // count writes "1 sentinel", "2 sentinels".

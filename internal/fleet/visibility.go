@@ -36,7 +36,8 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, DeletedBinary: r.DeletedBinary,
-		Instances: filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
+		KnowsLostAfter: r.KnowsLostAfter,
+		Instances:      filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
 		Foreign: filter(r.Foreign, func(f *Unmanaged) bool {
 			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == f.Unit })
 		})}

@@ -102,6 +102,7 @@ func (g shape) applyMonitorSettings() *decision {
 	}
 	s, want := &next.Sentinel, g.want.Sentinel
 	next.OnCrash, s.DownAfter, s.FailoverTimeout, s.ParallelSyncs = g.want.OnCrash, want.DownAfter, want.FailoverTimeout, want.ParallelSyncs
+	s.LostAfter = want.LostAfter
 	if fleet.SameNames(s.Nodes, want.Nodes) && len(g.joining.Sentinels) == 0 {
 		s.Quorum = want.Quorum
 	}

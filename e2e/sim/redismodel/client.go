@@ -31,16 +31,20 @@ func (d *frontend) client(s *session, args []string) (value, bool) {
 	case "SETINFO", "NO-EVICT":
 		return ok(), true
 	case "LIST":
-		return str(d.list()), true
+		return str(d.list(args[1:])), true
 	case "KILL":
 		return d.kill(s, args[1:])
 	}
 	return value{}, false
 }
 
-func (d *frontend) list() string {
+// list implements CLIENT LIST, optionally with ID.
+func (d *frontend) list(args []string) string {
 	var b strings.Builder
 	for _, s := range d.sessions {
+		if len(args) > 1 && strings.EqualFold(args[0], "ID") && !slices.Contains(args[1:], strconv.FormatInt(s.c.id, 10)) {
+			continue
+		}
 		flags := map[string]string{"replica": "S", "pubsub": "P", "normal": "N"}[s.kind()]
 		remote := s.c.remote()
 		fmt.Fprintf(&b, "id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=0 user=%s\n",

@@ -23,6 +23,8 @@ type Asked struct {
 	// Old is the old master. Of is the sentinel that received the request.
 	Old fleet.Addr
 	Of  fleet.Member
+	// Relay is set if the old master's node is lost. Without its sentinel, a majority may have to include Of.
+	Relay bool
 }
 
 // Vote is a sentinel's latest vote for a failover leader.
@@ -39,6 +41,8 @@ type Announcement struct {
 	Epoch  uint64
 	ID     string
 	To     []fleet.Member
+	// From, if set, is the sentinel whose hello is sent, in place of the leader's.
+	From fleet.Member
 	// Soon is set if a replica has been chosen and is about to be promoted.
 	Soon bool
 	Why  string
@@ -53,9 +57,9 @@ func announcement(do Action, format string, args ...any) Announcement {
 // clients. Spread announces only what the leader has decided and the chosen server confirms, in the
 // same hello that the leader is about to send.
 //
-// The leader is never notified, because it would abandon its failover. Its peers often relay the
-// news before its INFO, however, so the other replicas are reconfigured first. They would otherwise
-// wait a full failover-timeout (hazard S12). If that would need a full sync, or anything is
+// A leader that is notified abandons its failover. Its peers often relay the news before its INFO,
+// and with Asked.Relay so does the last step, so the other replicas are reconfigured first. They would
+// otherwise wait a full failover-timeout (hazard S12). If that would need a full sync, or anything is
 // unexpected, Spread leaves the failover to Sentinel.
 func NextAnnouncement(a Asked, v Vote, servers []Server, sentinels []Sentinel) Announcement {
 	f := Facts{Servers: servers, Sentinels: sentinels}
@@ -136,14 +140,26 @@ func notifySentinels(a Asked, lead Sentinel, m Server, v Vote, sentinels []Senti
 		case s.Addr == a.Of.Addr, s.Error != "", s.Report.Master == m.Addr:
 		case s.Report.Master != a.Old || s.FailoverInProgress():
 			return announcement(Over, "the sentinel on %s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
-		case slices.ContainsFunc(s.Report.Peers, func(p fleet.SeenInstance) bool { return p.ID == v.ID && p.Addr == a.Of.Addr }):
+		case knows(s, lead):
 			w.Do, w.To = Tell, append(w.To, s.Member)
+		}
+	}
+	for _, s := range sentinels {
+		if w.Do == "" && a.Relay && s.Report.Master == m.Addr && s.Report.ConfigEpoch == v.Epoch && knows(lead, s) {
+			w.Do, w.To, w.From = Tell, []fleet.Member{a.Of}, fleet.Member{Addr: s.Addr, ID: s.Report.MyID}
 		}
 	}
 	if w.Do == "" {
 		return announcement(Over, "all sentinels that could be notified report the master on %s, except the sentinel on %s", m.Node, lead.Node)
 	}
 	return w
+}
+
+// knows reports whether s lists peer, so that a hello from peer changes nothing but the master.
+func knows(s, peer Sentinel) bool {
+	return slices.ContainsFunc(s.Report.Peers, func(p fleet.SeenInstance) bool {
+		return p.ID == peer.Report.MyID && p.Addr == peer.Addr
+	})
 }
 
 // hasFlag reports whether Sentinel's comma-separated flags include one.

@@ -61,10 +61,19 @@ func TestSpread(t *testing.T) {
 		do   Action
 		to   string
 	}{
-		"the other replica comes first":           {func(*told) {}, Follow, "n3"},
-		"then the other sentinels":                {func(p *told) { p.follows() }, Tell, "n1 n2"},
-		"one has heard of it":                     {func(p *told) { p.follows(); p.hears(0) }, Tell, "n2"},
-		"all have":                                {func(p *told) { p.follows(); p.hears(0); p.hears(1) }, Over, ""},
+		"the other replica comes first": {func(*told) {}, Follow, "n3"},
+		"then the other sentinels":      {func(p *told) { p.follows() }, Tell, "n1 n2"},
+		"one has heard of it":           {func(p *told) { p.follows(); p.hears(0) }, Tell, "n2"},
+		"all have":                      {func(p *told) { p.follows(); p.hears(0); p.hears(1) }, Over, ""},
+		"a relay comes last":            {func(p *told) { p.a.Relay = true; p.follows(); p.hears(0) }, Tell, "n2"},
+		"then the leader gets it":       {func(p *told) { p.a.Relay = true; p.follows(); p.hears(0); p.hears(1) }, Tell, "n3"},
+		"but not from a stranger": {func(p *told) {
+			p.a.Relay = true
+			p.follows()
+			p.hears(0)
+			p.hears(1)
+			p.sentinels[2].Report.Peers = nil
+		}, Over, ""},
 		"one is silent":                           {func(p *told) { p.follows(); p.sentinels[0] = Sentinel{Member: p.sentinels[0].Member, Error: "silent"} }, Tell, "n2"},
 		"one does not know who leads":             {func(p *told) { p.follows(); p.sentinels[0].Report.Peers = nil }, Tell, "n2"},
 		"one knows it at another address":         {func(p *told) { p.follows(); p.sentinels[0].Report.Peers[1].Addr.Port++ }, Tell, "n2"},

@@ -41,10 +41,13 @@ func (g *Group) Demote(ctx context.Context, old, master fleet.Addr) error {
 	return errors.Join(server.EndClients(ctx), server.Unpause(ctx))
 }
 
-// NotifySentinels sends the sentinels in w.To the hello that the failover leader will send shortly
-// afterwards.
+// NotifySentinels sends the sentinels in w.To the hello that the failover leader, or w.From, will send
+// shortly afterwards.
 func (g *Group) NotifySentinels(ctx context.Context, a switchover.Asked, w switchover.Announcement) error {
 	hello := redis.Hello{Addr: a.Of.Addr, MyID: w.ID, CurrentEpoch: w.Epoch, MasterName: g.target.MasterName, Master: w.Master.Addr, ConfigEpoch: w.Epoch}
+	if w.From.ID != "" {
+		hello.Addr, hello.MyID = w.From.Addr, w.From.ID
+	}
 	return toEach(w.To, func(m fleet.Member) error { return g.via.SendHello(ctx, m.Addr, g.announcement, hello) })
 }
 

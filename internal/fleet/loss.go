@@ -1,0 +1,40 @@
+package fleet
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// minLostAfter leaves time to repeat a lost heartbeat before the master's lease expires.
+const minLostAfter = Duration(500 * time.Millisecond)
+
+// DetectsLoss reports whether lost_after is set, and short enough to act before the sentinels do (hazard S18).
+func (m Monitor) DetectsLoss() bool {
+	return m.LostAfter > 0 && m.LostAfter <= m.DownAfter/4 && m.DownAfter >= MinEvidence
+}
+
+// CannotDetectLoss returns why the agents of a group cannot follow its lost_after, or "".
+func (w State) CannotDetectLoss(g GroupSpec) string {
+	var older []string
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {
+		if r, reports := w.Reports[node]; reports && r.Problem == "" && !r.Report.KnowsLostAfter {
+			older = append(older, node)
+		}
+	}
+	if g.Sentinel.LostAfter == 0 || len(older) == 0 {
+		return ""
+	}
+	return "the agent on " + strings.Join(older, ", ") + " is too old for lost_after: upgrade it first, or remove the setting"
+}
+
+func (v *validator) lostAfter(path string, g GroupSpec) {
+	switch m := g.Monitor(); {
+	case m.LostAfter == 0:
+	case m.LostAfter < minLostAfter:
+		v.errorf(path, "%s is too short: one lost packet would pause the master; use %s or more", m.LostAfter, minLostAfter)
+	case !m.DetectsLoss():
+		v.warnf(path, "it has no effect with down_after = %q; use down_after = %q or more, or remove this line",
+			m.DownAfter, max(4*m.LostAfter, MinEvidence))
+	}
+}

@@ -1,0 +1,48 @@
+package fleet
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestLostAfterIsValidated(t *testing.T) {
+	for _, c := range []struct {
+		lostAfter, downAfter time.Duration
+		want                 string
+	}{
+		{0, time.Second, ""},
+		{500 * time.Millisecond, 3 * time.Second, ""},
+		{time.Second, 4 * time.Second, ""},
+		{499 * time.Millisecond, 5 * time.Second, "too short"},
+		{-time.Second, 5 * time.Second, "too short"},
+		{500 * time.Millisecond, 2 * time.Second, `use down_after = "3s" or more`},
+		{2 * time.Second, 5 * time.Second, `use down_after = "8s" or more`},
+	} {
+		var v validator
+		v.lostAfter("lost_after", GroupSpec{Sentinel: SentinelSpec{LostAfter: Duration(c.lostAfter), DownAfter: Duration(c.downAfter)}})
+		got := ""
+		for _, p := range append(v.errs, v.warnings...) {
+			got += p.Message
+		}
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("lost_after %s, down_after %s: %q, want %q", c.lostAfter, c.downAfter, got, c.want)
+		}
+	}
+}
+
+func TestLostAfterNeedsNewAgents(t *testing.T) {
+	old, current := Report{Node: "n2"}, Report{Node: "n1", KnowsLostAfter: true}
+	w := State{Reports: map[string]ReportRecord{"n1": {Report: current}, "n2": {Report: old}}}
+	g := GroupSpec{Nodes: []string{"n1", "n3"}, Sentinel: SentinelSpec{Nodes: []string{"n1", "n2"}}}
+	if why := w.CannotDetectLoss(g) + (Group{}).CannotJoin(g, old); why != "" {
+		t.Errorf("without lost_after: %s", why)
+	}
+	g.Sentinel.LostAfter = Duration(time.Second)
+	if why := w.CannotDetectLoss(g); !strings.HasPrefix(why, "the agent on n2 is too old") {
+		t.Errorf("with lost_after: %q", why)
+	}
+	if (Group{}).CannotJoin(g, old) == "" || (Group{}).CannotJoin(g, current) != "" {
+		t.Error("exactly the node with the old agent must be refused")
+	}
+}
