@@ -216,6 +216,10 @@ bench-bringup: deps build # bring-up and failover times, compared with a manual 
 bench-crash: deps build # client outage after the master process is killed, compared with plain Sentinel
 	go run ./e2e/bench crash
 
+.PHONY: bench-node-loss
+bench-node-loss: # write outage after a power cut of the master's machine, with and without lost_after; needs root
+	@.ci/machines -v -run '^TestNodeLoss$$' ./e2e/machines/loss
+
 .PHONY: bench-clients
 bench-clients: deps build # how each kind of master change affects the clients of docs/guides/clients.md
 	@.ci/install clients

@@ -8,4 +8,5 @@
 //
 // A run writes a table, a JSON history and an SVG timeline to dist/. With TOPOLOGY=cluster, the
 // nodes run one Redis Cluster with two instances each, and each shard is validated as a group.
+// LOST_AFTER=600ms sets lost_after in the Sentinel groups.
 package chaos

@@ -5,6 +5,7 @@ package chaos
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -89,6 +90,9 @@ func spec() string {
 		}
 		fmt.Fprintf(&b, "[group.sentinel]\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\ndown_after = \"%s\"\nfailover_timeout = \"%s\"\n",
 			g.sentinel, downAfter, failoverTimeout)
+		if lostAfter := os.Getenv("LOST_AFTER"); lostAfter != "" {
+			fmt.Fprintf(&b, "lost_after = %q\n", lostAfter)
+		}
 	}
 	return b.String()
 }
