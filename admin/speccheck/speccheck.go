@@ -192,11 +192,11 @@ func (r *Result) validateUsers(ctx context.Context, engines *Engines, name strin
 	if err == nil {
 		verdicts, err = e.ValidateUsers(ctx, groups...)
 	}
-	if err != nil {
-		verdicts = make([]engine.Verdict, len(groups))
-	}
 	for i := 0; i < len(groups) && r.continues(ctx, engines.paths); i++ {
-		g, v, why := groups[i], verdicts[i], err
+		g, v, why := groups[i], engine.Verdict{}, err
+		if i < len(verdicts) {
+			v, why = verdicts[i], nil
+		}
 		if why == nil && e.Model != nil && len(v.Problems) == 0 { // only the version was checked
 			why = errNotLocal
 		}

@@ -129,8 +129,13 @@ func validateSets(ctx context.Context, validator Validator, sets []Set) []valida
 		}
 		verdicts, err := validator(ctx, name, configs...)
 		for n, i := range byEngine[name] {
-			if out[i].err = err; err == nil { // the spec check has just accepted the new directives
+			switch {
+			case err == nil: // the spec check has just accepted the new directives
 				out[i] = validation{verdicts[2*n : 2*n+2], rejectedDirective(verdicts[2*n+1], configs[2*n+1])}
+			case len(configs) > 2 && ctx.Err() == nil: // the failure may concern only one group
+				out[i] = validateSets(ctx, validator, sets[i:i+1])[0]
+			default:
+				out[i].err = err
 			}
 		}
 	}

@@ -108,3 +108,19 @@ func TestValidateSetsQueriesEachEngineOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// TestFailedQueryAffectsOnlyItsGroup uses a validator that fails whenever it is asked about one directive.
+func TestFailedQueryAffectsOnlyItsGroup(t *testing.T) {
+	sets := []Set{{Group: fleet.GroupSpec{Config: fleet.Directives{"hz": {"20"}}}}, {Group: fleet.GroupSpec{Config: fleet.Directives{"timeout": {"5"}}}}}
+	got := validateSets(t.Context(), func(_ context.Context, _ string, configs ...fleet.Directives) ([]engine.Verdict, error) {
+		for _, c := range configs {
+			if c["hz"] != nil {
+				return nil, context.DeadlineExceeded
+			}
+		}
+		return make([]engine.Verdict, len(configs)), nil
+	}, sets)
+	if got[0].err == nil || got[1].err != nil {
+		t.Errorf("the errors are %v and %v; want only the first", got[0].err, got[1].err)
+	}
+}

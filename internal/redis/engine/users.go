@@ -13,7 +13,7 @@ import (
 )
 
 // ValidateUsers validates each group's users against the engine, and returns one Verdict for each group. Problem paths
-// start with "user[n]". An error means that the engine could not be queried.
+// start with "user[n]". If the engine cannot be queried, it returns an error and the verdicts up to that group.
 func (e Engine) ValidateUsers(ctx context.Context, groups ...fleet.GroupSpec) ([]Verdict, error) {
 	out := make([]Verdict, len(groups))
 	if !fleet.HasUsers(e.Version.String()) {
@@ -27,13 +27,15 @@ func (e Engine) ValidateUsers(ctx context.Context, groups ...fleet.GroupSpec) ([
 		err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 			known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
 			// Groups share a server only briefly, so that each has most of its time limit.
-			for began := time.Now(); err == nil && next < len(groups) && time.Since(began) < probeTimeout/10; next++ {
-				out[next], err = e.validateUsers(ctx, client, groups[next], len(known) > 0)
+			for began := time.Now(); err == nil && next < len(groups) && time.Since(began) < probeTimeout/10; {
+				if out[next], err = e.validateUsers(ctx, client, groups[next], len(known) > 0); err == nil {
+					next++
+				}
 			}
 			return err
 		})
 		if err != nil {
-			return nil, fmt.Errorf("cannot validate these users with %s: %w", e, err)
+			return out[:next], fmt.Errorf("cannot validate these users with %s: %w", e, err)
 		}
 	}
 	return out, nil
