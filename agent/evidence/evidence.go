@@ -19,7 +19,6 @@ package evidence
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -190,9 +189,10 @@ func inSync(c Case, s fence.ServerView) bool {
 }
 
 // wasConnected reports whether the master listed a replica as in sync, or the replica's link lasted until the exit. The
-// master is polled once a second, so its list lacks a replica that has just rejoined.
+// master is polled once a second, so its list lacks a replica that has just rejoined. Such a replica does not count
+// while it cannot be promoted, because it would only delay the failover to another.
 func wasConnected(c Case, s fence.ServerView) bool {
-	return slices.Contains(c.Last.Replicas, s.Addr) || s.LinkDownFor >= 0 && s.LinkDownFor <= c.SinceEnd+time.Second
+	return slices.Contains(c.Last.Replicas, s.Addr) || s.Priority > 0 && s.LinkDownFor >= 0 && s.LinkDownFor <= c.SinceEnd+time.Second
 }
 
 // unsuitableReason returns why a sentinel is unsuitable, or "" if it reaches a majority, is not in TILT, and
@@ -209,7 +209,6 @@ func unsuitableReason(c Case, v fence.SentinelView, synced []fence.ServerView) s
 	case len(v.Promotable) == 0:
 		return "has no replica to promote"
 	}
-	v = withRaisedPriorities(v, synced)
 	var could []fence.ServerView
 	for _, a := range v.Promotable {
 		i := slices.IndexFunc(synced, func(s fence.ServerView) bool { return s.Addr == a })
@@ -219,19 +218,6 @@ func unsuitableReason(c Case, v fence.SentinelView, synced []fence.ServerView) s
 		could = append(could, synced[i])
 	}
 	return staleChoiceReason(v, could, synced)
-}
-
-// withRaisedPriorities returns v with the replicas that become promotable when the sentinel refreshes their INFO before
-// choosing. It otherwise takes up to 10 s to notice that a rejoined replica no longer has priority 0.
-func withRaisedPriorities(v fence.SentinelView, synced []fence.ServerView) fence.SentinelView {
-	v.Knows = maps.Clone(v.Knows)
-	for _, s := range synced {
-		if k := v.Knows[s.Addr]; k.Eligible && k.Priority == 0 && s.Priority > 0 && k.InfoAge > infoPeriod {
-			k.Priority = s.Priority
-			v.Promotable, v.Knows[s.Addr] = append(slices.Clip(v.Promotable), s.Addr), k
-		}
-	}
-	return v
 }
 
 // staleChoiceReason returns why a sentinel might choose a lagging replica, or "". Offsets differ if the master

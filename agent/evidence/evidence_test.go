@@ -224,36 +224,26 @@ func TestDecide(t *testing.T) {
 
 // unlisted drops n2 from the master's last list of replicas.
 func unlisted(c *Case, linkDownFor time.Duration) {
-	c.Last.Replicas, c.Servers[0].LinkDownFor = []fleet.Addr{addr("n3")}, linkDownFor
+	c.Last.Replicas, c.Servers[0].LinkDownFor, c.Servers[0].Priority = []fleet.Addr{addr("n3")}, linkDownFor, 100
 }
 
-// TestReplicaJustRejoined checks crashes at a time when the agent's or the sentinels' view of a replica is outdated.
+// TestReplicaJustRejoined checks crashes at a time when the agent's view of a replica is outdated.
 func TestReplicaJustRejoined(t *testing.T) {
-	// n3 is ahead, and the sentinels last saw it with priority 0.
-	ahead := func(priority int, eligible bool, age time.Duration) func(*Case) {
-		return func(c *Case) {
-			onlyN2(c)
-			c.Servers[1].Offset, c.Servers[1].Priority = 121, priority
-			know(c, "n3", fence.Known{Offset: 90, InfoAge: age, Eligible: eligible})
-		}
-	}
 	for name, tc := range map[string]struct {
 		edit func(*Case)
 		want Verdict
 	}{
-		"it connected after the last poll":    {func(c *Case) { unlisted(c, 0) }, Ask},
-		"its link ended with the master":      {func(c *Case) { unlisted(c, time.Second); c.SinceEnd = 0 }, Ask},
-		"the exit was some time ago":          {func(c *Case) { unlisted(c, 2*time.Second); c.SinceEnd = time.Second }, Ask},
-		"its link ended earlier":              {func(c *Case) { unlisted(c, 2*time.Second) }, Wait},
-		"it never connected":                  {func(c *Case) { unlisted(c, -time.Second) }, Wait},
-		"it connected, but is behind":         {func(c *Case) { unlisted(c, 0); c.Servers[0].Offset = 99 }, Wait},
-		"its priority would be refreshed":     {ahead(100, true, time.Second+1), Ask},
-		"it would be preferred":               {ahead(1, true, time.Second+1), Ask},
-		"its priority would not be refreshed": {ahead(100, true, time.Second), Wait},
-		"its priority is still 0":             {ahead(0, true, 2*time.Second), Wait},
-		"it would rank after the other":       {ahead(101, true, 2*time.Second), Wait},
-		"the sentinels are not connected":     {ahead(100, false, 2*time.Second), Wait},
-		"the sentinels would refuse":          {func(c *Case) { ahead(100, true, 2*time.Second)(c); promote(c) }, Wait},
+		"it connected after the last poll": {func(c *Case) { unlisted(c, 0) }, Ask},
+		"its link ended with the master":   {func(c *Case) { unlisted(c, time.Second); c.SinceEnd = 0 }, Ask},
+		"the exit was some time ago":       {func(c *Case) { unlisted(c, 2*time.Second); c.SinceEnd = time.Second }, Ask},
+		"its link ended earlier":           {func(c *Case) { unlisted(c, 2*time.Second) }, Wait},
+		"it never connected":               {func(c *Case) { unlisted(c, -time.Second) }, Wait},
+		"it connected, but is behind":      {func(c *Case) { unlisted(c, 0); c.Servers[0].Offset = 99 }, Wait},
+		"it is ahead, but cannot be promoted": {func(c *Case) {
+			unlisted(c, 0)
+			c.Servers[0].Offset, c.Servers[0].Priority = 121, 0
+			promote(c, addr("n3"))
+		}, Ask},
 	} {
 		if d := Decide(crash(tc.edit)); d.Verdict != tc.want {
 			t.Errorf("%s: got %+v", name, d)

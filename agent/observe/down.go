@@ -237,10 +237,7 @@ func sentinelView(node string, self fleet.Addr, info redis.View) fence.SentinelV
 	v.Knows = make(map[fleet.Addr]fence.Known, len(info.Replicas))
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
-		raised := *r
-		raised.Priority = 1
-		v.Knows[r.Addr] = fence.Known{Priority: r.Priority, Offset: r.Offset, InfoAge: r.InfoAge,
-			Eligible: raised.Promotable(&info.Master)}
+		v.Knows[r.Addr] = fence.Known{Priority: r.Priority, Offset: r.Offset, InfoAge: r.InfoAge}
 		if r.Addr == self {
 			v.SelfSilence = r.LastAnswer
 			v.Awaits = awaits(self, &info, r)

@@ -71,8 +71,6 @@ type Known struct {
 	Priority int
 	Offset   int64
 	InfoAge  time.Duration
-	// Eligible is set if the sentinel could promote the replica, unless its priority is 0.
-	Eligible bool
 }
 
 // ServerView is the state reported by one of the group's servers.
