@@ -120,7 +120,7 @@ func TestFailedQueryAffectsOnlyItsGroup(t *testing.T) {
 		}
 		return make([]engine.Verdict, len(configs)), nil
 	}, sets)
-	if got[0].err == nil || got[1].err != nil {
-		t.Errorf("the errors are %v and %v; want only the first", got[0].err, got[1].err)
+	if got[0].verdicts != nil || len(got[1].verdicts) != 2 {
+		t.Errorf("got %+v; want verdicts only for the second group", got)
 	}
 }
