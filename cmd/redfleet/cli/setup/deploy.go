@@ -19,7 +19,6 @@ func defineRemote[Request any](app *cmdutil.App, run func(context.Context, admin
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	//nolint:revive // the signature of a method expression
 	method := func(c *admin.Client, ctx context.Context, r Request, ui admin.UI) (*deploy.Result, error) {
 		if err := consul.ForgetEnvironment(); err != nil {
 			return nil, err
