@@ -22,18 +22,18 @@ import (
 // server that has the rest of the data set, and that loads single values when an engine has to interpret them.
 type Snapshot struct {
 	file     io.ReaderAt
-	excluded func(name string) bool
+	excluded func(*rdb.Record) bool
 	count    Count
 	version  uint16
 	// staged numbers the values that are loaded temporarily.
 	staged atomic.Int64
 }
 
-// SplitSnapshot verifies an RDB file, and divides it. The function libraries, redfleet's own keys and the keys that
-// exclude selects are written to rest, as another RDB file. The result has all other keys.
+// SplitSnapshot verifies an RDB file, and divides it. The function libraries, redfleet's own keys, keys larger than a
+// batch and those that exclude selects are written to rest, as another RDB file. The result has all other keys.
 func SplitSnapshot(ctx context.Context, file io.ReaderAt, exclude func(name string) bool, rest io.Writer) (*Snapshot, error) {
 	s := &Snapshot{file: file, count: Count{Databases: map[int]int64{}}}
-	s.excluded = func(name string) bool { return isOwnKey(name) || exclude(name) }
+	s.excluded = func(r *rdb.Record) bool { return r.Size > batchBytes || isOwnKey(r.Name) || exclude(r.Name) }
 	return s, s.scan(ctx, func(r *rdb.Record) error {
 		if s.version == 0 { // the first record is the signature
 			head, err := rdb.Head([]byte(r.Raw + "\xff"))
@@ -41,7 +41,7 @@ func SplitSnapshot(ctx context.Context, file io.ReaderAt, exclude func(name stri
 				return err
 			}
 		}
-		if !r.IsKey || s.excluded(r.Name) {
+		if !r.IsKey || s.excluded(r) {
 			_, err := io.WriteString(rest, r.Raw)
 			return err
 		}
@@ -72,8 +72,8 @@ func (s *Side) Attach(ctx context.Context, snapshot *Snapshot) error {
 	return nil
 }
 
-// walkSnapshot calls take with batches of the snapshot's unexpired keys, and their sizes in bytes. The payloads have
-// no checksums yet.
+// walkSnapshot calls take with batches of the snapshot's unexpired keys, and their sizes on a server. The payloads
+// have no checksums yet.
 func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64) error) error {
 	if s.snapshot == nil {
 		return nil
@@ -82,13 +82,13 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 	var size, keys, now int64
 	end := string(binary.LittleEndian.AppendUint16(nil, s.snapshot.version)) + noChecksum
 	err := s.snapshot.scan(ctx, func(r *rdb.Record) error {
-		if !r.IsKey || s.snapshot.excluded(r.Name) {
+		if !r.IsKey || s.snapshot.excluded(r) {
 			return nil
 		}
 		if keys++; keys > s.snapshot.count.Keys {
 			return errors.New("the snapshot was modified while it was being read")
 		}
-		if len(l.names) == batchKeys || len(l.names) > 0 && (r.DB != l.db || size+int64(len(r.Raw)) > batchBytes) {
+		if len(l.names) == batchKeys || len(l.names) > 0 && (r.DB != l.db || size+r.Size > batchBytes) {
 			if err := take(l, size); err != nil {
 				return err
 			}
@@ -100,7 +100,7 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 		if r.Expires == 0 || r.Expires >= now {
 			both := r.Name + string([]byte{r.Type}) + r.Value + end
 			l.add(both[:len(r.Name)], value{both[len(r.Name):], r.Expires})
-			l.db, size = r.DB, size+int64(len(both))
+			l.db, size = r.DB, size+r.Size
 		}
 		return nil
 	})

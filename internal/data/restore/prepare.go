@@ -298,5 +298,29 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		return err
 	}
 	r.Plan = p
-	return keycopy.CheckFreeMemory(rooms, needs)
+	return cmp.Or(r.checkUnchanged(), keycopy.CheckFreeMemory(rooms, needs), r.checkDisk(needs))
+}
+
+// checkUnchanged fails if a snapshot that is still to be read is no longer the one that was checked.
+func (r *Restore) checkUnchanged() (err error) {
+	for _, l := range r.parts {
+		if l != nil {
+			err = cmp.Or(err, l.dir.CheckUnchanged())
+		}
+	}
+	return err
+}
+
+// checkDisk fails if snapshots occupy disk space that the group may need, since this host can be one of its nodes. An
+// AOF takes up to twice the size of the data while it is rewritten.
+func (r *Restore) checkDisk(needs []int64) error {
+	i := slices.IndexFunc(r.parts, func(l *loadedPart) bool { return l != nil && l.dir.HoldsSnapshot })
+	if i < 0 {
+		return nil
+	}
+	var total int64
+	for _, need := range needs {
+		total += need
+	}
+	return r.parts[i].dir.Fits(2 * total)
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,9 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 				return ErrNotNamed
 			}
 		}
+		if err := r.checkUnchanged(); err != nil {
+			return err
+		}
 		began = true
 		err := r.o.Effects.Do(ctx, LabelMark, func(ctx context.Context) error { return r.target.Mark(ctx, mark) })
 		if err == nil && overwrite {
@@ -91,14 +95,14 @@ func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
 		err = r.o.Effects.Do(ctx, LabelCopy, func(ctx context.Context) error {
 			copied := r.o.meter("copying"+r.source.partSuffix(i), l.count.Keys)
 			_, err := keycopy.Copy(ctx, l.Side, r.target, func(d keycopy.Done) { copied(d.Keys) })
-			return err
+			return cmp.Or(r.checkUnchanged(), err)
 		})
 		if err != nil {
 			return done, err
 		}
 		compared := r.o.meter("comparing"+r.source.partSuffix(i), l.count.Keys)
 		d, err := r.owners.subset(i).Compare(ctx, l.Side, r.target, compared)
-		if err != nil {
+		if err = cmp.Or(r.checkUnchanged(), err); err != nil {
 			return done, err
 		}
 		done.Compared.Add(d)

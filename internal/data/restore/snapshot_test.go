@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/format/resp"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
@@ -263,5 +265,78 @@ func TestDoubtfulSnapshotIsLoaded(t *testing.T) {
 	r.files.Base = redistest.Write(t, t.TempDir(), "dump.rdb", []byte(strings.Replace(string(content), "intact", "broken", 1)))
 	if _, err := r.prepare(); !errors.Is(err, tempserver.ErrRefused) {
 		t.Errorf("a changed byte: %v", err)
+	}
+}
+
+// TestModifiedSnapshotIsRefused rewrites the file in place with another valid one of the same size and time.
+func TestModifiedSnapshotIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t)
+	r.group.Do("SET", "old", 1)
+	write := func(value string) {
+		file := []byte("REDIS0009\x00\x01k\x01" + value + "\xff")
+		file = binary.LittleEndian.AppendUint64(file, rdb.Checksum(0, rdb.NewCRCTable(), file))
+		at := time.Unix(1e9, 0)
+		if err := errors.Join(os.WriteFile(r.files.Base, file, 0o600), os.Chtimes(r.files.Base, at, at)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, duringRun := range []bool{false, true} {
+		write("a")
+		run, err := r.prepare()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.afterCopy = func() { write("b") }; !duringRun {
+			write("b")
+		}
+		_, err = run.Run(t.Context(), true)
+		run.Close()
+		cleared := r.group.Do("EXISTS", "old") == int64(0)
+		if !strings.Contains(fmt.Sprint(err), "was modified") || errors.Is(err, ErrInterrupted) != duringRun || cleared != duringRun {
+			t.Errorf("during the run: %v, cleared: %v, error: %v", duringRun, cleared, err)
+		}
+	}
+}
+
+func TestLargeValuesAreLoaded(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t)
+	r.source.Do("MSET", "a", 1, "b", 1, "c", 1)
+	r.source.Do("SETRANGE", "sparse", 5<<20, "x") // it is small in the file
+	r.source.Do("SAVE")
+	run, err := r.prepare()
+	if err != nil {
+		t.Fatal(err)
+	}
+	loaded := run.parts[0].server.Memory
+	if run.Close(); loaded < 5<<20 {
+		t.Errorf("the scratch server holds only %d bytes", loaded)
+	}
+	_, done := r.restore(1)
+	r.wantEqual(done)
+}
+
+// TestOnlyOwnSnapshotNeedsDiskSpace checks a link to the user's file, and a file unpacked from a backup.
+func TestOnlyOwnSnapshotNeedsDiskSpace(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t)
+	r.source.Do("SAVE")
+	for _, own := range []bool{false, true} {
+		dir, err := tempserver.NewDir(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err = dir.Put(r.files, time.Time{}); err == nil && own {
+			err = os.Rename(r.files.Base, filepath.Join(dir.Path, rdb.DefaultNames().AOFDir, "dump.rdb"))
+		}
+		if err = errors.Join(err, dir.Split(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		run := &Restore{parts: []*loadedPart{nil, {dir: dir}}}
+		little, much := run.checkDisk([]int64{1}), run.checkDisk([]int64{1 << 60, 1})
+		if err := errors.Join(little, dir.Remove()); err != nil || errors.Is(much, tempserver.ErrNoSpace) != own {
+			t.Errorf("own: %v: %v, %v", own, err, much)
+		}
 	}
 }

@@ -33,10 +33,13 @@ type Dir struct {
 	// handle is locked while the owning process runs.
 	handle *os.File
 
-	// Snapshot is set by Split. It reads from whole. logSize is the size of the commands at that time.
+	// Snapshot is set by Split. It reads from whole. stamp and logSize describe whole and the commands at that time.
 	Snapshot *keycopy.Snapshot
 	whole    *os.File
+	stamp    fileStamp
 	logSize  int64
+	// HoldsSnapshot is set if Snapshot occupies disk space that loading it into a server would have freed.
+	HoldsSnapshot bool
 }
 
 // NewDir creates a directory under parent, which defaults to $TMPDIR or /var/tmp (on disk,

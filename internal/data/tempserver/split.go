@@ -10,6 +10,7 @@ import (
 	"hash/maphash"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
@@ -33,9 +34,17 @@ func (f *Dir) Split(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	entry, err := os.Lstat(base)
+	if err != nil {
+		return err
+	}
 	whole, err := os.Open(base)
 	if err != nil {
 		return err
+	}
+	stamp, err := stampOf(whole)
+	if err != nil {
+		return errors.Join(err, whole.Close())
 	}
 	rest, err := os.CreateTemp(f.Path, "rest")
 	if err != nil {
@@ -49,8 +58,39 @@ func (f *Dir) Split(ctx context.Context) (err error) {
 	if err != nil {
 		return errors.Join(err, whole.Close(), os.Remove(rest.Name()))
 	}
-	f.Snapshot, f.whole, f.logSize = snapshot, whole, logSize
+	f.Snapshot, f.whole, f.stamp, f.logSize, f.HoldsSnapshot = snapshot, whole, stamp, logSize, entry.Mode().IsRegular()
 	return nil
+}
+
+// fileStamp identifies the content of an RDB file. Each pass over the file verifies the checksum.
+type fileStamp struct {
+	size, modified int64
+	checksum       [8]byte
+}
+
+func stampOf(file *os.File) (s fileStamp, _ error) {
+	stat, err := file.Stat()
+	if err != nil {
+		return s, err
+	}
+	s.size, s.modified = stat.Size(), stat.ModTime().UnixNano()
+	if at := s.size - int64(len(s.checksum)); at >= 0 {
+		_, err = file.ReadAt(s.checksum[:], at)
+	}
+	return s, err
+}
+
+// CheckUnchanged fails if the file that f.Snapshot reads was modified after Split opened it.
+func (f *Dir) CheckUnchanged() error {
+	if f.Snapshot == nil {
+		return nil
+	}
+	now, err := stampOf(f.whole)
+	if err == nil && now != f.stamp {
+		return fmt.Errorf("%s was modified after it was checked; restore a copy that nothing writes to",
+			filepath.Base(f.whole.Name()))
+	}
+	return err
 }
 
 // checkLogsUnchanged fails if commands were appended after Split, since they can name keys that it took out.

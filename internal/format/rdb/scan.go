@@ -23,6 +23,8 @@ type Record struct {
 	// Type and Value are the first two parts of the key's DUMP payload.
 	Type  byte
 	Value string
+	// Size estimates the memory that the key needs on a server, which can be far more than it has in the file.
+	Size int64
 }
 
 const (
@@ -33,6 +35,8 @@ const (
 	// scanChunk is the least that Scan reads at a time, and maxRecord the most that it holds.
 	scanChunk = 1 << 20
 	maxRecord = 256 << 20
+	// stringOverhead is about what a server spends on keeping an element, besides its bytes.
+	stringOverhead = 64
 )
 
 // NewCRCTable returns the table for Checksum.
@@ -47,7 +51,7 @@ func Checksum(sum uint64, table *crc64.Table, b []byte) uint64 { return ^crc64.U
 // It knows the types that Redis and Valkey share, which excludes modules and hashes with field expiry. It fails on any
 // other type, on a file without a checksum, and if anything follows the checksum.
 func Scan(in io.Reader, visit func(*Record) error) error {
-	s := scanner{in: in, table: NewCRCTable()}
+	s := scanner{in: in, buffer: make([]byte, scanChunk), table: NewCRCTable()}
 	if err := s.fill(); err != nil {
 		return err
 	}
@@ -66,7 +70,7 @@ func Scan(in io.Reader, visit func(*Record) error) error {
 			s.at++
 			return errors.Join(s.checkEnd(), visit(&Record{Raw: "\xff" + strings.Repeat("\x00", trailer-1)}))
 		}
-		r = Record{DB: r.DB}
+		r, s.size = Record{DB: r.DB}, 0
 		wanted = s.record(&r)
 		if r.Raw = s.data[start:s.at]; s.err == nil {
 			continue
@@ -92,23 +96,32 @@ type scanner struct {
 
 // fill drops what was parsed, and reads at least as much again as is left.
 func (s *scanner) fill() error {
-	s.sum = Checksum(s.sum, s.table, s.buffer[:s.at])
+	s.sum = s.checksum()
 	left := s.data[s.at:]
 	size := len(left) + max(len(left), scanChunk)
 	if size > 2*maxRecord {
 		return fmt.Errorf("a value is larger than %d MiB", maxRecord>>20)
 	}
-	if size > cap(s.buffer) || cap(s.buffer) > 4*size {
-		s.buffer = make([]byte, size+scanChunk)
-	}
-	n, err := io.ReadFull(s.in, s.buffer[copy(s.buffer[:size], left):size])
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
-	} else if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+	var window strings.Builder
+	window.Grow(size)
+	window.WriteString(left)
+	if n, err := io.CopyBuffer(&window, io.LimitReader(s.in, int64(size-len(left))), s.buffer); err != nil {
 		return err
+	} else if n == 0 {
+		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
 	}
-	s.cursor = cursor{data: string(s.buffer[:len(left)+n])}
+	s.cursor = cursor{data: window.String()}
 	return nil
+}
+
+// checksum returns the checksum of all that was parsed.
+func (s *scanner) checksum() uint64 {
+	sum := s.sum
+	for parsed := s.data[:s.at]; parsed != ""; {
+		n := copy(s.buffer, parsed)
+		sum, parsed = Checksum(sum, s.table, s.buffer[:n]), parsed[n:]
+	}
+	return sum
 }
 
 // checkEnd verifies that the rest of the file is the checksum.
@@ -120,7 +133,7 @@ func (s *scanner) checkEnd() error {
 		return err
 	case len(rest) != trailer-1:
 		return errors.New("the snapshot is truncated, or more data follows it")
-	case binary.LittleEndian.Uint64(rest) != Checksum(s.sum, s.table, s.buffer[:s.at]):
+	case binary.LittleEndian.Uint64(rest) != s.checksum():
 		return errors.New("the snapshot's checksum is missing or wrong")
 	}
 	return nil
@@ -131,6 +144,8 @@ type cursor struct {
 	data string
 	at   int
 	err  error
+	// size adds up the memory that the parsed strings need on a server.
+	size int64
 }
 
 func (c *cursor) fail(format string, args ...any) {
@@ -190,9 +205,11 @@ func (c *cursor) skipLengths(n int) {
 
 // text reads a string. It decodes only one of at most limit bytes.
 func (c *cursor) text(limit int) (text string, decoded bool) {
+	c.size += stringOverhead
 	switch n, encoded := c.prefix(); {
 	case !encoded:
 		text = c.take(n)
+		c.size += int64(len(text))
 	case n < encLZF:
 		unused := 64 - 8<<n
 		number := int64(c.littleEndian(1<<n)) << unused >> unused
@@ -203,6 +220,7 @@ func (c *cursor) text(limit int) (text string, decoded bool) {
 	case n == encLZF:
 		packedLength, length := c.length(), c.length()
 		packed := c.take(packedLength)
+		c.size += int64(min(length, 1<<32))
 		if c.err != nil || limit < 0 || length > uint64(limit) {
 			return "", false
 		}
@@ -272,7 +290,7 @@ func (c *cursor) record(r *Record) (wanted bool) {
 			}
 			start := c.at
 			c.skipValue(op)
-			r.Type, r.Value = op, c.data[start:c.at]
+			r.Type, r.Value, r.Size = op, c.data[start:c.at], c.size
 			return true
 		}
 	}

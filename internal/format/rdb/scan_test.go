@@ -62,3 +62,17 @@ func TestScanRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestScanEstimatesMemory(t *testing.T) {
+	const compressed, set = "\x00\x01c\xc3\x01\x80\x00\x0f\x42\x40x", "\x02\x01s\x03\x01a\x01b\xc0\x07"
+	var sizes []int64
+	err := rdb.Scan(strings.NewReader(sealed(compressed+set)), func(r *rdb.Record) error {
+		if r.IsKey {
+			sizes = append(sizes, r.Size)
+		}
+		return nil
+	})
+	if err != nil || fmt.Sprint(sizes) != "[1000129 259]" {
+		t.Error(sizes, err)
+	}
+}
