@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // OperationsRequest is the request of [Client.Operations].
@@ -73,7 +74,8 @@ func (c *Client) Resume(ctx context.Context, r ResumeRequest, ui UI) (_ *operati
 	}))
 }
 
-// Abort cancels an operation that has not changed anything, and restores the previous spec.
+// Abort cancels an operation that has not changed anything, and restores the previous spec. For an interrupted restore
+// or import, it dismisses the warning in the status.
 func (c *Client) Abort(ctx context.Context, r OperationRequest, ui UI) (_ *operation.Entry, err error) {
 	s := c.Begin("operations abort", ui)
 	defer s.end(&err)
@@ -82,6 +84,10 @@ func (c *Client) Abort(ctx context.Context, r OperationRequest, ui UI) (_ *opera
 
 func (s *Session) abort(ctx context.Context, id string) (fleet.Operation, error) {
 	return s.changeOperation(ctx, id, "aborted", nil, func(w fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
+		if op.Into != "" && string(op.Result) == fleetstatus.PartialData {
+			op.Result = []byte(fleetstatus.DismissedPartialData)
+			return op, nil, nil
+		}
 		op, spec, err := kinds.All().Abort(w, op, s.caller.Name)
 		return op, &spec, err
 	})

@@ -245,6 +245,12 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 		if failure != nil && changed {
 			r.Result = []byte(fleetstatus.PartialData)
 		}
-		_ = write() // on failure, the record expires
+		if write() == nil { // even if ctx is done
+			return
+		}
+		if err := s.withRetry(ctx, func(context.Context) error { return write() }); err != nil {
+			s.ui.Progress(fmt.Sprintf("warning: cannot record the result of this %s, so redfleet status may show it as "+
+				"interrupted; to dismiss that, run redfleet operations abort %s: %v", kind, r.ID, err))
+		}
 	}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // List is what `redfleet operations -o json` writes.
@@ -69,7 +70,8 @@ func (k Kinds) Entry(r fleet.Operation) Entry {
 }
 
 // Prunable returns the IDs of the oldest completed operations beyond keep. A cluster's last switchover and last repair
-// stay if they failed, and do not count toward keep: they hold the counters that bound automatic retries.
+// stay if they failed, and do not count toward keep: they hold the counters that bound automatic retries. So does the
+// restore or import that left a group with partial data, which the status reports.
 func Prunable(w fleet.State, keep int) []string {
 	type series struct {
 		kind  fleet.OperationKind
@@ -85,6 +87,11 @@ func Prunable(w fleet.State, keep int) []string {
 	}
 	for _, r := range last {
 		if r.Refused {
+			ids = slices.DeleteFunc(ids, func(id string) bool { return id == r.ID })
+		}
+	}
+	for group := range w.Groups {
+		if r, found := fleetstatus.InterruptedCopy(w, group); found {
 			ids = slices.DeleteFunc(ids, func(id string) bool { return id == r.ID })
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func TestPrunable(t *testing.T) {
@@ -15,6 +16,10 @@ func TestPrunable(t *testing.T) {
 	other := done(fleet.OperationSettings, "a", true)
 	failed, moved := done(fleet.OperationShardFailover, "a", true), done(fleet.OperationShardFailover, "a", false)
 	open := fleet.Operation{Kind: fleet.OperationShardFailover, Groups: []string{"a"}, Phase: fleet.OperationRunning}
+	restored, restoring := fleet.Operation{Into: "a", Phase: fleet.OperationDone}, fleet.Operation{Into: "a"}
+	partial := fleet.Operation{Into: "a", Phase: fleet.OperationDone, Refused: true, Result: []byte(fleetstatus.PartialData)}
+	dismissed := partial
+	dismissed.Result = []byte(fleetstatus.DismissedPartialData)
 	for name, c := range map[string]struct {
 		requests []fleet.Operation
 		want     string
@@ -29,6 +34,10 @@ func TestPrunable(t *testing.T) {
 		"each cluster has its own": {[]fleet.Operation{failed, done(fleet.OperationShardFailover, "b", false), other, other}, "1"},
 		"each kind has its own":    {[]fleet.Operation{done(fleet.OperationRepair, "a", true), moved, other, other}, "1"},
 		"not of a removed cluster": {[]fleet.Operation{done(fleet.OperationRepair, "gone", true), other, other}, "0"},
+		"a partial restore stays":  {[]fleet.Operation{partial, partial, other, other, other}, "0 2"},
+		"also during the next one": {[]fleet.Operation{partial, other, other, restoring}, "1"},
+		"not after a complete one": {[]fleet.Operation{partial, restored, other, other}, "0 1"},
+		"not once dismissed":       {[]fleet.Operation{partial, dismissed, other, other}, "0 1"},
 	} {
 		cluster := fleet.Group{Cluster: &fleet.Layout{}}
 		w := fleet.State{Requests: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{"a": cluster, "b": cluster}}

@@ -59,7 +59,8 @@ func next(w fleet.State, r fleet.Operation, o operation.Options) (operation.Step
 	if o.Known(Token(r)) < expiry {
 		return operation.Step{}, false
 	}
-	why := fmt.Sprintf("the command has not reported for %s; %s may contain incomplete data: run the %s again", expiry, r.Into, r.Kind)
+	why := fmt.Sprintf("the command has not reported for %s; unless it printed that it completed, %s may contain "+
+		"incomplete data: run the %s again", expiry, r.Into, r.Kind)
 	r.Result = []byte(fleetstatus.PartialData)
 	s, due := operation.Finish(w, r, true, why)
 	s.Events = []fleet.Event{operation.Event(w, r.Into, r, "the "+string(r.Kind)+" was interrupted", why)}

@@ -66,7 +66,8 @@ func (s Status) WithFleet(w fleet.State) Status {
 		}
 	}
 	for _, g := range s.Groups {
-		if r, found := interruptedCopy(w, g.Name); found {
+		r, found := InterruptedCopy(w, g.Name)
+		if found && !slices.ContainsFunc(s.Requests, func(open Request) bool { return open.Into == g.Name && open.ID > r.ID }) {
 			s.Interrupted = append(s.Interrupted, requestOf(r))
 		}
 	}

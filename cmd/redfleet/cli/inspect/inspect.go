@@ -172,7 +172,9 @@ Other operations on the same groups wait behind the paused one, except short-liv
 skips that gate from now on. This also works for a rollout that is only waiting for the gate.`),
 		newChange(app, (*admin.Client).Abort, "abort", "aborted", "Cancel an operation that has not changed anything yet",
 			`Cancels the operation and restores the previous spec in Consul. An operation that has started cannot be aborted, because
-that would leave a group partly changed. Pause it, or submit another change, which takes over the remaining work.`))
+that would leave a group partly changed. Pause it, or submit another change, which takes over the remaining work.
+
+With the ID of an interrupted restore or import, it only dismisses the warning in redfleet status.`))
 	return cmd
 }
 

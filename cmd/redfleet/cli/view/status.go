@@ -30,7 +30,9 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 		}
 	}
 	for _, r := range st.Interrupted {
-		_, err := fmt.Fprintf(w, "\noperation %s: %s into %s: %s; the group may have only part of the data: run the %[2]s again\n",
+		_, err := fmt.Fprintf(w, "\noperation %s: %s into %s: %s; unless its command reported success, the group may have "+
+			"only part of the data.\nAnother %[2]s can discard newer writes. To keep the data and dismiss this warning: "+
+			"redfleet operations abort %[1]s\n",
 			r.ID, r.Kind, r.Into, s.warn("interrupted"))
 		if err != nil {
 			return err
