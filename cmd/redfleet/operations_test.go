@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // TestOperations checks listing, pausing, resuming and aborting. Each change records an event, and
@@ -46,6 +47,20 @@ func TestOperations(t *testing.T) {
 		t.Errorf("%v: %+v", err, out)
 	}
 	s.run("events").want(t, exitGood, "aborted: removal of n3", "")
+}
+
+func TestAbortDismissesAnInterruptedRestore(t *testing.T) {
+	s := newSite(t)
+	serve(t, s.client, "shop")
+	s.put(s.keys.Operation("A"), fleet.Operation{Format: fleet.Format, ID: "A", Kind: fleet.OperationRestore, Into: "main",
+		Phase: fleet.OperationDone, Refused: true, Result: []byte(fleetstatus.PartialData)})
+	if out := s.run("status"); !strings.Contains(out.stdout, "redfleet operations abort A\n") {
+		t.Errorf("no warning: %+v", out)
+	}
+	s.run("operations", "abort", "A").want(t, exitGood, "aborted: restore into main", "")
+	if out := s.run("status"); strings.Contains(out.stdout, "interrupted") {
+		t.Errorf("the warning remains: %+v", out)
+	}
 }
 
 // TestAbortTakesTheSpecBack checks that abort restores the previous spec.
