@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// lostAfter is what redfleet init writes.
+// lostAfter is the value that redfleet init suggests.
 const lostAfter = `lost_after = "600ms"`
 
 // site is a group on three nodes. app, if set, is an application host with a proxy.
