@@ -22,15 +22,23 @@ type heartbeatReply struct {
 	sent     time.Time
 	client   *redis.SentinelClient
 	confirms bool
+	// unrelated is set while the witness completes the failover that promoted this master, which can take until
+	// failover-timeout. Such a reply neither renews nor contests the lease.
+	unrelated bool
 }
 
 // sendHeartbeats maintains the local master's lease until ctx is canceled.
 func (w *lossWatch) sendHeartbeats(ctx context.Context) {
-	lapsed := make(chan struct{}, 1)
+	lapsed := make(chan time.Time, 1)
 	defer close(lapsed)
 	w.a.claims.work.Go(func() { // a busy server must not delay the heartbeats
-		for range lapsed {
-			w.pauseWrites(ctx, lapsed)
+		failed := time.Time{}
+		for limit := range lapsed {
+			if err := w.pauseWrites(ctx, limit, lapsed); err != nil && ctx.Err() == nil && !limit.Equal(failed) {
+				failed = limit // once for each pause, since it is retried in quick succession
+				w.a.log.WithField("instance", w.access.Load().g.ID).WithError(err).
+					Warn("cannot pause the master, so it may accept writes after it is replaced (lost_after); retrying")
+			}
 		}
 	})
 	for ctx.Err() == nil {
@@ -38,9 +46,9 @@ func (w *lossWatch) sendHeartbeats(ctx context.Context) {
 	}
 }
 
-// holdLease sends the heartbeats of one lease, and signals lapsed for as long as writes must stay paused. A heartbeat
-// uses a new connection if the others still await replies, so that a lost packet delays only one.
-func (w *lossWatch) holdLease(ctx context.Context, lapsed chan<- struct{}) {
+// holdLease sends the heartbeats of one lease, and sends the pause's limit on lapsed for as long as writes must stay
+// paused. A heartbeat uses a new connection if the others still await replies, so that a lost packet delays only one.
+func (w *lossWatch) holdLease(ctx context.Context, lapsed chan<- time.Time) {
 	ctx, cancel := context.WithCancel(ctx)
 	var sending sync.WaitGroup
 	idle := make([][]*redis.SentinelClient, len(w.witnesses.Members))
@@ -67,7 +75,7 @@ func (w *lossWatch) holdLease(ctx context.Context, lapsed chan<- struct{}) {
 			beat = redis.Heartbeat{}
 		case state == evidence.Lapsed:
 			select {
-			case lapsed <- struct{}{}:
+			case lapsed <- lease.PauseEnd():
 			default:
 			}
 		}
@@ -87,7 +95,9 @@ func (w *lossWatch) holdLease(ctx context.Context, lapsed chan<- struct{}) {
 		case <-timer.C:
 		case r := <-replies:
 			idle[r.witness] = append(idle[r.witness], r.client)
-			lease.Record(w.a.now(), r.witness, r.sent, r.confirms)
+			if !r.unrelated {
+				lease.Record(w.a.now(), r.witness, r.sent, r.confirms)
+			}
 		}
 	}
 }
@@ -98,7 +108,7 @@ func (w *lossWatch) sendHeartbeat(ctx context.Context, beat redis.Heartbeat, r h
 	bounded, cancel := context.WithTimeout(ctx, monitor.LostAfter.Std())
 	defer cancel()
 	if entry, err := r.client.SendHeartbeat(bounded, monitor.MasterName, w.witnesses.Prefix, beat); err == nil {
-		r.confirms = entry.Confirms(w.witnesses.Master.Addr)
+		r.confirms, r.unrelated = entry.Confirms(w.witnesses.Master.Addr), entry.ReplacesOther(w.witnesses.Master.Addr)
 		select {
 		case replies <- r:
 			return
@@ -108,17 +118,20 @@ func (w *lossWatch) sendHeartbeat(ctx context.Context, beat redis.Heartbeat, r h
 	_ = r.client.Close()
 }
 
-// pauseWrites keeps the local server paused while signals arrive on lapsed, unless it is no longer a master.
-func (w *lossWatch) pauseWrites(ctx context.Context, lapsed <-chan struct{}) {
+// pauseWrites keeps the local server paused while signals arrive on lapsed, unless it is no longer a master. An agent
+// that exits pauses it until limit, because the next agent has no lease to lose and would leave it writable.
+func (w *lossWatch) pauseWrites(ctx context.Context, limit time.Time, lapsed <-chan time.Time) error {
 	c := w.access.Load()
 	server := c.via.Server(c.g.Addr, c.password.Reveal())
-	defer func() { _ = server.Close() }()
-	for first := true; ; first = false {
-		if role, err := server.Role(ctx); err != nil || role.Role != fleet.RoleMaster {
-			return
+	defer func() {
+		if w.agentExits() {
+			_, _ = w.pauseMaster(context.WithoutCancel(ctx), server, max(limit.Sub(w.a.now()), lapsePause))
 		}
-		if w.a.effects.Do(ctx, LabelHold, func(ctx context.Context) error { return server.PauseWrites(ctx, lapsePause) }) != nil {
-			return
+		_ = server.Close()
+	}()
+	for first := true; ; first = false {
+		if paused, err := w.pauseMaster(ctx, server, lapsePause); !paused {
+			return err
 		}
 		if first {
 			const why = "too few sentinels on other nodes confirm its heartbeats, so it may be replaced (lost_after)"
@@ -126,8 +139,17 @@ func (w *lossWatch) pauseWrites(ctx context.Context, lapsed <-chan struct{}) {
 			w.a.pub.Tell(fleet.Event{Group: c.g.Group, What: "paused writes to the master on " + w.a.cfg.Node, Why: why})
 		}
 		if ctxtime.Sleep(ctx, 2*evidence.RetryInterval) != nil || len(lapsed) == 0 {
-			return
+			return nil
 		}
-		<-lapsed
+		limit = <-lapsed
 	}
+}
+
+// pauseMaster pauses the server's writes for d, if it is a master.
+func (w *lossWatch) pauseMaster(ctx context.Context, server *redis.Server, d time.Duration) (paused bool, _ error) {
+	if role, err := server.Role(ctx); err != nil || role.Role != fleet.RoleMaster {
+		return false, err
+	}
+	err := w.a.effects.Do(ctx, LabelHold, func(ctx context.Context) error { return server.PauseWrites(ctx, d) })
+	return err == nil, err
 }

@@ -20,6 +20,8 @@ type lossWatch struct {
 	a         *agent
 	witnesses evidence.Witnesses
 	stop      context.CancelFunc
+	// agentExits distinguishes the agent's exit from stop.
+	agentExits func() bool
 	// access is replaced by the main loop, as passwords and TLS change.
 	access atomic.Pointer[groupAccess]
 }
@@ -54,8 +56,9 @@ func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]obse
 			in.loss.access.Store(access)
 			continue
 		}
+		agentExits := func() bool { return ctx.Err() != nil }
 		ctx, stop := context.WithCancel(ctx)
-		w := &lossWatch{a: a, witnesses: witnesses, stop: stop}
+		w := &lossWatch{a: a, witnesses: witnesses, stop: stop, agentExits: agentExits}
 		w.access.Store(access)
 		in.loss = w
 		if g.Kind == fleet.KindRedis {

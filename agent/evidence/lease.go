@@ -101,7 +101,7 @@ func (l *Lease) State(now time.Time) LeaseState {
 		l.state, l.pausedAt = Lapsed, now
 	case l.state == Lapsed && valid && l.noFailover(now):
 		l.state = Held
-	case l.state == Lapsed && now.Sub(l.pausedAt) > l.pauseLimit():
+	case l.state == Lapsed && now.After(l.PauseEnd()):
 		l.state = Abandoned
 	}
 	return l.state
@@ -119,12 +119,12 @@ func (l *Lease) contested() bool {
 	return slices.ContainsFunc(l.witnesses, func(w witness) bool { return w.answered.After(w.confirmed) })
 }
 
-// pauseLimit returns how long a pause may last, so that a master whose peers are down does not stay paused.
-func (l *Lease) pauseLimit() time.Duration {
+// PauseEnd returns until when the current pause may last, so that a master whose peers are down does not stay paused.
+func (l *Lease) PauseEnd() time.Time {
 	if l.contested() { // the partition has healed, and the demotion is near
-		return l.monitor.DownAfter.Std() + 3*pauseMargin
+		return l.pausedAt.Add(l.monitor.DownAfter.Std() + 3*pauseMargin)
 	}
-	return l.monitor.DownAfter.Std() + pauseMargin
+	return l.pausedAt.Add(l.monitor.DownAfter.Std() + pauseMargin)
 }
 
 // Due returns the witnesses to send a heartbeat to now, and when to call State and Due again. At rest these are only

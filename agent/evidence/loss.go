@@ -26,16 +26,21 @@ type Witnesses struct {
 func WitnessesOf(g *fleet.InstanceGoal, master fleet.Addr) (w Witnesses, ok bool) {
 	i := slices.IndexFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == master })
 	if i < 0 || g.Monitor == nil || !g.Monitor.DetectsLoss() || g.Assigned != fleet.Running ||
-		g.Seed != nil || g.Shared != nil || g.Joining != nil || len(g.Servers) < 2 {
+		g.Seed != nil || g.Shared != nil || g.Joining != nil || len(g.Servers) < 2 ||
+		g.TLS.Either() { // all sentinels restart together at these stages
 		return w, false
 	}
 	w.Master = g.Servers[i]
 	w.Members = slices.DeleteFunc(slices.Clone(g.Sentinels), func(m fleet.Member) bool { return m.Node == w.Master.Node })
 	slices.Reverse(w.Members) // as in preferOthers
-	w.Renew = len(w.Members) - fleet.Majority(len(g.Sentinels)) + 1
+	majority := fleet.Majority(len(g.Sentinels))
+	if g.Monitor.Quorum < majority || g.Monitor.Quorum > len(w.Members) { // DecideLoss would never return Ask
+		return w, false
+	}
+	w.Renew = len(w.Members) - majority + 1
 	sum := sha256.Sum256(fmt.Append(nil, master, g.Sentinels, g.Monitor.LostAfter, g.Monitor.DownAfter))
 	w.Prefix = fmt.Sprintf("redfleet-heartbeat-%x", sum[:8])
-	return w, w.Renew > 0
+	return w, true
 }
 
 // DecideLoss decides whether the deputy requests a failover from its own sentinel, c.Claimed. c.SinceEnd counts from

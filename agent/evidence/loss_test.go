@@ -15,6 +15,7 @@ const ms = time.Millisecond
 func watched(sentinels ...string) *fleet.InstanceGoal {
 	g := &fleet.InstanceGoal{Assigned: fleet.Running,
 		Monitor: &fleet.Monitor{DownAfter: fleet.Duration(5 * time.Second), LostAfter: fleet.Duration(800 * ms)}}
+	g.Monitor.Quorum = fleet.Majority(len(sentinels))
 	for _, n := range []string{"n1", "n2", "n3"} {
 		g.Servers = append(g.Servers, fleet.Member{Node: n, Addr: addr(n)})
 	}
@@ -60,6 +61,10 @@ func TestWitnessesMustAgree(t *testing.T) {
 		"shared sentinels":   {func(g *fleet.InstanceGoal) { g.Shared = &fleet.Shared{} }, false},
 		"joining sentinels":  {func(g *fleet.InstanceGoal) { g.Joining = &fleet.Joining{} }, false},
 		"leaving":            {func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, false},
+		"TLS is ready":       {func(g *fleet.InstanceGoal) { g.TLS.Stage = fleet.TLSReady }, false},
+		"TLS is switched":    {func(g *fleet.InstanceGoal) { g.TLS.Stage = fleet.TLSSwitched }, false},
+		"a low quorum":       {func(g *fleet.InstanceGoal) { g.Monitor.Quorum = 1 }, false},
+		"too few witnesses":  {func(g *fleet.InstanceGoal) { g.Monitor.Quorum = 3 }, false},
 		"no replica":         {func(g *fleet.InstanceGoal) { g.Servers = g.Servers[:1] }, false},
 		"unknown master":     {func(g *fleet.InstanceGoal) { g.Servers = g.Servers[1:] }, false},
 		"another lost_after": {func(g *fleet.InstanceGoal) { g.Monitor.LostAfter = fleet.Duration(time.Second) }, true},

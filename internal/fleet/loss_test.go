@@ -9,18 +9,22 @@ import (
 func TestLostAfterIsValidated(t *testing.T) {
 	for _, c := range []struct {
 		lostAfter, downAfter time.Duration
+		quorum               int
 		want                 string
 	}{
-		{0, time.Second, ""},
-		{500 * time.Millisecond, 3 * time.Second, ""},
-		{time.Second, 4 * time.Second, ""},
-		{499 * time.Millisecond, 5 * time.Second, "too short"},
-		{-time.Second, 5 * time.Second, "too short"},
-		{500 * time.Millisecond, 2 * time.Second, `use down_after = "3s" or more`},
-		{2 * time.Second, 5 * time.Second, `use down_after = "8s" or more`},
+		{0, time.Second, 1, ""},
+		{500 * time.Millisecond, 3500 * time.Millisecond, 2, ""},
+		{time.Second, 4 * time.Second, 2, ""},
+		{499 * time.Millisecond, 5 * time.Second, 2, "too short"},
+		{-time.Second, 5 * time.Second, 2, "too short"},
+		{500 * time.Millisecond, 2 * time.Second, 2, `use down_after = "3.5s" or more`},
+		{500 * time.Millisecond, 3 * time.Second, 2, `not be replaced early; use down_after = "3.5s" or more`},
+		{2 * time.Second, 5 * time.Second, 2, `use down_after = "8s" or more`},
+		{time.Second, 5 * time.Second, 1, "use quorum = 2"},
 	} {
 		var v validator
-		v.lostAfter("lost_after", GroupSpec{Sentinel: SentinelSpec{LostAfter: Duration(c.lostAfter), DownAfter: Duration(c.downAfter)}})
+		v.lostAfter("lost_after", GroupSpec{Sentinel: SentinelSpec{Nodes: []string{"n1", "n2", "n3"}, Quorum: c.quorum,
+			LostAfter: Duration(c.lostAfter), DownAfter: Duration(c.downAfter)}})
 		got := ""
 		for _, p := range append(v.errs, v.warnings...) {
 			got += p.Message

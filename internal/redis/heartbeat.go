@@ -61,3 +61,8 @@ func (s *SentinelClient) Heartbeats(ctx context.Context, prefix, client string) 
 func (i *Instance) Confirms(addr fleet.Addr) bool {
 	return i.Addr == addr && !i.Has("failover_in_progress")
 }
+
+// ReplacesOther reports whether a sentinel's entry shows a failover away from a master other than addr.
+func (i *Instance) ReplacesOther(addr fleet.Addr) bool {
+	return i.Addr != addr && i.Has("failover_in_progress")
+}
