@@ -156,6 +156,8 @@ func (r Reshape) Lines() (lines []Line) {
 			continue
 		case l.Key == "on_crash":
 			l.Nodes, l.Reason = without(next.Nodes, nil), "takes effect at the next crash"
+		case l.Key == "sentinel.lost_after":
+			l.Nodes, l.Reason = nodesOf(next), "the agents apply it; no server or sentinel changes"
 		case l.Key == "sentinel.quorum":
 			quorum = append(quorum, l)
 			continue

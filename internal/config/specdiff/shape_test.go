@@ -40,6 +40,8 @@ func TestShapes(t *testing.T) {
 			`n1,n2,n3 on_crash: "failover" → "restart" (live)`, "n1,n2,n3 sentinel.parallel_syncs: 1 → 2 (live)", "n1,n2,n3 sentinel.quorum: 2 → 3 (live)"}},
 		"members": {is: usual, old: usual, next: shaped("n2 n3 n4", "n1 n2 n5"), lines: []string{
 			"n5 add a sentinel (live)", "n4 add a replica (moves data)", "n1 switch over the master (failover)", "n1 remove a replica (live)", "n3 remove a sentinel (live)"}},
+		"lost_after concerns every agent": {is: more, old: more, next: shaped(four, three, func(g *fleet.GroupSpec) { g.Sentinel.LostAfter = 1e9 }), lines: []string{
+			`n1,n2,n3,n4 sentinel.lost_after: not set → "1s" (live)`}},
 		"it grows": {is: shaped(three, ""), old: shaped(three, ""), next: usual, lines: []string{
 			`n1,n2,n3 topology: "replication" → "sentinel" (live)`, "n1,n2,n3 add a sentinel (live)"}},
 		"the service":            {is: usual, old: usual, next: renamed, lines: []string{`n1,n2,n3 service: "shop-main" → "shop-x" (live)`}},

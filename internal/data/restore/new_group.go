@@ -23,7 +23,7 @@ func GroupLike(was fleet.GroupSpec, name string, nodes []string, in fleet.Spec) 
 		Certificates: fleet.CertificatesSpec{Life: was.Certificates.Life},
 		Sentinel: fleet.SentinelSpec{
 			Port: was.Sentinel.Port, DownAfter: was.Sentinel.DownAfter, FailoverTimeout: was.Sentinel.FailoverTimeout,
-			ParallelSyncs: was.Sentinel.ParallelSyncs, Announce: was.Sentinel.Announce,
+			ParallelSyncs: was.Sentinel.ParallelSyncs, Announce: was.Sentinel.Announce, LostAfter: was.Sentinel.LostAfter,
 		},
 	}
 	for i := range g.Users {

@@ -77,7 +77,7 @@ func TestGroupLikeInheritsNothingOfTheOriginalsIdentity(t *testing.T) {
 	in := fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{{
 		Name: "main", Nodes: []string{"n1", "n2", "n3"}, Port: 6470, Password: file, Service: "redis", Prefer: "n2",
 		TLS: fleet.TLSBoth, TLSPort: 7000, Durability: fleet.Fast, Config: fleet.Directives{"maxmemory": {"1gb"}},
-		Sentinel: fleet.SentinelSpec{MasterName: "mymaster", Quorum: 3, Open: true, ParallelSyncs: 2},
+		Sentinel: fleet.SentinelSpec{MasterName: "mymaster", Quorum: 3, Open: true, ParallelSyncs: 2, LostAfter: fleet.Duration(time.Second)},
 		Users: []fleet.UserSpec{{Name: "app", Password: file, Keys: []string{"~*"}},
 			{Name: "job", Certificate: true}},
 		Certificates: fleet.CertificatesSpec{Life: fleet.Period(48 * time.Hour), Names: []string{"redis.example.com"}},
@@ -86,7 +86,7 @@ func TestGroupLikeInheritsNothingOfTheOriginalsIdentity(t *testing.T) {
 	// The nodes differ, but a proxy serves both groups; and port 6480 is the agent's.
 	want := fleet.Spec{Fleet: in.Fleet, Groups: []fleet.GroupSpec{{
 		Name: "copy", Nodes: []string{"n4", "n5", "n6"}, Port: 6490, TLS: fleet.TLSBoth, Config: in.Groups[0].Config,
-		Sentinel:     fleet.SentinelSpec{Port: 26399, ParallelSyncs: 2},
+		Sentinel:     fleet.SentinelSpec{Port: 26399, ParallelSyncs: 2, LostAfter: fleet.Duration(time.Second)},
 		Users:        []fleet.UserSpec{{Name: "app", Keys: []string{"~*"}}, {Name: "job", Certificate: true}},
 		Certificates: fleet.CertificatesSpec{Life: fleet.Period(48 * time.Hour)},
 	}}}.WithDefaults().Groups[0]
