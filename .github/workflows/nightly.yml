@@ -1,4 +1,4 @@
-# Runs govulncheck and parts of make release-check. The other parts (long/, mutants/, vagrant, kubernetes) take too
+# Runs govulncheck and parts of make release-check. The other parts (long/, mutants/, restore, vagrant, kubernetes) take too
 # long for a job, or need cgroup v1 or LXC.
 name: Nightly
 on:
