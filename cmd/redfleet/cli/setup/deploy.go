@@ -58,8 +58,8 @@ func newUninstall(app *cmdutil.App) *cobra.Command {
 		Use:   "uninstall DIR [HOST…]",
 		Short: "Remove redfleet from the hosts of a fleet over SSH",
 		Long: `Stops the fleet in DIR/hosts.toml, and removes the package, the keys and the tokens from its hosts. A Consul that
-redfleet deploy set up is removed too. The data and the engine's packages are kept, so that redfleet deploy can start
-the fleet again. The command prompts for confirmation.
+redfleet deploy set up is stopped and loses its configuration. The data and the packages of Consul and the engine are
+kept, so that redfleet deploy can start the fleet again. The command prompts for confirmation.
 
 With HOST, it removes only those hosts from the running fleet. They must not be in any group.
 
