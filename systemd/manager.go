@@ -91,6 +91,8 @@ func (m *Manager) run(ctx context.Context, unit string, start func(context.Conte
 	if _, _, err := m.conn.EnableUnitFilesContext(call, []string{unit}, false, false); err != nil {
 		return fmt.Errorf("systemd cannot enable %s: %w", unit, explainMasked(unit, err))
 	}
+	// Earlier failures and restarts must not count against this start. The call fails only for an unloaded unit, which has none.
+	_ = m.conn.ResetFailedUnitContext(call, unit)
 	if _, err := start(call, unit, "replace", nil); err != nil {
 		return fmt.Errorf("systemd refuses to start %s: %w", unit, explainMasked(unit, err))
 	}
