@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -24,6 +25,11 @@ func TestSmallCache(t *testing.T) {
 	t.Parallel()
 	f := bringUp(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"48mb"}, "maxmemory-policy": {"allkeys-lru"}}
+		if enginetest.Installed(t).Version.Major() < 7 {
+			// During an AOF rewrite, Redis 6.2 allocates 12 MB buffers and counts their unused part
+			// against maxmemory, whatever the size of the backlog.
+			g.Config["auto-aof-rewrite-percentage"] = []string{"0"}
+		}
 	})
 	c := f.client(t, f.master(t))
 	const values = 2000
