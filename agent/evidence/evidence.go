@@ -123,9 +123,10 @@ func Decide(c Case) Decision {
 	return c.wait("no-sentinel", "%s", strings.Join(unable, ", "))
 }
 
-// checkLocal checks the conditions that need no peer's response.
+// checkLocal checks the settings and the master's own state.
 func checkLocal(c Case) (Decision, bool) {
 	need := fleet.Majority(len(c.Sentinels))
+	rejoined := func(s fence.ServerView) bool { return inSync(c, s) }
 	switch {
 	case c.Monitor.OnCrash == fleet.OnCrashRestart:
 		return leave("restart", "the group's spec sets on_crash = restart"), true
@@ -135,7 +136,7 @@ func checkLocal(c Case) (Decision, bool) {
 		return leave("low-quorum", "with quorum %d of %d, a sentinel that is unreachable from here could also start a failover", c.Monitor.Quorum, len(c.Sentinels)), true
 	case c.Listening:
 		return leave("started-again", "a process is listening on its port again"), true
-	case len(c.Last.Replicas) == 0:
+	case len(c.Last.Replicas) == 0 && !slices.ContainsFunc(c.Servers, rejoined):
 		return leave("no-replica", "no replica was in sync with it"), true
 	}
 	return Decision{}, false

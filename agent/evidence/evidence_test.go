@@ -251,6 +251,32 @@ func TestReplicaJustRejoined(t *testing.T) {
 	}
 }
 
+// TestAllReplicasJustRejoined checks crashes of a master that had no replica at the last poll, as just after its
+// promotion.
+func TestAllReplicasJustRejoined(t *testing.T) {
+	for name, tc := range map[string]struct {
+		edit func(*fence.ServerView)
+		rule string
+	}{
+		"they connected after the last poll": {func(*fence.ServerView) {}, "ask"},
+		"their links ended earlier":          {func(s *fence.ServerView) { s.LinkDownFor = 2 * time.Second }, "no-replica"},
+		"they never connected":               {func(s *fence.ServerView) { s.LinkDownFor = -time.Second }, "no-replica"},
+		"they are behind":                    {func(s *fence.ServerView) { s.Offset = 99 }, "no-replica"},
+		"they have another replication ID":   {func(s *fence.ServerView) { s.ReplID = "L9" }, "no-replica"},
+		"they cannot be promoted":            {func(s *fence.ServerView) { s.Priority = 0 }, "no-replica"},
+		"the other could be promoted too":    {func(s *fence.ServerView) { s.Loading = s.Addr == addr("n3") }, "no-sentinel"},
+	} {
+		c := crash(func(c *Case) { c.Last.Replicas = nil })
+		for i := range c.Servers {
+			c.Servers[i].Priority = 100
+			tc.edit(&c.Servers[i])
+		}
+		if d := Decide(c); d.Rule != tc.rule {
+			t.Errorf("%s: got %+v, want %s", name, d, tc.rule)
+		}
+	}
+}
+
 func onlyN2(c *Case) { promote(c, addr("n2")) }
 
 func promote(c *Case, to ...fleet.Addr) {
