@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"syscall"
 	"time"
 	"unsafe"
@@ -25,11 +26,15 @@ type Epoll struct {
 	// joined and vectors are shared by all calls to Writev.
 	joined  []byte
 	vectors [64]unix.Iovec
+	// sliceBegan is when the goroutine last yielded or returned from a long wait.
+	sliceBegan time.Time
 }
 
 const (
 	// maxEvents limits the kernel events per Wait.
 	maxEvents = 256
+	// timeSlice is how long the Go runtime lets a goroutine run (forcePreemptNS).
+	timeSlice = 10 * time.Millisecond
 	// Writev passes parts to the kernel separately if there are minVectors, and the first has minVectorSize. Otherwise
 	// it is faster to join them in a buffer that stays in the CPU cache, up to maxJoinedSize at a time.
 	minVectors, minVectorSize, maxJoinedSize = 32, 2 << 10, 64 << 10
@@ -98,17 +103,14 @@ func (p *Epoll) attach(conn net.Conn, h Handler) (*socket, error) {
 
 // Wait implements Poller.
 func (p *Epoll) Wait(d time.Duration) []Event {
-	// Under load an event is ready immediately, so first poll without involving the scheduler. Both
-	// calls fail only with EINTR.
-	ready, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.raw[0])), maxEvents,
-		0, 0, 0)
-	n := int(ready)
+	p.yieldIfBusy()
 	if p.events = p.events[:0]; len(p.buffered) > 0 {
 		p.addBufferedEvents()
 	}
-	if n <= 0 && d > 0 && len(p.events) == 0 {
-		n, _ = unix.EpollWait(p.fd, p.raw, int(d.Milliseconds()))
+	if len(p.events) > 0 {
+		d = 0
 	}
+	n, _ := unix.EpollWait(p.fd, p.raw, int(d.Milliseconds())) // fails only with EINTR
 	for _, e := range p.raw[:max(n, 0)] {
 		s := p.sockets[e.Fd]
 		if s == nil {
@@ -121,6 +123,18 @@ func (p *Epoll) Wait(d time.Duration) []Event {
 			Broken: broken, Read: e.Events&unix.EPOLLIN != 0, Write: e.Events&unix.EPOLLOUT != 0})
 	}
 	return p.events
+}
+
+// yieldIfBusy yields before the goroutine's time slice ends, which system calls do not renew. The runtime's monitor
+// thread would otherwise preempt it, and then wake up some 60 times in quick succession. After a long wait that has
+// already happened, so an idle poller does not yield.
+func (p *Epoll) yieldIfBusy() {
+	if ran := time.Since(p.sliceBegan); ran >= timeSlice/2 {
+		if ran < timeSlice {
+			runtime.Gosched()
+		}
+		p.sliceBegan = time.Now()
+	}
 }
 
 // Wake implements Poller. The write fails only if a wakeup is already pending.
