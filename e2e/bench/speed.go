@@ -37,6 +37,10 @@ type speedCase struct {
 	op                    string
 }
 
+func (c speedCase) String() string {
+	return fmt.Sprintf("p=%d conns=%d op=%s size=%d", c.pipeline, c.conns, c.op, c.size)
+}
+
 // wire returns the encoded pipeline and its expected replies. All connections use the same key.
 func (c speedCase) wire() (pipeline, replies []byte) {
 	command, reply := request("GET", c.key()), bulk(c.value())
@@ -88,7 +92,7 @@ func (b speedBench) speed(ctx context.Context, s *standalone) error {
 			for _, c := range b.cases() {
 				ways := []*endpointResult{{endpoint: s.server}, {endpoint: haproxy}, {endpoint: proxy}}
 				if err := b.compare(ctx, s, c, ways); err != nil {
-					return fmt.Errorf("%+v: %w", c, err)
+					return fmt.Errorf("%s: %w", c, err)
 				}
 				b.print(c.line(ways[0], ways[1], ways[2]))
 				if err := c.judge(ways[0], ways[1], ways[2]); err != nil && b.missed != nil {
@@ -164,7 +168,7 @@ func (w *endpointResult) ratioTo(other *endpointResult) float64 {
 func (c speedCase) judge(direct, haproxy, ours *endpointResult) error {
 	check := func(other *endpointResult, target float64) error {
 		if ratio := ours.ratioTo(other); ratio < target {
-			return fmt.Errorf("%+v: %.3f × %s (target %.1f)", c, ratio, other.name, target)
+			return fmt.Errorf("missed the goal of %.1f × %s: %s reached %.3f × %[2]s", target, other.name, c, ratio)
 		}
 		return nil
 	}
@@ -175,8 +179,8 @@ func (c speedCase) judge(direct, haproxy, ours *endpointResult) error {
 }
 
 func (c speedCase) line(direct, haproxy, ours *endpointResult) string {
-	line := fmt.Sprintf("proxy p=%d conns=%d op=%s size=%d direct_rps=%.0f haproxy_rps=%.0f redfleet_rps=%.0f ratio_direct=%.2f ratio_haproxy=%.2f p99_us=%d",
-		c.pipeline, c.conns, c.op, c.size, direct.rate(), haproxy.rate(), ours.rate(),
+	line := fmt.Sprintf("proxy %s direct_rps=%.0f haproxy_rps=%.0f redfleet_rps=%.0f ratio_direct=%.2f ratio_haproxy=%.2f p99_us=%d",
+		c, direct.rate(), haproxy.rate(), ours.rate(),
 		ours.ratioTo(direct), ours.ratioTo(haproxy), median(ours.p99).Microseconds())
 	for _, w := range []*endpointResult{direct, haproxy, ours} {
 		line += fmt.Sprintf(" %[1]s_p50_us=%[2]d %[1]s_p99_us=%[3]d", w.name, median(w.p50).Microseconds(), median(w.p99).Microseconds())
