@@ -45,7 +45,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxied [--rounds N] [--only failover,drain,restart,crash,upgrade,move] [--with go-redis,redis-py…] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxy [--only speed,idle,abuse] [--p 1,16] [--conns 1,50,1000] [--op get,set] [--size 64,16384] [--rounds 5] [--window 250ms] [--idle 10000] [--net 127.0.0] [--redfleet bin/redfleet]
-       bench proxy-crash [--crashes 100] [--groups 3] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench proxy-crash [--crashes 100] [--groups 9] [--net 127.0.0] [--redfleet bin/redfleet]
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
        bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]

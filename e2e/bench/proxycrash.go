@@ -20,8 +20,12 @@ import (
 // crashGoal limits the longest time from a crash until a write succeeds through a proxy.
 const crashGoal = time.Second
 
-// proxyCrashBench kills the masters of several groups, one at a time, while the other groups recover. With few groups, a
-// master is killed soon after a replica has rejoined, which the agents and sentinels may not have noticed yet.
+// activeGroups is how many groups take turns at a time. With so few, a master is killed soon after a replica has
+// rejoined, which the agents and sentinels may not have noticed yet.
+const activeGroups = 3
+
+// proxyCrashBench kills the masters of several groups, one at a time, while the other groups recover. Each group should
+// get only about a dozen crashes: beyond that its agents see a crash loop, and delay each restart by up to a minute.
 type proxyCrashBench struct {
 	crashes, groups int
 
@@ -33,7 +37,7 @@ type proxyCrashBench struct {
 func proxyCrashFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
 	b := &proxyCrashBench{}
 	flags.IntVar(&b.crashes, "crashes", 100, "number of crashes in all groups together")
-	flags.IntVar(&b.groups, "groups", 3, "number of groups")
+	flags.IntVar(&b.groups, "groups", 9, "number of groups")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
@@ -59,6 +63,7 @@ func (b *proxyCrashBench) run(ctx context.Context, m *machine) (err error) {
 		return err
 	}
 	all, inner := errgroup.WithContext(ctx)
+	all.SetLimit(activeGroups)
 	for i, g := range groups {
 		all.Go(func() error { return b.rounds(inner, l, g, (b.crashes+i)/b.groups) })
 	}
