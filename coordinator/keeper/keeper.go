@@ -5,8 +5,8 @@
 //  1. The target's epoch is raised above the source's, so that its claim will win.
 //  2. Up to 64 slots, holding about 4,000 keys, are opened on the target and then on the source.
 //  3. The source sends up to 100 keys per MIGRATE, which blocks the source while it sends and the
-//     target while it loads. It is not pipelined, which would also raise client latency. The target's
-//     replicas must catch up after every 1,000 keys.
+//     target while it loads. It is not pipelined, and a PING after all but the smallest transfers lets
+//     the source answer its clients. The target's replicas must catch up after every 1,000 keys.
 //  4. When the replicas of both masters have caught up, the target claims the slots, and then the
 //     source releases them.
 //  5. Those replicas must learn of the new owner before more slots are opened.

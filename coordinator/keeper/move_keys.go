@@ -14,8 +14,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// roundKeys is how many keys move before the target's replicas must have them.
-const roundKeys = 1000
+const (
+	// roundKeys is how many keys move before the target's replicas must have them.
+	roundKeys = 1000
+	// yieldKeys is the size from which a transfer blocks the source for long enough to justify an extra round trip.
+	yieldKeys = 16
+)
 
 // batch opens slots of the source, moves their keys and hands them over.
 func (p *pair) batch(ctx context.Context, slots fleet.Slots) error {
@@ -92,13 +96,24 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 	switch {
 	case err == nil:
 		p.countMoved(int64(n), bytes)
-		return n, nil
+		return n, p.yield(ctx, n)
 	case strings.Contains(err.Error(), "BUSYKEY") && !replace:
 		return n, p.runEffect(ctx, LabelSlotDrop, callTimeout, func(ctx context.Context) error { return p.source.DropKey(ctx, keys[0]) })
 	case strings.Contains(err.Error(), "IOERR"):
 		return 0, cmp.Or(p.tooLarge(ctx, keys[:n]), err)
 	}
 	return 0, p.room.Refused(keys, err)
+}
+
+// yield lets the source answer the clients that waited while it sent n keys. Redis runs the commands of all ready
+// connections before it writes any reply, so a MIGRATE that followed immediately would make them wait a second time.
+func (p *pair) yield(ctx context.Context, n int) error {
+	if n < yieldKeys {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return p.source.Ping(ctx)
 }
 
 // handOver assigns drained slots to the target. The target is updated first, so that they always

@@ -4,6 +4,8 @@ package keeper
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,5 +53,26 @@ func TestSlowPreparationLeavesTimeToMove(t *testing.T) {
 	progress, err := k.move(t.Context(), fleet.ClusterOperation{Moves: []fleet.SlotMove{{Slots: fleet.SlotsOf(1), From: 1, To: 2}}, ByKeys: true})
 	if err != nil || !delayed || progress.Slots != 1 {
 		t.Errorf("delayed: %t, progress %+v, error %v", delayed, progress, err)
+	}
+}
+
+// TestSourceServesClientsBetweenTransfers checks that a round trip follows each transfer, except a small one.
+func TestSourceServesClientsBetweenTransfers(t *testing.T) {
+	t.Parallel()
+	masters := proxytest.Cluster(t, 2)
+	for tag, keys := range map[string]int{"b": 200 + yieldKeys, "c": yieldKeys - 1} {
+		for i := range keys {
+			masters[0].Do("SET", fmt.Sprintf("{%s}%d", tag, i), i)
+		}
+	}
+	k := openKeeper(t, masters)
+	masters[0].Do("CONFIG", "RESETSTAT")
+	slots := fleet.SlotsOf(fleet.SlotOf("b"), fleet.SlotOf("c"))
+	if err := k.MoveKeys(t.Context(), slots, k.Layout.Members()[0].ID, k.Layout.Members()[1].ID); err != nil {
+		t.Fatal(err)
+	}
+	stats := fmt.Sprint(masters[0].Do("INFO", "commandstats"))
+	if !strings.Contains(stats, "cmdstat_migrate:calls=4,") || !strings.Contains(stats, "cmdstat_ping:calls=3,") {
+		t.Errorf("want 4 calls of MIGRATE and 3 of PING:\n%s", stats)
 	}
 }
