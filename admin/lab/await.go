@@ -6,17 +6,22 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // pollInterval is the poll interval while only Consul services are pending. A blocking query per
 // service would be no faster.
 const pollInterval = 5 * time.Millisecond
+
+// formingInterval is the minimum interval between reads of the records while the group is forming.
+const formingInterval = 100 * time.Millisecond
 
 // progressInterval is the interval between progress messages for an unchanged state.
 const progressInterval = 2 * time.Second
@@ -25,19 +30,10 @@ const progressInterval = 2 * time.Second
 // are ready.
 func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy) (fleet.State, error) {
 	watching, stop := context.WithCancel(ctx)
-	changes, ended := make(chan []consul.Entry, 1), make(chan struct{})
-	go func() {
-		defer close(ended)
-		// WatchPrefix returns only when canceled.
-		_ = client.WatchPrefix(watching, fleet.KeysOf(Fleet).Prefix(), func(e []consul.Entry) {
-			select {
-			case <-changes: // drop the unread, outdated snapshot
-			default:
-			}
-			changes <- e
-		})
-	}()
-	defer func() { stop(); <-ended }()
+	changes := make(chan []consul.Entry, 1)
+	var watches sync.WaitGroup
+	watches.Go(func() { watchRecords(watching, client, changes) })
+	defer func() { stop(); watches.Wait() }()
 
 	wait := &waiter{lab: l, client: client, proxies: proxies, reportedAt: time.Now()}
 	for {
@@ -59,11 +55,38 @@ func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy)
 	}
 }
 
+// watchRecords keeps the latest records in changes until ctx is canceled. It reads them only every formingInterval
+// until the group has formed, because reading every report takes CPU time from the nodes that it waits for.
+func watchRecords(ctx context.Context, client *consul.Client, changes chan []consul.Entry) {
+	keys := fleet.KeysOf(Fleet)
+	forming, formed := context.WithCancel(ctx)
+	defer formed()
+	var watches sync.WaitGroup
+	defer watches.Wait()
+	// Watches return only when canceled.
+	watches.Go(func() {
+		_ = client.WatchKey(forming, keys.Group(Group), func(e consul.Entry, _ bool) {
+			if g, err := records.Decode[fleet.Group](e.Key, e.Value); err == nil && g.Phase == fleet.PhaseServing {
+				formed()
+			}
+		})
+	})
+	_ = client.WatchPrefix(ctx, keys.Prefix(), func(e []consul.Entry) {
+		select {
+		case <-changes: // drop the unread, outdated snapshot
+		default:
+		}
+		changes <- e
+		_ = ctxtime.Sleep(forming, formingInterval)
+	})
+}
+
 // waiter holds the state of await.
 type waiter struct {
 	lab        *Lab
 	client     *consul.Client
 	entries    []consul.Entry
+	decoded    records.Cache
 	reported   fleet.GroupState
 	reportedAt time.Time
 	group      fleet.Assessment
@@ -77,7 +100,7 @@ type waiter struct {
 
 // check verifies the records and, if they pass, the Consul services.
 func (s *waiter) check(ctx context.Context) (fleet.State, bool) {
-	w := records.StateOf(Fleet, s.entries, time.Now())
+	w := s.decoded.StateOf(Fleet, s.entries, time.Now())
 	s.onServices = s.verify(w)
 	if !s.onServices {
 		return w, false
