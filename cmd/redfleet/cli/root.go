@@ -35,7 +35,7 @@ import (
 func Run(ctx context.Context, release string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	root, _ := New(release, stdout, stderr)
+	root := treeFor(args, release, stdout, stderr)
 	root.SetIn(stdin)
 	root.SetArgs(args)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
@@ -57,31 +57,24 @@ func Run(ctx context.Context, release string, args []string, stdin io.Reader, st
 	return end.Exit
 }
 
-// New builds the command tree. It sets the outputs first, because cobra's completion command captures its writer on
-// creation.
+// treeFor returns a command tree that can run args. The agent's has only the daemons, because each of its garbage
+// collections would scan the other commands.
+func treeFor(args []string, release string, stdout, stderr io.Writer) *cobra.Command {
+	if len(args) == 0 || args[0] != "agent" {
+		root, _ := New(release, stdout, stderr)
+		return root
+	}
+	build := setup.ReadBuild(release)
+	root := newRoot(build.String(), stdout, stderr)
+	addGroup(root, "daemon", "", daemon.Commands(&cmdutil.App{Version: build.Version}))
+	return root
+}
+
+// New builds the whole command tree.
 func New(release string, stdout, stderr io.Writer) (*cobra.Command, *cmdutil.App) {
 	build := setup.ReadBuild(release)
 	app := &cmdutil.App{Version: build.Version}
-	root := cmdutil.Parent(&cobra.Command{
-		Use:   "redfleet",
-		Short: "Highly available Redis and Valkey on plain Linux hosts and VMs",
-		Long: `redfleet deploys and manages highly available Redis and Valkey on plain Linux hosts and VMs.
-
-An agent on each node runs redis-server and redis-sentinel. A coordinator elects the first master, keeps credentials
-in sync and verifies the health of each group. They share state through Consul.`,
-		Example: `  redfleet lab up                  # start and verify three nodes on loopback addresses
-  . .lab/env                       # point the commands below at that lab
-  redfleet status
-  redfleet verify && echo good`,
-		Version:       build.String(),
-		SilenceErrors: true,
-		SilenceUsage:  true,
-	})
-	root.SetOut(stdout)
-	root.SetErr(stderr)
-	root.SetVersionTemplate("{{.Version}}\n")
-	root.Flags().Bool("version", false, "print the redfleet version")
-	root.SetFlagErrorFunc(flagError)
+	root := newRoot(build.String(), stdout, stderr)
 	addGroup(root, "inspect", "Inspect a fleet:", inspect.Commands(app))
 	addGroup(root, "spec", "Change the spec:", spec.Commands(app))
 	addGroup(root, "ops", "Operate groups and nodes:", ops.Commands(app))
@@ -98,6 +91,32 @@ in sync and verifies the health of each group. They share state through Consul.`
 	completionExamples(cmdutil.Parent(find(root, "completion")))
 	find(root, "help").RunE = help
 	return root, app
+}
+
+// newRoot returns the root without commands. It sets the outputs first, because cobra's completion command captures its
+// writer on creation.
+func newRoot(version string, stdout, stderr io.Writer) *cobra.Command {
+	root := cmdutil.Parent(&cobra.Command{
+		Use:   "redfleet",
+		Short: "Highly available Redis and Valkey on plain Linux hosts and VMs",
+		Long: `redfleet deploys and manages highly available Redis and Valkey on plain Linux hosts and VMs.
+
+An agent on each node runs redis-server and redis-sentinel. A coordinator elects the first master, keeps credentials
+in sync and verifies the health of each group. They share state through Consul.`,
+		Example: `  redfleet lab up                  # start and verify three nodes on loopback addresses
+  . .lab/env                       # point the commands below at that lab
+  redfleet status
+  redfleet verify && echo good`,
+		Version:       version,
+		SilenceErrors: true,
+		SilenceUsage:  true,
+	})
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.Flags().Bool("version", false, "print the redfleet version")
+	root.SetFlagErrorFunc(flagError)
+	return root
 }
 
 func addGroup(root *cobra.Command, id, title string, commands []*cobra.Command) {

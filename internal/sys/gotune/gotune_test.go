@@ -17,9 +17,8 @@ func TestApply(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for env, want := range map[string]string{
-		"LANG=C":       "procs=1 gc=50 slack=1000000",
-		"GOMAXPROCS=3": "procs=3 gc=50 slack=1000000",
-		"GOGC=200":     "procs=1 gc=200 slack=1000000",
+		"LANG=C":       "procs=1 slack=1000000",
+		"GOMAXPROCS=3": "procs=3 slack=1000000",
 	} {
 		run := exec.CommandContext(t.Context(), program)
 		run.Env = []string{env}

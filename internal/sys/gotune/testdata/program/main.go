@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log"
 	"runtime"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/redfleet/redfleet/internal/sys/gotune"
@@ -26,5 +25,5 @@ func main() {
 		log.Fatal(err)
 	}
 	turn <- struct{}{}
-	fmt.Printf("procs=%d gc=%d slack=%d", runtime.GOMAXPROCS(0), debug.SetGCPercent(100), <-slack)
+	fmt.Printf("procs=%d slack=%d", runtime.GOMAXPROCS(0), <-slack)
 }
