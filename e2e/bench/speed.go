@@ -168,6 +168,7 @@ func (w *endpointResult) ratioTo(other *endpointResult) float64 {
 func (c speedCase) judge(direct, haproxy, ours *endpointResult) error {
 	check := func(other *endpointResult, target float64) error {
 		if ratio := ours.ratioTo(other); ratio < target {
+			ratio = min(ratio, target-0.001) // so that it is not rounded up to the goal
 			return fmt.Errorf("missed the goal of %.1f × %s: %s reached %.3f × %[2]s", target, other.name, c, ratio)
 		}
 		return nil
