@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,37 +31,19 @@ func (s Source) Info(ctx context.Context, section string) (Fields, error) {
 	return f, err
 }
 
-// Streams returns the stream keys in db, restricted to names if any are given.
-func (s Source) Streams(ctx context.Context, db int, names ...string) (streams []string, err error) {
-	if len(names) > 0 {
-		commands := make([][]any, len(names))
-		for i, name := range names {
-			commands[i] = command("TYPE", name)
-		}
-		replies, err := s.inDatabase(ctx, db, commands...)
-		for i, reply := range replies {
-			if reply == "stream" {
-				streams = append(streams, names[i])
-			}
-		}
-		return streams, err
+// Streams returns those of names that are streams in db.
+func (s Source) Streams(ctx context.Context, db int, names []string) (streams []string, _ error) {
+	commands := make([][]any, len(names))
+	for i, name := range names {
+		commands[i] = command("TYPE", name)
 	}
-	for cursor := ""; cursor != "0"; {
-		replies, err := s.inDatabase(ctx, db, command("SCAN", cmp.Or(cursor, "0"), "COUNT", 1000, "TYPE", "stream"))
-		if err != nil {
-			return nil, err
+	replies, err := s.inDatabase(ctx, db, commands...)
+	for i, reply := range replies {
+		if reply == "stream" {
+			streams = append(streams, names[i])
 		}
-		page, _ := replies[0].([]any)
-		if len(page) != 2 {
-			return nil, fmt.Errorf("SCAN on %s: unexpected reply %v", s.addr, replies[0])
-		}
-		found, _ := page[1].([]any)
-		for _, name := range found {
-			streams = append(streams, text(name))
-		}
-		cursor = text(page[0])
 	}
-	return streams, nil
+	return streams, err
 }
 
 // inDatabase sends commands to a database, and leaves the connection in database 0.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -24,13 +25,15 @@ type attempt struct {
 	inbox    *inbox
 	// databases holds the source databases seen to contain keys.
 	databases map[int]bool
+	// streams holds the keys that are copied again at the cut-over.
+	streams map[keycopy.Key]bool
 	// copied is set after the initial copy.
 	copied bool
 }
 
 // open connects to both sides and runs the initial checks. It changes no data.
 func (i *importer) open(ctx context.Context) (_ *attempt, err error) {
-	p := &attempt{importer: i, databases: map[int]bool{}}
+	p := &attempt{importer: i, databases: map[int]bool{}, streams: map[keycopy.Key]bool{}}
 	defer func() {
 		if err != nil {
 			p.close()
@@ -140,6 +143,12 @@ func (p *attempt) run(ctx context.Context) error {
 	if err == nil {
 		err = p.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return p.to.Clear(ctx, p.mark) })
 	}
+	resumeRewrites := func() {}
+	if err == nil && p.DeferRewrites {
+		size, _ := p.from.DataBytes(ctx) // the copy reports any error
+		resumeRewrites = p.to.DeferRewrites(ctx, size)
+		defer resumeRewrites()
+	}
 	if err == nil {
 		err = p.effects.Do(ctx, LabelCopy, p.copyAll)
 	}
@@ -148,6 +157,7 @@ func (p *attempt) run(ctx context.Context) error {
 	}
 	p.copied = true
 	if p.CutOver == nil {
+		resumeRewrites()
 		return p.follow(ctx)
 	}
 	return p.retryRefused(ctx, func() error { return p.cutOver(ctx, *p.CutOver) })
@@ -174,8 +184,15 @@ func (p *attempt) begin(ctx context.Context) error {
 	if err := p.mayClear(ctx); err != nil {
 		return err
 	}
-	if err := keycopy.CheckLive(ctx, p.from, p.to); err != nil {
+	streams, err := keycopy.CheckLive(ctx, p.from, p.to)
+	if err != nil {
 		return err
+	}
+	// Tracking reports the keys that become streams later. Without it, nothing is copied a second time.
+	if slices.ContainsFunc(p.sources, func(s *source) bool { return s.tracker != nil }) {
+		for _, key := range streams {
+			p.streams[key] = true
+		}
 	}
 	if !p.begun && p.CutOver != nil && p.CutOver.WritersStopped {
 		idle := func() error { return p.withoutWrites(ctx, func() error { return nil }) }
@@ -189,7 +206,7 @@ func (p *attempt) begin(ctx context.Context) error {
 	if p.CutOver == nil {
 		p.warnEarly(ctx)
 	}
-	err := p.Begun(ctx)
+	err = p.Begun(ctx)
 	p.begun = err == nil
 	return err
 }
@@ -251,17 +268,7 @@ func (p *attempt) copyAll(ctx context.Context) error {
 			p.Progress("copied " + keycopy.Pace(done.Keys, all.Keys, time.Since(began)))
 		}
 	})
-	if err != nil {
-		return err
-	}
-	for _, s := range p.sources {
-		for db := range p.databases {
-			if err := s.noteStreams(ctx, db); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return err
 }
 
 // keepTracking keeps the tracking connections from hitting the source's idle timeout until stop is
@@ -306,7 +313,7 @@ func (p *attempt) copyChanged(ctx context.Context, streams bool) (changed int, _
 	for i, s := range p.sources {
 		for db := range p.databases {
 			for some := range slices.Chunk(names[i], 1000) {
-				if err := s.noteStreams(ctx, db, some...); err != nil {
+				if err := p.noteStreams(ctx, s, db, some); err != nil {
 					return 0, err
 				}
 			}
@@ -314,15 +321,25 @@ func (p *attempt) copyChanged(ctx context.Context, streams bool) (changed int, _
 				keys = append(keys, keycopy.Key{DB: db, Name: name})
 			}
 		}
-		for key := range s.streams {
-			if streams {
-				keys = append(keys, key)
-			}
-		}
+	}
+	if streams {
+		keys = slices.AppendSeq(keys, maps.Keys(p.streams))
 	}
 	done, err := keycopy.CopyKeys(ctx, p.from, p.to, keys)
 	p.result.Again += done.Keys
 	return changed, err
+}
+
+// noteStreams records which of names are streams on s.
+func (p *attempt) noteStreams(ctx context.Context, s *source, db int, names []string) error {
+	for _, name := range names {
+		delete(p.streams, keycopy.Key{DB: db, Name: name})
+	}
+	streams, err := s.server.Streams(ctx, db, names)
+	for _, name := range streams {
+		p.streams[keycopy.Key{DB: db, Name: name}] = true
+	}
+	return err
 }
 
 // roundInterval is the time between two rounds.

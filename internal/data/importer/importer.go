@@ -42,6 +42,8 @@ type Options struct {
 	To   shards.Servers
 	// Overwrite allows deleting the group's existing keys.
 	Overwrite bool
+	// DeferRewrites allows keycopy.Side.DeferRewrites on the group.
+	DeferRewrites bool
 	// CutOver, if set, is performed as soon as the group is in sync. Otherwise the import waits for
 	// RequestCutOver.
 	CutOver *CutOver

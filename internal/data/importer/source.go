@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 )
@@ -23,7 +22,6 @@ type source struct {
 	// history and swaps are the replication ID and SWAPDB count when tracking began.
 	history, swaps string
 	version        string
-	streams        map[keycopy.Key]bool
 
 	mu      sync.Mutex
 	changed map[string]bool
@@ -33,7 +31,7 @@ type source struct {
 func openSource(ctx context.Context, servers shards.Servers, sh shards.Shard, how *CutOver) (_ *source, err error) {
 	s := &source{
 		Shard: sh, server: servers.Network.Source(sh.Master, servers.Password), access: accessChecker{servers, sh.Master},
-		streams: map[keycopy.Key]bool{}, changed: map[string]bool{},
+		changed: map[string]bool{},
 	}
 	defer func() {
 		if err != nil {
@@ -80,21 +78,6 @@ func (s *source) takeChanged() []string {
 	s.changed = map[string]bool{}
 	s.mu.Unlock()
 	return slices.Collect(maps.Keys(changed))
-}
-
-// noteStreams records which of names are streams. Without names, it scans all keys.
-func (s *source) noteStreams(ctx context.Context, db int, names ...string) error {
-	if s.tracker == nil { // nothing is copied a second time
-		return nil
-	}
-	for _, name := range names {
-		delete(s.streams, keycopy.Key{DB: db, Name: name})
-	}
-	streams, err := s.server.Streams(ctx, db, names...)
-	for _, name := range streams {
-		s.streams[keycopy.Key{DB: db, Name: name}] = true
-	}
-	return err
 }
 
 // checkUnchanged fails after a role change or SWAPDB, which replace keys without invalidations.

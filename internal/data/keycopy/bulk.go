@@ -2,11 +2,13 @@ package keycopy
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,19 +23,44 @@ type request struct {
 	commands int
 	// first names the pipeline in errors.
 	first string
+	// read, if set, reads the reply to each command in place of bulkConn.read.
+	read func(c *bulkConn, command int, into *reply) error
 }
 
 func (r *request) add(name string, args ...string) {
 	if r.commands++; r.first == "" {
 		r.first = name
 	}
+	r.bytes = slices.Grow(r.bytes, encodedSize(args))
 	r.bytes = resp.AppendBulk(resp.AppendHead(r.bytes, '*', 1+len(args)), name)
 	for _, arg := range args {
 		r.bytes = resp.AppendBulk(r.bytes, arg)
 	}
 }
 
+// addEach adds a command for each name, with that as its last argument.
+func (r *request) addEach(names []string, command ...string) {
+	head := resp.AppendHead(nil, '*', len(command)+1)
+	for _, word := range command {
+		head = resp.AppendBulk(head, word)
+	}
+	r.bytes = slices.Grow(r.bytes, len(names)*len(head)+encodedSize(names))
+	for _, name := range names {
+		r.bytes = resp.AppendBulk(append(r.bytes, head...), name)
+	}
+	r.commands, r.first = r.commands+len(names), cmp.Or(r.first, command[0])
+}
+
+// encodedSize estimates the length of arguments in a request.
+func encodedSize(args []string) (size int) {
+	for _, arg := range args {
+		size += len("$123\r\n\r\n") + len(arg)
+	}
+	return size
+}
+
 // reply is a RESP2 reply. number is an integer's value, or the length of a string or array, which is -1 for null.
+// Short texts share their memory, so copy any that you keep.
 type reply struct {
 	kind   byte
 	number int64
@@ -59,6 +86,8 @@ type bulkConn struct {
 	net.Conn
 	in   *bufio.Reader
 	used time.Time
+	// texts has room for the next short strings of replies, which saves an allocation for each.
+	texts strings.Builder
 }
 
 // recheckAfter is less than the shortest idle timeout that a server can have.
@@ -139,7 +168,11 @@ func (l *link) roundTrip(ctx context.Context, c *bulkConn, r request, timeout ti
 	_ = c.SetDeadline(time.Now().Add(timeout))
 	replies := make([]reply, r.commands)
 	for i := 0; err == nil && i < len(replies); i++ {
-		err = c.read(&replies[i])
+		if r.read != nil {
+			err = r.read(c, i, &replies[i])
+		} else {
+			err = c.read(&replies[i])
+		}
 	}
 	if active, open := onCancel(), onClose(); err == nil && (!active || !open) {
 		err = net.ErrClosed
@@ -150,7 +183,8 @@ func (l *link) roundTrip(ctx context.Context, c *bulkConn, r request, timeout ti
 	return replies, err
 }
 
-func (c *bulkConn) read(r *reply) error {
+// readHead reads the first line of a reply.
+func (c *bulkConn) readHead(r *reply) error {
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
 		return err
@@ -159,14 +193,31 @@ func (c *bulkConn) read(r *reply) error {
 	}
 	r.kind, line = line[0], line[1:len(line)-2]
 	if r.kind == '+' || r.kind == '-' {
-		r.text = string(line)
+		r.text = c.keep(line)
 		return nil
 	}
 	if r.number, err = strconv.ParseInt(string(line), 10, 64); err != nil {
 		return resp.ErrReply
 	}
+	return nil
+}
+
+func (c *bulkConn) keep(b []byte) string {
+	if c.texts.Cap()-c.texts.Len() < len(b) {
+		c.texts.Reset()
+		c.texts.Grow(max(len(b), 16<<10))
+	}
+	c.texts.Write(b)
+	return c.texts.String()[c.texts.Len()-len(b):]
+}
+
+func (c *bulkConn) read(r *reply) error {
+	err := c.readHead(r)
+	if err != nil {
+		return err
+	}
 	switch r.kind {
-	case ':':
+	case '+', '-', ':':
 	case '$':
 		r.text, err = c.readString(r.number)
 	case '*':
@@ -190,7 +241,7 @@ func (c *bulkConn) readString(length int64) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		text := string(b[:length])
+		text := c.keep(b[:length])
 		_, err = c.in.Discard(len(b))
 		return text, err
 	}
@@ -206,11 +257,8 @@ func (c *bulkConn) readString(length int64) (string, error) {
 }
 
 // askEach sends a command with each key of the batch as its last argument.
-func (b batch) askEach(ctx context.Context, name string, args ...string) ([]reply, error) {
+func (b batch) askEach(ctx context.Context, command ...string) ([]reply, error) {
 	var r request
-	args = append(args, "")
-	for _, args[len(args)-1] = range b.names {
-		r.add(name, args...)
-	}
+	r.addEach(b.names, command...)
 	return b.from.exchange(ctx, b.db, r)
 }

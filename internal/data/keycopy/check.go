@@ -14,23 +14,24 @@ func Check(ctx context.Context, from, to *Side) error {
 	if err := check(ctx, from, to, false); err != nil || slices.Equal(from.Engines(), to.Engines()) {
 		return err
 	}
-	return checkTypes(ctx, from, to) // engines with the same format can differ in their types
+	_, err := checkTypes(ctx, from, to) // engines with the same format can differ in their types
+	return err
 }
 
 // CheckLive is Check for a source that redfleet did not start, which can run any engine and any modules. It also checks
 // the type of each key and the target's memory. If the target rejects the source's format but reads each type in use,
-// later copies between these sides convert the payloads.
-func CheckLive(ctx context.Context, from, to *Side) error {
+// later copies between these sides convert the payloads. It returns the keys that were streams.
+func CheckLive(ctx context.Context, from, to *Side) (streams []Key, err error) {
 	if err := from.each(ctx, func(ctx context.Context, sh *shard) error { return sh.countsKeys(ctx) }); err != nil {
-		return err
+		return nil, err
 	}
 	if err := check(ctx, from, to, true); err != nil {
-		return err
+		return nil, err
 	}
-	if err := checkTypes(ctx, from, to); err != nil {
-		return err
+	if streams, err = checkTypes(ctx, from, to); err != nil {
+		return nil, err
 	}
-	return checkMemory(ctx, from, to)
+	return streams, checkMemory(ctx, from, to)
 }
 
 func check(ctx context.Context, from, to *Side, convert bool) error {
@@ -94,15 +95,22 @@ func (sh *shard) countsKeys(ctx context.Context) error {
 	return err
 }
 
-// checkMemory estimates the size of the data from the memory that the source uses for it.
-func checkMemory(ctx context.Context, from, to *Side) error {
-	var total int64
-	for _, sh := range from.shards {
+// DataBytes estimates the size of the data from the memory that the side's servers use for it.
+func (s *Side) DataBytes(ctx context.Context) (total int64, _ error) {
+	for _, sh := range s.shards {
 		now, err := sh.info(ctx)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		total += now.dataBytes()
+	}
+	return total, nil
+}
+
+func checkMemory(ctx context.Context, from, to *Side) error {
+	total, err := from.DataBytes(ctx)
+	if err != nil {
+		return err
 	}
 	rooms := to.Capacities()
 	if CheckFreeMemory(rooms, slices.Repeat([]int64{total}, len(rooms))) == nil {

@@ -191,6 +191,14 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 	return d, err
 }
 
+// sameExpiry reports whether expiries that were read from the two servers are the same.
+func (sh *shard) sameExpiry(other *shard, here, there int64) bool {
+	if sh.absolute && other.absolute || min(here, there) <= 0 {
+		return here == there
+	}
+	return max(here-there, there-here) <= expiryTolerance
+}
+
 // contentReader reads the values of some keys as commands return them.
 type contentReader func(ctx context.Context, db int, keys []mismatch) ([]content, error)
 
@@ -204,10 +212,7 @@ func (l loaded) compareWith(ctx context.Context, other *shard, contents contentR
 	if err != nil {
 		return d, err
 	}
-	apart, now := int64(expiryTolerance), time.Now()
-	if b.from.absolute && other.absolute {
-		apart = 0
-	}
+	now := time.Now()
 	var doubtful []mismatch
 	for i, name := range b.names {
 		k, v, w := Key{b.db, name}, b.values[i], there[i]
@@ -221,7 +226,7 @@ func (l loaded) compareWith(ctx context.Context, other *shard, contents contentR
 			d.note(k, Missing)
 		case v.payload == "":
 			d.note(k, Extra)
-		case max(v.expires-w.expires, w.expires-v.expires) > apart:
+		case !b.from.sameExpiry(other, v.expires, w.expires):
 			d.note(k, OtherExpiry)
 		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
 			d.note(k, "")

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -40,7 +39,7 @@ type content struct {
 	parts map[string]part
 }
 
-// part is a hash field, a vector, a property of a stream, or the whole of a simpler value.
+// part is a hash field, a vector, a property of a stream, or the digest of a simpler value.
 type part struct {
 	value   any
 	expires int64
@@ -74,36 +73,34 @@ func (sh *shard) contents(ctx context.Context, db int, keys []mismatch) ([]conte
 	if len(keys) == 0 || sh.lacksDatabase(ctx, db) {
 		return all, nil
 	}
-	commands := make([]command, len(keys))
-	for i, k := range keys {
-		commands[i] = command{"TYPE", k.name}
+	b := batch{from: sh, db: db}
+	for _, k := range keys {
+		b.names = append(b.names, k.name)
 	}
-	types, err := sh.readAll(ctx, db, commands...)
+	types, err := b.types(ctx)
 	if err != nil {
 		return nil, err
 	}
+	var commands []command
+	var at []int
 	for i, k := range keys {
-		if whole := readCommand(text(types[i]), k.name); whole != nil {
-			commands[i] = whole
+		all[i].kind = types[i].text
+		if whole := readCommand(all[i].kind, k); whole != nil {
+			commands, at = append(commands, whole), append(at, i)
 		}
 	}
 	replies, err := sh.readAll(ctx, db, commands...)
 	if err != nil {
 		return nil, err
 	}
-	for i, k := range keys {
-		switch kind := text(types[i]); {
-		case replies[i] == nil:
-		case commands[i][0] == "TYPE":
-			all[i].kind = kind
-		default:
-			all[i].kind = kind
-			if all[i].parts, err = sh.parts(ctx, db, k, kind, replies[i]); err != nil {
-				return nil, err
-			}
+	for n, i := range at {
+		if replies[n] == nil {
+			all[i].kind = noKey
+		} else if all[i].parts, err = sh.parts(ctx, db, keys[i].name, all[i].kind, replies[n]); err != nil {
+			return nil, err
 		}
 	}
-	return all, nil
+	return all, b.addDigests(ctx, all)
 }
 
 // readAll returns the replies to commands that each read one key; nil if the key is gone or has changed its type.
@@ -129,20 +126,14 @@ func (sh *shard) readAll(ctx context.Context, db int, commands ...command) ([]an
 	return values, nil
 }
 
-// readCommand returns the command that reads a key's value or element names, or nil for an unknown
-// type.
-func readCommand(kind, name string) command {
-	switch kind {
-	case "string":
-		return command{"GET", name}
-	case "list":
-		return command{"LRANGE", name, 0, -1}
-	case "set":
-		return command{"SMEMBERS", name}
+// readCommand returns the command that reads a key's value or element names, or nil if the type is unknown or a digest
+// is enough.
+func readCommand(kind string, k mismatch) command {
+	switch name := k.name; kind {
 	case "hash":
-		return command{"HGETALL", name}
-	case "zset":
-		return command{"ZRANGE", name, 0, -1, "WITHSCORES"}
+		if k.fieldExpiry {
+			return command{"HGETALL", name}
+		}
 	case "stream":
 		return command{"XINFO", "STREAM", name, "FULL", "COUNT", 0}
 	case "array":
@@ -154,31 +145,23 @@ func readCommand(kind, name string) command {
 }
 
 // parts completes and normalizes the reply to the command from readCommand.
-func (sh *shard) parts(ctx context.Context, db int, k mismatch, kind string, reply any) (map[string]part, error) {
-	switch items := list(reply); kind {
-	case "set":
-		slices.SortFunc(items, func(a, b any) int { return strings.Compare(text(a), text(b)) })
-	case "zset":
-		for i := 1; i < len(items); i += 2 { // 0.1 is 0.10000000000000001 before Redis 7.2
-			items[i], _ = strconv.ParseFloat(text(items[i]), 64)
-		}
+func (sh *shard) parts(ctx context.Context, db int, name, kind string, reply any) (map[string]part, error) {
+	switch kind {
 	case "hash":
-		return sh.hashParts(ctx, db, k, items)
+		return sh.hashParts(ctx, db, name, list(reply))
 	case "stream":
 		return streamParts(fields(reply)), nil
 	case "vectorset":
-		return sh.vectorParts(ctx, db, k.name, items)
-	case "array":
-		cursor, err := sh.readAll(ctx, db, command{"ARNEXT", k.name})
-		return map[string]part{"elements": {value: reply}, "cursor": {value: cursor}}, err
+		return sh.vectorParts(ctx, db, name, list(reply))
 	}
-	return map[string]part{"": {value: reply}}, nil
+	cursor, err := sh.readAll(ctx, db, command{"ARNEXT", name})
+	return map[string]part{"elements": {value: reply}, "cursor": {value: cursor}}, err
 }
 
-func (sh *shard) hashParts(ctx context.Context, db int, k mismatch, pairs []any) (map[string]part, error) {
+func (sh *shard) hashParts(ctx context.Context, db int, name string, pairs []any) (map[string]part, error) {
 	var expiries []any
-	if k.fieldExpiry && len(pairs) > 0 {
-		query := command{"HPEXPIRETIME", k.name, "FIELDS", len(pairs) / 2}
+	if len(pairs) > 0 {
+		query := command{"HPEXPIRETIME", name, "FIELDS", len(pairs) / 2}
 		for pair := range slices.Chunk(pairs, 2) {
 			query = append(query, pair[0])
 		}
@@ -187,7 +170,7 @@ func (sh *shard) hashParts(ctx context.Context, db int, k mismatch, pairs []any)
 			return nil, err
 		}
 		if err := replies[0].Err(); err != nil && !isUnknownCommand(err) && !goredis.HasErrorPrefix(err, "WRONGTYPE") {
-			return nil, sh.wrapError(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, k.name}), err)
+			return nil, sh.wrapError(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, name}), err)
 		}
 		expiries = list(replies[0].Val())
 	}

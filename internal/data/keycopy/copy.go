@@ -76,7 +76,7 @@ func (t *transfer) write(ctx context.Context, l loaded) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, v := range l.values {
-		if v.payload == "" {
+		if v.missing() {
 			t.done.Gone++
 		} else {
 			t.done.Keys, t.done.Bytes = t.done.Keys+1, t.done.Bytes+int64(len(v.payload))
@@ -96,28 +96,24 @@ type written struct {
 
 // writeRequest returns the commands that give the keys their values on the server.
 func (sh *shard) writeRequest(l loaded) (r request, commands []written) {
-	size := 0
+	size := commandBytes
 	for i, name := range l.names {
 		size += len(name) + len(l.values[i].payload) + commandBytes
 	}
 	r.bytes = make([]byte, 0, size)
-	var pairs []string
-	var paired []int
+	pairs, paired := make([]string, 0, 2*len(l.names)), make([]int, 0, len(l.names))
 	for i, name := range l.names {
-		v := l.values[i]
-		if v.expires == 0 {
-			if text, short := v.shortString(name); short {
-				pairs, paired = append(pairs, name, text), append(paired, i)
-				continue
-			}
-		}
-		if v.payload == "" {
+		switch v := l.values[i]; {
+		case v.missing():
 			commands = append(commands, written{"UNLINK", i})
 			r.add("UNLINK", name)
-			continue
+		case v.plain && v.expires == 0:
+			pairs, paired = append(pairs, name, v.payload), append(paired, i)
+		default:
+			commands = append(commands, written{"RESTORE", i})
+			payload := sh.convert(l.from, v.dumped().payload)
+			r.add("RESTORE", name, strconv.FormatInt(v.expires, 10), payload, "REPLACE", "ABSTTL")
 		}
-		commands = append(commands, written{"RESTORE", i})
-		r.add("RESTORE", name, strconv.FormatInt(v.expires, 10), sh.convert(l.from, v.payload), "REPLACE", "ABSTTL")
 	}
 	for some := range slices.Chunk(pairs, 2*sh.keysPerCommand()) {
 		commands, paired = append(commands, written{"MSET", paired[0]}), paired[len(some)/2:]
@@ -142,7 +138,7 @@ func (sh *shard) write(ctx context.Context, l loaded) error {
 		case refusedAsNewer(err) && !sh.converts[l.from]:
 			return newerFormatError(l.from, sh)
 		case refusedAsUnreadable(err):
-			return sh.rejectedKey(ctx, l.from, key, l.values[c.key].payload)
+			return sh.rejectedKey(ctx, l.from, key, l.values[c.key].dumped().payload)
 		default:
 			return sh.wrapError(ctx, fmt.Sprint(c.command, " of ", key), err)
 		}
@@ -156,8 +152,8 @@ func (sh *shard) write(ctx context.Context, l loaded) error {
 }
 
 const (
-	// commandBytes is the approximate overhead of a RESTORE.
-	commandBytes = 80
+	// commandBytes is more than the overhead of a RESTORE.
+	commandBytes = 100
 	// paceBytes is the amount written between WAITs: a quarter of the default soft limit of a
 	// replica's output buffer.
 	paceBytes = 16 << 20

@@ -319,6 +319,64 @@ func TestCopyAfterIdleTimeout(t *testing.T) {
 	}
 }
 
+// TestCompareByDigest uses other encodings on the target, and changes that keep a value's length and bytes.
+//
+//suite:engines
+func TestCompareByDigest(t *testing.T) {
+	t.Parallel()
+	a, b := start(t), start(t, "hash-max-ziplist-entries 0", "zset-max-ziplist-entries 0", "rdbcompression no")
+	long := strings.Repeat("x", 100<<10)
+	from, to := a.side(t), b.side(t)
+	for _, tc := range []struct{ command, same, other string }{
+		{"HSET", "a 1 b 2", "a 2 b 1"}, {"HSET", "ab c", "a bc"}, {"HSET", "a b", "b a"},
+		{"ZADD", "0.1 a -0 b", "0 a 0.1 b"}, {"SADD", "a b " + long, "a c " + long},
+		{"RPUSH", long + " a b", long + " b a"}, {"RPUSH", "a a " + long, "b b " + long}, {"SET", long + "a", long + "b"},
+	} {
+		for words, differing := range map[string]int64{tc.same: 0, tc.other: 1} {
+			for s, words := range map[server]string{a: tc.same, b: words} {
+				args := []any{tc.command, "k"}
+				for word := range strings.FieldsSeq(words) {
+					args = append(args, word)
+				}
+				s.Do("DEL", "k")
+				s.Do(args...)
+			}
+			if d, err := Compare(t.Context(), from, to); err != nil || d.Other != differing || d.Equal != 1-differing {
+				t.Errorf("%s %.20s and %.20s: %s, %v", tc.command, tc.same, words, d, err)
+			}
+		}
+	}
+}
+
+//suite:engines
+func TestDeferRewrites(t *testing.T) {
+	t.Parallel()
+	master, manual := start(t), start(t, rewriteSetting+" 100mb")
+	replica := master.replica(t)
+	want := func(when string, size int64) {
+		t.Helper()
+		for s, size := range map[server]int64{master: size, replica: size, manual: 100 << 20} {
+			if got := s.Client.ConfigGet(t.Context(), rewriteSetting).Val()[rewriteSetting]; got != fmt.Sprint(size) {
+				t.Errorf("%s: %s has %s, want %d", when, s.Addr, got, size)
+			}
+		}
+	}
+	side := master.side(t, replica.Server, manual.Server)
+	ctx, cancel := context.WithCancel(t.Context())
+	resume := side.DeferRewrites(ctx, 5<<30+7)
+	want("during a copy", 5<<30+1)
+	cancel()
+	side.Close()
+	resume()
+	want("after an interrupt", defaultRewriteSize)
+	side.DeferRewrites(t.Context(), 1<<30) // as if killed
+	side.DeferRewrites(t.Context(), 1)()
+	want("after the next copy", defaultRewriteSize)
+	if MayDeferRewrites(fleet.Directives{"AUTO-aof-rewrite-min-size": {"64mb"}}) || !MayDeferRewrites(nil) {
+		t.Error("only a spec without the setting allows it")
+	}
+}
+
 func TestPace(t *testing.T) {
 	for done, want := range map[int64]string{
 		400: "400 of about 30000 keys (200 keys/s, 2m28s left)", 30002: "30002 of about 30000 keys (15001 keys/s, 0s left)",
@@ -363,7 +421,7 @@ func TestChangesIgnoreTheProbeOfANewGroup(t *testing.T) {
 			t.Errorf("%d changes after %s (%v)", n, after, err)
 		}
 	}
-	if err := CheckLive(t.Context(), source.side(t), to); err != nil {
+	if _, err := CheckLive(t.Context(), source.side(t), to); err != nil {
 		t.Fatal(err)
 	}
 	want("the checks", false)

@@ -1,12 +1,16 @@
 package keycopy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 const (
@@ -36,12 +40,11 @@ func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 			return err
 		}
 		for _, db := range now.databases() {
-			for cursor, first := uint64(0), true; first || cursor != 0; first = false {
+			for cursor := ""; cursor != "0"; {
 				var names []string
-				if names, cursor, err = sh.client(db).Scan(ctx, cursor, "", batchKeys).Result(); err != nil {
-					return sh.wrapError(ctx, "SCAN", err)
+				if names, cursor, err = sh.scan(ctx, db, cmp.Or(cursor, "0")); err != nil {
+					return err
 				}
-				names = slices.DeleteFunc(names, isOwnKey)
 				if err := take(batch{sh, db, names}); err != nil {
 					return err
 				}
@@ -49,6 +52,29 @@ func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 		}
 		return nil
 	})
+}
+
+// scan returns about a batch of names, without redfleet's own, and the next cursor.
+func (sh *shard) scan(ctx context.Context, db int, cursor string) (names []string, next string, _ error) {
+	var r request
+	r.add("SCAN", cursor, "COUNT", strconv.Itoa(batchKeys))
+	replies, err := sh.exchange(ctx, db, r)
+	if err != nil {
+		return nil, "", err
+	}
+	page := replies[0].items
+	if err := replies[0].err(); err != nil {
+		return nil, "", sh.wrapError(ctx, "SCAN", err)
+	} else if len(page) != 2 || page[0].text == "" {
+		return nil, "", fmt.Errorf("SCAN on %s: unexpected reply", sh.server)
+	}
+	names = make([]string, 0, len(page[1].items))
+	for _, name := range page[1].items {
+		if !isOwnKey(name.text) {
+			names = append(names, name.text)
+		}
+	}
+	return names, page[0].text, nil
 }
 
 // walkKeys returns a walk over keys, without duplicates.
@@ -120,6 +146,9 @@ func (b batch) eachPart(ctx context.Context, work func(part batch, sizes []int64
 			return err
 		}
 		err = work(batch{b.from, b.db, names}, sizes[:len(names)])
+		if sizes[0] > workers*batchBytes { // the collector would let the copies of several such values accumulate
+			debug.FreeOSMemory()
+		}
 		if release(); err != nil {
 			return err
 		}
@@ -148,7 +177,7 @@ func (b batch) readParts(ctx context.Context, work func(loaded) error) error {
 		var at []int
 		others := batch{from: b.from, db: b.db}
 		for i, v := range values {
-			if v.payload == "" {
+			if !v.plain {
 				at, others.names = append(at, i), append(others.names, part.names[i])
 			}
 		}
@@ -157,7 +186,13 @@ func (b batch) readParts(ctx context.Context, work func(loaded) error) error {
 			return err
 		}
 		for n, i := range at {
-			values[i] = dumped[n]
+			v := dumped[n]
+			if p := v.payload; p != "" {
+				if text, short := rdb.ShortString(p[0], p[1:len(p)-footer], maxShortString-len(part.names[i])); short {
+					v.payload, v.plain = text, true
+				}
+			}
+			values[i] = v
 		}
 		return work(loaded{part, values})
 	})
@@ -190,12 +225,17 @@ func splitBySize(names []string, sizes []int64) (parts [][]string) {
 	return parts
 }
 
-// value is a key's DUMP payload and expiry. The payload is empty for a missing key.
+// value is a key's DUMP payload and expiry. It is zero for a missing key.
 type value struct {
 	payload string
 	// expires is in Unix milliseconds, or 0 for no expiry.
 	expires int64
+	// plain is set for a short string, whose payload is the string itself. MSET and MGET handle those several times
+	// faster than RESTORE and DUMP do.
+	plain bool
 }
+
+func (v value) missing() bool { return v.payload == "" && !v.plain }
 
 // footer is the length of a payload's two-byte RDB version and checksum.
 const footer = 10
@@ -228,49 +268,65 @@ func (l loaded) byShard(s *Side) map[*shard]*loaded {
 }
 
 func (b batch) read(ctx context.Context) ([]value, error) {
-	return b.readWith(ctx, "DUMP", func(r reply) string { return r.text })
+	var r request
+	r.addEach(b.names, "DUMP")
+	replies, expiries, err := b.withExpiries(ctx, r)
+	values := make([]value, len(replies))
+	for i, r := range replies {
+		if err := r.err(); err != nil {
+			return nil, b.from.wrapError(ctx, fmt.Sprint("DUMP of ", Key{b.db, b.names[i]}), err)
+		}
+		if len(r.text) > footer && expiries[i] != gone {
+			values[i] = value{payload: r.text, expires: expiries[i]}
+		}
+	}
+	return values, err
 }
 
-// readWith reads each key's expiry, and its value with a command whose reply payloadOf converts.
-func (b batch) readWith(ctx context.Context, command string, payloadOf func(reply) string) ([]value, error) {
-	commands := []string{command, "PEXPIRETIME"}
-	if !b.from.absolute { // read TIME per key: the local clock may differ, and DUMP can be slow
-		commands = []string{command, "PTTL", "TIME"}
-	}
-	var r request
-	for _, name := range b.names {
-		r.add(commands[0], name)
-		if r.add(commands[1], name); !b.from.absolute {
-			r.add(commands[2])
+// gone is the expiry of a key that does not exist.
+const gone = -2
+
+// withExpiries sends r, and in the same round trip reads each key's expiry.
+func (b batch) withExpiries(ctx context.Context, r request) (_ []reply, expiries []int64, _ error) {
+	own, commands := r.commands, []string{"PEXPIRETIME"}
+	switch {
+	case b.from.static && b.from.began.lacksExpiries(b.db):
+		commands = nil
+	case b.from.absolute:
+		r.addEach(b.names, commands[0])
+	default: // read TIME per key: the local clock may differ, and the server can be slow
+		commands = []string{"PTTL", "TIME"}
+		for _, name := range b.names {
+			r.add(commands[0], name)
+			r.add(commands[1])
 		}
 	}
 	replies, err := b.from.exchange(ctx, b.db, r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	values := make([]value, len(b.names))
-	for i := range values {
-		of := replies[len(commands)*i:][:len(commands)]
-		for n, r := range of {
-			if err := r.err(); err != nil {
-				return nil, b.from.wrapError(ctx, fmt.Sprint(commands[n], " of ", Key{b.db, b.names[i]}), err)
-			}
-		}
-		switch payload, when := payloadOf(of[0]), of[1].number; {
-		case len(payload) <= footer || when == -2:
-		case when == -1:
-			values[i] = value{payload: payload}
-		case b.from.absolute:
-			values[i] = value{payload, when}
-		default:
-			now, ok := of[2].unixMilli()
+	expiries = make([]int64, len(b.names))
+	for n, r := range replies[own:] {
+		i, command := n/len(commands), commands[n%len(commands)]
+		switch {
+		case r.err() != nil:
+			return nil, nil, b.from.wrapError(ctx, fmt.Sprint(command, " of ", Key{b.db, b.names[i]}), r.err())
+		case command != "TIME":
+			expiries[i] = r.number
+		case expiries[i] >= 0:
+			now, ok := r.unixMilli()
 			if !ok {
-				return nil, fmt.Errorf("TIME on %s: unexpected reply", b.from.server)
+				return nil, nil, fmt.Errorf("TIME on %s: unexpected reply", b.from.server)
 			}
-			values[i] = value{payload, now + when}
+			expiries[i] += now
 		}
 	}
-	return values, nil
+	for i, when := range expiries {
+		if when == -1 {
+			expiries[i] = 0
+		}
+	}
+	return replies[:own], expiries, nil
 }
 
 // unixMilli converts the reply to TIME.

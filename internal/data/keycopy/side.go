@@ -59,6 +59,8 @@ type Shard struct {
 	Replicas []Server
 	// Slots is empty if the shard holds all keys.
 	Slots fleet.Slots
+	// Static promises that no client changes the keys.
+	Static bool
 }
 
 // Key identifies a key by database and binary-safe name.
@@ -96,6 +98,7 @@ type shard struct {
 	began info
 	// absolute is true if PEXPIRETIME is available.
 	absolute bool
+	static   bool
 	pace     throttle
 	// refusesMGET is set after the first error reply to it.
 	refusesMGET atomic.Bool
@@ -114,7 +117,7 @@ func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 	s, crc, room := &Side{}, rdb.NewCRCTable(), semaphore.NewWeighted(workers*batchBytes)
 	for _, given := range shards {
 		sh := &shard{link: newLink(given.Master), slots: given.Slots, converts: map[*shard]bool{}, crc: crc, room: room}
-		if len(sh.slots) == 0 {
+		if sh.static = given.Static; len(sh.slots) == 0 {
 			sh.slots = fleet.AllSlots()
 		}
 		for slot := range sh.slots.All() {
@@ -269,6 +272,11 @@ func (i info) count() Count {
 		}
 	}
 	return c
+}
+
+// lacksExpiries reports whether a database has keys, none of which expires.
+func (i info) lacksExpiries(db int) bool {
+	return strings.Contains(i["db"+strconv.Itoa(db)], ",expires=0,")
 }
 
 func (i info) databases() []int { return slices.Sorted(maps.Keys(i.count().Databases)) }

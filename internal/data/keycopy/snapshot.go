@@ -73,7 +73,7 @@ func (s *Side) Attach(ctx context.Context, snapshot *Snapshot) error {
 }
 
 // walkSnapshot calls take with batches of the snapshot's unexpired keys, and their sizes on a server. The payloads
-// have no checksums yet.
+// have no checksums yet. Names and short strings share the scanner's memory, so skipped records count as size too.
 func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64) error) error {
 	if s.snapshot == nil {
 		return nil
@@ -83,6 +83,7 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 	end := string(binary.LittleEndian.AppendUint16(nil, s.snapshot.version)) + noChecksum
 	err := s.snapshot.scan(ctx, func(r *rdb.Record) error {
 		if !r.IsKey || s.snapshot.excluded(r) {
+			size += int64(len(r.Raw) * min(len(l.names), 1))
 			return nil
 		}
 		if keys++; keys > s.snapshot.count.Keys {
@@ -98,10 +99,13 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 			l, now = loaded{batch{s.shards[0], 0, make([]string, 0, batchKeys)}, make([]value, 0, batchKeys)}, time.Now().UnixMilli()
 		}
 		if r.Expires == 0 || r.Expires >= now {
-			both := r.Name + string([]byte{r.Type}) + r.Value + end
-			l.add(both[:len(r.Name)], value{both[len(r.Name):], r.Expires})
-			l.db, size = r.DB, size+r.Size
+			text, short := rdb.ShortString(r.Type, r.Value, maxShortString-len(r.Name))
+			if l.db = r.DB; !short {
+				text = string([]byte{r.Type}) + r.Value + end
+			}
+			l.add(r.Name, value{text, r.Expires, short})
 		}
+		size += r.Size * int64(min(len(l.names), 1))
 		return nil
 	})
 	if err != nil || len(l.names) == 0 {
@@ -178,13 +182,12 @@ func (s *Snapshot) measure(ctx context.Context, l loaded, longest int64) (need i
 		if int64(len(v.payload)) > longest {
 			return 0, fmt.Errorf("the value of %s is too large for the target", Key{l.db, name})
 		}
-		text, short := v.shortString(name)
-		if !short {
+		if !v.plain {
 			r.add("RESTORE", staged, "0", l.from.convert(nil, v.payload))
 			r.add("MEMORY", "USAGE", staged, "SAMPLES", "0")
 			r.add("DEL", staged)
 		} else {
-			bytes += int64(len(text))
+			bytes += int64(len(v.payload))
 		}
 		bytes, need = bytes+int64(len(name)), need+keyOverhead+min(v.expires, 1)*expiryOverhead
 	}
@@ -209,7 +212,8 @@ func (s *Snapshot) contents(l loaded) contentReader {
 		staged := slices.Clone(keys)
 		for i, k := range keys {
 			staged[i].name = s.stagingKey()
-			load.add("RESTORE", staged[i].name, "0", l.from.convert(nil, l.values[slices.Index(l.names, k.name)].payload))
+			v := l.values[slices.Index(l.names, k.name)].dumped()
+			load.add("RESTORE", staged[i].name, "0", l.from.convert(nil, v.payload))
 			remove.add("DEL", staged[i].name)
 		}
 		replies, err := l.from.exchange(ctx, 0, load)

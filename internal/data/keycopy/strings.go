@@ -2,50 +2,66 @@ package keycopy
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // maxShortString limits a key's name and value together, so that a batch of them stays below the lowest
 // client-query-buffer-limit.
 const maxShortString = 1024
 
-// shortString returns the value of a small string key. MSET and MGET handle those several times faster than RESTORE and
-// DUMP do.
-func (v value) shortString(name string) (string, bool) {
-	return rdb.ShortString(v.payload[:max(len(v.payload)-footer, 0)], maxShortString-len(name))
+// dumped returns v with a DUMP payload, also if it is plain.
+func (v value) dumped() value {
+	if !v.plain {
+		return v
+	}
+	const length14 = 0x40 // the prefix of a length of 14 bits
+	head, version := []byte{0, length14 | byte(len(v.payload)>>8), byte(len(v.payload))}, []byte{portableVersion, 0}
+	return value{payload: string(head) + v.payload + string(version) + noChecksum, expires: v.expires}
 }
 
-// readSmallStrings returns the values of the keys that are small strings, and leaves the others empty. It uses MGET,
+// readSmallStrings returns the values of the keys that are short strings, and leaves the others zero. It uses MGET,
 // which unlike GET does not fail on other types, and unlike DUMP does not try to compress each value.
 func (b batch) readSmallStrings(ctx context.Context, sizes []int64) ([]value, error) {
-	var at []int
-	values, small := make([]value, len(b.names)), batch{from: b.from, db: b.db}
+	values, at := make([]value, len(b.names)), make([]int, 0, len(b.names))
+	small := batch{b.from, b.db, make([]string, 0, len(b.names))}
 	for i, size := range sizes {
 		if size > 0 && size <= maxShortString && !b.from.refusesMGET.Load() {
 			at, small.names = append(at, i), append(small.names, b.names[i])
 		}
 	}
-	found, err := small.readWith(ctx, "MGET", func(r reply) string {
-		if len(r.items) != 1 || r.items[0].number < 0 || r.items[0].number > maxShortString {
-			return ""
-		}
-		const length14 = 0x40 // the prefix of a length of 14 bits
-		text := r.items[0].text
-		head, version := []byte{0, length14 | byte(len(text)>>8), byte(len(text))}, []byte{portableVersion, 0}
-		return string(head) + text + string(version) + noChecksum
-	})
-	if isReply(err) { // the user of an import needs only DUMP, which also reports any other problem
+	replies, expiries, err := small.withExpiries(ctx, small.mget())
+	if err != nil {
+		return nil, err
+	}
+	found := itemsOf(replies)
+	if len(found) != len(at) { // the user of an import needs only DUMP, which also reports any other problem
 		b.from.refusesMGET.Store(true)
 		return values, nil
 	}
-	for n, v := range found {
-		values[at[n]] = v
+	for n, r := range found {
+		if r.kind == '$' && r.number >= 0 && len(small.names[n])+len(r.text) <= maxShortString && expiries[n] != gone {
+			values[at[n]] = value{r.text, expiries[n], true}
+		}
 	}
-	return values, err
+	return values, nil
+}
+
+func (b batch) mget() (r request) {
+	for some := range slices.Chunk(b.names, b.from.keysPerCommand()) {
+		r.add("MGET", some...)
+	}
+	return r
+}
+
+// itemsOf joins arrays. An error reply has no items.
+func itemsOf(replies []reply) (items []reply) {
+	if len(replies) == 1 {
+		return replies[0].items
+	}
+	for _, r := range replies {
+		items = append(items, r.items...)
+	}
+	return items
 }
 
 // keysPerCommand returns how many keys of any slots a command can have.
@@ -56,66 +72,49 @@ func (sh *shard) keysPerCommand() int {
 	return batchKeys
 }
 
-// withoutEqualStrings removes the short strings that have the same value and expiry on other.
-func (l loaded) withoutEqualStrings(ctx context.Context, other *shard) (rest loaded, _ error) {
-	var at []int
-	var names, texts []string
+// withoutEqualStrings removes the short strings that have the same value and expiry on other. The rest are not plain.
+func (l loaded) withoutEqualStrings(ctx context.Context, other *shard) (rest loaded, err error) {
+	short := batch{other, l.db, make([]string, 0, len(l.names))}
 	for i, name := range l.names {
-		if text, short := l.values[i].shortString(name); short {
-			at, names, texts = append(at, i), append(names, name), append(texts, text)
+		if l.values[i].plain {
+			short.names = append(short.names, name)
 		}
 	}
-	if len(names) == 0 || other.lacksDatabase(ctx, l.db) {
-		return l, nil
-	}
-	values, expiries, err := batch{other, l.db, names}.readStrings(ctx)
-	if err != nil || len(values) != len(names) {
-		return l, err
-	}
-	equal := make([]bool, len(l.names))
-	for n, i := range at {
-		equal[i] = values[n].number >= 0 && values[n].text == texts[n] && expiries[n] == l.values[i].expires
+	var found []reply
+	var expiries []int64
+	if len(short.names) > 0 && !other.lacksDatabase(ctx, l.db) {
+		found, expiries, err = short.readStrings(ctx)
 	}
 	rest.batch = batch{from: l.from, db: l.db}
-	for i, name := range l.names {
-		if !equal[i] {
-			rest.add(name, l.values[i])
+	for i, v := range l.values {
+		if v.plain && len(found) > 0 {
+			equal := found[0].number >= 0 && found[0].text == v.payload && l.from.sameExpiry(other, v.expires, expiries[0])
+			if found, expiries = found[1:], expiries[1:]; equal {
+				continue
+			}
 		}
+		rest.add(l.names[i], v.dumped())
 	}
-	return rest, nil
+	return rest, err
 }
 
-// readStrings returns the keys' values, or fewer if MGET is refused, and their expiries: 0 for none, or -1 if unknown.
+// readStrings returns the keys' values and expiries, or nothing if MGET is refused.
 func (b batch) readStrings(ctx context.Context) (values []reply, expiries []int64, _ error) {
-	var r request
-	for some := range slices.Chunk(b.names, b.from.keysPerCommand()) {
-		r.add("MGET", some...)
-	}
+	r := b.mget()
 	r.add("INFO", "keyspace")
 	replies, err := b.from.exchange(ctx, b.db, r)
 	if err != nil {
 		return nil, nil, err
 	}
-	values, expiries = make([]reply, 0, len(b.names)), make([]int64, len(b.names))
-	for _, r := range replies {
-		values = append(values, r.items...)
+	last := len(replies) - 1
+	if values = itemsOf(replies[:last]); len(values) != len(b.names) {
+		return nil, nil, nil
 	}
-	if strings.Contains(parseInfo(replies[len(replies)-1].text)[fmt.Sprint("db", b.db)], ",expires=0,") {
-		return values, expiries, nil
+	if parseInfo(replies[last].text).lacksExpiries(b.db) {
+		return values, make([]int64, len(values)), nil
 	}
-	command := "PTTL"
-	if b.from.absolute {
-		command = "PEXPIRETIME"
+	if _, expiries, err = b.withExpiries(ctx, request{}); err != nil {
+		return nil, nil, err
 	}
-	replies, err = b.askEach(ctx, command)
-	for i, r := range replies {
-		switch {
-		case r.number == -1:
-		case r.number > 0 && b.from.absolute:
-			expiries[i] = r.number
-		default:
-			expiries[i] = -1
-		}
-	}
-	return values, expiries, err
+	return values, expiries, nil
 }

@@ -43,32 +43,43 @@ type typeCheck struct {
 
 	mu sync.Mutex
 	// tried holds nil for an encoding that the target accepts.
-	tried map[encoding]*rejection
+	tried   map[encoding]*rejection
+	streams []Key
 }
 
 // checkTypes scans the source for keys that the target cannot read. It fetches the values of uncommon types, and all
-// values of a source whose payloads are converted.
-func checkTypes(ctx context.Context, from, to *Side) error {
+// values of a source whose payloads are converted. It returns the keys that are streams.
+func checkTypes(ctx context.Context, from, to *Side) (streams []Key, _ error) {
 	c := typeCheck{to: to, tried: map[encoding]*rejection{}}
 	if err := runBatches(ctx, from.walkAll, c.checkBatch); err != nil {
-		return err
+		return nil, err
 	}
 	rejected := slices.DeleteFunc(slices.Collect(maps.Values(c.tried)), func(r *rejection) bool { return r == nil })
 	if len(rejected) == 0 {
-		return nil
+		return c.streams, nil
 	}
-	return unreadableError(rejected)
+	return nil, unreadableError(rejected)
 }
 
 func (c *typeCheck) checkBatch(ctx context.Context, b batch) error {
-	types, err := b.types(ctx)
+	replies, err := b.types(ctx)
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(c.to.shards, func(sh *shard) bool { return sh.converts[b.from] }) {
-		b.names = slices.DeleteFunc(b.names, func(name string) bool { return isCommonType(types[name]) })
+	converted := slices.ContainsFunc(c.to.shards, func(sh *shard) bool { return sh.converts[b.from] })
+	doubtful, types := batch{from: b.from, db: b.db}, map[string]string{}
+	for i, name := range b.names {
+		kind := replies[i].text
+		if converted || !isCommonType(kind) {
+			doubtful.names, types[name] = append(doubtful.names, name), kind
+		}
+		if kind == "stream" {
+			c.mu.Lock()
+			c.streams = append(c.streams, Key{b.db, strings.Clone(name)})
+			c.mu.Unlock()
+		}
 	}
-	return b.readParts(ctx, func(l loaded) error { return c.checkValues(ctx, l, types) })
+	return doubtful.readParts(ctx, func(l loaded) error { return c.checkValues(ctx, l, types) })
 }
 
 func (c *typeCheck) checkValues(ctx context.Context, b loaded, types map[string]string) (err error) {
@@ -76,7 +87,7 @@ func (c *typeCheck) checkValues(ctx context.Context, b loaded, types map[string]
 	defer c.mu.Unlock()
 	for i, v := range b.values {
 		key := Key{b.db, b.names[i]}
-		if v.payload == "" || types[key.Name] == noKey {
+		if v = v.dumped(); v.missing() || types[key.Name] == noKey {
 			continue
 		}
 		e := encoding{types[key.Name], v.payload[0]}
@@ -110,16 +121,14 @@ func (c *typeCheck) try(ctx context.Context, r rejection, payload string) (*reje
 }
 
 // types returns the reply to TYPE for each key.
-func (b batch) types(ctx context.Context) (map[string]string, error) {
+func (b batch) types(ctx context.Context) ([]reply, error) {
 	replies, err := b.askEach(ctx, "TYPE")
-	types := make(map[string]string, len(replies))
-	for i, r := range replies {
-		if r.err() != nil {
-			return nil, b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), r.err())
+	for i := 0; err == nil && i < len(replies); i++ {
+		if err = replies[i].err(); err != nil {
+			err = b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), err)
 		}
-		types[b.names[i]] = r.text
 	}
-	return types, err
+	return replies, err
 }
 
 // rejectedKey explains why the server rejected a key in the middle of a copy.
@@ -128,7 +137,7 @@ func (sh *shard) rejectedKey(ctx context.Context, from *shard, key Key, payload 
 	if err != nil {
 		return err
 	}
-	r := &rejection{encoding: encoding{types[key.Name], payload[0]}, from: from, to: sh}
+	r := &rejection{encoding: encoding{types[0].text, payload[0]}, from: from, to: sh}
 	r.add(key)
 	return unreadableError([]*rejection{r})
 }

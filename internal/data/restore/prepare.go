@@ -75,6 +75,8 @@ type Restore struct {
 	// parts holds the parts that fit in memory together; the others are nil.
 	parts  []*loadedPart
 	owners *owners
+	// bytes estimates the memory that the data needs in the group.
+	bytes int64
 	// split is set once a part has left keys in its snapshot. whole prevents that.
 	split, whole bool
 }
@@ -297,8 +299,11 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 	if p.Writes, err = r.target.Changes(ctx); err != nil {
 		return err
 	}
-	r.Plan = p
-	return cmp.Or(r.checkUnchanged(), keycopy.CheckFreeMemory(rooms, needs), r.checkDisk(needs))
+	r.Plan, r.bytes = p, 0
+	for _, need := range needs {
+		r.bytes += need
+	}
+	return cmp.Or(r.checkUnchanged(), keycopy.CheckFreeMemory(rooms, needs), r.checkDisk())
 }
 
 // checkUnchanged fails if a snapshot that is still to be read is no longer the one that was checked.
@@ -313,14 +318,10 @@ func (r *Restore) checkUnchanged() (err error) {
 
 // checkDisk fails if snapshots occupy disk space that the group may need, since this host can be one of its nodes. An
 // AOF takes up to twice the size of the data while it is rewritten.
-func (r *Restore) checkDisk(needs []int64) error {
+func (r *Restore) checkDisk() error {
 	i := slices.IndexFunc(r.parts, func(l *loadedPart) bool { return l != nil && l.dir.HoldsSnapshot })
 	if i < 0 {
 		return nil
 	}
-	var total int64
-	for _, need := range needs {
-		total += need
-	}
-	return r.parts[i].dir.Fits(2 * total)
+	return r.parts[i].dir.Fits(2 * r.bytes)
 }

@@ -333,8 +333,8 @@ func TestOnlyOwnSnapshotNeedsDiskSpace(t *testing.T) {
 		if err = errors.Join(err, dir.Split(t.Context())); err != nil {
 			t.Fatal(err)
 		}
-		run := &Restore{parts: []*loadedPart{nil, {dir: dir}}}
-		little, much := run.checkDisk([]int64{1}), run.checkDisk([]int64{1 << 60, 1})
+		parts := []*loadedPart{nil, {dir: dir}}
+		little, much := (&Restore{parts: parts, bytes: 1}).checkDisk(), (&Restore{parts: parts, bytes: 1 << 60}).checkDisk()
 		if err := errors.Join(little, dir.Remove()); err != nil || errors.Is(much, tempserver.ErrNoSpace) != own {
 			t.Errorf("own: %v: %v, %v", own, err, much)
 		}

@@ -34,6 +34,8 @@ type Options struct {
 	// Progress receives the current step and, if known, the fraction completed.
 	Progress func(what string, share float64)
 	Effects  effect.Runner
+	// DeferRewrites allows keycopy.Side.DeferRewrites on the group.
+	DeferRewrites bool
 }
 
 func (o Options) report(what string, share float64) {
@@ -231,7 +233,7 @@ func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progres
 	if l.server, err = tempserver.Start(ctx, e, l.dir, progress); err != nil {
 		return err
 	}
-	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.Address(), Slots: p.slots}); err != nil {
+	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.Address(), Slots: p.slots, Static: true}); err != nil {
 		return err
 	}
 	if l.dir.Snapshot != nil {

@@ -1,7 +1,7 @@
 package rdb
 
 import (
-	"encoding/binary"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc64"
@@ -32,9 +32,9 @@ const (
 	opResize, opExpiresMS, opExpiresSeconds, opSelect = 0xFB, 0xFC, 0xFD, 0xFE
 
 	magicLength = 9
-	// scanChunk is the least that Scan reads at a time, and maxRecord the most that it holds.
+	// scanChunk is what Scan reads at a time. A record of up to maxRecord is never divided.
 	scanChunk = 1 << 20
-	maxRecord = 256 << 20
+	maxRecord = 4 << 20
 	// stringOverhead is about what a server spends on keeping an element, besides its bytes.
 	stringOverhead = 64
 )
@@ -46,104 +46,101 @@ func NewCRCTable() *crc64.Table { return crc64.MakeTable(0x95ac9329ac4bc9b5) }
 func Checksum(sum uint64, table *crc64.Table, b []byte) uint64 { return ^crc64.Update(^sum, table, b) }
 
 // Scan calls visit for each record of an RDB file, and then verifies the file's checksum. It leaves out the size hints
-// and zeroes the checksum, so the records still form a valid file if any keys are dropped.
+// and zeroes the checksum, so the records still form a valid file if any keys are dropped. To bound its memory, it
+// passes on a very large key in pieces, for which IsKey is not set.
 //
 // It knows the types that Redis and Valkey share, which excludes modules and hashes with field expiry. It fails on any
 // other type, on a file without a checksum, and if anything follows the checksum.
 func Scan(in io.Reader, visit func(*Record) error) error {
-	s := scanner{in: in, buffer: make([]byte, scanChunk), table: NewCRCTable()}
-	if err := s.fill(); err != nil {
-		return err
-	}
+	s := &scanner{in: in, visit: visit, buffer: make([]byte, scanChunk), table: NewCRCTable()}
+	s.more = s.extend
 	r := Record{Raw: s.take(magicLength)}
-	if err := new(Aux).readMagic(strings.NewReader(r.Raw)); err != nil {
+	if err := cmp.Or(s.err, new(Aux).readMagic(strings.NewReader(r.Raw))); err != nil {
 		return err
 	}
-	for wanted := true; ; {
+	for wanted := true; s.err == nil; {
 		if wanted {
 			if err := visit(&r); err != nil {
 				return err
 			}
 		}
-		start := s.at
-		if strings.HasPrefix(s.data[start:], "\xff") {
-			s.at++
-			return errors.Join(s.checkEnd(), visit(&Record{Raw: "\xff" + strings.Repeat("\x00", trailer-1)}))
+		r, s.start, s.size, s.divided = Record{DB: r.DB}, s.at, 0, false
+		if s.take(1) == "\xff" {
+			return s.finish()
 		}
-		r, s.size = Record{DB: r.DB}, 0
+		s.at = s.start
 		wanted = s.record(&r)
-		if r.Raw = s.data[start:s.at]; s.err == nil {
-			continue
-		}
-		if !errors.Is(s.err, io.ErrUnexpectedEOF) {
-			return s.err
-		}
-		s.at, s.err, wanted = start, nil, false
-		if err := s.fill(); err != nil {
-			return err
+		if r.Raw = s.data[s.start:s.at]; s.divided {
+			r, wanted = Record{Raw: r.Raw, DB: r.DB}, true
 		}
 	}
+	return s.err
 }
 
-// scanner holds a window on a file. sum is the checksum of what precedes the window.
+// scanner holds a window on a file.
 type scanner struct {
 	cursor
 	in     io.Reader
+	visit  func(*Record) error
 	buffer []byte
 	table  *crc64.Table
-	sum    uint64
+	// sum is the checksum of all that was read.
+	sum uint64
+	// start is where the current record begins in the window, or what is left of it if it was divided.
+	start   int
+	divided bool
 }
 
-// fill drops what was parsed, and reads at least as much again as is left.
-func (s *scanner) fill() error {
-	s.sum = s.checksum()
-	left := s.data[s.at:]
-	size := len(left) + max(len(left), scanChunk)
-	if size > 2*maxRecord {
-		return fmt.Errorf("a value is larger than %d MiB", maxRecord>>20)
+// extend reads until the window has the next n bytes. It returns how many of them are left after dividing the record.
+func (s *scanner) extend(n uint64) (uint64, error) {
+	for n > uint64(len(s.data)-s.at) {
+		if s.divided = s.divided || n > uint64(max(maxRecord-(s.at-s.start), 0)); s.divided {
+			if n > maxString { // nothing that long is decoded
+				n, s.at = n-uint64(len(s.data)-s.at), len(s.data)
+			}
+			if err := s.visit(&Record{Raw: s.data[s.start:s.at]}); err != nil {
+				return 0, err
+			}
+			s.start = s.at
+		}
+		read, err := io.ReadFull(s.in, s.buffer)
+		if errors.Is(err, io.EOF) {
+			return 0, fmt.Errorf("%w: it is truncated", ErrCorrupt)
+		} else if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+			return 0, err
+		}
+		s.sum = Checksum(s.sum, s.table, s.buffer[:read])
+		var window strings.Builder
+		window.Grow(len(s.data) - s.start + read)
+		window.WriteString(s.data[s.start:])
+		window.Write(s.buffer[:read])
+		s.data, s.at, s.start = window.String(), s.at-s.start, 0
 	}
-	var window strings.Builder
-	window.Grow(size)
-	window.WriteString(left)
-	if n, err := io.CopyBuffer(&window, io.LimitReader(s.in, int64(size-len(left))), s.buffer); err != nil {
-		return err
-	} else if n == 0 {
-		return fmt.Errorf("%w: it is truncated", ErrCorrupt)
-	}
-	s.cursor = cursor{data: window.String()}
-	return nil
+	return n, nil
 }
 
-// checksum returns the checksum of all that was parsed.
-func (s *scanner) checksum() uint64 {
-	sum := s.sum
-	for parsed := s.data[:s.at]; parsed != ""; {
-		n := copy(s.buffer, parsed)
-		sum, parsed = Checksum(sum, s.table, s.buffer[:n]), parsed[n:]
-	}
-	return sum
-}
-
-// checkEnd verifies that the rest of the file is the checksum.
-func (s *scanner) checkEnd() error {
-	more, err := io.ReadAll(io.LimitReader(s.in, trailer))
-	rest := append([]byte(s.data[s.at:]), more...)
+// finish verifies that the rest of the file is the checksum, and passes on the last record.
+func (s *scanner) finish() error {
+	s.take(trailer - 1)
+	more, err := io.ReadAll(io.LimitReader(s.in, 1))
 	switch {
-	case err != nil:
-		return err
-	case len(rest) != trailer-1:
-		return errors.New("the snapshot is truncated, or more data follows it")
-	case binary.LittleEndian.Uint64(rest) != s.checksum():
+	case s.err != nil || err != nil:
+		return cmp.Or(s.err, err)
+	case s.at < len(s.data) || len(more) > 0:
+		return errors.New("more data follows the snapshot")
+	case s.sum != 0: // data followed by its CRC has the CRC 0
 		return errors.New("the snapshot's checksum is missing or wrong")
 	}
-	return nil
+	return s.visit(&Record{Raw: "\xff" + strings.Repeat("\x00", trailer-1)})
 }
 
-// cursor parses data. After an error, which is io.ErrUnexpectedEOF if data is too short, it returns zero values.
+// cursor parses data. After an error, it returns zero values.
 type cursor struct {
 	data string
 	at   int
 	err  error
+	// more is called if data has fewer than n bytes left. It returns how many to take.
+	more func(n uint64) (uint64, error)
 	// size adds up the memory that the parsed strings need on a server.
 	size int64
 }
@@ -156,7 +153,7 @@ func (c *cursor) fail(format string, args ...any) {
 
 func (c *cursor) take(n uint64) string {
 	if c.err == nil && n > uint64(len(c.data)-c.at) {
-		c.err = io.ErrUnexpectedEOF
+		n, c.err = c.more(n)
 	}
 	if c.err != nil {
 		return ""
@@ -209,7 +206,7 @@ func (c *cursor) text(limit int) (text string, decoded bool) {
 	switch n, encoded := c.prefix(); {
 	case !encoded:
 		text = c.take(n)
-		c.size += int64(len(text))
+		c.size += int64(min(n, 1<<32))
 	case n < encLZF:
 		unused := 64 - 8<<n
 		number := int64(c.littleEndian(1<<n)) << unused >> unused
@@ -242,11 +239,11 @@ func (c *cursor) each(skip func()) {
 }
 
 // ShortString returns the string in the type byte and value of a DUMP payload, if it is one of at most limit bytes.
-func ShortString(typeAndValue string, limit int) (string, bool) {
-	if !strings.HasPrefix(typeAndValue, "\x00") {
+func ShortString(kind byte, value string, limit int) (string, bool) {
+	if kind != typeString {
 		return "", false
 	}
-	c := cursor{data: typeAndValue, at: 1}
+	c := cursor{data: value, more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}
 	if text, decoded := c.text(limit); decoded && c.at == len(c.data) {
 		return text, true
 	}
@@ -254,43 +251,45 @@ func ShortString(typeAndValue string, limit int) (string, bool) {
 }
 
 // record reads one record, and returns false for a size hint.
-func (c *cursor) record(r *Record) (wanted bool) {
-	for c.err == nil {
-		switch op := byte(c.littleEndian(1)); op {
+func (s *scanner) record(r *Record) (wanted bool) {
+	for s.err == nil {
+		switch op := byte(s.littleEndian(1)); op {
 		case opAux:
-			name, _ := c.text(maxString)
-			c.skipText()
+			name, _ := s.text(maxString)
+			s.skipText()
 			return name != "used-mem" && name != "slot-info"
 		case opFunction:
-			c.skipText()
+			s.skipText()
 			return true
 		case opSelect:
-			r.DB = int(min(c.length(), 1<<31-1))
+			r.DB = int(min(s.length(), 1<<31-1))
 			return true
 		case opResize:
-			c.skipLengths(2)
+			s.skipLengths(2)
 			return false
 		case opSlotInfo:
-			c.skipLengths(3)
+			s.skipLengths(3)
 			return false
 		case opExpiresMS:
-			r.Expires = max(int64(c.littleEndian(8)), 1)
+			r.Expires = max(int64(s.littleEndian(8)), 1)
 		case opExpiresSeconds:
-			r.Expires = max(int64(c.littleEndian(4))*1000, 1)
+			r.Expires = max(int64(s.littleEndian(4))*1000, 1)
 		case opIdle:
-			c.length()
+			s.length()
 		case opFrequency:
-			c.take(1)
+			s.take(1)
 		default:
 			if op > typeStream3 { // a name need not follow
-				c.fail("it has a record of type %d", op)
+				s.fail("it has a record of type %d", op)
 			}
-			if r.Name, r.IsKey = c.text(maxString); !r.IsKey {
-				c.fail("a key name is too long or unreadable")
+			if r.Name, r.IsKey = s.text(maxString); !r.IsKey {
+				s.fail("a key name is too long or unreadable")
 			}
-			start := c.at
-			c.skipValue(op)
-			r.Type, r.Value, r.Size = op, c.data[start:c.at], c.size
+			head := s.at - s.start
+			if s.skipValue(op); !s.divided {
+				r.Type, r.Value = op, s.data[s.start+head:s.at]
+				r.Size = max(s.size, int64(len(r.Value)))
+			}
 			return true
 		}
 	}

@@ -18,7 +18,7 @@ func sealed(body string) string {
 func scanned(file string) (keys []string, raw string, err error) {
 	err = rdb.Scan(strings.NewReader(file), func(r *rdb.Record) error {
 		if raw += r.Raw; r.IsKey {
-			text, _ := rdb.ShortString(string([]byte{r.Type})+r.Value, 20)
+			text, _ := rdb.ShortString(r.Type, r.Value, 20)
 			keys = append(keys, fmt.Sprint(r.DB, " ", r.Name, " ", r.Expires, " ", len(r.Value), " ", text))
 		}
 		return nil
@@ -41,6 +41,25 @@ func TestScanAcrossReads(t *testing.T) {
 		}
 		if raw != "REDIS0009"+padding+oldRecords+"\xff\x00\x00\x00\x00\x00\x00\x00\x00" {
 			t.Fatalf("%d: the records do not add up to the file without its hints", short)
+		}
+	}
+}
+
+func TestScanDividesLargeKeys(t *testing.T) {
+	const size = 6 << 20
+	length := func(n int) string { return "\x80" + string(binary.BigEndian.AppendUint32(nil, uint32(n))) }
+	element := "\x41\x01" + strings.Repeat("e", 257)
+	for name, large := range map[string]string{
+		"one string":    "\xfd\x02\x00\x00\x00\x00\x01s" + length(size) + strings.Repeat("x", size),
+		"many elements": "\x01\x01l" + length(size/len(element)) + strings.Repeat(element, size/len(element)),
+	} {
+		body := "\xfe\x02" + large + "\x00\x01k\x01v"
+		keys, raw, err := scanned(sealed(body))
+		if err != nil || fmt.Sprint(keys) != "[2 k 0 2 v]" || raw != "REDIS0009"+body+"\xff"+strings.Repeat("\x00", 8) {
+			t.Errorf("%s: %.100q, %v; the records have %d bytes", name, keys, err, len(raw))
+		}
+		if _, _, err := scanned(sealed(body)[:size-1000]); err == nil {
+			t.Errorf("%s, truncated: no error", name)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/data/importer"
+	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -130,6 +131,7 @@ func (f *importFlags) copyKeys(cmd *cobra.Command, g admin.LiveGroup, from impor
 		begun = err == nil
 		return err
 	}}
+	o.DeferRewrites = keycopy.MayDeferRewrites(g.Spec.Config)
 	if f.cutOver {
 		o.CutOver = &f.how
 	}
