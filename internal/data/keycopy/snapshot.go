@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,7 +74,7 @@ func (s *Side) Attach(ctx context.Context, snapshot *Snapshot) error {
 }
 
 // walkSnapshot calls take with batches of the snapshot's unexpired keys, and their sizes on a server. The payloads
-// have no checksums yet. Names and short strings share the scanner's memory, so skipped records count as size too.
+// have no checksums yet. Short strings and their names share the scanner's memory, so skipped records count as size too.
 func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64) error) error {
 	if s.snapshot == nil {
 		return nil
@@ -100,10 +101,11 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 		}
 		if r.Expires == 0 || r.Expires >= now {
 			text, short := rdb.ShortString(r.Type, r.Value, maxShortString-len(r.Name))
+			name := r.Name
 			if l.db = r.DB; !short {
-				text = string([]byte{r.Type}) + r.Value + end
+				name, text = strings.Clone(name), string([]byte{r.Type})+r.Value+end
 			}
-			l.add(r.Name, value{text, r.Expires, short})
+			l.add(name, value{text, r.Expires, short})
 		}
 		size += r.Size * int64(min(len(l.names), 1))
 		return nil
@@ -120,7 +122,7 @@ func (s *Side) runSnapshot(ctx context.Context, work func(context.Context, loade
 	g.SetLimit(1 + workers)
 	g.Go(func() error {
 		return s.walkSnapshot(ctx, func(l loaded, size int64) error {
-			release, err := l.from.reserve(ctx, size)
+			release, err := l.from.reserve(ctx, 2*size) // each payload is copied again to add its checksum
 			if err == nil {
 				g.Go(func() error {
 					defer release()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/data/tempserver"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
@@ -85,16 +86,7 @@ type Restore struct {
 // would lose. It changes nothing. The result is valid until ctx is done or Close is called.
 func Prepare(ctx context.Context, source Source, servers shards.Servers, o Options) (_ *Restore, err error) {
 	r := &Restore{Plan: Plan{Source: source.Name, At: source.At}, source: source, servers: servers, o: o, id: rand.Text(), parts: make([]*loadedPart, len(source.parts))}
-	r.owners, r.source.parts = newOwners(source.parts), slices.Clone(source.parts)
-	for i, p := range source.parts {
-		r.source.parts[i].put = func(ctx context.Context, dir *tempserver.Dir) error {
-			if err := p.put(ctx, dir); err != nil || r.whole {
-				return err
-			}
-			r.split = dir.Split(ctx) == nil || r.split // otherwise the scratch server loads all of this part
-			return context.Cause(ctx)
-		}
-	}
+	r.owners = newOwners(source.parts)
 	if err = r.retryOnFailover(ctx, r.check); err != nil {
 		r.Close()
 		return nil, err
@@ -196,9 +188,8 @@ func (r *Restore) open(ctx context.Context) (err error) {
 // part returns part i, loading it if needed. If space runs out, other parts are released and
 // reloaded later.
 func (r *Restore) part(ctx context.Context, i int) (_ *loadedPart, err error) {
-	fits := func(l *loadedPart) error { return keycopy.Check(ctx, l.Side, r.target) }
 	for r.parts[i] == nil {
-		r.parts[i], err = r.source.load(ctx, i, r.engines, r.o, fits)
+		r.parts[i], err = r.load(ctx, i)
 		if err == nil || errors.Is(err, tempserver.ErrNoSpace) && r.release() {
 			continue
 		}
@@ -211,6 +202,37 @@ func (r *Restore) part(ctx context.Context, i int) (_ *loadedPart, err error) {
 		return nil, err
 	}
 	return r.parts[i], nil
+}
+
+// minResaved is the number of keys from which a new snapshot is worth the start of another server.
+const minResaved = 20_000
+
+// load leaves as many keys of part i as it can in a snapshot. If its files do not allow that, a scratch server loads them
+// and saves a snapshot that does: reading that is several times faster than asking the server for each key.
+func (r *Restore) load(ctx context.Context, i int) (*loadedPart, error) {
+	fits := func(l *loadedPart) error { return keycopy.Check(ctx, l.Side, r.target) }
+	source, unsplit := r.source, error(nil)
+	source.parts = slices.Clone(source.parts)
+	source.parts[i].put = func(ctx context.Context, dir *tempserver.Dir) error {
+		if err := r.source.parts[i].put(ctx, dir); err != nil || r.whole {
+			return err
+		}
+		unsplit = dir.Split(ctx)
+		r.split = r.split || unsplit == nil
+		return context.Cause(ctx)
+	}
+	l, err := source.load(ctx, i, r.engines, r.o, fits)
+	if err != nil || unsplit == nil || errors.Is(unsplit, rdb.ErrType) || l.count.Keys < minResaved {
+		return l, err
+	}
+	source.parts[i].put = l.server.SplitInto
+	resaved, err := source.load(ctx, i, []engine.Engine{l.server.Engine}, r.o, fits)
+	if err != nil {
+		return l, nil //nolint:nilerr // the first server still has all the keys
+	}
+	l.close()
+	r.split = true
+	return resaved, nil
 }
 
 // check sets the plan. The checks of keys that stay in a snapshot err on the side of caution, so it refuses a restore

@@ -218,6 +218,23 @@ func TestRestoreFromSnapshotAndLog(t *testing.T) {
 	r.wantEqual(done)
 }
 
+// TestManyKeysAreSavedAgain has a log that rules out streaming the original snapshot.
+//
+//suite:engines
+func TestManyKeysAreSavedAgain(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t, "repl-backlog-size 16kb")
+	r.fill(100)
+	r.source.Do("EVAL", "for i = 1, ARGV[1] do redis.call('SET', i, 'v' .. i) end return 1", 0, minResaved)
+	r.source.Do("SETRANGE", "large", 5<<20, "x")
+	r.source.Do("SAVE")
+	r.log("SWAPDB 0 2", "SET new 1", "SWAPDB 0 2", "DEL 7")
+	_, done := r.restore(1)
+	if r.wantEqual(done); !strings.HasPrefix(r.group.Info("db2"), "keys=1,") {
+		t.Error("the log was not applied")
+	}
+}
+
 func TestSplitNoticesAppendedCommands(t *testing.T) {
 	t.Parallel()
 	r := newSnapshotRig(t)

@@ -298,6 +298,31 @@ func firstWarnings(log string) string {
 
 // Save writes the server's data as an RDB file in the format of its engine.
 func (s *Server) Save(ctx context.Context, to io.Writer) error {
+	return s.withSnapshot(ctx, func(path string) error {
+		return withFile(path, func(in io.Reader) error {
+			_, err := io.Copy(to, in)
+			return err
+		})
+	})
+}
+
+// SplitInto puts a snapshot of the server's data into an empty directory, and calls Split on that.
+func (s *Server) SplitInto(ctx context.Context, f *Dir) error {
+	if err := s.dir.Fits(s.Memory); err != nil {
+		return err
+	}
+	return s.withSnapshot(ctx, func(path string) error {
+		err := f.Put(Files{Base: path}, time.Time{})
+		if err == nil {
+			err = f.Split(ctx)
+		}
+		f.HoldsSnapshot = true // the file is deleted, but stays open
+		return err
+	})
+}
+
+// withSnapshot saves the server's data in a file that exists while use runs.
+func (s *Server) withSnapshot(ctx context.Context, use func(path string) error) error {
 	const noTimeout = -1 // the server is killed when ctx ends
 	err := s.withClient(ctx, noTimeout, func(client *goredis.Client) error { return client.Save(ctx).Err() })
 	if ctx.Err() != nil {
@@ -306,8 +331,6 @@ func (s *Server) Save(ctx context.Context, to io.Writer) error {
 		return fmt.Errorf("%s cannot write a snapshot (%w; %s); check the free space in %s, or set TMPDIR",
 			s.Engine, err, s.failureReason(), filepath.Dir(s.dir.Path))
 	}
-	return withFile(filepath.Join(s.dir.Path, rdb.DefaultNames().RDB), func(in io.Reader) error {
-		_, err := io.Copy(to, in)
-		return err
-	})
+	path := filepath.Join(s.dir.Path, rdb.DefaultNames().RDB)
+	return errors.Join(use(path), os.Remove(path))
 }

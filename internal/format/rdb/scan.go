@@ -39,6 +39,9 @@ const (
 	stringOverhead = 64
 )
 
+// ErrType means that a file has a record that Scan does not know.
+var ErrType = errors.New("unknown record type")
+
 // NewCRCTable returns the table for Checksum.
 func NewCRCTable() *crc64.Table { return crc64.MakeTable(0x95ac9329ac4bc9b5) }
 
@@ -280,7 +283,7 @@ func (s *scanner) record(r *Record) (wanted bool) {
 			s.take(1)
 		default:
 			if op > typeStream3 { // a name need not follow
-				s.fail("it has a record of type %d", op)
+				s.fail("%w %d", ErrType, op)
 			}
 			if r.Name, r.IsKey = s.text(maxString); !r.IsKey {
 				s.fail("a key name is too long or unreadable")
@@ -328,7 +331,7 @@ func (c *cursor) skipValue(kind byte) {
 	case typeStream, typeStream2, typeStream3:
 		c.skipStream(kind)
 	default:
-		c.fail("it has a value of type %d", kind)
+		c.fail("%w %d", ErrType, kind)
 	}
 }
 

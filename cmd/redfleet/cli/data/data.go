@@ -4,6 +4,8 @@
 package data
 
 import (
+	"runtime"
+
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
@@ -14,6 +16,13 @@ import (
 // Commands returns the top-level commands of this group.
 func Commands(app *cmdutil.App) []*cobra.Command {
 	return []*cobra.Command{newBackup(), newRestore(), newImport(), newAdopt(app), newRecover()}
+}
+
+// collectLessOften counts untouched memory as live until release is called. A copy allocates quickly but keeps little, so
+// garbage collection would take a third of its time. Unlike a higher GOGC, this does not multiply large values.
+func collectLessOften() (release func()) {
+	ballast := make([]byte, 16<<20)
+	return func() { runtime.KeepAlive(ballast) }
 }
 
 func newAdopt(app *cmdutil.App) *cobra.Command {

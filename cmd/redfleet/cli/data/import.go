@@ -131,6 +131,7 @@ func (f *importFlags) copyKeys(cmd *cobra.Command, g admin.LiveGroup, from impor
 		begun = err == nil
 		return err
 	}}
+	defer collectLessOften()()
 	o.DeferRewrites = keycopy.MayDeferRewrites(g.Spec.Config)
 	if f.cutOver {
 		o.CutOver = &f.how

@@ -122,6 +122,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 	if err != nil {
 		return err
 	}
+	defer collectLessOften()()
 	o.DeferRewrites = keycopy.MayDeferRewrites(g.Spec.Config)
 	r, err := restore.Prepare(ctx, source.Source, g.Servers, o)
 	if err != nil {
