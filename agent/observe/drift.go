@@ -34,6 +34,16 @@ func olderBacklog(name, got string) bool {
 	return name == "repl-backlog-size" && got == strconv.Itoa(64<<20)
 }
 
+// deferredRewrite reports whether a restore or import has raised the default size for AOF rewrites. It uses one byte more
+// than a multiple of 1 MiB (keycopy.Side.DeferRewrites).
+func deferredRewrite(name, got, want string) bool {
+	if name != "auto-aof-rewrite-min-size" || want != strconv.Itoa(64<<20) {
+		return false
+	}
+	size, _ := strconv.ParseInt(got, 10, 64)
+	return size > 64<<20 && size%(1<<20) == 1
+}
+
 // ownFiles is the number of file descriptors that a server reserves (CONFIG_MIN_RESERVED_FDS).
 const ownFiles = 32
 
@@ -88,7 +98,7 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 	w.drift.at, w.drift.found = o.Now(), nil
 	for name, want := range expected {
 		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) &&
-			!limitedByOpenFiles(name, got, w.pid) && !olderBacklog(name, got) {
+			!limitedByOpenFiles(name, got, w.pid) && !olderBacklog(name, got) && !deferredRewrite(name, got, want) {
 			w.drift.found = append(w.drift.found, fleet.Drifted{Name: name, Is: got, Want: want})
 		}
 	}

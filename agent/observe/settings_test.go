@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
@@ -247,6 +248,28 @@ func TestDriftOfWhatNobodyWrites(t *testing.T) {
 	}
 	if got := drift(); len(got) > 0 {
 		t.Errorf("applied again: %q", got)
+	}
+}
+
+func TestDeferredRewritesAreNoDrift(t *testing.T) {
+	const setting = "auto-aof-rewrite-min-size"
+	a, target, _ := node(t, enginetest.Installed(t), nil)
+	p, server := started(t, a, target)
+	expected, errExpected := a.Expected(t.Context(), target)
+	master := keycopy.Server{Addr: target.Goal.Addr.String(), Password: target.Password.Reveal()}
+	side, err := keycopy.Open(t.Context(), keycopy.Shard{Master: master})
+	if err := errors.Join(errExpected, err); err != nil {
+		t.Fatal(err)
+	}
+	defer side.Close()
+	side.DeferRewrites(t.Context(), 1<<30)
+	live, err := server.ConfigGet(t.Context(), setting)
+	if drift := driftOf(t, a, target, server, expected); err != nil || live[setting] == expected[setting] || len(drift) > 0 {
+		t.Errorf("during a copy: %v, drift %q, %v", live, drift, err)
+	}
+	p.Do("CONFIG", "SET", setting, "1gb")
+	if drift := driftOf(t, a, target, server, expected); !slices.Equal(drift, []string{setting}) {
+		t.Errorf("after a manual change: drift %q", drift)
 	}
 }
 

@@ -372,9 +372,6 @@ func TestDeferRewrites(t *testing.T) {
 	side.DeferRewrites(t.Context(), 1<<30) // as if killed
 	side.DeferRewrites(t.Context(), 1)()
 	want("after the next copy", defaultRewriteSize)
-	if MayDeferRewrites(fleet.Directives{"AUTO-aof-rewrite-min-size": {"64mb"}}) || !MayDeferRewrites(nil) {
-		t.Error("only a spec without the setting allows it")
-	}
 }
 
 func TestPace(t *testing.T) {

@@ -145,16 +145,22 @@ func (b batch) eachPart(ctx context.Context, work func(part batch, sizes []int64
 		if err != nil {
 			return err
 		}
+		makeRoom(sizes[0])
 		err = work(batch{b.from, b.db, names}, sizes[:len(names)])
-		if sizes[0] > workers*batchBytes { // the collector would let the copies of several such values accumulate
-			debug.FreeOSMemory()
-		}
+		makeRoom(sizes[0])
 		if release(); err != nil {
 			return err
 		}
 		sizes = sizes[len(names):]
 	}
 	return nil
+}
+
+// makeRoom collects garbage before and after a very large value, whose copies would otherwise add to it.
+func makeRoom(size int64) {
+	if size > workers*batchBytes {
+		debug.FreeOSMemory()
+	}
 }
 
 // reserve waits until size bytes may be processed. Very large values are processed one at a time, because several

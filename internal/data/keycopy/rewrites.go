@@ -3,30 +3,18 @@ package keycopy
 import (
 	"context"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
-
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 const (
 	rewriteSetting = "auto-aof-rewrite-min-size"
 	// defaultRewriteSize is the default of every engine.
 	defaultRewriteSize = 64 << 20
-	// A raised size is one byte above a multiple of rewriteStep, so the next copy recognizes one that was left behind.
+	// A raised size is one byte above a multiple of rewriteStep, so that agents do not report it as drift, and the
+	// next copy recognizes one that was left behind.
 	rewriteStep = 1 << 20
 )
-
-// MayDeferRewrites reports whether a group's spec leaves the setting to the engine, so that a change is not drift.
-func MayDeferRewrites(config fleet.Directives) bool {
-	for name := range config {
-		if strings.EqualFold(name, rewriteSetting) {
-			return false
-		}
-	}
-	return true
-}
 
 // DeferRewrites lets the AOFs grow by the given size of the data before they are rewritten, until resume is called. A
 // server would otherwise rewrite its AOF each time that doubles, which costs about as much as the writes do.

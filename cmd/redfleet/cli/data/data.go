@@ -18,6 +18,17 @@ func Commands(app *cmdutil.App) []*cobra.Command {
 	return []*cobra.Command{newBackup(), newRestore(), newImport(), newAdopt(app), newRecover()}
 }
 
+// mayDeferRewrites reports whether all agents accept deferred AOF rewrites. Those that predate lost_after would report
+// drift, which blocks switchovers.
+func mayDeferRewrites(g admin.LiveGroup) bool {
+	for _, r := range g.World.Reports {
+		if !r.Report.KnowsLostAfter {
+			return false
+		}
+	}
+	return true
+}
+
 // collectLessOften counts untouched memory as live until release is called. A copy allocates quickly but keeps little, so
 // garbage collection would take a third of its time. Unlike a higher GOGC, this does not multiply large values.
 func collectLessOften() (release func()) {

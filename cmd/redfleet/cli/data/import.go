@@ -19,7 +19,6 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/data/importer"
-	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -132,7 +131,7 @@ func (f *importFlags) copyKeys(cmd *cobra.Command, g admin.LiveGroup, from impor
 		return err
 	}}
 	defer collectLessOften()()
-	o.DeferRewrites = keycopy.MayDeferRewrites(g.Spec.Config)
+	o.DeferRewrites = mayDeferRewrites(g)
 	if f.cutOver {
 		o.CutOver = &f.how
 	}

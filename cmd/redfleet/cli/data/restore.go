@@ -123,7 +123,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 		return err
 	}
 	defer collectLessOften()()
-	o.DeferRewrites = keycopy.MayDeferRewrites(g.Spec.Config)
+	o.DeferRewrites = mayDeferRewrites(g)
 	r, err := restore.Prepare(ctx, source.Source, g.Servers, o)
 	if err != nil {
 		return nothingChanged(err)
