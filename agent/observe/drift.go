@@ -34,8 +34,8 @@ func olderBacklog(name, got string) bool {
 	return name == "repl-backlog-size" && got == strconv.Itoa(64<<20)
 }
 
-// deferredRewrite reports whether a restore or import has raised the default size for AOF rewrites. It uses one byte more
-// than a multiple of 1 MiB (keycopy.Side.DeferRewrites).
+// deferredRewrite reports whether a restore or import has raised the default size for AOF rewrites. It uses one byte
+// more than a multiple of 1 MiB (keycopy.Side.DeferRewrites).
 func deferredRewrite(name, got, want string) bool {
 	if name != "auto-aof-rewrite-min-size" || want != strconv.Itoa(64<<20) {
 		return false

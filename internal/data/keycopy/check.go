@@ -11,10 +11,14 @@ import (
 // Check returns an error if the target lacks a database, function support or format that the source
 // needs, or if a value exceeds its command size limit. It changes nothing.
 func Check(ctx context.Context, from, to *Side) error {
-	if err := check(ctx, from, to, false); err != nil || slices.Equal(from.Engines(), to.Engines()) {
-		return err
+	longest, err := check(ctx, from, to, false)
+	switch {
+	case err != nil:
+	case !slices.Equal(from.Engines(), to.Engines()): // engines with the same format can differ in their types
+		_, err = checkTypes(ctx, from, to, longest)
+	case longest > 0:
+		err = runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error { return b.checkSizes(ctx, longest) })
 	}
-	_, err := checkTypes(ctx, from, to) // engines with the same format can differ in their types
 	return err
 }
 
@@ -25,26 +29,29 @@ func CheckLive(ctx context.Context, from, to *Side) (streams []Key, err error) {
 	if err := from.each(ctx, func(ctx context.Context, sh *shard) error { return sh.countsKeys(ctx) }); err != nil {
 		return nil, err
 	}
-	if err := check(ctx, from, to, true); err != nil {
+	longest, err := check(ctx, from, to, true)
+	if err != nil {
 		return nil, err
 	}
-	if streams, err = checkTypes(ctx, from, to); err != nil {
+	if streams, err = checkTypes(ctx, from, to, longest); err != nil {
 		return nil, err
 	}
 	return streams, checkMemory(ctx, from, to)
 }
 
-func check(ctx context.Context, from, to *Side, convert bool) error {
+// check runs the checks that need no scan. It returns the longest payload that the target accepts, or 0 if the source is
+// too small to have a longer one.
+func check(ctx context.Context, from, to *Side, convert bool) (int64, error) {
 	longest, used := int64(defaultMaxBulkLen), int64(0)
 	for _, source := range from.shards {
 		now, err := source.info(ctx)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		used = max(used, now.number("used_memory"))
 		version, err := source.format(ctx)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		err = to.each(ctx, func(ctx context.Context, target *shard) error {
 			if err := target.hasDatabases(ctx, now.count()); err != nil {
@@ -58,11 +65,11 @@ func check(ctx context.Context, from, to *Side, convert bool) error {
 			return err
 		})
 		if err != nil {
-			return err
+			return 0, err
 		}
 	}
 	if err := checkFunctions(ctx, from, to); err != nil {
-		return err
+		return 0, err
 	}
 	for i, target := range to.shards {
 		if own := target.maxBulkLen(ctx); i == 0 || own < longest {
@@ -70,9 +77,9 @@ func check(ctx context.Context, from, to *Side, convert bool) error {
 		}
 	}
 	if used < longest/2 {
-		return nil
+		return 0, nil
 	}
-	return from.checkPayloadSizes(ctx, longest)
+	return longest, nil
 }
 
 // countsKeys fails if INFO reports no keys although there are some, as behind the proxy of a managed service. A copy
@@ -192,33 +199,29 @@ func (sh *shard) maxBulkLen(ctx context.Context) int64 {
 	return min(limit("proto-max-bulk-len", defaultMaxBulkLen), limit("client-query-buffer-limit", 2*defaultMaxBulkLen))
 }
 
-// checkPayloadSizes fails if a payload exceeds longest. It fetches only large values, or all if MEMORY
-// USAGE is blocked.
-func (s *Side) checkPayloadSizes(ctx context.Context, longest int64) error {
-	suspects := func(ctx context.Context, take func(batch) error) error {
-		return s.walkAll(ctx, func(b batch) error {
-			sizes, err := b.sizes(ctx)
-			if err != nil {
-				return err
-			}
-			large := batch{from: b.from, db: b.db}
-			for i, size := range sizes {
-				if size >= longest/2 || size == unknownSize {
-					large.names = append(large.names, b.names[i])
-				}
-			}
-			return take(large)
-		})
+// checkSizes fails if a payload exceeds longest, unless that is 0. It fetches only large values, or all if MEMORY USAGE
+// is blocked.
+func (b batch) checkSizes(ctx context.Context, longest int64) error {
+	if longest == 0 {
+		return nil
 	}
-	return runBatches(ctx, suspects, func(ctx context.Context, b batch) error {
-		return b.readParts(ctx, func(l loaded) error {
-			for i, v := range l.values {
-				if n := int64(len(v.payload)); n > longest {
-					return fmt.Errorf("the value of %s has %d bytes, but the target accepts at most %d per command: raise "+
-						"proto-max-bulk-len and client-query-buffer-limit in its config", Key{l.db, l.names[i]}, n, longest)
-				}
+	sizes, err := b.sizes(ctx)
+	if err != nil {
+		return err
+	}
+	large := batch{from: b.from, db: b.db}
+	for i, size := range sizes {
+		if size >= longest/2 || size == unknownSize {
+			large.names = append(large.names, b.names[i])
+		}
+	}
+	return large.readParts(ctx, func(l loaded) error {
+		for i, v := range l.values {
+			if n := int64(len(v.payload)); n > longest {
+				return fmt.Errorf("the value of %s has %d bytes, but the target accepts at most %d per command: raise "+
+					"proto-max-bulk-len and client-query-buffer-limit in its config", Key{l.db, l.names[i]}, n, longest)
 			}
-			return nil
-		})
+		}
+		return nil
 	})
 }

@@ -222,6 +222,9 @@ func TestCheckRefuses(t *testing.T) {
 		if err := Check(t.Context(), from, to); err == nil || !strings.Contains(err.Error(), words) {
 			t.Errorf("%s: %v", line, err)
 		}
+		if _, err := CheckLive(t.Context(), from, to); err == nil || !strings.Contains(err.Error(), words) {
+			t.Errorf("%s, live: %v", line, err)
+		}
 	}
 	b := start(t)
 	if err := b.side(t).shards[0].checkReadsVersion(t.Context(), from.shards[0], 999); !errors.Is(err, ErrNewer) {

@@ -88,7 +88,8 @@ func (l loaded) withoutEqualStrings(ctx context.Context, other *shard) (rest loa
 	rest.batch = batch{from: l.from, db: l.db}
 	for i, v := range l.values {
 		if v.plain && len(found) > 0 {
-			equal := found[0].number >= 0 && found[0].text == v.payload && l.from.sameExpiry(other, v.expires, expiries[0])
+			equal := found[0].number >= 0 && found[0].text == v.payload &&
+				l.from.sameExpiry(other, v.expires, expiries[0])
 			if found, expiries = found[1:], expiries[1:]; equal {
 				continue
 			}

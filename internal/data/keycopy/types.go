@@ -48,10 +48,16 @@ type typeCheck struct {
 }
 
 // checkTypes scans the source for keys that the target cannot read. It fetches the values of uncommon types, and all
-// values of a source whose payloads are converted. It returns the keys that are streams.
-func checkTypes(ctx context.Context, from, to *Side) (streams []Key, _ error) {
+// values of a source whose payloads are converted. It calls checkSizes on the way, and returns the streams.
+func checkTypes(ctx context.Context, from, to *Side, longest int64) (streams []Key, _ error) {
 	c := typeCheck{to: to, tried: map[encoding]*rejection{}}
-	if err := runBatches(ctx, from.walkAll, c.checkBatch); err != nil {
+	err := runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error {
+		if err := b.checkSizes(ctx, longest); err != nil {
+			return err
+		}
+		return c.checkBatch(ctx, b)
+	})
+	if err != nil {
 		return nil, err
 	}
 	rejected := slices.DeleteFunc(slices.Collect(maps.Values(c.tried)), func(r *rejection) bool { return r == nil })

@@ -207,8 +207,8 @@ func (r *Restore) part(ctx context.Context, i int) (_ *loadedPart, err error) {
 // minResaved is the number of keys from which a new snapshot is worth the start of another server.
 const minResaved = 20_000
 
-// load leaves as many keys of part i as it can in a snapshot. If its files do not allow that, a scratch server loads them
-// and saves a snapshot that does: reading that is several times faster than asking the server for each key.
+// load leaves as many keys of part i as it can in a snapshot. If its files do not allow that, a scratch server loads
+// them and saves a snapshot that does: reading that is several times faster than asking the server for each key.
 func (r *Restore) load(ctx context.Context, i int) (*loadedPart, error) {
 	fits := func(l *loadedPart) error { return keycopy.Check(ctx, l.Side, r.target) }
 	source, unsplit := r.source, error(nil)
@@ -221,16 +221,25 @@ func (r *Restore) load(ctx context.Context, i int) (*loadedPart, error) {
 		r.split = r.split || unsplit == nil
 		return context.Cause(ctx)
 	}
-	l, err := source.load(ctx, i, r.engines, r.o, fits)
-	if err != nil || unsplit == nil || errors.Is(unsplit, rdb.ErrType) || l.count.Keys < minResaved {
+	var resaved *loadedPart
+	l, err := source.load(ctx, i, r.engines, r.o, func(l *loadedPart) error {
+		if unsplit != nil && !errors.Is(unsplit, rdb.ErrType) && l.count.Keys >= minResaved {
+			again := source
+			again.parts = slices.Clone(source.parts)
+			again.parts[i].put = l.server.SplitInto
+			// After an error, the first server still has all the keys.
+			if resaved, _ = again.load(ctx, i, []engine.Engine{l.server.Engine}, r.o, fits); resaved != nil {
+				return nil
+			}
+		}
+		return fits(l) // this can take a scan of all keys
+	})
+	if resaved == nil {
 		return l, err
 	}
-	source.parts[i].put = l.server.SplitInto
-	resaved, err := source.load(ctx, i, []engine.Engine{l.server.Engine}, r.o, fits)
-	if err != nil {
-		return l, nil //nolint:nilerr // the first server still has all the keys
+	if err == nil {
+		l.close()
 	}
-	l.close()
 	r.split = true
 	return resaved, nil
 }

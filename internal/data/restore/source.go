@@ -233,7 +233,8 @@ func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progres
 	if l.server, err = tempserver.Start(ctx, e, l.dir, progress); err != nil {
 		return err
 	}
-	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.Address(), Slots: p.slots, Static: true}); err != nil {
+	shard := keycopy.Shard{Master: l.server.Address(), Slots: p.slots, Static: true}
+	if l.Side, err = keycopy.Open(ctx, shard); err != nil {
 		return err
 	}
 	if l.dir.Snapshot != nil {

@@ -29,8 +29,8 @@ func mayDeferRewrites(g admin.LiveGroup) bool {
 	return true
 }
 
-// collectLessOften counts untouched memory as live until release is called. A copy allocates quickly but keeps little, so
-// garbage collection would take a third of its time. Unlike a higher GOGC, this does not multiply large values.
+// collectLessOften counts untouched memory as live until release is called. A copy allocates quickly but keeps little,
+// so garbage collection would take much of its time. Unlike a higher GOGC, this does not multiply large values.
 func collectLessOften() (release func()) {
 	ballast := make([]byte, 16<<20)
 	return func() { runtime.KeepAlive(ballast) }
