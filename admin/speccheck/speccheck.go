@@ -2,6 +2,14 @@
 // directives against the locally installed engine.
 //
 // It is not a supported Go API.
+//
+// It also rejects values that the engine accepts but that would be misread or break the group:
+//   - numbers that overflow, lists of which only the last item applies, and duplicate aliases or buffer classes;
+//   - a maxmemory, maxclients or maxmemory-clients too small for the group's own needs;
+//   - a min-replicas-to-write above the number of replicas;
+//   - a repl-timeout that does not exceed repl-ping-replica-period.
+//
+// Unchanged values that an earlier release accepted cause only a warning, except for duplicate aliases.
 package speccheck
 
 import (

@@ -1,5 +1,14 @@
 // Package converge plans an agent's next steps from the node's goal and observed facts. It performs
 // no I/O: package observe gathers the facts, and package apply executes the steps.
+//
+// A replica starts with replica-priority 0 if it may lack writes (hazard S19). The same applies to a running replica
+// that is still empty when clients write to a forming group. After a complete power loss, the first eligible replica
+// to return keeps its priority, unless an ineligible copy and the master's node are already back. The priority is
+// restored once the link is up and the replica is within 1 MiB of a master that the local sentinel does not consider
+// down.
+//
+// A running replica keeps its priority when its link fails, because all links fail when the master dies. The exception
+// is a former master that diverged: see BranchedOff.
 package converge
 
 import (

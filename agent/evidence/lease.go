@@ -41,7 +41,15 @@ const (
 )
 
 // Lease tracks the replies to a master's heartbeats. It is valid for three quarters of lost_after from the heartbeat
-// that enough witnesses confirmed (docs/internals/failover.md, "A lost node").
+// that enough witnesses confirmed (docs/internals/failover.md, "A lost node"). A witness that is still completing the
+// previous failover counts as silent.
+//
+// Without a lease, writes are paused. The pause ends:
+//   - at the demotion;
+//   - with a new lease, once the deputy's sentinel shows no failover 0.3 s later (the deadline for a request), or no
+//     witness does after 1.5 s;
+//   - after down-after plus 5 s, or 15 s if a witness shows a failover. Sentinel's own failover would lose later
+//     writes too.
 type Lease struct {
 	monitor fleet.Monitor
 	needed  int

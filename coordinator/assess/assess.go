@@ -7,6 +7,12 @@
 //
 // A dead node leaves a stale report, so later reports from its peers take precedence. See
 // evidence.go.
+//
+// Two masters are reported only if the other server is demonstrably alive, and not during a switchover or for 5 s
+// afterwards.
+//
+// Rejected writes are inferred from INFO and ACL GETUSER. Memory and maxclients errors are intermittent and stay
+// reported for 5 s. A missing ACL permission for a single command is not detected.
 package assess
 
 import (

@@ -6,6 +6,14 @@
 // Each message's latency is derived, to the nanosecond, from the seed and the message, so events
 // rarely coincide. This makes runs reproducible with GOMAXPROCS=1 and without the race detector.
 //
+// Seeds must finish deterministically. From 300 seeds, every fault, effect label and transition
+// outside Unreached must occur; those in Rare from 3,000. A simulated operator follows the advice of
+// "redfleet status".
+//
+// The overlap table interrupts running, paused and halted operations with another operation, a node
+// replacement, a Consul restore or "redfleet recover". Both must complete, or one must wait or be
+// refused with a reason. No acknowledged write may be lost, and no false down event may occur.
+//
 //	schedule.go      schedule generation and text format; see also shrink.go
 //	world.go         hosts and their processes
 //	process.go       one run of an agent, coordinator or fence

@@ -2,6 +2,10 @@
 // proxy reloads and password rotations, and compares the crashes with those of a plain server. Its test has the build
 // tag long and runs a subset; `make test-apps` runs every configuration.
 //
+// After a crash, a lost job must be "unreplicated" or "in_flight" (already fetched by a worker, or published while the
+// subscriber was disconnected). A repeated job must be "unacknowledged". Errors and worker exits must not exceed those
+// of the control run against a plain server.
+//
 // Each application is a small program in programs/ that runs as a producer or as a worker. It reads REDIS_HOST,
 // REDIS_PORT, REDIS_USER (empty for the default user), REDIS_PASSWORD, REDIS_TLS (a directory with the certificates,
 // or empty) and QUEUE from the environment.

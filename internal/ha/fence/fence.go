@@ -5,7 +5,20 @@
 // The decision is pure. It needs only the replies of the group's sentinels and servers, not Consul
 // or the coordinator (promise fail-static).
 //
-// This package has the rules common to all topologies; each adds its own through Rules.
+// This package has the rules common to all topologies; each adds its own through Rules. Most rules block a
+// start. Outside clusters, these allow one:
+//
+//	seed, forming    the group is forming, and nothing contradicts the election: in the elected role
+//	follow           a majority of the sentinels names another master: as its replica
+//	as-it-was        it was a replica and there is no majority, or the group has no sentinels: in its previous role
+//	young-sentinels  a majority names it and has run for less than down_after minus 2 s: as master
+//	quick-restart    a majority names it, and it can return before a sentinel marks it as down: as master
+//	no-replica       a majority names it, and no replica can be promoted: as master
+//	only-server      it is the only server of a replication group: as master
+//	forced           an operator overrode no-majority: in the role that the reachable members agree on
+//	site             its site is inactive: detached
+//
+// young-sentinels avoids a needless failover after a complete power loss.
 package fence
 
 import (

@@ -43,7 +43,28 @@ func shardHasRun(cl *fence.Cluster) bool {
 	})
 }
 
-// Return decides whether an instance may start, and regenerates its nodes.conf.
+// Return decides whether an instance may start, and regenerates its nodes.conf. The first matching rule applies, after
+// wrong-address, port-in-use and the rule foreign-data of First:
+//
+//   - foreign-cluster blocks an instance whose nodes.conf belongs to another.
+//   - no-view blocks it until peers respond, if its previous role or slots cannot be determined.
+//   - follow starts it as a replica if another instance is the shard's master. data-wins blocks it instead if it has
+//     data, while that master is empty and has a different replication history.
+//   - no-slots starts it as master if the shard has no slots and no other master.
+//   - no-empty-master blocks a former master that lost its data while a replica has data or is unreachable. Without
+//     slots, it first waits for every master, because one may have been migrating to it.
+//   - no-data blocks the shard's only server if it has lost its directory.
+//   - newer-data lets a replica take over if there is no AOF and the replica is ahead of the snapshot, or the AOF is
+//     incomplete after a full sync and the only replica has data.
+//   - open-slots starts it as master with its migrating slots open, if the AOF is complete, the node has not rebooted,
+//     and it is not yet marked as failed.
+//   - await-failover lets a synced replica take over. With an AOF, it waits at most two node timeouts plus 10 s.
+//   - seed starts an initial master of a forming cluster.
+//   - no-majority blocks it while most shards are unreachable, as is a replica that may have taken over.
+//   - maybe-newer-data blocks it for two node timeouts plus 10 s if a replica is unreachable and the node has rebooted
+//     or its AOF is missing or incomplete. It waits for an operator if the AOF is incomplete and one of several
+//     replicas has loaded data from its own disk.
+//   - as-it-was starts a former master that no replica can replace.
 func (Topology) Return(c fence.Case) fence.Decision {
 	cl := c.Cluster
 	switch {
