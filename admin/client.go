@@ -81,7 +81,8 @@ type Caller struct {
 // Remote describes an API call. The coordinator attests to its audit entry.
 type Remote struct {
 	Holder rbac.Holder
-	// Coordinator is the coordinator's name. Consul is its own client, which is used only for the audit log.
+	// Coordinator is the coordinator's name. Consul is its own client, which is used only for the audit log and to
+	// read the CA certificate.
 	Coordinator string
 	Consul      *consul.Client
 }

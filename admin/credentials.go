@@ -51,12 +51,9 @@ func (c *Client) CredentialsShow(ctx context.Context, r CredentialsShowRequest, 
 	case !found:
 		return nil, s.explainNoSecret(ctx, r.Group)
 	}
-	if sec, err = userSecret(sec, r.User); err != nil {
-		return nil, err
-	}
-	password, err := key.Decrypt(sec.Sealed, sec.Recipient)
+	password, err := decryptPassword(key, sec, r.User)
 	if err != nil {
-		return nil, fmt.Errorf("decrypting the password of group %q: %w", r.Group, err)
+		return nil, err
 	}
 	return &Credentials{r.Group, r.User, password.Reveal()}, nil
 }

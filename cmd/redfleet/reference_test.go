@@ -17,6 +17,7 @@ var referenceSections = map[string][]string{
 	"inspect":   {"status", "verify", "nodes", "events", "replay", "audit", "notify"},
 	"configure": {"spec", "plan", "apply", "operations", "group"},
 	"maintain":  {"failover", "restart", "drain", "undrain", "node", "drill", "cluster"},
+	"connect":   {"cli", "url"},
 	"recover":   {"backup", "restore", "adopt", "import", "site", "recover"},
 	"security":  {"credentials", "user", "tls", "key", "role"},
 	"install":   {"init", "deploy", "preflight", "join", "uninstall", "fleet", "lab", "agent", "coordinator", "proxy", "run", "fence", "yield", "version", "completion", "man"},

@@ -19,6 +19,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/connect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/daemon"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/data"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/inspect"
@@ -76,6 +77,7 @@ func New(release string, stdout, stderr io.Writer) (*cobra.Command, *cmdutil.App
 	app := &cmdutil.App{Version: build.Version}
 	root := newRoot(build.String(), stdout, stderr)
 	addGroup(root, "inspect", "Inspect a fleet:", inspect.Commands(app))
+	addGroup(root, "connect", "Connect to a group:", connect.Commands(app))
 	addGroup(root, "spec", "Change the spec:", spec.Commands(app))
 	addGroup(root, "ops", "Operate groups and nodes:", ops.Commands(app))
 	addGroup(root, "data", "Back up, restore and migrate data:", data.Commands(app))

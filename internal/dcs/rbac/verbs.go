@@ -27,6 +27,7 @@ func Verbs() []Verb {
 		{Name: "spec show", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "spec history", Needs: Viewer, Reads: true},
 		{Name: "spec diff", Needs: Viewer, Reads: true},
+		{Name: "url", Needs: Viewer, OfGroup: true, Reads: true},
 
 		{Name: "failover", Needs: Operator, OfGroup: true},
 		{Name: "restart", Needs: Operator, OfGroup: true},

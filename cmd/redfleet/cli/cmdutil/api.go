@@ -39,7 +39,7 @@ func describeParams(cmd *cobra.Command, call *invocation) (params []api.Param) {
 // Coordinator is what a coordinator contributes to an API call. No API command reveals a password.
 type Coordinator struct {
 	Name, KeyFile string
-	// Consul is its own client, which is used only for the audit log.
+	// Consul is its own client, which is used only for the audit log and to read the CA certificate.
 	Consul *consul.Client
 }
 

@@ -1,0 +1,157 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// LoginRequest is the request of [Session.Login].
+type LoginRequest struct {
+	Group    string `arg:"group,optional"`
+	User     string `flag:"user" help:"log in as the ACL user <NAME> instead of default"`
+	Node     string `flag:"node" help:"connect to the instance on <NODE> instead of the master"`
+	Sentinel bool   `flag:"sentinel" help:"connect to a sentinel instead of a server"`
+}
+
+// Login is what a client program needs to connect to one instance.
+type Login struct {
+	Addr    fleet.Addr
+	Engine  string
+	Cluster bool
+	// User is empty for the default user. Password is nil if none is to be sent, and TLS for a plaintext connection.
+	User     string
+	Password *secret.Password
+	TLS      *pki.ClientFiles
+}
+
+// Login finds the instance for `redfleet cli`, and decrypts or issues the credentials for it.
+func (s *Session) Login(ctx context.Context, r LoginRequest) (l Login, err error) {
+	if r.Group == "" {
+		w, err := s.Load(ctx)
+		if err != nil {
+			return l, err
+		}
+		if r.Group, err = w.groupOrOnly(""); err != nil {
+			return l, err
+		}
+	}
+	g, err := s.OpenGroup(ctx, r.Group)
+	if err != nil {
+		return l, err
+	}
+	sec, _, err := s.readSecret(ctx, r.Group)
+	if err != nil {
+		return l, err
+	}
+	certified := ""
+	if u := sec.Users.Find(r.User); u != nil && u.Certificate {
+		certified = r.User
+	} else if l.Password, err = decryptPassword(g.Key, sec, r.User); err != nil {
+		return l, err
+	}
+	if r.Sentinel && g.Spec.Sentinel.Open {
+		l.Password = nil
+	}
+	l.Engine, l.Cluster, l.User = g.Spec.Engine, g.Servers.Cluster, r.User
+	if l.Addr, err = s.findInstance(ctx, g, r); err != nil {
+		return l, err
+	}
+	// Before the main ports switch, only servers have TLS, and a cluster redirects to their plaintext ports.
+	switch mode := g.World.TLSMode(r.Group); {
+	case mode.Switched():
+	case mode.Secure() && !r.Sentinel && (!l.Cluster || certified != ""):
+		l.Addr = mode.Second(l.Addr)
+	default:
+		return l, nil
+	}
+	issuer, err := pki.DecryptIssuer(g.Key, sec)
+	if err != nil || issuer == nil {
+		return l, err
+	}
+	l.TLS, err = issuer.ClientFiles(certified, time.Now())
+	return l, err
+}
+
+// decryptPassword returns the password of a user or, if that is empty, of the group.
+func decryptPassword(key secret.Key, sec fleet.Secret, user string) (*secret.Password, error) {
+	sec, err := userSecret(sec, user)
+	if err != nil {
+		return nil, err
+	}
+	password, err := key.Decrypt(sec.Sealed, sec.Recipient)
+	if err != nil {
+		return nil, fmt.Errorf("decrypting the password of group %q: %w", sec.Group, err)
+	}
+	return &password, nil
+}
+
+// findInstance returns the address that r selects. It queries the servers for the master, because reports lag behind
+// a failover, and are missing while an agent is down.
+func (s *Session) findInstance(ctx context.Context, g LiveGroup, r LoginRequest) (fleet.Addr, error) {
+	dormant := g.World.Dormant(r.Group)
+	switch {
+	case r.Sentinel && dormant != "":
+		return fleet.Addr{}, errors.New(dormant)
+	case r.Sentinel:
+		return chooseInstance(g.World, r, fleet.KindSentinel, "sentinel")
+	case r.Node != "":
+		return chooseInstance(g.World, r, fleet.KindRedis, "server")
+	case dormant != "":
+		s.progressf("note: group %s is not the active site, so this connects to a read-only replica", r.Group)
+		return chooseInstance(g.World, r, fleet.KindRedis, "server")
+	}
+	found, err := g.Servers.Find(ctx)
+	switch {
+	case err == nil:
+		return found[0].Master, nil
+	case g.Servers.Cluster: // the other shards may be serving
+		s.progressf("warning: %v", err)
+		return chooseInstance(g.World, r, fleet.KindRedis, "server")
+	}
+	return fleet.Addr{}, &Error{Code: ExitFailed, Err: fmt.Errorf("group %s: %w", r.Group, err),
+		Next: "see redfleet status " + r.Group + ", or choose an instance with --node NODE or --sentinel"}
+}
+
+// chooseInstance returns an instance on r.Node or, without one, on any node. It prefers those that are running.
+func chooseInstance(w fleet.State, r LoginRequest, kind fleet.Kind, noun string) (fleet.Addr, error) {
+	var nodes []string
+	all := slices.DeleteFunc(failover.Instances(w, r.Group, kind), func(i failover.Instance) bool {
+		nodes = append(nodes, i.Node)
+		return r.Node != "" && i.Node != r.Node
+	})
+	switch {
+	case len(nodes) == 0:
+		return fleet.Addr{}, Usagef("group %s has no %ss", r.Group, noun)
+	case len(all) == 0:
+		return fleet.Addr{}, Usagef("--node %s: group %s has no %s on that node; its %[3]ss are on %s",
+			r.Node, r.Group, noun, strings.Join(slices.Compact(nodes), ", "))
+	}
+	running := slices.IndexFunc(all, func(i failover.Instance) bool { return i.Redis != nil || i.Sentinel != nil })
+	return all[max(0, running)].Goal.Addr, nil
+}
+
+// groupOrOnly validates a group name. If that is empty, it returns the fleet's only group.
+func (w State) groupOrOnly(name string) (string, error) {
+	var names []string
+	for _, g := range w.Groups {
+		names = append(names, g.Name)
+	}
+	switch {
+	case name != "":
+		return name, w.CheckGroup(name)
+	case len(names) == 0:
+		return "", fmt.Errorf("fleet %q has no groups; create one with: redfleet apply FILE", w.Name)
+	case len(names) > 1:
+		return "", Usagef("GROUP is missing; fleet %q has %s", w.Name, strings.Join(Abbreviate(names), ", "))
+	}
+	return names[0], nil
+}

@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// URLRequest is the request of [Client.URL].
+type URLRequest struct {
+	Group string `arg:"group,optional"`
+	User  string `flag:"user" help:"put the ACL user <NAME> in the URL"`
+	Via   string `flag:"via" help:"<KIND> of address: virtual, proxy, proxy-dns, outside, cluster, dns, local or master"`
+	// WithPassword is local, so the API does not accept it.
+	WithPassword bool `flag:"with-password,local" help:"include the password, which needs the fleet key"`
+}
+
+// Connection is the JSON of `url`.
+type Connection struct {
+	Group string `json:"group"`
+	// URL has a password only with `--with-password`. Via is the kind of its address.
+	URL string `json:"url"`
+	Via string `json:"via"`
+	// Endpoints lists all ways to reach the group.
+	Endpoints []Endpoint `json:"endpoints"`
+	// MasterName is the name that Sentinel clients look up. Users lists the users that have a password.
+	MasterName string   `json:"master_name,omitempty"`
+	Users      []string `json:"users"`
+	// CA is the fleet CA in PEM, for a group with TLS. Without the API, a viewer's token cannot read it.
+	CA       string   `json:"ca,omitempty"`
+	Warnings []string `json:"warnings"`
+}
+
+// URL returns how applications connect to a group.
+func (c *Client) URL(ctx context.Context, r URLRequest, ui UI) (_ *Connection, err error) {
+	s := c.Begin("url", ui)
+	defer s.end(&err)
+	w, err := s.loadWithoutServices(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	if r.Group, err = w.groupOrOnly(r.Group); err != nil {
+		return nil, err
+	}
+	conn, chosen, err := describeConnection(w, r)
+	if err != nil {
+		return nil, err
+	}
+	if s.groupScoped() {
+		conn.Warnings = append(conn.Warnings, "a token for one group cannot see proxies; ask an administrator for their addresses")
+	}
+	if w.World.TLSMode(r.Group).Secure() {
+		if conn.CA, err = s.readCA(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if r.WithPassword {
+		login, err := c.CredentialsShow(ctx, CredentialsShowRequest{Group: r.Group, User: r.User}, ui)
+		if err != nil {
+			return nil, err
+		}
+		conn.URL = connectionURL(chosen, r.User, login.Password)
+	}
+	return conn, nil
+}
+
+// loadWithoutServices is like LoadGroup, but saves a request for each group of the fleet. It does not validate group.
+func (s *Session) loadWithoutServices(ctx context.Context, group string) (State, error) {
+	if err := s.connect(); err != nil {
+		return State{}, err
+	}
+	s.group = group
+	var w fleet.State
+	err := s.withRetry(ctx, func(ctx context.Context) (err error) {
+		w, err = s.read(ctx, func() (fleet.State, error) { return records.LoadState(ctx, s.client, s.name, time.Now(), false) })
+		return err
+	})
+	return newState(s.name, w), err
+}
+
+// readCA returns the fleet CA's certificate, or "" if the token may not read it. The certificate is public but shares
+// a record with its encrypted key, so a coordinator reads it for its callers.
+func (s *Session) readCA(ctx context.Context) (string, error) {
+	client := s.client
+	if s.caller.Remote != nil {
+		client = s.caller.Remote.Consul
+	}
+	record, err := ReadAuthority(ctx, client, s.name)
+	if errors.Is(err, consul.ErrDenied) {
+		return "", nil
+	}
+	return record.Chain, err
+}
+
+// describeConnection returns the result of r without CA and password, and the endpoint of its URL.
+func describeConnection(w State, r URLRequest) (_ *Connection, chosen Endpoint, _ error) {
+	if w.World.Spec == nil || w.World.Groups[r.Group].Phase != fleet.PhaseServing {
+		return nil, chosen, fmt.Errorf("group %q is not serving yet; see: redfleet status %[1]s", r.Group)
+	}
+	g, named := w.World.Spec.Spec.Group(r.Group)
+	if !named {
+		return nil, chosen, fmt.Errorf("group %q is no longer in the spec; see: redfleet status %[1]s", r.Group)
+	}
+	a := w.only(r.Group).withProxies().Groups[0]
+	if r.User != "" && !slices.Contains(a.Users, r.User) {
+		return nil, chosen, Usagef("--user: group %q has no user %q; see: redfleet user list %[1]s", r.Group, r.User)
+	}
+	conn := &Connection{Group: r.Group, Endpoints: endpoints(w, g, a), Users: []string{}, Warnings: []string{}}
+	var kinds []string
+	for i, e := range conn.Endpoints {
+		if e.Via == viaSentinel {
+			conn.MasterName = g.Sentinel.MasterName
+			continue
+		}
+		conn.Endpoints[i].URL, kinds = connectionURL(e, r.User, ""), append(kinds, e.Via)
+	}
+	for _, u := range w.World.Groups[r.Group].Roster.Users {
+		if !u.Certificate {
+			conn.Users = append(conn.Users, u.Name)
+		}
+	}
+	chosen, found := chooseEndpoint(conn.Endpoints, r.Via)
+	switch {
+	case len(kinds) == 0:
+		return nil, chosen, fmt.Errorf("group %s has no master and no proxy; see: redfleet status %[1]s", r.Group)
+	case !found:
+		return nil, chosen, Usagef("--via %s: group %s has no such URL; use one of: %s", r.Via, r.Group, strings.Join(kinds, ", "))
+	case chosen.Via == viaMaster:
+		conn.Warnings = append(conn.Warnings, "this is the address of the current master, which does not survive a failover; "+
+			"for applications, run a proxy")
+	}
+	if dormant := w.World.Dormant(r.Group); dormant != "" {
+		conn.Warnings = append(conn.Warnings, dormant)
+	}
+	conn.URL, conn.Via = chosen.URL, chosen.Via
+	return conn, chosen, nil
+}
+
+// connectionURL returns the URL of an endpoint's first address. It escapes every reserved character, because clients
+// disagree on those that net/url leaves in a password.
+func connectionURL(e Endpoint, user, password string) string {
+	escape := func(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
+	scheme, login := "redis://", ""
+	if e.TLS {
+		scheme = "rediss://"
+	}
+	switch {
+	case password != "" && user == "":
+		login = "default:" + escape(password) + "@"
+	case password != "":
+		login = escape(user) + ":" + escape(password) + "@"
+	case user != "":
+		login = escape(user) + "@"
+	}
+	return scheme + login + e.Addresses[0].String()
+}
