@@ -13,7 +13,6 @@ import (
 	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
 	twin "github.com/redfleet/redfleet/internal/ha/site"
-	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // SiteRequest selects a group that has a second site.
@@ -97,13 +96,15 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 	for _, addr := range (&fleet.InstanceGoal{Site: current, Servers: goal.Servers}).Others() {
 		pair.others = append(pair.others, twin.Server{Addr: addr})
 	}
+	query, err := s.siteQuery(ctx, g)
+	if err != nil {
+		return pair, err
+	}
 	var wg sync.WaitGroup
 	for _, all := range []twin.Servers{pair.own, pair.others} {
 		for i, v := range all {
 			wg.Go(func() {
-				client := redis.DialTimeout(v.Addr, g.Servers.Password, siteTimeout)
-				defer client.Close()
-				all[i] = client.Site(ctx, group)
+				all[i] = query(ctx, v.Addr)
 				all[i].Node = v.Node
 			})
 		}
@@ -185,6 +186,9 @@ func (c *Client) SitePromote(ctx context.Context, r SitePromoteRequest, ui UI) (
 	}
 	if r.AcceptLoss {
 		p = p.Lossy()
+	}
+	if len(pair.others) > 0 && len(pair.others.Answering()) == 0 { // it may be running, but misconfigured
+		ui.Progress(pair.others[0].Error)
 	}
 	ui.Progress(p.Says)
 	d := SiteSwitch{Promote: &p}

@@ -75,6 +75,7 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 	}
 	for i, g := range spec.Groups {
 		r.Errors = append(r.Errors, specfile.InGroup(i, passwordProblems(g, o.Files))...)
+		r.Errors = append(r.Errors, specfile.InGroup(i, trustProblems(g))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, memoryWarnings(g))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, portWarnings(g))...)
 		r.add(i, checkGroupNeeds(g))

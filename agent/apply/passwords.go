@@ -168,8 +168,12 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf
 	if err != nil {
 		return made, err
 	}
-	return made, a.rotateServer(ctx, t, had,
-		t.Rotated.Own != fleet.NoOwnUsers || lastArg(conf, "masteruser") == string(fleet.ForReplication))
+	named := t.Rotated.Own != fleet.NoOwnUsers || lastArg(conf, "masteruser") == string(fleet.ForReplication)
+	standby, err := t.hasStandbyLogin(ctx)
+	if err != nil {
+		return made, err
+	}
+	return made, a.rotateServer(ctx, t, had, named && !standby)
 }
 
 // rotateServer rotates a running server's passwords. The agent logged in with had. If named is set,

@@ -65,6 +65,10 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	if t.Redis == nil {
 		return nil // exited since planning
 	}
+	if t.Network.As != "" { // the internal user may neither change users nor save
+		t.Redis = a.siteServer(t, t.Goal.Addr)
+		defer t.Redis.Close()
+	}
 	switch s.Do {
 	case site.SetMark:
 		return a.Effects.Do(ctx, LabelSiteMark, func(ctx context.Context) error {
@@ -76,7 +80,8 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 		if err := a.lowerPriority(ctx, t); err != nil {
 			return err
 		}
-		return a.configSet(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden, "masteruser", site.Login(a.Node))
+		return a.configSet(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden,
+			"masterauth", t.Password.Reveal(), "masteruser", site.Login(a.Node))
 	case site.Keep:
 		return a.preserveData(ctx, s, t)
 	case site.Follow:
@@ -122,7 +127,7 @@ func (a *Applier) awaitSuccessor(ctx context.Context, heirs site.Servers, t Targ
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldWait)
 	defer cancel()
-	c := a.Network.Server(heir.Addr, t.Password.Reveal())
+	c := a.siteServer(t, heir.Addr)
 	defer c.Close()
 	for own := t.Redis.Site(ctx, t.Goal.Group); ctx.Err() == nil && !c.Site(ctx, t.Goal.Group).Continues(own.SiteData); {
 		time.Sleep(yieldPoll)
@@ -132,7 +137,7 @@ func (a *Applier) awaitSuccessor(ctx context.Context, heirs site.Servers, t Targ
 // fenceOther fences a server of the other site and sets its priority to 0. If that site's agents
 // are down, its sentinels would otherwise promote each server in turn.
 func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
-	c := a.Network.Server(s.To.Addr, t.Password.Reveal())
+	c := a.siteServer(t, s.To.Addr)
 	defer c.Close()
 	now := c.Site(ctx, t.Goal.Group)
 	if now.Mark != s.To.Mark || s.Do == site.Depose && !now.Master {
@@ -155,7 +160,7 @@ func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
 // followSite starts replication from s.To, provided it is still the process that was validated.
 func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 	err := a.Effects.Do(ctx, LabelSiteAdmit, func(ctx context.Context) error {
-		c := a.Network.Server(s.To.Addr, t.Password.Reveal())
+		c := a.siteServer(t, s.To.Addr)
 		defer c.Close()
 		if now := c.Site(ctx, t.Goal.Group); now.RunID != s.To.RunID || now.ReplID != s.To.ReplID {
 			return ErrLater
@@ -231,13 +236,14 @@ func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
 			return err
 		}
 	}
-	if err := a.configSet(ctx, LabelSiteShow, t, "masteruser", "", "replica-announce-ip", t.Goal.Addr.Host); err != nil {
+	written, err := a.leaveStandbyLogin(ctx, t)
+	if err != nil {
 		return err
 	}
 	if err := role(); err != nil {
 		return err
 	}
-	if err := a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error { return a.rewrite(ctx, t, "masteruser", "replica-announce-ip") }); err != nil {
+	if err := a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error { return a.rewrite(ctx, t, written...) }); err != nil {
 		return err
 	}
 	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Detached = false })
@@ -272,6 +278,7 @@ func (a *Applier) siteConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.Fi
 	if m.Detached {
 		f.Set("replica-announce-ip", site.Hidden)
 		f.Set("masteruser", site.Login(a.Node))
+		f.Set("masterauth", lastArg(f, "requirepass")) // never an internal user's
 	}
 }
 

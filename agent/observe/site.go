@@ -29,6 +29,8 @@ const (
 // failover.
 type sitePoller struct {
 	password secret.Password
+	link     siteLink
+	via      redis.Network
 	wg       sync.WaitGroup
 	mu       sync.Mutex
 	peers    map[fleet.Addr]*sitePeer
@@ -60,16 +62,18 @@ func (s *sitePoller) close() {
 
 // pollerOf returns the group's poller, or nil if the instance needs none.
 func (o *Observer) pollerOf(g *fleet.InstanceGoal, password secret.Password) *sitePoller {
-	s := o.sites[g.Group]
-	if s != nil && (g.Removed || !s.password.Equal(password)) {
+	s, polls := o.sites[g.Group], g.Site != nil && g.Assigned == fleet.Running
+	if s != nil && (g.Removed || !s.password.Equal(password) || polls && s.link != o.siteLink(g)) {
 		s.close()
 		delete(o.sites, g.Group)
 	}
-	if g.Site == nil || g.Assigned != fleet.Running {
+	if !polls {
 		return nil
 	}
 	if o.sites[g.Group] == nil {
-		o.sites[g.Group] = &sitePoller{password: password, peers: map[fleet.Addr]*sitePeer{}}
+		link := o.siteLink(g)
+		via := o.redis().Over(link.mode, link.issuer.SiteConfig())
+		o.sites[g.Group] = &sitePoller{password: password, link: link, via: via, peers: map[fleet.Addr]*sitePeer{}}
 	}
 	return o.sites[g.Group]
 }
@@ -108,17 +112,21 @@ func (o *Observer) queryPeer(ctx context.Context, s *sitePoller, group string, a
 	defer s.mu.Unlock()
 	p := s.peers[addr]
 	if p == nil {
-		p = &sitePeer{client: o.redis().Server(addr, s.password.Reveal())}
+		p = &sitePeer{client: s.via.Server(addr, s.password.Reveal())}
 		s.peers[addr] = p
 	}
 	if p.running || o.Now().Sub(p.began) < every {
 		return
 	}
 	p.running, p.began = true, o.Now()
+	trusted := p.last.IssuerTrusted
 	s.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, siteTimeout)
 		defer cancel()
 		v := p.client.Site(ctx, group)
+		if v.Answered {
+			v.IssuerTrusted = s.issuerTrusted(ctx, addr, trusted)
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		p.last, p.asked, p.running = v, p.began, false

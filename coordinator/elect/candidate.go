@@ -146,6 +146,8 @@ func whyExcluded(g fleet.GroupSpec, node string, r fleet.ReportRecord, found boo
 		return "its report has no address"
 	case g.Site != nil && !r.Report.ReportsSettings():
 		return "its agent runs version 0.1.0, which does not support standby sites: upgrade it"
+	case g.SecuresSite() && !r.Report.KnowsSecureSite:
+		return fleet.NoSecureSite(node)
 	}
 	if g.EngineVersion != "" {
 		return r.Report.Lacks(g.EngineSpec())

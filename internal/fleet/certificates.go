@@ -22,13 +22,15 @@ type CertificatesSpec struct {
 	// Names is the list of additional host names, wildcard names and IP addresses to include in the
 	// certificates.
 	Names []string `toml:"names,omitempty" json:"names,omitempty"`
+	// SiteTrust is a copy of SiteSpec.Trust, made by CertificatesOf.
+	SiteTrust string `toml:"-" json:"site_trust,omitempty"`
 }
 
 // CertificatesOf returns a group's effective certificate settings. The service's Consul DNS names
 // come last in Names.
 func (r SpecRecord) CertificatesOf(g GroupSpec) CertificatesSpec {
 	c, service := g.Certificates, r.Of(g).Spec.WithDefaults().Groups[0].Service
-	return CertificatesSpec{Life: cmp.Or(c.Life, DefaultCertificateLife),
+	return CertificatesSpec{Life: cmp.Or(c.Life, DefaultCertificateLife), SiteTrust: cmp.Or(g.Site, &SiteSpec{}).Trust,
 		Names: slices.Concat(c.Names, []string{service + ".service.consul", "*." + service + ".service.consul"})}
 }
 
@@ -43,7 +45,7 @@ func (c CertificatesSpec) AsSpecified() (spec CertificatesSpec) {
 
 // Equal reports whether c and d are equal.
 func (c CertificatesSpec) Equal(d CertificatesSpec) bool {
-	return c.Life == d.Life && slices.Equal(c.Names, d.Names)
+	return c.Life == d.Life && slices.Equal(c.Names, d.Names) && c.SiteTrust == d.SiteTrust
 }
 
 // Authority is the fleet CA. The leader creates it on first use, or `redfleet tls use-ca` installs

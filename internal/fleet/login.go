@@ -84,10 +84,9 @@ func (s Secret) OwnUsers() OwnUsers {
 func (g GroupSpec) NeedsUsers() bool { return len(g.Users) > 0 || g.OwnUsers != nil && *g.OwnUsers }
 
 // WantsOwnUsers returns the group's target stage. By default, internal users are enabled if the
-// group has application users and no second site, whose agents log in here without knowing these
-// users.
+// group has application users. A plaintext site is exempt, because 0.2.0 could not combine the two.
 func (g GroupSpec) WantsOwnUsers() OwnUsers {
-	wants := g.Site == nil && len(g.Users) > 0
+	wants := len(g.Users) > 0 && (g.Site == nil || g.UsesTLS())
 	if g.OwnUsers != nil {
 		wants = *g.OwnUsers
 	}

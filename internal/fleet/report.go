@@ -36,6 +36,8 @@ type Report struct {
 	Memory int64 `json:"memory,omitempty"`
 	// KnowsTLS is set if the agent supports TLS and users.
 	KnowsTLS bool `json:"knows_tls,omitempty"`
+	// KnowsSecureSite is set if the agent supports a second site together with TLS or internal users.
+	KnowsSecureSite bool `json:"knows_secure_site,omitempty"`
 	// KnowsLostAfter is set if the agent supports lost_after.
 	KnowsLostAfter bool `json:"knows_lost_after,omitempty"`
 	// Labels come from the agent's configuration file.

@@ -18,6 +18,8 @@ type SiteSpec struct {
 	// password. After creation, only `site promote` and `site demote` change the role. Default:
 	// `false`.
 	Standby bool `toml:"standby,omitempty" json:"standby,omitempty"`
+	// Trust is the output of `redfleet tls ca GROUP` at the other site. Requires `tls = "on"`.
+	Trust string `toml:"trust,omitempty" json:"trust,omitempty"`
 }
 
 // SiteState is a group's role between two sites.
@@ -132,6 +134,9 @@ type SiteReport struct {
 	// epoch.
 	Reached int  `json:"reached,omitempty"`
 	Rival   bool `json:"rival,omitempty"`
+	// IssuerTrusted is the Certificates.Changed of an issuer rotation, once the other site's
+	// responding servers trust the new issuer.
+	IssuerTrusted int `json:"issuer_trusted,omitempty"`
 	// Link is set while this server replicates from the other site. Behind is the lag, as in
 	// RedisReport.
 	Link   bool  `json:"link,omitempty"`

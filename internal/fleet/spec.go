@@ -93,7 +93,7 @@ type GroupSpec struct {
 	// Users lists the [application users](docs/reference/spec.md#groupuser).
 	Users []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
 	// OwnUsers makes redfleet authenticate with [dedicated ACL users](docs/security/users.md).
-	// Cannot be `true` with `site`. Default: `true` if the group has users and no `site`.
+	// Default: `true` if the group has users, unless it has a `site` without TLS.
 	//
 	// Read it with WantsOwnUsers.
 	OwnUsers *bool `toml:"own_users,omitempty" json:"own_users,omitempty"`

@@ -175,14 +175,11 @@ func (v *validator) tls(path string, g GroupSpec) {
 	if g.TLSPort != 0 {
 		v.port(path+".tls_port", g.TLSPort)
 	}
-	if !g.UsesTLS() {
+	if v.siteTLS(path, g); !g.UsesTLS() {
 		return
 	}
 	if last := g.SecondPort() + g.PerNode() - 1; last > 65535 && g.TLSPort <= 65535 {
 		v.errorf(path+".tls_port", "the servers' second port, for TLS alongside plaintext, would be %d; set a lower tls_port", last)
-	}
-	if g.Site != nil {
-		v.errorf(path+".tls", "a group with two sites cannot have TLS, because each site trusts only its own certificates; remove tls or [group.site]")
 	}
 }
 
@@ -199,6 +196,8 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return ""
 	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
 		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
+	case spec.SecuresSite() && !r.KnowsSecureSite:
+		return NoSecureSite(r.Node)
 	case g.TLS.Certified() || spec.UsesTLS():
 	case g.Roster.Any() || spec.NeedsUsers():
 		has = "users"

@@ -15,7 +15,8 @@ func TestTLSInASpec(t *testing.T) {
 		"port 26379 is already used": {TLS: TLSBoth, TLSPort: 26379},
 		"70000 is not a valid port":  {TLS: TLSBoth, TLSPort: 70000},
 		"would be 65900":             {TLS: TLSBoth, Port: 65400},
-		"two sites cannot have TLS":  {TLS: TLSOn, Site: &SiteSpec{Servers: []string{"10.9.0.1"}}},
+		"replicates in plaintext":    {TLS: TLSBoth, Site: &SiteSpec{Servers: []string{"10.9.0.1"}}},
+		"trust requires tls":         {Site: &SiteSpec{Servers: []string{"10.9.0.1"}, Trust: "issuer"}},
 	} {
 		g.Name, g.Nodes = "main", []string{"n1", "n2", "n3"}
 		if _, errs := (Spec{Fleet: FleetSpec{Name: "shop"}, Groups: []GroupSpec{g}}).Validate(); !strings.Contains(fmt.Sprint(errs), want) {

@@ -30,9 +30,6 @@ func (v *validator) users(path string, g GroupSpec) {
 	if len(g.Users) > MaxUsers {
 		v.errorf(path+".user", "%d users exceed the limit of %d per group", len(g.Users), MaxUsers)
 	}
-	if g.Site != nil && g.OwnUsers != nil && *g.OwnUsers {
-		v.errorf(path+".own_users", "agents authenticate to the other site's servers with the group password; remove own_users or [group.site]")
-	}
 	for i, u := range g.Users[:min(len(g.Users), MaxUsers)] {
 		at := fmt.Sprintf("%s.user[%d]", path, i)
 		switch {

@@ -33,7 +33,8 @@ func (g Goal) visibleTo(group string) Goal {
 // visibleTo returns the facts about a node, and only those of its instances that the group runs or adopts.
 func (r Report) visibleTo(group string, adopted Adoption) Report {
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
-		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
+		KnowsSecureSite: r.KnowsSecureSite,
+		Hostname:        r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, DeletedBinary: r.DeletedBinary,
 		KnowsLostAfter: r.KnowsLostAfter,

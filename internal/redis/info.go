@@ -182,7 +182,7 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 	in.ReplicaReadOnly = directive(replies[configReadOnly]) == "yes"
 	in.ReplicaPriority, _ = strconv.Atoi(directive(replies[configPriority]))
 	in.SaveStops = directive(replies[configSave]) != "" && directive(replies[configStopWrites]) == "yes"
-	in.MasterAuthOK = digestOf(directive(replies[configMasterAuth])) == s.masterAuth && (s.masterUser == "" || directive(replies[configMasterUser]) == s.masterUser)
+	in.MasterAuthOK = s.replicatesAsExpected(replies)
 	acl, _ := replies[aclDefaultUser].Slice()
 	in.PasswordOK, in.Barred = requiresPassword(acl, s.digest), denyingRules(acl)
 	return in, nil

@@ -3,7 +3,10 @@ package redis
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/site"
@@ -15,8 +18,16 @@ const neverFor = 20 * 365 * 24 * time.Hour
 // Site reads a server's cross-site replication state in one round trip.
 func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v := site.Server{Addr: s.addr, Asked: true}
-	replies, err := s.pipeline(ctx, command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"), command("CONFIG", "GET", "min-replicas-to-write"),
-		command("INFO", "server"), command("INFO", "persistence"), command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"))
+	commands := [][]any{command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"),
+		command("CONFIG", "GET", "min-replicas-to-write"), command("INFO", "server"), command("INFO", "persistence"),
+		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory")}
+	if s.masterUser != "" { // fleet.ForRedfleet may not run ACL USERS
+		commands[0] = command("ACL", "LIST")
+	}
+	replies, err := s.pipeline(ctx, commands...)
+	if closedByPeer(err) { // a change of role closes connections, and the pool cannot detect that under TLS
+		replies, err = s.pipeline(ctx, commands...)
+	}
 	for _, r := range replies {
 		if err == nil && r.Err() != nil {
 			err = s.wrapError("INFO", r.Err())
@@ -38,6 +49,9 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	}
 	in.finishParsing()
 	users, _ := replies[0].StringSlice()
+	for i, line := range users {
+		users[i], _, _ = strings.Cut(strings.TrimPrefix(line, "user "), " ")
+	}
 	v.Marks = slices.DeleteFunc(users, func(user string) bool { return !site.IsMark(user) })
 	v.Answered, v.RunID, v.Mark, v.Hidden = true, in.RunID, site.MarkOf(group, v.Marks), site.IsLogin(directive(replies[1]))
 	v.Master, v.Follows, v.Link, v.Syncing, v.Loading = in.Role == fleet.RoleMaster, in.Master, in.LinkUp, in.SyncInProgress, in.Loading
@@ -50,6 +64,16 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		v.Silent = -1
 	}
 	return v
+}
+
+// replicatesAsExpected reports whether Observe's replies show the group's replication credentials. A
+// standby login has the group password even in a group with internal users.
+func (s *Server) replicatesAsExpected(replies []*goredis.Cmd) bool {
+	password := digestOf(directive(replies[configMasterAuth]))
+	if s.masterUser == "" || site.IsLogin(directive(replies[configMasterUser])) {
+		return password == s.digest
+	}
+	return password == s.masterAuth && directive(replies[configMasterUser]) == s.masterUser
 }
 
 // SetMark creates a site marker user and then deletes the old ones.

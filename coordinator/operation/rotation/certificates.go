@@ -254,9 +254,15 @@ func newIssuer(w fleet.State, r fleet.Operation, o operation.Options) (operation
 	c, phase := sec.TLS, fleet.OperationSwitching
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
 	case len(c.Issuers()) == 1:
-		s, due := operation.Finish(w, r, false, "group "+group+" now trusts only the new issuer")
-		s.Events = append(s.Events, operation.Completed(w, group, r, "issuer rotation", "group "+group+" now trusts only the new issuer"))
+		outcome := "group " + group + " now trusts only the new issuer"
+		if c.SiteTrust != "" {
+			outcome += "; the other site trusts the old one until you " + fleet.UpdateTrust(group)
+		}
+		s, due := operation.Finish(w, r, false, outcome)
+		s.Events = append(s.Events, operation.Completed(w, group, r, "issuer rotation", outcome))
 		return s, due
+	case c.Next.Own != "" && c.SiteTrust != "" && !siteTrusts(w, group, c.Changed):
+		return operation.Wait(r, "waiting for the other site to trust the new issuer: "+fleet.UpdateTrust(group))
 	case w.Now.Before(until):
 		return operation.Wait(r, "two issuers are trusted; the next step starts at "+until.UTC().Format("2006-01-02 15:04:05")+" UTC")
 	case c.Next.Own != "":
@@ -294,6 +300,14 @@ func beginIssuer(w fleet.State, r fleet.Operation, sec fleet.Secret, o operation
 	}
 	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "rotating the issuer of group "+sec.Group, r.By+" requested operation "+r.ID))
 	return s, due
+}
+
+// siteTrusts reports whether an agent has seen that the other site trusts the new issuer. Switching
+// earlier would cut off both replication and fencing.
+func siteTrusts(w fleet.State, group string, changed int) bool {
+	return slices.ContainsFunc(instances(w, only(group)), func(i instance) bool {
+		return i.seen.Site != nil && i.seen.Site.IssuerTrusted == changed
+	})
 }
 
 func awaitedIssuer(w fleet.State, r fleet.Operation, group string) string {

@@ -4,6 +4,7 @@ package site
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -26,6 +27,7 @@ import (
 // link forwards traffic between the sites, and silently drops it during a partition.
 type link struct {
 	partitioned atomic.Bool
+	capture     capture
 	mu          sync.Mutex
 	open        []io.Closer
 	wg          sync.WaitGroup
@@ -64,8 +66,10 @@ func (w *link) copy(from, to net.Conn) {
 	defer from.Close()
 	defer to.Close()
 	b, lost := make([]byte, 32<<10), false
+	var tail []byte
 	for {
 		n, err := from.Read(b)
+		tail = w.capture.scan(tail, b[:n])
 		cut := w.partitioned.Load()
 		if lost = lost || cut; err != nil || lost && !cut {
 			return
@@ -105,14 +109,18 @@ func (p *pair) load(at ...*location) *load {
 	l, done := &load{}, make(chan struct{})
 	var wg sync.WaitGroup
 	for _, s := range at {
+		redial := 20 * time.Millisecond
+		if s.secure() { // each attempt at a replica costs a handshake
+			redial *= 4
+		}
 		for _, n := range s.all() {
 			wg.Go(func() {
-				for pause := time.Duration(0); ; pause = 20 * time.Millisecond {
+				for pause := time.Duration(0); ; pause = redial {
 					select {
 					case <-done:
 						return
 					case <-time.After(pause):
-						l.session(s.addr(n).String(), done)
+						l.session(s, n, done)
 					}
 				}
 			})
@@ -126,13 +134,13 @@ func (p *pair) load(at ...*location) *load {
 var offsetIn = regexp.MustCompile(`master_repl_offset:(\d+)`)
 
 // session pipelines each write with an INFO, so no other write affects the offset.
-func (l *load) session(addr string, done <-chan struct{}) {
-	conn, err := net.Dial("tcp", addr)
+func (l *load) session(s *location, n int, done <-chan struct{}) {
+	conn, err := s.dial(context.Background(), "tcp", s.addr(n).String())
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	_, _ = conn.Write(resp.Command("AUTH", password))
+	_, _ = conn.Write(s.login())
 	in := bufio.NewReader(conn)
 	line := func() string { text, _ := in.ReadString('\n'); return strings.TrimSpace(text) }
 	for line(); ; {
@@ -170,7 +178,7 @@ func (p *pair) waitWrites(l *load, n int) {
 // missingWrites returns the writes missing on node n.
 func (s *location) missingWrites(n int, writes []write) (lost []write) {
 	s.t.Helper()
-	c := goredis.NewClient(&goredis.Options{Addr: s.addr(n).String(), Password: password, Protocol: 2, DisableIdentity: true})
+	c := goredis.NewClient(&goredis.Options{Addr: s.addr(n).String(), Dialer: s.dial, Password: password, Protocol: 2, DisableIdentity: true})
 	defer c.Close()
 	keys, err := c.Keys(s.t.Context(), "*").Result()
 	fleettest.Must(s.t, err)

@@ -12,9 +12,10 @@ import (
 
 // TestSiteMissedLong checks that a standby node can miss the promotion, and home's master both
 // promotion and failback.
-func TestSiteMissedLong(t *testing.T) {
-	t.Parallel()
-	p := newPair(t, 3, withSentinels, nil)
+func TestSiteMissedLong(t *testing.T) { inBothModes(t, testSiteMissed) }
+
+func testSiteMissed(t *testing.T, security string) {
+	p := newPair(t, 3, withSentinels+security, nil)
 	home, away := p.home, p.away
 	away.apply()
 	old := home.master()

@@ -8,16 +8,16 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestSiteOverlapLong checks that a standby survives the demotion of a replaced master at the active site, and
 // that a promotion completes without loss although it meets a password rotation, a rollout and the loss of the
 // standby's Consul.
-func TestSiteOverlapLong(t *testing.T) {
-	t.Parallel()
-	p := newPair(t, 3, withSentinels, nil)
+func TestSiteOverlapLong(t *testing.T) { inBothModes(t, testSiteOverlap) }
+
+func testSiteOverlap(t *testing.T, security string) {
+	p := newPair(t, 3, withSentinels+security, nil)
 	home, away := p.home, p.away
 	away.apply()
 	l := p.load(home)
@@ -28,7 +28,7 @@ func TestSiteOverlapLong(t *testing.T) {
 
 	// A forced failover leaves the old master running, so the agents demote it.
 	const demotes = "demoting the server on"
-	sentinel := redis.DialSentinel(fleet.Addr{Host: home.Host(1), Port: 26379}, password)
+	sentinel := home.network().Sentinel(fleet.Addr{Host: home.Host(1), Port: 26379}, password)
 	defer sentinel.Close()
 	waittest.For(t, waitLimit, "a sentinel starts a failover", func() bool { return sentinel.Failover(t.Context(), "main") == nil })
 	waittest.For(t, waitLimit, "an agent demotes the old master", func() bool { return strings.Contains(home.Log.String(), demotes) })

@@ -4,10 +4,12 @@ package site
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,7 +17,6 @@ import (
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/site"
-	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -34,6 +35,13 @@ type location struct {
 	nodes       int
 	hook        effect.Hook
 	coordinator *fleettest.Daemon
+	// keys, other and standby are from the last write. trust is the other site's issuer.
+	keys    string
+	other   *location
+	standby bool
+	trust   string
+	// config is nil unless the group has TLS.
+	config atomic.Pointer[tls.Config]
 }
 
 // pair is two sites and the only link between them.
@@ -71,6 +79,10 @@ func newPair(t *testing.T, nodes int, keys string, hook effect.Hook) *pair {
 	p.home.write(keys, p.away, false)
 	p.away.write(keys, p.home, true)
 	p.home.apply()
+	if p.home.secure() {
+		p.home.readIssuer()
+		t.Cleanup(p.checkCapture)
+	}
 	return p
 }
 
@@ -82,17 +94,37 @@ func (s *location) addr(n int) fleet.Addr { return fleet.Addr{Host: s.Host(n), P
 func (s *location) externalAddr(n int) string { return s.Host(n) + ":16379" }
 
 func (s *location) write(keys string, other *location, standby bool) {
-	var nodes, servers []string
-	for _, n := range s.all() {
-		nodes, servers = append(nodes, fmt.Sprintf(`"n%d"`, n)), append(servers, fmt.Sprintf("%q", other.externalAddr(n)))
-	}
-	s.WriteFile("password", password)
-	s.WriteSpec("[[group]]\nname = \"main\"\nengine = %q\nnodes = [%s]\npassword = { file = %q }\n%s\n[group.site]\nservers = [%s]\nstandby = %t\n",
-		enginetest.Installed(s.t).Name, strings.Join(nodes, ", "), filepath.Join(s.Dir, "password"), keys, strings.Join(servers, ", "), standby)
+	s.keys, s.other, s.standby = keys, other, standby
+	s.spec()
 }
 
+// spec writes the site's spec and returns its path. It has no [group.site] if s.other is nil.
+func (s *location) spec() string {
+	var nodes, servers []string
+	var section string
+	for _, n := range s.all() {
+		nodes = append(nodes, fmt.Sprintf(`"n%d"`, n))
+		if s.other != nil {
+			servers = append(servers, fmt.Sprintf("%q", s.other.externalAddr(n)))
+			section = fmt.Sprintf("[group.site]\nservers = [%s]\nstandby = %t\n", strings.Join(servers, ", "), s.standby)
+		}
+	}
+	if s.trust != "" {
+		section += "trust = \"\"\"\n" + s.trust + "\n\"\"\"\n"
+	}
+	s.WriteFile(userFile, userPassword)
+	return s.WriteSpec("[[group]]\nname = \"main\"\nengine = %q\nnodes = [%s]\npassword = { file = %q }\n%s\n%s",
+		enginetest.Installed(s.t).Name, strings.Join(nodes, ", "), s.WriteFile("password", password), s.keys, section)
+}
+
+// apply applies the spec and waits for the checks. A new standby with TLS first exchanges issuers.
 func (s *location) apply() {
 	s.t.Helper()
+	if s.secure() && s.standby && s.trust == "" {
+		s.trustOther()
+		s.readIssuer()
+		s.other.trustOther()
+	}
 	s.Run("apply", filepath.Join(s.Dir, "spec.toml"), "--yes", "--wait", "--timeout", "1m")
 }
 
@@ -149,7 +181,7 @@ func (s *location) waitSiteState(state fleet.SiteState) fleet.Assessment {
 }
 
 func (s *location) send(n int) site.Server {
-	c := redis.Dial(s.addr(n), password)
+	c := s.server(n)
 	defer c.Close()
 	return c.Site(context.Background(), "main")
 }
@@ -172,7 +204,7 @@ func (p *pair) awaitSync(active, standby *location, nodes ...int) {
 // fullSyncs counts the full syncs that a site has served since the last call.
 func (p *pair) fullSyncs(s *location) (sum int64) {
 	for _, n := range s.all() {
-		c := redis.Dial(s.addr(n), password)
+		c := s.server(n)
 		if info, err := c.Observe(p.t.Context()); err == nil {
 			sum += info.FullSyncs - p.syncs[info.RunID]
 			p.syncs[info.RunID] = info.FullSyncs

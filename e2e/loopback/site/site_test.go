@@ -27,9 +27,10 @@ import (
 
 // TestSiteLostLong checks site loss under load, promotion of the standby, demotion of the returning
 // site, and failback.
-func TestSiteLostLong(t *testing.T) {
-	t.Parallel()
-	p := newPair(t, 3, withSentinels, nil)
+func TestSiteLostLong(t *testing.T) { inBothModes(t, testSiteLost) }
+
+func testSiteLost(t *testing.T, security string) {
+	p := newPair(t, 3, withSentinels+security, nil)
 	home, away := p.home, p.away
 	p.fullSyncs(home)
 	l := p.load(home, away)
@@ -111,6 +112,7 @@ func TestSiteLostLong(t *testing.T) {
 	l = p.load(home, away)
 	p.waitWrites(l, 100)
 	p.step("crash-at-home", p.countMissing(l), 0, 3, "")
+	p.checkCapture()
 }
 
 // countMissing stops l, waits for the standby to sync, and counts the writes it lacks.
@@ -132,7 +134,7 @@ func (p *pair) promoteManually(upstream int) {
 	p.awaitSync(p.home, p.away, 1)
 	linked := time.Now()
 	for _, n := range p.home.all() {
-		c := redis.DialSentinel(fleet.Addr{Host: p.home.Host(n), Port: 26379}, password)
+		c := p.home.network().Sentinel(fleet.Addr{Host: p.home.Host(n), Port: 26379}, password)
 		waittest.For(p.t, waitLimit, "a sentinel reads the master's replicas", func() bool {
 			m, err := c.Master(p.t.Context(), "main")
 			return err == nil && m.InfoAge < time.Since(linked)
@@ -196,8 +198,9 @@ func (p *pair) plannedSwitch(name string, from, to *location) {
 
 // TestSitePartitionLong checks a partition in which both sites accept writes and which heals while
 // the old site has no agents. Each site effect fails once after completing.
-func TestSitePartitionLong(t *testing.T) {
-	t.Parallel()
+func TestSitePartitionLong(t *testing.T) { inBothModes(t, testSitePartition) }
+
+func testSitePartition(t *testing.T, security string) {
 	var cut sync.Map
 	hook := func(_ context.Context, l effect.Label, at effect.Point) error {
 		if at == effect.Before || !slices.Contains(apply.SiteLabels(), l) {
@@ -208,7 +211,7 @@ func TestSitePartitionLong(t *testing.T) {
 		}
 		return errors.New("cut")
 	}
-	p := newPair(t, 3, withSentinels, hook)
+	p := newPair(t, 3, withSentinels+security, hook)
 	home, away := p.home, p.away
 	away.apply()
 	l := p.load(home)
@@ -228,7 +231,7 @@ func TestSitePartitionLong(t *testing.T) {
 	waittest.For(p.t, waitLimit, "the old master stops", func() bool { return home.master() == 0 })
 	took, writes := time.Since(healed), l.stop()
 	for _, n := range home.all() {
-		c := redis.Dial(home.addr(n), password)
+		c := home.server(n)
 		waittest.For(p.t, waitLimit, "its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
 		_ = c.Close()
 	}
@@ -255,9 +258,10 @@ func TestSitePartitionLong(t *testing.T) {
 
 // TestSiteEmptyHomeLong checks that a standby without an agent keeps its data when home restarts
 // empty and accepts writes.
-func TestSiteEmptyHomeLong(t *testing.T) {
-	t.Parallel()
-	p := newPair(t, 1, noSentinels+"\nconfig = { appendonly = \"no\", save = \"\" }", nil)
+func TestSiteEmptyHomeLong(t *testing.T) { inBothModes(t, testSiteEmptyHome) }
+
+func testSiteEmptyHome(t *testing.T, security string) {
+	p := newPair(t, 1, noSentinels+"\nconfig = { appendonly = \"no\", save = \"\" }"+security, nil)
 	home, away := p.home, p.away
 	away.apply()
 	p.fullSyncs(home)
@@ -274,7 +278,7 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	l = p.load(home)
 	p.waitWrites(l, 1)
 	l.stop()
-	c := redis.Dial(home.addr(1), password)
+	c := home.server(1)
 	defer c.Close()
 	waittest.For(p.t, waitLimit, "the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
 	away.start(1)
@@ -291,12 +295,13 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 
 // TestStandbySurvivesChangesLong checks that a standby keeps replicating and can be promoted after new settings,
 // a new password and the loss of its Consul.
-func TestStandbySurvivesChangesLong(t *testing.T) {
-	t.Parallel()
-	p := newPair(t, 2, noSentinels+"\non_drift = \"revert\"", nil)
+func TestStandbySurvivesChangesLong(t *testing.T) { inBothModes(t, testStandbySurvivesChanges) }
+
+func testStandbySurvivesChanges(t *testing.T, security string) {
+	p := newPair(t, 2, noSentinels+"\non_drift = \"revert\""+security, nil)
 	home, away := p.home, p.away
 	away.apply()
-	away.write(noSentinels+"\non_drift = \"revert\"\nconfig = { maxmemory = \"200mb\" }", home, true)
+	away.write(noSentinels+"\non_drift = \"revert\"\nconfig = { maxmemory = \"200mb\" }"+security, home, true)
 	away.apply()
 	p.fullSyncs(home)
 	p.fullSyncs(away)
@@ -329,7 +334,7 @@ func TestStandbySurvivesChangesLong(t *testing.T) {
 
 	opens := func(s *location) (servers int) {
 		for _, n := range s.all() {
-			if (redis.Network{User: site.Login("n1")}).Probe(t.Context(), s.addr(n), password) == nil {
+			if (redis.Network{Dialer: s.network().Dialer, User: site.Login("n1")}).Probe(t.Context(), s.addr(n), password) == nil {
 				servers++
 			}
 		}

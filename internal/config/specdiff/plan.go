@@ -105,6 +105,7 @@ func Compare(next fleet.Spec, w fleet.State, made map[string]fleet.GroupSpec, ag
 	p.agentPorts(w)
 	p.newWithTLS(w)
 	p.refuseOversized(now, next)
+	p.secureSites(w, next)
 	return p
 }
 

@@ -26,13 +26,13 @@ func (p *Plan) site(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
 	default:
 		p.Restated = true
-		p.policies = append(p.policies, Line{Group: next.Name, Nodes: nodesOf(next), Key: "site", From: siteText(old.Site), To: siteText(want),
+		p.policies = append(p.policies, Line{Group: next.Name, Nodes: nodesOf(next), Key: "site", From: siteText(old.Name, old.Site), To: siteText(old.Name, want),
 			Effect: Live, Reason: "the agents apply it immediately; the active site does not change"})
 	}
 	return next
 }
 
-func siteText(s *fleet.SiteSpec) string {
+func siteText(group string, s *fleet.SiteSpec) string {
 	if s == nil {
 		return ""
 	}
@@ -40,7 +40,7 @@ func siteText(s *fleet.SiteSpec) string {
 	if s.Standby {
 		text += " (made as the standby)"
 	}
-	return text
+	return text + trustText(group, s.Trust)
 }
 
 func olderAgent(w fleet.State, g fleet.GroupSpec) string {

@@ -26,9 +26,9 @@ func (p *Plan) users(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	case why != "" && (due && next.NeedsUsers() || elsewhere && has.Any()):
 		p.refuse(next.Name, why)
 		return next.WithUsersOf(old)
-	case next.Site != nil && has.Own != fleet.NoOwnUsers:
-		p.refuse(next.Name, "it uses redfleet's own users, which a second site would not have; first apply it with own_users = false "+
-			"and without [group.site]")
+	case has.Own != fleet.NoOwnUsers && len(next.Users) > 0 && next.OwnUsers == nil && next.WantsOwnUsers() == fleet.NoOwnUsers:
+		p.refuse(next.Name, "it uses redfleet's own users, which are off by default with a plaintext [group.site]; "+
+			"set own_users = true to keep them, or false to remove them")
 		return next.WithUsersOf(old)
 	}
 	if due {

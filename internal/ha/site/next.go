@@ -185,6 +185,11 @@ func Report(c Case) fleet.SiteReport {
 	m, self := c.Memory, c.Self
 	r := fleet.SiteReport{Site: m.Site, Detached: m.Detached, Reached: len(c.Others.Answering())}
 	r.Rival = m.State.Owns() && c.Others.has(func(s Server) bool { return s.Mark.State.Owns() && s.Mark.Epoch == m.Epoch })
+	for i, s := range c.Others.Answering() {
+		if i == 0 || s.IssuerTrusted < r.IssuerTrusted {
+			r.IssuerTrusted = s.IssuerTrusted
+		}
+	}
 	r.Link = m.State.Follows() && c.Fed(self)
 	for _, s := range c.Others.Filter(func(s Server) bool { return r.Link && s.ReplID == self.ReplID }) {
 		r.Behind = max(r.Behind, s.Offset-self.Offset)

@@ -95,6 +95,8 @@ type Server struct {
 	Hidden bool
 	// Counts is set if min-replicas-to-write applies, toward which a standby server would count.
 	Counts bool
+	// IssuerTrusted is as in fleet.SiteReport, for this server alone.
+	IssuerTrusted int
 	fleet.SiteData
 }
 

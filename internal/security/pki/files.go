@@ -63,7 +63,7 @@ func (t *Trust) Filed(h Holder, now time.Time) *x509.Certificate {
 	own, _ := safefile.Read(filepath.Join(h.Dir, OwnFile))
 	trusted, _ := safefile.Read(filepath.Join(h.Dir, TrustFile))
 	found, err := Parse(string(own))
-	if err != nil || string(trusted) != PEM(t.anchors()...) || Version(found[0]) != t.record.Changed || t.Due(h, found[0], now) {
+	if err != nil || string(trusted) != PEM(t.anchors(h.Kind)...) || Version(found[0]) != t.record.Changed || t.Due(h, found[0], now) {
 		return nil
 	}
 	return found[0]
@@ -76,7 +76,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	life := o.record.Life.Std()
 	if h.Kind == fleet.KindSentinel {
 		life = fleet.MaxCertificateLife.Std() // renewal requires a restart
-		if err := writeByName(h.Dir, o.anchors()); err != nil {
+		if err := writeByName(h.Dir, o.anchors(h.Kind)); err != nil {
 			return err
 		}
 	}
@@ -92,7 +92,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	for _, der := range made.Certificate {
 		own = append(own, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	if err := safefile.Write(filepath.Join(h.Dir, TrustFile), []byte(PEM(o.anchors()...)), 0o600); err != nil {
+	if err := safefile.Write(filepath.Join(h.Dir, TrustFile), []byte(PEM(o.anchors(h.Kind)...)), 0o600); err != nil {
 		return err
 	}
 	return safefile.Write(filepath.Join(h.Dir, OwnFile), own, 0o600)

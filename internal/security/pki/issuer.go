@@ -172,7 +172,7 @@ func renewalDue(c *x509.Certificate, now time.Time) bool {
 // which shows what the holder trusts.
 func (o *issuerVersion) issueLeaf(name string, hosts []string, life time.Duration, now time.Time) (*tls.Certificate, error) {
 	template := &x509.Certificate{Subject: subject(o.record.Authority.Fleet, o.group, name)}
-	template.Subject.SerialNumber = strconv.Itoa(o.record.Changed)
+	template.Subject.SerialNumber, template.Subject.Locality = strconv.Itoa(o.record.Changed), o.trustedSites()
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	return issueCertificate(template, slices.Concat(hosts, o.record.Names), life, now, o.issuers[0], o.key, o.chain)
 }

@@ -5,6 +5,8 @@
 // certificate and not the fleet CA, so OpenSSL rejects peers of other groups in the handshake. The
 // fleet CA cross-signs the issuer for applications that trust only the CA.
 //
+// The servers of a group with a second site also trust that site's group issuer; see site.go.
+//
 // Redis reads no revocation list. Client certificates are therefore self-signed, trusted
 // individually, and revoked by removal from the trust list.
 package pki

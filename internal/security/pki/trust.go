@@ -19,6 +19,8 @@ type Trust struct {
 	issuers, chain []*x509.Certificate
 	ca             string
 	clients        []*x509.Certificate
+	// site lists the issuers of the group at the other site.
+	site []*x509.Certificate
 }
 
 // Read parses the certificates in a group's secret.
@@ -43,6 +45,9 @@ func Read(sec fleet.Secret) (*Trust, error) {
 			t.clients = append(t.clients, parse(c.PEM)...)
 		}
 	}
+	if sec.TLS.SiteTrust != "" {
+		t.site = parse(unindent(sec.TLS.SiteTrust))
+	}
 	above := parse(sec.TLS.Authority.Chain)
 	if damaged != nil {
 		return nil, fmt.Errorf("the certificates in the secret of group %s: %w", sec.Group, damaged)
@@ -57,8 +62,14 @@ func selfSigned(c *x509.Certificate) bool { return slices.Equal(c.RawSubject, c.
 // Issuers returns the group's CAs. A client that trusts only these rejects other groups' servers.
 func (t *Trust) Issuers() []*x509.Certificate { return t.issuers }
 
-// anchors returns all certificates that the group's instances trust.
-func (t *Trust) anchors() []*x509.Certificate { return slices.Concat(t.issuers, t.clients) }
+// anchors returns all certificates that an instance trusts. Sentinels never talk to the other site,
+// and so need no restart when its issuer changes.
+func (t *Trust) anchors(kind fleet.Kind) []*x509.Certificate {
+	if kind == fleet.KindSentinel {
+		return slices.Concat(t.issuers, t.clients)
+	}
+	return slices.Concat(t.issuers, t.clients, t.site)
+}
 
 // Summary returns the certificate status for the group record.
 func (t *Trust) Summary() *fleet.Certified {
@@ -87,6 +98,8 @@ const (
 	OtherFleet  Reason = "other-fleet"
 	Unknown     Reason = "unknown"
 	WrongUse    Reason = "wrong-use"
+	// OneSided is a server of the other site that is trusted here, but would reject this site.
+	OneSided Reason = "one-sided"
 )
 
 // Refusal explains why a group rejects a certificate.

@@ -135,7 +135,7 @@ func newTLSCA(app *cmdutil.App) *cobra.Command {
 		Short: "Print the CA certificate that clients use to verify the fleet's servers",
 		Long: `Prints the fleet CA certificate in PEM format, for use as the CA file in applications, Prometheus and browsers.
 With GROUP, prints that group's issuer instead. A client that trusts only the issuer rejects the nodes of other groups,
-and needs an updated file during redfleet tls new-issuer.`,
+and needs an updated file during redfleet tls new-issuer. A second site needs this output as trust in [group.site].`,
 		Example: `  redfleet tls ca >ca.pem
   redfleet tls ca sessions >sessions-ca.pem`,
 		ValidArgsFunction: cmdutil.CompleteGroups,
@@ -189,6 +189,9 @@ func newTLSNewIssuer(app *cmdutil.App) *cobra.Command {
 		Long: `Locks out a former node that may have kept the group's issuer. The rotation has three steps, separated by the grace
 period: all instances trust both issuers, they switch to certificates from the new issuer, and the old one is removed.
 Servers are not restarted. Sentinels restart twice, one at a time. Client certificates remain valid.
+
+With a second site, the rotation waits after the first step until that site trusts both issuers: set its trust to the
+output of redfleet tls ca GROUP. Do so again afterwards, to drop the old issuer. If that site is lost, remove trust here.
 
 If a rotation is already in progress, it continues with the new --grace and --without.`,
 		Example: `  redfleet tls new-issuer sessions --wait

@@ -1,0 +1,31 @@
+package fleet
+
+// SecuresSite reports whether the spec combines a second site with TLS or internal users. Every
+// agent of the group then needs Report.KnowsSecureSite: an older one would send the password in
+// plaintext, or be unable to fence.
+func (g GroupSpec) SecuresSite() bool {
+	return g.Site != nil && (g.UsesTLS() || g.WantsOwnUsers() != NoOwnUsers)
+}
+
+// NoSecureSite returns the message for an agent without Report.KnowsSecureSite.
+func NoSecureSite(node string) string {
+	return "the agent on " + node + " is too old to combine a second site with TLS or own_users: upgrade it first"
+}
+
+// UpdateTrust returns the instruction that makes the other site trust this site's current issuers.
+func UpdateTrust(group string) string {
+	return "set trust in the other site's [group.site] to the output of redfleet tls ca " + group + " at this site"
+}
+
+func (v *validator) siteTLS(path string, g GroupSpec) {
+	switch {
+	case g.Site == nil:
+	case g.TLS == TLSBoth:
+		v.errorf(path+".tls", `tls = "both" replicates in plaintext; with [group.site], use "on" or "off" at both sites`)
+	case g.TLS != TLSOn && g.Site.Trust != "":
+		v.errorf(path+".site.trust", `trust requires tls = "on"; set that at both sites, or remove trust`)
+	case g.TLS == TLSOn && g.Site.Trust == "":
+		v.warnf(path+".site", "the sites cannot connect until trust is set to the output of "+
+			"redfleet tls ca %s at the other site", g.Name)
+	}
+}
