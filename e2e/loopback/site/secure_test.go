@@ -45,10 +45,10 @@ func inBothModes(t *testing.T, test func(t *testing.T, security string)) {
 func (s *location) secure() bool { return strings.Contains(s.keys, withTLS) }
 
 // trustOther applies the spec with the other site's current issuers, and does not wait.
-func (s *location) trustOther() {
+func (s *location) trustOther(flags ...string) {
 	s.t.Helper()
 	s.trust = s.other.Run("tls", "ca", "main")
-	s.Run("apply", s.spec(), "--yes")
+	s.Run(append([]string{"apply", s.spec(), "--yes"}, flags...)...)
 }
 
 // readIssuer waits for the group's issuer, with which the test connects from then on.

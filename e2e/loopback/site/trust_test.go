@@ -24,6 +24,8 @@ func TestSitesMoveToTLSLong(t *testing.T) {
 	home, away := p.home, p.away
 	away.write(keys, home, true)
 	away.apply() // only home has internal users
+	p.fullSyncs(home)
+	p.fullSyncs(away)
 	p.plannedSwitch("mixed-users-there", home, away)
 	p.plannedSwitch("mixed-users-back", away, home)
 	p.checkCapture()
@@ -52,13 +54,15 @@ func TestSitesMoveToTLSLong(t *testing.T) {
 	away.write(keys+withTLS, home, true)
 	away.trust = home.Run("tls", "ca")
 	away.Fails("is not a group's issuer", "apply", away.spec(), "--yes")
-	away.trustOther()
+	away.trustOther("--initial-master", "n1") // the last group's files have no replication ID
 	away.readIssuer()
 	away.awaitStatus("the other site does not trust this one")
 	home.awaitStatus("is not trusted by this site")
 	away.Fails("the other site does not trust this one", "site", "promote", "main", "--yes")
 	home.trustOther()
 	away.waitSiteState(fleet.SiteStandby)
+	p.fullSyncs(home)
+	p.fullSyncs(away)
 	p.plannedSwitch("moved-to-tls", home, away)
 	p.checkCapture()
 }
