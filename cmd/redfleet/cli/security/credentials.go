@@ -191,7 +191,8 @@ period: all instances trust both issuers, they switch to certificates from the n
 Servers are not restarted. Sentinels restart twice, one at a time. Client certificates remain valid.
 
 With a second site, the rotation waits after the first step until that site trusts both issuers: set its trust to the
-output of redfleet tls ca GROUP. Do so again afterwards, to drop the old issuer. If that site is lost, remove trust here.
+output of redfleet tls ca GROUP. Repeat that afterwards, to drop the old issuer. If that site is lost, remove trust
+from this site's spec.
 
 If a rotation is already in progress, it continues with the new --grace and --without.`,
 		Example: `  redfleet tls new-issuer sessions --wait
