@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/coordinator/operation/replace/spare"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
@@ -29,8 +30,12 @@ func (c *Client) Status(ctx context.Context, r StatusRequest, ui UI) (_ *fleetst
 		return nil, err
 	}
 	status := func(w State) *fleetstatus.Status {
-		w = w.only(r.Group).withProxies()
-		return new(fleetstatus.NewStatus(w.Name, w.Groups).WithFleet(w.World))
+		shown := w.only(r.Group).withProxies()
+		status := fleetstatus.NewStatus(w.Name, shown.Groups).WithFleet(shown.World)
+		if !s.groupScoped() { // a group's token cannot see the spares
+			status.Replacements = spare.Status(w.World, r.Group)
+		}
+		return &status
 	}
 	if r.Watch {
 		return nil, showUpdates(ctx, s, w, status)

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/clerk"
 	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/replace/spare"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -220,6 +221,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	t.clerk.Hand(clerk.Records{World: w, Entries: entries})
 	t.updateBackupSchedule(ctx, entries, w)
 	t.hasOpenOperations = len(operation.Open(w)) > 0
+	t.timers.updateCountdowns(spare.Find(w))
 	if p.Halt == "" {
 		if outdated, err := t.mergeOffers(ctx, entries, w); outdated || err != nil {
 			return false, err
@@ -230,6 +232,9 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	}
 	if p.Halt == "" && p.Empty() { // an operation advances only after its last change is planned and written
 		if wrote, err := t.advanceOperations(ctx, entries, w); wrote || err != nil {
+			return false, err
+		}
+		if wrote, err := t.replaceDeadNodes(ctx, entries, w); wrote || err != nil {
 			return false, err
 		}
 	}

@@ -10,13 +10,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// timers measures how long a term has known of operations, tokens and faults.
+// timers measures how long a term has known of operations, tokens, faults and dead nodes.
 type timers struct {
 	now func() time.Time
 	// tokens holds when each operation and token was first seen.
 	tokens map[string]time.Time
 	// faults holds each cluster's current fault.
 	faults map[string]fault
+	// countdowns holds the dead nodes, sorted by name.
+	countdowns []countdown
 }
 
 // fault is a reported cluster problem and when it was first seen.

@@ -154,6 +154,7 @@ func differences(goals, given fleet.Spec) []string {
 			continue
 		}
 		other.Password, other.Prefer, other.Backup, other.Certificates = g.Password, g.Prefer, g.Backup, g.Certificates
+		other.ReplaceAfter = g.ReplaceAfter
 		if !g.UsesTLS() && !other.UsesTLS() {
 			other.TLS = g.TLS
 		}

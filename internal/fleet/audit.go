@@ -14,8 +14,8 @@ type Audit struct {
 	// empty without ACLs.
 	Who      string `json:"who"`
 	Accessor string `json:"accessor"`
-	// From is the caller's IP address or host name. Via is `page` (the web UI), `api` or `command line`, as reported by
-	// the caller.
+	// From is the caller's IP address or host name. Via is `page` (the web UI), `api`, `command line` or
+	// `coordinator`, as reported by the caller.
 	From string `json:"from"`
 	Via  string `json:"via"`
 	// Witness is the coordinator that served the call. If it is empty, the entry is self-reported.

@@ -38,6 +38,8 @@ const (
 const (
 	// CodeAutoRepair is a cluster repair that the coordinator started.
 	CodeAutoRepair Code = "auto-repair"
+	// CodeAutoReplace is the replacement of a dead node with a spare.
+	CodeAutoReplace Code = "auto-replace"
 	// CodeSpreadMasters is a switchover that spreads a cluster's masters over its nodes.
 	CodeSpreadMasters Code = "spread-masters"
 	// CodeUnitStopping is a switchover away from a master that systemd is stopping.

@@ -61,6 +61,8 @@ type Group struct {
 	TLS TLSMode `json:"tls,omitzero"`
 	// Backups is the leader's last view of the backup store.
 	Backups *Backups `json:"backups,omitempty"`
+	// Countdown is set while a node of the group awaits automatic replacement.
+	Countdown Countdown `json:"countdown,omitzero"`
 	// Site is the result of the last promotion or demotion. State.Site returns the effective state.
 	Site Site `json:"site,omitzero"`
 }

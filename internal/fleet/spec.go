@@ -67,6 +67,9 @@ type GroupSpec struct {
 	// OnDrift is the policy for manually changed settings, one of `"leave"` or `"revert"`. Default:
 	// `"leave"`.
 	OnDrift string `toml:"on_drift,omitempty" json:"on_drift,omitempty"`
+	// ReplaceAfter is how long a node must be dead before a [spare replaces
+	// it](docs/guides/maintenance.md#replace-dead-nodes-automatically), at least 10s. Default: off.
+	ReplaceAfter Duration `toml:"replace_after,omitzero" json:"replace_after,omitempty"`
 	// Durability is the guarantee for acknowledged writes, one of `"fast"`, `"bounded"` or
 	// `"acknowledged"`. The last two need a replica. See
 	// [Guarantees](docs/operations/guarantees.md). Default: `"fast"`.

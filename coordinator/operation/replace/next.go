@@ -72,7 +72,7 @@ func begin(w fleet.State, r fleet.Operation) (operation.Step, bool) {
 		if changed {
 			s.Groups = append(s.Groups, next)
 		}
-		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, describe(r)+" started", "requested by an operator: operation "+r.ID))
+		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, describe(r)+" started", r.Cause()))
 	}
 	for _, other := range operation.Open(w) {
 		shared := slices.ContainsFunc(other.Groups, func(group string) bool { return slices.Contains(groups, group) })

@@ -57,7 +57,7 @@ func (c run) writeLayout() (operation.Step, bool) {
 	c.r.Cluster.Moves, c.rec.Cluster = p.Moves, p.layout
 	s := c.begin(fleet.OperationJoining, fleet.OperationScale, fleet.OperationReshard)
 	s.Groups = []fleet.Group{c.rec}
-	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "scaling cluster "+c.rec.Name+" to "+c.size(), "requested by an operator: operation "+c.r.ID)}
+	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "scaling cluster "+c.rec.Name+" to "+c.size(), c.r.Cause())}
 	return s, true
 }
 

@@ -21,6 +21,7 @@ func sound() fstest.MapFS {
 		"coordinator/plan/plan.go":                 file("plan", own("coordinator/assess")),
 		"coordinator/operation/kinds/kinds.go":     file("kinds", own("coordinator/plan")),
 		"coordinator/assess/assess.go":             file("assess", own("coordinator/elect")),
+		"coordinator/operation/replace/spare/a.go": file("spare"),
 		"coordinator/elect/elect.go":               file("elect", own("internal/fleet"), `"slices"`),
 		"coordinator/rebuild/rebuild.go":           file("rebuild", own("coordinator/plan")),
 		"coordinator/slotmove/slotmove.go":         file("slotmove"),

@@ -72,6 +72,8 @@ func (m *nodePool) missingLabel(node string, labels map[string]string) string {
 func (m *nodePool) whyIneligible(node string, g fleet.GroupSpec, sentinel bool) string {
 	usable := func(e fleet.EngineReport) bool { return e.Name == g.Engine && e.Problem == "" }
 	switch lacks := m.missingLabel(node, g.Place.Labels); {
+	case m.world.IsSpare(node):
+		return "is a spare"
 	case lacks != "":
 		return lacks
 	case !m.isLive(node):

@@ -70,10 +70,10 @@ func (g *group) explain(node, does, reason string) {
 }
 
 // keep retains the current nodes that still fit the placement. Offline nodes are retained:
-// replacing them is the operator's decision.
+// replacing them is the operator's decision. So is a former spare, whatever its labels.
 func (g *group) keep(master func(string) string) {
 	for _, node := range g.was.Nodes {
-		if _, known := g.world.Reports[node]; known && g.missingLabel(node, g.spec.Place.Labels) != "" {
+		if _, known := g.world.Reports[node]; known && !g.world.HasSpareLabel(node) && g.missingLabel(node, g.spec.Place.Labels) != "" {
 			g.explain(node, fleet.PlacementRemove, "it "+g.missingLabel(node, g.spec.Place.Labels))
 			continue
 		}

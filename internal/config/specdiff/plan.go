@@ -69,6 +69,9 @@ func Compare(next fleet.Spec, w fleet.State, made map[string]fleet.GroupSpec, ag
 		old, known := now.Group(g.Name)
 		_, recorded := w.Groups[g.Name]
 		is, runs := made[g.Name]
+		if known {
+			g = p.onReplaceAfter(w, old, g)
+		}
 		switch {
 		case removed(w, g.Name):
 			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status no longer lists it")
@@ -110,8 +113,9 @@ func Compare(next fleet.Spec, w fleet.State, made map[string]fleet.GroupSpec, ag
 }
 
 // deployedAs reports whether a deployed group matches g, ignoring what goals lack: the preferred
-// node, password source, backups, certificates and users.
+// node, password source, backups, certificates, users and replace_after.
 func deployedAs(is, g fleet.GroupSpec) bool {
+	is.ReplaceAfter = g.ReplaceAfter
 	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -34,10 +35,22 @@ type Status struct {
 	Requests []Request `json:"requests"`
 	// Interrupted lists the restores and imports that left a group with partial data.
 	Interrupted []Request `json:"interrupted,omitempty"`
+	// Replacements lists the offline nodes of groups with `replace_after`. Omitted for a group's token.
+	Replacements []Replacement `json:"replacements,omitempty"`
 	// Leader is the leading coordinator, or empty if there is none. Omitted if the token cannot read the lease.
 	Leader *string `json:"leader,omitempty"`
 	// Halted is why the coordinators have stopped writing.
 	Halted string `json:"halted,omitempty"`
+}
+
+// Replacement is the pending automatic replacement of a node.
+type Replacement struct {
+	// Node is the offline node. With is the spare that would take over, or empty.
+	Node string `json:"node"`
+	With string `json:"with"`
+	// Due is when `replace_after` elapses, if the countdown is running. Blocked is why no spare can take over, or empty.
+	Due     time.Time `json:"due,omitzero"`
+	Blocked string    `json:"blocked"`
 }
 
 // Request is the progress of an operation.

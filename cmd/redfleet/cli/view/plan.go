@@ -82,7 +82,7 @@ func describeReshape(p specdiff.Plan, group string) (changes []string) {
 	for _, l := range slices.Concat(p.BackupLines(group), p.CertificateLines(group), p.UserLines(group), p.ScaleLines(group)) {
 		changes = append(changes, l.Change())
 	}
-	for _, l := range p.TLS {
+	for _, l := range slices.Concat(p.ReplaceAfterLines(group), p.TLS) {
 		if l.Group == group {
 			changes = append(changes, l.Change())
 		}

@@ -38,6 +38,9 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 			return err
 		}
 	}
+	if err := replacements(w, st.Replacements, s); err != nil {
+		return err
+	}
 	return requests(w, st.Requests, s)
 }
 

@@ -1,0 +1,32 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+)
+
+// maxReplacements limits the lines after a large outage.
+const maxReplacements = 5
+
+// replacements writes when each offline node is replaced, or why it is not.
+func replacements(w io.Writer, list []fleetstatus.Replacement, s Style) error {
+	for _, r := range list[:min(len(list), maxReplacements)] {
+		text := "spare " + r.With + " will replace it once replace_after has elapsed"
+		switch {
+		case r.Blocked != "":
+			text = "automatic replacement is " + s.warn("blocked") + ": " + r.Blocked
+		case !r.Due.IsZero():
+			text = "spare " + r.With + " will replace it at " + r.Due.UTC().Format(time.DateTime+" MST")
+		}
+		if _, err := fmt.Fprintf(w, "\nnode %s is offline; %s\n", r.Node, text); err != nil {
+			return err
+		}
+	}
+	if more := len(list) - maxReplacements; more > 0 {
+		return writeLines(w, "", fmt.Sprintf("and %d more; -o json lists all offline nodes", more))
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+// Package spare decides when a spare replaces a dead node. The result is what `redfleet node remove --replace-with`
+// submits: a spec and its operations. It performs no I/O; package coordinator keeps the time and writes the result.
+//
+// It is not a supported Go API.
+package spare
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// nodesPerFailure is how many nodes a fleet needs for each offline node that counts as an independent failure.
+const nodesPerFailure = 50
+
+// Lost is an offline node of a group that has replace_after.
+type Lost struct {
+	Node string
+	// Groups are all groups of the node, and After is their longest replace_after.
+	Groups []fleet.GroupSpec
+	After  time.Duration
+	// Hold is why the node does not count as dead. The countdown starts from the beginning once it is empty.
+	Hold string
+}
+
+// Find returns the lost nodes, sorted by name.
+func Find(w fleet.State) (lost []Lost) {
+	if w.Spec == nil || !slices.ContainsFunc(w.Spec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.ReplaceAfter > 0 }) {
+		return nil
+	}
+	groupsOn := map[string][]fleet.GroupSpec{}
+	for _, g := range w.Spec.Spec.WithDefaults().Groups {
+		for _, node := range g.AllNodes() {
+			groupsOn[node] = append(groupsOn[node], g)
+		}
+	}
+	failed := 0
+	for _, node := range slices.Sorted(maps.Keys(groupsOn)) {
+		if _, joined := w.Reports[node]; !joined || isOnline(w, node) {
+			continue
+		}
+		if !w.Drained(node) {
+			failed++
+		}
+		l := Lost{Node: node, Groups: groupsOn[node]}
+		for _, g := range l.Groups {
+			l.After = max(l.After, g.ReplaceAfter.Std())
+		}
+		if l.After > 0 {
+			lost = append(lost, l)
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	parts := w.Parts()
+	for i, l := range lost {
+		switch {
+		case w.Drained(l.Node):
+			lost[i].Hold = "it is drained"
+		case failed > max(1, len(groupsOn)/nodesPerFailure):
+			lost[i].Hold = fmt.Sprintf("%d nodes are offline together, which may be a network failure", failed)
+		default:
+			lost[i].Hold = l.whyNotDead(parts)
+		}
+	}
+	return lost
+}
+
+// GroupNames returns the names of the node's groups.
+func (l Lost) GroupNames() (names []string) {
+	for _, g := range l.Groups {
+		names = append(names, g.Name)
+	}
+	return names
+}
+
+func isOnline(w fleet.State, node string) bool {
+	return w.Reports[node].Alive && w.WhyUnresponsive(node) == ""
+}
+
+// whyNotDead returns a reason unless each group allows a replacement, and its other nodes confirm the failure.
+func (l Lost) whyNotDead(parts fleet.Parts) string {
+	for _, g := range l.Groups {
+		w := parts.Of(g.Name)
+		others := slices.DeleteFunc(g.AllNodes(), func(node string) bool { return node == l.Node || isOnline(w, node) })
+		switch {
+		case g.ReplaceAfter == 0:
+			return "it also belongs to group " + g.Name + ", which has no replace_after"
+		case w.Groups[g.Name].Phase != fleet.PhaseServing:
+			return "group " + g.Name + " is still forming"
+		case len(others) > 0:
+			return others[0] + " in group " + g.Name + " is offline too"
+		case stillRuns(assess.Cluster(w, g.Name), l.Node):
+			return "its instances in group " + g.Name + " still respond; check its agent"
+		}
+	}
+	return ""
+}
+
+// stillRuns reports whether peers reach an instance on node. The assessment covers only instances that ran at the
+// agent's last report. A server that systemd has started since then shows among the master's replicas.
+func stillRuns(g health.Group, node string) bool {
+	for _, i := range slices.Concat(g.Servers, g.Sentinels) {
+		assessed := i.Report != nil && i.Report.State == fleet.Running
+		feeds := func(peer *health.Instance) bool { return slices.Contains(peer.Report.Redis.Replicas, i.Addr) }
+		if i.Node == node && (i.Up || !assessed && slices.ContainsFunc(health.Live(g.Servers), feeds)) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,142 @@
+package spare
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/scaling"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+)
+
+// requester is the Operation.By of an automatic replacement.
+const requester = "replace_after"
+
+// Replacement holds what to write in one transaction.
+type Replacement struct {
+	With string
+	Spec fleet.SpecRecord
+	// Operations have no IDs yet.
+	Operations []fleet.Operation
+}
+
+// Plan returns the replacement of l with the best spare, or why it is blocked. It does not check the time.
+func (l Lost) Plan(w fleet.State) (_ Replacement, blocked string) {
+	if len(w.Problems) > 0 {
+		return Replacement{}, "some records cannot be read; see redfleet verify"
+	}
+	if why := cmp.Or(l.Hold, l.whyBusy(w), l.whyLastCopy(w)); why != "" {
+		return Replacement{}, why
+	}
+	for _, spare := range l.candidates(w) {
+		why := l.whyUnfit(w, spare)
+		if why == "" {
+			var r Replacement
+			if r, why = l.replaceWith(w, spare); why == "" {
+				return r, ""
+			}
+		}
+		blocked = cmp.Or(blocked, "spare "+spare+" cannot take over: "+why)
+	}
+	return Replacement{}, cmp.Or(blocked, fmt.Sprintf("there is no spare; join a node, and set %s = \"true\" under [labels] in its agent.toml", fleet.SpareLabel))
+}
+
+// whyBusy names an unfinished replacement anywhere in the fleet, or an operation on the node or its groups. A running
+// rotation does not count, because it waits for the dead node.
+func (l Lost) whyBusy(w fleet.State) string {
+	for _, r := range operation.Open(w) {
+		stopped := r.Halted || r.Paused != ""
+		affected := r.Node == l.Node || slices.ContainsFunc(l.Groups, func(g fleet.GroupSpec) bool {
+			return r.Into == g.Name || slices.Contains(r.Groups, g.Name)
+		})
+		if r.Kind == fleet.OperationReplace || r.Code == fleet.CodeAutoReplace || affected && (stopped || !r.Rotates()) {
+			return fmt.Sprintf("operation %s (%s) has not finished; see redfleet operations", r.ID, r.Kind)
+		}
+	}
+	return ""
+}
+
+// whyLastCopy returns a reason unless each group or shard has a running master with the data (promise data-wins).
+func (l Lost) whyLastCopy(w fleet.State) string {
+	parts := w.Parts()
+	for _, spec := range l.Groups {
+		g := assess.Cluster(parts.Of(spec.Name), spec.Name)
+		safe := l.hasCopy(g.Master, g.Servers)
+		if spec.Topology == fleet.Cluster {
+			unserved := fleet.AllSlots()
+			for _, s := range g.Shards {
+				if l.hasCopy(s.Master, s.Servers) {
+					unserved = unserved.Without(cluster.ReportOf(s.Master).Slots)
+				}
+			}
+			safe = len(unserved) == 0
+		}
+		if !safe {
+			return "it may have the last copy of data in group " + spec.Name + ", where no running master has that data"
+		}
+	}
+	return ""
+}
+
+// hasCopy reports whether master runs on another node, and has data if the lost server among servers had any.
+func (l Lost) hasCopy(master *health.Instance, servers []*health.Instance) bool {
+	hasData := func(i *health.Instance) bool {
+		return i.Report != nil && i.Report.Dataset != nil && i.Report.Dataset.Present
+	}
+	hadData := slices.ContainsFunc(servers, func(i *health.Instance) bool { return i.Node == l.Node && hasData(i) })
+	return master != nil && master.Up && master.Node != l.Node && (hasData(master) || !hadData)
+}
+
+// replaceWith plans the membership change of the node's groups, and the scaling of each of its clusters.
+func (l Lost) replaceWith(w fleet.State, spare string) (_ Replacement, refused string) {
+	p := replace.Replace(w, l.Node, spare)
+	r := Replacement{With: spare, Spec: replace.NewSpec(*w.Spec, p)}
+	if len(p.Groups) > 0 {
+		if objections := p.Objections(); len(objections) > 0 {
+			return r, strings.Join(objections, "; ")
+		}
+		r.Operations = append(r.Operations, replace.Made("", requester, w.Now, p))
+	}
+	for _, want := range l.Groups {
+		if want.Topology != fleet.Cluster {
+			continue
+		}
+		want.Nodes = slices.Clone(want.Nodes)
+		want.Nodes[slices.Index(want.Nodes, l.Node)] = spare
+		if refusals := scaling.Scale(w, want).Refused; len(refusals) > 0 {
+			return r, "cluster " + want.Name + ": " + refusals[0]
+		}
+		groups := r.Spec.Spec.Groups
+		groups[slices.IndexFunc(groups, func(g fleet.GroupSpec) bool { return g.Name == want.Name })].Nodes = want.Nodes
+		r.Operations = append(r.Operations, operation.New("", requester, w.Now, fleet.OperationScale, []string{want.Name}))
+	}
+	for i := range r.Operations {
+		r.Operations[i].Code = fleet.CodeAutoReplace
+	}
+	return r, operation.NewlyWrong(w.Spec.Spec, r.Spec.Spec)
+}
+
+// Status describes the lost nodes of a group, or of all groups if group is empty.
+func Status(w fleet.State, group string) (out []fleetstatus.Replacement) {
+	for _, l := range Find(w) {
+		if group != "" && !slices.Contains(l.GroupNames(), group) {
+			continue
+		}
+		r, blocked := l.Plan(w)
+		s := fleetstatus.Replacement{Node: l.Node, With: r.With, Blocked: blocked}
+		if c := w.Groups[l.Groups[0].Name].Countdown; w.Leader != nil && *w.Leader == "" {
+			s.With, s.Blocked = "", cmp.Or(blocked, "no coordinator is leader")
+		} else if c.Node == l.Node && l.Hold == "" {
+			s.Due = c.Ends
+		}
+		out = append(out, s)
+	}
+	return out
+}

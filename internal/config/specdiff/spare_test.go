@@ -1,0 +1,35 @@
+package specdiff
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestReplaceAfter(t *testing.T) {
+	const hour = fleet.Duration(time.Hour)
+	for name, tc := range map[string]struct {
+		nodes string
+		after fleet.Duration
+		want  string
+	}{
+		"unchanged":         {"n1 n2 n3", hour, "[] [] 0"},
+		"turned off":        {"n1 n2 n3", 0, `[] [main replace_after: "1h0m0s" → not set (live)] 0`},
+		"an outdated file":  {"n1 n2 n7", hour, "it lists n7 instead of the former spare n3"},
+		"another node":      {"n1 n7 n3", hour, "[] [] 1"},
+		"the old node back": {"n1 n2 n3 n7", hour, "[] [] 1"},
+	} {
+		w := assesstest.Healthy(fleet.Sentinel, 3)
+		w.Spec.Spec.Groups[0].ReplaceAfter = hour
+		assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Labels = map[string]string{fleet.SpareLabel: "true"} })
+		next := fleet.Spec{Fleet: w.Spec.Spec.Fleet, Groups: []fleet.GroupSpec{{Name: assesstest.Group, Nodes: strings.Fields(tc.nodes), ReplaceAfter: tc.after}}}
+		p := Compare(next.WithDefaults(), w, nil)
+		if got := fmt.Sprint(p.Refused, p.ReplaceAfterLines(assesstest.Group), len(p.Reshape)); !strings.Contains(got, tc.want) {
+			t.Errorf("%s: got %s, want %s", name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package fleet
+
+import (
+	"slices"
+	"time"
+)
+
+// SpareLabel marks a node as a spare if its value in agent.toml is "true".
+const SpareLabel = "spare"
+
+// minReplaceAfter is low enough for tests. Values below shortReplaceAfter get a warning.
+const (
+	minReplaceAfter   = Duration(10 * time.Second)
+	shortReplaceAfter = Duration(10 * time.Minute)
+)
+
+// Countdown is when the leader replaces an offline node. It serves only for display: the leader keeps the time itself.
+type Countdown struct {
+	Node string    `json:"node"`
+	Ends time.Time `json:"ends"`
+}
+
+// HasSpareLabel reports whether node is a spare, or was one until it took over from another node.
+func (w State) HasSpareLabel(node string) bool {
+	return w.Reports[node].Report.Labels[SpareLabel] == "true"
+}
+
+// IsSpare reports whether node has the spare label and is not assigned to run any instance.
+func (w State) IsSpare(node string) bool {
+	return w.HasSpareLabel(node) && !slices.ContainsFunc(w.Goals[node].Instances, func(i InstanceGoal) bool { return i.Assigned != Held })
+}
+
+// AllNodes returns the sorted nodes of the group's servers and sentinels.
+func (g GroupSpec) AllNodes() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes))))
+}
+
+// Cause names r and its requester, for the event of its start.
+func (r Operation) Cause() string {
+	if r.Code == CodeAutoReplace {
+		return "replace_after has elapsed: operation " + r.ID
+	}
+	return "requested by an operator: operation " + r.ID
+}
+
+func (v *validator) replaceAfter(path string, after Duration) {
+	switch {
+	case after == 0:
+	case after < minReplaceAfter:
+		v.errorf(path, "%s is too short; use a time that is longer than a reboot, such as \"30m\"", after)
+	case after < shortReplaceAfter:
+		v.warnf(path, "a node that takes %s to reboot would be replaced; use a longer time, such as \"30m\"", after)
+	}
+}
