@@ -37,8 +37,18 @@ func (g group) job(command []string, files ...*corev1.SecretProjection) (batchv1
 	return batchv1.JobSpec{Template: t, BackoffLimit: new(int32(2))}, err
 }
 
-func bucketCredentials(b v1alpha1.Bucket) *corev1.SecretProjection {
-	return secretFiles(b.CredentialsSecret, corev1.KeyToPath{Key: "credentials", Path: "s3"})
+// bucketJob is like job, with access to a bucket. The platform adds the web identity of a role to the pod.
+func (g group) bucketJob(b v1alpha1.Bucket, command []string, files ...*corev1.SecretProjection) (batchv1.JobSpec, error) {
+	if !b.Role {
+		keys := secretFiles(b.CredentialsSecret, corev1.KeyToPath{Key: "credentials", Path: "s3"})
+		return g.job(command, slices.Insert(files, 0, keys)...)
+	}
+	job, err := g.job(command, files...)
+	for i := range job.Template.Spec.Containers {
+		c := &job.Template.Spec.Containers[i]
+		c.Env = append(c.Env, corev1.EnvVar{Name: "REDFLEET_S3_ROLE", Value: "true"})
+	}
+	return job, err
 }
 
 // backupScript takes the group, the store and the number of backups to keep.
@@ -47,7 +57,7 @@ const backupScript = binary + ` backup --to "$2" -- "$1" && ` + binary + ` backu
 
 func (g group) backupCronJob() (*batchv1.CronJob, error) {
 	b := g.Spec.Backup
-	job, err := g.job([]string{"/bin/sh", "-c", backupScript, "backup", g.Name, b.URL, strconv.Itoa(b.Keep)}, bucketCredentials(b.Bucket))
+	job, err := g.bucketJob(b.Bucket, []string{"/bin/sh", "-c", backupScript, "backup", g.Name, b.URL, strconv.Itoa(b.Keep)})
 	return &batchv1.CronJob{ObjectMeta: g.meta(g.Name+"-backup", componentJob), Spec: batchv1.CronJobSpec{
 		Schedule: b.Schedule, ConcurrencyPolicy: batchv1.ForbidConcurrent,
 		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: g.labels(componentBackup)}, Spec: job}}}, err
@@ -55,22 +65,22 @@ func (g group) backupCronJob() (*batchv1.CronJob, error) {
 
 // initJob returns the Job that copies the initial data. Both commands refuse a group that has data. The name depends on
 // the source, so that a corrected one gets a new Job.
-func (g group) initJob() (*batchv1.Job, error) {
-	var command []string
-	var files []*corev1.SecretProjection
+func (g group) initJob() (_ *batchv1.Job, err error) {
+	var job batchv1.JobSpec
 	if r := g.Spec.Init.Restore; r != nil {
 		of := cmp.Or(r.Of, g.Name)
-		command = []string{binary, "restore", g.Name, "--from", r.URL, "--of", of + "/" + of, "--old-key", "/etc/redfleet/old.key"}
-		files = append(files, bucketCredentials(r.Bucket), secretFiles(of+"-key", corev1.KeyToPath{Key: fleetKeyFile, Path: "old.key"}))
+		command := []string{binary, "restore", g.Name, "--from", r.URL, "--of", of + "/" + of, "--old-key", "/etc/redfleet/old.key"}
+		job, err = g.bucketJob(r.Bucket, command, secretFiles(of+"-key", corev1.KeyToPath{Key: fleetKeyFile, Path: "old.key"}))
 	} else {
 		i := g.Spec.Init.Import
-		command = []string{binary, "import", g.Name, "--from", i.From, "--cut-over"}
+		var files []*corev1.SecretProjection
+		command := []string{binary, "import", g.Name, "--from", i.From, "--cut-over"}
 		if s := i.PasswordSecret; s != nil {
 			command = append(command, "--password-file", "/etc/redfleet/source")
 			files = append(files, secretFiles(s.Name, corev1.KeyToPath{Key: s.Key, Path: "source"}))
 		}
+		job, err = g.job(command, files...)
 	}
-	job, err := g.job(command, files...)
 	return &batchv1.Job{ObjectMeta: g.meta(g.Name+"-init-"+hash(g.Spec.Init)[:6], componentJob), Spec: job}, err
 }
 

@@ -86,6 +86,7 @@ func coordinatorNotes() []keyNote {
 		{"journal", "Under systemd each of the fleet's events goes to the journal, with fields such as\nREDFLEET_GROUP. With false it logs its own events alone, as plain lines.", "true"},
 	}, consulNotes("coordinator"), []keyNote{
 		{"backup.s3_credentials_file", "For groups whose spec has their backups go to S3: a file as ~/.aws/credentials.", `"/etc/redfleet/backup.s3"`},
+		{"backup.s3_role", "With true, the host's instance role or web identity is used instead of that file.", "false"},
 		{"backup.ssh_key_file", "For those that go by ssh: a private key without a passphrase, and the keys of the hosts.", `"/etc/redfleet/backup.key"`},
 		{"backup.known_hosts_file", "", `"/etc/redfleet/known_hosts"`},
 		{"backup.spool_dir", "Where a backup lies on its way to the store, and unpacked while it is proven.", `"/var/cache/redfleet-coordinator"`},

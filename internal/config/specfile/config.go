@@ -162,6 +162,8 @@ type CoordinatorConfig struct {
 type BackupConfig struct {
 	// S3CredentialsFile is the file with S3 credentials in the format of `~/.aws/credentials`.
 	S3CredentialsFile string `toml:"s3_credentials_file,omitempty"`
+	// S3Role uses the host's instance role or web identity for S3, instead of `s3_credentials_file`. Default: `false`.
+	S3Role bool `toml:"s3_role,omitempty"`
 	// SSHKeyFile is the private key without a passphrase, for SFTP stores.
 	SSHKeyFile string `toml:"ssh_key_file,omitempty"`
 	// KnownHostsFile is the file with the host keys of SFTP stores.

@@ -100,6 +100,9 @@ func (c CoordinatorConfig) problems() checks {
 	}
 	k.logging(c.LogLevel, c.LogFormat)
 	k.receivers("notify", c.Notify)
+	if c.Backup.S3Role && c.Backup.S3CredentialsFile != "" {
+		k.addf("backup.s3_role", "s3_credentials_file is also set; remove one of them")
+	}
 	// The files need not exist: an unusable store must not keep a coordinator from starting.
 	for _, f := range [][2]string{{"s3_credentials_file", c.Backup.S3CredentialsFile}, {"ssh_key_file", c.Backup.SSHKeyFile},
 		{"known_hosts_file", c.Backup.KnownHostsFile}, {"spool_dir", c.Backup.SpoolDir}} {

@@ -37,7 +37,7 @@ type bucket struct {
 }
 
 func newBucket(a fleet.StoreAddress, access Access) (*bucket, error) {
-	creds, login, err := s3Credentials(access.S3Credentials)
+	creds, login, err := s3Login(access)
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +52,15 @@ func newBucket(a fleet.StoreAddress, access Access) (*bucket, error) {
 	return &bucket{client: *client, transport: transport, name: a.Bucket, prefix: strings.TrimPrefix(a.Path+"/", "/"), login: login}, nil
 }
 
+// s3Login returns the credentials, and names their source.
+func s3Login(access Access) (_ *credentials.Credentials, from string, _ error) {
+	if !access.S3Role {
+		return s3Credentials(access.S3Credentials)
+	}
+	r := newRole(access.roleTransport)
+	return credentials.New(r), r.name, nil
+}
+
 // s3Credentials loads static credentials only. The library's loader would also run commands and
 // query servers.
 func s3Credentials(file string) (_ *credentials.Credentials, from string, _ error) {
@@ -63,8 +72,8 @@ func s3Credentials(file string) (_ *credentials.Credentials, from string, _ erro
 		profile = cmp.Or(os.Getenv("AWS_PROFILE"), profile)
 		file = cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join("/", os.Getenv("HOME"), ".aws", "credentials"))
 		if _, err := os.Stat(file); err != nil { //nolint:gosec // the user's own
-			return nil, "", fmt.Errorf("no S3 credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or create %s; for a "+
-				"coordinator, set s3_credentials_file under [backup] in coordinator.toml", file)
+			return nil, "", fmt.Errorf("no S3 credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or create %s, or set "+
+				"REDFLEET_S3_ROLE=true to use this host's role; for a coordinator, set s3_credentials_file or s3_role under [backup] in coordinator.toml", file)
 		}
 	}
 	text, err := textfile.Read(file)

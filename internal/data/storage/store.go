@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"strings"
 	"syscall"
 	"time"
@@ -69,10 +70,15 @@ type Object struct {
 type Access struct {
 	// S3Credentials is a file in the format of ~/.aws/credentials.
 	S3Credentials string
+	// S3Role uses the host's role or web identity instead. Without it, no metadata service or STS is ever contacted.
+	S3Role bool
 	// SSHKey is a private key file without a passphrase. KnownHosts is a known_hosts file.
 	SSHKey, KnownHosts string
 	// Patience is the inactivity timeout. Zero means one minute.
 	Patience time.Duration
+
+	// roleTransport confines the requests of S3Role to a mock in tests.
+	roleTransport http.RoundTripper
 }
 
 // Open opens the store at an address in the format of fleet.ParseStore. It never creates the

@@ -156,12 +156,16 @@ type User struct {
 }
 
 // Bucket is a backup store.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.credentialsSecret) != (has(self.role) && self.role)",message="set either credentialsSecret or role"
 type Bucket struct {
 	// Location, as s3://bucket/prefix, optionally with ?region=NAME or ?endpoint=URL.
 	// +kubebuilder:validation:Pattern=`^s3://.+`
 	URL string `json:"url"`
 	// Name of a Secret whose key credentials has the format of ~/.aws/credentials.
-	CredentialsSecret string `json:"credentialsSecret"`
+	CredentialsSecret string `json:"credentialsSecret,omitempty"`
+	// Uses the role of the ServiceAccount NAME-redfleet, or else of the node, instead of a Secret.
+	Role bool `json:"role,omitempty"`
 }
 
 // Backup is a backup schedule.

@@ -71,6 +71,10 @@ spec:
                     description: Number of backups to retain.
                     minimum: 1
                     type: integer
+                  role:
+                    description: Uses the role of the ServiceAccount NAME-redfleet,
+                      or else of the node, instead of a Secret.
+                    type: boolean
                   schedule:
                     default: 0 3 * * *
                     description: Schedule in cron format.
@@ -81,9 +85,11 @@ spec:
                     pattern: ^s3://.+
                     type: string
                 required:
-                - credentialsSecret
                 - url
                 type: object
+                x-kubernetes-validations:
+                - message: set either credentialsSecret or role
+                  rule: has(self.credentialsSecret) != (has(self.role) && self.role)
               config:
                 additionalProperties:
                   x-kubernetes-preserve-unknown-fields: true
@@ -161,15 +167,21 @@ spec:
                         description: Name of the RedisGroup that was backed up, if
                           it differs. Its key Secret must exist in this namespace.
                         type: string
+                      role:
+                        description: Uses the role of the ServiceAccount NAME-redfleet,
+                          or else of the node, instead of a Secret.
+                        type: boolean
                       url:
                         description: Location, as s3://bucket/prefix, optionally with
                           ?region=NAME or ?endpoint=URL.
                         pattern: ^s3://.+
                         type: string
                     required:
-                    - credentialsSecret
                     - url
                     type: object
+                    x-kubernetes-validations:
+                    - message: set either credentialsSecret or role
+                      rule: has(self.credentialsSecret) != (has(self.role) && self.role)
                 type: object
                 x-kubernetes-validations:
                 - message: set either restore or import

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,7 +40,12 @@ func openStore(ctx context.Context, where string) (_ storage.Store, err error) {
 			return nil, err
 		}
 	}
-	return storage.Open(ctx, where, storage.Access{})
+	text := cmp.Or(os.Getenv("REDFLEET_S3_ROLE"), "false")
+	role, err := strconv.ParseBool(text)
+	if err != nil {
+		return nil, admin.Usagef("REDFLEET_S3_ROLE is %q; use true or false", text)
+	}
+	return storage.Open(ctx, where, storage.Access{S3Role: role})
 }
 
 // archive locates a group's backups for commands that read them. With --from, it does not need
