@@ -21,6 +21,8 @@ type Node struct {
 	Password string
 	// PidFile and LogFile are optional. Without LogFile, the instance logs to stdout.
 	PidFile, LogFile string
+	// Socket is the path of the Unix socket, if the spec enables it. Empty means redis.sock in Dir.
+	Socket string
 	// Version is the installed engine version. Nil means the oldest supported.
 	Version *semver.Version
 }

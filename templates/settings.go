@@ -1,6 +1,7 @@
 package templates
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -36,6 +37,12 @@ func (d RedisData) settings() ([]setting, error) {
 	var all []setting
 	seen, counts := map[string]string{}, redisconf.WithoutAliases(d.Config)
 	for _, name := range d.Config.Names() {
+		if on, ok := fleet.SocketSwitch(name, d.Config[name]); ok {
+			if on { // a relative path cannot exceed the length limit; clients still need the password
+				all = append(all, setting(one(fleet.SocketDirective, cmp.Or(d.Socket, "redis.sock"))), setting(one("unixsocketperm", "666")))
+			}
+			continue
+		}
 		s, err := parseSetting(name, d.Config[name])
 		if err != nil {
 			return nil, err

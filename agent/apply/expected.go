@@ -54,7 +54,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 	known := map[string]bool{}
 	for _, s := range set {
 		known[redisconf.Canonical(s.Name)] = true
-		if s.Value != "" || s.Live { // otherwise the engine may not support it
+		if (s.Value != "" || s.Live) && s.Name != fleet.SocketDirective { // otherwise it is unsupported, or rendered above
 			out[s.Name] = s.Value
 		}
 	}

@@ -33,6 +33,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	for name, values := range templates.WithBacklog(redisconf.WithoutAliases(t.Goal.Config), had) {
 		config[strings.ToLower(name)] = values // CONFIG GET returns lowercase names
 	}
+	delete(config, fleet.SocketDirective) // takes effect at a start
 	judged, err := a.normalized(ctx, t, config)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
@@ -228,7 +229,11 @@ func (a *Applier) node(t Target) (templates.Node, error) {
 	if !ok {
 		return templates.Node{}, fmt.Errorf("the goal requires %s, which is not installed here", t.Goal.EngineSpec())
 	}
-	return templates.Node{Bind: a.bind(&t.Goal), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}, nil
+	n := templates.Node{Bind: a.bind(&t.Goal), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}
+	if a.UnitsFence { // the unit's RuntimeDirectory; the longest group name gives 100 of the 107 bytes allowed
+		n.Socket = fmt.Sprintf("/run/redfleet-redis/%s/redis.sock", strings.TrimPrefix(string(t.Goal.ID), "redis-"))
+	}
+	return n, nil
 }
 
 // writeConf merges rendered into the existing file, applies edit, and writes the result if it

@@ -72,7 +72,7 @@ func TestOwnedDirective(t *testing.T) {
 		{"slaveof", "prefer in the [[group]]", true},
 		{"replica-announce-ip", "announce in [group.sentinel]", true},
 		{"replica-announced", "not supported", true},
-		{"unixsocket", "agent.toml has no socket setting", true},
+		{"unixsocket", "unixsocket = true", true},
 		{"logfile", `instance_log = "file"`, true},
 		{"rename-command", "not supported", true},
 		{"slave-announce-ip", "announce in [group.sentinel]", true},

@@ -31,7 +31,7 @@ const (
 	insteadLayout     = "it cannot be changed, because each replica must stay in its assigned shard"
 	insteadNoFailover = notOffered + "every cluster replica must be eligible for promotion"
 	insteadTLS        = "set tls and tls_port in the [[group]] instead"
-	insteadSocket     = notOffered + "agent.toml has no socket setting; clients connect to the node's address or bind addresses"
+	insteadSocket     = "unixsocket = true creates /run/redfleet-redis/GROUP-PORT/redis.sock, which every local user can open"
 	insteadLog        = "to log to a file, set instance_log = \"file\" in the node's agent.toml instead"
 	insteadInclude    = notOffered + "an included file would bypass validation; put the directives in [group.config]"
 	insteadRename     = notOffered + "redfleet, its checks and Sentinel call commands by their standard names"

@@ -42,6 +42,8 @@ type Report struct {
 	KnowsLostAfter bool `json:"knows_lost_after,omitempty"`
 	// Labels come from the agent's configuration file.
 	Labels map[string]string `json:"labels,omitempty"`
+	// KnowsSocket is set if the agent supports unixsocket.
+	KnowsSocket bool `json:"knows_socket,omitempty"`
 	// Priority breaks ties in the election: lower first, as in Redis.
 	Priority  int              `json:"priority,omitempty"`
 	Engines   []EngineReport   `json:"engines,omitempty"`

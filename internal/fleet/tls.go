@@ -194,6 +194,8 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	switch {
 	case r.Node == "":
 		return ""
+	case spec.CannotHaveSocket(r) != "":
+		return spec.CannotHaveSocket(r)
 	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
 		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case spec.SecuresSite() && !r.KnowsSecureSite:

@@ -24,6 +24,9 @@ func (v *validator) config(path string, g GroupSpec) {
 			v.errorf(at, "%s and %s are the same directive; keep one of them", other, name)
 		}
 		first[lower] = name
+		if _, ok := SocketSwitch(name, g.Config[name]); ok {
+			continue
+		}
 		if instead, owned := OwnedDirective(name); owned {
 			v.errorf(at, "%s", OwnedMessage(name, instead))
 			continue

@@ -107,6 +107,7 @@ func Compare(next fleet.Spec, w fleet.State, made map[string]fleet.GroupSpec, ag
 	p.Missing = missing(slices.Concat(p.Make, p.Remake), w)
 	p.agentPorts(w)
 	p.newWithTLS(w)
+	p.newWithSocket(w, now, next)
 	p.refuseOversized(now, next)
 	p.secureSites(w, next)
 	return p

@@ -52,6 +52,12 @@ func (c *validator) addProbe(name string, values []string) {
 	}
 	t := &probe{name: strings.ToLower(name)}
 	c.probes[key] = t
+	if on, ok := fleet.SocketSwitch(name, values); ok { // the agent translates it, and a change needs a restart
+		if t.setting.Name = fleet.SocketDirective; on {
+			t.setting.Value = "yes"
+		}
+		return
+	}
 	if instead, owned := fleet.OwnedDirective(name); owned {
 		t.problem = fleet.OwnedMessage(name, instead)
 		return
