@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -22,6 +23,9 @@ func (a *agent) recordMemberEvent(g fleet.InstanceGoal, s converge.Step, err err
 		converge.EndStranded:  "was stopped for a restart",
 		converge.Restart:      "was stopped for a restart",
 	}[s.Kind]
+	if s.Kind == converge.Restart && err == nil && !s.Again {
+		a.instances.of(g.ID).stoppedForRestart = a.now()
+	}
 	if what != "" && err == nil && !s.Again {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})
 	}
@@ -52,6 +56,9 @@ func restartedText(g fleet.InstanceGoal, s converge.Step) string {
 	}
 }
 
+// plannedDowntime is how long after a planned stop an instance counts as restarting rather than down.
+const plannedDowntime = time.Minute
+
 // reportBlocked records why a previously started instance stays down, once per reason.
 func (a *agent) reportBlocked(seen map[fleet.InstanceID]observe.Seen, out converge.Outcome) {
 	for _, g := range a.goal.Instances {
@@ -74,8 +81,12 @@ func (a *agent) reportBlocked(seen map[fleet.InstanceID]observe.Seen, out conver
 			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again",
 				Why: "systemd started it, and the boot fence allowed the start"})
 		}
-		in.blockedReason = why
-		if why != "" {
+		switch in.blockedReason = why; {
+		case why == "":
+			in.stoppedForRestart = time.Time{}
+		case !in.stoppedForRestart.IsZero() && a.now().Sub(in.stoppedForRestart) < plannedDowntime:
+			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is restarting as planned", Why: why})
+		default:
 			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is down" + exitSuffix(s), Why: why})
 		}
 	}

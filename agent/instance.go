@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"time"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -35,6 +37,8 @@ type instanceState struct {
 	problems map[string]serverProblem
 	// blockedReason is the last reported reason why the instance stays down.
 	blockedReason string
+	// stoppedForRestart is when the agent stopped the instance for a planned restart, until it runs again.
+	stoppedForRestart time.Time
 	// firstStart is set until the first start of the instance has succeeded or failed.
 	firstStart bool
 	// crashLooping is set while the instance is reported as crash-looping.

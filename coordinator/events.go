@@ -30,7 +30,7 @@ func (l *eventLog) logEvents(events []fleet.Event) {
 		return
 	}
 	for _, e := range events {
-		l.log.WithField("group", e.Group).Infof("%s: %s", e.What, e.Why)
+		l.log.WithField("group", e.Group).Info(strings.TrimSuffix(e.What+": "+e.Why, ": "))
 	}
 }
 

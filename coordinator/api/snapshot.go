@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
@@ -47,6 +48,8 @@ type Group struct {
 	fleet.Assessment
 	Failed []fleet.Check    `json:"failed"`
 	Spec   *fleet.GroupSpec `json:"spec"`
+	// CannotRestart is why a rolling restart would be refused.
+	CannotRestart string `json:"cannot_restart,omitempty"`
 }
 
 // Node is a node's status and the time of its last update.
@@ -99,7 +102,7 @@ func (d Picture) add(name string, w fleet.State, groups []fleet.Assessment, said
 	}
 	for i := 0; w.Spec != nil && i < len(w.Spec.Spec.Groups); i++ {
 		if spec := &w.Spec.Spec.Groups[i]; d.Groups[spec.Name] != nil {
-			d.Groups[spec.Name].Spec = spec
+			d.Groups[spec.Name].Spec, d.Groups[spec.Name].CannotRestart = spec, specdiff.CannotRestart(w, *spec)
 		}
 	}
 	for _, n := range fleetstatus.NewNodes(name, w).Nodes {

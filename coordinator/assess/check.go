@@ -14,7 +14,8 @@ import (
 // Check names, in the order printed by `redfleet verify`.
 const (
 	// CheckReports passes when every node has a live report for this fleet.
-	// See: docs/operations/troubleshooting.md#an-agent-is-down
+	// See: docs/operations/troubleshooting.md#a-node-is-down
+	// docs/operations/troubleshooting.md#an-agent-is-down
 	CheckReports = "reports"
 	// CheckInstances passes when every server and Sentinel is running.
 	// See: docs/operations/troubleshooting.md#an-instance-does-not-start

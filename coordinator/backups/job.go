@@ -75,8 +75,7 @@ func (j job) list(ctx context.Context, o *outcome) (err error) {
 	g, c := j.group.Spec, j.o.Config
 	s, repo := storage.Store(nil), j.repo
 	if repo == nil {
-		access := storage.Access{S3Credentials: c.S3CredentialsFile, S3Role: c.S3Role, SSHKey: c.SSHKeyFile, KnownHosts: c.KnownHostsFile}
-		if s, err = storage.Open(ctx, g.Backup.To, access); err != nil {
+		if s, err = storage.Open(ctx, g.Backup.To, accessOf(c)); err != nil {
 			return err
 		}
 		repo = backup.Open(s, j.o.Fleet, g.Name, j.group.Key)

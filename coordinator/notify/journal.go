@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -28,7 +29,7 @@ func (j journal) send(ctx context.Context, m message) error {
 	text, fields := m.text(), m.fields()
 	if j.config.LogFormat == "json" { // log consumers expect JSON on every line
 		b, _ := json.Marshal(map[string]string{"time": m.At.Format(time.RFC3339Nano), "level": "info", "coordinator": j.config.Name,
-			"group": singleLine(m.Group), "msg": singleLine(m.What + ": " + m.Why)})
+			"group": singleLine(m.Group), "msg": singleLine(strings.TrimSuffix(m.What+": "+m.Why, ": "))})
 		text = string(b)
 	}
 	maps.DeleteFunc(fields, func(_, value string) bool { return value == "" })

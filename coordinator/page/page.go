@@ -6,11 +6,14 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"embed"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"path"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/docs"
 )
 
 //go:embed files
@@ -25,6 +28,7 @@ func Handler() http.Handler {
 	// Avoid the host's MIME table: with nosniff, a wrong entry would break the UI.
 	types := map[string]string{
 		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
+		".json": "application/json",
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -33,6 +37,9 @@ func Handler() http.Handler {
 		h.Set("Referrer-Policy", "no-referrer")
 		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), "index.html")
 		content, err := files.ReadFile("files/" + name)
+		if name == "advice.json" {
+			content, err = json.Marshal(docs.ReadAdvice())
+		}
 		switch {
 		case err != nil:
 			http.Error(w, "not found; the web UI is at / and the API at /v1/", http.StatusNotFound)

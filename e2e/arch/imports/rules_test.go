@@ -30,7 +30,7 @@ func rules() []rule {
 // other area of its layer.
 func layers() [][]string {
 	return [][]string{
-		{"internal/fleet"},
+		{"internal/fleet", "docs"},
 		{"internal/sys"},
 		{"internal/format", "internal/security"},
 		{"internal/ha"},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -67,10 +68,16 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(pagetest.Has(`[data-code="node-offline"]`))
 	checkCondition(t, s.Page, "the lost node is the headline, without its effects on the group's health",
 		"!"+pagetest.Has(`[data-code="node-offline"] + [data-code="group-health"], [data-code="group-health"] + [data-code="node-offline"]`))
+	checkCondition(t, s.Page, "the dead master is no replica", pagetest.HasText(`[data-replica="n3"] .role`, "FORMER MASTER"))
+	s.Await(pagetest.Has(pagetest.Disabled("failover", "n3 is not in sync")) + "&&" + pagetest.HasText(".unavailable", "all checks"))
 	s.screenshot("group")
 	s.Screen(375, 740, "dark")
 	s.screenshot("phone")
 	s.Screen(1280, 800, "light")
+	s.showsAdvice()
+	s.Go("#/group/queue")
+	checkCondition(t, s.Page, "a group without sentinels says why it cannot be restarted",
+		pagetest.Has(pagetest.Disabled("restart", "No other server can take over")))
 	s.Go("#/")
 	checkCondition(t, s.Page, "the sick group is the first", pagetest.Has(`[data-group="main"]:first-child`)+"&&"+pagetest.HasText("h1", "1 of 3 groups is degraded"))
 	s.replays()
@@ -84,6 +91,17 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(pagetest.HasText("h1", "All 3 groups are serving") + "&&!" + pagetest.Has(".status:not(.good)"))
 	s.Screen(1280, 560, "light")
 	s.screenshot("fleet")
+}
+
+// showsAdvice opens the advice for a failing check, in which the manual's example group has become this one.
+func (s *site) showsAdvice() {
+	s.Click(`[data-advice="an-instance-does-not-start"] summary`)
+	s.Await(pagetest.HasText(`[data-advice] pre`, "redis-main-6379"))
+	s.Go("#/help/no-master/main")
+	s.Await(pagetest.HasText(".help td code", "SENTINEL FAILOVER main"))
+	if r := s.Try("verify", "main"); !r.Contains("troubleshooting.md#a-node-is-down") {
+		s.t.Errorf("verify does not refer to the same advice: %s", r)
+	}
 }
 
 func (s *site) replays() {
@@ -114,26 +132,29 @@ func TestFollowsARolloutLong(t *testing.T) {
 	}
 	s.checkUpdate("rollout-soak", pagetest.Has(`[data-kind="rollout"][data-phase="soak"]`),
 		func() { s.OpenDialog(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))
-	s.Await(pagetest.HasText("dialog .printed", "soak"))
+	s.Await(pagetest.HasText("dialog .steps", "Soak"))
 	s.Close() // the rollout continues
 	first := s.operations(fleet.OperationRollout)[0].ID
 	of := fmt.Sprintf("[data-operation=%q]", first)
 
-	s.press(of+" "+pagetest.Button("operations pause"), "paused")
+	s.press(of+" "+pagetest.Button("operations pause"), "Paused")
 	if s.operations(fleet.OperationRollout)[0].Paused == "" {
 		t.Error("it is not paused")
 	}
 	s.Go("#/operations")
 	s.Run("restart", "main", "--yes")
-	s.press(pagetest.Button("operations abort"), "aborted")
+	s.press(pagetest.Button("operations abort"), "Aborted")
 	if second := s.operations(fleet.OperationRollout)[0]; second.ID == first || second.Phase != fleet.OperationDone || !second.Refused {
 		t.Errorf("the second one is not aborted: %+v", second)
 	}
-	s.press(of+" "+pagetest.Button("operations resume"), "resumed")
+	s.press(of+" "+pagetest.Button("operations resume"), "Resumed")
 	s.checkUpdate("rollout-waves", pagetest.Has(of+`[data-phase="waves"]`), func() {}, phase("waves"))
 	s.checkUpdate("rollout-done", pagetest.Has(of+`[data-state="done"]`), func() {}, phase(fleet.OperationDone))
 	if s.master("main") == before {
 		t.Errorf("the master is still on %s, so it was not restarted", before)
+	}
+	if events := s.Run("events", "main"); strings.Contains(events, "6379 is down") || !strings.Contains(events, "is restarting as planned") {
+		t.Errorf("the events do not describe a planned restart:\n%s", events)
 	}
 }
 
@@ -154,5 +175,13 @@ func TestShardsLong(t *testing.T) {
 	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
 	s.Await(pagetest.HasText(`[aria-label="Backups"]`, "recording"))
 	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // last verified backup
-	checkPhoneWidth(t, s.Page, "#/group/main")
+	s.Click(`nav a[href="#/backups"]`)
+	s.Click(`[data-backups="main"] a`)
+	s.Await(pagetest.Has(`[data-backup][data-state="verified"]`))
+	if _, err := fleettest.Get(s.url + "v1/openapi.json"); err != nil {
+		t.Errorf("the API cannot describe its list of backups: %v", err)
+	}
+	s.Go("#/connect/main")
+	s.runPython("cluster", s.Run("credentials", "show", "main"), s.WorkDir)
+	checkPhoneWidth(t, s.Page, "#/group/main", "#/backups", "#/backups/main")
 }

@@ -57,6 +57,7 @@ func newModel(t *testing.T, whole api.Picture) *model {
 		}
 	})
 	mux.HandleFunc("POST /v1/restart", func(w http.ResponseWriter, r *http.Request) {
+		send(w, "%s\n", api.Line{Err: "step " + markup + "\n"})
 		send(w, "%s\n", api.Line{Err: "Type " + markup + ": "})
 		send(w, "%s\n", api.Line{Question: "1"})
 		select {
@@ -140,6 +141,8 @@ func TestEveryTextLong(t *testing.T) {
 	group := modelGroup(markup, fleet.GroupDegraded, markup, "constructor")
 	group.Spec.Users = []fleet.UserSpec{{Name: "checkout", Commands: []string{"+get", markup}, Password: fleet.PasswordSpec{File: "/checkout.pass"}}}
 	group.Failed = []fleet.Check{{Name: markup, Seen: markup, Want: markup}}
+	group.Backup = &fleet.BackupStatus{Backups: fleet.Backups{To: markup, Error: "found " + markup}}
+	group.Certificates = []fleet.CertificateStatus{{Of: fleet.OfClient, Name: markup, Ends: time.Now()}}
 	group.Proxies = []fleet.ProxyStatus{{Name: markup, State: "astray", Why: markup}}
 	m := newModel(t, api.Picture{
 		Whole: true, Fleet: api.Fleet{Name: markup, Leader: new(""), Halted: "since " + markup, Failed: group.Failed},
@@ -150,9 +153,11 @@ func TestEveryTextLong(t *testing.T) {
 			Phase: fleet.OperationPending, Phases: []fleet.OperationPhase{markup}, At: time.Now(), Since: time.Now()},
 			"running": {What: "restart", Groups: []string{}, Waits: "for " + markup, Phases: []fleet.OperationPhase{}}},
 	})
+	led := newModel(t, api.Picture{Whole: true, Groups: map[string]*api.Group{markup: group}}) // must outlive the browser
 	p := pagetest.Open(t, m.url)
 	name := url.PathEscape(markup)
-	views := []string{"#/", "#/nodes", "#/node/" + name, "#/operations", "#/events", "#/settings", "#/audit", "#/replay/" + name + "/" + name, "#/group/constructor", "#/group/" + name}
+	views := []string{"#/", "#/nodes", "#/node/" + name, "#/operations", "#/events", "#/settings", "#/audit", "#/replay/" + name + "/" + name, "#/group/constructor",
+		"#/connect/" + name, "#/backups", "#/backups/" + name, "#/certificates", "#/group/" + name}
 	for _, view := range views {
 		visit(p, view)
 		checkEscaped(t, p, "main")
@@ -160,12 +165,15 @@ func TestEveryTextLong(t *testing.T) {
 	checkCondition(t, p, "users are listed with their rules", pagetest.HasText("main", "users.checkout.commands")+"&&"+pagetest.HasText("main", "/checkout.pass")+"&&!"+pagetest.HasText("main", "[object"))
 	checkCondition(t, p, "it says that nobody leads", pagetest.HasText(`[data-banner="leader"]`, "The data shown is"))
 	checkEscaped(t, p, `[data-banner="halted"]`)
-	p.OpenDialog(pagetest.Button("restart"))
-	checkEscaped(t, p, "dialog .printed")
-	p.Type(markup + pagetest.Enter)
-	checkEscaped(t, p, "dialog .note")
-	p.Close()
+	checkCondition(t, p, "nothing can be restarted", pagetest.Has(pagetest.Disabled("restart", "halted")))
 	checkPhoneWidth(t, p, views...)
 	p.Go("#/%")
 	checkCondition(t, p, "a broken address is said to be one", pagetest.HasText("h1", "Page not found"))
+
+	p.Visit(led.url + "#/group/" + name)
+	p.OpenDialog(pagetest.Button("restart"))
+	checkEscaped(t, p, "dialog .question")
+	checkEscaped(t, p, "dialog .steps")
+	p.Type(markup + pagetest.Enter)
+	checkEscaped(t, p, "dialog .note")
 }

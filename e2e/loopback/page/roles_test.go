@@ -4,6 +4,7 @@ package page
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -59,7 +60,7 @@ func TestWithACLLong(t *testing.T) {
 			t.Fatalf("%s was not let in: %s", who, s.Text("main"))
 		}
 		s.Go("#/group/main")
-		s.Await(pagetest.Has(`[data-master]`) + "&&" + pagetest.Has(`[data-phase="soak"]`))
+		s.Await(pagetest.Has(`[data-master]`) + "&&" + pagetest.Has(`[data-phase="soak"]`) + "&&" + pagetest.Has(`.pill[data-state="serving"]`))
 		if got := s.Commands(views...); !slices.Equal(got, want) {
 			t.Errorf("%s has buttons for %q, want %q", who, got, want)
 		}
@@ -67,12 +68,29 @@ func TestWithACLLong(t *testing.T) {
 	}
 	offers("viewer", token(policy.OfFleet(lab.Fleet, rbac.Viewer)))
 	checkEscaped(t, s.Page, ".who")
-	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, rbac.Operator)), "failover", "operations pause", "restart")
+	s.Go("#/group/main")
+	if text := s.OpenDialog(pagetest.Disabled("restart", "role")); !strings.Contains(text, "The role viewer does not allow this") {
+		t.Errorf("a disabled button opens:\n%s", text)
+	}
+	s.Close()
+	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, rbac.Operator)), "operations pause")
+	s.Go("#/group/main")
+	checkCondition(t, s.Page, "the rollout disables these, not the role", pagetest.Has(pagetest.Disabled("restart", "already in progress"))+
+		"&&"+pagetest.Has(pagetest.Disabled("failover", "Failing: drift")))
+	s.Go("#/connect/main")
+	s.Await(pagetest.Has(`[data-endpoint="sentinel"]`) + "&&" + pagetest.HasText(".note", "cannot see proxies"))
+	for group, want := range map[string]int{"main": http.StatusBadRequest, "other": http.StatusForbidden, "": http.StatusForbidden} {
+		status := pagetest.Eval[int](s.Page, fmt.Sprintf(`fetch('v1/backup/list?group=%s',
+			{headers: {Authorization: 'Bearer ' + sessionStorage.getItem(sessionStorage.key(0))}}).then((r) => r.status)`, group))
+		if status != want { // main has no store
+			t.Errorf("listing the backups of %q: status %d, want %d", group, status, want)
+		}
+	}
 	s.Go("#/")
 	checkCondition(t, s.Page, "it sees its group alone", "!"+pagetest.HasText("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
 	fleettest.Must(t, err)
-	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
+	offers("admin", strings.TrimSpace(string(secret)), "drain", "operations pause")
 
 	s.SignIn(token(policy.OfFleet(lab.Fleet, rbac.Operator)))
 	s.checkUserText()
@@ -88,7 +106,7 @@ func TestWithACLLong(t *testing.T) {
 // they appear.
 func (s *site) checkUserText() {
 	s.Go("#/operations")
-	s.press(pagetest.Button("operations pause"), "paused")
+	s.press(pagetest.Button("operations pause"), "Paused")
 	checkEscaped(s.t, s.Page, ".operation")
 	for view, where := range map[string]string{"#/audit": `[data-audit="operations pause"]`, "#/events": ".events", "#/group/other": ".facts"} {
 		s.Go(view)

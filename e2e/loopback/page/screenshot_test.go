@@ -33,7 +33,7 @@ func (s *site) screenshot(name string) {
 	}
 }
 
-// reduceColors reduces shot to its 256 most frequent colors, to shrink the file.
+// reduceColors reduces shot to 256 colors, to shrink the file. It keeps the most frequent, and one of every hue.
 func reduceColors(shot image.Image) image.Image {
 	box, uses := shot.Bounds(), map[color.Color]int{}
 	for y := range box.Dy() {
@@ -42,6 +42,17 @@ func reduceColors(shot image.Image) image.Image {
 		}
 	}
 	colours := slices.SortedFunc(maps.Keys(uses), func(a, b color.Color) int { return uses[b] - uses[a] })
+	var distinct, rest []color.Color
+	seen := map[[3]uint32]bool{}
+	for _, c := range colours {
+		r, g, b, _ := c.RGBA()
+		if cell := [3]uint32{r >> 13, g >> 13, b >> 13}; seen[cell] {
+			rest = append(rest, c)
+		} else {
+			seen[cell], distinct = true, append(distinct, c)
+		}
+	}
+	colours = append(distinct, rest...)
 	small := image.NewPaletted(box, colours[:min(256, len(colours))])
 	draw.Draw(small, box, shot, box.Min, draw.Src)
 	return small

@@ -114,7 +114,7 @@ func (s *site) queuedCases(own string) []commandCase {
 		{command: "spec show", shows: `"main"`},
 		{command: "spec history"},
 		{command: "spec diff"},
-		{command: "url", params: main[:1], args: 1},
+		{command: "url", params: main[:1], args: 1, view: "#/connect/main", sight: "[data-endpoint]"},
 		{command: "restart", params: main, args: 1, view: "#/group/main", button: pagetest.Button("restart"), before: fresh},
 		{command: "operations pause", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations pause"), before: fresh},
 		{command: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.resetFunc(spec, "test")},

@@ -197,9 +197,10 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 		}
 	})
 	if cfg.HTTP != specfile.Off {
+		verbs := app.Verbs(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})
 		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: app.Version, Client: client,
 			Pictures: pictures, Page: page.Handler(), Log: log, TLS: secure,
-			Verbs: app.Verbs(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})})
+			Verbs: append(verbs, backupListEndpoint(cfg, pictures))})
 		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
 	}
 	if cfg.Metrics != specfile.Off {

@@ -10,6 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/docs"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -34,9 +35,22 @@ func Verdict(w io.Writer, v fleetstatus.Verdict, s Style) error {
 	failed := v.Failed()
 	sum := s.good(fmt.Sprintf("all %d checks passed", len(v.Checks)))
 	if len(failed) > 0 {
-		sum = s.bad(fmt.Sprintf("%d of %d checks failed", len(failed), len(v.Checks)))
+		sum = adviceFor(failed) + s.bad(fmt.Sprintf("%d of %d checks failed", len(failed), len(v.Checks)))
 	}
 	return writeLines(w, "", sum)
+}
+
+// adviceFor returns a line for each section of the manual that applies to the failed checks.
+func adviceFor(failed []fleet.Check) (lines string) {
+	advice := docs.ReadAdvice()
+	for _, c := range failed {
+		for _, anchor := range advice.Checks[c.Name] {
+			if line := "see: " + docs.Troubleshooting + "#" + anchor + "\n"; !strings.Contains(lines, line) {
+				lines += line
+			}
+		}
+	}
+	return lines
 }
 
 func result(c fleet.Check, s Style) string {

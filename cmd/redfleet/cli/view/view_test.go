@@ -127,6 +127,8 @@ check  group  result  age   seen
 spec   -      ok      0.0s  a spec
 roles  main   FAILED  61s   two masters
                             expected: one master
+see: docs/operations/troubleshooting.md#no-master
+see: docs/operations/troubleshooting.md#two-masters
 1 of 2 checks failed
 `},
 		"events": {func(b *strings.Builder) error {

@@ -1,29 +1,44 @@
-// The buttons that change something. Each is a verb of the command line, and is there only where the role allows it.
+// The buttons that change something. Each is a verb of the command line, and is disabled while it cannot work.
 import { open } from './dialog.js';
 import { h } from './dom.js';
-import { may } from './state.js';
+import { whyNoRestart, whyNoSwitchover, whyNot } from './reasons.js';
 
-const button = (action, group, props) => may(action.verb, group)
-  && h('button', { type: 'button', key: action.verb, 'data-verb': action.verb, title: action.title, onclick: () => open(action), ...props }, action.label);
+// Not `disabled`: the button keeps the focus, and a tap shows the reason where there is no tooltip.
+function button(action, group, props) {
+  const why = whyNot(action.verb, group, action.direct) || action.why;
+  return h('button', { type: 'button', key: action.verb, 'data-verb': action.verb, 'aria-disabled': why ? 'true' : null, title: why || action.title,
+    onclick: () => open({ ...action, why }), ...props }, action.label);
+}
 
-export const moveMaster = (g) => g.topology === 'sentinel' && g.master && button({
+/** unavailable says why the buttons in a heading are disabled. */
+export function unavailable(buttons) {
+  const off = buttons.filter((b) => b?.attributes?.['aria-disabled']);
+  const labels = (why) => off.filter((b) => b.attributes.title === why).map((b) => b.children[0].text).join(', ');
+  return [...new Set(off.map((b) => b.attributes.title))].map((why) => h('p.unavailable', h('strong', `${labels(why)} unavailable. `), why));
+}
+
+export const moveMaster = (g) => g.topology !== 'cluster' && button({
   verb: 'failover', label: 'Switch over', title: `Switch over ${g.name} to a replica`, command: `redfleet failover ${g.name}`, body: { group: g.name },
+  direct: true, why: whyNoSwitchover(g, g.master, g.replicas ?? []),
 }, g.name);
 
-export function makeMaster(g, shard, to) {
+export function makeMaster(g, shard, replica) {
   if (g.topology === 'replication') return null;
   const cluster = g.topology === 'cluster';
+  const to = replica.node;
   return button({
     verb: 'failover',
     label: 'Promote',
     title: `Switch over ${cluster ? `shard ${shard.shard} of ` : ''}${g.name} to ${to}`,
     command: `redfleet failover ${g.name}${cluster ? ` --shard ${shard.shard}` : ''} --to ${to}`,
     body: { group: g.name, to, ...(cluster && { shard: [shard.shard] }) },
+    why: whyNoSwitchover(g, shard.master, [replica]),
   }, g.name, { class: 'small', 'data-to': to });
 }
 
 export const restart = (g) => button({
   verb: 'restart', label: 'Restart', title: `Rolling restart of ${g.name}`, command: `redfleet restart ${g.name} --wait`, body: { group: [g.name], wait: true },
+  why: whyNoRestart(g),
 }, g.name);
 
 export function drain(n, kind) {
@@ -35,13 +50,15 @@ export function drain(n, kind) {
 }
 
 export function hold(o) {
-  const one = (word, label, says) => button({
+  const one = (word, label, says, why) => button({
     verb: `operations ${word}`, label, says, title: `${label}: ${o.what}`, command: `redfleet operations ${word} ${o.id}`, body: { id: o.id },
+    direct: true, why,
   }, o.groups?.length === 1 ? o.groups[0] : undefined, { class: 'small' });
   return [
     o.paused || o.halted
       ? one('resume', 'Resume', 'The operation continues where it stopped, based on the current state of the fleet.')
       : one('pause', 'Pause', 'The operation stops until you resume it. Completed steps are kept, and other operations on the same groups wait for it.'),
-    o.phase === 'made' && one('abort', 'Abort', 'The operation is aborted and the spec is reverted. This is refused if the operation has already made changes.'),
+    one('abort', 'Abort', 'The operation is aborted and the spec is reverted. This is refused if the operation has already made changes.',
+      o.phase !== 'made' && 'The operation has started, so aborting it would leave a group partly changed. You can pause it.'),
   ];
 }

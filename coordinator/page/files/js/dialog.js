@@ -1,12 +1,14 @@
-// A verb in a dialog, as on a terminal: what it prints, its questions, and its end.
+// A verb in a dialog: its confirmation, its progress step by step, and its result or error.
 import { follow, reply } from './api.js';
 import { draw, h } from './dom.js';
-import { failure, status } from './parts.js';
+import { mark, status } from './parts.js';
+import { state } from './state.js';
+import { capital, sentence } from './words.js';
 
 const dialog = document.getElementById('dialog');
 const yesOrNo = /\s*\[y\/N\]\s*$/;
 
-// run is the verb that is shown. Its step is 'confirm', 'running', 'question' or 'ended'.
+// run is the verb that is shown. Its step is 'unavailable', 'confirm', 'running', 'question' or 'ended'.
 let run = null;
 
 // To close it is to press Ctrl-C.
@@ -21,19 +23,23 @@ dialog.addEventListener('close', () => {
 /** open gives a verb. One that does not ask by itself has `says`, to which one has to agree first. */
 export function open(action) {
   run?.stop.abort();
-  run = { ...action, step: 'confirm', printed: '', stop: new AbortController() };
+  run = { ...action, progress: [], results: [], prompt: '', stop: new AbortController() };
   dialog.showModal();
-  if (action.says) show(run);
+  if (action.why) show(run, { step: 'unavailable' });
+  else if (action.says) show(run, { step: 'confirm' });
   else give(run);
 }
 
 export const close = () => dialog.close();
 
+/** redraw updates the steps, which take their names from the fleet's operations. */
+export const redraw = () => run && show(run);
+
 async function give(r) {
   show(r, { step: 'running' });
   try {
     for await (const line of follow(r.verb, r.body, r.stop.signal)) {
-      r.printed += (line.out ?? '') + (line.err ?? '');
+      collect(r, line);
       if ('exit' in line) return show(r, { step: 'ended', exit: line.exit, error: line.error && { message: line.error, advice: line.do } });
       show(r, line.question && { step: 'question', question: line.question });
     }
@@ -43,10 +49,16 @@ async function give(r) {
   }
 }
 
+/** collect sorts a command's output. A prompt is the only message that does not end its line. */
+function collect(r, { out, err }) {
+  if (err && !err.endsWith('\n')) r.prompt += err;
+  else if (err?.trim()) r.progress.push(err.trim());
+  if (/^operation \w{26} submitted/.test(out)) r.progress.push('the operation was submitted');
+  else if (out?.trim()) r.results.push(out.trim().replace(/ \(\w{26}\)$/, ''));
+}
+
 function answer(r, text) {
-  r.declined = yesOrNo.test(r.printed) && text === 'n';
-  r.printed += `${text}\n`;
-  show(r, { step: 'running' });
+  show(r, { step: 'running', declined: yesOrNo.test(r.prompt) && text === 'n', prompt: '' });
   reply(r.question, text).catch((error) => {
     r.stop.abort();
     show(r, { step: 'ended', error });
@@ -54,21 +66,37 @@ function answer(r, text) {
 }
 
 function show(r, change) {
-  if (r !== run || r.step === 'ended') return;
+  if (r !== run || (r.step === 'ended' && change)) return;
   Object.assign(r, change);
-  const log = dialog.querySelector('.printed');
+  const log = dialog.querySelector('.steps');
   const atEnd = !log || log.scrollHeight - log.scrollTop - log.clientHeight < 8;
-  const printed = (r.step === 'question' ? r.printed.replace(yesOrNo, '') : r.printed).trimEnd();
   draw(dialog, h('div.verb', { 'data-step': r.step, 'data-exit': r.exit },
     h('h2', { id: 'dialog-title' }, r.title),
-    h('code.command', r.command),
-    r.step === 'confirm' && h('p', r.says),
-    printed && h('pre.printed', { role: 'log', tabindex: 0 }, printed),
-    r.error && !r.declined && failure(r.error),
-    h('form.choices', { key: `${r.step}${r.question}`, onsubmit: (e) => e.preventDefault() }, choices(r))));
-  if (atEnd) dialog.querySelector('.printed')?.scrollTo(0, 1e9);
+    r.step === 'unavailable' && note('idle', 'Not possible now', [r.why]),
+    r.step === 'confirm' && h('p.question', r.says),
+    r.progress.length > 0 && steps(r),
+    r.step === 'question' && h('div.question', [...r.results, ...r.prompt.replace(yesOrNo, '').split('\n')].map((line) => h('p', line))),
+    r.step === 'ended' && ending(r),
+    h('form.choices', { key: `${r.step}${r.question}`, onsubmit: (e) => e.preventDefault() }, choices(r)),
+    h('p.command', 'On the command line: ', h('code', r.command))));
+  if (atEnd) dialog.querySelector('.steps')?.scrollTo(0, 1e9);
   // The choice that changes nothing comes first: a key that is pressed twice agrees to nothing.
-  if (change !== undefined || r.step === 'confirm') dialog.querySelector('.choices :is(input, button)').focus();
+  if (change) dialog.querySelector('.choices :is(input, button)').focus();
+}
+
+/** steps has one entry for each phase of an operation, and one for each other message. The last says what it waits for. */
+function steps(r) {
+  const prefixes = state.operations.all().map((o) => `${o.what}: `);
+  const all = [];
+  for (const line of r.progress) {
+    const prefix = prefixes.find((p) => line.startsWith(p));
+    const [title, ...detail] = prefix ? line.slice(prefix.length).split('; ') : [line];
+    if (all.at(-1)?.title === title) all.pop();
+    all.push({ title, detail: detail.join('; ') });
+  }
+  const last = r.step !== 'ended' ? 'busy' : r.exit === 0 ? 'good' : 'bad';
+  return h('ol.steps', { role: 'log', tabindex: 0 }, all.map(({ title, detail }, i) => h('li',
+    mark(title.startsWith('warning:') ? 'warn' : i < all.length - 1 ? 'good' : last), h('div', h('p', capital(title)), i === all.length - 1 && r.exit !== 0 && detail && h('p.dim.fine', sentence(detail))))));
 }
 
 function choices(r) {
@@ -77,14 +105,19 @@ function choices(r) {
   const agree = (f) => (e) => e.detail < 2 && f();
   if (r.step === 'confirm') return [button('Cancel', 'no', close), button(r.label, 'yes', agree(() => give(r)), 'primary')];
   if (r.step === 'running') return [status('busy', 'Running. Closing this dialog does not stop an operation that has started.'), button('Close', 'close', close)];
-  if (r.step === 'ended') return [ending(r), button('Close', 'close', close)];
-  if (yesOrNo.test(r.printed)) return [button('No', 'no', () => answer(r, 'n')), button('Yes', 'yes', agree(() => answer(r, 'y')), 'primary')];
+  if (r.step !== 'question') return button('Close', 'close', close);
+  if (yesOrNo.test(r.prompt)) return [button('Cancel', 'no', () => answer(r, 'n')), button(r.label, 'yes', agree(() => answer(r, 'y')), 'primary')];
   return [h('input', { 'aria-label': 'Your answer', autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' }), button('Cancel', 'no', close),
     h('button.primary', { 'data-answer': 'text', onclick: () => answer(r, dialog.querySelector('input').value) }, 'Submit')];
 }
 
 function ending(r) {
-  if (r.exit === 0) return status('good', 'Done');
-  if (r.declined) return status('idle', 'Nothing was changed');
-  return r.exit !== undefined && h('span.status.dim', `Exit code ${r.exit}`);
+  if (r.exit === 0) return note('good', 'Done', r.results);
+  if (r.declined) return note('idle', 'Nothing was changed', []);
+  return note('bad', 'Not completed', [...r.results, ...(r.error?.message?.split('\n') ?? [])], r.error?.advice);
 }
+
+/** note draws an outcome. An indented line is one of several reasons. */
+const note = (tone, title, lines, advice) => h('div.note', { class: tone, role: 'alert' }, mark(tone), h('div', h('strong', title),
+  lines.map((line) => (line.startsWith(' ') ? h('p.item', line.trim()) : h('p', line.endsWith(':') ? capital(line) : sentence(line)))),
+  advice && h('p', h('strong', 'What to do: '), sentence(advice))));

@@ -5,6 +5,7 @@ import { byTone, groupTone, nodeTone, underWay } from './health.js';
 import { signIn } from './live.js';
 import { mark, status } from './parts.js';
 import { may, now, state } from './state.js';
+import { backupHealth, certificateHealth } from './views/lists.js';
 import { clock, known, number, sentence, span } from './words.js';
 
 export const stale = () => Boolean(state.lost || state.fleet?.away);
@@ -23,12 +24,16 @@ function tabs(current) {
     return bad.length + warn.length > 0 && status(bad.length ? 'bad' : 'warn', number(bad.length + warn.length));
   };
   const running = [...state.operations.values()].filter(underWay);
+  const backups = state.groups.all().filter((g) => g.backup);
+  const certificates = state.groups.all().flatMap((g) => g.certificates ?? []);
   const tab = (path, label, badge) => h('a', { key: path, href: `#/${path}`, 'aria-current': path === current && 'page' }, label, badge);
   return h('nav', { 'aria-label': 'Views' },
     tab('', 'Fleet', sickOf(state.groups, groupTone)),
     tab('nodes', 'Nodes', sickOf(state.nodes, nodeTone)),
     tab('operations', 'Operations', running.length > 0 && status(running.some((o) => o.halted) ? 'bad' : 'busy', number(running.length))),
     tab('events', 'Events'),
+    backups.length > 0 && tab('backups', 'Backups', sickOf(backups, (g) => backupHealth(g).tone)),
+    certificates.length > 0 && tab('certificates', 'Certificates', sickOf(certificates, (c) => certificateHealth(c).tone)),
     may('spec show') && tab('settings', 'Settings'),
     may('audit') && tab('audit', 'Audit'));
 }

@@ -1,13 +1,16 @@
 // Chooses the view by the address, draws it, and listens to the keys of the whole page.
-import { close } from './dialog.js';
+import { helpView } from './advice.js';
+import { close, redraw } from './dialog.js';
 import { draw, h } from './dom.js';
 import { banners, bar, stale } from './frame.js';
 import { empty, heading } from './parts.js';
 import { changed, onChange, state } from './state.js';
 import { auditView } from './views/audit.js';
+import { connectView } from './views/connect.js';
 import { eventsView } from './views/events.js';
 import { fleetView } from './views/fleet.js';
 import { groupView } from './views/group.js';
+import { backupsView, certificatesView } from './views/lists.js';
 import { nodesView, nodeView } from './views/nodes.js';
 import { operationsView } from './views/operations.js';
 import { replayView } from './views/replay.js';
@@ -18,7 +21,8 @@ import { signInView } from './views/signin.js';
 const routes = [
   ['', fleetView, ''], ['group', groupView, ''], ['replay', replayView, 'events'], ['nodes', nodesView, 'nodes'], ['node', nodeView, 'nodes'],
   ['operations', operationsView, 'operations'], ['events', eventsView, 'events'], ['settings', settingsView, 'settings'],
-  ['audit', auditView, 'audit'], ['sign-in', signInView],
+  ['audit', auditView, 'audit'], ['sign-in', signInView], ['connect', connectView, ''], ['help', helpView, ''],
+  ['backups', backupsView, 'backups'], ['certificates', certificatesView, 'certificates'],
 ];
 
 const unknownView = () => [heading('Page not found'), empty(['There is no page at this address. ', h('a', { href: '#/' }, 'Go to the fleet overview'), '.'])];
@@ -42,6 +46,7 @@ onChange(() => {
   const [, view = unknownView, tab] = routes.find(([word]) => word === first) ?? [];
   const content = state.refused ? signInView() : state.fleet ? view(...names) : !state.lost && empty('Connecting…');
   draw(document.getElementById('app'), bar(tab), h('div.banners', banners()), h('main', { key: shown, class: stale() && 'stale' }, content));
+  redraw();
   const title = [names[0] || first, state.self?.fleet, 'redfleet'].filter(Boolean).join(' · ');
   if (document.title !== title) document.title = title;
   if (arrived) scrollTo(0, 0);

@@ -106,11 +106,11 @@ func (p *Page) SignIn(token string) bool {
 	return Eval[bool](p, Has("nav"))
 }
 
-// Commands returns the commands that have a button in views, by default the current view.
+// Commands returns the commands that have an enabled button in views, by default the current view.
 func (p *Page) Commands(views ...string) (commands []string) {
 	p.t.Helper()
 	if len(views) == 0 {
-		commands = Eval[[]string](p, "[...document.querySelectorAll('[data-verb]')].map((e) => e.dataset.verb)")
+		commands = Eval[[]string](p, "[...document.querySelectorAll('[data-verb]:not([aria-disabled])')].map((e) => e.dataset.verb)")
 	}
 	for _, view := range views {
 		p.Go(view)
@@ -120,8 +120,15 @@ func (p *Page) Commands(views ...string) (commands []string) {
 	return slices.Compact(commands)
 }
 
-// Button returns the selector for a command's buttons.
-func Button(command string) string { return fmt.Sprintf("[data-verb=%q]", command) }
+// Button returns the selector for a command's enabled buttons.
+func Button(command string) string {
+	return fmt.Sprintf("[data-verb=%q]:not([aria-disabled])", command)
+}
+
+// Disabled returns the selector for a command's disabled buttons whose reason contains why.
+func Disabled(command, why string) string {
+	return fmt.Sprintf("[data-verb=%q][aria-disabled][title*=%q]", command, why)
+}
 
 // OpenDialog clicks a button and returns the dialog's text once the command prompts or exits.
 func (p *Page) OpenDialog(button string) string {

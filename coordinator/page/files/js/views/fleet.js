@@ -1,7 +1,8 @@
 // The whole fleet: sums, and its groups with the sick ones first.
+import { failedChecks } from '../advice.js';
 import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
-import { address, checks, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
+import { address, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
 import { now, state } from '../state.js';
 import { bytes, count, number, sentence, span } from '../words.js';
 import { recentEvents } from './events.js';
@@ -21,7 +22,7 @@ export function fleetView() {
       lastFailover()),
     h('div.columns',
       h('div',
-        state.fleet.failed?.length > 0 && section('Failed checks', null, checks(state.fleet.failed)),
+        failedChecks(state.fleet.failed),
         section('Groups', filter('groups'), paged('groups', listed, groupTable, 'No groups yet. Create one with redfleet apply FILE.'))),
       h('div',
         unwell.length > 0 && section('Unhealthy nodes', more('nodes', unwell), h('ul.list.panel', unwell.slice(0, few).map(sickNode))),

@@ -1,8 +1,9 @@
 // One group: its verdict, its topology, its machines, and what happened to it.
-import { moveMaster, restart } from '../actions.js';
+import { moveMaster, restart, unavailable } from '../actions.js';
+import { failedChecks } from '../advice.js';
 import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
-import { ago, checks, empty, facts, heading, paged, section, status } from '../parts.js';
+import { address, ago, empty, facts, heading, paged, section, status } from '../parts.js';
 import { state } from '../state.js';
 import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
@@ -16,18 +17,21 @@ export function groupView(name) {
   const running = state.operations.all().filter((o) => underWay(o) && o.groups.includes(name));
   const failovers = failoversOf(name);
   const nodes = sickFirst(nodesOf(g).map((node) => state.nodes.get(node)).filter(Boolean), nodeTone);
+  const buttons = [moveMaster(g), restart(g)];
   return [
-    heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)), h('div.actions', moveMaster(g), restart(g))),
+    heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)),
+      h('div.actions', h('a.button', { href: address('connect', name) }, 'Connect'), buttons)),
     h('p.verdict', g.reason),
+    unavailable(buttons),
     h('div.columns',
       h('div',
         section('Topology', h('span.dim', [g.topology, g.spec?.engine].filter(Boolean).join(' · ')), topology(g)),
-        g.failed?.length > 0 && section('Failed checks', null, checks(g.failed)),
+        failedChecks(g.failed, name),
         section('Nodes', null, paged('nodes', nodes, (some) => nodeTable(some, name), 'No node has reported.', 20)),
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',
         running.length > 0 && section('In progress', null, operationList(running)),
-        g.backup && section('Backups', g.backup.late && status('bad', 'late'), facts(backups(g.backup))),
+        g.backup && section('Backups', [g.backup.late && status('bad', 'late'), h('a', { href: address('backups', name) }, 'All backups')], facts(backups(g.backup))),
         failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
         recentEvents((e) => about(e) && e.kind !== 'failover', name))),
   ];

@@ -1,18 +1,20 @@
 // The machines, and one of them.
-import { drain } from '../actions.js';
+import { drain, unavailable } from '../actions.js';
 import { h } from '../dom.js';
 import { nodeHealth, nodeTone, sick, sickFirst } from '../health.js';
 import { ago, empty, facts, filter, filtered, heading, link, paged, section, status, table } from '../parts.js';
 import { state } from '../state.js';
 import { count, sentence } from '../words.js';
 import { recentEvents } from './events.js';
+import { coordinators } from './lists.js';
 
 const labelsOf = (n) => Object.entries(n.labels ?? {}).map(([name, value]) => `${name}=${value}`);
 
 export function nodesView() {
   const nodes = filtered(sickFirst(state.nodes.all(), nodeTone),
     (n) => [n.name, n.address, n.zone, nodeHealth(n).word, n.problem, labelsOf(n), n.instances.map((i) => `${i.group} ${i.role ?? ''}`)]);
-  return [heading(count(state.nodes.size, 'node'), filter('nodes')), paged('nodes', nodes, nodeTable, 'No node has reported. Add one with redfleet join.')];
+  return [heading(count(state.nodes.size, 'node'), filter('nodes')),
+    h('section', paged('nodes', nodes, nodeTable, 'No node has reported. Add one with redfleet join.')), coordinators()];
 }
 
 /** nodeTable tells of all that the machines run, or of one group's instances. */
@@ -51,6 +53,7 @@ export function nodeView(name) {
   return [
     heading(name, h('span.pill', { class: tone, 'data-state': word }, status(tone, word)), h('div.actions', drain(n))),
     n.problem && h('p.verdict', sentence(n.problem)),
+    unavailable([drain(n)]),
     h('div.columns',
       h('div',
         section('Last report', h('span.dim', ago(n.said_at)), paged('instances', n.instances, instances, 'No instances.')),

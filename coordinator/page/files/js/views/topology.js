@@ -36,14 +36,22 @@ function tree(g, shard) {
     h('ul.replicas', (shard.replicas ?? []).map((r) => replica(g, shard, r))));
 }
 
+/** lastRole names a server that is not in sync by its last report: the status lists a dead master among the replicas. */
+function lastRole(g, shard, r) {
+  const port = r.addr.split(':').pop();
+  const role = state.nodes.get(r.node)?.instances.find((i) => i.group === g.name && i.id.endsWith(`-${port}`))?.role;
+  if (role === 'master') return shard.master ? 'former master' : 'last master';
+  return role ? 'replica' : 'server';
+}
+
 function replica(g, shard, r) {
   const up = r.link === 'up';
   const [tone, word] = up ? (r.lag_bytes ? ['warn', `${bytes(r.lag_bytes)} behind`] : ['good', 'in sync']) : missing(g, unheard(g, r.node) ? 'not reporting' : 'link down');
   return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
     h('span.wire', { class: tone }, status(tone, word)),
     h('div.card', { class: !up && `absent ${tone}` },
-      h('div', h('p.line', link('node', r.node), h('span.role', !shard.master && unheard(g, r.node) ? 'role unknown' : 'replica'), tags(g, r.node)), h('p.addr', r.addr)),
-      up && shard.master && !g.drained?.includes(r.node) && makeMaster(g, shard, r.node)));
+      h('div', h('p.line', link('node', r.node), h('span.role', up ? 'replica' : lastRole(g, shard, r)), tags(g, r.node)), h('p.addr', r.addr)),
+      makeMaster(g, shard, r)));
 }
 
 function sentinel(g, s) {

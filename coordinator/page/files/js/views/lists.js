@@ -1,0 +1,145 @@
+// The lists of backups, certificates and coordinators.
+import { get } from '../api.js';
+import { h } from '../dom.js';
+import { sick, sickFirst } from '../health.js';
+import { model } from '../model.js';
+import { address, ago, empty, facts, failure, fetched, filter, filtered, heading, link, paged, section, status, table, time } from '../parts.js';
+import { now } from '../state.js';
+import { bytes, number, sentence, span } from '../words.js';
+
+/** @import { Certificate, Content, Group } from '../model.js' */
+/** @typedef {{tone: string, word: string}} Health */
+
+/**
+ * @typedef {object} Backup
+ * @property {string} id
+ * @property {string} at
+ * @property {number} size
+ * @property {{shards: {keys: number}[]}} [manifest]
+ * @property {{ok: boolean, problem?: string}} [proof]
+ * @property {string} [problem]
+ * @property {string} [proof_problem]
+ */
+
+/** @typedef {{backups: Backup[] | null, windows: {from: string, to: string}[] | null, log_problem?: string}} Listing */
+
+/**
+ * @param {Group} g
+ * @returns {Health}
+ */
+export function backupHealth({ backup: b }) {
+  if (b?.error) return { tone: 'bad', word: 'failing' };
+  if (b?.late) return { tone: 'bad', word: 'late' };
+  return b?.last ? { tone: 'good', word: 'ok' } : { tone: 'idle', word: 'none yet' };
+}
+
+/**
+ * backupsView shows the state of all groups' backups, or the backups of one.
+ * @param {string} [group]
+ * @returns {Content}
+ */
+export function backupsView(group) {
+  if (group) return storedBackups(group);
+  /** @type {Group[]} */
+  const groups = sickFirst(model.groups.all().filter((g) => g.backup), (/** @type {Group} */ g) => backupHealth(g).tone);
+  /** @param {Group[]} some */
+  const show = (some) => table(['Group.lead', 'State.state', 'Last backup', 'Last verified', 'Size', 'Log', 'Stored.end'], some.map((g) => {
+    const { tone, word } = backupHealth(g);
+    const b = g.backup;
+    return {
+      key: g.name, 'data-backups': g.name, class: sick(tone) && tone,
+      cells: [[h('a.name', { href: address('backups', g.name) }, g.name), h('p.reason', b?.error ? sentence(b.error) : b?.to)],
+        status(tone, word), ago(b?.last?.at), ago(b?.proven?.at), b?.last && bytes(b.last.bytes), b?.log_followed && 'recording', b?.count],
+    };
+  }));
+  return [heading('Backups', filter('groups')),
+    paged('groups', filtered(groups, (/** @type {Group} */ g) => [g.name, g.backup?.to, backupHealth(g).word]), show,
+      'No group has a backup store. Add [group.backup] to the spec.')];
+}
+
+/**
+ * @param {string} group
+ * @returns {Content}
+ */
+function storedBackups(group) {
+  const b = model.groups.get(group)?.backup;
+  const read = async () => (await get('backup/list', { group })).json();
+  /** @param {Listing} l */
+  const show = (l) => h('div.columns',
+    h('div', section('Backups', h('span.dim', b?.to), paged('backups', (l.backups ?? []).toReversed(), backupTable, 'No backups yet.'))),
+    h('div', section('Point-in-time recovery', null, l.log_problem && failure({ message: l.log_problem }),
+      l.windows?.length ? facts(l.windows.map((w, i) => [`range ${i + 1}`, [time(w.from), ' to ', time(w.to)]]))
+        : empty('No range yet. It needs log = true in [group.backup].'))));
+  return [heading(['Backups of ', link('group', group)]),
+    fetched('backups', JSON.stringify([b?.count, b?.last?.id, b?.proven?.id, b?.log_followed]), read, show)];
+}
+
+/**
+ * @param {Backup[]} backups
+ * @returns {Content}
+ */
+const backupTable = (backups) => table(['Backup.lead', 'State.state', 'Time.tight', 'Keys.end', 'Size.end'], backups.map((b) => {
+  const problem = b.problem || b.proof?.problem;
+  const [tone, word] = problem ? ['bad', 'unusable'] : b.proof?.ok ? ['good', 'verified'] : ['idle', 'not verified'];
+  return {
+    key: b.id, 'data-backup': b.id, 'data-state': word, class: sick(tone) && tone,
+    cells: [[h('code', b.id), h('p.reason', sentence(problem || b.proof_problem))], status(tone, word), time(b.at),
+      b.manifest && number(b.manifest.shards.reduce((all, s) => all + s.keys, 0)), bytes(b.size)],
+  };
+}));
+
+/**
+ * @param {Certificate} c
+ * @returns {Health}
+ */
+export function certificateHealth(c) {
+  if (Date.parse(c.ends) < now()) return { tone: 'bad', word: 'expired' };
+  return c.soon ? { tone: 'warn', word: 'expires soon' } : { tone: 'good', word: 'valid' };
+}
+
+const day = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
+const kinds = { instance: 'instance', client: 'client', ca: 'CA' };
+const renewal = { instance: 'automatic', client: 'redfleet tls issue', ca: 'redfleet tls use-ca or new-issuer' };
+
+/**
+ * certificatesView lists the certificates of all groups: those that need attention, then by expiry.
+ * @returns {Content}
+ */
+export function certificatesView() {
+  /** @typedef {Certificate & {group: string, end: number}} Row */
+  const all = model.groups.all().flatMap((g) => (g.certificates ?? []).map((c) => ({ ...c, group: g.name, end: Date.parse(c.ends) })))
+    .sort((a, b) => Number(b.soon) - Number(a.soon) || a.end - b.end);
+  /** @param {Row[]} some */
+  const show = (some) => table(['Certificate.lead', 'State.state', 'Kind', 'Group', 'Expires', 'Renewal'], some.map((c) => {
+    const { tone, word } = certificateHealth(c);
+    return {
+      key: `${c.group} ${c.name}`, 'data-certificate': c.of, class: sick(tone) && tone,
+      cells: [h('span.name', c.name), status(tone, word), kinds[c.of], link('group', c.group),
+        h('time', { datetime: c.ends, title: c.ends }, day.format(c.end), c.end > now() && h('span.dim', ` in ${span(c.end - now())}`)),
+        h('span.dim', renewal[c.of])],
+    };
+  }));
+  return [heading('Certificates', filter('certificates')),
+    paged('certificates', filtered(all, (/** @type {Row} */ c) => [c.name, c.of, c.group]), show, 'No group uses TLS.')];
+}
+
+/**
+ * coordinators lists those that are known. One that waits for the lease writes no record.
+ * @returns {Content}
+ */
+export function coordinators() {
+  const { leader, coordinator: own } = model.fleet;
+  /** @type {Map<string, string>} */
+  const led = new Map();
+  for (const e of model.events.all()) { // only leaders write these, and the newest comes first
+    if ((e.code === 'group-health' || e.code === 'node-offline') && !led.has(e.who)) led.set(e.who, e.at);
+  }
+  const names = [...new Set([leader, own, ...led.keys()])].filter(Boolean);
+  return section('Coordinators', h('span.dim', 'A standby is listed only if it has led recently or serves this page'),
+    table(['Coordinator.lead', 'State.state', '.wide'], names.map((name) => ({
+      key: name, 'data-coordinator': name, 'data-leader': name === leader,
+      cells: [link('node', name),
+        name === leader ? status('good', 'leader') : name === own ? status('idle', 'standby') : h('span.dim', 'unknown'),
+        h('span.dim', name === own ? 'serves this page' : name !== leader && ['was the leader ', ago(led.get(name ?? ''))])],
+    }))));
+}
