@@ -79,6 +79,9 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 		if !v.Reads {
 			continue
 		}
+		if v.Name == "url" { // the default URL on loopback does not name the group
+			args = []string{"main", "--via", "dns"}
+		}
 		for _, via := range [][]string{{"--consul", acl.Addr}, {"--api", base}} {
 			for _, format := range []string{"json", "table"} {
 				words := append(append(append(strings.Fields(v.Name), args...), via...), "-o", format, "--fleet", "shop", "--token-file", tokenFile)
