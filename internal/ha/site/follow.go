@@ -36,6 +36,9 @@ func (c Case) follow() ([]Step, string) {
 		return nil, best[0].Addr.String() + " has not caught up with this server yet"
 	}
 	if lost := c.lostData(to); lost != "" {
+		if c.Same < time.Second { // the replies may predate the sync that completed a demotion
+			return nil, lost
+		}
 		return c.step(Stop, to, lost), ""
 	}
 	if steps := c.saveData(to, c.Memory.Own || 2*to.Keys < c.Self.Keys); steps != nil {

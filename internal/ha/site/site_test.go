@@ -105,6 +105,7 @@ func TestNext(t *testing.T) {
 		"another waits for it":       {1, (*Case).promoted, "|0 other local servers"},
 		"and follows it":             {1, func(c *Case) { c.promoted(); master(&c.Own[0]) }, "attach n1|"},
 		"not an old master":          {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 other local servers"},
+		"no stop after a change":     {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 1)); c.Same = 0 }, "|h2:6379 at the other site has 1 keys"},
 		"the chosen one comes late":  {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
 		"it has lost its data":       {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
 		"or the last of it":          {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},
