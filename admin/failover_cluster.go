@@ -37,6 +37,9 @@ const reportDelay = 2 * time.Second
 // switchShards runs failover for a cluster, which requires a coordinator.
 func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error) {
 	o, w := f.o, f.state
+	if why := w.World.Dormant(o.Group); why != "" {
+		return nil, fmt.Errorf("%w: %s", planned.ErrRefused, why)
+	}
 	c := shardfailover.Look(w.World, o.Group)
 	if len(c.Shards) == 0 {
 		return nil, fmt.Errorf("%w: the cluster is not serving yet; see: redfleet status %s", planned.ErrRefused, o.Group)

@@ -36,6 +36,8 @@ type SiteStatus struct {
 // SiteServer is a server of either site. An unreachable server has an Error and no Role.
 type SiteServer struct {
 	Here bool `json:"here"`
+	// Shard is the number of this site's matching shard, in a cluster.
+	Shard int `json:"shard,omitempty"`
 	// Node is empty at the other site. Error is empty if the server reported the fields below.
 	Node    string          `json:"node"`
 	Addr    fleet.Addr      `json:"addr"`
@@ -62,7 +64,7 @@ func (c *Client) SiteStatus(ctx context.Context, r SiteRequest, ui UI) (_ *SiteS
 	if p, err := pair.promotion(); err == nil {
 		d.Promote = &p
 	}
-	if p, err := twin.Demote(pair.local, pair.own, pair.others); err == nil {
+	if p, err := pair.demotion(); err == nil {
 		d.Demote = &p
 	}
 	return &d, nil
@@ -74,6 +76,8 @@ type sites struct {
 	group       string
 	local       fleet.Site
 	own, others twin.Servers
+	// layout is set for a cluster.
+	layout *fleet.Layout
 }
 
 // siteTimeout allows for a long-distance link.
@@ -92,6 +96,12 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 	pair = sites{State: g.State, group: group, local: current.Site}
 	for _, m := range goal.Servers {
 		pair.own = append(pair.own, twin.Server{Node: m.Node, Addr: m.Addr})
+	}
+	if goal.Cluster != nil {
+		pair.layout, pair.own = &goal.Cluster.Layout, nil
+		for _, seat := range pair.layout.Members() {
+			pair.own = append(pair.own, twin.Server{Node: seat.Node, Addr: seat.Addr()})
+		}
 	}
 	for _, addr := range (&fleet.InstanceGoal{Site: current, Servers: goal.Servers}).Others() {
 		pair.others = append(pair.others, twin.Server{Addr: addr})
@@ -115,7 +125,11 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 
 // promotion plans a promotion. Only servers whose agents are reporting can become master.
 func (pair sites) promotion() (twin.Promotion, error) {
-	return twin.Promote(pair.local, pair.own.Filter(func(v twin.Server) bool { return trouble.Heard(pair.World, v.Node) }), pair.others)
+	own := pair.own.Filter(func(v twin.Server) bool { return trouble.Heard(pair.World, v.Node) })
+	if pair.layout != nil {
+		return twin.PromoteCluster(pair.local, pair.shards(own))
+	}
+	return twin.Promote(pair.local, own, pair.others)
 }
 
 func (pair sites) status() SiteStatus {
@@ -126,7 +140,7 @@ func (pair sites) status() SiteStatus {
 			role = ""
 		}
 		d.Servers = append(d.Servers, SiteServer{Here: v.Node != "", Node: v.Node, Addr: v.Addr, Error: v.Error, State: v.Mark.State, Epoch: v.Mark.Epoch,
-			Role: role, Follows: v.Follows, Link: v.Link, ReplID: v.ReplID, Offset: v.Offset, Keys: v.Keys})
+			Role: role, Follows: v.Follows, Link: v.Link, ReplID: v.ReplID, Offset: v.Offset, Keys: v.Keys, Shard: pair.shardOf(v)})
 	}
 	for _, a := range pair.Groups {
 		if a.Name == pair.group {
@@ -198,7 +212,11 @@ func (c *Client) SitePromote(ctx context.Context, r SitePromoteRequest, ui UI) (
 	if err := s.confirm(ctx, r.Yes, fmt.Sprintf("Make this the active site of group %s, with epoch %d?", r.Group, p.To.Epoch)); err != nil {
 		return nil, err
 	}
-	return s.switchSite(ctx, pair, d, fleet.SiteOperation{From: pair.local, To: p.To, Loss: r.AcceptLoss, Least: p.Holds}, r.Waiting)
+	how := fleet.SiteOperation{From: pair.local, To: p.To, Loss: r.AcceptLoss, Least: p.Holds}
+	for _, shard := range p.Shards {
+		how.Shards = append(how.Shards, shard.Holds)
+	}
+	return s.switchSite(ctx, pair, d, how, r.Waiting)
 }
 
 // SiteDemote turns this fenced site into the standby.
@@ -215,7 +233,7 @@ func (c *Client) SiteDemote(ctx context.Context, r SiteDemoteRequest, ui UI) (_ 
 	if r.Discard != "" && r.Discard != r.Group {
 		return nil, Usagef("--discard %q does not match the group %q; nothing was changed", r.Discard, r.Group)
 	}
-	p, err := twin.Demote(pair.local, pair.own, pair.others)
+	p, err := pair.demotion()
 	if err != nil {
 		return nil, fmt.Errorf("cannot demote group %s: %w", r.Group, err)
 	}
@@ -231,7 +249,7 @@ func (c *Client) SiteDemote(ctx context.Context, r SiteDemoteRequest, ui UI) (_ 
 }
 
 func (s *Session) switchSite(ctx context.Context, pair sites, d SiteSwitch, how fleet.SiteOperation, w Waiting) (*SiteSwitch, error) {
-	op := s.newOperation(fleet.OperationSite, []string{pair.group})
+	op := s.newOperation(pair.World.Groups[pair.group].SiteOperationKind(), []string{pair.group})
 	if op.Site = how; !w.Wait {
 		if _, err := s.submitOnly(ctx, pair.State, op); err != nil {
 			return nil, err

@@ -38,7 +38,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 		in.demotionReason = ""
 		from, known := serverAt(g, in.lastMaster)
 		switch {
-		case before == "":
+		case before == "", g.Cluster != nil && seen[g.ID].Facts.Detached(): // a site switch is not a failover
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			seat, shard := g.Cluster.Own()
 			e := fleet.Move{From: a.tracedMaster(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group,

@@ -16,17 +16,24 @@ import (
 // persistSite persists the site's state before any step acts on it.
 func (a *agent) persistSite(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if c := s.Facts.Site; c != nil && s.Facts.Problem == "" {
-		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Site = m.Site.With(c.Memory.Site) })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) {
+			if m.Site = m.Site.With(c.Memory.Site); s.Cluster != nil {
+				m.Site.Slots = m.Seat.Slots
+			}
+		})
 	}
 }
 
 // withoutSite removes from drift the settings that the agent changes on a detached server.
 func withoutSite(s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
+	if s.Facts.Site != nil && s.Facts.Site.Self.Frozen {
+		return nil
+	}
 	if !s.Facts.Detached() {
 		return drift
 	}
 	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool {
-		return slices.Contains([]string{"replica-announce-ip", "masteruser"}, redisconf.Canonical(d.Name))
+		return slices.Contains([]string{"replica-announce-ip", "masteruser", "cluster-enabled"}, redisconf.Canonical(d.Name))
 	})
 }
 
@@ -45,6 +52,7 @@ func (a *agent) reportSiteStep(g fleet.InstanceGoal, s site.Step) {
 	a.log.WithField("instance", g.ID).Infof("site: %s: %s", s.Do, s.Reason)
 	what := map[site.Action]string{
 		site.Yield:  "no longer accepts writes",
+		site.Freeze: "no longer accepts writes",
 		site.Keep:   "saved its data as kept-N.rdb in " + apply.Dir(a.cfg.DataDir, g.ID),
 		site.Stop:   "stopped replicating from the other site to protect its data",
 		site.Depose: "stopped the master of the other site",

@@ -71,8 +71,14 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	}
 	switch s.Do {
 	case site.SetMark:
-		return a.Effects.Do(ctx, LabelSiteMark, func(ctx context.Context) error {
-			return t.Redis.SetMark(ctx, s.Memory.Mark().User(t.Goal.Group), s.Self.Marks)
+		return a.Effects.Do(ctx, LabelSiteMark, func(ctx context.Context) error { return setMarks(ctx, s, t) })
+	case site.Freeze:
+		return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error { return t.Redis.Freeze(ctx, s.Self.Master) })
+	case site.Leave:
+		return a.switchMode(ctx, s, t)
+	case site.Joined:
+		return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
+			m.Site.Detached, m.Site.Joins, m.Site.Saved = false, false, ""
 		})
 	case site.Yield:
 		return a.yield(ctx, s, t)
@@ -87,6 +93,9 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	case site.Follow:
 		return a.followSite(ctx, s, t)
 	case site.Attach:
+		if t.Goal.Cluster != nil {
+			return a.switchMode(ctx, s, t)
+		}
 		return a.attach(ctx, s, t)
 	}
 	return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, site.Nowhere()) })
@@ -144,7 +153,10 @@ func (a *Applier) fenceOther(ctx context.Context, s site.Step, t Target) error {
 		return ErrLater // another agent acted first
 	}
 	return a.Effects.Do(ctx, LabelSiteFence, func(ctx context.Context) (err error) {
-		if now.Mark.Epoch < s.Memory.Epoch {
+		if now.Cluster {
+			err = c.Freeze(ctx, now.Master)
+		}
+		if err == nil && now.Mark.Epoch < s.Memory.Epoch {
 			err = errors.Join(c.ConfigSet(ctx, "replica-priority", "0"), c.SetMark(ctx, site.Mark{Epoch: s.Memory.Epoch, State: fleet.SiteFenced}.User(t.Goal.Group), nil))
 		}
 		if err != nil || s.Do == site.Fence {
@@ -168,7 +180,7 @@ func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 		return c.Admit(ctx, site.Login(a.Node), t.Password.Reveal())
 	})
 	if err == nil {
-		err = a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Own = false })
+		err = a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Own, m.Site.Slots = false, s.To.Shard.Slots })
 	}
 	if err != nil {
 		return err
@@ -275,6 +287,9 @@ func (a *Applier) siteConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.Fi
 		}
 	}
 	f.Add("user", site.Mark{Epoch: m.Epoch, State: m.State}.User(g.Group), "off")
+	if g.Cluster != nil {
+		clusterSiteConf(g, m, f)
+	}
 	if m.Detached {
 		f.Set("replica-announce-ip", site.Hidden)
 		f.Set("masteruser", site.Login(a.Node))

@@ -35,6 +35,9 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 	if err := checkReadable(dir, s, by, t.Goal.Config.Persistent() || t.Goal.Config.Saves()); err != nil {
 		return "", err
 	}
+	if s.Site.FromSnapshot {
+		return "no", nil
+	}
 	if s.AOFFirst {
 		appendonly = "yes"
 	}

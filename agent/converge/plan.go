@@ -154,7 +154,9 @@ func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition)
 	}
 	steps, because := start(g, in, f, row)
 	if len(steps) > 0 && in.Site != nil {
-		steps[0].Site.Memory = in.Site.Memory
+		steps[0].Site.Memory, steps[0].Site.FromSnapshot = in.Site.Memory, in.Site.Saved
+		steps[0].AOFFirst = steps[0].AOFFirst && !in.Site.Saved
+		steps[0].Site.Memory.Detached = in.Detached() && steps[0].Nodes == nil // not when joining a promoted cluster
 	}
 	return unlessBackingOff(in, f.Now, steps, because)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // ForSite is a step of package site.
@@ -36,10 +37,13 @@ func dormantSentinel(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bo
 }
 
 // withSite prepends a running server's site steps to others. While the server is detached, only
-// site steps control its priority.
+// site steps control its priority, and in cluster mode nothing else may undo or persist them.
 func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, _ why) {
 	if in.Site == nil || !in.Site.Self.Answered {
 		return others, why{}
+	}
+	if in.Detached() && in.Site.Self.Cluster {
+		others = nil
 	}
 	own, waits := site.Next(*in.Site)
 	for _, s := range own {
@@ -54,6 +58,9 @@ func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, 
 // is always safe, and a master starts only after the other site was queried. An unresponsive site
 // blocks nothing (promise fail-static).
 func decideFence(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transition) fence.Decision {
+	if in.Detached() && in.Site.Memory.Joins && (in.Site.Saved || in.Site.Memory.Saved == "") {
+		return joinCluster(g, *in.Site, c)
+	}
 	if in.Detached() {
 		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s in epoch %d: it accepts no writes, and its agent selects its upstream", in.Site.Memory.State, in.Site.Memory.Epoch))
 	}
@@ -62,10 +69,19 @@ func decideFence(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Tra
 		decide = fence.First
 	}
 	d := decide(topology.Of(g.Topology), c)
-	if d.Start && d.Follow == (fleet.Addr{}) && in.Site != nil && !in.Site.Others.Asked() {
+	if d.Start && (d.Follow == (fleet.Addr{}) || g.Cluster != nil) && in.Site != nil && !in.Site.Others.Asked() {
 		return fence.Hold(ruleSite, "checking whether the other site was promoted")
 	}
 	return d
+}
+
+// joinCluster decides a detached server's start in the promoted cluster.
+func joinCluster(g *fleet.InstanceGoal, s site.Case, c fence.Case) fence.Decision {
+	var slots fleet.Slots
+	if seat, _ := g.Cluster.Own(); seat.Node == s.Memory.FirstOf(s.Shard.Index) {
+		slots, _ = fleet.ParseSlots(s.Memory.Slots) // the coordinator has checked them
+	}
+	return cluster.Promoted(c, slots, uint64(site.SentinelEpoch(s.Memory.Site))) //nolint:gosec // not negative
 }
 
 // firstMaster returns the master that sentinels monitor during a site promotion. An unresponsive

@@ -61,9 +61,9 @@ func (t *roleHistory) record(role fleet.Role, invocation string, now time.Time) 
 	t.role = role
 }
 
-// cluster adds a running instance's cluster state to s, unless the instance is loading.
+// cluster adds a running instance's cluster state to s, unless the instance is loading or detached.
 func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) error {
-	if g.Cluster == nil || s.Info.Loading {
+	if g.Cluster == nil || s.Info.Loading || s.Facts.Detached() {
 		return nil
 	}
 	v, ok, err := w.server.Cluster(ctx)

@@ -49,7 +49,9 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *instanceSt
 	if err != nil && s.Facts.Problem == "" {
 		s.Facts.Problem = err.Error()
 	}
-	s.Facts.Disk = disk
+	if s.Facts.Disk = disk; s.Facts.Site != nil {
+		s.Facts.Site.Saved = o.hasFinalSnapshot(g, s.Facts.Memory.Site)
+	}
 	if g.Kind == fleet.KindSentinel && s.Facts.Asleep() {
 		return s
 	}

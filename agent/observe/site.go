@@ -6,8 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -19,6 +21,8 @@ const (
 	siteInterval     = 900 * time.Millisecond
 	siteFastInterval = 50 * time.Millisecond
 	siteSettles      = 3 * time.Second
+	// otherShardInterval applies to a cluster's servers that matter only for their epoch.
+	otherShardInterval = 2500 * time.Millisecond
 	// siteTimeout allows for a new WAN connection. A response is valid for siteFresh from the
 	// query's start.
 	siteTimeout = 1500 * time.Millisecond
@@ -60,22 +64,30 @@ func (s *sitePoller) close() {
 	s.wg.Wait()
 }
 
+// pollerKey names a poller. A node can have servers of several shards, and each needs its own.
+func pollerKey(g *fleet.InstanceGoal) string {
+	if g.Cluster != nil {
+		return g.Group + "/" + string(g.ID)
+	}
+	return g.Group
+}
+
 // pollerOf returns the group's poller, or nil if the instance needs none.
 func (o *Observer) pollerOf(g *fleet.InstanceGoal, password secret.Password) *sitePoller {
-	s, polls := o.sites[g.Group], g.Site != nil && g.Assigned == fleet.Running
+	s, polls := o.sites[pollerKey(g)], g.Site != nil && g.Assigned == fleet.Running
 	if s != nil && (g.Removed || !s.password.Equal(password) || polls && s.link != o.siteLink(g)) {
 		s.close()
-		delete(o.sites, g.Group)
+		delete(o.sites, pollerKey(g))
 	}
 	if !polls {
 		return nil
 	}
-	if o.sites[g.Group] == nil {
+	if o.sites[pollerKey(g)] == nil {
 		link := o.siteLink(g)
 		via := o.redis().Over(link.mode, link.issuer.SiteConfig())
-		o.sites[g.Group] = &sitePoller{password: password, link: link, via: via, peers: map[fleet.Addr]*sitePeer{}}
+		o.sites[pollerKey(g)] = &sitePoller{password: password, link: link, via: via, peers: map[fleet.Addr]*sitePeer{}}
 	}
-	return o.sites[g.Group]
+	return o.sites[pollerKey(g)]
 }
 
 // site returns both sites' latest responses, and starts the queries that are due.
@@ -88,7 +100,7 @@ func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password sec
 	if o.Now().Sub(s.since) < siteSettles || now.State.Owns() && now.State != fleet.SiteActive {
 		every = siteFastInterval
 	}
-	c := &site.Case{Group: g.Group}
+	c := &site.Case{Group: g.Group, Shard: site.ShardOf(g, m.Site)}
 	for _, member := range g.Servers {
 		c.Own = append(c.Own, site.Server{Node: member.Node, Addr: member.Addr})
 	}
@@ -96,7 +108,7 @@ func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password sec
 		c.Others = append(c.Others, site.Server{Addr: addr})
 	}
 	for _, v := range slices.Concat(c.Own, c.Others) {
-		o.queryPeer(ctx, s, g.Group, v.Addr, every)
+		o.queryPeer(ctx, s, c, v.Addr, every)
 	}
 	if o.Patient {
 		s.wg.Wait() // bounded by siteTimeout
@@ -104,10 +116,11 @@ func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password sec
 	s.fill(c.Own, o.Now())
 	s.fill(c.Others, o.Now())
 	c.Memory = m.Site.With(site.Learn(now, c.Own, c.Others))
+	*c = c.Narrowed()
 	return c
 }
 
-func (o *Observer) queryPeer(ctx context.Context, s *sitePoller, group string, addr fleet.Addr, every time.Duration) {
+func (o *Observer) queryPeer(ctx context.Context, s *sitePoller, c *site.Case, addr fleet.Addr, every time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.peers[addr]
@@ -115,11 +128,14 @@ func (o *Observer) queryPeer(ctx context.Context, s *sitePoller, group string, a
 		p = &sitePeer{client: s.via.Server(addr, s.password.Reveal())}
 		s.peers[addr] = p
 	}
+	if p.last.InOtherShard(c.Shard) {
+		every = otherShardInterval
+	}
 	if p.running || o.Now().Sub(p.began) < every {
 		return
 	}
 	p.running, p.began = true, o.Now()
-	trusted := p.last.IssuerTrusted
+	group, trusted := c.Group, p.last.IssuerTrusted
 	s.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, siteTimeout)
 		defer cancel()
@@ -144,6 +160,16 @@ func (s *sitePoller) fill(all site.Servers, now time.Time) {
 	}
 }
 
+// hasFinalSnapshot reports whether a stopped server's newest data is the snapshot that m.Saved names. The
+// time alone would not show that: a background save can finish after the last write, yet lack it.
+func (o *Observer) hasFinalSnapshot(g fleet.InstanceGoal, m site.Memory) bool {
+	if m.Saved == "" {
+		return false
+	}
+	f, err := rdb.Inspect(apply.Dir(o.DataDir, g.ID), rdb.DefaultNames())
+	return err == nil && m.Saved == site.Position(f.Aux.ReplID, f.Aux.Offset) && !f.AOFTime.After(f.RDBTime)
+}
+
 // siteSelf adds the local server's state, which must not come from the cache.
 func (o *Observer) siteSelf(ctx context.Context, g *fleet.InstanceGoal, w *instanceState, c *site.Case) {
 	c.Self = w.server.Site(ctx, g.Group)
@@ -153,7 +179,7 @@ func (o *Observer) siteSelf(ctx context.Context, g *fleet.InstanceGoal, w *insta
 	}
 	c.Memory = c.Memory.With(site.Learn(c.Memory.Site, c.Own, nil))
 	_, active := c.Others.Any(func(v site.Server) bool { return v.Active(c.Memory.Epoch) })
-	s := o.sites[g.Group]
+	s := o.sites[pollerKey(g)]
 	if is := (siteFacts{c.Memory.Site, c.Self.Follows, c.Self.Link, active}); is != s.was {
 		s.was, s.since = is, o.Now()
 	}

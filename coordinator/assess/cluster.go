@@ -36,7 +36,8 @@ func (v *view) buildShards(l *fleet.Layout) {
 	}
 	v.weighEvidence()
 	for _, s := range l.Shards {
-		part := &view{w: v.w, g: v.g, rec: v.rec, servers: filter(v.servers, func(m *member) bool { return s.Has(m.myid) })}
+		part := &view{w: v.w, g: v.g, rec: v.rec, site: v.site,
+			servers: filter(v.servers, func(m *member) bool { return s.Has(m.myid) })}
 		part.g.Nodes = nodesOf(part.servers)
 		part.findOwner()
 		v.shards = append(v.shards, shard{s, part})

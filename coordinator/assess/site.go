@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // CheckSite passes when exactly one site is active, and the other site's servers are in sync with
@@ -18,7 +19,8 @@ const CheckSite = "site"
 func (v *view) withSite(checks []health.Check) []health.Check {
 	if v.site.Dormant() {
 		checks = slices.DeleteFunc(checks, func(c health.Check) bool {
-			return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckWritePath, CheckWritable, CheckSpread}, c.Name)
+			return slices.Contains([]string{CheckRoles, CheckLinks, CheckOffsets, CheckLineage, CheckWritePath, CheckWritable, CheckSpread,
+				cluster.CheckSlots, cluster.CheckState, cluster.CheckAgreement, cluster.CheckBus, cluster.CheckMasters}, c.Name)
 		})
 	}
 	if v.siteStatus() != nil {
@@ -41,6 +43,9 @@ func (v *view) siteStatus() *fleet.SiteStatus {
 		return nil
 	}
 	s := &fleet.SiteStatus{State: v.site.State, Epoch: v.site.Epoch, Servers: len(v.site.Spec.Servers)}
+	if len(v.shards) > 0 {
+		return v.worstShard(s)
+	}
 	if s.State.Follows() {
 		s.Link = "down"
 	}
@@ -48,6 +53,18 @@ func (v *view) siteStatus() *fleet.SiteStatus {
 		r := m.site()
 		if s.Reached = max(s.Reached, r.Reached); r.Link && s.State.Follows() && (s.Link == "down" || r.Behind < s.LagBytes) {
 			s.Link, s.LagBytes = "up", r.Behind
+		}
+	}
+	return s
+}
+
+// worstShard completes a cluster's status: its link is up if that of every shard is.
+func (v *view) worstShard(s *fleet.SiteStatus) *fleet.SiteStatus {
+	for _, part := range v.shards {
+		one := part.siteStatus()
+		s.Reached, s.LagBytes = min(s.Servers, s.Reached+one.Reached), max(s.LagBytes, one.LagBytes)
+		if s.Link != "down" {
+			s.Link = one.Link
 		}
 	}
 	return s
@@ -63,6 +80,21 @@ func (v *view) checkSite(f *health.Finding) {
 		f.Fail(why)
 		return
 	}
+	if len(v.shards) == 0 {
+		v.checkSiteServers(f)
+	}
+	for _, part := range v.shards {
+		var one health.Finding
+		part.checkSiteServers(&one)
+		for _, bad := range one.Bad {
+			f.Fail(fmt.Sprintf("shard %d:", part.Number), bad)
+		}
+	}
+}
+
+// checkSiteServers checks the servers of a group or shard.
+func (v *view) checkSiteServers(f *health.Finding) {
+	s := v.siteStatus()
 	for _, m := range live(v.servers) {
 		switch r := m.site(); {
 		case m.inst.Site == nil:

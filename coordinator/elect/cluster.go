@@ -26,7 +26,7 @@ func Cluster(w fleet.State, g fleet.GroupSpec, groupID string) (*fleet.Layout, e
 	if err := Unfit(w, g, g.Nodes); err != nil {
 		return nil, err
 	}
-	if len(e.data) > 0 {
+	if standby := g.Site != nil && g.Site.Standby; len(e.data) > 0 && !standby { // a standby saves its data, then syncs
 		return e.inherit(w, groupID)
 	}
 	l, err := cluster.Place(groupID, g, Machines(w, g))

@@ -137,7 +137,7 @@ func touches(a, b fleet.Operation) bool {
 	if (a.Kind == fleet.OperationTLS) != (b.Kind == fleet.OperationTLS) { // a TLS change waits for clients and nodes, and yields on its own
 		return false
 	}
-	if (a.Kind == fleet.OperationSite) != (b.Kind == fleet.OperationSite) { // a site promotion must not be blocked, and can wait long itself
+	if a.Kind.SwitchesSite() != b.Kind.SwitchesSite() { // a site promotion must not be blocked, and can wait long itself
 		return false
 	}
 	return slices.ContainsFunc(a.Groups, func(group string) bool { return slices.Contains(b.Groups, group) })

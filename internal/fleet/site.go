@@ -12,7 +12,7 @@ import (
 // SiteSpec pairs a group with the group of the same name in another fleet.
 type SiteSpec struct {
 	// Servers lists all servers of the other site as reached from here, in the form `host` or
-	// `host:port`. The port defaults to this group's port. Required.
+	// `host:port`. The port defaults to this group's port, except in a cluster. Required.
 	Servers []string `toml:"servers" json:"servers"`
 	// Standby creates this group as the standby. Requires a password file with the other site's
 	// password. After creation, only `site promote` and `site demote` change the role. Default:
@@ -60,7 +60,8 @@ type Site struct {
 	Epoch int       `json:"epoch"`
 	Turn  int       `json:"turn,omitempty"`
 	State SiteState `json:"state"`
-	// First is the node that becomes the master, in SiteStarting.
+	// First is the node that becomes the master, in SiteStarting. A cluster has one for each shard,
+	// separated by commas.
 	First string `json:"first,omitempty"`
 }
 
@@ -147,6 +148,8 @@ type SiteReport struct {
 	// is set then, and in SiteChoosing.
 	Whole bool      `json:"whole,omitempty"`
 	Holds *SiteData `json:"holds,omitempty"`
+	// Shard is set instead in a cluster.
+	Shard *SiteShard `json:"shard,omitempty"`
 }
 
 // OperationSite promotes a group, or demotes it.
@@ -161,6 +164,8 @@ type SiteOperation struct {
 	// master was announced to have.
 	Loss  bool     `json:"loss,omitempty"`
 	Least SiteData `json:"least,omitzero"`
+	// Shards replaces Least in a cluster, in the order of its layout.
+	Shards []SiteData `json:"shards,omitempty"`
 	// Whole is set if the other site's master was seen to stop and all its writes have arrived.
 	Whole bool `json:"whole,omitempty"`
 }
@@ -234,7 +239,8 @@ func (w State) Dormant(group string) string {
 
 // NeedsMaster returns the Dormant message that prevents r from starting, or "".
 func (w State) NeedsMaster(r Operation) (why string) {
-	if slices.Contains([]OperationKind{OperationFailover, OperationRollout, OperationReplace, OperationReshape}, r.Kind) {
+	if slices.Contains([]OperationKind{OperationFailover, OperationRollout, OperationReplace, OperationReshape,
+		OperationScale, OperationReshard, OperationShardFailover, OperationRepair}, r.Kind) {
 		for _, group := range r.Groups {
 			why = cmp.Or(why, w.Dormant(group))
 		}
@@ -258,9 +264,6 @@ func (v *validator) site(path string, g GroupSpec) {
 	switch {
 	case g.Site == nil:
 		return
-	case g.Topology == Cluster:
-		v.errorf(path, "a cluster cannot have a second site, because its servers only replicate within their own cluster; store backups "+
-			"at the other site instead")
 	case len(g.Site.Servers) == 0:
 		v.errorf(path+".servers", "the other site has no servers; list them all, as in servers = [\"10.2.0.11\", \"10.2.0.12\", \"10.2.0.13\"]")
 	case g.Site.Standby && g.Password.File == "":
@@ -268,8 +271,13 @@ func (v *validator) site(path string, g GroupSpec) {
 			"to a file, and set password.file", g.Name)
 	}
 	for i, text := range g.Site.Servers {
-		if _, err := siteAddr(text, DefaultPort); err != nil {
+		const unset = 1
+		switch addr, err := siteAddr(text, unset); {
+		case err != nil:
 			v.errorf(fmt.Sprintf("%s.servers[%d]", path, i), "%q is not a valid server address; use one host or host:port per entry", text)
+		case addr.Port == unset && g.Topology == Cluster:
+			v.errorf(fmt.Sprintf("%s.servers[%d]", path, i),
+				"%q has no port; list every server of the other cluster as host:port", text)
 		}
 	}
 }

@@ -13,13 +13,13 @@ func TestSiteSpec(t *testing.T) {
 		t.Errorf("the other site is %s", got)
 	}
 	for want, g := range map[string]GroupSpec{
-		"":                                    {Site: &g.Site.Spec},
-		"a cluster cannot have a second site": {Topology: Cluster, Site: &g.Site.Spec},
-		"has no servers":                      {Site: &SiteSpec{}},
-		"set password.file":                   {Site: &SiteSpec{Servers: []string{"a"}, Standby: true}},
-		`"a, b" is no`:                        {Site: &SiteSpec{Servers: []string{"a, b"}}},
-		`"redis://a" is no`:                   {Site: &SiteSpec{Servers: []string{"redis://a"}}},
-		`"" is no`:                            {Site: &SiteSpec{Servers: []string{""}}},
+		"":                  {Site: &g.Site.Spec},
+		`"b" has no port`:   {Topology: Cluster, Site: &SiteSpec{Servers: []string{"a:6379", "b"}}},
+		"has no servers":    {Site: &SiteSpec{}},
+		"set password.file": {Site: &SiteSpec{Servers: []string{"a"}, Standby: true}},
+		`"a, b" is no`:      {Site: &SiteSpec{Servers: []string{"a, b"}}},
+		`"redis://a" is no`: {Site: &SiteSpec{Servers: []string{"redis://a"}}},
+		`"" is no`:          {Site: &SiteSpec{Servers: []string{""}}},
 	} {
 		var v validator
 		if v.site("site", g); len(v.errs) != min(1, len(want)) || want != "" && !strings.Contains(v.errs[0].Message, want) {

@@ -1,15 +1,15 @@
 package fleet
 
-// SecuresSite reports whether the spec combines a second site with TLS or internal users. Every
-// agent of the group then needs Report.KnowsSecureSite: an older one would send the password in
+// SecuresSite reports whether the spec combines a second site with TLS, internal users or a cluster.
+// Every agent of the group then needs Report.KnowsSecureSite: an older one would send the password in
 // plaintext, or be unable to fence.
 func (g GroupSpec) SecuresSite() bool {
-	return g.Site != nil && (g.UsesTLS() || g.WantsOwnUsers() != NoOwnUsers)
+	return g.Site != nil && (g.UsesTLS() || g.WantsOwnUsers() != NoOwnUsers || g.Topology == Cluster)
 }
 
 // NoSecureSite returns the message for an agent without Report.KnowsSecureSite.
 func NoSecureSite(node string) string {
-	return "the agent on " + node + " is too old to combine a second site with TLS or own_users: upgrade it first"
+	return "the agent on " + node + " is too old to combine a second site with TLS, own_users or a cluster: upgrade it first"
 }
 
 // UpdateTrust returns the instruction that makes the other site trust this site's current issuers.

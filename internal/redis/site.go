@@ -20,7 +20,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v := site.Server{Addr: s.addr, Asked: true}
 	commands := [][]any{command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"),
 		command("CONFIG", "GET", "min-replicas-to-write"), command("INFO", "server"), command("INFO", "persistence"),
-		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory")}
+		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"), command("INFO", "cluster")}
 	if s.masterUser != "" { // fleet.ForRedfleet may not run ACL USERS
 		commands[0] = command("ACL", "LIST")
 	}
@@ -45,6 +45,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 			if key == "master_last_io_seconds_ago" {
 				v.Silent = seconds(value)
 			}
+			v.Cluster = v.Cluster || key == "cluster_enabled" && value == "1"
 		})
 	}
 	in.finishParsing()
@@ -56,7 +57,8 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v.Answered, v.RunID, v.Mark, v.Hidden = true, in.RunID, site.MarkOf(group, v.Marks), site.IsLogin(directive(replies[1]))
 	v.Master, v.Follows, v.Link, v.Syncing, v.Loading = in.Role == fleet.RoleMaster, in.Master, in.LinkUp, in.SyncInProgress, in.Loading
 	v.ReplID, v.ReplID2, v.Offset, v.SecondOffset, v.Keys = in.ReplID, in.ReplID2, in.Offset, in.SecondOffset, in.Keys
-	v.Counts = directive(replies[2]) != "0"
+	v.Shard, v.Frozen = site.PublishedShard(group, v.Marks), v.Cluster && directive(replies[2]) == frozenReplicas
+	v.Counts = directive(replies[2]) != "0" && !v.Frozen
 	if !v.Link {
 		v.Silent = in.LinkDownFor
 	}

@@ -31,7 +31,7 @@ func (g group) objection() string {
 	switch {
 	case g.w.Spec == nil || !g.w.Parts().Named(g.name):
 		return "the group is no longer in the spec; wait for its removal (redfleet operations), or exclude it with --skip"
-	case g.isCluster():
+	case g.isCluster() && !g.w.Site(g.name).Dormant():
 		return g.shardLost()
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
 		return "the group is not serving yet"

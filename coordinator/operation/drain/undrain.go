@@ -32,7 +32,7 @@ func undrain(w fleet.State, r fleet.Operation, _ operation.Options) (operation.S
 
 // whyNotRejoined returns why the node has not fully rejoined the group, or "".
 func (g group) whyNotRejoined() string {
-	if g.isCluster() {
+	if g.isCluster() && !g.w.Site(g.name).Dormant() {
 		return g.replicaOutOfSync()
 	}
 	server := g.instanceOnNode(g.servers)

@@ -49,7 +49,7 @@ func siteSwitch(id string, from, to fleet.SiteState) fleet.Operation {
 // TestSwitchPassesOtherOperations checks that only a removal of the group stops a promotion or demotion, whichever came first.
 func TestSwitchPassesOtherOperations(t *testing.T) {
 	for _, kind := range kinds.All() {
-		if kind.Name == fleet.OperationSite {
+		if kind.Name.SwitchesSite() {
 			continue
 		}
 		for state, other := range map[string]fleet.Operation{

@@ -42,12 +42,12 @@ func resumeLost(w fleet.State, o operation.Options) (operation.Step, bool) {
 		}
 		is := w.Site(g.Name)
 		open := func(r fleet.Operation) bool {
-			return r.Kind == fleet.OperationSite && slices.Contains(r.Groups, g.Name)
+			return r.Kind.SwitchesSite() && slices.Contains(r.Groups, g.Name)
 		}
 		if is == nil || !slices.Contains(Kind().Phases, phase(is.State)) || slices.ContainsFunc(operation.Open(w), open) {
 			continue
 		}
-		r := operation.New(o.ID(), "coordinator", w.Now, fleet.OperationSite, []string{g.Name})
+		r := operation.New(o.ID(), "coordinator", w.Now, w.Groups[g.Name].SiteOperationKind(), []string{g.Name})
 		if r.Site.From, r.Site.To = is.Site, is.Site; is.State.Owns() {
 			r.Site.To.State = fleet.SiteClaiming
 		}
@@ -65,6 +65,9 @@ type run struct {
 	rec   fleet.Group
 	is    fleet.Site
 	since time.Duration
+	// shard, at index in a cluster's layout, limits the run to its servers.
+	shard *fleet.Shard
+	index int
 }
 
 func next(w fleet.State, r fleet.Operation, _ operation.Options) (operation.Step, bool) {
@@ -129,7 +132,7 @@ type reportedInstance struct {
 func (u run) instances(kind fleet.Kind) (have []reportedInstance, late []string, all int) {
 	for _, node := range slices.Sorted(maps.Keys(u.w.Goals)) {
 		for _, g := range u.w.Goals[node].Instances {
-			if g.GroupID != u.rec.ID || g.Kind != kind || g.Assigned != fleet.Running {
+			if g.GroupID != u.rec.ID || g.Kind != kind || g.Assigned != fleet.Running || !u.covers(g) {
 				continue
 			}
 			all++
@@ -147,14 +150,21 @@ func (u run) instances(kind fleet.Kind) (have []reportedInstance, late []string,
 }
 
 func (u run) claim() (operation.Step, bool) {
-	servers, _, _ := u.instances(fleet.KindRedis)
-	reached := len(servers) == 0
-	for _, s := range servers {
-		if reached = reached || s.Site.Reached > 0; s.Site.Whole && s.Site.Holds != nil {
-			u.r.Site.Whole, u.r.Site.Least = true, *s.Site.Holds
+	var least []fleet.SiteData
+	whole, reached := true, false
+	for _, shard := range u.shards() {
+		servers, _, _ := shard.instances(fleet.KindRedis)
+		data, found := shard.least(), false
+		reached = reached || len(servers) == 0
+		for _, s := range servers {
+			reached = reached || s.Site.Reached > 0
+			if holds, final := s.Site.Data(); final && holds != nil {
+				data, found = *holds, true
+			}
 		}
+		least, whole = append(least, data), whole && found
 	}
-	switch {
+	switch u.r.Site.Whole = u.r.Site.Whole || whole; {
 	case u.r.Site.Whole:
 	case !u.r.Site.Loss:
 		return operation.Wait(u.r, "waiting for the other site's master to stop and its last writes to arrive; to continue without "+
@@ -163,37 +173,57 @@ func (u run) claim() (operation.Step, bool) {
 		return operation.Wait(u.r, "waiting briefly for the other site's last writes")
 	}
 	u.is.State = fleet.SiteChoosing
-	return u.advance(u.is)
+	return u.withLeast(least).advance(u.is)
 }
 
 func (u run) choose() (operation.Step, bool) {
+	var nodes, slots []string
+	var least []fleet.SiteData
+	for _, shard := range u.shards() {
+		best, why := shard.furthest()
+		if why != "" {
+			return shard.wait(why)
+		}
+		holds, _ := best.Site.Data()
+		if nodes, least = append(nodes, best.node), append(least, *holds); best.Site.Shard != nil {
+			slots = append(slots, best.Site.Shard.Slots)
+		}
+	}
+	if err := site.CheckSlots(slots); u.rec.Cluster != nil && err != nil {
+		return operation.Wait(u.r, err.Error()+": bring the missing servers back, or promote the other site")
+	}
+	u.is.State, u.is.First = fleet.SiteStarting, strings.Join(nodes, ",")
+	return u.withLeast(least).advance(u.is)
+}
+
+// furthest returns the server to promote in a group or shard, or what to wait for.
+func (u run) furthest() (_ reportedInstance, waits string) {
 	servers, late, all := u.instances(fleet.KindRedis)
 	slices.SortStableFunc(servers, func(a, b reportedInstance) int { return cmp.Compare(u.rank(a.node), u.rank(b.node)) })
-	var nodes []string
+	var ready []reportedInstance
 	var data []fleet.SiteData
 	for _, s := range servers {
-		if s.Site.Holds != nil {
-			nodes, data = append(nodes, s.node), append(data, *s.Site.Holds)
+		if holds, _ := s.Site.Data(); holds != nil {
+			ready, data = append(ready, s), append(data, *holds)
 		} else if s.Unit.State == fleet.UnitActive {
 			late = append(late, s.node)
 		}
 	}
 	switch {
 	case len(data) == 0:
-		return operation.Wait(u.r, "waiting for a server to report its data; start one of the group's nodes at this site")
+		return reportedInstance{}, "waiting for a server to report its data; start one of the group's nodes at this site"
 	case len(late) > 0 && u.since < serverTimeout:
-		return operation.Wait(u.r, "waiting for "+late[0]+" to report its data")
+		return reportedInstance{}, "waiting for " + late[0] + " to report its data"
 	}
-	best, least := site.Furthest(data), u.r.Site.Least
+	best, least := site.Furthest(data), u.least()
 	switch {
 	case least.ReplID == "" && len(data) < all: // see resumeLost
-		return operation.Wait(u.r, "waiting for every server to report its data; to continue without the others, run redfleet site promote "+u.rec.Name+" again")
+		waits = "waiting for every server to report its data; to continue without the others, run redfleet site promote " + u.rec.Name + " again"
 	case least.ReplID != "" && !data[best].Continues(least):
-		return operation.Wait(u.r, fmt.Sprintf("no reporting server has the confirmed data (offset %d), and %s is the most up to date "+
-			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, nodes[best], data[best].Offset, u.rec.Name))
+		waits = fmt.Sprintf("no reporting server has the confirmed data (offset %d), and %s is the most up to date "+
+			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, ready[best].node, data[best].Offset, u.rec.Name)
 	}
-	u.is.State, u.is.First, u.r.Site.Least = fleet.SiteStarting, nodes[best], data[best]
-	return u.advance(u.is)
+	return ready[best], waits
 }
 
 // rank breaks ties between servers with equal data; lower wins.
@@ -201,24 +231,46 @@ func (u run) rank(node string) int {
 	switch g, _ := u.w.Spec.Spec.Group(u.rec.Name); {
 	case u.w.Drained(node):
 		return 2
-	case g.Prefer == node:
+	case g.Prefer == node, u.shard != nil && u.shard.Seats[0].Node == node: // the layout spreads the first members
 		return 0
 	}
 	return 1
 }
 
 func (u run) start() (operation.Step, bool) {
+	master := ""
+	for _, shard := range u.shards() {
+		var why string
+		if master, why = shard.started(); why != "" {
+			return shard.wait(why)
+		}
+	}
+	lost := "any later writes at the other site were not replicated"
+	if u.r.Site.Whole {
+		lost = "nothing was lost"
+	}
+	switch {
+	case u.rec.Cluster != nil:
+		return u.finish(fleet.SiteActive, "every shard has a master; "+lost)
+	case u.r.Site.Least.ReplID == "": // see resumeLost
+		return u.finish(fleet.SiteActive, master+" is the master")
+	}
+	return u.finish(fleet.SiteActive, fmt.Sprintf("%s is the master, from offset %d; %s", master, u.r.Site.Least.Offset, lost))
+}
+
+// started returns the master of a group or shard, and what is left to wait for.
+func (u run) started() (master, waits string) {
 	servers, late, _ := u.instances(fleet.KindRedis)
-	master, waits := "", ""
+	first := u.is.FirstOf(u.index)
 	for _, s := range servers {
 		switch {
 		case s.Redis == nil:
 		case s.Site.Detached:
 			late = append(late, s.node)
-		case s.Redis.Role == fleet.RoleMaster:
+		case s.Redis.Role == fleet.RoleMaster && (u.shard == nil || s.Redis.Cluster != nil && s.Redis.Cluster.OK):
 			master = s.node
 		}
-		if s.node == u.is.First && s.Site.Waits != "" {
+		if s.node == first && s.Site.Waits != "" {
 			waits = ": " + s.Site.Waits
 		}
 	}
@@ -226,33 +278,32 @@ func (u run) start() (operation.Step, bool) {
 	sentinels = slices.DeleteFunc(sentinels, func(s reportedInstance) bool { return s.Sentinel == nil || s.Site.Detached })
 	switch {
 	case master == "":
-		return operation.Wait(u.r, "waiting for "+u.is.First+" to become master"+waits+"; to choose again, run redfleet site promote "+u.rec.Name)
+		return "", "waiting for " + first + " to become master" + waits + "; to choose again, run redfleet site promote " + u.rec.Name
 	case all > 0 && len(sentinels) < fleet.Majority(all):
-		return operation.Wait(u.r, "waiting for a majority of sentinels to start; start their nodes, or see redfleet status "+u.rec.Name)
+		return master, "waiting for a majority of sentinels to start; start their nodes, or see redfleet status " + u.rec.Name
 	case len(late) > 0 && u.since < serverTimeout:
-		return operation.Wait(u.r, "waiting for "+late[0]+" to replicate from "+master)
+		return master, "waiting for " + late[0] + " to replicate from " + master
 	}
-	if u.r.Site.Least.ReplID == "" { // see resumeLost
-		return u.finish(fleet.SiteActive, master+" is the master")
-	}
-	lost := "any later writes at the other site were not replicated"
-	if u.r.Site.Whole {
-		lost = "nothing was lost"
-	}
-	return u.finish(fleet.SiteActive, fmt.Sprintf("%s is the master, from offset %d; %s", master, u.r.Site.Least.Offset, lost))
+	return master, ""
 }
 
-// demote completes once one server replicates from the other site. The rest follow its lead.
+// demote completes once one server of each shard replicates from the other site. The rest follow its lead.
 func (u run) demote() (operation.Step, bool) {
-	servers, _, _ := u.instances(fleet.KindRedis)
-	waits := ""
-	for _, s := range servers {
-		if s.Site.Link {
-			return u.finish(fleet.SiteStandby, s.node+" is replicating from the other site")
+	who := "every shard"
+	for _, shard := range u.shards() {
+		servers, _, _ := shard.instances(fleet.KindRedis)
+		linked := slices.IndexFunc(servers, func(s reportedInstance) bool { return s.Site.Link })
+		if linked < 0 {
+			waits := ""
+			if i := slices.IndexFunc(servers, func(s reportedInstance) bool { return s.Site.Waits != "" }); i >= 0 {
+				waits = "; " + servers[i].node + ": " + servers[i].Site.Waits
+			}
+			return shard.wait("waiting for a server to replicate from the other site" + waits +
+				"; check that the other site is active and reachable, or run redfleet site promote " + u.rec.Name)
 		}
-		if waits == "" && s.Site.Waits != "" {
-			waits = "; " + s.node + ": " + s.Site.Waits
+		if u.rec.Cluster == nil {
+			who = servers[linked].node
 		}
 	}
-	return operation.Wait(u.r, "waiting for a server to replicate from the other site"+waits+"; check that the other site is active and reachable, or run redfleet site promote "+u.rec.Name)
+	return u.finish(fleet.SiteStandby, who+" is replicating from the other site")
 }

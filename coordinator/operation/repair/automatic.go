@@ -32,6 +32,9 @@ func startAutomatic(w fleet.State, o operation.Options) (operation.Step, bool) {
 		if rec := w.Groups[g.Name]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing || o.Shown == nil {
 			continue
 		}
+		if s := w.Site(g.Name); g.Site != nil && s != nil && s.State != fleet.SiteActive { // its shards are stopped or starting
+			continue
+		}
 		r := New("", fleet.ByAutoRepair, w.Now, g.Name, fleet.RepairChoice{})
 		r.Code = fleet.CodeAutoRepair
 		_, busy := o.Job(r)

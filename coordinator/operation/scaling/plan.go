@@ -65,7 +65,7 @@ func Scale(w fleet.State, want fleet.GroupSpec, leave ...int) Plan {
 
 func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 	p, owners, old := newPlan(want.Name), v.owners(), v.rec.Cluster
-	if why := cmp.Or(v.unmoved(), v.stillOwn(leave), v.stopsWrites(want), v.absent(want)); why != "" {
+	if why := cmp.Or(v.w.Dormant(want.Name), v.unmoved(), v.stillOwn(leave), v.stopsWrites(want), v.absent(want)); why != "" {
 		return p.refuse("%s", why)
 	}
 	want.Port, want.Cluster = old.Port, old.Cluster
@@ -78,6 +78,10 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 	}
 	if err != nil {
 		return p.refuse("%s", err)
+	}
+	leaves := slices.ContainsFunc(l.Shards, func(s fleet.Shard) bool { return s.Leaves })
+	if why := want.WhyFixedSlots(); why != "" && (leaves || v.needsRebalance(l)) {
+		return p.refuse("%s", why)
 	}
 	if l.Request = request; v.needsRebalance(l) {
 		p.Moves = Even(l, owners)

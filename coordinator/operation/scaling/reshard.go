@@ -1,6 +1,7 @@
 package scaling
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -30,11 +31,14 @@ func (v view) whyNotReady() string {
 	if slices.ContainsFunc(v.rec.Cluster.Members(), func(seat fleet.ShardMember) bool { return seat.Leaves }) {
 		return "the cluster is being scaled; wait for that, or complete it: redfleet cluster scale " + v.rec.Name
 	}
-	return v.whyUnsettled()
+	return cmp.Or(v.w.Dormant(v.rec.Name), v.whyUnsettled())
 }
 
 // whyInvalid returns why moves are invalid for the current cluster, or "".
 func (v view) whyInvalid(moves []fleet.SlotMove) string {
+	if g, _ := v.w.Spec.Spec.Group(v.rec.Name); len(moves) > 0 && g.Site != nil {
+		return g.WhyFixedSlots()
+	}
 	owners := v.owners()
 	for _, m := range moves {
 		if _, known := owners[m.To]; !known {

@@ -22,6 +22,9 @@ func (p *Plan) site(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 		p.refuse(next.Name, "a serving group must be recreated to become a standby: run redfleet group remove, then apply")
 	case want != nil && olderAgent(w, next) != "":
 		p.refuse(next.Name, "[group.site] is not supported by the agent on "+olderAgent(w, next)+", which runs version 0.1.0: upgrade it first")
+	case old.Site == nil && len(openOperation(w, next.Name, fleet.OperationScale))+
+		len(openOperation(w, next.Name, fleet.OperationReshard)) > 0:
+		p.refuse(next.Name, "[group.site] cannot be added during scaling or a slot move; see redfleet operations")
 	case want != nil && unmoved(w.Groups[next.Name]):
 		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
 	default:

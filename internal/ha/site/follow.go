@@ -58,7 +58,9 @@ func (c Case) earlierPeers() Servers {
 }
 
 // Active reports whether a standby with the given epoch may replicate from the server's site.
-func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.Epoch >= epoch }
+func (s Server) Active(epoch int) bool {
+	return s.Mark.State.Serves() && s.Mark.Epoch >= epoch && !s.Frozen
+}
 
 // upstreams returns the first non-empty class of candidates: local peers that receive the stream,
 // the other site's replicas, or its master. A master with min-replicas-to-write is excluded,
@@ -66,7 +68,9 @@ func (s Server) Active(epoch int) bool { return s.Mark.State.Serves() && s.Mark.
 func (c Case) upstreams() Servers {
 	active := c.Others.Filter(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
 	for _, class := range []Servers{
-		c.earlierPeers().Filter(func(s Server) bool { return c.Fed(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows }) }),
+		c.earlierPeers().Filter(func(s Server) bool {
+			return c.Fed(s) && c.sameSlots(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows })
+		}),
 		active.Filter(func(s Server) bool { return s.Link && !s.Hidden }),
 		active.Filter(func(s Server) bool { return s.Master && !s.Counts }),
 	} {
@@ -124,6 +128,8 @@ func (c Case) whyNone() string {
 	answering := c.Others.Answering()
 	marked, found := answering.Any(func(s Server) bool { return s.Mark != Mark{} })
 	switch {
+	case c.mismatch != "":
+		return c.mismatch
 	case len(c.Others) == 0:
 		return "[group.site] lists only this group's own servers"
 	case len(answering) == 0:

@@ -10,7 +10,7 @@ import (
 
 // Promotion is the predicted outcome of promoting a site.
 type Promotion struct {
-	// Node is the future master. Offset is its replication offset.
+	// Node is the future master, empty for a cluster. Offset is its replication offset.
 	Node   string `json:"node"`
 	Offset int64  `json:"offset"`
 	Keys   int64  `json:"keys"`
@@ -22,6 +22,8 @@ type Promotion struct {
 	// the server has had no link since it started.
 	HeardS *float64 `json:"last_heard_s"`
 	Says   string   `json:"says"`
+	// Shards is set for a cluster.
+	Shards []ShardPromotion `json:"shards,omitempty"`
 
 	Holds fleet.SiteData `json:"-"`
 	To    fleet.Site     `json:"-"`
@@ -87,7 +89,10 @@ const LastWritesTimeout = 5 * time.Second
 
 // Lossy returns the promotion that applies if the operator accepts data loss.
 func (p Promotion) Lossy() Promotion {
-	if p.Planned {
+	if p.Planned && len(p.Shards) > 0 {
+		p.Planned, p.Says = false, fmt.Sprintf("The promotion stops the other site's masters and waits up to %s: writes not "+
+			"replicated by then are lost. %s %s", LastWritesTimeout, unevenText, restartsText)
+	} else if p.Planned {
 		p.Planned, p.Says = false, fmt.Sprintf("The other site's master is %d bytes ahead of %s. The promotion requests that it stop "+
 			"and waits up to %s: writes not replicated by then are lost.",
 			*p.Behind, p.Node, LastWritesTimeout)

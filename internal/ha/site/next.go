@@ -45,6 +45,8 @@ type Step struct {
 	Heirs    Servers
 	// Memory is the state that the decision was based on.
 	Memory Memory
+	// FromSnapshot makes a start load the snapshot with AOF off, the only way to keep the replication ID.
+	FromSnapshot bool
 }
 
 // Case is the input of a decision.
@@ -58,11 +60,17 @@ type Case struct {
 	// Same is the time since the site state, the upstream, the link or the other site's active
 	// status last changed.
 	Same time.Duration
+	// Shard is set in a cluster. Own then covers only that shard, as Others does after Narrowed, which
+	// explains in mismatch why it has dropped servers of that shard.
+	Shard    Shard
+	mismatch string
+	// Saved is set if the server is stopped, and its newest data is the snapshot that Memory.Saved names.
+	Saved bool
 }
 
 // Next returns the next steps for a reachable server, and what it is waiting for.
 func Next(c Case) (steps []Step, waits string) {
-	if want := c.Memory.Mark(); !slices.Equal(c.Self.Marks, []string{want.User(c.Group)}) {
+	if want := c.Memory.Mark(); !slices.Equal(c.Self.Marks, c.marks()) {
 		steps = c.step(SetMark, Server{}, fmt.Sprintf("its site is %s at epoch %d", want.State, want.Epoch))
 	}
 	own, waits := c.own()
@@ -91,6 +99,8 @@ func (c Case) own() ([]Step, string) {
 	switch {
 	case state.Serves() && !c.Memory.Detached:
 		return nil, ""
+	case c.Self.Cluster:
+		return c.inClusterMode(because), ""
 	case state.Serves():
 		return c.attach()
 	case c.Self.Master:
@@ -111,7 +121,7 @@ func (c Case) own() ([]Step, string) {
 
 // fence returns the steps that fence the other site directly, because its agents may be down or
 // partitioned. While this site is claiming, those agents are left to stop their own master, which
-// loses no writes.
+// loses no writes. Fence also freezes a server in cluster mode, which loses none either.
 func (c Case) fence() (steps []Step) {
 	m := c.Memory
 	if !m.State.Owns() {
@@ -121,9 +131,9 @@ func (c Case) fence() (steps []Step) {
 		older := s.Mark.State.Owns() && s.Mark.Epoch < m.Epoch
 		told := s.Mark != Mark{} && !s.Mark.State.Owns() && s.Mark.Epoch <= m.Epoch
 		switch {
-		case s.Master && (older || told) && m.State != fleet.SiteClaiming:
+		case s.Master && !s.Cluster && (older || told) && m.State != fleet.SiteClaiming:
 			steps = append(steps, c.step(Depose, s, fmt.Sprintf("%s at the other site accepts writes, but this site has epoch %d", s.Addr, m.Epoch))...)
-		case older:
+		case older, told && s.Cluster && !s.Frozen:
 			steps = append(steps, c.step(Fence, s, fmt.Sprintf("%s at the other site has epoch %d, but this site has %d", s.Addr, s.Mark.Epoch, m.Epoch))...)
 		}
 	}
@@ -137,9 +147,10 @@ func (c Case) attach() ([]Step, string) {
 		return nil, "querying the other local servers"
 	}
 	masters := c.Own.Filter(func(s Server) bool {
-		return s.Node != c.Self.Node && s.Master && s.Mark.State.Serves() && s.Mark.Epoch >= c.Memory.Epoch
+		loading := s.Cluster && s.Loading // even a replica reports the master role then
+		return s.Node != c.Self.Node && s.Master && !loading && s.Active(c.Memory.Epoch)
 	})
-	switch first := c.Memory.First == c.Self.Node; {
+	switch first := c.Memory.FirstOf(c.Shard.Index) == c.Self.Node; {
 	case len(masters) == 1:
 		to := masters[0]
 		if steps := c.park("it will replicate from " + to.Node); c.Self.Follows != to.Addr && steps != nil {
@@ -193,6 +204,10 @@ func Report(c Case) fleet.SiteReport {
 	r.Link = m.State.Follows() && c.Fed(self)
 	for _, s := range c.Others.Filter(func(s Server) bool { return r.Link && s.ReplID == self.ReplID }) {
 		r.Behind = max(r.Behind, s.Offset-self.Offset)
+	}
+	if c.Shard.Count > 0 {
+		r.Shard = c.shardReport()
+		return r
 	}
 	r.Whole = m.State == fleet.SiteClaiming && self.Answered && !c.Others.has(func(s Server) bool { return s.Master }) &&
 		c.Others.has(func(s Server) bool {

@@ -95,6 +95,9 @@ type Server struct {
 	Hidden bool
 	// Counts is set if min-replicas-to-write applies, toward which a standby server would count.
 	Counts bool
+	// Cluster is set in cluster mode, and Frozen after Freeze. Shard is what the server publishes.
+	Cluster, Frozen bool
+	Shard           Shard
 	// IssuerTrusted is as in fleet.SiteReport, for this server alone.
 	IssuerTrusted int
 	fleet.SiteData
@@ -163,6 +166,11 @@ type Memory struct {
 	// Saving and Kept are the Server.Name of the data whose snapshot was started and completed.
 	Saving string `json:"saving,omitempty"`
 	Kept   string `json:"kept,omitempty"`
+	// In a cluster, Slots are those of the server's data. Saved is the Position with which it last
+	// stopped to change its mode, and Joins is set if it did so to enter the promoted cluster.
+	Slots string `json:"slots,omitempty"`
+	Saved string `json:"saved,omitempty"`
+	Joins bool   `json:"joins,omitempty"`
 }
 
 // With merges the site state s into m. An offline node may have missed an entire turn.
@@ -172,7 +180,7 @@ func (m Memory) With(s fleet.Site) Memory {
 	m.Detached = m.Detached || missed || !s.State.Serves()
 	// A new standby may have an earlier group's files, and a stopped standby has the only copy.
 	m.Own = m.Own || !m.Detached || m.State == "" || s.State == fleet.SiteStopped
-	m.Site = s
+	m.Site, m.Joins = s, m.Joins && !missed && s.State.Serves()
 	m.Yielded = m.Yielded && s.State == fleet.SiteFenced
 	return m
 }

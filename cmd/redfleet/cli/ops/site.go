@@ -45,7 +45,8 @@ func newSitePromote(app *cmdutil.App) *cobra.Command {
 		Use:   "promote GROUP",
 		Short: "Promote this site to active, and fence the other site",
 		Long: `Shows what data would be lost and prompts for confirmation. The coordinator then increments the site epoch, promotes
-the most up-to-date server to master and starts the sentinels.
+the most up-to-date server to master and starts the sentinels. In a cluster it does so for each shard, and restarts
+the servers in cluster mode.
 
 If the other site's master is reachable and replicating to this site, this is a switchover: writes stop there first, and
 no data is lost. Otherwise it is a failover and requires --accept-loss. The other site rejects writes once it sees the

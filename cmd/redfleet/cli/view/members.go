@@ -21,7 +21,7 @@ func shards(g fleet.Assessment, s Style) table.Writer {
 		number := strconv.Itoa(shard.Shard)
 		if m := shard.Master; m != nil {
 			t.AppendRow(table.Row{number, "master", m.Node, m.Addr.String(), formatSlots(shard)})
-		} else {
+		} else if g.Site == nil || !g.Site.State.Follows() {
 			t.AppendRow(table.Row{number, "master", s.warn("none"), "", ""})
 		}
 		for _, r := range shard.Replicas {

@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -25,6 +26,9 @@ func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 		if v.Here {
 			where = "here, " + v.Node
 		}
+		if v.Shard != 0 {
+			where += fmt.Sprintf(", shard %d", v.Shard)
+		}
 		if v.State != "" {
 			says = fmt.Sprintf("%s %d", v.State, v.Epoch)
 		}
@@ -44,7 +48,7 @@ func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 	if d.Promote != nil {
 		notes = append(notes, s.bold("promote:")+" "+d.Promote.Says)
 	}
-	for _, note := range notes {
+	for _, note := range strings.FieldsFunc(strings.Join(notes, "\n"), func(r rune) bool { return r == '\n' }) {
 		if err := writeLines(w, "  ", text.WrapSoft(note, s.remainingWidth(2))); err != nil {
 			return err
 		}

@@ -171,11 +171,11 @@ func footer(g fleet.Assessment, s Style) string {
 	if g.TLS != nil {
 		credentials += fmt.Sprintf("; tls %s, port %d", g.TLS.Stage, g.TLS.Port)
 	}
-	if g.Topology == fleet.Cluster {
-		return clusterQuorum(g.Shards, s) + s.dim(credentials)
-	}
 	if g.Site != nil && !g.Site.State.Serves() {
 		return s.dim("no master and no failover until a promotion; " + credentials)
+	}
+	if g.Topology == fleet.Cluster {
+		return clusterQuorum(g.Shards, s) + s.dim(credentials)
 	}
 	q := g.Quorum
 	if q == nil {

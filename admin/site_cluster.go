@@ -1,0 +1,48 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	twin "github.com/redfleet/redfleet/internal/ha/site"
+)
+
+// shards divides some of a cluster's own servers by shard.
+func (pair sites) shards(own twin.Servers) (all []twin.Case) {
+	for i, s := range pair.layout.Shards {
+		c := twin.Case{Shard: twin.Shard{Index: i, Count: len(pair.layout.Shards), Number: s.Number}, Others: pair.others}
+		for _, v := range own {
+			if hasSeat(s, v.Addr) {
+				c.Own, c.Memory.Slots = append(c.Own, v), cmp.Or(c.Memory.Slots, v.Shard.Slots)
+			}
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// shardOf returns the number of the local shard that a server of either site belongs to, or 0.
+func (pair sites) shardOf(v twin.Server) int {
+	if pair.layout == nil {
+		return 0
+	}
+	for i, s := range pair.layout.Shards {
+		if hasSeat(s, v.Addr) || v.Node == "" && v.Shard.Count == len(pair.layout.Shards) && v.Shard.Index == i {
+			return s.Number
+		}
+	}
+	return 0
+}
+
+func hasSeat(s fleet.Shard, addr fleet.Addr) bool {
+	return slices.ContainsFunc(s.Seats, func(seat fleet.ShardMember) bool { return seat.Addr() == addr })
+}
+
+// demotion plans a demotion.
+func (pair sites) demotion() (twin.Demotion, error) {
+	if pair.layout != nil {
+		return twin.DemoteCluster(pair.local, pair.shards(pair.own))
+	}
+	return twin.Demote(pair.local, pair.own, pair.others)
+}

@@ -1,0 +1,262 @@
+//go:build long
+
+package site
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/site"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+)
+
+const (
+	threeShards = "shards = 3\nreplicas = 1"
+	// linkOffset gives the port at which the other site reaches a server. No bus port is forwarded.
+	linkOffset = 2000
+)
+
+// clusterSite is a location with a cluster of two servers on each of three nodes.
+type clusterSite struct {
+	*location
+	peer *clusterSite
+	// paired adds [group.site] to the spec.
+	paired bool
+}
+
+// newClusters starts two sites, and creates the cluster at home. security is as in inBothModes.
+func newClusters(t *testing.T, security string) (home, away *clusterSite, l *link) {
+	t.Helper()
+	l = &link{}
+	t.Cleanup(l.close)
+	security = strings.Replace(security, `"+ping"`, `"+ping", "+cluster|slots"`, 1)
+	home, away = &clusterSite{}, &clusterSite{paired: true}
+	home.peer, away.peer = away, home
+	for name, s := range map[string]*clusterSite{"home": home, "away": away} {
+		s.location = &location{Rig: fleettest.NewRig(t), t: t, name: name, nodes: 3, keys: threeShards + security, standby: s == away}
+		s.StartCoordinator(1, nil)
+		for _, addr := range s.addrs() {
+			l.forward(t, fleet.Addr{Host: addr.Host, Port: addr.Port + linkOffset}.String(), addr.String())
+		}
+		s.start(s.all()...)
+	}
+	home.applySpec("--wait")
+	if home.secure() {
+		home.readIssuer()
+	}
+	return home, away, l
+}
+
+func (s *clusterSite) addrs() (all []fleet.Addr) {
+	for _, n := range s.all() {
+		all = append(all, s.addr(n), fleet.Addr{Host: s.Host(n), Port: 6380})
+	}
+	return all
+}
+
+func (s *clusterSite) applySpec(flags ...string) {
+	s.t.Helper()
+	var servers []string
+	for _, addr := range s.peer.addrs() {
+		servers = append(servers, fmt.Sprintf(`"%s:%d"`, addr.Host, addr.Port+linkOffset))
+	}
+	section := ""
+	if s.paired {
+		section = fmt.Sprintf("[group.site]\nservers = [%s]\nstandby = %t\ntrust = %q", strings.Join(servers, ", "), s.standby, s.trust)
+	}
+	s.WriteFile(userFile, userPassword)
+	path := s.WriteSpec(`[[group]]
+name = "main"
+topology = "cluster"
+engine = %q
+nodes = ["n1", "n2", "n3"]
+instances = 2
+password = { file = %q }
+cluster = { node_timeout = "4s" }
+%s
+%s`, enginetest.Installed(s.t).Name, s.WriteFile("password", password), s.keys, section)
+	s.Run(append([]string{"apply", path, "--yes"}, flags...)...)
+}
+
+// createStandby pairs s with the active site, and waits until it replicates.
+func (s *clusterSite) createStandby() {
+	s.t.Helper()
+	if s.secure() {
+		s.trust = s.peer.Run("tls", "ca", "main")
+		s.applySpec()
+		s.readIssuer()
+		s.peer.trust = s.Run("tls", "ca", "main")
+	}
+	s.peer.paired = true
+	s.peer.applySpec("--wait")
+	s.applySpec("--wait")
+	s.waitSiteState(fleet.SiteStandby)
+}
+
+// powerOff stops all processes on the nodes.
+func (s *clusterSite) powerOff(nodes ...int) {
+	s.stopAgents(nodes...)
+	for _, n := range nodes {
+		for _, id := range []fleet.InstanceID{"redis-main-6379", "redis-main-6380"} {
+			fleettest.Must(s.t, s.Units(n).Kill(s.t.Context(), id))
+		}
+	}
+}
+
+func (s *clusterSite) query() (all site.Servers) {
+	for _, addr := range s.addrs() {
+		c := s.network().Server(addr, password)
+		all = append(all, c.Site(context.Background(), "main"))
+		_ = c.Close()
+	}
+	return all
+}
+
+func (s *clusterSite) waitAll(what string, ok func(site.Server) bool) {
+	s.t.Helper()
+	waittest.For(s.t, waitLimit, s.name+": "+what, func() bool { return len(s.query().Filter(ok)) == len(s.addrs()) })
+}
+
+func (s *clusterSite) client(addr fleet.Addr, user, password string) *goredis.Client {
+	return goredis.NewClient(&goredis.Options{Addr: addr.String(), Dialer: s.dial, Username: user, Password: password,
+		Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 1})
+}
+
+// fullSyncs counts the full syncs that the running processes have served.
+func (s *clusterSite) fullSyncs() (sum int64) {
+	for _, addr := range s.addrs() {
+		c := s.network().Server(addr, password)
+		info, err := c.Observe(s.t.Context())
+		fleettest.Must(s.t, err)
+		sum += info.FullSyncs
+		_ = c.Close()
+	}
+	return sum
+}
+
+// hashTags returns a tag for each shard, and one for the slots that the tests move.
+func hashTags() (tags []string) {
+	for _, slots := range []fleet.SlotRange{{First: 0, Last: 99}, {First: 200, Last: 5000}, {First: 6000, Last: 10000}, {First: 11000, Last: 16000}} {
+		n := 0
+		for !(fleet.Slots{slots}).Has(fleet.SlotOf(fmt.Sprint(n))) {
+			n++
+		}
+		tags = append(tags, fmt.Sprintf("{%d}", n))
+	}
+	return tags
+}
+
+// clusterLoad writes new keys, one at a time for each site and hash tag, to whichever server accepts them.
+func clusterLoad(at ...*clusterSite) *load {
+	l, done := &load{}, make(chan struct{})
+	var wg sync.WaitGroup
+	for _, s := range at {
+		for _, tag := range hashTags() {
+			wg.Go(func() {
+				for i := 0; s.writeTo(s.addrs()[i%len(s.addrs())], tag, l, done); i++ {
+					time.Sleep(50 * time.Millisecond)
+				}
+			})
+		}
+	}
+	l.stop = sync.OnceValue(func() []write { close(done); wg.Wait(); return l.writes })
+	at[0].t.Cleanup(func() { l.stop() })
+	return l
+}
+
+// writeTo writes until the server refuses, and reports whether to continue. Each write comes with a key that
+// expires, which would advance the offset of a master that merely refused writes.
+func (s *clusterSite) writeTo(addr fleet.Addr, tag string, l *load, done <-chan struct{}) bool {
+	user, secret := "", password
+	if s.secure() {
+		user, secret = "shop", userPassword
+	}
+	c, ctx := s.client(addr, user, secret), context.Background()
+	defer c.Close()
+	for {
+		select {
+		case <-done:
+			return false
+		case <-time.After(10 * time.Millisecond):
+		}
+		key := fmt.Sprintf("w:%s:%d:", tag, keyNumber.Add(1))
+		if c.Set(ctx, key+"ttl", "value", 2*time.Second).Err() != nil || c.Set(ctx, key, "value", 0).Err() != nil {
+			return true
+		}
+		l.mu.Lock()
+		l.writes = append(l.writes, write{key: key, at: time.Now()})
+		l.mu.Unlock()
+	}
+}
+
+// waitEachTag waits for n more writes with each hash tag.
+func (s *clusterSite) waitEachTag(l *load, n int) {
+	s.t.Helper()
+	since := func(from int) []write { l.mu.Lock(); defer l.mu.Unlock(); return slices.Clone(l.writes[from:]) }
+	from := len(since(0))
+	for _, tag := range hashTags() {
+		waittest.For(s.t, waitLimit, "writes with "+tag, func() bool { return len(withTag(since(from), tag)) >= n })
+	}
+}
+
+func withTag(writes []write, tag string) []write {
+	return slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return !strings.Contains(w.key, tag) })
+}
+
+// writeSome makes n writes with each hash tag.
+func (s *clusterSite) writeSome(n int) []write {
+	s.t.Helper()
+	l := clusterLoad(s)
+	s.waitEachTag(l, n)
+	return l.stop()
+}
+
+// waitCopies waits until each write is on exactly two of the site's servers.
+func (s *clusterSite) waitCopies(writes []write) {
+	s.t.Helper()
+	waittest.NoError(s.t, waitLimit, func() error {
+		copies := map[string]int{}
+		for _, addr := range s.addrs() {
+			c := s.client(addr, "", password)
+			for _, key := range c.Keys(s.t.Context(), "w:*:").Val() {
+				copies[key]++
+			}
+			_ = c.Close()
+		}
+		if i := slices.IndexFunc(writes, func(w write) bool { return copies[w.key] != 2 }); i >= 0 {
+			return fmt.Errorf("%s has %d copies of %s", s.name, copies[writes[i].key], writes[i].key)
+		}
+		return nil
+	})
+}
+
+// unreadable returns the writes that a cluster client does not find.
+func (s *clusterSite) unreadable(writes []write) (lost []write) {
+	s.t.Helper()
+	c := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: []string{s.addr(1).String()}, Dialer: s.dial, Password: password,
+		Protocol: 2, DisableIdentity: true})
+	defer c.Close()
+	replies, err := c.Pipelined(s.t.Context(), func(pipe goredis.Pipeliner) error {
+		for _, w := range writes {
+			pipe.Exists(s.t.Context(), w.key)
+		}
+		return nil
+	})
+	fleettest.Must(s.t, err)
+	for i, r := range replies {
+		if n, ok := r.(*goredis.IntCmd); !ok || n.Val() == 0 {
+			lost = append(lost, writes[i])
+		}
+	}
+	return lost
+}
