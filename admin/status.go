@@ -48,7 +48,9 @@ func (c *Client) Status(ctx context.Context, r StatusRequest, ui UI) (_ *fleetst
 			s.progressf("warning: %s; if that proxy is no longer running: redfleet proxy forget %s", p.Problem, name)
 		}
 	}
-	return status(w), nil
+	result := status(w)
+	result.Stats = statusStats(ctx, w.only(r.Group))
+	return result, nil
 }
 
 // showUpdates shows the result for each state in which it differs, until ctx is canceled, which is not an error.

@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/agent/usage"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -96,6 +97,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	a.handleProbes(server.mux)
+	server.mux.Handle("GET "+usage.Path, httpd.RequireTLS(a.exported.usage.Handler(a.now, a.exported.instances.SlowLog)))
 	if a.cfg.Supervisor == specfile.SupervisorContainer { // the operator's image has no engine
 		server.mux.Handle("POST /directives/", directives.Handler(a.key))
 	}

@@ -21,6 +21,14 @@ func (a *agent) httpsConfig() *tls.Config {
 	}, a.cfg.Address, a.cfg.AnnounceHostname)
 }
 
+// httpsIssuer returns the pin of the issuer of the HTTPS certificate, or "" if there is no certificate.
+func (a *agent) httpsIssuer() string {
+	if issuer := a.exported.issuer.Load(); a.cfg.HTTPS && issuer != nil {
+		return pki.Pin(issuer)
+	}
+	return ""
+}
+
 // exportIssuer shares the first available group issuer with the HTTPS server.
 func (a *agent) exportIssuer() {
 	for _, g := range a.goal.Instances {

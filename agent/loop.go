@@ -228,6 +228,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		}
 		began := a.now()
 		s := a.observer.Look(ctx, g, password)
+		a.exported.usage.Record(a.now(), g, s.Info)
 		a.traceObservation(ctx, g, password, began, s)
 		a.persistObservation(ctx, g, &s)
 		a.persistSite(ctx, g, &s)

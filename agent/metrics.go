@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/export"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/usage"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 	"github.com/redfleet/redfleet/internal/sys/metrics"
@@ -19,6 +20,7 @@ import (
 type metricsState struct {
 	version   string
 	instances export.Exporter
+	usage     usage.Recorder
 	// consulUp is true while the goal watch works.
 	consulUp atomic.Bool
 	// polledAt is when the last poll finished, in Unix milliseconds.

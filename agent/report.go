@@ -43,6 +43,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Node() != ""
 	r.DeletedBinary, r.KnowsSecureSite = a.binaries.units(), true
+	r.KnowsStats, r.HTTPSIssuer = true, a.httpsIssuer()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
 		r.Newer = a.newerSecret()

@@ -125,6 +125,7 @@ copyright() { # copyright COMMAND, which prints a licence file
     echo "Copyright: the authors of redfleet. The project has not specified a licence yet."
   fi
   notice "$1" "Go's runtime and standard library" "$(go env GOROOT)"
+  notice "$1" "$(grep -o 'github.com/leeoniya/uPlot (v.*)' coordinator/page/files/third_party/uplot.js)" packaging/licenses/uplot
   GOOS=$OS GOARCH=$ARCH go list -deps -f \
     '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/redfleet |
     sort -u | while read -r path version dir; do

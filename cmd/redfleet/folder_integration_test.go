@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -50,7 +51,12 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 		return errors.New(o.stdout + o.stderr)
 	})
 	whole("fleet", "migrate", "shop", "--yes").want(t, exitGood, "is stored per group now", "")
-	if own, all := viewer("status", "main", "-o", "json"), whole("status", "main", "-o", "json"); own != all || masterIn(own) != master || strings.Contains(own.stdout, "main-b") {
+	withoutStats := func(o outcome) outcome { // they change between two calls
+		o.stdout = regexp.MustCompile(`(?s)\n  "stats": \[.*?\n  \],`).ReplaceAllString(o.stdout, "")
+		return o
+	}
+	own, all := viewer("status", "main", "-o", "json"), whole("status", "main", "-o", "json")
+	if withoutStats(own) != withoutStats(all) || masterIn(own) != master || strings.Contains(own.stdout, "main-b") {
 		t.Errorf("status says\n%+v\nand with a token for the fleet\n%+v", own, all)
 	}
 	viewer("events", "main").want(t, exitGood, "main", "")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/redfleet/redfleet/coordinator/picture"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
@@ -36,6 +37,8 @@ type Call struct {
 	// Holder is the caller and From its address. Via is "page", "api" or "command line".
 	Holder    rbac.Holder
 	From, Via string
+	// Snapshot returns the coordinator's copy of the records. It is nil unless Holder may view the whole fleet.
+	Snapshot func(context.Context) (*picture.Picture, error)
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -75,6 +78,9 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 		return p
 	}
 	call := Call{Values: g.Values, Files: g.Files, Streamed: followed, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
+	if s.o.Pictures != nil && c.Fleet.Covers(rbac.Viewer) {
+		call.Snapshot = s.o.Pictures.Now
+	}
 	if v.Handle == nil {
 		v.Handle, call.Words = s.o.Run, v.words(g)
 	}

@@ -40,6 +40,9 @@ type Report struct {
 	KnowsSecureSite bool `json:"knows_secure_site,omitempty"`
 	// KnowsLostAfter is set if the agent supports lost_after.
 	KnowsLostAfter bool `json:"knows_lost_after,omitempty"`
+	// KnowsStats is set if the agent serves statistics. HTTPSIssuer identifies its certificate's issuer if it uses HTTPS.
+	KnowsStats  bool   `json:"knows_stats,omitempty"`
+	HTTPSIssuer string `json:"https_issuer,omitempty"`
 	// Labels come from the agent's configuration file.
 	Labels map[string]string `json:"labels,omitempty"`
 	// KnowsSocket is set if the agent supports unixsocket.

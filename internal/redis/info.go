@@ -59,6 +59,8 @@ type Info struct {
 	Snapshot bool
 	// Commands and Errors count commands and error replies since startup or CONFIG RESETSTAT.
 	Commands, Errors int64
+	// Hits and Misses count the key lookups that did and did not find their key.
+	Hits, Misses int64
 	// MinReplicas is the effective min-replicas-to-write. GoodReplicas counts the replicas within
 	// min-replicas-max-lag.
 	MinReplicas  int
@@ -233,6 +235,10 @@ func (in *Info) parseField(key, value string) {
 		in.Snapshot = value == "1"
 	case "total_commands_processed":
 		in.Commands = number(value)
+	case "keyspace_hits":
+		in.Hits = number(value)
+	case "keyspace_misses":
+		in.Misses = number(value)
 	case "total_error_replies":
 		in.Errors = number(value)
 	case "rdb_last_bgsave_status":

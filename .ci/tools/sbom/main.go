@@ -15,6 +15,9 @@ import (
 	"strings"
 )
 
+// uPlot is the version of the chart library that the web UI embeds.
+const uPlot = "1.6.32"
+
 type document struct {
 	Format      string `json:"bomFormat"`
 	SpecVersion string `json:"specVersion"`
@@ -53,6 +56,7 @@ func run(version string, binaries []string) error {
 		builds = append(builds, build)
 	}
 	bom := document{Format: "CycloneDX", SpecVersion: "1.6", Version: 1, Components: libraries(builds)}
+	bom.Components = append(bom.Components, component{Type: "library", Name: "uplot", Version: uPlot, URL: "pkg:npm/uplot@" + uPlot})
 	bom.Metadata.Component = component{Type: "application", Name: "redfleet", Version: version}
 	out := json.NewEncoder(os.Stdout)
 	out.SetIndent("", "  ")

@@ -108,6 +108,8 @@ func (s *site) queuedCases(own string) []commandCase {
 		{command: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
 		{command: "events", params: main[:1], args: 1},
 		{command: "replay", params: main[:1], args: 1},
+		{command: "top", params: main[:1], args: 1, view: "#/group/main", sight: "[data-server]"},
+		{command: "slowlog", params: main[:1], args: 1},
 		{command: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
 		{command: "operations", shows: pendingID, view: "#/operations", sight: of},
 		{command: "audit", view: "#/audit", sight: "[data-audit]"},

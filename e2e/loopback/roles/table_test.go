@@ -123,6 +123,9 @@ func (tb *table) checkAuthorized(h aclToken, tr commandCase, exit int, output st
 
 func (tb *table) byCommand(h aclToken, tr commandCase) bool {
 	exit, output := tb.command(h, tr.commandLine()...)
+	if strings.Contains(output, "use --api, which needs no key") { // only the fleet admin has the key
+		return false
+	}
 	if !denied.MatchString(output) {
 		return tb.checkAuthorized(h, tr, exit, output)
 	}

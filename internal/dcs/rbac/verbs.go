@@ -21,6 +21,7 @@ func Verbs() []Verb {
 		{Name: "verify", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "replay", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "top", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "nodes", Needs: Viewer, Reads: true},
 		{Name: "operations", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "audit", Needs: Viewer, Reads: true},
@@ -36,6 +37,7 @@ func Verbs() []Verb {
 		{Name: "operations pause", Needs: Operator, OfGroup: true},
 		{Name: "operations resume", Needs: Operator, OfGroup: true},
 
+		{Name: "slowlog", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "plan", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "apply", Needs: Admin, OfGroup: true},
 		{Name: "spec revert", Needs: Admin},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/stats"
 )
 
 // Names of the fleet-wide checks.
@@ -37,6 +38,9 @@ type Status struct {
 	Interrupted []Request `json:"interrupted,omitempty"`
 	// Replacements lists the offline nodes of groups with `replace_after`. Omitted for a group's token.
 	Replacements []Replacement `json:"replacements,omitempty"`
+	// Stats holds the statistics of the groups whose agents respond within 0.3 seconds. Omitted with --watch, and if the
+	// groups have servers on more than 100 nodes.
+	Stats []stats.Group `json:"stats,omitempty"`
 	// Leader is the leading coordinator, or empty if there is none. Omitted if the token cannot read the lease.
 	Leader *string `json:"leader,omitempty"`
 	// Halted is why the coordinators have stopped writing.

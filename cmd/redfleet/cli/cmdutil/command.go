@@ -39,6 +39,8 @@ type Options struct {
 	Documents []any
 	// TextInAPI makes the API respond with text unless JSON is requested, as it did before the command had any.
 	TextInAPI bool
+	// WatchOnTerminal makes --watch the default for a table that this process draws on a terminal.
+	WatchOnTerminal bool
 }
 
 // command is a defined command without its type parameters.
@@ -123,6 +125,9 @@ func (c *command) run(cmd *cobra.Command, conn *Connection, call *invocation, ar
 	t := &Terminal{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), Format: call.format, render: call.render}
 	if err := c.checkFormat(call); err != nil {
 		return err
+	}
+	if c.WatchOnTerminal && !call.format.JSON() && IsTerminal(t.Out) && !call.flags.Changed("watch") {
+		_ = call.flags.Set("watch", "true") // fails only for an undefined flag
 	}
 	return t.finish(call.run(cmd.Context(), conn.newClient(args), t))
 }

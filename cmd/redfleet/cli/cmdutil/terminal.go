@@ -163,7 +163,7 @@ func Style(w io.Writer) view.Style {
 	}
 	s := view.Style{Color: os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 	if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
-		s.Width = int(size.Col)
+		s.Width, s.Height = int(size.Col), int(size.Row)
 	}
 	return s
 }

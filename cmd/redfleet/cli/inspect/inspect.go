@@ -25,6 +25,7 @@ import (
 func Commands(app *cmdutil.App) []*cobra.Command {
 	return []*cobra.Command{
 		newStatus(app), newVerify(app), newNodes(app), newOperations(app), newEvents(app), newReplay(app), newAudit(app), newNotify(),
+		newTop(app), newSlowLog(app),
 	}
 }
 
@@ -35,6 +36,9 @@ func newStatus(app *cmdutil.App) *cobra.Command {
 		Long: `Shows each group's state and the reason for it, its master, replication status, sentinels and proxies, and a cluster's
 shards and slots. The status is computed from the records in Consul, so it is available even if all coordinators are
 down. This command is read-only.
+
+It adds each server's memory, keys and load (see redfleet top) if its agent responds within 0.3 seconds, except with
+--watch or for more than 100 nodes.
 
 With GROUP, shows only that group, and a group-scoped token is sufficient (redfleet group policy).`,
 		Example: `  redfleet status

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -25,7 +26,7 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 				return err
 			}
 		}
-		if err := group(w, st.Fleet, g, s); err != nil {
+		if err := errors.Join(group(w, st.Fleet, g, s), statusStats(w, st.Stats, g.Name, s)); err != nil {
 			return err
 		}
 	}

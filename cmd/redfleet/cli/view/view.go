@@ -18,8 +18,8 @@ import (
 type Style struct {
 	// Color enables color, which never carries information that the text lacks.
 	Color bool
-	// Width is the terminal width used for wrapping, or 0 if there is no terminal.
-	Width int
+	// Width and Height are the size of the terminal, or 0 if there is none.
+	Width, Height int
 }
 
 // remainingWidth returns the width left after used characters.

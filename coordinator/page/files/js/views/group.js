@@ -8,6 +8,7 @@ import { state } from '../state.js';
 import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
 import { operationList } from './operations.js';
+import { statsSections } from './stats.js';
 import { topology } from './topology.js';
 
 export function groupView(name) {
@@ -27,6 +28,7 @@ export function groupView(name) {
       h('div',
         section('Topology', h('span.dim', [g.topology, g.spec?.engine].filter(Boolean).join(' · ')), topology(g)),
         failedChecks(g.failed, name),
+        statsSections(name),
         section('Nodes', null, paged('nodes', nodes, (some) => nodeTable(some, name), 'No node has reported.', 20)),
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',

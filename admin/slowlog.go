@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/stats"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// maxSlowEntries limits the size of the result, which can have 4 KiB of arguments per entry.
+const maxSlowEntries = 1000
+
+// SlowLogRequest is the request of [Client.SlowLog].
+type SlowLogRequest struct {
+	Group string `arg:"group"`
+	Count int    `flag:"count" default:"20" help:"show the newest <N> entries"`
+}
+
+// SlowLog is the JSON of `slowlog`; docs/reference/json.md describes it.
+type SlowLog struct {
+	Fleet string `json:"fleet"`
+	Group string `json:"group"`
+	// Entries holds the entries of all servers, newest first.
+	Entries []stats.SlowEntry `json:"entries"`
+	// Unanswered lists the servers whose entries are missing.
+	Unanswered []fleet.Addr `json:"unanswered,omitempty"`
+}
+
+// SlowLog returns a group's slow log with the arguments. These are data, so it reads them from the servers with the
+// group's password. It fails only if no server responds.
+func (c *Client) SlowLog(ctx context.Context, r SlowLogRequest, ui UI) (_ *SlowLog, err error) {
+	s := c.Begin("slowlog", ui)
+	defer s.end(&err)
+	if r.Count < 1 || r.Count > maxSlowEntries {
+		return nil, Usagef("--count is %d; it must be from 1 to %d", r.Count, maxSlowEntries)
+	}
+	g, err := s.OpenGroup(ctx, r.Group)
+	command, _ := rbac.Named(s.command)
+	switch h := s.delegate(); {
+	case h != nil && !h.May(command, r.Group):
+		return nil, MissingRole(*h, s.name, command, r.Group, nil)
+	case errors.Is(err, secret.ErrNoKey):
+		return nil, fmt.Errorf("%w, or use --api, which needs no key", err)
+	case err != nil:
+		return nil, err
+	}
+	all, _ := serversOf(g.only(r.Group))
+	servers, network := all[r.Group], g.Servers.Network.For(fleet.ForMetrics, g.Servers.Own)
+	entries, failures := make([][]stats.SlowEntry, len(servers)), make([]error, len(servers))
+	var queries errgroup.Group
+	queries.SetLimit(maxQueries)
+	for i, server := range servers {
+		queries.Go(func() error {
+			client := network.Stats(server.Addr, g.Servers.Password, topTimeout)
+			defer client.Close()
+			entries[i], failures[i] = client.SlowCommands(ctx, r.Count, true)
+			for j := range entries[i] {
+				entries[i][j].Node, entries[i][j].Addr = server.Node, server.Addr
+			}
+			return failures[i]
+		})
+	}
+	if err := queries.Wait(); err != nil && !slices.Contains(failures, nil) {
+		return nil, fmt.Errorf("no server of group %q returned its slow log: %w", r.Group, err)
+	}
+	log := &SlowLog{Fleet: s.name, Group: r.Group, Entries: append([]stats.SlowEntry{}, stats.Newest(slices.Concat(entries...), r.Count)...)}
+	for i, err := range failures {
+		if err != nil {
+			log.Unanswered = append(log.Unanswered, servers[i].Addr)
+			s.progressf("warning: the entries of the server on %s are missing: %v", servers[i].Node, err)
+		}
+	}
+	return log, nil
+}

@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/agent/usage"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/stats"
+)
+
+const (
+	// statusTimeout is the most that statistics add to the run time of status, which omits them beyond statusNodes.
+	statusTimeout = 300 * time.Millisecond
+	statusNodes   = 100
+	// maxQueries limits the agents or servers that a command queries at a time.
+	maxQueries = 256
+)
+
+// statusStats returns the statistics for status, without the groups for which none are available.
+func statusStats(ctx context.Context, w State) []stats.Group {
+	if _, nodes := serversOf(w); len(nodes) > statusNodes {
+		return nil
+	}
+	return slices.DeleteFunc(queryStats(ctx, w, statsQuery{timeout: statusTimeout}), func(g stats.Group) bool {
+		return !slices.ContainsFunc(g.Servers, func(s stats.Server) bool { return s.Figures != nil })
+	})
+}
+
+// serversOf returns the servers that should run, by group, and their nodes.
+func serversOf(w State) (servers map[string][]stats.Server, nodes []string) {
+	servers = map[string][]stats.Server{}
+	for _, g := range w.Groups {
+		servers[g.Name] = []stats.Server{}
+	}
+	for _, node := range slices.Sorted(maps.Keys(w.World.Goals)) {
+		for _, g := range w.World.Goals[node].Instances {
+			if servers[g.Group] == nil || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running {
+				continue
+			}
+			servers[g.Group], nodes = append(servers[g.Group], stats.Server{Node: node, Addr: g.Addr}), append(nodes, node)
+		}
+	}
+	return servers, slices.Compact(nodes)
+}
+
+type statsQuery struct {
+	timeout time.Duration
+	// detailed adds the slow log, and the history with these marks. It requires a state with one group.
+	detailed bool
+	marks    []stats.Mark
+}
+
+// queryStats fetches the statistics of w's groups from their agents. A failure becomes the Problem of a node's servers.
+func queryStats(ctx context.Context, w State, q statsQuery) []stats.Group {
+	servers, nodes := serversOf(w)
+	detailed := ""
+	if q.detailed {
+		detailed = w.Groups[0].Name
+	}
+	now := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, q.timeout)
+	defer cancel()
+	responses, problems := make([][]stats.Reading, len(nodes)), make([]string, len(nodes))
+	var queries errgroup.Group
+	queries.SetLimit(maxQueries)
+	for i, node := range nodes {
+		agent := w.World.Reports[node]
+		if !agent.Alive || w.World.WhyUnresponsive(node) != "" {
+			problems[i] = "the agent is offline"
+			continue
+		}
+		queries.Go(func() (err error) {
+			if responses[i], err = usage.Fetch(ctx, agent.Report, detailed); err != nil {
+				problems[i] = err.Error()
+			}
+			return nil
+		})
+	}
+	_ = queries.Wait() // the errors are in problems
+	byGroupID := map[string][]stats.Reading{}
+	for _, r := range slices.Concat(responses...) {
+		byGroupID[r.GroupID] = append(byGroupID[r.GroupID], r)
+	}
+	groups := []stats.Group{}
+	for _, a := range w.Groups {
+		members, record := servers[a.Name], w.World.Groups[a.Name]
+		for i, s := range members {
+			at, _ := slices.BinarySearch(nodes, s.Node)
+			members[i].Problem, members[i].Shard = problems[at], shardOf(a, s.Addr)
+		}
+		g := stats.Combine(a.Name, members, byGroupID[record.ID])
+		slices.SortStableFunc(g.Servers, compareServers)
+		if q.detailed {
+			g.History = stats.NewHistory(byGroupID[record.ID], q.marks, now)
+		}
+		groups = append(groups, g)
+	}
+	return groups
+}
+
+// shardOf returns the number of a server's shard, or nil.
+func shardOf(a fleet.Assessment, addr fleet.Addr) *int {
+	for _, shard := range a.Shards {
+		if shard.Master != nil && shard.Master.Addr == addr ||
+			slices.ContainsFunc(shard.Replicas, func(r fleet.ReplicaStatus) bool { return r.Addr == addr }) {
+			return &shard.Shard
+		}
+	}
+	return nil
+}
+
+// compareServers orders servers by shard, with the master first.
+func compareServers(a, b stats.Server) int {
+	rank := func(s stats.Server) int {
+		n := 2 * *cmp.Or(s.Shard, new(int))
+		if s.Role != fleet.RoleMaster {
+			n++
+		}
+		return n
+	}
+	return cmp.Compare(rank(a), rank(b))
+}

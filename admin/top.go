@@ -1,0 +1,113 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/stats"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+)
+
+const (
+	// topInterval is the time between two updates, and topTimeout the time that agents get to respond.
+	topInterval, topTimeout = 2 * time.Second, 2 * time.Second
+	// topReload is the time between two reads of the records, which say only where the servers are.
+	topReload = 10 * time.Second
+)
+
+// TopRequest is the request of [Client.Top].
+type TopRequest struct {
+	Group string `arg:"group,optional"`
+	Watch bool   `flag:"watch,w" help:"refresh every 2 seconds; the default for a table on a terminal, except with --api"`
+}
+
+// Top is the JSON of `top`; docs/reference/json.md describes it.
+type Top struct {
+	Fleet  string        `json:"fleet"`
+	At     time.Time     `json:"at"`
+	Groups []stats.Group `json:"groups"`
+}
+
+// Top returns the statistics of the groups, and for a single group also its history and slow log. With Watch, it shows
+// them as an [Update] until ctx is canceled instead.
+func (c *Client) Top(ctx context.Context, r TopRequest, ui UI) (_ *Top, err error) {
+	s := c.Begin("top", ui)
+	defer s.end(&err)
+	w, marks, err := s.loadForTop(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	for loadedAt := time.Now(); ; {
+		top := &Top{Fleet: w.Name, At: time.Now()}
+		top.Groups = queryStats(ctx, w, statsQuery{timeout: topTimeout, detailed: len(w.Groups) == 1, marks: marks})
+		if !r.Watch {
+			return top, nil
+		}
+		if ctx.Err() == nil {
+			if err := ui.Show(Update{top}); err != nil {
+				return nil, err
+			}
+		}
+		if ctxtime.Sleep(ctx, topInterval) != nil {
+			return nil, nil //nolint:nilerr // a watch ends by being canceled
+		}
+		if time.Since(loadedAt) >= topReload {
+			reload, cancel := context.WithTimeout(ctx, topReload)
+			if next, nextMarks, err := s.loadForTop(reload, r.Group); err == nil { // the agents respond without Consul
+				w, marks = next, nextMarks
+			}
+			cancel()
+			loadedAt = time.Now()
+		}
+	}
+}
+
+// loadForTop returns the state of the selected groups and, if there is only one, its marks. A coordinator uses its
+// snapshot, so that an open web UI does not read a large fleet from Consul every few seconds.
+func (s *Session) loadForTop(ctx context.Context, group string) (w State, _ []stats.Mark, err error) {
+	var events map[string]fleet.Event
+	if remote := s.caller.Remote; remote != nil && remote.Snapshot != nil {
+		if p, err := remote.Snapshot(ctx); err == nil && !p.AsOf.IsZero() {
+			w.Name, _ = s.target.FleetName() // a coordinator knows its fleet
+			w.World, w.Groups, events = p.World, p.Groups, p.Events
+		}
+	}
+	if len(w.Groups) == 0 || group != "" && w.CheckGroup(group) != nil {
+		if w, err = s.LoadGroup(ctx, group); err != nil {
+			return w, nil, err
+		}
+		events = nil
+	}
+	if w = w.only(group); len(w.Groups) != 1 {
+		return w, nil, nil
+	}
+	if group = w.Groups[0].Name; events == nil {
+		entries, _, err := s.readEvents(ctx, group)
+		if err != nil {
+			return w, nil, err
+		}
+		events = records.Events(fleet.KeysOf(w.Name), group, entries)
+	}
+	return w, marksOf(group, events, w.World.Requests, time.Now().Add(-stats.Retention)), nil
+}
+
+// marksOf returns a group's failovers and operations since a time, oldest first. A switchover counts as a failover.
+func marksOf(group string, events map[string]fleet.Event, operations map[string]fleet.Operation, since time.Time) (marks []stats.Mark) {
+	for _, id := range slices.Sorted(maps.Keys(events)) {
+		if e := events[id]; e.Kind == fleet.EventFailover && e.Group == group {
+			marks = append(marks, stats.Mark{At: e.At, Kind: stats.MarkFailover, What: e.What})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(operations)) {
+		if o := operations[id]; o.Kind != fleet.OperationFailover && (o.Into == group || slices.Contains(o.Groups, group)) {
+			marks = append(marks, stats.Mark{At: o.At, Kind: stats.MarkOperation, What: kinds.All().Words(o)})
+		}
+	}
+	slices.SortStableFunc(marks, func(a, b stats.Mark) int { return a.At.Compare(b.At) })
+	return slices.DeleteFunc(marks, func(m stats.Mark) bool { return m.At.Before(since) })
+}

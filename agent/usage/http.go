@@ -1,0 +1,102 @@
+package usage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/stats"
+	"github.com/redfleet/redfleet/internal/security/pki"
+)
+
+// Path is the agent's route. With the parameter group, it serves one group's readings with samples and slow logs.
+const Path = "/stats"
+
+const (
+	// slowLogTimeout keeps a busy server from delaying the other figures.
+	slowLogTimeout = 500 * time.Millisecond
+	writeTimeout   = 10 * time.Second
+	maxResponse    = 16 << 20
+)
+
+// SlowLogReader returns a server's newest slow log entries. It must omit the arguments, because the agent's port
+// is not authenticated.
+type SlowLogReader func(context.Context, fleet.Addr) ([]stats.SlowEntry, error)
+
+// Handler serves the readings for [Fetch].
+func (r *Recorder) Handler(now func() time.Time, slowLog SlowLogReader) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		group := req.URL.Query().Get("group")
+		readings := r.readings(now(), group)
+		ctx, cancel := context.WithTimeout(req.Context(), slowLogTimeout)
+		defer cancel()
+		var asking sync.WaitGroup
+		for i, reading := range readings {
+			if group != "" && reading.Figures != nil {
+				asking.Go(func() { readings[i].Slow, _ = slowLog(ctx, reading.Addr) }) // the figures are useful without it
+			}
+		}
+		asking.Wait()
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(readings) // the caller reports an incomplete response
+	})
+}
+
+// Fetch queries the agent that wrote a report. See [Path] for group.
+func Fetch(ctx context.Context, agent fleet.Report, group string) (readings []stats.Reading, _ error) {
+	if !agent.KnowsStats {
+		return nil, errors.New("the agent is too old to keep statistics; upgrade redfleet on this node")
+	}
+	host, port, _ := net.SplitHostPort(agent.HTTP)
+	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
+		host = agent.Address
+	}
+	to := url.URL{Scheme: "http", Host: net.JoinHostPort(host, port), Path: Path, RawQuery: url.Values{"group": {group}}.Encode()}
+	// A bare transport uses no HTTP proxy and follows no redirect.
+	transport := &http.Transport{DisableKeepAlives: true}
+	defer transport.CloseIdleConnections() // also cancels a dial that outlives ctx
+	if agent.HTTPSIssuer != "" {
+		to.Scheme, transport.TLSClientConfig = "https", pki.PinnedConfig(agent.HTTPSIssuer, host)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, to.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, explain(ctx, to.Host, err)
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusOK:
+	case http.StatusBadRequest:
+		return nil, errors.New("the agent has https = true, but no certificate, because no group on its node uses TLS")
+	default:
+		return nil, fmt.Errorf("the agent at %s responded with status %d", to.Host, resp.StatusCode)
+	}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&readings); err != nil {
+		return nil, explain(ctx, to.Host, err)
+	}
+	return readings, nil
+}
+
+func explain(ctx context.Context, address string, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("no response from the agent at %s; if a firewall blocks it, use --api", address)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return fmt.Errorf("the agent at %s refused the connection", address)
+	}
+	return fmt.Errorf("cannot query the agent at %s: %w", address, err)
+}

@@ -1,0 +1,71 @@
+package inspect
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+)
+
+func newTop(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).Top, printTop, cmdutil.Options{WatchOnTerminal: true}, &cobra.Command{
+		Use:   "top [GROUP]",
+		Short: "Show memory, keys, load and replication lag, with the last hour of one group",
+		Long: `Shows each group's memory, keys, commands per second, clients, hit rate, evictions and replication lag, busiest group
+first. With GROUP, or in a fleet with one group, it shows each server, the last hour with failovers (F) and operations
+(O) marked, and the slow log without arguments. This command is read-only, and works with a group-scoped token.
+
+A group's figures are the sum over its masters. Rates are averages over 5 to 10 seconds, and include the commands of
+redfleet and Sentinel. Lag is that of the slowest connected replica.
+
+The figures come from the agents' HTTP port, 6480 by default. If this host cannot reach it, use --api. Each agent keeps
+the history of its masters in memory, so that part is missing while the agent is unreachable, and lost when it restarts.
+
+On a terminal, the output refreshes until you press Ctrl-C.`,
+		Example: `  redfleet top
+  redfleet top sessions
+  redfleet top sessions --watch=false
+  redfleet top -o json | jq -r '.groups[] | [.name, .total.memory_bytes] | @tsv'`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
+
+// printTop writes a frame at once, so that it does not flicker, and keeps a refreshing one from scrolling.
+func printTop(t *cmdutil.Terminal, top *admin.Top) error {
+	var frame bytes.Buffer
+	style := t.Style()
+	if err := view.Top(&frame, *top, time.Local, style); err != nil {
+		return err
+	}
+	lines := bytes.SplitAfter(frame.Bytes(), []byte("\n"))
+	switch {
+	case t.Watching && style.Height > 2 && len(lines) > style.Height:
+		return t.Printf("%s(%d more lines; to see all, use --watch=false)\n", bytes.Join(lines[:style.Height-2], nil), len(lines)-style.Height+1)
+	case t.Watching && style.Height == 0:
+		frame.WriteString("\n")
+	}
+	return t.Printf("%s", &frame)
+}
+
+func newSlowLog(app *cmdutil.App) *cobra.Command {
+	render := func(t *cmdutil.Terminal, log *admin.SlowLog) error {
+		return view.SlowLog(t.Out, log.Entries, time.Local, t.Style())
+	}
+	return cmdutil.Define(app, (*admin.Client).SlowLog, render, cmdutil.Options{Key: true}, &cobra.Command{
+		Use:   "slowlog GROUP",
+		Short: "Show a group's slow log with the arguments",
+		Long: `Shows the newest slow log entries of all servers of a group. The arguments contain keys and values, so this command needs
+the admin role, and either the fleet key or --api. Other roles see the entries without arguments in redfleet top.
+This command is read-only.
+
+Redis logs commands that take longer than slowlog-log-slower-than, 10 ms by default. The arguments of commands that can
+carry a password are redacted.`,
+		Example: `  redfleet slowlog sessions
+  redfleet slowlog sessions --count 100 -o json`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
