@@ -135,7 +135,9 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	}
 	engines := a.where.Engines()
 	key := func() (secret.Key, error) { return a.s.sealingKey(ctx, now) }
-	if p.Plan, err = (Planner{Judge: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files}).Plan(ctx, next, now, a.asked); err != nil {
+	planner := Planner{Judge: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files,
+		InUse: a.modulesInUse(ctx, engines)}
+	if p.Plan, err = planner.Plan(ctx, next, now, a.asked); err != nil {
 		return p, err
 	}
 	if err := checkLostAfter(p.Plan, now); err != nil {

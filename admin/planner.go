@@ -25,6 +25,8 @@ type Planner struct {
 	Usual specdiff.EngineDefaults
 	Key   specdiff.Key
 	Files secret.Files
+	// InUse may be nil.
+	InUse specdiff.ModulesInUse
 }
 
 // Plan compares a spec with the fleet and returns what applying it would do.
@@ -36,6 +38,7 @@ func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.State, as
 	}
 	p.Files = pl.Files
 	p.ValidateSettings(ctx, now, pl.Judge, pl.Usual)
+	p.ValidateModules(now, pl.InUse)
 	p.ValidateRollout(asked.Rollout)
 	if err := p.ComparePasswords(now, pl.Key); err != nil {
 		return p, err

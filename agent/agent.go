@@ -166,7 +166,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	a.applier = &apply.Applier{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
 		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
-		InContainer: a.cfg.Supervisor == specfile.SupervisorContainer,
+		InContainer: a.cfg.Supervisor == specfile.SupervisorContainer, ModulesDir: a.cfg.ModulesDir,
 	}
 	if err := a.setUpSupervisor(o.ConfigFile); err != nil {
 		return nil, err

@@ -29,6 +29,8 @@ type extraEngines struct {
 	scannedAt, probedAt time.Time
 	binaries            []engine.Program
 	unusable            []fleet.EngineReport
+	// modules lists the modules that the node has.
+	modules []string
 	// fetching is the engine being downloaded while fetched is non-nil.
 	fetching fleet.EngineSpec
 	fetched  chan error
@@ -41,14 +43,14 @@ type failedFetch struct {
 	backoff time.Duration
 }
 
-// scanExtraEngines scans the engines directory. It runs the binaries only if they changed or were
+// scanExtraEngines scans the directories of engines and modules. It runs the binaries only if they changed or were
 // unusable.
 func (a *agent) scanExtraEngines(ctx context.Context) {
 	b := &a.engines.extra
 	if a.now().Sub(b.scannedAt) < engineScanInterval {
 		return
 	}
-	b.scannedAt = a.now()
+	b.scannedAt, b.modules = a.now(), engine.InstalledModules(a.cfg.ModulesDir)
 	programs := engine.Programs(a.cfg.EnginesDir)
 	if slices.Equal(programs, b.binaries) && (len(b.unusable) == 0 || a.now().Sub(b.probedAt) < engineSearchInterval) {
 		return

@@ -42,6 +42,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Node() != ""
+	r.KnowsModules, r.Modules = true, a.engines.extra.modules
 	r.DeletedBinary, r.KnowsSecureSite = a.binaries.units(), true
 	r.KnowsStats, r.HTTPSIssuer = true, a.httpsIssuer()
 	assigned := map[fleet.InstanceID]bool{}
@@ -143,7 +144,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 		if i.LinkUp {
 			r.Link = "up"
 		}
-		r.LacksKeys = s.LacksKeys
+		r.LacksKeys, r.Skipped = s.LacksKeys, s.Facts.Redis != nil && s.Facts.Redis.Skipped
 	}
 	for _, rep := range i.Replicas {
 		if rep.State != "online" {

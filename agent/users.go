@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,7 +83,11 @@ func (a *agent) validateUsers(
 	case s.Info != nil && fleet.Series(s.Info.Version) != fleet.Series(e.Version.String()):
 		return fmt.Sprintf("it runs %s, but only %s is installed to validate the users; first run: redfleet restart %s", s.Info.Version, e, g.Group), nil
 	}
-	v, err := e.ValidateUsers(ctx, fleet.GroupSpec{Users: proposed, Topology: g.Topology})
+	proposed = slices.Clone(proposed)
+	for i := 0; g.Kind == fleet.KindSentinel && i < len(proposed); i++ {
+		proposed[i].Commands = nil // they apply only to servers, and can be those of a module
+	}
+	v, err := e.ValidateUsers(ctx, fleet.GroupSpec{Users: proposed, Topology: g.Topology, Modules: g.Config.Modules()})
 	if err != nil || len(v[0].Problems) == 0 {
 		return "", err
 	}

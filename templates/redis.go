@@ -61,7 +61,7 @@ func NewRedisData(g fleet.InstanceGoal, n Node, replicaOf *fleet.Addr) RedisData
 	return RedisData{
 		Node: n, Group: g.Group, GroupID: g.GroupID, Engine: g.Engine, Topology: g.Topology,
 		Addr: g.Addr, MasterAuth: n.Password, ReplicaOf: replicaOf,
-		ReplicaPriority: DefaultReplicaPriority, Config: g.Config, Cluster: g.Cluster,
+		ReplicaPriority: DefaultReplicaPriority, Config: g.Config.WithModules(nil), Cluster: g.Cluster,
 	}
 }
 

@@ -88,7 +88,7 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	for _, check := range []func(context.Context, *Engines, string){r.validateWithEngine, r.validateUsers} {
+	for _, check := range []func(context.Context, *Engines, string){r.validateWithEngine, r.tryModules, r.validateUsers} {
 		for _, name := range names {
 			if r.continues(ctx, o) {
 				check(ctx, engines, name)
@@ -118,7 +118,7 @@ func (r *Result) validateWithEngine(ctx context.Context, engines *Engines, name 
 	var names []string
 	for i, g := range r.Spec.Groups {
 		if g.EngineSpec().String() == name && len(g.Config) > 0 {
-			at, configs, names = append(at, i), append(configs, g.Config), append(names, fmt.Sprintf("%q", g.Name))
+			at, configs, names = append(at, i), append(configs, g.Config.WithModules(g.Modules)), append(names, fmt.Sprintf("%q", g.Name))
 		}
 	}
 	if len(at) == 0 {

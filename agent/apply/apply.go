@@ -43,6 +43,8 @@ type Applier struct {
 	Hosts []string
 	// Beside lists the engines installed alongside the system's, newest first.
 	Beside []engine.Engine
+	// ModulesDir is the agent's setting.
+	ModulesDir string
 	// InContainer is set if any start may find another engine, because the image has changed.
 	InContainer bool
 	// Adopter is nil without systemd.

@@ -34,6 +34,9 @@ func (a *Applier) runOnLiveInstance(ctx context.Context, s converge.Step, t Targ
 	case converge.RaisePriority:
 		return a.raisePriority(ctx, t)
 	case converge.LowerPriority:
+		if err := a.barClusterReplica(ctx, s, t); err != nil {
+			return err
+		}
 		return a.lowerPriority(ctx, t)
 	case converge.Prefer:
 		return a.prefer(ctx, s, t)

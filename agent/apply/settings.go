@@ -38,6 +38,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
+	delete(config, fleet.LoadModule) // only a start loads modules
 	if c := t.Goal.Cluster; c != nil {
 		config["cluster-node-timeout"] = []string{strconv.FormatInt(c.Cluster.NodeTimeout.Std().Milliseconds(), 10)}
 	}

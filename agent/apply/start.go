@@ -42,6 +42,10 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if s, err = a.prepareDowngrade(ctx, s, t); err != nil {
 		return err
 	}
+	withModules, err := a.prepareModules(ctx, &s, &t)
+	if err != nil {
+		return err
+	}
 	var follow *fleet.Addr
 	if s.Follow != (fleet.Addr{}) && s.Nodes == nil { // in a cluster nodes.conf has the role
 		follow = &s.Follow
@@ -96,6 +100,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		a.siteConf(&t.Goal, s.Site.Memory, f)
+		withModules(f)
 	})
 	if err != nil {
 		return err

@@ -29,11 +29,12 @@ type Rewriter interface {
 
 // Engine returns the installed engine that matches g.
 func (a *Applier) Engine(g fleet.InstanceGoal) (engine.Engine, bool) {
-	if g.EngineVersion == "" {
-		own, found := a.Engines[g.Engine]
-		return own, found
+	e, found := a.Engines[g.Engine]
+	if g.EngineVersion != "" {
+		e, found = engine.Choose(g.EngineSpec(), append(slices.Clone(a.Beside), e))
 	}
-	return engine.Choose(g.EngineSpec(), append(slices.Clone(a.Beside), a.Engines[g.Engine]))
+	e.ModulesDir = a.ModulesDir
+	return e, found
 }
 
 // setEngine makes all future starts of an instance use the goal's engine.
@@ -69,10 +70,19 @@ func (a *Applier) prepareDowngrade(ctx context.Context, s converge.Step, t Targe
 	if rdb.Format(dir, names) <= fleet.DataFormat(eng.Name, eng.Version.String()) {
 		return s, nil
 	}
-	if s.Follow == (fleet.Addr{}) || s.Lineage == "" {
+	if !canResync(s) {
 		return s, fmt.Errorf("its data was written by a newer engine than %s, and no master is available to resync from; wait for one, "+
 			"or go back to the newer engine", eng)
 	}
+	return a.putDataAside(ctx, s, t)
+}
+
+// canResync reports whether s starts a replica whose master responds.
+func canResync(s converge.Step) bool { return s.Follow != (fleet.Addr{}) && s.Lineage != "" }
+
+// putDataAside renames a replica's data files, and returns the step that starts it without them.
+func (a *Applier) putDataAside(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
+	dir, names := Dir(a.DataDir, t.Goal.ID), rdb.DefaultNames()
 	s.Priority, s.SnapshotFirst, s.AOFFirst = 0, false, false
 	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
 		return s, err

@@ -155,6 +155,7 @@ func (m nodeState) applier(ctx context.Context, effects effect.Runner) (*apply.A
 		Node: m.config.Node, DataDir: m.config.DataDir, Bind: m.config.Bind, Templates: set, Store: m.store,
 		Engines: map[string]engine.Engine{m.instance.Engine: found}, Effects: effects,
 		Hosts: []string{m.config.Address, m.config.AnnounceHostname}, UnitsFence: true,
+		ModulesDir: m.config.ModulesDir,
 	}, nil
 }
 

@@ -237,6 +237,8 @@ type Redis struct {
 	// BranchedOff is the result of [BranchedOff], set every few seconds at most, and never at
 	// priority 0.
 	BranchedOff bool
+	// Skipped is set, while the group's modules change, if a replica could not run a command from its master.
+	Skipped bool
 	// CutOff is set if the link is down although the master responds. It is checked only while an
 	// upgrade restart is due.
 	CutOff   bool

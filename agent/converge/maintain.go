@@ -47,13 +47,16 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(RewriteAOF, "the AOF base is linked to the snapshot, so overwriting dump.rdb would change both")
 	}
 	switch {
+	case r.Skipped && r.Priority != 0:
+		add(LowerPriority, "it lacks a module of its master, and has skipped a write")
+		steps[len(steps)-1].Skipped = true
 	case r.BranchedOff:
 		add(LowerPriority, "it has diverged and is waiting for a full sync, but Sentinel would rank it by its offset (S19)")
 	case missedFirstWrites(g, in):
 		add(LowerPriority, "it is empty and not in sync, and clients have written to the group (S19)")
 	case g.Drained && r.Priority != 0:
 		add(LowerPriority, "its node is drained")
-	case g.Drained, !in.Memory.RaisePriority:
+	case g.Drained, r.Skipped, !in.Memory.RaisePriority:
 	case r.Role == fleet.RoleMaster:
 		add(RaisePriority, "it is now the master and does not need to catch up")
 	case r.LinkUp && r.CaughtUp && !replaced(g, f):

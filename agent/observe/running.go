@@ -66,6 +66,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *instance
 		s.Facts.Redis.CaughtUp = w.caughtUp(ctx, info)
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
+	s.Facts.Redis.Skipped = g.ModulesChange && info.Role == fleet.RoleReplica && info.Skipped > 0
 	s.Facts.Redis.CutOff = g.Upgrade > s.Facts.Memory.Restarted && o.cutOff(ctx, g, w, info)
 	o.watchSyncs(ctx, g, w, s)
 	s.LacksKeys = !s.Facts.Detached() && o.lacksKeys(ctx, w, &info)

@@ -149,6 +149,9 @@ func whyExcluded(g fleet.GroupSpec, node string, r fleet.ReportRecord, found boo
 	case g.SecuresSite() && !r.Report.KnowsSecureSite:
 		return fleet.NoSecureSite(node)
 	}
+	if why := r.Report.LacksModules(g.Modules); why != "" && slices.Contains(g.Nodes, node) {
+		return why
+	}
 	if g.EngineVersion != "" {
 		return r.Report.Lacks(g.EngineSpec())
 	}

@@ -20,7 +20,7 @@ func AsMade(w fleet.State, g fleet.GroupSpec, rec fleet.Group) fleet.GroupSpec {
 		g = rec.TLS.Into(g)
 	}
 	if rec.Settings != nil {
-		g.Config, g.Durability, g.MaxLag = rec.Settings.Config, fleet.Fast, 0
+		g = g.WithDirectives(rec.Settings.Config)
 	}
 	return g
 }
@@ -62,7 +62,7 @@ func currentSpec(w fleet.State, g fleet.GroupSpec, rec fleet.Group) fleet.GroupS
 	}
 	if inst.Kind == fleet.KindRedis {
 		// The goal already includes the durability directives.
-		g.Config, g.Durability, g.MaxLag = knownGoodDirectives(w, rec, *inst), fleet.Fast, 0
+		g = g.WithDirectives(knownGoodDirectives(w, rec, *inst))
 	}
 	g.Nodes, g.Port = nil, inst.Servers[0].Addr.Port // Standing guarantees a server
 	for _, m := range inst.Servers {

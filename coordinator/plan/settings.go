@@ -44,7 +44,7 @@ func currentServerGoal(w fleet.State, rec fleet.Group, node string, id fleet.Ins
 // its current directives until its turn.
 func withSettings(inst *fleet.InstanceGoal, w fleet.State, g fleet.GroupSpec, rec fleet.Group, node string) {
 	s, stands := rec.Settings, currentServerGoal(w, rec, node, inst.ID)
-	inst.Measure = w.NeedsMeasurements(rec)
+	inst.Measure, inst.ModulesChange = w.NeedsMeasurements(rec), s != nil && s.Rolling != nil && s.Rolling.Modules
 	if stands != nil {
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
 	}
@@ -59,7 +59,8 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.State, g fleet.GroupSpec, re
 		return
 	}
 	if stands != nil && stands.Settings < s.Change {
-		if s.Rolling == nil && !mayGetSettings(w, rec, node, *stands) || s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) {
+		if s.Rolling == nil && !mayGetSettings(w, rec, node, *stands) ||
+			s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) && !needsModulesNow(w, rec, node, *stands) {
 			return
 		}
 		if s.Rolling != nil && Restarts(*s, *stands) {

@@ -189,12 +189,12 @@ func settingsRange(servers []fleet.InstanceGoal) (oldest, newest fleet.InstanceG
 
 // withConfig returns a spec that yields the directives. It keeps its durability if they include what that sets.
 func withConfig(g fleet.GroupSpec, all fleet.Directives) fleet.GroupSpec {
-	g.Config = nil
+	g.Config, g.Modules = nil, all.Modules()
 	implied := g.WithDurability()
 	g.Config = maps.Clone(all)
 	maps.DeleteFunc(g.Config, func(name string, _ []string) bool { return len(implied[name]) > 0 })
 	if !g.WithDurability().Equal(all) {
-		g.Config, g.Durability, g.MaxLag = all, fleet.Fast, 0
+		return g.WithDirectives(all)
 	}
 	return g
 }

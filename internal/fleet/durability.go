@@ -42,9 +42,12 @@ const (
 // but max_lag allows only 1 s.
 const lagMargin = Duration(time.Second)
 
-// WithDurability returns the group's config plus the directives of its durability level; Fast has
+// WithDurability returns the group's config plus its modules and the directives of its durability level; Fast has
 // none. Validate rejects a spec that also sets them, so nothing is overridden.
 func (g GroupSpec) WithDurability() Directives {
+	if len(g.Modules) > 0 {
+		g.Config = g.Config.WithModules(g.Modules)
+	}
 	set := g.durable()
 	if len(set) == 0 {
 		return g.Config
@@ -60,7 +63,7 @@ func (g GroupSpec) WithDurability() Directives {
 // WithSettingsOf returns g with the server settings and engine of other.
 func (g GroupSpec) WithSettingsOf(other GroupSpec) GroupSpec {
 	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
-	g.Cluster.NodeTimeout = other.Cluster.NodeTimeout
+	g.Cluster.NodeTimeout, g.Modules = other.Cluster.NodeTimeout, other.Modules
 	return g.WithEngine(other.EngineSpec())
 }
 

@@ -113,6 +113,8 @@ type InstanceGoal struct {
 	Recertify bool `json:"recertify,omitempty"`
 	// Measure makes the agent report the server's Measurements for a rollout.
 	Measure bool `json:"measure,omitempty"`
+	// ModulesChange is set during a rollout in which the servers can have different modules.
+	ModulesChange bool `json:"modules_change,omitempty"`
 	// Unset lists the directives that settings changes removed from Config.
 	Unset []string `json:"unset,omitempty"`
 }

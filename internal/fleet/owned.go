@@ -76,7 +76,7 @@ func ownedDirectives() []ownedDirective {
 		{"logfile", insteadLog},
 		{"daemonize", insteadProcess},
 		{"supervised", insteadProcess},
-		{"loadmodule", notOffered + "redfleet cannot load modules yet"},
+		{"loadmodule", `list the modules by name in the [[group]] instead, as in modules = ["redisbloom"]`},
 		{"include", insteadInclude},
 		{"rename-command", insteadRename},
 		{"sentinel", insteadSentinel},

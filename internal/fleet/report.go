@@ -43,6 +43,9 @@ type Report struct {
 	// KnowsStats is set if the agent serves statistics. HTTPSIssuer identifies its certificate's issuer if it uses HTTPS.
 	KnowsStats  bool   `json:"knows_stats,omitempty"`
 	HTTPSIssuer string `json:"https_issuer,omitempty"`
+	// KnowsModules is set if the agent supports modules. Modules lists those that the node has.
+	KnowsModules bool     `json:"knows_modules,omitempty"`
+	Modules      []string `json:"modules,omitempty"`
 	// Labels come from the agent's configuration file.
 	Labels map[string]string `json:"labels,omitempty"`
 	// KnowsSocket is set if the agent supports unixsocket.
@@ -172,6 +175,8 @@ type RedisReport struct {
 	Link string `json:"link,omitempty"`
 	// LacksKeys is set if a replica is at its master's offset but has fewer than half of its keys.
 	LacksKeys bool `json:"lacks_keys,omitempty"`
+	// Skipped is set, while the modules change, if a replica could not run a command from its master.
+	Skipped bool `json:"skipped,omitempty"`
 	// Replicas are the replicas that a master sees online.
 	Replicas []Addr `json:"replicas,omitempty"`
 	// Behind is, on a master, how many bytes each replica lags: rounded to a

@@ -45,6 +45,8 @@ type Canary struct {
 type Rolling struct {
 	// Again is a copy of Rollout.Again.
 	Again bool `json:"again,omitempty"`
+	// Modules is set if the rollout adds or removes modules.
+	Modules bool `json:"modules,omitempty"`
 	// Given lists the nodes that have received the change, and Awaited those not yet seen healthy
 	// since.
 	Given   []string `json:"given,omitempty"`

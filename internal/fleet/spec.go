@@ -93,6 +93,9 @@ type GroupSpec struct {
 	Cluster ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
 	// Config sets [redis.conf directives](docs/reference/spec.md#groupconfig).
 	Config Directives `toml:"config,omitempty" json:"config,omitempty"`
+	// Modules lists the [modules](docs/guides/modules.md) by name, each optionally followed by its
+	// arguments, as in `["rejson", "redisbloom INITIAL_SIZE 400"]`.
+	Modules []string `toml:"modules,omitempty" json:"modules,omitempty"`
 	// Users lists the [application users](docs/reference/spec.md#groupuser).
 	Users []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
 	// OwnUsers makes redfleet authenticate with [dedicated ACL users](docs/security/users.md).

@@ -196,6 +196,9 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return ""
 	case spec.CannotHaveSocket(r) != "":
 		return spec.CannotHaveSocket(r)
+	case r.LacksModules(spec.Modules) != "" &&
+		(slices.Contains(spec.Nodes, r.Node) || !slices.Contains(spec.Sentinel.Nodes, r.Node)):
+		return r.LacksModules(spec.Modules)
 	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
 		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case spec.SecuresSite() && !r.KnowsSecureSite:

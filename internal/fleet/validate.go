@@ -56,6 +56,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.site(path+".site", g)
 	v.users(path, g)
 	v.config(path+".config", g)
+	v.modules(path+".modules", g.Modules)
 	v.backup(path+".backup", g)
 }
 

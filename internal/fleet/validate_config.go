@@ -15,7 +15,7 @@ func (v *validator) config(path string, g GroupSpec) {
 	first := map[string]string{}
 	for _, name := range g.Config.Names() {
 		at := path + "." + name
-		if !directivePattern.MatchString(name) {
+		if !directivePattern.MatchString(strings.Replace(name, ".", "-", min(len(g.Modules), 1))) { // as in MODULE.NAME
 			v.errorf(at, "%q is not a valid directive name; use only letters, digits, - and _", name)
 			continue
 		}

@@ -37,6 +37,7 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 		Hostname:        r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		KnowsStats: r.KnowsStats, HTTPSIssuer: r.HTTPSIssuer,
+		KnowsModules: r.KnowsModules, Modules: r.Modules,
 		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, KnowsSocket: r.KnowsSocket, DeletedBinary: r.DeletedBinary,
 		KnowsLostAfter: r.KnowsLostAfter,
 		Instances:      filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),

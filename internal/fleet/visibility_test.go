@@ -89,7 +89,7 @@ func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 		"spec":                     {e.Spec.Spec, "Fleet"},
 		"control":                  {e.Control, "FleetID Recipient"},
 		"goal":                     {e.Nodes["n1"].Goal, "FleetID Node Drained"},
-		"report":                   {e.Nodes["n1"].Report, "Node Agent Boot MachineID Address Hostname HTTP FleetID Problem Code Zone HTTPSIssuer Labels Engines Beside Keys DeletedBinary"},
+		"report":                   {e.Nodes["n1"].Report, "Node Agent Boot MachineID Address Hostname HTTP FleetID Problem Code Zone HTTPSIssuer Modules Labels Engines Beside Keys DeletedBinary"},
 		"request":                  {e.Requests[0], "ID Kind By Code Parent Node With To Agreed Force Ask Rotation Rollout Part Phase Paused"},
 		"rotation":                 {e.Requests[0].Rotation, "Without Recipient Machines"},
 		"event of one group":       {visible("", "main", false), "Who Node What Why Code Move Marks"},

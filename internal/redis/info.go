@@ -89,6 +89,8 @@ type Info struct {
 	SaveStops bool
 	// FullSyncs counts the full syncs started with replicas.
 	FullSyncs int64
+	// Skipped counts the commands from a master that failed here.
+	Skipped int64
 
 	ReplicaReadOnly bool
 	ReplicaPriority int
@@ -251,6 +253,8 @@ func (in *Info) parseField(key, value string) {
 		in.AOFOK = value == "ok"
 	case "rejected_connections":
 		in.Rejected = number(value)
+	case "unexpected_error_replies":
+		in.Skipped = number(value)
 	case "sync_full":
 		in.FullSyncs = number(value)
 	default:

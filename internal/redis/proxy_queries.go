@@ -57,6 +57,8 @@ func Busy(err error) bool {
 type Command struct {
 	// Writes and Reads are its flags "write" and "readonly". Some have neither.
 	Writes, Reads bool
+	// BlocksInModule is set for a module's command with the flag "blocking".
+	BlocksInModule bool
 	// FirstKey is the index of the first key, or 0 if keyless or variable.
 	FirstKey int
 	// Container means subcommands have their own entries, such as "object|encoding".
@@ -94,6 +96,7 @@ func parseCommands(known map[string]Command, reply any) {
 		}
 		known[strings.ToLower(text(entry[name]))] = Command{Writes: slices.Contains(words, "write"), Reads: slices.Contains(words, "readonly"),
 			FirstKey: int(first), Container: len(known) > before,
-			RequestPolicy: tip["request_policy"], ResponsePolicy: tip["response_policy"]}
+			BlocksInModule: slices.Contains(words, "module") && slices.Contains(words, "blocking"),
+			RequestPolicy:  tip["request_policy"], ResponsePolicy: tip["response_policy"]}
 	}
 }

@@ -78,7 +78,8 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 		return p
 	}
 	out := fleet.GroupSpec{Name: g.Name, Topology: fleet.Topology(s.Topology), Engine: s.Engine, Nodes: members, Password: password(""),
-		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{}}
+		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{},
+		Modules: s.Modules}
 	if shards, copies := g.shape(); g.isCluster() {
 		out.Shards, out.Replicas, out.Instances, out.Cluster.NodeTimeout = shards, new(copies-1), 1, duration(s.DownAfter)
 	} else {

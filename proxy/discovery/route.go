@@ -173,26 +173,32 @@ func (w *Watcher) followRotation(s pollResult) {
 // commandFetch records the last query for the command table.
 type commandFetch struct {
 	server fleet.Addr
+	runID  string
 	at     time.Time
+	// answered is set once the result has arrived.
+	answered bool
 }
 
-// due reports whether to query server: if it is another one, or to retry while the table is missing.
-func (f commandFetch) due(server fleet.Addr, missing bool) bool {
-	return server != f.server || missing && time.Since(f.at) >= time.Second
+// due reports whether to query a server: if it is another one or has restarted, or to retry.
+func (f commandFetch) due(s pollResult) bool {
+	return s.Addr != f.server || s.runID != f.runID || !f.answered && time.Since(f.at) >= time.Second
 }
 
-// fetchCommands fetches the command table in the background from each new master, whose version may differ.
+// fetchCommands fetches the command table in the background from each new master, whose version and modules may differ.
 func (w *Watcher) fetchCommands(ctx context.Context, s pollResult) {
-	if s.SentAt.IsZero() || !w.commands.due(s.Addr, w.route.Commands == nil) {
+	if s.SentAt.IsZero() || !w.commands.due(s) {
 		return
 	}
-	w.commands = commandFetch{s.Addr, time.Now()}
+	w.commands = commandFetch{server: s.Addr, runID: s.runID, at: time.Now()}
 	w.tasks.Go(func() {
 		server := w.network().Server(s.Addr, s.password)
 		defer server.Close()
 		known, err := server.Commands(ctx)
 		if err == nil || redis.Refused(err) && !redis.Busy(err) && !errors.Is(err, redis.ErrAuth) {
-			w.post(ctx, func() { w.route.Commands = known; w.updateRoute(ctx) })
+			w.post(ctx, func() {
+				w.route.Commands, w.commands.answered = known, w.commands.server == s.Addr && w.commands.runID == s.runID
+				w.updateRoute(ctx)
+			})
 		}
 	})
 }

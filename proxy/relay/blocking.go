@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // timeoutArg returns the index and unit of a command's timeout argument, or 0 if it does not block.
@@ -43,7 +44,7 @@ func streamOption(args [][]byte, name string) int {
 // forwardBlocking sends a blocking command. Nothing may follow it on its link: a demoted master unblocks the
 // command and closes the connection, which would leave later commands in doubt.
 func (s *session) forwardBlocking(c call) bool {
-	if at, _ := timeoutArg(c.args); at == 0 {
+	if at, _ := timeoutArg(c.args); at == 0 && blocksInCore(c.name) {
 		return s.passThrough(c)
 	}
 	if s.deliver(); s.queue.head != nil {
@@ -56,17 +57,42 @@ func (s *session) forwardBlocking(c call) bool {
 // blockingFlags returns the flags of a blocking command. XREAD consumes nothing, but misses entries
 // added before it arrives.
 func blockingFlags(command []byte) flags {
-	if keyword(resp.Args(nil, command, 1)[0]) == "xread" {
+	name := keyword(resp.Args(nil, command, 1)[0])
+	if name == "xread" {
 		return dedicated | exclusive | blocks | repeatable | listens
 	}
+	if !blocksInCore(name) {
+		return dedicated | exclusive | blocks | blocksInModule
+	}
 	return dedicated | exclusive | blocks
+}
+
+// blocksInCore reports whether a command of the engine itself can wait for data.
+func blocksInCore(name string) bool {
+	switch name {
+	case "blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup":
+		return true
+	}
+	return false
+}
+
+// blockingModuleCommands returns the names of the modules' commands that can block, or have such a subcommand.
+func blockingModuleCommands(table map[string]redis.Command) map[string]bool {
+	names := map[string]bool{}
+	for name, c := range table {
+		if c.BlocksInModule {
+			name, _, _ = strings.Cut(name, "|")
+			names[name] = true
+		}
+	}
+	return names
 }
 
 // shortenTimeout subtracts the time already waited from a blocking command's timeout.
 func (s *session) shortenTimeout(r *request) {
 	const shortest = 10 * time.Millisecond // some versions treat less as no timeout
 	waited := s.relay.now.Sub(r.blockedAt)
-	if waited < 5*shortest {
+	if waited < 5*shortest || r.is(blocksInModule) {
 		return
 	}
 	args := resp.Args(nil, r.raw, -1)
@@ -110,7 +136,7 @@ func (l *link) requestID() {
 // reports whether cancellation is in progress; callers poll until it returns false.
 func (l *link) cancelBlocked() bool {
 	internal, ok := l.relay.internalLogin()
-	if r := l.head; r == nil || !r.is(blocks) || r.is(waitsForReplicas) || !ok || l.ID == 0 || l.cancel == uncancellable {
+	if r := l.head; r == nil || !r.is(blocks) || r.is(waitsForReplicas|blocksInModule) || !ok || l.ID == 0 || l.cancel == uncancellable {
 		return false
 	}
 	via := l.relay.sharedLink(linkKey{server: l.server, login: internal, reads: l.key.reads, secure: l.relay.tls.secure})

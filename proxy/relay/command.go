@@ -62,8 +62,6 @@ func handlerOf(name []byte) (h handler, inTurn bool) {
 		return (*session).handleSubscribe, true
 	case "unsubscribe", "punsubscribe", "sunsubscribe":
 		return (*session).handleUnsubscribe, true
-	case "blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup":
-		return (*session).forwardBlocking, false
 	case "wait", "waitaof":
 		return (*session).handleWait, true
 	case "eval", "eval_ro", "evalsha", "evalsha_ro", "script", "function":
@@ -98,6 +96,9 @@ func (s *session) handleCommand(raw []byte) bool {
 		sc.name = append(sc.name, c)
 	}
 	h, inTurn := handlerOf(sc.name)
+	if h == nil && (blocksInCore(string(sc.name)) || r.blockingInModules[string(sc.name)]) {
+		h = (*session).forwardBlocking
+	}
 	s.muteReply = s.Replies != replyOn
 	skips, caches := s.Replies == replySkip, s.Caching != nil && string(sc.name) != "client"
 	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.subscribedInRESP2() {

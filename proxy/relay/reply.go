@@ -30,7 +30,7 @@ const (
 func (s *session) classifyError(r *request, reply []byte) refusal {
 	text, cluster := strings.TrimPrefix(resp.Text(reply), "EXECABORT Transaction discarded because of: "), s.relay.Cluster
 	code, rest, _ := strings.Cut(text, " ")
-	unblocked := r.is(blocks) && code == "UNBLOCKED" && strings.HasPrefix(rest, "force unblock")
+	unblocked := r.is(blocks) && !r.is(blocksInModule) && code == "UNBLOCKED" && strings.HasPrefix(rest, "force unblock")
 	switch text {
 	case "LOADING Redis is loading the dataset in memory", "LOADING Valkey is loading the dataset in memory",
 		"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.":

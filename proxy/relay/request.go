@@ -134,6 +134,9 @@ const (
 	// callsByHash requests name scripts by hash. flushesScripts marks SCRIPT FLUSH.
 	callsByHash
 	flushesScripts
+	// blocksInModule marks a module's blocking command. It may have had an effect before it blocked, so it is never
+	// cancelled or resent, and its timeout argument is unknown.
+	blocksInModule
 )
 
 func (r *request) is(f flags) bool { return r.flags&f != 0 }

@@ -97,6 +97,8 @@ type routeState struct {
 	needsRefresh bool
 	// noSharing gives each session its own links; see fleet.Route.LimitsClients.
 	noSharing bool
+	// blockingInModules is the result of blockingModuleCommands for the route's table.
+	blockingInModules map[string]bool
 }
 
 // anySlot is the slot of a keyless command.
@@ -119,6 +121,9 @@ func (r *Relay) applyRoute(route Route) {
 	r.updateClock()
 	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) {
 		r.applyShards()
+	}
+	if reflect.ValueOf(before.Commands).Pointer() != reflect.ValueOf(route.Commands).Pointer() { // a table is never modified
+		r.blockingInModules = blockingModuleCommands(route.Commands)
 	}
 	if route.Password != before.Password || route.ProxyPassword != before.ProxyPassword {
 		r.renewLogins()

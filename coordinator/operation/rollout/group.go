@@ -45,7 +45,8 @@ func withNewDirectives(w fleet.State, r fleet.Operation, name string) fleet.Grou
 	was := group{w: w, r: r, rec: w.Groups[name]}
 	spec, _ := w.Spec.Spec.Group(name)
 	spec = fleet.Spec{Groups: []fleet.GroupSpec{spec}}.WithDefaults().Groups[0]
-	rolling := &fleet.Rolling{Again: r.Rollout.Again, AtOnce: true, Since: w.Now}
+	rolling := &fleet.Rolling{Again: r.Rollout.Again, AtOnce: true, Since: w.Now,
+		Modules: was.changesModules(spec.Modules)}
 	rec := was.rec.WithNodeTimeout(spec)
 	rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: spec.WithDurability(), Rolling: rolling}
 	rec.Settings.Upgrade = was.upgradeTo(spec.EngineSpec())
@@ -97,6 +98,9 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 		return g.await(o, servers)
 	}
 	left := slices.DeleteFunc(servers, func(node string) bool { return slices.Contains(rolling.Given, node) })
+	if v, decided := g.checkModules(left); decided {
+		return v
+	}
 	if v, decided := g.upgrade(left); decided {
 		return v
 	}

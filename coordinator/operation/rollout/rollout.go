@@ -15,6 +15,10 @@
 //     newer directive names such as primaryauth.
 //   - Sentinels are upgraded last, so an early rollback leaves them alone.
 //   - apt packages are only unpacked, because installing them would prevent a rollback.
+//
+// In a rollout that changes the modules, a replica can lack a module of its master. It is a true copy until it skips one
+// of that module's commands. Its agent then bars it from promotion, and it restarts out of turn if the module is new, or
+// halts the rollout if the module is being removed. Each restart is followed by a full sync.
 package rollout
 
 import (

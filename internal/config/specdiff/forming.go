@@ -61,9 +61,9 @@ func (p *Plan) recreate(w fleet.State, next fleet.GroupSpec) {
 	p.noteData(w, next.Name)
 }
 
-// Folded returns g with its durability expanded into directives, as in goals.
+// Folded returns g with its durability and modules expanded into directives, as in goals.
 func Folded(g fleet.GroupSpec) fleet.GroupSpec {
-	g.Config, g.Durability, g.MaxLag = g.WithDurability(), fleet.Fast, 0
+	g.Config, g.Modules, g.Durability, g.MaxLag = g.WithDurability(), nil, fleet.Fast, 0
 	return g
 }
 

@@ -71,6 +71,9 @@ func (d Directive) key() string {
 	if d.Name == keyNodeTimeout {
 		return d.Name
 	}
+	if d.Name == fleet.LoadModule {
+		return "modules"
+	}
 	return "config." + d.Name
 }
 

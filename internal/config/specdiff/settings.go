@@ -48,6 +48,9 @@ type Directive struct {
 // String formats both values.
 func (d Directive) String() string {
 	text := d.Name + " " + cmp.Or(d.To, "reset to default")
+	if d.Name == fleet.LoadModule {
+		text = "modules " + cmp.Or(d.To, "none")
+	}
 	if d.From != "" {
 		text += ", was " + d.From
 	}
@@ -190,7 +193,7 @@ func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]stri
 		switch {
 		case known && had != has && old.Value+now.Value == anyhow:
 		case had && has && old.Value == now.Value, ignored(old) && ignored(now):
-		case !has && (adopted || ofSeveralLines(name)):
+		case !has && (adopted && !old.OfModule || ofSeveralLines(name)):
 			refused = append(refused, fmt.Sprintf("%s was removed from config, but there is no default to revert to; set a value explicitly (it was %s)", name, quoted(old.Value)))
 		case !has:
 			changes = append(changes, Directive{Name: name, From: quoted(old.Value), Live: old.Live})

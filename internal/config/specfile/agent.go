@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
@@ -156,6 +157,10 @@ func (c AgentConfig) problems() checks {
 	k.program("valkey_server", c.ValkeyServer)
 	if c.EnginesDir != "" { // created by the first engine download
 		k.absolute("engines_dir", c.EnginesDir)
+	}
+	if c.ModulesDir != "" && k.absolute("modules_dir", c.ModulesDir) &&
+		strings.HasPrefix(filepath.Clean(c.ModulesDir)+"/", filepath.Clean(c.DataDir)+"/") {
+		k.addf("modules_dir", "it is inside data_dir, which is hidden from the instances; use another directory")
 	}
 	k.oneOf("supervisor", c.Supervisor, Supervisors())
 	if c.RestartLimit != nil && *c.RestartLimit < 0 {

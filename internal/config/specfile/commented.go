@@ -54,6 +54,7 @@ func agentNotes() []keyNote {
 		{"redis_server", "The engines' programs. Default: found in PATH.", `"/usr/bin/redis-server"`},
 		{"valkey_server", "", `"/usr/bin/valkey-server"`},
 		{"engines_dir", "Where engines lie side by side, for groups whose spec names a version: each as\nNAME-VERSION/bin/NAME-server.", `"/opt/redfleet/engines"`},
+		{"modules_dir", "The directory with your own modules, each as NAME.so. It is searched before those of\nthe packages. Only root may have write access.", `"/opt/redfleet/modules"`},
 		{"supervisor", "Who runs the instances: \"systemd\" as units of their own, or \"process\" where there\nis no systemd.", `"systemd"`},
 		{"user", "The system user that the instances run as.", `"redfleet"`},
 		{"instance_log", "Where the instances log to: \"journal\", or \"file\" for /var/log/redfleet/INSTANCE.log.", `"journal"`},

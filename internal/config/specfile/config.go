@@ -98,6 +98,9 @@ type AgentConfig struct {
 	// EnginesDir is the directory with additional engine versions, each at
 	// `NAME-VERSION/bin/NAME-server`. Default: `"/opt/redfleet/engines"`.
 	EnginesDir string `toml:"engines_dir,omitempty"`
+	// ModulesDir is the directory with your own [modules](docs/guides/modules.md), each as `NAME.so`.
+	// Default: `"/opt/redfleet/modules"`.
+	ModulesDir string `toml:"modules_dir,omitempty"`
 	// Supervisor is `"systemd"` for one unit per instance, or `"process"` to run instances as plain
 	// processes in labs. `redfleet run` sets `"container"`. Default: `"systemd"`.
 	Supervisor string `toml:"supervisor,omitempty"`

@@ -3,6 +3,7 @@ package backup
 import (
 	"crypto/rand"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -126,12 +127,20 @@ func startTimeOf(id string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// withoutSecrets strips possible secrets, including module arguments, for the unencrypted manifest.
+var secretWord = regexp.MustCompile(`(?i)pass|auth|secret`)
+
+// withoutSecrets strips possible secrets for the unencrypted manifest. A module keeps its other arguments, on which the
+// effect of its logged commands can depend.
 func withoutSecrets(g fleet.GroupSpec) fleet.GroupSpec {
 	g.Password, g.Config = fleet.PasswordSpec{}, maps.Clone(g.Config)
 	maps.DeleteFunc(g.Config, func(name string, _ []string) bool {
-		name = strings.ToLower(name)
-		return name == "user" || name == "loadmodule" || strings.Contains(name, "pass") || strings.Contains(name, "auth") || strings.Contains(name, "secret")
+		return strings.EqualFold(name, "user") || strings.EqualFold(name, fleet.LoadModule) || secretWord.MatchString(name)
 	})
+	g.Modules = slices.Clone(g.Modules)
+	for i, entry := range g.Modules {
+		if name, args, _ := strings.Cut(strings.TrimSpace(entry), " "); secretWord.MatchString(args) {
+			g.Modules[i] = name
+		}
+	}
 	return g
 }

@@ -144,7 +144,7 @@ func (s *source) leftBehind(ctx context.Context) (warnings []string) {
 	switch indexes, err := s.server.SearchIndexes(ctx); {
 	case len(indexes) > 0:
 		slices.Sort(indexes)
-		warnings = append(warnings, "these search indexes are not imported, and FT commands do not work in the group: "+
+		warnings = append(warnings, "these search indexes are not imported; create them in the group, which needs a search module: "+
 			strings.Join(indexes, ", "))
 	case err != nil && !isUnknown(err):
 		warnings = append(warnings,

@@ -14,7 +14,7 @@ func Check(ctx context.Context, from, to *Side) error {
 	longest, err := check(ctx, from, to, false)
 	switch {
 	case err != nil:
-	case !slices.Equal(from.Engines(), to.Engines()): // engines with the same format can differ in their types
+	case !slices.Equal(from.Engines(), to.Engines()), !to.hasModulesOf(from): // engines with the same format can differ in their types
 		_, err = checkTypes(ctx, from, to, longest)
 	case longest > 0:
 		err = runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error { return b.checkSizes(ctx, longest) })

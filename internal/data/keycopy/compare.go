@@ -219,9 +219,9 @@ func (l loaded) compareWith(ctx context.Context, other *shard, contents contentR
 		switch {
 		case v.payload == "" && (w.payload == "" || w.expiresSoon(now)), w.payload == "" && v.expiresSoon(now):
 		case w.payload == "" && v.hasFieldExpiry():
-			doubtful = append(doubtful, mismatch{name, true, v.expires, Missing})
+			doubtful = append(doubtful, mismatch{name, true, v.expires, Missing, false})
 		case v.payload == "" && w.hasFieldExpiry():
-			doubtful = append(doubtful, mismatch{name, true, w.expires, Extra})
+			doubtful = append(doubtful, mismatch{name, true, w.expires, Extra, false})
 		case w.payload == "":
 			d.note(k, Missing)
 		case v.payload == "":
@@ -231,7 +231,8 @@ func (l loaded) compareWith(ctx context.Context, other *shard, contents contentR
 		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
 			d.note(k, "")
 		case !v.expiresSoon(now):
-			doubtful = append(doubtful, mismatch{name, v.hasFieldExpiry() || w.hasFieldExpiry(), v.expires, OtherValue})
+			fieldExpiry := v.hasFieldExpiry() || w.hasFieldExpiry()
+			doubtful = append(doubtful, mismatch{name, fieldExpiry, v.expires, OtherValue, differInModule(v, w)})
 		}
 	}
 	resolved, err := b.resolve(ctx, other, contents, doubtful)
@@ -263,7 +264,7 @@ func (k mismatch) compare(v, w content, now time.Time) (how string, exists bool)
 	switch {
 	case v.kind == noKey && w.kind == noKey, value{expires: k.expires}.expiresSoon(now):
 		return "", false
-	case v.kind != w.kind || !v.equal(w):
+	case v.kind != w.kind || !v.equal(w), v.parts == nil && k.differs:
 		return k.how, true
 	case v.parts == nil:
 		return NotCompared, true

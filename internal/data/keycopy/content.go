@@ -27,6 +27,8 @@ type mismatch struct {
 	expires     int64
 	// how is reported if the values differ.
 	how string
+	// differs is set if the payloads alone show that the values of a module differ.
+	differs bool
 }
 
 // noKey is the type of a key that does not exist.

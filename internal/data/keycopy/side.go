@@ -304,7 +304,10 @@ func parseInfo(text string) info {
 	i := info{}
 	for line := range strings.Lines(text) {
 		if field, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			i[field] = value
+			if i[field] = value; field == "module" { // one line for each
+				name, _, _ := strings.Cut(line, ",")
+				i[name] = value
+			}
 		}
 	}
 	return i

@@ -174,7 +174,7 @@ func (r *rejection) advice() string {
 	sourceName, _, _ := strings.Cut(source, " ")
 	switch {
 	case r.code == moduleType && r.name != "vectorset":
-		return "The group has no modules: delete such keys at the source, or store their data in core types"
+		return "Add the module that defines the type to the group's `modules`, or delete such keys at the source"
 	case strings.HasPrefix(r.to.began.engine(), sourceName):
 		return "Upgrade the group to " + source + " or later"
 	}

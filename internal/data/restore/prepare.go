@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
@@ -38,6 +39,13 @@ type Plan struct {
 	Files []File `json:"files,omitempty"`
 	// Warnings describes newer or larger data that is not used.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+func (p *Plan) warnOfIndexes(indexes []string) {
+	text := "search indexes are not restored; create these again afterwards: " + strings.Join(indexes, ", ")
+	if len(indexes) > 0 && !slices.Contains(p.Warnings, text) {
+		p.Warnings = append(slices.Clone(p.Warnings), text)
+	}
 }
 
 // File is the RDB file or the AOF of one shard.
@@ -297,6 +305,7 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		if part := r.source.parts[i]; part.name != "" {
 			p.Files = append(p.Files, File{part.name, part.written, keys})
 		}
+		p.warnOfIndexes(l.SearchIndexes(ctx))
 		shares, err := keycopy.Shares(ctx, l.Side, r.target)
 		if err != nil {
 			return err

@@ -36,6 +36,8 @@ type Options struct {
 	Effects  effect.Runner
 	// DeferRewrites allows keycopy.Side.DeferRewrites on the group.
 	DeferRewrites bool
+	// Modules are those of the group. Scratch servers load them in addition to those of a backup.
+	Modules []string
 }
 
 func (o Options) report(what string, share float64) {
@@ -104,6 +106,8 @@ type Source struct {
 	Warnings []string
 
 	parts []part
+	// modules are those that the group had when it was backed up.
+	modules []string
 }
 
 // part is what one server loads.
@@ -121,7 +125,7 @@ type part struct {
 func OfBackup(repo *backup.Repo, found backup.Found) Source {
 	m := found.Manifest
 	s := Source{Name: fmt.Sprintf("backup %s of %s/%s", m.ID, m.Fleet, m.Group), At: found.At, Warnings: found.Warnings}
-	if found.Logged {
+	if s.modules = m.Spec.Modules; found.Logged {
 		s.Name += " with its log"
 	}
 	for i, shard := range m.Shards {
@@ -203,6 +207,7 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 	}
 	var first error
 	for _, e := range engines {
+		e, missing := e.WithModules(s.withModules(o.Modules)) // the data may not need a missing one
 		err := l.start(ctx, e, p, func(share float64) { o.report("loading"+s.partSuffix(i)+" in a scratch server", share) })
 		if err == nil {
 			err = fits(l)
@@ -214,11 +219,29 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 			if strings.Contains(err.Error(), "Bad file format") && l.dir.Head().Complete && p.name != "" {
 				err = fmt.Errorf("%w; if it is several RDB files joined together, give each its own --from", err)
 			}
-			return nil, &loadError{e, err}
+			return nil, &loadError{e, adviseOnModules(err, missing)}
 		}
 		first = cmp.Or(first, err)
 	}
 	return nil, &formatError{l.dir.Head(), first}
+}
+
+// withModules returns the source's modules, followed by the others of the given ones.
+func (s Source) withModules(more []string) []string {
+	return append(slices.Clone(s.modules), slices.DeleteFunc(slices.Clone(more), func(entry string) bool {
+		return len(fleet.ModulesNotIn([]string{entry}, s.modules)) == 0
+	})...)
+}
+
+// adviseOnModules adds the likely remedy if a scratch server rejected data. missing is why it lacked a module, or nil.
+func adviseOnModules(err, missing error) error {
+	switch {
+	case missing != nil && errors.Is(err, tempserver.ErrRefused):
+		return fmt.Errorf("%w; %w", err, missing)
+	case errors.Is(err, tempserver.ErrUnsupported):
+		return fmt.Errorf("%w; if the data needs a module, restore it into a group that has that module in `modules`", err)
+	}
+	return err
 }
 
 // loadError records which engine failed.

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/data/tempserver"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // Verify loads each shard of a backup into a scratch server, compares the key counts with the
@@ -64,6 +65,7 @@ func provesBackupBad(err error, writer string) bool {
 	if !errors.As(err, &by) {
 		return errors.Is(err, backup.ErrDamaged)
 	}
-	refused := errors.Is(err, tempserver.ErrRefused) && !errors.Is(err, tempserver.ErrUnsupported)
+	refused := errors.Is(err, tempserver.ErrRefused) && !errors.Is(err, tempserver.ErrUnsupported) &&
+		!errors.Is(err, engine.ErrNoModule)
 	return distance(by.engine, writer) <= newer && (refused || errors.Is(err, errCount))
 }

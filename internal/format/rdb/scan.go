@@ -52,7 +52,8 @@ func Checksum(sum uint64, table *crc64.Table, b []byte) uint64 { return ^crc64.U
 // and zeroes the checksum, so the records still form a valid file if any keys are dropped. To bound its memory, it
 // passes on a very large key in pieces, for which IsKey is not set.
 //
-// It knows the types that Redis and Valkey share, which excludes modules and hashes with field expiry. It fails on any
+// It knows the types that Redis and Valkey share, which excludes hashes with field expiry. The data of modules is passed
+// on without IsKey, since only a server with the module can interpret it. Scan fails on any
 // other type, on a file without a checksum, and if anything follows the checksum.
 func Scan(in io.Reader, visit func(*Record) error) error {
 	s := &scanner{in: in, visit: visit, buffer: make([]byte, scanChunk), table: NewCRCTable()}
@@ -263,6 +264,12 @@ func (s *scanner) record(r *Record) (wanted bool) {
 			return name != "used-mem" && name != "slot-info"
 		case opFunction:
 			s.skipText()
+			return true
+		case typeModule:
+			s.skipText()
+			fallthrough
+		case opModuleAux:
+			s.skipModuleValue()
 			return true
 		case opSelect:
 			r.DB = int(min(s.length(), 1<<31-1))

@@ -41,6 +41,11 @@ type Engine struct {
 	Version *semver.Version
 	// Server is the absolute path of the binary.
 	Server string
+	// ModulesDir is searched for modules before the packages' directories. If empty, it is $REDFLEET_MODULES_DIR or
+	// /opt/redfleet/modules.
+	ModulesDir string
+	// Modules has the arguments of each loadmodule line of a temporary server; see WithModules.
+	Modules [][]string
 	// Model, if not nil, validates directives in place of the binary, as in a simulation.
 	Model func(fleet.Directives) Verdict
 	// ModelDefaults, if not nil, returns the default values of the Model.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
@@ -83,7 +84,7 @@ func rewriteConfig(ctx context.Context, client *redis.Client, file string, probe
 			if err != nil {
 				return nil, fmt.Errorf("parsing the configuration that the engine rewrote: %w", err)
 			}
-			if len(args) > 0 && !strings.HasPrefix(args[0], "#") {
+			if len(args) > 0 && !strings.HasPrefix(args[0], "#") && args[0] != fleet.LoadModule {
 				kept[i] = append(kept[i], args)
 			}
 		}

@@ -77,7 +77,7 @@ func (e Engine) withProbeServer(ctx context.Context, lines []string, query func(
 	}()
 	// A value such as databases 2000000000 must not exhaust the host's memory.
 	_ = osdep.LimitMemory(server.PID, probeMemory) // it may have exited
-	if err := awaitSocket(ctx, server, socket, output); err != nil {
+	if err := awaitSocket(ctx, server, socket, output, len(e.Modules) > 0); err != nil {
 		return err
 	}
 	// With a small tcp-backlog, the connection from awaitSocket can still fill the queue, so retry dialing.
@@ -93,13 +93,20 @@ func (e Engine) withProbeServer(ctx context.Context, lines []string, query func(
 	return err
 }
 
-// awaitSocket waits until the server's socket accepts connections.
-func awaitSocket(ctx context.Context, server *Process, socket string, output *tailBuffer) error {
+// awaitSocket waits until the server's socket accepts connections. A server can open it before it loads its modules,
+// so with those it must also respond.
+func awaitSocket(ctx context.Context, server *Process, socket string, output *tailBuffer, modules bool) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	var dialer net.Dialer
 	for {
 		conn, err := dialer.DialContext(ctx, "unix", socket)
+		if err == nil && modules { // the server's exit ends the read, at the latest with ctx
+			_, _ = conn.Write([]byte("PING\r\n"))
+			if _, err = conn.Read(make([]byte, 1)); err != nil {
+				_ = conn.Close()
+			}
+		}
 		if err == nil {
 			return conn.Close()
 		}

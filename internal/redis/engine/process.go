@@ -13,6 +13,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/sys/child"
 )
 
@@ -30,6 +32,9 @@ type Process struct {
 
 // StartProcess runs e's server in dir with the given configuration, until ctx is done or Kill is called.
 func StartProcess(ctx context.Context, e Engine, dir, config string, output io.Writer) (*Process, error) {
+	for _, args := range e.Modules {
+		config += fleet.LoadModule + " " + redisconf.Join(args...) + "\n"
+	}
 	if err := os.WriteFile(filepath.Join(dir, confName), []byte(config), 0o600); err != nil {
 		return nil, fmt.Errorf("write the temporary configuration: %w", err)
 	}

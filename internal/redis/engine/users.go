@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,10 +25,16 @@ func (e Engine) ValidateUsers(ctx context.Context, groups ...fleet.GroupSpec) ([
 		return out, nil
 	}
 	for next := 0; next < len(groups) && e.Model == nil; { // a model has no binary to query
-		err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+		modules := groups[next].Modules // rules can name their commands
+		loaded, err := e.WithModules(modules)
+		if err != nil {
+			return out[:next], err
+		}
+		err = loaded.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 			known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
 			// Groups share a server only briefly, so that each has most of its time limit.
-			for began := time.Now(); err == nil && next < len(groups) && time.Since(began) < probeTimeout/10; {
+			for began := time.Now(); err == nil && next < len(groups) && time.Since(began) < probeTimeout/10 &&
+				slices.Equal(groups[next].Modules, modules); {
 				if out[next], err = e.validateUsers(ctx, client, groups[next], len(known) > 0); err == nil {
 					next++
 				}

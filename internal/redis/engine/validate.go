@@ -25,6 +25,8 @@ type Setting struct {
 	Live bool
 	// Cut is the effective maxclients if this host's open file limit lowered it.
 	Cut string
+	// OfModule is set for the list of modules and for their directives.
+	OfModule bool `json:",omitempty"`
 }
 
 // Verdict is the result of validating one config.
@@ -59,6 +61,9 @@ func (e Engine) ValidateUntil(ctx context.Context, maxRefusals int, configs ...f
 			out[i] = e.Model(config)
 		}
 		return out, nil
+	}
+	if slices.ContainsFunc(configs, func(config fleet.Directives) bool { return len(config.Modules()) > 0 }) {
+		return e.validateWithModules(ctx, maxRefusals, configs)
 	}
 	c := &validator{engine: e, probes: map[string]*probe{}, refusalsLeft: maxRefusals}
 	for _, config := range configs {
@@ -135,7 +140,7 @@ func (e Engine) Empty(ctx context.Context, config fleet.Directives, v Verdict) (
 	}
 	c := &validator{engine: e, probes: map[string]*probe{}}
 	for _, name := range config.Names() {
-		if !v.Refused(name) {
+		if !v.Refused(name) && !v.Settings[name].OfModule {
 			c.addProbe(name, config[name])
 		}
 	}

@@ -88,6 +88,9 @@ type Spec struct {
 	ProxyTemplate *runtime.RawExtension `json:"proxyTemplate,omitempty"`
 	// Directives of redis.conf. A list repeats the directive.
 	Config map[string]apiextensionsv1.JSON `json:"config,omitempty"`
+	// Modules in the image, such as rejson, each optionally followed by its arguments. A change replaces the pods one
+	// at a time.
+	Modules []string `json:"modules,omitempty"`
 	// Guarantee for acknowledged writes, fast by default.
 	// +kubebuilder:validation:Enum=fast;bounded;acknowledged
 	Durability string `json:"durability,omitempty"`

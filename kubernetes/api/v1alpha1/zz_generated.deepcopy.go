@@ -202,6 +202,11 @@ func (in *Spec) DeepCopyInto(out *Spec) {
 			(*out)[key] = *val.DeepCopy()
 		}
 	}
+	if in.Modules != nil {
+		in, out := &in.Modules, &out.Modules
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.PasswordSecret != nil {
 		in, out := &in.PasswordSecret, &out.PasswordSecret
 		*out = new(SecretKey)

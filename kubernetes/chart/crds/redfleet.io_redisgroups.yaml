@@ -192,6 +192,13 @@ spec:
                 maximum: 9
                 minimum: 1
                 type: integer
+              modules:
+                description: |-
+                  Modules in the image, such as rejson, each optionally followed by its arguments. A change replaces the pods one
+                  at a time.
+                items:
+                  type: string
+                type: array
               passwordGrace:
                 default: 24h
                 description: Time for which the old password stays valid in a rotation.

@@ -1,0 +1,43 @@
+package rollout
+
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// changesModules reports whether the servers can have different modules on their way to the given ones.
+func (g group) changesModules(to []string) bool {
+	if s := g.rec.Settings; s != nil && s.Rolling != nil && s.Rolling.Modules {
+		return true
+	}
+	return slices.ContainsFunc(g.serversOn(g.nodes()...), func(i instance) bool {
+		return !fleet.SameNames(fleet.ModuleNames(i.goal.Config.Modules()), fleet.ModuleNames(to))
+	})
+}
+
+// checkModules holds the next restart or switchover until the nodes in left have the modules' files. While the modules
+// change, it also requires that no replica has missed a write, and waits for those that restart out of turn.
+func (g group) checkModules(left []string) (_ decision, decided bool) {
+	s := g.rec.Settings
+	for _, node := range left {
+		report := g.w.Reports[node].Report
+		if why := report.LacksModules(s.Config.Modules()); why != "" {
+			return g.wait(why, ""), true
+		}
+	}
+	if !s.Rolling.Modules || len(left) == 0 {
+		return decision{}, false
+	}
+	for _, i := range g.serversOn(g.nodes()...) {
+		if says := g.reportedState(i); says.Role == fleet.RoleMaster || i.goal.Settings < s.Change && !says.Skipped {
+			continue
+		}
+		if ill, final := g.whyServerUnhealthy(i); final {
+			return decision{failed: ill}, true
+		} else if ill != "" {
+			return g.wait(ill, ""), true
+		}
+	}
+	return decision{}, false
+}

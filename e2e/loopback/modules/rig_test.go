@@ -1,0 +1,189 @@
+//go:build long
+
+package modules
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+)
+
+const limit = time.Minute
+
+// rig is a fleet with a proxy. Each node, and the CLI as node 0, has its own directory of modules.
+type rig struct {
+	*fleettest.Rig
+	t *testing.T
+}
+
+// buildModule compiles the test module as dir/counter.so, and returns that path.
+func buildModule(t *testing.T, dir string) string {
+	path := filepath.Join(dir, "counter.so")
+	fleettest.Must(t, os.MkdirAll(dir, 0o755))
+	fleettest.Output(t, "cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", path, "testdata/counter.c")
+	return path
+}
+
+// newRig starts the nodes. The CLI and the nodes up to withModule have the test module.
+func newRig(t *testing.T, nodes, withModule int, engines ...string) *rig {
+	r := &rig{fleettest.NewRig(t), t}
+	r.Env = append(r.Env, "REDFLEET_MODULES_DIR="+r.modulesDir(0), "TZ=UTC")
+	r.StartCoordinator(1, nil)
+	for i := 0; i <= withModule; i++ {
+		buildModule(t, r.modulesDir(i))
+	}
+	for i := 1; i <= nodes; i++ {
+		for _, name := range engines {
+			r.PutEngine(i, name)
+		}
+		r.StartAgent(i, func(o *agent.Options) { o.Config.ModulesDir = r.modulesDir(i) })
+	}
+	r.StartProxy(r.KeyFile(), func(c *specfile.ProxyConfig) { c.Notice = fleet.Duration(time.Millisecond) })
+	return r
+}
+
+func (r *rig) modulesDir(node int) string { return filepath.Join(r.Dir, fmt.Sprint("modules", node)) }
+
+// withoutLocalModules runs do while the CLI's host lacks the test module.
+func (r *rig) withoutLocalModules(do func()) {
+	fleettest.Must(r.t, os.Rename(r.modulesDir(0), r.modulesDir(0)+".away"))
+	do()
+	fleettest.Must(r.t, os.Rename(r.modulesDir(0)+".away", r.modulesDir(0)))
+}
+
+// group returns the spec of a Sentinel group, with more keys and tables.
+func group(name string, port int, more string) string {
+	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\n"+
+		"sentinel = { port = %d, down_after = \"10s\", failover_timeout = \"6s\" }\n%s\n", name, port, port+20000, more)
+}
+
+// applying returns the arguments that apply the groups. It skips the gates that depend on the host's load.
+func (r *rig) applying(groups ...string) []string {
+	return []string{"apply", r.WriteSpec("%s", strings.Join(groups, "\n")), "--yes", "--wait", "--timeout", "3m",
+		"--soak", "1s", "--skip-gate", "fsync,latency,errors"}
+}
+
+func (r *rig) apply(groups ...string) {
+	r.t.Helper()
+	r.Run(r.applying(groups...)...)
+	r.Run("plan", "spec.toml", "--detailed-exitcode")
+}
+
+func (r *rig) connect(addr, user, password string) *goredis.Client {
+	c := goredis.NewClient(&goredis.Options{Addr: addr, Username: user, Password: password, Protocol: 2,
+		MaxRetries: -1, ReadTimeout: limit})
+	r.t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// proxy connects to a port of the proxy, once that serves the group.
+func (r *rig) proxy(group string, port int) *goredis.Client {
+	c := r.connect(net.JoinHostPort(r.Host(9), fmt.Sprint(port)), "", r.PasswordOf(group))
+	waittest.NoError(r.t, limit, func() error { return c.Exists(r.t.Context(), "any").Err() })
+	return c
+}
+
+func (r *rig) servers(group string) shards.Servers {
+	return shards.Of(r.State(), group, r.PasswordOf(group))
+}
+
+// do sends a command that must succeed.
+func (r *rig) do(c *goredis.Client, command ...any) any {
+	r.t.Helper()
+	reply, err := c.Do(r.t.Context(), command...).Result()
+	fleettest.Must(r.t, err)
+	return reply
+}
+
+// dumps returns the DUMP payloads of a server's keys, without their version and checksum.
+func (r *rig) dumps(group string, addr fleet.Addr) (map[string]string, error) {
+	c, ctx, all := r.connect(addr.String(), "", r.PasswordOf(group)), r.t.Context(), map[string]string{}
+	defer c.Close()
+	_ = c.ReadOnly(ctx) // for a cluster's replica
+	names, err := c.Keys(ctx, "*").Result()
+	for _, name := range names {
+		payload, err := c.Dump(ctx, name).Result()
+		if err != nil {
+			return nil, err
+		}
+		all[name] = payload[:len(payload)-10]
+	}
+	return all, err
+}
+
+// contents returns all keys of a group, once each replica has the same as its master.
+func (r *rig) contents(group string) (all map[string]string) {
+	r.t.Helper()
+	waittest.NoError(r.t, 20*time.Second, func() error {
+		all = map[string]string{}
+		found, err := r.servers(group).Find(r.t.Context())
+		for _, shard := range found {
+			want, err := r.dumps(group, shard.Master)
+			if maps.Copy(all, want); err != nil {
+				return err
+			}
+			for _, replica := range shard.Replicas {
+				if got, err := r.dumps(group, replica); err != nil {
+					return err
+				} else if !maps.Equal(got, want) {
+					return fmt.Errorf("%s has %d keys that differ from the %d of its master", replica, len(got), len(want))
+				}
+			}
+		}
+		return err
+	})
+	return all
+}
+
+func (r *rig) wantContents(group, when string, want map[string]string) {
+	r.t.Helper()
+	if got := r.contents(group); !maps.Equal(got, want) {
+		r.t.Fatalf("%s, %s has %d keys that differ from the %d expected", when, group, len(got), len(want))
+	}
+}
+
+// count adds new counters, also while the module is missing, until the result is called. That checks that each
+// acknowledged one exists.
+func (r *rig) count(c *goredis.Client, prefix string) (check func()) {
+	ctx, stop := context.WithCancel(r.t.Context())
+	acknowledged := map[string]int64{}
+	var writer sync.WaitGroup
+	r.t.Cleanup(writer.Wait)
+	writer.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			key := fmt.Sprint(prefix, n)
+			if value, err := c.Do(r.t.Context(), "COUNTER.ADD", key, n).Int64(); err == nil {
+				acknowledged[key] = value
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	})
+	return func() {
+		r.t.Helper()
+		stop()
+		if writer.Wait(); len(acknowledged) == 0 {
+			r.t.Fatal("no counter was added")
+		}
+		for key, value := range acknowledged {
+			if got, err := c.Do(r.t.Context(), "COUNTER.GET", key).Int64(); got != value || err != nil {
+				r.t.Fatalf("counter %s is %d, not %d: %v", key, got, value, err)
+			}
+		}
+	}
+}
