@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type AdoptRequest struct {
 	MasterName    string   `flag:"master-name" help:"master <NAME> of the group, if the sentinels monitor several"`
 	Server        string   `flag:"server" help:"<ADDRESS:PORT> of one of the group's servers, if there are several clusters"`
 	PasswordFiles []string `flag:"password-file,file" help:"<FILE> with the group's current password; with --all, repeat for each password"`
+	ClientCert    string   `flag:"client-cert,file" help:"<FILE> with a client certificate for redfleet, if the instances require one"`
+	ClientKey     string   `flag:"client-key,file" help:"<FILE> with its private key, unless the certificate file contains it"`
 	SentinelPort  int      `flag:"sentinel-port" help:"first <PORT> for the new sentinels of groups with shared ones (default: the next after the shared port)"`
 	LeaveShared   bool     `flag:"leave-shared" help:"remove an adopted group from the shared sentinels, once its clients use the new ones"`
 	IgnoreClients bool     `flag:"ignore-clients" help:"with --leave-shared: continue even if clients are connected to the shared sentinels"`
@@ -69,6 +72,8 @@ func (r AdoptRequest) check() error {
 		return Usagef("--server is %q; use the address and port of a server, such as 10.0.0.11:7000", r.Server)
 	case r.LeaveShared && (len(r.PasswordFiles) > 0 || r.MasterName != "" || r.SentinelPort != 0):
 		return Usagef("--leave-shared is a separate step after adoption; it cannot be combined with --password-file, --master-name or --sentinel-port")
+	case r.ClientKey != "" && r.ClientCert == "":
+		return Usagef("--client-key requires --client-cert")
 	case r.IgnoreClients && !r.LeaveShared:
 		return Usagef("--ignore-clients requires --leave-shared")
 	case r.SentinelPort < 0 || r.SentinelPort > 65535:
@@ -88,6 +93,8 @@ type adopter struct {
 	// key and passwords are set by readPasswords. passwords is keyed by digest.
 	key       secret.Key
 	passwords map[string]givenPassword
+	// clientChain and clientKey are set by readClient.
+	clientChain, clientKey string
 }
 
 type givenPassword struct {
@@ -113,7 +120,7 @@ func (c *Client) Adopt(ctx context.Context, r AdoptRequest, ui UI) (_ *AdoptResu
 		return &a.result, a.leaveShared(ctx, shared)
 	}
 	digests, err := a.readPasswords(ctx)
-	if err != nil {
+	if err = cmp.Or(err, a.readClient()); err != nil {
 		return nil, err
 	}
 	found, err := a.find(digests)
@@ -126,7 +133,7 @@ func (c *Client) Adopt(ctx context.Context, r AdoptRequest, ui UI) (_ *AdoptResu
 }
 
 func (a *adopter) readPasswords(ctx context.Context) (digests []string, err error) {
-	if len(a.PasswordFiles) > 0 {
+	if len(a.PasswordFiles) > 0 || a.ClientCert != "" {
 		if a.key, err = a.s.sealingKey(ctx, a.now); err != nil {
 			return nil, err
 		}
@@ -153,12 +160,14 @@ func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
 	}
 	if !a.All {
 		f := adopt.Find(a.now, ask)
+		a.addClient(&f)
 		f.Spec.Password.File, a.result.Finding = a.passwords[f.Password].file, &f
 		return []adopt.Finding{f}, a.s.ui.Show(a.result)
 	}
 	survey := adopt.All(a.now, ask)
 	for i, f := range survey.Groups {
 		survey.Groups[i].Spec.Password.File = a.passwords[f.Password].file
+		a.addClient(&survey.Groups[i])
 	}
 	a.result.Survey = &survey
 	err := a.s.ui.Show(a.result)

@@ -91,6 +91,10 @@ func decryptPassword(key secret.Key, sec fleet.Secret, user string) (*secret.Pas
 	if err != nil {
 		return nil, fmt.Errorf("decrypting the password of group %q: %w", sec.Group, err)
 	}
+	if password.IsHashed() {
+		return nil, fmt.Errorf("user %q was adopted, and only hashes of its passwords are known; to give it a new one: "+
+			"redfleet credentials rotate %s --user %[1]s", user, sec.Group)
+	}
 	return &password, nil
 }
 

@@ -45,7 +45,7 @@ func (c *Client) TLSCA(ctx context.Context, r TLSCARequest, ui UI) (_ *CA, err e
 		if err != nil {
 			return nil, err
 		}
-		return &CA{pki.PEM(trust.Issuers()...)}, nil
+		return &CA{pki.PEM(trust.Issuers()...) + trust.SuppliedCA()}, nil
 	}
 	if err := s.connect(); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ type TLSNewIssuerRequest struct {
 func (c *Client) TLSNewIssuer(ctx context.Context, r TLSNewIssuerRequest, ui UI) (_ *RotationResult, err error) {
 	s := c.Begin("tls new-issuer", ui)
 	defer s.end(&err)
-	e, _, err := s.editCertificates(ctx, r.validate(), r.Group, r.Without)
+	e, sec, err := s.editCertificates(ctx, r.validate(), r.Group, r.Without)
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +120,10 @@ func (c *Client) TLSNewIssuer(ctx context.Context, r TLSNewIssuerRequest, ui UI)
 		return nil, Usagef("--grace is %s; it must be 0 or more, such as 1h", r.Grace)
 	}
 	question := fmt.Sprintf("Group %s will get a new issuer, which locks out anyone who has only the old one. Continue?", r.Group)
+	if sec.TLS.Adopted.Supplied {
+		question = fmt.Sprintf("Group %s will present certificates from the fleet CA instead of yours. Applications that do not trust it "+
+			"will be unable to open new connections. Continue?", r.Group)
+	}
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
@@ -200,7 +204,7 @@ func (c *Client) TLSIssue(ctx context.Context, r TLSIssueRequest, ui UI) (_ *Rot
 		return nil, errors.New("nothing was changed: " + why)
 	}
 	dir, cert := textfile.Path(cmp.Or(r.Out, r.Group+"-"+r.Name)), op.Certify.Add
-	if err := writeClient(dir, map[string]string{"key.pem": key, "cert.pem": cert.PEM, "ca.pem": sec.TLS.Authority.Chain}); err != nil {
+	if err := writeClient(dir, map[string]string{"key.pem": key, "cert.pem": cert.PEM, "ca.pem": sec.TLS.Authority.Chain + trust.SuppliedCA()}); err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
 	s.progressf("wrote cert.pem, key.pem and ca.pem to %s; certificate %s expires at %s UTC", dir, cert.ID, cert.Ends.UTC().Format(time.DateTime))
@@ -267,7 +271,13 @@ func (c *Client) TLSRevoke(ctx context.Context, r TLSRevokeRequest, ui UI) (_ *R
 		return nil, fmt.Errorf("nothing was changed: group %s has no unrevoked certificate %q%s; see: redfleet tls list %[1]s",
 			r.Group, r.Client, DidYouMean(r.Client, others))
 	}
+	if why := rotation.RefusedClients(sec, op.Certify, e.now); why != "" {
+		return nil, errors.New("nothing was changed: " + why)
+	}
 	question := fmt.Sprintf("Group %s will reject the certificate %s from now on. Continue?", r.Group, strings.Join(revoked, ", "))
+	if strings.HasSuffix(revoked[0], fleet.AdoptedCA) {
+		question = fmt.Sprintf("Group %s will accept only clients with a certificate from redfleet tls issue. Continue?", r.Group)
+	}
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
@@ -318,7 +328,7 @@ func (s *Session) checkCertificate(ctx context.Context, group, file string) (che
 	}
 	check = fleet.Check{Name: checkCertificateFile, Group: group, OK: true, Want: "a client certificate that the group accepts",
 		Seen: fmt.Sprintf("%s is accepted until %s UTC", file, found[0].NotAfter.UTC().Format(time.DateTime))}
-	if why := trust.Validate(found[0], x509.ExtKeyUsageClientAuth, time.Now()); why != nil {
+	if why := trust.Validate(found[0], x509.ExtKeyUsageClientAuth, time.Now(), found[1:]...); why != nil {
 		check.OK, check.Seen = false, file+" "+why.Says
 	}
 	return check, nil

@@ -61,6 +61,9 @@ func (c *Client) URL(ctx context.Context, r URLRequest, ui UI) (_ *Connection, e
 		if conn.CA, err = s.readCA(ctx); err != nil {
 			return nil, err
 		}
+		if c := w.World.Groups[r.Group].Certified; c != nil {
+			conn.CA += c.SuppliedCA
+		}
 	}
 	if r.WithPassword {
 		login, err := c.CredentialsShow(ctx, CredentialsShowRequest{Group: r.Group, User: r.User}, ui)

@@ -61,6 +61,7 @@ func (a *agent) renewCertificate(
 	ctx context.Context, t apply.Target, s observe.Seen, was certificateCheck,
 ) certificateCheck {
 	trust, holder := t.Issuer.Trust(), a.applier.Holder(t.Goal)
+	holder.Loaded = a.loadedVersion(ctx, t, &s)
 	err := a.applier.Certify(ctx, t)
 	shown, unseen := a.presentedCertificate(ctx, t, s)
 	if err == nil && shown != nil && t.Goal.Kind == fleet.KindRedis && trust.Due(holder, shown, a.now()) {
@@ -70,6 +71,8 @@ func (a *agent) renewCertificate(
 			defer t.Redis.Close()
 		}
 		if err = a.applier.LoadCertificate(ctx, t); err == nil {
+			a.recordLoaded(ctx, t, &s)
+			holder.Loaded = s.Facts.Memory.Loaded
 			shown, unseen = a.presentedCertificate(ctx, t, s)
 		}
 	}
@@ -90,6 +93,7 @@ func (a *agent) renewCertificate(
 	case err != nil:
 		c.report.Has, c.report.Problem = pki.Version(shown), c.failure
 	case !c.report.Due || t.Goal.Kind != fleet.KindSentinel:
+		c.unloaded = nil // a supplied certificate can be due again, for a change of trust
 	case !filed.Equal(c.unloaded):
 		c.unloaded, c.unloadedBy = filed, s.Facts.Unit.Invocation
 	case c.unloadedBy != s.Facts.Unit.Invocation:

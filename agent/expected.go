@@ -30,6 +30,9 @@ func (a *agent) serverDrift(
 		}
 		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectationBackoff, 2*e.wait)}
 	}
+	if e.values["tls-auth-clients"] != "" { // it comes from the secret, which can arrive after the goal
+		e.values["tls-auth-clients"] = a.passwords[g.GroupID].Issuer.AuthClients()
+	}
 	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
 }
 

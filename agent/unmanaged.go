@@ -90,7 +90,7 @@ func (a *agent) survey(ctx context.Context) error {
 	look := distro.Surveyor{
 		Units: a.outside.Units, Network: redis.Network{Dialer: a.outside.Network},
 		Host: a.cfg.Address, Bind: a.cfg.Bind, DataDir: a.cfg.DataDir, Digest: a.key.Digest, Shared: a.unmanaged.isShared,
-		Defaults: engines.Defaults, Seeds: engines.Seeds, Judge: engines.Judge,
+		Defaults: engines.Defaults, Seeds: engines.Seeds, Judge: engines.Judge, Seal: stableSealer(a.key),
 	}
 	complained := ""
 	for {

@@ -31,6 +31,10 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 		*u = usersCheck{}
 		return
 	}
+	if s.Unmoved {
+		a.checkUnmovedUsers(ctx, g, s)
+		return
+	}
 	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.PermissionsVersion {
 		s.Facts.Memory.PasswordsOf = "" // an earlier release set the users, so they are set again as for a new process
 	}

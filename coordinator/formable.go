@@ -34,6 +34,11 @@ func (t *term) withoutUnformable(w fleet.State) (fleet.State, []fleet.Event) {
 				refused[g.Name] = why
 			}
 		}
+		if _, formed := w.Groups[g.Name]; !formed && (g.NeedsUsers() || g.UsesTLS()) {
+			if why := t.whyCannotDecrypt(w, g); why != "" {
+				refused[g.Name] = why
+			}
+		}
 	}
 	if node, found := unreportedNode(w, t.epochs.restored); found {
 		for _, g := range w.Spec.Spec.Groups {

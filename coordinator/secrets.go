@@ -148,6 +148,10 @@ func (t *term) withUsers(w fleet.State, sec fleet.Secret) (fleet.Secret, error) 
 	if len(g.Users) == 0 && own == fleet.NoOwnUsers {
 		return sec, nil
 	}
-	sec.Changed, sec.Users = sec.Version, &fleet.Users{Change: sec.Version, Own: own}
+	adopted, err := adoptedUsers(w, g)
+	if err != nil {
+		return sec, err
+	}
+	sec.Changed, sec.Users = sec.Version, &fleet.Users{All: adopted, Change: sec.Version, Own: own}
 	return rotation.WithUsers(sec, g.Users, w.Spec.Passwords, &secretStore{t: t, w: w})
 }

@@ -1,6 +1,7 @@
 package templates
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -12,8 +13,8 @@ import (
 type Directive struct{ Name, Value string }
 
 // Certificates contains the paths of an instance's certificate and key, its trusted certificates,
-// and their directory.
-type Certificates struct{ Own, Trusted, Dir string }
+// and their directory. AuthClients is the value of tls-auth-clients, by default yes.
+type Certificates struct{ Own, Trusted, Dir, AuthClients string }
 
 // TLS returns the directives for the goal's TLS stage, or nil if the group never used TLS. They are
 // kept out of the templates, so that overrides need no change. They are ordered for a single CONFIG
@@ -40,7 +41,7 @@ func TLS(g *fleet.InstanceGoal, files Certificates) []Directive {
 		return all
 	}
 	all = append(all, Directive{"tls-cert-file", files.Own}, Directive{"tls-key-file", files.Own},
-		Directive{"tls-ca-cert-file", files.Trusted}, Directive{"tls-auth-clients", "yes"})
+		Directive{"tls-ca-cert-file", files.Trusted}, Directive{"tls-auth-clients", cmp.Or(files.AuthClients, "yes")})
 	if g.Kind == fleet.KindSentinel {
 		all = append(all, Directive{"tls-ca-cert-dir", files.Dir})
 	}

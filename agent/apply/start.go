@@ -98,7 +98,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		f.Set("appendonly", cmp.Or(appendonly, specAppendOnly(t.Goal.Config)))
 		a.makePortable(t.Goal, f)
 		t.withPasswords(f)
-		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
+		templates.SetTLS(f, &t.Goal, a.tlsSettings(t))
 		a.siteConf(&t.Goal, s.Site.Memory, f)
 		withModules(f)
 	})
@@ -192,7 +192,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
 		a.makePortable(t.Goal, f)
 		t.withPasswords(f)
-		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
+		templates.SetTLS(f, &t.Goal, a.tlsSettings(t))
 		if !s.Fenced {
 			promotedConf(&t.Goal, s.Site.Memory, f)
 		}

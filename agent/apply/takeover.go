@@ -294,6 +294,9 @@ func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 		}
 		return fmt.Errorf("the configuration %s of the adopted instance is missing; restore it, or write %s manually", from, to)
 	}
+	for _, name := range []string{"tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-dh-params-file"} {
+		old.Remove(name) // the instance user may be unable to read these files
+	}
 	return a.Effects.Do(ctx, LabelConf, func(context.Context) error { return safefile.Write(to, old.Bytes(), 0o600) })
 }
 

@@ -28,6 +28,13 @@ func Certificates(dataDir string, id fleet.InstanceID) templates.Certificates {
 	return templates.Certificates{Own: filepath.Join(dir, pki.OwnFile), Trusted: filepath.Join(dir, pki.TrustFile), Dir: dir}
 }
 
+// tlsSettings is like Certificates, and adds which clients need a certificate.
+func (a *Applier) tlsSettings(t Target) templates.Certificates {
+	c := Certificates(a.DataDir, t.Goal.ID)
+	c.AuthClients = t.Issuer.AuthClients()
+	return c
+}
+
 // requireCertificate is like Certify, but fails if the group needs TLS and has no issuer.
 func (a *Applier) requireCertificate(ctx context.Context, t Target) error {
 	if t.Goal.TLS.Certified() && t.Issuer == nil {
@@ -42,7 +49,7 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 		return err
 	}
 	var pairs []any
-	for _, d := range templates.TLS(&t.Goal, Certificates(a.DataDir, t.Goal.ID)) {
+	for _, d := range templates.TLS(&t.Goal, a.tlsSettings(t)) {
 		pairs = append(pairs, d.Name, d.Value)
 	}
 	up := t.Goal.TLS.Switched()
@@ -170,7 +177,11 @@ const (
 
 // Holder returns the certificate identity of an instance.
 func (a *Applier) Holder(g fleet.InstanceGoal) pki.Holder {
-	return pki.Holder{Kind: g.Kind, Dir: Dir(a.DataDir, g.ID), Hosts: append([]string{g.Addr.Host}, a.Hosts...)}
+	h := pki.Holder{Kind: g.Kind, Dir: Dir(a.DataDir, g.ID), Hosts: append([]string{g.Addr.Host}, a.Hosts...)}
+	if g.Adopted != nil {
+		h.Adopted = g.Adopted.Certificate
+	}
+	return h
 }
 
 // Certify ensures that the instance's directory has a current certificate and trust bundle. It does
@@ -192,6 +203,11 @@ func (a *Applier) Certify(ctx context.Context, t Target) error {
 func (a *Applier) LoadCertificate(ctx context.Context, t Target) error {
 	dir := Dir(a.DataDir, t.Goal.ID)
 	return a.Effects.Do(ctx, LabelLoad, func(ctx context.Context) error {
+		if t.Issuer != nil && t.Issuer.Trust().Adopted().AuthClients != "" { // it changes when the adopted CA is revoked
+			if err := t.Redis.ConfigSet(ctx, "tls-auth-clients", t.Issuer.AuthClients()); err != nil {
+				return err
+			}
+		}
 		return t.Redis.LoadCertificate(ctx, filepath.Join(dir, pki.OwnFile), filepath.Join(dir, pki.TrustFile))
 	})
 }

@@ -19,20 +19,12 @@ func RotatedBy(p state.Passwords) Rotated {
 	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers, Own: p.OwnUsers()}
 }
 
-// users returns the users to set and the names to delete. On a sentinel, applications have the same
-// login but may only query.
+// users returns the users to set and the names to delete.
 func (t Target) users() (users []redis.User, gone []string) {
 	all := t.Rotated.Users.Copy()
 	for _, u := range all.All {
-		var passwords []string
-		for _, p := range t.Rotated.OfUsers[u.Name] {
-			passwords = append(passwords, p.Reveal())
-		}
-		rights := u.Rules()
-		if t.Goal.Kind == fleet.KindSentinel {
-			rights = redis.SentinelClientPermissions()
-		}
-		users = append(users, redis.NewUser(u.Name, passwords, rights))
+		hashes, rights := t.accessOf(u)
+		users = append(users, redis.NewUser(u.Name, nil, append(hashes, rights...)))
 	}
 	own, unused := t.ownUsers()
 	return append(users, own...), append(all.Gone, unused...)

@@ -52,7 +52,7 @@ func TakeOver(ctx context.Context, o Options, units Units) error {
 		return err
 	}
 	a.Starter = units
-	t := apply.Target{Goal: g, Password: m.password}
+	t := apply.Target{Goal: g, Password: m.password, Rotated: m.rotated, Issuer: m.issuer}
 	if err := m.move(ctx, a, t); err != nil {
 		return err
 	}

@@ -13,6 +13,9 @@ type Origin struct {
 	Masked, GivesWay bool
 }
 
+// unmoved reports whether an adopted instance still belongs to its original unit.
+func unmoved(g *fleet.InstanceGoal, in Instance) bool { return g.Adopted != nil && !in.Memory.Moved }
+
 // planAdopted plans for an adopted instance that has not moved. It leaves a running instance and its
 // files alone. GiveWay comes first, so that no start, including systemd's own, bypasses the move
 // and finds an empty directory (hazard D1).

@@ -152,6 +152,10 @@ type Memory struct {
 	TLS   fleet.TLSMode `json:"tls,omitzero"`
 	TLSOf string        `json:"tls_of,omitempty"`
 	Clear Clear         `json:"clear,omitzero"`
+	// Loaded is the version of the secret whose TLS files the invocation LoadedBy has loaded. Only a group with
+	// supplied certificates needs it.
+	Loaded   int    `json:"loaded,omitempty"`
+	LoadedBy string `json:"loaded_by,omitempty"`
 	// Seat is set for a cluster instance.
 	Seat Seat `json:"seat,omitzero"`
 	// Site is set in a group with two sites.

@@ -21,7 +21,7 @@ type Passwords struct {
 // planPasswords plans applying the secret on disk once per change and once per process, since a process
 // may have read its file just before a change.
 func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
-	if in.Passwords.Changed == 0 || g.Assigned != fleet.Running || blockedReason(g, in) != "" {
+	if in.Passwords.Changed == 0 || g.Assigned != fleet.Running || blockedReason(g, in) != "" || unmoved(g, in) {
 		return nil
 	}
 	due := !HasPasswords(g, in)
@@ -50,9 +50,9 @@ func invocation(in Instance) string {
 }
 
 // HasPasswords reports whether an instance has the passwords on disk, or is certain to get them at
-// startup. The fence updates a stopped server's file.
+// startup. The fence updates a stopped server's file. Passwords cannot change while an instance is unmoved.
 func HasPasswords(g *fleet.InstanceGoal, in Instance) bool {
-	if in.Memory.Passwords >= in.Passwords.Changed {
+	if in.Memory.Passwords >= in.Passwords.Changed || unmoved(g, in) {
 		return true
 	}
 	down := in.Unit.State != "" && in.Unit.State != fleet.UnitActive

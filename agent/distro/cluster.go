@@ -52,6 +52,7 @@ func refusedInCluster(live map[string]string, at fleet.Addr) (why []string) {
 		usual    []string
 	}{
 		{"cluster-announce-port", "0", []string{"0", strconv.Itoa(at.Port)}},
+		{"cluster-announce-tls-port", "0", []string{"0", strconv.Itoa(at.Port)}},
 		{"cluster-announce-bus-port", "0", []string{"0", bus}},
 		{"cluster-announce-ip", at.Host, []string{at.Host}},
 		{"cluster-announce-client-ipv4", `""`, []string{at.Host}},

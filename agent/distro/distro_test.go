@@ -217,7 +217,7 @@ func TestIncludesAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(refusedLines(set, fleet.KindRedis), "; "); !strings.Contains(got, "it includes other files") {
+	if got := strings.Join(refusedLines(set), "; "); !strings.Contains(got, "it includes other files") {
 		t.Errorf("refused: %q", got)
 	}
 	link := filepath.Join(dir, "link.conf")

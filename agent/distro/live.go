@@ -23,9 +23,6 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 	port := live["replica-announce-port"]
 	refuse(port != "" && port != "0" && port != live["port"], "it announces a different port ("+port+") than it listens on")
 	refuse(live["replica-read-only"] == "no", "its replicas accept writes (replica-read-only no)")
-	refuse(live["aclfile"] != "", "aclfile is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption")
-	refuse(live["masteruser"] != "", "masteruser is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption")
-	refuse(live["tls-port"] != "" && live["tls-port"] != "0", "it uses TLS, which cannot be adopted; set tls in the spec after the adoption")
 	refuse(live["replica-announced"] == "no", "it is hidden from the sentinels' replica lists (replica-announced no), which redfleet does not support")
 	priority := live["replica-priority"]
 	refuse(priority == "0", "it can never be promoted (replica-priority 0), but redfleet requires that all servers can; to allow it, "+

@@ -1,6 +1,7 @@
 package distro
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -13,6 +14,8 @@ const (
 	maxListed = 32
 	// maxPerList limits each list of reasons, replicas, peers or clients.
 	maxPerList = 16
+	// maxSecuredBytes limits the size of all units' users and TLS settings.
+	maxSecuredBytes = 192 << 10
 )
 
 // Reported returns the instances in found that goal has not adopted, truncated to the report
@@ -23,10 +26,18 @@ func Reported(found []fleet.Unmanaged, goal *fleet.Goal) (out []fleet.Unmanaged)
 	if goal != nil {
 		instances = goal.Instances
 	}
-	room := maxListed
+	room, bytes := maxListed, 0
 	for _, f := range found {
 		if slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool { return g.Adopted != nil && g.Adopted.Unit == f.Unit }) {
 			continue
+		}
+		if len(f.Users) > 0 || f.TLS != nil {
+			f.Refused = append([]string{fleet.NeedsNewerAdoption}, f.Refused...)
+			text, _ := json.Marshal([]any{f.Users, f.TLS}) // every field can be encoded
+			if bytes += len(text); bytes > maxSecuredBytes {
+				f.Users, f.TLS = nil, nil
+				f.Refused = []string{"its users and CA do not fit in the agent's report; adopt the other groups first, or delete unused users"}
+			}
 		}
 		f.Refused, f.Warned = first(f.Refused, maxPerList), first(f.Warned, maxPerList)
 		if f.Sentinel != nil {

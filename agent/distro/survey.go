@@ -2,12 +2,14 @@ package distro
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
@@ -38,6 +40,8 @@ type Surveyor struct {
 	Shared func(fleet.Addr) bool
 	// Digest returns a password digest that is safe to report.
 	Digest func(secret.Password) string
+	// Seal encrypts the password hashes of a user for the report.
+	Seal func(secret.Password) (string, error)
 	// Defaults returns the engine's default settings, and Seeds the normalized values of redfleet's
 	// template.
 	Defaults, Seeds func(ctx context.Context, engine string) (map[string]string, error)
@@ -52,31 +56,49 @@ func (s Surveyor) Look(ctx context.Context) ([]fleet.Unmanaged, error) {
 	if err != nil {
 		return nil, err
 	}
+	units = slices.DeleteFunc(units, func(u systemd.Unit) bool {
+		_, ok := engineAndKind(u)
+		return !ok || !u.Running || u.Masked
+	})
+	var passwords []string
+	for _, u := range units {
+		set, _ := readSettings(u.Argv, false) // inspectUnit reports errors
+		passwords = append(passwords, set.plaintexts()...)
+	}
 	var out []fleet.Unmanaged
 	for _, u := range units {
-		if f, ok := engineAndKind(u); ok && u.Running && !u.Masked {
-			out = append(out, s.inspectUnit(ctx, u, f))
-		}
+		out = append(out, s.inspectUnit(ctx, u, passwords))
 	}
 	refuseOverlaps(out)
 	return out, nil
 }
 
-func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Unmanaged) fleet.Unmanaged {
+// inspectUnit inspects one unit. passwords are those in the files of all units.
+func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []string) fleet.Unmanaged {
+	f, _ := engineAndKind(u)
 	refuse := func(format string, args ...any) { f.Refused = append(f.Refused, fmt.Sprintf(format, args...)) }
 	set, err := readSettings(u.Argv, f.Kind == fleet.KindSentinel)
-	if set.ask.Port != 0 {
-		f.Conf, f.Dir, f.Addr = set.file, set.dir, fleet.Addr{Host: s.Host, Port: set.ask.Port}
+	if port := set.clientPort(); port != 0 {
+		f.Conf, f.Dir, f.Addr = set.file, set.dir, fleet.Addr{Host: s.Host, Port: port}
 	}
 	if err != nil {
 		refuse("its configuration cannot be used (%v)", err)
 		return f
 	}
+	set.password = set.login(passwords)
 	f.Password = s.Digest(set.password)
-	f.Refused = append(f.Refused, refusedLines(set, f.Kind)...)
-	if set.ask.Port == 0 {
-		refuse("%v", errNoPort)
+	f.Refused = append(f.Refused, refusedLines(set)...)
+	if set.clientPort() == 0 {
+		refuse("it has no TCP port")
 		return f
+	}
+	if set.tlsPort() != 0 {
+		var config *tls.Config
+		if f.TLS, config, err = inspectTLS(set, time.Now()); err != nil {
+			refuse("%v", err)
+			return f
+		}
+		s.Network = s.Network.Over(fleet.TLSMode{Stage: fleet.TLSOn}, config)
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout, s.Network.Timeout))
 	defer cancel()
@@ -86,7 +108,7 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Unman
 		err = s.server(ctx, set, &f)
 	}
 	if err != nil {
-		refuse("it is running but not responding at %s with the password from its file (%v)", f.Addr, err)
+		refuse("%s", explainLogin(f.Addr, set, err))
 	}
 	if f.Sentinel != nil && f.Sentinel.Watches > 1 {
 		return f // a shared sentinel is never moved
@@ -108,6 +130,10 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Unman
 func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Unmanaged) error {
 	c := s.Network.Server(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
+	admin, err := s.users(ctx, c, set, f)
+	if err != nil {
+		return err
+	}
 	info, err := c.Observe(ctx)
 	if err != nil {
 		return err
@@ -118,6 +144,13 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Unmanaged) 
 	}
 	f.Dir = live["dir"] // the file's dir may be relative
 	live["bind"] = hostAddresses(ctx).effectiveBind(live["bind"])
+	f.Refused = append(f.Refused, unsavedTLS(set, live)...)
+	if f.TLS != nil {
+		live["port"] = live["tls-port"]
+	}
+	if len(admin.Hashes) > 0 { // an ACL rule can set the password instead
+		live["requirepass"] = set.password.Reveal()
+	}
 	defaults, err := s.Defaults(ctx, f.Engine)
 	if err != nil {
 		return err
@@ -151,9 +184,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Unmanaged) 
 	if info.Loading {
 		f.Refused = append(f.Refused, "it is loading its data")
 	}
-	if auth, err := secret.NewPassword(live["masterauth"]); err == nil {
-		f.Redis.MasterAuth = s.Digest(auth)
-	}
+	f.Redis.MasterUser, f.Redis.MasterAuth = s.peerLogin(live["masteruser"], live["masterauth"])
 	names := defaultNames()
 	data := []string{filepath.Join(f.Dir, names.RDB), filepath.Join(f.Dir, names.AOF), filepath.Join(f.Dir, names.AOFDir)}
 	f.Refused = append(f.Refused, refuseSymlinks(data...)...)
@@ -173,6 +204,9 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Unmanaged) 
 func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Unmanaged) error {
 	c := s.Network.Sentinel(f.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
+	if _, err := s.users(ctx, c, set, f); err != nil {
+		return err
+	}
 	f.Sentinel = &fleet.UnmanagedSentinel{}
 	v, err := c.Observe(ctx, "", false) // matches no master, but still lists the monitored names
 	if err != nil {
@@ -221,13 +255,13 @@ func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive
 	for _, p := range v.Report.Peers {
 		m.Peers = append(m.Peers, p.Addr)
 	}
-	for _, d := range lines { // SENTINEL MASTER omits auth-pass, but the file is always current
-		if d.Name == "sentinel auth-pass" && len(d.Args) == 2 && d.Args[0] == name {
-			if p, err := secret.NewPassword(d.Args[1]); err == nil {
-				m.AuthPass = s.Digest(p)
-			}
+	filed := map[string]string{}
+	for _, d := range lines { // SENTINEL MASTER omits the login, but the file is always current
+		if len(d.Args) == 2 && d.Args[0] == name {
+			filed[d.Name] = d.Args[1]
 		}
 	}
+	m.AuthUser, m.AuthPass = s.peerLogin(filed["sentinel auth-user"], filed["sentinel auth-pass"])
 	return m
 }
 
@@ -256,9 +290,9 @@ func warnHardLinks(dir string, names rdb.Names) []string {
 }
 
 // refusedLines describes the directives that prevent adoption.
-func refusedLines(set settings, kind fleet.Kind) (why []string) {
+func refusedLines(set settings) (why []string) {
 	for _, d := range set.lines {
-		if reason := refusedLine(d, kind); reason != "" {
+		if reason := refusedLine(d); reason != "" {
 			why = append(why, reason)
 		}
 	}
@@ -268,21 +302,13 @@ func refusedLines(set settings, kind fleet.Kind) (why []string) {
 	return why
 }
 
-func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
+func refusedLine(d redisconf.Directive) string {
 	first := ""
 	if len(d.Args) > 0 {
 		first = d.Args[0]
 	}
 	set := first != "" && first != "no"
 	switch d.Name {
-	case "aclfile", "masteruser", "sentinel auth-user", "sentinel sentinel-user":
-		if first != "" {
-			return d.Name + " is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption"
-		}
-	case "user":
-		if first != "default" || passwordsOf(d.Args) > 1 {
-			return "it has ACL users or several passwords (a \"user\" line): redfleet keeps one password for the default user"
-		}
 	case "rename-command", "sentinel rename-command":
 		return "commands are renamed (rename-command): redfleet and its checks need the original names"
 	case "loadmodule":
@@ -296,20 +322,6 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 			return "it announces host names (announce-hostnames), but only groups whose sentinels announce addresses can be adopted: " +
 				"run SENTINEL CONFIG SET announce-hostnames no on each sentinel"
 		}
-	default:
-		if kind == fleet.KindRedis && (d.Name == "tls-port" || d.Name == "tls-replication") && set && first != "0" {
-			return "it uses TLS, which cannot be adopted; set tls in the spec after the adoption"
-		}
 	}
 	return ""
-}
-
-// passwordsOf counts the plaintext and hashed passwords in a user line.
-func passwordsOf(rules []string) (n int) {
-	for _, rule := range rules {
-		if rule != "" && strings.ContainsRune("#>", rune(rule[0])) {
-			n++
-		}
-	}
-	return n
 }

@@ -55,11 +55,10 @@ func TestOwnSettings(t *testing.T) {
 // TestRefusedSettings checks the reason for each setting that cannot be adopted.
 func TestRefusedSettings(t *testing.T) {
 	for line, want := range map[string]string{
-		"aclfile /etc/redis/users.acl": "aclfile is set: ACL users cannot be adopted", "masteruser x": "masteruser is set", "user alice on >x ~* +@all": "ACL users",
-		"user default on #aa #bb ~* +@all": "several passwords", "rename-command CONFIG \"\"": "commands are renamed",
-		"loadmodule /x.so": "loads a module",
-		"tls-port 6380":    "TLS, which cannot be adopted", "dbfilename mine.rdb": "custom names",
-		"sentinel notification-script mymaster /x.sh": "runs no scripts", "sentinel announce-hostnames yes": "host names", "sentinel auth-user mymaster x": "ACL",
+		"rename-command CONFIG \"\"":                  "commands are renamed",
+		"loadmodule /x.so":                            "loads a module",
+		"dbfilename mine.rdb":                         "custom names",
+		"sentinel notification-script mymaster /x.sh": "runs no scripts", "sentinel announce-hostnames yes": "host names",
 		// These are accepted.
 		"user default on #aa ~* &* +@all": "", "cluster-enabled yes": "", "tls-port 0": "", "sentinel resolve-hostnames yes": "", "maxmemory 1gb": "",
 	} {
@@ -68,7 +67,7 @@ func TestRefusedSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		set.lines = parsed(t, line)
-		got := strings.Join(refusedLines(set, fleet.KindRedis), "; ")
+		got := strings.Join(refusedLines(set), "; ")
 		if want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
@@ -82,7 +81,7 @@ func TestRefusedSettings(t *testing.T) {
 		t.Errorf("a usual server: %q", got)
 	}
 	for name, want := range map[string]string{"requirepass=": "has no password", "replica-announce-ip=198.51.100.1": "it announces 198.51.100.1",
-		"replica-announce-port=1": "a different port", "replica-read-only=no": "accept writes", "aclfile=/x": "aclfile", "masteruser=x": "masteruser", "tls-port=1": "TLS", "port=": "port",
+		"replica-announce-port=1": "a different port", "replica-read-only=no": "accept writes", "port=": "port",
 		"bind=192.0.2.1 127.0.0.1 -::1": `bind = ["192.0.2.1", "127.0.0.1", "::1"]`, "replica-priority=0": "replica-priority 0", "replica-announced=no": "replica-announced"} {
 		live := map[string]string{}
 		for k, v := range good {

@@ -23,7 +23,7 @@ func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *instanceSta
 	var t converge.TLS
 	var err error
 	switch {
-	case w.listens == g.TLS:
+	case w.listens == g.TLS, s.Unmoved: // the stage cannot change before the move
 	case g.Kind == fleet.KindRedis:
 		t, err = o.serverTLS(ctx, &g, w)
 	case g.TLS.Either(): // at other stages, a response implies a match
@@ -47,7 +47,11 @@ func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *instanceSta
 }
 
 func (o *Observer) serverTLS(ctx context.Context, g *fleet.InstanceGoal, w *instanceState) (t converge.TLS, _ error) {
-	want := templates.TLS(g, apply.Certificates(o.DataDir, g.ID))
+	files := apply.Certificates(o.DataDir, g.ID)
+	if o.Issuer != nil {
+		files.AuthClients = o.Issuer(*g).AuthClients()
+	}
+	want := templates.TLS(g, files)
 	var names []string
 	for _, d := range want {
 		names = append(names, d.Name)

@@ -45,6 +45,8 @@ type Finding struct {
 	Layout *fleet.Layout `json:"-"`
 	// Password is the digest of the group's password.
 	Password string `json:"-"`
+	// Users are the users in Spec, with their encrypted password hashes.
+	Users []fleet.User `json:"-"`
 }
 
 // Instance is one of the group's instances as it runs now.
@@ -127,6 +129,7 @@ func (s *search) warn(format string, args ...any) {
 func unmanagedInstances(w fleet.State) (out []nodeInstance) {
 	for _, rec := range w.Reports {
 		for _, f := range rec.Report.Foreign {
+			f.Refused = f.Refusals()
 			out = append(out, nodeInstance{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey})
 		}
 	}
@@ -243,6 +246,9 @@ func (s *search) instances(w fleet.State) {
 	add := func(p nodeInstance) {
 		i := Instance{Node: p.node, Kind: p.Kind, Addr: p.Addr, Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Engine: p.Engine, Version: p.Version, Socket: p.Socket.Path}
 		mark := fleet.AdoptedInstance{Node: p.node, Kind: p.Kind, Addr: p.Addr, From: fleet.Origin{Unit: p.Unit, Conf: p.Conf, Dir: p.Dir, Socket: p.Socket}}
+		if p.TLS != nil {
+			mark.From.Certificate = p.TLS.Files
+		}
 		if p.Redis != nil {
 			i.Role = p.Redis.Role
 			if c := p.Redis.Cluster; c != nil {

@@ -129,6 +129,11 @@ func (s *search) checkPasswords() {
 			s.refuse("the password of %s on %s does not match the given password", p.Unit, p.node)
 		case p.Password != want:
 			s.refuse("the password of %s on %s differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)", p.Unit, p.node)
+		case p.Redis.MasterUser != "":
+			if !s.acceptsLogin(p.Redis.MasterUser, p.Redis.MasterAuth) {
+				s.refuse("masterauth of %s on %s is not a password of its masteruser %q, so it could not replicate from a new master: run "+
+					"CONFIG SET masterauth and CONFIG REWRITE", p.Unit, p.node, p.Redis.MasterUser)
+			}
 		case p.Redis.MasterAuth != p.Password:
 			s.refuse("masterauth of %s on %s does not match the group's password, so it could not replicate from a new master: run "+
 				"CONFIG SET masterauth and CONFIG REWRITE", p.Unit, p.node)
@@ -149,7 +154,7 @@ func (s *search) checkSentinelPasswords() {
 		case !open && w.Password != want:
 			s.refuse("the sentinel on %s has a different password from the servers; redfleet uses one password for both", w.node)
 		}
-		if w.AuthPass != want {
+		if w.AuthUser == "" && w.AuthPass != want || w.AuthUser != "" && !s.acceptsLogin(w.AuthUser, w.AuthPass) {
 			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", w.node, s.ask.MasterName, s.ask.MasterName)
 		}
 	}
@@ -195,6 +200,7 @@ func (s *search) spec(w fleet.State) {
 	}
 	g.Config = s.config()
 	s.out.Spec = g
+	s.secure()
 	s.validate(w)
 }
 

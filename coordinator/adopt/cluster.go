@@ -177,5 +177,6 @@ func (s *search) clusterSpec(w fleet.State, first nodeInstance) {
 		}
 	}
 	s.out.Spec = l.Into(fleet.GroupSpec{Name: s.ask.Group, Engine: first.Engine, Config: s.config()})
+	s.secure()
 	s.validate(w)
 }

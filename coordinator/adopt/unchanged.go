@@ -35,5 +35,9 @@ func Again(w fleet.State, g fleet.GroupSpec, marks fleet.Adoption) Finding {
 	if len(marks.Instances) > 0 {
 		ask.Server = marks.Instances[0].Addr
 	}
-	return Find(w, ask)
+	f := Find(w, ask)
+	if len(f.Refused) == 0 && !f.securedAs(g, marks) {
+		f.Refused = append(f.Refused, "its users or TLS settings differ from the spec")
+	}
+	return f
 }

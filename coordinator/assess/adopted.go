@@ -53,7 +53,7 @@ func (v *view) nodesWithoutNewGoal() (nodes []string) {
 			continue // the shared sentinels still monitor the group
 		}
 		answers := func(f fleet.Unmanaged) bool {
-			return f.Addr == m.addr && len(f.Refused) == 0 && (f.Redis != nil || f.Sentinel != nil)
+			return f.Addr == m.addr && len(f.Refusals()) == 0 && (f.Redis != nil || f.Sentinel != nil)
 		}
 		switch {
 		case m.up:

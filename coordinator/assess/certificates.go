@@ -73,7 +73,11 @@ func (v *view) certificates() (all []fleet.CertificateStatus) {
 		if m.kind == fleet.KindSentinel {
 			life = fleet.MaxCertificateLife
 		}
-		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, life.Std()/2) // renewal is due with two thirds left
+		soon := life.Std() / 2 // renewal is due with two thirds left
+		if m.inst.Certificate.Supplied {
+			soon = clientExpiryWarning
+		}
+		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, soon)
 	}
 	add(fleet.OfAuthority, c.Authority, c.Ends, caExpiryWarning)
 	for _, name := range slices.Sorted(maps.Keys(c.Clients)) {

@@ -96,7 +96,11 @@ func successors(key secret.Key, sec fleet.Secret) (byUser map[string][]string, _
 			if byUser == nil {
 				byUser = map[string][]string{}
 			}
-			byUser[u.Name] = append(byUser[u.Name], secret.EncryptSuccessor(next, own.Reveal(), old.Reveal()))
+			for _, old := range old.Split() {
+				if !next.IsHashed() { // a rollback to an adopted password has nothing to hand over
+					byUser[u.Name] = append(byUser[u.Name], secret.EncryptSuccessor(next, own.Reveal(), old.Reveal()))
+				}
+			}
 		}
 	}
 	return byUser, nil

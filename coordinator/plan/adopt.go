@@ -23,7 +23,8 @@ func adoptGroup(w fleet.State, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 		Reason: fmt.Sprintf("it was the master when the group was adopted, running under %s", master.From.Unit)}
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology, Decision: d,
-		Phase: fleet.PhaseServing, Since: w.Now, CredentialsVersion: 1, Adopted: &marks,
+		Phase: fleet.PhaseServing, Since: w.Now, CredentialsVersion: 1, TLS: g.InitialTLSMode(),
+		Adopted: &fleet.Adoption{Instances: marks.Instances, Shared: marks.Shared},
 	}
 	rec.Cluster = adopt.Again(w, g, marks).Layout
 	p.Create = append(p.Create, rec)

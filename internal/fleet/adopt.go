@@ -23,7 +23,11 @@ type Unmanaged struct {
 	Refused []string `json:"refused,omitempty"`
 	// Warned lists what the instance would lose on adoption.
 	Warned []string `json:"warned,omitempty"`
-	// Password is the digest of requirepass, if set.
+	// Users lists the ACL users, by name.
+	Users []UnmanagedUser `json:"users,omitempty"`
+	// TLS is set if Addr is a TLS port.
+	TLS *UnmanagedTLS `json:"tls,omitempty"`
+	// Password is the digest of the default user's password, if it has one.
 	Password string             `json:"password,omitempty"`
 	Redis    *UnmanagedRedis    `json:"redis,omitempty"`
 	Sentinel *UnmanagedSentinel `json:"sentinel,omitempty"`
@@ -52,6 +56,8 @@ type UnmanagedRedis struct {
 	Alias string `json:"alias,omitempty"`
 	// MasterAuth is the digest of masterauth, if set.
 	MasterAuth string `json:"masterauth,omitempty"`
+	// MasterUser is masteruser, unless that is default. MasterAuth is then comparable with UnmanagedUser.Digests.
+	MasterUser string `json:"masteruser,omitempty"`
 	// Config holds the settings that differ from redfleet's defaults.
 	Config Directives `json:"config,omitempty"`
 	// Cluster is set for a cluster instance.
@@ -103,6 +109,8 @@ type UnmanagedMaster struct {
 	ParallelSyncs   int      `json:"parallel_syncs"`
 	// AuthPass is the digest of auth-pass, if set.
 	AuthPass string `json:"authpass,omitempty"`
+	// AuthUser is auth-user, like UnmanagedRedis.MasterUser.
+	AuthUser string `json:"authuser,omitempty"`
 	// Flags are the master's Sentinel flags, such as "s_down,master".
 	Flags string `json:"flags,omitempty"`
 	// Replicas and Peers are those that the sentinel lists, whatever their state.
@@ -117,6 +125,8 @@ type Adoption struct {
 	// Shared is set if the sentinels also monitor other masters. They stay unmanaged and are not in
 	// Instances. It is cleared once none of them monitors the group.
 	Shared *Shared `json:"shared,omitempty"`
+	// TLS is set in the spec for a group with TLS. It goes into the group's secret, not its record.
+	TLS *TLSAdoption `json:"tls,omitempty"`
 }
 
 // AdoptedInstance is one instance of an adopted group.
@@ -142,6 +152,8 @@ type Origin struct {
 	Nodes string `json:"nodes,omitempty"`
 	// Socket is kept for its clients after the move.
 	Socket Socket `json:"socket,omitzero"`
+	// Certificate names the operator's files, which are still read after the move; see AdoptedTLS.
+	Certificate CertificateFiles `json:"certificate,omitzero"`
 	// Moved is set once the instance has run under redfleet's unit, so a replacement host with the
 	// same node name has nothing to migrate.
 	Moved bool `json:"moved,omitempty"`

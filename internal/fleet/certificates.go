@@ -83,6 +83,8 @@ type Certificates struct {
 	// Grace is the rotation's grace period, kept in case the operation is lost.
 	Grace   Duration            `json:"grace,omitempty"`
 	Clients []ClientCertificate `json:"clients,omitempty"`
+	// Adopted is set if the group was adopted with TLS.
+	Adopted AdoptedTLS `json:"adopted,omitzero"`
 	// Changed is the last secret version that changed this struct. Withdrawn is the last that did
 	// more than add trust, which requires a sentinel restart.
 	Changed   int `json:"changed"`
@@ -134,6 +136,8 @@ type Certified struct {
 	Changed   int       `json:"changed"`
 	// TwoIssuers is set during an issuer rotation.
 	TwoIssuers bool `json:"two_issuers,omitempty"`
+	// SuppliedCA is the adopted CA in PEM, while clients need it to verify the instances.
+	SuppliedCA string `json:"supplied_ca,omitempty"`
 	// Clients maps each client name to the latest expiry of its unrevoked certificates.
 	Clients map[string]time.Time `json:"clients,omitempty"`
 }
@@ -147,6 +151,8 @@ type CertificateReport struct {
 	Refused string `json:"refused,omitempty"`
 	// Due is set if the certificate needs renewal, for which a sentinel must restart.
 	Due bool `json:"due,omitempty"`
+	// Supplied is set if the operator, not the agent, renews the certificate.
+	Supplied bool `json:"supplied,omitempty"`
 	// Problem is the reason why no certificate was issued.
 	Problem string `json:"problem,omitempty"`
 }

@@ -59,6 +59,8 @@ type Report struct {
 	// Foreign lists unmanaged servers and sentinels, for `redfleet adopt`. Adopted ones are in
 	// Instances.
 	Foreign []Unmanaged `json:"foreign,omitempty"`
+	// KnowsSecureAdoption is set if the agent supports the password hashes and certificates of adopted groups.
+	KnowsSecureAdoption bool `json:"knows_secure_adoption,omitempty"`
 	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`
 	// OwnKey is set if the agent has only node keys derived from Keys.

@@ -214,6 +214,8 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return "the group has " + has + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case !HasUsers(version):
 		return "the group has " + has + ", so it needs Redis 7.0 or Valkey, but Redis 6 is on " + r.Node + ": upgrade it first"
+	case g.Adopted != nil && !r.KnowsSecureAdoption:
+		return "the group was adopted and has " + has + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
 	}
 	return ""
 }

@@ -92,6 +92,8 @@ type User struct {
 	Former string   `json:"former,omitempty"`
 	Back   bool     `json:"back,omitempty"`
 	Grace  Duration `json:"grace,omitempty"`
+	// Sentinel holds the rules that an adopted user had on the sentinels, and keeps there.
+	Sentinel []string `json:"sentinel,omitempty"`
 }
 
 // Copy returns a modifiable copy, which is empty if u is nil.
@@ -244,8 +246,8 @@ func (w State) CannotHaveUsers(g GroupSpec) string {
 		return "users need Redis 7.0 or Valkey, but Redis 6 is on " + strings.Join(old, ", ") + ": upgrade the engine first"
 	case adopted.Sharing() != nil:
 		return "unmanaged sentinels also monitor the group and would not receive its users; first run: redfleet adopt " + g.Name + " --leave-shared"
-	case adopted != nil && slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return !i.From.Moved }):
-		return "an adopted group cannot have users until all its instances have moved to redfleet's units"
+	case adopted.Unmoved(g):
+		return "the users of an adopted group cannot change until all its instances have moved to redfleet's units"
 	}
 	return ""
 }

@@ -5,6 +5,9 @@
 // could restart the old unit without the fence, and purging the distribution's package would delete
 // /var/lib/redis.
 //
+// ACL users and TLS become an ordinary spec and secret. The secret holds password hashes in place of
+// passwords, and lists the operator's CA among the trusted clients; see fleet.AdoptedTLS.
+//
 // A group that leaves shared sentinels keeps its master name, since two names would form two
 // electorates that could each promote a replica. A shared sentinel receives SENTINEL REMOVE. Its
 // peers forget it through redis.ForgetPeer, which relies on undocumented behavior, so each step is

@@ -169,6 +169,9 @@ func changeClients(w fleet.State, r fleet.Operation, o operation.Options) (opera
 	for i, c := range sec.TLS.Clients {
 		if slices.Contains(r.Certify.Revoke, c.ID) && c.Revoked.IsZero() {
 			sec.TLS.Clients[i].Revoked, sec.TLS.Clients[i].PEM = w.Now, ""
+			if c.Name == fleet.AdoptedCA {
+				sec.TLS.Adopted.AuthClients = "yes"
+			}
 		}
 	}
 	if r.Certify.Add.PEM != "" {
@@ -189,6 +192,9 @@ const maxClients = 100
 func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.State) string {
 	if sec.TLS == nil {
 		return fleet.NoCertificates(sec.Group)
+	}
+	if why := refusedWhileAdopted(w, sec, how); why != "" {
+		return why
 	}
 	valid := 0
 	for _, c := range sec.TLS.Clients {
@@ -215,7 +221,7 @@ func nodesLacking(w fleet.State, group string) []string {
 			return i.seen.Certificate.Has < c.Changed
 		}
 		shows := i.seen.Redis != nil && i.goal.TLS.Secure() || i.seen.Sentinel != nil && i.goal.TLS.Switched()
-		return shows || i.seen.SecretVersion < c.Changed
+		return shows && !i.unmoved() || i.seen.SecretVersion < c.Changed
 	})
 }
 
@@ -245,6 +251,8 @@ func newIssuer(w fleet.State, r fleet.Operation, o operation.Options) (operation
 		return operation.Wait(r, waits)
 	case sec.TLS == nil:
 		return operation.Finish(w, r, true, fleet.NoCertificates(group))
+	case !operation.Begun(r) && whyUnmoved(w, group) != "":
+		return operation.Finish(w, r, true, whyUnmoved(w, group)+"; nothing was changed")
 	case !operation.Begun(r):
 		return beginIssuer(w, r, sec, o)
 	}
@@ -267,6 +275,7 @@ func newIssuer(w fleet.State, r fleet.Operation, o operation.Options) (operation
 		return operation.Wait(r, "two issuers are trusted; the next step starts at "+until.UTC().Format("2006-01-02 15:04:05")+" UTC")
 	case c.Next.Own != "":
 		c.Issuer, c.Next, c.Former = c.Next, fleet.Issuer{}, c.Issuer
+		c.Adopted.Supplied, c.Adopted.Client = false, ""
 	default:
 		c.Former, phase = fleet.Issuer{}, fleet.OperationClosing
 	}

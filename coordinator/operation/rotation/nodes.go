@@ -161,12 +161,7 @@ func Refused(w fleet.State, sec fleet.Secret, how fleet.Rotation) string {
 	if w.Groups[group].Adopted.Sharing() != nil {
 		return "sentinels not managed by redfleet also monitor group " + group + " and would be locked out; first run redfleet adopt " + group + " --leave-shared"
 	}
-	unmoved := func(i instance) bool { return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved }
-	if nodes := nodesWith(w, only(group), unmoved); len(nodes) > 0 {
-		return "group " + group + " was adopted and still runs on " + strings.Join(nodes, ", ") + " from files not managed by redfleet; restart the units that " +
-			"redfleet status lists there"
-	}
-	return ""
+	return whyUnmoved(w, group)
 }
 
 // whyCannotContinue returns why there is no rotation to finish or revert, or "".

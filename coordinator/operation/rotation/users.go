@@ -39,7 +39,7 @@ func nextUsers(w fleet.State, r fleet.Operation, o operation.Options) (operation
 	}
 	spec := w.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(group)
-	if why := w.CannotHaveUsers(want); why != "" && want.NeedsUsers() && !operation.Begun(r) {
+	if why := w.CannotHaveUsers(want); why != "" && (want.NeedsUsers() || w.Groups[group].Adopted.Unmoved(want)) && !operation.Begun(r) {
 		return operation.Finish(w, r, true, why+"; nothing was changed")
 	}
 	if waits := whyAhead(w, only(group)); waits != "" {

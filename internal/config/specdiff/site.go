@@ -27,6 +27,8 @@ func (p *Plan) site(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 		p.refuse(next.Name, "[group.site] cannot be added during scaling or a slot move; see redfleet operations")
 	case want != nil && unmoved(w.Groups[next.Name]):
 		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
+	case want != nil && w.Groups[next.Name].Certified != nil && w.Groups[next.Name].Certified.SuppliedCA != "":
+		p.refuse(next.Name, "a second site would not trust the certificates that it was adopted with; first run redfleet tls new-issuer "+next.Name)
 	default:
 		p.Restated = true
 		p.policies = append(p.policies, Line{Group: next.Name, Nodes: nodesOf(next), Key: "site", From: siteText(old.Name, old.Site), To: siteText(old.Name, want),

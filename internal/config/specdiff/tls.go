@@ -27,7 +27,7 @@ func (p *Plan) tls(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 			}
 			p.Restated, p.policies = true, append(p.policies, line)
 		}
-	case why != "" && !is.From(want):
+	case why != "" && (!is.From(want) || rec.Adopted.Unmoved(next)):
 		p.refuse(name, why)
 	default:
 		line.Reason = tlsImpact(is, next)
@@ -56,8 +56,8 @@ func tlsImpact(is fleet.TLSStage, g fleet.GroupSpec) string {
 // cannotTLS returns a known reason why the group cannot use TLS, or "".
 func cannotTLS(w fleet.State, g fleet.GroupSpec) string {
 	rec := w.Groups[g.Name]
-	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
-		return "it was adopted, and can use TLS once all its instances have moved to redfleet's units and it has dedicated sentinels"
+	if rec.Adopted.Unmoved(g) || rec.Adopted != nil && sharesSentinels(w, g) {
+		return "it was adopted, and its tls mode can change once all its instances have moved to redfleet's units and it has dedicated sentinels"
 	}
 	if w.Control != nil && !rec.TLS.Certified() {
 		if why := w.KeylessProxies(w.Control.Recipient, func(p fleet.ProxyGroup) bool { return p.Group == g.Name }); why != "" {

@@ -23,7 +23,7 @@ func (p *Plan) users(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	due := len(lines) > 0 || w.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
 	why := w.CannotHaveUsers(next)
 	switch elsewhere := !old.SameMembers(next) || old.EngineSpec() != next.EngineSpec(); {
-	case why != "" && (due && next.NeedsUsers() || elsewhere && has.Any()):
+	case why != "" && (due && (next.NeedsUsers() || w.Groups[next.Name].Adopted.Unmoved(next)) || elsewhere && has.Any()):
 		p.refuse(next.Name, why)
 		return next.WithUsersOf(old)
 	case has.Own != fleet.NoOwnUsers && len(next.Users) > 0 && next.OwnUsers == nil && next.WantsOwnUsers() == fleet.NoOwnUsers:

@@ -2,6 +2,8 @@ package pki
 
 import (
 	"cmp"
+	"crypto/x509"
+	"slices"
 	"time"
 )
 
@@ -18,6 +20,11 @@ func (i *Issuer) ClientFiles(user string, now time.Time) (*ClientFiles, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := keyPEM(made.PrivateKey)
-	return &ClientFiles{CA: PEM(o.issuers...), Certificate: PEM(made.Leaf), Key: key}, err
+	files := &ClientFiles{CA: PEM(o.issuers...) + o.SuppliedCA(), Certificate: PEM(made.Leaf)}
+	if user == "" && o.client != nil && now.Before(o.client.Leaf.NotAfter) { // unmoved instances accept no other
+		chain, _ := x509.ParseCertificates(slices.Concat(o.client.Certificate...)) // verified at the adoption
+		made, files.Certificate = o.client, PEM(chain...)
+	}
+	files.Key, err = keyPEM(made.PrivateKey)
+	return files, err
 }

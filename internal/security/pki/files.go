@@ -35,6 +35,10 @@ type Holder struct {
 	// Dir is the instance's directory. Hosts lists the node's addresses and names.
 	Dir   string
 	Hosts []string
+	// Adopted names the operator's files for an adopted instance. Loaded is the secret's version that the
+	// process has loaded, if its certificate is a supplied one.
+	Adopted fleet.CertificateFiles
+	Loaded  int
 }
 
 // Due reports whether an instance that presents c needs a new certificate.
@@ -43,14 +47,19 @@ func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
 	if h.Kind == fleet.KindSentinel {
 		least = t.record.Withdrawn
 	}
+	if t.record.Adopted.Supplied {
+		return h.Loaded < least || t.outdated(h, c, now)
+	}
 	lacks := func(host string) bool { return host != "" && c.VerifyHostname(host) != nil }
-	return Version(c) < least || renewalDue(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Validate(c, x509.ExtKeyUsageServerAuth, now) != nil
+	return t.version(h, c) < least || renewalDue(c, now) || slices.ContainsFunc(h.Hosts, lacks) ||
+		t.Validate(c, x509.ExtKeyUsageServerAuth, now) != nil
 }
 
 // Report returns the status of an instance that presents c and whose files are written.
 func (t *Trust) Report(h Holder, c *x509.Certificate, now time.Time) *fleet.CertificateReport {
-	r := &fleet.CertificateReport{Has: Version(c), Ends: c.NotAfter, Due: t.Due(h, c, now)}
-	if why := t.Validate(c, x509.ExtKeyUsageServerAuth, now); why != nil {
+	r := &fleet.CertificateReport{Has: t.version(h, c), Ends: c.NotAfter, Due: t.Due(h, c, now)}
+	r.Supplied, r.Problem = t.record.Adopted.Supplied, t.suppliedProblem(h, now)
+	if why := t.validatePresented(c, now); why != nil {
 		r.Has, r.Refused = 0, why.Says
 	} else if h.Kind == fleet.KindSentinel && r.Has >= t.record.Withdrawn { // it finds later additions in tls-ca-cert-dir
 		r.Has = t.record.Changed
@@ -60,10 +69,11 @@ func (t *Trust) Report(h Holder, c *x509.Certificate, now time.Time) *fleet.Cert
 
 // Filed returns the certificate in h.Dir, or nil if the files there are missing or outdated.
 func (t *Trust) Filed(h Holder, now time.Time) *x509.Certificate {
+	h.Loaded = FiledVersion(h.Dir)
 	own, _ := safefile.Read(filepath.Join(h.Dir, OwnFile))
 	trusted, _ := safefile.Read(filepath.Join(h.Dir, TrustFile))
 	found, err := Parse(string(own))
-	if err != nil || string(trusted) != PEM(t.anchors(h.Kind)...) || Version(found[0]) != t.record.Changed || t.Due(h, found[0], now) {
+	if err != nil || string(trusted) != PEM(t.anchors(h.Kind)...) || t.version(h, found[0]) != t.record.Changed || t.Due(h, found[0], now) {
 		return nil
 	}
 	return found[0]
@@ -80,7 +90,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 			return err
 		}
 	}
-	made, err := o.issueLeaf("redfleet "+string(h.Kind), h.Hosts, life, now)
+	made, header, err := o.certificateFor(h, life, now)
 	if err != nil {
 		return err
 	}
@@ -88,7 +98,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	own := []byte(text)
+	own := []byte(header + text)
 	for _, der := range made.Certificate {
 		own = append(own, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}

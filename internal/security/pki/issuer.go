@@ -29,6 +29,8 @@ type issuerVersion struct {
 	key crypto.Signer
 	// peerTrust verifies peers. It is Trust, or a newer version whose issuer could not be decrypted.
 	peerTrust *Trust
+	// client is the decrypted fleet.AdoptedTLS.Client, or nil.
+	client *tls.Certificate
 }
 
 // DecryptIssuer decrypts the issuer in a group's secret. It returns nil if there is none.
@@ -50,8 +52,12 @@ func DecryptIssuer(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 	if !ok || !private.PublicKey.Equal(t.issuers[0].PublicKey) {
 		return nil, fmt.Errorf("the issuer of group %s: %w: its key does not match its certificate", sec.Group, secret.ErrDamaged)
 	}
+	client, err := decryptClient(text, sec.TLS.Adopted.Client)
+	if err != nil {
+		return nil, fmt.Errorf("group %s: %w", sec.Group, err)
+	}
 	i := &Issuer{}
-	i.now.Store(&issuerVersion{t, private, t})
+	i.now.Store(&issuerVersion{t, private, t, client})
 	return i, nil
 }
 
@@ -79,26 +85,30 @@ func (i *Issuer) Trust() *Trust { return i.now.Load().peerTrust }
 // Like the instances, it accepts any of the group's servers at any address. Other peers fail with a
 // *Refusal before data is sent.
 func (i *Issuer) ClientConfig() *tls.Config {
-	return i.Asking(func(c *x509.Certificate) error {
-		return asError(i.Trust().Validate(c, x509.ExtKeyUsageServerAuth, time.Now()))
+	return i.asking(func(chain []*x509.Certificate) error {
+		return asError(i.Trust().Validate(chain[0], x509.ExtKeyUsageServerAuth, time.Now(), chain[1:]...))
 	})
 }
 
 // RenewingConfig is like ClientConfig but accepts expired certificates, so that the agent can
 // replace them.
 func (i *Issuer) RenewingConfig() *tls.Config {
-	return i.Asking(func(c *x509.Certificate) error {
-		return asError(i.Trust().Validate(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
+	return i.asking(func(chain []*x509.Certificate) error {
+		return asError(i.Trust().Validate(chain[0], x509.ExtKeyUsageServerAuth, chain[0].NotAfter, chain[1:]...))
 	})
 }
 
 // Asking returns a client configuration that presents a group certificate and verifies the peer
 // with validate.
 func (i *Issuer) Asking(validate func(*x509.Certificate) error) *tls.Config {
+	return i.asking(func(chain []*x509.Certificate) error { return validate(chain[0]) })
+}
+
+func (i *Issuer) asking(validate func(chain []*x509.Certificate) error) *tls.Config {
 	if i == nil {
 		return nil
 	}
-	own := i.renewing(nil)
+	own := i.asClient()
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS12,
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the peer
@@ -112,22 +122,25 @@ func (i *Issuer) Asking(validate func(*x509.Certificate) error) *tls.Config {
 // tls.NoClientCert and clear VerifyConnection.
 func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
 	own := i.renewing(hosts)
-	return &tls.Config{
+	config := &tls.Config{
 		MinVersion:     tls.VersionTLS12,
-		ClientAuth:     tls.RequireAnyClientCert,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
-		VerifyConnection: verifyConnection(func(c *x509.Certificate) error {
-			return asError(i.Trust().Validate(c, x509.ExtKeyUsageClientAuth, time.Now()))
-		}),
 	}
+	if i.AuthClients() == "yes" {
+		config.ClientAuth = tls.RequireAnyClientCert
+		config.VerifyConnection = verifyConnection(func(chain []*x509.Certificate) error {
+			return asError(i.Trust().Validate(chain[0], x509.ExtKeyUsageClientAuth, time.Now(), chain[1:]...))
+		})
+	}
+	return config
 }
 
-func verifyConnection(validate func(*x509.Certificate) error) func(tls.ConnectionState) error {
+func verifyConnection(validate func(chain []*x509.Certificate) error) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return errors.New("the peer presented no certificate")
 		}
-		return validate(s.PeerCertificates[0])
+		return validate(s.PeerCertificates)
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 type Trust struct {
 	group  string
 	record *fleet.Certificates
+	// adopted lists the operator's CAs, which are also among clients.
+	adopted []*x509.Certificate
 	// issuers lists the trusted issuers, the active one first. chain links that issuer to the fleet
 	// CA, whose fingerprint is ca.
 	issuers, chain []*x509.Certificate
@@ -41,6 +43,9 @@ func Read(sec fleet.Secret) (*Trust, error) {
 		}
 	}
 	for _, c := range sec.TLS.Clients {
+		if c.Revoked.IsZero() && c.Name == fleet.AdoptedCA {
+			t.adopted = parse(c.PEM)
+		}
 		if c.Revoked.IsZero() {
 			t.clients = append(t.clients, parse(c.PEM)...)
 		}
@@ -74,7 +79,7 @@ func (t *Trust) anchors(kind fleet.Kind) []*x509.Certificate {
 // Summary returns the certificate status for the group record.
 func (t *Trust) Summary() *fleet.Certified {
 	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: earliestExpiry(t.chain),
-		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1}
+		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1, SuppliedCA: t.SuppliedCA()}
 	for _, c := range t.record.Clients {
 		if c.Revoked.IsZero() && c.Ends.After(s.Clients[c.Name]) {
 			if s.Clients == nil {
@@ -117,8 +122,11 @@ func refuse(why Reason, format string, a ...any) *Refusal {
 }
 
 // Validate returns why the group's instances would reject c for use, or nil if they accept it. The
-// names in c affect only the explanation.
-func (t *Trust) Validate(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {
+// names in c affect only the explanation. Only an adopted CA needs the intermediates that came with c.
+func (t *Trust) Validate(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time, intermediates ...*x509.Certificate) *Refusal {
+	if t.underAdoptedCA(c) {
+		return t.validateAdopted(append([]*x509.Certificate{c}, intermediates...), use, now)
+	}
 	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
 	switch {
 	case issuer < 0 && !slices.ContainsFunc(t.clients, c.Equal):

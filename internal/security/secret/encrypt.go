@@ -128,6 +128,9 @@ func DecryptSuccessor(sealed, proxy, old string) (next string, ok bool) {
 	var nonce [chacha20poly1305.NonceSizeX]byte
 	n := copy(nonce[:], raw)
 	plain, err := successorCipher(proxy, old).Open(nil, nonce[:], raw[n:], nil)
+	if err != nil { // of an adopted user's old password, the sender has only the hash
+		plain, err = successorCipher(proxy, Hashed(Hash(old)).Reveal()).Open(nil, nonce[:], raw[n:], nil)
+	}
 	return string(plain), err == nil
 }
 

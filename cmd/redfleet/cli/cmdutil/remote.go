@@ -111,6 +111,8 @@ func remoteParameters(cmd *cobra.Command, v api.Verb, args []string, files *uplo
 		for i := 0; p.File && err == nil && i < len(g.Values[p.Name]); i++ {
 			if p.Arg {
 				err = files.addSpec(g.Values[p.Name][i])
+			} else if g.Values[p.Name][i] != "" && strings.HasPrefix(p.Name, "client-") {
+				err = files.addText(g.Values[p.Name][i])
 			} else if g.Values[p.Name][i] != "" {
 				g.Values[p.Name][i], err = files.addPassword(g.Values[p.Name][i])
 			}
@@ -155,13 +157,22 @@ type upload struct {
 	skipped []fleet.Problem
 }
 
-// addSpec adds a spec or a saved plan, and its password files. The coordinator reports what is wrong with the text.
-func (u *upload) addSpec(name string) error {
+// addText adds a file as it is, such as a client certificate or its key.
+func (u *upload) addText(name string) error {
 	text, err := textfile.Read(name)
 	if err != nil {
 		return fmt.Errorf("cannot read the file: %w", err)
 	}
 	u.files[name] = string(text)
+	return nil
+}
+
+// addSpec adds a spec or a saved plan, and its password files. The coordinator reports what is wrong with the text.
+func (u *upload) addSpec(name string) error {
+	if err := u.addText(name); err != nil {
+		return err
+	}
+	text := []byte(u.files[name])
 	if saved, err := specdiff.ReadSaved(name, text); err == nil {
 		text = []byte(saved.Asked.Spec)
 	}

@@ -50,6 +50,12 @@ A group keeps its password (pass it with --password-file), master name and setti
 own unit and directory at its next restart, whatever the cause; "redfleet status" shows which have moved. Restart one
 at a time: replicas and sentinels first, the master last.
 
+ACL users keep their rules and passwords, of which redfleet stores the hashes, encrypted. The user "default" must be
+enabled, with all permissions and one password. Users cannot change until every instance has moved.
+
+A TLS-only group keeps its CA, its certificate files and tls-auth-clients. If it requires client certificates, pass one
+with --client-cert. redfleet stores it encrypted, and uses it until "redfleet tls new-issuer".
+
 A Redis Cluster is adopted in the same way, and keeps its IDs, ports and slots. If the nodes run several groups, select
 one by passing any of its instances with --server.
 
@@ -62,6 +68,7 @@ changed concurrently · 6 not completed within --timeout, or Consul is unreachab
   redfleet adopt sessions --master-name mymaster --password-file /root/redis.password
   redfleet adopt carts --server 10.0.0.11:7000 --password-file /root/redis.password
   redfleet adopt --all --password-file /root/cache.password --password-file /root/queue.password --wait
+  redfleet adopt sessions --password-file /root/redis.password --client-cert admin.crt --client-key admin.key
   redfleet adopt --all --leave-shared --wait
   systemctl restart redis-server          # on one node: moves its server to a redfleet unit`,
 	})

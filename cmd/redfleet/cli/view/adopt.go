@@ -86,6 +86,14 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 			fmt.Fprintf(&lines, "the socket %s on %s is kept\n", i.Socket, i.Node)
 		}
 	}
+	for _, u := range f.Users {
+		if u.Sentinel != nil {
+			fmt.Fprintf(&lines, "user %s keeps its rules on the sentinels: %s\n", u.Name, strings.Join(u.Sentinel, " "))
+		}
+	}
+	if with := f.Adoption.TLS; with != nil {
+		fmt.Fprintf(&lines, "the instances keep their certificate files, their CA and tls-auth-clients %s\n", with.AuthClients)
+	}
 	if f.Adoption.Shared != nil && len(f.Refused) == 0 {
 		fmt.Fprintf(&lines, "the group gets dedicated sentinels on port %d, which all its nodes and clients must be able to reach\n", f.Spec.Sentinel.Port)
 	}
@@ -141,6 +149,12 @@ func GroupTOML(g fleet.GroupSpec) string {
 	if g.Password.File != "" {
 		line("password", "{ file = "+strconv.Quote(g.Password.File)+" }")
 	}
+	if g.UsesTLS() {
+		line("tls", strconv.Quote(string(g.TLS)))
+	}
+	if g.OwnUsers != nil {
+		line("own_users", strconv.FormatBool(*g.OwnUsers))
+	}
 	if q := g.Sentinel; g.Topology == fleet.Cluster {
 		line("shards", strconv.Itoa(g.Shards))
 		line("replicas", strconv.Itoa(g.Copies()-1))
@@ -158,6 +172,21 @@ func GroupTOML(g fleet.GroupSpec) string {
 	}
 	if g.Sentinel.Open {
 		line("open", "true")
+	}
+	if len(g.Certificates.Names) > 0 {
+		b.WriteString("\n[group.certificates]\n")
+		line("names", quotedList(g.Certificates.Names))
+	}
+	for _, u := range g.Users {
+		b.WriteString("\n[[group.user]]\n")
+		line("name", strconv.Quote(u.Name))
+		line("commands", quotedList(u.Commands))
+		if len(u.Keys) > 0 {
+			line("keys", quotedList(u.Keys))
+		}
+		if len(u.Channels) > 0 {
+			line("channels", quotedList(u.Channels))
+		}
 	}
 	if len(g.Config) > 0 {
 		b.WriteString("\n[group.config]\n")

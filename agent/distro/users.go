@@ -1,0 +1,161 @@
+package distro
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
+)
+
+// fixDefault explains how to give redfleet the login that it needs.
+const fixDefault = "redfleet needs the user default with all permissions and one password, which applications need not know: " +
+	"on servers, run CONFIG SET requirepass PASSWORD, ACL SETUSER default on ~* &* +@all, CONFIG REWRITE and, with an aclfile, " +
+	"ACL SAVE; on sentinels, set requirepass and the user in their files, and restart them one at a time"
+
+// value returns the last argument of the last line of a directive, or "".
+func (s settings) value(name string) (value string) {
+	for _, d := range s.lines {
+		if d.Name == name && len(d.Args) > 0 {
+			value = d.Args[len(d.Args)-1]
+		}
+	}
+	return value
+}
+
+// path returns the file that a directive names, or "". The engine resolves it in its data directory.
+func (s settings) path(name string) string {
+	file := s.value(name)
+	if file == "" || filepath.IsAbs(file) {
+		return file
+	}
+	return filepath.Join(s.dir, file)
+}
+
+// defaultRules returns the rules of the user default in the configuration or the aclfile.
+func (s settings) defaultRules() (rules []string) {
+	for _, d := range s.lines {
+		if d.Name == "user" && len(d.Args) > 0 && d.Args[0] == "default" {
+			rules = append(rules, d.Args[1:]...)
+		}
+	}
+	if file := s.path("aclfile"); file != "" {
+		text, _ := textfile.ReadRegular(file, textfile.MaxSize, anyFile) // without it, the login fails or is not needed
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 1 && words[0] == "user" && words[1] == "default" {
+				rules = append(rules, words[2:]...)
+			}
+		}
+	}
+	return rules
+}
+
+// plaintexts returns the passwords in the files that may be the default user's.
+func (s settings) plaintexts() []string {
+	all := []string{s.password.Reveal()}
+	for _, rule := range s.defaultRules() {
+		if text, is := strings.CutPrefix(rule, ">"); is {
+			all = append(all, text)
+		}
+	}
+	return append(all, s.value("masterauth"), s.value("sentinel auth-pass"), s.value("sentinel sentinel-pass"))
+}
+
+// login returns the password of the user default. An ACL rule overrides requirepass. The engine rewrites such a rule as
+// a hash, so the password may be found only elsewhere in the file, or among those of the node's other instances.
+func (s settings) login(others []string) secret.Password {
+	rules := s.defaultRules()
+	for _, text := range slices.Concat(s.plaintexts(), others) {
+		p, err := secret.NewPassword(text)
+		if err == nil && (slices.Contains(rules, ">"+text) || slices.Contains(rules, secret.Hash(text))) {
+			return p
+		}
+	}
+	return s.password
+}
+
+// explainLogin returns why the instance at addr could not be queried.
+func explainLogin(addr fleet.Addr, set settings, err error) string {
+	if errors.Is(err, redis.ErrAuth) && len(set.defaultRules()) > 0 {
+		return "its user default is disabled or restricted, or the files have only a hash of its password; " + fixDefault
+	}
+	return fmt.Sprintf("it is running but not responding at %s with the password from its file (%v)", addr, err)
+}
+
+type userLister interface {
+	Users(ctx context.Context) (map[string]string, error)
+}
+
+// users adds the instance's ACL users to f, and returns the user default.
+func (s Surveyor) users(ctx context.Context, c userLister, set settings, f *fleet.Unmanaged) (redis.ListedUser, error) {
+	live, err := c.Users(ctx)
+	if err != nil {
+		return redis.ListedUser{}, err
+	}
+	admin := redis.ParseUser("default", live["default"])
+	delete(live, "default")
+	if len(admin.Hashes) > 1 {
+		f.Refused = append(f.Refused, "its user default has several passwords, but a group has one: remove the others with ACL SETUSER")
+	} else if (len(live) > 0 || set.value("aclfile") != "") && !unrestricted(admin, set.password) {
+		f.Refused = append(f.Refused, "its user default is restricted, or lacks the password from its file; "+fixDefault)
+	}
+	if len(live) > fleet.MaxUsers {
+		f.Refused = append(f.Refused, fmt.Sprintf("it has %d users, but a group can have %d", len(live), fleet.MaxUsers))
+		return admin, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(live)) {
+		u := redis.ParseUser(name, live[name])
+		if why := refusedUser(u); why != "" {
+			f.Refused = append(f.Refused, fmt.Sprintf("its user %.63q %s", name, why))
+			continue
+		}
+		found := fleet.UnmanagedUser{UserSpec: u.UserSpec}
+		for _, hash := range u.Hashes {
+			found.Digests = append(found.Digests, s.Digest(secret.Hashed(hash)))
+		}
+		if found.Sealed, err = s.Seal(secret.Hashed(u.Hashes...)); err != nil {
+			return admin, err
+		}
+		f.Users = append(f.Users, found)
+	}
+	return admin, nil
+}
+
+// unrestricted reports whether u is as redfleet would create the user default, which a move to a new node does.
+func unrestricted(u redis.ListedUser, password secret.Password) bool {
+	logsIn := slices.Equal(u.Hashes, password.Hashes()) || u.NoPass && password.IsZero()
+	return logsIn && u.Unsupported == "" && slices.Equal(u.Rules(), []string{"~*", "&*", "+@all"})
+}
+
+func refusedUser(u redis.ListedUser) string {
+	switch {
+	case strings.HasPrefix(u.Unsupported, "("):
+		return "has selectors, which redfleet does not support: merge them into its rules or split the user, and use clearselectors"
+	case u.Unsupported != "":
+		return fmt.Sprintf("has the rule %.40q, which a spec cannot express: change it with ACL SETUSER", u.Unsupported)
+	case u.NoPass && !u.Off:
+		return "accepts any password (nopass): give it the one that its clients send with ACL SETUSER, or delete it"
+	case len(u.Hashes) > secret.MaxHashes:
+		return fmt.Sprintf("has more than %d passwords: remove the unused ones with ACL SETUSER", secret.MaxHashes)
+	}
+	return ""
+}
+
+// peerLogin returns the name and password digest of a login to another instance. The name is empty for default.
+func (s Surveyor) peerLogin(user, password string) (name, digest string) {
+	if cmp.Or(user, "default") != "default" {
+		return user, s.Digest(secret.Hashed(secret.Hash(password)))
+	}
+	if p, err := secret.NewPassword(password); err == nil {
+		digest = s.Digest(p)
+	}
+	return "", digest
+}

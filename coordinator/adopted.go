@@ -1,0 +1,41 @@
+package coordinator
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/pki"
+)
+
+// adoptedUsers returns the users of a group that is being adopted, with the password hashes that its agents report.
+func adoptedUsers(w fleet.State, g fleet.GroupSpec) ([]fleet.User, error) {
+	marks, adopted := w.Spec.Adopt[g.Name]
+	if !adopted {
+		return nil, nil
+	}
+	f := adopt.Again(w, g, marks)
+	if len(f.Refused) > 0 { // without the hashes, the users would get new passwords
+		return nil, errors.New(strings.Join(f.Refused, "; "))
+	}
+	return f.Users, nil
+}
+
+// whyCannotDecrypt returns why this coordinator cannot create the secret of a group that is being adopted, or "".
+func (t *term) whyCannotDecrypt(w fleet.State, g fleet.GroupSpec) string {
+	var err error
+	if from := w.Spec.Adopt[g.Name].TLS; from != nil && from.Client.Chain != "" {
+		_, err = pki.DecryptAuthority(t.key, from.Client)
+	}
+	users, _ := adoptedUsers(w, g) // the plan waits while the group is refused
+	for i := 0; err == nil && i < len(users); i++ {
+		_, err = t.key.Decrypt(users[i].Sealed, "another key")
+	}
+	if err == nil {
+		return ""
+	}
+	return fmt.Sprintf("its users or client certificate cannot be decrypted (%v); give the agents and coordinators the same fleet key, "+
+		"or abort the adoption and repeat it", err)
+}

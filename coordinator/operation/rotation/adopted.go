@@ -1,0 +1,34 @@
+package rotation
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func (i instance) unmoved() bool {
+	return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved
+}
+
+// whyUnmoved returns why a change of the secret would not reach all instances of an adopted group, or "".
+func whyUnmoved(w fleet.State, group string) string {
+	nodes := nodesWith(w, only(group), instance.unmoved)
+	if len(nodes) == 0 {
+		return ""
+	}
+	return "group " + group + " was adopted and still runs on " + strings.Join(nodes, ", ") +
+		" from files not managed by redfleet; restart the units that redfleet status lists there"
+}
+
+// refusedWhileAdopted returns why an adopted group cannot yet make a change to its client certificates, or "".
+func refusedWhileAdopted(w fleet.State, sec fleet.Secret, how fleet.Certify) string {
+	revokesCA := slices.ContainsFunc(sec.TLS.Clients, func(c fleet.ClientCertificate) bool {
+		return c.Name == fleet.AdoptedCA && slices.Contains(how.Revoke, c.ID)
+	})
+	if revokesCA && (sec.TLS.Adopted.Supplied || len(sec.TLS.Issuers()) > 1) {
+		return "the instances of group " + sec.Group + " may still present certificates from that CA; first complete " +
+			"redfleet tls new-issuer " + sec.Group
+	}
+	return whyUnmoved(w, sec.Group)
+}
