@@ -102,6 +102,7 @@ type CLI struct {
 }
 
 func newCLI(t *testing.T) *CLI {
+	Must(t, os.Unsetenv("REDFLEET_S3_ROLE")) // a command that inherits it would contact a real metadata service
 	c := &CLI{t: t, Binary: filepath.Join(t.TempDir(), "redfleet"), Env: []string{"REDFLEET_API=", "CONSUL_HTTP_TOKEN="}}
 	Must(t, prebuilt.Install(c.Binary))
 	return c
