@@ -29,8 +29,8 @@ const (
 type countdown struct {
 	spare.Lost
 	since, planned time.Time
-	// reported is set once an event has explained why the replacement is overdue.
-	reported bool
+	// reported is the reason that an event last gave for the overdue replacement.
+	reported string
 }
 
 // updateCountdowns starts a countdown for each dead node, and drops all others.
@@ -64,7 +64,8 @@ func (t *term) replaceDeadNodes(ctx context.Context, entries []consul.Entry, w f
 		}
 		c.planned = t.now()
 		r, blocked := c.Plan(w)
-		if blocked == "" {
+		possible := blocked == ""
+		if possible {
 			switch err := t.submitReplacement(ctx, entries, *c, r); {
 			case errors.Is(err, consul.ErrDenied):
 				blocked = "the coordinators' policy does not allow writing the spec; `redfleet init --consul ADDRESS` shows how to update it"
@@ -74,9 +75,12 @@ func (t *term) replaceDeadNodes(ctx context.Context, entries []consul.Entry, w f
 				return true, err
 			}
 		}
-		if !c.reported {
-			c.reported = true
-			return true, t.events.record(ctx, []fleet.Event{c.event(w.Now, "automatic replacement of node "+c.Node+" is blocked", blocked)})
+		// `redfleet status` shows later reasons, except for a refused write.
+		if c.reported == "" || possible && c.reported != blocked {
+			c.reported = blocked
+			e := c.event(w.Now, "automatic replacement of node "+c.Node+" is blocked", blocked)
+			e.SharedWhy = true
+			return true, t.events.record(ctx, []fleet.Event{e})
 		}
 	}
 	return false, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -19,6 +20,9 @@ import (
 // requester is the Operation.By of an automatic replacement.
 const requester = "replace_after"
 
+// overdueAfter allows for the interval between the leader's passes, and for clock skew.
+const overdueAfter = time.Minute
+
 // Replacement holds what to write in one transaction.
 type Replacement struct {
 	With string
@@ -32,7 +36,10 @@ func (l Lost) Plan(w fleet.State) (_ Replacement, blocked string) {
 	if len(w.Problems) > 0 {
 		return Replacement{}, "some records cannot be read; see redfleet verify"
 	}
-	if why := cmp.Or(l.Hold, l.whyBusy(w), l.whyLastCopy(w)); why != "" {
+	if l.Hold != "" { // a large outage holds many nodes, and the checks below read the whole fleet
+		return Replacement{}, l.Hold
+	}
+	if why := cmp.Or(l.whyBusy(w), l.whyLastCopy(w)); why != "" {
 		return Replacement{}, why
 	}
 	for _, spare := range l.candidates(w) {
@@ -117,6 +124,9 @@ func (l Lost) replaceWith(w fleet.State, spare string) (_ Replacement, refused s
 		groups[slices.IndexFunc(groups, func(g fleet.GroupSpec) bool { return g.Name == want.Name })].Nodes = want.Nodes
 		r.Operations = append(r.Operations, operation.New("", requester, w.Now, fleet.OperationScale, []string{want.Name}))
 	}
+	if len(r.Operations) == 0 {
+		return r, l.Node + " is in the spec but in no running group; see redfleet plan"
+	}
 	for i := range r.Operations {
 		r.Operations[i].Code = fleet.CodeAutoReplace
 	}
@@ -135,6 +145,9 @@ func Status(w fleet.State, group string) (out []fleetstatus.Replacement) {
 			s.With, s.Blocked = "", cmp.Or(blocked, "no coordinator is leader")
 		} else if c.Node == l.Node && l.Hold == "" {
 			s.Due = c.Ends
+			if blocked == "" && w.Now.Sub(c.Ends) > overdueAfter { // only the leader knows if its write was refused
+				s.With, s.Blocked = "", "it is overdue; see redfleet events"
+			}
 		}
 		out = append(out, s)
 	}

@@ -142,6 +142,16 @@ func TestANeighbourInMaintenanceHoldsTheCountdown(t *testing.T) {
 	}
 }
 
+func TestANodeThatIsOnlyInTheSpecIsNotReplaced(t *testing.T) {
+	w := withDead(3, "")
+	assesstest.AddNode(w, "n5")
+	expire(w, "n5")
+	w.Spec.Spec.Groups[0].Nodes = []string{"n1", "n2", "n5"}
+	if got := outcome(w); !strings.Contains(got, "n5 is in the spec but in no running group") {
+		t.Error(got)
+	}
+}
+
 func TestADeadAgentIsNotADeadNode(t *testing.T) {
 	for _, last := range []fleet.InstanceState{fleet.Running, fleet.Held} {
 		w := withDead(3, "")
@@ -187,6 +197,10 @@ func TestStatus(t *testing.T) {
 	assesstest.EditGroup(w, func(g *fleet.Group) { g.Countdown = fleet.Countdown{Node: "n3", Ends: w.Now} })
 	if s := Status(w, ""); len(s) != 1 || s[0].With != "n9" || !s[0].Due.Equal(w.Now) || len(Status(w, "other")) > 0 {
 		t.Errorf("got %+v", s)
+	}
+	assesstest.EditGroup(w, func(g *fleet.Group) { g.Countdown.Ends = w.Now.Add(-time.Hour) })
+	if s := Status(w, ""); len(s) != 1 || s[0].With != "" || !strings.Contains(s[0].Blocked, "overdue") {
+		t.Errorf("an hour after it was due: %+v", s)
 	}
 	w.Leader = new("")
 	if s := Status(w, assesstest.Group); len(s) != 1 || s[0].Blocked != "no coordinator is leader" || !s[0].Due.IsZero() {
