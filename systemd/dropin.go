@@ -78,6 +78,11 @@ func (s *Supervisor) dropIn(u fleet.Unit) (string, error) {
 	}
 	b.line("WorkingDirectory", "-"+u.Dir)
 	b.line("ReadWritePaths", quote("-"+u.Dir))
+	if instance, ok := strings.CutPrefix(string(u.Name), string(fleet.KindRedis)+"-"); ok {
+		// The Unix socket needs these, and an upgrade without a package keeps an older template that lacks them.
+		b.line("RuntimeDirectory", "redfleet-redis/"+instance)
+		b.line("RuntimeDirectoryPreserve", "yes")
+	}
 	s.isolate(&b, u.Name)
 	s.fenceCommands(&b, u.Name)
 	b.line("ExecStart")
