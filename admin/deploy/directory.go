@@ -105,7 +105,8 @@ func (d *directory) checkSpec() error {
 	for _, g := range d.spec.Groups {
 		for _, name := range membersOf(g) {
 			if i := slices.IndexFunc(nodes, func(h specfile.Host) bool { return h.Replaces == name }); i >= 0 {
-				return fmt.Errorf("group %s still lists %s; write %s in its place", g.Name, name, nodes[i].Name)
+				return fmt.Errorf("group %s still lists %s; write %s in its place, or the spare if one has "+
+					"replaced it (see redfleet spec show)", g.Name, name, nodes[i].Name)
 			}
 			if !slices.ContainsFunc(nodes, func(h specfile.Host) bool { return h.Name == name }) {
 				return fmt.Errorf("group %s lists %s, but %s has no such host with the role %q", g.Name, name, setup.HostsFile, specfile.RoleNode)
