@@ -82,6 +82,7 @@ manual() {
   source=$(find . -maxdepth 1 -type d -name '[a-z]*' ! -name docs -printf '%f\n' | paste -sd '|')
   mkdir "$STAGE/manual"
   cp -r README.md CHANGELOG.md docs "$STAGE/manual"
+  find "$STAGE/manual" -name '*.go' -delete
   find "$STAGE/manual" -name '*.md' -exec sed -i -z -E \
     "s#\[([^][]*)\]\((\.\./)*(($source)/[^)]*)\)#\1 (\`\3\` in the source)#g" {} +
   chmod -R a=rX,u+w "$STAGE/manual"
