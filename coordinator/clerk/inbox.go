@@ -220,8 +220,7 @@ func (c *Clerk) applyHold(ctx context.Context, t submission) error {
 	}
 }
 
-// applySettings applies a group admin's settings. It is the only place where a coordinator writes
-// the spec.
+// applySettings applies a group admin's settings to the spec.
 func (c *Clerk) applySettings(ctx context.Context, t submission, r fleet.Operation) error {
 	entries, err := c.Client.List(ctx, c.Keys.Spec())
 	if err != nil {

@@ -87,7 +87,7 @@ func Coordinator(name string, nodes ...Node) Policy {
 		keys(k.Recoveries(), write, "deleting recovery offers"),
 		key(k.Drill(), write, "the switchover lock"),
 		keys(k.GroupPrefixes(), write, "per-group records and submitted operations"),
-		keys(k.Spec(), write, "spec changes submitted by group admins"),
+		keys(k.Spec(), write, "spec changes by group admins and by replace_after"),
 		keys(k.Audit(), write, "the audit log"),
 	}}
 	p.Rules = append(p.Rules, catalog(name)...)
