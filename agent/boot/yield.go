@@ -53,6 +53,9 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		if v, _, err := server.Cluster(ctx); err == nil && !v.Self().Replica && len(v.Self().Slots) == 0 {
 			return "it owns no slots", nil
 		}
+		if m.instance.Site != nil && server.Site(ctx, m.instance.Group).Frozen {
+			return "its site is fenced, so no server takes over", nil
+		}
 	}
 	reports, waited := agentRuns(ctx, o.Config.HTTP), false
 	hears := time.Now().Add(yieldDemotionWait)
