@@ -32,7 +32,7 @@ func startAutomatic(w fleet.State, o operation.Options) (operation.Step, bool) {
 		if rec := w.Groups[g.Name]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing || o.Shown == nil {
 			continue
 		}
-		if s := w.Site(g.Name); g.Site != nil && s != nil && s.State != fleet.SiteActive { // its shards are stopped or starting
+		if g.Site != nil && siteInactive(w, g.Name) {
 			continue
 		}
 		r := New("", fleet.ByAutoRepair, w.Now, g.Name, fleet.RepairChoice{})
@@ -49,6 +49,12 @@ func startAutomatic(w fleet.State, o operation.Options) (operation.Step, bool) {
 		}
 	}
 	return operation.Step{}, false
+}
+
+// siteInactive reports whether the cluster's shards are stopped or starting because of its site. It reads every goal.
+func siteInactive(w fleet.State, group string) bool {
+	s := w.Site(group)
+	return s != nil && s.State != fleet.SiteActive
 }
 
 // faultFingerprint returns a fingerprint of the automatically repairable faults, or "". Lost masters and unmet
