@@ -25,6 +25,8 @@ func (p *Plan) site(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	case old.Site == nil && len(openOperation(w, next.Name, fleet.OperationScale))+
 		len(openOperation(w, next.Name, fleet.OperationReshard)) > 0:
 		p.refuse(next.Name, "[group.site] cannot be added during scaling or a slot move; see redfleet operations")
+	case old.Site == nil && next.Topology == fleet.Cluster && !old.SameSize(next): // its scaling would wait forever
+		p.refuse(next.Name, "[group.site] cannot be added together with a change of size; apply that change first")
 	case want != nil && unmoved(w.Groups[next.Name]):
 		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
 	case want != nil && w.Groups[next.Name].Certified != nil && w.Groups[next.Name].Certified.SuppliedCA != "":

@@ -40,6 +40,22 @@ func TestChangesOfTheSite(t *testing.T) {
 	}
 }
 
+func TestAClusterGetsASiteApartFromScaling(t *testing.T) {
+	for more, refused := range []bool{false, true} {
+		w := assesstest.HealthyCluster(3, 3, 1)
+		for node := range w.Goals {
+			assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.HTTP = "a:1" })
+		}
+		next := w.Spec.Spec.WithDefaults()
+		next.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.9.0.1:6379"}}
+		next.Groups[0].Shards += more
+		got := strings.Join(Compare(next, w, plan.Made(w)).Refused, "; ")
+		if strings.Contains(got, "apply that change first") != refused {
+			t.Errorf("with %d more shards: %q", more, got)
+		}
+	}
+}
+
 // TestANewStandby checks that a new standby gets no master, whether or not the coordinator supports
 // sites.
 func TestANewStandby(t *testing.T) {
