@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -178,6 +179,9 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	// Other peers are introduced once they listen (see converge), because Sentinel retries a
 	// refused connection only after a second.
 	data.KnownSentinels = initialPeers(&t.Goal)
+	data.KnownReplicas = slices.DeleteFunc(data.KnownReplicas, func(addr fleet.Addr) bool {
+		return slices.Contains(s.Site.Unlisted, addr)
+	})
 	rendered, err := a.Templates.Sentinel(data)
 	if err != nil {
 		return err

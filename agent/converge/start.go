@@ -202,6 +202,12 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 		s.Fenced = true
 		return []Step{s}, why{reason: row.Reason}
 	}
+	if in.Site != nil && g.Seed == nil {
+		var known bool
+		if s.Site.Unlisted, known = in.Site.Unlisted(); !known {
+			return nil, why{ruleSite, "querying the local servers"}
+		}
+	}
 	if master, starting := firstMaster(in); starting {
 		if s.Follow = master; master == (fleet.Addr{}) {
 			return nil, why{ruleSite, "its site is being promoted and has no master yet"}

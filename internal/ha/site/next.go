@@ -43,6 +43,8 @@ type Step struct {
 	Reason   string
 	Self, To Server
 	Heirs    Servers
+	// Unlisted is Case.Unlisted, for the start of a sentinel.
+	Unlisted []fleet.Addr
 	// Memory is the state that the decision was based on.
 	Memory Memory
 	// FromSnapshot makes a start load the snapshot with AOF off, the only way to keep the replication ID.
@@ -153,6 +155,9 @@ func (c Case) attach() ([]Step, string) {
 	switch first := c.Memory.FirstOf(c.Shard.Index) == c.Self.Node; {
 	case len(masters) == 1:
 		to := masters[0]
+		if steps, waits := c.catchUp(to); waits != "" {
+			return steps, waits
+		}
 		if steps := c.park("it will replicate from " + to.Node); c.Self.Follows != to.Addr && steps != nil {
 			return steps, ""
 		}
@@ -167,6 +172,26 @@ func (c Case) attach() ([]Step, string) {
 		return c.step(Attach, Server{}, "its site was promoted, and it is the master"), ""
 	}
 	return c.park("its site was promoted"), fmt.Sprintf("%d other local servers report the master role", len(masters))
+}
+
+// catchUp keeps a server hidden until it has the rest of the other site's stream from the new master.
+// That stream contains the hellos of the other site's sentinels, which the local sentinels would
+// otherwise receive and count as peers. It returns no reason to wait once the server can be attached.
+func (c Case) catchUp(to Server) (_ []Step, waits string) {
+	self, waits := c.Self, "catching up with "+to.Node
+	switch lags := self.lags(to); {
+	case !self.Hidden, c.Shard.Count > 0: // a cluster has no sentinels
+		return nil, ""
+	case lags && self.Parked():
+		return c.step(Follow, to, "it lacks the other site's last writes, which "+to.Node+" has"), waits
+	case lags && self.Follows == to.Addr && (self.Link || self.Syncing || c.Same < stuckAfter):
+		return nil, waits
+	case !self.Parked(): // only a new link announces the server's address
+		return c.park("it will replicate from " + to.Node), waits
+	case to.ReplID2 != "" && self.ReplID == to.ReplID && self.Offset > to.Offset: // an outdated reply
+		return nil, waits
+	}
+	return nil, ""
 }
 
 // fellBack reports whether the server restarted and a promotion would now choose a peer.

@@ -58,7 +58,25 @@ func (c *Case) promoted() {
 	each(c.Others, silent)
 }
 
+// lagging promotes n1 at offset 1000, which n2 lacks 100 bytes of, and then edits n2.
+func lagging(edit func(*Server)) func(*Case) {
+	return func(c *Case) {
+		c.promoted()
+		master(&c.Own[0])
+		c.Own[0].SiteData = fleet.SiteData{ReplID: "b", Offset: 1200, ReplID2: "a", SecondOffset: 1001, Keys: 100}
+		c.Own[1].Offset = 900
+		edit(&c.Own[1])
+	}
+}
+
 func TestNext(t *testing.T) {
+	synced := func(offset int64, link bool) func(*Server) {
+		return func(s *Server) {
+			if s.ReplID, s.Offset = "b", offset; link {
+				s.Follows, s.Link = at("n1"), true
+			}
+		}
+	}
 	for name, tc := range map[string]struct {
 		self int
 		edit func(*Case)
@@ -94,26 +112,32 @@ func TestNext(t *testing.T) {
 			each(c.Own, parked, history("b", 900))
 			c.Memory.Own, c.Memory.Kept = true, c.Own[0].Name()
 		}, "follow h2|"},
-		"demoted, with nothing more": {0, func(c *Case) { c.is(1, fleet.SiteDemoting); c.Memory.Own = true; each(c.Own, parked) }, "follow h2|"},
-		"a fenced master":            {0, func(c *Case) { c.is(2, fleet.SiteFenced); master(&c.Own[0]) }, "yield|"},
-		"a fenced replica":           {1, func(c *Case) { c.is(2, fleet.SiteFenced); c.Own[1].Hidden = false }, "hide|"},
-		"it passes the last on":      {1, func(c *Case) { c.is(2, fleet.SiteFenced) }, "|"},
-		"a claim stops nobody":       {0, func(c *Case) { c.is(2, fleet.SiteClaiming) }, "fence h1,fence h2,fence h3|receiving the other site's"},
-		"later it does":              {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(2, fleet.SiteFenced)) }, "park,depose h1|waiting for the coordinator"},
-		"no stranger is touched":     {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(0, "")) }, "park|waiting for the coordinator"},
-		"the chosen one":             {0, (*Case).promoted, "attach|"},
-		"another waits for it":       {1, (*Case).promoted, "|0 other local servers"},
-		"and follows it":             {1, func(c *Case) { c.promoted(); master(&c.Own[0]) }, "attach n1|"},
-		"not an old master":          {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 other local servers"},
-		"no stop after a change":     {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 1)); c.Same = 0 }, "|h2:6379 at the other site has 1 keys"},
-		"the chosen one comes late":  {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
-		"it has lost its data":       {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
-		"or the last of it":          {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},
-		"restarted with all":         {0, func(c *Case) { c.promoted(); c.Own[0].Silent = -1 }, "attach|"},
-		"no master that counts":      {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent); c.Others[0].Counts = true }, "|the other site has no server"},
-		"such a one is left":         {0, func(c *Case) { c.Own[0].Follows = at("h1"); each(c.Others[1:], silent); c.Others[0].Counts = true }, "park|"},
-		"one that had more":          {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|saving its data"},
-		"attached":                   {1, func(c *Case) { c.promoted(); c.Memory.Detached = false }, "|"},
+		"demoted, with nothing more":   {0, func(c *Case) { c.is(1, fleet.SiteDemoting); c.Memory.Own = true; each(c.Own, parked) }, "follow h2|"},
+		"a fenced master":              {0, func(c *Case) { c.is(2, fleet.SiteFenced); master(&c.Own[0]) }, "yield|"},
+		"a fenced replica":             {1, func(c *Case) { c.is(2, fleet.SiteFenced); c.Own[1].Hidden = false }, "hide|"},
+		"it passes the last on":        {1, func(c *Case) { c.is(2, fleet.SiteFenced) }, "|"},
+		"a claim stops nobody":         {0, func(c *Case) { c.is(2, fleet.SiteClaiming) }, "fence h1,fence h2,fence h3|receiving the other site's"},
+		"later it does":                {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(2, fleet.SiteFenced)) }, "park,depose h1|waiting for the coordinator"},
+		"no stranger is touched":       {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(0, "")) }, "park|waiting for the coordinator"},
+		"the chosen one":               {0, (*Case).promoted, "attach|"},
+		"another waits for it":         {1, (*Case).promoted, "|0 other local servers"},
+		"and follows it":               {1, func(c *Case) { c.promoted(); master(&c.Own[0]) }, "attach n1|"},
+		"not an old master":            {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 other local servers"},
+		"one that lags stays hidden":   {1, lagging(func(*Server) {}), "follow n1|catching up"},
+		"while it catches up":          {1, lagging(synced(950, true)), "|catching up"},
+		"unless its link is stuck":     {1, lagging(func(s *Server) { s.Follows = at("n1") }), "park|catching up"},
+		"then it reconnects":           {1, lagging(synced(1000, true)), "park|catching up"},
+		"without saving its data":      {1, lagging(synced(1300, false)), "|catching up"},
+		"and is attached":              {1, lagging(synced(1100, false)), "attach n1|"},
+		"no stop right after a change": {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 1)); c.Same = 0 }, "|h2:6379 at the other site has 1 keys"},
+		"the chosen one comes late":    {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
+		"it has lost its data":         {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
+		"or the last of it":            {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},
+		"restarted with all":           {0, func(c *Case) { c.promoted(); c.Own[0].Silent = -1 }, "attach|"},
+		"no master that counts":        {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent); c.Others[0].Counts = true }, "|the other site has no server"},
+		"such a one is left":           {0, func(c *Case) { c.Own[0].Follows = at("h1"); each(c.Others[1:], silent); c.Others[0].Counts = true }, "park|"},
+		"one that had more":            {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|saving its data"},
+		"attached":                     {1, func(c *Case) { c.promoted(); c.Memory.Detached = false }, "|"},
 	} {
 		c := standby()
 		tc.edit(&c)
