@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
@@ -126,3 +128,31 @@ func TestSurveySecuredRefused(t *testing.T) {
 		t.Error("a TLS port that was opened with CONFIG SET is accepted")
 	}
 }
+
+// TestUnsavedUsers checks that a move cannot bring back a deleted user, or an earlier state of the user default.
+func TestUnsavedUsers(t *testing.T) {
+	live := map[string]string{"default": "on sanitize-payload " + secret.Hash("x") + " ~* &* +@all", "app": "on +get"}
+	for line, refused := range map[string]bool{
+		"default " + live["default"]:                    false,
+		"default on >x allcommands allkeys allchannels": false,
+		"app off":                               false,
+		"legacy on nopass ~* +@all":             true,
+		"default off >x ~* &* +@all":            true,
+		"default >x ~* &* +@all":                true,
+		"default on nopass ~* &* +@all":         true,
+		"default on >old ~* &* +@all":           true,
+		"default on >x ~* &* +@all -@dangerous": true,
+	} {
+		set := settings{lines: []redisconf.Directive{{Name: "user", Args: strings.Fields(line)}}}
+		var f fleet.Unmanaged
+		s := Surveyor{Seal: func(secret.Password) (string, error) { return "", nil }}
+		_, err := s.users(t.Context(), listedUsers(live), set, &f)
+		if err != nil || strings.Contains(strings.Join(f.Refused, "; "), "its file would undo") != refused {
+			t.Errorf("user %s: %q, %v", line, f.Refused, err)
+		}
+	}
+}
+
+type listedUsers map[string]string
+
+func (l listedUsers) Users(context.Context) (map[string]string, error) { return maps.Clone(l), nil }

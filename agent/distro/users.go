@@ -100,6 +100,7 @@ func (s Surveyor) users(ctx context.Context, c userLister, set settings, f *flee
 	if err != nil {
 		return redis.ListedUser{}, err
 	}
+	f.Refused = append(f.Refused, unsavedUsers(set, live)...)
 	admin := redis.ParseUser("default", live["default"])
 	delete(live, "default")
 	if len(admin.Hashes) > 1 {
@@ -132,7 +133,41 @@ func (s Surveyor) users(ctx context.Context, c userLister, set settings, f *flee
 // unrestricted reports whether u is as redfleet would create the user default, which a move to a new node does.
 func unrestricted(u redis.ListedUser, password secret.Password) bool {
 	logsIn := slices.Equal(u.Hashes, password.Hashes()) || u.NoPass && password.IsZero()
-	return logsIn && u.Unsupported == "" && slices.Equal(u.Rules(), []string{"~*", "&*", "+@all"})
+	return logsIn && u.Unsupported == "" && slices.Equal(u.Rules(), allPermissions())
+}
+
+func allPermissions() []string { return []string{"~*", "&*", "+@all"} }
+
+// unsavedUsers refuses an instance whose file would undo an ACL change. The move keeps the file's line for the user
+// default, and those of users that the group lacks.
+func unsavedUsers(set settings, live map[string]string) (why []string) {
+	for _, d := range set.lines {
+		if d.Name != "user" || len(d.Args) == 0 {
+			continue
+		}
+		name := d.Args[0]
+		if rules, exists := live[name]; !exists || name == "default" && !keepsAccess(d.Args[1:], redis.ParseUser(name, rules)) {
+			why = append(why, fmt.Sprintf("its user %.63q was changed or deleted, but its file would undo that: "+
+				"run CONFIG REWRITE or, on a sentinel, SENTINEL FLUSHCONFIG", name))
+		}
+	}
+	return why
+}
+
+// keepsAccess reports whether the rules from a file enable a user with the passwords of live, and with all permissions
+// if live has them.
+func keepsAccess(rules []string, live redis.ListedUser) bool {
+	aliases := map[string]string{"allkeys": "~*", "allchannels": "&*", "allcommands": "+@all"}
+	var listed []string
+	for _, rule := range rules {
+		if password, is := strings.CutPrefix(rule, ">"); is {
+			rule = secret.Hash(password)
+		}
+		listed = append(listed, cmp.Or(aliases[rule], rule))
+	}
+	filed := redis.ParseUser(live.Name, strings.Join(listed, " "))
+	return slices.Contains(rules, "on") && filed.NoPass == live.NoPass && slices.Equal(filed.Hashes, live.Hashes) &&
+		(slices.Equal(filed.Rules(), allPermissions()) || !slices.Equal(live.Rules(), allPermissions()))
 }
 
 func refusedUser(u redis.ListedUser) string {
