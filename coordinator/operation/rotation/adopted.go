@@ -32,3 +32,15 @@ func refusedWhileAdopted(w fleet.State, sec fleet.Secret, how fleet.Certify) str
 	}
 	return whyUnmoved(w, sec.Group)
 }
+
+// refusedCertificateUsers returns why the proposed users cannot log in by certificate, or "". The engine would map the
+// name in any certificate to a user, including default, and redfleet controls only the names that it issues.
+func refusedCertificateUsers(sec fleet.Secret) string {
+	trusted := func(c fleet.ClientCertificate) bool { return c.Name == fleet.AdoptedCA && c.Revoked.IsZero() }
+	proposed := fleet.UserList{Users: sec.Users.Proposed}
+	if sec.TLS == nil || !proposed.ByCertificate() || !slices.ContainsFunc(sec.TLS.Clients, trusted) {
+		return ""
+	}
+	return "with certificate = true, any certificate from the CA that the group was adopted with could log in as the user " +
+		"that it names; first run redfleet tls revoke " + sec.Group + " " + fleet.AdoptedCA
+}

@@ -1,6 +1,7 @@
 package rotation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,6 +79,7 @@ func nextUsers(w fleet.State, r fleet.Operation, o operation.Options) (operation
 // decide accepts or discards the proposed users.
 func decide(w fleet.State, r fleet.Operation, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
 	waits, refused := validationResults(w, sec)
+	refused = cmp.Or(refusedCertificateUsers(sec), refused)
 	if refused == "" && len(waits) > 0 {
 		return operation.Wait(r, "waiting for the engine on "+waits[0]+" to validate the users")
 	}

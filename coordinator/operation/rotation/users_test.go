@@ -218,3 +218,13 @@ func TestShortestGrace(t *testing.T) {
 		}
 	}
 }
+
+func TestCertificateUsersNeedTheAdoptedCARevoked(t *testing.T) {
+	to, _ := withUsers(t)
+	sec, certified := to.secrets["main"], user("certified")
+	sec.TLS = &fleet.Certificates{Clients: []fleet.ClientCertificate{{Name: fleet.AdoptedCA}}}
+	to.secrets["main"], certified.Certificate = sec, true
+	to.rest(to.apply(nil, certified), fleet.OperationDone, "tls revoke main redfleet-adopted-ca; no server was changed")
+	to.hasUsers(nil, nil)
+	to.rest(to.apply(nil, user("a")), fleet.OperationDone, "has the users a")
+}
