@@ -75,6 +75,8 @@ type nodeInstance struct {
 	alive bool
 	// ownKey is set if the node's digests do not use the fleet key.
 	ownKey bool
+	// knowsSecure is set if the node's agent supports adopted users and certificates.
+	knowsSecure bool
 }
 
 // sentinelView is a sentinel with its view of the group's master.
@@ -130,7 +132,7 @@ func unmanagedInstances(w fleet.State) (out []nodeInstance) {
 	for _, rec := range w.Reports {
 		for _, f := range rec.Report.Foreign {
 			f.Refused = f.Refusals()
-			out = append(out, nodeInstance{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey})
+			out = append(out, nodeInstance{f, rec.Report.Node, rec.Alive, rec.Report.OwnKey, rec.Report.KnowsSecureAdoption})
 		}
 	}
 	slices.SortFunc(out, func(a, b nodeInstance) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.Unit, b.Unit)) })

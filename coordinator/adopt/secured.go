@@ -24,6 +24,9 @@ func (s *search) secure() {
 			"give it its own sentinels first")
 	}
 	for _, p := range all {
+		if !p.knowsSecure { // it would use the hashes as passwords
+			s.refuse("the group has ACL users or TLS, and the agent on %s runs an older version: upgrade it first", p.node)
+		}
 		if !fleet.HasUsers(p.Version) {
 			s.refuse("%s on %s runs %s %s, but redfleet needs 7.0 or later for ACL users and TLS: upgrade it first",
 				p.Unit, p.node, p.Engine, p.Version)

@@ -18,6 +18,8 @@ func listedUser(name string, commands ...string) fleet.UnmanagedUser {
 // secured gives the group in w users and TLS, and applies edit to the instances of n2.
 func secured(w fleet.State, edit func(server, sentinel *fleet.Unmanaged)) fleet.State {
 	for node, rec := range w.Reports {
+		rec.Report.KnowsSecureAdoption = true
+		w.Reports[node] = rec
 		server, sentinel := &rec.Report.Foreign[0], &rec.Report.Foreign[1]
 		server.Users = []fleet.UnmanagedUser{listedUser("app", "+get", "+set"), listedUser("repl", "+psync")}
 		sentinel.Users = []fleet.UnmanagedUser{listedUser("app", "+ping"), listedUser("peer", "+@all")}
@@ -101,6 +103,17 @@ func TestSecuredRefused(t *testing.T) {
 	}
 	shared := Find(secured(adopttest.Shared(), func(_, _ unit) {}), Ask{Fleet: "shop", Group: "sessions", MasterName: "mymaster"})
 	if got := strings.Join(shared.Refused, "; "); !strings.Contains(got, "its own sentinels first") {
+		t.Errorf("refused: %q", got)
+	}
+}
+
+func TestSecuredNeedsNewAgents(t *testing.T) {
+	w := secured(byHand(), func(_, _ *fleet.Unmanaged) {})
+	older := w.Reports["n3"]
+	older.Report.KnowsSecureAdoption = false
+	w.Reports["n3"] = older
+	got := Find(w, Ask{Fleet: "shop", Group: "sessions"}).Refused
+	if len(got) != 1 || !strings.Contains(got[0], "the agent on n3 runs an older version") {
 		t.Errorf("refused: %q", got)
 	}
 }
