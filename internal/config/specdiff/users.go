@@ -150,7 +150,7 @@ func encryptUserPassword(u fleet.UserSpec, sec fleet.Secret, key Key, files secr
 		return secret.Encrypt(k.Recipient(), password)
 	}
 	is, err := k.Decrypt(its.Sealed, its.Recipient)
-	if err == nil && !is.Equal(password) {
+	if err == nil && !slices.Contains(is.Hashes(), secret.Hash(password.Reveal())) { // an adopted user has only hashes
 		err = fmt.Errorf("%s does not match the current password; run redfleet credentials rotate %s --user %s --password-file %[1]s to change it", u.Password.File, sec.Group, u.Name)
 	}
 	return "", err

@@ -1,7 +1,10 @@
 package specdiff
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -87,5 +90,21 @@ func TestUsersFromFiles(t *testing.T) {
 	}
 	if _, err := seal("/another"); err == nil || !strings.Contains(err.Error(), "rotate main --user had --password-file /another") {
 		t.Errorf("another password in the file: %v", err)
+	}
+}
+
+func TestPasswordFileOfAdoptedUser(t *testing.T) {
+	key, _ := secret.GenerateKey()
+	u := fleet.UserSpec{Name: "app", Password: fleet.PasswordSpec{File: filepath.Join(t.TempDir(), "password")}}
+	sealed, err := secret.Encrypt(key.Recipient(), secret.Hashed(secret.Hash("right-password"), secret.Hash("second")))
+	sec := fleet.Secret{Users: &fleet.Users{All: []fleet.User{{UserSpec: u, Sealed: sealed}}}}
+	for text, matches := range map[string]bool{"right-password": true, "wrong-password": false} {
+		if err := errors.Join(err, os.WriteFile(u.Password.File, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		_, err := encryptUserPassword(u, sec, func() (secret.Key, error) { return key, nil }, Plan{}.Files)
+		if (err == nil) != matches {
+			t.Errorf("%s: %v", text, err)
+		}
 	}
 }
