@@ -178,6 +178,7 @@ const (
 // Holder returns the certificate identity of an instance.
 func (a *Applier) Holder(g fleet.InstanceGoal) pki.Holder {
 	h := pki.Holder{Kind: g.Kind, Dir: Dir(a.DataDir, g.ID), Hosts: append([]string{g.Addr.Host}, a.Hosts...)}
+	h.Cluster = g.Cluster != nil
 	if g.Adopted != nil {
 		h.Adopted = g.Adopted.Certificate
 	}

@@ -109,6 +109,13 @@ func TestSuppliedFiles(t *testing.T) {
 		t.Fatal("the operator's certificate was not copied")
 	}
 	check("at first", first, false, false)
+	serverOnly := supply(ca.Leaf("n1.example.com", "", x509.ExtKeyUsageServerAuth))
+	check("without clientAuth", first, true, false)
+	h.Cluster = true
+	if check("without clientAuth in a cluster", first, false, true); start().Equal(serverOnly) {
+		t.Error("a certificate that the cluster bus rejects replaced the copy")
+	}
+	h.Cluster = false
 	second := supply(ca.Leaf("n1.example.com", ""))
 	check("after a renewal", first, true, false)
 	start()
@@ -127,5 +134,14 @@ func TestSuppliedFiles(t *testing.T) {
 	check("after the switch", second, true, false)
 	if issued := start(); Version(issued) != 3 {
 		t.Errorf("it presents %q", issued.Subject)
+	}
+}
+
+// TestAdoptedClientFiles checks that no certificate is offered that an instance under its old unit would reject.
+func TestAdoptedClientFiles(t *testing.T) {
+	root := pkitest.Root(t)
+	files := must(adoptedGroup(t, root, pkitest.Pair{}, "optional").issuer().ClientFiles("", time.Now()))
+	if files.Certificate != "" || files.Key != "" || !strings.Contains(files.CA, root.Chain) {
+		t.Errorf("certificate %q, CA %q", files.Certificate, files.CA)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ClientFiles is what another program needs to connect to a group, in PEM.
+// ClientFiles is what another program needs to connect to a group, in PEM. Certificate and Key may be empty.
 type ClientFiles struct{ CA, Certificate, Key string }
 
 // sessionLife is the lifetime of ClientFiles. Servers check it only during a handshake, so it limits reconnections.
@@ -21,9 +21,13 @@ func (i *Issuer) ClientFiles(user string, now time.Time) (*ClientFiles, error) {
 		return nil, err
 	}
 	files := &ClientFiles{CA: PEM(o.issuers...) + o.SuppliedCA(), Certificate: PEM(made.Leaf)}
-	if user == "" && o.client != nil && now.Before(o.client.Leaf.NotAfter) { // unmoved instances accept no other
+	switch {
+	case user != "":
+	case o.client != nil && now.Before(o.client.Leaf.NotAfter): // unmoved instances accept no other
 		chain, _ := x509.ParseCertificates(slices.Concat(o.client.Certificate...)) // verified at the adoption
 		made, files.Certificate = o.client, PEM(chain...)
+	case o.record.Adopted.Supplied && i.AuthClients() != "yes": // they would reject the issuer's, and need none
+		return &ClientFiles{CA: files.CA}, nil
 	}
 	files.Key, err = keyPEM(made.PrivateKey)
 	return files, err

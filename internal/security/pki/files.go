@@ -39,6 +39,8 @@ type Holder struct {
 	// process has loaded, if its certificate is a supplied one.
 	Adopted fleet.CertificateFiles
 	Loaded  int
+	// Cluster is set for an instance of a cluster.
+	Cluster bool
 }
 
 // Due reports whether an instance that presents c needs a new certificate.

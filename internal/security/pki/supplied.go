@@ -53,7 +53,7 @@ func (t *Trust) supplied(h Holder, now time.Time) (tls.Certificate, error) {
 		files = h.Adopted
 	}
 	uses := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-	if t.record.Adopted.AuthClients != "no" {
+	if t.record.Adopted.AuthClients != "no" || h.Cluster { // the cluster bus always verifies both sides
 		uses = append(uses, x509.ExtKeyUsageClientAuth)
 	}
 	pair, err := ReadSupplied(files, t.adopted, now, uses...)

@@ -36,6 +36,9 @@ func execClient(l admin.Login, extra []string) error {
 	if l.TLS != nil {
 		args = append(args, "--tls")
 		for _, file := range [][2]string{{"--cacert", l.TLS.CA}, {"--cert", l.TLS.Certificate}, {"--key", l.TLS.Key}} {
+			if file[1] == "" {
+				continue
+			}
 			path, err := inheritedPipe(file[1])
 			if err != nil {
 				return fmt.Errorf("cannot pass the certificate to %s: %w", program, err)
