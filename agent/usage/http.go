@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -54,7 +55,7 @@ func (r *Recorder) Handler(now func() time.Time, slowLog SlowLogReader) http.Han
 }
 
 // Fetch queries the agent that wrote a report. See [Path] for group.
-func Fetch(ctx context.Context, agent fleet.Report, group string) (readings []stats.Reading, _ error) {
+func Fetch(ctx context.Context, agent fleet.Report, group string) ([]stats.Reading, error) {
 	if !agent.KnowsStats {
 		return nil, errors.New("the agent is too old to keep statistics; upgrade redfleet on this node")
 	}
@@ -62,12 +63,26 @@ func Fetch(ctx context.Context, agent fleet.Report, group string) (readings []st
 	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
 		host = agent.Address
 	}
-	to := url.URL{Scheme: "http", Host: net.JoinHostPort(host, port), Path: Path, RawQuery: url.Values{"group": {group}}.Encode()}
+	readings, err := fetchFrom(ctx, net.JoinHostPort(host, port), agent, group)
+	own := func(r stats.Reading) bool { return r.Addr.Host == agent.Address || r.Addr.Host == agent.Hostname }
+	if isLoopback(host) && !isLoopback(agent.Address) && !slices.ContainsFunc(readings, own) { // this is another host
+		return nil, errors.New("the agent listens only on loopback; change http in its agent.toml")
+	}
+	return readings, err
+}
+
+func isLoopback(host string) bool {
+	ip, _ := netip.ParseAddr(host)
+	return host == "localhost" || ip.IsLoopback()
+}
+
+func fetchFrom(ctx context.Context, address string, agent fleet.Report, group string) (readings []stats.Reading, _ error) {
+	to := url.URL{Scheme: "http", Host: address, Path: Path, RawQuery: url.Values{"group": {group}}.Encode()}
 	// A bare transport uses no HTTP proxy and follows no redirect.
 	transport := &http.Transport{DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // also cancels a dial that outlives ctx
 	if agent.HTTPSIssuer != "" {
-		to.Scheme, transport.TLSClientConfig = "https", pki.PinnedConfig(agent.HTTPSIssuer, host)
+		to.Scheme, transport.TLSClientConfig = "https", pki.PinnedConfig(agent.HTTPSIssuer, agent.Address)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, to.String(), nil)
 	if err != nil {

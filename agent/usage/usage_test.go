@@ -127,6 +127,16 @@ func TestFetch(t *testing.T) {
 		}
 	}
 
+	local := fleet.Report{KnowsStats: true, Address: "n2.invalid", HTTP: strings.Replace(agent.HTTP, "0.0.0.0", "127.0.0.1", 1)}
+	if _, err := Fetch(t.Context(), local, ""); err == nil || !strings.Contains(err.Error(), "only on loopback") {
+		t.Errorf("another node's agent on loopback: %v", err)
+	}
+	p.goal.Addr.Host = local.Address
+	p.poll(1)
+	if readings, err := Fetch(t.Context(), local, ""); err != nil || len(readings) != 1 {
+		t.Errorf("this node's agent on loopback: %v, %v", readings, err)
+	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stuck := serve(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() }))
