@@ -20,7 +20,8 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v := site.Server{Addr: s.addr, Asked: true}
 	commands := [][]any{command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"),
 		command("CONFIG", "GET", "min-replicas-to-write"), command("INFO", "server"), command("INFO", "persistence"),
-		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"), command("INFO", "cluster")}
+		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"), command("INFO", "cluster"),
+		command("INFO", "modules")}
 	if s.masterUser != "" { // fleet.ForRedfleet may not run ACL USERS
 		commands[0] = command("ACL", "LIST")
 	}
@@ -38,7 +39,10 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		return v
 	}
 	var in Info
-	for _, r := range replies[3:] {
+	last := len(replies) - 1
+	modules, _ := replies[last].Text()
+	v.Modules = loadedModules(modules)
+	for _, r := range replies[3:last] {
 		section, _ := r.Text()
 		eachInfoLine(section, in.parseField)
 		eachInfoLine(section, func(key, value string) {
@@ -66,6 +70,17 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		v.Silent = -1
 	}
 	return v
+}
+
+// loadedModules returns the names in INFO modules, except those that Redis 8 and Valkey 9 have built in.
+func loadedModules(section string) (names []string) {
+	eachInfoLine(section, func(key, value string) {
+		name, _, _ := strings.Cut(strings.TrimPrefix(value, "name="), ",")
+		if key == "module" && name != "vectorset" && name != "lua" {
+			names = append(names, name)
+		}
+	})
+	return names
 }
 
 // replicatesAsExpected reports whether Observe's replies show the group's replication credentials. A

@@ -24,6 +24,9 @@ func (c Case) follow() ([]Step, string) {
 	if !c.Own.Asked() || !c.Others.Asked() {
 		return nil, "querying the other site"
 	}
+	if why := c.lacksModule(); why != "" {
+		return c.park(why), why
+	}
 	best := c.upstreams()
 	if !c.Self.Parked() {
 		return c.keepUpstream(best)
@@ -49,6 +52,19 @@ func (c Case) follow() ([]Step, string) {
 		return nil, "waiting for another local server to sync from the other site first"
 	}
 	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's replication stream"), ""
+}
+
+// lacksModule returns a reason not to replicate if the other site has a module that this server lacks. The server
+// would skip that module's writes, and still appear to be in sync.
+func (c Case) lacksModule() string {
+	for _, s := range c.Others.Filter(func(s Server) bool { return s.Active(c.Memory.Epoch) }) {
+		for _, name := range s.Modules {
+			if !slices.Contains(c.Self.Modules, name) {
+				return fmt.Sprintf("it lacks the other site's module %s: recreate this group with the same modules", name)
+			}
+		}
+	}
+	return ""
 }
 
 // earlierPeers returns the local peers ordered before this server. Replicating only from them prevents
