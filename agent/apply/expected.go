@@ -83,6 +83,8 @@ func (a *Applier) addOtherDirectives(
 	known["masteruser"] = t.Rotated.Users != nil                     // covered by the password check
 	known["crash-memcheck-enabled"] = true                           // servers from older releases use the default; not worth a restart
 	known["databases"] = known["databases"] || t.Goal.Cluster != nil // always 1 in a cluster
+	// While the modules change, barClusterReplica may set this.
+	known["cluster-replica-no-failover"] = t.Goal.ModulesChange
 	config := fleet.Directives{}
 	for _, name := range rendered.Names() {
 		if _, owned := fleet.OwnedDirective(name); owned || known[name] {

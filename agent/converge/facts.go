@@ -242,7 +242,8 @@ type Redis struct {
 	// priority 0.
 	BranchedOff bool
 	// Skipped is set, while the group's modules change, if a replica could not run a command from its master.
-	Skipped bool
+	// Electable is set if it is in a cluster, which ignores its priority, and is not barred from elections yet.
+	Skipped, Electable bool
 	// CutOff is set if the link is down although the master responds. It is checked only while an
 	// upgrade restart is due.
 	CutOff   bool

@@ -47,7 +47,7 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		add(RewriteAOF, "the AOF base is linked to the snapshot, so overwriting dump.rdb would change both")
 	}
 	switch {
-	case r.Skipped && r.Priority != 0:
+	case r.Skipped && (r.Priority != 0 || r.Electable):
 		add(LowerPriority, "it lacks a module of its master, and has skipped a write")
 		steps[len(steps)-1].Skipped = true
 	case r.BranchedOff:

@@ -66,7 +66,11 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *instance
 		s.Facts.Redis.CaughtUp = w.caughtUp(ctx, info)
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
-	s.Facts.Redis.Skipped = g.ModulesChange && info.Role == fleet.RoleReplica && info.Skipped > 0
+	s.Facts.Redis.Skipped = w.past.skipped(g.ModulesChange, &info) && info.Role == fleet.RoleReplica
+	if s.Facts.Redis.Skipped && g.Cluster != nil {
+		live, _ := w.server.ConfigGet(ctx, "cluster-replica-no-failover") // after an error, barring it again is harmless
+		s.Facts.Redis.Electable = live["cluster-replica-no-failover"] != "yes"
+	}
 	s.Facts.Redis.CutOff = g.Upgrade > s.Facts.Memory.Restarted && o.cutOff(ctx, g, w, info)
 	o.watchSyncs(ctx, g, w, s)
 	s.LacksKeys = !s.Facts.Detached() && o.lacksKeys(ctx, w, &info)
