@@ -39,3 +39,16 @@ func TestReplicaThatSkippedAWriteRestartsOutOfTurn(t *testing.T) {
 	to.phase(id, fleet.OperationDone)
 	to.started(assesstest.Group+" n2", assesstest.Group+" n3", assesstest.Group+" n1")
 }
+
+// The town fails the test if two servers are down together.
+func TestReplicasThatSkippedAWriteRestartOneAtATime(t *testing.T) {
+	to := newTown(t)
+	to.addModule("n1", "n2", "n3")
+	report := to.edit
+	to.edit = func(at string, r *fleet.InstanceReport) {
+		report(at, r)
+		r.Redis.Skipped = r.Redis.Role == fleet.RoleReplica && to.servers[at].starts == 0
+	}
+	to.until("both replicas restart", func() bool { return len(to.starts) == 2 })
+	to.started(assesstest.Group+" n2", assesstest.Group+" n3")
+}
