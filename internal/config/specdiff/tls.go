@@ -106,11 +106,12 @@ func (p *Plan) newWithTLS(w fleet.State) {
 	}
 }
 
-// markSecured stops an older coordinator from creating a group without its TLS or users.
+// markSecured stops an older coordinator from creating a group without its TLS or users. For modules, it stops
+// only 0.1.0.
 func markSecured(rec *fleet.SpecRecord, created []fleet.GroupSpec, initial map[string]string) {
 	for _, g := range rec.Spec.Groups {
 		due := initial[g.Name] != "" || slices.ContainsFunc(created, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
-		if !due || !g.UsesTLS() && !g.NeedsUsers() {
+		if !due || !g.UsesTLS() && !g.NeedsUsers() && len(g.Modules) == 0 {
 			continue
 		}
 		if rec.InitialMaster == nil {

@@ -74,6 +74,7 @@ func TestAnOlderCoordinatorMakesNoSecuredGroup(t *testing.T) {
 	}{
 		{withTLS, true, true, "", fleet.NeedsNewer},
 		{plain, true, true, "", ""},
+		{fleet.GroupSpec{Name: "main", Nodes: plain.Nodes, Modules: []string{"rejson"}}, true, true, "", fleet.NeedsNewer},
 		{withUsers, true, true, "", fleet.NeedsNewer},
 		{withUsers, false, true, "n2", "n2" + fleet.NeedsNewer},
 		{withUsers, false, false, "n2", "n2" + fleet.NeedsNewer},
