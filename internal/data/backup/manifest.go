@@ -138,9 +138,15 @@ func withoutSecrets(g fleet.GroupSpec) fleet.GroupSpec {
 	})
 	g.Modules = slices.Clone(g.Modules)
 	for i, entry := range g.Modules {
-		if name, args, _ := strings.Cut(strings.TrimSpace(entry), " "); secretWord.MatchString(args) {
-			g.Modules[i] = name
-		}
+		g.Modules[i] = ListedModule(entry)
 	}
 	return g
+}
+
+// ListedModule returns an entry of a group's modules as a manifest lists it: without arguments if any may be secret.
+func ListedModule(entry string) string {
+	if name, args, _ := strings.Cut(strings.TrimSpace(entry), " "); secretWord.MatchString(args) {
+		return name
+	}
+	return entry
 }

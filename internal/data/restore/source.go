@@ -226,11 +226,18 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 	return nil, &formatError{l.dir.Head(), first}
 }
 
-// withModules returns the source's modules, followed by the others of the given ones.
+// withModules returns the source's modules, followed by the others of the given ones. Those also supply the arguments
+// that a manifest omits.
 func (s Source) withModules(more []string) []string {
-	return append(slices.Clone(s.modules), slices.DeleteFunc(slices.Clone(more), func(entry string) bool {
-		return len(fleet.ModulesNotIn([]string{entry}, s.modules)) == 0
-	})...)
+	all := slices.Clone(s.modules)
+	for _, entry := range more {
+		if i := slices.Index(all, backup.ListedModule(entry)); i >= 0 {
+			all[i] = entry
+		} else if len(fleet.ModulesNotIn([]string{entry}, all)) > 0 {
+			all = append(all, entry)
+		}
+	}
+	return all
 }
 
 // adviseOnModules adds the likely remedy if a scratch server rejected data. missing is why it lacked a module, or nil.
