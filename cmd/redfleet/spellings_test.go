@@ -83,7 +83,7 @@ func TestEveryCommandHasTheUsualFlags(t *testing.T) {
 			t.Errorf("%s has --wait but no --timeout", name)
 		}
 	}
-	want := []string{"agent", "coordinator", "fence", "man", "proxy", "run", "yield"}
+	want := []string{"agent", "cli", "coordinator", "fence", "man", "proxy", "run", "yield"}
 	if !slices.Equal(textOnly, want) {
 		t.Errorf("without -o json: %q, want %q", textOnly, want)
 	}
