@@ -141,11 +141,6 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	if acted && onlyInstalls(outcome.Steps) {
-		// This report is already outdated, and would delay the one for which the first start waits.
-		a.lastStepAt = a.now()
-		return 0, nil
-	}
 	a.handleClaims(ctx, seen)
 	a.publishTrace()
 	a.publish(seen, outcome)
@@ -154,11 +149,6 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 		return pollFailover, nil
 	}
 	return a.nextPollDelay(acted, seen, outcome), nil
-}
-
-// onlyInstalls reports whether all steps are installations. One that succeeds is not planned again.
-func onlyInstalls(steps []converge.Step) bool {
-	return !slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Kind != converge.Install })
 }
 
 // applyPreflightGate blocks new instances until the node passes preflight.

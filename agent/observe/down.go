@@ -57,11 +57,7 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *instanceSt
 	}
 	s.Facts.PortOwner, s.Facts.WrongAddress = o.inspectPort(ctx, g.Addr, apply.Dir(o.DataDir, g.ID))
 	if g.Seed != nil {
-		peers := g.Servers
-		if g.Kind == fleet.KindRedis { // a sentinel's start waits only for the servers
-			peers = slices.Concat(g.Servers, g.Sentinels)
-		}
-		s.Facts.Listening = o.listening(ctx, g.Addr, peers)
+		s.Facts.Listening = o.listening(ctx, g.Addr, slices.Concat(g.Servers, g.Sentinels))
 	}
 	if g.Cluster != nil {
 		o.clusterDown(ctx, g, w, &s)
