@@ -352,3 +352,26 @@ func TestClusterKnown(t *testing.T) {
 		t.Errorf("without a file the epoch is %d, the last vote %d", v.CurrentEpoch, v.LastVote)
 	}
 }
+
+// a2 has taken over from a1 with the votes of epoch 4, after it advertised a1's epoch 5 as a replica.
+func TestAReplicaStartsWithTheEpochThatVotersRecordForItsMaster(t *testing.T) {
+	const was = "a1:5=" + slotsA + " a2>a1:5" + others
+	a1, tookOver := seatGoal("a1"), answer("a1:5! a2:4="+slotsA+others, "a2")
+	follows := func(epoch string) string { return "a1>a2 a2:" + epoch + "=" + slotsA + others }
+	for name, c := range map[string]struct {
+		fence.Case
+		want string
+	}{
+		"a voter records a higher epoch": {downCase(a1, was, tookOver, answer("a1:5="+slotsA+"! a2:5"+others, "b1")), follows("5")},
+		"a voter records a lower epoch":  {downCase(a1, was, tookOver, answer("a1:5="+slotsA+"! a2:1"+others, "b1")), follows("4")},
+		"a voter lists it as a replica":  {downCase(a1, was, tookOver, answer(was, "b1")), follows("4")},
+		"the higher epoch wins no slot": {downCase(a1, was, tookOver, answer("b1:6=99-199 a2:7", "b1")),
+			"a1>a2 a2:7=0-98 b1:6=99-199 b2>b1 c1:3=" + slotsC + " c2>c1"},
+		"another shard's master is left": {downCase(a1, asMade, answer("a1:1="+slotsA+" a2>a1 b1:5="+slotsB, "a2"), answer(asMade, "b1")), asMade},
+	} {
+		v := knownView(c.Case)
+		if master, _ := v.Node(v.Self().Follows); written(v) != c.want || v.CurrentEpoch < master.Epoch {
+			t.Errorf("%s: %s in epoch %d\nwant %s", name, written(v), v.CurrentEpoch, c.want)
+		}
+	}
+}

@@ -50,11 +50,29 @@ func knownView(c fence.Case) nodesconf.View {
 			}
 		}
 	}
+	adoptMasterEpoch(&out, c.Cluster.Peers)
 	// If its file is lost, the instance may have voted in any epoch so far.
 	if out.LastVote = own.LastVote; !c.Cluster.FromFile {
 		out.LastVote = out.CurrentEpoch
 	}
 	return out
+}
+
+// adoptMasterEpoch gives a replica's master the highest epoch that a peer records for it. A master that took over with
+// old votes has a lower epoch than it advertised as a replica (hazard R4). Voters keep the higher one, and refuse a
+// replica that asks with less. The slots are already assigned, so this changes no owner.
+func adoptMasterEpoch(v *nodesconf.View, peers []nodesconf.View) {
+	i := slices.IndexFunc(v.Nodes, func(n nodesconf.Node) bool { return n.ID == v.Self().Follows })
+	if i < 0 {
+		return
+	}
+	master := &v.Nodes[i]
+	for _, peer := range peers {
+		if n, _ := peer.Node(master.ID); !n.Replica { // a replica is listed with its master's epoch
+			master.Epoch = max(master.Epoch, n.Epoch)
+		}
+	}
+	v.CurrentEpoch = max(v.CurrentEpoch, master.Epoch)
 }
 
 // masterEntries returns the master entries of all views, highest epoch first. A responding peer is
