@@ -163,6 +163,11 @@ func TestClusterSchedules(t *testing.T) {
 			at 1.3s: apply target=main other= for=0s
 			at 8s: scale-cluster target=4 other=0 for=15s
 			at 14s: scale-cluster target=3 other=0 for=15s`},
+		"a master takes over with old votes, and its restarted replica is elected": {shows: "takes over from 10.0.0.3:6380 in epoch 6", schedule: `seed 600106 plain=true persist=true evidence=true
+			cluster nodes=3
+			at 1.2s: apply target=main other= for=0s
+			at 10s: kill-redis target=master other=2 for=1s
+			at 12.2s: power-off target=master other=2 for=8s`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := ParseSchedule(c.schedule)
