@@ -1,4 +1,4 @@
-// The buttons that change something. Each is a verb of the command line, and is disabled while it cannot work.
+// The buttons that change something. Each runs a command of the command line, and is disabled while it cannot work.
 import { open } from './dialog.js';
 import { h } from './dom.js';
 import { whyNoRestart, whyNoSwitchover, whyNot } from './reasons.js';

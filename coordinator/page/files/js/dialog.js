@@ -1,4 +1,4 @@
-// A verb in a dialog: its confirmation, its progress step by step, and its result or error.
+// A command in a dialog: its confirmation, its progress step by step, and its result or error.
 import { follow, reply } from './api.js';
 import { draw, h } from './dom.js';
 import { mark, status } from './parts.js';
@@ -8,7 +8,7 @@ import { capital, sentence } from './words.js';
 const dialog = document.getElementById('dialog');
 const yesOrNo = /\s*\[y\/N\]\s*$/;
 
-// run is the verb that is shown. Its step is 'unavailable', 'confirm', 'running', 'question' or 'ended'.
+// run is the command that is shown. Its step is 'unavailable', 'confirm', 'running', 'question' or 'ended'.
 let run = null;
 
 // To close it is to press Ctrl-C.
