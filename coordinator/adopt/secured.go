@@ -19,7 +19,7 @@ func (s *search) secure() {
 	if len(s.out.Users) == 0 && s.out.Adoption.TLS == nil {
 		return
 	}
-	if s.out.Adoption.Shared != nil {
+	if s.out.Adoption.Secured = true; s.out.Adoption.Shared != nil {
 		s.refuse("a group with ACL users or TLS cannot be adopted from sentinels that also monitor other masters; " +
 			"give it its own sentinels first")
 	}

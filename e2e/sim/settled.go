@@ -144,7 +144,8 @@ func (w *World) records() (fleet.State, bool) {
 	}
 	var entries []consul.Entry
 	for _, p := range pairs {
-		entries = append(entries, consul.Entry{Key: p.Key, Value: p.Value, Index: p.ModifyIndex, CreateIndex: p.CreateIndex, Session: p.Session})
+		entries = append(entries, consul.Entry{Key: p.Key, Value: p.Value, Index: p.ModifyIndex, CreateIndex: p.CreateIndex,
+			Flags: p.Flags, Session: p.Session})
 	}
 	return records.StateOf(fleetName, entries, time.Now()), true
 }

@@ -127,6 +127,8 @@ type Adoption struct {
 	Shared *Shared `json:"shared,omitempty"`
 	// TLS is set in the spec for a group with TLS. It goes into the group's secret, not its record.
 	TLS *TLSAdoption `json:"tls,omitempty"`
+	// Secured is set if the group was adopted with ACL users or TLS.
+	Secured bool `json:"secured,omitempty"`
 }
 
 // AdoptedInstance is one instance of an adopted group.

@@ -20,7 +20,12 @@ type Entry struct {
 	CreateIndex uint64
 	// Session is the lock holder, if any.
 	Session string
+	// Flags is HolderFlags if this version acquired the lock, and 0 if version 0.2.0 or older did.
+	Flags uint64
 }
+
+// HolderFlags tells others what the holder of a lock supports: it is the newest spec format that this version reads.
+const HolderFlags = 3
 
 // Newest returns the highest index among the entries under prefix, or 0.
 func Newest(entries []Entry, prefix string) (index uint64) {
@@ -33,7 +38,8 @@ func Newest(entries []Entry, prefix string) (index uint64) {
 }
 
 func entryOf(p *api.KVPair) Entry {
-	return Entry{Key: p.Key, Value: p.Value, Index: p.ModifyIndex, CreateIndex: p.CreateIndex, Session: p.Session}
+	return Entry{Key: p.Key, Value: p.Value, Index: p.ModifyIndex, CreateIndex: p.CreateIndex, Session: p.Session,
+		Flags: p.Flags}
 }
 
 // Get reads one key; found is false when there is none.
@@ -119,7 +125,8 @@ func (c *Client) Acquire(ctx context.Context, key string, val []byte, session st
 	var got bool
 	err := c.call(ctx, "acquiring "+key, func(ctx context.Context) error {
 		var err error
-		got, _, err = c.api.KV().Acquire(&api.KVPair{Key: key, Value: val, Session: session}, writeOptions(ctx))
+		pair := &api.KVPair{Key: key, Value: val, Session: session, Flags: HolderFlags}
+		got, _, err = c.api.KV().Acquire(pair, writeOptions(ctx))
 		return err
 	})
 	return got && err == nil, err

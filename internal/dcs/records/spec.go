@@ -13,31 +13,42 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// byGroupFormat is the format of a `spec` key that lists parts. Version 0.1.0 rejects it, rather
-// than reading a spec without groups.
-const byGroupFormat = 2
+// The formats of a `spec` key that holds a specIndex.
+const (
+	// byGroupFormat lists parts. Version 0.1.0 rejects it, rather than reading a spec without groups.
+	byGroupFormat = 2
+	// extendedFormat is for a spec with a newerSetting, with or without parts. Versions up to 0.2.0 reject it, rather
+	// than ignoring that setting and erasing it with their next write.
+	extendedFormat = 3
+)
 
-// specIndex is the value of `spec` if the spec is stored per group. Each part is an immutable
+// specIndex is the value of `spec` in the formats above. Each part is an immutable
 // fleet.SpecRecord with one group, and takes effect when the index lists its revision. A spec of
 // any size thus changes atomically.
 type specIndex struct {
 	// Version is the format. Decode would require a field named Format to equal fleet.Format.
 	Version int `json:"format"`
-	// Rest holds the fleet-wide fields.
+	// Rest holds the fleet-wide fields, or the whole spec if Parts is nil.
 	Rest fleet.SpecRecord `json:"rest"`
 	// Parts are "<group>/<revision>", in the order of the spec.
 	Parts []string `json:"parts"`
 }
 
-// wholeSpec reads the spec at e in either form. The index is nil for a spec in one record.
+// wholeSpec reads the spec at e in either form. The index is nil in format 1.
 func (k *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entry) (fleet.SpecRecord, *specIndex, error) {
 	rec, err := k.spec.read(e)
 	if !errors.Is(err, ErrNewer) {
 		return rec, nil, err
 	}
 	index, unread := k.index.read(e)
-	if unread != nil || index.Version != byGroupFormat {
+	if unread != nil || index.Version > extendedFormat {
 		return rec, nil, err
+	}
+	if index.Version == extendedFormat && index.Parts == nil {
+		if index.Rest.Format != fleet.Format {
+			return rec, nil, fmt.Errorf("%s: %w: it holds neither a spec nor a list of parts", e.Key, ErrInvalid)
+		}
+		return index.Rest, &index, nil
 	}
 	parts := map[string]consul.Entry{}
 	for _, e := range entries {
@@ -90,8 +101,8 @@ type StoredSpec struct {
 	// write.
 	ByGroup bool
 
-	keys fleet.Keys
-	head consul.Entry
+	keys        fleet.Keys
+	head, lease consul.Entry
 	// parts holds all stored parts by key. named maps each group to its current part.
 	parts map[string][]byte
 	named map[string]string
@@ -102,9 +113,12 @@ type StoredSpec struct {
 func SpecOf(name string, entries []consul.Entry) (StoredSpec, error) {
 	s := StoredSpec{keys: fleet.KeysOf(name), parts: map[string][]byte{}, named: map[string]string{}}
 	for _, e := range entries {
-		if e.Key == s.keys.Spec() {
+		switch {
+		case e.Key == s.keys.Spec():
 			s.head = e
-		} else if strings.HasPrefix(e.Key, s.keys.SpecPart("")) {
+		case e.Key == s.keys.Lease():
+			s.lease = e
+		case strings.HasPrefix(e.Key, s.keys.SpecPart("")):
 			s.parts[e.Key] = e.Value
 		}
 	}
@@ -114,7 +128,7 @@ func SpecOf(name string, entries []consul.Entry) (StoredSpec, error) {
 	if err != nil && !errors.Is(err, ErrEmpty) {
 		return StoredSpec{}, err
 	}
-	if s.Record, s.ByGroup = rec, index != nil; s.ByGroup {
+	if s.Record, s.ByGroup = rec, index != nil && index.Parts != nil; s.ByGroup {
 		for _, name := range index.Parts {
 			group, _, _ := strings.Cut(name, "/")
 			s.named[group] = name
@@ -138,15 +152,26 @@ type SpecChange struct {
 }
 
 // Change returns the operations that store rec in the form selected by ByGroup. revision names the
-// new parts and must be unique.
+// new parts and must be unique. It fails if the leader could not read the result.
 func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, error) {
 	c, keep := SpecChange{unchanged: consul.CheckIndex(s.keys.Spec(), s.head.Index)}, map[string]bool{}
 	if s.head.Index == 0 {
 		c.unchanged = consul.CheckMissing(s.keys.Spec())
 	}
 	head, err := Encode(rec)
-	if s.ByGroup && err == nil {
-		index := specIndex{Version: byGroupFormat, Rest: withoutGroups(rec), Parts: []string{}}
+	if err != nil {
+		return SpecChange{}, err
+	}
+	index := specIndex{Version: byGroupFormat, Rest: rec}
+	if setting := newerSetting(rec); setting != "" {
+		if isOlderLeader(s.lease) {
+			return SpecChange{}, fmt.Errorf("%s, which the leader, coordinator %s, is too old to support; "+
+				"nothing was changed; upgrade all coordinators first", setting, s.lease.Value)
+		}
+		index.Version = extendedFormat
+	}
+	if s.ByGroup {
+		index.Rest, index.Parts = withoutGroups(rec), []string{}
 		for _, g := range rec.Spec.Groups {
 			part, err := Encode(rec.Of(g))
 			if err != nil {
@@ -162,6 +187,8 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 			delete(index.Rest.InitialMaster, g.Name)
 			delete(index.Rest.Adopt, g.Name)
 		}
+	}
+	if s.ByGroup || index.Version == extendedFormat {
 		head, err = json.Marshal(index)
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.parts)) {

@@ -211,7 +211,8 @@ func TestSpecWithoutAPart(t *testing.T) {
 	for want, harm := range map[string]func(part string) consul.Op{
 		"is missing, or hidden":     consul.Delete,
 		"is not the spec of group":  func(part string) consul.Op { return consul.Set(part, []byte(`{"format":1}`)) },
-		"written by a newer redfle": func(string) consul.Op { return consul.Set(fleet.KeysOf("shop").Spec(), []byte(`{"format":3}`)) },
+		"written by a newer redfle": func(string) consul.Op { return consul.Set(fleet.KeysOf("shop").Spec(), []byte(`{"format":4}`)) },
+		"neither a spec nor":        func(string) consul.Op { return consul.Set(fleet.KeysOf("shop").Spec(), []byte(`{"format":3}`)) },
 	} {
 		s := newShelf(t)
 		if _, err := s.client.Txn(t.Context(), harm(s.write(manyGroups(3), true).Parts[1].Key())); err != nil {

@@ -193,10 +193,13 @@ func noteProblem(w *fleet.State, e consul.Entry, err error) {
 
 // specOf resolves the defaults, so that no reader has to.
 func (k *Cache) specOf(w *fleet.State, keys fleet.Keys, e consul.Entry, entries []consul.Entry) *fleet.SpecRecord {
-	rec, _, err := k.wholeSpec(keys, e, entries)
+	rec, index, err := k.wholeSpec(keys, e, entries)
 	if err != nil {
 		noteProblem(w, e, err)
 		return nil
+	}
+	if index != nil && index.Version == extendedFormat {
+		noteOlderLeader(w, keys, entries)
 	}
 	rec.Spec = rec.Spec.WithDefaults()
 	return &rec

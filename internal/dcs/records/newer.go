@@ -1,0 +1,49 @@
+package records
+
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// newerSetting names the first setting in rec that version 0.2.0 does not support, or returns "".
+func newerSetting(rec fleet.SpecRecord) string {
+	for _, g := range rec.Spec.Groups {
+		var setting string
+		switch {
+		case len(g.Modules) > 0:
+			setting = "modules"
+		case g.Config.Value(fleet.SocketDirective) != "":
+			setting = fleet.SocketDirective
+		case g.ReplaceAfter != 0:
+			setting = "replace_after"
+		case g.Sentinel.LostAfter != 0:
+			setting = "lost_after"
+		case g.SecuresSite():
+			setting = "a second site together with TLS, own_users or a cluster"
+		case rec.Adopt[g.Name].Secured:
+			setting = "adopted ACL users or TLS settings"
+		default:
+			continue
+		}
+		return "group " + g.Name + " has " + setting
+	}
+	return ""
+}
+
+// isOlderLeader reports whether the lease is held by a coordinator that cannot read extendedFormat.
+func isOlderLeader(lease consul.Entry) bool {
+	return lease.Session != "" && lease.Flags < extendedFormat
+}
+
+// noteOlderLeader reports a leader that has halted because it cannot read the spec. This happens when a coordinator
+// that was not upgraded takes over.
+func noteOlderLeader(w *fleet.State, keys fleet.Keys, entries []consul.Entry) {
+	for _, e := range entries {
+		if e.Key == keys.Lease() && isOlderLeader(e) {
+			w.Problems[e.Key] = fmt.Sprintf("the leader, coordinator %s, is too old to read the spec and makes no changes; "+
+				"upgrade or stop it", e.Value)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package records
+
+import (
+	"errors"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// storedFormat returns the format that a reader of any version finds at the spec's key.
+func (s *shelf) storedFormat() int {
+	s.t.Helper()
+	index, err := Decode[specIndex]("spec", s.entries()[0].Value)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return index.Version
+}
+
+// TestNewerSettingsRaiseTheFormat checks that a spec is in format 3 exactly while it has a setting that 0.2.0 would drop.
+func TestNewerSettingsRaiseTheFormat(t *testing.T) {
+	t.Parallel()
+	site := &fleet.SiteSpec{Servers: []string{"10.2.0.1"}}
+	for name, set := range map[string]func(*fleet.SpecRecord, *fleet.GroupSpec){
+		"modules":       func(_ *fleet.SpecRecord, g *fleet.GroupSpec) { g.Modules = []string{"rejson"} },
+		"unixsocket":    func(_ *fleet.SpecRecord, g *fleet.GroupSpec) { g.Config = fleet.Directives{"unixsocket": {"yes"}} },
+		"replace_after": func(_ *fleet.SpecRecord, g *fleet.GroupSpec) { g.ReplaceAfter = fleet.Duration(time.Hour) },
+		"lost_after":    func(_ *fleet.SpecRecord, g *fleet.GroupSpec) { g.Sentinel.LostAfter = fleet.Duration(time.Second) },
+		"site with TLS": func(_ *fleet.SpecRecord, g *fleet.GroupSpec) { g.Site, g.TLS = site, fleet.TLSOn },
+		"adopted users": func(r *fleet.SpecRecord, g *fleet.GroupSpec) { r.Adopt[g.Name] = fleet.Adoption{Secured: true} },
+	} {
+		for byGroup, before := range map[bool]int{false: fleet.Format, true: byGroupFormat} {
+			s, plain, rec := newShelf(t), manyGroups(3), manyGroups(3)
+			plain.Spec.Groups[0].Site = site
+			set(&rec, &rec.Spec.Groups[1])
+			rec.Spec = rec.Spec.WithDefaults()
+			for _, step := range []struct {
+				rec    fleet.SpecRecord
+				format int
+			}{{plain, before}, {rec, extendedFormat}, {plain, before}} {
+				s.write(step.rec, byGroup)
+				s.has(step.rec, 0)
+				stored, err := SpecOf("shop", s.entries())
+				if got := s.storedFormat(); got != step.format || err != nil || stored.ByGroup != byGroup {
+					t.Errorf("%s, by group %t: format %d, want %d; read by group %t, %v", name, byGroup, got, step.format, stored.ByGroup, err)
+				}
+			}
+		}
+	}
+}
+
+func TestOlderLeader(t *testing.T) {
+	t.Parallel()
+	s, rec, key := newShelf(t), manyGroups(1), fleet.KeysOf("shop").Lease()
+	rec.Spec.Groups[0].Modules = []string{"rejson"}
+	s.write(rec, false)
+	for name, tc := range map[string]struct {
+		lease consul.Entry
+		older bool
+	}{
+		"0.2.0":        {consul.Entry{Key: key, Value: []byte("c1"), Session: "s"}, true},
+		"this version": {consul.Entry{Key: key, Value: []byte("c1"), Session: "s", Flags: consul.HolderFlags}, false},
+		"no leader":    {consul.Entry{Key: key, Value: []byte("c1")}, false},
+	} {
+		entries := append(s.entries(), tc.lease)
+		stored, errRead := SpecOf("shop", entries)
+		_, errPlain := stored.Change(manyGroups(1), "r")
+		if err := errors.Join(errRead, errPlain); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		_, err := stored.Change(rec, "r")
+		if refused := err != nil && strings.Contains(err.Error(), "group g0 has modules"); refused != tc.older {
+			t.Errorf("%s: the change returns %v", name, err)
+		}
+		if problem := StateOf("shop", entries, time.Now()).Problems[key]; strings.Contains(problem, "c1") != tc.older {
+			t.Errorf("%s: the reported problem is %q", name, problem)
+		}
+	}
+}
+
+// TestSpecFields fails when the stored spec gains a field. Older versions would erase it, so cover it in newerSetting,
+// with a new format if the current one is released, and then add it to the file.
+func TestSpecFields(t *testing.T) {
+	t.Parallel()
+	want, err := os.ReadFile("testdata/spec-fields.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(strings.Fields(string(want)), jsonPaths("", reflect.TypeFor[fleet.SpecRecord]())); diff != "" {
+		t.Errorf("the fields of the stored spec have changed:\n%s", diff)
+	}
+}
+
+func jsonPaths(prefix string, t reflect.Type) (paths []string) {
+	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
+		t = t.Elem()
+	}
+	if t.Kind() == reflect.Struct {
+		for _, f := range reflect.VisibleFields(t) {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
+				paths = append(paths, jsonPaths(prefix+"."+name, f.Type)...)
+			}
+		}
+	}
+	if len(paths) == 0 {
+		return []string{prefix}
+	}
+	return paths
+}
