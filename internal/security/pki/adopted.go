@@ -7,7 +7,9 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/base64"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -132,6 +134,19 @@ func (t *Trust) SuppliedCA() string {
 func (t *Trust) underAdoptedCA(c *x509.Certificate) bool {
 	of, _ := ownerOf(c)
 	return of == "" && len(t.adopted) > 0
+}
+
+// acceptsAdoptedServers reports whether an instance may still present a certificate from the adopted CA. Afterwards
+// it is trusted only for clients, because the servers of all groups are under it once it has signed the fleet CA.
+func (t *Trust) acceptsAdoptedServers() bool { return t.record.Adopted.Supplied || len(t.issuers) > 1 }
+
+// forClientsOnly returns a CA like `openssl x509 -addreject serverAuth`. Redis has one CA file for both sides of a
+// connection.
+func forClientsOnly(ca *x509.Certificate) string {
+	settings, _ := asn1.Marshal(struct { // a constant that can be encoded
+		Reject []asn1.ObjectIdentifier `asn1:"tag:0"`
+	}{[]asn1.ObjectIdentifier{{1, 3, 6, 1, 5, 5, 7, 3, 1}}})
+	return string(pem.EncodeToMemory(&pem.Block{Type: "TRUSTED CERTIFICATE", Bytes: slices.Concat(ca.Raw, settings)}))
 }
 
 func (t *Trust) validateAdopted(chain []*x509.Certificate, use x509.ExtKeyUsage, now time.Time) *Refusal {

@@ -176,6 +176,8 @@ func (a *Authority) crossSign(i *fleet.Issuer) error {
 	template := *own[0]
 	template.SerialNumber, template.SignatureAlgorithm = nil, x509.UnknownSignatureAlgorithm
 	template.NotAfter = earliestExpiry(append(own, a.chain...))
+	// Otherwise the group's nodes could log in wherever the CA or its root is trusted, as in an adopted group.
+	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	crossed, err := sign(&template, a.chain[0], template.PublicKey, a.key)
 	if err != nil {
 		return err

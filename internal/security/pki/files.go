@@ -75,7 +75,8 @@ func (t *Trust) Filed(h Holder, now time.Time) *x509.Certificate {
 	own, _ := safefile.Read(filepath.Join(h.Dir, OwnFile))
 	trusted, _ := safefile.Read(filepath.Join(h.Dir, TrustFile))
 	found, err := Parse(string(own))
-	if err != nil || string(trusted) != PEM(t.anchors(h.Kind)...) || t.version(h, found[0]) != t.record.Changed || t.Due(h, found[0], now) {
+	if err != nil || string(trusted) != t.encodeAnchors(t.anchors(h.Kind)...) ||
+		t.version(h, found[0]) != t.record.Changed || t.Due(h, found[0], now) {
 		return nil
 	}
 	return found[0]
@@ -88,7 +89,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	life := o.record.Life.Std()
 	if h.Kind == fleet.KindSentinel {
 		life = fleet.MaxCertificateLife.Std() // renewal requires a restart
-		if err := writeByName(h.Dir, o.anchors(h.Kind)); err != nil {
+		if err := o.writeByName(h.Dir, o.anchors(h.Kind)); err != nil {
 			return err
 		}
 	}
@@ -104,14 +105,15 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 	for _, der := range made.Certificate {
 		own = append(own, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	if err := safefile.Write(filepath.Join(h.Dir, TrustFile), []byte(PEM(o.anchors(h.Kind)...)), 0o600); err != nil {
+	trusted := o.encodeAnchors(o.anchors(h.Kind)...)
+	if err := safefile.Write(filepath.Join(h.Dir, TrustFile), []byte(trusted), 0o600); err != nil {
 		return err
 	}
 	return safefile.Write(filepath.Join(h.Dir, OwnFile), own, 0o600)
 }
 
 // writeByName stores anchors in dir under tls-ca-cert-dir hash names, and removes other such files.
-func writeByName(dir string, anchors []*x509.Certificate) error {
+func (t *Trust) writeByName(dir string, anchors []*x509.Certificate) error {
 	wanted := map[string]string{}
 	for _, c := range anchors {
 		hash, err := nameHash(c)
@@ -122,7 +124,7 @@ func writeByName(dir string, anchors []*x509.Certificate) error {
 		for wanted[fmt.Sprintf("%s.%d", hash, n)] != "" {
 			n++
 		}
-		wanted[fmt.Sprintf("%s.%d", hash, n)] = PEM(c)
+		wanted[fmt.Sprintf("%s.%d", hash, n)] = t.encodeAnchors(c)
 	}
 	there, err := os.ReadDir(dir)
 	hashed := regexp.MustCompile(`^[0-9a-f]{8}\.[0-9]$`)

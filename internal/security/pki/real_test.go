@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/security/pki/pkitest"
 )
 
 // start runs an instance with the certificates of h. The test controls it through a second,
@@ -112,9 +114,45 @@ func TestASentinelLearnsOfAClient(t *testing.T) {
 func TestAStrangerIsShownNoPassword(t *testing.T) {
 	t.Parallel()
 	g, now := newFleet(), time.Now()
+	g.checkPasswordIsSent(t, map[string]*tls.Certificate{"of the group": g.machine(now),
+		"of another group": g.beside("other").machine(now), "of another fleet": newFleet().machine(now),
+		"that has ended": g.machine(now.Add(-2 * time.Hour)), "with a former issuer": g.beside("main").machine(now),
+		"with a client's certificate": g.client(now)})
+}
+
+// TestAnAdoptedGroupRejectsOtherGroups checks real instances of a group whose adopted CA has signed the fleet CA.
+func TestAnAdoptedGroupRejectsOtherGroups(t *testing.T) {
+	t.Parallel()
+	root, now := pkitest.Root(t), time.Now()
+	g, below := adoptedGroup(t, root, pkitest.Pair{}, "yes"), root.CA("Example redfleet")
+	g.ca = must(ImportAuthority(g.key, g.ca.Record.Fleet, below.Chain+root.Chain, below.Key, now))
+	must(0, g.ca.Adopt(g.sec.TLS))
+	g.sec.TLS.Adopted.Supplied = false
+	other := g.beside("other")
+	signer := other.issuer().now.Load() // its nodes can choose any subject
+	renamed := must(issueCertificate(&x509.Certificate{Subject: pkix.Name{CommonName: "app"}}, nil, time.Hour, now,
+		signer.issuers[0], signer.key, signer.chain))
+	app := &root.Config(root.CA("Example Issuing").Leaf("app", "")).Certificates[0]
+	_, server := start(t, g.holder(t, fleet.KindRedis))
+	_, sentinel := start(t, g.holder(t, fleet.KindSentinel), "--sentinel")
+	all := map[string]*tls.Certificate{"app": app, "own": g.machine(now), "other": other.machine(now), "renamed": renamed}
+	for name, c := range all {
+		_, viaProxy := handshake(t, showing(c, trusting(root.Chain, "proxy.example.com")), g.issuer().ServerConfig())
+		results := map[string]error{"server": g.ping(t, server, c), "sentinel": g.ping(t, sentinel, c), "proxy": viaProxy}
+		for to, err := range results {
+			if (err == nil) != (name == "app" || name == "own") {
+				t.Errorf("the certificate %q at a %s: %v", name, to, err)
+			}
+		}
+	}
+	g.checkPasswordIsSent(t, map[string]*tls.Certificate{"of the group": g.machine(now),
+		"of another group": other.machine(now), "with another subject": renamed, "of the adopted CA": app})
+}
+
+// checkPasswordIsSent checks that, of the masters, only the one named "of the group" receives the password.
+func (g *group) checkPasswordIsSent(t *testing.T, masters map[string]*tls.Certificate) {
+	t.Helper()
 	const password = "not-for-strangers"
-	masters := map[string]*tls.Certificate{"of the group": g.machine(now), "of another group": g.beside("other").machine(now), "of another fleet": newFleet().machine(now),
-		"that has ended": g.machine(now.Add(-2 * time.Hour)), "with a former issuer": g.beside("main").machine(now), "with a client's certificate": g.client(now)}
 	replica, _ := start(t, g.holder(t, fleet.KindRedis), "--masterauth", password)
 	dials := map[string]func(t *testing.T, port string){
 		"a replica": func(_ *testing.T, port string) { replica.Do("REPLICAOF", "127.0.0.1", port) },

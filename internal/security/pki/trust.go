@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -76,6 +77,19 @@ func (t *Trust) anchors(kind fleet.Kind) []*x509.Certificate {
 	return slices.Concat(t.issuers, t.clients, t.site)
 }
 
+// encodeAnchors returns trusted certificates in PEM, as an instance loads them.
+func (t *Trust) encodeAnchors(anchors ...*x509.Certificate) string {
+	var text strings.Builder
+	for _, c := range anchors {
+		if !t.acceptsAdoptedServers() && slices.ContainsFunc(t.adopted, c.Equal) {
+			text.WriteString(forClientsOnly(c))
+		} else {
+			text.WriteString(PEM(c))
+		}
+	}
+	return text.String()
+}
+
 // Summary returns the certificate status for the group record.
 func (t *Trust) Summary() *fleet.Certified {
 	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: earliestExpiry(t.chain),
@@ -124,7 +138,7 @@ func refuse(why Reason, format string, a ...any) *Refusal {
 // Validate returns why the group's instances would reject c for use, or nil if they accept it. The
 // names in c affect only the explanation. Only an adopted CA needs the intermediates that came with c.
 func (t *Trust) Validate(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time, intermediates ...*x509.Certificate) *Refusal {
-	if t.underAdoptedCA(c) {
+	if t.underAdoptedCA(c) && (use != x509.ExtKeyUsageServerAuth || t.acceptsAdoptedServers()) {
 		return t.validateAdopted(append([]*x509.Certificate{c}, intermediates...), use, now)
 	}
 	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
