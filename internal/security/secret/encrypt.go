@@ -55,7 +55,7 @@ func encryptWithPrefix(recipient, mark string, password Password) (string, error
 }
 
 func encryptTo(mark string, password Password, to ...age.Recipient) (string, error) {
-	if err := password.Validate(); err != nil {
+	if err := password.Validate(); err != nil && !password.IsHashed() {
 		return "", fmt.Errorf("encrypting a password: %w", err)
 	}
 	var out bytes.Buffer
@@ -106,6 +106,9 @@ func (k Key) decryptWithPrefix(sealed, recipient, mark string) (Password, error)
 	word, marked := strings.CutPrefix(string(text), mark)
 	if !marked {
 		return Password{}, errors.New("decrypting a secret: it was not encrypted for this group")
+	}
+	if hashed := (Password{text: &word}); mark == "" && hashed.IsHashed() {
+		return hashed, nil
 	}
 	p, err := NewPassword(word)
 	if err != nil {

@@ -22,9 +22,12 @@ func TestHashed(t *testing.T) {
 		if slices.Sort(hashes); err != nil || !p.IsHashed() || !slices.Equal(p.Hashes(), hashes) || len(p.Split()) != n {
 			t.Errorf("with %d hashes: %q, %v", n, p.Hashes(), err)
 		}
+		if _, err := NewPassword(p.Reveal()); err == nil { // the check that 0.2.0 applies after decrypting
+			t.Errorf("version 0.2.0 would use %d hashes as a password", n)
+		}
 		hashes = append(hashes, Hash(strconv.Itoa(n)))
 	}
-	for _, text := range []string{"plain", Hash("x"), hashedPrefix + "#short"} {
+	for _, text := range []string{"plain", Hash("x"), "redfleet-hashed:"} {
 		if p, _ := NewPassword(text); p.IsHashed() || !slices.Equal(p.Hashes(), []string{Hash(text)}) {
 			t.Errorf("the password %q gives %q", text, p.Hashes())
 		}
