@@ -213,7 +213,11 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 				return asked, err
 			}
 			next := adopt.Record(rec, a.s.name, f, sealed)
-			rec, requests = &next, append(requests, adoption.Made(ulid.Make().String(), a.s.caller.Name, time.Now(), f.Group))
+			r := adoption.Made(ulid.Make().String(), a.s.caller.Name, time.Now(), f.Group)
+			if f.Adoption.TLS != nil {
+				r.Certify.Client = f.Adoption.TLS.Client
+			}
+			rec, requests = &next, append(requests, r)
 		}
 		if err := a.write(ctx, *rec, requests...); err != nil {
 			return asked, err

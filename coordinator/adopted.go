@@ -3,9 +3,11 @@ package coordinator
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
@@ -23,11 +25,31 @@ func adoptedUsers(w fleet.State, g fleet.GroupSpec) ([]fleet.User, error) {
 	return f.Users, nil
 }
 
+// adoptedTLS returns the TLS settings of a group that is being adopted, with the client certificate, or nil.
+func adoptedTLS(w fleet.State, group string) *fleet.TLSAdoption {
+	marked := w.Spec.Adopt[group].TLS
+	if marked == nil {
+		return nil
+	}
+	from := *marked
+	for _, r := range operation.Open(w) {
+		if r.Kind == fleet.OperationAdopt && slices.Contains(r.Groups, group) {
+			from.Client = r.Certify.Client
+		}
+	}
+	return &from
+}
+
 // whyCannotDecrypt returns why this coordinator cannot create the secret of a group that is being adopted, or "".
 func (t *term) whyCannotDecrypt(w fleet.State, g fleet.GroupSpec) string {
 	var err error
-	if from := w.Spec.Adopt[g.Name].TLS; from != nil && from.Client.Chain != "" {
+	switch from := adoptedTLS(w, g.Name); {
+	case from == nil:
+	case from.Client.Chain != "":
 		_, err = pki.DecryptAuthority(t.key, from.Client)
+	case from.AuthClients == "yes":
+		return "the adoption's operation, which has the client certificate, is missing; " +
+			"run redfleet group remove " + g.Name + ", and adopt the group again"
 	}
 	users, _ := adoptedUsers(w, g) // the plan waits while the group is refused
 	for i := 0; err == nil && i < len(users); i++ {

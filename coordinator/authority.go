@@ -181,7 +181,7 @@ func (t *term) withIssuer(w fleet.State, g *fleet.Group, s fleet.Secret) (fleet.
 	}
 	v := &secretStore{t: t, w: w}
 	s, err := v.Sign(s, false)
-	if from := w.Spec.Adopt[g.Name].TLS; err == nil && from != nil {
+	if from := adoptedTLS(w, g.Name); err == nil && from != nil {
 		err = pki.KeepAdopted(t.key, s, *from)
 	}
 	if err != nil {

@@ -39,6 +39,7 @@ func Halt(r fleet.Operation, why string) (Step, bool) {
 func Finish(w fleet.State, r fleet.Operation, refused bool, outcome string) (Step, bool) {
 	r.Phase, r.Since, r.Outcome, r.Refused, r.Halted = fleet.OperationDone, w.Now, outcome, refused, false
 	r.SetWaits("")
+	r.Certify.Authority.Key, r.Certify.Client = "", fleet.Authority{} // the record outlives the need for these keys
 	return Step{Requests: []fleet.Operation{r}}, true
 }
 

@@ -53,8 +53,9 @@ type UnmanagedTLS struct {
 // TLSAdoption is what the secret of an adopted TLS group is created from.
 type TLSAdoption struct {
 	PeerTrust
-	// Client is the operator's client certificate with its encrypted key, if the instances require one.
-	Client Authority `json:"client,omitzero"`
+	// Client is the operator's client certificate with its encrypted key, if the instances require one. It is stored in
+	// the operation (Certify.Client), because the spec is kept permanently and copied into its history.
+	Client Authority `json:"-"`
 }
 
 // AdoptedCA is the name under which a group lists the CA that it was adopted with among its client certificates, so

@@ -192,6 +192,8 @@ type Certify struct {
 	Revoke []string `json:"revoke,omitempty"`
 	// Authority is the user's CA. Its key is removed once the fleet's record has it.
 	Authority Authority `json:"authority,omitzero"`
+	// Client is TLSAdoption.Client, until an OperationAdopt ends.
+	Client Authority `json:"client,omitzero"`
 }
 
 // NoCertificates returns the message for a group that never had TLS.

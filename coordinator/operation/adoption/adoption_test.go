@@ -68,3 +68,17 @@ func TestAbortedAdoption(t *testing.T) {
 		t.Errorf("%+v\n%+v\n%v", r, spec, err)
 	}
 }
+
+// TestKeysAreDropped checks that no private key stays in the record of a completed or aborted operation.
+func TestKeysAreDropped(t *testing.T) {
+	w := asked()
+	r, key := w.Requests["a"], fleet.Authority{Chain: "chain", Key: "encrypted"}
+	r.Certify = fleet.Certify{Client: key, Authority: key}
+	w.Requests["a"] = r
+	aborted, _, err := kinds.All().Abort(w, r, "me")
+	w.Groups["main"] = fleet.Group{Name: "main"}
+	s, _ := kinds.All().Next(w, operation.Options{})
+	if got := fmt.Sprint(aborted.Certify, s.Requests[0].Certify); err != nil || strings.Contains(got, key.Key) {
+		t.Errorf("%s, %v", got, err)
+	}
+}
