@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
@@ -126,6 +129,50 @@ func TestSurveySecuredRefused(t *testing.T) {
 	}
 	if got := unsavedTLS(settings{}, map[string]string{"tls-port": "6380"}); len(got) == 0 {
 		t.Error("a TLS port that was opened with CONFIG SET is accepted")
+	}
+}
+
+// TestAdviceOnUsers runs the commands in each refusal, after which the instance must be accepted.
+func TestAdviceOnUsers(t *testing.T) {
+	const admin = "user admin on >x ~* &* +@all\n"
+	key, _ := secret.GenerateKey()
+	root := pkitest.Root(t)
+	refusals := func(u systemd.Unit) string { return strings.Join(surveyUnits(t, key, u)[0].Refused, "; ") }
+	fill := strings.NewReplacer("PASSWORD", "chosen", " USER ", " app ")
+	for _, tc := range []struct{ lines, aclfile string }{
+		{admin + "user default off\n", ""},
+		{"aclfile users.acl\n", admin + "user default off nopass -@all\n"},
+		{admin + "user default on nopass +ping\n", ""},
+		{admin + "requirepass chosen\nuser default on >chosen ~a &* +@all (~b +set)\n", ""},
+		{admin + "requirepass y\nuser app on >y ~a +get (~b +set)\n", ""},
+		{admin + "requirepass y\nuser app on nopass +get\n", ""},
+	} {
+		unit := handMade(t, root, tc.lines, tc.aclfile)
+		found := surveyUnits(t, key, unit)[0]
+		commands := regexp.MustCompile("`(.*?)`").FindAllStringSubmatch(strings.Join(found.Refused, "; "), -1)
+		c := goredis.NewClient(&goredis.Options{Addr: found.Addr.String(), Username: "admin", Password: "x",
+			TLSConfig: root.Config(root.Leaf("admin", "")), ReadTimeout: waittest.Limit, DialTimeout: waittest.Limit})
+		for _, command := range commands {
+			var args []any
+			for word := range strings.FieldsSeq(fill.Replace(command[1])) {
+				args = append(args, word)
+			}
+			if err := c.Do(t.Context(), args...).Err(); err != nil && (command[1] != "ACL SAVE" || tc.aclfile != "") {
+				t.Errorf("%q: %s: %v", tc, command[1], err)
+			}
+		}
+		if _ = c.Close(); len(commands) == 0 || refusals(unit) != "" {
+			t.Errorf("%q: after following %q: %q", tc, found.Refused, refusals(unit))
+		}
+	}
+	advice := refusals(handMade(t, root, admin+"user default off\n", "", "--sentinel"))
+	lines := admin
+	for _, line := range regexp.MustCompile(`'(.*?)'`).FindAllStringSubmatch(advice, -1) {
+		lines += fill.Replace(line[1]) + "\n"
+	}
+	found := surveyUnits(t, key, handMade(t, root, lines, "", "--sentinel"))[0]
+	if len(found.Refused) > 0 || found.Password == "" {
+		t.Errorf("a sentinel, after following %q: %+v", advice, found)
 	}
 }
 

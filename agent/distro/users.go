@@ -17,9 +17,11 @@ import (
 )
 
 // fixDefault explains how to give redfleet the login that it needs.
-const fixDefault = "redfleet needs the user default with all permissions and one password, which applications need not know: " +
-	"on servers, run CONFIG SET requirepass PASSWORD, ACL SETUSER default on ~* &* +@all, CONFIG REWRITE and, with an aclfile, " +
-	"ACL SAVE; on sentinels, set requirepass and the user in their files, and restart them one at a time"
+const fixDefault = "redfleet needs the user default with all permissions and one password, " +
+	"which applications need not know. On each server, run `CONFIG SET requirepass PASSWORD`, " +
+	"`ACL SETUSER default reset on >PASSWORD ~* &* +@all`, " +
+	"`CONFIG REWRITE` and, with an aclfile, `ACL SAVE`. Stop one sentinel at a time, write the lines " +
+	"'requirepass PASSWORD' and 'user default on >PASSWORD ~* &* +@all' in place of its current ones, and start it"
 
 // value returns the last argument of the last line of a directive, or "".
 func (s settings) value(name string) (value string) {
@@ -87,7 +89,12 @@ func explainLogin(addr fleet.Addr, set settings, err error) string {
 	if errors.Is(err, redis.ErrAuth) && len(set.defaultRules()) > 0 {
 		return "its user default is disabled or restricted, or the files have only a hash of its password; " + fixDefault
 	}
-	return fmt.Sprintf("it is running but not responding at %s with the password from its file (%v)", addr, err)
+	why := fmt.Sprintf("it is running but not responding at %s with the password from its file (%v)", addr, err)
+	if errors.Is(err, redis.ErrAuth) {
+		why += "; if the password or the user default was changed, " +
+			"run CONFIG REWRITE or, on a sentinel, SENTINEL FLUSHCONFIG"
+	}
+	return why
 }
 
 type userLister interface {
@@ -173,11 +180,13 @@ func keepsAccess(rules []string, live redis.ListedUser) bool {
 func refusedUser(u redis.ListedUser) string {
 	switch {
 	case strings.HasPrefix(u.Unsupported, "("):
-		return "has selectors, which redfleet does not support: merge them into its rules or split the user, and use clearselectors"
+		return "has selectors, which a spec cannot express: add their permissions to its own rules or to a second " +
+			"user, then run `ACL SETUSER USER clearselectors` on each instance"
 	case u.Unsupported != "":
 		return fmt.Sprintf("has the rule %.40q, which a spec cannot express: change it with ACL SETUSER", u.Unsupported)
 	case u.NoPass && !u.Off:
-		return "accepts any password (nopass): give it the one that its clients send with ACL SETUSER, or delete it"
+		return "accepts any password (nopass): run `ACL SETUSER USER >PASSWORD` on each instance with the " +
+			"password that its clients send, or delete it"
 	case len(u.Hashes) > secret.MaxHashes:
 		return fmt.Sprintf("has more than %d passwords: remove the unused ones with ACL SETUSER", secret.MaxHashes)
 	}

@@ -173,10 +173,11 @@ func (s *search) findSentinels() {
 		case 1:
 			s.ask.MasterName = known[0]
 		case 0:
-			if s.refuseUnreadable(fleet.Addr{}, fleet.KindSentinel) {
-				return
+			if !s.refuseUnreadable(fleet.Addr{}, fleet.KindSentinel) {
+				s.refuse("no agent reports a responding sentinel or a cluster instance; " +
+					"install redfleet on every node of the group and join them")
 			}
-			s.refuse("no agent reports a responding sentinel or a cluster instance; install redfleet on every node of the group and join them")
+			s.refuseUnreadable(fleet.Addr{}, fleet.KindRedis) // they may be a cluster
 			return
 		default:
 			s.refuse("the sentinels monitor several masters (%s); choose one with --master-name, or adopt them all with --all", strings.Join(known, ", "))
@@ -196,6 +197,7 @@ func (s *search) findSentinels() {
 	}
 	if len(s.sentinels) == 0 {
 		s.refuse("no sentinel monitors a master named %q; monitored masters: %s", s.ask.MasterName, cmp.Or(strings.Join(known, ", "), "none"))
+		s.refuseUnreadable(fleet.Addr{}, fleet.KindSentinel)
 	}
 }
 

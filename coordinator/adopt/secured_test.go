@@ -117,3 +117,23 @@ func TestSecuredNeedsNewAgents(t *testing.T) {
 		t.Errorf("refused: %q", got)
 	}
 }
+
+// TestLockedOut checks that the agents' advice is shown if they cannot log in anywhere.
+func TestLockedOut(t *testing.T) {
+	for name, tc := range map[string]struct {
+		ask  Ask
+		kind fleet.Kind
+	}{
+		"sentinels":      {Ask{}, fleet.KindSentinel},
+		"by master name": {Ask{MasterName: "mymaster"}, fleet.KindSentinel},
+		"a cluster":      {Ask{}, fleet.KindRedis},
+	} {
+		locked := fleet.Unmanaged{Unit: "a.service", Kind: tc.kind, Refused: []string{"its user default is disabled"}}
+		report := fleet.Report{Node: "n1", Foreign: []fleet.Unmanaged{locked}}
+		tc.ask.Group = "main"
+		f := Find(fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true, Report: report}}}, tc.ask)
+		if !slices.Contains(f.Refused, "a.service on n1: its user default is disabled") {
+			t.Errorf("%s: %q", name, f.Refused)
+		}
+	}
+}
