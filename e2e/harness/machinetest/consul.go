@@ -14,6 +14,9 @@ import (
 // consulLimit bounds one request to Consul.
 const consulLimit = 10 * time.Second
 
+// ManagementToken is Consul's management token if Options.ACLs is set.
+const ManagementToken = "11111111-2222-3333-4444-555555555555"
+
 // Consul sends a request without a token to the node's Consul and returns the body. A status other
 // than 200 is an error.
 func (f *Fleet) Consul(ctx context.Context, n *machine.Node, method, path string, body []byte) ([]byte, error) {

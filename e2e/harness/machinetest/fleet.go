@@ -40,6 +40,8 @@ type Options struct {
 	Engine string
 	// NoConsul leaves Consul installed but unconfigured and stopped.
 	NoConsul bool
+	// ACLs makes Consul deny by default. The daemons and commands then use the tokens from `redfleet init`.
+	ACLs bool
 	// Packages lists extra packages for the base image.
 	Packages []string
 	// Environment holds extra variables for redfleet commands, such as
@@ -55,7 +57,8 @@ type Fleet struct {
 	Nodes []*machine.Node
 
 	options Options
-	key     string // contents of the fleet key file, once created
+	key     string        // contents of the fleet key file, once created
+	keyNode *machine.Node // where it was created
 }
 
 // New boots nodes without redfleet and waits for a Consul leader. The nodes are removed when the
@@ -67,6 +70,9 @@ func New(ctx context.Context, t testing.TB, o Options) *Fleet {
 	}
 	if o.Engine == "" {
 		o.Engine = "redis"
+	}
+	if o.ACLs {
+		o.Environment = append(o.Environment, "CONSUL_HTTP_TOKEN_FILE=/root/operator.token")
 	}
 	log := logrus.New()
 	log.SetOutput(t.Output())
@@ -112,6 +118,9 @@ func (f *Fleet) create(ctx context.Context, t testing.TB, i int) {
 	}
 	name := "n" + strconv.Itoa(i+1)
 	o := machine.CreateOptions{Consul: role}
+	if f.options.ACLs {
+		o.Files = map[string]string{"/etc/consul.d/20-acl.json": DenyingACLs(ManagementToken)}
+	}
 	if f.options.Create != nil {
 		f.options.Create(name, &o)
 	}

@@ -49,9 +49,9 @@ type hardened struct {
 	app pkitest.Pair
 }
 
-func newHardened(ctx context.Context, t *testing.T, nodes int) *hardened {
+func newHardened(ctx context.Context, t *testing.T, o machinetest.Options) *hardened {
 	t.Helper()
-	h := &hardened{Fleet: machinetest.New(ctx, t, machinetest.Options{Nodes: nodes}), root: pkitest.Root(t)}
+	h := &hardened{Fleet: machinetest.New(ctx, t, o), root: pkitest.Root(t)}
 	t.Cleanup(func() { logJournals(t, h.Fleet) })
 	h.ca = h.root.CA("Example Issuing")
 	machinetest.Check(t, h.Nodes[0].PutFile(ctx, "/root/redis.password", []byte(password), 0o600))
@@ -198,12 +198,27 @@ func (h *hardened) move(ctx context.Context, t *testing.T, n *machine.Node, unit
 // checkNoSecrets checks that Consul and the daemons' logs hold no password, hash or private key.
 func (h *hardened) checkNoSecrets(ctx context.Context, t *testing.T) {
 	t.Helper()
-	text := machinetest.Run(ctx, t, h.Nodes[0], "consul", "kv", "get", "-recurse", "redfleet/") + journal(ctx, t, h.Nodes[0])
+	text := h.records(ctx, t) + journal(ctx, t, h.Nodes[0])
 	for _, hidden := range []string{"-Secret.", secret.Hash(appPassword)[1:], secret.Hash(password)[1:], "PRIVATE KEY"} {
 		if at := strings.Index(text, hidden); at >= 0 {
 			t.Errorf("Consul or a log contains %q after %q", hidden, text[max(0, at-200):at])
 		}
 	}
+}
+
+// checkClientDropped checks that no record keeps the client certificate, except encrypted in the group's secret.
+func (h *hardened) checkClientDropped(ctx context.Context, t *testing.T) {
+	t.Helper()
+	text := h.records(ctx, t)
+	if at := strings.Index(text, `"client":{`); at >= 0 || !strings.Contains(text, `"auth_clients"`) {
+		t.Errorf("Consul has no adoption, or its client certificate after %q", text[max(0, at-2000):max(0, at)])
+	}
+}
+
+// records returns all of Consul's keys and values.
+func (h *hardened) records(ctx context.Context, t *testing.T) string {
+	t.Helper()
+	return machinetest.Shell(ctx, t, h.Nodes[0], "consul kv get -recurse -token "+machinetest.ManagementToken+" redfleet/")
 }
 
 // journal returns the logs of the daemons and instances, without the commands of the test.

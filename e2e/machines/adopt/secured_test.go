@@ -31,7 +31,7 @@ import (
 func TestAdoptSecured(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
-	h := newHardened(ctx, t, 4)
+	h := newHardened(ctx, t, machinetest.Options{Nodes: 4, ACLs: true})
 	n1, n2, n3, n4 := h.Nodes[0], h.Nodes[1], h.Nodes[2], h.Nodes[3]
 	h.buildSentinelGroup(ctx, t)
 	had := map[int][]string{6379: h.users(ctx, t, n1, 6379), 26379: h.users(ctx, t, n1, 26379)}
@@ -49,6 +49,7 @@ func TestAdoptSecured(t *testing.T) {
 	h.adopt(ctx, t, "--client-cert", "/etc/redis/n1.crt", "--client-key", "/etc/redis/n1.key")
 	machinetest.SameRuns(t, before, machinetest.Units(ctx, t, h.Nodes[:3], server, sentinel))
 	h.checkUnmoved(ctx, t)
+	h.checkClientDropped(ctx, t)
 
 	h.move(ctx, t, n2, server, 1)
 	h.move(ctx, t, n2, sentinel, 2)
@@ -154,7 +155,7 @@ func (h *hardened) revokeAdoptedCA(ctx context.Context, t *testing.T) {
 func TestAdoptSecuredCluster(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
-	h := newHardened(ctx, t, 3)
+	h := newHardened(ctx, t, machinetest.Options{}) // without ACLs, whose tokens would be deleted with Consul's data
 	n1, n2 := h.Nodes[0], h.Nodes[1]
 	h.buildCluster(ctx, t)
 	had := h.users(ctx, t, n1, 7000)

@@ -16,17 +16,22 @@ import (
 
 const replaceAfter = "replace_after = \"20s\"\n"
 
-// withSpare joins the given number of nodes, of which the one named is a spare.
+// withSpare joins the given number of nodes under Consul ACLs. The one named is a spare.
 func withSpare(ctx context.Context, t *testing.T, nodes int, name string) (*machinetest.Fleet, *machine.Node) {
 	t.Helper()
-	f := machinetest.New(ctx, t, machinetest.Options{Nodes: nodes})
+	f := machinetest.New(ctx, t, machinetest.Options{Nodes: nodes, ACLs: true})
 	f.Install(ctx, t, f.Nodes...)
 	f.Join(ctx, t)
 	spare := f.Node(t, name)
-	machinetest.Shell(ctx, t, spare, `f=/etc/redfleet/agent.toml
+	labelSpare(ctx, t, spare)
+	return f, spare
+}
+
+func labelSpare(ctx context.Context, t *testing.T, n *machine.Node) {
+	t.Helper()
+	machinetest.Shell(ctx, t, n, `f=/etc/redfleet/agent.toml
 grep -q '^\[labels\]' $f || printf '\n[labels]\n' >>$f
 sed -i '/^\[labels\]/a spare = "true"' $f && systemctl restart redfleet-agent`)
-	return f, spare
 }
 
 // sentinelSpec returns a group with replace_after on the nodes.
@@ -49,13 +54,16 @@ func waitOutput(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *mach
 	})
 }
 
-// TestSpareReplacesADeadMaster checks that a node is replaced without any command, and that neither the old spec file
-// nor the node's return undoes that.
+// TestSpareReplacesADeadMaster checks that a node is replaced without any command, skipping a spare whose port is in
+// use, and that neither the old spec file nor the node's return undoes that.
 func TestSpareReplacesADeadMaster(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
-	f, spare := withSpare(ctx, t, 4, "n4")
-	f.Nodes = f.Others(spare)
+	f, spare := withSpare(ctx, t, 5, "n5")
+	unfit := f.Node(t, "n4")
+	labelSpare(ctx, t, unfit)
+	machinetest.Shell(ctx, t, unfit, "systemd-run --unit=other systemd-socket-activate --listen=26379 --accept true")
+	f.Nodes = f.Nodes[:3]
 	old := sentinelSpec("n1", "n2", "n3")
 	f.Apply(ctx, t, old)
 	f.WaitServing(ctx, t)
@@ -67,21 +75,23 @@ func TestSpareReplacesADeadMaster(t *testing.T) {
 	dead := f.Master(ctx, t)
 	machinetest.Check(t, dead.PowerOff(ctx))
 	f.Nodes = append(f.Others(dead), spare)
-	waitOutput(ctx, t, f, spare, "node "+dead.Name+" is offline; spare n4 will replace it at", "status")
-	waitOutput(ctx, t, f, spare, "replacement of "+dead.Name+" with n4 completed", "operations", "--all", "-o", "json")
+	waitOutput(ctx, t, f, spare, "node "+dead.Name+" is offline; spare n5 will replace it at", "status")
+	waitOutput(ctx, t, f, spare, "replacement of "+dead.Name+" with n5 completed", "operations", "--all", "-o", "json")
 	f.WaitServing(ctx, t)
 	f.WaitReplicated(ctx, t)
 	f.CheckWrites(ctx, t, writes)
-	waitOutput(ctx, t, f, spare, "spare n4 is replacing node "+dead.Name, "events")
-	waitOutput(ctx, t, f, spare, "node remove "+dead.Name+" --replace-with n4", "audit")
+	waitOutput(ctx, t, f, spare, "spare n5 is replacing node "+dead.Name, "events")
+	waitOutput(ctx, t, f, spare, "spare n4 cannot take over: it fails preflight: ports", "events")
+	waitOutput(ctx, t, f, spare, "node remove "+dead.Name+" --replace-with n5", "audit")
 
+	machinetest.Shell(ctx, t, spare, "sed -i /^spare/d /etc/redfleet/agent.toml && systemctl restart redfleet-agent")
 	machinetest.Check(t, dead.BootAgain(ctx))
 	waitUnits(ctx, t, dead, "inactive")
 	machinetest.Check(t, spare.PutFile(ctx, "/root/old.toml", []byte(old), 0o644))
 	if r := f.Redfleet(ctx, t, spare, "apply", "/root/old.toml", "--yes"); r.Code == 0 || !strings.Contains(r.Stderr, "would undo an automatic replacement") {
 		t.Errorf("applying the old file: exit status %d:\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	f.Apply(ctx, t, strings.Replace(old, `"`+dead.Name+`"`, `"n4"`, 1))
+	f.Apply(ctx, t, strings.Replace(old, `"`+dead.Name+`"`, `"n5"`, 1))
 }
 
 // TestSpareReplacesAClusterNode checks that the spare takes over a dead node's instances with every key, if the spec is
