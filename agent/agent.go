@@ -53,6 +53,9 @@ type agent struct {
 	binaries   deletedBinaries
 	probes     probes
 
+	// spareResults is fleet.Report.SpareChecks.
+	spareResults map[string]string
+
 	node    state.Node
 	goal    *fleet.Goal
 	problem message

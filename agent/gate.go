@@ -36,6 +36,7 @@ type preflightGate struct {
 	// running receives the result of the current check. It is nil if none is running.
 	running chan preflightResult
 	work    sync.WaitGroup
+	spare   spareChecks
 }
 
 // preflightResult is the preflight result for one goal.
@@ -157,6 +158,14 @@ func (g *preflightGate) close() {
 
 // preflightFailure returns the preflight errors as one sentence, and the names of the failed checks.
 func preflightFailure(d preflight.Document) (reason, names string) {
+	if reason, names = preflightErrors(d); names == "" {
+		return "", ""
+	}
+	return fleet.Unfit + ", so nothing new is installed here: " + reason, names
+}
+
+// preflightErrors returns the findings and the names of the failed checks.
+func preflightErrors(d preflight.Document) (findings, names string) {
 	var parts []string
 	for _, c := range d.Checks {
 		if c.Status == preflight.Error {
@@ -164,8 +173,5 @@ func preflightFailure(d preflight.Document) (reason, names string) {
 			parts = append(parts, fmt.Sprintf("%s: %s (%s)", c.Name, c.Found, c.Do))
 		}
 	}
-	if names == "" {
-		return "", ""
-	}
-	return fleet.Unfit + ", so nothing new is installed here: " + strings.Join(parts, "; "), names
+	return strings.Join(parts, "; "), names
 }

@@ -185,7 +185,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.MissedCh
 				return err
 			}
 		}
-		look.Reset(wait)
+		look.Reset(t.timers.untilReplacement(wait))
 	}
 }
 

@@ -48,6 +48,15 @@ func (t *timers) updateCountdowns(lost []spare.Lost) {
 	}
 }
 
+// untilReplacement returns the time until a replacement is planned next, but at most limit.
+func (t *timers) untilReplacement(limit time.Duration) time.Duration {
+	for _, c := range t.countdowns {
+		left := max(c.After-t.now().Sub(c.since), replanInterval-t.now().Sub(c.planned), operationPollInterval)
+		limit = min(limit, left)
+	}
+	return limit
+}
+
 func (c countdown) event(now time.Time, what, why string) fleet.Event {
 	return fleet.Event{At: now, Node: c.Node, Group: strings.Join(c.GroupNames(), ","), What: what, Why: why}
 }
@@ -66,6 +75,9 @@ func (t *term) replaceDeadNodes(ctx context.Context, entries []consul.Entry, w f
 		r, blocked := c.Plan(w)
 		possible := blocked == ""
 		if possible {
+			if err := t.recordTakeover(ctx, entries, w, c.Lost, r.With); err != nil {
+				return false, err
+			}
 			switch err := t.submitReplacement(ctx, entries, *c, r); {
 			case errors.Is(err, consul.ErrDenied):
 				blocked = "the coordinators' policy does not allow writing the spec; `redfleet init --consul ADDRESS` shows how to update it"
@@ -86,8 +98,8 @@ func (t *term) replaceDeadNodes(ctx context.Context, entries []consul.Entry, w f
 	return false, nil
 }
 
-// recordCountdowns stores each countdown in the record of the node's first group, for `redfleet status`. It writes one
-// record in each pass.
+// recordCountdowns stores each countdown in the record of the node's first group, for `redfleet status` and the spares'
+// goals, and drops obsolete takeovers. It writes one record in each pass.
 func (t *term) recordCountdowns(ctx context.Context, entries []consul.Entry, w fleet.State) (wrote bool, _ error) {
 	if w.Spec == nil {
 		return false, nil
@@ -102,21 +114,47 @@ func (t *term) recordCountdowns(ctx context.Context, entries []consul.Entry, w f
 					"it is offline, and replace_after is "+fleet.Duration(c.After).String()))
 			}
 		}
-		rec, key := w.Groups[g.Name], t.keys.Group(g.Name)
+		rec, takeovers := w.Groups[g.Name], spare.Takeovers(w, g)
 		if rec.Countdown.Node == want.Node && rec.Countdown.Ends.Equal(want.Ends) {
-			continue
+			if events = nil; len(takeovers) == len(rec.Takeovers) {
+				continue
+			}
 		}
-		rec.Countdown = want
-		value, err := records.Encode(rec)
-		if err == nil {
-			err = t.writeLabeled(ctx, LabelRequest, []consul.Op{consul.CAS(key, value, consul.IndexOf(entries, key))})
-		}
-		if err != nil {
+		rec.Countdown, rec.Takeovers = want, takeovers
+		if err := t.writeGroup(ctx, entries, rec); err != nil {
 			return false, err
 		}
 		return true, t.events.record(ctx, events)
 	}
 	return false, nil
+}
+
+// recordTakeover marks the groups of a dead node before the spec changes, since they need not fit in one transaction.
+// If the spec does not change, the marks have no effect, and are dropped when the node returns.
+func (t *term) recordTakeover(
+	ctx context.Context, entries []consul.Entry, w fleet.State, l spare.Lost, with string,
+) error {
+	takeover := fleet.Takeover{Node: l.Node, Spare: with}
+	for _, name := range l.GroupNames() {
+		rec := w.Groups[name]
+		if slices.Contains(rec.Takeovers, takeover) {
+			continue
+		}
+		rec.Takeovers = append(slices.Clone(rec.Takeovers), takeover)
+		if err := t.writeGroup(ctx, entries, rec); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *term) writeGroup(ctx context.Context, entries []consul.Entry, rec fleet.Group) error {
+	value, err := records.Encode(rec)
+	if err != nil {
+		return err
+	}
+	key := t.keys.Group(rec.Name)
+	return t.writeLabeled(ctx, LabelRequest, []consul.Op{consul.CAS(key, value, consul.IndexOf(entries, key))})
 }
 
 // submitReplacement writes the spec, the operations and the audit entry in one transaction, which fails if the spec has
@@ -152,6 +190,13 @@ func (t *term) submitReplacement(ctx context.Context, entries []consul.Entry, c 
 		return fmt.Errorf("replacing node %s: %w", c.Node, err)
 	}
 	t.writeInDoubt = true // the write bypassed txn, so the next pass must read it back
-	return t.events.record(ctx, []fleet.Event{c.event(t.now(), "spare "+r.With+" is replacing node "+c.Node,
-		fmt.Sprintf("%s has been offline for %s; replace it with %s in your spec file", c.Node, fleet.Duration(c.After), r.With))})
+	var events []fleet.Event
+	for _, why := range r.Skipped {
+		e := c.event(t.now(), "a spare was skipped for node "+c.Node, why)
+		e.SharedWhy = true
+		events = append(events, e)
+	}
+	why := fmt.Sprintf("%s has been offline for %s; replace it with %s in your spec file",
+		c.Node, fleet.Duration(c.After), r.With)
+	return t.events.record(ctx, append(events, c.event(t.now(), "spare "+r.With+" is replacing node "+c.Node, why)))
 }

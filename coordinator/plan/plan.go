@@ -72,6 +72,7 @@ func Renewing(w fleet.State, mint Mint, renew []string) Plan {
 	setFlags(goals, w)
 	holdAtNewAddress(goals, w)
 	recertify(goals, w)
+	requestSpareChecks(goals, w)
 	p.Goals, p.Epoch = changed(w, fleetID, goals, renew)
 	return p
 }

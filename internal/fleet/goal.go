@@ -37,6 +37,8 @@ type Goal struct {
 	Purge []Purge `json:"purge,omitempty"`
 	// Drained is set while the node is drained.
 	Drained *Drain `json:"drained,omitempty"`
+	// SpareChecks is set for an idle spare while dead nodes await their replacement.
+	SpareChecks []SpareCheck `json:"spare_checks,omitempty"`
 	// Ancestors are the node's last goals before this one, oldest first. They reveal a restored Consul: see Omits.
 	Ancestors []GoalID `json:"ancestors,omitempty"`
 	// Signature is made with the fleet key, so that a node cannot forge the goal that it offers back.

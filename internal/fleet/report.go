@@ -50,6 +50,10 @@ type Report struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	// KnowsSocket is set if the agent supports unixsocket.
 	KnowsSocket bool `json:"knows_socket,omitempty"`
+	// KnowsSpareChecks is set if the agent runs Goal.SpareChecks. SpareChecks holds the errors of each finished one by
+	// its node, or an empty text if it passed.
+	KnowsSpareChecks bool              `json:"knows_spare_checks,omitempty"`
+	SpareChecks      map[string]string `json:"spare_checks,omitempty"`
 	// Priority breaks ties in the election: lower first, as in Redis.
 	Priority  int              `json:"priority,omitempty"`
 	Engines   []EngineReport   `json:"engines,omitempty"`

@@ -14,20 +14,42 @@ const (
 	shortReplaceAfter = Duration(10 * time.Minute)
 )
 
-// Countdown is when the leader replaces an offline node. It serves only for display: the leader keeps the time itself.
+// Countdown is when the leader replaces an offline node. Ends is only for display: the leader keeps the time itself.
 type Countdown struct {
 	Node string    `json:"node"`
 	Ends time.Time `json:"ends"`
 }
 
-// HasSpareLabel reports whether node is a spare, or was one until it took over from another node.
-func (w State) HasSpareLabel(node string) bool {
-	return w.Reports[node].Report.Labels[SpareLabel] == "true"
+// Takeover records that a spare replaced a dead node. It is kept until that node is back in the group.
+type Takeover struct {
+	Node  string `json:"node"`
+	Spare string `json:"spare"`
+}
+
+// WasReplaced reports whether a spare replaced node in the group.
+func (g Group) WasReplaced(node string) bool {
+	return slices.ContainsFunc(g.Takeovers, func(t Takeover) bool { return t.Node == node })
+}
+
+// TookOver reports whether node joined the group as a spare.
+func (g Group) TookOver(node string) bool {
+	return slices.ContainsFunc(g.Takeovers, func(t Takeover) bool { return t.Spare == node })
+}
+
+// SpareCheck requests a spare's preflight checks for the instances of a dead node. The spare installs none of them.
+type SpareCheck struct {
+	Node      string         `json:"node"`
+	Instances []InstanceGoal `json:"instances"`
 }
 
 // IsSpare reports whether node has the spare label and is not assigned to run any instance.
 func (w State) IsSpare(node string) bool {
-	return w.HasSpareLabel(node) && !slices.ContainsFunc(w.Goals[node].Instances, func(i InstanceGoal) bool { return i.Assigned != Held })
+	return w.Reports[node].Report.Labels[SpareLabel] == "true" && w.Goals[node].Idle()
+}
+
+// Idle reports whether the goal assigns no instance to run.
+func (g Goal) Idle() bool {
+	return !slices.ContainsFunc(g.Instances, func(i InstanceGoal) bool { return i.Assigned != Held })
 }
 
 // AllNodes returns the sorted nodes of the group's servers and sentinels.

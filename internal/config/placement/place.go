@@ -73,7 +73,8 @@ func (g *group) explain(node, does, reason string) {
 // replacing them is the operator's decision. So is a former spare, whatever its labels.
 func (g *group) keep(master func(string) string) {
 	for _, node := range g.was.Nodes {
-		if _, known := g.world.Reports[node]; known && !g.world.HasSpareLabel(node) && g.missingLabel(node, g.spec.Place.Labels) != "" {
+		_, known := g.world.Reports[node]
+		if known && !g.world.Groups[g.spec.Name].TookOver(node) && g.missingLabel(node, g.spec.Place.Labels) != "" {
 			g.explain(node, fleet.PlacementRemove, "it "+g.missingLabel(node, g.spec.Place.Labels))
 			continue
 		}

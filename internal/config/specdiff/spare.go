@@ -8,13 +8,15 @@ import (
 )
 
 // onReplaceAfter records a change of replace_after, which the coordinator reads from the spec, and returns next without
-// it. It refuses to swap a former spare for another node, as every file from before an automatic replacement would.
+// it. It refuses to swap a former spare for a replaced node, as every file from before an automatic replacement would.
 func (p *Plan) onReplaceAfter(w fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	added, removed := without(next.AllNodes(), old.AllNodes()), without(old.AllNodes(), next.AllNodes())
-	if i := slices.IndexFunc(removed, w.HasSpareLabel); i >= 0 && len(added) > 0 && old.ReplaceAfter > 0 && !neverServed(w, old.Name) {
+	rec := w.Groups[old.Name]
+	dead, spare := slices.IndexFunc(added, rec.WasReplaced), slices.IndexFunc(removed, rec.TookOver)
+	if dead >= 0 && spare >= 0 {
 		p.refuse(next.Name, fmt.Sprintf("this spec would undo an automatic replacement: it lists %s instead of the former spare %s; "+
 			"update the file (redfleet spec show prints the current spec), or move the instances with: "+
-			"redfleet node remove %[2]s --replace-with %[1]s", added[0], removed[i]))
+			"redfleet node remove %[2]s --replace-with %[1]s", added[dead], removed[spare]))
 		next = next.WithShapeOf(old) // one reason is enough
 	}
 	for _, l := range Diff(fleet.GroupSpec{ReplaceAfter: old.ReplaceAfter}, fleet.GroupSpec{ReplaceAfter: next.ReplaceAfter}) {

@@ -20,12 +20,16 @@ func TestReplaceAfter(t *testing.T) {
 		"unchanged":         {"n1 n2 n3", hour, "[] [] 0"},
 		"turned off":        {"n1 n2 n3", 0, `[] [main replace_after: "1h0m0s" → not set (live)] 0`},
 		"an outdated file":  {"n1 n2 n7", hour, "it lists n7 instead of the former spare n3"},
+		"a later file":      {"n1 n2 n8", 0, "it lists n8 instead of the former spare n3"},
+		"a new node":        {"n1 n2 n9", hour, "[] [] 1"},
 		"another node":      {"n1 n7 n3", hour, "[] [] 1"},
 		"the old node back": {"n1 n2 n3 n7", hour, "[] [] 1"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		w.Spec.Spec.Groups[0].ReplaceAfter = hour
-		assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Labels = map[string]string{fleet.SpareLabel: "true"} })
+		assesstest.EditGroup(w, func(g *fleet.Group) {
+			g.Takeovers = []fleet.Takeover{{Node: "n7", Spare: "n8"}, {Node: "n8", Spare: "n3"}}
+		})
 		next := fleet.Spec{Fleet: w.Spec.Spec.Fleet, Groups: []fleet.GroupSpec{{Name: assesstest.Group, Nodes: strings.Fields(tc.nodes), ReplaceAfter: tc.after}}}
 		p := Compare(next.WithDefaults(), w, nil)
 		if got := fmt.Sprint(p.Refused, p.ReplaceAfterLines(assesstest.Group), len(p.Reshape)); !strings.Contains(got, tc.want) {

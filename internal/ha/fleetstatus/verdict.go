@@ -55,6 +55,8 @@ type Replacement struct {
 	// Due is when `replace_after` elapses, if the countdown is running. Blocked is why no spare can take over, or empty.
 	Due     time.Time `json:"due,omitzero"`
 	Blocked string    `json:"blocked"`
+	// Skipped lists why other spares were not chosen.
+	Skipped []string `json:"skipped,omitempty"`
 }
 
 // Request is the progress of an operation.

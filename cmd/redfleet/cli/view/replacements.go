@@ -21,6 +21,9 @@ func replacements(w io.Writer, list []fleetstatus.Replacement, s Style) error {
 		case !r.Due.IsZero():
 			text = "spare " + r.With + " will replace it at " + r.Due.UTC().Format(time.DateTime+" MST")
 		}
+		for _, why := range r.Skipped {
+			text += "\n  " + why
+		}
 		if _, err := fmt.Fprintf(w, "\nnode %s is offline; %s\n", r.Node, text); err != nil {
 			return err
 		}

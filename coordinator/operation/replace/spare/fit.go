@@ -44,8 +44,8 @@ func (l Lost) whyUnfit(w fleet.State, spare string) string {
 		return "it is offline"
 	case r.Problem != "":
 		return r.Problem
-	case !r.ReportsSettings():
-		return "its agent runs version 0.1.0; upgrade it"
+	case !r.KnowsSpareChecks:
+		return "its agent runs an older version; upgrade it"
 	case r.Memory < lost.Memory/10*9: // equal hosts report slightly different amounts
 		return fmt.Sprintf("it has %d MiB of memory, and %s has %d MiB", r.Memory>>20, l.Node, lost.Memory>>20)
 	}
@@ -61,6 +61,18 @@ func (l Lost) whyUnfit(w fleet.State, spare string) string {
 		if why := whyUnfitFor(w, g, lost, r); why != "" {
 			return why
 		}
+	}
+	return ""
+}
+
+// whyUnchecked returns a reason unless the spare has passed preflight for the lost node's instances. Its agent would
+// otherwise refuse to install them after the groups have changed their members.
+func (l Lost) whyUnchecked(spare fleet.Report) string {
+	switch failed, finished := spare.SpareChecks[l.Node]; {
+	case !finished:
+		return "it has not finished its preflight checks yet"
+	case failed != "":
+		return "it fails preflight: " + failed
 	}
 	return ""
 }

@@ -80,6 +80,13 @@ func (l Lost) GroupNames() (names []string) {
 	return names
 }
 
+// Takeovers returns the group's takeovers, except those whose dead node is a running member again.
+func Takeovers(w fleet.State, g fleet.GroupSpec) []fleet.Takeover {
+	return slices.DeleteFunc(slices.Clone(w.Groups[g.Name].Takeovers), func(t fleet.Takeover) bool {
+		return slices.Contains(g.AllNodes(), t.Node) && isOnline(w, t.Node)
+	})
+}
+
 func isOnline(w fleet.State, node string) bool {
 	return w.Reports[node].Alive && w.WhyUnresponsive(node) == ""
 }

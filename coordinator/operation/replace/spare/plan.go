@@ -23,12 +23,17 @@ const requester = "replace_after"
 // overdueAfter allows for the interval between the leader's passes, and for clock skew.
 const overdueAfter = time.Minute
 
+// maxSkipped limits the spares whose reasons are shown.
+const maxSkipped = 5
+
 // Replacement holds what to write in one transaction.
 type Replacement struct {
 	With string
 	Spec fleet.SpecRecord
 	// Operations have no IDs yet.
 	Operations []fleet.Operation
+	// Skipped explains why better placed spares were not chosen.
+	Skipped []string
 }
 
 // Plan returns the replacement of l with the best spare, or why it is blocked. It does not check the time.
@@ -42,17 +47,23 @@ func (l Lost) Plan(w fleet.State) (_ Replacement, blocked string) {
 	if why := cmp.Or(l.whyBusy(w), l.whyLastCopy(w)); why != "" {
 		return Replacement{}, why
 	}
+	var skipped []string
 	for _, spare := range l.candidates(w) {
+		var r Replacement
 		why := l.whyUnfit(w, spare)
 		if why == "" {
-			var r Replacement
-			if r, why = l.replaceWith(w, spare); why == "" {
-				return r, ""
-			}
+			r, why = l.replaceWith(w, spare)
 		}
-		blocked = cmp.Or(blocked, "spare "+spare+" cannot take over: "+why)
+		if why = cmp.Or(why, l.whyUnchecked(w.Reports[spare].Report)); why == "" {
+			r.Skipped = skipped
+			return r, ""
+		}
+		if len(skipped) < maxSkipped {
+			skipped = append(skipped, "spare "+spare+" cannot take over: "+why)
+		}
 	}
-	return Replacement{}, cmp.Or(blocked, fmt.Sprintf("there is no spare; join a node, and set %s = \"true\" under [labels] in its agent.toml", fleet.SpareLabel))
+	return Replacement{}, cmp.Or(strings.Join(skipped, "; "),
+		"there is no spare; join a node, and set "+fleet.SpareLabel+` = "true" under [labels] in its agent.toml`)
 }
 
 // whyBusy names an unfinished replacement anywhere in the fleet, or an operation on the node or its groups. A running
@@ -140,7 +151,7 @@ func Status(w fleet.State, group string) (out []fleetstatus.Replacement) {
 			continue
 		}
 		r, blocked := l.Plan(w)
-		s := fleetstatus.Replacement{Node: l.Node, With: r.With, Blocked: blocked}
+		s := fleetstatus.Replacement{Node: l.Node, With: r.With, Blocked: blocked, Skipped: r.Skipped}
 		if c := w.Groups[l.Groups[0].Name].Countdown; w.Leader != nil && *w.Leader == "" {
 			s.With, s.Blocked = "", cmp.Or(blocked, "no coordinator is leader")
 		} else if c.Node == l.Node && l.Hold == "" {

@@ -17,7 +17,10 @@ func edit(w fleet.State, node string, change func(*fleet.Report)) {
 
 func addSpare(w fleet.State, node string) {
 	assesstest.AddNode(w, node)
-	edit(w, node, func(r *fleet.Report) { r.Labels = map[string]string{fleet.SpareLabel: "true"} })
+	edit(w, node, func(r *fleet.Report) {
+		r.Labels, r.KnowsSpareChecks = map[string]string{fleet.SpareLabel: "true"}, true
+		r.SpareChecks = map[string]string{"n1": "", "n2": "", "n3": ""}
+	})
 }
 
 func expire(w fleet.State, node string) {
@@ -103,6 +106,13 @@ func TestDeadReplica(t *testing.T) {
 		"a spare in use":    {other(fleet.GroupSpec{Name: "other", Nodes: []string{"n9"}}), "blocked: there is no spare"},
 		"an offline spare":  {func(w fleet.State) { expire(w, "n9") }, "n9 cannot take over: it is offline"},
 		"a drained spare":   {drain("n9"), "n9 is drained"},
+		"an older agent":    {spare(func(r *fleet.Report) { r.KnowsSpareChecks = false }), "runs an older version"},
+		"unchecked":         {spare(func(r *fleet.Report) { delete(r.SpareChecks, "n3") }), "has not finished"},
+		"a full disk":       {spare(func(r *fleet.Report) { r.SpareChecks["n3"] = "disk" }), "preflight: disk"},
+		"no TLS": {func(w fleet.State) {
+			assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn })
+			edit(w, "n9", func(r *fleet.Report) { r.KnowsTLS = false })
+		}, "n9 cannot take over: group main: the group has TLS"},
 		"no engine":         {spare(func(r *fleet.Report) { r.Engines = nil }), "has no usable redis"},
 		"another series":    {spare(func(r *fleet.Report) { r.Engines[0].Version = "7.2.4" }), "it has redis 7.2.4, and n3 has 7.0.15"},
 		"less memory":       {func(w fleet.State) { edit(w, "n3", func(r *fleet.Report) { r.Memory = 16 << 30 }) }, "it has 8192 MiB of memory"},
@@ -189,6 +199,26 @@ func TestAClusterNeedsAMasterInEveryShard(t *testing.T) {
 	assesstest.MoveMaster(w, assesstest.Seat(w, 1, 1))
 	if got := outcome(w); !strings.HasPrefix(got, string(fleet.OperationScale)) || !strings.Contains(got, "n9") || strings.Contains(got, dead) {
 		t.Errorf("after the failover: %s", got)
+	}
+}
+
+func TestASkippedSpareIsShown(t *testing.T) {
+	w := withDead(3, "n3")
+	addSpare(w, "n8")
+	edit(w, "n8", func(r *fleet.Report) { r.SpareChecks["n3"] = "ports: in use" })
+	s := Status(w, "")[0]
+	want := []string{"spare n8 cannot take over: it fails preflight: ports: in use"}
+	if s.With != "n9" || !slices.Equal(s.Skipped, want) {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestATakeoverIsKeptUntilTheNodeIsBack(t *testing.T) {
+	w := withDead(3, "n3")
+	all := []fleet.Takeover{{Node: "n2", Spare: "n7"}, {Node: "n3", Spare: "n8"}, {Node: "n9", Spare: "n1"}}
+	assesstest.EditGroup(w, func(g *fleet.Group) { g.Takeovers = all })
+	if got := Takeovers(w, w.Spec.Spec.Groups[0]); !slices.Equal(got, all[1:]) {
+		t.Errorf("got %v", got)
 	}
 }
 

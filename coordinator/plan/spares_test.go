@@ -1,0 +1,45 @@
+package plan_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestSpareChecks(t *testing.T) {
+	w := assesstest.Healthy(fleet.Sentinel, 3)
+	for _, node := range []string{"older", "plain", "spare"} {
+		assesstest.AddNode(w, node)
+	}
+	for _, node := range []string{"n1", "older", "plain", "spare"} {
+		assesstest.Edit(w, node, func(r *fleet.ReportRecord) {
+			if r.Report.KnowsSpareChecks = node != "older"; node != "plain" {
+				r.Report.Labels = map[string]string{fleet.SpareLabel: "true"}
+			}
+		})
+	}
+	checksDuring := func(c fleet.Countdown) string {
+		assesstest.EditGroup(w, func(g *fleet.Group) { g.Countdown = c })
+		for _, g := range plan.Next(w, func() string { return "new" }).Goals {
+			w.Goals[g.Node] = g
+		}
+		var found []string
+		for node, goal := range w.Goals {
+			for _, check := range goal.SpareChecks {
+				for _, i := range check.Instances {
+					found = append(found, node+" checks "+string(i.Kind)+" of "+check.Node)
+				}
+			}
+		}
+		return strings.Join(found, ", ")
+	}
+	if got := checksDuring(fleet.Countdown{Node: "n3"}); got != "spare checks redis of n3, spare checks sentinel of n3" {
+		t.Errorf("during the countdown: %q", got)
+	}
+	if got := checksDuring(fleet.Countdown{}); got != "" {
+		t.Errorf("afterwards: %q", got)
+	}
+}
