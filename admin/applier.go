@@ -143,6 +143,13 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if err := checkLostAfter(p.Plan, now); err != nil {
 		return p, err
 	}
+	for _, scale := range p.Scale {
+		if scale.Does.Slots > 0 {
+			for _, text := range a.s.indexWarnings(ctx, now, scale.Group) {
+				a.s.progressf("warning: %s", text)
+			}
+		}
+	}
 	changes := false
 	if len(p.Refused) == 0 {
 		if p.record, changes, err = specdiff.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {

@@ -99,6 +99,7 @@ func (s *Session) changeCluster(ctx context.Context, c ClusterChange, slots Slot
 	how.KeysPerSecond, how.ByKeys, how.AllowEviction = slots.KeysPerSecond, slots.ByKeys, slots.AllowEviction
 	if len(doc.Moves) > 0 && len(doc.Refused) == 0 {
 		s.preflightMoves(ctx, e.now, &doc)
+		doc.Warnings = append(doc.Warnings, s.indexWarnings(ctx, e.now, g)...)
 	}
 	switch err := s.ui.Show(doc); {
 	case err != nil:

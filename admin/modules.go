@@ -29,15 +29,7 @@ func (a *applier) modulesInUse(ctx context.Context, engines *speccheck.Engines) 
 func (a *applier) findModuleData(
 	ctx context.Context, engines *speccheck.Engines, g fleet.GroupSpec, removed []string,
 ) (data []string, _ error) {
-	key, err := a.s.sealingKey(ctx, a.now)
-	if err != nil {
-		return nil, err
-	}
-	servers, err := a.s.servers(ctx, a.now, key, g.Name)
-	if err != nil {
-		return nil, err
-	}
-	masters, err := keycopy.OpenGroup(ctx, servers)
+	masters, err := a.s.openMasters(ctx, a.now, g.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -56,6 +48,37 @@ func (a *applier) findModuleData(
 		}
 	}
 	return data, doubt
+}
+
+func (s *Session) openMasters(ctx context.Context, now fleet.State, group string) (*keycopy.Side, error) {
+	key, err := s.sealingKey(ctx, now)
+	if err != nil {
+		return nil, err
+	}
+	servers, err := s.servers(ctx, now, key, group)
+	if err != nil {
+		return nil, err
+	}
+	return keycopy.OpenGroup(ctx, servers)
+}
+
+// indexWarnings names the search indexes of a cluster whose slots are about to move. They are not keys, so they stay.
+func (s *Session) indexWarnings(ctx context.Context, now fleet.State, g fleet.GroupSpec) []string {
+	if len(g.Modules) == 0 {
+		return nil
+	}
+	masters, err := s.openMasters(ctx, now, g.Name)
+	if err != nil {
+		return []string{fmt.Sprintf("cannot tell whether group %s has search indexes, which do not move with slots: %v",
+			g.Name, err)}
+	}
+	defer masters.Close()
+	indexes := masters.SearchIndexes(ctx)
+	if len(indexes) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("search indexes do not move with slots; create these on each master of group %s that "+
+		"lacks them: %s", g.Name, strings.Join(indexes, ", "))}
 }
 
 // modulesRead reports whether one of g's modules reads a payload. No command tells which module defines a type.

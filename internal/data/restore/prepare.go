@@ -42,6 +42,7 @@ type Plan struct {
 }
 
 func (p *Plan) warnOfIndexes(indexes []string) {
+	indexes = slices.Compact(slices.Sorted(slices.Values(indexes)))
 	text := "search indexes are not restored; create these again afterwards: " + strings.Join(indexes, ", ")
 	if len(indexes) > 0 && !slices.Contains(p.Warnings, text) {
 		p.Warnings = append(slices.Clone(p.Warnings), text)
@@ -305,7 +306,7 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		if part := r.source.parts[i]; part.name != "" {
 			p.Files = append(p.Files, File{part.name, part.written, keys})
 		}
-		p.warnOfIndexes(l.SearchIndexes(ctx))
+		p.warnOfIndexes(slices.Concat(l.SearchIndexes(ctx), r.target.SearchIndexes(ctx))) // FLUSHALL drops the group's
 		shares, err := keycopy.Shares(ctx, l.Side, r.target)
 		if err != nil {
 			return err
