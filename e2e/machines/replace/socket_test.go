@@ -4,19 +4,33 @@ package replace
 
 import (
 	"fmt"
+	"os"
+	"path"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 )
 
-// TestUnixSocket checks that rollouts remove and add the socket, through which any local user reaches the local server.
-func TestUnixSocket(t *testing.T) {
+// TestUnixSocketAndModule checks that rollouts remove and add the socket, through which any local user reaches the
+// local server. The second rollout also adds RediSearch, which must run under the hardened units and survive the loss
+// of the master.
+func TestUnixSocketAndModule(t *testing.T) {
 	t.Parallel()
 	const socket, enabled = "/run/redfleet-redis/main-6379/redis.sock", "[group.config]\nunixsocket = true\n"
-	ctx := machinetest.Context(t, 8*time.Minute)
+	ctx := machinetest.Context(t, 12*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
+	const module = "/usr/lib/redis/modules/redisearch.so" // copied, since its package would need another base image
+	library, err := os.ReadFile(module)
+	machinetest.Check(t, err)
+	f.Each(t, f.Nodes, func(n *machine.Node) error {
+		if err := machinetest.Try(ctx, n, "mkdir", "-p", path.Dir(module)); err != nil {
+			return err
+		}
+		return n.PutFile(ctx, module, library, 0o755)
+	})
 	f.BringUp(ctx, t, enabled)
 	password := f.Password(ctx, t)
 	check := func() {
@@ -31,12 +45,32 @@ REDISCLI_AUTH=%s redis-cli -s %[1]s role | head -n 1; ls /var/lib/redfleet/redis
 			}
 		}
 	}
+	apply := func(spec string) {
+		t.Helper()
+		f.Apply(ctx, t, spec, "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,latency,errors")
+	}
 	check()
-	f.Apply(ctx, t, f.Spec(""), "--yes", "--wait", "--soak", "1s")
+	apply(f.Spec(""))
 	for _, n := range f.Nodes {
 		machinetest.Run(ctx, t, n, "test", "!", "-e", socket)
 	}
-	f.Apply(ctx, t, f.Spec(enabled), "--yes", "--wait", "--soak", "1s")
+	apply(strings.Replace(f.Spec(enabled), "[[group]]\n", "[[group]]\nmodules = [\"redisearch\"]\n", 1))
 	check()
 	f.WaitServing(ctx, t)
+
+	cli := func(n *machine.Node, command string) string {
+		return machinetest.Shell(ctx, t, n, "REDISCLI_AUTH="+password+" redis-cli -s "+socket+" "+command)
+	}
+	master := f.Master(ctx, t)
+	cli(master, "FT.CREATE books SCHEMA title TEXT")
+	cli(master, "FT.ADD books book1 1 FIELDS title 'red fleet'")
+	f.FailOver(ctx, t)
+	for _, n := range f.Nodes {
+		if got := cli(n, "FT.SEARCH books fleet NOCONTENT"); got != "1\nbook1" {
+			t.Errorf("the search on %s found %q", n.Name, got)
+		}
+	}
+	check()
+	f.MustRedfleet(ctx, t, master, "backup", "main", "--to", "/root/backups")
+	f.MustRedfleet(ctx, t, master, "backup", "verify", "main", "--from", "/root/backups")
 }
