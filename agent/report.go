@@ -135,6 +135,9 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
 	r.Vitals, r.Cluster = s.Vitals, s.Cluster
+	if facts := s.Facts.Redis; facts != nil {
+		r.AwaitsModules = facts.AwaitsModules && facts.Priority == 0 && !facts.Electable
+	}
 	if i.Role == fleet.RoleMaster {
 		r.MinReplicas, r.GoodReplicas = i.MinReplicas, i.GoodReplicas
 		r.NoClients = i.Refuses

@@ -83,8 +83,8 @@ func (a *Applier) addOtherDirectives(
 	known["masteruser"] = t.Rotated.Users != nil                     // covered by the password check
 	known["crash-memcheck-enabled"] = true                           // servers from older releases use the default; not worth a restart
 	known["databases"] = known["databases"] || t.Goal.Cluster != nil // always 1 in a cluster
-	// While the modules change, barClusterReplica may set this.
-	known["cluster-replica-no-failover"] = t.Goal.ModulesChange
+	// While the modules change, barElections may set this.
+	known[noFailover] = t.Goal.ModulesChange
 	config := fleet.Directives{}
 	for _, name := range rendered.Names() {
 		if _, owned := fleet.OwnedDirective(name); owned || known[name] {
@@ -112,7 +112,7 @@ func (a *Applier) addOtherDirectives(
 // directives keep the engine's default.
 func writesDirective(name string) bool {
 	_, owned := fleet.OwnedDirective(name)
-	return owned && name != "replica-announced" && name != "masteruser" && name != "cluster-replica-no-failover"
+	return owned && name != "replica-announced" && name != "masteruser" && name != noFailover
 }
 
 // Upgraded replaces the known engines and clears their cached results.

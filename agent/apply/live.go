@@ -32,9 +32,12 @@ func (a *Applier) runOnLiveInstance(ctx context.Context, s converge.Step, t Targ
 	case converge.ClearProbe:
 		return a.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return t.Redis.Del(ctx, key) })
 	case converge.RaisePriority:
+		if err := a.allowElections(ctx, s, t); err != nil {
+			return err
+		}
 		return a.raisePriority(ctx, t)
 	case converge.LowerPriority:
-		if err := a.barClusterReplica(ctx, s, t); err != nil {
+		if err := a.barElections(ctx, s, t); err != nil {
 			return err
 		}
 		return a.lowerPriority(ctx, t)

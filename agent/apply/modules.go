@@ -20,10 +20,11 @@ var moduleDirective = regexp.MustCompile(`\.|^(search|bf|cf|ts)-`)
 //
 // A replica whose modules change sets its files aside and syncs in full. They can contain data or commands of a removed
 // module even if it has no keys, and can lack the writes of a new one. If no master is available for that, the server
-// keeps its modules and its restart stays due.
+// keeps its modules and its restart stays due. A replica that such a rollout restarts with the same modules syncs in
+// full too, since it may have skipped writes before a revert.
 func (a *Applier) prepareModules(ctx context.Context, s *converge.Step, t *Target) (edit func(*redisconf.File), _ error) {
 	want := t.Goal.Config.Modules()
-	if len(want) == 0 && !slices.Contains(t.Goal.Unset, fleet.LoadModule) {
+	if len(want) == 0 && !slices.Contains(t.Goal.Unset, fleet.LoadModule) && !t.Goal.ModulesChange {
 		return func(*redisconf.File) {}, nil
 	}
 	eng, _ := a.Engine(t.Goal)
@@ -35,17 +36,17 @@ func (a *Applier) prepareModules(ctx context.Context, s *converge.Step, t *Targe
 	if err != nil {
 		return nil, err
 	}
-	if onDisk == nil || fleet.SameNames(loadedModules(onDisk), fleet.ModuleNames(want)) {
-		return setModules(eng.Modules, func(string) bool { return true }), nil
-	}
 	var m converge.Memory
 	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil {
 		return nil, err
 	}
-	switch {
+	due := t.Goal.Restart > m.Restarted
+	switch resyncs := t.Goal.ModulesChange && due && canResync(*s); {
+	case onDisk == nil || fleet.SameNames(loadedModules(onDisk), fleet.ModuleNames(want)) && !resyncs:
+		return setModules(eng.Modules, func(string) bool { return true }), nil
 	case canResync(*s):
 		*s, err = a.putDataAside(ctx, *s, *t)
-	case t.Goal.Restart > m.Restarted:
+	case due:
 		t.Goal.Restart = m.Restarted
 		return setModules(onDisk.Get(fleet.LoadModule), func(name string) bool { return len(onDisk.Get(name)) > 0 }), nil
 	}
@@ -78,13 +79,33 @@ func setModules(lines [][]string, keep func(directive string) bool) func(*redisc
 	}
 }
 
-// barClusterReplica keeps a cluster replica that has skipped a write out of elections, which ignore its priority. This
-// lasts until it restarts.
-func (a *Applier) barClusterReplica(ctx context.Context, s converge.Step, t Target) error {
-	if !s.Skipped || t.Goal.Cluster == nil {
+// noFailover keeps a cluster's replica out of elections, which ignore its priority. It is not written to redis.conf.
+const noFailover = "cluster-replica-no-failover"
+
+// barElections sets noFailover if s asks for that, after recording that it must be reset.
+func (a *Applier) barElections(ctx context.Context, s converge.Step, t Target) error {
+	if !s.Elections {
 		return nil
 	}
+	record := func(m *converge.Memory) { m.RaisePriority, m.NoElections = true, true }
+	if err := a.updateMemory(ctx, t.Goal.ID, record); err != nil {
+		return err
+	}
 	return a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
-		return t.Redis.ConfigSet(ctx, "cluster-replica-no-failover", "yes")
+		return t.Redis.ConfigSet(ctx, noFailover, "yes")
 	})
+}
+
+// allowElections undoes barElections if s asks for that.
+func (a *Applier) allowElections(ctx context.Context, s converge.Step, t Target) error {
+	if !s.Elections {
+		return nil
+	}
+	err := a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
+		return t.Redis.ConfigSet(ctx, noFailover, "no")
+	})
+	if err != nil {
+		return err
+	}
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.NoElections = false })
 }

@@ -110,6 +110,8 @@ type Memory struct {
 	// RaisePriority keeps replica-priority at 0, across restarts, until the server has caught up or
 	// is master (hazard S19).
 	RaisePriority bool `json:"raise_priority,omitempty"`
+	// NoElections is set if a cluster's server was also barred from elections until then.
+	NoElections bool `json:"no_elections,omitempty"`
 	// PriorityBefore is the replica-priority to restore on a switchover target.
 	PriorityBefore int `json:"priority_before,omitempty"`
 	// LoadedAOF is set if AOF was enabled only to load the data, and the spec disables it.
@@ -242,8 +244,9 @@ type Redis struct {
 	// priority 0.
 	BranchedOff bool
 	// Skipped is set, while the group's modules change, if a replica could not run a command from its master.
-	// Electable is set if it is in a cluster, which ignores its priority, and is not barred from elections yet.
-	Skipped, Electable bool
+	// AwaitsModules is set while the goal's field of that name applies. With either, Electable is set if the server is
+	// in a cluster, which ignores its priority, and is not barred from elections yet.
+	Skipped, AwaitsModules, Electable bool
 	// CutOff is set if the link is down although the master responds. It is checked only while an
 	// upgrade restart is due.
 	CutOff   bool

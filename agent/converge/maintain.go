@@ -46,21 +46,25 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	if r.SharedBase {
 		add(RewriteAOF, "the AOF base is linked to the snapshot, so overwriting dump.rdb would change both")
 	}
+	setPriority := func(k Kind, elections bool, reason string) {
+		steps = append(steps, Step{Kind: k, Instance: g.ID, Elections: elections, Reason: reason})
+	}
 	switch {
 	case r.Skipped && (r.Priority != 0 || r.Electable):
-		add(LowerPriority, "it lacks a module of its master, and has skipped a write")
-		steps[len(steps)-1].Skipped = true
+		setPriority(LowerPriority, r.Electable, "it lacks a module of its master, and has skipped a write")
+	case r.AwaitsModules && (r.Priority != 0 || r.Electable):
+		setPriority(LowerPriority, r.Electable, "it lacks a new module that another server has loaded")
 	case r.BranchedOff:
 		add(LowerPriority, "it has diverged and is waiting for a full sync, but Sentinel would rank it by its offset (S19)")
 	case missedFirstWrites(g, in):
 		add(LowerPriority, "it is empty and not in sync, and clients have written to the group (S19)")
 	case g.Drained && r.Priority != 0:
 		add(LowerPriority, "its node is drained")
-	case g.Drained, r.Skipped, !in.Memory.RaisePriority:
+	case g.Drained, r.Skipped, r.AwaitsModules, !in.Memory.RaisePriority:
 	case r.Role == fleet.RoleMaster:
-		add(RaisePriority, "it is now the master and does not need to catch up")
+		setPriority(RaisePriority, in.Memory.NoElections, "it is now the master and does not need to catch up")
 	case r.LinkUp && r.CaughtUp && !replaced(g, f):
-		add(RaisePriority, "the replica has caught up")
+		setPriority(RaisePriority, in.Memory.NoElections, "the replica has caught up")
 	}
 	// Settings come last: they fail while redis.conf is unwritable, which would block later steps.
 	return slices.Concat(steps, prefer(g, in), planProbe(g, r), endStranded(g, r), planClusterRepair(g, in),

@@ -86,8 +86,8 @@ type Step struct {
 	Follow fleet.Addr
 	// Synced is set if Follow responded and has data.
 	Synced bool
-	// Skipped is set for a LowerPriority that follows from Redis.Skipped.
-	Skipped bool
+	// Elections makes LowerPriority bar a cluster's server from elections, and RaisePriority lift that bar.
+	Elections bool
 	// Lineage is Follow's replication ID, which a sync can store before the agent next polls.
 	Lineage string
 	// Priority is the initial replica-priority or, for Prefer and Unprefer, the one to restore.

@@ -67,7 +67,8 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *instance
 	}
 	s.Facts.Redis.BranchedOff = o.branchedOff(ctx, g, w, info)
 	s.Facts.Redis.Skipped = w.past.skipped(g.ModulesChange, &info) && info.Role == fleet.RoleReplica
-	if s.Facts.Redis.Skipped && g.Cluster != nil {
+	s.Facts.Redis.AwaitsModules = g.AwaitsModules > s.Facts.Memory.Restarted
+	if (s.Facts.Redis.Skipped || s.Facts.Redis.AwaitsModules) && g.Cluster != nil {
 		live, _ := w.server.ConfigGet(ctx, "cluster-replica-no-failover") // after an error, barring it again is harmless
 		s.Facts.Redis.Electable = live["cluster-replica-no-failover"] != "yes"
 	}

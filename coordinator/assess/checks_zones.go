@@ -34,10 +34,12 @@ func (v *view) checkSpread(f *finding) {
 		health.List(zones), health.List(nodesOf(copies)), health.List(nodesOf(elsewhere))))
 }
 
-// canServeAsMaster reports whether m is the master or a promotable replica in sync with it.
+// canServeAsMaster reports whether m is the master or a promotable replica in sync with it. A replica that only
+// awaits a module counts too, or this check would block the rollout that loads it.
 func (v *view) canServeAsMaster(m *member) bool {
 	r := m.inst.Redis
-	return m == v.master || r.Role == fleet.RoleReplica && r.Master == v.master.addr && r.Link == "up" && r.ReplicaPriority > 0
+	return m == v.master || r.Role == fleet.RoleReplica && r.Master == v.master.addr && r.Link == "up" &&
+		(r.ReplicaPriority > 0 || r.AwaitsModules)
 }
 
 func (v *view) zonesOf(members []*member) []string {

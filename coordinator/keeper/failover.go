@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
@@ -53,6 +54,12 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	}
 	began := time.Now()
 	err = k.withSlotsHeld(ctx, views, views[from].Self().Slots, to, func() error {
+		if slices.Contains(k.RestartedForModules, seat.Addr()) {
+			defer k.unpause(ctx, from)
+			if err := k.pauseAndCheckSkips(ctx, from, seat); err != nil {
+				return err
+			}
+		}
 		if err := k.Effects.Do(ctx, LabelFailover, func(ctx context.Context) error { return k.servers[to].Promote(ctx, redis.Planned) }); err != nil {
 			return err
 		}
@@ -70,6 +77,32 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 		return held, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log", seat.Name(), time.Since(began).Round(time.Second))
 	}
 	return held, nil
+}
+
+// pauseAndCheckSkips pauses the master's writes, and returns an error unless the replica has run them all. The engine's
+// own switchover compares only offsets, which count the commands of a module that the replica lacks.
+func (k *Keeper) pauseAndCheckSkips(ctx context.Context, master string, replica fleet.ShardMember) error {
+	err := k.Effects.Do(ctx, LabelFailover, func(ctx context.Context) error {
+		return k.servers[master].PauseWrites(ctx, readyTimeout+electionTimeout)
+	})
+	if err != nil {
+		return err
+	}
+	if !k.catchesUp(ctx, master, replica.ID) {
+		return errors.New(replica.Name() + " lags behind its master")
+	}
+	in, err := k.servers[replica.ID].Observe(ctx)
+	if err == nil && in.Skipped > 0 {
+		return errors.New(replica.Name() + " has skipped writes of a module that it lacks")
+	}
+	return err
+}
+
+// unpause ends a server's write pause, also after a loss of leadership.
+func (k *Keeper) unpause(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readyTimeout)
+	defer cancel()
+	_ = k.Effects.Do(ctx, LabelFailover, k.servers[id].Unpause) // the pause also expires
 }
 
 // catchesUp reports whether the replica quickly reaches its master's current offset. Any lag would

@@ -41,6 +41,8 @@ type Options struct {
 	// ProxyTimeout is how long a planned change waits for the proxies to pause, while clients of the other proxies
 	// wait too. The limits of the later steps are multiples of it. The default is one second.
 	ProxyTimeout time.Duration
+	// RestartedForModules is the result of the fleet.State method of that name.
+	RestartedForModules []fleet.Addr
 }
 
 // Keeper has a connection to each instance of one cluster.

@@ -47,6 +47,9 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.State, g fleet.GroupSpec, re
 	inst.Measure, inst.ModulesChange = w.NeedsMeasurements(rec), s != nil && s.Rolling != nil && s.Rolling.Modules
 	if stands != nil {
 		inst.Config, inst.Settings, inst.Restart, inst.Unset = stands.Config, stands.Settings, stands.Restart, stands.Unset
+		if inst.ModulesChange {
+			inst.AwaitsModules = awaitsModules(w, rec, *stands)
+		}
 	}
 	if s == nil {
 		if inst.Config = g.WithDurability(); inst.Restart > 0 { // the record of its rollout was lost
@@ -63,7 +66,7 @@ func withSettings(inst *fleet.InstanceGoal, w fleet.State, g fleet.GroupSpec, re
 			s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) && !needsModulesNow(w, rec, node, *stands) {
 			return
 		}
-		if s.Rolling != nil && Restarts(*s, *stands) {
+		if s.Rolling != nil && (Restarts(*s, *stands) || HasSkipped(w, node, stands.ID)) {
 			inst.Restart, inst.Unset = s.Change, unset(*stands, s.Config)
 		}
 	}

@@ -40,7 +40,8 @@ func Run(ctx context.Context, o Options) (Outcome, error) {
 func newRun(o Options) *run {
 	e := open(o.Via, o.Target, o.Password)
 	return &run{o: o, group: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, rest: time.Sleep,
-		course: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
+		course: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To,
+			RestartedForModules: o.Target.RestartedForModules}}
 }
 
 func (r *run) execute(ctx context.Context) (Outcome, error) {

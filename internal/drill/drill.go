@@ -54,6 +54,8 @@ type Target struct {
 	// Unmoved lists the nodes whose adopted servers still run under their original units.
 	Unmoved  []string
 	NoReturn []NoReturn
+	// RestartedForModules is the result of the fleet.State method of that name.
+	RestartedForModules []fleet.Addr
 	// Shard is set for a cluster. Servers then lists only that shard's servers.
 	Shard Shard
 }
@@ -70,7 +72,8 @@ func TargetOf(w fleet.State, name, group string, kind Kind) (Target, bool) {
 				continue
 			}
 			t := Target{Fleet: name, Group: group, Kind: kind, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
-				DownAfter: shortestDownAfter(w, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels}
+				DownAfter: shortestDownAfter(w, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels,
+				RestartedForModules: w.RestartedForModules(group)}
 			if w.Spec != nil {
 				spec, _ := w.Spec.Spec.Group(group)
 				t.Durability = string(spec.Durability)

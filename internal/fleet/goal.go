@@ -117,6 +117,9 @@ type InstanceGoal struct {
 	Measure bool `json:"measure,omitempty"`
 	// ModulesChange is set during a rollout in which the servers can have different modules.
 	ModulesChange bool `json:"modules_change,omitempty"`
+	// AwaitsModules is the number of a change that gives the server a module which a possible master already has. The
+	// server is ineligible for promotion until it has restarted for that change.
+	AwaitsModules int `json:"awaits_modules,omitempty"`
 	// Unset lists the directives that settings changes removed from Config.
 	Unset []string `json:"unset,omitempty"`
 }

@@ -83,6 +83,20 @@ func (r *Report) LacksModules(modules []string) string {
 		r.Node, missing[0])
 }
 
+// RestartedForModules returns the servers to which an unfinished change of the group's modules has given a restart.
+// They can lack a module of their master, and any command that failed on them was sent during that change.
+func (w State) RestartedForModules(group string) (servers []Addr) {
+	s := w.Groups[group].Settings
+	for _, goal := range w.Goals {
+		for _, i := range goal.Instances {
+			if s != nil && i.Group == group && i.ModulesChange && i.Restart == s.Change {
+				servers = append(servers, i.Addr)
+			}
+		}
+	}
+	return servers
+}
+
 func (v *validator) modules(path string, modules []string) {
 	for i, entry := range modules {
 		at := fmt.Sprintf("%s[%d]", path, i)

@@ -183,6 +183,8 @@ type RedisReport struct {
 	LacksKeys bool `json:"lacks_keys,omitempty"`
 	// Skipped is set, while the modules change, if a replica could not run a command from its master.
 	Skipped bool `json:"skipped,omitempty"`
+	// AwaitsModules is set once the server is ineligible because of the goal's field of that name.
+	AwaitsModules bool `json:"awaits_modules,omitempty"`
 	// Replicas are the replicas that a master sees online.
 	Replicas []Addr `json:"replicas,omitempty"`
 	// Behind is, on a master, how many bytes each replica lags: rounded to a

@@ -203,7 +203,8 @@ func (g shape) whyOutOfSync(nodes []string) string {
 		case !slices.Contains(nodes, s.Node) || !slices.Contains(g.want.Nodes, s.Node) || s.Node == master.Node:
 		case !s.up:
 			return "waiting for the server on " + s.Node + s.why()
-		case s.inst.Redis.Master != master.Addr || s.inst.Redis.Link != "up" || s.inst.Redis.ReplicaPriority == 0:
+		case s.inst.Redis.Master != master.Addr || s.inst.Redis.Link != "up",
+			s.inst.Redis.ReplicaPriority == 0 && !s.inst.Redis.AwaitsModules: // a rollout waits for this operation
 			return "waiting for the server on " + s.Node + " to sync"
 		}
 	}

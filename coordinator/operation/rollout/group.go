@@ -54,7 +54,9 @@ func withNewDirectives(w fleet.State, r fleet.Operation, name string) fleet.Grou
 		if was.hasTriedDirectives(node) {
 			rolling.Tried = append(rolling.Tried, node)
 		}
-		restarts := slices.ContainsFunc(was.serversOn(node), func(i instance) bool { return plan.Restarts(*rec.Settings, i.goal) })
+		restarts := slices.ContainsFunc(was.serversOn(node), func(i instance) bool {
+			return plan.Restarts(*rec.Settings, i.goal) || plan.HasSkipped(w, node, i.goal.ID)
+		})
 		if !restarts || was.brokenByRollout(node) {
 			rolling.Given = append(rolling.Given, node)
 		}

@@ -17,7 +17,8 @@ func (g group) changesModules(to []string) bool {
 }
 
 // checkModules holds the next restart or switchover until the nodes in left have the modules' files. While the modules
-// change, it also requires that no replica has missed a write, and waits for those that restart out of turn.
+// change, it also requires that no replica has missed a write, and waits for the servers that must become ineligible or
+// restart out of turn.
 func (g group) checkModules(left []string) (_ decision, decided bool) {
 	s := g.rec.Settings
 	for _, node := range left {
@@ -30,7 +31,11 @@ func (g group) checkModules(left []string) (_ decision, decided bool) {
 		return decision{}, false
 	}
 	for _, i := range g.serversOn(g.nodes()...) {
-		if says := g.reportedState(i); says.Role == fleet.RoleMaster || i.goal.Settings < s.Change && !says.Skipped {
+		says := g.reportedState(i)
+		if i.goal.AwaitsModules > says.Settings && !says.AwaitsModules && says.Role != "" {
+			return g.wait(i.String()+" lacks a new module, and could still be promoted", ""), true
+		}
+		if says.Role == fleet.RoleMaster || i.goal.Settings < s.Change && !says.Skipped {
 			continue
 		}
 		if ill, final := g.whyServerUnhealthy(i); final {

@@ -17,8 +17,11 @@
 //   - apt packages are only unpacked, because installing them would prevent a rollback.
 //
 // In a rollout that changes the modules, a replica can lack a module of its master. It is a true copy until it skips one
-// of that module's commands. Its agent then bars it from promotion, and it restarts out of turn if the module is new, or
-// halts the rollout if the module is being removed. Each restart is followed by a full sync.
+// of that module's commands. Each restart is followed by a full sync.
+//   - If the module is new, the servers without it are ineligible before one with it becomes master. They restart out
+//     of turn if they skip a command, or if the master has no other replica.
+//   - If the module is being removed, the replicas without it must stay eligible. One that skips a command is barred by
+//     its agent and halts the rollout. A switchover checks for that itself, while writes are paused.
 package rollout
 
 import (

@@ -189,6 +189,9 @@ func (to *town) serves(node string, g fleet.InstanceGoal, r *fleet.InstanceRepor
 		if s.restarted == g.Restart {
 			s.settings = g.Settings
 		}
+		if g.AwaitsModules > s.restarted && !to.deaf(at) {
+			r.Redis.AwaitsModules, r.Redis.ReplicaPriority = true, 0
+		}
 		if r.Redis.Settings = s.settings; g.Measure {
 			r.Redis.Vitals = &fleet.Measurements{Used: 400 << 20, FreeMemory: 100 << 20, FreeDisk: 400 << 20}
 		}

@@ -97,6 +97,8 @@ func (c Cluster) whyUnfit(s health.Shard, i *health.Instance) string {
 		return i.Name() + " is not in sync with its master"
 	case i.Report.Unit.Stopping:
 		return i.Name() + " is being stopped"
+	case i.Report.Redis.AwaitsModules, i.Report.Redis.Skipped:
+		return i.Name() + " lacks a module that another server of its shard has"
 	}
 	return ""
 }

@@ -80,6 +80,8 @@ func TestPlan(t *testing.T) {
 		{1, func(to *town, _ *fleet.Operation) { to.at(1, 1).Redis.Link = "down" }, "no available in-sync replica"},
 		{1, func(to *town, r *fleet.Operation) { to.at(1, 1).Redis.Link, r.To = "down", "n2" }, "n2:6380 is not in sync"},
 		{1, func(to *town, r *fleet.Operation) { to.at(1, 1).Unit.Stopping, r.To = true, "n2" }, "being stopped"},
+		{1, func(to *town, r *fleet.Operation) { to.at(1, 1).Redis.Skipped, r.To = true, "n2" }, "lacks a module"},
+		{2, func(to *town, _ *fleet.Operation) { to.at(1, 1).Redis.AwaitsModules = true }, ">n3"},
 		{1, func(to *town, r *fleet.Operation) { to.drain("n2"); r.To = "n2" }, "n2 is drained"},
 		{1, func(to *town, r *fleet.Operation) {
 			to.drain("n2")

@@ -4,6 +4,7 @@ package modules
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -91,22 +93,10 @@ func TestRemoveModuleLong(t *testing.T) {
 	r.do(c, "DEL", "visits")
 
 	r.Run("apply", r.WriteSpec("%s", search), "--yes", "--soak", "1h", "--skip-gate", "fsync,latency,errors")
-	var rollout fleet.Operation
-	await := func(what string, ok func() bool) {
-		r.WaitState(what, func(w fleet.State) bool {
-			if s := w.Groups["main"].Settings; s != nil {
-				rollout = w.Requests[s.Request]
-			}
-			return ok()
-		})
-	}
-	await("the canary soaks", func() bool { return rollout.Canary.Node != "" })
+	rollout := r.awaitRollout("the canary soaks", soaks)
 	canary := r.connect(r.State().Reports[rollout.Canary.Node].Report.Address+":6379", "", r.Password())
 	r.do(c, "COUNTER.ADD", "late", 4)
-	await("the rollout halts", func() bool { return rollout.Halted })
-	if !strings.Contains(rollout.Waits, "clients still use a module") {
-		t.Errorf("it halted with: %s", rollout.Waits)
-	}
+	r.awaitHaltForModule()
 	waittest.NoError(t, limit, func() error {
 		priority := canary.ConfigGet(t.Context(), "replica-priority").Val()["replica-priority"]
 		return fleettest.Expect(priority == "0", "the replica that skipped a write has priority %s", priority)
@@ -125,6 +115,126 @@ func TestRemoveModuleLong(t *testing.T) {
 	}
 	r.wantSearch(c)
 	r.Run("verify")
+}
+
+func soaks(rollout fleet.Operation) bool { return rollout.Canary.Node != "" }
+
+func (r *rig) awaitHaltForModule() {
+	r.t.Helper()
+	rollout := r.awaitRollout("the rollout halts", func(o fleet.Operation) bool { return o.Halted })
+	if !strings.Contains(rollout.Waits, "clients still use a module") {
+		r.t.Errorf("it halted with: %s", rollout.Waits)
+	}
+}
+
+// topologies returns, by name, a function that makes a spec of group main with more keys.
+func topologies() map[string]func(more string) string {
+	return map[string]func(string) string{
+		"sentinel": func(more string) string { return group("main", 6379, more) },
+		"cluster":  func(more string) string { return cluster(3, more) },
+	}
+}
+
+// TestRevertAddedModuleLong checks that the servers without a new module are ineligible while the canary has it, and
+// eligible after a revert.
+func TestRevertAddedModuleLong(t *testing.T) {
+	for name, spec := range topologies() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, 4, 4)
+			r.apply(spec(""))
+			r.do(r.proxy("main", 7379), "SET", "plain", "kept")
+			want := r.contents("main")
+			r.Run("apply", r.WriteSpec("%s", spec(`modules = ["counter"]`)), "--yes", "--soak", "1h",
+				"--skip-gate", "fsync,latency,errors")
+			canary := r.State().Reports[r.awaitRollout("the canary soaks", soaks).Canary.Node].Report.Address
+			found, err := r.servers("main").Find(t.Context())
+			fleettest.Must(t, err)
+			var barred []*goredis.Client
+			onCanary := func(a fleet.Addr) bool { return a.Host == canary }
+			for _, shard := range found {
+				for _, addr := range append(shard.Replicas, shard.Master) {
+					if !onCanary(addr) && slices.ContainsFunc(shard.Replicas, onCanary) {
+						barred = append(barred, r.connect(addr.String(), "", r.Password()))
+					}
+				}
+			}
+			eligible := func(want bool) {
+				t.Helper()
+				waittest.NoError(t, limit, func() error {
+					for _, c := range barred {
+						live := c.ConfigGet(t.Context(), "*").Val()
+						if (live["replica-priority"] != "0") != want ||
+							name == "cluster" && (live["cluster-replica-no-failover"] == "no") != want {
+							return fmt.Errorf("%s: eligible is not %t", c.Options().Addr, want)
+						}
+					}
+					return fleettest.Expect(len(barred) > 0, "no server shares a shard with the canary")
+				})
+			}
+			eligible(false)
+			r.Run("spec", "revert", "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,latency,errors")
+			eligible(true)
+			r.wantContents("main", "after the revert", want)
+			r.WaitServing(limit)
+		})
+	}
+}
+
+// TestWriteBeforeSwitchoverLong uses a module that is being removed at the last moment before a switchover, when no
+// agent has noticed that yet.
+func TestWriteBeforeSwitchoverLong(t *testing.T) {
+	for name, spec := range topologies() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, 4, 4)
+			r.apply(spec(`modules = ["counter"]`))
+			servers, written := r.servers("main"), make(chan string, 100)
+			var write func()
+			write = func() {
+				master, found := r.masterOfRestartedReplica(servers)
+				if !found {
+					r.switching.Store(&write)
+					return
+				}
+				defer close(written)
+				c := r.connect(master.String(), "", servers.Password)
+				for n := range 20 { // some are in its slots
+					if key := fmt.Sprint("late", n); c.Do(t.Context(), "COUNTER.ADD", key, 1).Err() == nil {
+						written <- key
+					}
+				}
+			}
+			r.switching.Store(&write)
+			r.Run("apply", r.WriteSpec("%s", spec("")), "--yes", "--soak", "1s", "--skip-gate", "fsync,latency,errors")
+			r.awaitHaltForModule()
+			r.apply(spec(`modules = ["counter"]`))
+			got := r.contents("main")
+			if len(written) == 0 {
+				t.Fatal("no counter was added")
+			}
+			for key := range written {
+				if got[key] == "" {
+					t.Errorf("the counter %s is lost", key)
+				}
+			}
+		})
+	}
+}
+
+// masterOfRestartedReplica returns a master that is being switched over, and has a replica with changed modules.
+func (r *rig) masterOfRestartedReplica(servers shards.Servers) (_ fleet.Addr, found bool) {
+	w := r.State()
+	all, _ := servers.Find(r.t.Context()) // the test fails if no master is ever found
+	for _, op := range w.Requests {
+		for _, shard := range all {
+			if op.Phase != fleet.OperationDone && shard.Master.Host == w.Reports[op.Node].Report.Address &&
+				slices.Contains(w.RestartedForModules("main"), shard.Replicas[0]) {
+				return shard.Master, true
+			}
+		}
+	}
+	return fleet.Addr{}, false
 }
 
 func (r *rig) index(c *goredis.Client) {

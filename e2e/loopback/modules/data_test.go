@@ -5,8 +5,10 @@ package modules
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,15 +22,83 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestClusterWithModuleLong gives a cluster a module, and compares every key after a failover, a scale-out, an upgrade
-// and a restore to a point in time.
+// TestModuleLong gives a Sentinel group a module, and compares every key after a crash and a restore.
+//
+//suite:ci
+func TestModuleLong(t *testing.T) {
+	t.Parallel()
+	newRig(t, 3, 3).addCrashRestore("")
+}
+
+// TestBuiltInModulesLong does the same, and an import, on engines that report modules of their own.
+func TestBuiltInModulesLong(t *testing.T) {
+	for _, name := range []string{"redis-8.8.0", "valkey-9.1.0"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, 3, 3, name)
+			path := filepath.Join(r.AgentConfig(1).EnginesDir, name, "bin") + ":" + os.Getenv("PATH")
+			r.Env = append(r.Env, "PATH="+path)
+			engine, version, _ := strings.Cut(strings.TrimSuffix(name, ".0"), "-")
+			spec := r.addCrashRestore(fmt.Sprintf("engine = { name = %q, version = %q }\n", engine, version))
+			want := r.contents("main")
+
+			aside := func() []string {
+				files, _ := filepath.Glob(filepath.Join(r.AgentConfig(1).DataDir, "*", "*.removed-*"))
+				return files
+			}
+			before := aside()
+			r.Run("restart", "main", "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,latency,errors")
+			if after := aside(); len(before) == 0 || !slices.Equal(before, after) {
+				t.Errorf("a restart with the same modules set data aside: %q, then %q", before, after)
+			}
+
+			r.apply(group("main", 6379, spec), group("copy", 6400, spec))
+			r.warns("needs a search module", "import", "copy", "--from", r.shard().Master.String(),
+				"--password-file", r.WriteFile("password", r.Password()), "--cut-over")
+			r.wantContents("copy", "after an import", want)
+		})
+	}
+}
+
+// addCrashRestore creates group main with the given keys, adds the module, and returns the keys that it then has.
+func (r *rig) addCrashRestore(spec string) string {
+	r.apply(group("main", 6379, spec))
+	c, old := r.proxy("main", 7379), r.connect(r.shard().Master.String(), "", r.Password())
+	r.do(c, "SET", "plain", "kept")
+	priority := make(chan string, 1)
+	r.switching.Store(new(func() {
+		priority <- old.ConfigGet(r.t.Context(), "replica-priority").Val()["replica-priority"]
+	}))
+	check := r.count(c, "early")
+	spec += `modules = ["counter 5"]`
+	r.apply(group("main", 6379, spec))
+	for n := range 100 {
+		r.do(c, "COUNTER.ADD", fmt.Sprint("counter", n), n)
+	}
+	check()
+	if len(priority) == 0 || <-priority != "0" {
+		r.t.Error("the master without the module was still eligible at its switchover")
+	}
+	want, store := r.contents("main"), r.t.TempDir()
+
+	r.WaitServing(limit)
+	r.crash()
+	r.wantContents("main", "after a crash", want)
+	r.WaitServing(limit)
+
+	r.Run("backup", "main", "--to", store)
+	r.Run("backup", "verify", "main", "--from", store)
+	r.do(r.proxy("main", 7379), "FLUSHALL")
+	r.warns("create these again afterwards", "restore", "main", "--from", store)
+	r.wantContents("main", "after a restore", want)
+	return spec
+}
+
+// TestClusterWithModuleLong gives a cluster a module, and compares every key after a switchover, a crash, a scale-out,
+// an upgrade and a restore to a point in time.
 func TestClusterWithModuleLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 4, 4, "redis-8.8.0")
-	cluster := func(shards int, more string) string {
-		return fmt.Sprintf("[[group]]\nname = \"main\"\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\", \"n4\"]\nshards = %d\n"+
-			"instances = 2\ncluster = { node_timeout = \"10s\" }\n%s\n", shards, more)
-	}
 	const module = `modules = ["counter 5"]` + "\n"
 	r.apply(cluster(3, ""))
 	c := r.proxy("main", 7379)
@@ -43,8 +113,11 @@ func TestClusterWithModuleLong(t *testing.T) {
 	want := r.contents("main")
 
 	r.Run("failover", "main", "--shard", "1", "--yes")
-	r.wantContents("main", "after a failover", want)
-	r.apply(cluster(4, module))
+	r.wantContents("main", "after a switchover", want)
+	r.crash()
+	r.wantContents("main", "after a crash", want)
+	r.WaitServing(2 * limit)
+	r.warns("that lacks them", r.applying(cluster(4, module))...)
 	r.wantContents("main", "after a scale-out", want)
 	r.apply(cluster(4, module+`engine = { name = "redis", version = "8.8" }`))
 	r.wantContents("main", "after an upgrade", want)

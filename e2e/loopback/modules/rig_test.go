@@ -9,18 +9,25 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -30,6 +37,8 @@ const limit = time.Minute
 type rig struct {
 	*fleettest.Rig
 	t *testing.T
+	// switching is called once, just before the coordinator's next switchover pauses writes.
+	switching atomic.Pointer[func()]
 }
 
 // buildModule compiles the test module as dir/counter.so, and returns that path.
@@ -42,9 +51,16 @@ func buildModule(t *testing.T, dir string) string {
 
 // newRig starts the nodes. The CLI and the nodes up to withModule have the test module.
 func newRig(t *testing.T, nodes, withModule int, engines ...string) *rig {
-	r := &rig{fleettest.NewRig(t), t}
+	r := &rig{Rig: fleettest.NewRig(t), t: t}
 	r.Env = append(r.Env, "REDFLEET_MODULES_DIR="+r.modulesDir(0), "TZ=UTC")
-	r.StartCoordinator(1, nil)
+	r.StartCoordinator(1, func(_ context.Context, l effect.Label, at effect.Point) error {
+		if at == effect.Before && (l == switchover.LabelPause || l == keeper.LabelFailover) {
+			if do := r.switching.Swap(nil); do != nil {
+				(*do)()
+			}
+		}
+		return nil
+	})
 	for i := 0; i <= withModule; i++ {
 		buildModule(t, r.modulesDir(i))
 	}
@@ -71,6 +87,12 @@ func (r *rig) withoutLocalModules(do func()) {
 func group(name string, port int, more string) string {
 	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\n"+
 		"sentinel = { port = %d, down_after = \"10s\", failover_timeout = \"6s\" }\n%s\n", name, port, port+20000, more)
+}
+
+// cluster returns the spec of the cluster main on four nodes, with more keys and tables.
+func cluster(shards int, more string) string {
+	return fmt.Sprintf("[[group]]\nname = \"main\"\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\", \"n4\"]\n"+
+		"shards = %d\ninstances = 2\ncluster = { node_timeout = \"10s\" }\n%s\n", shards, more)
 }
 
 // applying returns the arguments that apply the groups. It skips the gates that depend on the host's load.
@@ -101,6 +123,53 @@ func (r *rig) proxy(group string, port int) *goredis.Client {
 
 func (r *rig) servers(group string) shards.Servers {
 	return shards.Of(r.State(), group, r.PasswordOf(group))
+}
+
+// shard returns the first shard of group main, once it has a master.
+func (r *rig) shard() (first shards.Shard) {
+	r.t.Helper()
+	waittest.NoError(r.t, limit, func() error {
+		found, err := r.servers("main").Find(r.t.Context())
+		if err == nil {
+			first = found[0]
+		}
+		return err
+	})
+	return first
+}
+
+// crash sends SIGKILL to the master of the first shard, and waits until it is a replica of another server.
+func (r *rig) crash() {
+	r.t.Helper()
+	old := r.shard().Master
+	info := r.connect(old.String(), "", r.Password()).InfoMap(r.t.Context(), "server")
+	pid, err := strconv.Atoi(info.Item("Server", "process_id"))
+	fleettest.Must(r.t, err)
+	fleettest.Must(r.t, syscall.Kill(pid, syscall.SIGKILL))
+	waittest.For(r.t, limit, "the old master is a replica", func() bool {
+		return slices.Contains(r.shard().Replicas, old)
+	})
+}
+
+// warns runs a command that must succeed, and name the search index of the test module after the given text.
+func (r *rig) warns(text string, args ...string) {
+	r.t.Helper()
+	if got := r.Try(args...); got.Code != 0 || !got.Contains(text+": totals") || got.Contains("not compared") {
+		r.t.Fatal(got)
+	}
+}
+
+// awaitRollout waits until ok accepts the latest rollout of group main, and returns it.
+func (r *rig) awaitRollout(what string, ok func(fleet.Operation) bool) (rollout fleet.Operation) {
+	r.t.Helper()
+	waittest.For(r.t, 3*limit, what, func() bool {
+		w := r.State()
+		if s := w.Groups["main"].Settings; s != nil {
+			rollout = w.Requests[s.Request]
+		}
+		return ok(rollout)
+	})
+	return rollout
 }
 
 // do sends a command that must succeed.

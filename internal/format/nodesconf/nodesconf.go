@@ -32,6 +32,8 @@ type Node struct {
 	// Handshake means that ID is still provisional. NoAddr means that a different node answers at
 	// its address.
 	Handshake, NoAddr bool
+	// NoFailover is set for a replica that stays out of elections.
+	NoFailover bool
 	// Reached is true if the bus link is connected and the node has replied.
 	Reached bool
 	// Answered is set if the node has ever answered on the bus, whether or not it is still connected.
@@ -156,7 +158,8 @@ func (v *View) parseNode(words []string) (err error) {
 	has := func(flag string) bool { return slices.Contains(flags, flag) }
 	n := Node{ID: words[atID], Addr: parseAddress(words[atAddr]), Replica: has("slave"), Follows: strings.TrimPrefix(words[atMaster], "-"),
 		Failing: has("fail?") || has("fail"), Failed: has("fail"), Handshake: has("handshake"), NoAddr: has("noaddr"),
-		Reached: has("myself") || words[atLink] == "connected" && words[atPong] != "0", Answered: words[atPong] != "0"}
+		Reached: has("myself") || words[atLink] == "connected" && words[atPong] != "0", Answered: words[atPong] != "0",
+		NoFailover: has("nofailover")}
 	if _, twice := v.Node(n.ID); twice || has("myself") && v.Myself != "" {
 		return errors.New("duplicate cluster node entry")
 	}

@@ -34,6 +34,8 @@ type Server struct {
 	SecondOffset int64
 	Offset       int64
 	Priority     int
+	// Skipped is set if a command from a master has failed since the server started.
+	Skipped bool
 }
 
 // Follows reports whether the server responded as a replica of master.
@@ -67,6 +69,8 @@ type Params struct {
 	// ReplID and Offset are the paused master's position, which covers all acknowledged writes.
 	ReplID string
 	Offset int64
+	// RestartedForModules is the result of the fleet.State method of that name.
+	RestartedForModules []fleet.Addr
 }
 
 // Facts are the observations that determine the next step.

@@ -148,6 +148,8 @@ func whyBehind(c Params, f Facts) string {
 			if seen || justDisconnected(ask, s.Addr) {
 				lacking = append(lacking, fmt.Sprintf("the sentinel on %s does not know yet that the replica on %s must not be promoted", c.Ask.Node, s.Node))
 			}
+		case s.Skipped && slices.Contains(c.RestartedForModules, s.Addr): // its offset counts those writes
+			lacking = append(lacking, "the replica on "+s.Node+" has skipped writes of a module that it lacks")
 		case s.ReplID != c.ReplID || s.Offset < c.Offset:
 			lacking = append(lacking, fmt.Sprintf("the replica on %s is at offset %d of %.8s, and the master at %d of %.8s", s.Node, s.Offset, s.ReplID, c.Offset, c.ReplID))
 		case seen:

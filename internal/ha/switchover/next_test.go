@@ -74,6 +74,19 @@ func TestReplicaThatJustCrashed(t *testing.T) {
 	}
 }
 
+func TestReplicaThatSkippedWritesOfAModule(t *testing.T) {
+	t.Parallel()
+	c, f := course(), inSync()
+	f.Servers[2].Skipped, f.Since = true, CatchUp(downAfter)
+	if got := Next(c, f); got.Do != Ask {
+		t.Errorf("with a failure that predates any change of modules: %+v", got)
+	}
+	c.RestartedForModules = []fleet.Addr{at(2).Addr, at(3).Addr}
+	if got := Next(c, f); got.Do != Back || !strings.Contains(got.Why, "n3 has skipped writes") {
+		t.Errorf("%+v", got)
+	}
+}
+
 // TestInVain checks that writes are not paused while a replica that Sentinel could promote is
 // disconnected or unresponsive.
 func TestInVain(t *testing.T) {

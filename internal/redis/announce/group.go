@@ -109,5 +109,5 @@ func QueryServer(ctx context.Context, m fleet.Member, c *redis.Server) switchove
 		return switchover.Server{Member: m, Error: "it is loading its data"}
 	}
 	return switchover.Server{Member: m, Ending: in.Ending, Role: in.Role, Master: in.Master, LinkUp: in.LinkUp, ReplID: in.ReplID, ReplID2: in.ReplID2,
-		SecondOffset: in.SecondOffset, Offset: in.Offset, Priority: in.ReplicaPriority}
+		SecondOffset: in.SecondOffset, Offset: in.Offset, Priority: in.ReplicaPriority, Skipped: in.Skipped > 0}
 }

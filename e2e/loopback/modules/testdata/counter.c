@@ -5,6 +5,7 @@
  *   COUNTER.ADD key n               adds n, and returns the counter
  *   COUNTER.GET key                 returns the counter, or nil
  *   COUNTER.WAIT key                blocks for up to a minute until the key exists, and returns the counter
+ *   FT._LIST                        returns a search index that is not a key, as the search module of Redis 8 does
  */
 #include <stddef.h>
 #include <stdint.h>
@@ -46,6 +47,8 @@ struct methods {
     X(int, ReplicateVerbatim, (void *)) \
     X(void *, BlockClientOnKeys, (void *, command *, command *, void *, long long, void **, int, void *)) \
     X(void, SignalKeyAsReady, (void *, void *)) \
+    X(int, ReplyWithArray, (void *, long)) \
+    X(int, ReplyWithSimpleString, (void *, const char *)) \
     X(int, ReplyWithError, (void *, const char *)) \
     X(int, ReplyWithLongLong, (void *, long long)) \
     X(int, ReplyWithNull, (void *))
@@ -102,6 +105,12 @@ static int wait_for_key(void *ctx, void **argv, int argc) {
     return OK;
 }
 
+static int list_indexes(void *ctx, void **argv, int argc) {
+    (void)argv, (void)argc;
+    ReplyWithArray(ctx, 1);
+    return ReplyWithSimpleString(ctx, "totals");
+}
+
 static long long get_limit(const char *name, void *data) {
     (void)name, (void)data;
     return limit;
@@ -127,5 +136,6 @@ int RedisModule_OnLoad(void *ctx, void **argv, int argc) {
     return !counter_type || CreateCommand(ctx, "counter.add", add, "write deny-oom", 1, 1, 1) ||
            CreateCommand(ctx, "counter.get", get, "readonly", 1, 1, 1) ||
            CreateCommand(ctx, "counter.wait", wait_for_key, "readonly blocking", 1, 1, 1) ||
+           CreateCommand(ctx, "ft._list", list_indexes, "readonly", 0, 0, 0) ||
            RegisterNumericConfig(ctx, "limit", 0, 0, 0, 100, get_limit, set_limit, NULL, NULL) || LoadConfigs(ctx);
 }

@@ -166,7 +166,7 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 		return promote(fence.Hold("newer-data", fmt.Sprintf("%s is ahead of this server's snapshot: waiting for that replica to become master", by)), c, v, hasKeys)
 	}
 	inStep := func(s fence.ServerView) bool {
-		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
+		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten && !lacksModule(c, s)
 	}
 	_, able := bestReplica(c, inStep)
 	waits := c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverGrace
@@ -230,14 +230,24 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	return d
 }
 
-// bestReplica returns the view of the most advanced replica that satisfies fit.
+// lacksModule reports whether a replica's agent has barred it from elections, because it lacks a module of its master.
+// Its offset includes the writes that it skipped, and a forced failover would ignore the bar.
+func lacksModule(c fence.Case, s fence.ServerView) bool {
+	return s.Priority == 0 && slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
+		seat, _, _ := c.Cluster.Goal.Member(v.Myself)
+		return seat.Addr() == s.Addr && v.Self().NoFailover
+	})
+}
+
+// bestReplica returns the view of the most advanced replica that satisfies fit. One that lacks a module comes last.
 func bestReplica(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, found bool) {
 	_, shard := c.Cluster.Goal.Own()
 	servers := slices.Clone(c.Servers)
 	slices.SortStableFunc(servers, func(a, b fence.ServerView) int {
 		return cmp.Or(cmp.Compare(b.Offset, a.Offset), cmp.Compare(b.Keys, a.Keys))
 	})
-	for _, s := range servers {
+	complete := slices.DeleteFunc(slices.Clone(servers), func(s fence.ServerView) bool { return lacksModule(c, s) })
+	for _, s := range append(complete, servers...) {
 		for _, seat := range shard.Seats {
 			if says, _ := viewOf(c.Cluster.Peers, seat.ID); seat.Addr() == s.Addr && s.Answered && says.Self().Follows == c.Cluster.Goal.ID && fit(s) {
 				return says, true

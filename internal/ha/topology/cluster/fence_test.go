@@ -183,6 +183,7 @@ func TestClusterFence(t *testing.T) {
 			c.Self.Volatile, c.Self.Behind, c.Servers[0].Role = true, true, fleet.RoleReplica
 		}
 		snapshot = func(c *fence.Case) { c.Self.Volatile, c.Self.ReplID = true, "history" }
+		barred   = func(c *fence.Case) { c.Cluster.Peers[0].Nodes[1].NoFailover = true } // a2 lacks a module
 	)
 	for name, c := range map[string]struct {
 		fence.Case
@@ -233,6 +234,9 @@ func TestClusterFence(t *testing.T) {
 		"an unlisted master of another shard": {downCase(d1, newcomer+" d1 d2>d1"), false, "no-slots", "a1 a2>a1" + others + " d1 d2>d1 x:4=" + slotsA},
 
 		"a replica takes over":             {downCase(a1, asMade, all), false, "await-failover a2", ""},
+		"it lacks a module":                {downCase(a1, asMade, all, barred), false, "as-it-was", asMade},
+		"it lacks one, but has the data":   {downCase(a1, asMade, all, barred, empty), false, "no-empty-master a2", ""},
+		"the one with the module":          {downCase(three, threefold, answer(threefold, "a2", "a3", "b1", "c1"), barred, empty), false, "no-empty-master a3", ""},
 		"the votes do not come":            {downCase(a1, asMade, all, downFor(voteTimeout)), false, "await-failover a2 takeover", ""},
 		"it was just promoted":             {downCase(a1, asMade, all, func(c *fence.Case) { c.Cluster.Promoted = true }), false, "await-failover a2 takeover", ""},
 		"the replica knows of no slots":    {downCase(a1, asMade, voters, answer("a1>a2 a2>a1"+others, "a2")), false, "await-failover a2 takeover with " + slotsA, ""},
