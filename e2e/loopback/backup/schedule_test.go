@@ -65,6 +65,14 @@ func (s scheduled) waitStatus(what string, ok func(fleet.BackupStatus) bool) (b 
 	return b
 }
 
+func (s scheduled) awaitNoSchedule() {
+	s.t.Helper()
+	waittest.For(s.t, scheduleLimit, "the record mentions no backups", func() bool {
+		w, err := s.World(s.t.Context())
+		return err == nil && w.Groups["main"].Backups == nil
+	})
+}
+
 func (s scheduled) listed(from ...string) (l backup.Listing) {
 	s.t.Helper()
 	s.JSON(&l, append([]string{"backup", "list", "main"}, from...)...)
@@ -149,10 +157,7 @@ func TestScheduleLong(t *testing.T) {
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // avoids waiting up to a minute for the next poll
 	s.waitStatus("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
 	s.apply(main, copied)
-	waittest.For(s.t, scheduleLimit, "the record mentions no backups", func() bool {
-		w, err := s.World(t.Context())
-		return err == nil && w.Groups["main"].Backups == nil
-	})
+	s.awaitNoSchedule()
 }
 
 // TestScheduleSurvivesNodeLossLong checks that a first backup over SSH survives losing its source and

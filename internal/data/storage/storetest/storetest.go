@@ -28,6 +28,8 @@ type Server struct {
 	Where  string
 	Access storage.Access
 	*Wire
+	// id and key are the S3 server's only credentials.
+	id, key string
 }
 
 // run starts a server for the duration of the test, and prints its log if the test fails.
