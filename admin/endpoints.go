@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -43,7 +44,7 @@ func endpoints(w State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
 		Note: "These are the proxies' addresses for clients behind NAT. They follow the master."}
 	local := Endpoint{Via: "local", TLS: mode.Secure(),
 		Note: "This address follows the master, but works only on hosts that run a local proxy."}
-	proxies := runningProxies(a)
+	proxies, onKubernetes := runningProxies(a), false
 	for _, p := range proxies {
 		if p.Local {
 			local.addProxy(p, p.Address.Host)
@@ -51,9 +52,10 @@ func endpoints(w State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
 		}
 		virtual.addProxy(p, p.Virtual)
 		name := w.World.Proxies[p.Name].Report.Hostname
-		if slices.ContainsFunc(proxies, func(o fleet.ProxyStatus) bool {
+		onKubernetes = onKubernetes || strings.HasSuffix(name, ".svc") // a Service, even if it has one proxy
+		if onKubernetes || slices.ContainsFunc(proxies, func(o fleet.ProxyStatus) bool {
 			return o.Name != p.Name && w.World.Proxies[o.Name].Report.Hostname == name
-		}) { // as behind a Kubernetes Service
+		}) {
 			virtual.addProxy(p, printableHost(name))
 		}
 		proxy.addProxy(p, p.Address.Host)
@@ -65,7 +67,9 @@ func endpoints(w State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
 	}
 	direct := directEndpoints(g, a, mode.Switched())
 	all := slices.Concat([]Endpoint{virtual, proxy, proxyDNS, outside}, direct[:1], []Endpoint{local}, direct[1:])
-	return slices.DeleteFunc(all, func(e Endpoint) bool { return len(e.Addresses) == 0 })
+	return slices.DeleteFunc(all, func(e Endpoint) bool {
+		return len(e.Addresses) == 0 || onKubernetes && (e.Via == viaDNS || e.Via == proxyDNS.Via) // it has no Consul
+	})
 }
 
 // runningProxies returns the proxies that listen for a group, healthy ones first.

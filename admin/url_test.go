@@ -50,6 +50,8 @@ func TestDefaultEndpoint(t *testing.T) {
 		"a virtual address": {master: "10.0.0.1", want: "10.0.0.50:7379", proxies: []fleet.ProxyStatus{
 			proxy("a", "10.0.0.1", func(p *fleet.ProxyStatus) { p.Virtual = "10.0.0.50" })}},
 		"a Kubernetes Service": {master: "10.0.0.1", hostname: "shop.prod.svc", want: "shop.prod.svc:7379",
+			proxies: []fleet.ProxyStatus{proxy("a", "10.1.0.1", healthy)}},
+		"a shared name": {master: "10.0.0.1", hostname: "redis.example.com", want: "redis.example.com:7379",
 			proxies: []fleet.ProxyStatus{proxy("a", "10.1.0.1", healthy), proxy("b", "10.1.0.2", healthy)}},
 	} {
 		t.Run(name, func(t *testing.T) {
