@@ -72,7 +72,7 @@ type fleets struct {
 // storeOf returns the store for a Kubernetes user, or nil.
 func (fs *fleets) storeOf(user string) http.Handler {
 	account, isAccount := strings.CutPrefix(user, "system:serviceaccount:")
-	account, isOurs := strings.CutSuffix(account, accountSuffix)
+	account, isOurs := strings.CutSuffix(strings.TrimSuffix(account, backupSuffix), accountSuffix)
 	namespace, name, _ := strings.Cut(account, ":")
 	if f, found := fs.open.Load(client.ObjectKey{Namespace: namespace, Name: name}); found && isAccount && isOurs {
 		return f.(*openFleet).handler

@@ -37,13 +37,15 @@ func (g group) job(command []string, files ...*corev1.SecretProjection) (batchv1
 	return batchv1.JobSpec{Template: t, BackoffLimit: new(int32(2))}, err
 }
 
-// bucketJob is like job, with access to a bucket. The platform adds the web identity of a role to the pod.
+// bucketJob is like job, with access to a bucket. The platform adds the web identity of a role to every pod of a
+// ServiceAccount, so such a Job has one that members and proxies do not use.
 func (g group) bucketJob(b v1alpha1.Bucket, command []string, files ...*corev1.SecretProjection) (batchv1.JobSpec, error) {
 	if !b.Role {
 		keys := secretFiles(b.CredentialsSecret, corev1.KeyToPath{Key: "credentials", Path: "s3"})
 		return g.job(command, slices.Insert(files, 0, keys)...)
 	}
 	job, err := g.job(command, files...)
+	job.Template.Spec.ServiceAccountName = g.account() + backupSuffix
 	for i := range job.Template.Spec.Containers {
 		c := &job.Template.Spec.Containers[i]
 		c.Env = append(c.Env, corev1.EnvVar{Name: "REDFLEET_S3_ROLE", Value: "true"})

@@ -21,6 +21,9 @@ func TestJobsUseEitherTheSecretOrTheRole(t *testing.T) {
 			hasKeys := slices.ContainsFunc(pod.Volumes[0].Projected.Sources, func(s corev1.VolumeProjection) bool {
 				return s.Secret != nil && s.Secret.Items[0].Path == "s3"
 			})
+			if (pod.ServiceAccountName == "shop-redfleet-backup") != role {
+				t.Errorf("%s: the pod has the ServiceAccount %s", access, pod.ServiceAccountName)
+			}
 			if hasRole != role || hasKeys == role {
 				t.Errorf("%s: the pod has the role: %t, the keys: %t", access, hasRole, hasKeys)
 			}

@@ -48,23 +48,28 @@ func (p *pass) ensureMember(ctx context.Context, member string, immediately bool
 	if err != nil {
 		return nil, err
 	}
-	restart := 0
+	restart, lacksModule := 0, false
 	if goal := p.state.InstanceGoal(member, p.g.Name, fleet.KindRedis); goal != nil {
-		restart = goal.Restart
+		report := p.state.Reports[member].Report
+		restart, lacksModule = goal.Restart, report.LacksModules(goal.Config.Modules()) != ""
 	}
 	var pod corev1.Pod
 	if err := p.cached.Get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: podOf(member)}, &pod); client.IgnoreNotFound(err) != nil {
 		return nil, err
 	}
-	if why := whyStuck(&pod); why != "" {
-		p.waitFor(fmt.Sprintf("pod %s (%s)", pod.Name, why))
+	stuck := whyStuck(&pod)
+	if stuck == "" && lacksModule && pod.Name != "" { // a rollout would wait for the file forever
+		stuck = "its image lacks a module"
+	}
+	if stuck != "" {
+		p.waitFor(fmt.Sprintf("pod %s (%s)", pod.Name, stuck))
 	}
 	set := &appsv1.StatefulSet{}
 	err = p.cached.Get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: member}, set)
 	if client.IgnoreNotFound(err) != nil {
 		return nil, err
 	}
-	if claims := set.Spec.VolumeClaimTemplates; err != nil || p.g.needsTemplate(set.Spec.Template, address, restart, immediately || whyStuck(&pod) != "") {
+	if claims := set.Spec.VolumeClaimTemplates; err != nil || p.g.needsTemplate(set.Spec.Template, address, restart, immediately || stuck != "") {
 		if set, err = p.g.statefulSet(member, address, restart); err == nil {
 			if claims != nil { // they cannot be changed
 				set.Spec.VolumeClaimTemplates = claims
@@ -149,7 +154,7 @@ func (p *pass) ensureAddress(ctx context.Context, member string) (string, error)
 // startRollout starts a rolling restart if a member is outdated. A new revision takes over from an earlier rollout,
 // which may have halted at a bad image.
 func (p *pass) startRollout(ctx context.Context, outdated bool) error {
-	rolling := p.isOpen(func(r fleet.Operation) bool { return r.Kind == fleet.OperationRollout })
+	rolling := p.rolling()
 	if rolling && cmp.Or(p.fleet.revision, p.g.Status.Revision) == p.g.revision() || !rolling && !outdated {
 		p.g.Status.Revision, p.fleet.revision = p.g.revision(), p.g.revision()
 		return nil

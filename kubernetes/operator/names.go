@@ -13,6 +13,8 @@ import (
 const (
 	manager       = "redfleet"
 	accountSuffix = "-redfleet"
+	// backupSuffix follows accountSuffix in the name of the ServiceAccount that can have a role for S3.
+	backupSuffix = "-backup"
 
 	// The entries of the key Secret.
 	fleetKeyFile = "fleet.key"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"net"
@@ -93,8 +94,10 @@ func (p *pass) run(ctx context.Context) (err error) {
 		return problem
 	}
 	p.members, p.current = p.g.wantedMembers(p.state), p.currentPasswords(ctx)
-	if _, err := ensure(ctx, p.operator, &corev1.ServiceAccount{ObjectMeta: p.g.meta(p.g.account(), "")}); err != nil {
-		return err
+	for _, name := range []string{p.g.account(), p.g.account() + backupSuffix} {
+		if _, err := ensure(ctx, p.operator, &corev1.ServiceAccount{ObjectMeta: p.g.meta(name, "")}); err != nil {
+			return err
+		}
 	}
 	if p.g.Status.Initialized && p.removed() { // the records may be lost, and the other objects depend on them
 		return p.changeGroup(ctx)
@@ -113,14 +116,39 @@ func (p *pass) changeGroup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if applied, err := p.apply(ctx); !applied {
-		return err
+	switch member, module := p.missingModule(); {
+	case module == "":
+		if applied, err := p.apply(ctx); !applied {
+			return err
+		}
+	case p.serving() && (outdated || p.rolling()): // the new pods may bring it
+		p.waitFor("pods with the module " + module)
+	default:
+		return invalid(fmt.Sprintf("spec.modules: the image of %s has no executable %s.so; "+
+			"add it to /opt/redfleet/modules, or use another image", member, module))
 	}
 	if outdated && len(p.neededMembers()) == 1 {
 		_, err = p.ensureMembers(ctx, true)
 		return err
 	}
 	return errors.Join(p.startRollout(ctx, outdated), p.removeMembers(ctx))
+}
+
+// missingModule returns a module that the resource adds, and a member that lacks its file.
+func (p *pass) missingModule() (member, module string) {
+	var applied fleet.GroupSpec
+	if !p.removed() {
+		applied, _ = p.state.Spec.Spec.Group(p.g.Name)
+	}
+	added := fleet.ModulesNotIn(p.g.Spec.Modules, applied.Modules)
+	for _, member := range p.members {
+		if r := p.state.Reports[member]; r.Alive {
+			if missing := fleet.ModulesNotIn(added, r.Report.Modules); len(missing) > 0 {
+				return member, missing[0]
+			}
+		}
+	}
+	return "", ""
 }
 
 // admin returns a client for commands, which reads the password files of the spec from passwords.
@@ -238,6 +266,10 @@ func (p *pass) tlsOnly() bool {
 
 func (p *pass) isOpen(matches func(fleet.Operation) bool) bool {
 	return slices.ContainsFunc(operation.Open(p.state), matches)
+}
+
+func (p *pass) rolling() bool {
+	return p.isOpen(func(r fleet.Operation) bool { return r.Kind == fleet.OperationRollout })
 }
 
 func (p *pass) waitFor(what string) { p.waits = append(p.waits, "waiting for "+what) }

@@ -167,7 +167,7 @@ type Bucket struct {
 	URL string `json:"url"`
 	// Name of a Secret whose key credentials has the format of ~/.aws/credentials.
 	CredentialsSecret string `json:"credentialsSecret,omitempty"`
-	// Uses the role of the ServiceAccount NAME-redfleet, or else of the node, instead of a Secret.
+	// Uses the role of the ServiceAccount NAME-redfleet-backup, or else of the node, instead of a Secret.
 	Role bool `json:"role,omitempty"`
 }
 

@@ -72,7 +72,7 @@ spec:
                     minimum: 1
                     type: integer
                   role:
-                    description: Uses the role of the ServiceAccount NAME-redfleet,
+                    description: Uses the role of the ServiceAccount NAME-redfleet-backup,
                       or else of the node, instead of a Secret.
                     type: boolean
                   schedule:
@@ -168,7 +168,7 @@ spec:
                           it differs. Its key Secret must exist in this namespace.
                         type: string
                       role:
-                        description: Uses the role of the ServiceAccount NAME-redfleet,
+                        description: Uses the role of the ServiceAccount NAME-redfleet-backup,
                           or else of the node, instead of a Secret.
                         type: boolean
                       url:
