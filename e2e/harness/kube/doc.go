@@ -10,7 +10,7 @@
 //	192.0.2.0/24       Services
 //
 // No image can be pulled. Up loads stand-ins for the stock images: localhost/redis:7, localhost/redis:8 and
-// localhost/valkey:9.
+// localhost/valkey:9. Only localhost/redis:8 has a module, the tests' own counter.
 //
 // The package requires root, cgroup v1 and `.ci/install kubernetes`.
 package kube

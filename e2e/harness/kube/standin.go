@@ -22,6 +22,7 @@ type standIn struct {
 	name    string
 	engine  string // a directory that .ci/engines has fetched; empty for no engine
 	command string // as JSON
+	module  []byte // counter.so, or nil
 }
 
 // entry is a file, directory or link in a tar archive.
@@ -35,12 +36,16 @@ type archive map[string]entry
 
 // writeStandIns writes the image archives into the cluster's directory and returns their paths.
 func (c *Cluster) writeStandIns(ctx context.Context) ([]string, error) {
+	module, err := c.buildModule(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("building the test module: %w", err)
+	}
 	var paths []string
 	for i, s := range []standIn{
-		{"localhost/pause:1", "", `["sleep", "infinity"]`},
-		{"localhost/redis:7", "redis-7.4.7", `["redis-server"]`},
-		{"localhost/redis:8", "redis-8.8.0", `["redis-server"]`},
-		{"localhost/valkey:9", "valkey-9.1.0", `["valkey-server"]`},
+		{"localhost/pause:1", "", `["sleep", "infinity"]`, nil},
+		{"localhost/redis:7", "redis-7.4.7", `["redis-server"]`, nil},
+		{"localhost/redis:8", "redis-8.8.0", `["redis-server"]`, module},
+		{"localhost/valkey:9", "valkey-9.1.0", `["valkey-server"]`, nil},
 	} {
 		path := c.path(fmt.Sprintf("image-%d.tar", i))
 		if err := s.write(ctx, filepath.Join(c.cache, "engines"), path); err != nil {
@@ -49,6 +54,19 @@ func (c *Cluster) writeStandIns(ctx context.Context) ([]string, error) {
 		paths = append(paths, path)
 	}
 	return paths, nil
+}
+
+// buildModule compiles the module of e2e/loopback/modules.
+func (c *Cluster) buildModule(ctx context.Context) ([]byte, error) {
+	mod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+	if err != nil {
+		return nil, err
+	}
+	source := filepath.Join(filepath.Dir(string(mod)), "e2e/loopback/modules/testdata/counter.c")
+	if err := run(ctx, "cc", "-shared", "-fPIC", "-o", c.path("counter.so"), source); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(c.path("counter.so"))
 }
 
 // write writes the image in the format of docker save.
@@ -60,6 +78,9 @@ func (s standIn) write(ctx context.Context, engines, path string) error {
 	}
 	root.add("etc/passwd", []byte("root:x:0:0::/:/bin/sh\nredis:x:999:999::/data:/bin/sh\n"))
 	root.add("etc/group", []byte("root:x:0:\nredis:x:999:\n"))
+	if s.module != nil {
+		root.add("usr/local/lib/redis/modules/counter.so", s.module)
+	}
 	if s.engine != "" {
 		if err := root.addEngine(ctx, filepath.Join(engines, s.engine, "bin")); err != nil {
 			return err
