@@ -69,7 +69,8 @@ func (p *pass) ensureMember(ctx context.Context, member string, immediately bool
 	if client.IgnoreNotFound(err) != nil {
 		return nil, err
 	}
-	if claims := set.Spec.VolumeClaimTemplates; err != nil || p.g.needsTemplate(set.Spec.Template, address, restart, immediately || stuck != "") {
+	if claims := set.Spec.VolumeClaimTemplates; err != nil ||
+		p.g.needsTemplate(set.Spec.Template, address, restart, immediately || stuck != "") {
 		if set, err = p.g.statefulSet(member, address, restart); err == nil {
 			if claims != nil { // they cannot be changed
 				set.Spec.VolumeClaimTemplates = claims

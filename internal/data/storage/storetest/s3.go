@@ -42,8 +42,9 @@ func S3(t testing.TB, folder string) Server {
 		return err
 	})
 	w := newWire(t, net.JoinHostPort(host, s3))
-	return Server{Where: "s3://backups/redfleet?endpoint=http://" + w.addr, Wire: w, id: id, key: key, Access: storage.Access{
-		S3Credentials: redistest.Write(t, dir, "credentials", fmt.Appendf(nil, "[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", id, key))}}
+	return Server{Where: "s3://backups/redfleet?endpoint=http://" + w.addr, Wire: w, id: id, key: key,
+		Access: storage.Access{S3Credentials: redistest.Write(t, dir, "credentials",
+			fmt.Appendf(nil, "[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", id, key))}}
 }
 
 func weed(t testing.TB) string {
