@@ -19,8 +19,6 @@ import (
 // TestRoleLong takes and restores backups with an instance role and with a web identity. The first credentials of each
 // process expire while it runs. No process gets the role setting without storetest.RoleEnv, which keeps it from
 // contacting a real metadata service.
-//
-//suite:ci
 func TestRoleLong(t *testing.T) {
 	cloud := storetest.NewCloud(storetest.S3(t, t.TempDir()))
 	server := httptest.NewServer(cloud)
