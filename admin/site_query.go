@@ -23,7 +23,7 @@ func (s *Session) siteQuery(ctx context.Context, g LiveGroup) (func(context.Cont
 		return nil, err
 	}
 	mode := g.World.TLSMode(group)
-	via := redis.Network{Timeout: siteTimeout}.Over(mode, issuer.SiteConfig())
+	via := redis.Network{Timeout: siteTimeout}.ForSite(mode, issuer.SiteConfig())
 	return func(ctx context.Context, addr fleet.Addr) twin.Server {
 		client := via.Server(addr, g.Servers.Password)
 		defer client.Close()

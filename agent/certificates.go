@@ -72,7 +72,9 @@ func (a *agent) renewCertificate(
 		}
 		if err = a.applier.LoadCertificate(ctx, t); err == nil {
 			a.recordLoaded(ctx, t, &s)
-			holder.Loaded = s.Facts.Memory.Loaded
+			if holder.Loaded = s.Facts.Memory.Loaded; trust.DroppedSiteIssuer(shown) {
+				err = a.applier.EndSiteConnections(ctx, t)
+			}
 			shown, unseen = a.presentedCertificate(ctx, t, s)
 		}
 	}

@@ -77,17 +77,14 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	case site.Leave:
 		return a.switchMode(ctx, s, t)
 	case site.Joined:
-		return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
-			m.Site.Detached, m.Site.Joins, m.Site.Saved = false, false, ""
-		})
+		return a.joined(ctx, s, t)
 	case site.Yield:
 		return a.yield(ctx, s, t)
 	case site.Hide:
 		if err := a.lowerPriority(ctx, t); err != nil {
 			return err
 		}
-		return a.configSet(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden,
-			"masterauth", t.Password.Reveal(), "masteruser", site.Login(a.Node))
+		return a.hide(ctx, t)
 	case site.Keep:
 		return a.preserveData(ctx, s, t)
 	case site.Follow:
@@ -99,6 +96,12 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 		return a.attach(ctx, s, t)
 	}
 	return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, site.Nowhere()) })
+}
+
+// hide gives a server the address and the login of a standby server.
+func (a *Applier) hide(ctx context.Context, t Target) error {
+	return a.configSet(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden,
+		"masterauth", t.Password.Reveal(), "masteruser", site.Login(a.Node))
 }
 
 // configSet applies name-value pairs with CONFIG SET, in order.
@@ -188,14 +191,16 @@ func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 	return a.Effects.Do(ctx, LabelSiteFollow, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, s.To.Addr) })
 }
 
-// preserveData saves a parked server's data and hard-links the snapshot, so that later saves do not
-// replace it.
-func (a *Applier) preserveData(ctx context.Context, s site.Step, t Target) error {
+// saveSnapshot saves the data of a server that receives no writes. It returns ErrLater until the snapshot is
+// complete, and newer than the AOF.
+func (a *Applier) saveSnapshot(ctx context.Context, s site.Step, t Target) error {
 	info, err := t.Redis.Observe(ctx)
 	switch {
 	case err != nil:
 		return err
-	case info.Snapshot, info.AOFRewrite:
+	case info.AOFRewrite && info.AOFRewriteFailed:
+		return errors.New("its last AOF rewrite failed, and it cannot save its data until one succeeds: check its disk")
+	case info.Snapshot, info.AOFRewrite, info.AOFPending && info.AOFOK:
 		return ErrLater
 	case s.Memory.Saving != s.Self.Name() || !info.SaveOK:
 		if err := a.Effects.Do(ctx, LabelSiteSave, t.Redis.BeginSave); err != nil {
@@ -205,9 +210,18 @@ func (a *Applier) preserveData(ctx context.Context, s site.Step, t Target) error
 			return err
 		}
 		if !info.SaveOK {
-			return errors.New("its last snapshot failed, and it will not replicate until its data is saved: check its disk")
+			return errors.New("its last snapshot failed, and it cannot continue until its data is saved: check its disk")
 		}
 		return ErrLater
+	}
+	return nil
+}
+
+// preserveData saves a parked server's data and hard-links the snapshot, so that later saves do not
+// replace it.
+func (a *Applier) preserveData(ctx context.Context, s site.Step, t Target) error {
+	if err := a.saveSnapshot(ctx, s, t); err != nil {
+		return err
 	}
 	if err := a.Effects.Do(ctx, LabelSiteKeep, func(context.Context) error { return keepSnapshot(Dir(a.DataDir, t.Goal.ID)) }); err != nil {
 		return err

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/site"
@@ -13,7 +14,7 @@ import (
 
 // siteServer connects to a server of either site as the default user, with TLS if the group has it.
 func (a *Applier) siteServer(t Target, addr fleet.Addr) *redis.Server {
-	return a.Network.Over(t.Goal.TLS, t.Issuer.SiteConfig()).Server(addr, t.Password.Reveal())
+	return a.Network.ForSite(t.Goal.TLS, t.Issuer.SiteConfig()).Server(addr, t.Password.Reveal())
 }
 
 // hasStandbyLogin reports whether the running server replicates as a site.Login, which only
@@ -43,5 +44,17 @@ func (a *Applier) leaveStandbyLogin(ctx context.Context, t Target) (written []st
 			return err
 		}
 		return t.Redis.ConfigSet(ctx, "replica-announce-ip", t.Goal.Addr.Host)
+	})
+}
+
+// EndSiteConnections closes a server's connections with the other site. The server verifies a certificate only
+// when a connection opens, so they would outlast the removal of their issuer.
+func (a *Applier) EndSiteConnections(ctx context.Context, t Target) error {
+	return a.Effects.Do(ctx, LabelLoad, func(ctx context.Context) error {
+		standby, err := t.hasStandbyLogin(ctx)
+		if err == nil && standby {
+			err = t.Redis.EndMasterLink(ctx)
+		}
+		return errors.Join(err, t.Redis.EndSiteClients(ctx))
 	})
 }

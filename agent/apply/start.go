@@ -69,6 +69,10 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if err != nil {
 		return err
 	}
+	withFreeze, err := a.prepareFreeze(s, t, appendonly == "no")
+	if err != nil {
+		return err
+	}
 	data := templates.NewRedisData(t.Goal, node, follow)
 	data.ReplicaPriority = s.Priority
 	if s.Nodes != nil {
@@ -101,6 +105,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, a.tlsSettings(t))
 		a.siteConf(&t.Goal, s.Site.Memory, f)
+		withFreeze(f)
 		withModules(f)
 	})
 	if err != nil {

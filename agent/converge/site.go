@@ -43,7 +43,7 @@ func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, 
 		return others, why{}
 	}
 	if in.Detached() && in.Site.Self.Cluster {
-		others = nil
+		others = slices.DeleteFunc(others, func(s Step) bool { return s.Kind != EnableAOF || !in.Site.AwaitsAOF() })
 	}
 	own, waits := site.Next(*in.Site)
 	for _, s := range own {

@@ -84,7 +84,7 @@ func (o *Observer) pollerOf(g *fleet.InstanceGoal, password secret.Password) *si
 	}
 	if o.sites[pollerKey(g)] == nil {
 		link := o.siteLink(g)
-		via := o.redis().Over(link.mode, link.issuer.SiteConfig())
+		via := o.redis().ForSite(link.mode, link.issuer.SiteConfig())
 		o.sites[pollerKey(g)] = &sitePoller{password: password, link: link, via: via, peers: map[fleet.Addr]*sitePeer{}}
 	}
 	return o.sites[pollerKey(g)]
@@ -100,7 +100,7 @@ func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password sec
 	if o.Now().Sub(s.since) < siteSettles || now.State.Owns() && now.State != fleet.SiteActive {
 		every = siteFastInterval
 	}
-	c := &site.Case{Group: g.Group, Shard: site.ShardOf(g, m.Site)}
+	c := &site.Case{Group: g.Group, Shard: site.ShardOf(g, m.Site), Persistent: g.Config.Persistent()}
 	for _, member := range g.Servers {
 		c.Own = append(c.Own, site.Server{Node: member.Node, Addr: member.Addr})
 	}

@@ -50,6 +50,8 @@ type Network struct {
 	As fleet.Purpose
 	// Timeout optionally replaces DefaultTimeout.
 	Timeout time.Duration
+	// name is the client name of the connections, if any.
+	name string
 }
 
 func (n Network) timeout() time.Duration { return cmp.Or(n.Timeout, DefaultTimeout) }
@@ -84,6 +86,7 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 			Addr:                  addr.String(),
 			Username:              user,
 			Password:              shown,
+			ClientName:            n.name,
 			Protocol:              2,
 			DisableIdentity:       true,
 			MaxRetries:            -1,

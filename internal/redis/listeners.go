@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
 // Connection is an entry of CLIENT LIST.
@@ -15,8 +16,8 @@ type Connection struct {
 	// From is the remote address, and Port the local port.
 	From fleet.Addr
 	Port int
-	// Replica and Sentinel identify the kind of peer.
-	Replica, Sentinel bool
+	// Replica and Sentinel identify the kind of peer. Site marks a standby server, or a client from ForSite.
+	Replica, Sentinel, Site bool
 }
 
 // Connections returns all connections, including the caller's.
@@ -43,7 +44,9 @@ func parseClientList(list string) (all []Connection) {
 			case "laddr":
 				c.Port, _ = strconv.Atoi(value[strings.LastIndexByte(value, ':')+1:])
 			case "name":
-				c.Sentinel = strings.HasPrefix(value, "sentinel-")
+				c.Sentinel, c.Site = strings.HasPrefix(value, "sentinel-"), c.Site || value == siteClient
+			case "user":
+				c.Site = c.Site || site.IsLogin(value)
 			case "flags":
 				c.Replica = strings.Contains(value, "S")
 			}

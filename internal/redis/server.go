@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -14,7 +15,10 @@ import (
 )
 
 // Server is a client for one server. It is safe for concurrent use.
-type Server struct{ conn }
+type Server struct {
+	conn
+	modules atomic.Pointer[processModules]
+}
 
 // Dial prepares a client; the first call connects.
 func Dial(addr fleet.Addr, password string) *Server {
@@ -23,12 +27,12 @@ func Dial(addr fleet.Addr, password string) *Server {
 
 // DialTimeout is like Dial with a custom connect, read and write timeout.
 func DialTimeout(addr fleet.Addr, password string, timeout time.Duration) *Server {
-	return &Server{Network{}.dial(addr, password, timeout)}
+	return &Server{conn: Network{}.dial(addr, password, timeout)}
 }
 
 // Server is like Dial but uses n.
 func (n Network) Server(addr fleet.Addr, password string) *Server {
-	return &Server{n.dial(addr, password, n.timeout())}
+	return &Server{conn: n.dial(addr, password, n.timeout())}
 }
 
 // Role is a ROLE reply.

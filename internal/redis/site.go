@@ -15,13 +15,13 @@ import (
 // neverFor exceeds any real link downtime. Redis 6.2 counts from 1970 if the link was never up.
 const neverFor = 20 * 365 * 24 * time.Hour
 
-// Site reads a server's cross-site replication state in one round trip.
+// Site reads a server's cross-site replication state in one round trip, or two for a new process.
 func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v := site.Server{Addr: s.addr, Asked: true}
 	commands := [][]any{command("ACL", "USERS"), command("CONFIG", "GET", "masteruser"),
 		command("CONFIG", "GET", "min-replicas-to-write"), command("INFO", "server"), command("INFO", "persistence"),
-		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"), command("INFO", "cluster"),
-		command("INFO", "modules")}
+		command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"),
+		command("INFO", "cluster")}
 	if s.masterUser != "" { // fleet.ForRedfleet may not run ACL USERS
 		commands[0] = command("ACL", "LIST")
 	}
@@ -39,10 +39,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		return v
 	}
 	var in Info
-	last := len(replies) - 1
-	modules, _ := replies[last].Text()
-	v.Modules = loadedModules(modules)
-	for _, r := range replies[3:last] {
+	for _, r := range replies[3:] {
 		section, _ := r.Text()
 		eachInfoLine(section, in.parseField)
 		eachInfoLine(section, func(key, value string) {
@@ -53,6 +50,10 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		})
 	}
 	in.finishParsing()
+	if v.Modules, err = s.modulesOf(ctx, in.RunID); err != nil {
+		v.Error = err.Error()
+		return v
+	}
 	users, _ := replies[0].StringSlice()
 	for i, line := range users {
 		users[i], _, _ = strings.Cut(strings.TrimPrefix(line, "user "), " ")
@@ -61,8 +62,9 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v.Answered, v.RunID, v.Mark, v.Hidden = true, in.RunID, site.MarkOf(group, v.Marks), site.IsLogin(directive(replies[1]))
 	v.Master, v.Follows, v.Link, v.Syncing, v.Loading = in.Role == fleet.RoleMaster, in.Master, in.LinkUp, in.SyncInProgress, in.Loading
 	v.ReplID, v.ReplID2, v.Offset, v.SecondOffset, v.Keys = in.ReplID, in.ReplID2, in.Offset, in.SecondOffset, in.Keys
-	v.Shard, v.Frozen = site.PublishedShard(group, v.Marks), v.Cluster && directive(replies[2]) == frozenReplicas
+	v.Shard, v.Frozen = site.PublishedShard(group, v.Marks), v.Cluster && directive(replies[2]) == FrozenReplicas
 	v.Counts = directive(replies[2]) != "0" && !v.Frozen
+	v.Durable = in.AOF && !in.AOFRewrite
 	if !v.Link {
 		v.Silent = in.LinkDownFor
 	}
@@ -70,6 +72,26 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		v.Silent = -1
 	}
 	return v
+}
+
+// processModules are the modules of the process with a run ID.
+type processModules struct {
+	runID string
+	names []string
+}
+
+// modulesOf queries a process's modules once. They are loaded at startup, and their INFO can be large.
+func (s *Server) modulesOf(ctx context.Context, runID string) ([]string, error) {
+	if known := s.modules.Load(); known != nil && known.runID == runID {
+		return known.names, nil
+	}
+	section, err := s.do(ctx, "INFO", "modules")
+	if err != nil {
+		return nil, err
+	}
+	names := loadedModules(text(section))
+	s.modules.Store(&processModules{runID, names})
+	return names, nil
 }
 
 // loadedModules returns the names in INFO modules, except those that Redis 8 and Valkey 9 have built in.
@@ -126,4 +148,19 @@ func (s *Server) AdmitOnly(ctx context.Context, passwords ...string) error {
 func (s *Server) BeginSave(ctx context.Context) error {
 	_, err := s.do(ctx, "BGSAVE")
 	return err
+}
+
+// EndMasterLink closes a replica's connection to its master. The replica then reconnects.
+func (s *Server) EndMasterLink(ctx context.Context) error {
+	_, err := s.do(ctx, "CLIENT", "KILL", "TYPE", "master")
+	return err
+}
+
+// EndSiteClients closes the connections of standby servers, and those opened through ForSite.
+func (s *Server) EndSiteClients(ctx context.Context) error {
+	all, err := s.Connections(ctx)
+	if err != nil {
+		return err
+	}
+	return s.End(ctx, slices.DeleteFunc(all, func(c Connection) bool { return !c.Site })...)
 }

@@ -6,8 +6,10 @@ import (
 )
 
 const (
-	// frozenReplicas is a min-replicas-to-write that no master can satisfy.
-	frozenReplicas = "1000000"
+	// FrozenReplicas is a min-replicas-to-write that no master can satisfy. It applies only with a
+	// min-replicas-max-lag above 0, such as FrozenLag, which is the default.
+	FrozenReplicas = "1000000"
+	FrozenLag      = "10"
 	frozenFor      = 10 * 365 * 24 * time.Hour
 )
 
@@ -15,8 +17,9 @@ const (
 // stops expiring keys and pinging its replicas, so that its offset is final. A replica is not paused,
 // because that would stop its replication.
 func (s *Server) Freeze(ctx context.Context, master bool) error {
-	commands := [][]any{command("CONFIG", "SET", "min-replicas-to-write", frozenReplicas, "min-replicas-max-lag", 10,
-		"cluster-replica-no-failover", "yes", "repl-ping-replica-period", int64(frozenFor.Seconds()))}
+	commands := [][]any{command("CONFIG", "SET", "min-replicas-to-write", FrozenReplicas,
+		"min-replicas-max-lag", FrozenLag, "cluster-replica-no-failover", "yes",
+		"repl-ping-replica-period", int64(frozenFor.Seconds()))}
 	if master {
 		commands = append(commands, command("CLIENT", "PAUSE", frozenFor.Milliseconds(), "WRITE"))
 	}

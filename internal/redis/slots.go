@@ -18,7 +18,7 @@ type Mover struct{ *Server }
 // Mover prepares a client; the first call connects.
 func (n Network) Mover(addr fleet.Addr, password string) Mover {
 	n.As = "" // internal users may not access application keys
-	return Mover{&Server{n.dial(addr, password, time.Hour)}}
+	return Mover{&Server{conn: n.dial(addr, password, time.Hour)}}
 }
 
 // pipelineAll runs a pipeline and fails if any command fails.

@@ -20,7 +20,7 @@ type Source struct{ *Server }
 
 // Source prepares an import client.
 func (n Network) Source(addr fleet.Addr, password string) Source {
-	return Source{&Server{n.dial(addr, password, bulkTimeout)}}
+	return Source{&Server{conn: n.dial(addr, password, bulkTimeout)}}
 }
 
 // Info returns an INFO section. It also works on sentinels.

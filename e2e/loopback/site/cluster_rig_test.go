@@ -3,8 +3,12 @@
 package site
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -32,10 +37,13 @@ type clusterSite struct {
 	peer *clusterSite
 	// paired adds [group.site] to the spec.
 	paired bool
+	// beforePromotion, if not nil, runs under load just before a planned switch to this site.
+	beforePromotion func()
 }
 
 // newClusters starts two sites, and creates the cluster at home. security is as in inBothModes.
-func newClusters(t *testing.T, security string) (home, away *clusterSite, l *link) {
+// The agents at away call hook, which may be nil.
+func newClusters(t *testing.T, security string, hook effect.Hook) (home, away *clusterSite, l *link) {
 	t.Helper()
 	l = &link{}
 	t.Cleanup(l.close)
@@ -48,13 +56,32 @@ func newClusters(t *testing.T, security string) (home, away *clusterSite, l *lin
 		for _, addr := range s.addrs() {
 			l.forward(t, fleet.Addr{Host: addr.Host, Port: addr.Port + linkOffset}.String(), addr.String())
 		}
+		if s == away {
+			s.hook = hook
+		}
 		s.start(s.all()...)
+		t.Cleanup(s.logFailure)
 	}
 	home.applySpec("--wait")
 	if home.secure() {
 		home.readIssuer()
 	}
 	return home, away, l
+}
+
+// logFailure shows what the servers logged about syncs.
+func (s *clusterSite) logFailure() {
+	if !s.t.Failed() {
+		return
+	}
+	syncs := regexp.MustCompile(`(?m)^.*(resync|Ready to accept|DB saved).*\n`)
+	for _, n := range s.all() {
+		paths, _ := filepath.Glob(filepath.Join(s.AgentConfig(n).DataDir, "*", "*.log"))
+		for _, path := range paths {
+			b, _ := os.ReadFile(path)
+			s.t.Logf("%s of %s:\n%s", path, s.name, bytes.Join(syncs.FindAll(b, -1), nil))
+		}
+	}
 }
 
 func (s *clusterSite) addrs() (all []fleet.Addr) {

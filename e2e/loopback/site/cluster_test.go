@@ -22,7 +22,7 @@ import (
 func TestClusterSiteLong(t *testing.T) { inBothModes(t, testClusterSite) }
 
 func testClusterSite(t *testing.T, security string) {
-	home, away, link := newClusters(t, security)
+	home, away, link := newClusters(t, security, nil)
 	all := home.writeSome(20)
 	home.Run("cluster", "move", "main", "--slots", "0-99", "--to", "3", "--yes", "--wait") // the standby must learn the slots
 	away.createStandby()
@@ -70,7 +70,7 @@ func testClusterSite(t *testing.T, security string) {
 	}
 	discardAndFollow(home, lost, all)
 	if home.secure() {
-		link.capture.found.Range(func(text, _ any) bool { t.Errorf("%q crossed in plaintext", text); return true })
+		link.capture.wantNoPlaintext(t)
 	}
 }
 
@@ -105,9 +105,15 @@ func switchClusters(from, to *clusterSite, before []write) []write {
 	t.Helper()
 	to.waitSiteState(fleet.SiteStandby)
 	l := clusterLoad(from, to)
+	if to.beforePromotion != nil {
+		to.beforePromotion()
+	}
 	from.waitEachTag(l, 20)
 	if p := to.runSwitch("promote").Promote; !p.Planned || len(p.Shards) != 3 {
 		t.Errorf("the promotion was announced as %+v", p)
+	}
+	if durable := to.query().Filter(func(s site.Server) bool { return s.Master && s.Durable }); len(durable) != 3 {
+		t.Errorf("the promotion ended when %d of 3 masters had an AOF", len(durable))
 	}
 	to.waitSiteState(fleet.SiteActive)
 	to.waitEachTag(l, 20)
@@ -179,7 +185,7 @@ func checkKept(s *clusterSite, writes []write) {
 // site has no agents.
 func TestClusterSitePartitionLong(t *testing.T) {
 	t.Parallel()
-	home, away, link := newClusters(t, "")
+	home, away, link := newClusters(t, "", nil)
 	away.createStandby()
 	all := home.writeSome(20)
 	away.waitCopies(all)
@@ -220,7 +226,7 @@ func TestClusterSitePartitionLong(t *testing.T) {
 // and that the advice to recreate it works.
 func TestClusterSiteMismatchLong(t *testing.T) {
 	t.Parallel()
-	home, away, _ := newClusters(t, "")
+	home, away, _ := newClusters(t, "", nil)
 	all := home.writeSome(20)
 	home.paired, away.keys = true, "shards = 5\nreplicas = 0"
 	home.applySpec("--wait")

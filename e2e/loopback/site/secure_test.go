@@ -105,6 +105,11 @@ func (c *capture) scan(tail, next []byte) []byte {
 	return all[max(0, len(all)-len(password)):]
 }
 
+func (c *capture) wantNoPlaintext(t *testing.T) {
+	t.Helper()
+	c.found.Range(func(text, _ any) bool { t.Errorf("%q crossed in plaintext", text); return true })
+}
+
 // checkCapture checks that no plaintext has crossed with TLS. As a control, all of it must have without.
 func (p *pair) checkCapture() {
 	p.t.Helper()

@@ -5,6 +5,7 @@ package site
 import (
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -16,7 +17,7 @@ import (
 )
 
 // TestSitesMoveToTLSLong takes a plaintext pair to TLS as documented, and checks that `site status`
-// names each mistake on the way.
+// names each mistake on the way. Removing the trust then disconnects the sites.
 func TestSitesMoveToTLSLong(t *testing.T) {
 	t.Parallel()
 	const keys = withSentinels + withUser
@@ -44,13 +45,16 @@ func TestSitesMoveToTLSLong(t *testing.T) {
 	home.write(keys+withTLS, away, false)
 	home.apply()
 
+	p.link.capture.found.Clear() // not even a standby without TLS may send the password
 	away.write(keys, home, true)
 	away.Run("apply", away.spec(), "--yes")
+	away.WaitFor(waitLimit, "the agents report the mismatch", func(a fleet.Assessment) bool {
+		return strings.Contains(a.Reason, "both sites need the same tls setting")
+	})
 	away.awaitStatus("uses TLS, but this site does not")
 	home.awaitStatus("does not use TLS, but this site does")
 	away.removeGroup()
 
-	p.link.capture.found.Clear()
 	away.write(keys+withTLS, home, true)
 	away.trust = home.Run("tls", "ca")
 	away.Fails("is not a group's issuer", "apply", away.spec(), "--yes")
@@ -65,6 +69,15 @@ func TestSitesMoveToTLSLong(t *testing.T) {
 	p.fullSyncs(away)
 	p.plannedSwitch("moved-to-tls", home, away)
 	p.checkCapture()
+
+	away.trust = ""
+	away.Run("apply", away.spec(), "--yes")
+	home.WaitFor(waitLimit, "removing the issuer closes all connections", func(a fleet.Assessment) bool {
+		return a.Site.Reached == 0 && !slices.ContainsFunc(home.all(), func(n int) bool {
+			s := home.send(n)
+			return s.Link && s.Follows.Port != home.addr(n).Port
+		})
+	})
 }
 
 func (s *location) removeGroup() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -20,8 +21,16 @@ const (
 	Freeze Action = "freeze"
 	// Leave restarts a frozen server outside cluster mode.
 	Leave Action = "leave-cluster"
-	// Joined records that the server runs in the promoted cluster.
+	// Joined records that the server runs in the promoted cluster. A master starts frozen if it loads its
+	// snapshot with AOF off, and accepts writes only after this step.
 	Joined Action = "joined-cluster"
+)
+
+const (
+	// peerTimeout is how long a promotion waits for a shard's other servers to get the last writes.
+	peerTimeout = 10 * time.Second
+
+	savingForRestart = "saving its data before it restarts"
 )
 
 // Shard identifies a shard across sites. It is zero for a group that is not a cluster.
@@ -122,16 +131,30 @@ func (c Case) sameSlots(s Server) bool {
 
 // inClusterMode returns the steps for a detached server that runs in cluster mode. At a fenced site it
 // stays there, so that the last writes reach the other site and a demotion can compare offsets.
-func (c Case) inClusterMode(because string) []Step {
+func (c Case) inClusterMode(because string) (_ []Step, waits string) {
 	switch {
+	case c.AwaitsAOF():
+		return nil, "it accepts writes once it has written its AOF; if that does not finish, check its disk"
 	case c.Memory.Joins:
-		return c.step(Joined, Server{}, because)
+		return c.step(Joined, Server{}, because), ""
 	case !c.Self.Frozen:
-		return c.step(Freeze, Server{}, because)
+		return c.step(Freeze, Server{}, because), ""
 	case c.Memory.State == fleet.SiteFenced:
-		return nil
+		return nil, ""
 	}
-	return c.step(Leave, Server{}, because)
+	return c.step(Leave, Server{}, because), savingForRestart
+}
+
+// AwaitsAOF reports whether the server is a promoted master that stays frozen until its AOF is complete.
+func (c Case) AwaitsAOF() bool {
+	return c.Memory.Joins && c.Self.Frozen && c.Persistent && !c.Self.Durable
+}
+
+// awaitsPeer reports whether a local server can still get the last writes with a partial sync. It could not
+// after the promotion, because the new master restarts without a backlog.
+func (c Case) awaitsPeer() bool {
+	return c.Same < peerTimeout &&
+		c.Own.has(func(s Server) bool { return c.Self.Continues(s.SiteData) && !s.Continues(c.Self.SiteData) })
 }
 
 // hasLastWrites reports whether the other site's shard has stopped, and the server has all its writes.
@@ -146,7 +169,7 @@ func (c Case) hasLastWrites() bool {
 
 // shardReport returns the server's data for the coordinator, or nil until that is final.
 func (c Case) shardReport() *fleet.SiteShard {
-	whole := c.Memory.State == fleet.SiteClaiming && c.Self.Answered && c.hasLastWrites()
+	whole := c.Memory.State == fleet.SiteClaiming && c.Self.Answered && c.hasLastWrites() && !c.awaitsPeer()
 	if !whole && (c.Memory.State != fleet.SiteChoosing || !c.Self.Parked()) {
 		return nil
 	}

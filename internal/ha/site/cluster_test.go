@@ -35,6 +35,10 @@ func TestClusterSteps(t *testing.T) {
 	var (
 		running = func(c *Case) { c.Self.Cluster, c.Self.Master, c.Others = true, true, nil }
 		frozen  = func(c *Case) { running(c); c.Self.Frozen = true }
+		loaded  = func(c *Case) { frozen(c); c.Memory.Joins, c.Persistent = true, true }
+		stopped = eachOther(func(s *Server) { s.Frozen, s.Mark.State = true, fleet.SiteFenced })
+		durable = func(c *Case) { loaded(c); c.Self.Durable = true }
+		module  = func(c *Case) { stopped(c); c.Others[1].Modules = []string{"m"} }
 	)
 	for name, tc := range map[string]struct {
 		state fleet.SiteState
@@ -53,10 +57,17 @@ func TestClusterSteps(t *testing.T) {
 		"demoted":             {fleet.SiteDemoting, frozen, "leave-cluster"},
 		"missed a turn":       {fleet.SiteActive, running, "freeze"},
 		"joined":              {fleet.SiteStarting, func(c *Case) { running(c); c.Memory.Joins = true }, "joined-cluster"},
+		"awaits its AOF":      {fleet.SiteStarting, loaded, "it accepts writes once"},
+		"has its AOF":         {fleet.SiteStarting, durable, "joined-cluster"},
+		"needs no AOF":        {fleet.SiteStarting, func(c *Case) { loaded(c); c.Persistent = false }, "joined-cluster"},
+		"resumes":             {fleet.SiteClaiming, stopped, "follow replica"},
+		"keeps its own data":  {fleet.SiteClaiming, func(c *Case) { stopped(c); c.Memory.Own = true }, "receiving"},
+		"other history":       {fleet.SiteClaiming, func(c *Case) { stopped(c); c.Self.ReplID = "b" }, "receiving"},
+		"lacks a module":      {fleet.SiteClaiming, module, "receiving"},
 		"chosen":              {fleet.SiteStarting, func(c *Case) { c.Others, c.Memory.First = nil, "n2,n1,n3" }, "attach"},
 		"not chosen":          {fleet.SiteStarting, func(c *Case) { c.Others, c.Memory.First = nil, "n1,n2,n1" }, "0 other local"},
 		"freezes the other site": {fleet.SiteClaiming, eachOther(func(s *Server) { s.Mark.State = fleet.SiteFenced }),
-			"fence master fence replica"},
+			"follow replica fence master fence replica"},
 	} {
 		c := shardCase(tc.state)
 		tc.edit(&c)
@@ -74,8 +85,12 @@ func TestClusterSteps(t *testing.T) {
 }
 
 func TestShardHasLastWrites(t *testing.T) {
+	lagging := func(c *Case) { c.Own = append(c.Own, c.Self); c.Own[1].Offset-- }
 	for name, edit := range map[string]func(*Case){
-		"":                      func(*Case) {},
+		"whole":                 func(*Case) {},
+		"a peer lags":           lagging,
+		"whole after a timeout": func(c *Case) { lagging(c); c.Same = peerTimeout },
+		"whole, a peer is new":  func(c *Case) { lagging(c); c.Own[1].ReplID = "b" },
 		"the master runs":       func(c *Case) { c.Others[0].Frozen = false },
 		"its replica can win":   func(c *Case) { c.Others[1].Frozen = false },
 		"the master is ahead":   func(c *Case) { c.Others[0].Offset++ },
@@ -87,7 +102,7 @@ func TestShardHasLastWrites(t *testing.T) {
 		eachOther(func(s *Server) { s.Frozen, s.Mark.State = true, fleet.SiteFenced })(&c)
 		edit(&c)
 		r := Report(c)
-		if _, whole := r.Data(); whole != (name == "") || r.Whole || r.Holds != nil {
+		if _, whole := r.Data(); whole != strings.HasPrefix(name, "whole") || r.Whole || r.Holds != nil {
 			t.Errorf("%q: %+v", name, r)
 		}
 	}

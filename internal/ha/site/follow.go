@@ -27,7 +27,7 @@ func (c Case) follow() ([]Step, string) {
 	if why := c.lacksModule(); why != "" {
 		return c.park(why), why
 	}
-	best := c.upstreams()
+	best := c.upstreams(c.Others.Filter(func(s Server) bool { return s.Active(c.Memory.Epoch) }))
 	if !c.Self.Parked() {
 		return c.keepUpstream(best)
 	}
@@ -54,14 +54,37 @@ func (c Case) follow() ([]Step, string) {
 	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's replication stream"), ""
 }
 
+// resume reconnects a standby server that a promotion found parked between two upstreams. It would otherwise
+// miss the other site's last writes, as would the servers that replicate from it.
+func (c Case) resume() []Step {
+	if !c.Self.Parked() || c.Memory.Own {
+		return nil
+	}
+	to, found := c.upstreams(c.Others.Filter(c.sameSlots)).Any(func(s Server) bool {
+		return s.Continues(c.Self.SiteData) && c.missingModule(s) == ""
+	})
+	if !found {
+		return nil
+	}
+	return c.step(Follow, to, "its site is being promoted, and "+to.Addr.String()+" has the other site's last writes")
+}
+
+// missingModule returns a module of s that this server lacks, or "".
+func (c Case) missingModule(s Server) string {
+	for _, name := range s.Modules {
+		if !slices.Contains(c.Self.Modules, name) {
+			return name
+		}
+	}
+	return ""
+}
+
 // lacksModule returns a reason not to replicate if the other site has a module that this server lacks. The server
 // would skip that module's writes, and still appear to be in sync.
 func (c Case) lacksModule() string {
 	for _, s := range c.Others.Filter(func(s Server) bool { return s.Active(c.Memory.Epoch) }) {
-		for _, name := range s.Modules {
-			if !slices.Contains(c.Self.Modules, name) {
-				return fmt.Sprintf("it lacks the other site's module %s: recreate this group with the same modules", name)
-			}
+		if name := c.missingModule(s); name != "" {
+			return fmt.Sprintf("it lacks the other site's module %s: recreate this group with the same modules", name)
 		}
 	}
 	return ""
@@ -79,16 +102,16 @@ func (s Server) Active(epoch int) bool {
 }
 
 // upstreams returns the first non-empty class of candidates: local peers that receive the stream,
-// the other site's replicas, or its master. A master with min-replicas-to-write is excluded,
+// the replicas among others, or their master. A master with min-replicas-to-write is excluded,
 // because a standby must not keep it writable when it is partitioned from its own replicas.
-func (c Case) upstreams() Servers {
-	active := c.Others.Filter(func(s Server) bool { return s.Active(c.Memory.Epoch) && !s.Loading })
+func (c Case) upstreams(others Servers) Servers {
+	others = others.Filter(func(s Server) bool { return !s.Loading })
 	for _, class := range []Servers{
 		c.earlierPeers().Filter(func(s Server) bool {
 			return c.Fed(s) && c.sameSlots(s) && !c.Own.has(func(f Server) bool { return f.Addr == s.Follows })
 		}),
-		active.Filter(func(s Server) bool { return s.Link && !s.Hidden }),
-		active.Filter(func(s Server) bool { return s.Master && !s.Counts }),
+		others.Filter(func(s Server) bool { return s.Link && (!s.Hidden || s.Mark.State == fleet.SiteFenced) }),
+		others.Filter(func(s Server) bool { return s.Master && !s.Counts }),
 	} {
 		if len(class) > 0 {
 			return class

@@ -68,6 +68,8 @@ type Case struct {
 	mismatch string
 	// Saved is set if the server is stopped, and its newest data is the snapshot that Memory.Saved names.
 	Saved bool
+	// Persistent is set if the spec enables the AOF.
+	Persistent bool
 }
 
 // Next returns the next steps for a reachable server, and what it is waiting for.
@@ -102,7 +104,7 @@ func (c Case) own() ([]Step, string) {
 	case state.Serves() && !c.Memory.Detached:
 		return nil, ""
 	case c.Self.Cluster:
-		return c.inClusterMode(because), ""
+		return c.inClusterMode(because)
 	case state.Serves():
 		return c.attach()
 	case c.Self.Master:
@@ -112,7 +114,7 @@ func (c Case) own() ([]Step, string) {
 	case state.Follows():
 		return c.follow()
 	case state == fleet.SiteClaiming:
-		return nil, "receiving the other site's remaining writes"
+		return c.resume(), "receiving the other site's remaining writes"
 	case state == fleet.SiteChoosing:
 		return c.park(because), "waiting for the coordinator to choose the master"
 	case state == fleet.SiteFenced && c.Self.Link: // the last writes pass through this replica
@@ -148,6 +150,10 @@ func (c Case) attach() ([]Step, string) {
 	if !c.Own.Asked() {
 		return nil, "querying the other local servers"
 	}
+	attaching := ""
+	if c.Shard.Count > 0 {
+		attaching = savingForRestart
+	}
 	masters := c.Own.Filter(func(s Server) bool {
 		loading := s.Cluster && s.Loading // even a replica reports the master role then
 		return s.Node != c.Self.Node && s.Master && !loading && s.Active(c.Memory.Epoch)
@@ -164,12 +170,12 @@ func (c Case) attach() ([]Step, string) {
 		if steps := c.saveData(to, c.Self.Parked()); steps != nil {
 			return steps, "saving its data to a file"
 		}
-		return c.step(Attach, to, "its site was promoted, and "+to.Node+" is the master"), ""
+		return c.step(Attach, to, "its site was promoted, and "+to.Node+" is the master"), attaching
 	case len(masters) > 0:
 	case first && !c.Self.Master && c.fellBack():
 		return nil, "it was chosen as the master and has lost data since: run redfleet site promote again"
 	case first, c.Self.Master:
-		return c.step(Attach, Server{}, "its site was promoted, and it is the master"), ""
+		return c.step(Attach, Server{}, "its site was promoted, and it is the master"), attaching
 	}
 	return c.park("its site was promoted"), fmt.Sprintf("%d other local servers report the master role", len(masters))
 }

@@ -98,6 +98,8 @@ type Server struct {
 	// Cluster is set in cluster mode, and Frozen after Freeze. Shard is what the server publishes.
 	Cluster, Frozen bool
 	Shard           Shard
+	// Durable is set if the AOF is on, and no rewrite is running or scheduled.
+	Durable bool
 	// Modules are the names of the loaded modules, without those built into the engine.
 	Modules []string
 	// IssuerTrusted is as in fleet.SiteReport, for this server alone.

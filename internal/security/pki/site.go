@@ -84,6 +84,14 @@ func (t *Trust) acceptedBy(c, issuer *x509.Certificate) bool {
 	return strings.Contains(strings.Join(c.Subject.Locality, " "), Fingerprint(issuer)) || signedByAny(c, t.issuers)
 }
 
+// DroppedSiteIssuer reports whether c names an issuer of the other site that is no longer trusted.
+func (t *Trust) DroppedSiteIssuer(c *x509.Certificate) bool {
+	list, found := strings.CutPrefix(strings.Join(c.Subject.Locality, " "), "trusts ")
+	now := strings.Join(t.trustedSites(), " ")
+	dropped := func(was string) bool { return !strings.Contains(now, was) }
+	return found && slices.ContainsFunc(strings.Fields(list), dropped)
+}
+
 // Site returns the other site's issuers as written in the spec.
 func (t *Trust) Site() string { return t.record.SiteTrust }
 
