@@ -24,13 +24,14 @@ func execClient(l admin.Login, extra []string) error {
 	if l.Cluster {
 		args = append(args, "-c")
 	}
-	// valkey-cli prefers its own variable to that of Redis.
+	// valkey-cli prefers its own variable to that of Redis, and from 9.2 on would log in as VALKEYCLI_USER.
 	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
-		return strings.HasPrefix(variable, "REDISCLI_AUTH=") || strings.HasPrefix(variable, "VALKEYCLI_AUTH=")
+		name, _, _ := strings.Cut(variable, "=")
+		return name == "REDISCLI_AUTH" || name == "VALKEYCLI_AUTH" || name == "VALKEYCLI_USER"
 	})
 	if l.Password != nil { // the one exception to the promise secrets-stay-secret
 		if env = append(env, "REDISCLI_AUTH="+l.Password.Reveal()); l.User != "" {
-			args = append(args, "--user", l.User)
+			args = append(args, "--user", l.User) // redis-cli has no variable or file for it
 		}
 	}
 	if l.TLS != nil {
