@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/replace/spare"
 	"github.com/redfleet/redfleet/coordinator/picture"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
@@ -38,6 +39,8 @@ type Fleet struct {
 	Leader      *string       `json:"leader,omitempty"`
 	Halted      string        `json:"halted,omitempty"`
 	Failed      []fleet.Check `json:"failed"`
+	// Coordinators lists the running coordinators, except those of release 0.2.0 and earlier.
+	Coordinators []string `json:"coordinators,omitempty"`
 	// AsOf is omitted until Consul first responds.
 	AsOf time.Time `json:"as_of,omitzero"`
 	Away string    `json:"away,omitempty"`
@@ -56,6 +59,9 @@ type Group struct {
 type Node struct {
 	fleetstatus.Node
 	SaidAt time.Time `json:"said_at,omitzero"`
+	// Spare and Replacement are omitted for a group-scoped caller, as in `redfleet status`.
+	Spare       bool                     `json:"spare,omitempty"`
+	Replacement *fleetstatus.Replacement `json:"replacement,omitempty"`
 }
 
 // fleetSnapshot returns the snapshot for a caller with fleet-wide access.
@@ -66,6 +72,14 @@ func fleetSnapshot(name string, p *picture.Picture) Picture {
 	}
 	d.Fleet.Halted, d.Fleet.Failed = fleetstatus.WhyHalted(p.World), append(d.Fleet.Failed, fleetstatus.New(p.World, nil).WithBinaries(p.World).Failed()...)
 	d.add(name, p.World, p.Groups, p.Said)
+	for node, n := range d.Nodes {
+		n.Spare = p.World.IsSpare(node)
+	}
+	for _, r := range spare.Status(p.World, "") {
+		if n := d.Nodes[r.Node]; n != nil {
+			n.Replacement = &r
+		}
+	}
 	for id, e := range p.Events {
 		d.Events[id] = &e
 	}
@@ -92,7 +106,8 @@ func groupsSnapshot(name string, p *picture.Picture, groups []string) Picture {
 }
 
 func emptySnapshot(p *picture.Picture) Picture {
-	return Picture{Fleet: Fleet{Leader: p.World.Leader, Failed: []fleet.Check{}, AsOf: p.AsOf, Away: p.Away},
+	return Picture{Fleet: Fleet{Leader: p.World.Leader, Coordinators: p.Coordinators, Failed: []fleet.Check{},
+		AsOf: p.AsOf, Away: p.Away},
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
 }
 
@@ -109,7 +124,7 @@ func (d Picture) add(name string, w fleet.State, groups []fleet.Assessment, said
 		if before := d.Nodes[n.Name]; before != nil {
 			n.Instances = append(before.Instances, n.Instances...)
 		}
-		d.Nodes[n.Name] = &Node{n, said[n.Name]}
+		d.Nodes[n.Name] = &Node{Node: n, SaidAt: said[n.Name]}
 	}
 	for _, o := range kinds.All().List(name, w, true).Operations {
 		if before := d.Operations[o.ID]; before != nil {

@@ -16,6 +16,8 @@ type Picture struct {
 	World fleet.State
 	// Groups are the assessments of `redfleet status`, without the services check.
 	Groups []fleet.Assessment
+	// Coordinators are the names of those that run Announce, sorted.
+	Coordinators []string
 	// Events is keyed by ID.
 	Events map[string]fleet.Event
 	// Said is when the content of each node's report last changed, if known.

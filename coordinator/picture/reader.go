@@ -37,7 +37,7 @@ type reader struct {
 	// entries are the records, updated by source; nil until read.
 	entries []consul.Entry
 	source  mirror.Source
-	// unmirrored holds the lease and proxy reports, which are not mirrored, as read at polledAt.
+	// unmirrored holds the lease and the coordinators' locks, which are not mirrored, as read at polledAt.
 	unmirrored []consul.Entry
 	polledAt   time.Time
 	// changeIndex is the index at which each report's content last changed.
@@ -135,7 +135,7 @@ func (r *reader) read(ctx context.Context) (err error) {
 // readLeaseAndProxies reads the lease and proxy reports. It watches the proxy prefix only once that has a
 // key, because a watch on an empty prefix wakes on every write (hazard K4).
 func (r *reader) readLeaseAndProxies(ctx context.Context) (err error) {
-	folders := []string{r.keys.Lease()}
+	folders := []string{r.keys.Lease(), announcements(r.keys)}
 	if r.stopProxies == nil {
 		folders = append(folders, r.keys.Proxies())
 	}
@@ -195,6 +195,7 @@ func (r *reader) buildSnapshot(ctx context.Context, now time.Time) *Picture {
 		w.Leader = new(string)
 	}
 	p := &Picture{Events: records.Events(r.keys, "", entries), Said: r.changeTimes(w), AsOf: r.polledAt}
+	p.Coordinators = announced(r.keys, r.unmirrored)
 	if r.source.Mirror != nil {
 		r.source.Mirror.Sign(w)
 	}

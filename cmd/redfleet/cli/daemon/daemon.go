@@ -170,6 +170,14 @@ func runCoordinator(ctx context.Context, app *cmdutil.App, cfg specfile.Coordina
 		return err
 	}
 	defer stop()
+	client, err := consul.New(cfg.Consul.Options())
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var announcing sync.WaitGroup
+	announcing.Go(func() { picture.Announce(ctx, client, cfg.Fleet, cfg.Name) })
+	defer func() { cancel(); announcing.Wait(); client.Close() }()
 	return coordinator.Run(ctx, coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg)})
 }
 

@@ -7,7 +7,7 @@ export const groupTone = (g) => ({ serving: 'good', standby: 'good', degraded: '
 export function nodeHealth(n) {
   if (!n.ok) return { tone: 'bad', word: 'failing' };
   if (n.drained) return { tone: 'idle', word: 'drained' };
-  if (n.instances.some((i) => i.state === 'held')) return { tone: 'warn', word: 'instance down' };
+  if (n.instances.some((i) => i.state === 'held' && !i.removed)) return { tone: 'warn', word: 'instance down' };
   return { tone: 'good', word: 'ok' };
 }
 

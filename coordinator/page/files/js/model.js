@@ -52,10 +52,9 @@ import { state } from './state.js';
  * @typedef {object} Model
  * @property {{role: string, groups: Record<string, string> | null}} self
  * @property {object | null} lost
- * @property {{coordinator: string, leader?: string, halted?: string, away?: string}} fleet
+ * @property {{coordinator: string, coordinators?: string[], leader?: string, halted?: string, away?: string}} fleet
  * @property {Part<Group>} groups
  * @property {Part<Operation>} operations
- * @property {Part<{at: string, who: string, code?: string}>} events
  * @property {Record<string, string | undefined>} view The choices made in the current view.
  */
 

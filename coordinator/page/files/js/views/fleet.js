@@ -3,6 +3,7 @@ import { failedChecks } from '../advice.js';
 import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
 import { address, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
+import { replacement } from '../replacement.js';
 import { now, state } from '../state.js';
 import { bytes, count, number, sentence, span } from '../words.js';
 import { recentEvents } from './events.js';
@@ -62,7 +63,7 @@ function lastFailover() {
     e && h('p.legend', h('span', link('group', e.group), `: ${e.what}`), h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')));
 }
 
-const sickNode = (n) => h('li', { key: n.name }, h('p.line', link('node', n.name), status(nodeHealth(n).tone, nodeHealth(n).word)), h('p.dim', sentence(n.problem)));
+const sickNode = (n) => h('li', { key: n.name }, h('p.line', link('node', n.name), status(nodeHealth(n).tone, nodeHealth(n).word)), h('p.dim', sentence(n.problem)), replacement(n));
 
 const groupTable = (groups) => table(['Group.lead', 'State.state', 'Master', 'Replicas', 'Sentinels', 'Lag.end'], groups.map(groupRow));
 

@@ -124,22 +124,15 @@ export function certificatesView() {
 }
 
 /**
- * coordinators lists those that are known. One that waits for the lease writes no record.
+ * coordinators lists those that are running, with the leader first.
  * @returns {Content}
  */
 export function coordinators() {
-  const { leader, coordinator: own } = model.fleet;
-  /** @type {Map<string, string>} */
-  const led = new Map();
-  for (const e of model.events.all()) { // only leaders write these, and the newest comes first
-    if ((e.code === 'group-health' || e.code === 'node-offline') && !led.has(e.who)) led.set(e.who, e.at);
-  }
-  const names = [...new Set([leader, own, ...led.keys()])].filter(Boolean);
-  return section('Coordinators', h('span.dim', 'A standby is listed only if it has led recently or serves this page'),
-    table(['Coordinator.lead', 'State.state', '.wide'], names.map((name) => ({
-      key: name, 'data-coordinator': name, 'data-leader': name === leader,
-      cells: [link('node', name),
-        name === leader ? status('good', 'leader') : name === own ? status('idle', 'standby') : h('span.dim', 'unknown'),
-        h('span.dim', name === own ? 'serves this page' : name !== leader && ['was the leader ', ago(led.get(name ?? ''))])],
-    }))));
+  const { leader, coordinator: own, coordinators: running = [] } = model.fleet;
+  const names = [...new Set([leader, ...running, own])].filter(Boolean);
+  return section('Coordinators', null, table(['Coordinator.lead', 'State.state', '.wide'], names.map((name) => ({
+    key: name, 'data-coordinator': name, 'data-leader': name === leader,
+    cells: [link('node', name), name === leader ? status('good', 'leader') : status('idle', 'standby'),
+      name === own && h('span.dim', 'serves this page')],
+  }))));
 }

@@ -3,6 +3,7 @@ import { drain, unavailable } from '../actions.js';
 import { h } from '../dom.js';
 import { nodeHealth, nodeTone, sick, sickFirst } from '../health.js';
 import { ago, empty, facts, filter, filtered, heading, link, paged, section, status, table } from '../parts.js';
+import { replacement } from '../replacement.js';
 import { state } from '../state.js';
 import { count, sentence } from '../words.js';
 import { recentEvents } from './events.js';
@@ -26,10 +27,10 @@ export function nodeTable(nodes, group) {
     return {
       key: n.name, 'data-node': n.name, 'data-state': word, class: sick(tone) && tone,
       cells: [
-        [link('node', n.name), n.problem && h('p.reason', sentence(n.problem))],
+        [link('node', n.name), n.problem && h('p.reason', sentence(n.problem)), replacement(n)],
         status(tone, word),
         ...(group ? [] : [h('span.addr', n.address), n.zone]),
-        h('span.runs', { class: !n.ok && 'dim' }, !n.ok && instances.length > 0 && h('span.fine', 'last reported:'), instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
+        h('span.runs', { class: !n.ok && 'dim' }, spareTag(n), !n.ok && instances.length > 0 && h('span.fine', 'last reported:'), instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
         ago(n.said_at),
         drain(n, 'small'),
       ],
@@ -37,10 +38,14 @@ export function nodeTable(nodes, group) {
   }));
 }
 
+const spareTag = (n) => n.spare && h('span.tag.strong', { 'data-spare': true, title: 'Takes over from a dead node of a group with replace_after' }, 'spare');
+
 const roleOf = (i) => (i.role === 'slave' ? 'replica' : i.role || (i.kind === 'redis' ? 'server' : i.kind));
 
-const runs = (i, named) => h('span.tag', { key: i.id, title: i.id, class: i.state === 'held' ? 'warn' : i.role === 'master' && 'strong' },
-  named && `${i.group} `, roleOf(i), i.state !== 'running' && `: ${i.state}`);
+const stateOf = (i) => (i.removed && i.state !== 'running' ? 'removed' : i.state);
+
+const runs = (i, named) => h('span.tag', { key: i.id, title: i.id, class: stateOf(i) === 'held' ? 'warn' : i.role === 'master' && 'strong' },
+  named && `${i.group} `, roleOf(i), i.state !== 'running' && `: ${stateOf(i)}`);
 
 export function nodeView(name) {
   const n = state.nodes.get(name);
@@ -48,11 +53,12 @@ export function nodeView(name) {
   const { tone, word } = nodeHealth(n);
   const instances = (some) => table(['Instance.lead', 'Group', 'Role', 'State.state'], some.map((i) => ({
     key: i.id, cells: [h('span.name', i.id), link('group', i.group), roleOf(i),
-      n.ok ? status({ running: 'good', held: 'warn' }[i.state] ?? 'busy', i.state) : h('span.dim', `was ${i.state}`)],
+      n.ok ? status({ running: 'good', held: 'warn', removed: 'idle' }[stateOf(i)] ?? 'busy', stateOf(i)) : h('span.dim', `was ${i.state}`)],
   })));
   return [
-    heading(name, h('span.pill', { class: tone, 'data-state': word }, status(tone, word)), h('div.actions', drain(n))),
+    heading(name, h('span.pill', { class: tone, 'data-state': word }, status(tone, word)), spareTag(n), h('div.actions', drain(n))),
     n.problem && h('p.verdict', sentence(n.problem)),
+    replacement(n),
     unavailable([drain(n)]),
     h('div.columns',
       h('div',
