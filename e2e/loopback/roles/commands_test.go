@@ -25,7 +25,7 @@ type commandCase struct {
 	// refused is part of the error expected despite authorization. If empty, the command must
 	// succeed.
 	refused string
-	// shows is what a command without a group argument must print about main.
+	// shows is what the command must print about main.
 	shows string
 	// view is the web UI route. button and sight select the command's button or output.
 	view, button, sight string
@@ -36,6 +36,8 @@ type commandCase struct {
 // pendingID is the ID of a pending operation on main. Each group has an earlier paused operation, so new
 // ones stay queued and can be deleted.
 const pendingID = "01000000000000000000000009"
+
+const slowArgument = "an-argument-that-is-data"
 
 func (s *site) blockQueues() {
 	for i, group := range []string{"main", "other", "shards"} {
@@ -109,7 +111,8 @@ func (s *site) queuedCases(own string) []commandCase {
 		{command: "events", params: main[:1], args: 1},
 		{command: "replay", params: main[:1], args: 1},
 		{command: "top", params: main[:1], args: 1, view: "#/group/main", sight: "[data-server]"},
-		{command: "slowlog", params: main[:1], args: 1},
+		{command: "slowlog", params: main[:1], args: 1, shows: slowArgument, view: "#/group/main", sight: "#slow-arguments",
+			before: func() { s.must("cli", "main", "eval", "for i = 1, 1e7 do end", "0", slowArgument) }},
 		{command: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
 		{command: "operations", shows: pendingID, view: "#/operations", sight: of},
 		{command: "audit", view: "#/audit", sight: "[data-audit]"},

@@ -61,6 +61,7 @@ func TestRolesLong(t *testing.T) {
 	for _, tr := range s.queuedCases(own) {
 		tb.each(tr)
 	}
+	tb.checkBackupList()
 	text := tb.text()
 	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.tokens), len(rbac.Verbs()), tb.tried)
 	tb.checkDocs(text)
@@ -191,6 +192,21 @@ func (tb *table) byPage(h aclToken, tr commandCase) bool {
 	}
 	exit, output := p.Press(tr.button)
 	return tb.checkAuthorized(h, tr, exit, output)
+}
+
+// checkBackupList checks the one endpoint outside rbac.Verbs: it admits the same tokens as status, and a second group
+// parameter opens no other group. No group has a store, so an authorized call ends with that error.
+func (tb *table) checkBackupList() {
+	for _, h := range tb.tokens {
+		mayView := strings.Contains(tb.cells[[2]string{"status", h.name}], "A")
+		for query, want := range map[string]bool{"main": mayView, "other&group=main": false, "main&group=other": false} {
+			status, _, text := tb.send(http.MethodGet, "http://"+tb.api+"/v1/backup/list?group="+query, h, nil)
+			refused := status == http.StatusUnauthorized || status == http.StatusForbidden
+			if strings.Contains(text, "no backup store") != want || !mayView && !refused {
+				tb.t.Errorf("backup/list?group=%s, %s: status %d: %s", query, h.name, status, text)
+			}
+		}
+	}
 }
 
 func (tb *table) text() string {
