@@ -6,6 +6,7 @@ import { state } from './state.js';
 import { capital, sentence } from './words.js';
 
 const dialog = document.getElementById('dialog');
+const switchoverSteps = new Map([['steering', 'making the sentinels prefer the new master'], ['running', 'switching over']]);
 const yesOrNo = /\s*\[y\/N\]\s*$/;
 
 // run is the command that is shown. Its step is 'unavailable', 'confirm', 'running', 'question' or 'ended'.
@@ -96,7 +97,7 @@ function steps(r) {
   }
   const last = r.step !== 'ended' ? 'busy' : r.exit === 0 ? 'good' : 'bad';
   return h('ol.steps', { role: 'log', tabindex: 0 }, all.map(({ title, detail }, i) => h('li',
-    mark(title.startsWith('warning:') ? 'warn' : i < all.length - 1 ? 'good' : last), h('div', h('p', capital(title)), i === all.length - 1 && r.exit !== 0 && detail && h('p.dim.fine', sentence(detail))))));
+    mark(title.startsWith('warning:') ? 'warn' : i < all.length - 1 ? 'good' : last), h('div', h('p', capital((r.verb === 'failover' && switchoverSteps.get(title)) || title)), i === all.length - 1 && r.exit !== 0 && detail && h('p.dim.fine', sentence(detail))))));
 }
 
 function choices(r) {

@@ -71,7 +71,7 @@ function go(t) {
   }[t.via] ?? ['', `Addr: ${each[0]}`];
   fields.push(t.user && `Username: ${quote(t.user)}`, 'Password: password',
     t.tls && 'TLSConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}}');
-  return lines(
+  return lines('// import "github.com/redis/go-redis/v9"',
     t.tls && lines('cert, certErr := tls.LoadX509KeyPair("cert.pem", "key.pem")', 'ca, caErr := os.ReadFile("ca.pem")',
       'if err := errors.Join(certErr, caErr); err != nil {', '\treturn err', '}',
       'roots := x509.NewCertPool()', 'roots.AppendCertsFromPEM(ca)'),

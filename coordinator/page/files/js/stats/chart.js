@@ -17,6 +17,8 @@ const UPlot = /** @type {typeof import('uplot')} */ (/** @type {unknown} */ (lib
 
 // A shorter history is drawn at the right end of this many seconds.
 const minSpan = 120;
+// The axis is this much higher than its top label, so that a limit at that label is not cut off.
+const headroom = 1.125;
 const dark = matchMedia('(prefers-color-scheme: dark)');
 
 /**
@@ -89,18 +91,19 @@ class StatsChart extends HTMLElement {
     const color = (name, alpha = '') => () => getComputedStyle(this).getPropertyValue(name).trim() + alpha;
     const axis = { stroke: color('--dim'), font: `10px ${getComputedStyle(this).fontFamily}`, ticks: { show: false }, gap: 4 };
     return {
-      padding: [8, 14, 0, 0],
+      padding: [2, 14, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false, y: false }, points: { show: false }, sync: { key: 'stats' } },
       scales: {
         x: { range: (plot) => timeRange(plot.data[0]) },
-        y: { range: (_plot, _lowest, highest) => [0, ceiling(highest ?? 0)] },
+        y: { range: (_plot, _lowest, highest) => [0, headroom * ceiling(highest ?? 0)] },
       },
       axes: [
-        { ...axis, size: 20, space: 64, incrs: [60, 120, 300, 600, 900, 1800], grid: { show: false },
+        { ...axis, size: 22, gap: 7, space: 64, incrs: [60, 120, 300, 600, 900, 1800], grid: { show: false },
           values: (_plot, times) => times.map((at) => timeOfDay(at).slice(0, 5)) },
         { ...axis, size: 52, grid: { stroke: color('--rule'), width: 1 },
-          splits: (_plot, _axis, _min, max) => [0, max / 2, max], values: (_plot, values) => values.map(format) },
+          splits: (_plot, _axis, _min, max) => [0, max / headroom / 2, max / headroom],
+          values: (_plot, values) => values.map(format) },
       ],
       series: [
         {},

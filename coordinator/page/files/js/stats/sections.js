@@ -1,8 +1,10 @@
 // The charts, the figures of each server and the slow log, from the command top.
 import { get } from '../api.js';
 import { h } from '../dom.js';
+import { mastersOf } from '../health.js';
 import { fetched, link, paged, section, table, time } from '../parts.js';
 import { changed, may, state } from '../state.js';
+import { sentence } from '../words.js';
 import { styleSheet } from './chart.js';
 import { orDash, percent, quantity, size } from './format.js';
 
@@ -50,19 +52,26 @@ const metrics = [
  */
 const reader = (command, group) => async () => (await get(command, { group }, AbortSignal.timeout(3 * refreshMs))).json();
 
-/** @param {string} name */
-export function sections(name) {
+/**
+ * Returns the current figures of a group, and its sections.
+ * @param {string} name
+ */
+export function statistics(name) {
   /** @type {Group | undefined} */
   let group;
-  const charts = fetched('top', Math.floor(Date.now() / refreshMs), reader('top', name), (/** @type {{groups: Group[]}} */ top) => {
+  const stamp = JSON.stringify([Math.floor(Date.now() / refreshMs), mastersOf(state.groups.get(name))]);
+  const charts = fetched('top', stamp, reader('top', name), (/** @type {{groups: Group[]}} */ top) => {
     [group] = top.groups;
     return chartGrid(group);
   });
-  return [
+  const total = group?.total ?? null;
+  const figures = metrics.map((metric) => h('div', { key: metric.field }, h('dt', metric.title), h('dd', figure(total, metric))));
+  const sections = [
     section('Statistics', h('span.chart-key.dim', h('span.failover', 'failover'), h('span.operation', 'operation')), charts),
     group && section('Servers', null, paged('servers', group.servers, serverTable, 'No server is running.', 20)),
     group && slowLog(group),
   ];
+  return { figures, sections };
 }
 
 /**
@@ -102,7 +111,7 @@ const serverTable = (servers) => table(['Server.lead', ...metrics.map((m) => `${
   key: s.addr,
   'data-server': s.node,
   cells: [
-    [h('span.line', serverName(s), s.role && h('span.tag', s.role, s.shard !== undefined && ` ${s.shard}`)), s.problem && h('p.reason', s.problem)],
+    [h('span.line', serverName(s), s.role && h('span.tag', s.role, s.shard !== undefined && ` ${s.shard}`)), s.problem && h('p.reason', sentence(s.problem))],
     ...metrics.map((metric) => s.figures && figure(s.figures, metric)),
   ],
 })));

@@ -76,7 +76,8 @@ function copyable(name, text) {
     if (document.execCommand('copy')) model.view.copied = text;
     changed();
   };
-  return h('div.copyable', { key: name, 'data-text': name }, h('pre', { tabindex: 0 }, text),
+  const parts = text.split(/(--[a-z]+)/).map((part, i) => (i % 2 ? h('span.flag', part) : part));
+  return h('div.copyable', { key: name, 'data-text': name }, h('pre', { tabindex: 0 }, parts),
     h('button.small', { type: 'button', 'aria-label': `Copy the ${name}`, onclick }, model.view.copied === text ? 'Copied' : 'Copy'));
 }
 

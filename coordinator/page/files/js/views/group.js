@@ -8,7 +8,7 @@ import { state } from '../state.js';
 import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
 import { operationList } from './operations.js';
-import { statsSections } from './stats.js';
+import { statistics } from './stats.js';
 import { topology } from './topology.js';
 
 export function groupView(name) {
@@ -19,16 +19,18 @@ export function groupView(name) {
   const failovers = failoversOf(name);
   const nodes = sickFirst(nodesOf(g).map((node) => state.nodes.get(node)).filter(Boolean), nodeTone);
   const buttons = [moveMaster(g), restart(g)];
+  const stats = statistics(name);
   return [
     heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)),
       h('div.actions', h('a.button', { href: address('connect', name) }, 'Connect'), buttons)),
     h('p.verdict', g.reason),
     unavailable(buttons),
+    stats.figures,
     h('div.columns',
       h('div',
         section('Topology', h('span.dim', [g.topology, g.spec?.engine].filter(Boolean).join(' · ')), topology(g)),
         failedChecks(g.failed, name),
-        statsSections(name),
+        stats.sections,
         section('Nodes', null, paged('nodes', nodes, (some) => nodeTable(some, name), 'No node has reported.', 20)),
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',

@@ -1,4 +1,5 @@
 // The statistics of a group. Their code and the chart library are loaded when they are first shown.
+import { h } from '../dom.js';
 import { empty, section } from '../parts.js';
 import { changed, may } from '../state.js';
 
@@ -7,12 +8,16 @@ let loaded;
 let nextAttempt = 0;
 
 /**
- * Returns the sections with a group's charts, servers and slow log.
+ * Returns a row with a group's current figures, and the sections with its charts, servers and slow log.
  * @param {string} group
  */
-export function statsSections(group) {
-  if (!may('top', group)) return null;
-  if (loaded) return loaded.sections(group);
+export function statistics(group) {
+  if (!may('top', group)) return {};
+  const { figures, sections } = loaded?.statistics(group) ?? load();
+  return { figures: h('dl.figures.panel', figures), sections };
+}
+
+function load() {
   if (Date.now() >= nextAttempt) {
     nextAttempt = Date.now() + 10_000;
     import('../stats/sections.js').then((module) => {
@@ -20,5 +25,5 @@ export function statsSections(group) {
       changed();
     }, () => {}); // the page already reports an unreachable coordinator
   }
-  return section('Statistics', null, empty('Loading…'));
+  return { figures: null, sections: section('Statistics', null, empty('Loading…')) };
 }
