@@ -3,10 +3,7 @@
 package page
 
 import (
-	"fmt"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
@@ -20,10 +17,10 @@ commands = ["+@all"]
 keys = ["~*"]
 `
 
-// TestConnectLong checks the Connect view and the certificates of a TLS group, and runs the view's Python code.
+// TestConnectLong checks the Connect view and the certificates of a TLS group, and runs the view's client code.
 func TestConnectLong(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "--tls", "--proxy")
+	s := newSite(t, "--tls", "--proxy", "--coordinators", "3")
 	s.Run("apply", s.AppendFile("spec.toml", shopUser), "--yes", "--wait")
 	s.Run("tls", "issue", "main", "shop", "--for", "3d", "--wait")
 	s.Run("verify", "--wait")
@@ -39,9 +36,7 @@ func TestConnectLong(t *testing.T) {
 		t.Errorf("the download is not the CA:\n%s", ca)
 	}
 	password := s.Run("credentials", "show", "main", "--user", "shop")
-	for _, via := range []string{"sentinel", "master", "proxy"} {
-		s.runPython(via, password, filepath.Join(s.WorkDir, "main-shop"))
-	}
+	s.runSnippets(password, "sentinel", "master", "proxy")
 	checkCondition(t, s.Page, "no password is shown", "!"+pagetest.HasText("body", password))
 	s.screenshot("connect")
 
@@ -49,21 +44,7 @@ func TestConnectLong(t *testing.T) {
 	s.Await(pagetest.HasText(`[data-certificate="client"]:first-child`, "expires soon"))
 	checkCondition(t, s.Page, "all certificates are listed", `document.querySelectorAll('[data-certificate]').length === 8`)
 	s.Go("#/nodes")
-	checkCondition(t, s.Page, "the leader is listed", pagetest.HasText(`[data-coordinator][data-leader]`, "c1"))
-	checkPhoneWidth(t, s.Page, "#/connect/main", "#/certificates")
-}
-
-// runPython runs the redis-py code that the Connect view shows for an address, in dir.
-func (s *site) runPython(via, password, dir string) {
-	s.t.Helper()
-	for _, choice := range []string{`[data-client="redis-py"]`, fmt.Sprintf("[data-via=%q]", via)} {
-		s.Click(choice)
-		s.Await(pagetest.Has(choice + `[aria-pressed="true"]`))
-	}
-	code := "password = input()\n" + s.Text(`[data-text="code"] pre`) + "\nprint(client.set('a', 1))"
-	cmd := exec.CommandContext(s.t.Context(), "/usr/bin/python3", "-c", code)
-	cmd.Dir, cmd.Stdin = dir, strings.NewReader(password+"\n")
-	if r := fleettest.Exec(cmd); r.Stdout != "True\n" {
-		s.t.Errorf("via %s: %s", via, r)
-	}
+	s.Await(`document.querySelectorAll('[data-coordinator]').length === 3`)
+	checkCondition(t, s.Page, "one leads", `document.querySelectorAll('[data-coordinator][data-leader]').length === 1`)
+	checkPhoneWidth(t, s.Page, "#/connect/main", "#/certificates", "#/nodes")
 }

@@ -42,6 +42,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	if question := s.OpenDialog(toN3); !strings.Contains(question, before) || !strings.Contains(question, "Continue?") {
 		t.Errorf("the dialog does not have the command's prompt:\n%s", question)
 	}
+	saveForReview(t, s.Page, "question", 1280, 800, "light")
 	s.Answer("no")
 	if exit, text := s.WaitExit(); exit != 2 || len(s.operations(fleet.OperationFailover)) > 0 {
 		t.Errorf("after a no: exit code %d, operations %v\n%s", exit, s.operations(fleet.OperationFailover), text)
@@ -49,6 +50,8 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.checkUpdate("planned-failover", pagetest.Has(`[data-master="n3"]`),
 		func() { s.OpenDialog(toN3); s.Answer("yes") },
 		func() bool { return s.master("main") == "n3" })
+	s.Await(pagetest.Has(`dialog [data-step="ended"]`))
+	saveForReview(t, s.Page, "result", 1280, 800, "light")
 	if exit, text := s.WaitExit(); exit != 0 {
 		t.Fatalf("the failover ended with %d:\n%s", exit, text)
 	}
@@ -97,6 +100,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 func (s *site) showsAdvice() {
 	s.Click(`[data-advice="an-instance-does-not-start"] summary`)
 	s.Await(pagetest.HasText(`[data-advice] pre`, "redis-main-6379"))
+	saveForReview(s.t, s.Page, "advice", 1280, 800, "light")
 	s.Go("#/help/no-master/main")
 	s.Await(pagetest.HasText(".help td code", "SENTINEL FAILOVER main"))
 	if r := s.Try("verify", "main"); !r.Contains("troubleshooting.md#a-node-is-down") {
@@ -158,9 +162,10 @@ func TestFollowsARolloutLong(t *testing.T) {
 	}
 }
 
-// TestShardsLong checks that the UI shows a cluster's slots and can switch over one shard.
+// TestShardsLong checks that the UI shows a cluster's slots and can switch over one shard, and runs the
+// Connect view's code for a cluster.
 func TestShardsLong(t *testing.T) {
-	s := newSite(t, "--topology", "cluster")
+	s := newSite(t, "--topology", "cluster", "--tls")
 	s.Go("#/group/main")
 	s.Await(pagetest.HasText(".topology", "16,384 of 16,384 have a master"))
 	before := s.group("main").Shards
@@ -181,7 +186,9 @@ func TestShardsLong(t *testing.T) {
 	if _, err := fleettest.Get(s.url + "v1/openapi.json"); err != nil {
 		t.Errorf("the API cannot describe its list of backups: %v", err)
 	}
+	s.Run("apply", s.AppendFile("spec.toml", shopUser), "--yes", "--wait")
+	s.Run("tls", "issue", "main", "shop", "--wait")
 	s.Go("#/connect/main")
-	s.runPython("cluster", s.Run("credentials", "show", "main"), s.WorkDir)
+	s.runSnippets(s.Run("credentials", "show", "main", "--user", "shop"), "cluster")
 	checkPhoneWidth(t, s.Page, "#/group/main", "#/backups", "#/backups/main")
 }

@@ -12,9 +12,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 )
 
 // screenshot saves a screenshot for the manual if REDFLEET_PAGE_SHOTS is set.
@@ -31,6 +34,28 @@ func (s *site) screenshot(name string) {
 	if err = cmp.Or(err, os.WriteFile(filepath.Join(dir, "page-"+name+".png"), file.Bytes(), 0o644)); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// saveForReview saves the whole view on a desktop, in dark mode and on a phone, if REDFLEET_REVIEW_SHOTS names a
+// directory. It then restores the given screen.
+func saveForReview(t *testing.T, p *pagetest.Page, name string, width, height int64, scheme string) {
+	t.Helper()
+	dir := os.Getenv("REDFLEET_REVIEW_SHOTS")
+	if dir == "" {
+		return
+	}
+	const settled = "new Promise((done) => setTimeout(() => done(document.documentElement.scrollHeight), 300))"
+	for _, screen := range []struct {
+		name, scheme string
+		width        int64
+	}{{"desktop", "light", 1280}, {"dark", "dark", 1280}, {"phone", "dark", 375}} {
+		p.Screen(screen.width, 740, screen.scheme)
+		p.Screen(screen.width, pagetest.Eval[int64](p, settled), screen.scheme)
+		pagetest.Eval[int64](p, settled)
+		file := regexp.MustCompile(`\W+`).ReplaceAllString(t.Name()+" "+name+" "+screen.name, "-") + ".png"
+		fleettest.Must(t, os.WriteFile(filepath.Join(dir, file), p.Screenshot(), 0o644))
+	}
+	p.Screen(width, height, scheme)
 }
 
 // reduceColors reduces shot to 256 colors, to shrink the file. It keeps the most frequent, and one of every hue.

@@ -116,6 +116,7 @@ func checkPhoneWidth(t *testing.T, p *pagetest.Page, views ...string) {
 	for _, view := range views {
 		visit(p, view)
 		checkCondition(t, p, view+" fits a phone", "document.documentElement.scrollWidth <= 375 && innerWidth === 375")
+		saveForReview(t, p, view, 375, 740, "dark")
 	}
 	p.Screen(1280, 800, "light")
 }

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
@@ -22,7 +20,7 @@ func inChart(field, selector string) string {
 }
 
 // TestChartsLong checks that the charts are loaded only for a group, move under load, and mark a failover and an
-// operation. If REDFLEET_CHART_SHOTS names a directory, it saves screenshots there.
+// operation.
 func TestChartsLong(t *testing.T) {
 	s := newSite(t, "--proxy")
 	s.Await(pagetest.HasText("h1", "main is serving"))
@@ -63,12 +61,9 @@ func TestChartsLong(t *testing.T) {
 	s.Click("#slow-arguments")
 	s.Await(pagetest.HasText(`[data-slow="EVAL"]`, argument))
 
-	if dir := os.Getenv("REDFLEET_CHART_SHOTS"); dir != "" {
-		for name, width := range map[string]int64{"desktop-light": 1280, "desktop-dark": 1280, "phone-dark": 375} {
-			s.Screen(width, 1900, strings.Split(name, "-")[1])
-			pagetest.Eval[bool](s.Page, "scrollTo(0, 0), new Promise((done) => setTimeout(done, 500, true))")
-			fleettest.Must(t, os.WriteFile(filepath.Join(dir, name+".png"), s.Screenshot(), 0o644))
-		}
-	}
+	checkCondition(t, s.Page, "the figures are at the top too", pagetest.HasText(".figures", "of 64 MiB"))
+	s.Screen(1280, 1180, "light")
+	pagetest.Eval[bool](s.Page, "scrollTo(0, 0), true")
+	s.screenshot("charts")
 	checkPhoneWidth(t, s.Page, "#/group/main")
 }

@@ -1,0 +1,107 @@
+//go:build long
+
+package page
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
+)
+
+const goProgram = `package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func run(password string) error {
+%s
+	for _, key := range []string{"a", "b", "c"} {
+		if err := client.Set(context.Background(), key, 1, 0).Err(); err != nil {
+			return err
+		}
+	}
+	fmt.Println(client.Do(context.Background(), "acl", "whoami").Val())
+	return nil
+}
+
+func main() {
+	if err := run(os.Getenv("PASSWORD")); err != nil {
+		panic(err)
+	}
+}
+`
+
+const nodeProgram = `const password = process.env.PASSWORD;
+%s
+for (const key of "abc") await client.set(key, 1);
+console.log(await client.acl("whoami"));
+process.exit();
+`
+
+const pythonProgram = `import os
+password = os.environ["PASSWORD"]
+%s
+for key in "abc": client.set(key, 1)
+print(client.acl_whoami())
+`
+
+// shellProgram answers the prompt of --askpass.
+const shellProgram = `cli() {
+%s "$@"
+}
+for key in a b c; do echo "$PASSWORD" | cli set $key 1 | grep -q OK || exit 1; done
+echo "$PASSWORD" | cli acl whoami
+`
+
+// runSnippets runs the code that the Connect view shows for the user shop of a TLS group, with each client and address.
+// Each program writes a key in every shard, and prints its user.
+func (s *site) runSnippets(password string, vias ...string) {
+	s.t.Helper()
+	dir := filepath.Join(s.WorkDir, "main-shop")
+	root, err := filepath.Abs("../../..")
+	fleettest.Must(s.t, err)
+	modules := fleettest.Exec(exec.CommandContext(s.t.Context(), filepath.Join(root, ".ci/node-clients"))).Must(s.t)
+	fleettest.Must(s.t, os.Symlink(strings.TrimSpace(modules), filepath.Join(dir, "node_modules")))
+	for _, name := range []string{"go.mod", "go.sum"} {
+		fleettest.Must(s.t, os.Symlink(filepath.Join(root, "e2e/harness/clients/gomod", name), filepath.Join(dir, name)))
+	}
+	for _, c := range []struct{ client, program, file, run string }{
+		{"redis-cli", shellProgram, "main.sh", "bash"},
+		{"go-redis", goProgram, "main.go", "go run"},
+		{"ioredis", nodeProgram, "main.mjs", "node"},
+		{"redis-py", pythonProgram, "main.py", "/usr/bin/python3"},
+	} {
+		for _, via := range vias {
+			for _, choice := range [][2]string{{"user", "shop"}, {"client", c.client}, {"via", via}} {
+				button := fmt.Sprintf("[data-%s=%q]", choice[0], choice[1])
+				s.Click(button)
+				s.Await(pagetest.Has(button + `[aria-pressed="true"]`))
+			}
+			program, want := c.program, "shop"
+			if c.client == "redis-cli" && via == "sentinel" { // this code prints the master's address
+				program, want = `echo "$PASSWORD" | %s`, s.group("main").Master.Addr.Host
+			}
+			code := fmt.Sprintf(program, s.Text(`[data-text="code"] pre`))
+			fleettest.Must(s.t, os.WriteFile(filepath.Join(dir, c.file), []byte(code), 0o600))
+			args := append(strings.Fields(c.run), c.file)
+			cmd := exec.CommandContext(s.t.Context(), args[0], args[1:]...)
+			cmd.Dir, cmd.Env = dir, append(os.Environ(), "PASSWORD="+password)
+			if r := fleettest.Exec(cmd); r.Code != 0 || !strings.Contains(r.Stdout, want) {
+				s.t.Errorf("%s via %s: %s\n%s", c.client, via, r, code)
+			}
+		}
+	}
+}
