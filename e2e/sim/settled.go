@@ -135,9 +135,9 @@ func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn
 func (w *World) records() (fleet.State, bool) {
 	rec := w.consul.request(http.MethodGet, "/v1/kv/"+keys.Prefix()+"?recurse", nil)
 	var pairs []struct {
-		Key, Session             string
-		Value                    []byte
-		ModifyIndex, CreateIndex uint64
+		Key, Session                    string
+		Value                           []byte
+		ModifyIndex, CreateIndex, Flags uint64
 	}
 	if err := json.Unmarshal(rec.Body.Bytes(), &pairs); err != nil {
 		return fleet.State{}, false
