@@ -68,8 +68,9 @@ func (a *Applier) switchMode(ctx context.Context, s site.Step, t Target) error {
 // still expires keys. A replica would reconnect to its master, which may already replicate from the other site.
 func (a *Applier) stopStream(ctx context.Context, self site.Server, t Target) error {
 	if self.Master {
-		pause := func(ctx context.Context) error { return t.Redis.PauseWrites(ctx, time.Hour) }
-		return a.Effects.Do(ctx, LabelSitePark, pause)
+		return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error {
+			return t.Redis.PauseWrites(ctx, time.Hour)
+		})
 	}
 	if err := a.hide(ctx, t); err != nil { // a restarted master no longer admits this login
 		return err
@@ -89,8 +90,10 @@ func (a *Applier) joined(ctx context.Context, s site.Step, t Target) error {
 		}
 	}
 	if s.Self.Master { // also if an earlier attempt stopped before this
-		rewrite := func(ctx context.Context) error { return a.rewrite(ctx, t, minReplicas, minReplicasLag) }
-		if err := a.Effects.Do(ctx, LabelRewrite, rewrite); err != nil {
+		err := a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error {
+			return a.rewrite(ctx, t, minReplicas, minReplicasLag)
+		})
+		if err != nil {
 			return err
 		}
 	}

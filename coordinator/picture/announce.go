@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 const (
@@ -14,6 +15,8 @@ const (
 	announceTTL = time.Minute
 	// withdrawTimeout limits how long an unreachable Consul delays a coordinator's exit.
 	withdrawTimeout = time.Second
+
+	labelAnnounce effect.Label = "coordinator: hold the lock that lists it"
 )
 
 // announcements returns the prefix of the coordinators' locks. Leaders of release 0.2.0 would delete them from any
@@ -24,13 +27,16 @@ func announcements(k fleet.Keys) string { return k.Receivers() + ".coordinators/
 // between, it renews a session.
 func Announce(ctx context.Context, client *consul.Client, fleetName, name string) {
 	key := announcements(fleet.KeysOf(fleetName)) + name
-	_ = client.Lease(key, "", announceTTL, 0).Run(ctx, func(holding context.Context, held *consul.Held) error {
-		if <-holding.Done(); ctx.Err() != nil { // otherwise every name that a pod ever had would remain
-			limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
-			defer cancel()
-			_, _ = held.Txn(limited, consul.Delete(key)) // an unlocked key is not listed either
-		}
-		return nil
+	lease := client.Lease(key, "", announceTTL, 0)
+	_ = effect.New(nil).Do(ctx, labelAnnounce, func(ctx context.Context) error { // it fails only once ctx is done
+		return lease.Run(ctx, func(holding context.Context, held *consul.Held) error {
+			if <-holding.Done(); ctx.Err() != nil { // otherwise every name that a pod ever had would remain
+				limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+				defer cancel()
+				_, _ = held.Txn(limited, consul.Delete(key)) // an unlocked key is not listed either
+			}
+			return nil
+		})
 	})
 }
 
