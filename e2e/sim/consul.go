@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 )
 
@@ -51,9 +52,10 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	// Derive latencies from the request and the time, so that they do not depend on goroutine
-	// order.
+	// order. A lock's flags are left out, so that a new spec format does not change every run.
 	at := strconv.FormatInt(time.Now().UnixNano(), 10)
-	names := []string{p.name, strconv.Itoa(p.life), req.Method, req.URL.Path, req.URL.RawQuery, at, requestKey(req, body)}
+	query := strings.Replace(req.URL.RawQuery, "&flags="+strconv.Itoa(consul.HolderFlags), "", 1)
+	names := []string{p.name, strconv.Itoa(p.life), req.Method, req.URL.Path, query, at, requestKey(req, body)}
 	mode, _ := p.w.consulPath(p.host)
 	switch mode {
 	case consulRefused:
