@@ -19,6 +19,8 @@ import (
 
 // TestClusterSiteSwitchLong switches a cluster with TLS and users while one server of each standby shard is between
 // two upstreams. No write is lost, no server needs a full sync, and no master accepts a write before it has an AOF.
+//
+//suite:ci
 func TestClusterSiteSwitchLong(t *testing.T) {
 	t.Parallel()
 	var promoted atomic.Pointer[clusterSite]
