@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	// FrozenReplicas is a min-replicas-to-write that no master can satisfy. It applies only with a
-	// min-replicas-max-lag above 0, such as FrozenLag, which is the default.
+	// FrozenReplicas is a min-replicas-to-write that no master can satisfy.
 	FrozenReplicas = "1000000"
-	FrozenLag      = "10"
-	frozenFor      = 10 * 365 * 24 * time.Hour
+	// FrozenLag is the default min-replicas-max-lag. FrozenReplicas applies only if that is above 0.
+	FrozenLag = "10"
+	frozenFor = 10 * 365 * 24 * time.Hour
 )
 
 // Freeze makes a server in cluster mode refuse writes and elections until it restarts. A master also
