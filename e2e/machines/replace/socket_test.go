@@ -71,6 +71,7 @@ REDISCLI_AUTH=%s redis-cli -s %[1]s role | head -n 1; ls /var/lib/redfleet/redis
 		}
 	}
 	check()
-	f.MustRedfleet(ctx, t, master, "backup", "main", "--to", "/root/backups")
+	machinetest.Shell(ctx, t, master, "mkdir /root/backups")
+	f.MustRedfleet(ctx, t, master, "backup", "main", "--to", "/root/backups", "--spool", "/root/spool")
 	f.MustRedfleet(ctx, t, master, "backup", "verify", "main", "--from", "/root/backups")
 }
