@@ -237,10 +237,12 @@ func (r *rig) masterOfRestartedReplica(servers shards.Servers) (_ fleet.Addr, fo
 	return fleet.Addr{}, false
 }
 
+// index creates a search index. Each title is one word, because the order in which RediSearch stores a document's
+// words differs between processes.
 func (r *rig) index(c *goredis.Client) {
 	r.do(c, "FT.CREATE", "books", "SCHEMA", "title", "TEXT", "year", "NUMERIC")
 	for n := range 20 {
-		r.do(c, "FT.ADD", "books", fmt.Sprint("book", n), 1, "FIELDS", "title", []string{"red fleet", "blue sea"}[n%2], "year", 2000+n)
+		r.do(c, "FT.ADD", "books", fmt.Sprint("book", n), 1, "FIELDS", "title", []string{"red", "blue"}[n%2], "year", 2000+n)
 	}
 }
 

@@ -211,7 +211,7 @@ func (r *rig) contents(group string) (all map[string]string) {
 				if got, err := r.dumps(group, replica); err != nil {
 					return err
 				} else if !maps.Equal(got, want) {
-					return fmt.Errorf("%s has %d keys that differ from the %d of its master", replica, len(got), len(want))
+					return fmt.Errorf("%s differs from its master:\n%s", replica, differences(got, want))
 				}
 			}
 		}
@@ -223,8 +223,20 @@ func (r *rig) contents(group string) (all map[string]string) {
 func (r *rig) wantContents(group, when string, want map[string]string) {
 	r.t.Helper()
 	if got := r.contents(group); !maps.Equal(got, want) {
-		r.t.Fatalf("%s, %s has %d keys that differ from the %d expected", when, group, len(got), len(want))
+		r.t.Fatalf("%s, %s has other contents:\n%s", when, group, differences(got, want))
 	}
+}
+
+// differences lists the keys whose payloads differ.
+func differences(got, want map[string]string) (text string) {
+	all := maps.Clone(got)
+	maps.Copy(all, want)
+	for key := range all {
+		if got[key] != want[key] {
+			text += fmt.Sprintf("%s is %q, want %q\n", key, got[key], want[key])
+		}
+	}
+	return text
 }
 
 // count adds new counters, also while the module is missing, until the result is called. That checks that each
