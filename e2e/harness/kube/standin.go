@@ -15,6 +15,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/redfleet/redfleet/e2e/harness/testmodule"
 )
 
 // standIn is an image with the layout of a stock image: the engine in /usr/local/bin, a shell, user 999 and /data.
@@ -36,9 +38,12 @@ type archive map[string]entry
 
 // writeStandIns writes the image archives into the cluster's directory and returns their paths.
 func (c *Cluster) writeStandIns(ctx context.Context) ([]string, error) {
-	module, err := c.buildModule(ctx)
+	if err := testmodule.Build(ctx, c.path("counter.so")); err != nil {
+		return nil, err
+	}
+	module, err := os.ReadFile(c.path("counter.so"))
 	if err != nil {
-		return nil, fmt.Errorf("building the test module: %w", err)
+		return nil, err
 	}
 	var paths []string
 	for i, s := range []standIn{
@@ -54,19 +59,6 @@ func (c *Cluster) writeStandIns(ctx context.Context) ([]string, error) {
 		paths = append(paths, path)
 	}
 	return paths, nil
-}
-
-// buildModule compiles the module of e2e/loopback/modules.
-func (c *Cluster) buildModule(ctx context.Context) ([]byte, error) {
-	mod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
-	if err != nil {
-		return nil, err
-	}
-	source := filepath.Join(filepath.Dir(string(mod)), "e2e/loopback/modules/testdata/counter.c")
-	if err := run(ctx, "cc", "-shared", "-fPIC", "-o", c.path("counter.so"), source); err != nil {
-		return nil, err
-	}
-	return os.ReadFile(c.path("counter.so"))
 }
 
 // write writes the image in the format of docker save.

@@ -23,6 +23,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/e2e/harness/testmodule"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -45,7 +46,7 @@ type rig struct {
 func buildModule(t *testing.T, dir string) string {
 	path := filepath.Join(dir, "counter.so")
 	fleettest.Must(t, os.MkdirAll(dir, 0o755))
-	fleettest.Output(t, "cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", path, "testdata/counter.c")
+	fleettest.Must(t, testmodule.Build(t.Context(), path))
 	return path
 }
 
