@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -52,6 +53,15 @@ func (t Tries) backingOff(now time.Time) bool {
 	}
 	since := now.Sub(time.UnixMilli(t.Last))
 	return since >= 0 && since < pause
+}
+
+// unlessJustStarted postpones the restart of a responding instance until it has run for Settled, if its next start
+// would back off. Otherwise restarts in quick succession would be reported as a crash loop, which halts a rollout.
+func unlessJustStarted(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
+	if !in.Memory.Tries.Series() || !answers(g.Kind, in) {
+		return steps
+	}
+	return slices.DeleteFunc(steps, func(s Step) bool { return s.Kind == Restart })
 }
 
 // unlessBackingOff drops a start during backoff. The reason is constant, so that the report does not

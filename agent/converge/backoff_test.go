@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -65,6 +66,31 @@ func TestAStartOfASeriesWaits(t *testing.T) {
 		}
 		if coded := out.Codes[id] == fleet.CodeCrashLoop; coded != (tc.rule == RuleEndsAtStart) {
 			t.Errorf("%s: the code is %q", name, out.Codes[id])
+		}
+	}
+}
+
+func TestRestartsAreNotACrashLoop(t *testing.T) {
+	t.Parallel()
+	active := fleet.UnitStatus{State: fleet.UnitActive}
+	replica := Instance{Unit: active, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, AOF: true}}
+	for name, tc := range map[string]struct {
+		kind     fleet.Kind
+		in       Instance
+		starts   int
+		restarts bool
+	}{
+		"a replica":                     {fleet.KindRedis, replica, startsWithoutBackoff - 1, true},
+		"a replica that would back off": {fleet.KindRedis, replica, startsWithoutBackoff, false},
+		"a sentinel that keeps exiting": {fleet.KindSentinel, Instance{Unit: fleet.UnitStatus{State: fleet.UnitActivating}},
+			startsWithoutBackoff, true},
+	} {
+		g := goal(tc.kind, nil)
+		g.Instances[0].Restart = 1
+		tc.in.Identity, tc.in.Memory = group, Memory{Started: true, Tries: Tries{N: tc.starts}}
+		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{g.Instances[0].ID: tc.in}})
+		if got := slices.ContainsFunc(out.Steps, func(s Step) bool { return s.Kind == Restart }); got != tc.restarts {
+			t.Errorf("%s: %+v", name, out.Steps)
 		}
 	}
 }
