@@ -87,11 +87,8 @@ func modulesRead(ctx context.Context, engines *speccheck.Engines, g fleet.GroupS
 		return false, nil
 	}
 	e, err := engines.Find(ctx, g.EngineSpec().String())
-	if err == nil {
-		e, err = e.WithModules(g.Modules)
-	}
 	if err != nil {
 		return false, err
 	}
-	return e.ReadsPayload(ctx, payload)
+	return e.ReadsPayload(ctx, g.Modules, payload)
 }

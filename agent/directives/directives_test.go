@@ -1,6 +1,7 @@
 package directives
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -61,6 +62,28 @@ func TestUnsafeRequestsAreRejected(t *testing.T) {
 	} {
 		if v := e.Model(config); len(v.Problems) != 1 || v.Problems[0].Path != "" || !strings.Contains(v.Problems[0].Message, want) {
 			t.Errorf("want %q: %+v", want, v)
+		}
+	}
+}
+
+func TestPayloadIsCheckedByTheAgent(t *testing.T) {
+	local, key := enginetest.Installed(t), newKey(t)
+	e, err := Finder(key, []string{serve(t, key)})(t.Context(), local.Name, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const ten = "\x00\xc0\n\t\x00\xbem\x06\x89Z(\x00\n" // DUMP of the string "10"
+	for _, c := range []struct {
+		modules       []string
+		payload, want string
+	}{
+		{nil, ten, "true <nil>"},
+		{[]string{"absent"}, ten, "put absent.so in"},
+		{nil, strings.Repeat("x", maxPayload), "checksum"},
+		{nil, strings.Repeat("x", maxPayload+1), "larger than the 128 KB"},
+	} {
+		if got := fmt.Sprint(e.ReadsPayload(t.Context(), c.modules, c.payload)); !strings.Contains(got, c.want) {
+			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}
 }

@@ -77,7 +77,19 @@ func (a remote) find(ctx context.Context, name string) (engine.Engine, error) {
 		}
 		return answer.Verdict
 	}
-	return engine.Engine{Name: name, Version: version, Server: "agent at " + a.address, Model: model, ModelDefaults: defaults}, nil
+	reads := func(modules []string, payload string) (bool, error) {
+		encrypted, err := encryptPayload(a.key, payload)
+		if err != nil {
+			return false, err
+		}
+		answer, err := query(request{Engine: name, Modules: modules, Payload: encrypted})
+		if err == nil && answer.Reads == nil {
+			err = fmt.Errorf("the agent at %s is too old to check them", a.address)
+		}
+		return err == nil && *answer.Reads, err
+	}
+	return engine.Engine{Name: name, Version: version, Server: "agent at " + a.address,
+		Model: model, ModelDefaults: defaults, ModelReads: reads}, nil
 }
 
 func (a remote) post(ctx context.Context, limit time.Duration, r request) (answer response, err error) {

@@ -35,12 +35,16 @@ type request struct {
 	Config fleet.Directives `json:"config,omitempty"`
 	// Defaults asks for the engine's default values instead of a verdict.
 	Defaults bool `json:"defaults,omitempty"`
+	// Payload, an encrypted DUMP payload, asks instead whether one of Modules reads it.
+	Payload []byte   `json:"payload,omitempty"`
+	Modules []string `json:"modules,omitempty"`
 }
 
 type response struct {
 	Version  string            `json:"version"`
 	Verdict  engine.Verdict    `json:"verdict"`
 	Defaults map[string]string `json:"defaults,omitempty"`
+	Reads    *bool             `json:"reads,omitempty"`
 }
 
 // directiveName matches the names that redis.conf reads as one word, so that none can hide a reserved directive.
@@ -111,6 +115,14 @@ func (h handler) validate(ctx context.Context, r request) (response, error) {
 	if r.Defaults {
 		values, err := e.Defaults(ctx)
 		return response{Version: e.Version.String(), Defaults: values}, err
+	}
+	if r.Payload != nil {
+		payload, err := decryptPayload(h.key, r.Payload)
+		if err != nil {
+			return response{}, err
+		}
+		reads, err := e.ReadsPayload(ctx, r.Modules, payload)
+		return response{Version: e.Version.String(), Reads: &reads}, err
 	}
 	verdicts, err := e.Validate(ctx, r.Config)
 	if err != nil {

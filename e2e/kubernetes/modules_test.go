@@ -124,7 +124,8 @@ func TestModulesChanged(t *testing.T) {
 	g.awaitSettled(3)
 	g.addCounters()
 
-	check(t, g.apply(redis8+soak))
+	// With another module, the operator has an agent find out which of them defines the keys' type.
+	check(t, g.apply(redis8+", modules: [empty]"+soak))
 	g.awaitMessage("Progressing", "cannot remove the module counter")
 
 	// An image without the module stops at the first member, and can be reverted.

@@ -22,9 +22,9 @@ import (
 // standIn is an image with the layout of a stock image: the engine in /usr/local/bin, a shell, user 999 and /data.
 type standIn struct {
 	name    string
-	engine  string // a directory that .ci/engines has fetched; empty for no engine
-	command string // as JSON
-	module  []byte // counter.so, or nil
+	engine  string   // a directory that .ci/engines has fetched; empty for no engine
+	command string   // as JSON
+	modules []string // names for testmodule.Build
 }
 
 // entry is a file, directory or link in a tar archive.
@@ -38,18 +38,11 @@ type archive map[string]entry
 
 // writeStandIns writes the image archives into the cluster's directory and returns their paths.
 func (c *Cluster) writeStandIns(ctx context.Context) ([]string, error) {
-	if err := testmodule.Build(ctx, c.path("counter.so")); err != nil {
-		return nil, err
-	}
-	module, err := os.ReadFile(c.path("counter.so"))
-	if err != nil {
-		return nil, err
-	}
 	var paths []string
 	for i, s := range []standIn{
 		{"localhost/pause:1", "", `["sleep", "infinity"]`, nil},
 		{"localhost/redis:7", "redis-7.4.7", `["redis-server"]`, nil},
-		{"localhost/redis:8", "redis-8.8.0", `["redis-server"]`, module},
+		{"localhost/redis:8", "redis-8.8.0", `["redis-server"]`, []string{"counter", "empty"}},
 		{"localhost/valkey:9", "valkey-9.1.0", `["valkey-server"]`, nil},
 	} {
 		path := c.path(fmt.Sprintf("image-%d.tar", i))
@@ -70,8 +63,14 @@ func (s standIn) write(ctx context.Context, engines, path string) error {
 	}
 	root.add("etc/passwd", []byte("root:x:0:0::/:/bin/sh\nredis:x:999:999::/data:/bin/sh\n"))
 	root.add("etc/group", []byte("root:x:0:\nredis:x:999:\n"))
-	if s.module != nil {
-		root.add("usr/local/lib/redis/modules/counter.so", s.module)
+	for _, name := range s.modules {
+		built, err := testmodule.Build(ctx, filepath.Dir(path), name)
+		if err != nil {
+			return err
+		}
+		if err := root.addProgram(ctx, "usr/local/lib/redis/modules/"+name+".so", built); err != nil {
+			return err
+		}
 	}
 	if s.engine != "" {
 		if err := root.addEngine(ctx, filepath.Join(engines, s.engine, "bin")); err != nil {

@@ -1,26 +1,32 @@
-// Package testmodule compiles counter, a small Redis module with a data type of its own, for the tests.
+// Package testmodule compiles the Redis modules of the tests: counter, which has a data type, and empty.
 package testmodule
 
 import (
+	"bytes"
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"os/exec"
-	"strings"
+	"path/filepath"
 )
 
-// The source is embedded because the operator's tests, which are in another Go module, also use it.
+// The sources are embedded because the operator's tests, which are in another Go module, also use them.
 //
-//go:embed testdata/counter.c
-var source string
+//go:embed testdata/*.c
+var sources embed.FS
 
-// Build writes the module's shared library to path.
-func Build(ctx context.Context, path string) error {
+// Build compiles the named module into dir, and returns the path of its shared library.
+func Build(ctx context.Context, dir, name string) (string, error) {
+	source, err := sources.ReadFile("testdata/" + name + ".c")
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, name+".so")
 	cc := exec.CommandContext(ctx, "cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC",
 		"-o", path, "-x", "c", "-")
-	cc.Stdin = strings.NewReader(source)
+	cc.Stdin = bytes.NewReader(source)
 	if out, err := cc.CombinedOutput(); err != nil {
-		return fmt.Errorf("compiling the test module: %w\n%s", err, out)
+		return "", fmt.Errorf("compiling the test module %s: %w\n%s", name, err, out)
 	}
-	return nil
+	return path, nil
 }

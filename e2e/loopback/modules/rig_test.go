@@ -44,9 +44,9 @@ type rig struct {
 
 // buildModule compiles the test module as dir/counter.so, and returns that path.
 func buildModule(t *testing.T, dir string) string {
-	path := filepath.Join(dir, "counter.so")
 	fleettest.Must(t, os.MkdirAll(dir, 0o755))
-	fleettest.Must(t, testmodule.Build(t.Context(), path))
+	path, err := testmodule.Build(t.Context(), dir, "counter")
+	fleettest.Must(t, err)
 	return path
 }
 

@@ -50,6 +50,8 @@ type Engine struct {
 	Model func(fleet.Directives) Verdict
 	// ModelDefaults, if not nil, returns the default values of the Model.
 	ModelDefaults func() (map[string]string, error)
+	// ModelReads, if not nil, answers ReadsPayload for the Model.
+	ModelReads func(modules []string, payload string) (bool, error)
 }
 
 // String returns the name and version, as in "redis 7.0.15".

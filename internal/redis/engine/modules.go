@@ -82,9 +82,15 @@ func (e Engine) TryModules(ctx context.Context, modules []string) error {
 	return e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error { return client.Ping(ctx).Err() })
 }
 
-// ReadsPayload reports whether a temporary server with e's modules can restore a DUMP payload.
-func (e Engine) ReadsPayload(ctx context.Context, payload string) (reads bool, _ error) {
-	err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+// ReadsPayload reports whether a temporary server with the modules can restore a DUMP payload.
+func (e Engine) ReadsPayload(ctx context.Context, modules []string, payload string) (reads bool, err error) {
+	if e.ModelReads != nil {
+		return e.ModelReads(modules, payload)
+	}
+	if e, err = e.WithModules(modules); err != nil {
+		return false, err
+	}
+	err = e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		err := client.Restore(ctx, "probe", 0, payload).Err()
 		if reads = err == nil; redis.HasErrorPrefix(err, "Bad data format") {
 			return nil
