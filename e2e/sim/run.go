@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"testing/synctest"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -79,7 +80,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		systemd: map[string]*systemd{}, lives: map[string]int{}, processes: map[string]*process{}, hosts: map[string]*host{},
 		bound: map[string]*process{}, keepTrace: keepTrace, labels: map[labelAt]int{}, cuts: map[string]int{},
 	}
-	w.roster = newRoster()
+	w.roster, w.waiting = newRoster(), make(chan struct{}, 1)
 	if s.Cluster > 0 {
 		w.ledger = newLedger(w)
 	}
@@ -223,9 +224,18 @@ func (w *World) runAgent(ctx context.Context, p *process, n *node) error {
 		Outside: agent.Outside{
 			Network: p, FindEngine: redismodel.FindEngine, Consul: p, Supervisor: by, Units: units, Random: &p.stream, Jitter: p.jitter,
 			MachineID: n.host, Clock: w.clockOf(n.host), Size: agent.Size{Cores: 8, Memory: 16 << 30},
-			Preflight: func(context.Context, fleet.Goal) preflight.Document { return preflight.Document{OK: true} },
+			Preflight: w.passPreflight,
 		},
 	})
+}
+
+// passPreflight passes without taking any time, but last in its instant. Otherwise the goroutine scheduler would decide
+// whether the agent's next pass absorbs the wake-up that follows.
+func (w *World) passPreflight(context.Context, fleet.Goal) preflight.Document {
+	w.waiting <- struct{}{}
+	synctest.Wait()
+	<-w.waiting
+	return preflight.Document{OK: true}
 }
 
 func (w *World) runCoordinator(ctx context.Context, p *process) error {

@@ -46,6 +46,8 @@ type World struct {
 	ledger *ledger
 	// proxyChecker is nil if there are no proxies.
 	proxyChecker *proxyChecker
+	// waiting admits one goroutine to synctest.Wait, which allows no more.
+	waiting chan struct{}
 
 	mu        sync.Mutex
 	lives     map[string]int
