@@ -55,10 +55,10 @@ func (t Tries) backingOff(now time.Time) bool {
 	return since >= 0 && since < pause
 }
 
-// unlessJustStarted postpones the restart of a responding instance until it has run for Settled, if its next start
-// would back off. Otherwise restarts in quick succession would be reported as a crash loop, which halts a rollout.
-func unlessJustStarted(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
-	if !in.Memory.Tries.Series() || !answers(g.Kind, in) {
+// unlessJustStarted lets a responding instance keep running while its next start would back off. Otherwise restarts in
+// quick succession would leave it stopped and be reported as a crash loop, which halts a rollout.
+func unlessJustStarted(g *fleet.InstanceGoal, in Instance, now time.Time, steps []Step) []Step {
+	if !in.Memory.Tries.backingOff(now) || !answers(g.Kind, in) {
 		return steps
 	}
 	return slices.DeleteFunc(steps, func(s Step) bool { return s.Kind == Restart })

@@ -72,23 +72,24 @@ func TestAStartOfASeriesWaits(t *testing.T) {
 
 func TestRestartsAreNotACrashLoop(t *testing.T) {
 	t.Parallel()
-	active := fleet.UnitStatus{State: fleet.UnitActive}
-	replica := Instance{Unit: active, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, AOF: true}}
+	now := time.Unix(1000, 0)
+	replica := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive}, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true}}
+	exiting := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActivating}}
 	for name, tc := range map[string]struct {
 		kind     fleet.Kind
 		in       Instance
-		starts   int
+		last     time.Time
 		restarts bool
 	}{
-		"a replica":                     {fleet.KindRedis, replica, startsWithoutBackoff - 1, true},
-		"a replica that would back off": {fleet.KindRedis, replica, startsWithoutBackoff, false},
-		"a sentinel that keeps exiting": {fleet.KindSentinel, Instance{Unit: fleet.UnitStatus{State: fleet.UnitActivating}},
-			startsWithoutBackoff, true},
+		"a replica during the backoff":  {fleet.KindRedis, replica, now, false},
+		"a replica after the backoff":   {fleet.KindRedis, replica, now.Add(-time.Second), true},
+		"a sentinel that keeps exiting": {fleet.KindSentinel, exiting, now, true},
 	} {
 		g := goal(tc.kind, nil)
 		g.Instances[0].Restart = 1
-		tc.in.Identity, tc.in.Memory = group, Memory{Started: true, Tries: Tries{N: tc.starts}}
-		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{g.Instances[0].ID: tc.in}})
+		tc.in.Identity = group
+		tc.in.Memory = Memory{Started: true, Tries: Tries{N: startsWithoutBackoff, Last: tc.last.UnixMilli()}}
+		out := Plan(g, Facts{Now: now, Instances: map[fleet.InstanceID]Instance{g.Instances[0].ID: tc.in}})
 		if got := slices.ContainsFunc(out.Steps, func(s Step) bool { return s.Kind == Restart }); got != tc.restarts {
 			t.Errorf("%s: %+v", name, out.Steps)
 		}

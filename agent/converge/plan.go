@@ -50,7 +50,7 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 			continue
 		}
 		steps, why := planInstance(g, in, f)
-		steps = unlessJustStarted(g, in, upgrade(g, in, recertify(g, in, steps)))
+		steps = unlessJustStarted(g, in, f.Now, upgrade(g, in, recertify(g, in, steps)))
 		out.Steps = append(out.Steps, slices.Concat(steps, planPasswords(g, in, steps), planLeaveShared(g, in))...)
 		if why.reason != "" {
 			out.Reasons[g.ID] = why.reason
