@@ -73,7 +73,8 @@ func TestAStartOfASeriesWaits(t *testing.T) {
 func TestRestartsAreNotACrashLoop(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
-	replica := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive}, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true}}
+	replica := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive},
+		Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true}}
 	exiting := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActivating}}
 	for name, tc := range map[string]struct {
 		kind     fleet.Kind

@@ -255,11 +255,11 @@ func (r *Rig) WaitState(what string, ok func(fleet.State) bool) {
 	waittest.For(r.t, 90*time.Second, what, func() bool { return ok(r.State()) })
 }
 
-// Spawn runs an agent, coordinator or proxy as a process, with only PATH in its environment.
+// Spawn runs an agent, coordinator or proxy as a process, with only PATH and TMPDIR in its environment.
 // settings is its configuration file without the fleet name.
 func (r *Rig) Spawn(kind, name, settings string) *Process {
 	cmd := exec.Command(r.Binary, kind, "--config", r.WriteFile(name+".toml", fmt.Sprintf("fleet = %q\n%s\n", r.Name, settings)))
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir()}
 	return StartProcess(r.t, cmd)
 }
 

@@ -31,7 +31,11 @@ func S3(t testing.TB, folder string) Server {
 		"-volume.max=14", "-volume.minFreeSpace=0",
 		"-filer.localSocket", dir + "/filer.sock", "-s3", "-s3.localSocket", dir + "/s3.sock", "-s3.config", users, "-s3.port", s3, "-s3.port.iceberg=0"}
 	for _, name := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
-		args = append(args, "-"+name, port(t))
+		number := port(t)
+		args = append(args, "-"+name, number)
+		if service, isGRPC := strings.CutSuffix(name, ".port.grpc"); isGRPC { // no flag moves this socket
+			t.Cleanup(func() { _ = os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", service, number)) })
+		}
 	}
 	run(t, dir, weed(t), args...)
 	client, err := minio.New(net.JoinHostPort(host, s3), &minio.Options{Creds: credentials.NewStaticV4(id, key, ""), MaxRetries: 1})
