@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -36,7 +37,7 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request, c caller) 
 		text, events := []byte(":\n\n"), now.parts["events"]
 		for _, id := range slices.Sorted(maps.Keys(events)) {
 			if before == nil && id > after || before != nil && before.parts["events"][id] == nil {
-				text = slices.Concat(text, []byte("event: event\nid: "+printable(id)+"\ndata: "), events[id], []byte("\n\n"))
+				text = fmt.Appendf(text, "event: event\nid: %s\ndata: %s\n\n", printable(id), events[id])
 			}
 		}
 		return write(w, text)

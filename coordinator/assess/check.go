@@ -119,6 +119,7 @@ func CheckNames(name fleet.Topology) []string {
 // check runs all checks of the group.
 func (v *view) check() []fleet.Check {
 	var out []fleet.Check
+	allOffline := v.explainAllOffline()
 	for _, c := range v.withCertificates(v.withSite(checksOf(v.g.Topology))) {
 		if c.Name == CheckServices && v.w.Services == nil {
 			continue
@@ -126,7 +127,10 @@ func (v *view) check() []fleet.Check {
 		f := &finding{now: v.w.Now}
 		v.runCheck(c, f)
 		v.failIfNoInstances(c.Needs, f)
-		v.markUnknown(c.Needs, f)
+		if allOffline != "" && c.Needs != "" { // the result of an instance check is stale
+			f.bad = []string{allOffline}
+			f.relyOn(v.servers...)
+		}
 		out = append(out, f.check(c.Name, v.g.Name))
 	}
 	return out
@@ -175,11 +179,15 @@ type finding struct {
 // relyOn records that the check relies on the members' reports.
 func (f *finding) relyOn(members ...*member) {
 	for _, m := range members {
-		if m.found && m.rec.Problem == "" {
-			f.oldest = max(f.oldest, f.now.Sub(m.at))
-			if was := fmt.Sprintf("%s last reported %s ago", m.node, formatSeconds(f.now.Sub(m.at))); !m.agentOnline() && !slices.Contains(f.past, was) {
-				f.past = append(f.past, was)
-			}
+		if !m.found || m.rec.Problem != "" {
+			continue
+		}
+		age := f.now.Sub(m.at)
+		if f.oldest = max(f.oldest, age); m.agentOnline() {
+			continue
+		}
+		if was := fmt.Sprintf("%s last reported %s ago", m.node, formatSeconds(age)); !slices.Contains(f.past, was) {
+			f.past = append(f.past, was)
 		}
 	}
 }

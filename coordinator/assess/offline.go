@@ -71,14 +71,6 @@ func (v *view) explainAllOffline() string {
 		formatSeconds(v.w.Now.Sub(newest.at)), newest.node, newest.whyAgentOffline())
 }
 
-// markUnknown replaces the stale result of an instance check with a failure if all agents are offline.
-func (v *view) markUnknown(needs fleet.Kind, f *finding) {
-	if text := v.explainAllOffline(); text != "" && needs != "" {
-		f.bad = []string{text}
-		f.relyOn(v.servers...)
-	}
-}
-
 // instancesCheckFirst moves the instances check before the reports check if the latter found only
 // unresponsive agents.
 func (v *view) instancesCheckFirst(missing []fleet.Check) []fleet.Check {

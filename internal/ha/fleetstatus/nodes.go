@@ -53,7 +53,7 @@ func NewNodes(name string, w fleet.State) Nodes {
 	})
 	if w.Spec != nil {
 		for _, g := range w.Spec.Spec.WithDefaults().Groups {
-			names = slices.Concat(names, g.Nodes, g.Sentinel.Nodes)
+			names = append(names, g.AllNodes()...)
 		}
 	}
 	slices.Sort(names)
