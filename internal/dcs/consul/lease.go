@@ -18,6 +18,7 @@ type leaseStore interface {
 	Release(ctx context.Context, key string, val []byte, session string) (bool, error)
 	WatchKey(ctx context.Context, key string, fn func(e Entry, found bool)) error
 	Txn(ctx context.Context, ops ...Op) ([]Entry, error)
+	RestartWatches()
 }
 
 // Lease is a key that one process at a time holds through a session.
@@ -139,6 +140,7 @@ func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) 
 			if failing {
 				failing = false
 				l.onError("renewing the lease "+l.key, nil)
+				l.store.RestartWatches() // they may be blocked on a server that has failed (hazard K11)
 			}
 		case errors.Is(err, ErrSessionGone):
 			return fmt.Errorf("%w: %w", ErrLeaseLost, err)

@@ -137,6 +137,9 @@ func TestLeaseSurvivesABlip(t *testing.T) {
 		if len(s.released) != 1 || len(s.sessions) > 0 {
 			t.Errorf("released %v, sessions left %v; want the lease given up", s.released, s.sessions)
 		}
+		if s.restarts != 20 {
+			t.Errorf("the watches were restarted %d times, want once after each outage", s.restarts)
+		}
 	})
 }
 
@@ -453,6 +456,7 @@ type fakeStore struct {
 	renewed  time.Time
 	released []string
 	txns     int
+	restarts int
 
 	renewError         error
 	renewHangs         bool
@@ -580,6 +584,8 @@ func (s *fakeStore) Txn(_ context.Context, ops ...Op) ([]Entry, error) {
 	}
 	return make([]Entry, len(ops)), nil
 }
+
+func (s *fakeStore) RestartWatches() { s.with(func() { s.restarts++ }) }
 
 func (s *fakeStore) WatchKey(ctx context.Context, _ string, fn func(Entry, bool)) error {
 	for ctx.Err() == nil {
