@@ -62,7 +62,9 @@ type daemon struct {
 	forgetGap time.Duration
 	// network connects to the servers.
 	network redis.Network
-	epochs  epochFloor
+	// wake is Options.Wake.
+	wake   wakeFunc
+	epochs epochFloor
 	// https is set if the coordinator itself needs the fleet CA.
 	https bool
 	// stores configures access to backup stores. beside tracks the backup goroutines, which a new
@@ -78,6 +80,7 @@ type term struct {
 	health healthTracker
 	timers timers
 	jobs   *jobRunner
+	waker  *waker
 	// halted is why nothing may be written, if so.
 	halted string
 	// refused holds why each group is not formed, to report it only once.
@@ -100,7 +103,7 @@ type term struct {
 func (d *daemon) newTerm(held *consul.Held) *term {
 	s := &store{daemon: d, lease: held, source: mirror.Source{Client: d.client, Keys: d.keys}}
 	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now},
-		jobs:  newJobRunner(),
+		jobs: newJobRunner(), waker: newWaker(d.wake, d.log),
 		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
 	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, Log: d.log, Effects: d.effects, Wake: t.jobs.wake, Running: &d.background})
 	return t
@@ -122,6 +125,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 		t.source.Stop()
 		t.isLeader.Store(false) // the loop that feeds the watchdog has ended
 		t.jobs.running.Wait()
+		t.waker.running.Wait()
 	}()
 	err := t.loop(ctx, silent)
 	if cause := context.Cause(ctx); errors.Is(cause, clerk.ErrShutOut) {
@@ -222,6 +226,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	t.updateBackupSchedule(ctx, entries, w)
 	t.hasOpenOperations = len(operation.Open(w)) > 0
 	t.timers.updateCountdowns(spare.Find(w))
+	t.waker.update(ctx, w)
 	if p.Halt == "" {
 		if outdated, err := t.mergeOffers(ctx, entries, w); outdated || err != nil {
 			return false, err

@@ -301,7 +301,7 @@ func (p *Publisher) renew(ctx context.Context) bool {
 		p.forgetSession()
 	case err != nil:
 		p.Out()
-		p.Client.RestartWatches() // the watches may be blocked on a partitioned server
+		p.Client.RestartWatches() // the watches may be blocked on a failed server (hazard K11)
 		p.Log.WithError(err).Warn("the node's session was not renewed: cannot reach Consul")
 		return false
 	}

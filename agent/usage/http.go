@@ -59,11 +59,8 @@ func Fetch(ctx context.Context, agent fleet.Report, group string) ([]stats.Readi
 	if !agent.KnowsStats {
 		return nil, errors.New("the agent is too old to keep statistics; upgrade redfleet on this node")
 	}
-	host, port, _ := net.SplitHostPort(agent.HTTP)
-	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
-		host = agent.Address
-	}
-	readings, err := fetchFrom(ctx, net.JoinHostPort(host, port), agent, group)
+	host, _, _ := net.SplitHostPort(agent.HTTPAddress())
+	readings, err := fetchFrom(ctx, agent.HTTPAddress(), agent, group)
 	own := func(r stats.Reading) bool { return r.Addr.Host == agent.Address || r.Addr.Host == agent.Hostname }
 	if isLoopback(host) && !isLoopback(agent.Address) && !slices.ContainsFunc(readings, own) { // this is another host
 		return nil, errors.New("the agent listens only on loopback; change http in its agent.toml")

@@ -2,6 +2,8 @@ package fleet
 
 import (
 	"encoding/json"
+	"net"
+	"net/netip"
 	"time"
 )
 
@@ -309,6 +311,15 @@ type SeenInstance struct {
 // ReportsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
 // and is recognized by its empty HTTP.
 func (r *Report) ReportsSettings() bool { return r.HTTP != "" }
+
+// HTTPAddress returns the host:port at which other nodes reach the agent's HTTP server.
+func (r *Report) HTTPAddress() string {
+	host, port, _ := net.SplitHostPort(r.HTTP)
+	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
+		host = r.Address
+	}
+	return net.JoinHostPort(host, port)
+}
 
 // Instance finds the report of one instance.
 func (r *Report) Instance(id InstanceID) *InstanceReport {

@@ -21,7 +21,8 @@ func (v *validator) uniqueAmongGroups(groups []GroupSpec) {
 	}
 }
 
-// AgentPort is the port of the agent: `/role/INSTANCE`, `/metrics`, `/stats`, `/clock`, `/live`, `/ready`, `/directives/`.
+// AgentPort is the port of the agent: `/role/INSTANCE`, `/metrics`, `/stats`, `/clock`, `/live`, `/ready`, `/wake/`,
+// `/directives/`.
 // Used by: the local Consul agent, load balancers, Prometheus, coordinators, `status`, `top`, `preflight` on other nodes, Kubernetes.
 // Setting: `http` in agent.toml.
 const AgentPort = 6480

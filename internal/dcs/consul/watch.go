@@ -285,7 +285,8 @@ func (r *rounds) context() context.Context {
 }
 
 // RestartWatches makes every watch reread immediately. Call it when Consul has lost its state: a query
-// with an old index blocks until the new index catches up, for up to 10 minutes (hazard K4).
+// with an old index blocks until the new index catches up, for up to 10 minutes (hazard K4). Also call it when a
+// server may have failed (hazard K11).
 func (c *Client) RestartWatches() {
 	c.rounds.mu.Lock()
 	defer c.rounds.mu.Unlock()

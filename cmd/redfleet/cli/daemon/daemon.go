@@ -178,7 +178,7 @@ func runCoordinator(ctx context.Context, app *cmdutil.App, cfg specfile.Coordina
 	var announcing sync.WaitGroup
 	announcing.Go(func() { picture.Announce(ctx, client, cfg.Fleet, cfg.Name) })
 	defer func() { cancel(); announcing.Wait(); client.Close() }()
-	return coordinator.Run(ctx, coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg)})
+	return coordinator.Run(ctx, coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg), Wake: agent.Wake})
 }
 
 // StartServices starts the web UI, API, metrics, audit log and notifications, which run on
