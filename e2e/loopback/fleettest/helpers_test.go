@@ -232,7 +232,7 @@ func cliTry(t *testing.T, f *Fleet, i, port int, password string, lines ...strin
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "redis-cli", "-h", f.Host(i), "-p", strconv.Itoa(port), "--no-auth-warning")
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir()}
 	cmd.Stdin = strings.NewReader(strings.Join(append([]string{"AUTH " + password}, lines...), "\n") + "\n")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
