@@ -124,8 +124,7 @@ func TestModulesChanged(t *testing.T) {
 	g.awaitSettled(3)
 	g.addCounters()
 
-	// With another module, the operator has an agent find out which of them defines the keys' type.
-	check(t, g.apply(redis8+", modules: [empty]"+soak))
+	check(t, g.apply(redis8+soak))
 	g.awaitMessage("Progressing", "cannot remove the module counter")
 
 	// An image without the module stops at the first member, and can be reverted.
@@ -136,6 +135,26 @@ func TestModulesChanged(t *testing.T) {
 	w.finish("modules", 0)
 	for _, member := range g.members() {
 		g.checkCounters(member)
+	}
+}
+
+// With another module, the operator has an agent find out which of them defines the keys' type.
+func TestModuleWithKeysStaysInATLSCluster(t *testing.T) {
+	const spec = redis8 + ", topology: cluster, shards: 3, tls: 'on', soak: 1s"
+	g := newGroup(t)
+	check(t, g.apply(spec+", modules: [counter 100, empty]"))
+	g.awaitMessage("Progressing", "the group matches the spec")
+	g.redfleet("cli -- COUNTER.ADD visits 1")
+
+	check(t, g.apply(spec+", modules: [empty]"))
+	g.awaitMessage("Progressing", "cannot remove the module counter")
+	check(t, g.apply(spec+", modules: [counter 100]"))
+	g.awaitMessage("Progressing", "the group matches the spec")
+	if got := g.redfleet("cli -- COUNTER.GET visits"); got != "101" {
+		t.Errorf("the counter is %q", got)
+	}
+	if loaded := g.redfleet("cli -- MODULE LIST"); strings.Contains(loaded, "empty") {
+		t.Errorf("the unused module is still loaded:\n%s", loaded)
 	}
 }
 
