@@ -59,10 +59,11 @@ async function read(ended) {
   ended.addEventListener('abort', end);
   try {
     heard();
-    await ask();
+    const asked = ask(); // not awaited yet, so that the coordinator starts on the first snapshot
+    asked.catch(() => {}); // the stream may fail first
     let first = true;
     for await (const picture of pictures(attempt.signal, heard)) {
-      if (picture.whole && !first) await ask(); // the role has changed
+      if (picture.whole) await (first ? asked : ask()); // a later one means that the role has changed
       if (ended.aborted) break;
       first = false;
       take(picture);

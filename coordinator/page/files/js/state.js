@@ -1,6 +1,7 @@
 // What the page knows. Whoever changes it calls changed, and the page is drawn once for all changes of a moment.
 
-const natural = new Intl.Collator('en', { numeric: true }).compare;
+let collator; // created on first use, because that would delay the first request
+const natural = (a, b) => (collator ??= new Intl.Collator('en', { numeric: true })).compare(a, b);
 const plain = (a, b) => (a < b ? -1 : 1);
 
 /** Part is one kind of thing in the picture. It sorts only when names come or go. */
