@@ -88,7 +88,7 @@ func (b fleetBench) one(ctx context.Context, m *machine, agents int) (r fleetRes
 	if err != nil {
 		return r, err
 	}
-	f, err := m.newModelFleet(agents)
+	f, err := m.newModelFleet(agents, true)
 	if err != nil {
 		return r, err
 	}

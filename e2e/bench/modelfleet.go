@@ -64,7 +64,9 @@ func modelSpec(agents int) fleet.Spec {
 	return s
 }
 
-func (m *machine) newModelFleet(agents int) (f *modelFleet, err error) {
+// newModelFleet starts the coordinator. If metered, its requests pass through this process, where they queue behind
+// the agents' work.
+func (m *machine) newModelFleet(agents int, metered bool) (f *modelFleet, err error) {
 	f = &modelFleet{m: m, keys: fleet.KeysOf(modelFleetName), agents: newMeter(), coordinators: newMeter()}
 	defer func() {
 		if err != nil {
@@ -98,7 +100,13 @@ func (m *machine) newModelFleet(agents int) (f *modelFleet, err error) {
 		}
 		f.nodes = append(f.nodes, &modelNode{config: c.WithDefaults(), consul: f.agents})
 	}
-	return f, f.startCoordinator()
+	addr := m.consul.addr
+	if metered {
+		if addr, f.proxy, err = f.coordinators.serve(addr); err != nil {
+			return f, err
+		}
+	}
+	return f, f.startCoordinator(addr)
 }
 
 func (f *modelFleet) keyFile() string { return filepath.Join(f.dir, "fleet.key") }
@@ -106,12 +114,7 @@ func (f *modelFleet) keyFile() string { return filepath.Join(f.dir, "fleet.key")
 // page returns the address of the web UI.
 func (f *modelFleet) page() string { return fmt.Sprintf("%s.1:%d", f.m.net, fleet.PagePort) }
 
-func (f *modelFleet) startCoordinator() error {
-	addr, proxy, err := f.coordinators.serve(f.m.consul.addr)
-	if err != nil {
-		return err
-	}
-	f.proxy = proxy
+func (f *modelFleet) startCoordinator(addr string) (err error) {
 	config := filepath.Join(f.dir, "coordinator.toml")
 	text := fmt.Sprintf("fleet = %q\nname = \"c1\"\nkey_file = %q\nhttp = %q\n[consul]\naddress = %q\n", modelFleetName, f.keyFile(), f.page(), addr)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {

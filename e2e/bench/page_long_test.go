@@ -33,7 +33,7 @@ func TestPageLong(t *testing.T) {
 	b := pageBench{t: t, fleetBench: fleetBench{window: min(30*time.Second, time.Duration(agents)*100*time.Millisecond), limit: 10 * time.Minute}}
 	b.must(withMachine(t.Context(), buildAtRoot(t), func(m *machine) error {
 		m.net = fmt.Sprintf("127.170.%d", os.Getpid()%250)
-		b.f, err = m.newModelFleet(agents)
+		b.f, err = m.newModelFleet(agents, false)
 		b.must(err)
 		defer func() { b.must(b.f.close()) }()
 		defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
@@ -98,8 +98,8 @@ func (b pageBench) measureIdle(ctx context.Context, page string) {
 	b.must(err)
 	now, err := usageOf(b.f.coordinator.cmd.Process.Pid)
 	b.must(err)
-	b.t.Logf("page nodes=%d page=%s coordinator_rss_mb=%.1f coordinator_cpu_pct=%.2f coordinator_read_kb_per_s=%.1f",
-		len(b.f.nodes), page, mb(now.rss), 100*s.coordinator.cpu.Seconds()/s.took.Seconds(), float64(s.read)/1e3/s.took.Seconds())
+	b.t.Logf("page nodes=%d page=%s coordinator_rss_mb=%.1f coordinator_cpu_pct=%.2f",
+		len(b.f.nodes), page, mb(now.rss), 100*s.coordinator.cpu.Seconds()/s.took.Seconds())
 }
 
 // killMaster kills a master and returns the time from its successor's report until the web UI shows
