@@ -383,6 +383,10 @@ func TestPolicies(t *testing.T) {
 	}
 
 	write(path, old)
+	h.answers(func(string, http.ResponseWriter) int { // keep the request in flight while the write is denied
+		time.Sleep(500 * time.Millisecond)
+		return http.StatusOK
+	})
 	s.tell("not noted") // only a denied write reveals the change
 	h.want("not noted")
 	s.await("it has found out", func() bool { return strings.Count(d.log(), "may not write") == 2 })

@@ -28,6 +28,9 @@ type receiver struct {
 	name   string
 	target target
 	queue  *queue
+	// send is set by run. A request in flight outlives a change of permissions or sender, because the receiver may
+	// already have the event and would get it again.
+	send func(message) error
 	// shared is set if other coordinators may have the same receiver.
 	shared bool
 	// lock and note are the keys of the sender's lock and progress.
@@ -90,6 +93,7 @@ func (r *receiver) withRetry(ctx context.Context, what string, ask func() error)
 
 // run delivers events, coordinating through Consul whenever the token permits.
 func (r *receiver) run(ctx context.Context) {
+	r.send = func(m message) error { return r.target.send(ctx, m) }
 	if err := r.target.ready(); err != nil {
 		r.Log.WithError(err).Error("cannot send to this receiver; its events are queued")
 	}
@@ -217,7 +221,7 @@ func (r *receiver) deliver(ctx context.Context) {
 			}
 			continue
 		}
-		err := r.target.send(ctx, m)
+		err := r.send(m)
 		if err == nil {
 			r.queue.done(m, true)
 			if t.failed > 0 {
