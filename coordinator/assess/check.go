@@ -77,8 +77,9 @@ type checkDef struct {
 	needs fleet.Kind
 }
 
-func commonChecks() []checkDef {
-	return []checkDef{
+// commonChecks returns an array, which needs no allocation. It is called for every check of every group.
+func commonChecks() [16]checkDef {
+	return [...]checkDef{
 		{CheckReports, (*view).checkReports, ""},
 		{CheckInstances, (*view).checkInstances, fleet.KindRedis},
 		{CheckRoles, (*view).checkRoles, fleet.KindRedis},
@@ -118,9 +119,10 @@ func CheckNames(name fleet.Topology) []string {
 
 // check runs all checks of the group.
 func (v *view) check() []fleet.Check {
-	var out []fleet.Check
+	checks := v.withCertificates(v.withSite(checksOf(v.g.Topology)))
+	out := make([]fleet.Check, 0, len(checks))
 	allOffline := v.explainAllOffline()
-	for _, c := range v.withCertificates(v.withSite(checksOf(v.g.Topology))) {
+	for _, c := range checks {
 		if c.Name == CheckServices && v.w.Services == nil {
 			continue
 		}
@@ -143,7 +145,7 @@ func (v *view) runCheck(c health.Check, f *finding) {
 	}
 	if c.Run == nil {
 		all := commonChecks()
-		all[slices.IndexFunc(all, func(t checkDef) bool { return t.name == c.Name })].run(v, f)
+		all[slices.IndexFunc(all[:], func(t checkDef) bool { return t.name == c.Name })].run(v, f)
 		return
 	}
 	var own health.Finding

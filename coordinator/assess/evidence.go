@@ -39,13 +39,14 @@ func (v *view) weighEvidence() {
 	for _, m := range all {
 		m.up = m.reportedUp()
 	}
+	nodes := v.nodes()
 	for range len(all) + 1 {
 		changed := false
 		for _, m := range all {
 			if !m.up {
 				continue
 			}
-			if reason := v.downEvidence(m); reason != "" {
+			if reason := v.downEvidence(m, nodes); reason != "" {
 				m.up, m.gone, changed = false, reason, true
 			}
 		}
@@ -55,10 +56,10 @@ func (v *view) weighEvidence() {
 	}
 }
 
-// downEvidence returns the evidence that m is down despite its report, or "".
-func (v *view) downEvidence(m *member) string {
+// downEvidence returns the evidence from nodes that m is down despite its report, or "".
+func (v *view) downEvidence(m *member, nodes []string) string {
 	var down, up []string
-	for _, node := range v.nodes() {
+	for _, node := range nodes {
 		if node == m.node {
 			continue
 		}

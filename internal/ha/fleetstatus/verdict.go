@@ -137,7 +137,13 @@ func New(w fleet.State, groups []fleet.Assessment, only ...string) Verdict {
 
 // Failed returns the failed checks.
 func (v Verdict) Failed() []fleet.Check {
-	return slices.DeleteFunc(slices.Clone(v.Checks), func(c fleet.Check) bool { return c.OK })
+	failed := v.Checks[:0:0] // nil only if Checks is
+	for _, c := range v.Checks {
+		if !c.OK {
+			failed = append(failed, c)
+		}
+	}
+	return failed
 }
 
 // fleetChecks returns the fleet-wide checks, which keep an empty fleet from passing trivially.
@@ -177,12 +183,9 @@ func drained(w fleet.State) (checks []fleet.Check) {
 }
 
 func groupNames(s fleet.Spec) string {
-	text := "a spec with "
+	names := make([]string, len(s.Groups))
 	for i, g := range s.Groups {
-		if i > 0 {
-			text += ", "
-		}
-		text += g.Name
+		names[i] = g.Name
 	}
-	return text
+	return "a spec with " + strings.Join(names, ", ")
 }
