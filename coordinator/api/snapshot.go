@@ -155,7 +155,7 @@ func partOf[T any](all map[string]T) part {
 	return out
 }
 
-// since returns the changed entries, with nil for removed ones.
+// since returns the changed entries, with null for removed ones.
 func (p part) since(before part) part {
 	out := part{}
 	for name, now := range p {
@@ -165,10 +165,26 @@ func (p part) since(before part) part {
 	}
 	for name := range before {
 		if p[name] == nil {
-			out[name] = nil
+			out[name] = json.RawMessage("null")
 		}
 	}
 	return out
+}
+
+// appendJSON appends p as a JSON object. json.Marshal would parse every entry again.
+func (p part) appendJSON(text []byte) []byte {
+	size := 0
+	for name, entry := range p {
+		size += len(name) + len(entry) + len(`"":,`)
+	}
+	text = append(slices.Grow(text, size), '{')
+	for i, name := range slices.Sorted(maps.Keys(p)) {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = append(append(append(text, mustJSON(name)...), ':'), p[name]...)
+	}
+	return append(text, '}')
 }
 
 // since returns the encoded delta from before, or the full Picture if before is nil. The opening
@@ -188,7 +204,7 @@ func (s *encodedSnapshot) since(before *encodedSnapshot) []byte {
 	}
 	for name, p := range s.parts {
 		if changed := p.since(before.parts[name]); len(changed) > 0 || before.number == 0 {
-			text = slices.Concat(text, []byte(`,"`+name+`":`), mustJSON(changed))
+			text = changed.appendJSON(append(text, `,"`+name+`":`...))
 		}
 	}
 	s.changes[before.number] = append(text, '}')
