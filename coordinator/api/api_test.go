@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -263,6 +264,28 @@ func TestStream(t *testing.T) {
 	s.tell("03", "three")
 	if back := p.want(t, func(p Picture) bool { return p.Events["03"] != nil }); back.Fleet.Away != "" || !back.Fleet.AsOf.After(away.Fleet.AsOf) {
 		t.Errorf("after Consul is back: %+v", back.Fleet)
+	}
+}
+
+func TestOnlyABrowserStartsASnapshotByLoadingThePage(t *testing.T) {
+	for accept, early := range map[string]bool{"text/html,*/*;q=0.8": true, "*/*": false} {
+		synctest.Test(t, func(t *testing.T) {
+			client := devconsultest.InProcess(t, devconsul.Options{})
+			pictures := picture.Follow(client, "shop")
+			ctx, cancel := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			running.Go(func() { pictures.Run(ctx) })
+			defer func() { cancel(); running.Wait() }()
+
+			r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
+			r.Header.Set("Accept", accept)
+			New(Options{Fleet: "shop", Client: client, Pictures: pictures, Page: http.NotFoundHandler()}).Handler().ServeHTTP(httptest.NewRecorder(), r)
+			time.Sleep(500 * time.Millisecond)
+			asked := time.Now()
+			if p, err := pictures.Now(ctx); err != nil || p.AsOf.Before(asked) != early {
+				t.Errorf("Accept: %s: got %+v, %v at %s; want an earlier snapshot: %t", accept, p, err, asked, early)
+			}
+		})
 	}
 }
 

@@ -100,6 +100,10 @@ func (s *Server) Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		extendWriteDeadline(w)
 		if r.URL.Path != "/v1" && !strings.HasPrefix(r.URL.Path, "/v1/") {
+			// A browser requests the stream next; a load balancer's health check does not.
+			if r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") {
+				s.o.Pictures.Prepare()
+			}
 			s.o.Page.ServeHTTP(w, r)
 			return
 		}

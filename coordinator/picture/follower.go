@@ -43,16 +43,9 @@ func (f *Follower) Now(ctx context.Context) (*Picture, error) { return f.Next(ct
 // Next waits for a snapshot newer than after. It fails only if ctx is done.
 func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
 	for {
-		f.mu.Lock()
-		p, changed := f.newest, f.changed
-		f.requestedAt = time.Now()
-		f.mu.Unlock()
-		if p != nil && p != after {
+		p, changed := f.request(after)
+		if p != nil {
 			return p, nil
-		}
-		select {
-		case f.wanted <- struct{}{}:
-		default:
 		}
 		select {
 		case <-ctx.Done():
@@ -60,6 +53,24 @@ func (f *Follower) Next(ctx context.Context, after *Picture) (*Picture, error) {
 		case <-changed:
 		}
 	}
+}
+
+// Prepare is like Now, but does not wait. It is for a request that is about to arrive.
+func (f *Follower) Prepare() { f.request(nil) }
+
+// request returns a snapshot newer than after, or asks for one and returns a channel to wait on.
+func (f *Follower) request(after *Picture) (*Picture, <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.requestedAt = time.Now()
+	if f.newest != nil && f.newest != after {
+		return f.newest, nil
+	}
+	select {
+	case f.wanted <- struct{}{}:
+	default:
+	}
+	return nil, f.changed
 }
 
 // Run follows the records until ctx is done.
