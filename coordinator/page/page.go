@@ -36,10 +36,7 @@ func Handler() http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), "index.html")
-		content, err := files.ReadFile("files/" + name)
-		if name == "advice.json" {
-			content, err = json.Marshal(docs.ReadAdvice())
-		}
+		content, err := read(name)
 		switch {
 		case err != nil:
 			http.Error(w, "not found; the web UI is at / and the API at /v1/", http.StatusNotFound)
@@ -54,4 +51,23 @@ func Handler() http.Handler {
 			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))
 		}
 	})
+}
+
+// read returns an embedded or generated file.
+func read(name string) ([]byte, error) {
+	switch name {
+	case "advice.json":
+		return json.Marshal(docs.ReadAdvice())
+	case "page.css": // one request instead of five
+		var all []byte
+		for _, sheet := range []string{"base", "connect", "frame", "parts", "topology"} {
+			text, err := files.ReadFile("files/css/" + sheet + ".css")
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, text...)
+		}
+		return all, nil
+	}
+	return files.ReadFile("files/" + name)
 }

@@ -49,6 +49,15 @@ func TestEachFile(t *testing.T) {
 	}
 }
 
+func TestStyleSheetsAreCombined(t *testing.T) {
+	got := ask(t, http.MethodGet, "/page.css", "")
+	for _, name := range []string{"/css/base.css", "/css/topology.css"} {
+		if !strings.Contains(got.Body.String(), ask(t, http.MethodGet, name, "").Body.String()) {
+			t.Errorf("page.css lacks %s", name)
+		}
+	}
+}
+
 func TestNothingElseIsServed(t *testing.T) {
 	for _, path := range []string{"/js", "/js/", "/page.go", "/../page.go", "/files/index.html", "//index.html"} {
 		if got := ask(t, http.MethodGet, path, ""); got.Code != http.StatusNotFound {

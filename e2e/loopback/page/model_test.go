@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,6 +26,8 @@ type model struct {
 	url     string
 	changes chan api.Picture
 	answers chan string
+	// refuseViews makes the request for the views that are loaded later fail.
+	refuseViews atomic.Bool
 }
 
 func newModel(t *testing.T, whole api.Picture) *model {
@@ -37,6 +40,13 @@ func newModel(t *testing.T, whole api.Picture) *model {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", page.Handler())
+	mux.HandleFunc("/js/views/details.js", func(w http.ResponseWriter, r *http.Request) {
+		if m.refuseViews.Load() {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		page.Handler().ServeHTTP(w, r)
+	})
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusConflict)
 		send(w, "%s", map[string]string{"error": "found " + markup, "do": "do " + markup})
@@ -132,6 +142,51 @@ func TestTenThousandNodesLong(t *testing.T) {
 	checkCondition(t, p, "the sick node is the first", pagetest.Has(`[data-node="n9600"]:first-child`)+"&&"+pagetest.HasText(".pager", "1–50 of 10,000"))
 	p.Type("/n9999")
 	p.Await(pagetest.Has(`[data-node="n9999"]:only-child`))
+}
+
+// TestFormatsLong compares the UI's own number format, time format and sort order with the browser's.
+//
+//suite:ci
+func TestFormatsLong(t *testing.T) {
+	t.Parallel()
+	p := pagetest.Open(t, newModel(t, api.Picture{Whole: true}).url)
+	pairs := pagetest.Eval[[][2]string](p, `(async () => {
+		const { number, clock } = await import('./js/words.js'), { state } = await import('./js/state.js');
+		const names = ['n10', 'N3', 'n2', 'db-2.a10', 'db-10', 'db-2.a9', 'db', '10.0.0.11', '10.0.0.9', 'n2b'];
+		state.nodes.take(Object.fromEntries(names.map((name) => [name, {}])), true);
+		const sorted = state.nodes.all().map((n) => n.id);
+		state.nodes.take({}, true);
+		const at = new Date(2026, 2, 5, 0, 7, 9), time = at.toLocaleTimeString('en-GB');
+		return [
+			...[0, 999, 1000, 16384, 123456789].map((n) => [number(n), n.toLocaleString('en')]),
+			[clock(at, at), time],
+			[clock(at, new Date(2026, 2, 6)), at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' }) + ' ' + time],
+			[sorted.join(), names.sort(new Intl.Collator('en', { numeric: true }).compare).join()],
+		];
+	})()`)
+	for _, pair := range pairs {
+		if pair[0] != pair[1] {
+			t.Errorf("got %q, want %q", pair[0], pair[1])
+		}
+	}
+}
+
+// TestViewsLoadedLaterLong checks that the overview loads the other views in advance, and that the UI reports a
+// failure to load them.
+//
+//suite:ci
+func TestViewsLoadedLaterLong(t *testing.T) {
+	t.Parallel()
+	m := newModel(t, api.Picture{Whole: true, Groups: map[string]*api.Group{"main": modelGroup("main", fleet.GroupServing, "n1", "n2")}})
+	p := pagetest.Open(t, m.url)
+	p.Await(`performance.getEntriesByType('resource').some((e) => e.name.endsWith('/views/details.js'))`)
+	m.refuseViews.Store(true)
+	p.Go("#/nodes")
+
+	p.Visit("about:blank")
+	p.Visit(m.url + "#/nodes")
+	p.Await(pagetest.HasText("main", "Reload the page."))
+	p.Faults()
 }
 
 // TestEveryTextLong checks that markup is escaped in every text field, even in names that a spec

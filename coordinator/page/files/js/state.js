@@ -1,8 +1,11 @@
 // What the page knows. Whoever changes it calls changed, and the page is drawn once for all changes of a moment.
 
-let collator; // created on first use, because that would delay the first request
-const natural = (a, b) => (collator ??= new Intl.Collator('en', { numeric: true })).compare(a, b);
-const plain = (a, b) => (a < b ? -1 : 1);
+/**
+ * natural sorts n2 before n10, ignoring case. Creating an Intl.Collator would delay the first view.
+ * @param {string[]} names
+ */
+const natural = (names) => names.map((name) => [name.toLowerCase().replace(/\d+/g, (n) => n.padStart(20, '0')), name])
+  .sort(([a], [b]) => Number(a > b) - Number(a < b)).map(([, name]) => name);
 
 /** Part is one kind of thing in the picture. It sorts only when names come or go. */
 class Part extends Map {
@@ -25,12 +28,13 @@ class Part extends Map {
   }
 
   all() {
-    this.#names ??= [...this.keys()].sort(this.#order);
+    this.#names ??= this.#order([...this.keys()]);
     return this.#names.map((name) => this.get(name));
   }
 }
 
-const newestFirst = (a, b) => plain(b, a);
+/** @param {string[]} ids */
+const newestFirst = (ids) => ids.sort().reverse();
 
 export const state = {
   self: null, // v1/self

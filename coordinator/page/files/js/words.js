@@ -1,7 +1,7 @@
-// Numbers and times as people say them.
+// Numbers and times as people say them. Intl is avoided: loading its locale data delays the first view.
 import { state } from './state.js';
 
-export const number = (n) => n.toLocaleString('en');
+export const number = (n) => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
 
 export const count = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 
@@ -20,13 +20,12 @@ export function bytes(n) {
 /** known: Go writes the year 1 for a time that is not set. */
 export const known = (at) => Date.parse(at) > 0;
 
-const hour = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
-const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
-
 /** clock is in this device's zone, and names the day unless it is today. */
 export function clock(at, now) {
   const then = new Date(at);
-  return then.toDateString() === new Date(now).toDateString() ? hour.format(then) : `${day.format(then)} ${hour.format(then)}`;
+  const time = [then.getHours(), then.getMinutes(), then.getSeconds()].map((n) => String(n).padStart(2, '0')).join(':');
+  const [, month] = then.toDateString().split(' ');
+  return then.toDateString() === new Date(now).toDateString() ? time : `${then.getDate()} ${month} ${time}`;
 }
 
 /** capital capitalizes the first word, unless it is a name: n2 must not become N2. */

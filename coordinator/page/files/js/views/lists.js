@@ -97,7 +97,6 @@ export function certificateHealth(c) {
   return c.soon ? { tone: 'warn', word: 'expires soon' } : { tone: 'good', word: 'valid' };
 }
 
-const day = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
 const kinds = { instance: 'instance', client: 'client', ca: 'CA' };
 const renewal = { instance: 'automatic', client: 'redfleet tls issue', ca: 'redfleet tls use-ca or new-issuer' };
 
@@ -106,6 +105,7 @@ const renewal = { instance: 'automatic', client: 'redfleet tls issue', ca: 'redf
  * @returns {Content}
  */
 export function certificatesView() {
+  const day = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' });
   /** @typedef {Certificate & {group: string, end: number}} Row */
   const all = model.groups.all().flatMap((g) => (g.certificates ?? []).map((c) => ({ ...c, group: g.name, end: Date.parse(c.ends) })))
     .sort((a, b) => Number(b.soon) - Number(a.soon) || a.end - b.end);
