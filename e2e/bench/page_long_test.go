@@ -77,12 +77,7 @@ func (b pageBench) loadPage(ctx context.Context) {
 	p := pagetest.Open(b.t, "about:blank")
 	b.measureIdle(ctx, "closed")
 	address := "http://" + b.f.page() + "/"
-	load := func() float64 {
-		p.Visit(address)
-		shown := p.Expect(pagetest.Has("[data-group]"))()
-		return float64(shown.UnixMilli()) - pagetest.Eval[float64](p, "performance.timeOrigin")
-	}
-	first, again := load(), load()
+	first, again := p.TimeVisit(address, "[data-group]"), p.TimeVisit(address, "[data-group]")
 	if nodes := pagetest.Eval[string](p, `document.querySelector('[data-sum="Nodes"] .figure').innerText.replace(',', '')`); nodes != strconv.Itoa(len(b.f.nodes)) {
 		b.t.Errorf("the page shows %s nodes", nodes)
 	}

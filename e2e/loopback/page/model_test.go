@@ -117,9 +117,8 @@ func TestTenThousandNodesLong(t *testing.T) {
 	}
 	m := newModel(t, whole)
 	p := pagetest.Open(t, "about:blank") // do not time the browser's startup
-	p.Visit(m.url)
+	first := p.TimeVisit(m.url, "[data-group]")
 	p.Await(pagetest.HasText("h1", "All 2,500 groups are serving"))
-	first := pagetest.Eval[float64](p, "performance.now()")
 	checkCondition(t, p, "the document is small", "document.querySelectorAll('*').length < 2000")
 
 	p.Click(".pager button:last-child")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 )
 
@@ -117,6 +118,24 @@ func (p *Page) Visit(address string) {
 	p.host = to.Host
 	p.mu.Unlock()
 	run(p, chromedp.Navigate(address))
+}
+
+// TimeVisit loads address and returns the milliseconds until the frame after an element matches selector. The browser
+// takes the time, so a busy test process does not add to it.
+func (p *Page) TimeVisit(address, selector string) float64 {
+	p.t.Helper()
+	script, err := chromedp.Call(p.tab, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: fmt.Sprintf(
+		`new MutationObserver(() => %s && requestAnimationFrame(() => { window.shownAt ??= performance.now(); }))
+			.observe(document, { childList: true, subtree: true })`, Has(selector))})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.Visit(address)
+	p.Await("window.shownAt > 0")
+	if _, err := chromedp.Call(p.tab, page.RemoveScriptToEvaluateOnNewDocument, page.RemoveScriptToEvaluateOnNewDocumentParams{Identifier: script.Identifier}); err != nil {
+		p.t.Fatal(err)
+	}
+	return Eval[float64](p, "window.shownAt")
 }
 
 // Screen sets the window size and the color scheme, "light" or "dark". A width below 600 emulates a
