@@ -40,9 +40,11 @@ func TestPageLong(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		daemons, ctx := errgroup.WithContext(ctx)
 		defer func() { end(); b.must(daemons.Wait()) }()
+		// Chromium uses both cores for seconds after its first tab opens, which would delay the page and the models.
+		p := pagetest.Open(t, "about:blank")
 		b.f.startAgents(ctx, daemons)
 		b.bringUp(ctx)
-		b.loadPage(ctx)
+		b.loadPage(ctx, p)
 		return nil
 	}))
 }
@@ -72,9 +74,7 @@ func (b pageBench) bringUp(ctx context.Context) {
 	b.must(b.await(ctx, "all checks pass", func() error { return b.f.verified(ctx) }))
 }
 
-func (b pageBench) loadPage(ctx context.Context) {
-	// Chromium goes on starting for seconds after its first tab opens, which must not count as load time.
-	p := pagetest.Open(b.t, "about:blank")
+func (b pageBench) loadPage(ctx context.Context, p *pagetest.Page) {
 	b.measureIdle(ctx, "closed")
 	address := "http://" + b.f.page() + "/"
 	first, again := p.TimeVisit(address, "[data-group]"), p.TimeVisit(address, "[data-group]")
