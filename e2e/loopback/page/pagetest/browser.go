@@ -132,7 +132,7 @@ func (p *Page) TimeVisit(address, selector string) float64 {
 	}
 	p.Visit(address)
 	p.Await("window.shownAt > 0")
-	if _, err := chromedp.Call(p.tab, page.RemoveScriptToEvaluateOnNewDocument, page.RemoveScriptToEvaluateOnNewDocumentParams{Identifier: script.Identifier}); err != nil {
+	if _, err := chromedp.Call(p.tab, page.RemoveScriptToEvaluateOnNewDocument, page.RemoveScriptToEvaluateOnNewDocumentParams(script)); err != nil {
 		p.t.Fatal(err)
 	}
 	return Eval[float64](p, "window.shownAt")
