@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,8 +25,6 @@ type model struct {
 	url     string
 	changes chan api.Picture
 	answers chan string
-	// refuseViews makes the request for the views that are loaded later fail.
-	refuseViews atomic.Bool
 }
 
 func newModel(t *testing.T, whole api.Picture) *model {
@@ -40,13 +37,6 @@ func newModel(t *testing.T, whole api.Picture) *model {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", page.Handler())
-	mux.HandleFunc("/js/views/details.js", func(w http.ResponseWriter, r *http.Request) {
-		if m.refuseViews.Load() {
-			w.WriteHeader(http.StatusBadGateway)
-			return
-		}
-		page.Handler().ServeHTTP(w, r)
-	})
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusConflict)
 		send(w, "%s", map[string]string{"error": "found " + markup, "do": "do " + markup})
@@ -168,24 +158,6 @@ func TestFormatsLong(t *testing.T) {
 			t.Errorf("got %q, want %q", pair[0], pair[1])
 		}
 	}
-}
-
-// TestViewsLoadedLaterLong checks that the overview loads the other views in advance, and that the UI reports a
-// failure to load them.
-//
-//suite:ci
-func TestViewsLoadedLaterLong(t *testing.T) {
-	t.Parallel()
-	m := newModel(t, api.Picture{Whole: true, Groups: map[string]*api.Group{"main": modelGroup("main", fleet.GroupServing, "n1", "n2")}})
-	p := pagetest.Open(t, m.url)
-	p.Await(`performance.getEntriesByType('resource').some((e) => e.name.endsWith('/views/details.js'))`)
-	m.refuseViews.Store(true)
-	p.Go("#/nodes")
-
-	p.Visit("about:blank")
-	p.Visit(m.url + "#/nodes")
-	p.Await(pagetest.HasText("main", "Reload the page."))
-	p.Faults()
 }
 
 // TestEveryTextLong checks that markup is escaped in every text field, even in names that a spec

@@ -5,34 +5,23 @@ import { draw, h } from './dom.js';
 import { banners, bar, stale } from './frame.js';
 import { empty, heading } from './parts.js';
 import { changed, onChange, state } from './state.js';
+import { auditView } from './views/audit.js';
+import { connectView } from './views/connect.js';
 import { eventsView } from './views/events.js';
 import { fleetView } from './views/fleet.js';
+import { groupView } from './views/group.js';
 import { backupsView, certificatesView } from './views/lists.js';
+import { nodesView, nodeView } from './views/nodes.js';
 import { operationsView } from './views/operations.js';
+import { replayView } from './views/replay.js';
+import { settingsView } from './views/settings.js';
 import { signInView } from './views/signin.js';
-
-/** @type {typeof import('./views/details.js') | null | undefined} It is null if it could not be loaded. */
-let details;
-/** @type {Promise<void> | undefined} */
-let requested;
-
-function loadDetails() {
-  requested ??= import('./views/details.js').then((module) => { details = module; }, () => { details = null; }).then(changed);
-}
-
-/** @param {keyof typeof import('./views/details.js')} name */
-const detail = (name) => (/** @type {string[]} */ ...names) => {
-  loadDetails();
-  if (details) return details[name](...names);
-  return empty(details === null ? 'This view could not be loaded from the coordinator. Reload the page.' : 'Loading…');
-};
 
 // The first word of an address, its view, and the tab that it belongs to.
 const routes = [
-  ['', fleetView, ''], ['group', detail('groupView'), ''], ['replay', detail('replayView'), 'events'],
-  ['nodes', detail('nodesView'), 'nodes'], ['node', detail('nodeView'), 'nodes'],
-  ['operations', operationsView, 'operations'], ['events', eventsView, 'events'], ['settings', detail('settingsView'), 'settings'],
-  ['audit', detail('auditView'), 'audit'], ['sign-in', signInView], ['connect', detail('connectView'), ''], ['help', helpView, ''],
+  ['', fleetView, ''], ['group', groupView, ''], ['replay', replayView, 'events'], ['nodes', nodesView, 'nodes'], ['node', nodeView, 'nodes'],
+  ['operations', operationsView, 'operations'], ['events', eventsView, 'events'], ['settings', settingsView, 'settings'],
+  ['audit', auditView, 'audit'], ['sign-in', signInView], ['connect', connectView, ''], ['help', helpView, ''],
   ['backups', backupsView, 'backups'], ['certificates', certificatesView, 'certificates'],
 ];
 
@@ -58,7 +47,6 @@ onChange(() => {
   const content = state.refused ? signInView() : state.fleet ? view(...names) : !state.lost && empty('Connecting…');
   draw(document.getElementById('app'), bar(tab), h('div.banners', banners()), h('main', { key: shown, class: stale() && 'stale' }, content));
   redraw();
-  if (state.fleet && !requested) setTimeout(loadDetails); // so that all views still work if the coordinator is lost
   const title = [names[0] || first, state.self?.fleet, 'redfleet'].filter(Boolean).join(' · ');
   if (document.title !== title) document.title = title;
   if (arrived) scrollTo(0, 0);
