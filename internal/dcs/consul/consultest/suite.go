@@ -44,7 +44,10 @@ func Run(t *testing.T, newClient func(t *testing.T) *consul.Client, o Options) {
 	}
 	for group, cases := range groups {
 		t.Run(group, func(t *testing.T) {
-			t.Parallel()
+			// The largest transactions can occupy a server for seconds, and a lease waits only 2 s for its release.
+			if group != "txn" {
+				t.Parallel()
+			}
 			for name, run := range cases {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
