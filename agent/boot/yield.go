@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 	// yieldDemotionWait is how long a master may take to be demoted after its last replica has
 	// disconnected to take over or to follow the new master.
 	yieldDemotionWait = 500 * time.Millisecond
+	// yieldReplicasWait limits how long a demoted server stays because the new master needs it as a replica.
+	yieldReplicasWait = 3 * time.Second
 )
 
 // ErrNotYielded is returned if the server is still the master.
@@ -44,7 +47,8 @@ func Yield(ctx context.Context, o Options) (string, error) {
 	if m.instance.Assigned != fleet.Running || m.instance.Monitor == nil && m.instance.Cluster == nil {
 		return "no server can take over from it", nil
 	}
-	server := redis.Network{}.Over(m.instance.TLS, m.issuer.ClientConfig()).For(fleet.ForRedfleet, m.rotated.Own).Server(m.instance.Addr, m.password.Reveal())
+	network := redis.Network{}.Over(m.instance.TLS, m.issuer.ClientConfig()).For(fleet.ForRedfleet, m.rotated.Own)
+	server := network.Server(m.instance.Addr, m.password.Reveal())
 	defer func() { _ = server.Close() }()
 	asked := ctx
 	ctx, cancel := context.WithTimeout(ctx, o.Wait)
@@ -57,7 +61,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 			return "its site is fenced, so no server takes over", nil
 		}
 	}
-	reports, waited := agentRuns(ctx, o.Config.HTTP), false
+	reports, waited, hadSpare := agentRuns(ctx, o.Config.HTTP), false, false
 	hears := time.Now().Add(yieldDemotionWait)
 	for ; ; waited = true {
 		in, err := server.Observe(ctx)
@@ -65,6 +69,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		if followed {
 			hears = time.Now().Add(yieldDemotionWait)
 		}
+		hadSpare = hadSpare || hasSpareReplica(in)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return "it has already exited", nil
@@ -73,6 +78,9 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		case err == nil && in.Role != fleet.RoleMaster:
 			if waited {
 				time.Sleep(yieldStopDelay)
+			}
+			if hadSpare {
+				awaitSpareReplica(ctx, network.Server(in.Master, m.password.Reveal()))
 			}
 			return fmt.Sprintf("it is a replica of %s", in.Master), nil
 		case err == nil && !followed && (m.instance.Cluster == nil && !waited || time.Now().After(hears)):
@@ -87,6 +95,24 @@ func Yield(ctx context.Context, o Options) (string, error) {
 			}
 			return "", fmt.Errorf("%w after %s: no coordinator completed a switchover", ErrNotYielded, o.Wait)
 		case <-time.After(yieldPoll):
+		}
+	}
+}
+
+// hasSpareReplica reports whether a master requires replicas to accept writes, and has more than it requires.
+func hasSpareReplica(in redis.Info) bool {
+	return in.Role == fleet.RoleMaster && in.MinReplicas > 0 && in.GoodReplicas > in.MinReplicas
+}
+
+// awaitSpareReplica waits until the new master can lose a replica without refusing writes, and closes it. The demoted
+// server can be the first to connect, especially if the others need a full sync (hazard S24).
+func awaitSpareReplica(ctx context.Context, master *redis.Server) {
+	defer func() { _ = master.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, yieldReplicasWait)
+	defer cancel()
+	for {
+		if in, err := master.Observe(ctx); err == nil && hasSpareReplica(in) || ctxtime.Sleep(ctx, yieldPoll) != nil {
+			return
 		}
 	}
 }

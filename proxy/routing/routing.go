@@ -22,8 +22,9 @@ const (
 	Lease = time.Second
 	// Fence is how long a proxy waits before it uses a new master: the lease, plus time to discard writes in flight.
 	Fence = Lease + 500*time.Millisecond
-	// replicasTimeout is how long to wait for a new master to satisfy min-replicas-to-write.
-	replicasTimeout = time.Second
+	// replicasTimeout is how long to wait for a new master to satisfy min-replicas-to-write. It allows for the full sync
+	// of a small dataset (hazard S24), and is short because reads wait too.
+	replicasTimeout = 3 * time.Second
 )
 
 // PollResult holds the fields common to all poll results.
@@ -235,7 +236,8 @@ func fenceReason(m Memory, f Facts, master Server) string {
 			return fmt.Sprintf("%s is the new master, but another proxy may still write to %s", master.Addr, addr)
 		}
 	}
-	if master.TooFewReplicas && waited < replicasTimeout {
+	mayConnect := func(s Server) bool { return s.ok() && s.Addr != master.Addr }
+	if master.TooFewReplicas && waited < replicasTimeout && slices.ContainsFunc(f.Servers, mayConnect) {
 		return fmt.Sprintf("%s is the new master, but still has too few replicas to accept writes", master.Addr)
 	}
 	return ""

@@ -64,6 +64,13 @@ func last(offset int64, replID string) func(*Facts) {
 	}
 }
 
+// lacking returns the facts of a group whose master n2 has too few replicas.
+func lacking(ms int) Facts {
+	return healthy(2, ms).with(server(2, func(s *Server) { s.TooFewReplicas = true }))
+}
+
+const tooFew = "n2:6379 is the new master, but still has too few replicas to accept writes; soon"
+
 // summary summarizes a Verdict.
 func summary(m Memory, v Decision) string {
 	words := []string{v.Why}
@@ -125,10 +132,10 @@ func TestNext(t *testing.T) {
 		{"the wait starts again after such a while", []Facts{led, healthy(2, 250).with(silent(1)), healthy(2, 2000).with(silent(1))}, fence + "n1:6379; soon"},
 		{"the same master after a while", []Facts{led, healthy(1, 5000).with(silent(3))}, "n1 until 6000, lineage 1"},
 		{"another at its address", []Facts{healthy(2, 0), healthy(2, 5000).with(silent(3), server(2, func(s *Server) { s.ReplID = "other" }))}, fence + "n3:6379; leased; soon"},
-		{"the new one lacks replicas", []Facts{led, healthy(2, 250).with(server(2, func(s *Server) { s.TooFewReplicas = true }))},
-			"n2:6379 is the new master, but still has too few replicas to accept writes; soon"},
-		{"for too long", []Facts{led, healthy(2, 250).with(server(2, func(s *Server) { s.TooFewReplicas = true })), healthy(2, 1250).with(server(2, func(s *Server) { s.TooFewReplicas = true }))},
-			"n2 until 2250, lineage 2"},
+		{"the new one lacks replicas", []Facts{led, lacking(250)}, tooFew},
+		{"they need a full sync", []Facts{led, lacking(250), lacking(1250), lacking(2250)}, tooFew},
+		{"for too long", []Facts{led, lacking(250), lacking(1250), lacking(2250), lacking(3250)}, "n2 until 4250, lineage 2"},
+		{"no other server is left", []Facts{led, lacking(250).with(dead(1), silent(3))}, "n2 until 1250, lineage 2"},
 
 		{"it has all that the proxy wrote", []Facts{led, healthy(2, 250).with(last(100, "of-n1"))}, "n2 until 1250, lineage 1"},
 		{"it lacks a byte", []Facts{led, healthy(2, 250).with(last(101, "of-n1"))}, "n2 until 1250, lineage 2"},

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -190,6 +192,54 @@ func delayShutdown(ctx context.Context, t *testing.T, f *Fleet) {
 	})
 }
 
+// expectPoll returns a function that waits until a new connection has observed the server.
+func expectPoll(t *testing.T, client *goredis.Client) (await func()) {
+	began, last := time.Now(), client.ClientID(t.Context()).Val()
+	return func() {
+		for polled := false; !polled && time.Since(began) < servingTimeout; time.Sleep(5 * time.Millisecond) {
+			for line := range strings.Lines(client.ClientList(t.Context()).Val()) {
+				var id int64
+				_, _ = fmt.Sscanf(line, "id=%d", &id)
+				observed := strings.Contains(line, "cmd=acl") || strings.Contains(line, "cmd=config")
+				polled = polled || id > last && observed
+			}
+		}
+	}
+}
+
+// TestYieldKeepsTheOnlyReplica checks that a demoted server of a "bounded" group does not stop while it is the new
+// master's only replica and another is still to connect.
+func TestYieldKeepsTheOnlyReplica(t *testing.T) {
+	t.Parallel()
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) { g.Durability = fleet.Bounded })
+	old := f.master(t)
+	next, late := others(old)[0], others(old)[1]
+	f.stopDaemons(3)
+	agent, err := net.Listen("tcp", f.AgentConfig(old).HTTP)
+	Must(t, err)
+	defer agent.Close()
+
+	var repointed atomic.Bool
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	awaitPoll := expectPoll(t, f.client(t, old))
+	waiting.Go(func() {
+		_, err := boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(old), Instance: redisID, Wait: time.Minute})
+		if err != nil || !repointed.Load() {
+			t.Errorf("the server may stop before the other replica connects: %v", err)
+		}
+	})
+	awaitPoll()
+	Must(t, f.client(t, next).Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
+	Must(t, f.Redis(old).ReplicaOf(t.Context(), addrOf(f, next)))
+	time.Sleep(time.Second) // longer than the delay after any demotion
+	repointed.Store(true)
+	Must(t, f.Redis(late).ReplicaOf(t.Context(), addrOf(f, next)))
+	waiting.Wait()
+	signal(t, f, old, fleet.KindRedis, syscall.SIGKILL)
+	Must(t, f.Redis(next).Set(t.Context(), "after the stop", "x"))
+}
+
 // TestYieldWaits checks that the pre-stop hook returns immediately for a replica, a dead server and
 // a master without replicas, and otherwise waits until its timeout.
 func TestYieldWaits(t *testing.T) {
@@ -220,7 +270,7 @@ func TestYieldWaits(t *testing.T) {
 
 	t.Log("in a switchover the replicas leave just before the demotion, so a waiting master does not stop with them")
 	client := f.client(t, master)
-	began, last := time.Now(), client.ClientID(t.Context()).Val()
+	began, awaitPoll := time.Now(), expectPoll(t, client)
 	var waiting sync.WaitGroup
 	waiting.Go(func() {
 		_, err := yields(master, time.Minute)
@@ -229,14 +279,7 @@ func TestYieldWaits(t *testing.T) {
 		}
 	})
 	defer waiting.Wait()
-	for polled := false; !polled && time.Since(began) < servingTimeout; time.Sleep(5 * time.Millisecond) {
-		for line := range strings.Lines(client.ClientList(t.Context()).Val()) {
-			var id int64
-			_, _ = fmt.Sscanf(line, "id=%d", &id)
-			observed := strings.Contains(line, "cmd=acl") || strings.Contains(line, "cmd=config")
-			polled = polled || id > last && observed
-		}
-	}
+	awaitPoll()
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
 	}
