@@ -97,6 +97,7 @@ func faults(t *testing.T, seed uint64, name string, list []kind) {
 		t.Error(v)
 	}
 	if len(result.Violations) > 0 {
+		logProxyErrors(t, h, result)
 		r.journals(ctx, name)
 	}
 	t.Logf("took %.0f s in all", time.Since(began).Seconds())

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
@@ -89,4 +91,24 @@ func proxyFigures(r history.Result) string {
 	lost, failed := r.ProxiedAgainstClaim()
 	return fmt.Sprintf("proxy_acked=%d proxy_failed=%d proxy_in_doubt=%d proxy_failed_planned=%d proxy_lost=%d proxy_lost_planned=%d proxy_doubled=%d "+
 		"proxy_wait_planned_ms=%d proxy_cut_ms=%d", p.Acknowledged, p.Failed, p.InDoubt, failed, p.Lost, lost, p.Twice, longest.Milliseconds(), p.Isolated.Milliseconds())
+}
+
+// logProxyErrors logs the errors that writers got from proxies during faults that should cause none.
+func logProxyErrors(t *testing.T, h history.History, r history.Result) {
+	for _, row := range r.Rows[1:] {
+		for _, g := range h.Groups {
+			if !slices.ContainsFunc(row.Fault.Claims, func(c history.Claim) bool { return c.Group == g.Name && c.Unnoticed }) {
+				continue
+			}
+			errs := map[string]int{}
+			for _, w := range g.Proxied.Writes {
+				if !w.Acknowledged() && w.End >= row.From && w.End < row.To && !slices.Contains(row.Fault.Takes, w.Node) {
+					errs[w.Writer+" "+string(w.Class)]++
+				}
+			}
+			if len(errs) > 0 {
+				t.Logf("fault %d, group %s: %v", row.Fault.Number, g.Name, errs)
+			}
+		}
+	}
 }
