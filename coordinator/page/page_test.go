@@ -58,6 +58,16 @@ func TestStyleSheetsAreCombined(t *testing.T) {
 	}
 }
 
+func TestScriptsAreBundled(t *testing.T) {
+	got := ask(t, http.MethodGet, "/page.js", "")
+	if got.Code != http.StatusOK {
+		t.Fatalf("page.js: %d %s", got.Code, got.Body)
+	}
+	if !strings.Contains(got.Body.String(), "Permission is hereby granted") {
+		t.Error("page.js lacks the licence of uPlot")
+	}
+}
+
 func TestNothingElseIsServed(t *testing.T) {
 	for _, path := range []string{"/js", "/js/", "/page.go", "/../page.go", "/files/index.html", "//index.html"} {
 		if got := ask(t, http.MethodGet, path, ""); got.Code != http.StatusNotFound {

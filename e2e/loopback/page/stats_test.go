@@ -24,8 +24,8 @@ func inChart(field, selector string) string {
 func TestChartsLong(t *testing.T) {
 	s := newSite(t, "--proxy")
 	s.Await(pagetest.HasText("h1", "main is serving"))
-	checkCondition(t, s.Page, "the overview loads neither charts nor figures",
-		`!performance.getEntriesByType('resource').some((r) => /uplot|v1\/top/.test(r.name))`)
+	checkCondition(t, s.Page, "the overview neither initializes charts nor loads figures",
+		`!customElements.get('stats-chart') && !performance.getEntriesByType('resource').some((r) => /v1\/top/.test(r.name))`)
 
 	proxy, password := s.group("main").Master.Addr.Host, s.Run("credentials", "show", "main")
 	redis := func(ctx context.Context, args ...string) *exec.Cmd {

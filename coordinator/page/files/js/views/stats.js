@@ -1,11 +1,10 @@
-// The statistics of a group. Their code and the chart library are loaded when they are first shown.
+// The statistics of a group. Their code and the chart library are initialized when they are first shown.
 import { h } from '../dom.js';
 import { empty, section } from '../parts.js';
 import { changed, may } from '../state.js';
 
 /** @type {typeof import('../stats/sections.js') | undefined} */
 let loaded;
-let nextAttempt = 0;
 
 /**
  * Returns a row with a group's current figures, and the sections with its charts, servers and slow log.
@@ -18,12 +17,9 @@ export function statistics(group) {
 }
 
 function load() {
-  if (Date.now() >= nextAttempt) {
-    nextAttempt = Date.now() + 10_000;
-    import('../stats/sections.js').then((module) => {
-      loaded = module;
-      changed();
-    }, () => {}); // the page already reports an unreachable coordinator
-  }
+  import('../stats/sections.js').then((module) => {
+    loaded = module;
+    changed();
+  });
   return { figures: null, sections: section('Statistics', null, empty('Loading…')) };
 }
