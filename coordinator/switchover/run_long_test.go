@@ -43,6 +43,39 @@ func TestPlannedLong(t *testing.T) {
 	}
 }
 
+// TestSwitchBackLong promotes a former master just before the sentinels query it for the first time since its demotion.
+// They must not demote it again (hazard S25).
+//
+//suite:ci
+func TestSwitchBackLong(t *testing.T) {
+	t.Parallel()
+	g := newPatientGroup(t)
+	g.servers["n1"].Do("CONFIG", "SET", "replica-priority", "1")
+	var lastInfo time.Time
+	delay := func(label effect.Label, d time.Duration) effect.Hook {
+		return func(_ context.Context, l effect.Label, at effect.Point) error {
+			if l == label && at == effect.Before {
+				lastInfo = time.Now()
+				time.Sleep(d)
+			}
+			return nil
+		}
+	}
+	// The sentinels query the old master as soon as they name the new one, and then every 10 s.
+	if out, err := Run(t.Context(), g.options(delay(LabelDemote, 400*time.Millisecond))); err != nil {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	g.whole()
+	time.Sleep(time.Until(lastInfo.Add(9500 * time.Millisecond)))
+	out, err := Run(t.Context(), g.options(delay(LabelFollow, 800*time.Millisecond)))
+	if err != nil {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	if master := g.whole(); master.Node != out.To.Node {
+		t.Errorf("%s is master, want %s", master.Node, out.To.Node)
+	}
+}
+
 // TestLateReplicaLong checks that a replica may catch up during the write pause.
 func TestLateReplicaLong(t *testing.T) {
 	t.Parallel()

@@ -38,8 +38,9 @@ type Instance struct {
 
 	// Replica fields, from its INFO.
 
-	// SaysMaster means the replica reports role master.
+	// SaysMaster means the replica reports role master. RoleAge is how long it has reported its role.
 	SaysMaster bool
+	RoleAge    time.Duration
 
 	// InfoAge is the age of the last INFO. Master is zero before the first one.
 	InfoAge time.Duration
@@ -116,6 +117,16 @@ func (i *Instance) Promotable(master *Instance) bool {
 	}
 }
 
+// A sentinel demotes a replica that has reported the master role for demoteAfter (sentinel.c:
+// sentinelRefreshInstanceInfo). promotionTime allows for a switchover to reach all sentinels.
+const demoteAfter, promotionTime = 8 * time.Second, 2 * time.Second
+
+// WouldDemote reports whether the sentinel could undo this replica's promotion, because its next INFO is near and the
+// last one dates from an earlier time as master (hazard S25). An overdue INFO does not count, since it may never come.
+func (i *Instance) WouldDemote() bool {
+	return i.SaysMaster && i.RoleAge > demoteAfter-promotionTime && i.InfoAge < infoPeriod+promotionTime
+}
+
 func parseInstances(items []any) []Instance {
 	list := make([]Instance, 0, len(items))
 	for _, item := range items {
@@ -189,6 +200,8 @@ func (i *Instance) parseReplicaField(key string, v any) {
 		}
 	case "role-reported":
 		i.SaysMaster = text(v) == "master"
+	case "role-reported-time":
+		i.RoleAge = millis(v)
 	case "master-port":
 		i.Master.Port = int(number(v))
 	case "master-link-status":

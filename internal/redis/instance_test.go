@@ -78,6 +78,25 @@ func TestPromotableRule(t *testing.T) {
 	}
 }
 
+func TestWouldDemote(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		master bool
+		age    time.Duration
+		want   bool
+	}{
+		"a replica":                       {false, 9 * time.Second, false},
+		"master, and no INFO is near":     {true, 5 * time.Second, false},
+		"master, and an INFO is near":     {true, 9 * time.Second, true},
+		"master, and the INFO is overdue": {true, 13 * time.Second, false},
+	} {
+		i := redis.Instance{SaysMaster: tt.master, RoleAge: tt.age, InfoAge: tt.age}
+		if got := i.WouldDemote(); got != tt.want {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
 // TestWaitsFor checks that a sentinel waits only for a promoted server that is down during replica
 // reconfiguration (scripts "a promoted server that is gone").
 func TestWaitsFor(t *testing.T) {

@@ -49,6 +49,8 @@ type Sentinel struct {
 	// Error is set if the query failed.
 	Error  string
 	Report fleet.SentinelReport
+	// WouldDemote lists the replicas whose promotion this sentinel could undo (hazard S25).
+	WouldDemote []fleet.Addr
 }
 
 // FailoverInProgress reports whether the sentinel is running a failover.

@@ -113,8 +113,16 @@ func whyUnfit(c Params, f Facts) string {
 func WhyNotReady(c Params, f Facts) string {
 	c.ReplID, c.Offset = f.server(c.Master.Addr).ReplID, 0
 	for _, s := range f.Servers {
-		if s.Error == "" && s.Role == fleet.RoleReplica && s.Priority != 0 && !s.LinkUp {
+		if s.Error != "" || s.Role != fleet.RoleReplica || s.Priority == 0 {
+			continue
+		}
+		if !s.LinkUp {
 			return fmt.Sprintf("the replica on %s has no link to its master", s.Node)
+		}
+		for _, other := range f.Sentinels {
+			if other.Addr != c.Ask.Addr && slices.Contains(other.WouldDemote, s.Addr) {
+				return fmt.Sprintf("the sentinel on %s does not know yet that the server on %s is a replica (hazard S25)", other.Node, s.Node)
+			}
 		}
 	}
 	return whyBehind(c, f)

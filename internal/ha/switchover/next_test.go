@@ -109,6 +109,23 @@ func TestInVain(t *testing.T) {
 	}
 }
 
+// TestStaleRole checks that a switchover waits for a sentinel that could undo the promotion (hazard S25).
+func TestStaleRole(t *testing.T) {
+	t.Parallel()
+	for i := range inSync().Sentinels {
+		f := inSync()
+		s := &f.Sentinels[i]
+		s.WouldDemote = []fleet.Addr{f.Servers[2].Addr}
+		want := "the sentinel on " + s.Node + " does not know yet that the server on n3 is a replica (hazard S25)"
+		if s.Addr == course().Ask.Addr { // it knows which replica it promotes
+			want = ""
+		}
+		if got := WhyNotReady(course(), f); got != want {
+			t.Errorf("%s: %q, want %q", s.Node, got, want)
+		}
+	}
+}
+
 // TestNextBeforeAsking checks that a failover is requested only while writes are paused and every
 // promotable replica has all acknowledged writes (hazard S13).
 func TestNextBeforeAsking(t *testing.T) {

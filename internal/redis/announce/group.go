@@ -93,6 +93,11 @@ func (g *Group) Poll(ctx context.Context) ([]switchover.Server, []switchover.Sen
 				return
 			}
 			sentinels[i].Report = v.Report
+			for _, r := range v.Replicas {
+				if r.WouldDemote() {
+					sentinels[i].WouldDemote = append(sentinels[i].WouldDemote, r.Addr)
+				}
+			}
 		})
 	}
 	all.Wait()
