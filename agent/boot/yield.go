@@ -61,7 +61,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 			return "its site is fenced, so no server takes over", nil
 		}
 	}
-	reports, waited, hadSpare := agentRuns(ctx, o.Config.HTTP), false, false
+	reports, waited, hadExtra := agentRuns(ctx, o.Config.HTTP), false, false
 	hears := time.Now().Add(yieldDemotionWait)
 	for ; ; waited = true {
 		in, err := server.Observe(ctx)
@@ -69,7 +69,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		if followed {
 			hears = time.Now().Add(yieldDemotionWait)
 		}
-		hadSpare = hadSpare || hasSpareReplica(in)
+		hadExtra = hadExtra || hasExtraReplica(in)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return "it has already exited", nil
@@ -79,8 +79,8 @@ func Yield(ctx context.Context, o Options) (string, error) {
 			if waited {
 				time.Sleep(yieldStopDelay)
 			}
-			if hadSpare {
-				awaitSpareReplica(ctx, network.Server(in.Master, m.password.Reveal()))
+			if hadExtra {
+				awaitExtraReplica(ctx, network.Server(in.Master, m.password.Reveal()))
 			}
 			return fmt.Sprintf("it is a replica of %s", in.Master), nil
 		case err == nil && !followed && (m.instance.Cluster == nil && !waited || time.Now().After(hears)):
@@ -99,19 +99,19 @@ func Yield(ctx context.Context, o Options) (string, error) {
 	}
 }
 
-// hasSpareReplica reports whether a master requires replicas to accept writes, and has more than it requires.
-func hasSpareReplica(in redis.Info) bool {
+// hasExtraReplica reports whether a master requires replicas to accept writes, and has more than it requires.
+func hasExtraReplica(in redis.Info) bool {
 	return in.Role == fleet.RoleMaster && in.MinReplicas > 0 && in.GoodReplicas > in.MinReplicas
 }
 
-// awaitSpareReplica waits until the new master can lose a replica without refusing writes, and closes it. The demoted
+// awaitExtraReplica waits until the new master can lose a replica without refusing writes, and closes it. The demoted
 // server can be the first to connect, especially if the others need a full sync (hazard S24).
-func awaitSpareReplica(ctx context.Context, master *redis.Server) {
+func awaitExtraReplica(ctx context.Context, master *redis.Server) {
 	defer func() { _ = master.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, yieldReplicasWait)
 	defer cancel()
 	for {
-		if in, err := master.Observe(ctx); err == nil && hasSpareReplica(in) || ctxtime.Sleep(ctx, yieldPoll) != nil {
+		if in, err := master.Observe(ctx); err == nil && hasExtraReplica(in) || ctxtime.Sleep(ctx, yieldPoll) != nil {
 			return
 		}
 	}
