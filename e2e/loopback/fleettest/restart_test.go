@@ -115,16 +115,9 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
 	f := bringUp(t, 3, quickDetection)
 	old := f.master(t)
-	waittest.For(t, servingTimeout, "the agents know that their files hold nothing", func() bool {
-		known := 0
-		for i := 1; i <= 3; i++ {
-			// The mark has the time of the last write, which is when the probe was deleted.
-			if strings.HasPrefix(storedState(t, f, i).EmptyMark, strconv.FormatInt(lastAppend(t, f, i).UnixNano(), 10)+"-") {
-				known++
-			}
-		}
-		return known == 3
-	})
+	for i := 1; i <= 3; i++ {
+		awaitEmptyMark(t, f, i)
+	}
 	powerOffAll(t, f)
 	for i := 1; i <= 3; i++ { // the old master comes last, after a failover among the others
 		if i != old {
@@ -137,6 +130,36 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	f.StartAgent(old, nil)
 	f.StartCoordinator(1, nil)
 	waitMaster(t, f, old)
+}
+
+// TestDeletedKeysStayDeleted checks that a server whose last key was deleted does not restart from an older snapshot.
+//
+//suite:engines
+func TestDeletedKeysStayDeleted(t *testing.T) {
+	t.Parallel()
+	f := bringUp(t, 1, withoutSentinels)
+	awaitEmptyMark(t, f, 1)
+	cli(t, f, 1, redisPort, "SET deleted x", "SAVE")
+	time.Sleep(20 * time.Millisecond) // file timestamps are coarse
+	cli(t, f, 1, redisPort, "DEL deleted")
+	awaitEmptyMark(t, f, 1)
+	kill(t, f, 1, fleet.KindRedis)
+	var found bool
+	waittest.NoError(t, servingTimeout, func() (err error) {
+		_, found, err = f.Redis(1).Get(t.Context(), "deleted")
+		return err
+	})
+	if found {
+		t.Error("the deleted key is back")
+	}
+}
+
+// awaitEmptyMark waits until an agent knows that its server's AOF yields no keys. The mark has the time of the last write.
+func awaitEmptyMark(t *testing.T, f *Fleet, i int) {
+	t.Helper()
+	waittest.For(t, servingTimeout, "the agent knows that the AOF yields no keys", func() bool {
+		return strings.HasPrefix(storedState(t, f, i).EmptyMark, strconv.FormatInt(lastAppend(t, f, i).UnixNano(), 10)+"-")
+	})
 }
 
 // lastAppend returns the latest modification time of a server's AOF files.

@@ -35,6 +35,8 @@ type appendOnly struct {
 	// single marks the pre-7.0 layout. temp is then an unfinished rewrite, and the writes made
 	// during it are lost.
 	single bool
+	// used means one of the files is not empty. Before 7.0, enabling AOF first creates an empty file.
+	used bool
 	// older means a pre-7.0 file is newer than the manifest's files, and takes precedence.
 	older bool
 	// foreign means only Valkey can read the AOF.
@@ -129,7 +131,7 @@ func (f *Files) inspectOlder(path string) error {
 	if err != nil || !holds || info.ModTime().Sub(f.aof.begun) < putMargin {
 		return err
 	}
-	f.aof.older, f.aof.single, f.AOF = true, true, true
+	f.aof.older, f.aof.single, f.aof.used, f.AOF = true, true, true, true
 	f.aof.memory, f.aof.foreign, f.aof.grown = 0, aux.Foreign(), true
 	f.aof.begun, f.aof.changed, f.AOFTime = info.ModTime(), changeTime(info), info.ModTime()
 	f.aof.temp, err = newestRewrite(filepath.Dir(path))
@@ -166,6 +168,7 @@ func (f *Files) inspectOne(path string) error {
 	if err != nil {
 		return err
 	}
+	f.aof.used = f.aof.used || info.Size() > 0
 	f.aof.grown = f.aof.grown || info.Size() > 0 && strings.HasSuffix(path, ".incr.aof")
 	f.aof.begun, f.aof.changed = later(f.aof.begun, info.ModTime()), later(f.aof.changed, changeTime(info))
 	holds, aux, err := holdsData(path, info)

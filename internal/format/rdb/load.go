@@ -29,7 +29,7 @@ func (f Files) Newest() Source {
 		return Successor
 	case f.RDB && !f.AOFExists && (f.aof.temp != nil || !f.RDBTime.Before(f.looseTime)):
 		return Snapshot
-	case f.RDB && f.AOFExists && !f.AOF && (f.aof.single || !f.RDBTime.Before(f.aof.begun) || f.putThere()):
+	case f.RDB && f.AOFExists && !f.AOF && (f.aof.single && !f.aof.used || !f.RDBTime.Before(f.aof.begun) || f.putThere()):
 		return Snapshot // placed by an operator, or by a sync
 	case f.RDB && f.unfinished() && !f.RDBTime.Before(f.AOFTime):
 		return Snapshot
