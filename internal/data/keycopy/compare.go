@@ -231,8 +231,11 @@ func (l loaded) compareWith(ctx context.Context, other *shard, contents contentR
 		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
 			d.note(k, "")
 		case !v.expiresSoon(now):
-			fieldExpiry := v.hasFieldExpiry() || w.hasFieldExpiry()
-			doubtful = append(doubtful, mismatch{name, fieldExpiry, v.expires, OtherValue, differInModule(v, w)})
+			if equal, differ := compareInModule(v, w); equal {
+				d.note(k, "")
+			} else {
+				doubtful = append(doubtful, mismatch{name, v.hasFieldExpiry() || w.hasFieldExpiry(), v.expires, OtherValue, differ})
+			}
 		}
 	}
 	resolved, err := b.resolve(ctx, other, contents, doubtful)

@@ -77,8 +77,10 @@ func (s *Side) hasModulesOf(other *Side) bool {
 // moduleField begins the field that parseInfo adds for each module.
 const moduleField = "module:name="
 
-// differInModule reports whether two payloads are values of one module type that cannot be equal.
-func differInModule(v, w value) bool {
-	return v.payload[0] == moduleType && w.payload[0] == moduleType &&
-		rdb.ModuleValuesDiffer(v.payload[1:len(v.payload)-footer], w.payload[1:len(w.payload)-footer])
+// compareInModule reports whether two payloads are values of one module type that are known to be equal, or to differ.
+func compareInModule(v, w value) (equal, differ bool) {
+	if v.payload[0] != moduleType || w.payload[0] != moduleType {
+		return false, false
+	}
+	return rdb.CompareModuleValues(v.payload[1:len(v.payload)-footer], w.payload[1:len(w.payload)-footer])
 }

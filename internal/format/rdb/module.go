@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"strings"
 )
 
 // A module's value, or its data outside of keys, is the ID of its type and a sequence of tagged fields (rdb.h).
@@ -39,16 +40,42 @@ func (c *cursor) moduleValue(limit int, visit func(tag uint64, field string)) (i
 
 func (c *cursor) skipModuleValue() { c.moduleValue(-1, func(uint64, string) {}) }
 
-// ModuleValuesDiffer reports whether two values of the same module type and version have different fields. It ignores
-// their order, because a module may save a hash table in another order on each server.
-func ModuleValuesDiffer(a, b string) bool {
+// CompareModuleValues reports whether two values of the same module type and version are known to be equal, or known
+// to differ. Fields in another order are neither, because a module may save a hash table differently on each server.
+func CompareModuleValues(a, b string) (equal, differ bool) {
 	seed := maphash.MakeSeed()
-	digest := func(value string) (id, sum uint64, ok bool) {
-		c := cursor{data: value, more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}
-		id = c.moduleValue(math.MaxInt32, func(tag uint64, field string) { sum += maphash.String(seed, field) * (2*tag + 1) })
-		return id, sum, c.err == nil
+	x, okA := digestModuleValue(seed, a)
+	y, okB := digestModuleValue(seed, b)
+	sameType := okA && okB && x.id == y.id
+	return sameType && x == y, sameType && x.unordered != y.unordered
+}
+
+type moduleDigest struct{ id, ordered, unordered uint64 }
+
+func digestModuleValue(seed maphash.Seed, value string) (d moduleDigest, ok bool) {
+	c, n := cursor{data: value, more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}, 0
+	d.id = c.moduleValue(math.MaxInt32, func(tag uint64, field string) {
+		if n == topKHeapField && strings.HasPrefix(value, topKType) {
+			field = withoutAddresses(field)
+		}
+		sum := maphash.String(seed, field) * (2*tag + 1)
+		d.ordered, d.unordered, n = maphash.Comparable(seed, [2]uint64{d.ordered, sum}), d.unordered+sum, n+1
+	})
+	return d, c.err == nil
+}
+
+// RedisBloom saves the heap of a Top-K key as it is in memory, with the address of each item (HeapBucket in topk.h).
+const (
+	topKType      = "\x81\x4e\x8a\x4a\xf9\x36\x0f\x10\x00" // TopK-TYPE, version 0
+	topKHeapField = 5
+	topKEntrySize = 24
+)
+
+// withoutAddresses returns the fingerprint, length and count of each entry in a Top-K heap.
+func withoutAddresses(heap string) string {
+	var kept []byte
+	for ; len(heap) >= topKEntrySize; heap = heap[topKEntrySize:] {
+		kept = append(append(kept, heap[:8]...), heap[16:20]...)
 	}
-	idA, sumA, okA := digest(a)
-	idB, sumB, okB := digest(b)
-	return okA && okB && idA == idB && sumA != sumB
+	return string(kept) + heap
 }

@@ -30,7 +30,7 @@ func TestScanPassesOnModuleData(t *testing.T) {
 	}
 }
 
-func TestModuleValuesDiffer(t *testing.T) {
+func TestCompareModuleValues(t *testing.T) {
 	for name, c := range map[string]struct {
 		other string
 		want  bool
@@ -43,8 +43,25 @@ func TestModuleValuesDiffer(t *testing.T) {
 		"another version": {laterTypeID + number + "\x00", false},
 		"truncated":       {typeID + number, false},
 	} {
-		if got := rdb.ModuleValuesDiffer(typeID+number+word+"\x00", c.other); got != c.want {
-			t.Errorf("%s: got %t", name, got)
+		equal, differ := rdb.CompareModuleValues(typeID+number+word+"\x00", c.other)
+		if differ != c.want || equal != (name == "compressed") {
+			t.Errorf("%s: equal %t, differ %t", name, equal, differ)
+		}
+	}
+}
+
+// TestCompareTopK uses DUMP payloads of RedisBloom 8.8, after TOPK.RESERVE key 2 2 1 0.9 and TOPK.ADD key x x.
+func TestCompareTopK(t *testing.T) {
+	value := func(address, count string) string {
+		return "\x81N\x8aJ\xf96\x0f\x10\x00\x02\x02\x02\x02\x02\x01\x04\xcd\xcc\xcc\xcc\xcc\xcc\xec?" +
+			"\x05\x104Ar\x92\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" +
+			"\x05\xc3\x1e0\x01\x00\x00\xe0\r\x00\x044Ar\x92\x01 \x1a\b" + address + "\xacVL\x7f\x00\x00" + count +
+			" \x0b \x00\x00\x00\x05\x01\x00\x05\x02x\x00\x00"
+	}
+	for count, same := range map[string]bool{"\x02": true, "\x03": false} {
+		equal, differ := rdb.CompareModuleValues(value("\xd8?", "\x02"), value("\xc02", count))
+		if equal != same || differ == same {
+			t.Errorf("at another address, with count %q: equal %t, differ %t", count, equal, differ)
 		}
 	}
 }
