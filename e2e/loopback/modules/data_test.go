@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestModuleLong gives a Sentinel group a module, and compares every key after a crash and a restore.
+// TestModuleLong gives a Sentinel group a module, and compares every key after a crash and two restores.
 //
 //suite:ci
 func TestModuleLong(t *testing.T) {
@@ -70,7 +70,7 @@ func (r *rig) addCrashRestore(spec string) string {
 		priority <- old.ConfigGet(r.t.Context(), "replica-priority").Val()["replica-priority"]
 	}))
 	check := r.count(c, "early")
-	spec += `modules = ["counter 5"]`
+	spec += `modules = ["counter 5"]` + "\n" + `config = { "counter.bonus" = 3, maxmemory = "64mb" }`
 	r.apply(group("main", 6379, spec))
 	for n := range 100 {
 		r.do(c, "COUNTER.ADD", fmt.Sprint("counter", n), n)
@@ -91,6 +91,13 @@ func (r *rig) addCrashRestore(spec string) string {
 	r.do(r.proxy("main", 7379), "FLUSHALL")
 	r.warns("create these again afterwards", "restore", "main", "--from", store)
 	r.wantContents("main", "after a restore", want)
+
+	r.Run("backup", "main", "--to", store)
+	awaitSecond := r.follow(store)
+	r.do(r.proxy("main", 7379), "COUNTER.ADD", "logged", 1) // its value depends on the module's argument and directive
+	want = r.contents("main")
+	r.Run("restore", "main", "--from", store, "--to", awaitSecond().UTC().Format(time.DateTime), "--overwrite", "main")
+	r.wantContents("main", "after a restore to a point in time", want)
 	return spec
 }
 

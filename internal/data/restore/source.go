@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -36,8 +37,9 @@ type Options struct {
 	Effects  effect.Runner
 	// DeferRewrites allows keycopy.Side.DeferRewrites on the group.
 	DeferRewrites bool
-	// Modules are those of the group. Scratch servers load them in addition to those of a backup.
+	// Modules and Config are those of the group. Scratch servers load its modules in addition to those of a backup.
 	Modules []string
+	Config  fleet.Directives
 }
 
 func (o Options) report(what string, share float64) {
@@ -106,8 +108,9 @@ type Source struct {
 	Warnings []string
 
 	parts []part
-	// modules are those that the group had when it was backed up.
+	// modules and config are those that the group had when it was backed up.
 	modules []string
+	config  fleet.Directives
 }
 
 // part is what one server loads.
@@ -125,7 +128,7 @@ type part struct {
 func OfBackup(repo *backup.Repo, found backup.Found) Source {
 	m := found.Manifest
 	s := Source{Name: fmt.Sprintf("backup %s of %s/%s", m.ID, m.Fleet, m.Group), At: found.At, Warnings: found.Warnings}
-	if s.modules = m.Spec.Modules; found.Logged {
+	if s.modules, s.config = m.Spec.Modules, m.Spec.Config; found.Logged {
 		s.Name += " with its log"
 	}
 	for i, shard := range m.Shards {
@@ -208,7 +211,10 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 	var first error
 	for _, e := range engines {
 		e, missing := e.WithModules(s.withModules(o.Modules)) // the data may not need a missing one
-		err := l.start(ctx, e, p, func(share float64) { o.report("loading"+s.partSuffix(i)+" in a scratch server", share) })
+		e, err := e.WithDataSettings(ctx, s.directives(o))
+		if err == nil {
+			err = l.start(ctx, e, p, func(share float64) { o.report("loading"+s.partSuffix(i)+" in a scratch server", share) })
+		}
 		if err == nil {
 			err = fits(l)
 		}
@@ -237,6 +243,17 @@ func (s Source) withModules(more []string) []string {
 			all = append(all, entry)
 		}
 	}
+	return all
+}
+
+// directives returns those under which the source's commands ran. If the source does not list all of the group's
+// modules, the group supplies the directives that the source does not set.
+func (s Source) directives(o Options) fleet.Directives {
+	all := fleet.Directives{}
+	if len(fleet.ModulesNotIn(o.Modules, s.modules)) > 0 {
+		maps.Copy(all, o.Config)
+	}
+	maps.Copy(all, s.config)
 	return all
 }
 

@@ -46,6 +46,8 @@ type Engine struct {
 	ModulesDir string
 	// Modules has the arguments of each loadmodule line of a temporary server; see WithModules.
 	Modules [][]string
+	// dataSettings has more lines for a temporary server; see WithDataSettings.
+	dataSettings string
 	// Model, if not nil, validates directives in place of the binary, as in a simulation.
 	Model func(fleet.Directives) Verdict
 	// ModelDefaults, if not nil, returns the default values of the Model.

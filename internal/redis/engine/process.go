@@ -35,7 +35,7 @@ func StartProcess(ctx context.Context, e Engine, dir, config string, output io.W
 	for _, args := range e.Modules {
 		config += fleet.LoadModule + " " + redisconf.Join(args...) + "\n"
 	}
-	if err := os.WriteFile(filepath.Join(dir, confName), []byte(config), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, confName), []byte(config+e.dataSettings), 0o600); err != nil {
 		return nil, fmt.Errorf("write the temporary configuration: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)

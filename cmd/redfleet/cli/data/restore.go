@@ -123,7 +123,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 		return err
 	}
 	defer collectLessOften()()
-	o.DeferRewrites, o.Modules = mayDeferRewrites(g), g.Spec.Modules
+	o.DeferRewrites, o.Modules, o.Config = mayDeferRewrites(g), g.Spec.Modules, g.Spec.Config
 	r, err := restore.Prepare(ctx, source.Source, g.Servers, o)
 	if err != nil {
 		return nothingChanged(err)

@@ -2,6 +2,7 @@
  *
  *   loadmodule counter.so [START]   a new counter begins at START, or at 0
  *   counter.limit N                 a setting without any effect
+ *   counter.bonus N                 a setting that is added to START
  *   COUNTER.ADD key n               adds n, and returns the counter
  *   COUNTER.GET key                 returns the counter, or nil
  *   COUNTER.WAIT key                blocks for up to a minute until the key exists, and returns the counter
@@ -57,7 +58,7 @@ struct methods {
 API(DECLARE)
 
 static void *counter_type;
-static long long start, limit;
+static long long start, limit, bonus;
 
 static long long *new_counter(long long n) {
     long long *counter = Alloc(sizeof *counter);
@@ -72,7 +73,9 @@ static void *load(void *io, int encoding) {
 
 static void save(void *io, void *value) { SaveSigned(io, *(long long *)value); }
 
-static void rewrite(void *io, void *key, void *value) { EmitAOF(io, "COUNTER.ADD", "sl", key, *(long long *)value - start); }
+static void rewrite(void *io, void *key, void *value) {
+    EmitAOF(io, "COUNTER.ADD", "sl", key, *(long long *)value - start - bonus);
+}
 
 static long long *find(void *ctx, void *name) {
     void *key = OpenKey(ctx, name, READ);
@@ -84,7 +87,7 @@ static int add(void *ctx, void **argv, int argc) {
     AutoMemory(ctx);
     if (argc != 3 || StringToLongLong(argv[2], &n) != OK) return ReplyWithError(ctx, "ERR expected a key and a number");
     const long long *old = find(ctx, argv[1]);
-    n += old ? *old : start;
+    n += old ? *old : start + bonus;
     ModuleTypeSetValue(OpenKey(ctx, argv[1], WRITE), counter_type, new_counter(n));
     SignalKeyAsReady(ctx, argv[1]);
     ReplicateVerbatim(ctx);
@@ -111,14 +114,14 @@ static int list_indexes(void *ctx, void **argv, int argc) {
     return ReplyWithSimpleString(ctx, "totals");
 }
 
-static long long get_limit(const char *name, void *data) {
-    (void)name, (void)data;
-    return limit;
+static long long get_setting(const char *name, void *data) {
+    (void)name;
+    return *(long long *)data;
 }
 
-static int set_limit(const char *name, long long value, void *data, void **error) {
-    (void)name, (void)data, (void)error;
-    limit = value;
+static int set_setting(const char *name, long long value, void *data, void **error) {
+    (void)name, (void)error;
+    *(long long *)data = value;
     return OK;
 }
 
@@ -137,5 +140,6 @@ int RedisModule_OnLoad(void *ctx, void **argv, int argc) {
            CreateCommand(ctx, "counter.get", get, "readonly", 1, 1, 1) ||
            CreateCommand(ctx, "counter.wait", wait_for_key, "readonly blocking", 1, 1, 1) ||
            CreateCommand(ctx, "ft._list", list_indexes, "readonly", 0, 0, 0) ||
-           RegisterNumericConfig(ctx, "limit", 0, 0, 0, 100, get_limit, set_limit, NULL, NULL) || LoadConfigs(ctx);
+           RegisterNumericConfig(ctx, "limit", 0, 0, 0, 100, get_setting, set_setting, NULL, &limit) ||
+           RegisterNumericConfig(ctx, "bonus", 0, 0, 0, 100, get_setting, set_setting, NULL, &bonus) || LoadConfigs(ctx);
 }
