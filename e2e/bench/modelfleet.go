@@ -49,13 +49,6 @@ type modelFleet struct {
 	client               *consul.Client
 	proxy                *http.Server
 	coordinator          *daemon
-	// turns throttles the agents' polls. It drops late ticks, so polling slows down when the cores are busy.
-	turns *time.Ticker
-}
-
-// pollTick returns the interval between ticks that allows perCore polls per second and core.
-func pollTick(perCore int) time.Duration {
-	return time.Second / time.Duration(perCore*runtime.NumCPU())
 }
 
 // modelSpec returns a spec with as many groups as the agents can fill.
@@ -136,7 +129,8 @@ func (f *modelFleet) startCoordinator(addr string) (err error) {
 func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
-	f.turns = time.NewTicker(pollTick(pollsPerCore))
+	// The ticker drops late ticks, so polling slows down when the cores are busy.
+	turns := time.NewTicker(time.Second / time.Duration(pollsPerCore*runtime.NumCPU()))
 	var world *redismodel.World
 	for i, n := range f.nodes {
 		if i%perGroup == 0 {
@@ -146,7 +140,7 @@ func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 		}
 		n.model = modelnode.New(world, n.config.Address)
 		if i >= perGroup { // do not throttle the group whose change is timed
-			n.model.Turns.Store(f.turns)
+			n.model.Turns.Store(turns)
 		}
 		daemons.Go(func() error { return n.run(ctx, agent.Options{Log: log}) })
 	}

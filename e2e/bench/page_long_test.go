@@ -68,8 +68,6 @@ func (b pageBench) bringUp(ctx context.Context) {
 	b.must(b.f.migrate(ctx))
 	b.must(b.f.apply(ctx, spec))
 	b.must(b.await(ctx, "all groups are serving", func() error { _, err := b.f.serving(ctx, len(spec.Groups)); return err }))
-	// Leave CPU for the browser. Otherwise the models time out, and the fleet is not idle.
-	b.f.turns.Reset(pollTick(pollsPerCore / 4))
 	b.must(ctxtime.Sleep(ctx, min(settle, b.window)))
 	b.must(b.await(ctx, "all checks pass", func() error { return b.f.verified(ctx) }))
 }
@@ -82,7 +80,6 @@ func (b pageBench) loadPage(ctx context.Context, p *pagetest.Page) {
 		b.t.Errorf("the page shows %s nodes", nodes)
 	}
 	b.measureIdle(ctx, "open")
-	b.f.turns.Reset(pollTick(pollsPerCore))
 	var delays []time.Duration
 	for group := range 3 {
 		delays = append(delays, b.killMaster(ctx, p, group))
