@@ -61,10 +61,11 @@ func (r *report) handle(e event) {
 	case e.Action == "build-output", e.Test == "" && strings.HasPrefix(e.Output, "ok  \t"):
 		fmt.Fprint(r.out, e.Output)
 	case strings.HasPrefix(e.Output, "=== "):
-	case e.Action == "output" && r.verbose:
-		fmt.Fprint(r.out, logPrefix.ReplaceAllString(e.Output, ""))
 	case e.Action == "output":
 		r.output[key] = append(r.output[key], e.Output)
+		if r.verbose {
+			fmt.Fprint(r.out, logPrefix.ReplaceAllString(e.Output, ""))
+		}
 	case e.Action == "skip":
 		r.problems = append(r.problems, "skipped: "+dir+" "+e.Test+" (a test that cannot run must fail)")
 		delete(r.pending, key)
@@ -109,7 +110,9 @@ func (r *report) failPackage(dir string) {
 }
 
 func (r *report) flush(key string) {
-	fmt.Fprint(r.out, strings.Join(r.output[key], ""))
+	if !r.verbose {
+		fmt.Fprint(r.out, strings.Join(r.output[key], ""))
+	}
 	delete(r.output, key)
 }
 

@@ -18,6 +18,7 @@ func TestSuite(t *testing.T) {
 	for name, tc := range map[string]struct{ source, args, prints, err string }{
 		"a pass":                  {head + good, "", "1 passed, 0 failed", "<nil>"},
 		"a failure":               {head + good + bad, "", "the reason", "failed: ./p TestBad\n    p_test.go:4: the reason"},
+		"a failure with -v":       {head + good + bad, "-v", "the reason", "failed: ./p TestBad\n    p_test.go:4: the reason"},
 		"a skipped subtest":       {head + `func TestA(t *testing.T) { t.Run("b", (*testing.T).SkipNow) }`, "", "1 failed", "skipped: ./p TestA/b"},
 		"a timeout":               {head + "func TestA(t *testing.T) { select {} }", "-timeout=1s", "test timed out", "failed: ./p"},
 		"a compile error":         {head + good + "var _ = missing", "", "undefined: missing", "failed: ./p"},
