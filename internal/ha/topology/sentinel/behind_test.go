@@ -42,3 +42,33 @@ func TestAMasterThatIsBehindItsSync(t *testing.T) {
 		}
 	}
 }
+
+// TestMasterReturnsAfterIneligibleReplicas checks that the master does not wait for a failover that cannot happen.
+func TestMasterReturnsAfterIneligibleReplicas(t *testing.T) {
+	me, other := addr("n1"), addr("n2")
+	for name, edit := range map[string]func(*fence.Case){
+		"":                                    func(*fence.Case) {},
+		"a sentinel is about to mark it down": func(c *fence.Case) { c.Sentinels[0].Uptime = 4 * time.Second },
+		"a sentinel is waiting for a quorum":  func(c *fence.Case) { c.Sentinels[1].Flags = "master,s_down" },
+		"a sentinel is in TILT":               func(c *fence.Case) { c.Sentinels[1].Tilt = true },
+		"a sentinel is not responding":        func(c *fence.Case) { c.Sentinels[1] = fence.SentinelView{} },
+		"a sentinel has an old priority":      func(c *fence.Case) { c.Sentinels[1].Knows[other] = fence.Known{Priority: 100} },
+		"the priority was just raised":        func(c *fence.Case) { c.Servers[0].Priority = 100 },
+		"the replica has had a link":          func(c *fence.Case) { c.Servers[0].LinkDownFor = time.Second },
+	} {
+		c := fence.Case{DownAfter: 5 * time.Second, Self: fence.Self{Addr: me, HasData: true, HadData: true, ReplID: "L1"},
+			Servers: []fence.ServerView{{Addr: other, Answered: true, Role: fleet.RoleReplica, Master: me, Keys: 1, LinkDownFor: -1}},
+			Sentinels: names(me, 3, func(v *fence.SentinelView) {
+				v.Flags, v.Knows = "master,s_down,o_down", map[fleet.Addr]fence.Known{other: {}}
+			})}
+		c.Sentinels[0].Flags, c.Sentinels[0].Uptime = "master", 0
+		edit(&c)
+		want := "await-verdict"
+		if name == "" {
+			want = "no-replica"
+		}
+		if d := (Topology{}).Return(c); d.Rule != want {
+			t.Errorf("%q: got %+v, want the rule %s", name, d, want)
+		}
+	}
+}

@@ -160,7 +160,7 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 		return fence.Hold("await-failover", fmt.Sprintf(
 			"it was the master; the sentinel on %s can promote %s: waiting for the failover before restarting as a replica%s", node, replica, splitVoteAdvice(c, node)))
 	}
-	if other, ok := replicaAnswers(c); ok && unsure {
+	if other, ok := replicaAnswers(c); ok && unsure && !failoverRuledOut(c) {
 		return fence.Hold("await-verdict", fmt.Sprintf(
 			"it was the master; no sentinel can promote a replica now, but %s is responding: waiting %s for a possible failover", other, downAfter+settleMargin))
 	}
@@ -298,6 +298,24 @@ func replicaAnswers(c fence.Case) (fleet.Addr, bool) {
 		}
 	}
 	return fleet.Addr{}, false
+}
+
+// failoverRuledOut reports whether every sentinel knows that all replicas are ineligible until they have synced with this
+// master, as after a planned stop of the group. No sentinel may be about to mark the master as down, because it could
+// then promote a replica that has just caught up.
+func failoverRuledOut(c fence.Case) bool {
+	down := 0
+	for _, v := range c.Sentinels {
+		for _, s := range c.Servers {
+			if known, ok := v.Knows[s.Addr]; !ok || known.Priority != 0 || s.Priority != 0 {
+				return false
+			}
+		}
+		if !v.Tilt && strings.Contains(v.Flags, "o_down") {
+			down++
+		}
+	}
+	return onlyCurrentCopy(c) && down+countRecentlyStarted(c.Sentinels, c.DownAfter) == len(c.Sentinels)
 }
 
 // promotable finds a sentinel that could promote a replica now. It skips sentinels that are waiting
