@@ -35,7 +35,7 @@ var ErrNotYielded = errors.New("it is still the master")
 
 // Yield delays systemd's stop of a master until it has been replaced, and describes the outcome.
 // The server keeps serving while the agent reports the stopping unit and the coordinator performs a
-// switchover (coordinator/operation/failover, shardfailover).
+// switchover (coordinator/operation/failover, shardfailover). For a replica, it records that the server will miss writes.
 //
 // Yield returns ErrNotYielded after o.Wait, or if there is no connected replica or no agent. The
 // server then stops as master, which is handled like a crash.
@@ -82,7 +82,11 @@ func Yield(ctx context.Context, o Options) (string, error) {
 			if hadExtra {
 				awaitExtraReplica(ctx, network.Server(in.Master, m.password.Reveal()))
 			}
-			return fmt.Sprintf("it is a replica of %s", in.Master), nil
+			result := fmt.Sprintf("it is a replica of %s", in.Master)
+			if err := m.recordReplicaStop(asked, o, network, in); err != nil {
+				result += fmt.Sprintf("; start the master before it, or it may be promoted without the last writes (%v)", err)
+			}
+			return result, nil
 		case err == nil && !followed && (m.instance.Cluster == nil && !waited || time.Now().After(hears)):
 			return "", fmt.Errorf("%w and has no connected replica", ErrNotYielded)
 		case err == nil && !reports:

@@ -130,6 +130,9 @@ func TestPlan(t *testing.T) {
 			Instance{Identity: group, Unit: up, Redis: &Redis{Role: fleet.RoleMaster, AOF: true, ProbeSeen: "p1"}}, []Kind{ClearProbe}, fleet.Addr{}, ""},
 		"a caught-up replica is made promotable": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: up, Memory: Memory{RaisePriority: true}, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, CaughtUp: true, AOF: true}}, []Kind{RaisePriority}, fleet.Addr{}, ""},
+		"one that is stopping is not": {goal(fleet.KindRedis, nil),
+			Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitActive, Stopping: true}, Memory: Memory{RaisePriority: true},
+				Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, CaughtUp: true, AOF: true}}, nil, fleet.Addr{}, ""},
 		"a replica that syncs is not": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: up, Memory: Memory{RaisePriority: true}, Redis: &Redis{Role: fleet.RoleReplica, AOF: true}}, nil, fleet.Addr{}, ""},
 		"one of another history is kept from a promotion": {goal(fleet.KindRedis, nil),
@@ -277,6 +280,20 @@ func TestPriorityOfAReturningReplica(t *testing.T) {
 				t.Errorf("synced is %t beside a master with %d keys", got, tc.master.Keys)
 			}
 		})
+	}
+}
+
+// TestPriorityOfAFormerMaster covers a group that was stopped after a failover, and whose last master is still down.
+func TestPriorityOfAFormerMaster(t *testing.T) {
+	master := addr("n2", 6379)
+	for appendonly, want := range map[string]int{"yes": 0, "no": 100} {
+		g := goal(fleet.KindRedis, func(g *fleet.InstanceGoal) { g.Config = fleet.Directives{"appendonly": {appendonly}} })
+		in := Instance{Identity: group, Memory: Memory{Started: true, HadData: true}, Disk: Disk{Dataset: fleet.Dataset{Present: true}},
+			Sentinels: []fence.SentinelView{{Answered: true, Names: master}, {}, {Answered: true, Names: master}}}
+		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{g.Instances[0].ID: in}})
+		if len(out.Steps) != 1 || out.Steps[0].Follow != master || out.Steps[0].Priority != want {
+			t.Errorf("appendonly %s: got %+v, want a replica with priority %d", appendonly, out.Steps, want)
+		}
 	}
 }
 

@@ -3,9 +3,9 @@
 //
 // A replica starts with replica-priority 0 if it may lack writes (hazard S19). The same applies to a running replica
 // that is still empty when clients write to a forming group. After a complete power loss, the first eligible replica
-// to return keeps its priority, unless an ineligible copy and the master's node are already back. The priority is
-// restored once the link is up and the replica is within 1 MiB of a master that the local sentinel does not consider
-// down.
+// to return keeps its priority, unless an ineligible copy and the master's node are already back. One that was stopped
+// before its master does not: see package boot. The priority is restored once the link is up and the replica is within
+// 1 MiB of a master that the local sentinel does not consider down.
 //
 // A running replica keeps its priority when its link fails, because all links fail when the master dies. The exception
 // is a former master that diverged: see BranchedOff.

@@ -89,7 +89,7 @@ const uptimeMargin = time.Minute
 
 // leftBehind reports whether the group may have accepted writes that this replica lacks: the master
 // responds and has data, another server is ahead or was promoted (possibly unannounced), a sentinel
-// saw the master outlive the replica, or most sentinels ran throughout.
+// saw the master outlive the replica, it is a former master, or most sentinels ran throughout.
 //
 // Sentinel promotes a replica that has had no link since startup, however stale (hazard S19; on
 // Redis 7.0.15 this lost 500 of 501 acknowledged writes). After a total power loss, no replica is
@@ -97,7 +97,7 @@ const uptimeMargin = time.Minute
 func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.Addr) bool {
 	if slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool {
 		return s.Addr == master && s.Answered && (s.Keys > 0 || s.Loading)
-	}) || masterOutlived(c, master) || betterCopyExists(c, master) || masterReturns(g, c, master) {
+	}) || masterOutlived(c, master) || betterCopyExists(c, master) || masterReturns(g, c, master) || stoppedAsMaster(g, c) {
 		return true
 	}
 	if _, outrun := fence.Outrun(c); outrun {
@@ -113,6 +113,12 @@ func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.A
 		}
 	}
 	return in.Disk.Dataset.Present && ran >= fleet.Majority(len(in.Sentinels))
+}
+
+// stoppedAsMaster reports whether this replica was replaced as master while it was down, and so has none of the writes
+// in its successor's AOF.
+func stoppedAsMaster(g *fleet.InstanceGoal, c fence.Case) bool {
+	return g.Seed == nil && g.Config.Persistent() && !c.Self.NoRole && c.Self.Follows == fleet.Addr{}
 }
 
 // pingSkew is half a sentinel's ping period, the skew allowed between two servers that failed

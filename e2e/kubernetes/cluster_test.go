@@ -30,6 +30,15 @@ func TestClusterPodsDeleted(t *testing.T) {
 	w.finish("cluster-all-deleted", 0)
 }
 
+func TestClusterMasterPodReturnsLast(t *testing.T) {
+	g := newGroup(t)
+	g.setShards(3)
+	w := g.startWriter(workload{mayFail: true, sharded: true})
+	g.deletePodsAndDelay(otherNode(g.clientNode))
+	g.awaitShards(3)
+	w.finish("cluster-master-returns-last", 0)
+}
+
 // OT-CONTAINER-KIT/redis-operator#1677
 func TestBothCopiesOfAShardDrained(t *testing.T) {
 	g := newGroup(t)

@@ -118,6 +118,26 @@ func TestAllPodsDeletedWithoutOperator(t *testing.T) {
 	g.awaitSettled(3)
 }
 
+// The master stops after its replicas, so only it has the last writes.
+//
+//suite:kubernetes
+func TestMasterPodReturnsLast(t *testing.T) {
+	g := startGroup(t, redis8)
+	w := g.startWriter(workload{mayFail: true})
+	g.deletePodsAndDelay(g.nodeOf(g.master()))
+	g.awaitSettled(3)
+	w.finish("master-returns-last", 0)
+}
+
+// deletePodsAndDelay deletes all pods, and keeps the members of one node away for longer than a failover takes.
+func (g *group) deletePodsAndDelay(node string) {
+	g.t.Helper()
+	uncordon := cordon(g.t, node) // their volumes are local
+	g.kubectl("delete pods --all --wait=false")
+	time.Sleep(3 * downAfter)
+	uncordon()
+}
+
 // bitnami/charts#9689: the failover does not need DNS.
 func TestMasterNodePoweredOff(t *testing.T) {
 	g := startGroup(t, redis8)

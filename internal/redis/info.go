@@ -33,10 +33,11 @@ type Info struct {
 	// reads 1 while Redis 6.2 waits for a full sync, and while later versions load one.
 	Offset int64
 	// These describe a replica's link to its master. LinkDownFor is 0 while it is up, and negative
-	// if it never was.
+	// if it never was. LinkIdle is the time since the last traffic while it is up.
 	Master         fleet.Addr
 	LinkUp         bool
 	LinkDownFor    time.Duration
+	LinkIdle       time.Duration
 	SyncInProgress bool
 	// Replicas lists the connected replicas.
 	Replicas []Replica
@@ -287,6 +288,8 @@ func (in *Info) parseReplication(key, value string) {
 		in.LinkUp = value == "up"
 	case "master_link_down_since_seconds":
 		in.LinkDownFor = seconds(value)
+	case "master_last_io_seconds_ago":
+		in.LinkIdle = max(seconds(value), 0)
 	case "min_slaves_good_slaves":
 		in.GoodReplicas = int(number(value))
 	case "master_sync_in_progress":

@@ -46,6 +46,11 @@ func TestParseInfo(t *testing.T) {
 			},
 		},
 		{
+			name:  "a replica whose master is silent",
+			reply: "role:slave\nmaster_link_status:up\nmaster_last_io_seconds_ago:7\n",
+			want:  Info{Engine: "redis", Role: fleet.RoleReplica, LinkUp: true, LinkIdle: 7 * time.Second},
+		},
+		{
 			name:  "a replica that waits for a full sync still has its data",
 			reply: "role:slave\nslave_repl_offset:1\nmaster_replid:r1\nmaster_repl_offset:4868\n",
 			want:  Info{Engine: "redis", Role: fleet.RoleReplica, ReplID: "r1", Offset: 4868},

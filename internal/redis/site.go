@@ -43,9 +43,6 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		section, _ := r.Text()
 		eachInfoLine(section, in.parseField)
 		eachInfoLine(section, func(key, value string) {
-			if key == "master_last_io_seconds_ago" {
-				v.Silent = seconds(value)
-			}
 			v.Cluster = v.Cluster || key == "cluster_enabled" && value == "1"
 		})
 	}
@@ -65,6 +62,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	v.Shard, v.Frozen = site.PublishedShard(group, v.Marks), v.Cluster && directive(replies[2]) == FrozenReplicas
 	v.Counts = directive(replies[2]) != "0" && !v.Frozen
 	v.Durable = in.AOF && !in.AOFRewrite
+	v.Silent = in.LinkIdle
 	if !v.Link {
 		v.Silent = in.LinkDownFor
 	}

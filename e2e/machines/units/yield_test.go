@@ -68,6 +68,40 @@ func TestYield(t *testing.T) {
 	t.Run("the machine of the leading coordinator is down", func(t *testing.T) { yieldWithoutLeader(ctx, t, f) })
 }
 
+// TestGroupShutDown shuts all nodes down, and boots the replicas' nodes long before the master's.
+func TestGroupShutDown(t *testing.T) {
+	ctx := machinetest.Context(t, 8*time.Minute)
+	f := machinetest.New(ctx, t, machinetest.Options{})
+	f.BringUp(ctx, t)
+	shutDown := func(n *machine.Node) error { return n.Shutdown(ctx) }
+	boot := func(n *machine.Node) error { return n.BootAgain(ctx) }
+
+	t.Log("replicas that stopped before their master wait for it")
+	master := f.Master(ctx, t)
+	w := f.StartWriter(ctx, t)
+	f.Each(t, f.Others(master), shutDown)
+	w.WaitMore(t, 100)
+	writes := w.Stop()
+	machinetest.Check(t, shutDown(master))
+	f.Each(t, f.Others(master), boot)
+	time.Sleep(15 * time.Second) // three times down_after
+	machinetest.Check(t, boot(master))
+	f.WaitServing(ctx, t)
+	f.WaitReplicated(ctx, t)
+	f.CheckWrites(ctx, t, writes)
+
+	t.Log("replicas that outlived their master replace it")
+	master = f.Master(ctx, t)
+	for _, n := range f.Others(master) { // prevent a failover before the shutdown
+		machinetest.Run(ctx, t, n, "systemctl", "stop", "redfleet-agent", machinetest.SentinelUnit())
+	}
+	machinetest.Check(t, master.PowerOff(ctx))
+	time.Sleep(3 * time.Second) // the links are now idle, although they may still be up
+	f.Each(t, f.Others(master), shutDown)
+	f.Each(t, f.Others(master), boot)
+	f.WaitOtherMaster(ctx, t, master)
+}
+
 // yieldWithoutLeader shuts down the master's node after the leading coordinator's node was lost.
 // Without a switchover, the last sentinel could not elect a master.
 func yieldWithoutLeader(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
