@@ -48,6 +48,8 @@ func run(t *testing.T, s Schedule, keepTrace bool) Result {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+	// It takes two collections to empty a sync.Pool. go-redis pools timers, and using one of an earlier bubble is fatal.
+	runtime.GC()
 	runtime.GC()
 	var out Result
 	synctest.Test(t, func(t *testing.T) {
