@@ -63,8 +63,7 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	case g.Drained, r.Skipped, r.AwaitsModules, !in.Memory.RaisePriority:
 	case r.Role == fleet.RoleMaster:
 		setPriority(RaisePriority, in.Memory.NoElections, "it is now the master and does not need to catch up")
-	case in.Unit.Stopping: // it is about to miss writes
-	case r.LinkUp && r.CaughtUp && !replaced(g, f):
+	case r.LinkUp && r.CaughtUp && !replaced(g, f) && !in.Unit.Stopping: // a stopping replica is about to miss writes
 		setPriority(RaisePriority, in.Memory.NoElections, "the replica has caught up")
 	}
 	// Settings come last: they fail while redis.conf is unwritable, which would block later steps.

@@ -81,13 +81,13 @@ func All() []Bug {
 			{"internal/ha/topology/sentinel/fence.go", "return gaveUp(c, decide(c))", "return decide(c)"},
 			{"internal/ha/topology/sentinel/fence.go", "\tif v, ok := switching(c.Sentinels); ok {\n\t\treturn fence.Hold(", "\tif v, ok := switching(c.Sentinels); ok && false {\n\t\treturn fence.Hold("},
 			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && false {"},
-			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && false {"},
+			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure", "if other, ok := replicaAnswers(c); ok && false"},
 		}},
 		{"an empty server is not held while others hold data", "no-empty-master", "kill-and-restart-redis", []Edit{
 			{"internal/ha/fence/lost.go", "func LostData(c Case) (Decision, bool) {\n", "func LostData(c Case) (Decision, bool) {\n\tif true {\n\t\treturn Decision{}, false\n\t}\n"},
 			// These rules would also hold an empty master while a replica can be promoted.
 			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && c.Self.HasData {"},
-			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && c.Self.HasData && unsure {"},
+			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure", "if other, ok := replicaAnswers(c); ok && c.Self.HasData && unsure"},
 		}},
 		{"a snapshot is passed over for an append-only file that was never whole", "data-wins, no-empty-master", "restore-dump", []Edit{
 			{"agent/apply/snapshot.go", "if !s.SnapshotFirst {", "if !s.SnapshotFirst || true {"},
