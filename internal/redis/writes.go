@@ -35,7 +35,8 @@ func (in *Info) parseMemory(key, value string) bool {
 		in.Keys += in.Libraries
 	case "mem_replication_backlog":
 		in.Backlog = number(value)
-	case "errorstat_MOVED", "errorstat_ASK": // redirects are not failures; the total was read earlier
+	case "errorstat_MOVED", "errorstat_ASK", "errorstat_NOAUTH":
+		// Redirects are not failures, nor are the probes of a proxy that has no password yet. The total was read earlier.
 		eachField(value, func(k, v string) {
 			if k == "count" {
 				in.Errors -= number(v)
