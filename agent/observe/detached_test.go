@@ -22,7 +22,9 @@ func TestDetachedServerIsNoMaster(t *testing.T) {
 	dir := apply.Dir(o.DataDir, g.ID)
 	errtest.Must(t, os.MkdirAll(dir, 0o700))
 	errtest.Must(t, os.WriteFile(filepath.Join(dir, "redis.conf"), []byte("port 6379\nreplicaof 127.0.0.1 0\n"), 0o600))
-	if d, err := o.Disk(g, converge.Memory{}); err != nil || d.Follows != site.Nowhere() {
-		t.Errorf("the server follows %q (%v), want %q", d.Follows, err, site.Nowhere())
+	for _, g.Site = range []*fleet.SiteGoal{nil, {}} { // a group keeps its site state after its standby is removed
+		if d, err := o.Disk(g, converge.Memory{}); err != nil || d.Follows != site.Nowhere() {
+			t.Errorf("site %v: the server follows %q (%v), want %q", g.Site, d.Follows, err, site.Nowhere())
+		}
 	}
 }

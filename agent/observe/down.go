@@ -193,7 +193,7 @@ func (o *Observer) Disk(g fleet.InstanceGoal, m converge.Memory) (converge.Disk,
 	conf, errConf := apply.ReadConf(filepath.Join(dir, "redis.conf"))
 	if conf != nil && !conf.Empty() {
 		d.Follows = fleet.Unalias(g.Servers, conf.Master(&g))
-		if d.Follows == (fleet.Addr{}) && g.Site == nil && len(conf.Get("replicaof")) > 0 {
+		if d.Follows == (fleet.Addr{}) && (g.Site == nil || g.Synchronous > 0) && len(conf.Get("replicaof")) > 0 {
 			d.Follows = site.Nowhere() // its files must not rank as those of a master
 		}
 		d.NoRole = false
