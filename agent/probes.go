@@ -43,17 +43,17 @@ func (a *agent) handleProbes(mux *http.ServeMux) {
 }
 
 func (a *agent) updateProbes(seen map[fleet.InstanceID]observe.Seen) {
-	a.probes.last.Store(&probeResult{a.now(), whyUnready(a.goal, seen)})
+	a.probes.last.Store(&probeResult{a.now(), a.whyUnready(seen)})
 }
 
 // whyUnready returns "" if every assigned server is a master or a replica in sync, and the reason otherwise. A node
 // without servers is ready when its sentinels respond.
-func whyUnready(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) string {
-	if goal == nil {
+func (a *agent) whyUnready(seen map[fleet.InstanceID]observe.Seen) string {
+	if a.goal == nil {
 		return "the node has no goal yet"
 	}
 	reason := "no instance is running"
-	for _, g := range goal.Instances {
+	for _, g := range a.goal.Instances {
 		switch s := seen[g.ID]; {
 		case g.Assigned != fleet.Running, g.Kind == fleet.KindSentinel && s.Sentinel == nil:
 			continue
@@ -64,6 +64,8 @@ func whyUnready(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) string
 			return string(g.ID) + " is loading its data"
 		case s.Info.Role != fleet.RoleMaster && !s.Info.LinkUp:
 			return string(g.ID) + " is not in sync with its master"
+		case s.Info.Role != fleet.RoleMaster && g.Synchronous > 0 && !a.inSyncSetHas(g.ID): // or a drain could evict another member
+			return string(g.ID) + " is not in the in-sync set"
 		}
 		reason = ""
 	}

@@ -17,6 +17,7 @@ func TestProbes(t *testing.T) {
 		{ID: "server", Kind: fleet.KindRedis, Assigned: fleet.Running},
 		{ID: "sentinel", Kind: fleet.KindSentinel, Assigned: fleet.Running},
 	}}
+	synchronous := &fleet.Goal{Instances: []fleet.InstanceGoal{{ID: "server", Kind: fleet.KindRedis, Assigned: fleet.Running, Synchronous: 1}}}
 	for name, tt := range map[string]struct {
 		goal        *fleet.Goal
 		info        *redis.Info
@@ -29,6 +30,7 @@ func TestProbes(t *testing.T) {
 		"loading":    {goal: goal, info: &redis.Info{Role: fleet.RoleMaster, Loading: true}, live: true},
 		"syncing":    {goal: goal, info: &redis.Info{Role: fleet.RoleReplica}, live: true},
 		"in sync":    {goal: goal, info: &redis.Info{Role: fleet.RoleReplica, LinkUp: true}, live: true, ready: true},
+		"not in set": {goal: synchronous, info: &redis.Info{Role: fleet.RoleReplica, LinkUp: true}, live: true},
 		"master":     {goal: goal, info: &redis.Info{Role: fleet.RoleMaster}, live: true, ready: true},
 		"stuck":      {goal: goal, info: &redis.Info{Role: fleet.RoleMaster}, age: 2 * stuckAfter},
 	} {

@@ -61,6 +61,16 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 	}
 }
 
+// inSyncSetHas reports whether a local replica is a member of its group's in-sync set.
+func (a *agent) inSyncSetHas(id fleet.InstanceID) bool {
+	in := a.instances[id]
+	if in == nil || in.member == nil {
+		return false
+	}
+	status := in.member.Status()
+	return status.Awaited && slices.Contains(status.Report.Members, a.cfg.Node)
+}
+
 // needsMember reports whether an instance is a server of a synchronous group, or has yet to clean up after being one.
 func (a *agent) needsMember(g *fleet.InstanceGoal, in *instanceState) bool {
 	switch {
