@@ -140,7 +140,7 @@ func (m *Member) logFailure(ctx context.Context, err error) {
 }
 
 // poll observes the group and carries out one step. acted is set if the step was a change on this node.
-func (m *Member) poll(ctx context.Context, in *Input) (acted bool, _ error) {
+func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 	self, peers, running := m.group.poll(ctx)
 	if !running { // the main loop reports why
 		m.group.announce(false)
@@ -156,6 +156,11 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, _ error) {
 	f := insync.Facts{Now: time.Now(), LostAfter: in.Goal.Monitor.SynchronousLostAfter(), Self: self, Local: m.local(in, self),
 		Peers: peers, Stored: m.stored, Consul: m.store.last}
 	step := m.state.Next(f)
+	defer func() {
+		if err != nil {
+			m.updateStatus(f, fmt.Sprintf("the agent on %s cannot maintain the in-sync set; see its log", m.Node))
+		}
+	}()
 	switch step.Do {
 	case insync.Store:
 		if step.Record.MasterRunID != self.RunID { // even if the disk is full

@@ -3,8 +3,10 @@
 package synchronous
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -70,13 +72,25 @@ func TestMemberFailuresLong(t *testing.T) {
 		r.powerOn(replicas[1])
 		r.waitInSync(1, 2, 3)
 	})
-	r.fault("all-down-and-disk-lost", func() {
-		master, _ := r.roles()
-		r.PowerOff(1, 2, 3)
-		errtest.Must(t, os.RemoveAll(r.AgentConfig(master).DataDir))
-		r.powerOn(1, 2, 3)
+	r.fault("all-down-and-disk-lost", r.losePowerAndDisk)
+	r.fault("record-not-writable", func() {
+		master, replicas := r.roles()
+		record := filepath.Join(r.AgentConfig(master).DataDir, "redis-main-6379", "in-sync.json")
+		errtest.Must(t, errors.Join(os.Remove(record), os.Mkdir(record, 0o700)))
+		r.PowerOff(replicas[0])
+		r.waitStalled()
+		errtest.Must(t, os.Remove(record))
 		r.load.waitProgress()
+		r.powerOn(replicas[0])
 	})
+}
+
+func (r *rig) losePowerAndDisk() {
+	master, _ := r.roles()
+	r.PowerOff(1, 2, 3)
+	errtest.Must(r.t, os.RemoveAll(r.AgentConfig(master).DataDir))
+	r.powerOn(1, 2, 3)
+	r.load.waitProgress()
 }
 
 // TestLoweringTheLevelLong loses the master permanently. That leaves a server outside the in-sync set, and a restarted member
