@@ -141,8 +141,10 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 		conn.Warnings = append(conn.Warnings, "this is the address of the current master, which does not survive a failover; "+
 			"for applications, run a proxy")
 	}
-	if g.IsSynchronous() {
+	if a.InSync != nil {
 		conn.Warnings = append(conn.Warnings, fleetstatus.SynchronousScope)
+	} else if g.IsSynchronous() {
+		conn.Warnings = append(conn.Warnings, "synchronous durability is not in effect yet; see: redfleet operations")
 	}
 	if dormant := state.World.Dormant(r.Group); dormant != "" {
 		conn.Warnings = append(conn.Warnings, dormant)

@@ -1,10 +1,6 @@
 package plan
 
-import (
-	"cmp"
-
-	"github.com/redfleet/redfleet/internal/fleet"
-)
+import "github.com/redfleet/redfleet/internal/fleet"
 
 // synchronousGeneration returns InstanceGoal.Synchronous for all instances of a group. The level applies once the group has
 // formed, for as long as every server's goal has its directives. It ends as soon as a change lowers it, because a rollout
@@ -13,7 +9,7 @@ func synchronousGeneration(state fleet.State, g fleet.GroupSpec, rec fleet.Group
 	if base.Monitor == nil || base.Seed != nil || !g.IsSynchronous() {
 		return 0
 	}
-	current := 0
+	current, applying := 0, false
 	for _, m := range base.Servers {
 		next := fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, g.Name, m.Addr.Port)}
 		if withSettings(&next, state, g, rec, m.Node); !next.Config.Synchronous() {
@@ -22,6 +18,17 @@ func synchronousGeneration(state fleet.State, g fleet.GroupSpec, rec fleet.Group
 		if server := Server(state, rec, m.Node); server != nil {
 			current = max(current, server.Synchronous)
 		}
+		applying = applying || awaitsDirectives(state, m.Node, &next)
 	}
-	return cmp.Or(current, NextSettings(state, rec))
+	if current > 0 || applying { // proxies would hold replies that the servers cannot confirm yet
+		return current
+	}
+	return NextSettings(state, rec)
+}
+
+// awaitsDirectives reports whether a running server that is not synchronous has yet to apply the settings of its goal.
+func awaitsDirectives(state fleet.State, node string, goal *fleet.InstanceGoal) bool {
+	r := state.Reports[node]
+	server := r.Report.Instance(goal.ID)
+	return r.Alive && server != nil && server.Redis != nil && server.Redis.InSync == nil && server.Redis.Settings < goal.Settings
 }

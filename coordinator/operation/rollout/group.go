@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/internal/durability"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/plan"
@@ -107,9 +108,7 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 		return d
 	}
 	if len(left) == 0 {
-		s := g.write(nil)
-		s.Events = []fleet.Event{operation.Event(g.state, g.rec.Name, g.op, "all servers of group "+g.rec.Name+" are running with the settings in the spec", "operation "+g.op.ID)}
-		return decision{step: s}
+		return g.finish()
 	}
 	if !mayEnd {
 		return decision{waits: "waiting for the canary"}
@@ -132,6 +131,16 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 		return decision{step: g.park(true)}
 	}
 	return g.requestSwitchover(o, node)
+}
+
+// finish ends the rollout of a group whose servers all have the new settings.
+func (g group) finish() decision {
+	if awaited := durability.Awaited(g.state, g.rec.Name); awaited != "" {
+		return g.wait("waiting for "+awaited, "synchronous durability is not in effect yet")
+	}
+	s, what := g.write(nil), "all servers of group "+g.rec.Name+" are running with the settings in the spec"
+	s.Events = []fleet.Event{operation.Event(g.state, g.rec.Name, g.op, what, "operation "+g.op.ID)}
+	return decision{step: s}
 }
 
 // restartNode restarts a node's servers and records the baseline for the gates.

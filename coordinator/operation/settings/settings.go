@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/internal/durability"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -122,7 +123,7 @@ func finishWhenApplied(fleetState fleet.State, op fleet.Operation, groups, other
 	if waits = append(asked, waits...); len(waits) > 0 && !late {
 		return operation.Wait(op, "waiting for "+waits[0]+" to apply the new settings")
 	}
-	awaited := awaitedForSynchronous(fleetState, groups)
+	awaited := durability.Awaited(fleetState, groups...)
 	if awaited != "" && !late {
 		return operation.Wait(op, "waiting for "+awaited)
 	}

@@ -1,4 +1,5 @@
-package settings
+// Package durability tells operations whether a durability level that they turn on is in effect.
+package durability
 
 import (
 	"slices"
@@ -7,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// awaitedForSynchronous returns what is missing before the synchronous durability that a change turns on is in effect, or "".
-func awaitedForSynchronous(state fleet.State, groups []string) string {
+// Awaited returns what is missing before the synchronous durability that a change turns on is in effect, or "".
+func Awaited(state fleet.State, groups ...string) string {
 	for _, name := range groups {
 		rec := state.Groups[name]
 		if rec.Settings == nil || !rec.Settings.Config.Synchronous() {
