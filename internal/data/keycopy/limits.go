@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // ErrTooLarge means that a value exceeds a setting of the target. Each value is sent in one command.
@@ -60,11 +62,7 @@ func (s *Side) sizeCheck(ctx context.Context) *sizeCheck {
 		add(`[group.config]: proto-max-bulk-len = "%dmb"`, sh.setting(ctx, "proto-max-bulk-len", ""), 1<<20)
 		add(`[group.config]: client-query-buffer-limit = "%dmb"`, sh.setting(ctx, "client-query-buffer-limit", ""), 1<<20)
 		add(`[group.config]: maxmemory-clients = "%dmb"`, sh.setting(ctx, "maxmemory-clients", "")/2, 1<<19) // it holds two copies
-		timeout := `[group.sentinel]: down_after = "%ds"`
-		if sh.began["cluster_enabled"] == "1" {
-			timeout = `[group.cluster]: node_timeout = "%ds"`
-		}
-		add(timeout, int64(sh.downAfter.Seconds()*loadRate), loadRate)
+		add(sh.timeoutKey(ctx)+` = "%ds"`, int64(sh.downAfter.Seconds()*loadRate), loadRate)
 		if len(sh.replicas) > 0 {
 			add(`[group.config]: client-output-buffer-limit = "replica %dmb 0 0"`, sh.replicaBufferLimit(ctx), 1<<20)
 		}
@@ -82,6 +80,18 @@ func (sh *shard) setting(ctx context.Context, name, after string) int64 {
 	number, _, _ := strings.Cut(rest, " ")
 	n, _ := strconv.ParseInt(number, 10, 64)
 	return n
+}
+
+// timeoutKey returns the key of the spec that limits how long the master may be blocked.
+func (sh *shard) timeoutKey(ctx context.Context) string {
+	if sh.began["cluster_enabled"] == "1" {
+		return "[group.cluster]: node_timeout"
+	}
+	const marker = "proc-title-template"
+	if reply, _ := sh.do(ctx, "CONFIG", "GET", marker); (fleet.Directives{marker: {text(fields(reply)[marker])}}).Synchronous() {
+		return "[group.sentinel]: lost_after"
+	}
+	return "[group.sentinel]: down_after"
 }
 
 // replicaBufferLimit returns the hard limit of a replica's output buffer, or 0.

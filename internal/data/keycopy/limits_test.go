@@ -9,6 +9,17 @@ import (
 	"time"
 )
 
+func TestSynchronousTargetNamesLostAfter(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "rdbcompression no"), start(t, `proc-title-template "{title} {listen-addr} synchronous"`)
+	a.Do("SET", "large", strings.Repeat("x", 3<<20))
+	to := b.side(t)
+	to.SetDownAfter(50 * time.Millisecond)
+	if err := Check(t.Context(), a.side(t), to); !errors.Is(err, ErrTooLarge) || !strings.Contains(err.Error(), `lost_after = "1s"`) {
+		t.Error(err)
+	}
+}
+
 // TestSuggestedLimitsAreEnough applies what one refusal lists, and then copies.
 func TestSuggestedLimitsAreEnough(t *testing.T) {
 	t.Parallel()
