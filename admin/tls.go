@@ -86,7 +86,7 @@ func (s *Session) readTrust(ctx context.Context, group string) (sec fleet.Secret
 
 // CertificateWaiting is Waiting for the commands that change certificates.
 type CertificateWaiting struct {
-	Waiting `wait.help:"wait until every instance has applied the change"`
+	Waiting `wait.help:"wait until every instance and proxy has applied the change"`
 }
 
 // editCertificates reads the fleet and a group that has certificates.
@@ -129,7 +129,7 @@ func (c *Client) TLSNewIssuer(ctx context.Context, r TLSNewIssuerRequest, ui UI)
 	}
 	op := s.newOperation(fleet.OperationNewIssuer, []string{r.Group})
 	op.Rotation = fleet.Rotation{Grace: r.Grace, Without: r.Without}
-	return e.rotate(ctx, op, nil, r.Waiting)
+	return e.changeCertificates(ctx, op, r.Waiting)
 }
 
 // TLSUseCARequest is the request of [Client.TLSUseCA]. Certificate and Key are files on this host.
@@ -168,7 +168,7 @@ func (c *Client) TLSUseCA(ctx context.Context, r TLSUseCARequest, ui UI) (_ *Rot
 	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(e.now.Groups)), func(name string) bool { return e.now.Groups[name].Certified == nil })
 	op := s.newOperation(fleet.OperationCertify, groups)
 	op.Certify.Authority = ca.Record
-	return e.rotate(ctx, op, nil, r.Waiting)
+	return e.changeCertificates(ctx, op, r.Waiting)
 }
 
 // TLSIssueRequest is the request of [Client.TLSIssue].
@@ -208,7 +208,7 @@ func (c *Client) TLSIssue(ctx context.Context, r TLSIssueRequest, ui UI) (_ *Rot
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
 	s.progressf("wrote cert.pem, key.pem and ca.pem to %s; certificate %s expires at %s UTC", dir, cert.ID, cert.Ends.UTC().Format(time.DateTime))
-	return e.rotate(ctx, op, nil, r.Waiting)
+	return e.changeCertificates(ctx, op, r.Waiting)
 }
 
 // parseClientLifetime validates a client name and parses the certificate lifetime. Built-in user names are
@@ -282,7 +282,7 @@ func (c *Client) TLSRevoke(ctx context.Context, r TLSRevokeRequest, ui UI) (_ *R
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
-	return e.rotate(ctx, op, nil, r.Waiting)
+	return e.changeCertificates(ctx, op, r.Waiting)
 }
 
 // TLSListRequest is the request of [Client.TLSList].

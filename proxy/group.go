@@ -158,6 +158,7 @@ func (g *group) reconcile(route fleet.Route) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.report.Synchronous, g.report.ConfirmationMS = route.Synchronous, confirmationMS
+	g.report.Certificates = cmp.Or(route.Certificates, &fleet.Certificates{}).Changed
 	if unreachable && status.Why != g.report.Why {
 		g.Log.Error(status.Why)
 	}

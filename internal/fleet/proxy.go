@@ -158,6 +158,8 @@ type ProxyGroup struct {
 	Why     string `json:"why,omitempty"`
 	// Keys lists the public fleet keys from which the proxy's keys for this group were derived.
 	Keys []string `json:"keys,omitempty"`
+	// Certificates is the Certificates.Changed of its route. It is 0 without TLS, and in the reports of 0.3.0 and earlier.
+	Certificates int `json:"certificates,omitempty"`
 	// PasswordFile is set if it has the group password from a file.
 	PasswordFile bool `json:"password_file,omitempty"`
 	// LockedOut is set while it cannot serve named users for lack of a login. Why has the reason.

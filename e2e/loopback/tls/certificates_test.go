@@ -86,6 +86,24 @@ func (r *rig) countAccepting(config *tls.Config) (n int) {
 	return n
 }
 
+// TestProxyFollowsCertificatesLong connects as soon as each command has returned.
+func TestProxyFollowsCertificatesLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, fleet.Sentinel, "")
+	r.apply(fleet.TLSBoth, "--wait")
+	proxy := net.JoinHostPort(r.Host(9), "7379")
+	for _, name := range []string{"a", "b", "c", "d"} {
+		config, _ := r.issue("main", name)
+		if _, err := r.connect(proxy, config); err != nil {
+			t.Errorf("the proxy refuses the new certificate %s: %v", name, err)
+		}
+		r.Run("tls", "revoke", "main", name, "--yes", "--wait")
+		if _, err := r.connect(proxy, config); err == nil {
+			t.Errorf("the proxy accepts the revoked certificate %s", name)
+		}
+	}
+}
+
 // undisturbed connects to addrs. check fails the test if a connection broke, a server restarted or
 // a replica reconnected.
 func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {

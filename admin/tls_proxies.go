@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// proxyUpdateTimeout limits the wait for proxies, because one that has died counts as alive until its session expires.
+const proxyUpdateTimeout = 10 * time.Second
+
+// changeCertificates submits op. With --wait, it also waits for the proxies, which the operation itself never does.
+func (e *editor) changeCertificates(ctx context.Context, op fleet.Operation, w Waiting) (*RotationResult, error) {
+	result, err := e.rotate(ctx, op, nil, w)
+	if err != nil || !w.Wait {
+		return result, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, proxyUpdateTimeout)
+	defer cancel()
+	var behind []string
+	first, err := e.s.Load(ctx)
+	if err == nil {
+		err = e.s.access.watch(ctx, first, func(state State) error {
+			if behind = proxiesWithOldCertificates(state.World, op.Groups); len(behind) == 0 {
+				return errVerified
+			}
+			return nil
+		})
+	}
+	if len(behind) > 0 {
+		e.s.progressf("still pending on the proxies %s; check their connection to Consul", health.List(behind))
+	} else if !errors.Is(err, errVerified) {
+		e.s.progressf("cannot tell whether the proxies have the change: %v", err)
+	}
+	return result, nil
+}
+
+// proxiesWithOldCertificates returns the running proxies that report outdated certificates for one of the groups.
+func proxiesWithOldCertificates(state fleet.State, groups []string) (names []string) {
+	outdated := func(g fleet.ProxyGroup) bool {
+		c := state.Groups[g.Group].Certified
+		return slices.Contains(groups, g.Group) && c != nil && 0 < g.Certificates && g.Certificates < c.Changed
+	}
+	for name, p := range state.Proxies {
+		if p.Alive && slices.ContainsFunc(p.Report.Groups, outdated) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
