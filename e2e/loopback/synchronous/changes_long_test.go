@@ -42,6 +42,49 @@ func TestLevelChangesLong(t *testing.T) {
 	r.fault("crash", r.crashMaster)
 }
 
+// TestFormerSiteLong turns the level on with a rollout, in a group that has had a standby site and so keeps its site state.
+func TestFormerSiteLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 3)
+	r.spec["durability"], r.spec["site"] = `"fast"`, fmt.Sprintf("{ servers = [%q] }", r.Host(7))
+	r.create()
+	delete(r.spec, "site")
+	r.spec["config"] = "{ databases = 32 }"
+	r.planned("level-on-with-restart", func() {
+		r.set("durability", `"synchronous"`)
+		if status := r.Run("status", "main"); !strings.Contains(status, "in-sync set: n") {
+			t.Errorf("apply has returned before the level is in effect:\n%s", status)
+		}
+	})
+	r.planned("switchover", r.switchover)
+	r.fault("crash", r.crashMaster)
+	r.fault("all-down-and-disk-lost", r.losePowerAndDisk)
+}
+
+func TestFiveServersLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 5)
+	r.create()
+	r.planned("grow", func() {
+		r.set("nodes", `["n1", "n2", "n3", "n4", "n5"]`)
+		r.waitInSync(1, 2, 3, 4, 5)
+	})
+	r.fault("two-down", func() {
+		master, replicas := r.roles()
+		r.PowerOff(master, replicas[0])
+		r.waitInSync(replicas[1:]...)
+		r.load.waitProgress()
+		r.powerOn(master, replicas[0])
+		r.waitInSync(1, 2, 3, 4, 5)
+	})
+	r.planned("shrink", func() {
+		master, replicas := r.roles()
+		r.set("nodes", fmt.Sprintf("[%q, %q, %q]", node(master), node(replicas[0]), node(replicas[1])))
+		r.waitInSync(master, replicas[0], replicas[1])
+	})
+	r.fault("crash", r.crashMaster)
+}
+
 func TestMaintenanceLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 5)
