@@ -33,7 +33,7 @@ type site struct {
 func newSite(t *testing.T, hosts int, o machinetest.Options) *site {
 	t.Helper()
 	ctx := machinetest.Context(t, 20*time.Minute)
-	o.Nodes, o.Engines, o.NoConsul = hosts+1, machine.NoEngines, o.Create == nil
+	o.Nodes, o.Engines, o.NoConsul = hosts+1, machine.NoEngines, o.NoConsul || o.Create == nil
 	f := machinetest.New(ctx, t, o)
 	s := &site{Fleet: f, t: t, ctx: ctx, hosts: f.Nodes[:hosts], laptop: f.Nodes[hosts]}
 	path := machinetest.Package(ctx, t)
