@@ -168,6 +168,9 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 			d.Reason += fmt.Sprintf("; if no copy of shard %d is left, run redfleet cluster repair", shard.Number)
 		}
 		leaders, d.Promote = append(leaders, d.Promote), fleet.Addr{}
+		if len(c.Copies.Absent()) > 0 {
+			leaders = append(leaders, newestByOffset(c))
+		}
 		return promote(d, c, v, leads)
 	}
 	inSync := func(s fence.ServerView) bool {
@@ -191,6 +194,16 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 }
 
 func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
+
+// newestByOffset returns the server with the newest copy, if that is clear without any agent: the instance has lost its
+// own copy, and all others have the same history.
+func newestByOffset(c fence.Case) fleet.Addr {
+	differs := func(s fence.ServerView) bool { return !s.Answered || s.Loading || s.ReplID != c.Servers[0].ReplID }
+	if _, lost := fence.LostData(c); !lost || c.Copies.Own().Known() || slices.ContainsFunc(c.Servers, differs) {
+		return fleet.Addr{}
+	}
+	return slices.MaxFunc(c.Servers, func(a, b fence.ServerView) int { return cmp.Compare(a.Offset, b.Offset) }).Addr
+}
 
 // promote chooses the replica that replaces a blocked master. It uses TAKEOVER if votes are
 // unavailable or overdue. The master is known to be down, so only another replica could become a

@@ -201,6 +201,12 @@ func TestClusterFence(t *testing.T) {
 		complete = func(c *fence.Case) { c.Copies.Answers[0].Complete = true }
 		polled   = func(c *fence.Case) { c.Copies.Answers[0].Polled = 5 }
 		barred   = func(c *fence.Case) { c.Cluster.Peers[0].Nodes[1].NoFailover = true } // a2 lacks a module
+		// wiped takes a1's position away, and so follows further.
+		wiped = func(c *fence.Case) {
+			c.Self.HasData, c.Copies.Answers[0] = false, newest.Answer{Node: "a1", Master: true, Counts: true}
+		}
+		replicas  = answer(threefold, "a2", "a3")
+		unrelated = server("a3", func(s *fence.ServerView) { s.ReplID = "other" })
 	)
 	for name, c := range map[string]struct {
 		fence.Case
@@ -277,21 +283,25 @@ func TestClusterFence(t *testing.T) {
 		"one that was reset is no witness": {downCase(a1, asDeployed, answer(asDeployed, "b1"), answer("c2", "c2")), false, "no-majority", ""},
 		"nor is a shard without slots":     {downCase(memberGoal("a1", "d1", "d2"), slotless, answer(slotless, "b1", "d1")), false, "no-majority", ""},
 
-		"its data is gone":          {downCase(a1, asDeployed, all, empty, cutOff(-time.Second)), false, "no-empty-master a2", ""},
-		"an empty replica no heir":  {downCase(three, threefold, answer(threefold, "a2"), has("a2", 0, 0), empty), false, "no-empty-master", ""},
-		"its snapshot is old":       {downCase(a1, asDeployed, all, snapshot, cutOff(-time.Second)), false, "newer-data a2", ""},
-		"its files are behind":      {downCase(a1, asDeployed, all, further(6), cutOff(-time.Second)), false, "newer-data a2", ""},
-		"so, with two replicas":     {downCase(three, threefold, answer(threefold, "a2", "a3"), cutOffToo, further(6, 7), cutOff(-time.Second)), false, "newer-data a3 takeover", ""},
-		"so, with a silent one":     {downCase(a1, asDeployed, voters, further(-1), downFor(timeout-1)), false, "await-newest", ""},
-		"which does not come":       {downCase(a1, asDeployed, voters, further(-1), downFor(timeout)), false, "as-it-was", asDeployed},
-		"rebooted, silent replica":  {downCase(a1, asDeployed, voters, further(-1), complete, rebooted), false, "await-newest", ""},
-		"crashed, silent replica":   {downCase(a1, asDeployed, voters, further(-1), complete), false, "as-it-was", asDeployed},
-		"so, with an empty one":     {downCase(a1, asDeployed, all, further(0), cutOff(-time.Second), has("a2", 0, 0)), false, "as-it-was", asDeployed},
-		"the only one, unmounted":   {downCase(a1, "", voters, empty, func(c *fence.Case) { c.Servers, c.Self.NoRole = nil, true }), false, "no-data", ""},
-		"slots were moving":         {downCase(a1, asDeployed+" [5>b1 [100<b1", all), false, "open-slots", asDeployed + " [5>b1 [100<b1"},
-		"moving, without AOF":       {downCase(a1, asDeployed+" [5>b1", all, volatile), false, "await-failover a2 takeover map[5:b1]", ""},
-		"moving, after power loss":  {downCase(a1, asDeployed+" [5>b1", all, rebooted), false, "await-failover a2 takeover map[5:b1]", ""},
-		"moving, counted as failed": {downCase(a1, asDeployed+" [5>b1", all, answer("b2>b1 a1!", "b2")), false, "await-failover a2 takeover map[5:b1]", ""},
+		"its data is gone":           {downCase(a1, asDeployed, all, empty, cutOff(-time.Second)), false, "no-empty-master a2", ""},
+		"gone, and no agent answers": {downCase(a1, asDeployed, all, further(-1), wiped), false, "no-empty-master a2", ""},
+		"so, with one history":       {downCase(three, threefold, replicas, has("a3", 2, 1), further(-1, -1), wiped), false, "no-empty-master a3 takeover", ""},
+		"so, with two histories":     {downCase(three, threefold, replicas, unrelated, further(-1, -1), wiped), false, "no-empty-master", ""},
+		"so, with a silent replica":  {downCase(three, threefold, answer(threefold, "a2"), further(-1, -1), wiped), false, "no-empty-master", ""},
+		"an empty replica no heir":   {downCase(three, threefold, answer(threefold, "a2"), has("a2", 0, 0), empty), false, "no-empty-master", ""},
+		"its snapshot is old":        {downCase(a1, asDeployed, all, snapshot, cutOff(-time.Second)), false, "newer-data a2", ""},
+		"its files are behind":       {downCase(a1, asDeployed, all, further(6), cutOff(-time.Second)), false, "newer-data a2", ""},
+		"so, with two replicas":      {downCase(three, threefold, answer(threefold, "a2", "a3"), cutOffToo, further(6, 7), cutOff(-time.Second)), false, "newer-data a3 takeover", ""},
+		"so, with a silent one":      {downCase(a1, asDeployed, voters, further(-1), downFor(timeout-1)), false, "await-newest", ""},
+		"which does not come":        {downCase(a1, asDeployed, voters, further(-1), downFor(timeout)), false, "as-it-was", asDeployed},
+		"rebooted, silent replica":   {downCase(a1, asDeployed, voters, further(-1), complete, rebooted), false, "await-newest", ""},
+		"crashed, silent replica":    {downCase(a1, asDeployed, voters, further(-1), complete), false, "as-it-was", asDeployed},
+		"so, with an empty one":      {downCase(a1, asDeployed, all, further(0), cutOff(-time.Second), has("a2", 0, 0)), false, "as-it-was", asDeployed},
+		"the only one, unmounted":    {downCase(a1, "", voters, empty, func(c *fence.Case) { c.Servers, c.Self.NoRole = nil, true }), false, "no-data", ""},
+		"slots were moving":          {downCase(a1, asDeployed+" [5>b1 [100<b1", all), false, "open-slots", asDeployed + " [5>b1 [100<b1"},
+		"moving, without AOF":        {downCase(a1, asDeployed+" [5>b1", all, volatile), false, "await-failover a2 takeover map[5:b1]", ""},
+		"moving, after power loss":   {downCase(a1, asDeployed+" [5>b1", all, rebooted), false, "await-failover a2 takeover map[5:b1]", ""},
+		"moving, counted as failed":  {downCase(a1, asDeployed+" [5>b1", all, answer("b2>b1 a1!", "b2")), false, "await-failover a2 takeover map[5:b1]", ""},
 		"marks that are over or lead nowhere": {downCase(a1, asDeployed+" [5>b1 [6>x [100>b1 [7<b1 [101<x", answer(asDeployed+" [102>a1 [103>c1", "b1")), false, "open-slots",
 			asDeployed + " [5>b1 [102<b1"},
 
