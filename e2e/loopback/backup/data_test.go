@@ -51,9 +51,12 @@ func (r *rig) contents(group string) keytest.Contents {
 		masters = append(masters, r.server(group, sh.Master))
 	}
 	all := keytest.Read(r.t, masters...)
-	maps.DeleteFunc(all, func(name, _ string) bool { return strings.HasSuffix(name, "}:probe") }) // exists briefly in a new group
+	maps.DeleteFunc(all, func(name, _ string) bool { return isProbe(name) })
 	return all
 }
+
+// isProbe reports whether name is the key that exists briefly in a new group.
+func isProbe(name string) bool { return strings.HasSuffix(name, "}:probe") }
 
 // countDifferences counts the missing, extra and changed keys, and reports the first five as test errors.
 func countDifferences(t *testing.T, want, got keytest.Contents) int {

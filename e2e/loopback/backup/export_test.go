@@ -42,7 +42,11 @@ func plainKeys(t *testing.T, e restore.Exported) (n int64) {
 			port, filepath.Dir(f.Path), filepath.Base(f.Path))
 		file := redistest.Write(t, t.TempDir(), "redis.conf", conf)
 		server := redistest.Start(t, file, fmt.Sprint("127.0.0.1:", port), "")
-		n += server.Do("DBSIZE").(int64)
+		for _, name := range server.Do("KEYS", "*").([]any) {
+			if !isProbe(name.(string)) {
+				n++
+			}
+		}
 	}
 	return n
 }

@@ -74,6 +74,7 @@ func runInterrupted(t *testing.T, s scenario, label effect.Label, at effect.Poin
 	}
 	f.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
 	c := newCrashPoint(label, at)
+	c.taken.Store(s.then != nil) // the group must serve first
 	for i := range s.coordinators {
 		f.killableCoordinator(i+1, c)
 	}
@@ -84,6 +85,7 @@ func runInterrupted(t *testing.T, s scenario, label effect.Label, at effect.Poin
 	if s.then != nil {
 		f.WaitServing(resumeTimeout)
 		h.allowLoss(s.rebuild != nil)
+		c.taken.Store(false)
 		more = s.then(t, f)
 	}
 	if s.rebuild != nil {

@@ -84,6 +84,9 @@ func serverStartLabels() []effect.Label {
 	return []effect.Label{apply.LabelRedis, apply.LabelRemember, apply.LabelStart}
 }
 
+// labelKeep is LabelKeep of the agent's internal package positions.
+const labelKeep effect.Label = "agent: keep or release the files that a sync replaces"
+
 const keptKey, keptValue = "kept", "from before redfleet"
 
 // existingData returns a scenario in which one node already has a snapshot.
@@ -176,7 +179,7 @@ func staleService() scenario {
 // crashedReplica returns a scenario in which a replica crashes, causing an event.
 func crashedReplica() scenario {
 	return scenario{
-		name: "crashed replica", coordinators: 1, labels: []effect.Label{publish.LabelEvents},
+		name: "crashed replica", coordinators: 1, labels: []effect.Label{publish.LabelEvents, apply.LabelHold, labelKeep},
 		then: func(t *testing.T, f *Fleet) map[string]int {
 			other := f.master(t)%bootstrapNodes + 1
 			kill(t, f, other, fleet.KindRedis)

@@ -29,6 +29,7 @@ func liveGuesses(name, is string) []string {
 		"client-output-buffer-limit": "pubsub 64mb 16mb 30", "oom-score-adj-values": "100 300 900", "latency-tracking-info-percentiles": "50 90",
 		"proc-title-template": "x-{title}", "bind-source-addr": "127.0.0.1", "locale-collate": "C", "min-replicas-max-lag": "3600",
 		"shutdown-on-sigint": "save", "shutdown-on-sigterm": "save",
+		"auto-aof-rewrite-min-size": "65mb", // one byte more than the default is the mark of a running restore
 	}[name]; known {
 		return []string{value}
 	}

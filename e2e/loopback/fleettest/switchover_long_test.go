@@ -78,14 +78,15 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	a, b := others(first)[0], others(first)[1]
 	before, done := invocations(t, f, 3), application(t, f)
 	for _, node := range []int{a, b, first, b, a} {
-		var announced atomic.Bool
+		var announced, renamed atomic.Bool
 		ir.watch(func(_ int, l effect.Label, at effect.Point) {
 			switch {
-			case l == switchover.LabelPause && at == effect.Before:
+			case l == switchover.LabelPause && at == effect.Before && !renamed.Swap(true): // its fsyncs would stall a renewal
 				renameForSentinels(t, f, "INFO", "PING")
 			case l == switchover.LabelUnpause && at == effect.Before:
 				announced.Store(sentinelsNaming(t, f, node) >= 2)
 				renameForSentinels(t, f, "INFO", "INFO")
+				renamed.Store(false)
 			}
 		})
 		switchAndCheck(t, ir, node)

@@ -25,6 +25,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // eachEngine runs test on the host's engine and, with REDFLEET_FULL, on those of .ci/engines.
@@ -127,13 +128,14 @@ func (r *rig) plaintextEnds() {
 	}
 	before := r.connections()
 	r.apply(fleet.TLSOn, "--end-clear-clients", "--wait")
-	plaintextClosed := func(fleet.State) bool {
-		return !slices.ContainsFunc(r.connections(), func(c string) bool { return slices.Contains(before, c) })
+	plaintextClosed := func() error {
+		open := slices.DeleteFunc(r.connections(), func(c string) bool { return !slices.Contains(before, c) })
+		return fleettest.Expect(len(open) == 0, "plaintext connections are still open: %q", open)
 	}
-	if r.topology == fleet.Cluster && !plaintextClosed(fleet.State{}) {
-		r.t.Error("apply --wait has returned before the cluster bus has reconnected")
+	if err := plaintextClosed(); r.topology == fleet.Cluster && err != nil {
+		r.t.Error("apply --wait has returned before the cluster bus has reconnected:", err)
 	}
-	r.WaitState("the plaintext connections are closed", plaintextClosed)
+	waittest.NoError(r.t, waitLimit, plaintextClosed)
 	for _, goal := range r.State().Goals {
 		for _, g := range goal.Instances {
 			plaintext, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)
@@ -162,7 +164,7 @@ func (r *rig) connections() (all []string) {
 		number, _ := strconv.ParseUint(port, 16, 16)
 		local := netip.AddrFrom4([4]byte(binary.NativeEndian.AppendUint32(nil, uint32(ip)))).String()
 		if f[3] == "01" && strings.HasPrefix(local, r.Net) && slices.Contains([]uint64{6379, 6380, 16379, 16380, 26379}, number) {
-			all = append(all, f[1]+" "+f[2])
+			all = append(all, f[1]+" "+f[2]+" "+f[9]) // with the inode, because a TLS connection can reuse the ports
 		}
 	}
 	return all
