@@ -41,18 +41,32 @@ func TestSynchronous(t *testing.T) {
 
 	node = g.moveMasterToOperator()
 	w = startWriter()
+	began := time.Now()
 	boot := powerOff(t, node)
+	g.await(func() error {
+		if leaders := g.leadingOperators(); leaders == node || leaders == "" {
+			return fmt.Errorf("the leading operators are on %q", leaders)
+		}
+		return nil
+	})
+	takeover := time.Since(began)
 	w.awaitWrites()
 	boot()
 	g.awaitSettled(3)
-	w.finish("synchronous-power-off-with-operator", 0)
+	w.finish("synchronous-power-off-with-operator", takeover+3*time.Second, fmt.Sprint("takeover_ms=", takeover.Milliseconds()))
+}
+
+// leadingOperators returns the nodes of the operators that are labelled as the leader.
+func (g *group) leadingOperators() string {
+	g.t.Helper()
+	return kubectl(g.t, "--namespace=redfleet get pods --selector=redfleet.io/leading=true --output=jsonpath={.items[*].spec.nodeName}")
 }
 
 // moveMasterToOperator moves the master to the node of the leading operator, and returns that node.
 func (g *group) moveMasterToOperator() (node string) {
 	g.t.Helper()
 	g.await(func() error {
-		node = kubectl(g.t, "--namespace=redfleet get pods --selector=redfleet.io/leading=true --output=jsonpath={.items[*].spec.nodeName}")
+		node = g.leadingOperators()
 		for _, member := range g.members() {
 			if g.nodeOf(member) == node {
 				_, err := g.plugin("shop failover shop --to %s --yes", member)

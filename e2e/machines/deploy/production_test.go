@@ -23,6 +23,7 @@ func TestDeployProduction(t *testing.T) {
 		s.deploy("")
 		s.must(". shop/env; redfleet credentials show jobs --user worker >worker.password; redfleet tls issue jobs worker --wait")
 		s.queueJob(hosts[0], 1)
+		s.must(". shop/env; consul snapshot save -token-file shop/tokens/management.token shop.snap")
 	})
 	s.runCase("synchronous-upgrade", func() {
 		s.repack("99.0-1", "true")
