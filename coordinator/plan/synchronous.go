@@ -18,17 +18,19 @@ func synchronousGeneration(state fleet.State, g fleet.GroupSpec, rec fleet.Group
 		if server := Server(state, rec, m.Node); server != nil {
 			current = max(current, server.Synchronous)
 		}
-		applying = applying || awaitsDirectives(state, m.Node, &next)
+		applying = applying || masterIsApplying(state, m.Node, &next)
 	}
-	if current > 0 || applying { // proxies would hold replies that the servers cannot confirm yet
+	if current > 0 || applying { // proxies would hold replies that the master cannot confirm yet
 		return current
 	}
 	return NextSettings(state, rec)
 }
 
-// awaitsDirectives reports whether a running server that is not synchronous has yet to apply the settings of its goal.
-func awaitsDirectives(state fleet.State, node string, goal *fleet.InstanceGoal) bool {
+// masterIsApplying reports whether a server is a running master that is not synchronous, and has yet to apply the settings of
+// its goal. It usually gets them last. A replica that still lacks them only leaves the set.
+func masterIsApplying(state fleet.State, node string, goal *fleet.InstanceGoal) bool {
 	r := state.Reports[node]
 	server := r.Report.Instance(goal.ID)
-	return r.Alive && server != nil && server.Redis != nil && server.Redis.InSync == nil && server.Redis.Settings < goal.Settings
+	return server != nil && server.Redis != nil && server.Redis.Role == fleet.RoleMaster && server.Redis.InSync == nil &&
+		!Took(state, node, goal.ID, goal.Settings)
 }

@@ -20,16 +20,14 @@ func TestSynchronousGeneration(t *testing.T) {
 	}{
 		{"one server has the directives", fleet.Settings{Change: 1, Config: on, Rolling: &fleet.Rolling{Given: []string{"n2"}}}, 0, 0},
 		{"all goals have them", fleet.Settings{Change: 1, Config: on}, 0, 0},
-		{"all servers have applied them", fleet.Settings{Change: 1, Config: on}, 1, 2},
+		{"the master has applied them", fleet.Settings{Change: 1, Config: on}, 1, 2},
 		{"another change", fleet.Settings{Change: 2, Config: on}, 1, 2},
 		{"lowered by a rollout that reaches no server", fleet.Settings{Change: 3, Rolling: &fleet.Rolling{}}, 2, 0},
 		{"turned on again", fleet.Settings{Change: 4, Config: on}, 4, 5},
 		{"lowered", fleet.Settings{Change: 5}, 4, 0},
 	} {
 		assesstest.EditGroup(state, func(g *fleet.Group) { g.Settings = &step.settings })
-		for node := range state.Reports {
-			assesstest.Redis(state, node).Redis.Settings = step.applied
-		}
+		assesstest.Redis(state, "n1").Redis.Settings = step.applied
 		state = carryOut(state, plan.Next(state, counter()))
 		checkGeneration(t, step.name, state, step.want)
 		if p := plan.Next(state, counter()); !p.Empty() {

@@ -19,6 +19,9 @@ func Awaited(state fleet.State, groups ...string) string {
 		if goal == nil || goal.Synchronous > 0 && goal.Synchronous <= rec.Settings.Change { // an earlier change turned it on
 			continue
 		}
+		if goal.Synchronous == 0 {
+			return "the master of " + name + " to apply the new settings"
+		}
 		for _, m := range goal.Sentinels {
 			if s := liveReport(state, fleet.KindSentinel, name, m).Sentinel; s == nil || !s.Passive {
 				return "the sentinel of " + name + " on " + m.Node + " to leave failovers to the agents"

@@ -19,6 +19,7 @@ func TestTurningOnSynchronousWaitsForItsEffect(t *testing.T) {
 		waits, fails string
 	}{
 		"active sentinels":  {generation: 2, members: []string{"n1", "n2"}, waits: "sentinel of main on n1"},
+		"not begun":         {waits: "master of main to apply"},
 		"no set":            {generation: 2, passive: true, waits: "in-sync set"},
 		"timeout":           {generation: 2, passive: true, after: time.Minute, fails: "not in effect yet"},
 		"in effect":         {generation: 2, passive: true, members: []string{"n1", "n2"}},
