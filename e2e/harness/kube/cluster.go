@@ -121,7 +121,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	return await(ctx, func() error {
 		_, accountErr := c.Kubectl(ctx, "get", "serviceaccount/default")
 		_, err := c.Kubectl(ctx, append([]string{"wait", "--for=condition=Ready", "node"}, Nodes()...)...)
-		return errors.Join(accountErr, err)
+		return errors.Join(accountErr, err, c.checkVolumesAvailable(ctx))
 	})
 }
 

@@ -50,6 +50,15 @@ func (c *Cluster) createVolumes(ctx context.Context) error {
 	return c.Apply(ctx, string(manifest), "--server-side", "--validate=false")
 }
 
+// checkVolumesAvailable fails while volumes are pending. The scheduler would avoid their node, and put two members on another.
+func (c *Cluster) checkVolumesAvailable(ctx context.Context) error {
+	phases, err := c.Kubectl(ctx, "get", "persistentvolumes", "--output=jsonpath={.items[*].status.phase}")
+	if pending := strings.Count(phases, "Pending"); pending > 0 {
+		return fmt.Errorf("%d volumes are pending", pending)
+	}
+	return err
+}
+
 func (c *Cluster) volumeDir(name string) string {
 	node, _, _ := strings.Cut(name, "-")
 	return c.path(node, "lib", "volumes", name)
