@@ -238,7 +238,7 @@ sim-bugs: ## check that the simulation finds every planted bug
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-backup bench-restore bench-tls ## all benchmarks; docs/reference/benchmarks.md lists the single bench-* targets
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-backup bench-restore bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
 
 .PHONY: bench-bringup
 bench-bringup: deps build # bring-up and failover times, compared with a manual setup
