@@ -19,6 +19,7 @@ const (
 	release010 = "01d2c8b"
 	release020 = "9ca68cbf"
 	release030 = "a07ad70f"
+	release040 = "202a2934"
 )
 
 // program is one version's redfleet binary.
