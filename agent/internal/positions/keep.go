@@ -53,8 +53,8 @@ func (ro *round) keepFiles(ctx context.Context) {
 	}
 }
 
-// reportDiscarded keeps the held files and records an event, if the replica had writes that are not in its new master's
-// history.
+// reportDiscarded keeps the held files and records an event, if the replica had or may have had writes that are not in its
+// new master's history.
 func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 	note, held := ro.held()
 	was := note.Position
@@ -63,8 +63,8 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 	} else if !held {
 		return
 	}
-	bytes, known := newest.Discarded(was, history)
-	if known && bytes == 0 || !known && !held {
+	loss := ro.record.Discarded(was, history)
+	if loss == (newest.Loss{}) || loss.Bytes == 0 && !held {
 		return
 	}
 	path := ""
@@ -73,9 +73,13 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 		return err
 	})
 	e := fleet.Event{Group: ro.goal.Group, Why: "the sync had replaced its files before they could be kept, or it had none"}
-	e.What = fmt.Sprintf("a sync discarded about %d bytes of writes that %s on %s had and its new master lacks", bytes, ro.goal.ID, ro.node)
-	if !known {
-		e.What = fmt.Sprintf("a sync replaced the data of %s on %s, which had a history that its new master does not share", ro.goal.ID, ro.node)
+	switch server := fmt.Sprintf("%s on %s", ro.goal.ID, ro.node); {
+	case loss.Unrelated:
+		e.What = "a sync replaced the data of " + server + ", which had a history that its new master does not share"
+	case loss.Possible:
+		e.What = "kept the old files of " + server + " as a precaution, because their position could not be compared exactly with the new master's"
+	default:
+		e.What = fmt.Sprintf("a sync discarded about %d bytes of writes that %s had and its new master lacks", loss.Bytes, server)
 	}
 	if path != "" {
 		e.Why = kept.Advice(path)

@@ -65,7 +65,7 @@ func (l *Local) AtRest(in converge.Instance) newest.Answer {
 	}
 	return newest.AtRest(l.record, l.memory, newest.Stopped{
 		Node: l.node, Files: in.Disk.Files, Master: master, Boot: in.Boot, Under: in.Memory.StoppedUnder, ReplID: in.Memory.ReplID,
-		Sentinels: len(l.goal.Sentinels),
+		Sentinels: len(l.goal.Sentinels), EverySecond: l.goal.Synchronous > 0,
 	})
 }
 
@@ -75,7 +75,7 @@ func Describe(files rdb.Files, aof bool) newest.Files {
 	f := newest.Files{Data: data.Present, ReplID: files.Aux.ReplID, Offset: files.Aux.Offset}
 	f.Modified, f.Saved = max(0, data.Newest.Unix()), max(0, files.Aux.Created.Unix())
 	if aof && files.Newest() == rdb.AOF {
-		f.AOF, f.Appended = extentOf(files), files.AppendedSinceSnapshot()
+		f.AOF, f.Logged, f.Appended = extentOf(files), max(0, files.AOFTime.Unix()), files.AppendedSinceSnapshot()
 	}
 	return f
 }

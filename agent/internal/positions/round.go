@@ -71,14 +71,20 @@ func (ro *round) unmoved() bool { return ro.goal.Adopted != nil && !ro.in.Facts.
 func (ro *round) atRest() newest.Answer {
 	facts := ro.in.Facts
 	facts.Disk, _ = ro.Disk(*ro.goal, facts.Memory) // the loop reports damaged files
-	return ro.AtRest(facts)
+	a := ro.AtRest(facts)
+	// A start cuts off a write that a power failure has torn, which changes the time of the AOF without adding to it.
+	if before, held := ro.held(); held && a.Stale && a.Known() && before.ReplID == a.ReplID && before.Written >= a.Written &&
+		before.At >= ro.record.Taken {
+		a.Stale, a.At = before.Stale, before.At
+	}
+	return a
 }
 
 func (ro *round) observeServer(ctx context.Context, info redis.Info) {
 	info.Master = fleet.Unalias(ro.goal.Servers, info.Master)
 	ro.compareWithLast(info)
 	if !ro.last.Master || !ro.last.Running {
-		ro.inherited = ro.last.Position
+		ro.inherited = ro.last
 	}
 	master, facts := info.Role == fleet.RoleMaster, ro.in.Facts
 	eligible := !master && converge.Eligible(ro.goal, facts.Memory, info.ReplicaPriority, info.LinkDownFor)
@@ -135,6 +141,9 @@ func (ro *round) compareWithLast(info redis.Info) {
 	if !unlinked || was.LinkUp && !ro.paused {
 		ro.linkedAt = now
 	}
+	if !same {
+		ro.extent = newest.AOF{}
+	}
 	if info.ReplID != was.ReplID {
 		ro.unnamedAt = now
 	}
@@ -184,7 +193,9 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 	counters, master := fmt.Sprint(info.Changes, info.LastSave, info.Keys, info.AOFSize), info.Role == fleet.RoleMaster && !ro.unnamed
 	s := newest.Sample{Position: r.Live(replID, info.Offset, counters, now)}
 	unwritten := info.AOF && !info.AOFOK // the files do not have this position, and the last sample is a lower bound
-	if unwritten || !confirmed && !r.Due(s.Position, counters, now) && r.Master == master && r.RunID == info.RunID {
+	// In a synchronous group, a gap of a few seconds must show that no agent was running.
+	due := r.Due(s.Position, counters, now) || ro.goal.Synchronous > 0 && (master || info.LinkUp) && now.Unix() != r.Taken
+	if unwritten || !confirmed && !due && r.Master == master && r.RunID == info.RunID {
 		return s.Position
 	}
 	dir := ro.dir()
@@ -192,13 +203,24 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 		dir = ro.goal.Adopted.Dir
 	}
 	files, err := rdb.Inspect(dir, rdb.DefaultNames())
-	s.AOF = extentOf(files)
+	s.AOF = ro.extentAtReply(extentOf(files))
 	s.Unused = err != nil || !info.AOF || files.Newest() != rdb.AOF || files.Behind()
-	s.AOF.Size = max(s.AOF.Size, info.AOFSize) // the engine postpones writes while an fsync is slow
 	r.Add(s, counters, now)
 	r.Master, r.RunID, r.Boot = master, info.RunID, ro.in.Facts.Boot
 	ro.saveRecord(ctx)
 	return s.Position
+}
+
+// extentAtReply returns the AOF as of the server's last reply. The files can have later writes, or lack those that the
+// engine postpones while an fsync is slow. The engine's own count is exact unless a rewrite has intervened.
+func (ro *round) extentAtReply(onDisk newest.AOF) newest.AOF {
+	before := ro.extent
+	ro.extent = onDisk
+	if before.Created == onDisk.Created && before.Seq == onDisk.Seq {
+		onDisk.Size = before.Size
+	}
+	onDisk.Size = max(onDisk.Size, ro.info.AOFSize)
+	return onDisk
 }
 
 func (ro *round) dir() string { return apply.Dir(ro.DataDir, ro.goal.ID) }
@@ -217,7 +239,7 @@ func (ro *round) saveRecord(ctx context.Context) (saved bool) {
 // beginTerm gives the server's new replication ID a term, and reports whether it did. A replica enters its master's term
 // once it has reached the offset at which that master began.
 func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.ServerView) bool {
-	info, from, span := &ro.info, ro.last.Position, newest.Span{ReplID: ro.info.ReplID}
+	info, from, span := &ro.info, ro.last, newest.Span{ReplID: ro.info.ReplID}
 	if ro.live {
 		from.Offset = info.SecondOffset - 1
 	} else if info.Role == fleet.RoleMaster && ro.inherited.Known() { // its AOF already has writes of the new term
@@ -236,7 +258,8 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 		if len(info.Replicas) == 0 {
 			span.Alone = time.Now().Add(-info.Uptime).Unix()
 		}
-		ro.record.Begin(span, from, nodeAt(ro.goal.Servers, ro.master()), c)
+		ro.record.Begin(span, from.Position, nodeAt(ro.goal.Servers, ro.master()), c)
+		ro.record.MarkEstimated(from)
 	case continues && info.Offset < from.Offset:
 		return false
 	case agent >= 0:
@@ -247,9 +270,9 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 	case !continues && time.Since(ro.unnamedAt) < silentAfter: // only the master's history shows what a full sync discarded
 		return false
 	default:
-		ro.record.Begin(span, from, nodeAt(ro.goal.Servers, ro.master()), c)
+		ro.record.Begin(span, from.Position, nodeAt(ro.goal.Servers, ro.master()), c)
 	}
-	ro.inherited = newest.Position{}
+	ro.inherited = newest.Answer{}
 	return ro.saveRecord(ctx)
 }
 

@@ -92,8 +92,10 @@ type Tracker struct {
 	last      newest.Answer
 	info      redis.Info
 	repliedAt time.Time
-	// inherited is the position that the copy had before it became master, until that master has a term.
-	inherited newest.Position
+	// inherited is the answer from before the server became master, until that master has a term.
+	inherited newest.Answer
+	// extent is the AOF on disk after the last sample.
+	extent newest.AOF
 	// namedAs is the replication ID under which the local sentinel last named the server as master.
 	namedAs string
 	// emptied is set if the server has dropped its data for a sync that then failed.

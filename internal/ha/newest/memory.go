@@ -1,8 +1,10 @@
 package newest
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"time"
 )
 
 // sightings is how many sightings of a node are kept, one for each second. A copy that was in sync with that node has
@@ -69,17 +71,29 @@ type Stopped struct {
 	ReplID string
 	// Sentinels is the number of the group's sentinels.
 	Sentinels int
+	// EverySecond is set if its agent takes a sample each second even without writes.
+	EverySecond bool
 }
 
 // AtRest returns the answer for a copy whose position comes from its files.
 func AtRest(r Record, m Memory, s Stopped) Answer {
 	p, intact := r.OnDisk(s.Files)
+	interval := idleInterval
+	if s.EverySecond {
+		interval = time.Second
+	}
+	if r.outgrownBy(s.Files, interval) {
+		p.Stale, p.At = true, s.Files.Logged
+	}
 	rolledBack := m.Recorded.After(r.Last())
 	a := m.Answer(s.Node, rolledBack || s.Files.AOF == AOF{} || !p.Known())
 	a.Position, a.Data, a.Master, a.Polled = p, s.Files.Data, s.Master, p.Written
 	a.History, a.Counts = r.History, a.Counts && !rolledBack
 	if last := r.Last(); last.ReplID == p.ReplID {
 		a.Polled = min(p.Written, last.Written)
+	}
+	if from := r.sampleFor(s.Files.AOF); s.Files.AOF != (AOF{}) && from.Offset <= p.Offset {
+		a.SampledAt = from.Offset
 	}
 	if s.Under != s.Node {
 		a.Outlived = s.Under
@@ -111,7 +125,7 @@ func (s Stopped) mayLackPromotion(r Record) bool {
 func withoutRecord(a Answer, s Stopped) Answer {
 	a.Unrecorded, a.Counts = true, a.Counts || a.Data
 	if a.Data && s.Files.AOF != (AOF{}) {
-		a.ReplID, a.At = s.ReplID, s.Files.Modified
+		a.ReplID, a.At = s.ReplID, cmp.Or(s.Files.Logged, s.Files.Modified)
 		if s.Master {
 			a.Offset, a.Written = Unbounded, Unbounded
 		}

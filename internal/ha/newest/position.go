@@ -46,8 +46,11 @@ type Position struct {
 	// They differ because pings advance the offset, which must not make one of two equal copies the later one.
 	Offset  int64 `json:"offset,omitempty"`
 	Written int64 `json:"written,omitempty"`
-	// At is the time of the last write in Unix seconds. It is only shown to operators.
+	// At is the time of the last write in Unix seconds. It depends on the node's clock.
 	At int64 `json:"at,omitempty"`
+	// Stale is set if the copy's files grew long after its last sample. Pub/sub messages and barriers advance the offset but
+	// not the AOF, so the copy can be later than this position by any amount.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // Known reports whether the position has a term.
@@ -67,21 +70,8 @@ type Span struct {
 	ReplID string `json:"replid"`
 	// End is the offset at which the history left this term. It is 0 for the current term.
 	End int64 `json:"end,omitempty"`
+	// Estimate is zero if End is exact.
+	Estimate Estimate `json:"estimate,omitzero"`
 	// Alone is when the term began, in Unix seconds, if its master had no replica. Its snapshots then name no ID.
 	Alone int64 `json:"alone,omitempty"`
-}
-
-// Discarded returns how many bytes of writes a copy at p loses by following a master with this history. known is false
-// if the history does not show that.
-func Discarded(p Position, history []Span) (bytes int64, known bool) {
-	for i, span := range history {
-		switch {
-		case span.ReplID != p.ReplID:
-		case i == len(history)-1:
-			return 0, true
-		default:
-			return max(0, p.Written-span.End), p.Written != Unbounded
-		}
-	}
-	return 0, false
 }

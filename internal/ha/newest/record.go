@@ -66,8 +66,9 @@ type Files struct {
 	// Data is set if they have keys. Modified is the time of their last change, in Unix seconds.
 	Data     bool
 	Modified int64
-	// AOF is zero unless a start would load it.
-	AOF AOF
+	// AOF is zero unless a start would load it. Logged is the time of its last change.
+	AOF    AOF
+	Logged int64
 	// These come from the snapshot's header. Saved is 0 without a snapshot.
 	ReplID string
 	Offset int64
@@ -124,7 +125,7 @@ func (r *Record) Begin(span Span, from Position, master string, c Case) {
 	previous := cmp.Or(from.ReplID, r.Last().ReplID) // AtRest drops the ID of a server that was promoted
 	if i := slices.IndexFunc(r.History, func(s Span) bool { return s.ReplID == previous }); i >= 0 {
 		r.History = slices.Clone(r.History[:i+1]) // a snapshot can be older than the last term
-		r.History[i].End = from.Offset
+		r.History[i].End, r.History[i].Estimate = from.Offset, Estimate{}
 	}
 	r.History = lastOf(append(r.History, span), maxHistory)
 }
@@ -186,16 +187,11 @@ func (r *Record) OnDisk(f Files) (p Position, intact bool) {
 	case order < 0:
 		return Position{}, false
 	}
-	from := last
-	for _, s := range slices.Backward(r.Samples) {
-		if from.AOF.Size > f.AOF.Size && s.AOF.compareBase(f.AOF) == 0 && !s.Unused {
-			from = s
-		}
-	}
-	// A write has the same length in the AOF and in the replication stream.
+	// A write has the same length in the AOF and in the replication stream, which also has pings and pub/sub messages.
+	from := r.sampleFor(f.AOF)
 	p = r.withTerm(from.Position)
 	if grown := f.AOF.Size - from.AOF.Size; grown > 0 {
-		p.Offset, p.Written, p.At = p.Offset+grown, p.Offset+grown, f.Modified
+		p.Offset, p.Written, p.At = p.Offset+grown, p.Offset+grown, cmp.Or(f.Logged, f.Modified)
 	} else if grown < 0 {
 		// That counts the pings since the lost writes, and can be too high. After a full sync, the snapshot is more exact.
 		estimate := max(0, p.Written+grown)
@@ -205,6 +201,32 @@ func (r *Record) OnDisk(f Files) (p Position, intact bool) {
 		p.Offset, p.Written = estimate, estimate
 	}
 	return p, f.AOF.Size >= last.AOF.Size
+}
+
+// sampleFor returns the last sample that an AOF reaches, or the closest one.
+func (r *Record) sampleFor(aof AOF) (from Sample) {
+	for i, s := range slices.Backward(r.Samples) {
+		if i == len(r.Samples)-1 || from.AOF.Size > aof.Size && s.AOF.compareBase(aof) == 0 && !s.Unused {
+			from = s
+		}
+	}
+	return from
+}
+
+// outgrownBy reports whether the AOF has writes that a running agent, which takes a sample at this interval, would have
+// recorded, or comes from a full sync that it has not recorded yet.
+func (r *Record) outgrownBy(f Files, interval time.Duration) bool {
+	if !f.Data || f.Logged == 0 {
+		return false
+	}
+	if len(r.Samples) == 0 {
+		return true
+	}
+	last := r.Samples[len(r.Samples)-1].AOF
+	_, intact := r.OnDisk(f)
+	grewLate := intact && f.AOF != last && f.Logged-r.Taken > int64((interval+sampleDelay).Seconds())
+	syncedSince := f.AOF.compareBase(last) > 0 && f.ReplID != "" && !r.ofSnapshot(f).Known()
+	return grewLate || syncedSince
 }
 
 // unsampledPings bounds the bytes by which a replica with the same writes as a master's files can appear to be ahead of them.

@@ -137,21 +137,67 @@ func TestBegin(t *testing.T) {
 	}
 }
 
-func TestDiscarded(t *testing.T) {
-	for _, tc := range []struct {
-		p     Position
-		bytes int64
-		known bool
+func TestStalePosition(t *testing.T) {
+	rewritten := AOF{Created: 71, Seq: 3, Size: 100}
+	for name, tc := range map[string]struct {
+		files              Files
+		everySecond, stale bool
 	}{
-		{at(3, "new", 5000), 0, true},
-		{at(2, "old", 800), 0, true},
-		{at(2, "old", 930), 30, true},
-		{Position{ReplID: "old", Offset: 930, Written: 900}, 0, true}, // only pings
-		{at(2, "old", Unbounded), 0, false},
-		{at(2, "other", 1), 0, false},
+		"grown right after the sample":     {files: Files{AOF: aof(900), Logged: 73}, everySecond: true},
+		"grown without an agent":           {files: Files{AOF: aof(900), Logged: 74}, everySecond: true, stale: true},
+		"grown after an idle period":       {files: Files{AOF: aof(900), Logged: 82}},
+		"grown after a longer period":      {files: Files{AOF: aof(900), Logged: 83}, stale: true},
+		"only a snapshot was saved later":  {files: Files{AOF: aof(900), Logged: 70, Modified: 99}},
+		"copied as sampled":                {files: Files{AOF: aof(800), Logged: 99}},
+		"an earlier AOF was copied in":     {files: Files{AOF: aof(600), Logged: 99}},
+		"rewritten without an agent":       {files: Files{AOF: rewritten, Logged: 99}, stale: true},
+		"just synced with the same master": {files: Files{AOF: rewritten, Logged: 71, ReplID: "new", Appended: 1}},
+		"just synced with a new master":    {files: Files{AOF: rewritten, Logged: 71, ReplID: "next", Appended: 1}, stale: true},
+		"no write since that sync":         {files: Files{AOF: rewritten, Logged: 71, ReplID: "next"}, stale: true},
+		"a snapshot from elsewhere":        {files: Files{AOF: aof(900), Logged: 71, ReplID: "other"}},
+		"no AOF":                           {files: Files{ReplID: "new", Saved: 99}},
 	} {
-		if bytes, known := Discarded(tc.p, recorded().History); known != tc.known || known && bytes != tc.bytes {
-			t.Errorf("%+v: got %d bytes, known %t", tc.p, bytes, known)
+		tc.files.Data = true
+		a := AtRest(recorded(), Memory{}, Stopped{Files: tc.files, EverySecond: tc.everySecond})
+		if a.Stale != tc.stale || a.Stale && a.At != tc.files.Logged {
+			t.Errorf("%s: got %+v, want stale %t", name, a.Position, tc.stale)
+		}
+	}
+	for _, data := range []bool{false, true} {
+		if a := AtRest(Record{}, Memory{}, Stopped{Files: Files{Data: data, AOF: aof(88), Logged: 9}}); a.Stale != data {
+			t.Errorf("an AOF without a record, data %t: got %+v", data, a.Position)
+		}
+	}
+}
+
+func TestDiscarded(t *testing.T) {
+	stale := func(p Position) Position { p.Stale = true; return p }
+	// The replica received 50 bytes of writes and 2,000 of messages between its samples. The master's term ended at 900.
+	replica := Record{Samples: []Sample{{Position: at(2, "old", 850), AOF: aof(500)}, {Position: at(2, "old", 2900), AOF: aof(550)}}}
+	restarted := Estimate{From: 850, Complete: true}
+	for name, tc := range map[string]struct {
+		p    Position
+		end  Estimate
+		want Loss
+	}{
+		"in the current term":              {p: stale(at(3, "new", 5000))},
+		"behind":                           {p: at(2, "old", 800)},
+		"ahead":                            {p: at(2, "old", 930), want: Loss{Bytes: 30}},
+		"ahead by pings":                   {p: Position{ReplID: "old", Offset: 930, Written: 900}},
+		"never recorded":                   {p: at(2, "old", Unbounded), want: Loss{Unrelated: true}},
+		"of another history":               {p: at(2, "other", 1), want: Loss{Unrelated: true}},
+		"behind by a stale position":       {p: stale(at(2, "old", 800)), want: Loss{Possible: true}},
+		"ahead even by a stale position":   {p: stale(at(2, "old", 930)), want: Loss{Bytes: 30}},
+		"ahead of a restart by messages":   {p: at(2, "old", 2900), end: restarted},
+		"ahead of a restart by writes":     {p: at(2, "old", 2940), end: restarted, want: Loss{Bytes: 40}},
+		"ahead of a power cut by messages": {p: at(2, "old", 2900), end: Estimate{From: 850}, want: Loss{Possible: true}},
+		"ahead of a rollback":              {p: at(2, "old", 2900), end: Estimate{From: 849, Complete: true}, want: Loss{Bytes: 2000}},
+		"ahead of a stale position":        {p: at(2, "old", 2900), end: Estimate{From: 9, Complete: true, Stale: true}, want: Loss{Possible: true}},
+	} {
+		master := recorded()
+		master.MarkEstimated(Answer{Position: Position{ReplID: "old", Stale: tc.end.Stale}, SampledAt: tc.end.From, Complete: tc.end.Complete})
+		if got := replica.Discarded(tc.p, master.History); got != tc.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
 		}
 	}
 }

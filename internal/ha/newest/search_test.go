@@ -95,7 +95,7 @@ func (m *model) checkDiscarded(s *state) (violation string) {
 		member, master := &s.nodes[i], s.master()
 		// If a power loss has cut the last sample off, the size of the difference is only an estimate.
 		if !s.blurred && member.answers() && member.dir.sampled&^member.holds() == 0 && member.dir.sampled&^master.data != 0 {
-			if bytes, known := newest.Discarded(m.answer(s, i).Position, master.dir.record.History); known && bytes == 0 {
+			if new(newest.Record).Discarded(m.answer(s, i).Position, master.dir.record.History) == (newest.Loss{}) {
 				return names[i] + " " + silentLoss
 			}
 		}
