@@ -59,6 +59,9 @@ func ParseInSync(info string) insync.Server {
 	case in.AOFRewrite:
 		s.Rewrite = rewrites
 	}
+	if in.Version != "" {
+		s.Engine = insync.EngineOf(in.Engine, in.Version)
+	}
 	for _, r := range in.Replicas {
 		if r.State == Online { // the link from before a power failure can still be listed
 			s.Acknowledged[r.Addr] = max(s.Acknowledged[r.Addr], r.Offset)

@@ -198,7 +198,7 @@ func (m *Member) local(in *Input, self insync.Server) insync.Local {
 	}
 	if r := in.Tracker.Result(); r != nil && r.Copies.Own().Running && r.ReplID == self.ReplID && r.Offset == self.Offset {
 		position, _ := r.Copies.PositionOf(m.Node)
-		l.Copy = &insync.Copy{Position: position, Data: r.Copies.Own().Data}
+		l.Copy = &insync.Copy{Position: position, Data: r.Copies.Own().Data, Forgot: !r.Copies.Own().Counts}
 	}
 	return l
 }

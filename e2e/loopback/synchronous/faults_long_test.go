@@ -107,9 +107,7 @@ func TestLoweringTheLevelLong(t *testing.T) {
 		r.load.waitProgress()
 		r.PowerOff(master, replicas[1])
 		r.powerOn(replicas...)
-		r.WaitFor(waitLimit, "the group waits for its master", func(a fleet.Assessment) bool {
-			return a.InSync != nil && strings.Contains(a.InSync.Waiting, "start "+node(master))
-		})
+		r.waitAsksFor(master)
 		r.spec["durability"] = `"acknowledged"`
 		r.Run("apply", r.writeSpec(), "--yes")
 		r.load.waitProgress()

@@ -1,5 +1,5 @@
 // Package insync is an exhaustive model of synchronous replication with an in-sync set. internal/ha/insync implements
-// the protocol, and e2e/sim/synchronous runs that code.
+// the protocol, and e2e/sim runs that code.
 //
 // # Protocol
 //
@@ -23,8 +23,9 @@
 // stay on some disk, every later master must have it, and no read may miss it.
 //
 // Any step may be delayed for ever, which covers pauses, partitions and lost answers. Servers restart and lose their
-// memory. In addition, either one disk is wiped or rolled back, or the store returns to another version. Both together can
-// lose a write, because the store and the disks are each other's only witnesses.
+// memory. In addition, one disk is wiped or rolled back, or the store returns to another version, or a wiped disk takes
+// the store back with it. A rolled-back disk together with such a store can lose a write, because they are each other's only
+// witnesses.
 //
 // # What is left out
 //

@@ -23,12 +23,14 @@ const (
 	readAtStart    safeguard = "a restarted server reads the store first"
 	secondMember   safeguard = "a restarted member compares its position with another member's"
 	detachFirst    safeguard = "that member leaves the old master before it answers"
+	askKeepers     safeguard = "a server without a record takes it from a majority that kept theirs"
+	keepersAgree   safeguard = "those servers agree on the latest version"
 )
 
 func safeguards() []safeguard {
 	return []safeguard{holdReads, namedReplicas, freshBarrier, completeAOF, keepOldAOF, majoritySet, recordFirst,
 		barrierFirst, catchUp, cancelByRecord, compareAndSwap, membersOnly, ownTermOnly, storedByMost, onePerNumber,
-		appliedParent, readAtStart, secondMember, detachFirst}
+		appliedParent, readAtStart, secondMember, detachFirst, askKeepers, keepersAgree}
 }
 
 // steps generates the successors of a state.
@@ -53,6 +55,10 @@ func (s *steps) step(i int, what string, change func(self *server)) {
 
 func (s *steps) all() {
 	for i, one := range s.servers() {
+		if one.stored == 0 {
+			s.recoverRecord(i)
+			continue
+		}
 		s.readRecord(i)
 		s.takeOver(i)
 		s.finishPending(i)
@@ -202,6 +208,20 @@ func (s *steps) readRecord(i int) {
 	}
 }
 
+// recoverRecord gives a version to a server that has lost its record.
+func (s *steps) recoverRecord(i int) {
+	for _, keeper := range s.servers() {
+		v := keeper.stored
+		notAhead := func(one server) bool {
+			ahead := s.number(one.stored) - s.number(v)
+			return one.stored != 0 && (ahead < 0 || ahead == 0 && s.require(keepersAgree, one.stored == v))
+		}
+		if v != 0 && s.require(askKeepers, s.count(notAhead) >= s.majority()) {
+			s.step(i, "recovers its record", func(self *server) { self.stored = v })
+		}
+	}
+}
+
 // takeOver lets server i replace the master, whether or not that has failed.
 func (s *steps) takeOver(i int) {
 	one := s.slots[i]
@@ -259,6 +279,14 @@ func (s *steps) fail(i int) {
 				restart(self)
 			})
 		}
+	}
+	for v := version(1); s.left.wipes > 0 && v <= s.last; v++ {
+		s.step(i, "loses its entire disk, which sets the store back", func(self *server) {
+			s.next.left.wipes--
+			self.disk = data{}
+			restart(self)
+			self.stored, s.next.current = 0, v
+		})
 	}
 	for v := version(1); i == 0 && s.left.restores > 0 && v <= s.last; v++ {
 		if v != s.current {

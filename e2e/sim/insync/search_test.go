@@ -54,11 +54,11 @@ func search(size int, b bounds, removed safeguard, check func(*state) string) (f
 	return finding, len(visited)
 }
 
-// findViolation searches with one faulty disk, and then with a restored store.
+// findViolation searches with one faulty disk, with a restored store, and with a lost disk that held a part of the store.
 func findViolation(t *testing.T, size int, b bounds, removed safeguard) string {
-	withDisk, withStore := b, b
-	withDisk.diskFaults, withStore.restores = 1, 1
-	for _, b := range []bounds{withDisk, withStore} {
+	withDisk, withStore, withWipe := b, b, b
+	withDisk.diskFaults, withStore.restores, withWipe.wipes = 1, 1, 1
+	for _, b := range []bounds{withDisk, withStore, withWipe} {
 		finding, states := search(size, b, removed, (*state).violation)
 		t.Logf("%d states with %d servers and %+v", states, size, b)
 		if finding != "" {
@@ -82,6 +82,8 @@ func TestEachSafeguardIsNeeded(t *testing.T) {
 			switch g {
 			case storedByMost, onePerNumber:
 				finding, _ = search(3, bounds{versions: 2, restores: 1}, g, (*state).violation)
+			case askKeepers, keepersAgree:
+				finding, _ = search(3, bounds{versions: 2, wipes: 1}, g, (*state).violation)
 			case appliedParent: // two versions with one number, and a successor
 				finding, _ = search(3, bounds{versions: 3, restores: 1}, g, (*state).violation)
 			case detachFirst: // with five servers, a majority need not include a second member of the set
@@ -97,7 +99,7 @@ func TestEachSafeguardIsNeeded(t *testing.T) {
 	}
 }
 
-// TestLimitOfThePromise checks that a faulty disk together with a restored store is outside the promise.
+// TestLimitOfThePromise checks that a rolled-back disk together with a restored store is outside the promise.
 func TestLimitOfThePromise(t *testing.T) {
 	finding, _ := search(3, bounds{versions: 2, diskFaults: 1, restores: 1}, "", (*state).violation)
 	if finding == "" {

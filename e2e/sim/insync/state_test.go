@@ -64,7 +64,7 @@ type shared struct {
 }
 
 // bounds limits how often each event occurs in one run.
-type bounds struct{ versions, restarts, diskFaults, restores uint8 }
+type bounds struct{ versions, restarts, diskFaults, restores, wipes uint8 }
 
 type state struct {
 	shared

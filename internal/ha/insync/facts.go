@@ -2,6 +2,7 @@ package insync
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -16,6 +17,7 @@ type Server struct {
 	// Exited is set if the port is closed. RunID and the fields after it are then empty, as before the first reply.
 	Exited bool
 	RunID  string
+	Engine Engine
 	Master bool
 	// Follows is zero for a detached replica. Syncing is set during a full sync.
 	Follows         fleet.Addr
@@ -44,6 +46,23 @@ func (s Server) durable() bool {
 // Awaits reports whether the server is a master whose replies wait for the replica on a node.
 func (s Server) Awaits(node string) bool {
 	return s.Master && s.Note.Barrier != nil && s.Note.Barrier.Replicas[node] != fleet.Addr{}
+}
+
+// where returns the servers that match.
+func where(servers []Server, matches func(Server) bool) []Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s Server) bool { return !matches(s) })
+}
+
+func includes(servers []Server, node string) bool {
+	return slices.ContainsFunc(servers, func(s Server) bool { return s.Node == node })
+}
+
+func joinNodes(servers []Server, separator string) string {
+	var nodes []string
+	for _, s := range servers {
+		nodes = append(nodes, s.Node)
+	}
+	return strings.Join(nodes, separator)
 }
 
 // Facts is the input of State.Next. The replies of peers may be of any age, but Self must be newer than the last step.
@@ -109,11 +128,11 @@ func (f Facts) intact(s Server) bool { return s.RunID != "" && f.Stored.Set[s.No
 
 // newestRecord returns the record to store. Notes carry only records that Consul has accepted, so agents need no watch.
 func (f Facts) newestRecord() Record {
-	best, known := f.Stored, []Record{f.Consul.Record}
+	best, known := f.Stored, []Record(nil)
 	for _, s := range f.servers() {
 		known = append(known, s.Note.Record)
 	}
-	for _, r := range known {
+	for _, r := range append(known, f.Consul.Record) { // Consul is last, because it can have forgotten a version
 		if r.Related(best) && (r.Version > best.Version || r.Version == best.Version && !r.Equal(best) && f.applies(r)) {
 			best = r
 		}

@@ -46,8 +46,10 @@ type State struct {
 	// runID is the server's process, first seen at startedAt.
 	runID     string
 	startedAt time.Time
-	progress  progress
-	election  election
+	// attached is set once that process has been a master, or linked to one.
+	attached bool
+	progress progress
+	election election
 }
 
 const (
@@ -63,7 +65,9 @@ func (s *State) Next(f Facts) Step {
 	if s.runID != f.Self.RunID {
 		*s = State{runID: f.Self.RunID, startedAt: f.Now}
 	}
-	if r := f.newestRecord(); !r.Equal(f.Stored) {
+	s.attached = s.attached || f.Self.Master || f.Self.LinkUp
+	lostRecord := s.awaitsRecord(f)
+	if r := f.newestRecord(); !r.Equal(f.Stored) && lostRecord == "" {
 		return Step{Do: Store, Record: r}
 	}
 	if !f.Self.Note.Record.Related(f.Stored) && f.Consul.AskedAt.Before(s.startedAt) { // its disk may have an old version
@@ -73,12 +77,16 @@ func (s *State) Next(f Facts) Step {
 		return Step{Do: Follow, Master: master}
 	}
 	s.progress.update(f)
-	note := Note{RunID: f.Self.RunID, Record: f.Stored, Suspects: s.suspects(f), Local: f.Local, Barrier: s.nextBarrier(f)}
+	note := Note{RunID: f.Self.RunID, Engine: f.Self.Engine, Record: f.Stored, Local: f.Local, Barrier: s.nextBarrier(f)}
+	note.Suspects = lostRecord == "" && s.suspects(f)
 	if f.Self.Master || f.Self.LinkUp {
 		note.Copy = nil
 	}
 	if !reflect.DeepEqual(note, f.Self.Note) {
 		return Step{Do: Publish, Note: note}
+	}
+	if lostRecord != "" {
+		return Step{Waiting: lostRecord}
 	}
 	step := s.elect(f)
 	if f.leads(f.Self) {

@@ -11,6 +11,7 @@ package insync
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -65,7 +66,8 @@ func (r Record) has(node string) bool {
 // disabled ACL user. There it outlives the agent and FLUSHALL, and is read together with the server's state.
 type Note struct {
 	// RunID is the process that the note describes. CONFIG REWRITE can pass a note on to the next one.
-	RunID string `json:"run_id"`
+	RunID  string `json:"run_id"`
+	Engine Engine `json:"engine,omitzero"`
 	// Record is on the node's disk, and the server follows no other master than the one that it names.
 	Record Record `json:"record"`
 	// Suspects is a vote to replace that master.
@@ -91,6 +93,18 @@ type Local struct {
 type Copy struct {
 	newest.Position
 	Data bool `json:"data,omitempty"`
+	// Forgot is set if the agent has seen the data at a later position, or has lost its own state.
+	Forgot bool `json:"forgot,omitempty"`
+}
+
+// Engine orders engines by their RDB format, and then by their major and minor version.
+type Engine [3]int
+
+// EngineOf returns the rank of an engine such as "redis", "7.4.7".
+func EngineOf(name, version string) Engine {
+	e := Engine{fleet.DataFormat(name, version)}
+	_, _ = fmt.Sscanf(version, "%d.%d", &e[1], &e[2]) // an unknown version ranks by its format
+	return e
 }
 
 const notePrefix = "redfleet-in-sync:"

@@ -7,8 +7,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The rules of State.Next are tested in e2e/sim/synchronous.
-
 func TestFindNote(t *testing.T) {
 	note := Note{RunID: "a", Record: Record{Version: 2, Set: map[string]string{"n1": "a"}}, Local: Local{Leaving: true}}
 	user := note.User()
