@@ -140,6 +140,7 @@ func (g *group) reconcile(route fleet.Route) {
 		g.relay.SetPeers(g.self(), peers)
 	}
 	status, unreachable := g.watcher.Status(), false
+	synchronous := route.Synchronous || status.Synchronous
 	g.change.observe(status, time.Now())
 	lockout := g.updateLockout(status)
 	status.Why = cmp.Or(lockout, status.Why)
@@ -151,13 +152,13 @@ func (g *group) reconcile(route fleet.Route) {
 		status, unreachable = discovery.Status{State: fleet.RouteWrong, Why: why}, true
 	}
 	var confirmationMS float64
-	if route.Synchronous {
+	if synchronous {
 		total := g.relay.Stats().Confirmation
 		confirmationMS = g.confirmation.update(total.Count, total.Seconds, time.Now())
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.report.Synchronous, g.report.ConfirmationMS = route.Synchronous, confirmationMS
+	g.report.Synchronous, g.report.ConfirmationMS = synchronous, confirmationMS
 	g.report.Certificates = cmp.Or(route.Certificates, &fleet.Certificates{}).Changed
 	if unreachable && status.Why != g.report.Why {
 		g.Log.Error(status.Why)

@@ -39,6 +39,8 @@ type InSyncReport struct {
 	Members []string `json:"members"`
 	// Waiting is the reason why writes have been waiting for a second or more.
 	Waiting string `json:"waiting,omitempty"`
+	// Starting is set for a few seconds after the level is turned on, while a proxy without Consul may not know of it.
+	Starting bool `json:"starting,omitempty"`
 }
 
 // synchronous rejects a group that cannot keep the promise of the level Synchronous.

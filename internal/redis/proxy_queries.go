@@ -10,6 +10,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/insync"
 )
 
 // ObserveRole is a lightweight Observe for proxies. It fills in the replication and server fields,
@@ -46,6 +47,12 @@ func (s *Server) ObserveRole(ctx context.Context) (in Info, masterAuth string, e
 	}
 	config, err := s.ConfigGet(ctx, "requirepass") // see ShowLogin
 	return in, config["requirepass"], err
+}
+
+// Note returns the note on a server of a synchronous group, or the zero value.
+func (s *Server) Note(ctx context.Context) (insync.Note, error) {
+	users, err := s.client.ACLUsers(ctx).Result()
+	return insync.FindNote(users), s.wrapError("ACL USERS", err)
 }
 
 // Busy reports whether err is BUSY: a slow script blocks nearly everything except SCRIPT KILL.

@@ -39,6 +39,7 @@ type pollerKey struct {
 	// masterName is set in a group with sentinels. open means that they require no password.
 	masterName string
 	open       bool
+	cluster    bool
 }
 
 type queryKind int
@@ -57,6 +58,7 @@ type pollResult struct {
 	entry  redis.Instance
 	view   routing.View
 	runID  string
+	note   noteResult
 	// answeredAt is when the process with runID last answered, and replacedAt when its predecessor did.
 	answeredAt, replacedAt time.Time
 	// password was used to log in, and masterAuth is the password that the server presents to others.
@@ -144,7 +146,9 @@ func (po *poller) query(ctx context.Context) pollResult {
 		r.view.View, r.view.Serves, err = po.server.Cluster(ctx)
 	default:
 		var in redis.Info
-		in, r.masterAuth, err = po.server.ObserveRole(ctx)
+		if in, r.masterAuth, err = po.server.ObserveRole(ctx); err == nil {
+			r.note, err = po.readNote(ctx, in)
+		}
 		r.runID = cmp.Or(in.RunID, po.previous.runID)
 		r.answeredAt = po.previous.answeredAt
 		r.replacedAt = po.previous.replacedAt
@@ -156,9 +160,10 @@ func (po *poller) query(ctx context.Context) pollResult {
 		}
 		r.Server = serverOf(in)
 		if redis.Busy(err) && po.previous.Role != "" { // keep the role, so SCRIPT KILL can be routed
-			r.Server, err = po.previous.Server, nil
+			r.Server, r.note, err = po.previous.Server, po.previous.note, nil
+			r.note.askedAt = sentAt // no note can be added during a script
 		} else if err != nil { // in case the next reply is BUSY
-			r.Server = po.previous.Server
+			r.Server, r.note = po.previous.Server, po.previous.note
 		} else if po.key.masterName != "" && in.Role == fleet.RoleMaster {
 			r.AllLapseAt = po.allLapseAt(ctx, sentAt)
 		}

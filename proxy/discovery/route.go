@@ -41,6 +41,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 		}
 		w.route.Shards = []relay.Shard{{Master: d.Master, Replicas: d.Replicas}}
 		w.route.Why = d.Why
+		w.applyNote(d.Master)
 		locked = d.Locked
 		w.route.Until = cmp.Or(d.Until, before.Until, f.Now)
 	}
@@ -215,7 +216,7 @@ func (w *Watcher) fetchCommands(ctx context.Context, r pollResult) {
 
 // updateStatus updates the status. idle means servers respond but the proxy has no password.
 func (w *Watcher) updateStatus(idle bool) {
-	s := Status{State: fleet.RouteActive, Locked: w.route.Locked}
+	s := Status{State: fleet.RouteActive, Locked: w.route.Locked, Synchronous: w.route.Synchronous}
 	for _, sh := range w.route.Shards {
 		if sh.Master != (fleet.Addr{}) {
 			s.Masters = append(s.Masters, sh.Master)

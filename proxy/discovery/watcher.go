@@ -50,6 +50,8 @@ type Status struct {
 	Why     string
 	// Locked means that every password the proxy knows is refused.
 	Locked bool
+	// Synchronous means that the master asks for its replies to be held.
+	Synchronous bool
 }
 
 // Watcher watches one group. Its exported methods are safe for concurrent use.
@@ -220,7 +222,7 @@ func (w *Watcher) wantedPollers() (keys []pollerKey) {
 		servers = append(servers, w.memory.Named)
 	}
 	for _, m := range w.group.Sentinels {
-		keys = append(keys, pollerKey{queryMaster, m.Addr, w.group.MasterName, w.group.Open})
+		keys = append(keys, pollerKey{kind: queryMaster, addr: m.Addr, masterName: w.group.MasterName, open: w.group.Open})
 	}
 	known := map[fleet.Addr]bool{}
 	servers = slices.DeleteFunc(servers, func(addr fleet.Addr) bool {
@@ -228,7 +230,7 @@ func (w *Watcher) wantedPollers() (keys []pollerKey) {
 		return known[addr]
 	})
 	for _, addr := range servers {
-		keys = append(keys, pollerKey{kind: queryRole, addr: addr, masterName: w.group.MasterName})
+		keys = append(keys, pollerKey{kind: queryRole, addr: addr, masterName: w.group.MasterName, cluster: w.isCluster()})
 	}
 	for i := range min(slotMapPollers, len(servers)) {
 		if w.isCluster() {

@@ -27,12 +27,12 @@ const (
 
 // confirmations is the state of a relay whose group is synchronous.
 type confirmations struct {
-	// lowered is set if the route is no longer synchronous. It could come from a restored Consul, so replies are held until
-	// the master's agent has deleted its note too.
-	synchronous, lowered bool
-	barriers             []*barrier
-	heldBytes            int
-	pausedLinks          []*link
+	// synchronous is set while replies are held, and configured while the group's record asks for that. The record can
+	// be outdated, so the master's note is enough to begin, and holding ends only when neither asks for it.
+	synchronous, configured bool
+	barriers                []*barrier
+	heldBytes               int
+	pausedLinks             []*link
 }
 
 // barrier confirms the held replies of one server, in rounds. A round writes to the replication stream, waits for the
@@ -74,8 +74,12 @@ func (r *Relay) barrierOf(s *server) *barrier {
 
 // admit reports whether a request may be sent on l, and if so binds l to the master that has to confirm its reply.
 func (l *link) admit(r *request) bool {
-	if !l.confirms() || r.is(subscribes) {
+	if !l.servesWritePort() || r.is(subscribes) {
 		return true
+	}
+	if !l.relay.synchronous {
+		l.relay.needsRefresh = l.relay.needsRefresh || !l.relay.levelKnown
+		return l.relay.levelKnown
 	}
 	b := l.relay.barrierOf(l.server)
 	if !b.usable || b.link.closed || b.heldFor(l.relay.now) > stalledAfter {
@@ -188,7 +192,8 @@ func (b *barrier) parseNote(reply []byte) insync.Note {
 
 // finish releases the replies that a round has confirmed.
 func (b *barrier) finish(r *Relay, master insync.Server) {
-	if r.lowered && master.Master && master.Note.RunID == "" {
+	lowered := !r.configured && !r.route.Synchronous
+	if lowered && master.Master && master.Note.RunID == "" {
 		r.stopHolding(master.ReplID)
 	}
 	confirmed, usable := insync.Confirmed(master)

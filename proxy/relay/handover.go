@@ -23,6 +23,8 @@ type Frozen struct {
 	// Interrupted counts the subscriptions that ended with a TLS connection.
 	Interrupted map[subscription]int
 	Sequence    int
+	// Synchronous is set if replies were held. A blocked command can be answered before the new proxy has a route.
+	Synchronous bool
 	// handshakes is not encoded.
 	handshakes Handshakes
 }
@@ -113,6 +115,7 @@ func (r *Relay) Freeze(limit time.Duration, keep func(poll.Socket) uint64) (f Fr
 func (r *Relay) freezeSessions(keep func(poll.Socket) uint64) Frozen {
 	r.done = true
 	f := Frozen{Sequence: r.sequence, RecordsScripts: true, UserScripts: map[string][]string{}, Interrupted: map[subscription]int{}}
+	f.Synchronous = r.synchronous
 	if r.handover.keepsTLS {
 		f.handshakes = r.releaseHandshakes()
 	}
@@ -243,6 +246,7 @@ func (s *session) freeze(keep func(poll.Socket) uint64) (frozenSession, bool) {
 func (r *Relay) Thaw(f Frozen, find func(uint64) net.Conn) {
 	r.call(func() {
 		r.sequence, r.handover.interrupted = f.Sequence, f.Interrupted
+		r.synchronous = r.synchronous || f.Synchronous
 		r.handover.resubscribeBy = r.now.Add(cmp.Or(r.Timeout, resubscribeTimeout))
 		for _, body := range f.Scripts {
 			r.cacheScript("", []byte(body), true)
@@ -277,6 +281,7 @@ func (s *session) thaw(f frozenSession, find func(uint64) net.Conn) {
 		l := &link{relay: r, key: s.keyTo(to), server: to, owner: s, ready: true, usedAt: r.now, serverState: fl.Use}
 		s.links, l.Subscriptions = append(s.links, l), 0
 		r.links.add(l)
+		r.synchronous = r.synchronous || l.ReplID != "" // 0.4.0 lacks Frozen.Synchronous
 		l.thaw(fl)
 		if conn := find(fl.Socket); conn != nil {
 			l.socket, _ = r.Poller.Attach(conn, l)

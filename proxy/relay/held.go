@@ -29,8 +29,11 @@ type heldReply struct {
 }
 
 // confirms reports whether the link's replies need the barrier.
-func (l *link) confirms() bool {
-	return l.relay.synchronous && l.ready && l.key.login.In && !l.key.reads && l.key.lane != barrierLane
+func (l *link) confirms() bool { return l.relay.synchronous && l.servesWritePort() }
+
+// servesWritePort reports whether the link carries the commands of clients that are logged in at the write port.
+func (l *link) servesWritePort() bool {
+	return l.ready && l.key.login.In && !l.key.reads && l.key.lane != barrierLane
 }
 
 // mustHold reports whether a reply can show data, or follows one that does. Reads wait too: they can show a write that may

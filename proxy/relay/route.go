@@ -30,6 +30,10 @@ type Route struct {
 	HeldSlots fleet.Slots
 	// Until is when the write lease expires; zero means never.
 	Until time.Time
+	// Synchronous means that the master asks for its replies to be held. If it does not, new commands wait from
+	// LevelKnownUntil on, because that may have changed; zero means never.
+	Synchronous     bool
+	LevelKnownUntil time.Time
 	// Servers maps each address that a redirect may use to its cluster member.
 	Servers map[fleet.Addr]fleet.Addr
 	// RunIDs distinguishes successive processes at an address.
@@ -95,8 +99,8 @@ type routeState struct {
 	migrating map[int]bool
 	// generation counts routing changes.
 	generation uint64
-	// leased means the write lease is valid.
-	leased bool
+	// leased means the write lease is valid, and levelKnown that Route.LevelKnownUntil has not passed.
+	leased, levelKnown bool
 	// needsRefresh makes the current round end with a call to Watcher.Refresh.
 	needsRefresh bool
 	// noSharing gives each session its own links; see fleet.Route.LimitsClients.
@@ -117,7 +121,7 @@ func (r *Relay) SetRoute(route Route) { r.post(func() { r.applyRoute(route) }) }
 func (r *Relay) SetGroup(group fleet.Route) {
 	r.post(func() {
 		r.noSharing, r.keyEvents, r.auth.successors = group.LimitsClients, group.KeyEvents, group.Successors
-		r.synchronous, r.lowered = r.synchronous || group.Synchronous, !group.Synchronous
+		r.synchronous, r.configured = r.synchronous || group.Synchronous, group.Synchronous
 		r.renewLogins()
 	})
 }
@@ -125,6 +129,7 @@ func (r *Relay) SetGroup(group fleet.Route) {
 func (r *Relay) applyRoute(route Route) {
 	before := r.route
 	r.route, r.work.changed = route, true
+	r.synchronous = r.synchronous || route.Synchronous
 	r.updateClock()
 	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) {
 		r.applyShards()
@@ -143,11 +148,16 @@ func (r *Relay) applyRoute(route Route) {
 	}
 }
 
-// updateClock updates now and leased. It also checks the wall clock, since the monotonic clock stops during suspend.
+// updateClock updates now, leased and levelKnown.
 func (r *Relay) updateClock() {
 	r.now = time.Now()
-	until := r.route.Until
-	r.leased = until.IsZero() || r.now.Before(until) && r.now.Round(0).Before(until.Round(0))
+	r.leased, r.levelKnown = r.before(r.route.Until), r.before(r.route.LevelKnownUntil)
+}
+
+// before reports whether until is zero or still ahead. It also checks the wall clock, since the monotonic clock stops
+// during suspend.
+func (r *Relay) before(until time.Time) bool {
+	return until.IsZero() || r.now.Before(until) && r.now.Round(0).Before(until.Round(0))
 }
 
 func (r *Relay) server(addr fleet.Addr) *server {

@@ -203,3 +203,33 @@ func TestLoweringTheLevelReleasesReplies(t *testing.T) {
 	c.Gets(":1")
 	c.Want("INCR k", ":2")
 }
+
+// TestHandoverKeepsHolding answers a blocked command before the new relay has a route.
+func TestHandoverKeepsHolding(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	worker := r.client()
+	worker.Send("BLPOP jobs 0")
+	r.awaitBlocked(r.master, 1)
+	r.setBarrier(r.replica)
+	r.SetGroup(fleet.Route{Synchronous: true})
+	resume := r.replica.Freeze()
+	defer resume()
+	r.replace(redistest.Timeout, func() { r.master.Do("RPUSH", "jobs", "a") })
+	worker.Waits()
+	resume()
+	worker.Gets("[jobs a]")
+}
+
+func TestCommandsWaitWhileTheLevelIsUnknown(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	c := r.client()
+	r.route.LevelKnownUntil = time.Now()
+	r.routeTo(r.master, relay.Open)
+	c.Send("INCR n")
+	c.Waits()
+	r.route.LevelKnownUntil = time.Now().Add(time.Hour)
+	r.routeTo(r.master, relay.Open)
+	c.Gets(":1")
+}

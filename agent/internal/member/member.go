@@ -96,6 +96,7 @@ type Member struct {
 	// changedAt is the time of the last step, and workingAt the last time at which writes were not known to wait.
 	changedAt, workingAt time.Time
 	failure              string
+	notice               insync.Notice
 }
 
 // Update passes the loop's latest observation. It must be called once before Run.
@@ -261,6 +262,7 @@ func (m *Member) updateStatus(f insync.Facts, waiting string) {
 		waiting = ""
 	}
 	s := Status{Report: &fleet.InSyncReport{Term: f.Stored.Term, Master: f.Stored.Master, Members: f.Stored.Members(), Waiting: waiting}}
+	s.Report.Starting = m.notice.Pending(f.Self, f.Now)
 	s.Awaited = slices.ContainsFunc(f.Peers, func(peer insync.Server) bool { return peer.Awaits(m.Node) })
 	if !reflect.DeepEqual(s, m.Status()) {
 		m.status.Store(&s)

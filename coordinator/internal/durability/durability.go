@@ -33,6 +33,12 @@ func Awaited(state fleet.State, groups ...string) string {
 		}) {
 			return "the master of " + name + " to report its in-sync set"
 		}
+		if slices.ContainsFunc(goal.Servers, func(m fleet.Member) bool {
+			r := liveReport(state, fleet.KindRedis, name, m).Redis
+			return r != nil && r.InSync != nil && r.InSync.Starting
+		}) {
+			return "the proxies of " + name + " to start holding replies"
+		}
 	}
 	return ""
 }

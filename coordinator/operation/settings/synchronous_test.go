@@ -14,6 +14,7 @@ func TestTurningOnSynchronousWaitsForItsEffect(t *testing.T) {
 	for name, tc := range map[string]struct {
 		generation   int
 		passive      bool
+		starting     bool
 		members      []string
 		after        time.Duration
 		waits, fails string
@@ -22,6 +23,7 @@ func TestTurningOnSynchronousWaitsForItsEffect(t *testing.T) {
 		"not begun":         {waits: "master of main to apply"},
 		"no set":            {generation: 2, passive: true, waits: "in-sync set"},
 		"timeout":           {generation: 2, passive: true, after: time.Minute, fails: "not in effect yet"},
+		"just begun":        {generation: 2, passive: true, members: []string{"n1", "n2"}, starting: true, waits: "proxies"},
 		"in effect":         {generation: 2, passive: true, members: []string{"n1", "n2"}},
 		"it was already on": {generation: 1},
 	} {
@@ -34,7 +36,7 @@ func TestTurningOnSynchronousWaitsForItsEffect(t *testing.T) {
 			assesstest.Redis(f.W, node).Redis.Settings = 1
 			assesstest.SentinelOn(f.W, node).Sentinel.Passive = tc.passive
 		}
-		assesstest.Redis(f.W, "n1").Redis.InSync = &fleet.InSyncReport{Members: tc.members}
+		assesstest.Redis(f.W, "n1").Redis.InSync = &fleet.InSyncReport{Members: tc.members, Starting: tc.starting}
 		f.W.Now = f.W.Now.Add(tc.after)
 		s, _ = f.Next(operation.Options{})
 		if op := s.Requests[0]; (op.Phase == fleet.OperationDone) != (tc.waits == "") || op.Refused != (tc.fails != "") ||
