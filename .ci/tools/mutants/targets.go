@@ -15,10 +15,10 @@ type target struct {
 	depths []depth
 }
 
-// decidesMaster reports whether the package elects, promotes, fences or routes to a master.
+// decidesMaster reports whether the package elects, promotes, fences, routes to or confirms a master.
 func (t *target) decidesMaster() bool {
 	deciding := []string{"agent/converge", "agent/evidence", "coordinator/elect", "coordinator/plan", "coordinator/operation/failover",
-		"coordinator/operation/shardfailover", "internal/dcs/consul", "internal/fleet", "proxy/routing"}
+		"coordinator/operation/shardfailover", "internal/dcs/consul", "internal/fleet", "proxy/routing", "proxy/relay"}
 	return slices.Contains(deciding, t.dir) || strings.HasPrefix(t.dir, "internal/ha/")
 }
 
@@ -78,7 +78,10 @@ func targets() []target {
 		{name: "unit", dir: "coordinator", run: "^Test(Writes|Store|AStalePlan)"},
 		{name: "near", dir: "coordinator", run: "^Test(LargePlans|LostAnswers|APassword)"},
 	}
+	barrier := []depth{{name: "unit", dir: "proxy/relay", run: "^TestStep"}}
 	return append(out,
+		target{dir: "internal/ha/insync", depths: []depth{unit("internal/ha/insync"), simulated()}},
+		target{dir: "proxy/relay", files: []string{"barrier.go", "held.go"}, depths: barrier},
 		target{dir: "internal/ha/newest", depths: []depth{unit("internal/ha/newest"), unit("internal/ha/fence"), simulated()}},
 		target{dir: "internal/ha/fence", depths: append([]depth{unit("internal/ha/fence")}, rules...)},
 		target{dir: "internal/ha/topology/cluster", files: []string{"fence.go", "known.go", "place.go", "corrections.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
