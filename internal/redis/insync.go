@@ -3,7 +3,6 @@ package redis
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/insync"
@@ -71,18 +70,24 @@ func ParseInSync(info string) insync.Server {
 }
 
 // SetNote replaces the server's note, or deletes it if note is nil. It needs the default user. Redis 7 refuses transactions
-// at maxmemory, so the commands only share a packet. A reader in between would find no note, and wait.
+// at maxmemory, so the commands only share a packet. A reader in between finds the old note or the new one, never none.
 func (s *Server) SetNote(ctx context.Context, note *insync.Note) error {
 	users, err := s.client.ACLUsers(ctx).Result()
 	if err != nil {
 		return s.wrapError("ACL USERS", err)
 	}
 	var commands [][]any
-	for _, user := range slices.DeleteFunc(users, func(user string) bool { return !insync.IsNote(user) }) {
-		commands = append(commands, command("ACL", "DELUSER", user))
-	}
 	if note != nil {
 		commands = append(commands, command("ACL", "SETUSER", note.User()))
+	}
+	var outdated []any
+	for _, user := range users {
+		if insync.IsNote(user) && (note == nil || user != note.User()) {
+			outdated = append(outdated, user)
+		}
+	}
+	if len(outdated) > 0 {
+		commands = append(commands, append(command("ACL", "DELUSER"), outdated...))
 	}
 	_, err = s.pipelineAll(ctx, "ACL SETUSER", commands)
 	return err
