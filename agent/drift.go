@@ -35,6 +35,9 @@ type driftState struct {
 	attempts []revertAttempt
 	// unreverted maps the settings reported as not reverted to the reason.
 	unreverted map[string]string
+	// warnedAt has the time of each warning about an unsafe or unknown directive.
+	warnedAt map[string]time.Time
+	aofGap   aofGap
 }
 
 // checkDrift adds drift to the facts, and records one event per setting that cannot be reverted.

@@ -28,6 +28,7 @@ func (a *agent) serverDrift(
 		if err != nil {
 			a.log.WithError(err).Warnf("cannot determine the expected settings of %s from the spec", g.ID)
 		}
+		a.warnOfUnclassified(g, values)
 		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectationBackoff, 2*e.wait)}
 	}
 	if e.values["tls-auth-clients"] != "" { // it comes from the secret, which can arrive after the goal

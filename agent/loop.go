@@ -235,7 +235,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.checkPasswords(ctx, g, &s)
 		a.checkCertificate(ctx, g, &s)
 		a.checkSyncLoop(ctx, g, &s)
-		a.checkDrift(g, &s, a.serverDrift(ctx, g, s, password))
+		a.checkSettings(ctx, g, &s, a.serverDrift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}

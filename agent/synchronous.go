@@ -44,7 +44,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 			Goal: g, Via: a.observer.Via(g), Password: secret.Shown,
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
-			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped,
+			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || replicaHasAOFGap(s),
 		}
 		if in.tracker != nil {
 			input.Tracker = in.tracker.Tracker

@@ -78,6 +78,7 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 		r.Errors = append(r.Errors, specfile.InGroup(i, trustProblems(g))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, memoryWarnings(g))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, portWarnings(g))...)
+		r.Warnings = append(r.Warnings, specfile.InGroup(i, durabilityWarnings(g))...)
 		r.add(i, checkGroupNeeds(g))
 		r.parallelSyncs(i, g)
 	}

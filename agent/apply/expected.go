@@ -24,6 +24,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 	if err != nil {
 		return nil, err
 	}
+	t.Goal.Config = a.overrides(t.Goal).Apply(t.Goal.Config)
 	data := templates.NewRedisData(t.Goal, node, nil)
 	rendered, err := a.Templates.Redis(data)
 	if err != nil {

@@ -25,6 +25,8 @@ func (a *Applier) runOnLiveInstance(ctx context.Context, s converge.Step, t Targ
 		return a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error { return a.rewrite(ctx, t) })
 	case converge.SetConfig:
 		return a.setConfig(ctx, s, t)
+	case converge.OverrideUnsafe:
+		return a.overrideLive(ctx, s, t)
 	case converge.WriteProbe:
 		return a.Effects.Do(ctx, LabelProbe, func(ctx context.Context) error {
 			return t.Redis.Set(ctx, key, t.Goal.Seed.Probe)

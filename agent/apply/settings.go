@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/ha/safeconf"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/templates"
@@ -23,6 +24,7 @@ import (
 // retried until the next change. Connection errors are returned, and so retried.
 func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) error {
 	config := fleet.Directives{}
+	t.Goal.Config = a.overrides(t.Goal).Apply(t.Goal.Config)
 	onDisk, err := ReadConf(filepath.Join(Dir(a.DataDir, t.Goal.ID), redisConf))
 	if err != nil {
 		return err
@@ -53,6 +55,10 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 		live, err := t.Redis.ConfigGet(ctx, "*")
 		if err != nil {
 			return err
+		}
+		wasSynchronous := fleet.Directives{levelMarker: {live[levelMarker]}}.Synchronous()
+		if t.Goal.Adopted != nil && wasSynchronous { // usual has no defaults for an adopted server
+			usual[safeconf.Propagation] = safeconf.PropagationDefault
 		}
 		names := slices.Concat(config.Names(), drifted(usual, config, live))
 		for _, name := range orderMaxmemory(names, live["maxmemory"], config["maxmemory"]) {
@@ -171,6 +177,9 @@ func (a *Applier) overwritable(t Target, conf string) (func(string) bool, error)
 		for _, name := range t.Goal.Unset {
 			brings[name] = nil
 		}
+	}
+	if onDisk != nil && len(onDisk.Get(levelMarker)) > 0 {
+		brings[safeconf.Propagation] = nil // overrideFile adds it again while the level needs it
 	}
 	for name, values := range config {
 		if t.Goal.Settings > m.Settings || onDisk == nil || len(onDisk.Get(name)) == 0 {

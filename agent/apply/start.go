@@ -104,6 +104,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		}
 		storeAnswer(f, s.Answer)
 		removeNote(f)
+		a.overrideFile(t.Goal, f)
 		f.Set("appendonly", cmp.Or(appendonly, specAppendOnly(t.Goal.Config)))
 		a.makePortable(t.Goal, f)
 		t.withPasswords(f)

@@ -25,6 +25,10 @@ type Drift struct {
 	Used, Limit int64
 	// Replicas is a master's number of connected replicas.
 	Replicas int
+	// Unsafe lists the settings that the durability level overrides. They are not in Settings.
+	Unsafe []fleet.Drifted
+	// AOFGap is set if such a setting may have left writes out of the AOF, and RewriteDue if a rewrite should start now.
+	AOFGap, RewriteDue bool
 }
 
 // Drifted returns the drifted settings. Under on_drift = "revert", Left explains why a setting is
@@ -89,11 +93,13 @@ func number(text string) int64 {
 	return n
 }
 
-// planRevert plans a SetBack step for the drift that is safe to revert.
+// planRevert plans the overrides, and a SetBack step for the drift that is safe to revert.
 func planRevert(g *fleet.InstanceGoal, in Instance) []Step {
+	steps := planOverrides(g, in.Drift)
 	drift := slices.DeleteFunc(Drifted(g, in), func(d fleet.Drifted) bool { return d.Left != "" })
 	if g.OnDrift != fleet.OnDriftRevert || len(drift) == 0 {
-		return nil
+		return steps
 	}
-	return []Step{{Kind: SetBack, Instance: g.ID, Drift: drift, Reason: "it was changed manually, and the spec sets on_drift = \"revert\""}}
+	return append(steps, Step{Kind: SetBack, Instance: g.ID, Drift: drift,
+		Reason: "it was changed manually, and the spec sets on_drift = \"revert\""})
 }

@@ -96,6 +96,8 @@ type Info struct {
 	FullSyncs int64
 	// Skipped counts the commands from a master that failed here.
 	Skipped int64
+	// BufferedSync means that this replica has buffered writes during a dual-channel sync (Valkey).
+	BufferedSync bool
 
 	ReplicaReadOnly bool
 	ReplicaPriority int
@@ -307,6 +309,8 @@ func (in *Info) parseReplication(key, value string) {
 		in.GoodReplicas = int(number(value))
 	case "slave_priority":
 		in.ReplicaPriority = int(number(value))
+	case "replicas_repl_buffer_peak":
+		in.BufferedSync = value != "0"
 	case "master_sync_in_progress":
 		in.SyncInProgress = value == "1"
 	default:

@@ -31,6 +31,8 @@ type Aux struct {
 	// Created is when the save started, and UsedMem the used memory then.
 	Created time.Time
 	UsedMem int64
+	// Rewritten means that the file was written as the base of an AOF, and not as a snapshot.
+	Rewritten bool
 	// Empty means the file has no keys.
 	Empty bool
 	// Complete means the file has its EOF marker.
@@ -150,6 +152,8 @@ func (a *Aux) set(name, value string) {
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
 			a.Created = time.Unix(n, 0)
 		}
+	case "aof-base":
+		a.Rewritten = value == "1"
 	case "used-mem":
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
 			a.UsedMem = n
