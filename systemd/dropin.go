@@ -96,6 +96,7 @@ func (s *Supervisor) dropIn(u fleet.Unit) (string, error) {
 		b.line("StandardOutput", "append:"+u.Log)
 		b.line("StandardError", "append:"+u.Log)
 	}
+	s.requireInstanceMounts(&b, u.Name)
 	return b.String(), b.err
 }
 

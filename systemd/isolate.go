@@ -51,18 +51,25 @@ func (s *Supervisor) isolate(b *unitText, name fleet.InstanceID) {
 	}
 }
 
-// IsolateExisting adds the isolation and the service type to drop-ins that an older release wrote, since systemd starts
-// instances after a boot or a crash without the agent. It applies from each instance's next start; nothing is restarted.
+// IsolateExisting adds the isolation, the service type and the required mounts to units that an older release wrote,
+// since systemd starts them after a boot or a crash without the agent. It applies from their next start; nothing is
+// restarted.
 func (s *Supervisor) IsolateExisting() error {
 	s.op.Lock()
 	defer s.op.Unlock()
 	changed, err := s.isolateDropIns(unitDir)
-	if len(changed) == 0 {
+	written, errMounts := s.writeMountUnits(unitDir)
+	if err = errors.Join(err, errMounts); len(changed) == 0 && !written {
 		return err
 	}
 	conn, errConn := s.connection()
 	if errConn != nil {
 		return errors.Join(err, errConn)
+	}
+	if len(changed) == 0 {
+		ctx, cancel := withCallTimeout(s.ctx, reloadTimeout)
+		defer cancel()
+		return errors.Join(err, conn.ReloadContext(ctx))
 	}
 	return errors.Join(err, s.load(conn, changed[0], true))
 }
@@ -84,6 +91,9 @@ func (s *Supervisor) isolateDropIns(root string) (changed []fleet.InstanceID, er
 		}
 		if binary := binaryOf(text); binary != "" && !bytes.Contains(text, []byte("\nType=")) {
 			serviceType(&added, binary)
+		}
+		if !bytes.Contains(text, []byte("\nRequiresMountsFor=")) {
+			s.requireInstanceMounts(&added, name)
 		}
 		if added.err != nil {
 			return changed, added.err

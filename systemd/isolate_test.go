@@ -34,6 +34,12 @@ ExecStartPre=+/usr/bin/nsenter --mount=/proc/1/ns/mnt /usr/bin/redfleet fence re
 func TestIsolateDropIns(t *testing.T) {
 	t.Parallel()
 	const old = "[Service]\nExecStart=/opt/redis-server\n"
+	const added = `TemporaryFileSystem="/no/data:ro"
+BindPaths="-/no/data/sentinel-my-group-26379"
+[Unit]
+RequiresMountsFor="/no/data" "/no/data/sentinel-my-group-26379"
+[Service]
+`
 	root := t.TempDir()
 	path := filepath.Join(root, "redfleet-sentinel@my-group-26379.service.d", dropInName)
 	errtest.Must(t, errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(old), 0o600)))
@@ -41,7 +47,7 @@ func TestIsolateDropIns(t *testing.T) {
 	for _, changes := range []int{1, 0} {
 		changed, err := s.isolateDropIns(root)
 		got, _ := os.ReadFile(path)
-		if err != nil || len(changed) != changes || string(got) != old+"TemporaryFileSystem=\"/no/data:ro\"\nBindPaths=\"-/no/data/sentinel-my-group-26379\"\n" {
+		if err != nil || len(changed) != changes || string(got) != old+added {
 			t.Errorf("changed %v, %v:\n%s", changed, err, got)
 		}
 	}

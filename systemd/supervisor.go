@@ -40,6 +40,8 @@ type Options struct {
 	Config string
 	// DataDir holds the instances' directories. Each unit sees only its own there. If it is empty, nothing is hidden.
 	DataDir string
+	// StateDir is the agent's. Units wait for its volume, and for that of DataDir.
+	StateDir string
 	// RedisServer, ValkeyServer and EnginesDir locate the engines. They stay visible if they are in DataDir.
 	RedisServer, ValkeyServer, EnginesDir string
 

@@ -41,7 +41,7 @@ func (p systemdPlatform) NewSupervisor(configFile string, log logrus.FieldLogger
 			return nil, err
 		}
 	}
-	units := systemd.New(systemd.Options{User: p.cfg.User, Config: configFile, Log: log,
+	units := systemd.New(systemd.Options{User: p.cfg.User, Config: configFile, Log: log, StateDir: p.cfg.StateDir,
 		DataDir: p.cfg.DataDir, RedisServer: p.cfg.RedisServer, ValkeyServer: p.cfg.ValkeyServer,
 		EnginesDir: cmp.Or(p.cfg.EnginesDir, engine.DefaultDir)})
 	if err := units.IsolateExisting(); err != nil {
