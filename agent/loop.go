@@ -140,6 +140,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.applyPreflightGate(ctx, facts, &outcome)
 	a.withholdSteps(&outcome)
 	a.runMembers(ctx, seen, &outcome)
+	a.restartCovered(ctx, seen, &outcome)
 	a.reportRoleChanges(ctx, seen)
 	a.watchForLoss(ctx, seen)
 	a.reportProblems(seen)
@@ -227,6 +228,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		}
 		began := a.now()
 		s := a.observer.Observe(ctx, g, password)
+		a.checkDirectory(g, &s)
 		a.exported.usage.Record(a.now(), g, s.Info)
 		a.traceObservation(ctx, g, password, began, s)
 		a.persistObservation(ctx, g, &s)

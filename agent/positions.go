@@ -45,7 +45,8 @@ func (a *agent) trackPositions(ctx context.Context, seen map[fleet.InstanceID]ob
 			in.tracker.Update(input)
 		case wanted:
 			t := &positions.Tracker{DataDir: a.cfg.DataDir, Store: a.store, Effects: a.effects, Log: a.log.WithField("instance", id),
-				Disk: a.observer.Disk, Bar: a.bar, Demote: a.demote, Report: a.pub.RecordEvent, Changed: a.updates.wakeUp}
+				Disk: a.observer.Disk, Bar: a.bar, Demote: a.demote, Report: a.pub.RecordEvent, Changed: a.updates.wakeUp,
+				Covered: a.isCovered}
 			ctx, stop := context.WithCancel(ctx)
 			in.tracker = &tracker{t, stop}
 			t.Update(input)

@@ -84,7 +84,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 		r.Under = g.Adopted.Unit
 	}
 	r.Certificate = s.Facts.Certificate
-	if s.Facts.Memory.Started && g.Synchronous == 0 { // a new server has no copy to continue from
+	if s.Facts.Memory.Started && g.Synchronous == 0 && !r.AwaitsData() { // a new server has no copy to continue from
 		r.Wait = s.Facts.Copies.Wait()
 	}
 	r.Renumbers = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due()

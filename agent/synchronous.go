@@ -36,7 +36,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 			}
 			continue
 		}
-		if in.member == nil && s.Facts.Identity != g.GroupID {
+		if in.member == nil && s.Facts.Identity != g.GroupID && !a.isCovered(&g, &s.Facts) {
 			continue
 		}
 		restarts := func(step converge.Step) bool { return step.Instance == id && step.Kind == converge.Restart }
@@ -45,6 +45,9 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
 			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || replicaHasAOFGap(s),
+		}
+		if a.isCovered(&g, &s.Facts) { // it is no stored copy, and as master it must be replaced
+			input.Skipped, input.SaveStops = true, true
 		}
 		if in.tracker != nil {
 			input.Tracker = in.tracker.Tracker

@@ -63,6 +63,10 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 	if out := decide(converge.Override{}); out.Rules[id] != rule && plan.Discards == "" {
 		return Override{}, fmt.Errorf("%s is not blocked by the rule %s, so nothing was changed: %s", id, rule, out.Reasons[id])
 	}
+	if rule == fence.RuleNoData { // the agent passes the override on to the coordinator, because all nodes must start
+		plan.Start.Reason = "an operator chose to start the group without its missing data"
+		return plan, nil
+	}
 	out := decide(converge.Override{Rule: rule, At: time.Now().UnixMilli()})
 	for _, s := range out.Steps {
 		if s.Kind == converge.StartRedis || s.Kind == converge.StartSentinel {

@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -10,8 +11,12 @@ import (
 // planSentinelJoin lets a sentinel added to a serving group start without a majority, since all sentinels may
 // be new. It monitors the master that all responding members name, even a stopped master whose
 // fence is waiting for sentinels. So does a sentinel that lost its file, if an operator overrides no-majority while
-// no master responds. For any other sentinel, it returns held.
+// no master responds, or if its group starts empty. For any other sentinel, it returns held.
 func planSentinelJoin(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decision {
+	if g.StartEmpty != nil {
+		named, _, _ := fleet.MostNamed(c.Sentinels, fence.SentinelView.Vote)
+		return fence.Start(fence.RuleForced, cmp.Or(named, g.StartEmpty.Master), "its group starts empty")
+	}
 	self := func(m fleet.Member) bool { return m.Addr == g.Addr && slices.Contains(g.Joining.Sentinels, m.Node) }
 	added := g.Joining != nil && slices.ContainsFunc(g.Sentinels, self)
 	if forced := c.Forced && held.Rule == "no-master"; !added && !forced {

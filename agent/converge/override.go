@@ -11,7 +11,7 @@ const OverrideFor = time.Minute
 
 // Overridable lists the rules that an operator can override.
 func Overridable() []string {
-	return []string{fence.RuleNoMajority, RuleSyncLoop, fence.RuleAwaitNewest}
+	return []string{fence.RuleNoMajority, RuleSyncLoop, fence.RuleAwaitNewest, fence.RuleNoData}
 }
 
 // Allows reports whether the override is for this rule and has not expired.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // StateOf returns an instance's state. Running guarantees that the process accepts the group's
@@ -60,6 +61,9 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 		}
 		if why.rule == RuleEndsAtStart {
 			out.Codes[g.ID] = fleet.CodeCrashLoop
+		}
+		if why.rule == fence.RuleNoData {
+			out.Codes[g.ID] = missingDataCode(in.Memory, f.Now)
 		}
 	}
 	return out

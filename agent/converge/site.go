@@ -65,13 +65,16 @@ func decideFence(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Tra
 		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s in epoch %d: it accepts no writes, and its agent selects its upstream", in.Site.Memory.State, in.Site.Memory.Epoch))
 	}
 	if g.Synchronous > 0 {
-		return fence.Synchronous(c, site.Nowhere())
+		return holdIfDataIsMissing(g, in, fence.Synchronous(c, site.Nowhere()))
+	}
+	if g.StartEmpty != nil && dataIsMissing(g, in) {
+		c.StartEmpty, c.Copies.Forced = g.StartEmpty, true
 	}
 	decide := fence.Return
 	if row.Step == fleet.StepStart {
 		decide = fence.First
 	}
-	d := decide(topology.Of(g.Topology), c)
+	d := holdIfDataIsMissing(g, in, decide(topology.Of(g.Topology), c))
 	if d.Start && (d.Follow == (fleet.Addr{}) || g.Cluster != nil) && in.Site != nil && !in.Site.Others.Asked() {
 		return fence.Hold(ruleSite, "checking whether the other site was promoted")
 	}

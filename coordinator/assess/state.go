@@ -254,6 +254,9 @@ func (m *member) isLoading() bool {
 }
 
 func (v *view) recoveryAdvice() string {
+	if v.explainMissingData() != "" {
+		return "no server can take over"
+	}
 	if v.inSync != nil {
 		return cmp.Or(v.whyWritesWait(), "waiting for the agents to promote a member of the in-sync set, which needs a majority of the servers")
 	}

@@ -2,11 +2,13 @@ package assess
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // explainWaits describes the copies of a group, or of each shard, that waits for a node with newer data, and how to continue
@@ -36,7 +38,31 @@ func (v *view) explainWaits() (text string) {
 				m.node, m.id, fence.RuleAwaitNewest, wait.Discards(m.node))
 		}
 	}
-	return text
+	return text + v.explainMissingData()
+}
+
+// explainMissingData describes a group or shard whose files no online node has, and how to start it empty.
+func (v *view) explainMissingData() string {
+	online := func(m *member) bool { return m.agentOnline() && m.gone == "" && m.inst != nil }
+	for _, m := range filter(v.servers, func(m *member) bool { return online(m) && m.inst.AwaitsData() }) {
+		subject, object, servers := "The group", "it", v.servers
+		if v.rec.Cluster != nil {
+			_, shard, _ := v.rec.Cluster.Member(m.myid)
+			subject, object = fmt.Sprintf("Shard %d", shard.Number), "such shards"
+			servers = filter(servers, func(other *member) bool { return shard.Has(other.myid) })
+		}
+		if slices.ContainsFunc(servers, func(m *member) bool { return online(m) && m.inst.HasCopy() }) {
+			continue
+		}
+		advice := "mount the data volumes"
+		if absent := nodesOf(filter(servers, func(m *member) bool { return !online(m) })); len(absent) > 0 {
+			advice += " or bring back " + health.List(absent)
+		}
+		return fmt.Sprintf(" %s is waiting because its data is missing on %s: %s. To start %s empty, run this on %s: "+
+			"redfleet fence %s --force %s", subject, health.List(nodesOf(filter(servers, online))), advice, object,
+			m.node, m.id, fence.RuleNoData)
+	}
+	return ""
 }
 
 func describeCopy(c fleet.CopyPosition, now time.Time) string {

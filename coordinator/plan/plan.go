@@ -66,6 +66,7 @@ func Renewing(state fleet.State, mint Mint, renew []string) Plan {
 			keepGroup(goals, own, g.Name)
 			continue
 		}
+		allowEmptyStart(goals, own, rec)
 		keepRemoved(goals, own, g.Name)
 	}
 	p.keepOthers(goals, state, parts, leaving)
@@ -117,7 +118,7 @@ func advance(state, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fle
 		return electGroup(state, g, mint, p)
 	}
 	if rec.Phase == fleet.PhaseServing {
-		return withTLS(own, g, withMoved(own, rec, p), p), true
+		return withWritten(own, withTLS(own, g, withMoved(own, rec, p), p), p), true
 	}
 	if own.Site(g.Name).Dormant() { // a dormant site has no master and must get no seed
 		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, state.Now, "", ""
@@ -128,7 +129,7 @@ func advance(state, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fle
 		return settled, true
 	}
 	a := assess.Group(own, g.Name)
-	next, written := rec.Phase, rec.Written || wroteWhileForming(own, rec)
+	next, written := rec.Phase, rec.Written || wroteSinceElection(own, rec)
 	switch {
 	case assess.Verified(a):
 		next = fleet.PhaseServing
@@ -149,17 +150,17 @@ func advance(state, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fle
 	return rec, true
 }
 
-// wroteWhileForming reports whether clients wrote to an initially empty group before it was
-// serving. The goals must record that, so that a node that then loses its disk is known to have
+// wroteSinceElection reports whether clients wrote to an initially empty group. While it is
+// forming, the goals must record that, so that a node that then loses its disk is known to have
 // lost data (promise no-empty-master). redfleet's probe does not count, so an unused group needs no
 // extra goal.
-func wroteWhileForming(state fleet.State, rec fleet.Group) bool {
+func wroteSinceElection(state fleet.State, rec fleet.Group) bool {
 	if !rec.Fresh {
 		return false // the seed already treats an empty server as data loss
 	}
 	for _, r := range state.Reports {
 		for _, i := range r.Report.Instances {
-			if i.GroupID == rec.ID && i.Dataset != nil && i.Dataset.Present {
+			if i.GroupID == rec.ID && (i.Dataset != nil && i.Dataset.Present || i.Code == fleet.CodeDataLost) {
 				return true
 			}
 		}

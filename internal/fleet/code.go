@@ -13,6 +13,11 @@ const (
 	CodeCrashLoop Code = "crash-loop"
 	// CodeTimeout means that the instance did not answer its agent in time.
 	CodeTimeout Code = "timeout"
+	// CodeDataMissing means that the server finds its group's files on no node. CodeDataLost replaces it if the agent
+	// remembers that the server had keys, and CodeStartEmpty while an operator asks to continue without them.
+	CodeDataMissing Code = "data-missing"
+	CodeDataLost    Code = "data-lost"
+	CodeStartEmpty  Code = "start-empty"
 )
 
 // The codes of other messages.

@@ -88,6 +88,8 @@ type InstanceGoal struct {
 	// Seed is set only until the group first serves. After bootstrap, a goal assigns no role
 	// (promise sentinel-owns-master).
 	Seed *Seed `json:"seed,omitempty"`
+	// StartEmpty is set while a group or shard that has lost all of its files starts without them.
+	StartEmpty *EmptyStart `json:"start_empty,omitempty"`
 	// Drained is set on a drained node. It prevents promotion and first starts.
 	Drained bool `json:"drained,omitempty"`
 	// Preferred marks the target of a switchover.

@@ -42,7 +42,7 @@ type Group struct {
 	// Looking is the reason why no instance may start yet. While it is set, the nodes recheck their
 	// disks and the election can be corrected.
 	Looking string `json:"looking,omitempty"`
-	// Written is set if a server of a fresh group reported data during bootstrap.
+	// Written is set once a server of a fresh group has reported data.
 	Written bool `json:"written,omitempty"`
 	// Probe is the value that verifies replication during bootstrap.
 	Probe string `json:"probe,omitempty"`

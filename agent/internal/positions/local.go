@@ -63,10 +63,12 @@ func (l *Local) AtRest(in converge.Instance) newest.Answer {
 	if l.goal.Cluster != nil {
 		master = in.Memory.Seat.Slots != "" && in.Memory.Seat.Follows == ""
 	}
-	return newest.AtRest(l.record, l.memory, newest.Stopped{
+	a := newest.AtRest(l.record, l.memory, newest.Stopped{
 		Node: l.node, Files: in.Disk.Files, Master: master, Boot: in.Boot, Under: in.Memory.StoppedUnder, ReplID: in.Memory.ReplID,
 		Sentinels: len(l.goal.Sentinels), EverySecond: l.goal.Synchronous > 0,
 	})
+	a.Blank = converge.ExpectsFiles(l.goal) && !a.Data && len(l.record.History) == 0
+	return a
 }
 
 // Describe converts the result of inspecting a data directory. aof is set if the server would load the AOF.

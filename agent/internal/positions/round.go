@@ -69,6 +69,9 @@ func (ro *round) observe(ctx context.Context) bool {
 func (ro *round) unmoved() bool { return ro.goal.Adopted != nil && !ro.in.Facts.Memory.Moved }
 
 func (ro *round) atRest() newest.Answer {
+	if ro.covered() { // the server has not loaded these files
+		return ro.AtRest(converge.Instance{})
+	}
 	facts := ro.in.Facts
 	facts.Disk, _ = ro.Disk(*ro.goal, facts.Memory) // the loop reports damaged files
 	a := ro.AtRest(facts)
@@ -225,7 +228,12 @@ func (ro *round) extentAtReply(onDisk newest.AOF) newest.AOF {
 
 func (ro *round) dir() string { return apply.Dir(ro.DataDir, ro.goal.ID) }
 
+func (ro *round) covered() bool { return ro.Covered != nil && ro.Covered(ro.goal, &ro.in.Facts) }
+
 func (ro *round) saveRecord(ctx context.Context) (saved bool) {
+	if ro.covered() { // the agent's memory still advances, so these files will count as rolled back
+		return true
+	}
 	text, _ := json.Marshal(ro.record) // cannot fail
 	began := time.Now()
 	saved = ro.do(ctx, LabelRecord, func(context.Context) error { return safefile.Write(filepath.Join(ro.dir(), recordFile), text, 0o600) })

@@ -72,6 +72,8 @@ type Tracker struct {
 	Log     logrus.FieldLogger
 	// Disk inspects the files of an instance.
 	Disk func(fleet.InstanceGoal, converge.Memory) (converge.Disk, error)
+	// Covered reports whether the files in the directory are not those of the running server. It may be nil.
+	Covered func(*fleet.InstanceGoal, *converge.Instance) bool
 	// Bar makes the running server ineligible for promotion.
 	Bar func(context.Context, fleet.InstanceGoal, *redis.Server) error
 	// Demote makes the running master an ineligible replica of another server.
@@ -96,6 +98,8 @@ type Tracker struct {
 	inherited newest.Answer
 	// extent is the AOF on disk after the last sample.
 	extent newest.AOF
+	// lastRecord is the record after the last poll. It stands in for the file while the directory is covered.
+	lastRecord newest.Record
 	// namedAs is the replication ID under which the local sentinel last named the server as master.
 	namedAs string
 	// emptied is set if the server has dropped its data for a sync that then failed.
@@ -182,6 +186,10 @@ func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	t.connect(in)
 	l := Load(t.DataDir, t.Store, &in.Goal, in.Facts.Memory)
 	ro := round{Tracker: t, Local: &l, in: in}
+	if ro.covered() && t.lastRecord.Key == l.record.Key {
+		l.record = t.lastRecord
+	}
+	defer func() { t.lastRecord = l.record }()
 	if !ro.observe(ctx) {
 		return pollLeaderless
 	}
@@ -201,11 +209,14 @@ func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	t.boards.exchange(ctx, replies, t.last, read)
 	queries.Wait()
 	copies := replies.Copies(t.last, servers)
-	copies.Forced = in.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, time.Now())
+	copies.Forced = in.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, time.Now()) ||
+		in.Goal.StartEmpty != nil && copies.AllBlank() && len(copies.Absent()) > 0
 
 	named := ro.unnamed && ro.beginTerm(ctx, copies.Case, servers)
 	ro.remember(ctx, replies.others())
-	ro.keepFiles(ctx)
+	if !ro.covered() {
+		ro.keepFiles(ctx)
+	}
 	if replaced {
 		ro.demoteIfBehind(ctx, copies)
 	}

@@ -221,6 +221,8 @@ type Case struct {
 	Restart bool
 	// Forced is true while an operator overrides RuleNoMajority.
 	Forced bool
+	// StartEmpty is set if no node has the data, and the goal allows a start without it.
+	StartEmpty *fleet.EmptyStart
 	// Seed is set while the group is forming.
 	Seed *fleet.Seed
 	// Cluster is set for a cluster instance. Servers then covers only its shard.
@@ -245,7 +247,10 @@ type Cluster struct {
 // RuleNoMajority holds an instance while too few peers respond to determine the master.
 const RuleNoMajority = "no-majority"
 
-// RuleForced starts an instance for which an operator has overridden RuleNoMajority.
+// RuleNoData holds a server while no node is known to have its group's files.
+const RuleNoData = "no-data"
+
+// RuleForced starts an instance despite RuleNoMajority or RuleNoData.
 const RuleForced = "forced"
 
 // RuleQuickRestart restarts a crashed master as master although a replica could be promoted. The

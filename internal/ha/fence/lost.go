@@ -25,7 +25,7 @@ func LostData(c Case) (Decision, bool) {
 	}
 	// Without an AOF the files never reflected memory, and the last observation may predate the
 	// first write.
-	if c.Self.HadData || c.Self.Volatile && c.Self.Ran {
+	if c.StartEmpty == nil && (c.Self.HadData || c.Self.Volatile && c.Self.Ran) {
 		for _, s := range c.Servers {
 			if !s.Answered {
 				return Hold("no-empty-master", fmt.Sprintf(
@@ -39,11 +39,11 @@ func LostData(c Case) (Decision, bool) {
 // Unmounted holds the group's only server if its data directory is missing. The disk may not be
 // mounted yet, and mounting it would hide any new writes.
 func Unmounted(c Case) (Decision, bool) {
-	if len(c.Servers) > 0 || !c.Self.NoRole || !c.Self.HadData || c.Self.HasData {
+	if len(c.Servers) > 0 || !c.Self.NoRole || !c.Self.HadData || c.Self.HasData || c.StartEmpty != nil {
 		return Decision{}, false
 	}
-	return Hold("no-data", "it is the group's only server, and its data directory is missing: mount its disk, or put a backup there as "+
-		"dump.rdb; to start empty, remove the group and apply it again"), true
+	return Hold(RuleNoData, "it is the group's only server, and its data directory is missing: mount its disk, or put a backup there as "+
+		"dump.rdb; to start empty, see redfleet status"), true
 }
 
 // Succeeded returns a server that was promoted while this instance was down. If the failover leader

@@ -28,8 +28,21 @@ func (c Copies) Own() newest.Answer {
 	return a
 }
 
-// Verdict applies the rule to the local copy.
-func (c Copies) Verdict() newest.Verdict { return c.Decide(c.Node) }
+// Verdict applies the rule to the local copy. A blank replica does not replace a server that waits for its files.
+func (c Copies) Verdict() newest.Verdict {
+	waiting := slices.IndexFunc(c.Answers, func(a newest.Answer) bool { return a.Blank && !a.Running })
+	if waiting >= 0 && c.Own().Running && !c.Forced && c.AllBlank() {
+		return newest.Verdict{Outcome: newest.Awaits, Node: c.Answers[waiting].Node}
+	}
+	return c.Decide(c.Node)
+}
+
+// AllBlank reports whether no server's node has answered with keys or a position record.
+func (c Copies) AllBlank() bool {
+	return !slices.ContainsFunc(c.Answers, func(a newest.Answer) bool {
+		return slices.Contains(c.Servers, a.Node) && !a.Partial && (!a.Blank || a.Data)
+	})
+}
 
 // Leaders returns the other servers that may lead.
 func (c Copies) Leaders() (servers []fleet.Addr) {

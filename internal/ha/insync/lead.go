@@ -40,7 +40,7 @@ func (s *State) nextBarrier(f Facts) *Barrier {
 		}
 	}
 	b.Replicas = map[string]fleet.Addr{}
-	verified, fsyncs := true, f.Self.Fsyncs
+	verified, fsyncs := true, f.Self.Fsyncs && !f.Local.Skipped
 	for _, node := range nodes {
 		peer := f.server(node)
 		b.Replicas[node] = peer.Addr
@@ -83,6 +83,8 @@ func (s *State) lead(f Facts) Step {
 	switch {
 	case !f.Self.Fsyncs:
 		step.Waiting = "the master does not sync each write to its AOF; apply the spec again"
+	case f.Local.Skipped:
+		step.Waiting = "the master's data directory does not have its writes; see redfleet verify"
 	case len(missing) == 0:
 	case len(set) < f.majority():
 		step.Waiting = fmt.Sprintf("%s, and %d servers must have each write; bring a replica back, or wait for its sync", lacking, f.majority())

@@ -25,6 +25,8 @@ type Answer struct {
 	Complete bool `json:"complete,omitempty"`
 	// Unrecorded is set for files whose position no agent has ever recorded.
 	Unrecorded bool `json:"-"`
+	// Blank is set for a directory with neither keys nor a record, in a group that should have both on some node.
+	Blank bool `json:"blank,omitempty"`
 	// Polled is Written at the last poll of a stopped master.
 	Polled int64 `json:"polled,omitempty"`
 	// SampledAt is the offset of the sample from which the position of an AOF was computed.

@@ -50,7 +50,9 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
                 have promoted another master, the writes to one of the two are lost. It works for a new sentinel too.
   sync-loop     a replica was stopped for repeated full syncs. This retries now.
   await-newest  a node that may have newer data is down. This continues from the copy on this node, also if its server
-                is running as a replica, and discards the newer writes. redfleet status names the node to run it on.`,
+                is running as a replica, and discards the newer writes. redfleet status names the node to run it on.
+  no-data       no node has the group's files. This starts the group empty or, in a cluster, each shard that has lost
+                them. Run it on one node. It needs Consul and a coordinator.`,
 		Example: `  redfleet fence redis-sessions-6379
   journalctl -u redfleet-redis@sessions-6379     # the decision at the last start
   redfleet fence redis-sessions-6379 --force no-majority`,
@@ -137,6 +139,9 @@ func (f *forcedStart) run(cmd *cobra.Command, o boot.Options) error {
 // forcedPlan describes the start, and what it can cost.
 func forcedPlan(o boot.Override, rule string) string {
 	switch {
+	case rule == fence.RuleNoData:
+		return fmt.Sprintf("group %s starts without its missing data\n"+
+			"warning: if a volume is only unmounted, mount it instead; the group then starts with its data", o.Instance.Group)
 	case o.Discards != "":
 		return fmt.Sprintf("%s becomes the master\nwarning: this discards %s", o.Instance.ID, o.Discards)
 	case o.Instance.Kind == fleet.KindSentinel:

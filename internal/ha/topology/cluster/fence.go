@@ -18,6 +18,9 @@ const (
 	failoverGrace = 10 * time.Second
 )
 
+// RuleNoSlots starts the master of a shard that has no slots.
+const RuleNoSlots = "no-slots"
+
 // First is like Return, but blocks an instance whose data did not come from this cluster.
 func (t Topology) First(c fence.Case) fence.Decision {
 	inherits := c.Seed != nil && !c.Seed.Fresh // the cluster is created over the data of a removed one
@@ -67,7 +70,7 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	case cl.Foreign != "":
 		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf belongs to another instance (%s): move the files out of its "+
 			"directory, and it starts empty", cl.Foreign))
-	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil:
+	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil && !restartsEmpty(c):
 		return fence.Hold("no-view", "its previous role is unknown, and no other instance of the cluster is responding: bring one back")
 	}
 	v := knownView(c)
@@ -134,7 +137,7 @@ func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
 	if !c.Self.HasData && slices.ContainsFunc(c.Servers, hasKeys) && slices.ContainsFunc(v.Nodes, silent) {
 		return fence.Hold("no-empty-master", "its replica has keys, which may be from an interrupted slot move: waiting for every master to respond")
 	}
-	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots and no other master", shard.Number)), v)
+	return with(fence.Start(RuleNoSlots, fleet.Addr{}, fmt.Sprintf("shard %d has no slots and no other master", shard.Number)), v)
 }
 
 // replaces returns the shard member that the instance must replicate from, if any. Two members with
@@ -151,7 +154,7 @@ func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master strin
 func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	if _, lost := fence.Unmounted(c); lost {
-		return fence.Hold("no-data", fmt.Sprintf("it is the only server of shard %d, and its data directory is missing: mount its disk, "+
+		return fence.Hold(fence.RuleNoData, fmt.Sprintf("it is the only server of shard %d, and its data directory is missing: mount its disk, "+
 			"or put a backup there as dump.rdb; to continue without that data, run redfleet cluster repair", shard.Number))
 	}
 	own, leaders := c.Copies.Own(), c.Copies.Leaders()

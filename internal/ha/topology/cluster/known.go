@@ -19,6 +19,18 @@ func seedView(l *fleet.Layout) (v nodesconf.View) {
 	return v
 }
 
+// restartsEmpty reports whether the whole cluster starts without its files, so that no node may remember the slots.
+func restartsEmpty(c fence.Case) bool { return c.StartEmpty != nil && c.StartEmpty.AllShards }
+
+// evenView is seedView for a cluster whose shards may have changed since it was created.
+func evenView(l *fleet.Layout) nodesconf.View {
+	v := seedView(l)
+	for i := range v.Nodes {
+		v.Nodes[i].Slots = evenShare(i, len(v.Nodes))
+	}
+	return v
+}
+
 // knownView builds a stopped instance's view from its nodes.conf, its responding peers and, during
 // bootstrap, the seed. As in Redis, the highest epoch wins a contested slot.
 func knownView(c fence.Case) nodesconf.View {
@@ -86,6 +98,8 @@ func masterEntries(c fence.Case) (words []nodesconf.Node) {
 	views := append([]nodesconf.View{own}, c.Cluster.Peers...)
 	if c.Seed != nil {
 		views = append(views, seedView(&c.Cluster.Goal.Layout))
+	} else if restartsEmpty(c) && !slices.ContainsFunc(views, covered) {
+		views = append(views, evenView(&c.Cluster.Goal.Layout))
 	}
 	for _, v := range views {
 		for _, n := range v.Nodes {

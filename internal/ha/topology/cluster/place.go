@@ -31,7 +31,7 @@ func Place(groupID string, g fleet.GroupSpec, machines []Node) (*fleet.Layout, e
 	}
 	for i := range l.Shards {
 		s := &l.Shards[i]
-		s.Begins = fleet.Slots{{First: i * fleet.SlotCount / g.Shards, Last: (i+1)*fleet.SlotCount/g.Shards - 1}}
+		s.Begins = evenShare(i, g.Shards)
 		s.Probe = probeTag(g.Name, s.Begins)
 	}
 	return l, nil
@@ -290,4 +290,9 @@ func (p *placing) taken(node string, port int) bool {
 func ID(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
 	return hex.EncodeToString(sum[:20])
+}
+
+// evenShare returns the slots of the shard at an index, if all have equally many.
+func evenShare(i, shards int) fleet.Slots {
+	return fleet.Slots{{First: i * fleet.SlotCount / shards, Last: (i+1)*fleet.SlotCount/shards - 1}}
 }

@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// isCovered reports whether a running server writes to another directory than its next start would read, as after a
+// mount over it. It is safe for concurrent use.
+func (a *agent) isCovered(g *fleet.InstanceGoal, in *converge.Instance) bool {
+	simulated, unmoved := a.outside.Supervisor != nil, g.Adopted != nil && !in.Memory.Moved
+	if simulated || unmoved || g.Kind != fleet.KindRedis || in.Redis == nil {
+		return false
+	}
+	link := fmt.Sprintf("/proc/%d/cwd", in.Unit.PID)
+	used, err := os.Stat(link)
+	if err != nil {
+		return false // it has exited
+	}
+	visible, err := os.Stat(apply.Dir(a.cfg.DataDir, g.ID))
+	if errors.Is(err, fs.ErrNotExist) { // a directory that was only renamed is found under its new name
+		name, errLink := os.Readlink(link)
+		visible, err = os.Stat(name)
+		return errLink == nil && (err != nil || !os.SameFile(used, visible))
+	}
+	return err == nil && !os.SameFile(used, visible)
+}
+
+// checkDirectory reports a covered directory as a problem, which keeps all steps from writing to the one that covers it.
+func (a *agent) checkDirectory(g fleet.InstanceGoal, s *observe.Seen) {
+	if g.Assigned == fleet.Running && a.isCovered(&g, &s.Facts) {
+		s.Facts.Problem = apply.Dir(a.cfg.DataDir, g.ID) + " was covered by a mount or replaced, so a restart would not find " +
+			"the server's writes: undo that, or restart the server while another one has the data, replicas first"
+	}
+}
+
+// restartCovered restarts the replicas that started from an empty directory and have received nothing, once their real
+// directory is back. Any other covered server keeps running, because it may have the only copy of a write.
+func (a *agent) restartCovered(ctx context.Context, seen map[fleet.InstanceID]observe.Seen, out *converge.Outcome) {
+	for _, g := range a.goal.Instances {
+		s := seen[g.ID]
+		i := s.Info
+		unused := i != nil && i.Role == fleet.RoleReplica && i.Keys == 0 && i.LinkDownFor < 0 && !i.Loading
+		if !unused || !a.isCovered(&g, &s.Facts) {
+			continue
+		}
+		// A server refuses to exit if it cannot save to a deleted directory. The next pass repeats a failed command.
+		server, _ := a.observer.Connections(g.ID)
+		noSave := func(ctx context.Context) error { return server.ConfigSet(ctx, "save", "") }
+		if a.effects.Do(ctx, apply.LabelRestart, noSave) == nil {
+			out.Steps = append(out.Steps, converge.Step{Kind: converge.Restart, Instance: g.ID,
+				Reason: "it is empty, and its directory was covered by a mount or replaced"})
+		}
+	}
+}
