@@ -23,6 +23,7 @@ const (
 	// systemd does not mount a device that appears after its timeout.
 	mountsRetry = `[Unit]
 Description=Start redfleet once its volumes are mounted
+After=redfleet-retired.service
 
 [Service]
 ExecStart=/bin/sh -c 'until systemctl start redfleet-mounts.target; do sleep 5; done; \
