@@ -415,7 +415,7 @@ func TestClusterWithoutReplicasLong(t *testing.T) {
 	c.waitHealthy("a kill")
 	dir := clusterInstanceDir(c.Fleet, only)
 	c.powerCycle(func(string) error { return os.Rename(dir, dir+".unmounted") }, only)
-	waitHeld(t, c.Fleet, instanceNode(only), "it is the only server of shard 1, and its data directory is missing")
+	waitHeld(t, c.Fleet, instanceNode(only), "its data is missing, and no other server of its shard is known to have a copy")
 	stopAgent(t, c.Fleet, instanceNode(only))
 	errtest.Must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".unmounted", dir)))
 	c.StartAgent(instanceNode(only), nil)
