@@ -163,6 +163,8 @@ func (f *frontend) aclCommand(s *session, args []string) (value, bool) {
 			list.list = append(list.list, str("user "+strings.Join(f.users[name].line(name), " ")))
 		}
 		return list, true
+	case sub == "USERS":
+		return strs(slices.Sorted(maps.Keys(f.users))...), true
 	case sub == "LOG":
 		return f.aclLog(), true
 	case len(args) == 1:

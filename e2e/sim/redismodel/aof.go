@@ -100,6 +100,7 @@ func (s *server) rewriteAOF() error {
 	}
 	d.sync(a.file) // Redis syncs it in the background on close
 	a.file, a.selected, a.scheduled = next, false, false
+	s.stats.rewrites++
 	content := rdbFile(s.data, rdbHead("1")...)
 	s.fork(rewrites, func() {
 		if err := s.rewritten(content); err != nil {

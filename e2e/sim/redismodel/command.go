@@ -25,7 +25,8 @@ var commandFlags = map[string]int{
 	"PING": 0, "ECHO": whenLoading, "SELECT": whenLoading, "INFO": whenLoading, "ROLE": whenLoading, "CONFIG": whenLoading,
 	"ACL": whenLoading, "CLIENT": whenLoading, "TIME": whenLoading, "LASTSAVE": whenLoading,
 	"SUBSCRIBE": whenLoading, "UNSUBSCRIBE": whenLoading, "PUBLISH": whenLoading | mayFeed, "PUBSUB": whenLoading,
-	"MULTI": whenLoading | atOnce, "EXEC": whenLoading | atOnce, "DISCARD": whenLoading | atOnce,
+	"SPUBLISH": whenLoading | mayFeed,
+	"MULTI":    whenLoading | atOnce, "EXEC": whenLoading | atOnce, "DISCARD": whenLoading | atOnce,
 	"REPLICAOF": whenLoading, "SLAVEOF": whenLoading, "REPLCONF": whenLoading, "PSYNC": 0, "WAIT": 0,
 	"SHUTDOWN": whenLoading, "SAVE": 0, "BGSAVE": 0, "BGREWRITEAOF": 0,
 	"CLUSTER": 0, "ASKING": 0, "READONLY": whenLoading, "READWRITE": whenLoading, "MIGRATE": writes, restoreAsking: writes,
@@ -144,7 +145,7 @@ func arity(name string) int {
 		return 6
 	case restoreAsking:
 		return 4
-	case "SET", "APPEND", "WAIT", "PUBLISH", "REPLICAOF", "SLAVEOF", "PSYNC", "SETNX":
+	case "SET", "APPEND", "WAIT", "PUBLISH", "SPUBLISH", "REPLICAOF", "SLAVEOF", "PSYNC", "SETNX":
 		return 3
 	case "GET", "DEL", "UNLINK", "EXISTS", "INCR", "KEYS", "CONFIG", "ACL", "CLIENT", "SELECT", "SUBSCRIBE", "STRLEN", "MGET", "ECHO", "CLUSTER", "PUBSUB":
 		return 2
@@ -262,11 +263,7 @@ func (s *server) plain(client *session, name string, args []string) value {
 		}
 		return ok()
 	case "INFO":
-		section := ""
-		if len(args) > 1 {
-			section = strings.ToLower(args[1])
-		}
-		return str(s.info(section))
+		return str(s.info(args[1:]))
 	case "ROLE":
 		return s.role()
 	case "CONFIG":
@@ -277,6 +274,9 @@ func (s *server) plain(client *session, name string, args []string) value {
 		n := s.publish(args[1], args[2])
 		s.feed(args)
 		return num(n)
+	case "SPUBLISH": // SSUBSCRIBE is not modelled
+		s.feed(args)
+		return num(0)
 	case "PUBSUB":
 		return s.pubsub(args[1], args[2:])
 	case "SAVE", "BGSAVE":

@@ -65,6 +65,7 @@ func (s *server) config(args []string) value {
 		}
 		return ok()
 	case "RESETSTAT":
+		s.stats = stats{}
 		return ok()
 	}
 	return fail("ERR unknown subcommand '" + args[0] + "'. Try CONFIG HELP.")

@@ -120,14 +120,16 @@ func (s *server) incr(key string) (value, int64) {
 	return num(n + 1), 1
 }
 
-// apply runs a command from the stream or from an AOF, whatever the role.
-func (s *server) apply(args []string) {
+// apply runs a command from the stream or from an AOF, whatever the role. It reports whether the command succeeded.
+func (s *server) apply(args []string) bool {
 	switch name := strings.ToUpper(args[0]); name {
-	case "PING", "SELECT", "REPLCONF", "MULTI", "EXEC":
+	case "PING", "SELECT", "REPLCONF", "MULTI", "EXEC", "SPUBLISH":
 	case "PUBLISH":
 		s.publish(args[1], args[2])
 	default:
-		_, changed := s.dataCommand(name, args)
+		v, changed := s.dataCommand(name, args)
 		s.dirty += changed
+		return v.kind != failure
 	}
+	return true
 }

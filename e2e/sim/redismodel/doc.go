@@ -15,7 +15,8 @@
 // An instance reads and rewrites its configuration file as Redis does, and stores its data in files
 // that internal/format/rdb can read. Tests can inject signals, power loss (World.PowerOff), freezes
 // (SIGSTOP, World.Freeze), partitions (World.Cut), latency (Options.Delay), full socket buffers
-// (Options.SocketBuffer) and read-only disks (World.ReadOnly).
+// (Options.SocketBuffer), read-only disks (World.ReadOnly), replicas that fail commands
+// (Process.Reject) and full syncs (Process.Overflow).
 //
 // Instances are state machines without goroutines that handle messages and timers in one global
 // order. Links behave like TCP: they preserve order, retransmit after a partition, close when the

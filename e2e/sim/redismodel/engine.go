@@ -32,11 +32,14 @@ func versionAt(path string) string {
 // Version returns the version that the process reports. All versions behave like Redis 7.0.
 func (p *Process) Version() string { return versionAt(p.prog.Path) }
 
-// asWritten accepts every directive unchanged, so values must already be in the engine's canonical
-// form.
+// asWritten accepts every directive and only unquotes it, so values must already be in the engine's
+// canonical form.
 func asWritten(config fleet.Directives) engine.Verdict {
 	v := engine.Verdict{Settings: map[string]engine.Setting{}}
 	for name, values := range config {
+		if words, err := fleet.SplitArgs(strings.Join(values, " ")); err == nil {
+			values = words
+		}
 		v.Settings[name] = engine.Setting{Name: name, Value: strings.Join(values, " "), Live: true}
 	}
 	return v

@@ -192,7 +192,7 @@ func (s *sentinel) sendReplicaOf(mo *monitored, master fleet.Addr) bool {
 		host, port = master.Host, strconv.Itoa(master.Port)
 	}
 	mo.send(nil, "MULTI")
-	mo.send(nil, "SLAVEOF", host, port)
+	mo.send(nil, cmp.Or(mo.group().renamed["SLAVEOF"], "SLAVEOF"), host, port)
 	mo.send(nil, "CONFIG", "REWRITE")
 	mo.send(nil, "CLIENT", "KILL", "TYPE", "normal")
 	mo.send(nil, "CLIENT", "KILL", "TYPE", "pubsub")

@@ -84,3 +84,29 @@ func (w *World) ReadOnly(dir string, yes bool) {
 	defer w.mu.Unlock()
 	w.disk.readOnly[dir] = yes
 }
+
+// Reject sets whether a server fails the writes that its master sends, like an engine that lacks the command.
+func (p *Process) Reject(yes bool) {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	p.body.(*server).rejects = yes
+}
+
+// Overflow disconnects a master's replicas and moves its backlog past them, so that each needs a full sync.
+func (p *Process) Overflow() {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	s := p.body.(*server)
+	p.do(func() {
+		s.dropReplicas()
+		s.feed([]string{pingText})
+		s.backlog, s.kept, s.from = nil, 0, s.offset+1
+	})
+}
+
+// RewriteAOF starts a rewrite, as a server does when its AOF has grown.
+func (p *Process) RewriteAOF() {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	p.do(func() { p.body.(*server).rewriteCommand() })
+}

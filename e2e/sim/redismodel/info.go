@@ -2,18 +2,26 @@ package redismodel
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// info returns an INFO section, or all modeled sections for "".
-func (s *server) info(section string) string {
-	var b strings.Builder
+// info returns the named INFO sections, or all modeled ones if none is named.
+func (s *server) info(sections []string) string {
+	b := s.infoBuffer[:0]
+	named := func(name string) bool {
+		return slices.ContainsFunc(sections, func(section string) bool { return strings.EqualFold(section, name) })
+	}
+	all := len(sections) == 0 || named("all") || named("everything") || named("default")
 	add := func(name string, text func() string) {
-		if section == "" || section == "all" || section == "everything" || section == "default" || strings.EqualFold(section, name) {
-			fmt.Fprintf(&b, "# %s\r\n%s\r\n", name, strings.ReplaceAll(text(), "\n", "\r\n"))
+		if all || named(name) {
+			b = append(append(append(b, "# "...), name...), "\r\n"...)
+			for line := range strings.SplitSeq(text(), "\n") {
+				b = append(append(b, line...), "\r\n"...)
+			}
 		}
 	}
 	mode := "standalone"
@@ -23,12 +31,14 @@ func (s *server) info(section string) string {
 	add("Server", func() string { return s.infoServer(mode) + s.infoShutdown() })
 	add("Clients", func() string { return fmt.Sprintf("connected_clients:%d\n", s.clients()) })
 	add("Persistence", s.infoPersistence)
+	add("Stats", s.infoStats)
 	add("Replication", s.infoReplication)
 	if s.cluster != nil {
 		add("Cluster", func() string { return "cluster_enabled:1\n" })
 	}
 	add("Keyspace", s.infoKeyspace)
-	return b.String()
+	s.infoBuffer = b
+	return string(b)
 }
 
 func (f *frontend) infoServer(mode string) string {
@@ -66,10 +76,22 @@ func (s *server) infoPersistence() string {
 	text := fmt.Sprintf("loading:%s\nasync_loading:0\nrdb_changes_since_last_save:%d\nrdb_bgsave_in_progress:%s\nrdb_last_save_time:%d\nrdb_last_bgsave_status:%s\naof_enabled:%s\naof_rewrite_in_progress:%s\naof_rewrite_scheduled:%s\naof_last_bgrewrite_status:ok\naof_last_write_status:%s\n",
 		flag(s.loading()), s.dirty, flag(s.has(saves) || s.has(feeds)), s.saved.Unix(), word(s.saveFailed),
 		flag(enabled), flag(s.has(rewrites)), flag(s.aof.scheduled), word(s.aof.failed))
+	text += fmt.Sprintf("aof_rewrites:%d\n", s.stats.rewrites)
 	if enabled {
 		text += fmt.Sprintf("aof_current_size:%d\naof_buffer_length:%d\n", s.aof.size, len(s.aof.pending))
 	}
 	return text
+}
+
+// stats are the counters that a restart and CONFIG RESETSTAT reset.
+type stats struct {
+	fullSyncs, rewrites int
+	// rejected counts the commands from the master that failed.
+	rejected int
+}
+
+func (s *server) infoStats() string {
+	return fmt.Sprintf("sync_full:%d\nunexpected_error_replies:%d\n", s.stats.fullSyncs, s.stats.rejected)
 }
 
 func (s *server) infoKeyspace() string {
@@ -81,6 +103,7 @@ func (s *server) infoKeyspace() string {
 
 func (s *server) infoReplication() string {
 	var b strings.Builder
+	b.Grow(700)
 	if s.master == (fleet.Addr{}) {
 		b.WriteString("role:master\n")
 	} else {

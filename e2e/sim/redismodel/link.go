@@ -30,6 +30,9 @@ type conn struct {
 	out     []message
 	last    time.Time
 	backoff time.Duration
+	// packet holds the messages that left at packetAt, with Options.Coalesce.
+	packet   *[]message
+	packetAt time.Time
 
 	// state is the owner's per-connection data.
 	state any
@@ -161,6 +164,10 @@ func (c *conn) send(m message) {
 	if c.gone {
 		return
 	}
+	if c.packet != nil && time.Now().Equal(c.packetAt) {
+		*c.packet = append(*c.packet, m)
+		return
+	}
 	c.out = append(c.out, m)
 	if len(c.out) == 1 && c.backoff == 0 {
 		c.pump()
@@ -183,11 +190,15 @@ func (c *conn) pump() {
 	if at := time.Now().Add(delay); at.After(c.last) {
 		c.last = at
 	}
-	for _, m := range c.out {
-		peer := c.peer
-		c.w.at(c.last, func() { peer.arrive(m) })
+	packet, peer := c.out, c.peer
+	c.w.at(c.last, func() {
+		for _, m := range packet {
+			peer.arrive(m)
+		}
+	})
+	if c.out = nil; c.w.opt.Coalesce {
+		c.packet, c.packetAt = &packet, time.Now()
 	}
-	c.out = nil
 }
 
 // arrive delivers a message. A host that no longer knows the connection responds with a reset.

@@ -122,6 +122,7 @@ func (s *server) psync(client *session, replid, next string) (value, bool) {
 		}
 		return value{}, false
 	}
+	s.stats.fullSyncs++
 	if !s.active {
 		// A new backlog shares no history with any replica.
 		s.replid, s.replid2, s.second = s.p.hex40(), noReplID, -1

@@ -12,25 +12,49 @@ import (
 // Kept returns the keys in the RDB file and in the AOF files listed in the manifest. It does not
 // modify dir.
 func Kept(dir string) map[string]bool {
-	s := &server{frontend: frontend{p: &Process{w: &World{disk: newDisk()}}}, set: maps.Clone(serverDefaults), data: map[string]string{}}
+	s := offline(dir)
+	keys := map[string]bool{}
+	for key := range s.replayFiles(append([]string{s.rdbPath()}, s.aofPaths()...)...) {
+		keys[key] = true
+	}
+	return keys
+}
+
+// OnDisk returns the datasets of the RDB file and of the AOF. It does not modify dir.
+func OnDisk(dir string) (snapshot, aof map[string]string) {
+	s := offline(dir)
+	return s.replayFiles(s.rdbPath()), s.replayFiles(s.aofPaths()...)
+}
+
+// offline returns a server that can only read the files in dir.
+func offline(dir string) *server {
+	s := &server{frontend: frontend{p: &Process{w: &World{disk: newDisk()}}}, set: maps.Clone(serverDefaults)}
 	s.set["dir"] = dir
-	paths := []string{s.rdbPath()}
+	return s
+}
+
+func (s *server) aofPaths() (paths []string) {
 	if s.readManifest() == nil {
 		for _, p := range s.aof.files.parts() {
 			paths = append(paths, s.aofPath(p.name))
 		}
 	}
-	keys := map[string]bool{}
+	return paths
+}
+
+// replayFiles returns the data in the intact parts of the files.
+func (s *server) replayFiles(paths ...string) map[string]string {
+	s.data = map[string]string{}
 	for _, path := range paths {
 		if b, err := s.p.w.disk.read(path); err == nil {
-			_, _ = s.replay(b) // load the intact part
+			_, _ = s.replay(b)
 		}
 	}
-	for key := range s.data {
-		keys[key] = true
-	}
-	return keys
+	return s.data
 }
+
+// RunID returns a server's run ID.
+func (p *Process) RunID() string { return p.body.(*server).runID }
 
 // Peek reports which of the keys a server has in memory and whether it is a master. It needs no
 // connection, so it also works on a frozen or partitioned server. Sentinels and exited processes
@@ -46,7 +70,7 @@ func (p *Process) Peek(keys ...string) (holds map[string]bool, master bool) {
 	for _, k := range keys {
 		_, holds[k] = s.data[k]
 	}
-	return holds, s.master.Port == 0
+	return holds, s.master.Host == ""
 }
 
 // Dataset returns a running server's data, whether it is a master, and whether it is a replica with a link.
@@ -54,7 +78,7 @@ func (p *Process) Dataset() (data map[string]string, master, linked bool) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	s := p.body.(*server)
-	return maps.Clone(s.data), s.master.Port == 0, s.link.phase == linkUp
+	return maps.Clone(s.data), s.master.Host == "", s.link.phase == linkUp
 }
 
 // Follows returns the address of a server's master, or zero.
@@ -95,7 +119,7 @@ func (p *Process) TakesWrites() bool {
 	defer p.w.mu.Unlock()
 	s, isServer := p.body.(*server)
 	now := time.Now()
-	return isServer && p.running && !p.frozen() && s.shutdown == nil && s.master.Port == 0 && !now.Before(s.loadingUntil) && !now.Before(s.pausedUntil)
+	return isServer && p.running && !p.frozen() && s.shutdown == nil && s.master.Host == "" && !now.Before(s.loadingUntil) && !now.Before(s.pausedUntil)
 }
 
 // Ending reports whether p is a server whose shutdown is waiting for replicas.
@@ -120,7 +144,7 @@ func (p *Process) AbortShutdown() {
 func (p *Process) PingReplicas() {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	if s, isServer := p.body.(*server); isServer && p.running && s.master.Port == 0 {
+	if s, isServer := p.body.(*server); isServer && p.running && s.master.Host == "" {
 		s.feed([]string{"PING"})
 	}
 }

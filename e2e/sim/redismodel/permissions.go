@@ -46,7 +46,7 @@ func channelsOf(name string, args []string) []string {
 	switch name {
 	case "SUBSCRIBE":
 		return args[1:]
-	case "PUBLISH":
+	case "PUBLISH", "SPUBLISH":
 		return args[1:min(2, len(args))]
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -50,7 +51,7 @@ func (s *server) replicaOf(host, port string) value {
 		return ok()
 	}
 	to := fleet.Addr{Host: host, Port: atoi(port)}
-	if to.Port < 1 || to.Port > 65535 {
+	if to.Port < 0 || to.Port > 65535 {
 		return fail("ERR Invalid master port")
 	}
 	if s.master == to {
@@ -255,13 +256,18 @@ func (s *server) loaded(snap snapshot, from *conn) {
 	}
 }
 
-// stream applies one replicated command.
+// stream applies one replicated command. Even one that fails advances the offset, and is acknowledged.
 func (s *server) stream(pc piece) {
 	if s.panics(pc.args) {
 		return
 	}
-	s.apply(pc.args)
-	if isData(pc.args[0]) {
+	switch failed := s.rejects && isData(pc.args[0]) || !s.apply(pc.args); {
+	case failed && s.exitsOnError():
+		s.p.end(Exit{Signal: syscall.SIGABRT, Reason: "This replica panicked sending an error to its master"})
+		return
+	case failed:
+		s.stats.rejected++
+	case isData(pc.args[0]):
 		s.aof.write(s, pc.args)
 	}
 	next := s.append(pc.args, size(s.set["repl-backlog-size"]))
@@ -270,6 +276,11 @@ func (s *server) stream(pc piece) {
 	if strings.EqualFold(pc.args[0], "REPLCONF") {
 		s.sendAck()
 	}
+}
+
+func (s *server) exitsOnError() bool {
+	behavior := s.set["propagation-error-behavior"]
+	return behavior == "panic" || behavior == "panic-on-replicas" && s.yes("replica-read-only")
 }
 
 func isData(name string) bool { return commandFlags[strings.ToUpper(name)]&writes != 0 }

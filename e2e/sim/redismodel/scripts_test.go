@@ -26,6 +26,8 @@ func scripts() []script {
 		{name: "named connections", why: "CLIENT SETNAME and CLIENT LIST on servers and sentinels", run: namedConnections},
 		{name: "the growth of an AOF", why: "it grows with the replication offset, and a restart counts its changes", run: aofGrowth},
 		{name: "a link's downtime is reset", why: "by a promotion and a demotion in one transaction", run: downtimeReset},
+		{name: "a round of the barrier", why: "messages move the offset but not the AOF", run: barrierRound},
+		{name: "a replica that fails a command", why: "it acknowledges the command, or exits first", run: failedCommand},
 		{name: "a replica that cannot save", why: "MISCONF, and its end with the next write", run: unsavedReplica},
 	}...)
 }
@@ -53,6 +55,7 @@ func longScripts() []script {
 		{name: "a foreign master is wiped", why: "S14", run: foreignMaster},
 		{name: "a replica of the wrong master", why: "S12: put right after failover-timeout", run: wrongMaster},
 		{name: "sentinels without a seed", why: "S1: peers by hello, replicas by INFO", run: unseeded},
+		{name: "a passive sentinel", why: "its failover changes no role", run: passiveSentinel},
 		{name: "no majority", why: "no failover with one sentinel of three", run: noMajority},
 		{name: "one identity twice", why: "S4", run: clonedIdentity},
 		{name: "a promotion that is announced early", why: "the other sentinels hear of it a second sooner", run: notifiedEarly},

@@ -87,6 +87,8 @@ type masterState struct {
 	rebootDownAfter time.Duration
 	rebooted        bool
 	rebootSince     time.Time
+	// renamed maps commands, in upper case, to the names that are sent instead.
+	renamed map[string]string
 
 	configEpoch uint64
 	voted       string // the ID that this sentinel voted for

@@ -240,13 +240,16 @@ func (mo *monitored) ckquorum() value {
 
 // setCommand implements SENTINEL SET. A new password drops the links (hazard S7).
 func (s *sentinel) setCommand(m *monitored, args []string) value {
-	if len(args) == 0 || len(args)%2 != 0 {
-		return fail("ERR wrong number of arguments for 'sentinel|set' command")
-	}
-	for n := 0; n < len(args); n += 2 {
+	for n := 0; n == 0 || n < len(args); n += 2 {
+		if n+1 >= len(args) {
+			return fail("ERR wrong number of arguments for 'sentinel|set' command")
+		}
 		v := args[n+1]
 		positive := atoi(v) > 0
 		switch name := strings.ToLower(args[n]); {
+		case name == "rename-command" && n+2 < len(args):
+			m.renameCommand(v, args[n+2])
+			n++
 		case name == "auth-pass":
 			m.password = v
 			disconnect(append([]*monitored{m}, m.replicas...))
@@ -272,6 +275,12 @@ func (s *sentinel) setCommand(m *monitored, args []string) value {
 	}
 	s.flush()
 	return ok()
+}
+
+func (mo *monitored) renameCommand(name, to string) {
+	if delete(mo.renamed, strings.ToUpper(name)); !strings.EqualFold(name, to) {
+		mo.renamed[strings.ToUpper(name)] = to
+	}
 }
 
 // configCommand implements SENTINEL CONFIG SET for the peer credentials, and drops the peer links.

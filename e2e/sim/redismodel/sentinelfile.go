@@ -46,6 +46,11 @@ func (s *sentinel) loadMaster(file *redisconf.File, from redisconf.MonitoredMast
 	}
 	m.user, _ = perMaster(file, "auth-user", m.name)
 	m.password, _ = perMaster(file, "auth-pass", m.name)
+	for _, args := range file.Get("sentinel rename-command") {
+		if len(args) == 3 && args[0] == m.name {
+			m.renameCommand(args[1], args[2])
+		}
+	}
 	for _, addr := range from.KnownReplicas {
 		if byAddr(m.replicas, addr) == nil {
 			m.replicas = append(m.replicas, s.newMonitored(roleReplica, addr, m))
@@ -61,7 +66,7 @@ func (s *sentinel) loadMaster(file *redisconf.File, from redisconf.MonitoredMast
 
 func (s *sentinel) newMaster(name string, addr fleet.Addr, quorum int) *monitored {
 	m := s.newMonitored(roleMaster, addr, nil)
-	m.name, m.quorum = name, quorum
+	m.name, m.quorum, m.renamed = name, quorum, map[string]string{}
 	m.downAfter, m.failoverTimeout, m.parallelSyncs = 30*time.Second, 180*time.Second, 1
 	return m
 }
@@ -78,7 +83,8 @@ func perMaster(file *redisconf.File, name, master string) (text string, found bo
 
 // stateLines are the directives that each flush replaces.
 var stateLines = []string{"monitor", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "auth-pass", "auth-user",
-	"master-reboot-down-after-period", "config-epoch", "leader-epoch", "known-replica", "known-sentinel", "current-epoch", "myid"}
+	"master-reboot-down-after-period", "config-epoch", "leader-epoch", "known-replica", "known-sentinel", "current-epoch", "myid",
+	"rename-command"}
 
 // flush saves the state to sentinel.conf (promise sentinel-state-kept). As in Sentinel, write
 // errors are only logged.
@@ -132,6 +138,9 @@ func (mo *monitored) write(file *redisconf.File) {
 	number("master-reboot-down-after-period", mo.rebootDownAfter.Milliseconds(), 0)
 	file.Add("sentinel config-epoch", mo.name, strconv.FormatUint(mo.configEpoch, 10))
 	file.Add("sentinel leader-epoch", mo.name, strconv.FormatUint(mo.votedEpoch, 10))
+	for _, name := range sortedKeys(mo.renamed) {
+		file.Add("sentinel rename-command", mo.name, name, mo.renamed[name])
+	}
 	for _, r := range mo.replicas {
 		addr := r.addr
 		if addr == now { // list the old master instead of the promoted replica

@@ -27,6 +27,11 @@ type server struct {
 	triedSave  time.Time
 
 	loadingUntil time.Time
+	stats        stats
+	// infoBuffer is reused for each INFO, which agents send often.
+	infoBuffer []byte
+	// rejects is set by Process.Reject.
+	rejects bool
 
 	history
 	replicas []*replica
@@ -66,6 +71,8 @@ var serverDefaults = map[string]string{
 	"rdb-key-save-delay": "0", "replica-ignore-disk-write-errors": "no",
 	"aof-use-rdb-preamble": "yes", "rdbcompression": "yes", "rdbchecksum": "yes", "repl-backlog-ttl": "3600",
 	"key-load-delay": "0", "loading-process-events-interval-bytes": "2097152",
+	"no-appendfsync-on-rewrite": "no", "proc-title-template": "{title} {listen-addr} {server-mode}",
+	"propagation-error-behavior": "ignore", "replica-ignore-maxmemory": "yes",
 	"tls-port": "0", "tls-replication": "no", "tls-cluster": "no", "tls-auth-clients": "yes",
 	"tls-cert-file": "", "tls-key-file": "", "tls-ca-cert-file": "", "tls-ca-cert-dir": "",
 }

@@ -14,7 +14,7 @@ type Witness interface {
 // witness reports an incoming command to the Witness.
 func (c *conn) witness(m message) {
 	s, isServer := c.owner.body.(*server)
-	if args, _ := m.([]string); c.w.opt.Witness != nil && isServer && c.protocol != awaitsHandshake && len(args) > 0 && s.master.Port == 0 {
+	if args, _ := m.([]string); c.w.opt.Witness != nil && isServer && c.protocol != awaitsHandshake && len(args) > 0 && s.master.Host == "" {
 		c.w.opt.Witness.Reached(c.owner.addr, args)
 	}
 }

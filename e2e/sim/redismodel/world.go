@@ -18,6 +18,8 @@ type Options struct {
 	Seed uint64
 	// Delay returns a message's latency for a random number in [0,1). The default is 0.1 to 0.3 ms.
 	Delay func(from, to string, chance float64) time.Duration
+	// Coalesce makes the messages that a connection sends in one instant arrive together, which saves wake-ups.
+	Coalesce bool
 	// LoadTime, if set, returns how long a server replies LOADING for that many keys.
 	LoadTime func(addr fleet.Addr, keys int) time.Duration
 	// SaveTime, if set, returns the extra time that a save, AOF rewrite or full sync takes for that
