@@ -70,6 +70,9 @@ func (p *promotions) has(server fleet.Addr) bool {
 // been promoted by a sentinel and still be master, unless it just exited. words holds the command's
 // RESP lines, starting at its name.
 func (c *checker) checkRoleChange(p *process, words [][]byte) {
+	if c.w.synchronous != nil { // its agents assign the roles
+		return
+	}
 	var to fleet.Addr
 	if len(words) > 4 && bytes.EqualFold(words[0], []byte("REPLICAOF")) {
 		to.Host = string(words[2])

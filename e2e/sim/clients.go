@@ -196,7 +196,7 @@ func specOf(s Schedule, more bool) fleet.Spec {
 		return s.clusterSpec()
 	}
 	var nodes []string
-	for i := range nodeCount {
+	for i := range max(nodeCount, s.Synchronous) {
 		nodes = append(nodes, fmt.Sprintf("n%d", i+1))
 	}
 	group := func(name string, port int) fleet.GroupSpec {
@@ -207,6 +207,9 @@ func specOf(s Schedule, more bool) fleet.Spec {
 		}
 		g.Sentinel.FailoverTimeout, g.Sentinel.LostAfter = fleet.Duration(20*time.Second), fleet.Duration(s.LostAfter)
 		g.Config = s.persistence()
+		if s.Synchronous > 0 { // the level sets appendonly
+			g.Durability, g.Config = s.firstLevel(), fleet.Directives{"timeout": {"0"}}
+		}
 		return g
 	}
 	spec := fleet.Spec{Groups: []fleet.GroupSpec{group("main", 6379)}}

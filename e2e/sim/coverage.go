@@ -24,6 +24,8 @@ type Coverage struct {
 	// Safe counts the acknowledged writes that were read at the end, and Lost those whose loss is allowed, by reason.
 	Safe int
 	Lost map[loss]int
+	// Undone counts the confirmed writes that a synchronous group lost, which is never allowed.
+	Undone int
 }
 
 // NewCoverage returns an empty Coverage.
@@ -39,6 +41,8 @@ func (c *Coverage) fault(k Kind) { c.mu.Lock(); c.Faults[k]++; c.mu.Unlock() }
 func (c *Coverage) rule(name string) { c.mu.Lock(); c.Rules[name]++; c.mu.Unlock() }
 
 func (c *Coverage) safe(n int) { c.mu.Lock(); c.Safe += n; c.mu.Unlock() }
+
+func (c *Coverage) undone(n int) { c.mu.Lock(); c.Undone += n; c.mu.Unlock() }
 
 func (c *Coverage) lost(why loss, n int) { c.mu.Lock(); c.Lost[why] += n; c.mu.Unlock() }
 
@@ -79,6 +83,7 @@ func (c *Coverage) Add(o *Coverage) {
 	add(c.Rules, o.Rules)
 	add(c.Lost, o.Lost)
 	c.Safe += o.Safe
+	c.Undone += o.Undone
 }
 
 func add[K comparable](to, from map[K]int) {

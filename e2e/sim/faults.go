@@ -25,6 +25,12 @@ func (w *World) execute(e Event, self *process) {
 	case e.Kind == RollOut:
 		w.waits.Go(func() { w.retryUntilAccepted(e, w.rollOut()) })
 		return
+	case e.Kind == Upgrade:
+		w.waits.Go(func() { w.retryUntilAccepted(e, upgradeEngine(w)) })
+		return
+	case e.Kind == RaiseLevel:
+		w.waits.Go(func() { w.retryUntilAccepted(e, w.raiseLevel()) })
+		return
 	case e.Kind == DrainNode:
 		w.waits.Go(func() { w.drainAndReboot(e) })
 		return
@@ -69,7 +75,7 @@ func (w *World) execute(e Event, self *process) {
 
 // inject injects a fault and reports whether it found a target. undo may be nil.
 func (w *World) inject(e Event, self *process) (undo func(), happened bool) {
-	if w.now() >= w.schedule.end() {
+	if w.now() >= w.schedule.end() || !w.synchronous.admits(e, self) {
 		return nil, false
 	}
 	switch e.Kind {
@@ -85,6 +91,8 @@ func (w *World) inject(e Event, self *process) (undo func(), happened bool) {
 		return w.shutDown(e, w.nodeOf(e, self))
 	case CopyDisk, RollBackData, RollBackDisk, WipeData:
 		return nil, w.replaceFiles(e.Kind, w.nodeOf(e, self), w.instanceOf(e))
+	case StopAgent, KillProxy, ReplaceProxy, FreezeProxy, Publish, RejectWrites, Overflow, RewriteAOF:
+		return w.hitSynchronous(e, w.nodeOf(e, self))
 	case KillRestart:
 		return w.killAndRestart(e, self)
 	case LoseNodesConf:

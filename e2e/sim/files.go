@@ -28,6 +28,8 @@ func (c *checker) checkFilesAtLabel(p *process, l effect.Label, at effect.Point)
 		c.sentinelConf(n, at)
 	case l == agent.LabelGoal && at == effect.After:
 		c.checkEpoch(n)
+	case l == labelStore && at == effect.After:
+		c.w.synchronous.readRecord(n)
 	case l == agent.LabelSecret && at == effect.After:
 		c.keepsSecret(n)
 	}

@@ -86,9 +86,9 @@ func (c *checker) checkCommand(p *process, b []byte) {
 	if c.resetsDowntime(p, b) {
 		return
 	}
-	words := bytes.Split(b, []byte("\r\n"))
-	for i, word := range words {
-		if len(word) < len("SLAVEOF") || len(word) > len("REPLICAOF") {
+	i := -1
+	for word := range bytes.SplitSeq(b, []byte("\r\n")) {
+		if i++; len(word) < len("SLAVEOF") || len(word) > len("REPLICAOF") {
 			continue
 		}
 		for _, bad := range []string{"FLUSHALL", "FLUSHDB", "SHUTDOWN"} {
@@ -97,7 +97,7 @@ func (c *checker) checkCommand(p *process, b []byte) {
 			}
 		}
 		if bytes.EqualFold(word, []byte("REPLICAOF")) || bytes.EqualFold(word, []byte("SLAVEOF")) {
-			c.checkRoleChange(p, words[i:])
+			c.checkRoleChange(p, bytes.Split(b, []byte("\r\n"))[i:])
 		}
 	}
 }
@@ -140,8 +140,11 @@ func (c *checker) checkDaemonExit(p *process, err error) {
 	c.w.fail("fail-static", "%s ended: %v", p.name, err)
 }
 
-// masterNode returns the node last reported to clients as master.
+// masterNode returns the node last reported to clients as master, or the master of the in-sync set.
 func (c *checker) masterNode() string {
+	if c.w.synchronous != nil {
+		return c.w.synchronous.record().Master
+	}
 	c.w.clients.mu.Lock()
 	defer c.w.clients.mu.Unlock()
 	for _, n := range c.w.nodes {

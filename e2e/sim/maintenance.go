@@ -80,7 +80,7 @@ func (w *World) drainAndReboot(e Event) {
 // finishMaintenance undrains nodes and resumes halted operations after the last fault, as status
 // advises. It describes any remaining work or a server that lacks a setting.
 func (w *World) finishMaintenance(ctx context.Context) string {
-	if !w.schedule.has(RollOut) && !w.schedule.has(DrainNode) {
+	if !slices.ContainsFunc([]Kind{RollOut, Upgrade, DrainNode}, w.schedule.has) {
 		return ""
 	}
 	now, _ := w.records()

@@ -51,7 +51,7 @@ func (w *World) members() []*node {
 
 func (w *World) membersOf(g fleet.Group) []*node {
 	if g.Members == nil {
-		return slices.Clone(w.nodes[:max(nodeCount, w.schedule.Cluster)])
+		return slices.Clone(w.nodes[:max(nodeCount, w.schedule.Cluster, w.schedule.Synchronous)])
 	}
 	var out []*node
 	for _, n := range w.nodes {

@@ -12,8 +12,7 @@ import (
 
 // proxyChecker checks the outcome of proxied writes. It implements redismodel.Witness.
 type proxyChecker struct {
-	w       *World
-	proxies []*proxy
+	w *World
 
 	mu     sync.Mutex
 	writes map[string]*write

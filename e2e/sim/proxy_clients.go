@@ -39,9 +39,13 @@ func (wr *writer) run(ctx context.Context) {
 		got, err := reply(replies)
 		for got == "OK" && err == nil {
 			rest()
-			err = wr.write(conn, replies, 1+r.IntN(3), r.IntN(proxiedKeys))
+			if w.synchronous != nil {
+				err = wr.appendAndRead(conn, replies, r)
+			} else {
+				err = wr.write(conn, replies, 1+r.IntN(3), r.IntN(proxiedKeys))
+			}
 		}
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && w.proxyChecker != nil {
 			w.proxyChecker.failed(wr.name, fmt.Sprintf("its connection ends, after %v to AUTH", got))
 		}
 		stop()

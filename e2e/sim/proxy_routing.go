@@ -41,13 +41,13 @@ type arrival struct {
 // watch polls the sentinels until ctx is done.
 func (c *proxyChecker) watch(ctx context.Context) {
 	for ; ctx.Err() == nil; pause(ctx, sentinelPollInterval) {
-		for _, pr := range c.proxies {
+		for _, pr := range c.w.proxies {
 			if route := pr.known.Load(); route != nil {
 				c.poll(pr, pr.host, route)
 			}
 		}
 		// Only fleet-wide faults separate the second proxy from Consul.
-		if route := c.proxies[1].known.Load(); route != nil {
+		if route := c.w.proxies[1].known.Load(); route != nil {
 			c.poll(nil, "", route)
 		}
 		c.checkArrivals()
@@ -99,11 +99,11 @@ func (c *proxyChecker) checkRouting(ctx context.Context) {
 		return
 	}
 	routeless := func(pr *proxy) bool { return pr.known.Load() == nil }
-	if slices.ContainsFunc(c.proxies, routeless) && c.w.verifyProblem() != "" {
+	if slices.ContainsFunc(c.w.proxies, routeless) && c.w.verifyProblem() != "" {
 		c.w.cover.rule("through a proxy: nothing, since Consul never had the group as one that serves")
 		return
 	}
-	if slices.ContainsFunc(c.proxies, routeless) && c.w.schedule.has(Rollback) {
+	if slices.ContainsFunc(c.w.proxies, routeless) && c.w.schedule.has(Rollback) {
 		pause(ctx, 25*time.Second) // only a leader writes the first route, and a restored lease has to expire first
 	}
 	since := c.w.now()
@@ -118,7 +118,7 @@ func (c *proxyChecker) checkRouting(ctx context.Context) {
 }
 
 func (c *proxyChecker) misrouted(since time.Duration) string {
-	for _, pr := range c.proxies {
+	for _, pr := range c.w.proxies {
 		c.mu.Lock()
 		var last write
 		if c.passed[pr] != nil {

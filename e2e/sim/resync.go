@@ -19,6 +19,9 @@ func (s Schedule) slowSaves() bool { return seededRand(s.Seed).source("slow save
 
 // saveTime returns the extra duration of a background save.
 func (w *World) saveTime(host string) time.Duration {
+	if w.synchronous != nil && w.now() < synchronousBegin {
+		return 0
+	}
 	if w.schedule.SaveTime > 0 || !w.schedule.slowSaves() {
 		return w.schedule.SaveTime
 	}

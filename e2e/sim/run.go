@@ -57,6 +57,9 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 	case s.Cluster > 0:
 		w.play(ctx)
 		w.settleCluster(ctx)
+	case s.Synchronous > 0:
+		w.play(ctx)
+		w.synchronous.settle(ctx)
 	default:
 		w.play(ctx)
 		w.settle(ctx)
@@ -97,13 +100,15 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		return nil, err
 	}
 	var witness redismodel.Witness
-	if s.Proxy != "" {
+	if s.Synchronous > 0 {
+		w.synchronous = newSynchronousChecker(w)
+	} else if s.Proxy != "" {
 		w.proxyChecker = newProxyChecker(w)
 		witness = w.proxyChecker
 	}
 	w.redis = redismodel.New(redismodel.Options{
 		Seed: s.Seed, Witness: witness, Delay: w.delay, SaveTime: func(a fleet.Addr, _ int) time.Duration { return w.saveTime(a.Host) },
-		SocketBuffer: s.SocketBuffer,
+		SocketBuffer: s.SocketBuffer, Coalesce: s.Synchronous > 0,
 		Trace: func(_ time.Time, who, what string) {
 			w.trace(who, "%s", what)
 			w.unannounced.handleEvent(who, what)
@@ -121,7 +126,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 		w.nodes = append(w.nodes, n)
 		w.systemd[n.host] = &systemd{w: w, node: n, ctx: ctx, units: map[fleet.InstanceID]*unit{}, supervisors: map[*supervisor]struct{}{}}
 	}
-	if s.Overlap.includes(upgradeAction) {
+	if s.Overlap.includes(upgradeAction) || s.has(Upgrade) {
 		if err := w.installEngines(); err != nil {
 			return nil, err
 		}
@@ -145,6 +150,7 @@ func coordinatorHost(i int) string { return fmt.Sprintf("10.0.0.%d", 10+i) }
 // delay returns the latency of a Redis message.
 func (w *World) delay(_, _ string, at float64) time.Duration {
 	d := 100*time.Microsecond + time.Duration(at*float64(300*time.Microsecond))
+	d += time.Duration((1 + at) / 2 * float64(w.schedule.Latency))
 	if w.slow.Load() > 0 {
 		d += time.Duration(at * float64(350*time.Millisecond))
 	}
@@ -154,10 +160,14 @@ func (w *World) delay(_, _ string, at float64) time.Duration {
 // start launches the daemons at staggered times.
 func (w *World) start(ctx context.Context) {
 	w.waits.Go(func() { w.redis.Run(ctx) })
-	w.waits.Go(func() { w.watchCopies(ctx) })
-	if w.schedule.Cluster > 0 {
+	switch {
+	case w.synchronous != nil:
+		w.watchMembers(ctx)
+	case w.schedule.Cluster > 0:
+		w.waits.Go(func() { w.watchCopies(ctx) })
 		w.waits.Go(func() { w.clients.writeToCluster(ctx) })
-	} else {
+	default:
+		w.waits.Go(func() { w.watchCopies(ctx) })
 		w.waits.Go(func() { w.clients.run(ctx) })
 		w.watchMembers(ctx)
 		w.watchMasters(ctx)
@@ -174,14 +184,14 @@ func (w *World) start(ctx context.Context) {
 	for i := range coordinatorCount {
 		begin(fmt.Sprintf("c%d", i+1), coordinatorHost(i+1), w.runCoordinator)
 	}
-	if w.proxyChecker == nil {
+	if w.schedule.Proxy == "" {
 		return
 	}
-	w.proxyChecker.proxies = w.newProxies()
-	for _, pr := range w.proxyChecker.proxies {
+	w.proxies = w.newProxies()
+	for _, pr := range w.proxies {
 		begin(pr.name, pr.host, pr.run)
 	}
-	if w.schedule.Cluster == 0 {
+	if w.proxyChecker != nil && w.schedule.Cluster == 0 {
 		w.waits.Go(func() { w.proxyChecker.watch(ctx) })
 	}
 }

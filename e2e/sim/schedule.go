@@ -87,6 +87,8 @@ type Schedule struct {
 	SaveTime time.Duration
 	// SocketBuffer, if set, is how many bytes of the replication stream can reach a paused replica.
 	SocketBuffer int
+	// Latency is the longest extra delay of a Redis message. The shortest is half of it.
+	Latency time.Duration
 	// Until, if set, allows a second series of faults after the usual end.
 	Until time.Duration
 	// Evidence makes down-after long enough for a failover on evidence.
@@ -96,6 +98,8 @@ type Schedule struct {
 	// Cluster is the number of cluster nodes, or 0 for Sentinel. Evidence selects the longer node
 	// timeout.
 	Cluster int
+	// Synchronous is the number of servers if the group is synchronous, or becomes so with RaiseLevel.
+	Synchronous int
 	// Proxy places the first of two proxies on a node, or "apart" like the second. Empty means no
 	// proxies.
 	Proxy string
@@ -253,6 +257,9 @@ func (s Schedule) String() string {
 	if s.Cluster > 0 {
 		fmt.Fprintf(&b, "cluster nodes=%d\n", s.Cluster)
 	}
+	if s.Synchronous > 0 {
+		fmt.Fprintf(&b, "synchronous servers=%d\n", s.Synchronous)
+	}
 	if s.Proxy != "" {
 		fmt.Fprintf(&b, "proxies first=%s\n", s.Proxy)
 	}
@@ -299,6 +306,9 @@ func ParseSchedule(text string) (Schedule, error) {
 		if _, err := fmt.Sscanf(line, "cluster nodes=%d", &s.Cluster); err == nil {
 			continue
 		}
+		if _, err := fmt.Sscanf(line, "synchronous servers=%d", &s.Synchronous); err == nil {
+			continue
+		}
 		if _, err := fmt.Sscanf(line, "proxies first=%s", &s.Proxy); err == nil {
 			continue
 		}
@@ -327,6 +337,7 @@ type durationOption struct {
 func (s *Schedule) durations() []durationOption {
 	return []durationOption{
 		{"lost after", &s.LostAfter}, {"save every", &s.SaveEvery}, {"saves take", &s.SaveTime}, {"faults until", &s.Until},
+		{"latency", &s.Latency},
 	}
 }
 

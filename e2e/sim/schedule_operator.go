@@ -30,6 +30,9 @@ func (s Schedule) nodes() int {
 		}
 		return s.Cluster
 	}
+	if s.Synchronous > nodeCount {
+		return s.Synchronous
+	}
 	if slices.ContainsFunc(s.Events, func(e Event) bool { return e.Target == spare || e.Other == spare }) {
 		return nodeCount + 1
 	}
@@ -49,6 +52,9 @@ func (s Schedule) healedBy(e Event, now time.Duration) time.Duration {
 
 // usualEnd returns when the first series of faults ends. Membership changes are slow and get more time (hazard S5).
 func (s Schedule) usualEnd() time.Duration {
+	if s.Synchronous > 0 {
+		return s.Until
+	}
 	if s.Cluster > 0 {
 		return clusterEnd
 	}

@@ -19,7 +19,7 @@ var (
 	withFlag     = flag.String("sim.with", "", "only the seeds whose schedules have a fault whose name begins so; only the cells that match")
 	dirFlag      = flag.String("sim.dir", "", "create the run directories here")
 	noShrinkFlag = flag.Bool("sim.no-shrink", false, "do not shrink what fails")
-	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule; store: those of NewStoreSchedule; overlap: the cells of the overlap table")
+	topologyFlag = flag.String("sim.topology", "", "cluster: the seeds are those of a cluster; proxies: those of NewProxySchedule; store: those of NewStoreSchedule; synchronous: those of NewSynchronousSchedule; overlap: the cells of the overlap table")
 	fileFlag     = flag.String("sim.schedule", "", "run the schedule in this file and print all that happens")
 )
 
@@ -30,6 +30,8 @@ func scheduleOf(seed uint64) Schedule {
 		return NewClusterSchedule(seed)
 	case "overlap":
 		return NewOverlapSchedule(seed)
+	case InSynchronous:
+		return NewSynchronousSchedule(seed)
 	case InStore:
 		return NewStoreSchedule(seed)
 	case "proxies":

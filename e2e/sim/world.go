@@ -40,12 +40,15 @@ type World struct {
 	cover      *Coverage
 	systemd    map[string]*systemd // by host
 	nodes      []*node
+	proxies    []*proxy
 	clients    *clients
 	membership *membership
 	ledger     *ledger
 	// cluster is nil unless the group is a cluster.
 	cluster *clusterChecker
-	// proxyChecker is nil if there are no proxies.
+	// synchronous is nil unless the group is synchronous.
+	synchronous *synchronousChecker
+	// proxyChecker is nil if there are no proxies, or the group is synchronous.
 	proxyChecker *proxyChecker
 	// waiting admits one goroutine to synctest.Wait, which allows no more.
 	waiting chan struct{}
@@ -239,11 +242,12 @@ func (w *World) running(suffix string) []*process {
 
 // reached is called before and after each effect and injects the faults scheduled there.
 func (w *World) reached(p *process, l effect.Label, at effect.Point) {
+	counts := w.synchronous == nil || w.synchronous.formed.Load()
 	w.mu.Lock()
 	w.labels[labelAt{l, at}]++
 	var hit []*armed
 	for _, a := range w.armed {
-		if a.event.Label == l && a.event.Point == at && !a.done {
+		if counts && a.event.Label == l && a.event.Point == at && !a.done {
 			if a.seen++; a.seen >= a.event.Nth {
 				a.done = true
 				hit = append(hit, a)

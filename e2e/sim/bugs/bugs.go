@@ -32,6 +32,9 @@ const InCluster = "cluster"
 // InProxies is the With value for proxy bugs.
 const InProxies = "proxies"
 
+// InSynchronous is the With value for bugs of synchronous groups.
+const InSynchronous = "synchronous"
+
 // All returns every bug.
 func All() []Bug {
 	// Agents that check a goal's ancestry refuse a restored goal and have their own merged, whatever the epochs are.

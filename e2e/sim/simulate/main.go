@@ -42,15 +42,18 @@ func main() {
 	schedule := flag.String("schedule", "", "replay this schedule file and print its trace")
 	withBugs := flag.Bool("bugs", false, "check that the simulation detects each deliberate bug")
 	only := flag.String("only", "", "with --bugs: only bugs whose name contains this text")
-	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, proxies, store or overlap; each has its own seeds")
+	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, synchronous, proxies, store or overlap; each has its own seeds")
 	cells := flag.String("cells", "", "with --topology overlap: only the cells that match this regular expression")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	topologies := []string{
+		string(fleet.Sentinel), string(fleet.Cluster), sim.InSynchronous, bugs.InProxies, sim.InStore, overlapTable,
+	}
 	var err error
 	switch {
-	case !slices.Contains([]string{string(fleet.Sentinel), string(fleet.Cluster), bugs.InProxies, sim.InStore, overlapTable}, *topology):
-		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster, proxies, store or overlap", *topology)
+	case !slices.Contains(topologies, *topology):
+		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster, synchronous, proxies, store or overlap", *topology)
 	case *seed != 0 || *schedule != "":
 		err = replay(*topology, *seed, *schedule)
 	case *topology == overlapTable:
@@ -236,7 +239,11 @@ func many(ctx context.Context, topology string, first uint64, seeds int, known [
 	for _, r := range t.unlike {
 		fmt.Printf("\nseed %d ran differently the second time:\n%s", r.Seed, r.Unlike)
 	}
-	fmt.Printf("sim seeds=%d steps=%d violations=%d seeds_per_s=%.1f\n", t.seeds, t.steps, len(t.bad), float64(t.seeds)/time.Since(began).Seconds())
+	fmt.Printf("sim seeds=%d steps=%d violations=%d", t.seeds, t.steps, len(t.bad))
+	if topology == sim.InSynchronous {
+		fmt.Printf(" lost=%d", t.cover.Undone)
+	}
+	fmt.Printf(" seeds_per_s=%.1f\n", float64(t.seeds)/time.Since(began).Seconds())
 	return t.failures(topology, seeds, known)
 }
 
@@ -256,6 +263,8 @@ func (t total) failures(topology string, seeds int, known []string) error {
 	missing := t.cover.Missing(seeds)
 	if topology == string(fleet.Cluster) {
 		missing = t.cover.MissingInClusters(seeds)
+	} else if topology == sim.InSynchronous {
+		missing = t.cover.MissingInSynchronous(seeds)
 	} else if topology == bugs.InProxies || topology == sim.InStore { // these schedules use few fault kinds
 		missing = nil
 	}
@@ -322,7 +331,7 @@ func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64,
 	}
 	var errs error
 	topology, with := string(fleet.Sentinel), b.With
-	if with == bugs.InCluster || with == bugs.InProxies {
+	if with == bugs.InCluster || with == bugs.InProxies || with == bugs.InSynchronous {
 		topology, with = with, ""
 	}
 	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, enough: func(r sim.SeedReport) bool {
