@@ -6,6 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -139,7 +143,7 @@ func (s *crashScenario) startedByAgent() (asMaster bool) {
 }
 
 // TestQuickRestartLong checks that with on_crash = "restart" a killed master resumes within
-// down-after, with no failover request or data loss.
+// down-after, with no failover request, and without losing data or reporting a loss.
 func TestQuickRestartLong(t *testing.T) {
 	t.Parallel()
 	const downAfter = 8 * time.Second
@@ -153,11 +157,26 @@ func TestQuickRestartLong(t *testing.T) {
 			return err == nil && v.Uptime > downAfter
 		})
 	}
+	// These advance the replicas' offsets far beyond what the master's AOF shows.
+	client := s.client(t, s.old)
+	errtest.Must(t, client.Publish(t.Context(), "news", strings.Repeat("x", 100_000)).Err())
+	errtest.Must(t, client.Incr(t.Context(), "counter").Err())
+	errtest.Must(t, client.Wait(t.Context(), 2, failoverTimeout).Err())
 	kill(t, s.Fleet, s.old, fleet.KindRedis)
 	s.waitLog("can restart before any sentinel marks it as down (on_crash = restart)")
 	s.checkNoRequest()
 	if master := s.waitHealthy(); master != s.old {
 		t.Errorf("n%d is the master, and n%d was", master, s.old)
+	}
+	for _, i := range others(s.old) {
+		kept := filepath.Join(instanceDir(s.Fleet, i, fleet.KindRedis), "kept")
+		waittest.For(t, failoverTimeout, "the replica has compared its old files", func() bool {
+			_, err := os.Stat(filepath.Join(kept, "pending"))
+			return err != nil
+		})
+		if sets, _ := filepath.Glob(filepath.Join(kept, "[0-9]*")); len(sets) > 0 {
+			t.Errorf("n%d reports a loss:\n%s", i, eventLines(t, s.Fleet))
+		}
 	}
 }
 
