@@ -20,12 +20,20 @@ func (f Facts) candidates(voters []Server) []Server {
 		justPromoted := s.Master && f.holdsTerm(s)
 		return f.intact(s) || justPromoted || hasWitness(s, copies)
 	})
-	if len(candidates) == 0 && allPresent { // waiting would reveal nothing more
+	if len(candidates) == 0 && allPresent && !f.onlyOthersHaveData(voters) { // waiting would reveal nothing more
 		candidates = where(able, func(s Server) bool { return likelyNewest(s, copies) })
 	}
 	slices.SortFunc(candidates, f.compareCandidates(slices.Clone(candidates)))
 	return candidates
 }
+
+// onlyOthersHaveData reports whether every member has lost its files, while a server outside the set has kept its own.
+func (f Facts) onlyOthersHaveData(voters []Server) bool {
+	notBlank := where(voters, func(s Server) bool { return s.Note.Copy == nil || !s.Note.Copy.blank() })
+	return len(notBlank) > 0 && !slices.ContainsFunc(notBlank, func(s Server) bool { return f.Stored.has(s.Node) })
+}
+
+func (c *Copy) blank() bool { return !c.Known() && !c.Data }
 
 // hasWitness reports whether a restarted member is known to have every confirmed write. Its disk could be empty or rolled
 // back, so it needs a second member that has left the old master and has no later position: at most one of the two disks is
@@ -33,7 +41,7 @@ func (f Facts) candidates(voters []Server) []Server {
 func hasWitness(s Server, copies []Server) bool {
 	isWitness := func(other Server) bool { return other.Node != s.Node && !other.Note.Copy.Stale }
 	own := s.Note.Copy
-	return own != nil && (own.Known() || own.Data) && noneLater(s, copies) && slices.ContainsFunc(copies, isWitness)
+	return own != nil && !own.blank() && noneLater(s, copies) && slices.ContainsFunc(copies, isWitness)
 }
 
 // noneLater reports whether no copy has a later position than that of s.
@@ -98,6 +106,10 @@ func trueFirst(a, b bool) int {
 
 func (f Facts) whyNoCandidate(voters []Server) string {
 	absent := slices.DeleteFunc(f.Stored.Members(), func(node string) bool { return includes(voters, node) })
+	if len(absent) == 0 && f.onlyOthersHaveData(voters) {
+		return "every member of the in-sync set has lost its data; mount their volumes, or lower the durability level " +
+			"to continue from an older copy"
+	}
 	if len(absent) == 0 {
 		return "the members of the in-sync set are still loading their data or writing their AOF"
 	}

@@ -119,6 +119,18 @@ func TestElection(t *testing.T) {
 			g.n1.Note.Copy = nil
 			g.expect(g.n2, "wait: still loading")
 		},
+		"empty members do not erase the last copy": func(g *group) {
+			g.members(g.n1, g.n2)
+			g.loseMaster()
+			g.restart(g.n2, 0)
+			g.expect(g.n2, "wait: start n1")
+			g.restart(g.n1, 0)
+			g.expect(g.n1, "wait: mount their volumes")
+			g.restart(g.n3, 100)
+			g.expect(g.n1, "wait: mount their volumes")
+			g.restart(g.n3, 0)
+			g.expect(g.n1, "propose 6 in term 6 of n1 with n1 n2")
+		},
 		"the running master takes the first term": func(g *group) {
 			g.store(noRecord(), g.servers...)
 			g.exit(g.n3)

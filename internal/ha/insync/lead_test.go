@@ -189,6 +189,7 @@ func TestBarrier(t *testing.T) {
 		"a replica skipped a write": eachReplica(func(_ *group, s *Server) { s.Note.Skipped = true }),
 		"a replica has no AOF yet":  eachReplica(func(g *group, s *Server) { g.n1.FullSyncs, s.Rewrite = 1, 1; g.watch() }),
 		"a master without fsync":    suspendedBy(func(g *group) { g.n1.Fsyncs = false; g.expect(g.n1, "lead: apply the spec again") }),
+		"a master without files":    suspendedBy(func(g *group) { g.n1.Note.Skipped = true; g.expect(g.n1, "lead: data directory") }),
 		"replies predate a new ID":  suspendedBy(func(g *group) { g.n1.ReplID, g.n2.ReplID, g.n3.ReplID = "new", "new", "new" }),
 		"a first reply is pending":  func(g *group) { *g.n3 = Server{Node: "n3", Addr: g.n3.Addr}; g.expectConfirms(true) },
 		"a demoted master":          func(g *group) { g.n1.Master = false; g.expectAwaited(g.n2, false) },
