@@ -52,6 +52,8 @@ type instanceState struct {
 	// crashLooping is set while the instance is reported as crash-looping.
 	crashLooping bool
 	lastOutput   logExcerpt
+	// lastPID is the last observed process of a server in a synchronous group.
+	lastPID int
 	// heldRestart is the last restart that was reported as above restart_limit.
 	heldRestart int
 }

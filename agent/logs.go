@@ -37,7 +37,9 @@ func (a *agent) addLogExcerpts(ctx context.Context, facts converge.Facts, out co
 
 // logTail returns the tail of an instance's log, or nil if unavailable.
 func (a *agent) logTail(ctx context.Context, g fleet.InstanceGoal) []byte {
-	return a.platform.LogTail(ctx, g.ID, a.applier.LogFile(g))
+	const maxBytes = 8 << 10
+	log := a.platform.LogTail(ctx, g.ID, a.applier.LogFile(g))
+	return log[max(0, len(log)-maxBytes):]
 }
 
 // warning matches an engine warning, such as "4711:M 01 Jan 2026 00:00:00.000 # Can't handle RDB

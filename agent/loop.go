@@ -238,6 +238,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.checkCertificate(ctx, g, &s)
 		a.checkSyncLoop(ctx, g, &s)
 		a.checkSettings(ctx, g, &s, a.serverDrift(ctx, g, s, password))
+		a.reportFailedWrite(ctx, g, s)
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}

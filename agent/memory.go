@@ -37,6 +37,7 @@ func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s 
 		m.HadData = keyCount(*s) > 0
 		m.ReplID = s.Info.ReplID
 		m.Begun = ""
+		m.Skips = s.Skips
 		m.Beside = converge.LargestReplica{}
 		m.Lineages = m.Lineages.With(s.Info.ReplID2, s.FileLineage, s.Info.ReplID)
 		m.Served = m.Served || g.Seed == nil

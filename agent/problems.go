@@ -25,6 +25,13 @@ func problemsOf(s observe.Seen) map[string]serverProblem {
 			fmt.Sprintf("%d of its replicas responded in time, but it needs %d to accept writes", i.GoodReplicas, i.MinReplicas),
 			"accepts writes again"}
 	}
+	if s.Skips.Lacking {
+		out["skipped"] = serverProblem{"has skipped a write from its master",
+			"it could not run the command (see its log), so it is the last choice in a failover until it has synced in full",
+			"no longer lacks writes of its master"}
+	} else if s.Info != nil {
+		out["skipped"] = serverProblem{}
+	}
 	if s.Full != nil {
 		out["memory"] = serverProblem{"refuses writes (OOM)", "its memory is full and no keys can be evicted",
 			"has memory for writes again"}

@@ -13,7 +13,7 @@ import (
 // Output returns an instance's last journal lines, or nil on error. It runs journalctl, because the
 // journal library needs cgo.
 func Output(ctx context.Context, name fleet.InstanceID) []byte {
-	const lines, timeout = "100", 2 * time.Second
+	const lines, timeout = "3000", 2 * time.Second // includes what precedes a crash report
 	unit, err := UnitName(name)
 	if err != nil {
 		return nil

@@ -46,6 +46,8 @@ func (a *Applier) prepareModules(ctx context.Context, s *converge.Step, t *Targe
 		return setModules(eng.Modules, func(string) bool { return true }), nil
 	case canResync(*s):
 		*s, err = a.putDataAside(ctx, *s, *t)
+	case t.Goal.Synchronous > 0 && len(fleet.ModulesNotIn(loadedModules(onDisk), want)) == 0:
+		// It only gains modules, so it can load its files. Its master may confirm nothing until it has them.
 	case due:
 		t.Goal.Restart = m.Restarted
 		return setModules(onDisk.Get(fleet.LoadModule), func(name string) bool { return len(onDisk.Get(name)) > 0 }), nil

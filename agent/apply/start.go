@@ -71,6 +71,9 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if err := a.holdFiles(ctx, node.Dir, s.Hold); err != nil {
 		return err
 	}
+	if err := a.prepareResync(ctx, s, t, appendonly); err != nil {
+		return err
+	}
 	withFreeze, err := a.prepareFreeze(s, t, appendonly == "no")
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func planAdopted(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	case !in.Origin.GivesWay && in.Unit.State != fleet.UnitActivating:
 		steps, _ := step(GiveWay, "it will move to redfleet's unit at its next restart")
 		return steps, why{}
-	case runs && g.Kind == fleet.KindRedis && (in.Memory.RaisePriority || isBehind(in)):
+	case runs && g.Kind == fleet.KindRedis && (in.Memory.RaisePriority || in.Redis.Skipped || isBehind(in)):
 		return planEligibility(g, in, f), why{}
 	case runs:
 		return nil, why{}

@@ -42,8 +42,6 @@ func planEligibility(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		return []Step{{Kind: k, Instance: g.ID, Elections: elections, Reason: reason}}
 	}
 	switch {
-	case r.Skipped && (r.Priority != 0 || r.Electable):
-		return step(LowerPriority, r.Electable, "it lacks a module of its master, and has skipped a write")
 	case leadsShardOfReplicas(g, in):
 		if f.Now.Sub(in.Cluster.Asked) < promoteInterval {
 			return nil
@@ -52,6 +50,8 @@ func planEligibility(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 			Takeover: true, Reason: "it has the newest copy of the data, and every server of its shard is a replica"}}
 	case g.Synchronous == 0 && mayLead(g, in):
 		return elect(g, in, f.Now)
+	case r.Skipped && (r.Priority != 0 || r.Electable):
+		return step(LowerPriority, r.Electable, "it has skipped a write from its master")
 	case r.AwaitsModules && (r.Priority != 0 || r.Electable):
 		return step(LowerPriority, r.Electable, "it lacks a new module that another server has loaded")
 	case mustBar(g, in):
@@ -98,7 +98,7 @@ func mustBar(g *fleet.InstanceGoal, in Instance) bool {
 func mayLead(g *fleet.InstanceGoal, in Instance) bool {
 	c, r := in.Copies, in.Redis
 	switch own := c.Own(); {
-	case !compared(in) || own.Eligible || r.Skipped || in.Unit.Stopping || c.Verdict().Outcome != newest.Leads:
+	case !compared(in) || own.Eligible || r.Skipped && !own.Skipped || in.Unit.Stopping || c.Verdict().Outcome != newest.Leads:
 		return false
 	case g.Drained || r.AwaitsModules:
 		return len(c.Absent()) == 0 && len(c.Leaders()) == 0

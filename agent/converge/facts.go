@@ -169,6 +169,8 @@ type Memory struct {
 	Moved bool `json:"moved,omitempty"`
 	// SyncLoop is set from when a replica is stopped for repeated full syncs until its link is stable.
 	SyncLoop SyncLoop `json:"sync_loop,omitzero"`
+	// Skips is set once a replica has failed to run a write from its master.
+	Skips Skips `json:"skips,omitzero"`
 	// Override is set while redfleet fence --force waits for the start.
 	Override Override `json:"override,omitzero"`
 }
@@ -251,10 +253,12 @@ type Redis struct {
 	//
 	// Deprecated: The agent no longer sets it, and compares Instance.Copies instead.
 	BranchedOff bool
-	// Skipped is set, while the group's modules change, if a replica could not run a command from its master.
+	// Skipped is set if a replica lacks a write that it could not run. See Skips.
 	// AwaitsModules is set while the goal's field of that name applies. With either, Electable is set if the server is
 	// in a cluster, which ignores its priority, and is not barred from elections yet.
 	Skipped, AwaitsModules, Electable bool
+	// MayResync is set if [ResyncDue] holds, the engine reads its master's data format, and no other replica is syncing.
+	MayResync bool
 	// CutOff is set if the link is down although the master responds. It is checked only while an
 	// upgrade restart is due.
 	CutOff   bool

@@ -25,6 +25,9 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		return steps
 	}
 	r := in.Redis
+	if steps := planResync(g, r); len(steps) > 0 {
+		return steps
+	}
 	var steps []Step
 	add := func(k Kind, reason string) {
 		steps = append(steps, Step{Kind: k, Instance: g.ID, Reason: reason})

@@ -43,16 +43,22 @@ func holdAfterSyncLoop(g *fleet.InstanceGoal, in Instance, d fence.Decision, now
 	if l.Stops == 0 || upstream(g, in, d) != l.Master || l.Change != newestChange(g) || in.Memory.Override.Allows(RuleSyncLoop, now) {
 		return d
 	}
-	pause := firstSyncPause
-	for range l.Stops - 1 {
-		pause = min(2*pause, longestSyncPause)
-	}
+	pause := syncPause(l.Stops)
 	serves := slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Addr == l.Master && s.Role == fleet.RoleMaster })
 	if !serves || !within(now, l.At, pause) {
 		return d
 	}
 	return fence.Hold(RuleSyncLoop, fmt.Sprintf("%s and is stopped for %s to protect the master; fix the cause, and to retry sooner run on its node: redfleet fence %s --force %s",
 		l.cause(), fleet.Duration(pause), g.ID, RuleSyncLoop))
+}
+
+// syncPause returns how long a replica waits for its next full sync after a number of attempts.
+func syncPause(attempts int) time.Duration {
+	pause := firstSyncPause
+	for range attempts - 1 {
+		pause = min(2*pause, longestSyncPause)
+	}
+	return pause
 }
 
 // within reports whether now is less than d after a Unix time in milliseconds. It is false if the clock was set back.

@@ -33,20 +33,6 @@ type history struct {
 	refusedAt time.Time
 	come      []offsetSample
 	down      map[fleet.Addr]time.Time
-	// oldSkips is Info.Skipped of the process oldSkipsOf before the modules began to change.
-	oldSkips   int64
-	oldSkipsOf string
-}
-
-// skipped reports whether a command from the master has failed since the modules began to change. If the agent has
-// restarted since then, earlier failures count too.
-func (h *history) skipped(modulesChange bool, in *redis.Info) bool {
-	if !modulesChange {
-		h.oldSkips, h.oldSkipsOf = in.Skipped, in.RunID
-	} else if in.RunID != h.oldSkipsOf || in.Skipped < h.oldSkips { // a restart, or CONFIG RESETSTAT
-		h.oldSkips = 0
-	}
-	return in.Skipped > h.oldSkips
 }
 
 // offsetSample is a replication offset sample.

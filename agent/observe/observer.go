@@ -79,6 +79,7 @@ type instanceState struct {
 	past     history
 	feed     streamTracker
 	syncs    syncWatch
+	skips    skipWatch
 	joined   linkTracker
 }
 
@@ -111,6 +112,8 @@ type Seen struct {
 	EmptyMark string
 	// LacksKeys is set if an in-sync replica has far fewer keys than its master.
 	LacksKeys bool
+	// Skips is the new value of Memory.Skips for a responding server.
+	Skips converge.Skips
 	// LinkStable is true for a master, and for a replica whose link has been up for a while. ManySyncs is true when the
 	// master of a replica without a stable link was just found to have started many full syncs.
 	LinkStable, ManySyncs bool

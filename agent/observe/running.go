@@ -66,7 +66,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, state *inst
 	if s.Facts.Memory.RaisePriority && info.Role == fleet.RoleReplica && info.LinkUp && !s.Facts.Detached() {
 		s.Facts.Redis.CaughtUp = state.caughtUp(ctx, info)
 	}
-	s.Facts.Redis.Skipped = state.past.skipped(g.ModulesChange, &info) && info.Role == fleet.RoleReplica
+	o.watchSkips(ctx, g, state, s)
 	s.Facts.Redis.AwaitsModules = g.AwaitsModules > s.Facts.Memory.Restarted
 	if (s.Facts.Redis.Skipped || s.Facts.Redis.AwaitsModules) && g.Cluster != nil {
 		live, _ := state.server.ConfigGet(ctx, "cluster-replica-no-failover") // after an error, barring it again is harmless

@@ -81,6 +81,9 @@ func (v *view) checkOffsets(f *finding) {
 		f.seen = "less than 64 KiB behind"
 	}
 	for _, m := range v.liveReplicas() {
+		if m.inst.Redis.Skipped {
+			f.fail(m.node, "has skipped a write that it could not run (see its log);", v.skipRemedy(m))
+		}
 		if m.inst.Redis.LacksKeys && m.inst.Redis.Master == v.master.addr {
 			advice := fmt.Sprintf("send it REPLICAOF NO ONE, then REPLICAOF %s %d", v.master.addr.Host, v.master.addr.Port)
 			if v.g.Topology == fleet.Cluster { // which refuses REPLICAOF
@@ -90,6 +93,17 @@ func (v *view) checkOffsets(f *finding) {
 				"sync, %s", m.node, v.master.node, advice))
 		}
 	}
+}
+
+// skipRemedy returns what repairs a replica that has skipped a write.
+func (v *view) skipRemedy(m *member) string {
+	if m.inst.Under != "" {
+		return "restart " + m.inst.Under + " for a full sync"
+	}
+	if master := v.master.inst; master != nil && master.Redis != nil && master.Redis.Version != m.inst.Redis.Version {
+		return "it runs version " + m.inst.Redis.Version + " and its master " + master.Redis.Version + ", so finish the upgrade"
+	}
+	return "its agent will restart it for a full sync"
 }
 
 // lagBytes returns a replica's lag in bytes, or 0 if it is unknown or below 64 KiB.

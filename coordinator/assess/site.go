@@ -111,6 +111,9 @@ func (v *view) checkSiteServers(f *health.Finding) {
 			if s.Link == "down" {
 				return // all servers would report the same
 			}
+		case m.inst.Redis.Skipped:
+			f.Fail(m.node, "has skipped a write that it could not run (see its log); give this site the engine and modules of "+
+				"the other and, if it has no AOF, move its snapshot out of its directory and send it SHUTDOWN NOSAVE")
 		case r.Behind > MaxLag:
 			f.Fail(m.node, "is", bytesText(r.Behind), "behind the other site")
 		}

@@ -56,9 +56,12 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	err = k.withSlotsHeld(ctx, views, views[from].Self().Slots, to, func() error {
 		if slices.Contains(k.RestartedForModules, member.Addr()) {
 			defer k.unpause(ctx, from)
-			if err := k.pauseAndCheckSkips(ctx, from, member); err != nil {
+			if err := k.pauseAndCatchUp(ctx, from, member); err != nil {
 				return err
 			}
+		}
+		if err := k.checkSkips(ctx, member); err != nil {
+			return err
 		}
 		if err := k.Effects.Do(ctx, LabelFailover, func(ctx context.Context) error { return k.servers[to].Promote(ctx, redis.Planned) }); err != nil {
 			return err
@@ -79,9 +82,8 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	return held, nil
 }
 
-// pauseAndCheckSkips pauses the master's writes, and returns an error unless the replica has run them all. The engine's
-// own switchover compares only offsets, which count the commands of a module that the replica lacks.
-func (k *Keeper) pauseAndCheckSkips(ctx context.Context, master string, replica fleet.ShardMember) error {
+// pauseAndCatchUp pauses the master's writes, and returns an error unless the replica has received them all.
+func (k *Keeper) pauseAndCatchUp(ctx context.Context, master string, replica fleet.ShardMember) error {
 	err := k.Effects.Do(ctx, LabelFailover, func(ctx context.Context) error {
 		return k.servers[master].PauseWrites(ctx, readyTimeout+electionTimeout)
 	})
@@ -91,9 +93,15 @@ func (k *Keeper) pauseAndCheckSkips(ctx context.Context, master string, replica 
 	if !k.catchesUp(ctx, master, replica.ID) {
 		return errors.New(replica.Name() + " lags behind its master")
 	}
+	return nil
+}
+
+// checkSkips returns an error if the replica has failed to run a write. The engine's own switchover compares only
+// offsets, which count such writes.
+func (k *Keeper) checkSkips(ctx context.Context, replica fleet.ShardMember) error {
 	in, err := k.servers[replica.ID].Observe(ctx)
 	if err == nil && in.Skipped > 0 {
-		return errors.New(replica.Name() + " has skipped writes of a module that it lacks")
+		return errors.New(replica.Name() + " has skipped writes, and must restart for a full sync")
 	}
 	return err
 }

@@ -138,6 +138,12 @@ func TestEngineOfAStoppedReplica(t *testing.T) {
 		"it runs": {func(state fleet.State, old, _ fleet.ShardMember) {
 			at.At(state, old).Redis = &fleet.RedisReport{Role: fleet.RoleReplica}
 		}, "/0/0"},
+		"it has restarted": {func(state fleet.State, old, _ fleet.ShardMember) {
+			at.At(state, old).Redis = &fleet.RedisReport{Role: fleet.RoleReplica, Link: "down"}
+		}, "7.4/1/1"},
+		"it has skipped a write": {func(state fleet.State, old, _ fleet.ShardMember) {
+			at.At(state, old).Redis = &fleet.RedisReport{Role: fleet.RoleReplica, Link: "up", Skipped: true}
+		}, "7.4/1/1"},
 		"its agent is dead": {func(state fleet.State, old, _ fleet.ShardMember) {
 			at.Edit(state, old.Node, func(r *fleet.ReportRecord) { r.Alive = false })
 		}, "/0/0"},

@@ -72,8 +72,7 @@ func moveMaster(ctx context.Context, o Options) (Outcome, error) {
 func newRun(o Options) *run {
 	e := open(o.Via, o.Target, o.Password)
 	return &run{o: o, group: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, sleep: time.Sleep,
-		params: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To,
-			RestartedForModules: o.Target.RestartedForModules}}
+		params: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
 }
 
 func (r *run) execute(ctx context.Context) (Outcome, error) {

@@ -194,7 +194,7 @@ type RedisReport struct {
 	Link string `json:"link,omitempty"`
 	// LacksKeys is set if a replica is at its master's offset but has fewer than half of its keys.
 	LacksKeys bool `json:"lacks_keys,omitempty"`
-	// Skipped is set, while the modules change, if a replica could not run a command from its master.
+	// Skipped is set if a replica could not run a write from its master, until it has synced in full.
 	Skipped bool `json:"skipped,omitempty"`
 	// AwaitsModules is set once the server is ineligible because of the goal's field of that name.
 	AwaitsModules bool `json:"awaits_modules,omitempty"`

@@ -29,7 +29,7 @@ func (host) MachineID() string {
 }
 
 func (host) LogTail(_ context.Context, _ fleet.InstanceID, path string) []byte {
-	const maxBytes = 8 << 10
+	const maxBytes = 1 << 20 // includes what precedes a crash report
 	f, err := safefile.Open(path)
 	if err != nil {
 		return nil

@@ -68,6 +68,7 @@ func (l *Local) AtRest(in converge.Instance) newest.Answer {
 		Sentinels: len(l.goal.Sentinels), EverySecond: l.goal.Synchronous > 0,
 	})
 	a.Blank = converge.ExpectsFiles(l.goal) && !a.Data && len(l.record.History) == 0
+	a.Skipped = !a.Master && in.Memory.Skips.Lacking
 	return a
 }
 

@@ -106,8 +106,8 @@ func (ro *round) observeServer(ctx context.Context, info redis.Info) {
 		replID, ro.unnamed = info.ReplID2, synced // offsets continue across a promotion
 	}
 	ro.live = (synced || info.RunID == ro.record.RunID) && ro.record.TermOf(replID) != newest.Term{} && !ro.emptied
-	switch r := facts.Redis; {
-	case ro.emptied, r != nil && r.Skipped:
+	switch {
+	case ro.emptied:
 		ro.last, ro.live = ro.memory.Answer(ro.node, true), false
 	case ro.live:
 		ro.last = ro.memory.Answer(ro.node, false)
@@ -120,6 +120,7 @@ func (ro *round) observeServer(ctx context.Context, info redis.Info) {
 	}
 	a := &ro.last
 	a.Master, a.Running, a.Eligible, a.Data = master, true, eligible, info.Keys > 0
+	a.Skipped = !master && facts.Memory.Skips.Lacking
 	a.Unavailable = !master && (ro.goal.Drained || facts.Redis != nil && facts.Redis.AwaitsModules ||
 		info.ReplicaPriority == 0 && !facts.Memory.RaisePriority && !ro.paused)
 	for _, m := range ro.goal.Servers {

@@ -97,7 +97,9 @@ func (c Cluster) whyUnfit(s health.Shard, i *health.Instance) string {
 		return i.Name() + " is not in sync with its master"
 	case i.Report.Unit.Stopping:
 		return i.Name() + " is being stopped"
-	case i.Report.Redis.AwaitsModules, i.Report.Redis.Skipped:
+	case i.Report.Redis.Skipped:
+		return i.Name() + " has skipped writes, and needs a full sync"
+	case i.Report.Redis.AwaitsModules:
 		return i.Name() + " lacks a module that another server of its shard has"
 	}
 	return ""

@@ -82,7 +82,7 @@ func TestPlan(t *testing.T) {
 		{1, func(f *fixture, _ *fleet.Operation) { f.at(1, 1).Redis.Link = "down" }, "no available in-sync replica"},
 		{1, func(f *fixture, op *fleet.Operation) { f.at(1, 1).Redis.Link, op.To = "down", "n2" }, "n2:6380 is not in sync"},
 		{1, func(f *fixture, op *fleet.Operation) { f.at(1, 1).Unit.Stopping, op.To = true, "n2" }, "being stopped"},
-		{1, func(f *fixture, op *fleet.Operation) { f.at(1, 1).Redis.Skipped, op.To = true, "n2" }, "lacks a module"},
+		{1, func(f *fixture, op *fleet.Operation) { f.at(1, 1).Redis.Skipped, op.To = true, "n2" }, "has skipped writes"},
 		{2, func(f *fixture, _ *fleet.Operation) { f.at(1, 1).Redis.AwaitsModules = true }, ">n3"},
 		{1, func(f *fixture, op *fleet.Operation) { f.drain("n2"); op.To = "n2" }, "n2 is drained"},
 		{1, func(f *fixture, op *fleet.Operation) {

@@ -232,7 +232,7 @@ func (f *follower) continues(from resumePoint) bool {
 // copy of the last writes after a full sync of the replicas, as happens when the old master sends a
 // PING during a switchover.
 func (f *follower) chooseResumePoint(ctx context.Context, g *liveGroup, thorough bool) (resumePoint, []candidate, error) {
-	sources, points, err := g.sources(ctx, thorough)
+	sources, points, err := g.sources(ctx, sourceNeeds{each: thorough})
 	if err != nil {
 		return resumePoint{}, nil, err
 	}

@@ -128,9 +128,15 @@ type candidate struct {
 	redis.Point
 }
 
-// inSync waits for one replica to reach the master's position, or for all if each is set. It
+// sourceNeeds is what a caller requires of a shard's replicas.
+type sourceNeeds struct {
+	// each waits for all of them. data excludes one that has skipped a write, which still passes the stream on intact.
+	each, data bool
+}
+
+// inSync waits for one replica to reach the master's position, or for all if needs.each is set. It
 // returns those in sync, listing those without a child process first.
-func (s liveShard) inSync(ctx context.Context, master redis.Point, each bool) ([]candidate, error) {
+func (s liveShard) inSync(ctx context.Context, master redis.Point, needs sourceNeeds) ([]candidate, error) {
 	for deadline := time.Now().Add(maxLag); ; {
 		var idle, busy []candidate
 		var reasons []string
@@ -141,6 +147,8 @@ func (s liveShard) inSync(ctx context.Context, master redis.Point, each bool) ([
 				reasons = append(reasons, err.Error())
 			case why != "":
 				reasons = append(reasons, server.Addr().String()+" "+why)
+			case needs.data && p.Skipped > 0:
+				reasons = append(reasons, server.Addr().String()+" has skipped writes, and must restart for a full sync")
 			case p.Snapshot || p.AOFRewrite:
 				busy = append(busy, candidate{server, p})
 			default:
@@ -148,7 +156,7 @@ func (s liveShard) inSync(ctx context.Context, master redis.Point, each bool) ([
 			}
 		}
 		switch over := time.Now().After(deadline); {
-		case len(idle)+len(busy) > 0 && (!each || over || len(reasons) == 0):
+		case len(idle)+len(busy) > 0 && (!needs.each || over || len(reasons) == 0):
 			return append(idle, busy...), nil
 		case len(s.replicas) == 0:
 			return nil, fmt.Errorf("%w: the master at %s has no reachable replica", ErrNoReplica, s.master.Addr())
@@ -180,14 +188,14 @@ func outOfSync(p, master redis.Point) string {
 }
 
 // sources returns each shard's in-sync replicas and the master positions that they reached.
-func (g *liveGroup) sources(ctx context.Context, each bool) ([][]candidate, []redis.Point, error) {
+func (g *liveGroup) sources(ctx context.Context, needs sourceNeeds) ([][]candidate, []redis.Point, error) {
 	points, _, err := g.positions(ctx, 0)
 	if err != nil {
 		return nil, nil, err
 	}
 	all := make([][]candidate, len(g.shards))
 	return all, points, g.each(func(i int, s liveShard) (err error) {
-		all[i], err = s.inSync(ctx, points[i], each)
+		all[i], err = s.inSync(ctx, points[i], needs)
 		return err
 	})
 }

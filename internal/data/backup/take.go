@@ -109,7 +109,7 @@ func (r *Repo) capture(ctx context.Context, servers shards.Servers, dir string, 
 		return err
 	}
 	defer g.close()
-	sources, _, err := g.sources(ctx, false)
+	sources, _, err := g.sources(ctx, sourceNeeds{data: true})
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ type Answer struct {
 	Eligible bool `json:"eligible,omitempty"`
 	// Unavailable is set if the copy cannot lead for another reason, such as a drained node or a crash loop.
 	Unavailable bool `json:"unavailable,omitempty"`
+	// Skipped is set for a replica that failed to run a write before its position.
+	Skipped bool `json:"skipped,omitempty"`
 	// Complete is set for a stopped master whose files have every write that it acknowledged.
 	Complete bool `json:"complete,omitempty"`
 	// Unrecorded is set for files whose position no agent has ever recorded.
@@ -99,7 +101,7 @@ func (c Case) Decide(node string) Verdict {
 		}
 		switch {
 		case a.Node == node, a.Unavailable && c.Forced:
-		case a.After(self.Position) && !(self.Eligible && a.spares(self)):
+		case a.After(self.Position) && !(self.Eligible && a.spares(self)), self.Skipped && a.outranks(self):
 			return Verdict{Behind, a.Node}
 		case a.Master && !a.Unavailable && !self.After(a.Position):
 			yields = a.Node
@@ -126,6 +128,11 @@ func (c Case) Decide(node string) Verdict {
 		return Verdict{Yields, yields}
 	}
 	return Verdict{Outcome: Leads}
+}
+
+// outranks reports whether a goes before a copy that has skipped a write: it is intact, as recent, and as able to lead.
+func (a Answer) outranks(skipped Answer) bool {
+	return !a.Skipped && !a.Partial && a.Known() && !skipped.After(a.Position) && (!a.Unavailable || skipped.Unavailable)
 }
 
 // spares reports whether an eligible replica may replace the later copy a. That is an ordinary failover, which gives up

@@ -264,8 +264,8 @@ func whyBehind(p Params, f Facts) string {
 			if seen || justDisconnected(ask, s.Addr) {
 				lacking = append(lacking, fmt.Sprintf("the sentinel on %s does not know yet that the replica on %s must not be promoted", p.Ask.Node, s.Node))
 			}
-		case s.Skipped && slices.Contains(p.RestartedForModules, s.Addr): // its offset counts those writes
-			lacking = append(lacking, "the replica on "+s.Node+" has skipped writes of a module that it lacks")
+		case s.Skipped: // its offset counts those writes
+			lacking = append(lacking, "the replica on "+s.Node+" has skipped writes, and must restart for a full sync")
 		case s.ReplID != p.ReplID || s.Offset < p.Offset:
 			lacking = append(lacking, fmt.Sprintf("the replica on %s is at offset %d of %.8s, and the master at %d of %.8s", s.Node, s.Offset, s.ReplID, p.Offset, p.ReplID))
 		case seen:

@@ -34,8 +34,6 @@ type Params struct {
 	// ReplID and Offset are the paused master's position, which covers all acknowledged writes.
 	ReplID string
 	Offset int64
-	// RestartedForModules is the result of the fleet.State method of that name.
-	RestartedForModules []fleet.Addr
 }
 
 // Facts are the observations that determine the next step.

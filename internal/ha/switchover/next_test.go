@@ -74,14 +74,10 @@ func TestReplicaThatJustCrashed(t *testing.T) {
 	}
 }
 
-func TestReplicaThatSkippedWritesOfAModule(t *testing.T) {
+func TestReplicaThatSkippedWrites(t *testing.T) {
 	t.Parallel()
 	p, f := params(), inSync()
 	f.Servers[2].Skipped, f.Since = true, CatchUp(downAfter)
-	if got := Next(p, f); got.Do != RequestFailover {
-		t.Errorf("with a failure that predates any change of modules: %+v", got)
-	}
-	p.RestartedForModules = []fleet.Addr{at(2).Addr, at(3).Addr}
 	if got := Next(p, f); got.Do != Abort || !strings.Contains(got.Why, "n3 has skipped writes") {
 		t.Errorf("%+v", got)
 	}

@@ -26,7 +26,9 @@ type Target struct {
 	// Unmoved lists the nodes whose adopted servers still run under their original units.
 	Unmoved  []string
 	NoReturn []NoReturn
-	// RestartedForModules is the result of the fleet.State method of that name.
+	// RestartedForModules is ignored.
+	//
+	// Deprecated: A switchover checks every replica for skipped writes.
 	RestartedForModules []fleet.Addr
 	// Shard is set for a cluster. Servers then lists only that shard's servers.
 	Shard Shard
@@ -45,7 +47,7 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 			}
 			t := Target{Fleet: name, Group: group, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 				DownAfter: shortestDownAfter(state, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels,
-				RestartedForModules: state.RestartedForModules(group), Synchronous: g.Synchronous > 0}
+				Synchronous: g.Synchronous > 0}
 			if state.Spec != nil {
 				spec, _ := state.Spec.Spec.Group(group)
 				t.Durability = string(spec.Durability)
