@@ -30,6 +30,9 @@ func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.rec.Phase == fleet.PhaseServing {
 		state, reason := v.formedState(checks)
 		if state == fleet.GroupDown {
+			if missing := v.explainMissingData(); missing != "" && v.rec.Cluster == nil { // no other advice applies
+				return state, strings.TrimSpace(missing)
+			}
 			reason += v.explainWaits()
 		}
 		if why := v.whyWritesWait(); !strings.Contains(reason, why) {
@@ -254,9 +257,6 @@ func (m *member) isLoading() bool {
 }
 
 func (v *view) recoveryAdvice() string {
-	if v.explainMissingData() != "" {
-		return "no server can take over"
-	}
 	if v.inSync != nil {
 		return cmp.Or(v.whyWritesWait(), "waiting for the agents to promote a member of the in-sync set, which needs a majority of the servers")
 	}
