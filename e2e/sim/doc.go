@@ -22,6 +22,7 @@
 //	systemd.go       systemd model
 //	packaged.go      distribution units that run a manually built group
 //	adopt.go         operator: adoption
+//	fence.go         operator: overriding the boot fence
 //	hold.go          operator: pause, resume and abort
 //	command.go       atomic writes of an operation and the spec
 //	faults.go        execution of events
@@ -49,6 +50,7 @@
 //	minority.go      which sentinels still know the master
 //	excused.go       losses that exempt a run from checks
 //	cluster_*.go     cluster schedules, members, clients and checks
+//	synchronous_*.go schedules, faults, clients and checks of synchronous groups
 //	proxy*.go        two proxies in some seeds, their clients and checks
 //	poller.go        relay polling on the modelled network; pipe.go connects clients
 //	coverage.go      counts of faults, labels and transitions
@@ -58,8 +60,10 @@
 //   - Consul health checks, ACLs and leader elections, preflight, file ownership, HTTP role checks
 //     and node keys are not simulated.
 //   - No seed covers the replication topology, elections among nodes with data, drills, replacing a
-//     node under its own name, moving an adopted instance to a new unit, per-group spec storage, or
-//     killing or freezing only a proxy.
+//     node under its own name, moving an adopted instance to a new unit, or per-group spec storage.
+//     Only synchronous seeds kill or freeze a proxy on its own.
+//   - Synchronous seeds have one faulty disk at a time, roll a disk back by 4 s or more and never
+//     together with Consul, and do not lower the level. Not all of them wait for "redfleet verify".
 //   - The durable store runs only with a Sentinel group and no operations, and its saves take no
 //     time.
 //   - Power loss discards only unsynced Redis data. A frozen daemon stops at its next external

@@ -11,10 +11,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
-	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
-	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -310,18 +308,9 @@ func (o *overlap) forcesAsAdvised(ctx context.Context, refusal error) bool {
 	if advice == nil {
 		return false
 	}
-	n := o.nodeOf(Event{Target: advice[1]}, nil)
-	p := o.process(ctx, operatorName, n.host)
-	defer p.kill()
-	override, err := boot.PlanOverride(p.ctx, boot.Options{Config: o.agentConfig(n), Instance: fleet.InstanceID(advice[2]), Network: p,
-		FindEngine: redismodel.FindEngine, Clock: o.clockOf(n.host)}, advice[3])
-	if err == nil {
-		err = override.Apply(p.ctx)
-	}
-	if err != nil {
+	if err := o.forceFence(ctx, advice[1], advice[2], advice[3]); err != nil {
 		o.end(Stuck, "the advice does not work: "+err.Error())
 	}
-	pause(ctx, 10*time.Second)
 	return true
 }
 

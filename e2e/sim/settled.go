@@ -44,6 +44,7 @@ func (w *World) settle(ctx context.Context) {
 		if data != "" {
 			w.recoverIfAdvised(ctx)
 			w.restartLeader()
+			w.startEmptyAsAdvised(ctx)
 			w.handleRestoredFile()
 			w.undrainAsAdvised(ctx)
 			continue

@@ -184,12 +184,15 @@ func (s *Schedule) addPowerCut(r *rand.Rand) {
 // addRestoreBelowLevel restores Consul to before the group became synchronous, restarts the proxies, and then cuts the
 // master off from its replicas.
 func (s *Schedule) addRestoreBelowLevel(r *rand.Rand) {
-	span := 5*time.Second + random(r, time.Second)
+	span := 2*time.Second + random(r, time.Second)
 	restart := synchronousBegin + span + random(r, 300*time.Millisecond)
 	s.add(synchronousBegin, Rollback, "", span)
 	s.add(synchronousBegin+time.Millisecond, RaiseLevel, "", 3*time.Second)
+	for _, coordinator := range []string{"c1", "c2"} { // which would repair the route at once
+		s.add(synchronousBegin+span-10*time.Millisecond, ConsulRefused, coordinator, 2*time.Second+random(r, 3*time.Second))
+	}
 	s.add(restart, oneOf(r, KillProxy, ReplaceProxy), "", 0)
-	s.add(restart+time.Second+random(r, time.Second), Isolate, "master", 3*time.Second)
+	s.add(restart+1500*time.Millisecond+random(r, time.Second), Isolate, "master", 3*time.Second)
 }
 
 // MissingInSynchronous returns the events and labels that should have occurred in that many seeds but did not.

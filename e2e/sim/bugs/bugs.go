@@ -39,7 +39,7 @@ const InSynchronous = "synchronous"
 func All() []Bug {
 	// Agents that check a goal's ancestry refuse a restored goal and have their own merged, whatever the epochs are.
 	noAncestry := Edit{"agent/recovery.go", "return o.goal.record.Omits(*a.goal)", "return false"}
-	return []Bug{
+	return append([]Bug{
 		{"the lease is not checked in the transaction", "fenced-leader", "", []Edit{
 			{"internal/dcs/consul/held.go", "append([]Op{guard}, ops...)...)", "append([]Op{}, ops...)...)\n\t_ = guard"},
 			{"internal/dcs/consul/held.go", "return entries[1:], nil", "return entries, nil"},
@@ -140,7 +140,7 @@ func All() []Bug {
 		{"a proxy says of what is in doubt that it was not sent", "proxy-refused", InProxies, []Edit{
 			{"proxy/relay/reply.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsentError(""))`},
 		}},
-	}
+	}, inSynchronous()...)
 }
 
 // Overlay writes the edited files and a go build overlay to dir and returns the overlay's path.
