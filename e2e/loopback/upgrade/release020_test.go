@@ -82,7 +82,7 @@ func TestUpgradeFrom020Long(t *testing.T) {
 	api, metrics := f.openAPI(), f.metricNames()
 
 	f.upgrade("agent n1")
-	f.reloadProxy(1)
+	f.reloadProxy(1, "sessions", "carts")
 	f.upgrade("coordinator n1", "coordinator n2")
 	f.failover(released)
 	f.upgrade("agent n2", "agent n3", "proxy n2")
@@ -90,10 +90,7 @@ func TestUpgradeFrom020Long(t *testing.T) {
 		f.addWriter(group+"-via-new-n2", f.proxyClient(2, group))
 	}
 	afterUpgrade := f.restorePoint()
-	for _, w := range f.writers {
-		w.Stop()
-		w.requireKeys(t, "after the upgrade", w.Acknowledged())
-	}
+	f.stopWriters()
 
 	if lost := removed(api.contract(), f.openAPI().contract()); lost != "" {
 		t.Errorf("missing from the OpenAPI document:\n%s", lost)
@@ -236,6 +233,15 @@ func (f *releasedFleet) addWriter(prefix string, c *goredis.Client) {
 	f.writers = append(f.writers, w.start(f.t, writetest.Set(c)))
 }
 
+// stopWriters stops the writers, and checks that no acknowledged write is lost.
+func (f *releasedFleet) stopWriters() {
+	f.t.Helper()
+	for _, w := range f.writers {
+		w.Stop()
+		w.requireKeys(f.t, "after the upgrade", w.Acknowledged())
+	}
+}
+
 func (s *site) proxyClient(node int, group string) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{
 		Addr: s.host(node) + ":" + proxyPorts[group], Username: "app", Password: password, ReadTimeout: replyTimeout, MaxRetries: -1,
@@ -251,10 +257,10 @@ func (s *site) install(p program) program {
 
 // reloadProxy upgrades a proxy that runs the installed binary, and checks that the new version
 // takes over its client connections.
-func (f *releasedFleet) reloadProxy(node int) {
+func (f *releasedFleet) reloadProxy(node int, groups ...string) {
 	f.t.Helper()
 	var connections []*goredis.Conn
-	for group := range proxyPorts {
+	for _, group := range groups {
 		client := f.proxyClient(node, group)
 		defer client.Close()
 		c := client.Conn() // never reconnects

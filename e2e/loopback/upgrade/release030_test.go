@@ -23,10 +23,7 @@ func TestUpgradeFrom030Long(t *testing.T) {
 	f.failover(released)
 	f.upgrade("agent n2", "agent n3", "coordinator n2")
 	f.failover(present)
-	for _, w := range f.writers {
-		w.Stop()
-		w.requireKeys(t, "after the upgrade", w.Acknowledged())
-	}
+	f.stopWriters()
 	dirs, _ := filepath.Glob(f.file("n*", "data", "redis-*"))
 	if len(dirs) != 9 {
 		t.Fatalf("found the directories %v, want those of 3 servers and 6 cluster instances", dirs)
