@@ -48,6 +48,7 @@ test-race: ## the same tests with the race detector, in packages that start goro
 test-sim: ## the simulation with fixed seeds
 	go run ./e2e/sim/simulate --seeds 300
 	go run ./e2e/sim/simulate --seeds 40 --topology cluster
+	go run ./e2e/sim/simulate --seeds 30 --topology synchronous
 
 .PHONY: test-integration
 test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest and newest engine
@@ -103,6 +104,7 @@ test-newest: $(if $(REDFLEET_BINARY),,build) ## power cuts, pauses and rollbacks
 .PHONY: test-linearizable
 test-linearizable: IMAGES := bookworm
 test-linearizable: images ## client histories of a synchronous group on machines: FAULTS=50 SEED=n PARALLEL=1; needs root
+	@.ci/engines --fetch redis-7.4.7 redis-8.8.0 valkey-9.1.0
 	@FAULTS=$(or $(call given,FAULTS),50) SEED=$(call given,SEED) PARALLEL=$(PARALLEL) \
 		.ci/machines -v -timeout 240m -run '^TestLinearizable$$' ./e2e/machines/linearizable
 
