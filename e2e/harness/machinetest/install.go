@@ -1,6 +1,7 @@
 package machinetest
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
@@ -70,10 +72,11 @@ func (f *Fleet) Install(ctx context.Context, t testing.TB, nodes ...*machine.Nod
 	if len(nodes) == 0 {
 		nodes = f.Nodes
 	}
-	f.install(ctx, t, Package(ctx, t), nodes)
+	f.InstallPackage(ctx, t, Package(ctx, t), nodes)
 }
 
-func (f *Fleet) install(ctx context.Context, t testing.TB, path string, nodes []*machine.Node) {
+// InstallPackage installs or upgrades to the package at path, and keeps the nodes' settings.
+func (f *Fleet) InstallPackage(ctx context.Context, t testing.TB, path string, nodes []*machine.Node) {
 	t.Helper()
 	deb, err := os.ReadFile(path)
 	errtest.Must(t, err)
@@ -81,9 +84,27 @@ func (f *Fleet) install(ctx context.Context, t testing.TB, path string, nodes []
 		if err := n.PutFile(ctx, packagePath, deb, 0o644); err != nil {
 			return err
 		}
-		if _, err := Output(ctx, n, "dpkg", "--install", packagePath); err != nil {
+		if _, err := Output(ctx, n, "dpkg", "--install", "--force-confold", packagePath); err != nil {
 			return fmt.Errorf("installing the package: %w", err)
 		}
 		return nil
+	})
+}
+
+// PutEngine installs an engine fetched by .ci/engines on each node, alongside the suite's.
+func (f *Fleet) PutEngine(ctx context.Context, t testing.TB, name string) {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	errtest.Must(t, err)
+	packed, err := exec.CommandContext(ctx, "tar", "-C", filepath.Join(cache, "redfleet", "engines"), "-c", name+"/bin", name+"/lib").Output()
+	if err != nil {
+		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s (%v)", name, err)
+	}
+	f.Each(t, f.Nodes, func(n *machine.Node) error {
+		r, err := n.RunInput(ctx, bytes.NewReader(packed), "sh", "-ec", `mkdir -p "$0"; tar -C "$0" -x`, engine.DefaultDir)
+		if err == nil && r.Code != 0 {
+			err = fmt.Errorf("unpacking %s on %s: %s", name, n.Name, r.Stderr)
+		}
+		return err
 	})
 }

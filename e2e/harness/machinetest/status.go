@@ -52,7 +52,7 @@ func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Timin
 	t.Helper()
 	deb := Package(ctx, t) // the build is not timed
 	start := time.Now()
-	f.install(ctx, t, deb, f.Nodes)
+	f.InstallPackage(ctx, t, deb, f.Nodes)
 	f.Join(ctx, t)
 	applied := time.Now()
 	f.Apply(ctx, t, f.Spec(strings.Join(more, "")))

@@ -22,7 +22,7 @@ import (
 
 const (
 	writersPerProxy = 3
-	// maxThinkTime limits the rate of each client, to about 20 operations a second.
+	// maxThinkTime limits the rate of each client, to about 20 operations a second. Parallel fleets share it.
 	maxThinkTime = 100 * time.Millisecond
 	// Writers outwait most faults, to receive the replies that a proxy has held. Readers give up early, so that a replaced
 	// master also gets reads that were sent after its successor's first writes.
@@ -38,7 +38,7 @@ type client struct {
 	sent     int
 }
 
-// startClients starts the writers and a reader on each proxy, and returns a function that stops them.
+// startClients starts the writers and a reader on each proxy, and a publisher. It returns a function that stops them.
 func (s *site) startClients(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -47,16 +47,26 @@ func (s *site) startClients(ctx context.Context) (stop func()) {
 			c := &client{name: fmt.Sprintf("%s.%d", n.Name, i), via: n, readOnly: i == 0}
 			s.clients = append(s.clients, c)
 			running.Go(func() {
-				for ctxtime.Sleep(ctx, maxThinkTime/2) == nil {
+				for ctxtime.Sleep(ctx, s.thinkTime/2) == nil {
 					c.useConnection(ctx, s)
 				}
 			})
 		}
 	}
+	running.Go(func() { s.publish(ctx) })
 	return func() {
 		cancel()
 		s.disconnect(s.Nodes...)
 		running.Wait()
+	}
+}
+
+// publish sends messages, which advance the replication offset but not the AOF. Their delivery is not guaranteed.
+func (s *site) publish(ctx context.Context) {
+	conn := s.connectClient(s.proxyNodes()[1], readerTimeout)
+	defer conn.Close()
+	for ctxtime.Sleep(ctx, 2*s.thinkTime) == nil {
+		conn.Publish(ctx, "news", make([]byte, 2<<10))
 	}
 }
 
@@ -78,8 +88,8 @@ func (c *client) useConnection(ctx context.Context, s *site) {
 	conn := s.connectClient(c.via, timeout)
 	defer conn.Close()
 	c.conn.Store(conn)
-	for err := conn.Ping(ctx).Err(); err == nil && ctxtime.Sleep(ctx, rand.N(maxThinkTime)) == nil; {
-		k := s.recorder.begin(oneOf(register, counter, queue))
+	for err := conn.Ping(ctx).Err(); err == nil && ctxtime.Sleep(ctx, rand.N(s.thinkTime)) == nil; {
+		k := s.recorder.begin(oneOf(register, counter, queue, balance))
 		c.sent++
 		o := operation{client: c.name, action: c.chooseAction(k.dataType), value: fmt.Sprintf("%s.%d", c.name, c.sent)}
 		f := oneOf(plain, blocking, transaction, script)
@@ -96,7 +106,7 @@ func (c *client) chooseAction(t dataType) action {
 		return read
 	case t == register:
 		return set
-	case t == counter:
+	case t == counter, t == balance:
 		return increment
 	}
 	return oneOf(push, pop)
@@ -123,6 +133,10 @@ func (o operation) arguments(k *key, f form) []any {
 	switch {
 	case o.action == set:
 		return []any{"SET", k.name, o.value}
+	case k.dataType == balance && o.action == increment:
+		return []any{"HINCRBYFLOAT", k.name, "amount", 1}
+	case k.dataType == balance:
+		return []any{"HGET", k.name, "amount"}
 	case o.action == increment:
 		return []any{"INCR", k.name}
 	case o.action == push:

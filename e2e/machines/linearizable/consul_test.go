@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,42 +14,38 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 )
 
-// requestConsul reports whether a request succeeded, and decodes its reply unless that is nil.
-func (s *site) requestConsul(ctx context.Context, n *machine.Node, method, path string, reply any) bool {
+// deployedConsul has the settings that redfleet deploy adds to those of the lab's Consul servers.
+const deployedConsul = `{"autopilot": {"min_quorum": 3}, "raft_logstore": {"backend": "boltdb"}, "ports": {"serf_wan": -1}}`
+
+func (s *site) consulServers() []*machine.Node { return s.Nodes[:3] }
+
+// syncConsulID does what redfleet deploy does on a new or reinstalled host.
+func (s *site) syncConsulID(ctx context.Context, nodes ...*machine.Node) {
+	for _, n := range nodes {
+		s.waitFor(ctx, "Consul to start on "+n.Name, func() bool { return s.queryConsul(ctx, n, "/v1/status/leader", new(any)) })
+	}
+	s.runOn(ctx, nodes, "sync", consulDir+"/node-id")
+}
+
+// queryConsul reports whether a request succeeded, and decodes its reply.
+func (s *site) queryConsul(ctx context.Context, n *machine.Node, path string, reply any) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	text, err := s.Consul(ctx, n, method, path+"?token="+machinetest.ManagementToken, nil)
-	return err == nil && (reply == nil || json.Unmarshal(text, reply) == nil)
+	text, err := s.Consul(ctx, n, http.MethodGet, path+"?token="+machinetest.ManagementToken, nil)
+	return err == nil && json.Unmarshal(text, reply) == nil
 }
 
-// rejoinConsul reports whether each Consul server considers all others alive, and reconnects those that do not. After a
-// partition, Consul can take a minute to do that, and meanwhile it may not survive the next fault.
-func (s *site) rejoinConsul(ctx context.Context) (joined bool) {
+// seesAllMembers reports whether a node's Consul considers all others alive.
+func (s *site) seesAllMembers(ctx context.Context, n *machine.Node) bool {
 	const alive = 1
-	joined = true
-	for _, n := range s.Nodes {
-		var members []struct {
-			Addr   string
-			Status int
-		}
-		if !s.requestConsul(ctx, n, http.MethodGet, "/v1/agent/members", &members) || len(members) != len(s.Nodes) {
-			return false
-		}
-		for _, m := range members {
-			if m.Status != alive {
-				joined = false
-				s.requestConsul(ctx, n, http.MethodPut, "/v1/agent/join/"+m.Addr, nil)
-			}
-		}
-	}
-	return joined
+	type member struct{ Status int }
+	var members []member
+	return s.queryConsul(ctx, n, "/v1/agent/members", &members) &&
+		slices.Equal(members, slices.Repeat([]member{{alive}}, len(s.Nodes)))
 }
 
-// findConsulLeader returns Consul's leader if all nodes are voters and reach it, or nil.
+// findConsulLeader returns Consul's leader if all servers are voters and all nodes reach it, or nil.
 func (s *site) findConsulLeader(ctx context.Context) (leader *machine.Node) {
-	if !s.rejoinConsul(ctx) {
-		return nil
-	}
 	for _, n := range s.Nodes {
 		var raft struct {
 			Servers []struct {
@@ -56,7 +53,8 @@ func (s *site) findConsulLeader(ctx context.Context) (leader *machine.Node) {
 				Leader, Voter bool
 			}
 		}
-		if !s.requestConsul(ctx, n, http.MethodGet, "/v1/operator/raft/configuration", &raft) || len(raft.Servers) != len(s.Nodes) {
+		if !s.seesAllMembers(ctx, n) || !s.queryConsul(ctx, n, "/v1/operator/raft/configuration", &raft) ||
+			len(raft.Servers) != len(s.consulServers()) {
 			return nil
 		}
 		for _, server := range raft.Servers {

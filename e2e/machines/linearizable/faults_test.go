@@ -5,8 +5,6 @@ package linearizable
 import (
 	"context"
 	"math/rand/v2"
-	"os/exec"
-	"path/filepath"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
@@ -23,7 +21,8 @@ type kind struct {
 	inject func(*fault, context.Context)
 }
 
-func kinds() []kind {
+// basicKinds are short, and run on any fleet.
+func basicKinds() []kind {
 	onMaster := func(inject func(*fault, context.Context, *machine.Node)) func(*fault, context.Context) {
 		return func(f *fault, ctx context.Context) { inject(f, ctx, f.master) }
 	}
@@ -33,13 +32,13 @@ func kinds() []kind {
 	return []kind{
 		{"crash-master", 6, onMaster((*fault).crash)},
 		{"crash-replica", 3, onReplica((*fault).crash)},
-		{"crash-all", 2, func(f *fault, ctx context.Context) { f.kill(ctx, machinetest.RedisUnit(), f.Nodes...) }},
+		{"crash-all", 2, func(f *fault, ctx context.Context) { f.kill(ctx, machinetest.RedisUnit(), f.members...) }},
 		{"crash-agents", 1, func(f *fault, ctx context.Context) { f.kill(ctx, agentUnit, f.Nodes...) }},
 		{"crash-agents-in-failover", 2, (*fault).crashAgentsInFailover},
 		{"crash-proxy", 2, func(f *fault, ctx context.Context) { f.kill(ctx, proxyUnit, f.proxyNodes()[f.random.IntN(2)]) }},
 		{"power-master", 3, onMaster((*fault).powerCycle)},
 		{"power-replica", 2, onReplica((*fault).powerCycle)},
-		{"power-two", 1, func(f *fault, ctx context.Context) { f.cutPower(ctx, f.Others(f.anyNode())...) }},
+		{"power-two", 1, func(f *fault, ctx context.Context) { f.cutPower(ctx, f.Others(f.anyMember())...) }},
 		{"power-all", 1, func(f *fault, ctx context.Context) { f.cutPower(ctx, f.Nodes...) }},
 		{"power-all-wipe", 1, (*fault).wipeInPowerCut},
 		{"power-all-rollback", 1, (*fault).rollBackInPowerCut},
@@ -70,9 +69,11 @@ type fault struct {
 	// label is the fault's row in the table of pauses, which are measured from began.
 	label string
 	began time.Time
+	// details are printed with the result.
+	details []string
 }
 
-func (f *fault) anyNode() *machine.Node { return f.Nodes[f.random.IntN(len(f.Nodes))] }
+func (f *fault) anyMember() *machine.Node { return f.members[f.random.IntN(len(f.members))] }
 
 func (f *fault) sleepUpTo(limit time.Duration) {
 	time.Sleep(time.Duration(f.random.Int64N(int64(limit))))
@@ -111,7 +112,7 @@ func (f *fault) crash(ctx context.Context, n *machine.Node) { f.kill(ctx, machin
 func (f *fault) crashAgentsInFailover(ctx context.Context) {
 	f.crash(ctx, f.master)
 	f.sleepUpTo(200 * time.Millisecond)
-	f.kill(ctx, agentUnit, f.Others(f.anyNode())...)
+	f.kill(ctx, agentUnit, f.Others(f.anyMember())...)
 }
 
 func (f *fault) restart(ctx context.Context, n *machine.Node) {
@@ -133,35 +134,6 @@ func (f *fault) cutPower(ctx context.Context, nodes ...*machine.Node) {
 func (f *fault) powerCycle(ctx context.Context, n *machine.Node) {
 	f.cutPower(ctx, n)
 	f.survive(ctx, n)
-}
-
-// editDisk runs a script on the host, with a node's data directory as $1.
-func (f *fault) editDisk(ctx context.Context, n *machine.Node, script string, args ...string) {
-	dir, err := n.DiskDir(dataDir)
-	errtest.Must(f.t, err)
-	if out, err := exec.CommandContext(ctx, "sh", append([]string{"-euc", script, "sh", dir}, args...)...).CombinedOutput(); err != nil {
-		f.t.Fatalf("%s for %s: %v\n%s", script, n.Name, err, out)
-	}
-}
-
-func (f *fault) wipe(ctx context.Context, n *machine.Node) {
-	f.editDisk(ctx, n, `find "$1" -mindepth 1 -delete`)
-}
-
-func (f *fault) wipeInPowerCut(ctx context.Context) {
-	f.cutPower(ctx, f.Nodes...)
-	f.wipe(ctx, f.anyNode())
-}
-
-func (f *fault) rollBackInPowerCut(ctx context.Context) {
-	n, saved := f.anyNode(), filepath.Join(f.t.TempDir(), "disk")
-	errtest.Must(f.t, n.Freeze(ctx))
-	f.editDisk(ctx, n, `cp -a "$1" "$2"`, saved)
-	errtest.Must(f.t, n.Thaw(ctx))
-	time.Sleep(3 * time.Second)
-	f.cutPower(ctx, f.Nodes...)
-	f.wipe(ctx, n)
-	f.editDisk(ctx, n, `cp -aT "$2" "$1"; sync --file-system "$1"`, saved)
 }
 
 func (f *fault) freeze(ctx context.Context, n *machine.Node) {
@@ -236,7 +208,7 @@ func (f *fault) returnStaleReplica(ctx context.Context) {
 // returnStaleAndEmptyReplicas leaves a majority that lacks confirmed writes, and so must wait for the master.
 func (f *fault) returnStaleAndEmptyReplicas(ctx context.Context) {
 	f.cutPowerWithStaleReplica(ctx, f.master, f.otherReplica)
-	f.wipe(ctx, f.otherReplica)
+	f.wipe(ctx, f.otherReplica, dataDir)
 	errtest.Must(f.t, f.otherReplica.Boot(ctx))
 	f.allowElection(ctx)
 }

@@ -23,6 +23,8 @@ const (
 	register dataType = "register"
 	counter  dataType = "counter"
 	queue    dataType = "queue"
+	// balance is a counter in a hash, which engines replicate in different ways.
+	balance dataType = "balance"
 )
 
 type action string

@@ -103,6 +103,7 @@ func (c *campaign) save(s *site, name, text string) {
 }
 
 func (c *campaign) saveHistory(s *site, k *key, verdict string) {
+	s.t.Logf("%s: %s", k.name, verdict)
 	var text strings.Builder
 	fmt.Fprintln(&text, verdict)
 	for _, o := range k.history {

@@ -35,6 +35,11 @@ type setup struct {
 	durability fleet.Durability
 	// plainSentinel stops redfleet's daemons. Clients then get the master's address from the sentinels.
 	plainSentinel bool
+	// engine is the one in the spec. nextEngine is installed for an upgrade.
+	engine, nextEngine string
+	config             map[string]string
+	// oldPackage starts the fleet with the previous release. spare adds a fourth node.
+	oldPackage, spare bool
 }
 
 // site is one fleet with its clients.
@@ -45,29 +50,67 @@ type site struct {
 	password string
 	recorder recorder
 	clients  []*client
+	// thinkTime is the longest pause between two operations of a client.
+	thinkTime time.Duration
+	// members are the three nodes that have a server.
+	members []*machine.Node
 }
 
 func newSite(ctx context.Context, t *testing.T, with setup) *site {
 	s := &site{t: t, setup: with, recorder: recorder{current: map[dataType]*key{}}}
-	s.Fleet = machinetest.New(ctx, t, machinetest.Options{ACLs: true, Create: func(_ string, o *machine.CreateOptions) {
-		// These are the settings of redfleet deploy.
-		o.Files["/etc/consul.d/30-quorum.json"] = `{"autopilot": {"min_quorum": 3}, "raft_logstore": {"backend": "boltdb"}}`
+	options := machinetest.Options{Nodes: 3, ACLs: true, Create: func(_ string, o *machine.CreateOptions) {
+		if o.Consul == machine.ConsulServer {
+			o.Files["/etc/consul.d/30-deploy.json"] = deployedConsul
+		}
 		o.BlockDisks = map[string]int64{dataDir: diskSize, consulDir: diskSize}
 		o.SmallDisks = map[string]int64{"/var/log/journal": 1 << 30} // each power cut starts a file; journald uses a tenth of this
-	}})
-	s.Install(ctx, t)
+	}}
+	if s.spare {
+		options.Nodes++
+	}
+	s.Fleet = machinetest.New(ctx, t, options)
+	s.members = s.Nodes[:3]
+	s.install(ctx)
 	s.Join(ctx, t)
 	if !s.plainSentinel {
 		s.joinProxies(ctx)
 	}
-	s.Apply(ctx, t, strings.Replace(s.Spec(""), "[[group]]", fmt.Sprintf("[[group]]\ndurability = %q", s.durability), 1), "--yes")
-	s.WaitServing(ctx, t)
+	s.Apply(ctx, t, s.spec(), "--yes", "--wait")
 	s.password = s.Password(ctx, t)
-	s.runOn(ctx, s.Nodes, "sync", "--file-system", consulDir) // Consul does not sync its node ID
+	s.syncConsulID(ctx, s.Nodes...)
 	if s.plainSentinel {
 		s.runOn(ctx, s.Nodes, "systemctl", "mask", "--now", agentUnit, "redfleet-coordinator")
 	}
 	return s
+}
+
+func (s *site) install(ctx context.Context) {
+	deb := machinetest.Package
+	if s.oldPackage {
+		deb = previousPackage
+	}
+	s.InstallPackage(ctx, s.t, deb(ctx, s.t), s.Nodes)
+	for _, name := range []string{s.engine, s.nextEngine} {
+		if name != "" {
+			s.PutEngine(ctx, s.t, name)
+		}
+	}
+}
+
+func (s *site) spec() string {
+	text := fmt.Sprintf("[fleet]\nname = %q\n[[group]]\nname = %q\ndurability = %q\nnodes = [%q, %q, %q]\n",
+		machinetest.FleetName, machinetest.GroupName, s.durability, s.members[0].Name, s.members[1].Name, s.members[2].Name)
+	if name, version, pinned := strings.Cut(s.engine, "-"); pinned {
+		text += fmt.Sprintf("engine = { name = %q, version = %q }\n", name, version)
+	}
+	for name, value := range s.config {
+		text += fmt.Sprintf("config.%s = %q\n", name, value)
+	}
+	return text
+}
+
+func without(nodes []*machine.Node, n *machine.Node) []*machine.Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(other *machine.Node) bool { return other == n })
 }
 
 func (s *site) proxyNodes() []*machine.Node { return s.Nodes[:2] }
@@ -157,7 +200,6 @@ type roles struct{ master, consulLeader *machine.Node }
 func (s *site) waitHealthy(ctx context.Context) (r roles) {
 	s.t.Helper()
 	first, second := s.serves(s.proxyNodes()[0]), s.serves(s.proxyNodes()[1])
-	s.waitFor(ctx, "Consul's members to see each other", func() bool { return s.rejoinConsul(ctx) })
 	s.waitFor(ctx, "writes through the first proxy", first)
 	s.waitFor(ctx, "writes through the second proxy", second)
 	s.waitFor(ctx, "Consul on all nodes", func() bool { r.consulLeader = s.findConsulLeader(ctx); return r.consulLeader != nil })
@@ -168,7 +210,7 @@ func (s *site) waitHealthy(ctx context.Context) (r roles) {
 // findHealthyMaster returns the master if all servers are in sync, or nil.
 func (s *site) findHealthyMaster(ctx context.Context) (master *machine.Node) {
 	var records []insync.Record
-	for _, n := range s.Nodes {
+	for _, n := range s.members {
 		server := s.server(ctx, n)
 		records = append(records, server.Note.Record)
 		switch r := server.Note.Record; {

@@ -3,22 +3,15 @@
 package matrix
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis/engine"
-	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
 // clusterRow selects the suite's engine or, if additional is set, an engine from .ci/engines.
@@ -46,7 +39,7 @@ func (r clusterRow) lifeCycle(t *testing.T) string {
 	f.Install(ctx, t)
 	spec := fmt.Sprintf("engine = %q\n", r.engine)
 	if r.additional != "" {
-		putEngine(ctx, t, f, r.additional)
+		f.PutEngine(ctx, t, r.additional)
 		spec = fmt.Sprintf("engine = { name = %q, version = %q }\n", r.engine, r.version)
 	}
 	f.Join(ctx, t)
@@ -87,22 +80,4 @@ func (r clusterRow) checkEngine(ctx context.Context, t *testing.T, c *machinetes
 		}
 	}
 	return version
-}
-
-// putEngine installs an engine fetched by .ci/engines on each node, alongside the suite's.
-func putEngine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) {
-	t.Helper()
-	cache, err := os.UserCacheDir()
-	errtest.Must(t, err)
-	packed, err := exec.CommandContext(ctx, "tar", "-C", filepath.Join(cache, "redfleet", "engines"), "-c", name+"/bin", name+"/lib").Output()
-	if err != nil {
-		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s (%v)", name, err)
-	}
-	f.Each(t, f.Nodes, func(n *machine.Node) error {
-		r, err := n.RunInput(ctx, bytes.NewReader(packed), "sh", "-ec", `mkdir -p "$0"; tar -C "$0" -x`, engine.DefaultDir)
-		if err == nil && r.Code != 0 {
-			err = fmt.Errorf("unpacking %s on %s: %s", name, n.Name, r.Stderr)
-		}
-		return err
-	})
 }
