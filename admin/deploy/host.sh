@@ -32,7 +32,7 @@ begin() {
 	cd "$work"
 }
 
-# receive unpacks standard input, and installs the files below root/.
+# receive unpacks standard input, and installs the files below root/. It also runs after Consul's first start.
 receive() {
 	begin
 	tar -xmf - --no-same-owner
@@ -42,6 +42,10 @@ receive() {
 		install -D -m "$(stat -c %a "$file")" "$file" "${file#root}.new"
 		sync "${file#root}.new"
 		mv -f "${file#root}.new" "${file#root}"
+	done
+	# Consul does not sync these files, and cannot start if a power failure has left one empty.
+	for file in /var/lib/consul/node-id $keyring; do
+		[ ! -e "$file" ] || sync "$file"
 	done
 }
 
