@@ -198,8 +198,11 @@ func (m *Member) local(in *Input, self insync.Server) insync.Local {
 		return l
 	}
 	if r := in.Tracker.Result(); r != nil && r.Copies.Own().Running && r.ReplID == self.ReplID && r.Offset == self.Offset {
-		position, _ := r.Copies.PositionOf(m.Node)
-		l.Copy = &insync.Copy{Position: position, Data: r.Copies.Own().Data, Forgot: !r.Copies.Own().Counts}
+		own := r.Copies.Own()
+		l.Copy = &insync.Copy{Data: own.Data, Forgot: !own.Counts}
+		if !own.Skipped { // it cannot take over, so its position must not bar the others
+			l.Copy.Position, _ = r.Copies.PositionOf(m.Node)
+		}
 	}
 	return l
 }
