@@ -7,6 +7,7 @@ import (
 	"go/format"
 	"go/parser"
 	"go/token"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path"
@@ -80,6 +81,15 @@ func mutateFile(root, name string, next *int) (found []*mutant, code []byte, pkg
 		return nil, nil, "", err
 	}
 	return m.mutants, out.Bytes(), f.Name.Name, nil
+}
+
+// inPackagesOf returns the files in the packages of these mutants. Other packages then come from the build cache.
+func inPackagesOf(mutants []*mutant, files map[string][]byte) map[string][]byte {
+	files = maps.Clone(files)
+	maps.DeleteFunc(files, func(name string, _ []byte) bool {
+		return !slices.ContainsFunc(mutants, func(m *mutant) bool { return m.target.dir == path.Dir(name) })
+	})
+	return files
 }
 
 // writeOverlay writes the instrumented files to temp and returns the path for go's -overlay flag.

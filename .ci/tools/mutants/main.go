@@ -110,7 +110,7 @@ func runTargets(ctx context.Context, w io.Writer, o options, root string, all []
 		return err
 	}
 	defer os.RemoveAll(temp)
-	overlay, err := writeOverlay(temp, root, files)
+	overlay, err := writeOverlay(temp, root, inPackagesOf(chosen, files))
 	if err != nil {
 		return err
 	}
