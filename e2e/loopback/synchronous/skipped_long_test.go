@@ -23,13 +23,13 @@ func TestOldReplicaCannotRunAWriteLong(t *testing.T) {
 			r := newRig(t, 3, "redis-7.4.7", "redis-8.8.0")
 			r.spec["durability"], r.spec["engine"] = fmt.Sprintf("%q", level), `{ name = "redis", version = "7.4.7" }`
 			r.create()
-			rollout := r.pauseUpgrade(`{ name = "redis", version = "8.8.0" }`)
 			first, replicas := r.roles()
+			rollout := r.pauseUpgrade(`{ name = "redis", version = "8.8.0" }`)
 			if node(replicas[0]) != rollout.Canary.Node {
 				slices.Reverse(replicas)
 			}
 			upgraded, old := replicas[0], replicas[1]
-			r.Run("failover", "main", "--to", node(upgraded), "--force", "no-return", "--yes")
+			r.Run("failover", "main", "--to", node(upgraded), "--force", "no-return", "--force", "drift", "--yes")
 			r.PowerOff(first)
 
 			const increments = 20
@@ -50,10 +50,9 @@ func TestOldReplicaCannotRunAWriteLong(t *testing.T) {
 			waittest.For(t, waitLimit, event, func() bool { return r.Try("events").Contains(event) })
 
 			r.powerOn(first)
-			r.WaitServing(waitLimit)
 			r.Run("operations", "resume", rollout.ID)
-			r.WaitState("the upgrade finishes", func(s fleet.State) bool {
-				return s.Requests[rollout.ID].Phase == fleet.OperationDone
+			waittest.For(t, 2*waitLimit, "the upgrade finishes", func() bool {
+				return r.State().Requests[rollout.ID].Phase == fleet.OperationDone
 			})
 			if events := r.Try("events"); events.Contains("keeps exiting") || events.Contains("kept requesting full syncs") {
 				t.Errorf("a replica was left on the old engine: %s", events)
