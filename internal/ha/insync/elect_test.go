@@ -151,9 +151,18 @@ func TestElection(t *testing.T) {
 			g.expect(g.n1, "propose 1 in term 1 of n1 with n1 n2 n3")
 			g.expect(g.n2, "wait: n1 is about to take over")
 		},
+		"the holder of a term yields to a later copy": func(g *group) {
+			g.loseMaster()
+			g.store(g.next(g.n2).Record, g.n2, g.n3)
+			g.restart(g.n1, 100)
+			g.n3.Offset++
+			g.expect(g.n2, "wait: n3 is about to take over")
+		},
 		"a master that has lost its barrier needs a new term": func(g *group) {
 			g.n1.Note.Barrier = nil
 			g.expect(g.n1, "propose 6 in term 6 of n1 with n1 n2 n3")
+			g.exit(g.n2, g.n3)
+			g.expect(g.n1, "wait: start n2 or n3")
 		},
 	})
 }

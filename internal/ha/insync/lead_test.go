@@ -53,6 +53,7 @@ func TestShrinking(t *testing.T) {
 		"the set stays a majority": func(g *group) {
 			g.watch()
 			clear(g.n1.Acknowledged)
+			g.consul.Failing = true
 			g.expect(g.n1, "lead: 2 servers must have each write")
 		},
 		"without Consul": func(g *group) {
@@ -143,6 +144,12 @@ func TestGrowing(t *testing.T) {
 			g.expectAwaited(g.n3, true)
 		},
 	})
+	scenarios(t, 5, map[string]func(*group){
+		"writes do not wait for new servers": func(g *group) {
+			g.members(g.n1, g.n2)
+			g.expect(g.n1, "lead")
+		},
+	})
 	for name, obstacle := range map[string]func(*group){
 		"no Consul":          func(g *group) { g.consul.Failing = true },
 		"silent":             func(g *group) { g.pass(time.Hour, g.n3) },
@@ -188,11 +195,16 @@ func TestBarrier(t *testing.T) {
 		"a replica without fsync":   eachReplica(func(_ *group, s *Server) { s.Fsyncs = false }),
 		"a replica skipped a write": eachReplica(func(_ *group, s *Server) { s.Note.Skipped = true }),
 		"a replica has no AOF yet":  eachReplica(func(g *group, s *Server) { g.n1.FullSyncs, s.Rewrite = 1, 1; g.watch() }),
-		"a master without fsync":    suspendedBy(func(g *group) { g.n1.Fsyncs = false; g.expect(g.n1, "lead: apply the spec again") }),
-		"a master without files":    suspendedBy(func(g *group) { g.n1.Note.Skipped = true; g.expect(g.n1, "lead: data directory") }),
-		"replies predate a new ID":  suspendedBy(func(g *group) { g.n1.ReplID, g.n2.ReplID, g.n3.ReplID = "new", "new", "new" }),
-		"a first reply is pending":  func(g *group) { *g.n3 = Server{Node: "n3", Addr: g.n3.Addr}; g.expectConfirms(true) },
-		"a demoted master":          func(g *group) { g.n1.Master = false; g.expectAwaited(g.n2, false) },
+		"a master without fsync": suspendedBy(func(g *group) {
+			g.n1.Fsyncs = false
+			g.expectConfirms(false)
+			g.n1.Note.Skipped = true
+			g.expect(g.n1, "lead: apply the spec again")
+		}),
+		"a master without files":   suspendedBy(func(g *group) { g.n1.Note.Skipped = true; g.expect(g.n1, "lead: data directory") }),
+		"replies predate a new ID": suspendedBy(func(g *group) { g.n1.ReplID, g.n2.ReplID, g.n3.ReplID = "new", "new", "new" }),
+		"a first reply is pending": func(g *group) { *g.n3 = Server{Node: "n3", Addr: g.n3.Addr}; g.expectConfirms(true) },
+		"a demoted master":         func(g *group) { g.n1.Master = false; g.expectAwaited(g.n2, false) },
 		"a full sync suspends it until the replicas have answered again": func(g *group) {
 			g.watch()
 			g.n1.FullSyncs++
@@ -209,6 +221,9 @@ func TestBarrier(t *testing.T) {
 			g.expectAwaited(g.n2, false)
 			g.store(g.consul.Record, g.n2)
 			g.expectAwaited(g.n3, true)
+			g.watch()
+			g.n3.Rewrite = 1 // an ordinary rewrite, which its agent has yet to see
+			g.expectConfirms(true)
 		},
 	})
 }

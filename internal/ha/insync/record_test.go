@@ -10,8 +10,11 @@ import (
 func TestFindNote(t *testing.T) {
 	note := Note{RunID: "a", Record: Record{Version: 2, Set: map[string]string{"n1": "a"}}, Local: Local{Leaving: true}}
 	user := note.User()
+	if got := FindNote([]string{"default", user}); !reflect.DeepEqual(got, note) {
+		t.Errorf("after another user: got %+v", got)
+	}
 	for name, want := range map[string]Note{user: note, user[:len(user)-4]: {}, user + "!": {}, notePrefix: {}, "app": {}} {
-		if got := FindNote([]string{"default", name}); !reflect.DeepEqual(got, want) {
+		if got := FindNote([]string{name, "shop"}); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
