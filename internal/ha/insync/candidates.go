@@ -76,7 +76,8 @@ func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
 	}
 	// All agents must agree on the order, and those of 0.4.0 neither publish nor compare engines.
 	comparable := !slices.ContainsFunc(candidates, func(s Server) bool { return s.Note.Engine == Engine{} })
-	switchover := slices.ContainsFunc(candidates, wasMaster)
+	// The master that stepped down may not have stored its successor's term yet, and is then no candidate.
+	switchover := slices.ContainsFunc(f.servers(), func(s Server) bool { return wasMaster(s) && !s.Master })
 	return func(a, b Server) int {
 		olderEngine := 0
 		if comparable && !switchover {

@@ -189,16 +189,18 @@ func TestCandidates(t *testing.T) {
 		edit func(*group)
 		want string
 	}{
-		"by name":                   {func(*group) {}, "n2 n3"},
-		"by priority":               {func(g *group) { g.n3.Priority = 1 }, "n3 n2"},
-		"priority 0 is last":        {func(g *group) { g.n2.Priority = 0 }, "n3 n2"},
-		"a leaving one is last":     {func(g *group) { g.n2.Note.Leaving = true }, "n3 n2"},
-		"by offset":                 {func(g *group) { g.n3.Offset, g.n2.Priority = 101, 1 }, "n3 n2"},
-		"the holder of the term":    {func(g *group) { claim(g, g.n3) }, "n3 n2"},
-		"the older engine":          {func(g *group) { upgrading(g); g.n2.Offset++ }, "n3 n2"},
-		"with an agent of 0.4.0":    {func(g *group) { upgrading(g); g.n3.Note.Engine = Engine{} }, "n2 n3"},
-		"a switchover in upgrades":  {func(g *group) { upgrading(g); stepDown(g); g.n1.Note.Engine = g.n3.Note.Engine }, "n2 n3 n1"},
-		"a master that still leads": {func(g *group) { *g.n1 = master }, "n2 n3"},
+		"by name":                      {func(*group) {}, "n2 n3"},
+		"by priority":                  {func(g *group) { g.n3.Priority = 1 }, "n3 n2"},
+		"priority 0 is last":           {func(g *group) { g.n2.Priority = 0 }, "n3 n2"},
+		"a leaving one is last":        {func(g *group) { g.n2.Note.Leaving = true }, "n3 n2"},
+		"by offset":                    {func(g *group) { g.n3.Offset, g.n2.Priority = 101, 1 }, "n3 n2"},
+		"the holder of the term":       {func(g *group) { claim(g, g.n3) }, "n3 n2"},
+		"the older engine":             {func(g *group) { upgrading(g); g.n2.Offset++ }, "n3 n2"},
+		"with an agent of 0.4.0":       {func(g *group) { upgrading(g); g.n3.Note.Engine = Engine{} }, "n2 n3"},
+		"a switchover in upgrades":     {func(g *group) { upgrading(g); stepDown(g); g.n1.Note.Engine = g.n3.Note.Engine }, "n2 n3 n1"},
+		"later in that switchover":     {func(g *group) { upgrading(g); stepDown(g); claim(g, g.n2) }, "n2 n3"},
+		"a stalled master in upgrades": {func(g *group) { upgrading(g); *g.n1 = master }, "n3 n2"},
+		"a master that still leads":    {func(g *group) { *g.n1 = master }, "n2 n3"},
 
 		"shutting down":        {func(g *group) { g.n2.Ending = true }, "n3"},
 		"loading":              {func(g *group) { g.n2.Loading = true }, "n3"},
