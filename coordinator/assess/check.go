@@ -29,7 +29,7 @@ const (
 	// online.
 	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
 	CheckLinks = "links"
-	// CheckOffsets passes when no replica is more than 16 MiB behind.
+	// CheckOffsets passes when no replica is more than 16 MiB behind or has skipped a write.
 	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
 	CheckOffsets = "offsets"
 	// CheckLineage passes when all servers have the same replication ID.
