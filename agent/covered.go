@@ -9,8 +9,10 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // isCovered reports whether a running server writes to another directory than its next start would read, as after a
@@ -40,6 +42,16 @@ func (a *agent) checkDirectory(g fleet.InstanceGoal, s *observe.Seen) {
 		s.Facts.Problem = apply.Dir(a.cfg.DataDir, g.ID) + " was covered by a mount or replaced, so a restart would not find " +
 			"the server's writes: undo that, or restart the server while another one has the data, replicas first"
 	}
+	if s.Facts.Memory.EmptyMark != "" && isUnused(s.Info) && positions.Applies(&g, s.Facts) {
+		if local := positions.Load(a.cfg.DataDir, a.store, &g, s.Facts.Memory); local.AtRest(s.Facts).Blank {
+			s.EmptyMark = "" // keep the mark of the missing files, which would otherwise seem to have keys when they return
+		}
+	}
+}
+
+// isUnused reports whether a server is an empty replica that has received nothing since it started.
+func isUnused(i *redis.Info) bool {
+	return i != nil && i.Role == fleet.RoleReplica && i.Keys == 0 && i.LinkDownFor < 0 && !i.Loading
 }
 
 // restartCovered restarts the replicas that started from an empty directory and have received nothing, once their real
@@ -47,9 +59,7 @@ func (a *agent) checkDirectory(g fleet.InstanceGoal, s *observe.Seen) {
 func (a *agent) restartCovered(ctx context.Context, seen map[fleet.InstanceID]observe.Seen, out *converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]
-		i := s.Info
-		unused := i != nil && i.Role == fleet.RoleReplica && i.Keys == 0 && i.LinkDownFor < 0 && !i.Loading
-		if !unused || !a.isCovered(&g, &s.Facts) {
+		if !isUnused(s.Info) || !a.isCovered(&g, &s.Facts) {
 			continue
 		}
 		// A server refuses to exit if it cannot save to a deleted directory. The next pass repeats a failed command.

@@ -48,7 +48,10 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, state *inst
 		state.rewrite.master, state.rewrite.at = info.Master, time.Time{}
 	}
 	s.RewriteError, s.WriteRefused = state.rewrite.failure, state.writeRefused
-	s.ProbeSeen = o.probeKey(ctx, g, state)
+	if s.ProbeSeen, err = o.readProbe(ctx, g, state, &info); err != nil {
+		s.Answer, s.Err, s.Info = err.Error(), err, nil
+		return
+	}
 	s.Facts.Redis = &converge.Redis{
 		Role: info.Role, LinkUp: info.LinkUp, LinkDownFor: info.LinkDownFor, Priority: info.ReplicaPriority,
 		AOF: info.AOF, Loading: info.Loading, ProbeSeen: s.ProbeSeen, WriteTried: state.writeRefused,
