@@ -1,0 +1,2 @@
+// Package volumes tests groups whose directories are missing on all nodes, as if their volumes were not mounted.
+package volumes
