@@ -98,8 +98,8 @@ func (c *synchronousChecker) runsAsMember(n *node, r insync.Record) bool {
 	return p != nil && r.Set[n.name] == p.RunID()
 }
 
-// checkDisks checks that the set is a majority whose disks have every confirmed write. That finds a bug even if no fault
-// follows that would show it to a client.
+// checkDisks checks that the set is a majority whose disks have every confirmed write. That finds a bug even if no
+// fault follows that would show it to a client.
 func (c *synchronousChecker) checkDisks() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,7 +108,8 @@ func (c *synchronousChecker) checkDisks() {
 	}
 	for _, n := range c.w.nodes {
 		if _, member := c.applied.Set[n.name]; member && n != c.damaged && !c.hasOnDisk(n) {
-			c.failOnce("in-sync", "%s is in the set of record %d, but its disk lacks confirmed writes", n.name, c.applied.Version)
+			c.failOnce("in-sync", "%s is in the set of record %d, but its disk lacks confirmed writes",
+				n.name, c.applied.Version)
 		}
 	}
 }
@@ -137,7 +138,8 @@ func (c *synchronousChecker) settle(ctx context.Context) {
 	w.trace("judge", "settled at %v", w.now())
 	data, _, _ := c.server(w.nodeOf(Event{Target: "master"}, nil)).Dataset()
 	confirmed := c.history.confirmed()
-	lost := len(slices.DeleteFunc(confirmed, func(token string) bool { return strings.Contains(data[historyKey], token) }))
+	kept := func(token string) bool { return strings.Contains(data[historyKey], token) }
+	lost := len(slices.DeleteFunc(confirmed, kept))
 	w.cover.safe(len(confirmed) - lost)
 	if w.cover.undone(lost); lost > 0 {
 		w.fail("linearizable", "the master lacks %d of %d confirmed writes", lost, len(confirmed))

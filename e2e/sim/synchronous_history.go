@@ -9,9 +9,9 @@ import (
 // tokenSize is the length of each appended token.
 const tokenSize = 5
 
-// appendHistory checks the replies about one key, to which clients append unique tokens. APPEND returns the token's position,
-// and GET all tokens in order. So the replies are linearizable if they agree on each position, and none misses a
-// position that was confirmed before its command was sent. The zero value is ready.
+// appendHistory checks the replies about one key, to which clients append unique tokens. APPEND returns the token's
+// position, and GET all tokens in order. So the replies are linearizable if they agree on each position, and none
+// misses a position that was confirmed before its command was sent. The zero value is ready.
 type appendHistory struct {
 	mu sync.Mutex
 	// tokens has the token that replies have shown at each position, or "".

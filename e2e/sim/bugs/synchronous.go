@@ -7,9 +7,9 @@ func inSynchronous() []Bug {
 		return Bug{name, "linearizable, in-sync", InSynchronous, []Edit{{file, text, replacement}}}
 	}
 	return []Bug{
-		bug("a server outside the set takes over", insync+"candidates.go", "if len(candidates) == 0 && allPresent {",
+		bug("a server outside the set takes over", insync+"candidates.go", "slices.SortFunc(candidates,",
 			"candidates = append(candidates, where(voters, func(s Server) bool { return !f.Stored.has(s.Node) })...)\n"+
-				"if len(candidates) == 0 && allPresent {"),
+				"slices.SortFunc(candidates,"),
 		bug("a restarted member needs no witness", insync+"candidates.go",
 			"other.Node != s.Node && !other.Note.Copy.Stale", "true"),
 		bug("a stale position counts as a witness", insync+"candidates.go", "!other.Note.Copy.Stale", "true"),
