@@ -70,15 +70,15 @@ func (f *fault) startChange(ctx context.Context) {
 	f.Apply(ctx, f.t, f.spec(), "--yes", "--soak", "4s", "--skip-gate", "fsync,latency,errors")
 }
 
-// finishChange waits until no operation is left. Like an operator, it resumes one that a fault has halted.
+// finishChange waits until no operation is left. Like an operator, it resumes one that is paused or halted.
 func (f *fault) finishChange(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, operationLimit)
 	defer cancel()
 	errtest.Must(f.t, waittest.Every(limited, 2*time.Second, func() error {
 		var list struct {
 			Operations []struct {
-				ID, Waits string
-				Halted    bool
+				ID, Waits, Paused string
+				Halted            bool
 			}
 		}
 		r := f.Redfleet(ctx, f.t, f.Nodes[0], "operations", "-o", "json")
@@ -86,7 +86,7 @@ func (f *fault) finishChange(ctx context.Context) {
 			return nil
 		}
 		for _, o := range list.Operations {
-			if o.Halted {
+			if o.Halted || o.Paused != "" {
 				f.t.Logf("resuming an operation: %s", o.Waits)
 				f.Redfleet(ctx, f.t, f.Nodes[0], "operations", "resume", o.ID)
 			}
@@ -95,16 +95,19 @@ func (f *fault) finishChange(ctx context.Context) {
 	}))
 }
 
-// waitUpgraded waits until that many servers run the engine of the spec.
-func (f *fault) waitUpgraded(ctx context.Context, servers int) {
+// outdated returns the members that do not run the engine of the spec, or do not reply.
+func (f *fault) outdated(ctx context.Context) []*machine.Node {
 	_, version, _ := strings.Cut(f.engine, "-")
-	outdated := func(n *machine.Node) bool {
+	return slices.DeleteFunc(slices.Clone(f.members), func(n *machine.Node) bool {
 		conn := f.connect(n, machinetest.RedisPort, time.Second)
 		defer conn.Close()
-		return !strings.Contains(conn.Info(ctx, "server").Val(), "_version:"+version)
-	}
+		return strings.Contains(conn.Info(ctx, "server").Val(), "_version:"+version)
+	})
+}
+
+func (f *fault) waitUpgraded(ctx context.Context, servers int) {
 	f.waitFor(ctx, fmt.Sprintf("%d servers with %s", servers, f.engine), func() bool {
-		return len(slices.DeleteFunc(slices.Clone(f.members), outdated)) >= servers
+		return len(f.members)-len(f.outdated(ctx)) >= servers
 	})
 }
 
@@ -127,18 +130,21 @@ func (f *fault) disturbEngineUpgrade(ctx context.Context) {
 	})
 }
 
-// loseMasterInUpgrade leaves one server with each engine, and crashes their master twice, so that each can take over.
+// loseMasterInUpgrade makes the upgraded replica take over while the upgrade is paused. The old replica continues from
+// it without a full sync, and is the only running server when that master crashes too.
 func (f *fault) loseMasterInUpgrade(ctx context.Context) {
 	f.duringUpgrade(ctx, 1, func() {
-		lost := f.waitHealthy(ctx).master
-		f.powerCycle(ctx, lost)
-		for range 2 {
-			f.keepWriting(ctx, time.Second)
-			f.kill(ctx, machinetest.RedisUnit(), slices.DeleteFunc(without(f.members, lost), func(n *machine.Node) bool {
-				return !f.server(ctx, n).Master
-			})...)
-			f.waitServingWithout(ctx, lost)
+		f.MustRedfleet(ctx, f.t, f.master, "operations", "pause")
+		f.roles = f.waitHealthy(ctx)
+		if old := without(f.outdated(ctx), f.master); len(old) > 0 {
+			f.replica = old[0]
+		} else {
+			f.replica = without(f.members, f.master)[0]
 		}
+		f.returnStaleReplica(ctx)
+		f.keepWriting(ctx, time.Second)
+		f.crash(ctx, without(without(f.members, f.master), f.replica)[0])
+		f.waitServingWithout(ctx, f.master)
 	})
 }
 

@@ -2,7 +2,7 @@
 // counters, hashes, queues and pub/sub through two proxies. The history of each key must be linearizable, and no
 // acknowledged write may be missing at the end. After each fault, the group and Consul must recover without help.
 //
-// The basic faults are crashes, power cuts, freezes and partitions, and CI runs ten of them. Others keep an agent down,
+// The basic faults are crashes, power cuts, freezes and partitions, and CI runs eight. Others keep an agent down,
 // wipe a disk together with Consul's directory, or strike during an upgrade or a membership change. Each fleet takes
 // about 25 faults, with its own engine and directives.
 //

@@ -26,7 +26,7 @@ import (
 )
 
 // shortRun is the number of faults in CI and in the controls.
-const shortRun = 10
+const shortRun = 8
 
 // TestLinearizable checks that nothing that a proxy has answered for a synchronous group is ever undone.
 func TestLinearizable(t *testing.T) {

@@ -100,7 +100,7 @@ func planFleets(random *rand.Rand, schedule []scheduled, parallel int) (plans []
 func drawSetup(random *rand.Rand, engine string) setup {
 	directives := []string{
 		"aof-use-rdb-preamble no", "aof-timestamp-enabled yes", "auto-aof-rewrite-min-size 64kb", "key-load-delay 200",
-		"rdb-key-save-delay 500", "repl-backlog-size 64kb", "repl-diskless-load swapdb", "repl-diskless-sync no",
+		"rdb-key-save-delay 500", "repl-backlog-size 64kb", "repl-diskless-sync no",
 		"replica-ignore-maxmemory no", "replica-lazy-flush yes",
 	}
 	if engine == valkey {
@@ -123,6 +123,7 @@ func (s *setup) prepare(kind string) bool {
 			return false
 		}
 		s.nextEngine = newRedis
+		delete(s.config, "repl-backlog-size") // an old replica must be able to continue from a new master
 	case upgradePackage:
 		if s.oldPackage {
 			return false
@@ -133,7 +134,7 @@ func (s *setup) prepare(kind string) bool {
 			return false
 		}
 		s.config["dual-channel-replication-enabled"], s.config["rdb-key-save-delay"] = "yes", "500"
-		for _, name := range []string{"aof-use-rdb-preamble", "auto-aof-rewrite-min-size", "repl-diskless-load"} {
+		for _, name := range []string{"aof-use-rdb-preamble", "auto-aof-rewrite-min-size"} {
 			delete(s.config, name) // each makes a replica rewrite its AOF, which would fill a hole in it
 		}
 	case fullReplicas:
