@@ -10,6 +10,9 @@
 // outside Unreached must occur; those in Rare from 3,000. A simulated operator follows the advice of
 // "redfleet status".
 //
+// Save times change with any shift in timing, so a fixed schedule that depends on them needs a line
+// such as "saves take=4s".
+//
 // The overlap table interrupts running, paused and halted operations with another operation, a node
 // replacement, a Consul restore or "redfleet recover". Both must complete, or one must wait or be
 // refused with a reason. No acknowledged write may be lost, and no false down event may occur.

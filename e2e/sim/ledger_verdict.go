@@ -32,11 +32,11 @@ const (
 	destroyed loss = "destroyed"
 	// inMinority means that all holders were down, paused or unreachable, or the failed master of an ordinary failover.
 	inMinority loss = "minority"
-	// inRace means that a resumed server was promoted before its agent could bar it.
+	// inRace means that a server was promoted within 3 s of resuming, or 2 s in a cluster, before its agent could bar it.
 	inRace loss = "races"
 	// onReplacedMaster means that a master accepted the write after another had taken over.
 	onReplacedMaster loss = "two_masters"
-	// withoutAgent means that a fault had stopped one of the agents at the takeover.
+	// withoutAgent means that a fault had stopped one of the agents in the 3 s before the takeover.
 	withoutAgent loss = "no_agent"
 	// withClone means that a second host ran under the name of a node.
 	withClone loss = "clones"
