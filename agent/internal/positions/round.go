@@ -145,9 +145,6 @@ func (ro *round) compareWithLast(info redis.Info) {
 	if !unlinked || was.LinkUp && !ro.paused {
 		ro.linkedAt = now
 	}
-	if !same {
-		ro.extent = newest.AOF{}
-	}
 	if info.ReplID != was.ReplID {
 		ro.unnamedAt = now
 	}
@@ -207,24 +204,16 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 		dir = ro.goal.Adopted.Dir
 	}
 	files, err := rdb.Inspect(dir, rdb.DefaultNames())
-	s.AOF = ro.extentAtReply(extentOf(files))
+	s.AOF = extentOf(files)
 	s.Unused = err != nil || !info.AOF || files.Newest() != rdb.AOF || files.Behind()
+	s.AOF.Size = max(s.AOF.Size, info.AOFSize) // the engine postpones writes while an fsync is slow
+	if !s.Unused && !info.AOFRewrite {
+		s.Slack = s.AOF.Size - info.AOFSize
+	}
 	r.Add(s, counters, now)
 	r.Master, r.RunID, r.Boot = master, info.RunID, ro.in.Facts.Boot
 	ro.saveRecord(ctx)
 	return s.Position
-}
-
-// extentAtReply returns the AOF as of the server's last reply. The files can have later writes, or lack those that the
-// engine postpones while an fsync is slow. The engine's own count is exact unless a rewrite has intervened.
-func (ro *round) extentAtReply(onDisk newest.AOF) newest.AOF {
-	before := ro.extent
-	ro.extent = onDisk
-	if before.Created == onDisk.Created && before.Seq == onDisk.Seq {
-		onDisk.Size = before.Size
-	}
-	onDisk.Size = max(onDisk.Size, ro.info.AOFSize)
-	return onDisk
 }
 
 func (ro *round) dir() string { return apply.Dir(ro.DataDir, ro.goal.ID) }

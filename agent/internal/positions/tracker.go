@@ -96,8 +96,6 @@ type Tracker struct {
 	repliedAt time.Time
 	// inherited is the answer from before the server became master, until that master has a term.
 	inherited newest.Answer
-	// extent is the AOF on disk after the last sample.
-	extent newest.AOF
 	// lastRecord is the record after the last poll. It stands in for the file while the directory is covered.
 	lastRecord newest.Record
 	// namedAs is the replication ID under which the local sentinel last named the server as master.

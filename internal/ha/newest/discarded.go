@@ -4,8 +4,9 @@ import "slices"
 
 // Estimate describes the end of a term that was computed from the files of a stopped copy, and so is only a lower bound.
 type Estimate struct {
-	// From is the offset of the sample to which the growth of the AOF was added.
-	From int64 `json:"from"`
+	// From and Slack are the offset and slack of the sample to which the growth of the AOF was added.
+	From  int64 `json:"from"`
+	Slack int64 `json:"slack,omitempty"`
 	// Complete and Stale are those of the copy's answer.
 	Complete bool `json:"complete,omitempty"`
 	Stale    bool `json:"stale,omitempty"`
@@ -14,7 +15,7 @@ type Estimate struct {
 // MarkEstimated records that the term before the current one ended at the position of a copy's files.
 func (r *Record) MarkEstimated(files Answer) {
 	if n := len(r.History); n > 1 && r.History[n-2].ReplID == files.ReplID && files.SampledAt > 0 {
-		r.History[n-2].Estimate = Estimate{From: files.SampledAt, Complete: files.Complete, Stale: files.Stale}
+		r.History[n-2].Estimate = Estimate{From: files.SampledAt, Slack: files.Slack, Complete: files.Complete, Stale: files.Stale}
 	}
 }
 
@@ -41,7 +42,7 @@ func (r *Record) Discarded(p Position, history []Span) Loss {
 	if beyond <= 0 {
 		return Loss{Possible: p.Stale}
 	}
-	if writes := beyond - r.unloggedSince(end.From); writes > 0 && !end.Stale {
+	if writes := beyond - end.Slack - r.unloggedSince(end.From); writes > 0 && !end.Stale {
 		return Loss{Bytes: writes}
 	}
 	return Loss{Possible: p.Stale || end.Stale || !end.Complete}

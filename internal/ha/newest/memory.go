@@ -93,7 +93,7 @@ func AtRest(r Record, m Memory, s Stopped) Answer {
 		a.Polled = min(p.Written, last.Written)
 	}
 	if from := r.sampleFor(s.Files.AOF); s.Files.AOF != (AOF{}) && from.Offset <= p.Offset {
-		a.SampledAt = from.Offset
+		a.SampledAt, a.Slack = from.Offset, from.Slack
 	}
 	if s.Under != s.Node {
 		a.Outlived = s.Under

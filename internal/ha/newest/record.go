@@ -45,6 +45,9 @@ type Record struct {
 type Sample struct {
 	Position `json:"position"`
 	AOF      AOF `json:"aof,omitzero"`
+	// Slack is how much of the AOF's size may be from after the position was read. The engine's own count would be exact,
+	// but it can omit the base.
+	Slack int64 `json:"slack,omitempty"`
 	// Unused is set if the server was not appending to that AOF: it was off, or being rewritten after a full sync.
 	Unused bool `json:"unused,omitempty"`
 }

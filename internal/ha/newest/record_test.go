@@ -190,12 +190,14 @@ func TestDiscarded(t *testing.T) {
 		"ahead even by a stale position":   {p: stale(at(2, "old", 930)), want: Loss{Bytes: 30}},
 		"ahead of a restart by messages":   {p: at(2, "old", 2900), end: restarted},
 		"ahead of a restart by writes":     {p: at(2, "old", 2940), end: restarted, want: Loss{Bytes: 40}},
+		"ahead by writes during a sample":  {p: at(2, "old", 2940), end: Estimate{From: 850, Slack: 40, Complete: true}},
 		"ahead of a power cut by messages": {p: at(2, "old", 2900), end: Estimate{From: 850}, want: Loss{Possible: true}},
 		"ahead of a rollback":              {p: at(2, "old", 2900), end: Estimate{From: 849, Complete: true}, want: Loss{Bytes: 2000}},
 		"ahead of a stale position":        {p: at(2, "old", 2900), end: Estimate{From: 9, Complete: true, Stale: true}, want: Loss{Possible: true}},
 	} {
 		master := recorded()
-		master.MarkEstimated(Answer{Position: Position{ReplID: "old", Stale: tc.end.Stale}, SampledAt: tc.end.From, Complete: tc.end.Complete})
+		master.MarkEstimated(Answer{Position: Position{ReplID: "old", Stale: tc.end.Stale},
+			SampledAt: tc.end.From, Slack: tc.end.Slack, Complete: tc.end.Complete})
 		if got := replica.Discarded(tc.p, master.History); got != tc.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
 		}

@@ -31,8 +31,8 @@ type Answer struct {
 	Blank bool `json:"blank,omitempty"`
 	// Polled is Written at the last poll of a stopped master.
 	Polled int64 `json:"polled,omitempty"`
-	// SampledAt is the offset of the sample from which the position of an AOF was computed.
-	SampledAt int64 `json:"-"`
+	// SampledAt and Slack are the offset and slack of the sample from which the position of an AOF was computed.
+	SampledAt, Slack int64 `json:"-"`
 	// Unlinked lists the nodes whose replicas a master has not heard from for a few seconds.
 	Unlinked []string `json:"unlinked,omitempty"`
 	// Outlived is the node of a master that was still running when this replica was stopped.
