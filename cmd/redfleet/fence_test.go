@@ -42,6 +42,7 @@ func fenceNode(t *testing.T, conf string) (config, redisConf string) {
 	directory := filepath.Join(dir, "data", string(id))
 	errtest.Must(t, os.MkdirAll(directory, 0o700))
 	errtest.Must(t, os.WriteFile(filepath.Join(directory, "identity"), []byte("g1"), 0o600))
+	errtest.Must(t, os.WriteFile(filepath.Join(directory, "appendonly.aof"), []byte("*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n"), 0o600))
 	redisConf = filepath.Join(directory, "redis.conf")
 	errtest.Must(t, os.WriteFile(redisConf, []byte(conf), 0o600))
 	config = filepath.Join(dir, "agent.toml")
