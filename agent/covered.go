@@ -64,8 +64,8 @@ func (a *agent) restartCovered(ctx context.Context, seen map[fleet.InstanceID]ob
 		}
 		// A server refuses to exit if it cannot save to a deleted directory. The next pass repeats a failed command.
 		server, _ := a.observer.Connections(g.ID)
-		noSave := func(ctx context.Context) error { return server.ConfigSet(ctx, "save", "") }
-		if a.effects.Do(ctx, apply.LabelRestart, noSave) == nil {
+		err := a.effects.Do(ctx, apply.LabelRestart, func(ctx context.Context) error { return server.ConfigSet(ctx, "save", "") })
+		if err == nil {
 			out.Steps = append(out.Steps, converge.Step{Kind: converge.Restart, Instance: g.ID,
 				Reason: "it is empty, and its directory was covered by a mount or replaced"})
 		}

@@ -25,8 +25,8 @@ func (a *Applier) prepareResync(ctx context.Context, s converge.Step, t Target, 
 	resyncs := errors.Is(err, fs.ErrNotExist) || cmp.Or(appendonly, specAppendOnly(t.Goal.Config)) == "yes"
 	if !resyncs && canResync(s) {
 		// The name is fixed, so that repeated failures cannot fill the disk. The sync would overwrite the file anyway.
-		rename := func(context.Context) error { return os.Rename(snapshot, snapshot+".skipped") }
-		if err := a.Effects.Do(ctx, LabelAside, rename); err != nil {
+		err := a.Effects.Do(ctx, LabelAside, func(context.Context) error { return os.Rename(snapshot, snapshot+".skipped") })
+		if err != nil {
 			return err
 		}
 		resyncs = true
