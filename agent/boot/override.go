@@ -60,8 +60,10 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 	if in.PortOwner != "" {
 		return Override{}, fmt.Errorf("%s is running, or its port is in use (%s); nothing was changed", id, in.PortOwner)
 	}
-	if out := decide(converge.Override{}); out.Rules[id] != rule && plan.Discards == "" {
-		return Override{}, fmt.Errorf("%s is not blocked by the rule %s, so nothing was changed: %s", id, rule, out.Reasons[id])
+	now := decide(converge.Override{})
+	hidden := rule == fence.RuleNoMajority && now.Rules[id] == fence.RuleNoData // which is then reported as the next rule
+	if now.Rules[id] != rule && !hidden && plan.Discards == "" {
+		return Override{}, fmt.Errorf("%s is not blocked by the rule %s, so nothing was changed: %s", id, rule, now.Reasons[id])
 	}
 	if rule == fence.RuleNoData { // the agent passes the override on to the coordinator, because all nodes must start
 		plan.Start.Reason = "an operator chose to start the group without its missing data"

@@ -23,6 +23,7 @@ func TestFenceForce(t *testing.T) {
 	const id = "redis-main-7777"
 	acl, root := guarded(t)
 	config, conf := fenceNode(t, "port 7777\n")
+	errtest.Must(t, os.Remove(filepath.Join(filepath.Dir(conf), "appendonly.aof")))
 	text, err := os.ReadFile(config)
 	errtest.Must(t, err)
 	errtest.Must(t, os.WriteFile(config, bytes.Replace(text, []byte(`fleet = "f"`), []byte(`fleet = "shop"`), 1), 0o600))
@@ -32,10 +33,10 @@ func TestFenceForce(t *testing.T) {
 	force(rbac.Admin, "data-wins").want(t, exitUsage, "", "only these rules can be overridden")
 	force(rbac.Operator, "no-majority", "--yes").want(t, exitOther, "", "this command needs the role admin")
 	force(rbac.Admin, "sync-loop", "--yes").want(t, exitOther, "", "is not blocked by the rule sync-loop")
-	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "blocked by the rule no-empty-master")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "blocked by the rule no-data")
 
 	errtest.Must(t, os.WriteFile(filepath.Join(filepath.Dir(config), "state", "instances", id+".json"), []byte(`{"started": true, "replid": "L1"}`), 0o600))
-	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "blocked by the rule no-empty-master")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "blocked by the rule no-data")
 	const emptySnapshot = "REDIS0009\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 	errtest.Must(t, os.WriteFile(filepath.Join(filepath.Dir(conf), "dump.rdb"), []byte(emptySnapshot), 0o600))
 	force(rbac.Admin, "no-majority").want(t, exitPending, "", "the writes to one of the two are lost")
