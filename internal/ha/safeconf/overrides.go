@@ -17,7 +17,8 @@ import (
 
 const (
 	// Propagation is the only directive whose default, PropagationDefault, is unsafe.
-	Propagation, PropagationDefault = "propagation-error-behavior", "ignore"
+	Propagation        = "propagation-error-behavior"
+	PropagationDefault = "ignore"
 	// DualChannel can leave a gap in a replica's AOF.
 	DualChannel = "dual-channel-replication-enabled"
 )
