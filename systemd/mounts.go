@@ -27,7 +27,8 @@ After=redfleet-retired.service
 
 [Service]
 ExecStart=/bin/sh -c 'until systemctl start redfleet-mounts.target; do sleep 5; done; \
-  cd /etc/systemd/system/multi-user.target.wants && exec systemctl start --no-block redfleet-*.service'
+  cd /etc/systemd/system/multi-user.target.wants && for unit in redfleet-*.service; do \
+  [ "$$(systemctl is-enabled "$$unit")" != enabled ] || systemctl start --no-block "$$unit"; done'
 
 [Install]
 WantedBy=multi-user.target
