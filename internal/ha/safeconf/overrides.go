@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// Propagation is the only directive whose default, PropagationDefault, is unsafe.
-	Propagation        = "propagation-error-behavior"
+	// Propagation is the only directive whose default is unsafe.
+	Propagation = "propagation-error-behavior"
+	// PropagationDefault is that default.
 	PropagationDefault = "ignore"
 	// DualChannel can leave a gap in a replica's AOF.
 	DualChannel = "dual-channel-replication-enabled"
