@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // planned is the goal of n2 that the coordinator makes.
@@ -33,6 +34,7 @@ func TestToyIsFenced(t *testing.T) {
 	for rule, data := range map[string]bool{"own-shard": true, "shard-lost": false} {
 		in := converge.Instance{Identity: g.Instances[0].GroupID, Memory: converge.Memory{Started: true, HadData: true, ReplID: "L1"},
 			Disk: converge.Disk{Dataset: fleet.Dataset{Present: data}}}
+		in.Servers = []fence.ServerView{{Answered: true}} // with no copy anywhere, the common rule no-data applies
 		out := converge.Plan(g, converge.Facts{Now: assesstest.Now(), Instances: map[fleet.InstanceID]converge.Instance{g.Instances[0].ID: in}})
 		if out.Rules[g.Instances[0].ID] != rule || len(out.Steps) > 0 != data {
 			t.Errorf("with data %v: %+v", data, out)
