@@ -44,6 +44,8 @@ type Options struct {
 	Instance fleet.InstanceID
 	// Wait is how long to retry a blocked start. Zero means one attempt.
 	Wait time.Duration
+	// Stops tells Yield that the server gets SIGTERM as soon as it returns.
+	Stops bool
 	// Tell is called with each new reason why the instance stays down.
 	Tell func(Held)
 	// Hook is called at each labelled effect. It is nil in production.

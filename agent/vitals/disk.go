@@ -3,11 +3,8 @@ package vitals
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
@@ -63,13 +60,4 @@ func (p *prober) sample(ctx context.Context, m *Meter) (took time.Duration, know
 		ended <- probe{m.Now().Sub(began), err}
 	}()
 	return took, known
-}
-
-// freeDisk returns the bytes available to non-root users in dir.
-func freeDisk(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("checking the file system of %s: %w", dir, err)
-	}
-	return int64(st.Bavail) * osdep.BlockSize(&st), nil
 }

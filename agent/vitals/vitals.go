@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 const (
@@ -87,7 +88,7 @@ func (m *Meter) measurements(info *redis.Info) *fleet.Measurements {
 		Latency: median(m.pings, fleet.QuickAnswer), Fsync: median(m.fsyncs, fleet.QuickFsync),
 	}}
 	memory, memoryErr := kernel.FreeMemory(m.Root, m.PID)
-	disk, diskErr := freeDisk(m.Dir)
+	disk, diskErr := osdep.FreeDisk(m.Dir)
 	measured.FreeMemory, measured.FreeDisk = coarse(memory), coarse(disk)
 	for gate, err := range map[fleet.Gate]error{fleet.GateMemory: memoryErr, fleet.GateDisk: diskErr, fleet.GateFsync: m.disk.failed} {
 		if err != nil {

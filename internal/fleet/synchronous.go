@@ -13,8 +13,12 @@ const titleDirective, synchronousTitle = "proc-title-template", "{title} {listen
 // minSynchronousServers is the smallest group whose majority survives the loss of a server.
 const minSynchronousServers = 3
 
-// defaultSynchronousLostAfter can be short, because a needless failover loses nothing at this level.
+// defaultSynchronousLostAfter can be short, because it does not apply to a master that is only busy.
 const defaultSynchronousLostAfter = Duration(time.Second)
+
+// MaxBusy is how long the master of a synchronous group may be busy before it is replaced, unless lost_after is set. A needless
+// failover loses nothing at this level, but costs a full sync.
+const MaxBusy = 30 * time.Second
 
 // Synchronous reports whether a record's directives are those of the level Synchronous.
 func (d Directives) Synchronous() bool { return d.Value(titleDirective) == synchronousTitle }
@@ -26,6 +30,9 @@ func (g GroupSpec) IsSynchronous() bool { return g.Durability == Synchronous || 
 func (m Monitor) SynchronousLostAfter() time.Duration {
 	return cmp.Or(m.LostAfter, defaultSynchronousLostAfter).Std()
 }
+
+// SynchronousBusyFor returns how long a silent master may keep its role while its process exists and its node is reachable.
+func (m Monitor) SynchronousBusyFor() time.Duration { return cmp.Or(m.LostAfter.Std(), MaxBusy) }
 
 // SentinelFailsOver reports whether the group's sentinels choose its master. In a synchronous group, the agents do.
 func (g *InstanceGoal) SentinelFailsOver() bool { return g.Monitor != nil && g.Synchronous == 0 }
@@ -39,6 +46,8 @@ type InSyncReport struct {
 	Members []string `json:"members"`
 	// Waiting is the reason why writes have been waiting for a second or more.
 	Waiting string `json:"waiting,omitempty"`
+	// Slow lists the replicas that are left out of the set because they are persistently slower than the others.
+	Slow []string `json:"slow,omitempty"`
 	// Starting is set for a few seconds after the level is turned on, while a proxy without Consul may not know of it.
 	Starting bool `json:"starting,omitempty"`
 }

@@ -34,6 +34,7 @@ func ScheduleWhenIdle() error                                 { return errors.Er
 
 const SockCloexec, MsgCmsgCloexec, OTmpfile, PidfdNonblock, MountReadOnly, Tmpfs, Ramfs = 0, 0, 0, 0, 0, 0, 0
 
+func SinceLastAck(int) (time.Duration, bool)   { return 0, false }
 func AwaitExit(int)                            {}
 func PidfdOpen(int, int) (int, error)          { return -1, errors.ErrUnsupported }
 func PidfdSignal(int, syscall.Signal) error    { return errors.ErrUnsupported }

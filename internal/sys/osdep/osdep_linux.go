@@ -32,6 +32,16 @@ func TotalMemory() int64 {
 // BlockSize returns the unit of a file system's block counts.
 func BlockSize(fs *unix.Statfs_t) int64 { return fs.Frsize }
 
+// SinceLastAck returns how long ago the peer of an established TCP socket last acknowledged a segment. It reports false
+// while any data is unacknowledged.
+func SinceLastAck(fd int) (time.Duration, bool) {
+	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil || info.State != unix.BPF_TCP_ESTABLISHED || info.Unacked > 0 || info.Notsent_bytes > 0 {
+		return 0, false
+	}
+	return time.Duration(info.Last_ack_recv) * time.Millisecond, true
+}
+
 // ChangeTime returns a file's ctime.
 func ChangeTime(st *syscall.Stat_t) time.Time { return time.Unix(st.Ctim.Unix()) }
 

@@ -1,0 +1,16 @@
+package osdep
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+)
+
+// FreeDisk returns the bytes available to non-root users in dir.
+func FreeDisk(dir string) (int64, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, fmt.Errorf("checking the file system of %s: %w", dir, err)
+	}
+	return int64(st.Bavail) * BlockSize(&st), nil
+}
