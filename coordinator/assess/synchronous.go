@@ -62,6 +62,8 @@ func (v *view) checkInSync(g health.Group, f *health.Finding) {
 		f.Fail(v.whyWritesWait())
 	case v.inSync.Term == 0:
 		f.Fail("the agents have not reported an in-sync set yet")
+	case len(v.inSync.Slow) > 0:
+		f.Fail("the in-sync set leaves out", health.List(v.inSync.Slow), "for being slower than the other replicas; check disk, CPU and network there")
 	case len(outside) > 0:
 		f.Fail("the in-sync set lacks", health.List(outside))
 	}
@@ -103,8 +105,8 @@ func TooFewInSync(a fleet.Assessment, servers int, stays func(node string) bool)
 	if a.InSync == nil {
 		return ""
 	}
-	left := 0
-	for _, node := range a.InSync.Members {
+	left, available := 0, slices.Concat(a.InSync.Members, a.InSync.Slow) // a slow replica returns when it is needed
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(available))) {
 		if stays(node) && !slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == node && r.Link != "up" }) {
 			left++
 		}

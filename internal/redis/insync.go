@@ -15,6 +15,7 @@ func (s *Server) InSync(ctx context.Context) (insync.Server, error) {
 		command("ACL", "USERS"),
 		command("CONFIG", "GET", "appendfsync"),
 		command("CONFIG", "GET", "no-appendfsync-on-rewrite"),
+		command("CONFIG", "GET", "appendonly"),
 	}
 	replies, err := s.pipelineAll(ctx, "INFO", commands)
 	if closedByPeer(err) { // a demotion closes all connections
@@ -27,6 +28,7 @@ func (s *Server) InSync(ctx context.Context) (insync.Server, error) {
 	users, _ := replies[1].StringSlice()
 	server := ParseInSync(info)
 	server.Fsyncs = server.Fsyncs && directive(replies[2]) == "always" && directive(replies[3]) == "no"
+	server.AOFOff = directive(replies[4]) == "no"
 	if note := insync.FindNote(users); note.RunID == server.RunID {
 		server.Note = note
 	}

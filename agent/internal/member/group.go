@@ -39,7 +39,7 @@ type group struct {
 
 type peer struct {
 	fleet.Member
-	client *redis.Server
+	client *redis.Watched
 	last   atomic.Pointer[insync.Server]
 	// busy is set while a query is open, and failed if the last one had no reply.
 	busy, failed atomic.Bool
@@ -64,7 +64,7 @@ func (g *group) reconnect(ctx context.Context, m *Member, in *Input, work *sync.
 		own: in.Via.Server(goal.Addr, password), admin: asDefault.Server(goal.Addr, password)}
 	for _, server := range goal.Servers {
 		if server.Node != m.Node {
-			p := &peer{Member: server, client: in.Via.Server(server.Addr, password)}
+			p := &peer{Member: server, client: in.Via.Watch(server.Addr, password)}
 			p.last.Store(&insync.Server{Node: server.Node, Addr: server.Addr, AskedAt: time.Now()})
 			g.peers = append(g.peers, p)
 		}
@@ -91,7 +91,7 @@ func (g *group) close() {
 // poll queries the local server and then the others, so that a replica that keeps up is not seen behind its master.
 func (g *group) poll(ctx context.Context) (self insync.Server, peers []insync.Server, running bool) {
 	servers := g.in.Goal.Servers
-	self, err := query(ctx, g.own, fleet.Member{Node: g.node, Addr: g.in.Goal.Addr}, servers)
+	self, err := query(ctx, g.own.InSync, fleet.Member{Node: g.node, Addr: g.in.Goal.Addr}, servers)
 	var replies []chan struct{}
 	for _, p := range g.peers {
 		if p.busy.Swap(true) {
@@ -103,7 +103,7 @@ func (g *group) poll(ctx context.Context) (self insync.Server, peers []insync.Se
 		}
 		g.work.Go(func() {
 			defer close(done)
-			s, err := query(ctx, p.client, p.Member, servers)
+			s, err := query(ctx, p.client.InSync, p.Member, servers)
 			if err == nil || s.Exited {
 				p.last.Store(&s)
 			}
@@ -120,14 +120,18 @@ func (g *group) poll(ctx context.Context) (self insync.Server, peers []insync.Se
 		}
 	}
 	for _, p := range g.peers {
-		peers = append(peers, *p.last.Load())
+		s := *p.last.Load()
+		s.Reachable = p.client.Reachable()
+		peers = append(peers, s)
 	}
 	return self, peers, err == nil
 }
 
-func query(ctx context.Context, client *redis.Server, m fleet.Member, servers []fleet.Member) (insync.Server, error) {
+func query(
+	ctx context.Context, read func(context.Context) (insync.Server, error), m fleet.Member, servers []fleet.Member,
+) (insync.Server, error) {
 	askedAt := time.Now()
-	s, err := client.InSync(ctx)
+	s, err := read(ctx)
 	s.Node, s.Addr, s.AskedAt, s.Exited = m.Node, m.Addr, askedAt, errors.Is(err, syscall.ECONNREFUSED)
 	s.Follows = fleet.Unalias(servers, s.Follows)
 	return s, err

@@ -93,6 +93,10 @@ type Member struct {
 	stored insync.Record
 	// runID is the process for which stored was read.
 	runID string
+	// silent is set if the server did not answer the last poll.
+	silent bool
+	// slow lists the replicas that were last left out as slow.
+	slow []string
 	// changedAt is the time of the last step, and workingAt the last time at which writes were not known to wait.
 	changedAt, workingAt time.Time
 	failure              string
@@ -143,7 +147,8 @@ func (m *Member) logFailure(ctx context.Context, err error) {
 // poll observes the group and carries out one step. acted is set if the step was a change on this node.
 func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 	self, peers, running := m.group.poll(ctx)
-	if !running { // the main loop reports why
+	stalled := m.silent
+	if m.silent = !running; m.silent { // the main loop reports why
 		m.group.announce(false)
 		m.workingAt = time.Now()
 		return false, nil
@@ -155,7 +160,8 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 		}
 	}
 	f := insync.Facts{Now: time.Now(), LostAfter: in.Goal.Monitor.SynchronousLostAfter(), Self: self, Local: m.local(in, self),
-		Peers: peers, Stored: m.stored, Consul: m.store.last}
+		Peers: peers, Stored: m.stored, Consul: m.store.last,
+		BusyFor: in.Goal.Monitor.SynchronousBusyFor(), Stalled: stalled, Maintenance: in.Goal.Measure}
 	step := m.state.Next(f)
 	defer func() {
 		if err != nil {
@@ -180,8 +186,20 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 		m.store.request(ctx, insync.Initial(&in.Goal), step.Record)
 	}
 	m.group.announce(step.Leads)
+	m.reportSlow(in, step.Slow)
 	m.updateStatus(f, step.Waiting)
 	return false, nil
+}
+
+// reportSlow records an event for each replica that the master has begun to leave out.
+func (m *Member) reportSlow(in *Input, slow []string) {
+	for _, node := range slow {
+		if !slices.Contains(m.slow, node) {
+			m.Report(fleet.Event{Group: in.Goal.Group, What: "the replica on " + node + " is too slow for the in-sync set",
+				Why: "replies kept waiting for it alone; it returns when it keeps up, or when the group needs it"})
+		}
+	}
+	m.slow = slow
 }
 
 // local returns what only this node can observe about its server.
@@ -265,7 +283,7 @@ func (m *Member) updateStatus(f insync.Facts, waiting string) {
 		waiting = ""
 	}
 	s := Status{Report: &fleet.InSyncReport{Term: f.Stored.Term, Master: f.Stored.Master, Members: f.Stored.Members(), Waiting: waiting}}
-	s.Report.Starting = m.notice.Pending(f.Self, f.Now)
+	s.Report.Starting, s.Report.Slow = m.notice.Pending(f.Self, f.Now), m.slow
 	s.Awaited = slices.ContainsFunc(f.Peers, func(peer insync.Server) bool { return peer.Awaits(m.Node) })
 	if !reflect.DeepEqual(s, m.Status()) {
 		m.status.Store(&s)

@@ -27,7 +27,7 @@ func (s *State) suspects(f Facts) bool {
 	case f.Stored.Version == 0:
 		return !slices.ContainsFunc(f.servers(), func(s Server) bool { return !f.lost(s) && (s.Master || s.RunID == "") })
 	case f.lost(master):
-		return true
+		return !s.busy.spares(f)
 	case master.RunID == "", f.leads(f.Self):
 		return false
 	case master.Master && f.holdsTerm(master) && master.Note.RunID == "": // its agent may be the first to see a lower level
@@ -47,6 +47,8 @@ func (s *State) elect(f Facts) Step {
 	}
 	followsAnother := func(s Server) bool { return s.Follows != fleet.Addr{} && s.Follows != f.Self.Addr }
 	switch {
+	case s.busy.spares(f):
+		return Step{Waiting: s.busy.explain(f)}
 	case f.leads(f.Self), f.Stored.Version > 0 && !f.Self.Note.Suspects:
 		return Step{}
 	case len(voters) < f.majority():

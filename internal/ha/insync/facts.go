@@ -14,6 +14,8 @@ type Server struct {
 	Addr fleet.Addr
 	// AskedAt is when the query was sent, or when polling began if there has been no reply.
 	AskedAt time.Time
+	// Reachable is set if the process still exists and its node can be reached, however old the reply is.
+	Reachable bool
 	// Exited is set if the port is closed. RunID and the fields after it are then empty, as before the first reply.
 	Exited bool
 	RunID  string
@@ -32,6 +34,8 @@ type Server struct {
 	Acknowledged map[fleet.Addr]int64
 	// Fsyncs is set if the server syncs its AOF before each reply and acknowledgement.
 	Fsyncs bool
+	// AOFOff is set if its configuration disables the AOF, as after a start from a snapshot.
+	AOFOff bool
 	// Rewrite is the number of the running AOF rewrite, -1 if one is scheduled, or 0.
 	Rewrite int64
 	// Note is zero unless it describes this process.
@@ -70,9 +74,15 @@ type Facts struct {
 	Now time.Time
 	// LostAfter is how long a server may be silent before the group continues without it.
 	LostAfter time.Duration
-	Self      Server
-	Local     Local
-	Peers     []Server
+	// BusyFor replaces it for a master that is reachable.
+	BusyFor time.Duration
+	// Stalled is set if the agent's own server has not answered the previous query in time.
+	Stalled bool
+	// Maintenance is set while a rollout needs every server in the set.
+	Maintenance bool
+	Self        Server
+	Local       Local
+	Peers       []Server
 	// Stored is the record on this node's disk.
 	Stored Record
 	Consul Consul

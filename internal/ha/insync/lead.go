@@ -60,7 +60,8 @@ func (s *State) nextBarrier(f Facts) *Barrier {
 func (s *State) mayJoin(f Facts, peer Server) bool {
 	p := &s.progress
 	needed := !peer.Note.Leaving || f.Now.Sub(p.confirmingAt) > f.LostAfter
-	return needed && !f.Consul.Failing && !f.lost(peer) && peer.Note.Record.Related(f.Stored) &&
+	slow := slices.Contains(s.leftOut(f), peer.Node)
+	return needed && !slow && !f.Consul.Failing && !f.lost(peer) && peer.Note.Record.Related(f.Stored) &&
 		p.verified(f, peer) && p.acknowledges(f, peer) && peer.Offset >= p.previousOffset
 }
 
@@ -68,8 +69,8 @@ func (s *State) mayJoin(f Facts, peer Server) bool {
 // smaller set could not confirm either, and would leave fewer servers that may take over.
 func (s *State) lead(f Facts) Step {
 	r, b, missing := f.Stored, f.Self.Note.Barrier, s.progress.missing(f)
-	set, joining := s.healthySet(f, missing)
-	step := Step{Leads: f.applies(r)}
+	step := Step{Leads: f.applies(r), Slow: s.leftOut(f)}
+	set, joining := s.healthySet(f, slices.Concat(missing, step.Slow))
 	attaching := f.Now.Sub(s.progress.changedAt) < attachTime && slices.ContainsFunc(missing, func(node string) bool {
 		peer := f.server(node)
 		return f.intact(peer) && !f.lost(peer) && !peer.Syncing
@@ -97,11 +98,11 @@ func (s *State) lead(f Facts) Step {
 }
 
 // healthySet returns the in-sync set that the group should have, and the number of replicas that are catching up to join it.
-func (s *State) healthySet(f Facts, missing []string) (set map[string]string, joining int) {
+func (s *State) healthySet(f Facts, without []string) (set map[string]string, joining int) {
 	set = map[string]string{f.Self.Node: f.Self.RunID}
 	for node := range f.Self.Note.Barrier.Replicas {
 		switch peer := f.server(node); {
-		case slices.Contains(missing, node):
+		case slices.Contains(without, node):
 		case s.progress.caughtUp(f, peer):
 			set[node] = peer.RunID
 		case f.Stored.has(node):

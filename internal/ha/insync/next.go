@@ -39,6 +39,8 @@ type Step struct {
 	Leads bool
 	// Waiting is why the group cannot confirm writes, as far as this agent knows.
 	Waiting string
+	// Slow lists the replicas that the master leaves out of the set because they delay replies.
+	Slow []string
 }
 
 // State is what an agent remembers between decisions. The zero value is ready to use, and losing it is safe.
@@ -50,6 +52,7 @@ type State struct {
 	attached bool
 	progress progress
 	election election
+	busy     busyMasters
 }
 
 const (
@@ -63,8 +66,9 @@ const (
 // Next returns the next step for the agent of f.Self.
 func (s *State) Next(f Facts) Step {
 	if s.runID != f.Self.RunID {
-		*s = State{runID: f.Self.RunID, startedAt: f.Now}
+		*s = State{runID: f.Self.RunID, startedAt: f.Now, busy: s.busy}
 	}
+	s.busy.update(f)
 	s.attached = s.attached || f.Self.Master || f.Self.LinkUp
 	lostRecord := s.awaitsRecord(f)
 	if r := f.newestRecord(); !r.Equal(f.Stored) && lostRecord == "" {
@@ -73,7 +77,7 @@ func (s *State) Next(f Facts) Step {
 	if !f.Self.Note.Record.Related(f.Stored) && f.Consul.AskedAt.Before(s.startedAt) { // its disk may have an old version
 		return Step{Do: Fetch, Waiting: "the server on " + f.Self.Node + " has restarted, and must first read the in-sync set from Consul"}
 	}
-	if master, wrong := f.masterToFollow(); wrong {
+	if master, wrong := f.masterToFollow(); wrong && !s.awaitsAOF(f) {
 		return Step{Do: Follow, Master: master}
 	}
 	s.progress.update(f)
@@ -100,6 +104,13 @@ func (s *State) Next(f Facts) Step {
 		step.Do = Fetch
 	}
 	return step
+}
+
+// awaitsAOF reports whether a server that has just started must stay detached until its AOF is complete. After a start from
+// a snapshot it continues without a full sync, so a barrier that still lists it would count its acknowledgements at once.
+func (s *State) awaitsAOF(f Facts) bool {
+	firstRewrite := f.Self.Rewrite != 0 && f.Self.Rewrite != f.Local.SafeRewrite
+	return !s.attached && f.Self.Follows == fleet.Addr{} && (f.Self.Loading || f.Self.AOFOff || firstRewrite)
 }
 
 // masterToFollow returns the master that the server should have, and whether it has another. A replica attaches only to a

@@ -23,6 +23,7 @@ type progress struct {
 	joinAt map[string]int64
 	// confirmingAt is when the master could last confirm writes.
 	confirmingAt time.Time
+	paces        paces
 }
 
 type offsetAt struct {
@@ -37,6 +38,13 @@ func (p *progress) update(f Facts) {
 	}
 	if master.FullSyncs != p.fullSyncs {
 		p.fullSyncs, p.changedAt = master.FullSyncs, f.Now
+	}
+	if f.Stalled || f.busy(master) { // that time shows nothing about the other servers or the master's agent
+		clear(p.awaited)
+		p.confirmingAt = f.Now
+	}
+	if f.leads(f.Self) {
+		p.paces.update(f)
 	}
 	p.offset, p.previousOffset = master.Offset, p.offset
 	joinAt := map[string]int64{}
