@@ -126,6 +126,8 @@ type Operation struct {
 	// become healthy afterwards.
 	Force  []string `json:"force,omitempty"`
 	Within Duration `json:"within,omitempty"`
+	// Extend is set if a drain's deadline is the default, which does not expire while a server makes progress.
+	Extend bool `json:"extend,omitempty"`
 	// Drill is the lock session of the drill that requested this failover.
 	Drill string `json:"drill,omitempty"`
 	// Ask is the name of the submission that created the operation, if any.

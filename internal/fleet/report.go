@@ -136,6 +136,10 @@ type InstanceReport struct {
 	Wait *Wait `json:"wait,omitempty"`
 	// Failure is set while an action on the instance has failed at every attempt for a minute.
 	Failure Failure `json:"failure,omitzero"`
+	// Progress is set once a load, sync or save has lasted a few seconds. AdvancedAt is when such work last got further
+	// than its earlier attempts, by the node's clock.
+	Progress   *Progress `json:"progress,omitempty"`
+	AdvancedAt time.Time `json:"advanced_at,omitzero"`
 }
 
 // RefusesLogin reports whether the process refuses the credentials of its own agent.
@@ -210,6 +214,8 @@ type RedisReport struct {
 	ReadOnly bool `json:"read_only"`
 	// Loading is set while the dataset is being loaded.
 	Loading bool `json:"loading,omitempty"`
+	// AOFIncomplete is set until a replica has written the AOF that follows a full sync or a start from a snapshot.
+	AOFIncomplete bool `json:"aof_incomplete,omitempty"`
 	// Ending is set during shutdown, while the server blocks writes and waits for its replicas.
 	Ending bool `json:"ending,omitempty"`
 	// MinReplicas is min-replicas-to-write, and GoodReplicas the number of replicas that qualify.

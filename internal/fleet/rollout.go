@@ -15,6 +15,8 @@ type Rollout struct {
 	// Deadline limits each wait in a group: for checks to pass, a server to sync, or the master to
 	// move.
 	Deadline Duration `json:"deadline"`
+	// Extend is set if Deadline is the default, which does not expire while a server makes progress.
+	Extend bool `json:"extend,omitempty"`
 	// MaxUnavailable is the number of groups processed concurrently. MaxFailures is how many may
 	// fail before the rollout halts.
 	MaxUnavailable int `json:"max_unavailable"`

@@ -39,6 +39,11 @@ type Info struct {
 	LinkDownFor    time.Duration
 	LinkIdle       time.Duration
 	SyncInProgress bool
+	// BacklogSize is repl-backlog-size, and BacklogStart the offset of the backlog's first byte.
+	BacklogSize, BacklogStart int64
+	// Loaded and Received count the bytes of a running load and of a full sync's transfer. Forked counts the keys that
+	// a running snapshot or AOF rewrite has written.
+	Loaded, Received, Forked Portion
 	// Replicas lists the connected replicas.
 	Replicas []Replica
 
@@ -58,6 +63,8 @@ type Info struct {
 	AOFRewriteFailed, AOFPending bool
 	// AOFSize is the size of the AOF once its buffer is written.
 	AOFSize int64
+	// AOFBuffer is the size of that buffer.
+	AOFBuffer int64
 	// Changes counts the writes since the last snapshot, which finished at LastSave in Unix seconds.
 	Changes, LastSave int64
 	// Snapshot means a background save to a file or replica is running.
@@ -108,6 +115,9 @@ type Info struct {
 	// Barred holds the ACL rules that prevent client writes, if any.
 	Barred string
 }
+
+// Portion is the completed part of some work. Total is 0 or less if unknown, as in a diskless sync.
+type Portion struct{ Done, Total int64 }
 
 // Replica is one replica as its master sees it, by the address that it announces.
 type Replica struct {
@@ -257,7 +267,7 @@ func (in *Info) parseField(key, value string) {
 	case "aof_last_bgrewrite_status":
 		in.AOFRewriteFailed = value == "err"
 	case "aof_buffer_length":
-		in.AOFPending = value != "0"
+		in.AOFPending, in.AOFBuffer = value != "0", number(value)
 		in.AOFSize += number(value)
 	case "aof_current_size":
 		in.AOFSize += number(value)
@@ -313,6 +323,29 @@ func (in *Info) parseReplication(key, value string) {
 		in.BufferedSync = value != "0"
 	case "master_sync_in_progress":
 		in.SyncInProgress = value == "1"
+	case "repl_backlog_size":
+		in.BacklogSize = number(value)
+	case "repl_backlog_first_byte_offset":
+		in.BacklogStart = number(value)
+	default:
+		in.parseProgress(key, value)
+	}
+}
+
+func (in *Info) parseProgress(key, value string) {
+	switch key {
+	case "loading_loaded_bytes":
+		in.Loaded.Done = number(value)
+	case "loading_total_bytes":
+		in.Loaded.Total = number(value)
+	case "master_sync_read_bytes":
+		in.Received.Done = number(value)
+	case "master_sync_total_bytes":
+		in.Received.Total = number(value)
+	case "current_save_keys_processed":
+		in.Forked.Done = number(value)
+	case "current_save_keys_total":
+		in.Forked.Total = number(value)
 	default:
 		in.parseNumbered(key, value)
 	}
