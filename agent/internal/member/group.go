@@ -39,7 +39,7 @@ type group struct {
 
 type peer struct {
 	fleet.Member
-	client *redis.Watched
+	client *redis.Patient
 	last   atomic.Pointer[insync.Server]
 	// busy is set while a query is open, and failed if the last one had no reply.
 	busy, failed atomic.Bool
@@ -64,7 +64,7 @@ func (g *group) reconnect(ctx context.Context, m *Member, in *Input, work *sync.
 		own: in.Via.Server(goal.Addr, password), admin: asDefault.Server(goal.Addr, password)}
 	for _, server := range goal.Servers {
 		if server.Node != m.Node {
-			p := &peer{Member: server, client: in.Via.Watch(server.Addr, password)}
+			p := &peer{Member: server, client: in.Via.Patient(server.Addr, password)}
 			p.last.Store(&insync.Server{Node: server.Node, Addr: server.Addr, AskedAt: time.Now()})
 			g.peers = append(g.peers, p)
 		}

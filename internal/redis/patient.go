@@ -23,60 +23,60 @@ const (
 	keepAliveInterval = time.Second
 )
 
-// Watched is a client that tells a busy server from a dead one. The kernel of a busy server still acknowledges the query
+// Patient is a client that tells a busy server from a dead one. The kernel of a busy server still acknowledges the query
 // and the keepalive probes on an established connection. A new connection would not show that if the accept queue is full.
-type Watched struct {
+type Patient struct {
 	server    *Server
 	probe     func(context.Context) error
 	conn      atomic.Pointer[net.Conn]
 	reachable atomic.Bool
 }
 
-// Watch returns a client for one query at a time.
-func (n Network) Watch(addr fleet.Addr, password string) *Watched {
-	w := &Watched{probe: func(ctx context.Context) error { return n.Probe(ctx, addr, password) }}
+// Patient returns a client for one query at a time.
+func (n Network) Patient(addr fleet.Addr, password string) *Patient {
+	p := &Patient{probe: func(ctx context.Context) error { return n.Probe(ctx, addr, password) }}
 	patient := n
-	patient.Dialer, patient.Timeout = watchDialer{n.dialer(), w}, 2*fleet.MaxBusy
+	patient.Dialer, patient.Timeout = watchDialer{n.dialer(), p}, 2*fleet.MaxBusy
 	if secure, ok := n.Dialer.(tlsDialer); ok {
-		secure.under = watchDialer{secure.under, w}
+		secure.under = watchDialer{secure.under, p}
 		patient.Dialer = secure
 	}
-	w.server = patient.Server(addr, password)
-	return w
+	p.server = patient.Server(addr, password)
+	return p
 }
 
 // Close closes the connection, which ends a query.
-func (w *Watched) Close() error { return w.server.Close() }
+func (p *Patient) Close() error { return p.server.Close() }
 
 // Reachable reports whether the server's process exists and its node can be reached, even if it does not answer.
-func (w *Watched) Reachable() bool { return w.reachable.Load() }
+func (p *Patient) Reachable() bool { return p.reachable.Load() }
 
 // InSync is like Server.InSync, but waits for a busy server.
-func (w *Watched) InSync(ctx context.Context) (insync.Server, error) {
+func (p *Patient) InSync(ctx context.Context) (insync.Server, error) {
 	watching, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	watcher := time.AfterFunc(watchInterval, func() {
 		defer close(done)
-		w.watch(watching)
+		p.watch(watching)
 	})
-	s, err := w.server.InSync(ctx)
+	s, err := p.server.InSync(ctx)
 	if cancel(); !watcher.Stop() {
 		<-done
 	}
-	w.reachable.Store(err == nil || ErrorReply(err) == "BUSY") // a slow script
+	p.reachable.Store(err == nil || ErrorReply(err) == "BUSY") // a slow script
 	return s, err
 }
 
 // watch checks the connection until ctx ends, and closes it once the server is dead or has been unreachable for a timeout.
-func (w *Watched) watch(ctx context.Context) {
+func (p *Patient) watch(ctx context.Context) {
 	reachedAt := time.Now().Add(-watchInterval)
 	for round := 0; ctx.Err() == nil; round++ {
-		conn, began := w.conn.Load(), time.Now()
+		conn, began := p.conn.Load(), time.Now()
 		reachable := conn != nil && acknowledges(*conn)
-		if w.reachable.Store(reachable); reachable {
+		if p.reachable.Store(reachable); reachable {
 			reachedAt = began
 		}
-		exited := reachable && round%probeEvery == 0 && w.refuses(ctx)
+		exited := reachable && round%probeEvery == 0 && p.refuses(ctx)
 		if conn != nil && (exited || began.Sub(reachedAt) >= DefaultTimeout) {
 			_ = (*conn).Close()
 		}
@@ -85,10 +85,10 @@ func (w *Watched) watch(ctx context.Context) {
 }
 
 // refuses reports whether the server's port is closed. A child that it has forked keeps its connections open after a crash.
-func (w *Watched) refuses(ctx context.Context) bool {
+func (p *Patient) refuses(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
-	return errors.Is(w.probe(ctx), syscall.ECONNREFUSED)
+	return errors.Is(p.probe(ctx), syscall.ECONNREFUSED)
 }
 
 // acknowledges reports whether the peer's kernel has acknowledged all data and the last keepalive probe.
@@ -110,7 +110,7 @@ func acknowledges(conn net.Conn) (ok bool) {
 // watchDialer passes each new connection to its client. It works below TLS, whose handshake a busy server does not answer.
 type watchDialer struct {
 	under  Dialer
-	client *Watched
+	client *Patient
 }
 
 // DialContext connects within the usual timeout.
