@@ -52,6 +52,12 @@ type RedisData struct {
 // sets appendonly itself.
 func (d RedisData) LoadRDB() bool { return false }
 
+// LazyFreeing returns the directives that free memory in the background.
+func (RedisData) LazyFreeing() []string {
+	return []string{"lazyfree-lazy-eviction", "lazyfree-lazy-expire", "lazyfree-lazy-server-del", "lazyfree-lazy-user-del",
+		"lazyfree-lazy-user-flush", "replica-lazy-flush"}
+}
+
 // DefaultReplicaPriority is the engine's own default.
 const DefaultReplicaPriority = 100
 
