@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/internal/tuning"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -17,6 +18,7 @@ type instanceState struct {
 	certificate certificateCheck
 	users       usersCheck
 	logins      failedLogins
+	tuning      tuning.State
 	// meter measures the server during a rollout.
 	meter meter
 
@@ -52,6 +54,8 @@ type instanceState struct {
 	// crashLooping is set while the instance is reported as crash-looping.
 	crashLooping bool
 	lastOutput   logExcerpt
+	// logReadAt is when the log was last checked for damaged data files.
+	logReadAt time.Time
 	// lastPID is the last observed process of a server in a synchronous group.
 	lastPID int
 	// heldRestart is the last restart that was reported as above restart_limit.

@@ -185,7 +185,7 @@ func (a *agent) nextPollDelay(
 		return pollBootstrap
 	case forming: // back off: a node may be offline for hours
 		return min(max(pollBootstrap, a.now().Sub(a.lastStepAt)/bootstrapBackoffDivisor), pollWaiting)
-	case len(outcome.Reasons) > 0 || replicaRejoining(seen) || clusterUnsettled(seen) || awaitingTLSSwitch(seen):
+	case len(outcome.Reasons) > 0 || replicaRejoining(seen) || clusterUnsettled(seen) || awaitingTLSSwitch(seen) || delaysSync(seen):
 		return pollWaiting
 	default:
 		return pollIdle
@@ -237,7 +237,9 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.checkPasswords(ctx, g, &s)
 		a.checkCertificate(ctx, g, &s)
 		a.checkSyncLoop(ctx, g, &s)
-		a.checkSettings(ctx, g, &s, a.serverDrift(ctx, g, s, password))
+		a.checkCorruption(ctx, g, &s)
+		a.tune(ctx, g, &s)
+		a.checkSettings(ctx, g, &s, a.withoutOwnChanges(ctx, g, s, a.serverDrift(ctx, g, s, password)))
 		a.reportFailedWrite(ctx, g, s)
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts

@@ -37,7 +37,8 @@ func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s 
 		m.HadData = keyCount(*s) > 0
 		m.ReplID = s.Info.ReplID
 		m.Begun = ""
-		m.Skips = s.Skips
+		m.Skips, m.LacksKeys, m.Corrupt = s.Skips, s.LacksKeys, false
+		m.Resumed = m.Resumed && m.AOFWasOff && g.Config.Persistent()
 		m.Beside = converge.LargestReplica{}
 		m.Lineages = m.Lineages.With(s.Info.ReplID2, s.FileLineage, s.Info.ReplID)
 		m.Served = m.Served || g.Seed == nil

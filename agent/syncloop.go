@@ -29,6 +29,9 @@ func (a *agent) checkSyncLoop(ctx context.Context, g fleet.InstanceGoal, s *obse
 	}
 	if s.ManySyncs && s.Facts.Redis != nil {
 		s.Facts.Redis.SyncLoop = syncLoopReason(a.logTail(ctx, g), s.Facts.Unit.PID, a.passwords[g.GroupID].Shown.Reveal())
+		if r := s.Facts.Redis; r.SyncLoop != "" && s.Overflow != "" {
+			r.SyncLoop = s.Overflow + "; " + r.SyncLoop
+		}
 	}
 }
 

@@ -128,7 +128,7 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	case converge.EndStranded:
 		return a.endStranded(ctx, t)
 	case converge.Restart:
-		return a.stopForRestart(ctx, LabelRestart, t)
+		return a.restart(ctx, t)
 	case converge.EndSyncLoop:
 		return a.endSyncLoop(ctx, s, t)
 	case converge.SetEngine:

@@ -40,7 +40,7 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 	if err := checkReadable(dir, s, by, t.Goal.Config.Persistent() || t.Goal.Config.Saves()); err != nil {
 		return "", err
 	}
-	if s.Site.FromSnapshot {
+	if s.Site.FromSnapshot || s.Resume {
 		return "no", nil
 	}
 	if s.AOFFirst {

@@ -40,7 +40,11 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if err != nil {
 		return err
 	}
-	if s, err = a.prepareDowngrade(ctx, s, t); err != nil {
+	prepareFiles := a.prepareDowngrade
+	if s.Discard {
+		prepareFiles = a.putDataAside
+	}
+	if s, err = prepareFiles(ctx, s, t); err != nil {
 		return err
 	}
 	withModules, err := a.prepareModules(ctx, &s, &t)
@@ -139,6 +143,7 @@ func (a *Applier) recordStart(ctx context.Context, s converge.Step, t Target, as
 		m.Started, m.Retired, m.Restarted = true, false, converge.NextStart(&t.Goal, *m)
 		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, aofOff && t.Goal.Config.Persistent()
 		m.Lineages = m.Lineages.With(s.Lineage)
+		m.Final, m.Resumed = converge.FinalState{}, s.Resume
 		m.Starts++
 		if s.Follow == (fleet.Addr{}) || m.StoppedUnder == a.Node {
 			m.StoppedUnder = ""

@@ -83,8 +83,8 @@ func canResync(s converge.Step) bool { return s.Follow != (fleet.Addr{}) && s.Li
 // putDataAside renames a replica's data files, and returns the step that starts it without them.
 func (a *Applier) putDataAside(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
 	dir, names := Dir(a.DataDir, t.Goal.ID), rdb.DefaultNames()
-	s.Priority, s.SnapshotFirst, s.AOFFirst = 0, false, false
-	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
+	s.Priority, s.SnapshotFirst, s.AOFFirst, s.Resume = 0, false, false, false
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority, m.Corrupt = true, false }); err != nil {
 		return s, err
 	}
 	return s, a.Effects.Do(ctx, LabelAside, func(context.Context) error {

@@ -161,9 +161,7 @@ func (n *nodeState) newObserver(o Options) *observe.Observer {
 	observer.Address = o.Config.Address
 	observer.Hostname = o.Config.AnnounceHostname
 	observer.Bind = o.Config.Bind
-	if o.Network != nil {
-		observer.Network = o.Network
-	}
+	observer.Network = o.network()
 	observer.OwnUsers = func(fleet.InstanceGoal) fleet.OwnUsers { return n.rotated.Own }
 	observer.Issuer = func(fleet.InstanceGoal) *pki.Issuer { return n.issuer }
 	return observer
@@ -183,6 +181,7 @@ func (n nodeState) decide(ctx context.Context, observer *observe.Observer) (rule
 				"; its files are kept, and the agent disables the unit"}
 	}
 	seen := observer.Observe(ctx, n.instance, n.password)
+	seen.Facts.NoAgent = seen.Facts.Memory.Final != converge.FinalState{} && !agentRuns(ctx, observer.Network, n.config.HTTP)
 	id := n.instance.ID
 	out := converge.Plan(n.goal, converge.Facts{
 		Now: time.Now(), Instances: map[fleet.InstanceID]converge.Instance{id: seen.Facts},

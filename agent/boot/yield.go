@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -16,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 const (
@@ -45,14 +47,29 @@ func Yield(ctx context.Context, o Options) (result string, _ error) {
 	if err != nil {
 		return "", err
 	}
+	network := redis.Network{Dialer: o.network()}.Over(n.instance.TLS, n.issuer.ClientConfig()).For(fleet.ForRedfleet, n.rotated.Own)
+	result, err = n.awaitSwitchover(ctx, o, network)
+	if err == nil && o.Stops && n.instance.Assigned == fleet.Running {
+		a := apply.Applier{DataDir: o.Config.DataDir, Store: n.store, Effects: effect.New(o.Hook)}
+		err := a.RecordFinalState(ctx, apply.Target{Goal: n.instance, Password: n.password, Network: network})
+		if err != nil && !errors.Is(err, redis.ErrUnreachable) {
+			result += fmt.Sprintf("; it will need a full sync (%v)", err)
+		}
+	}
+	return result, err
+}
+
+func (o Options) network() observe.Network {
+	if o.Network != nil {
+		return o.Network
+	}
+	return observe.Machine{}
+}
+
+func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis.Network) (result string, _ error) {
 	if n.instance.Assigned != fleet.Running || n.instance.Monitor == nil && n.instance.Cluster == nil {
 		return "no server can take over from it", nil
 	}
-	var host observe.Network = observe.Machine{}
-	if o.Network != nil {
-		host = o.Network
-	}
-	network := redis.Network{Dialer: host}.Over(n.instance.TLS, n.issuer.ClientConfig()).For(fleet.ForRedfleet, n.rotated.Own)
 	server := network.Server(n.instance.Addr, n.password.Reveal())
 	defer func() { _ = server.Close() }()
 	asked := ctx
@@ -66,7 +83,7 @@ func Yield(ctx context.Context, o Options) (result string, _ error) {
 			return "its site is fenced, so no server takes over", nil
 		}
 	}
-	reports, waited, hadExtra := agentRuns(ctx, host, o.Config.HTTP), false, false
+	reports, waited, hadExtra := agentRuns(ctx, o.network(), o.Config.HTTP), false, false
 	receives := time.Now().Add(yieldDemotionWait)
 	var last redis.Info
 	defer func() {

@@ -63,7 +63,7 @@ func planEligibility(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	case g.Drained, r.Skipped, r.AwaitsModules, !pending:
 	case r.Role == fleet.RoleMaster:
 		return step(RaisePriority, in.Memory.NoElections, "it is now the master and does not need to catch up")
-	case r.LinkUp && r.CaughtUp && !replaced(g, f) && !isBehind(in) && !in.Unit.Stopping: // a stopping one is about to miss writes
+	case r.LinkUp && r.CaughtUp && !in.Memory.Resumed && !replaced(g, f) && !isBehind(in) && !in.Unit.Stopping: // a stopping one is about to miss writes
 		return step(RaisePriority, in.Memory.NoElections, "the replica has caught up")
 	}
 	return nil

@@ -68,6 +68,8 @@ type Instance struct {
 	Servers   []fence.ServerView
 	// Copies has the positions of the group's copies. It is zero for a master, and for a replica in sync with one.
 	Copies fence.Copies
+	// NoAgent is set in a boot fence whose agent is not running.
+	NoAgent bool
 }
 
 // Memory is the agent's persistent state for an instance. It is stored outside the data directory,
@@ -171,9 +173,27 @@ type Memory struct {
 	SyncLoop SyncLoop `json:"sync_loop,omitzero"`
 	// Skips is set once a replica has failed to run a write from its master.
 	Skips Skips `json:"skips,omitzero"`
+	// LacksKeys is set while a replica has far fewer keys than its master, which only a full sync repairs.
+	LacksKeys bool `json:"lacks_keys,omitempty"`
+	// Final is set from a planned stop until the next start. Resumed is set if that start used it, until the new AOF is complete.
+	Final   FinalState `json:"final,omitzero"`
+	Resumed bool       `json:"resumed,omitempty"`
+	// Corrupt is set if the engine has refused to load the data files.
+	Corrupt bool `json:"corrupt,omitempty"`
+	// Tuned has the last change to each setting that has a temporary value.
+	Tuned [3]Tuned `json:"tuned,omitzero"`
 	// Override is set while redfleet fence --force waits for the start.
 	Override Override `json:"override,omitzero"`
 }
+
+// Tuned is a temporary change to a setting, which may have been interrupted.
+type Tuned struct {
+	From string `json:"from,omitempty"`
+	To   string `json:"to,omitempty"`
+}
+
+// Has reports whether the change accounts for a value.
+func (t Tuned) Has(value string) bool { return value == t.From || value == t.To }
 
 // SyncLoop records why and when a replica was stopped for repeated full syncs.
 type SyncLoop struct {

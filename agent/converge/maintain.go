@@ -35,8 +35,10 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	if r.RewriteDue {
 		add(TryRewrite, "Sentinel relies on CONFIG REWRITE and discards its reply")
 	}
+	// Otherwise a full sync may follow, which would discard the new AOF.
+	keepsData := r.Role == fleet.RoleMaster || r.LinkUp || in.Memory.Resumed || g.Synchronous > 0 && in.Memory.LoadedRDB
 	switch wants := g.Config.Persistent(); {
-	case wants && !r.AOF && (in.Memory.LoadedRDB || in.Disk.PassedOver) && (r.Role == fleet.RoleMaster || r.LinkUp): // a sync re-enables AOF automatically
+	case wants && !r.AOF && (in.Memory.LoadedRDB || in.Disk.PassedOver) && keepsData:
 		add(EnableAOF, "AOF was disabled to start from the snapshot, or to recreate its files")
 	case !wants && in.Memory.LoadedAOF:
 		add(DisableAOF, "its data is loaded, and the spec disables the append-only file")

@@ -24,6 +24,10 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	}
 	c := fenceCase(g, in, f.Now)
 	d := holdAfterSyncLoop(g, in, decideFence(g, in, c, row), f.Now)
+	resume := resumes(g, in, d)
+	if resume && in.NoAgent && c.DownFor < agentWait {
+		return nil, why{"await-agent", "waiting briefly for the agent, with which it can continue without a full sync"}
+	}
 	withoutAgent := c.Copies.NoAgent && g.Cluster == nil && g.Synchronous == 0 && d.Start && d.Follow != fleet.Addr{}
 	if withoutAgent {
 		d = electWithoutAgent(g, c, d)
@@ -42,6 +46,8 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	if i := slices.IndexFunc(in.Servers, func(v fence.ServerView) bool { return v.Answered && v.Addr == master }); i >= 0 {
 		s.Lineage, s.Synced = in.Servers[i].ReplID, in.Servers[i].Keys > 0
 	}
+	serving, _ := runningMaster(g, in, d)
+	s.Resume, s.Discard = resume && !in.NoAgent, in.Memory.Corrupt && serving.Keys > 0
 	if own := in.Copies.Own(); d.Follow != (fleet.Addr{}) && own.Data && (own.Known() || g.Seed == nil) {
 		s.Hold = &own.Position
 	}
@@ -146,6 +152,9 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	if !in.DownSince.IsZero() {
 		c.DownFor = now.Sub(in.DownSince)
 	}
+	if GivesUpAbsent(g, c.Copies, c.DownFor) && (c.Self.HasData || !slices.ContainsFunc(in.Servers, holdsData)) {
+		c.WithoutAbsent, c.Copies.Forced = true, true
+	}
 	if g.Monitor != nil {
 		m := sentinel.WithLowestThresholds(*g.Monitor, in.Sentinels)
 		c.DownAfter, c.FailoverTimeout = m.DownAfter.Std(), m.FailoverTimeout.Std()
@@ -153,6 +162,8 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	}
 	return c
 }
+
+func holdsData(s fence.ServerView) bool { return s.Loading || s.Keys > 0 && !s.OnlyProbe }
 
 // startSentinel plans a sentinel's start. A sentinel with a file starts from it immediately
 // (promise sentinel-state-kept). Any other must first learn the master.

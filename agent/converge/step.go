@@ -100,6 +100,8 @@ type Step struct {
 	// SnapshotFirst makes the snapshot the AOF's base, because the engine would otherwise ignore
 	// this newer data (D3).
 	SnapshotFirst bool
+	// Resume loads the final snapshot of a planned stop in place of the AOF. Discard sets damaged files aside.
+	Resume, Discard bool
 	// AOFFirst loads the AOF although the spec disables it, because it has the newest data.
 	AOFFirst bool
 	// AOFWasOff and AOFIsEmpty determine which files are newest. AOFIsVoid sets the AOF aside

@@ -1,8 +1,6 @@
 package converge
 
 import (
-	"slices"
-
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
@@ -22,7 +20,7 @@ func upstream(g *fleet.InstanceGoal, in Instance, d fence.Decision) fleet.Addr {
 		return d.Follow
 	}
 	named, _, _ := fleet.MostNamed(in.Sentinels, fence.SentinelView.Vote)
-	if slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.LinkUp && s.Follows(named) }) {
+	if linkedTo(in.Servers, named) > 0 {
 		return named
 	}
 	return d.Follow

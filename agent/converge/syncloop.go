@@ -37,7 +37,7 @@ func (l SyncLoop) cause() string {
 }
 
 // holdAfterSyncLoop delays the start of a replica that was stopped for a sync loop. It starts immediately if its master
-// is another server or is down, since it may be needed then, and if its settings or engine have changed.
+// is another server, is down or cannot accept writes without it, and if its settings or engine have changed.
 func holdAfterSyncLoop(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time) fence.Decision {
 	l := in.Memory.SyncLoop
 	if l.Stops == 0 || upstream(g, in, d) != l.Master || l.Change != newestChange(g) || in.Memory.Override.Allows(RuleSyncLoop, now) {
@@ -45,11 +45,24 @@ func holdAfterSyncLoop(g *fleet.InstanceGoal, in Instance, d fence.Decision, now
 	}
 	pause := syncPause(l.Stops)
 	serves := slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Addr == l.Master && s.Role == fleet.RoleMaster })
-	if !serves || !within(now, l.At, pause) {
+	if !serves || linkedTo(in.Servers, l.Master) < ReplicasNeeded(g) || !within(now, l.At, pause) {
 		return d
 	}
 	return fence.Hold(RuleSyncLoop, fmt.Sprintf("%s and is stopped for %s to protect the master; fix the cause, and to retry sooner run on its node: redfleet fence %s --force %s",
 		l.cause(), fleet.Duration(pause), g.ID, RuleSyncLoop))
+}
+
+// ReplicasNeeded returns how many replicas a group's master needs to accept writes.
+func ReplicasNeeded(g *fleet.InstanceGoal) int {
+	if g.Synchronous > 0 {
+		return fleet.Majority(len(g.Servers)) - 1
+	}
+	return int(number(g.Config.Value("min-replicas-to-write", "min-slaves-to-write")))
+}
+
+// linkedTo counts the servers that are replicating from a master.
+func linkedTo(servers []fence.ServerView, master fleet.Addr) int {
+	return len(slices.DeleteFunc(slices.Clone(servers), func(s fence.ServerView) bool { return !s.LinkUp || !s.Follows(master) }))
 }
 
 // syncPause returns how long a replica waits for its next full sync after a number of attempts.

@@ -117,6 +117,8 @@ type Seen struct {
 	// LinkStable is true for a master, and for a replica whose link has been up for a while. ManySyncs is true when the
 	// master of a replica without a stable link was just found to have started many full syncs.
 	LinkStable, ManySyncs bool
+	// Overflow explains ManySyncs if the master's output buffer is too small.
+	Overflow string
 	// Full is set while a master is out of memory for writes.
 	Full *fleet.FullMemory
 	// Vitals is set while the goal requests measurements.

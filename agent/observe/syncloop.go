@@ -2,10 +2,15 @@ package observe
 
 import (
 	"context"
+	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -28,6 +33,8 @@ type syncWatch struct {
 	// run is the master's process, and from its count of full syncs when it was first queried.
 	run  string
 	from int64
+	// offset is the master's at that time, and perSync how much it has advanced for each sync since.
+	offset, perSync int64
 }
 
 // observe reports whether the link is stable and, when it has just queried the master, whether that has started
@@ -61,8 +68,9 @@ func (w *syncWatch) observe(now time.Time, i *redis.Info, askMaster func() (redi
 		return false, false
 	}
 	if w.run != master.RunID || master.FullSyncs < w.from {
-		w.run, w.from = master.RunID, master.FullSyncs
+		w.run, w.from, w.offset = master.RunID, master.FullSyncs, master.Offset
 	}
+	w.perSync = (master.Offset - w.offset) / max(1, master.FullSyncs-w.from)
 	w.nextAsk = now.Add(countEvery)
 	return false, master.FullSyncs-w.from >= loopSyncs
 }
@@ -77,11 +85,37 @@ func (o *Observer) watchSyncs(ctx context.Context, g fleet.InstanceGoal, state *
 	if g.Seed != nil || s.Unmoved || !local {
 		return
 	}
-	s.LinkStable, s.ManySyncs = state.syncs.observe(o.Now(), i, func() (redis.Info, error) {
+	var master redis.Info
+	var config map[string]string
+	s.LinkStable, s.ManySyncs = state.syncs.observe(o.Now(), i, func() (_ redis.Info, err error) {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		c := state.via.Server(i.Master, state.password.Reveal())
 		defer c.Close()
-		return c.Observe(ctx)
+		if master, err = c.Observe(ctx); err == nil && master.FullSyncs >= loopSyncs {
+			config, err = c.ConfigGet(ctx, bufferLimit)
+		}
+		return master, err
 	})
+	others := slices.DeleteFunc(master.Replicas, func(r redis.Replica) bool { return r.Addr == g.Addr || r.State != redis.Online })
+	s.ManySyncs = s.ManySyncs && len(others) >= converge.ReplicasNeeded(&g) // otherwise writes wait for this replica
+	s.Overflow = explainOverflow(config[bufferLimit], state.syncs.perSync)
+}
+
+const bufferLimit = "client-output-buffer-limit"
+
+// replicaLimits captures the hard and the soft limit for replicas in the value of bufferLimit.
+var replicaLimits = regexp.MustCompile(`(?:slave|replica) (\d+) (\d+)`)
+
+// explainOverflow names the master's output buffer if the writes during each sync are about enough to fill it. Only the
+// master's log says so for certain.
+func explainOverflow(limits string, perSync int64) string {
+	match := replicaLimits.FindStringSubmatch(limits)
+	for i := 1; i < len(match); i++ {
+		if limit, _ := strconv.ParseInt(match[i], 10, 64); limit > 0 && perSync >= limit/4*3 {
+			return fmt.Sprintf("the writes during each sync overflow the master's output buffer for replicas: raise %s above %s",
+				bufferLimit, health.Bytes(limit))
+		}
+	}
+	return ""
 }

@@ -19,6 +19,7 @@ func ServerView(m fleet.Member, in Info, err error) fence.ServerView {
 	v.Role = in.Role
 	v.Ending = in.Ending
 	v.Keys = in.Keys
+	v.BacklogStart = in.BacklogStart
 	v.Loading = in.Loading
 	v.Priority = in.ReplicaPriority
 	v.Master, v.LinkUp, v.LinkDownFor, v.Skipped = in.Master, in.LinkUp, in.LinkDownFor, in.Skipped > 0

@@ -106,7 +106,9 @@ type Tracker struct {
 	// ID without a term appeared.
 	advancedAt, linkedAt, unnamedAt time.Time
 	startedAt, readAt, seenAt       time.Time
-	failure                         string
+	// masterAt is when the group was last known to have a master.
+	masterAt time.Time
+	failure  string
 }
 
 // Update passes the loop's latest observation. It must be called once before Run.
@@ -207,8 +209,13 @@ func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	t.boards.exchange(ctx, replies, t.last, read)
 	queries.Wait()
 	copies := replies.Copies(t.last, servers)
+	hasMaster := ro.current || slices.ContainsFunc(copies.Answers, func(a newest.Answer) bool { return a.Master && a.Running })
+	if hasMaster || t.masterAt.IsZero() {
+		t.masterAt = time.Now()
+	}
 	copies.Forced = in.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, time.Now()) ||
-		in.Goal.StartEmpty != nil && copies.AllBlank() && len(copies.Absent()) > 0
+		in.Goal.StartEmpty != nil && copies.AllBlank() && len(copies.Absent()) > 0 ||
+		converge.GivesUpAbsent(&in.Goal, copies, time.Since(t.masterAt))
 
 	named := ro.unnamed && ro.beginTerm(ctx, copies.Case, servers)
 	ro.remember(ctx, replies.others())
@@ -222,7 +229,7 @@ func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	switch {
 	case named:
 		return 0
-	case ro.unnamed, ro.relinks, replaced, !ro.current && !slices.ContainsFunc(copies.Answers, func(a newest.Answer) bool { return a.Master && a.Running }):
+	case ro.unnamed, ro.relinks, replaced, !hasMaster:
 		return pollLeaderless
 	}
 	return pollInterval

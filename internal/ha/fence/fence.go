@@ -137,6 +137,8 @@ type ServerView struct {
 	// the first, and SecondOffset the end of the second.
 	ReplID, ReplID2      string
 	Offset, SecondOffset int64
+	// BacklogStart is the first offset in the replication backlog.
+	BacklogStart int64
 	// Stored is the value of newest.StoredIn on a replica that has not synced since it started.
 	Stored string
 	// Priority is the replica-priority; 0 prevents promotion. LinkDownFor is how long the master
@@ -223,6 +225,8 @@ type Case struct {
 	Forced bool
 	// StartEmpty is set if no node has the data, and the goal allows a start without it.
 	StartEmpty *fleet.EmptyStart
+	// WithoutAbsent is set once a group without persistence has waited long enough for the servers that do not answer.
+	WithoutAbsent bool
 	// Seed is set while the group is forming.
 	Seed *fleet.Seed
 	// Cluster is set for a cluster instance. Servers then covers only its shard.

@@ -25,7 +25,7 @@ func LostData(c Case) (Decision, bool) {
 	}
 	// Without an AOF the files never reflected memory, and the last observation may predate the
 	// first write.
-	if c.StartEmpty == nil && (c.Self.HadData || c.Self.Volatile && c.Self.Ran) {
+	if c.StartEmpty == nil && !c.WithoutAbsent && (c.Self.HadData || c.Self.Volatile && c.Self.Ran) {
 		for _, s := range c.Servers {
 			if !s.Answered {
 				return Hold("no-empty-master", fmt.Sprintf(

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -228,9 +229,12 @@ occurred on this node. The server is stopped in all cases.`,
 // yield waits concurrently until none of the instances is master.
 func yield(ctx context.Context, progress io.Writer, cfg specfile.AgentConfig, ids []fleet.InstanceID, wait time.Duration) error {
 	results, errs := make([]string, len(ids)), make([]error, len(ids))
+	stops := os.Getenv("MAINPID") != "" // set by systemd in the ExecStop of a running server
 	var all sync.WaitGroup
 	for i, id := range ids {
-		all.Go(func() { results[i], errs[i] = boot.Yield(ctx, boot.Options{Config: cfg, Instance: id, Wait: wait}) })
+		all.Go(func() {
+			results[i], errs[i] = boot.Yield(ctx, boot.Options{Config: cfg, Instance: id, Wait: wait, Stops: stops})
+		})
 	}
 	all.Wait()
 	for i, id := range ids {

@@ -1,0 +1,56 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/tuning"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/templates"
+)
+
+// LabelTune labels a change to a setting that the spec leaves to redfleet.
+const LabelTune effect.Label = "agent: adjust a default setting"
+
+// Tune gives a running server temporary values, and restores the usual ones. It leaves any value alone that an operator has
+// set. Each value is recorded first, so that it is restored after an interruption, even if CONFIG REWRITE has saved it.
+func (a *Applier) Tune(ctx context.Context, t Target, m *converge.Memory, wanted tuning.Values) error {
+	names, usual := tuning.Names(), tuning.Usual(t.Goal.Config)
+	live, err := t.Redis.ConfigGet(ctx, names[:]...)
+	for i := 0; i < len(names) && err == nil; i++ {
+		name, is, to := names[i], live[names[i]], cmp.Or(wanted[i], usual[i])
+		record := func(values converge.Tuned) error {
+			m.Tuned[i] = values
+			return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Tuned[i] = values })
+		}
+		ours := usual[i] != "" && is != "" && (is == usual[i] || m.Tuned[i].Has(is))
+		if ours && is != to {
+			if err = record(converge.Tuned{From: is, To: to}); err == nil {
+				err = a.Effects.Do(ctx, LabelTune, func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, name, to) })
+			}
+		}
+		if err != nil || m.Tuned[i] == (converge.Tuned{}) || ours && wanted[i] != "" {
+			continue
+		}
+		if ours {
+			err = a.Effects.Do(ctx, LabelTune, func(ctx context.Context) error { return a.rewrite(ctx, t, name) })
+		}
+		if err == nil {
+			err = record(converge.Tuned{})
+		}
+	}
+	return err
+}
+
+// IsNewDefault reports whether a setting differs only because the server's redis.conf predates its default.
+func (a *Applier) IsNewDefault(g *fleet.InstanceGoal, d fleet.Drifted) bool {
+	if !slices.Contains(templates.RedisData{}.LazyFreeing(), d.Name) || d.Want != "yes" || g.Config.Value(d.Name) != "" {
+		return false
+	}
+	f, _ := ReadConf(filepath.Join(Dir(a.DataDir, g.ID), redisConf))
+	return f != nil && len(f.Get(d.Name)) == 0
+}

@@ -1,0 +1,37 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// corruptFile matches the messages with which an engine refuses damaged data files, but not those about a newer format or
+// a missing module. engineStarts matches its first line.
+var (
+	corruptFile = regexp.MustCompile(`Bad file format reading the append only file|Unexpected end of file reading the append only file|` +
+		`truncated file is not the last file|FATAL AOF MANIFEST FILE ERROR|Wrong RDB checksum|Wrong signature trying to load|` +
+		`Internal error in RDB reading`)
+	engineStarts = regexp.MustCompile(`oO0OoO0OoO0Oo \w+ is starting`)
+)
+
+// checkCorruption records that a server has exited because its data files are damaged, which only loading them reveals.
+func (a *agent) checkCorruption(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	in, m, unit := a.instances.of(g.ID), s.Facts.Memory, s.Facts.Unit
+	failedToStart := g.Kind == fleet.KindRedis && m.Tries.N > 0 && unit.State != fleet.UnitActive && unit.Exit == "exit status 1"
+	if !failedToStart || m.Corrupt || len(g.Servers) == 1 || a.now().Sub(in.logReadAt) < time.Second {
+		return
+	}
+	in.logReadAt = a.now()
+	starts := engineStarts.Split(string(a.logTail(ctx, g)), -1)
+	if cause := corruptFile.FindString(starts[len(starts)-1]); cause != "" {
+		a.updateMemory(ctx, g, s, func(now *converge.Memory) { now.Corrupt = true })
+		a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s cannot load its data files (%s)", g.ID, a.cfg.Node, cause),
+			Why: "once it can start as a replica of a master with data, they are renamed to *.removed-N and it syncs in full"})
+	}
+}
