@@ -240,7 +240,7 @@ sim-bugs: ## check that the simulation finds every planted bug
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-backup bench-restore bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-size bench-backup bench-restore bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
 
 .PHONY: bench-bringup
 bench-bringup: deps build # bring-up and failover times, compared with a manual setup
@@ -288,6 +288,11 @@ bench-proxy-crash: deps build # the worst of 100 master crashes, through a proxy
 .PHONY: bench-synchronous
 bench-synchronous: deps build # a synchronous group compared with an acknowledged one without WAIT, through a proxy
 	go run ./e2e/bench synchronous
+
+.PHONY: bench-size
+bench-size: deps $(if $(REDFLEET_BINARY),,build) ## restarts, stalls and crashes with data: GB=0.4 EVENTS=crash,hung LEVELS=plain,fast,synchronous
+	@go run ./e2e/bench size --redfleet $(or $(REDFLEET_BINARY),bin/redfleet) $(if $(GB),--gb $(GB)) \
+		--events '$(EVENTS)' --levels '$(LEVELS)' $(FLAGS)
 
 .PHONY: bench-backup
 bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impact on clients, compared with redis-cli --rdb

@@ -297,7 +297,7 @@ port = %d
 
 // crashSide returns the plain Sentinel baseline, which has no automatic restart.
 func (g *manualGroup) crashSide() *crashSide {
-	s := &crashSide{name: "manual", group: dialGroup(failoverNodes, manualPassword, manualHost)}
+	s := &crashSide{name: "manual", group: dialGroup(failoverNodes, manualPassword, g.host)}
 	s.pid = func(node int) (int, error) {
 		pids, err := g.pids(node)
 		if err != nil {
@@ -306,7 +306,7 @@ func (g *manualGroup) crashSide() *crashSide {
 		return pids[0], nil
 	}
 	s.restart = func(ctx context.Context, node, master int) error {
-		_, err := command(ctx, filepath.Join(g.m.scripts, "start.sh"), g.dir, fmt.Sprint(node), fmt.Sprint(master))
+		_, err := g.script(ctx, "start.sh", fmt.Sprint(node), fmt.Sprint(master))
 		return err
 	}
 	return s

@@ -43,7 +43,7 @@ func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 		return err
 	}
 	ours := &side{name: "redfleet", group: dialGroup(failoverNodes, password, l.m.host), pids: l.pids, start: l.start}
-	theirs := &side{name: "manual", group: dialGroup(failoverNodes, manualPassword, manualHost), pids: b.pids, start: b.start}
+	theirs := &side{name: "manual", group: dialGroup(failoverNodes, manualPassword, b.host), pids: b.pids, start: b.start}
 	defer ours.group.close()
 	defer theirs.group.close()
 	downAfter, err := sameDownAfter(ctx, ours, theirs)

@@ -15,6 +15,7 @@
 //	bench backup      backup under load, against redis-cli --rdb
 //	bench restore     restore and import, against the engine's own load and sync
 //	bench synchronous throughput and latency through a proxy, synchronous against acknowledged without WAIT
+//	bench size        restarts, stalls and crashes of a group with data, against plain Sentinel
 //	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
 //	bench suite       Redis's test suite, run directly and through a proxy
 //
@@ -50,6 +51,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
        bench synchronous [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench size [--gb 0.4] [--events crash,hung…] [--levels plain,fast,synchronous] [--limit 5m] [--net 127.0.0] [--redfleet bin/redfleet]
        bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench suite [--only unit/multi,unit/type/list…] [--net 127.0.0] [--redfleet bin/redfleet]`
 
@@ -140,6 +142,8 @@ func run(ctx context.Context, args []string) error {
 		return benchRestore(ctx, flags, args[1:], binary)
 	case "synchronous":
 		return benchSynchronous(ctx, flags, args[1:], binary)
+	case "size":
+		return benchSize(ctx, flags, args[1:], binary)
 	case "tls":
 		return benchTLS(ctx, flags, args[1:], binary)
 	case "spec":

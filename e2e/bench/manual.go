@@ -13,7 +13,7 @@ import (
 // The address plan and the password of e2e/bench/byhand/common.sh.
 const manualPassword = "by-hand-and-throwaway"
 
-func manualHost(node int) string { return fmt.Sprintf("127.0.0.%d", 50+node) }
+func (g *manualGroup) host(node int) string { return fmt.Sprintf("%s.%d", g.m.net, 50+node) }
 
 // manualGroup is a group that e2e/bench/byhand built.
 type manualGroup struct {
@@ -24,12 +24,18 @@ type manualGroup struct {
 // manualUp runs bringup.sh and returns the time that it reports, counted from its first process.
 func (m *machine) manualUp(ctx context.Context, nodes int, kind string) (*manualGroup, time.Duration, error) {
 	b := &manualGroup{m: m, dir: filepath.Join(m.temp, "byhand")}
-	out, err := command(ctx, filepath.Join(m.scripts, "bringup.sh"), b.dir, strconv.Itoa(nodes), kind)
+	out, err := b.script(ctx, "bringup.sh", strconv.Itoa(nodes), kind)
 	if err != nil {
 		return b, 0, err
 	}
 	took, err := time.ParseDuration(strings.TrimSpace(out) + "s")
 	return b, took, err
+}
+
+// script runs one of the scripts on this group.
+func (g *manualGroup) script(ctx context.Context, name string, args ...string) (string, error) {
+	words := []string{"BYHAND_NET=" + g.m.net, filepath.Join(g.m.scripts, name), g.dir}
+	return command(ctx, "env", append(words, args...)...)
 }
 
 func (g *manualGroup) down() error {
@@ -38,12 +44,12 @@ func (g *manualGroup) down() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupLimit)
 	defer cancel()
-	_, err := command(ctx, filepath.Join(g.m.scripts, "stop.sh"), g.dir)
+	_, err := g.script(ctx, "stop.sh")
 	return err
 }
 
 func (g *manualGroup) start(ctx context.Context, node int) error {
-	_, err := command(ctx, filepath.Join(g.m.scripts, "start.sh"), g.dir, strconv.Itoa(node))
+	_, err := g.script(ctx, "start.sh", strconv.Itoa(node))
 	return err
 }
 

@@ -81,7 +81,7 @@ func (p process) under(dir string) bool {
 	return false
 }
 
-func inside(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
+func inside(path, dir string) bool { return dir != "" && strings.HasPrefix(path+"/", dir+"/") }
 
 // killAllUnder kills the remaining processes under dir. It logs them, because normal shutdown should
 // leave none.

@@ -6,12 +6,13 @@ umask 077
 MASTER_NAME=main
 DOWN_AFTER_MS=${DOWN_AFTER_MS:-5000}
 FAILOVER_TIMEOUT_MS=${FAILOVER_TIMEOUT_MS:-60000}
+BYHAND_NET=${BYHAND_NET:-127.0.0}
 POLL_S=0.01
 # A throwaway group on loopback. redis-cli takes the password from here, so that
 # it is in no argv (docs/internals/hazards.md, C5).
 export REDISCLI_AUTH=by-hand-and-throwaway
 
-address() { echo "127.0.0.$((50 + $1))"; }
+address() { echo "$BYHAND_NET.$((50 + $1))"; }
 
 # nodes prints the numbers of the group's nodes.
 nodes() {
@@ -66,7 +67,7 @@ current_master() {
   local n addr
   for n in $(nodes); do
     addr=$(sentinel "$n" sentinel get-master-addr-by-name "$MASTER_NAME" | head -n 1) || continue
-    if [[ $addr == 127.0.0.* ]]; then
+    if [[ $addr == "$BYHAND_NET".* ]]; then
       echo $((${addr##*.} - 50))
       return
     fi
