@@ -78,6 +78,8 @@ type synchronousLab struct {
 func startSynchronous(t *testing.T) synchronousLab {
 	l := startLab(t, new(fleettest.Nets).Take(t), configuration{topology: "sentinel", defaultUser: true})
 	spec := fleettest.ReadFile(t, filepath.Join(l.WorkDir, "spec.toml"))
+	// By default, a frozen master would count as busy for 30 s.
+	spec = strings.Replace(spec, "[group.sentinel]", "[group.sentinel]\nlost_after = \"1s\"", 1)
 	l.WriteFile("spec.toml", strings.Replace(spec, "[[group]]", "[[group]]\ndurability = \"synchronous\"", 1))
 	l.Run("apply", "spec.toml", "--yes", "--wait", "--timeout", "2m")
 	return synchronousLab{l, l.credentials("show", ""), map[int]int{1: l.pid("agent-n1"), 2: l.pid("agent-n2"), 3: l.pid("agent-n3")}}

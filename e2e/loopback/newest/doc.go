@@ -15,6 +15,11 @@
 //	rollback n1   replace the data directory with the copy
 //	revert n1     replace the data and state directories with the copy
 //	wipe n1       delete the directories of the node's servers
+//	enlarge       add keys and directives that make each save and load last
+//	saving n1     begin to stop the units, and wait until the final save is under way
+//	loading n1    wait until the started server loads that snapshot
+//	rewriting n1  wait until it writes its first AOF
+//	resumed n1    wait until that AOF is complete and replication has continued
 //	wait 3        wait for 3 seconds
 //	await 10      wait until every shard accepts writes, for at most 10 seconds
 //
@@ -27,6 +32,8 @@
 //   - stuck: a shard had no writable master although all nodes were running.
 //   - minority: only absent copies or the failed master held the missing writes. This is not a failure.
 //   - degraded: a replica was not in sync at the end. This is not a failure.
+//
+// restart_cuts shows, for each phase of a restart, how many of the power cuts that were aimed at it hit it.
 //
 // worst_recovery_s is the longest time from the last start to a write that survived, without the time that a
 // resumed sentinel spent in TILT. with_tilt_s includes that time.

@@ -19,6 +19,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	redfleetlab "github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
@@ -43,6 +44,7 @@ type lab struct {
 	clients      map[server]*goredis.Client
 	// played lists the steps with their times.
 	played []string
+	cuts   restartlog.Cuts
 }
 
 func redfleet(args ...string) *exec.Cmd {
@@ -79,17 +81,23 @@ func startLab(t *testing.T, network string, k kind) *lab {
 	t.Cleanup(func() { killAllIn(t, l.dir) })
 	l.run("lab", "up", "--dir", l.dir, "--timeout", "2m").Must(t)
 	if !k.hasAOF() {
-		spec := fleettest.ReadFile(t, filepath.Join(l.dir, "spec.toml")) + "[group.config]\nappendonly = \"no\"\n"
+		directives := "appendonly = \"no\"\n"
 		if k == withSnapshots {
-			spec += "save = \"3 1\"\n"
+			directives += "save = \"3 1\"\n"
 		}
-		l.run("apply", redistest.Write(t, l.dir, "spec.toml", []byte(spec)), "--yes", "--wait", "--timeout", "2m").Must(t)
+		l.configure(directives)
 	}
 	for _, n := range l.nodes {
 		n.sync()
 	}
 	l.startClients(ports)
 	return l
+}
+
+// configure adds directives to the spec. A lab can do that once.
+func (l *lab) configure(directives string) {
+	spec := fleettest.ReadFile(l.t, filepath.Join(l.dir, "spec.toml")) + "[group.config]\n" + directives
+	l.run("apply", redistest.Write(l.t, l.dir, "spec.toml", []byte(spec)), "--yes", "--wait", "--timeout", "2m").Must(l.t)
 }
 
 func (l *lab) startClients(ports []int) {
@@ -115,6 +123,12 @@ func (l *lab) note(format string, args ...any) {
 	l.played = append(l.played, fmt.Sprintf("%6.1f  ", l.now().Seconds())+fmt.Sprintf(format, args...))
 }
 
+func (l *lab) noteHook(hook fleettest.Result) {
+	if hook.Code != 0 && hook.Code != 4 { // 4: the server is still master
+		l.note("%s", hook)
+	}
+}
+
 // act records an action for each server of a node.
 func (l *lab) act(n *node, action string) {
 	for s := range l.clients {
@@ -127,6 +141,10 @@ func (l *lab) act(n *node, action string) {
 // play performs one step.
 func (l *lab) play(step string) {
 	l.note("%s", step)
+	if step == "enlarge" {
+		l.enlarge()
+		return
+	}
 	action, arg, _ := strings.Cut(step, " ")
 	if limit, err := time.ParseDuration(arg + "s"); err == nil {
 		if action == "wait" {
@@ -151,14 +169,15 @@ func (l *lab) play(step string) {
 func (l *lab) playOn(n *node, action string) {
 	switch action {
 	case "kill":
+		l.countCut(n)
 		n.powerOff()
+	case "saving", "loading", "rewriting", "resumed":
+		l.awaitPhase(n, restartlog.Phase(action))
 	case "pause":
 		l.fillBuffers()
 	case "stop", "shutdown":
 		l.act(n, action)
-		if hook := n.stop(); hook.Code != 0 && hook.Code != 4 { // 4: the server is still master
-			l.note("%s", hook)
-		}
+		l.noteHook(n.stop())
 		if l.act(n, "stopped"); action == "shutdown" {
 			n.newBootID()
 		}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
@@ -98,6 +100,7 @@ func playAll(t *testing.T, sequences []sequence) {
 		labs               errgroup.Group
 		mu                 sync.Mutex
 		counts             = map[string]int{}
+		cuts               restartlog.Cuts
 		recovery, withTilt time.Duration
 	)
 	labs.SetLimit(int(setting(t, "PARALLEL", 12)))
@@ -110,6 +113,7 @@ func playAll(t *testing.T, sequences []sequence) {
 					mu.Lock()
 					defer mu.Unlock()
 					recovery, withTilt = max(recovery, v.recovery), max(withTilt, v.withTilt)
+					cuts = append(cuts, v.cuts...)
 					for name, is := range map[string]bool{
 						"sequences": true, "lost": v.lost, "stuck": v.stuck, "races": v.race, "minority": v.minority,
 						"degraded": v.degraded, "clusters": s.kind == cluster, "aborted": !finished,
@@ -125,6 +129,10 @@ func playAll(t *testing.T, sequences []sequence) {
 		})
 	}
 	labs.Wait()
+	fmt.Println(cuts)
+	if err := cuts.Check(); err != nil {
+		t.Error(err)
+	}
 	fmt.Printf("newest sequences=%d lost=%d stuck=%d worst_recovery_s=%.1f races=%d with_tilt_s=%.1f minority=%d degraded=%d "+
 		"clusters=%d aborted=%d\n", counts["sequences"], counts["lost"], counts["stuck"], recovery.Seconds(), counts["races"],
 		withTilt.Seconds(), counts["minority"], counts["degraded"], counts["clusters"], counts["aborted"])
@@ -153,7 +161,8 @@ func playOne(t *testing.T, network string, s sequence) verdict {
 		keep = filepath.Join(keep, s.name)
 	}
 	alone := setting(t, "SEEDS", 0) == 1
-	if t.Failed() || alone || v.race || v.degraded || v.recovery > s.kind.downAfter()+10*time.Second {
+	missed := slices.ContainsFunc(v.cuts, func(c restartlog.Cut) bool { return c.Hit != c.Target })
+	if t.Failed() || alone || missed || v.race || v.degraded || v.recovery > s.kind.downAfter()+10*time.Second {
 		report := l.report(fmt.Sprintf("%s%s\nrepeat with: %s\n", line, strings.Join(v.findings, "\n"), s.repeat), keep)
 		if t.Failed() || alone {
 			line = report + "\n"

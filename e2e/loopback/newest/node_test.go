@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -29,6 +30,8 @@ type node struct {
 	// logs, bootFile and earlier are not on the disk. earlier holds the copy for a rollback.
 	logs, bootFile, earlier string
 	paused                  bool
+	// target is the phase of a restart that the next power cut should hit.
+	target restartlog.Phase
 }
 
 func newNode(t *testing.T, labDir, name string) *node {
@@ -122,8 +125,7 @@ func (n *node) powerOff() {
 
 // stop does what the systemd units do at a shutdown. It returns the result of the stop hook.
 func (n *node) stop() fleettest.Result {
-	n.terminate("agent")
-	hook := fleettest.Exec(n.command("yield", "--config", filepath.Join(n.dir, "agent.toml"), "--wait", "2s"))
+	hook := n.prepareStop()
 	for _, part := range []string{"redis", "sentinel", "coordinator"} {
 		n.terminate(part)
 	}
@@ -132,6 +134,12 @@ func (n *node) stop() fleettest.Result {
 	n.removeLogs()
 	n.sync()
 	return hook
+}
+
+// prepareStop does what precedes the servers' SIGTERM.
+func (n *node) prepareStop() fleettest.Result {
+	n.terminate("agent")
+	return fleettest.Exec(n.command("yield", "--config", filepath.Join(n.dir, "agent.toml"), "--wait", "2s"))
 }
 
 // terminate repeats SIGTERM as the server's unit does, because Redis ignores it while writing its first AOF.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 )
 
 // kind is the kind of group that a sequence runs on.
@@ -40,12 +42,22 @@ type sequence struct {
 
 func nodeNames() []string { return []string{"n1", "n2", "n3"} }
 
-// generate returns the sequence of a seed. Of five consecutive seeds, one is for a cluster.
+// generate returns the sequence of a seed. Of five consecutive seeds, one is for a cluster. Two of seven cut
+// the power during a restart, and 42 cover each phase of it with each set of nodes.
 func generate(seed uint64) sequence {
 	g := generator{
 		Rand: rand.New(rand.NewPCG(seed, 0)), away: map[string]string{},
 		kind: []kind{cluster, withAOF, withSnapshots, withAOF, withSnapshots}[seed%5],
 	}
+	if rest := seed % 7; rest == 1 || rest == 2 {
+		g.cutRestart(seed/7*2 + rest)
+	} else {
+		g.faults()
+	}
+	return sequence{fmt.Sprint("seed-", seed), g.kind, g.steps, fmt.Sprint("make test-newest SEED=", seed)}
+}
+
+func (g *generator) faults() {
 	g.wait(1, 3)
 	if g.IntN(3) == 0 { // only one disk, so that a majority remains
 		g.victim, g.damage = g.pick("n1", "n1", "n2", "n3"), g.pick("wipe", "rollback", "revert")
@@ -59,7 +71,6 @@ func generate(seed uint64) sequence {
 	} else {
 		g.staleMember()
 	}
-	return sequence{fmt.Sprint("seed-", seed), g.kind, g.steps, fmt.Sprint("make test-newest SEED=", seed)}
 }
 
 type generator struct {
@@ -147,6 +158,41 @@ func (g *generator) staleMember() {
 		case len(g.away) == 1 && g.IntN(5) > 0:
 			g.await()
 		}
+	}
+}
+
+// cutRestart cuts the power during a replica's planned restart: its own, also the master's, or that of all nodes.
+// The master returns last. If the third node is stale, only the replica's files can keep it from taking over.
+func (g *generator) cutRestart(variant uint64) {
+	if !g.kind.hasAOF() {
+		g.kind = withAOF
+	}
+	replicas := g.shuffled([]string{"n2", "n3"})
+	replica, other := replicas[0], replicas[1]
+	phase, cut := restartlog.Targets()[variant%4], []string{replica, "n1", other}[:1+variant%3]
+	g.steps = append(g.steps, "enlarge")
+	g.wait(2, 3)
+	if len(cut) == 3 && g.kind != cluster && g.IntN(2) == 0 {
+		cut = cut[:2]
+		g.takeAway("kill", other)
+		g.wait(4, 5)
+	}
+	if phase != restartlog.Saving {
+		g.takeAway(g.pick("stop", "shutdown"), replica)
+		g.wait(0, 2)
+		g.start(replica)
+	}
+	g.add(string(phase), replica)
+	g.add("wait", g.pick("0", "0.1", "0.5", "1"))
+	g.takeAway("kill", cut...)
+	for _, node := range g.shuffled(replicas) {
+		if g.away[node] != "" {
+			g.start(node)
+		}
+	}
+	if g.away["n1"] != "" {
+		g.await()
+		g.start("n1")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -24,10 +25,12 @@ type verdict struct {
 	recovery, withTilt                    time.Duration
 	// findings describe the missing writes and masters.
 	findings []string
+	cuts     restartlog.Cuts
 }
 
 // evaluate waits for the group to recover with all nodes running, and compares its masters with the history.
 func (l *lab) evaluate() (v verdict) {
+	v.cuts = l.cuts
 	allUp := l.now()
 	l.note("all nodes are running")
 	serving := func(h history) bool { return len(l.writable(h)) == len(l.shards) }

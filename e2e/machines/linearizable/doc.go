@@ -4,7 +4,11 @@
 //
 // The basic faults are crashes, power cuts, freezes and partitions, and CI runs eight. Others keep an agent down,
 // wipe a disk together with Consul's directory, or strike during an upgrade or a membership change. Each fleet takes
-// about 25 faults, with its own engine and directives.
+// about 25 faults, with its own engine and directives. Every other fleet sets lost_after; the rest wait 30 s for a
+// frozen master.
+//
+// The kinds restart-cut-PHASE-NODES cut the power during a replica's planned restart. The line restart_cuts shows how
+// many of them hit their phase.
 //
 // `make test-linearizable` runs all kinds, with these variables:
 //

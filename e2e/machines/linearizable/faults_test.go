@@ -60,6 +60,13 @@ func basicKinds() []kind {
 	}
 }
 
+const stallMaster, stallAndLoseMaster = "stall-master", "stall-power-master"
+
+// busyKinds need a fleet without lost_after.
+func busyKinds() []kind {
+	return []kind{{stallMaster, 1, (*fault).stallMasterBriefly}, {stallAndLoseMaster, 1, (*fault).loseBusyMaster}}
+}
+
 // fault is one occurrence of a kind. The roles are those from before it.
 type fault struct {
 	*site
@@ -137,15 +144,47 @@ func (f *fault) powerCycle(ctx context.Context, n *machine.Node) {
 }
 
 func (f *fault) freeze(ctx context.Context, n *machine.Node) {
+	if n == f.master {
+		f.labelLostAfter()
+	}
 	errtest.Must(f.t, n.Freeze(ctx))
 	defer func() { errtest.Must(f.t, n.Thaw(ctx)) }()
 	f.survive(ctx, n)
 }
 
 func (f *fault) freezeMasterProcess(ctx context.Context) {
+	f.labelLostAfter()
 	f.signal(ctx, "STOP", machinetest.RedisUnit(), f.master)
 	defer f.signal(ctx, "CONT", machinetest.RedisUnit(), f.master)
 	f.waitServingWithout(ctx, f.master)
+}
+
+// labelLostAfter gives a fault separate rows for an explicit lost_after and for the default.
+func (f *fault) labelLostAfter() {
+	if f.lostAfter != "" {
+		f.label += "+lost-after"
+	}
+}
+
+// stall stops the master's process for as long as a slow command takes.
+func (f *fault) stall(ctx context.Context) {
+	f.signal(ctx, "STOP", machinetest.RedisUnit(), f.master)
+	time.Sleep(3 * time.Second)
+}
+
+func (f *fault) stallMasterBriefly(ctx context.Context) {
+	f.stall(ctx)
+	f.signal(ctx, "CONT", machinetest.RedisUnit(), f.master)
+	if now := f.waitHealthy(ctx).master; now != f.master {
+		f.t.Errorf("%s replaced the busy master %s", now.Name, f.master.Name)
+	}
+}
+
+// loseBusyMaster measures the pause from the power cut, after which the group should not wait for the master.
+func (f *fault) loseBusyMaster(ctx context.Context) {
+	f.stall(ctx)
+	f.began = time.Now()
+	f.powerCycle(ctx, f.master)
 }
 
 // block drops packets between a node and the others. Clients still reach all proxies.

@@ -31,11 +31,13 @@ const shortRun = 8
 // TestLinearizable checks that nothing that a proxy has answered for a synchronous group is ever undone.
 func TestLinearizable(t *testing.T) {
 	c := newCampaign(t)
-	round := selectKinds(t, slices.Concat(basicKinds(), storageKinds(), changeKinds()), os.Getenv("KINDS"))
+	all := slices.Concat(basicKinds(), busyKinds(), storageKinds(), changeKinds(), restartKinds())
+	round := selectKinds(t, all, os.Getenv("KINDS"))
 	schedule := drawSchedule(c.random, round, machinetest.EnvNumber(t, "FAULTS", shortRun))
 	parallel := max(1, machinetest.EnvNumber(t, "PARALLEL", 1))
 	c.run(t, parallel, planFleets(c.random, schedule, parallel)...)
 	c.requireNoLoss(t)
+	errtest.Must(t, c.cuts.Check())
 }
 
 // TestBasicFaults is a short run on one fleet, with Debian's Redis and the default directives.
@@ -43,7 +45,8 @@ func TestLinearizable(t *testing.T) {
 //suite:ci
 func TestBasicFaults(t *testing.T) {
 	c := newCampaign(t)
-	c.run(t, 1, plan{setup{durability: fleet.Synchronous}, drawSchedule(c.random, basicKinds(), shortRun)})
+	with := setup{durability: fleet.Synchronous, lostAfter: shortLostAfter}
+	c.run(t, 1, plan{with, drawSchedule(c.random, basicKinds(), shortRun)})
 	c.requireNoLoss(t)
 }
 

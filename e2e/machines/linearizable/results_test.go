@@ -19,6 +19,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -29,6 +30,13 @@ type totals struct {
 	faults, operations, unknown, violations, lost int
 	// pauses has the longest time without a successful write in each fault, including its recovery.
 	pauses map[string][]time.Duration
+	cuts   restartlog.Cuts
+}
+
+func (t *totals) addCuts(cuts restartlog.Cuts) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cuts = append(t.cuts, cuts...)
 }
 
 func (t *totals) addFault(label string, pause time.Duration) {
@@ -54,6 +62,7 @@ func (c *campaign) print() {
 		p := slices.Sorted(slices.Values(c.pauses[label]))
 		fmt.Printf("resume %-32s faults=%-4d median_ms=%-6d worst_ms=%d\n", label, len(p), p[len(p)/2].Milliseconds(), p[len(p)-1].Milliseconds())
 	}
+	fmt.Println(c.cuts)
 	fmt.Printf("linearizable faults=%d operations=%d violations=%d lost=%d unknown=%d seed=%d\n",
 		c.faults, c.operations, c.violations, c.lost, c.unknown, c.seed)
 }
@@ -62,6 +71,7 @@ func (c *campaign) print() {
 func (c *campaign) finish(ctx context.Context, s *site) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
+	c.addCuts(s.cuts)
 	if s.t.Failed() {
 		c.saveStates(ctx, s)
 	}
@@ -90,7 +100,8 @@ func (c *campaign) finish(ctx context.Context, s *site) {
 	if err != nil {
 		s.t.Errorf("cannot read all keys, so the count of lost writes is incomplete: %v", err)
 	}
-	if violated || s.t.Failed() {
+	fellBack := slices.ContainsFunc(s.cuts, func(c restartlog.Cut) bool { return c.Hit == restartlog.Fallback })
+	if violated || fellBack || s.t.Failed() {
 		c.saveJournals(ctx, s)
 	}
 }

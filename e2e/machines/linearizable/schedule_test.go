@@ -21,6 +21,9 @@ const faultsPerFleet = 25
 // The engines are those of .ci/engines. Redis 8 replicates HINCRBYFLOAT as a command that Redis 7 does not know.
 const oldRedis, newRedis, valkey, systemRedis = "redis-7.4.7", "redis-8.8.0", "valkey-9.1.0", ""
 
+// shortLostAfter is the lost_after of every other fleet. It also applies to a frozen master.
+const shortLostAfter = "1s"
+
 // scheduled is a fault of the schedule. Its number and the seed select its targets.
 type scheduled struct {
 	kind
@@ -66,9 +69,13 @@ func drawSchedule(random *rand.Rand, kinds []kind, faults int) (schedule []sched
 // planFleets gives each fault to the fleet with the fewest that can take it, and adds a fleet if none can.
 func planFleets(random *rand.Rand, schedule []scheduled, parallel int) (plans []plan) {
 	engines := []string{oldRedis, valkey, oldRedis, systemRedis, oldRedis, valkey, oldRedis, newRedis}
-	first := random.IntN(len(engines))
+	first, firstExplicit := random.IntN(len(engines)), random.IntN(2)
 	addFleet := func() {
-		plans = append(plans, plan{setup: drawSetup(random, engines[(first+len(plans))%len(engines)])})
+		with := drawSetup(random, engines[(first+len(plans))%len(engines)])
+		if (firstExplicit+len(plans))%2 == 0 {
+			with.lostAfter = shortLostAfter
+		}
+		plans = append(plans, plan{setup: with})
 	}
 	for len(plans) < parallel || len(plans)*faultsPerFleet < len(schedule) {
 		addFleet()
@@ -89,7 +96,7 @@ func planFleets(random *rand.Rand, schedule []scheduled, parallel int) (plans []
 			addFleet()
 		}
 		if len(plans) > used {
-			plans = slices.Delete(plans, used, len(plans)-1) // those with the wrong engine
+			plans = slices.Delete(plans, used, len(plans)-1) // those with the wrong setup
 		}
 	}
 	return slices.DeleteFunc(plans, func(p plan) bool { return len(p.schedule) == 0 })
@@ -99,8 +106,8 @@ func planFleets(random *rand.Rand, schedule []scheduled, parallel int) (plans []
 // overrides them.
 func drawSetup(random *rand.Rand, engine string) setup {
 	directives := []string{
-		"aof-use-rdb-preamble no", "aof-timestamp-enabled yes", "auto-aof-rewrite-min-size 64kb", "key-load-delay 200",
-		"rdb-key-save-delay 500", "repl-backlog-size 64kb", "repl-diskless-sync no",
+		"aof-use-rdb-preamble no", "aof-timestamp-enabled yes", "auto-aof-rewrite-min-size 64kb", "key-load-delay " + loadDelay,
+		"rdb-key-save-delay " + saveDelay, "repl-backlog-size 64kb", "repl-diskless-sync no",
 		"replica-ignore-maxmemory no", "replica-lazy-flush yes",
 	}
 	if engine == valkey {
@@ -117,7 +124,14 @@ func drawSetup(random *rand.Rand, engine string) setup {
 
 // prepare adds what a kind of fault needs to the setup, or reports that it cannot run on this fleet.
 func (s *setup) prepare(kind string) bool {
+	if strings.HasPrefix(kind, restartCut) {
+		s.config["key-load-delay"], s.config["rdb-key-save-delay"] = loadDelay, saveDelay
+		s.config["loading-process-events-interval-bytes"] = "4096"
+		delete(s.config, "repl-backlog-size") // it must cover the restart
+	}
 	switch kind {
+	case stallMaster, stallAndLoseMaster:
+		return s.lostAfter == ""
 	case upgradeEngine, upgradeWithoutMaster:
 		if s.engine != oldRedis || s.nextEngine != "" {
 			return false
@@ -133,7 +147,7 @@ func (s *setup) prepare(kind string) bool {
 		if s.engine != valkey {
 			return false
 		}
-		s.config["dual-channel-replication-enabled"], s.config["rdb-key-save-delay"] = "yes", "500"
+		s.config["dual-channel-replication-enabled"], s.config["rdb-key-save-delay"] = "yes", saveDelay
 		for _, name := range []string{"aof-use-rdb-preamble", "auto-aof-rewrite-min-size"} {
 			delete(s.config, name) // each makes a replica rewrite its AOF, which would fill a hole in it
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -38,6 +39,8 @@ type setup struct {
 	// engine is the one in the spec. nextEngine is installed for an upgrade.
 	engine, nextEngine string
 	config             map[string]string
+	// lostAfter is empty for the default, with which a frozen master counts as busy for 30 s.
+	lostAfter string
 	// oldPackage starts the fleet with the previous release. spare adds a fourth node.
 	oldPackage, spare bool
 }
@@ -54,6 +57,7 @@ type site struct {
 	thinkTime time.Duration
 	// members are the three nodes that have a server.
 	members []*machine.Node
+	cuts    restartlog.Cuts
 }
 
 func newSite(ctx context.Context, t *testing.T, with setup) *site {
@@ -102,6 +106,9 @@ func (s *site) spec() string {
 		machinetest.FleetName, machinetest.GroupName, s.durability, s.members[0].Name, s.members[1].Name, s.members[2].Name)
 	if name, version, pinned := strings.Cut(s.engine, "-"); pinned {
 		text += fmt.Sprintf("engine = { name = %q, version = %q }\n", name, version)
+	}
+	if s.lostAfter != "" {
+		text += fmt.Sprintf("sentinel.lost_after = %q\n", s.lostAfter)
 	}
 	for name, value := range s.config {
 		text += fmt.Sprintf("config.%s = %q\n", name, value)
