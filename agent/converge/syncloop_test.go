@@ -87,3 +87,16 @@ func TestOverrideStartsAMasterWithoutMajority(t *testing.T) {
 		}
 	}
 }
+
+func TestSyncLoopHoldEndsWhenWritesNeedTheReplica(t *testing.T) {
+	now, master := time.Unix(100000, 0), addr("n3", 6379)
+	bounded := goal(fleet.KindRedis, func(g *fleet.InstanceGoal) { g.Config = fleet.Directives{"min-replicas-to-write": {"1"}} })
+	for _, otherLinked := range []bool{true, false} {
+		in := stoppedAsPlanned()
+		in.Memory.SyncLoop = SyncLoop{Stops: 1, At: now.UnixMilli(), Master: master}
+		in.Servers[0].Master, in.Servers[0].LinkUp = master, otherLinked
+		if _, rule, _ := planOne(bounded, in, now); (rule == RuleSyncLoop) != otherLinked {
+			t.Errorf("the other replica is linked: %v, and the rule is %s", otherLinked, rule)
+		}
+	}
+}

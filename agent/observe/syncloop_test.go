@@ -2,6 +2,7 @@ package observe
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,6 +44,15 @@ func TestSyncWatch(t *testing.T) {
 		}
 		if got != tc.suspect || asks > tc.mostAsks {
 			t.Errorf("%s: suspected at second %d after %d queries, want %d after at most %d", name, got, asks, tc.suspect, tc.mostAsks)
+		}
+	}
+}
+
+func TestExplainOverflow(t *testing.T) {
+	const limits = "normal 0 0 0 slave 4194304 1048576 60 pubsub 1 1 60"
+	for perSync, want := range map[int64]string{1 << 10: "", 1 << 20: "1.0 MiB", 4 << 20: "4.0 MiB"} {
+		if _, got, _ := strings.Cut(explainOverflow(limits, perSync), "client-output-buffer-limit above "); got != want {
+			t.Errorf("%d bytes for each sync: got %q, want %q", perSync, got, want)
 		}
 	}
 }

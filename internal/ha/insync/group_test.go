@@ -19,13 +19,16 @@ type group struct {
 	servers []*Server
 	consul  Consul
 	states  map[string]*State
+	// These are passed in the facts.
+	busyFor              time.Duration
+	stalled, maintenance bool
 	// n1 to n3 are the first servers.
 	n1, n2, n3 *Server
 }
 
 // serving returns a group in which n1 leads term 4, and all servers are members of version 5 at offset 100.
 func serving(t *testing.T, size int) *group {
-	g := &group{t: t, now: time.Unix(1000, 0), states: map[string]*State{}}
+	g := &group{t: t, now: time.Unix(1000, 0), busyFor: fleet.MaxBusy, states: map[string]*State{}}
 	for i := range size {
 		node := fmt.Sprint("n", i+1)
 		g.servers = append(g.servers, &Server{
@@ -110,7 +113,8 @@ func (g *group) restart(s *Server, offset int64) *Copy {
 func noRecord() Record { return Record{GroupID: "group", Generation: 1} }
 
 func (g *group) facts(self *Server) Facts {
-	f := Facts{Now: g.now, LostAfter: lostAfter, Self: *self, Local: self.Note.Local, Stored: self.Note.Record, Consul: g.consul}
+	f := Facts{Now: g.now, LostAfter: lostAfter, Self: *self, Local: self.Note.Local, Stored: self.Note.Record, Consul: g.consul,
+		BusyFor: g.busyFor, Stalled: g.stalled, Maintenance: g.maintenance}
 	for _, s := range g.servers {
 		if s != self {
 			f.Peers = append(f.Peers, *s)

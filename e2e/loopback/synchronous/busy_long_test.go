@@ -1,0 +1,99 @@
+//go:build long
+
+package synchronous
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/writetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+)
+
+// newDefaultRig creates the group with the default lost_after.
+func newDefaultRig(t *testing.T) *rig {
+	r := newRig(t, 3)
+	delete(r.spec, "sentinel")
+	r.spec["config"] = `{ enable-debug-command = "yes", tcp-backlog = 16 }`
+	r.create()
+	return r
+}
+
+func (r *rig) pid(i int) int {
+	unit, err := r.Units(i).Status(r.t.Context(), fleet.NewInstanceID(fleet.KindRedis, "main", fleet.DefaultPort))
+	if err != nil || unit.PID == 0 {
+		r.t.Fatalf("the server on %s is %+v (%v)", node(i), unit, err)
+	}
+	return unit.PID
+}
+
+func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
+	t.Parallel()
+	r := newDefaultRig(t)
+	master, replicas := r.roles()
+	pid := r.pid(master)
+	r.keepsRoles(func() {
+		r.planned("slow-command", func() {
+			for range 2 {
+				errtest.Must(t, r.direct(master, fleet.DefaultPort).Do(t.Context(), "DEBUG", "SLEEP", 3).Err())
+			}
+		})
+		r.fault("full-accept-queue", func() {
+			errtest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
+			defer syscall.Kill(pid, syscall.SIGCONT)
+			for range 100 {
+				conn, err := net.DialTimeout("tcp", fleet.Addr{Host: r.Host(master), Port: fleet.DefaultPort}.String(), time.Second)
+				if err != nil {
+					break
+				}
+				t.Cleanup(func() { _ = conn.Close() })
+			}
+			waittest.For(t, waitLimit, "status shows a busy master", func() bool { return r.Try("status", "main").Contains("is busy") })
+			time.Sleep(8 * time.Second) // longer than down_after
+			t.Log(r.Try("status", "main"))
+		})
+	})
+	r.fault("hung", func() {
+		errtest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
+		defer syscall.Kill(pid, syscall.SIGCONT)
+		r.waitMaster(replicas...)
+	})
+}
+
+func TestSlowReplicaIsLeftOutLong(t *testing.T) {
+	t.Parallel()
+	r := newDefaultRig(t)
+	master, replicas := r.roles()
+	slow, other := replicas[0], replicas[1]
+	pid := r.pid(slow)
+	leftOut := func() {
+		r.WaitFor(waitLimit, "the slow replica is left out", func(a fleet.Assessment) bool {
+			return slices.Equal(a.InSync.Slow, []string{node(slow)}) && len(a.InSync.Members) == 2
+		})
+	}
+	r.planned("slow-replica", func() {
+		stalls := writetest.Start(t, "stall", 50*time.Millisecond, func(context.Context, *writetest.Write) error {
+			err := syscall.Kill(pid, syscall.SIGSTOP)
+			time.Sleep(600 * time.Millisecond)
+			return errors.Join(err, syscall.Kill(pid, syscall.SIGCONT))
+		})
+		leftOut()
+		r.Fails("leaves out "+node(slow), "verify")
+		r.Run("drain", node(other), "--yes", "--wait", "--timeout", "1m")
+		r.PowerOff(other)
+		r.waitInSync(master, slow)
+		r.load.waitProgress()
+		r.powerOn(other)
+		r.Run("undrain", node(other))
+		leftOut()
+		stalls.Stop()
+		r.Run("restart", "main", "--yes", "--wait", "--soak", "1s", "--skip-gate", hostGates)
+	})
+}
