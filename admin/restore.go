@@ -195,7 +195,7 @@ func mayDeferRewrites(g LiveGroup) bool {
 // downAfter returns how long a master of the group may be silent before it is replaced, or 0 if it never is.
 func downAfter(g fleet.GroupSpec) time.Duration {
 	if g.IsSynchronous() {
-		return g.Monitor().SynchronousLostAfter()
+		return cmp.Or(g.Monitor().LostAfter, min(g.Sentinel.DownAfter, fleet.Duration(fleet.MaxBusy))).Std()
 	}
 	return cmp.Or(g.Cluster.NodeTimeout, g.Sentinel.DownAfter).Std()
 }
