@@ -42,7 +42,7 @@ type applier struct {
 func (s *Session) newApplier(o ApplyOptions) *applier {
 	return &applier{s: s, options: o,
 		where: speccheck.Options{RedisServer: o.RedisServer, ValkeyServer: o.ValkeyServer, Files: s.files, Find: s.finder},
-		asked: specdiff.Asked{InitialMaster: o.InitialMaster, Settings: o.Settings, Rollout: o.rollout(),
+		asked: specdiff.Asked{InitialMaster: o.InitialMaster, Settings: o.Settings, Rollout: o.rollout(s),
 			Without: o.Without, EndClearClients: o.EndClearClients}}
 }
 

@@ -236,7 +236,7 @@ func (s *Session) awaitApplied(ctx context.Context, timeout time.Duration, group
 			err = WithCode(ExitCheckFailed, fmt.Errorf("the spec was applied but not verified: %w", err))
 		}
 	}()
-	bounded, cancel := context.WithTimeout(ctx, timeout)
+	bounded, cancel := s.withTimeout(ctx, timeout, groups...)
 	defer cancel()
 	for _, op := range asked {
 		if _, err := s.await(bounded, op, timeout); err != nil {

@@ -55,6 +55,7 @@ func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResu
 	s.AuditGroup(r.Group)
 	o := rehearsal.Options{Client: s.client, Fleet: s.name, Group: r.Group, Kind: r.Kind, Timeout: r.Timeout, Force: r.Force,
 		Cut: r.Partition, Via: strings.Fields(r.Via), Who: s.caller.Name, Effects: effect.New(nil), Tell: s.progressf}
+	o.Extend = s.usesDefault("timeout")
 	if o.Key, err = s.target.FleetKey(ctx); err != nil {
 		return nil, err
 	}

@@ -149,7 +149,7 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 	case result.Group == "":
 		return nil, err
 	}
-	return &FailoverResult{Group: &result}, switchoverError(result, err)
+	return f.finish(ctx, result, err)
 }
 
 // switchWithoutKey leaves the health checks to the coordinator, and has no local fallback.
@@ -186,7 +186,32 @@ func (f *failoverRun) switchWithoutKey(ctx context.Context) (*FailoverResult, er
 	if result.Group == "" {
 		return nil, cmp.Or(err, fmt.Errorf("operation %s was not carried out: %s", op.ID, op.Outcome))
 	}
+	return f.finish(ctx, result, err)
+}
+
+func (f *failoverRun) finish(ctx context.Context, result decide.Result, err error) (*FailoverResult, error) {
+	if err == nil {
+		f.awaitSyncs(ctx, &result, f.Timeout)
+	}
 	return &FailoverResult{Group: &result}, switchoverError(result, err)
+}
+
+// awaitSyncs continues the wait for a healthy group while a server makes progress, and updates result. The operation
+// itself has ended, so that it blocks no other.
+func (f *failoverRun) awaitSyncs(ctx context.Context, result *decide.Result, timeout time.Duration) {
+	if result.Whole {
+		return
+	}
+	began := time.Now()
+	state, err := f.awaitHealthy(ctx, result.Group, began, timeout)
+	if err == nil && f.extended(state, result.Group, timeout) && f.failedChecks(state, result.Group) == "" {
+		result.Whole, result.Why = true, ""
+		result.WholeMS += time.Since(began).Milliseconds()
+	}
+}
+
+func (f *failoverRun) extended(state State, group string, timeout time.Duration) bool {
+	return timeout > 0 && f.s.usesDefault("timeout") && state.World.AdvancedWithin(timeout, group)
 }
 
 func (f *failoverRun) submitOnly(ctx context.Context, op fleet.Operation) (*FailoverResult, error) {

@@ -49,7 +49,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 		return nil, err
 	}
 	if f.failedChecks(state, f.Group) != "" {
-		if state, err = f.awaitHealthy(ctx, f.Group, reportDelay); err != nil {
+		if state, err = f.awaitHealthy(ctx, f.Group, time.Now().Add(reportDelay), 0); err != nil {
 			return nil, err
 		}
 		c = shardfailover.ClusterOf(state.World, f.Group)
@@ -145,10 +145,12 @@ func (f *failoverRun) failedChecks(state State, group string) string {
 	return strings.Join(lines, "\n  ")
 }
 
-// awaitHealthy polls until no check fails or the time is up, and returns the last state.
-func (f *failoverRun) awaitHealthy(ctx context.Context, group string, timeout time.Duration) (State, error) {
-	for end := time.Now().Add(timeout); ; time.Sleep(250 * time.Millisecond) {
-		if state, err := f.s.LoadGroup(ctx, group); err != nil || f.failedChecks(state, group) == "" || time.Now().After(end) {
+// awaitHealthy polls until no check fails or the time is up, and returns the last state. Unless the timeout is
+// explicit, it continues after end while a server has made progress within idle.
+func (f *failoverRun) awaitHealthy(ctx context.Context, group string, end time.Time, idle time.Duration) (State, error) {
+	for ; ; time.Sleep(250 * time.Millisecond) {
+		state, err := f.s.LoadGroup(ctx, group)
+		if err != nil || f.failedChecks(state, group) == "" || time.Now().After(end) && !f.extended(state, group, idle) {
 			return state, err
 		}
 	}
@@ -156,7 +158,7 @@ func (f *failoverRun) awaitHealthy(ctx context.Context, group string, timeout ti
 
 // awaitShards waits until the cluster is healthy and warns if masters are poorly spread.
 func (f *failoverRun) awaitShards(ctx context.Context, d *ShardFailover) error {
-	state, err := f.awaitHealthy(ctx, f.Group, f.Timeout)
+	state, err := f.awaitHealthy(ctx, f.Group, time.Now().Add(f.Timeout), f.Timeout)
 	if err != nil {
 		d.Whole, d.Why = false, err.Error()
 		return err

@@ -97,6 +97,7 @@ func (s *Session) runDrain(ctx context.Context, state State, kind fleet.Operatio
 	}
 	op := s.newOperation(kind, nil)
 	op.Node, op.Skip, op.Within = r.Node, r.Skip, fleet.Duration(r.Deadline)
+	op.Extend = s.usesDefault("deadline")
 	op, err := s.submit(ctx, op)
 	if err != nil {
 		return fleet.Operation{}, err
@@ -203,7 +204,7 @@ func (s *Session) switchoversOff(ctx context.Context, node string, groups []stri
 func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves switchovers) (p replace.Plan, _ error) {
 	for _, op := range moves.requests {
 		result, err := switchOver(ctx, op, withoutCoordinator, moves.local)
-		if err := e.s.reportSwitchover(op.Groups[0], result, err); err != nil {
+		if err := e.s.reportSwitchover(ctx, op.Groups[0], result, err); err != nil {
 			return p, err
 		}
 	}
@@ -253,7 +254,7 @@ func (s *Session) followMoves(ctx context.Context, moves switchovers, request fl
 		if ctx.Err() != nil {
 			return err
 		}
-		if err := s.reportSwitchover(op.Groups[0], result, err); err != nil {
+		if err := s.reportSwitchover(ctx, op.Groups[0], result, err); err != nil {
 			for _, later := range moves.requests[i+1:] {
 				_ = s.withdraw(ctx, later) // if it has started, letting it finish is harmless
 			}
@@ -266,7 +267,10 @@ func (s *Session) followMoves(ctx context.Context, moves switchovers, request fl
 
 // reportSwitchover reports a switchover's result. It returns an error if the master is still on the node or the
 // group is unhealthy.
-func (s *Session) reportSwitchover(group string, result decide.Result, err error) error {
+func (s *Session) reportSwitchover(ctx context.Context, group string, result decide.Result, err error) error {
+	if err == nil {
+		(&failoverRun{s: s}).awaitSyncs(ctx, &result, healthyTimeout)
+	}
 	switch {
 	case errors.Is(err, switchover.ErrElsewhere):
 		s.ui.Progress(err.Error())

@@ -104,7 +104,7 @@ func (s *Session) awaitOrWithdraw(ctx context.Context, op fleet.Operation, timeo
 
 // follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
 func (s *Session) follow(ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough phaseTest) (fleet.Operation, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := s.withOperationTimeout(ctx, timeout, op)
 	defer cancel()
 	keys := fleet.KeysOf(s.name)
 	last := ""

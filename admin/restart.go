@@ -61,9 +61,9 @@ type RolloutOptions struct {
 	Notice          fleet.Duration `flag:"notice" default:"1m" help:"how far in advance to announce the --masters-together window"`
 }
 
-func (o RolloutOptions) rollout() fleet.Rollout {
+func (o RolloutOptions) rollout(s *Session) fleet.Rollout {
 	return fleet.Rollout{Soak: o.Soak, Deadline: o.Deadline, MaxUnavailable: o.MaxUnavailable, MaxFailures: o.MaxFailures,
-		SkipGates: o.SkipGates, MastersTogether: o.MastersTogether, Notice: o.Notice}
+		SkipGates: o.SkipGates, MastersTogether: o.MastersTogether, Notice: o.Notice, Extend: s.usesDefault("deadline")}
 }
 
 // shortestWindow allows for a few coordinator passes and one retry.
@@ -103,7 +103,7 @@ func (c *Client) Restart(ctx context.Context, r RestartRequest, ui UI) (_ *opera
 	if r.All == (len(r.Groups) > 0) {
 		return nil, Usagef("specify either group names or --all; usage: redfleet restart GROUP... [flags]")
 	}
-	how := r.rollout()
+	how := r.rollout(s)
 	if err := cmp.Or(r.validate(), checkRollout(how)); err != nil {
 		return nil, err
 	}

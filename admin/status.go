@@ -117,7 +117,7 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest, ui UI) (_ *fleetst
 	}
 	v := state.checks(true, groups)
 	if r.Wait && !v.OK {
-		ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+		ctx, cancel := s.withTimeout(ctx, r.Timeout, groups...)
 		defer cancel()
 		if v, err = s.awaitChecks(ctx, state, true, groups...); err != nil {
 			return nil, err

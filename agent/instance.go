@@ -21,6 +21,7 @@ type instanceState struct {
 	tuning      tuning.State
 	// meter measures the server during a rollout.
 	meter meter
+	work  workState
 
 	// lastRole is the last reported role, and lastMaster the last master that it was seen to replicate.
 	lastRole   fleet.Role

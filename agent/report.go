@@ -97,9 +97,11 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 			r.Code = planned.code
 		}
 	}
+	a.addProgress(&r, s)
 	switch {
 	case s.Info != nil:
 		r.Redis = redisReport(s)
+		r.Redis.AOFIncomplete = aofIncomplete(g, s)
 		if in.member != nil {
 			r.Redis.InSync = in.member.Status().Report
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
@@ -63,6 +64,11 @@ func (t *term) startClusterJob(ctx context.Context, state fleet.State, secrets *
 	group := work.For.Groups[0]
 	o := keeper.Options{Layout: state.Cluster(group), Effects: t.effects, RestartedForModules: state.RestartedForModules(group),
 		HasModules: keeper.HasModules(state, group)}
+	for _, i := range assess.Cluster(state, group).Servers {
+		if i.ErrorReply == "LOADING" {
+			o.Loading = append(o.Loading, i.ID)
+		}
+	}
 	sealed, err := secrets.Of(group)
 	if err == nil {
 		o.Password, err = t.key.Decrypt(sealed.Sealed, sealed.Recipient)

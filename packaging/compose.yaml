@@ -20,7 +20,7 @@ x-member: &member
   image: &engine ${REDIS_IMAGE:-docker.io/library/redis:8}
   entrypoint: [/shared/redfleet, run]
   read_only: true
-  stop_grace_period: 60s # a switchover, then a save
+  stop_grace_period: 10m # a switchover, then a save: allow 2 minutes and 1 more per GB
   depends_on: [coordinator]
 
 x-member-settings: &member-settings

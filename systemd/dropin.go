@@ -135,19 +135,8 @@ func (s *Supervisor) fenceCommands(b *unitText, name fleet.InstanceID) {
 	b.line("ExecStartPre", "+"+binary, "fence", string(name)+config)
 	b.line("ExecStop")
 	b.line("ExecStop", "-+"+binary, "yield", string(name)+config)
-	b.WriteString(stopCommands())
-}
-
-// stopCommands returns the template's ExecStop lines that follow `redfleet yield`.
-func stopCommands() string {
-	template, _ := files.ReadFile("redfleet-redis@.service")
-	var out strings.Builder
-	for l := range strings.Lines(string(template)) {
-		if strings.HasPrefix(l, "ExecStop=") && !strings.Contains(l, " yield ") {
-			out.WriteString(l)
-		}
-	}
-	return out.String()
+	b.line("ExecStop", "-+/usr/bin/redfleet", "terminate", string(name)) // nsenter would leave the working directory
+	b.line("NotifyAccess", "exec")
 }
 
 // quote quotes word as a single argument (systemd.syntax(7), "QUOTING").

@@ -51,9 +51,8 @@ func (s *Supervisor) isolate(b *unitText, name fleet.InstanceID) {
 	}
 }
 
-// IsolateExisting adds the isolation, the service type and the required mounts to units that an older release wrote,
-// since systemd starts them after a boot or a crash without the agent. It applies from their next start; nothing is
-// restarted.
+// IsolateExisting adds the isolation, the stop commands, the service type and the required mounts to units that an
+// older release wrote, since systemd starts them after a boot or a crash without the agent. Nothing is restarted.
 func (s *Supervisor) IsolateExisting() error {
 	s.op.Lock()
 	defer s.op.Unlock()
@@ -87,6 +86,8 @@ func (s *Supervisor) isolateDropIns(root string) (changed []fleet.InstanceID, er
 		var added unitText
 		if s.hiddenDir() != "" && !bytes.Contains(text, []byte("\nTemporaryFileSystem=")) {
 			s.isolate(&added, name)
+		}
+		if added.Len() > 0 || !bytes.Contains(text, []byte("/redfleet terminate ")) {
 			s.fenceCommands(&added, name)
 		}
 		if binary := binaryOf(text); binary != "" && !bytes.Contains(text, []byte("\nType=")) {

@@ -5,17 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/saving"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/process"
 )
 
 // stopTimeout is how long a process may take to exit before it is killed.
 const stopTimeout = 5 * time.Second
+
+// saveTimeout exceeds the 10 s for which a stopping master waits for its replicas before it saves.
+const saveTimeout = 20 * time.Second
 
 // agentCatchUp exceeds an idle agent's poll interval. Until its agent sees that a server is empty, the
 // server counts as having data and would not follow an empty master.
@@ -46,7 +52,7 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	}
 	l.progress("stopping sentinels and servers")
 	for _, kind := range []Part{PartSentinel, PartRedis} {
-		if err := l.stopInstances(ctx, kind); err != nil {
+		if err := l.stopInstances(ctx, kind, keepData && kind == PartRedis); err != nil {
 			return err
 		}
 	}
@@ -86,8 +92,8 @@ func (l *Lab) stopDaemons(ctx context.Context) error {
 	return g.Wait()
 }
 
-// stopInstances stops one kind of instance on all nodes.
-func (l *Lab) stopInstances(ctx context.Context, kind Part) error {
+// stopInstances stops one kind of instance on all nodes. With save, they get time to save their data.
+func (l *Lab) stopInstances(ctx context.Context, kind Part, save bool) error {
 	var g errgroup.Group
 	for _, node := range l.Plan.nodes() {
 		g.Go(func() error {
@@ -104,6 +110,9 @@ func (l *Lab) stopInstances(ctx context.Context, kind Part) error {
 				if part(name) != kind {
 					continue
 				}
+				if save {
+					l.awaitSave(ctx, own, node, name)
+				}
 				if err := stopUnit(ctx, own, name); err != nil {
 					return err
 				}
@@ -112,6 +121,26 @@ func (l *Lab) stopInstances(ctx context.Context, kind Part) error {
 		})
 	}
 	return g.Wait()
+}
+
+// awaitSave asks a server to stop, until it has exited or its files have not grown for saveTimeout.
+func (l *Lab) awaitSave(ctx context.Context, units *process.Supervisor, node string, name fleet.InstanceID) {
+	status, _ := units.Status(ctx, name) // stopUnit reports any error
+	files := saving.Watch{Dir: l.path(node, "data", string(name)), PID: status.PID}
+	announce := sync.OnceFunc(func() { l.progress("waiting for %s on %s to save its data", name, node) })
+	for end := time.Now().Add(saveTimeout); time.Now().Before(end); {
+		attempt, cancel := context.WithTimeout(ctx, time.Second)
+		err := units.Stop(attempt, name)
+		cancel()
+		if !errors.Is(err, process.ErrStillRunning) || ctx.Err() != nil {
+			return
+		}
+		if files.Advanced() {
+			announce()
+			end = time.Now().Add(saveTimeout)
+		}
+	}
+	l.progress("%s on %s is not saving its data, and will be killed", name, node)
 }
 
 // remove deletes the lab's files, and its directory if that is then empty. planFile is deleted

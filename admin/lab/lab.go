@@ -192,6 +192,17 @@ func (l *Lab) State(ctx context.Context, now time.Time) (fleet.State, error) {
 	return records.LoadState(ctx, client, Fleet, now, true)
 }
 
+// LastAdvance returns when a server of the lab last made progress in a load or a sync, or zero if that is unknown.
+func (o Options) LastAdvance(ctx context.Context) time.Time {
+	l, err := Open(o)
+	if err != nil {
+		return time.Time{}
+	}
+	defer func() { _ = l.Close() }()
+	state, _ := l.State(ctx, time.Now())
+	return state.LastAdvance()
+}
+
 // logOf returns the log path of a daemon.
 func (l *Lab) logOf(name fleet.InstanceID) string {
 	if name == devconsulUnit {

@@ -67,7 +67,7 @@ func stopInstances(ctx context.Context, o Options) error {
 
 // yield waits for a server's switchover, and returns false if it may still be a master.
 func yield(ctx context.Context, o Options, id fleet.InstanceID) bool {
-	result, err := boot.Yield(ctx, boot.Options{Config: o.Config, Instance: id, Wait: o.Wait})
+	result, err := boot.Yield(ctx, boot.Options{Config: o.Config, Instance: id, Wait: o.Wait, Stops: true})
 	if err != nil {
 		o.Log.WithError(err).Warnf("stopping %s without a switchover", id)
 		return false

@@ -17,6 +17,7 @@ package assess
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -40,6 +41,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 		Drained:   state.DrainedIn(g.Name),
 		Site:      v.siteStatus(),
 		InSync:    v.inSync,
+		Progress:  v.progress(),
 		Checks:    checks,
 	}
 	if v.master != nil {
@@ -55,6 +57,9 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	a.Certificates = v.certificates()
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
+	if phrases := v.unmentionedProgress(a.Reason); len(phrases) > 0 {
+		a.Reason = strings.TrimSuffix(a.Reason, ".") + ". " + strings.Join(phrases, "; ") + "."
+	}
 	return a
 }
 

@@ -102,6 +102,8 @@ func (m *member) whyNotStopped() string {
 		return "it cannot save its data: " + diskAdvice
 	case r != nil && r.SaveError:
 		return "it cannot save its data: " + saveAdvice
+	case m.inst.Progress != nil:
+		return "it is " + m.inst.Progress.String()
 	}
 	return ""
 }

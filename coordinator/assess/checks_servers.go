@@ -51,6 +51,8 @@ func (v *view) checkLinks(f *finding) {
 	f.relyOn(live(v.servers)...)
 	for _, m := range replicas {
 		switch {
+		case m.inst.Redis.Link != "up" && m.inst.Progress != nil:
+			f.fail(m.node, "is", m.inst.Progress.String())
 		case m.inst.Redis.Link != "up":
 			f.fail(m.node+"'s replication link to", health.NameAt(v.now.Servers, m.inst.Redis.Master), "is down")
 		case v.master != nil && m.inst.Redis.Master == v.master.addr &&

@@ -55,9 +55,9 @@ func (v *view) errorReplyOf(m *member) errorReply {
 		return errorReply{cmp.Or(code, maxClients), maxClientsAdvice}
 	case code != "":
 		return errorReply{code, m.inst.Reason}
+	case m.inst.IsLoading():
+		return errorReply{"LOADING", "it is " + m.loadProgress()}
 	case r == nil:
-	case r.Loading:
-		return errorReply{"LOADING", "it is loading its data"}
 	case v.noPeerConnects(m): // whatever its report says, it has died or is partitioned
 	case diskReply(r).code != "":
 		return diskReply(r)

@@ -238,7 +238,7 @@ func (v *view) whyNoMaster() string {
 	what := "no server is master"
 	m := v.lastMaster()
 	if m != nil && m.isLoading() {
-		return m.node + ", the last master, is loading its data; writes resume when loading completes."
+		return m.node + ", the last master, is " + m.loadProgress() + "; writes resume when loading completes."
 	}
 	if m != nil && m.up {
 		what = m.node + ", the expected master, is now a replica"
@@ -253,12 +253,22 @@ func (v *view) whyNoMaster() string {
 
 // isLoading reports whether m is loading its dataset.
 func (m *member) isLoading() bool {
-	return !m.up && m.agentOnline() && m.inst != nil && m.inst.Redis != nil && m.inst.Redis.Loading
+	return !m.up && m.agentOnline() && m.inst.IsLoading()
+}
+
+// loadProgress describes a server that is loading.
+func (m *member) loadProgress() string {
+	return cmp.Or(m.inst.Progress, &fleet.Progress{Stage: fleet.WorkLoading}).String()
 }
 
 func (v *view) recoveryAdvice() string {
 	if v.inSync != nil {
 		return cmp.Or(v.whyWritesWait(), "waiting for the agents to promote a member of the in-sync set, which needs a majority of the servers")
+	}
+	if loading := filter(v.servers, (*member).isLoading); len(loading) > 0 && v.noPromotableReplica() {
+		if v.votes && v.quorum().OK || !v.votes && len(live(v.servers)) == 0 {
+			return "waiting for " + health.List(nodesOf(loading)) + " to finish loading"
+		}
 	}
 	if !v.votes && len(live(v.servers)) == 0 {
 		return "this topology has no automatic failover: bring that server back. If no server can start, recreate the group from its " +

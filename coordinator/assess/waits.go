@@ -16,7 +16,7 @@ import (
 func (v *view) explainWaits() (text string) {
 	explained := map[string]bool{}
 	for _, m := range v.servers {
-		if !m.agentOnline() || m.inst == nil || m.inst.Wait == nil {
+		if !m.agentOnline() || m.inst == nil || m.inst.Wait == nil || len(v.loadingWith(m)) > 0 {
 			continue
 		}
 		wait, subject := m.inst.Wait, "The group"
@@ -51,7 +51,7 @@ func (v *view) explainMissingData() string {
 			subject, object = fmt.Sprintf("Shard %d", shard.Number), "such shards"
 			servers = filter(servers, func(other *member) bool { return shard.Has(other.myid) })
 		}
-		if slices.ContainsFunc(servers, func(m *member) bool { return online(m) && m.inst.HasCopy() }) {
+		if slices.ContainsFunc(servers, func(m *member) bool { return m.isLoading() || online(m) && m.inst.HasCopy() }) {
 			continue
 		}
 		advice := "mount the data volumes"

@@ -75,7 +75,7 @@ func requestOf(state fleet.State, i fleet.Inbox, ask fleet.Submission, id string
 		if !slices.Contains(state.KnownNodes(), asked.Node) {
 			return op, errors.New("the fleet has no such node")
 		}
-		op.Groups, op.Node, op.Within = nil, asked.Node, max(asked.Within, 0)
+		op.Groups, op.Node, op.Within, op.Extend = nil, asked.Node, max(asked.Within, 0), asked.Extend
 		op.Skip = slices.DeleteFunc(asked.Skip, func(group string) bool { return !fleet.ValidName(group) })
 		return op, nil
 	}

@@ -71,6 +71,8 @@ type Options struct {
 	Cut time.Duration
 	// Timeout limits the wait for the fault's effect, and then for recovery once the fault ends.
 	Timeout time.Duration
+	// Extend makes the wait for recovery count from the last progress of a server.
+	Extend bool
 	// Force lists the checks that may fail.
 	Force []string
 	// Network connects to the group. The zero value uses the host's network.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
@@ -28,13 +29,27 @@ func (r *drillRun) awaitRecovery(ctx context.Context) {
 		}
 		r.fault.Why = why
 		if r.r.Now() > deadline {
-			return
+			left := time.Until(r.o.lastAdvance(ctx).Add(r.o.Timeout))
+			keysLast := r.r.Now()+2*r.o.Timeout < keyTTL // expired keys would look like lost writes
+			if left <= 0 || !keysLast || r.o.Client.RenewSession(ctx, r.session) != nil {
+				return
+			}
+			deadline = r.r.Now() + left
 		}
 		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
 			r.fault.Why = fmt.Sprintf("stopped waiting (%v); %s", err, why)
 			return
 		}
 	}
+}
+
+// lastAdvance returns when a server of the group last made progress, or zero if that is unknown or Extend is not set.
+func (o Options) lastAdvance(ctx context.Context) time.Time {
+	if !o.Extend {
+		return time.Time{}
+	}
+	state, _ := records.LoadGroup(ctx, o.Client, o.Fleet, o.Group, time.Now())
+	return state.LastAdvance(o.Group)
 }
 
 // whyNotRecovered returns why the group has not recovered yet. Otherwise it reads back each server's data,

@@ -40,7 +40,7 @@ func Check(ctx context.Context, o Options) (Finding, error) {
 func Run(ctx context.Context, o Options) (out Outcome, err error) {
 	runner, request := o.Runner(), o.Request()
 	err = runner.WithLock(ctx, request, func(ctx context.Context, f Finding, session string) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, runner.LockTTL(request))
+		ctx, cancel := ctxtime.WithIdleTimeout(ctx, runner.LockTTL(request), o.lastAdvance)
 		defer cancel()
 		out, err = runLocked(ctx, o, f, session)
 		return err

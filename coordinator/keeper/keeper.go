@@ -45,6 +45,8 @@ type Options struct {
 	RestartedForModules []fleet.Addr
 	// HasModules is set if the servers load modules, which can store keys in slots that their master does not own.
 	HasModules bool
+	// Loading lists the IDs of the instances that their agents report as loading, which can be too busy to say so.
+	Loading []string
 }
 
 // Keeper has a connection to each instance of one cluster.

@@ -1,10 +1,12 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
@@ -70,7 +72,10 @@ func (m *migration) slotMapsAgree(ctx context.Context) bool {
 func (m *migration) examine(ctx context.Context) (repair.Seen, error) {
 	m.views = m.Views(ctx)
 	seen := repair.Seen{Layout: m.Layout, Views: m.views, Holds: map[string]fleet.Slots{}, Copies: map[string]repair.Copy{},
-		HasModules: m.HasModules}
+		HasModules: m.HasModules, Loading: m.findLoading(ctx)}
+	for _, id := range seen.Loading {
+		delete(m.views, id) // some engines show their view while they load
+	}
 	for _, id := range slices.Sorted(maps.Keys(m.views)) {
 		if !m.views[id].Self().Replica {
 			continue
@@ -104,6 +109,25 @@ func (m *migration) examine(ctx context.Context) (repair.Seen, error) {
 		seen.Holds[master.ID] = holds
 	}
 	return seen, nil
+}
+
+// findLoading returns the IDs of the instances that are loading their data.
+func (k *Keeper) findLoading(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, queryTimeout))
+	defer cancel()
+	members := k.Layout.Members()
+	ids := make([]string, len(members))
+	var asked sync.WaitGroup
+	for i, member := range members {
+		asked.Go(func() {
+			in, err := k.servers[member.ID].Observe(ctx)
+			if in.Loading || err != nil && slices.Contains(k.Loading, member.ID) {
+				ids[i] = member.ID
+			}
+		})
+	}
+	asked.Wait()
+	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 
 // forDuplicateKeys calls f for each slot with keys that exist on both a and b.

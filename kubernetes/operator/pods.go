@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	strictjson "sigs.k8s.io/json"
 
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/kubernetes/store"
 )
 
@@ -25,8 +26,10 @@ const (
 	engineUser = 999
 	// binary is where the init container puts redfleet in a pod with the engine's image.
 	binary = "/redfleet/redfleet"
-	// stopSeconds covers a switchover and the server's last snapshot.
-	stopSeconds = 120
+	// stopSeconds covers a switchover. stopSecondsPerGiB covers a first AOF rewrite and the final snapshot.
+	stopSeconds, stopSecondsPerGiB = 120, 60
+	// largestGuess limits the amount of data that is inferred from the size of a volume.
+	largestGuess = 64 << 30
 	// variableAccount makes redfleet run refuse a pod whose token is for another ServiceAccount.
 	variableAccount = "REDFLEET_ACCOUNT_UID"
 )
@@ -110,7 +113,6 @@ func (g group) statefulSet(member, address string, restart int) (*appsv1.Statefu
 		"REDFLEET_NODE": member, "REDFLEET_ADDRESS": address, "REDFLEET_BIND": anyAddress(address), "REDFLEET_HTTP": fmt.Sprint(pod, ":", agentPort),
 		"REDFLEET_DATA_DIR": "/data/redfleet", "REDFLEET_RESTART_LIMIT": strconv.Itoa(restart), "REDFLEET_POD": podOf(member),
 	})
-	t.Spec.TerminationGracePeriodSeconds = new(int64(stopSeconds))
 	spread(&t)
 	t.Labels[labelMember] = member
 	t.Annotations = map[string]string{annotationRevision: g.revision(), annotationRestart: strconv.Itoa(restart),
@@ -122,10 +124,20 @@ func (g group) statefulSet(member, address string, restart int) (*appsv1.Statefu
 		Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *g.Spec.Storage.Size}},
 	}}
 	err := merge(&t, g.Spec.PodTemplate, "spec.podTemplate")
+	t.Spec.TerminationGracePeriodSeconds = cmp.Or(t.Spec.TerminationGracePeriodSeconds, new(g.gracePeriod(t.Spec)))
 	return &appsv1.StatefulSet{ObjectMeta: g.meta(member, componentMember), Spec: appsv1.StatefulSetSpec{
 		Replicas: new(int32(1)), ServiceName: member, Selector: selector, Template: t, VolumeClaimTemplates: []corev1.PersistentVolumeClaim{claim},
 		UpdateStrategy: appsv1.StatefulSetUpdateStrategy{Type: appsv1.OnDeleteStatefulSetStrategyType}, PersistentVolumeClaimRetentionPolicy: g.claimRetention(),
 	}}, err
+}
+
+// gracePeriod returns the seconds that a member needs to stop with the most data that it can hold, because a running
+// pod's period cannot be extended. It is not part of the revision, so a new value replaces no pod.
+func (g group) gracePeriod(pod corev1.PodSpec) int64 {
+	directive, _ := g.directive("maxmemory")
+	maxmemory, _ := redisconf.Size(directive)
+	bytes := cmp.Or(memoryLimit(pod), max(maxmemory, min(g.Spec.Storage.Size.Value(), largestGuess)))
+	return stopSeconds + stopSecondsPerGiB*(bytes>>20)/1024
 }
 
 func (g group) claimRetention() *appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy {

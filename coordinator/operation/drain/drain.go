@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -57,7 +58,7 @@ func drain(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 	for i, g := range groups {
 		why, move := g.whyPending(moves)
 		if why != "" {
-			waits = append(waits, g.name+": "+why)
+			waits = append(waits, g.name+": "+assess.WithProgress(g.state, g.name, why))
 		}
 		if move && due == nil {
 			due = &groups[i]
@@ -66,7 +67,7 @@ func drain(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 	switch {
 	case len(waits) == 0:
 		return operation.Finish(state, op, false, outcome(op, groups, moves))
-	case overdue(state, op):
+	case overdue(state, op, groups):
 		return fail(state, op, Result{Late: true}, fmt.Sprintf("after %s, %s is still not safe to shut down: %s; %s", op.Within, op.Node, listGroups(waits), stays(op)))
 	case due != nil && len(slices.DeleteFunc(moves, done)) < maxConcurrentSwitchovers:
 		ask := failover.For(state, op, o.ID(), due.name, op.Node, failover.ChecksIgnoredWhenStopping()...)
@@ -91,8 +92,9 @@ func begin(state fleet.State, op fleet.Operation, groups []group, opposite fleet
 	return s, due
 }
 
-func overdue(state fleet.State, op fleet.Operation) bool {
-	return state.Now.Sub(op.Since) >= op.Within.Std()
+func overdue(state fleet.State, op fleet.Operation, groups []group) bool {
+	extended := op.Extend && state.AdvancedWithin(op.Within.Std(), names(groups)...)
+	return state.Now.Sub(op.Since) >= op.Within.Std() && !extended
 }
 
 func fail(state fleet.State, op fleet.Operation, result Result, why string) (operation.Step, bool) {

@@ -333,3 +333,18 @@ func TestTheLastWordCounts(t *testing.T) {
 	}
 	want(t, drain.Kinds().Describe(f.W.Requests[first])+", "+drain.Kinds().Describe(f.W.Requests[other]), "drain of n3, undrain of n2")
 }
+
+func TestDrainWaitsForANewAOF(t *testing.T) {
+	f := newFixture(t, fleet.Sentinel, 3, 0)
+	id := f.ask(fleet.OperationDrain, "n1")
+	op := f.W.Requests[id]
+	op.Extend = true
+	f.W.Requests[id] = op
+	f.wait(deadline)
+	f.redis("n2").AOFIncomplete, assesstest.Redis(f.W, "n2").AdvancedAt = true, f.Now
+	want(t, f.reports(id), "begun: main: the server on n2 has no complete append-only file yet")
+	f.wait(deadline)
+	if !f.step(id).Refused {
+		t.Error("the drain outlasts its deadline without progress")
+	}
+}

@@ -72,6 +72,9 @@ func (g group) whyPending(moves []fleet.Operation) (why string, move bool) {
 	if other := g.disruptingOperation(); other != "" {
 		return "waiting for operation " + other, false
 	}
+	if why := g.incompleteAOF(g.stays); why != "" && g.instanceOnNode(g.servers) != nil {
+		return why, false
+	}
 	if !g.hasMaster() {
 		return g.whyPromotable(), false
 	}
@@ -80,6 +83,16 @@ func (g group) whyPending(moves []fleet.Operation) (why string, move bool) {
 		why += " (" + last.Outcome + ")"
 	}
 	return why, last == nil || g.state.Now.Sub(last.Since) >= switchoverDelay
+}
+
+// incompleteAOF describes a replica on the selected nodes that is in sync, but is not a stored copy yet.
+func (g group) incompleteAOF(selected func(node string) bool) string {
+	for _, i := range g.servers {
+		if selected(i.Node) && i.Redis != nil && i.Redis.AOFIncomplete && i.Redis.Link == "up" {
+			return "the server on " + i.Node + " has no complete append-only file yet"
+		}
+	}
+	return ""
 }
 
 func lastSwitchover(moves []fleet.Operation, group string) (last *fleet.Operation) {

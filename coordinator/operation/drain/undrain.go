@@ -1,9 +1,11 @@
 package drain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -17,14 +19,14 @@ func undrain(state fleet.State, op fleet.Operation, _ operation.Options) (operat
 	}
 	var waits []string
 	for _, g := range groups {
-		if why := g.whyNotRejoined(); why != "" {
-			waits = append(waits, g.name+": "+why)
+		if why := cmp.Or(g.whyNotRejoined(), g.incompleteAOF(func(node string) bool { return node == op.Node })); why != "" {
+			waits = append(waits, g.name+": "+assess.WithProgress(g.state, g.name, why))
 		}
 	}
 	switch {
 	case len(waits) == 0:
 		return operation.Finish(state, op, false, op.Node+" is back in service")
-	case overdue(state, op):
+	case overdue(state, op, groups):
 		return fail(state, op, Result{Late: true}, fmt.Sprintf("%s is no longer drained, but has not rejoined its groups after %s: %s", op.Node, op.Within, listGroups(waits)))
 	}
 	return operation.Wait(op, listGroups(waits))

@@ -37,7 +37,8 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 	if op.Phase == fleet.OperationPending {
 		return begin(state, op)
 	}
-	return leaveFleet(state, op, o.Late && o.Known != nil && o.Known(op.ID) >= stopTimeout)
+	late := o.Late && o.Known != nil && o.Known(op.ID) >= stopTimeout
+	return leaveFleet(state, op, late && !state.AdvancedWithin(stopTimeout, op.Groups...))
 }
 
 // begin starts the removal. A remake skips groups that have started serving since the operator

@@ -44,6 +44,9 @@ func (f finder) absentOwner(id string, slots fleet.Slots) Finding {
 			"the keys, move the slots to a shard manually"}}
 		return out
 	}
+	if out, found := f.loading(s); found {
+		return out
+	}
 	out := Finding{What: fmt.Sprintf("shard %d: master %s (slots %s) is not responding", s.Number, f.name(id), slots.Brief())}
 	if slices.ContainsFunc(f.others(), func(n nodesconf.Node) bool { return n.ID == id && !n.Failing }) {
 		out.What += " to the coordinator, but not all instances consider it failed: try again after the node timeout"

@@ -19,6 +19,8 @@ type Seen struct {
 	Twice fleet.Slots
 	// Copies describes the replicas' data.
 	Copies map[string]Copy
+	// Loading lists the instances that are loading their data. They have no view.
+	Loading []string
 	// HasModules is set if the servers load modules.
 	HasModules bool
 }
@@ -82,6 +84,9 @@ type finder struct {
 // Find returns the cluster's faults and their fixes. It stops at the first stage with findings,
 // since later stages depend on it, so call it again with fresh state after applying the acts.
 func Find(seen Seen, choice fleet.RepairChoice) []Finding {
+	if len(seen.Views) == 0 && len(seen.Loading) > 0 {
+		return []Finding{{What: "the servers are loading their data: wait until they have finished"}}
+	}
 	if len(seen.Views) == 0 {
 		return []Finding{{What: "the coordinator cannot reach any instance"}}
 	}
@@ -135,6 +140,17 @@ func (f finder) masterOf(id string) (master nodesconf.Node, found bool) {
 func (f finder) shardOf(id string) fleet.Shard {
 	_, s, _ := f.Layout.Member(id)
 	return s
+}
+
+// loading returns the finding for a shard without a master if one of its servers is loading. Every repair would
+// discard that data.
+func (f finder) loading(s fleet.Shard) (_ Finding, found bool) {
+	i := slices.IndexFunc(f.Loading, s.Has)
+	if i < 0 {
+		return Finding{}, false
+	}
+	return Finding{What: fmt.Sprintf("shard %d: %s is loading its data, which a repair would discard: "+
+		"wait until it has finished", s.Number, f.name(f.Loading[i]))}, true
 }
 
 // name returns a member's display name, or a non-member's ID prefix.

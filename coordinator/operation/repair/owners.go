@@ -69,7 +69,11 @@ func (f finder) unowned() []Finding {
 	}
 	out := Finding{What: "no master owns slots " + slots.Brief()}
 	for _, s := range f.Layout.Shards {
-		if _, has := f.masterOf(s.Members[0].ID); !has && !slices.Contains(f.choice.GiveUp, s.Number) {
+		_, has := f.masterOf(s.Members[0].ID)
+		if loading, found := f.loading(s); found && !has {
+			return []Finding{loading}
+		}
+		if !has && !slices.Contains(f.choice.GiveUp, s.Number) {
 			out.What += fmt.Sprintf(", and shard %d, which may have their keys, has no reachable master", s.Number)
 			out.Ways = []LossyFix{giveUp(s, "the shard's keys in these slots")}
 			return []Finding{out}

@@ -295,7 +295,8 @@ func settling(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 			continue
 		}
 		if a := assess.Group(state, group); a.State != fleet.GroupServing && a.State != fleet.GroupStandby {
-			return operation.Wait(op, "waiting for group "+group+" to become healthy; see redfleet verify")
+			why := assess.WithProgress(state, group, "waiting for group "+group+" to become healthy")
+			return operation.Wait(op, why+"; see redfleet verify")
 		}
 	}
 	s, ok := operation.Finish(state, op, false, describe(op)+" completed in "+strings.Join(op.Groups, ", "))

@@ -184,7 +184,7 @@ func (p *Plan) checkGroup(state fleet.State, c Change) {
 		refuse("%s", plan.Unmoved(state, name))
 		return
 	case a.Master == nil:
-		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), recreateAdvice(name))
+		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), recreateAdvice(a))
 		return
 	case slices.Contains(c.After.Nodes, a.Master.Node):
 	case !topology.Of(c.Before.Topology).FailsOver():
@@ -212,9 +212,12 @@ func (p *Plan) checkGroup(state fleet.State, c Change) {
 }
 
 // recreateAdvice returns recovery advice for a group that has permanently lost its majority.
-func recreateAdvice(group string) string {
+func recreateAdvice(a fleet.Assessment) string {
+	if assess.IsLoading(a) {
+		return "wait until its servers have loaded their data"
+	}
 	return fmt.Sprintf("if the nodes are permanently lost, recreate the group from the remaining data: run redfleet group remove %s, "+
-		"then redfleet apply FILE with a spec that lists a node with the data and the new nodes", group)
+		"then redfleet apply FILE with a spec that lists a node with the data and the new nodes", a.Name)
 }
 
 // checkCopies refuses to remove the only in-sync replica while others are behind. Losing the master
@@ -281,7 +284,7 @@ func (p *Plan) checkSentinels(state fleet.State, a fleet.Assessment, c Change, r
 		refuse("it has %d sentinels, and removing one would leave no majority for a failover. First add more to sentinel.nodes and apply the spec", known)
 	case ok < need:
 		refuse("%d of its other sentinels can be reached, but a failover needs %d: bring their nodes back first; %s%s",
-			ok, need, heldSentinel(state, c.Before.Name), recreateAdvice(c.Before.Name))
+			ok, need, heldSentinel(state, c.Before.Name), recreateAdvice(a))
 	case after < 3:
 		p.warn("group %s: %d sentinels cannot tolerate the loss of one, and no node could then be replaced; use 3 (--replace-with NODE)", c.Before.Name, after)
 	case after%2 == 0:

@@ -38,7 +38,7 @@ func Foresee(state fleet.State, is, want fleet.GroupSpec) (refused []string, mov
 	case state.Dormant(is.Name) != "":
 		refuse("%s", state.Dormant(is.Name))
 	case a.Master == nil:
-		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), recreateAdvice(is.Name))
+		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), recreateAdvice(a))
 	case slices.Contains(want.Nodes, a.Master.Node):
 	case want.Topology != fleet.Sentinel:
 		refuse("%s is its master, and topology %q has no automatic failover; make another server the master first, or add sentinels", a.Master.Node, want.Topology)

@@ -209,7 +209,7 @@ func (sh shape) whyOutOfSync(nodes []string) string {
 			return "waiting for the server on " + m.Node + m.why()
 		case m.inst.Redis.Master != master.Addr || m.inst.Redis.Link != "up",
 			m.inst.Redis.ReplicaPriority == 0 && !m.inst.Redis.AwaitsModules: // a rollout waits for this operation
-			return "waiting for the server on " + m.Node + " to sync"
+			return assess.WithProgress(sh.state, sh.rec.Name, "waiting for the server on "+m.Node+" to sync")
 		}
 	}
 	return ""

@@ -24,7 +24,10 @@ const (
 	switchoverDelay = 10 * time.Second
 )
 
-const noMaster = "the group has no known master"
+const (
+	noMaster = "the group has no known master"
+	lacksAOF = " has no complete append-only file yet"
+)
 
 // group is a group with a rollout in progress.
 type group struct {
@@ -208,6 +211,11 @@ func (g group) gate(a fleet.Assessment) (_ decision, closed bool) {
 	if why, detail := unfit(a); why != "" {
 		return g.wait(why, detail), true
 	}
+	for _, i := range g.serversOn(g.nodes()...) {
+		if g.reportedState(i).AOFIncomplete && !slices.Contains(g.rec.Settings.Rolling.Tried, i.node) {
+			return g.wait(i.String()+lacksAOF, ""), true
+		}
+	}
 	return decision{waits: "waiting before the next server"}, g.state.Now.Sub(g.rec.Settings.Rolling.Since) < restartDelay
 }
 
@@ -250,13 +258,19 @@ func (g group) failover(o operation.Options, from string) fleet.Operation {
 // detail, which can change on every poll.
 func (g group) wait(why, detail string) decision {
 	deadline := g.op.Rollout.Deadline
-	if min(g.state.Now.Sub(g.rec.Settings.Rolling.Since), g.state.Now.Sub(g.op.Since)) < deadline.Std() {
-		return decision{waits: why}
+	waited := min(g.state.Now.Sub(g.rec.Settings.Rolling.Since), g.state.Now.Sub(g.op.Since))
+	if waited < deadline.Std() || extended(g.state, g.op, g.rec.Name) {
+		return decision{waits: assess.WithProgress(g.state, g.rec.Name, why)}
 	}
 	if detail != "" {
 		why += " (" + detail + ")"
 	}
 	return decision{failed: fmt.Sprintf("timed out after %s: %s", deadline, why)}
+}
+
+// extended reports whether the rollout has the default deadline, and a server of the group has advanced within it.
+func extended(state fleet.State, op fleet.Operation, group string) bool {
+	return op.Rollout.Extend && state.AdvancedWithin(op.Rollout.Deadline.Std(), group)
 }
 
 // write stores the group's progress. The step includes the request, so that it fails if an operator

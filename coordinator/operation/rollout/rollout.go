@@ -226,7 +226,8 @@ func extendSoak(state fleet.State, op fleet.Operation, gate fleet.Gate, closed s
 	if gate == fleet.GateSave {
 		op.Canary.WorseSince, lasts = time.Time{}, false
 	}
-	if lasts || state.Now.Sub(op.Since) >= op.Rollout.Soak.Std()+op.Rollout.Deadline.Std() {
+	overdue := state.Now.Sub(op.Since) >= op.Rollout.Soak.Std()+op.Rollout.Deadline.Std()
+	if lasts || overdue && !extended(state, op, op.Canary.Group) {
 		return halt(state, op, []string{why})
 	}
 	if op.Canary.WorseSince.Equal(was) {

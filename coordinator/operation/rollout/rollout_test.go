@@ -385,3 +385,29 @@ func TestTakingOverManyGroups(t *testing.T) {
 		t.Errorf("%d groups", len(s.Groups))
 	}
 }
+
+// TestDeadlineFollowsProgress restarts a replica whose new AOF takes longer than the deadline.
+func TestDeadlineFollowsProgress(t *testing.T) {
+	for _, extend := range []bool{true, false} {
+		f := newFixture(t)
+		stalls, advancedAt := false, time.Time{}
+		f.edit = func(at string, r *fleet.InstanceReport) {
+			if !stalls {
+				advancedAt = f.Now
+			}
+			if len(f.starts) > 0 && at == f.starts[0] {
+				r.Redis.AOFIncomplete, r.AdvancedAt = true, advancedAt
+				r.Progress = &fleet.Progress{Stage: fleet.WorkAOF, Percent: new(40), LeftS: 90}
+			}
+		}
+		id := f.ask(threads("2"), func(r *fleet.Rollout) { r.Extend = extend })
+		f.wait(2 * deadline)
+		op := f.W.Requests[id]
+		shown := strings.Contains(op.Waits, "n2 is writing its append-only file: 40%, about 1m30s left")
+		if op.Halted == extend || shown != extend || len(f.starts) != 1 {
+			t.Fatalf("extend=%t: started %q; %s", extend, f.starts, op.Waits)
+		}
+		stalls = true
+		f.until("it halts", func() bool { return f.W.Requests[id].Halted })
+	}
+}

@@ -111,6 +111,8 @@ func (g group) whyServerUnhealthy(i instance) (why string, final bool) {
 		return on + " rejected a setting (" + rep.Redis.SettingsError + ")", true
 	case rep.Redis.Skipped && rep.Redis.Link == "up" && i.goal.ModulesChange:
 		return on + " could not run a command from its master, so clients still use a module that it no longer has", true
+	case rep.Redis.AOFIncomplete && rep.Redis.Link == "up":
+		return on + lacksAOF, false
 	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0 && !g.state.Drained(i.node)):
 		return on + " is not in sync yet", false
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -102,7 +103,7 @@ func (ru run) waitForInstances(why string) (operation.Step, bool) {
 				i.Name(), cmp.Or(i.Report.Failure.Error, i.Report.Reason), ru.op.ID))
 		}
 	}
-	return ru.wait(why)
+	return ru.wait(assess.WithProgress(ru.state, ru.rec.Name, why))
 }
 
 func (ru run) leaversOwn() bool {

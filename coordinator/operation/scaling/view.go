@@ -102,7 +102,7 @@ func (v view) whyUnhealthy() string {
 				return fmt.Sprintf("waiting for %s to reach %s on the cluster bus (port + %d)", i.Name(), all[at].Name(), fleet.BusOffset)
 			case !report.OK:
 				return "waiting for " + i.Name() + " to accept commands"
-			case i != s.Master && !cluster.InSync(s, i):
+			case i != s.Master && (!cluster.InSync(s, i) || i.Report.Redis.AOFIncomplete):
 				return fmt.Sprintf("waiting for %s to sync with the master of shard %d", i.Name(), s.Number)
 			}
 		}

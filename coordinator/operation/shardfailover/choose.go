@@ -75,7 +75,7 @@ func (c Cluster) Successors(s health.Shard) []*health.Instance {
 		return leaves && !s.Leaves || c.whyUnfit(s, i) != ""
 	})
 	rank := func(i *health.Instance) (n int) {
-		if cluster.ReportOf(i).Stood {
+		if cluster.ReportOf(i).Stood || i.Report.Redis.AOFIncomplete {
 			n = len(c.Shards)
 		}
 		for _, other := range c.Shards {
@@ -145,6 +145,9 @@ func (c Cluster) Plan(op fleet.Operation, number int) (m Move, lasts time.Durati
 	}
 	if cluster.ReportOf(to).Stood || cluster.ReportOf(s.Master).Replaced {
 		return not("it failed over recently, and the engine does not allow another election yet"), electionCooldown * c.Spec.Cluster.NodeTimeout.Std()
+	}
+	if to.Report.Redis.AOFIncomplete && !s.Master.Report.Unit.Stopping { // a stopping master cannot wait
+		return not(to.Name() + " has no complete append-only file yet"), reportTimeout
 	}
 	return Move{Shard: number, From: s.Master.Name(), To: to.Name(), ID: to.ID}, 0
 }

@@ -41,7 +41,7 @@ import (
 // Commands returns the top-level commands of this group.
 func Commands(app *cmdutil.App) []*cobra.Command {
 	return []*cobra.Command{newAgent(app), newCoordinator(app), newProxy(app), newRun(app), newFence(), newYield(),
-		newTakeover(), newDevConsul(), newServeUI(app)}
+		newTerminate(), newTakeover(), newDevConsul(), newServeUI(app)}
 }
 
 func newAgent(app *cmdutil.App) *cobra.Command {

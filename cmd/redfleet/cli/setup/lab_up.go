@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
@@ -57,7 +58,11 @@ After a host reboot, the lab has the groups saved by the last lab up or lab down
 			if err := resolveLabPlan(&asked); err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			lastAdvance := o.LastAdvance
+			if cmd.Flags().Changed("timeout") {
+				lastAdvance = func(context.Context) time.Time { return time.Time{} }
+			}
+			ctx, cancel := ctxtime.WithIdleTimeout(cmd.Context(), timeout, lastAdvance)
 			defer cancel()
 			result, err := lab.Up(ctx, o, asked)
 			if errors.Is(err, lab.ErrNotVerified) {

@@ -159,6 +159,11 @@ func link(a fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
 	if r.Error != "" {
 		words = s.bad("answers " + r.Error)
 	}
+	for _, p := range a.Progress {
+		if p.Addr == r.Addr && (r.Error == "" || r.Error == "LOADING") {
+			words = s.warn(p.Text)
+		}
+	}
 	if r.LagBytes > 0 {
 		words += s.warn(fmt.Sprintf(", %s behind", Bytes(r.LagBytes)))
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -111,12 +112,18 @@ func (l Lost) whyNotDead(parts fleet.Parts) string {
 }
 
 // stillRuns reports whether peers reach an instance on node. The assessment covers only instances that ran at the
-// agent's last report. A server that systemd has started since then shows among the master's replicas.
+// agent's last report. A server that systemd has started since then shows among the master's replicas,
+// or is still loading.
 func stillRuns(g health.Group, node string) bool {
 	for _, i := range slices.Concat(g.Servers, g.Sentinels) {
 		assessed := i.Report != nil && i.Report.State == fleet.Running
 		feeds := func(peer *health.Instance) bool { return slices.Contains(peer.Report.Redis.Replicas, i.Addr) }
-		if i.Node == node && (i.Up || !assessed && slices.ContainsFunc(health.Live(g.Servers), feeds)) {
+		loads := slices.ContainsFunc(health.Live(g.Servers), func(peer *health.Instance) bool {
+			return slices.ContainsFunc(peer.Report.Redis.Peers, func(p fleet.PeerProbe) bool {
+				return p.Addr == i.Addr && strings.Contains(p.Error, "LOADING") // the engine's reply
+			})
+		})
+		if i.Node == node && (i.Up || loads || !assessed && slices.ContainsFunc(health.Live(g.Servers), feeds)) {
 			return true
 		}
 	}

@@ -52,10 +52,18 @@ func numbers(shards []health.Shard) string {
 	return "shards " + health.List(out)
 }
 
+func isLoading(s health.Shard) bool {
+	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return i.ErrorReply == "LOADING" })
+}
+
 func whyLost(g health.Group) string {
 	slots, without := unserved(g).Brief(), masterlessShards(g)
 	if len(without) == 0 {
 		return "slots " + slots + " have no owner; waiting for the coordinator to assign them to a shard."
+	}
+	loading := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return !isLoading(s) })
+	if without = slices.DeleteFunc(without, isLoading); len(without) == 0 {
+		return fmt.Sprintf("slots %s are not served yet: waiting for the data of %s to load.", slots, numbers(loading))
 	}
 	dead := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return len(health.Live(s.Servers)) > 0 })
 	stuck := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool {
@@ -69,7 +77,7 @@ func whyLost(g health.Group) string {
 	switch {
 	case len(dead) > 0:
 		return fmt.Sprintf("slots %s are not served: no server is %s in %s; %s", slots, state, numbers(dead), way)
-	case len(voters(g)) <= len(without):
+	case len(voters(g))+len(loading) <= len(without):
 		return fmt.Sprintf("slots %s are not served: no master is %s in %s, and too few masters are left to elect a replica; %s",
 			slots, state, numbers(without), way)
 	case len(stuck) > 0:

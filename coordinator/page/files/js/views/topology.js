@@ -50,14 +50,18 @@ function lastRole(g, shard, r) {
   return role ? 'replica' : 'server';
 }
 
+const stageWord = (stage) => ({ saving: 'saving', loading: 'loading', 'writing-aof': 'writing AOF' }[stage] ?? 'syncing');
+
 function replica(g, shard, r) {
   const up = r.link === 'up';
   const linked = g.in_sync && !g.in_sync.members?.includes(r.node) ? ['warn', 'not in the set'] : ['good', 'in sync'];
-  const [tone, word] = up && !r.error ? (r.lag_bytes ? ['warn', `${bytes(r.lag_bytes)} behind`] : linked) : missing(g, r.error ? `answers ${r.error}` : unheard(g, r.node) ? 'not reporting' : 'link down');
+  const work = (!r.error || r.error === 'LOADING') && g.progress?.find((p) => p.addr === r.addr);
+  const [tone, word] = work ? ['busy', stageWord(work.stage)] : up && !r.error ? (r.lag_bytes ? ['warn', `${bytes(r.lag_bytes)} behind`] : linked) : missing(g, r.error ? `answers ${r.error}` : unheard(g, r.node) ? 'not reporting' : 'link down');
   return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
     h('span.wire', { class: tone }, status(tone, word)),
     h('div.card', { class: !up && `absent ${tone}` },
-      h('div', h('p.line', link('node', r.node), h('span.role', up ? 'replica' : lastRole(g, shard, r)), tags(g, r.node)), h('p.addr', r.addr)),
+      h('div', h('p.line', link('node', r.node), h('span.role', up ? 'replica' : lastRole(g, shard, r)), tags(g, r.node)), h('p.addr', r.addr),
+        work && h('p.dim.fine', { 'data-progress': work.stage }, work.text)),
       makeMaster(g, shard, r)));
 }
 
