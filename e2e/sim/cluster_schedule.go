@@ -57,6 +57,8 @@ func NewClusterSchedule(seed uint64) Schedule {
 	s.addSecurityChange()
 	s.addProxies()
 	s.addOutage()
+	s.addLargeDataset()
+	s.addRestarts()
 	s.sort()
 	return s
 }

@@ -31,7 +31,7 @@ func (w *World) settleCluster(ctx context.Context) {
 	why := "not checked yet"
 	for why != "" && w.now() < w.schedule.end()+most && ctx.Err() == nil {
 		pause(ctx, time.Second)
-		if why = whyUnhealthy(w.clusterMembers()); why == "" && !excused {
+		if why = cmp.Or(whyUnhealthy(w.clusterMembers()), w.whyAOFOff()); why == "" && !excused {
 			why = cmp.Or(w.finishMaintenance(ctx), w.remainingWork())
 		} else {
 			w.undrainAsAdvised(ctx)

@@ -146,7 +146,8 @@ func Unreached() map[string]string {
 // Kinds returns the event kinds that coverage expects.
 func Kinds() []Kind {
 	all := slices.Concat(drawn, atLabels, retriedKinds, groupKinds(), drawnSecurity(), outageKinds(),
-		[]Kind{Apply, RollOut, DrainNode, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
+		[]Kind{Apply, RollOut, DrainNode, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync,
+			RestartRedis})
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -31,6 +31,8 @@
 //	faults.go        execution of events
 //	restore.go       RDB files copied into a data directory
 //	resync.go        save durations, and exits during a save
+//	large_dataset.go slow loads and forks, and busy masters
+//	restart.go       planned restarts, and faults during the next start
 //	clients.go       writing clients
 //	twin.go          operator: stale Sentinel entries of a cloned node
 //	unannounced.go   unannounced promotions

@@ -93,6 +93,8 @@ func (w *World) inject(e Event, self *process) (undo func(), happened bool) {
 		return nil, w.replaceFiles(e.Kind, w.nodeOf(e, self), w.instanceOf(e))
 	case StopAgent, KillProxy, ReplaceProxy, FreezeProxy, Publish, RejectWrites, Overflow, RewriteAOF:
 		return w.hitSynchronous(e, w.nodeOf(e, self))
+	case RestartRedis:
+		return w.restartUnit(w.nodeOf(e, self), w.instanceOf(e))
 	case KillRestart:
 		return w.killAndRestart(e, self)
 	case LoseNodesConf:

@@ -41,7 +41,8 @@ func within(times *sync.Map, host string, now, d time.Duration) bool {
 // depends on the master's agent, which must be running and able to reach its server without delay.
 func (w *World) checkLostMaster(sentinel, event string) {
 	words := strings.Fields(event)
-	if w.schedule.LostAfter == 0 || !strings.HasPrefix(event, "+failover-state-wait-promotion ") || !strings.Contains(event, " @ main ") {
+	if w.schedule.LostAfter == 0 || w.synchronous != nil ||
+		!strings.HasPrefix(event, "+failover-state-wait-promotion ") || !strings.Contains(event, " @ main ") {
 		return
 	}
 	host, _, _ := strings.Cut(sentinel, ":")

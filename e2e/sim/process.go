@@ -176,6 +176,9 @@ func (c *processConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
+// Acknowledging implements redismodel.Acknowledger.
+func (c *processConn) Acknowledging() bool { return c.Conn.(redismodel.Acknowledger).Acknowledging() }
+
 func (c *processConn) Close() error {
 	c.p.mu.Lock()
 	delete(c.p.conns, c.Conn)

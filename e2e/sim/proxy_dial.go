@@ -18,16 +18,16 @@ func (d lateDialer) DialContext(ctx context.Context, network, addr string) (net.
 		time.Sleep(late)
 		return nil, err
 	}
-	return lateConn{c, late}, nil
+	return lateConn{c.(*processConn), late}, nil
 }
 
 type lateConn struct {
-	net.Conn
+	*processConn
 	late time.Duration
 }
 
 func (c lateConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
+	n, err := c.processConn.Read(b)
 	if err != nil {
 		time.Sleep(c.late)
 	}

@@ -108,6 +108,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 	}
 	w.redis = redismodel.New(redismodel.Options{
 		Seed: s.Seed, Witness: witness, Delay: w.delay, SaveTime: func(a fleet.Addr, _ int) time.Duration { return w.saveTime(a.Host) },
+		LoadTime: w.withData(s.LoadTime), FinalSaveTime: w.withData(s.LoadTime), ForkTime: w.withData(s.ForkTime),
 		SocketBuffer: s.SocketBuffer, Coalesce: s.Synchronous > 0,
 		Trace: func(_ time.Time, who, what string) {
 			w.trace(who, "%s", what)

@@ -85,6 +85,8 @@ type Schedule struct {
 	SaveEvery time.Duration
 	// SaveTime, if set, replaces the random duration of background saves, which changes with the moment at which each starts.
 	SaveTime time.Duration
+	// LoadTime is how long a load and the save at shutdown take, and ForkTime how long a fork blocks a server.
+	LoadTime, ForkTime time.Duration
 	// SocketBuffer, if set, is how many bytes of the replication stream can reach a paused replica.
 	SocketBuffer int
 	// Latency is the longest extra delay of a Redis message. The shortest is half of it.
@@ -152,6 +154,8 @@ func NewSchedule(seed uint64) Schedule {
 	s.addUnansweredElection()
 	s.addNodeLoss()
 	s.addOutage()
+	s.addLargeDataset()
+	s.addRestarts()
 	s.sort()
 	return s
 }
@@ -337,7 +341,7 @@ type durationOption struct {
 func (s *Schedule) durations() []durationOption {
 	return []durationOption{
 		{"lost after", &s.LostAfter}, {"save every", &s.SaveEvery}, {"saves take", &s.SaveTime}, {"faults until", &s.Until},
-		{"latency", &s.Latency},
+		{"latency", &s.Latency}, {"loads take", &s.LoadTime}, {"forks take", &s.ForkTime},
 	}
 }
 

@@ -117,7 +117,7 @@ func (w *World) dataPlane(ctx context.Context) string {
 			return fmt.Sprintf("the sentinel on %s names %s, the master is %s", n.host, addr, master)
 		}
 	}
-	return ""
+	return w.whyAOFOff()
 }
 
 // dialer connects from clientHost.

@@ -100,8 +100,27 @@ func (s *systemd) cancelStarts() (servers map[fleet.InstanceID]*redismodel.Proce
 	return servers, sentinels
 }
 
-// stopServer runs the ExecStop commands of a server's unit: the real stop hook, then SIGTERM.
+// stopServer stops a server's unit, unless that is in progress, and waits for the server to exit.
 func (s *systemd) stopServer(id fleet.InstanceID, server *redismodel.Process) {
+	s.mu.Lock()
+	u := s.units[id]
+	first := u != nil && u.stopping != server
+	if first {
+		u.stopping = server
+	}
+	s.mu.Unlock()
+	if first {
+		s.execStop(id, server)
+	}
+	select {
+	case <-server.Done():
+	case <-s.ctx.Done():
+	case <-time.After(stopTimeout):
+	}
+}
+
+// execStop runs the ExecStop commands of a server's unit: the real stop hook, then SIGTERM.
+func (s *systemd) execStop(id fleet.InstanceID, server *redismodel.Process) {
 	s.notifyAgents(id)
 	p := s.w.process(s.ctx, s.node.name+"/yield-"+string(id), s.node.host)
 	result, err := boot.Yield(p.ctx, boot.Options{
@@ -112,11 +131,6 @@ func (s *systemd) stopServer(id fleet.InstanceID, server *redismodel.Process) {
 	s.w.trace(p.name, "%s %v", result, err)
 	s.w.cluster.recordSIGTERM(s.node, id)
 	s.w.waits.Go(func() { s.end(server) })
-	select {
-	case <-server.Done():
-	case <-s.ctx.Done():
-	case <-time.After(stopTimeout):
-	}
 }
 
 // hookNetwork lets the stop hook connect to the agent's listener, which is not on the modelled network.

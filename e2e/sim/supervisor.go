@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"strings"
 	"syscall"
 	"time"
 
@@ -53,7 +54,8 @@ func (su *supervisor) Status(_ context.Context, id fleet.InstanceID) (fleet.Unit
 	}
 	st := fleet.UnitStatus{State: u.state, Exit: u.exit}
 	if u.state == fleet.UnitActive {
-		st.PID, st.Invocation, st.Exit, st.Stopping = u.process.PID(), fmt.Sprint(u.invocation), "", u.process.Ending() || su.s.closing.Load()
+		st.PID, st.Invocation, st.Exit = u.process.PID(), fmt.Sprint(u.invocation), ""
+		st.Stopping = u.process.Ending() || u.stopping == u.process || su.s.closing.Load()
 	}
 	return st, nil
 }
@@ -132,8 +134,12 @@ func (su *supervisor) stop(ctx context.Context, id fleet.InstanceID, note func(*
 		return nil
 	}
 	note(u)
-	if u.state == fleet.UnitActive {
-		s.w.waits.Go(func() { s.end(u.process) })
+	switch p := u.process; {
+	case u.state != fleet.UnitActive:
+	case s.node.process || !strings.HasPrefix(string(id), "redis-"):
+		s.w.waits.Go(func() { s.end(p) })
+	default:
+		s.w.waits.Go(func() { s.stopServer(id, p) })
 	}
 	if u.fence != nil {
 		u.fence.kill()

@@ -78,6 +78,9 @@ func (c *synchronousChecker) readRecord(n *node) {
 	if c.storedBy[key][n] = true; len(c.storedBy[key]) < majority || r.Version < c.applied.Version {
 		return
 	}
+	if c.formed.Load() && r.Term != c.applied.Term && c.w.schedule.onlyStalls() {
+		c.failOnce("busy-master", "%s has taken over from %s, which was only busy", r.Master, c.applied.Master)
+	}
 	if c.applied = r; c.storedBy[key][c.damaged] && c.runsAsMember(c.damaged, r) {
 		c.damaged = nil
 	}

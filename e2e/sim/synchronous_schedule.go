@@ -34,7 +34,7 @@ func synchronousFaults() []Kind {
 		KillRedis, KillRedis, KillRestart, StopRedis, FreezeRedis, FreezeRedis, FreezeHost, PowerOff, PowerOff, PowerOffAll,
 		ShutDown, Cut, CutOneWay, Isolate, Isolate, Slow, KillAgent, FreezeAgent, StopAgent, KillSentinel, KillProxy,
 		FreezeProxy, ConsulRefused, ConsulLost, ConsulMute, ConsulLate, ConsulAll, RejectWrites, RejectWrites, Overflow,
-		RewriteAOF, Publish,
+		RewriteAOF, Publish, RestartRedis,
 	}
 }
 
@@ -60,7 +60,16 @@ func NewSynchronousSchedule(seed uint64) Schedule {
 	if r.IntN(10) != 0 { // a slow network widens the races, and makes polls fewer
 		s.Latency = 6*time.Millisecond + random(r, 6*time.Millisecond)
 	}
-	switch shape := r.IntN(20); {
+	if seededRand(seed).source("lost after").IntN(3) == 0 { // otherwise no frozen master is replaced within a run
+		s.LostAfter = time.Second
+	}
+	s.addLargeDataset()
+	switch shape := r.IntN(25); {
+	case shape == 20:
+		s.addStalls(r)
+	case shape > 20:
+		s.addInterruptedRestart(r, synchronousBegin+random(r, time.Second), oneOf(r, outageTargets()...))
+		s.addOverlappingFaults(r, r.IntN(2))
 	case shape < 9:
 		s.addPowerCut(r)
 		s.addOverlappingFaults(r, r.IntN(2))

@@ -47,6 +47,8 @@ type unit struct {
 	retired    bool
 	// stopped keeps the unit down until the next start or boot.
 	stopped bool
+	// stopping is the process for which the stop hook has been started.
+	stopping *redismodel.Process
 	// busy is true while a start is running or pending.
 	busy bool
 	// kick skips the restart delay.

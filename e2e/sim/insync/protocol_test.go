@@ -8,6 +8,7 @@ const (
 	namedReplicas  safeguard = "the barrier checks names, not a count"
 	freshBarrier   safeguard = "the proxy reads the barrier set with each barrier"
 	completeAOF    safeguard = "a replica counts only once its AOF is complete"
+	attachWithAOF  safeguard = "a replica that starts from its snapshot attaches with a complete AOF"
 	keepOldAOF     safeguard = "a full sync keeps the old AOF until the new one is complete"
 	majoritySet    safeguard = "the set stays a majority"
 	recordFirst    safeguard = "the record shrinks before the barrier set"
@@ -30,7 +31,7 @@ const (
 func safeguards() []safeguard {
 	return []safeguard{holdReads, namedReplicas, freshBarrier, completeAOF, keepOldAOF, majoritySet, recordFirst,
 		barrierFirst, catchUp, cancelByRecord, compareAndSwap, membersOnly, ownTermOnly, storedByMost, onePerNumber,
-		appliedParent, readAtStart, secondMember, detachFirst, askKeepers, keepersAgree}
+		appliedParent, readAtStart, secondMember, detachFirst, askKeepers, keepersAgree, attachWithAOF}
 }
 
 // steps generates the successors of a state.
@@ -119,8 +120,17 @@ func (s *steps) replicate(master server, i int) {
 	if replica.leads != 0 || !s.require(ownTermOnly, s.term[replica.stored] == master.leads) {
 		return
 	}
+	diverged := replica.memory.hasWrite && !master.memory.hasWrite
+	if replica.restarted && !replica.rewriting && !diverged {
+		// A partial sync does not suspend the barrier, so the acknowledgement counts immediately.
+		s.step(i, "continues from its final snapshot", func(self *server) {
+			self.memory, self.acknowledged = master.memory, self.acknowledged || s.held.term == master.leads
+			if self.rewriting = s.removed == attachWithAOF; !self.rewriting {
+				self.disk, self.restarted = self.memory, false
+			}
+		})
+	}
 	s.step(i, "replicates", func(self *server) {
-		diverged := self.memory.hasWrite && !master.memory.hasWrite
 		self.rewriting = self.rewriting || self.restarted || diverged
 		self.memory = master.memory
 		switch {

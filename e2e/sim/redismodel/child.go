@@ -1,6 +1,10 @@
 package redismodel
 
-import "time"
+import (
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
 
 // child is a server's forked process. There is at most one, so saves, AOF rewrites and full syncs
 // wait for each other. Its temporary file is not modeled.
@@ -31,8 +35,15 @@ func (s *server) has(w work) bool { return s.child != nil && s.child.work == w }
 // fork starts a child and calls done after it exits.
 func (s *server) fork(w work, done func()) {
 	c := &child{work: w, done: done}
+	s.spawn(c, func() { s.reap(c) })
+}
+
+// spawn blocks the server while it forks c, and calls written when c has written the dataset.
+func (s *server) spawn(c *child, written func()) {
 	s.child = c
-	s.p.after(s.forkTime(), func() { s.reap(c) })
+	stall := s.timeFor(s.p.w.opt.ForkTime, "")
+	s.p.block(stall)
+	s.p.after(stall+childTime+s.timeFor(s.p.w.opt.SaveTime, "rdb-key-save-delay"), written)
 }
 
 // reap handles a child's exit. A waiting full sync starts immediately, and a scheduled rewrite
@@ -47,11 +58,11 @@ func (s *server) reap(c *child) {
 	s.p.after(cronPeriod, s.rewriteScheduled)
 }
 
-// forkTime returns a child's run time, including rdb-key-save-delay and Options.SaveTime.
-func (s *server) forkTime() time.Duration {
-	t := childTime + time.Duration(atoi(s.set["rdb-key-save-delay"])*len(s.data))*time.Microsecond
-	if f := s.p.w.opt.SaveTime; f != nil {
-		t += f(s.p.addr, len(s.data))
+// timeFor adds the duration from an option to that from a directive with a delay per key. Both are optional.
+func (s *server) timeFor(option func(fleet.Addr, int) time.Duration, directive string) time.Duration {
+	t := time.Duration(atoi(s.set[directive])*len(s.data)) * time.Microsecond
+	if option != nil {
+		t += option(s.p.addr, len(s.data))
 	}
 	return t
 }

@@ -10,10 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+const loadingError = "LOADING Redis is loading the dataset in memory"
+
 // Command flags.
 const (
 	writes      = 1 << iota // refused on a replica, and without enough replicas
-	whenLoading             // allowed while loading
+	whenLoading             // allowed while loading, and with stale data
+	whenStale               // allowed with stale data
 	mayFeed                 // replicated although it writes no key
 	atOnce                  // never queued by MULTI
 )
@@ -27,14 +30,14 @@ var commandFlags = map[string]int{
 	"SUBSCRIBE": whenLoading, "UNSUBSCRIBE": whenLoading, "PUBLISH": whenLoading | mayFeed, "PUBSUB": whenLoading,
 	"SPUBLISH": whenLoading | mayFeed,
 	"MULTI":    whenLoading | atOnce, "EXEC": whenLoading | atOnce, "DISCARD": whenLoading | atOnce,
-	"REPLICAOF": whenLoading, "SLAVEOF": whenLoading, "REPLCONF": whenLoading, "PSYNC": 0, "WAIT": 0,
+	"REPLICAOF": whenStale, "SLAVEOF": whenStale, "REPLCONF": whenLoading, "PSYNC": 0, "WAIT": 0,
 	"SHUTDOWN": whenLoading, "SAVE": 0, "BGSAVE": 0, "BGREWRITEAOF": 0,
 	"CLUSTER": 0, "ASKING": 0, "READONLY": whenLoading, "READWRITE": whenLoading, "MIGRATE": writes, restoreAsking: writes,
 }
 
 // command runs or defers a client's command.
 func (s *server) command(client *session, args []string) {
-	if s.p.awaits != nil { // an earlier deferred command is blocking the server
+	if s.p.awaits != nil || s.p.blocked > 0 { // an earlier deferred command is blocking the server
 		s.p.waiting = append(s.p.waiting, func() { s.command(client, args) })
 		return
 	}
@@ -43,6 +46,10 @@ func (s *server) command(client *session, args []string) {
 	}
 	if client.waits {
 		client.held = append(client.held, args)
+		return
+	}
+	if s.pausesAll() && client.replica == nil { // even AUTH and CLIENT UNPAUSE
+		s.postpone(client, args)
 		return
 	}
 	if s.entry(client, args) {
@@ -62,17 +69,24 @@ func (s *server) command(client *session, args []string) {
 		return
 	}
 	if s.mustPause(client, name, flags) {
-		client.waits = true
-		s.paused = append(s.paused, func() { s.release(client, args) })
+		s.postpone(client, args)
 		return
 	}
 	client.asking = false
 	v, done := s.run(client, name, args)
 	client.wrote = s.offset
 	if done {
-		client.reply(v)
+		s.p.whenUnblocked(func() { client.reply(v) })
 	}
 }
+
+// postpone defers a command until the pause ends.
+func (s *server) postpone(client *session, args []string) {
+	client.waits = true
+	s.paused = append(s.paused, func() { s.release(client, args) })
+}
+
+func (s *server) pausesAll() bool { return s.pauseAll && time.Now().Before(s.pausedUntil) }
 
 // release runs a deferred command and those queued behind it.
 func (s *server) release(client *session, args []string) {
@@ -118,10 +132,10 @@ func (s *server) stateError(client *session, name string, flags int, isWrite boo
 		return "READONLY You can't write against a read only replica."
 	case len(client.subs) > 0 && outside && !slices.Contains([]string{"SUBSCRIBE", "UNSUBSCRIBE", "PING"}, name):
 		return fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", strings.ToLower(name))
-	case s.stale() && flags&whenLoading == 0:
+	case s.stale() && flags&(whenLoading|whenStale) == 0:
 		return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 	case s.loading() && flags&whenLoading == 0:
-		return "LOADING Redis is loading the dataset in memory"
+		return loadingError
 	}
 	return ""
 }
@@ -162,7 +176,7 @@ func (s *server) mustPause(client *session, name string, flags int) bool {
 	if (s.shutdown != nil || s.cluster.holdsWrites()) && write {
 		return true
 	}
-	return time.Now().Before(s.pausedUntil) && (s.pauseAll && name != "CLIENT" || write)
+	return time.Now().Before(s.pausedUntil) && write
 }
 
 func (s *server) queuesWrite(client *session) bool {
@@ -189,6 +203,7 @@ func (s *server) unpause() {
 	if time.Now().Before(s.pausedUntil) || s.shutdown != nil {
 		return
 	}
+	s.resumeStream()
 	waiting := s.paused
 	s.paused = nil
 	for _, f := range waiting {
@@ -310,19 +325,8 @@ func (s *server) shutdownCommand(client *session, args []string) (value, bool) {
 		return ok(), true
 	}
 	how := &shutdown{asks: []*session{client}}
-	for _, word := range args {
-		switch strings.ToUpper(word) {
-		case "SAVE":
-			how.save = true
-		case "NOSAVE":
-			how.nosave = true
-		case "FORCE":
-			how.force = true
-		case "NOW":
-			how.deadline = time.Now()
-		default:
-			return fail("ERR syntax error"), true
-		}
+	if !how.setFlags(args) {
+		return fail("ERR syntax error"), true
 	}
 	client.waits = true
 	s.stop(how)

@@ -28,6 +28,22 @@ func size(v string) int64 {
 	return n
 }
 
+// bufferLimits is stored but not enforced.
+const bufferLimits = "client-output-buffer-limit"
+
+// mergeLimits replaces the limits of the client classes that changed names.
+func mergeLimits(current, changed string) string {
+	all := strings.Fields(current)
+	for class := range slices.Chunk(strings.Fields(strings.ReplaceAll(changed, "replica", "slave")), 4) {
+		if at := slices.Index(all, class[0]); at >= 0 {
+			for i, word := range class {
+				all[at+i] = normal(word)
+			}
+		}
+	}
+	return strings.Join(all, " ")
+}
+
 func secretName(name string) bool {
 	return strings.Contains(name, "pass") || strings.Contains(name, "auth")
 }
@@ -97,6 +113,9 @@ func (s *server) configSet(args []string) value {
 		if _, known := s.set[name]; !known {
 			return fail("ERR Unknown option or number of arguments for CONFIG SET - '" + args[i] + "'")
 		}
+		if name == "appendonly" && s.loading() {
+			return fail(loadingError)
+		}
 		if slices.Contains(immutable, name) {
 			return fail("ERR CONFIG SET failed (possibly related to argument '" + args[i] + "') - can't set immutable config")
 		}
@@ -112,6 +131,8 @@ func (s *server) configSet(args []string) value {
 		before := s.set[name]
 		s.set[name] = v
 		switch {
+		case name == bufferLimits:
+			s.set[name] = mergeLimits(before, v)
 		case name == "requirepass" && v != before:
 			s.users[defaultUser].setPassword(v)
 		case name == "appendonly" && v == "yes" && before != "yes":
@@ -160,6 +181,13 @@ func (s *server) rewriteOne(c *conf, name string) {
 			}
 		}
 	case len(lines) == 0 && v == serverDefaults[name]:
+	case name == bufferLimits:
+		c.file.Remove(name)
+		for class := range slices.Chunk(strings.Fields(v), 4) {
+			c.file.Add(name, class...)
+		}
+	case name == "shutdown-on-sigterm":
+		c.file.Set(name, strings.Fields(v)...)
 	case len(lines) == 0:
 		c.file.Set(name, v)
 	case normal(strings.Join(lines[len(lines)-1], " ")) != v && strings.Join(lines[len(lines)-1], " ") != v:

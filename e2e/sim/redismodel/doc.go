@@ -28,9 +28,10 @@
 //
 //   - Commands: expiry, eviction, scripts, functions, modules, keyspace events, blocking commands
 //     except WAIT.
-//   - Resources: memory, CPU, fork cost, client limits and timeouts; saves and syncs take a
+//   - Resources: memory, CPU, client limits and timeouts; forks, loads, saves and syncs take a
 //     configured time.
-//   - Replication: gradual loading of a full sync, repl-diskless-load, FAILOVER, backlog TTL.
+//   - Replication: repl-diskless-load, FAILOVER, backlog TTL, the effect of CLIENT PAUSE WRITE on
+//     the stream from a master.
 //   - Persistence: checksums, compression, automatic rewrites, orphaned children and their
 //     temporary files, torn pages, and full, slow or corrupt disks.
 //   - Sentinel: scripts, host names, shared links, the exact file layout, CONFIG, DEBUG,

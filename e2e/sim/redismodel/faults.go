@@ -108,5 +108,9 @@ func (p *Process) Overflow() {
 func (p *Process) RewriteAOF() {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	p.do(func() { p.body.(*server).rewriteCommand() })
+	p.do(func() {
+		if s := p.body.(*server); s.aof.state == aofOn && !s.loading() {
+			s.rewriteCommand()
+		}
+	})
 }

@@ -80,25 +80,27 @@ func (s *server) infoPersistence() string {
 	if enabled {
 		text += fmt.Sprintf("aof_current_size:%d\naof_buffer_length:%d\n", s.aof.size, len(s.aof.pending))
 	}
-	return text
+	return text + s.progress.info()
 }
 
 // stats are the counters that a restart and CONFIG RESETSTAT reset.
 type stats struct {
-	fullSyncs, rewrites int
+	fullSyncs, partialSyncs, rewrites int
 	// rejected counts the commands from the master that failed.
 	rejected int
 }
 
 func (s *server) infoStats() string {
-	return fmt.Sprintf("sync_full:%d\nunexpected_error_replies:%d\n", s.stats.fullSyncs, s.stats.rejected)
+	return fmt.Sprintf("sync_full:%d\nsync_partial_ok:%d\nunexpected_error_replies:%d\n",
+		s.stats.fullSyncs, s.stats.partialSyncs, s.stats.rejected)
 }
 
 func (s *server) infoKeyspace() string {
-	if len(s.data) == 0 {
+	keys := s.progress.loaded(len(s.data))
+	if keys == 0 {
 		return ""
 	}
-	return fmt.Sprintf("db0:keys=%d,expires=0,avg_ttl=0\n", len(s.data))
+	return fmt.Sprintf("db0:keys=%d,expires=0,avg_ttl=0\n", keys)
 }
 
 func (s *server) infoReplication() string {

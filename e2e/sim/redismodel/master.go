@@ -114,6 +114,7 @@ func (s *server) psync(client *session, replid, next string) (value, bool) {
 	}
 	if pieces, can := s.since(replid, int64(atoi(next))); can {
 		s.p.w.trace(s.p.name, "partial sync of %s from %s", r.addr, next)
+		s.stats.partialSyncs++
 		r.state, r.streams, r.ackedAt = replicaOnline, true, time.Now()
 		s.replicas = append(s.replicas, r)
 		client.reply(status("CONTINUE " + s.replid))
@@ -162,8 +163,7 @@ func (s *server) fullSync() {
 		return
 	}
 	c := &child{work: feeds, done: func() { online(served) }}
-	s.child = c
-	s.p.after(s.forkTime(), func() {
+	s.spawn(c, func() {
 		for _, r := range served {
 			r.client.c.send(snap)
 			r.ackedAt = time.Now()

@@ -119,7 +119,7 @@ func (p *Process) TakesWrites() bool {
 	defer p.w.mu.Unlock()
 	s, isServer := p.body.(*server)
 	now := time.Now()
-	return isServer && p.running && !p.frozen() && s.shutdown == nil && s.master.Host == "" && !now.Before(s.loadingUntil) && !now.Before(s.pausedUntil)
+	return isServer && p.running && !p.frozen() && s.shutdown == nil && s.master.Host == "" && !s.loading() && !now.Before(s.pausedUntil)
 }
 
 // Ending reports whether p is a server whose shutdown is waiting for replicas.
@@ -134,7 +134,7 @@ func (p *Process) Ending() bool {
 func (p *Process) AbortShutdown() {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	if s, isServer := p.body.(*server); isServer && p.running && s.shutdown != nil {
+	if s, isServer := p.body.(*server); isServer && p.running && s.shutdown != nil && !s.shutdown.saving {
 		s.cancelShutdown()
 	}
 }

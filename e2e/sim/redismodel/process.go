@@ -3,6 +3,7 @@ package redismodel
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"syscall"
 	"time"
 
@@ -48,6 +49,8 @@ type Process struct {
 	running, stopped bool
 	exit             Exit
 	done             chan struct{}
+	// blocked counts the forks and saves that keep the process from handling events.
+	blocked int
 	// waiting queues events while the process is frozen or blocked.
 	waiting []func()
 	// awaits is the only connection served during a blocking command. awaited queues its events
@@ -168,7 +171,27 @@ func (c *conn) do(f func()) {
 	}
 }
 
-func (p *Process) frozen() bool { return p.stopped || p.w.host(p.host).frozen }
+func (p *Process) frozen() bool { return p.stopped || p.blocked > 0 || p.w.host(p.host).frozen }
+
+// block keeps the process from handling events for d.
+func (p *Process) block(d time.Duration) {
+	if d > 0 {
+		p.blocked++
+		p.w.after(d, func() {
+			p.blocked--
+			p.resume()
+		})
+	}
+}
+
+// whenUnblocked runs f once the process is not blocked, before the events that have been queued.
+func (p *Process) whenUnblocked(f func()) {
+	if p.blocked == 0 {
+		f()
+		return
+	}
+	p.waiting = slices.Insert(p.waiting, 0, f)
+}
 
 func (p *Process) resume() {
 	for len(p.awaited) > 0 && p.running && !p.frozen() {

@@ -22,6 +22,8 @@ type masterLink struct {
 	// cached is true if the server may attempt a partial resync.
 	cached bool
 	full   bool // a full sync is being received
+	// unapplied is the part of the stream that waits for a load or for CLIENT PAUSE ALL. It is lost with the link.
+	unapplied []piece
 }
 
 type linkPhase int
@@ -61,7 +63,8 @@ func (s *server) replicaOf(host, port string) value {
 	return ok()
 }
 
-// promote makes the replica a master. The other replicas can continue with a partial resync.
+// promote makes the replica a master. The other replicas can continue with a partial resync, if it has synced
+// since it started.
 func (s *server) promote() {
 	s.p.w.trace(s.p.name, "master mode enabled at offset %d, from replid %.8s", s.offset, s.replid)
 	s.master = fleet.Addr{}
@@ -70,7 +73,6 @@ func (s *server) promote() {
 	s.shift(s.p.hex40())
 	s.dropReplicas()
 	s.selected = false
-	s.openBacklog()
 }
 
 // follow makes the server a replica of another one.
@@ -97,6 +99,10 @@ func (s *server) hangLink() {
 }
 
 func (s *server) connect() {
+	if s.loading() { // masterCron connects afterwards
+		s.link.phase = linkConnect
+		return
+	}
 	s.link.phase, s.link.lastSeen = linkConnecting, time.Now()
 	s.link.c = s.p.dial(s.master, s.yes("tls-replication"))
 }
@@ -116,7 +122,7 @@ func (s *server) sendHandshake(args ...string) {
 func (s *server) linkLost() {
 	wasUp := s.link.phase == linkUp
 	s.p.w.trace(s.p.name, "link to master %s lost (%s)", s.master, s.link.phase)
-	s.link.c, s.link.expect, s.link.full = nil, nil, false
+	s.link.c, s.link.expect, s.link.unapplied, s.link.full = nil, nil, nil, false
 	s.link.phase = linkConnect
 	if wasUp {
 		s.link.downSince = time.Now()
@@ -140,7 +146,17 @@ func (s *server) fromMaster(m message) {
 	case snapshot:
 		s.load(m)
 	case piece:
-		s.stream(m)
+		s.link.unapplied = append(s.link.unapplied, m)
+		s.resumeStream()
+	}
+}
+
+// resumeStream applies the commands that the master has sent, unless they must wait.
+func (s *server) resumeStream() {
+	for len(s.link.unapplied) > 0 && s.p.running && !s.loading() && !s.pausesAll() {
+		next := s.link.unapplied[0]
+		s.link.unapplied = s.link.unapplied[1:]
+		s.stream(next)
 	}
 }
 
@@ -233,19 +249,14 @@ func (s *server) load(snap snapshot) {
 	s.dropReplicas()
 	s.data = maps.Clone(snap.data)
 	from := s.link.c
-	if loads := s.loadTime(); loads > 0 {
-		s.loadingUntil = time.Now().Add(loads)
-		s.p.after(loads, func() { s.loaded(snap, from) })
-		return
-	}
-	s.loaded(snap, from)
+	s.beginLoading(func() { s.loaded(snap, from) })
 }
 
 // loaded completes a full sync and restarts the AOF. Until the rewrite finishes, a restart would
 // load the previous AOF.
 func (s *server) loaded(snap snapshot, from *conn) {
 	s.adopt(snap.replid, snap.offset)
-	if s.link.c == from {
+	if s.link.cached = true; s.link.c == from {
 		s.link.full = false
 		s.up()
 	}

@@ -30,7 +30,7 @@ func rdbHead(aofBase string, more ...string) []string {
 // dump encodes the dataset, with the replication ID and offset if other servers share its history.
 func (s *server) dump() []byte {
 	var history []string
-	if s.active && (s.master == (fleet.Addr{}) || s.link.cached || s.link.full) {
+	if s.link.cached || s.active && (s.master == (fleet.Addr{}) || s.link.full) {
 		history = []string{"repl-stream-db", "0", "repl-id", s.replid, "repl-offset", strconv.FormatInt(s.offset, 10)}
 	}
 	return rdbFile(s.data, rdbHead("0", history...)...)
@@ -122,10 +122,9 @@ func (s *server) restoreReplication() error {
 	if err != nil || aux.ReplID == "" {
 		return err
 	}
-	if s.master != (fleet.Addr{}) {
+	if s.master != (fleet.Addr{}) || s.cluster != nil && s.cluster.myself.replica {
 		s.replid, s.offset = aux.ReplID, aux.Offset
-		s.openBacklog()
-		s.link.cached = true
+		s.link.cached = true // it has no backlog until it has synced
 		return nil
 	}
 	s.replid2, s.second, s.offset = aux.ReplID, aux.Offset+1, aux.Offset

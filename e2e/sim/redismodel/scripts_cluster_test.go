@@ -17,6 +17,7 @@ import (
 func clusterScripts() []script {
 	return []script{
 		{name: "an open slot", why: "ASK, MIGRATE, and the epoch of who imported", run: openSlot},
+		{name: "a final snapshot in a cluster", why: "the replica continues with a partial sync", run: finalSnapshotInCluster},
 		{name: "the keys of a lost slot", why: "deleted on the master alone, and back after its start", run: lostSlot},
 	}
 }

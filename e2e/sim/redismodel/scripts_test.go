@@ -28,6 +28,10 @@ func scripts() []script {
 		{name: "a link's downtime is reset", why: "by a promotion and a demotion in one transaction", run: downtimeReset},
 		{name: "a round of the barrier", why: "messages move the offset but not the AOF", run: barrierRound},
 		{name: "a replica that fails a command", why: "it acknowledges the command, or exits first", run: failedCommand},
+		{name: "a start from the final snapshot", why: "a partial sync, also after a detached start", run: finalSnapshot},
+		{name: "a promotion before the first sync", why: "writes do not move the offset", run: promotedFromSnapshot},
+		{name: "a slow save and a slow load", why: "what a kill leaves, and what a loading server answers", run: slowFiles},
+		{name: "settings for large datasets", why: "their defaults and formats", run: sizeSettings},
 		{name: "a replica that cannot save", why: "MISCONF, and its end with the next write", run: unsavedReplica},
 	}...)
 }

@@ -26,8 +26,9 @@ type server struct {
 	saveFailed bool
 	triedSave  time.Time
 
-	loadingUntil time.Time
-	stats        stats
+	// progress is nil unless the server is loading.
+	progress *progress
+	stats    stats
 	// infoBuffer is reused for each INFO, which agents send often.
 	infoBuffer []byte
 	// rejects is set by Process.Reject.
@@ -73,7 +74,10 @@ var serverDefaults = map[string]string{
 	"key-load-delay": "0", "loading-process-events-interval-bytes": "2097152",
 	"no-appendfsync-on-rewrite": "no", "proc-title-template": "{title} {listen-addr} {server-mode}",
 	"propagation-error-behavior": "ignore", "replica-ignore-maxmemory": "yes",
-	"tls-port": "0", "tls-replication": "no", "tls-cluster": "no", "tls-auth-clients": "yes",
+	"lazyfree-lazy-expire": "no", "lazyfree-lazy-server-del": "no", "lazyfree-lazy-user-del": "no",
+	"lazyfree-lazy-user-flush": "no", "replica-lazy-flush": "no", "shutdown-on-sigterm": "default",
+	bufferLimits: "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
+	"tls-port":   "0", "tls-replication": "no", "tls-cluster": "no", "tls-auth-clients": "yes",
 	"tls-cert-file": "", "tls-key-file": "", "tls-ca-cert-file": "", "tls-ca-cert-dir": "",
 }
 
@@ -98,6 +102,8 @@ func (s *server) applyDirective(name string, args []string) {
 			s.master = fleet.Addr{Host: args[0], Port: atoi(args[1])}
 		}
 	case "user":
+	case bufferLimits:
+		s.set[name] = mergeLimits(s.set[name], strings.Join(args, " "))
 	case "save":
 		if len(s.conf.file.Get("save")) > 0 {
 			s.set["save"] = joinSave(s.conf.file.Get("save"))
@@ -127,6 +133,7 @@ func (s *server) boot() error {
 	if err := s.openCluster(); err != nil {
 		return err
 	}
+	initial := s.history
 	if err := s.loadData(); err != nil {
 		return err
 	}
@@ -135,21 +142,16 @@ func (s *server) boot() error {
 			return err
 		}
 	}
-	s.loadingUntil = time.Now().Add(s.loadTime())
 	s.p.w.trace(s.p.name, "starts with %d keys, replid %.8s, offset %d", len(s.data), s.replid, s.offset)
-	s.p.after(time.Millisecond, s.cron)
+	// The position in a snapshot applies only once it is loaded.
+	restored, cached := s.history, s.link.cached
+	s.history, s.link.cached = initial, false
+	s.beginLoading(func() {
+		s.history, s.link.cached = restored, cached
+		s.p.after(time.Millisecond, s.cron)
+	})
 	return nil
 }
-
-func (s *server) loadTime() time.Duration {
-	loads := time.Duration(atoi(s.set["key-load-delay"])*len(s.data)) * time.Microsecond
-	if f := s.p.w.opt.LoadTime; f != nil && len(s.data) > 0 {
-		loads += f(s.p.addr, len(s.data))
-	}
-	return loads
-}
-
-func (s *server) loading() bool { return time.Now().Before(s.loadingUntil) }
 
 func (s *server) yes(name string) bool { return s.set[name] == "yes" }
 
@@ -243,11 +245,36 @@ var errCantExit = errors.New("Errors trying to SHUTDOWN. Check logs.")
 type shutdown struct {
 	save, nosave, force bool
 	deadline            time.Time
+	// saving is set during the final save, which cannot be aborted.
+	saving bool
 	// asks are the clients that sent SHUTDOWN. They get a reply only on failure.
 	asks []*session
 }
 
-func (s *server) terminate() { s.stop(&shutdown{}) }
+// setFlags applies the arguments of SHUTDOWN, and reports whether they are valid.
+func (how *shutdown) setFlags(words []string) bool {
+	for _, word := range words {
+		switch strings.ToUpper(word) {
+		case "SAVE":
+			how.save = true
+		case "NOSAVE":
+			how.nosave = true
+		case "FORCE":
+			how.force = true
+		case "NOW":
+			how.deadline = time.Now()
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+func (s *server) terminate() {
+	how := &shutdown{}
+	how.setFlags(strings.Fields(s.set["shutdown-on-sigterm"])) // "default" sets none
+	s.stop(how)
+}
 
 // stop shuts the server down once all replicas have caught up or shutdown-timeout expires. Writes
 // are paused meanwhile.
@@ -284,12 +311,22 @@ func (s *server) tryStop() {
 // finishStop exits, or cancels the shutdown if the data cannot be saved (hazard D2).
 func (s *server) finishStop() {
 	how := s.shutdown
-	if err := s.lastWrites(how); err != nil && !how.force {
-		s.p.w.trace(s.p.name, "cannot exit: %v", err)
-		s.cancelShutdown()
+	exit := func(err error) {
+		if err != nil && !how.force {
+			s.p.w.trace(s.p.name, "cannot exit: %v", err)
+			s.cancelShutdown()
+			return
+		}
+		s.p.end(Exit{Reason: "bye bye"})
+	}
+	saves := (how.save || s.set["save"] != "") && !how.nosave && !s.loading()
+	if err := s.closeAOF(how); err != nil || !saves {
+		exit(err)
 		return
 	}
-	s.p.end(Exit{Reason: "bye bye"})
+	how.saving = true
+	s.p.block(s.timeFor(s.p.w.opt.FinalSaveTime, "rdb-key-save-delay"))
+	s.p.whenUnblocked(func() { exit(s.save()) })
 }
 
 // cancelShutdown cancels the pending shutdown.
@@ -305,9 +342,9 @@ func (s *server) cancelShutdown() {
 
 var errFirstAOF = errors.New("writing initial AOF")
 
-// lastWrites persists the data before exit. It fails during the initial AOF rewrite, because any
+// closeAOF ends the children and syncs the AOF. It fails during the initial AOF rewrite, because any
 // older AOF lacks the data.
-func (s *server) lastWrites(how *shutdown) error {
+func (s *server) closeAOF(how *shutdown) error {
 	s.kill(saves)
 	if s.has(rewrites) && s.aof.state == aofWaits && !how.force {
 		return errFirstAOF
@@ -315,9 +352,6 @@ func (s *server) lastWrites(how *shutdown) error {
 	s.kill(rewrites)
 	s.aof.flush(s)
 	s.p.w.disk.sync(s.aof.file)
-	if (how.save || s.set["save"] != "") && !how.nosave {
-		return s.save()
-	}
 	return nil
 }
 

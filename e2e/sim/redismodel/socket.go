@@ -56,3 +56,18 @@ func (f *front) Abort() {
 	f.c.w.mu.Unlock()
 	_ = f.Close()
 }
+
+// Acknowledger is also implemented by a connection from DialContext. It replaces TCP_INFO.
+type Acknowledger interface {
+	// Acknowledging reports whether the peer's kernel acknowledges segments, as it does for a stopped or blocked process.
+	Acknowledging() bool
+}
+
+// Acknowledging implements Acknowledger.
+func (f *front) Acknowledging() bool {
+	c := f.c
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	_, reaches := c.w.passes(c.host, c.to.Host, c.service, 0)
+	return reaches && !f.returnPathCut() && !c.gone && !c.peer.gone
+}

@@ -25,6 +25,8 @@ type Options struct {
 	// SaveTime, if set, returns the extra time that a save, AOF rewrite or full sync takes for that
 	// many keys.
 	SaveTime func(addr fleet.Addr, keys int) time.Duration
+	// ForkTime and FinalSaveTime, if set, return how long a fork and the save at shutdown block a server.
+	ForkTime, FinalSaveTime func(addr fleet.Addr, keys int) time.Duration
 	// SocketBuffer, if set, is how many bytes of the replication stream the sockets hold for a frozen replica. The rest
 	// waits in the master's memory, and is lost with the master or the connection.
 	SocketBuffer int
