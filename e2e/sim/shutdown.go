@@ -125,7 +125,7 @@ func (s *systemd) execStop(id fleet.InstanceID, server *redismodel.Process) {
 	p := s.w.process(s.ctx, s.node.name+"/yield-"+string(id), s.node.host)
 	result, err := boot.Yield(p.ctx, boot.Options{
 		Config: s.w.agentConfig(s.node), Instance: id, Wait: yieldWait, Hook: p.hook, Network: hookNetwork{p},
-		FindEngine: redismodel.FindEngine, Clock: s.w.clockOf(s.node.host),
+		FindEngine: redismodel.FindEngine, Clock: s.w.clockOf(s.node.host), Stops: true,
 	})
 	p.kill()
 	s.w.trace(p.name, "%s %v", result, err)
@@ -133,7 +133,7 @@ func (s *systemd) execStop(id fleet.InstanceID, server *redismodel.Process) {
 	s.w.waits.Go(func() { s.end(server) })
 }
 
-// hookNetwork lets the stop hook connect to the agent's listener, which is not on the modelled network.
+// hookNetwork lets the boot fence and the stop hook connect to the agent's listener, which is not on the modelled network.
 type hookNetwork struct{ *process }
 
 // DialContext connects to a daemon or an instance.

@@ -68,7 +68,7 @@ func NewSynchronousSchedule(seed uint64) Schedule {
 	case shape == 20:
 		s.addStalls(r)
 	case shape > 20:
-		s.addInterruptedRestart(r, synchronousBegin+random(r, time.Second), oneOf(r, outageTargets()...))
+		s.addPlannedRestart(r)
 		s.addOverlappingFaults(r, r.IntN(2))
 	case shape < 9:
 		s.addPowerCut(r)
@@ -145,6 +145,17 @@ func (s *Schedule) addCommand(r *rand.Rand) {
 		e.Target = ""
 	}
 	s.Events = append(s.Events, e)
+}
+
+// addPlannedRestart restarts a server. If another one is down, it cannot leave the set, and stays in the barrier.
+func (s *Schedule) addPlannedRestart(r *rand.Rand) {
+	roles, order, at := outageTargets(), r.Perm(nodeCount), synchronousBegin+random(r, time.Second)
+	if r.IntN(2) == 0 {
+		s.add(at, PowerOff, roles[order[1]], 9*time.Second)
+		at += 1500 * time.Millisecond
+		s.add(at+4*time.Second+random(r, 2*time.Second), oneOf(r, KillRedis, PowerOff), roles[order[0]], 200*time.Millisecond)
+	}
+	s.addInterruptedRestart(r, at, roles[order[0]])
 }
 
 // addPowerCut lets the copies or their recorded positions diverge, cuts the power of all nodes, and starts one of them

@@ -135,7 +135,7 @@ func (s *systemd) fence(u *unit, id fleet.InstanceID) error {
 		s.mu.Unlock()
 	}()
 	start, err := boot.Fence(p.ctx, boot.Options{
-		Config: s.w.agentConfig(s.node), Instance: id, Wait: fenceWait, Hook: p.hook, Network: p,
+		Config: s.w.agentConfig(s.node), Instance: id, Wait: fenceWait, Hook: p.hook, Network: hookNetwork{p},
 		FindEngine: redismodel.FindEngine, Clock: s.w.clockOf(s.node.host),
 		Tell: func(h boot.Held) { s.w.cover.rule("held: " + h.Rule); s.w.trace(p.name, "%s", h.Error()) },
 	})

@@ -30,5 +30,14 @@ func inSynchronous() []Bug {
 			"b.open[0].offset <= confirmed", "confirmed >= 0"),
 		bug("a proxy ignores the master's note", "proxy/discovery/note.go",
 			"note.HoldsReplies(in.RunID)", "note.HoldsReplies(in.RunID) && false"),
+		bug("a restarted replica attaches before its AOF is complete", insync+"next.go",
+			"wrong && !s.awaitsAOF(f)", "wrong"),
+		{"a final snapshot is used again after later writes", "linearizable, in-sync", InSynchronous, []Edit{
+			{"agent/apply/start.go", "m.Final, m.Resumed = converge.FinalState{}, s.Resume", "m.Resumed = s.Resume"},
+			{"agent/converge/resume.go", "&& sameAOF", "&& (sameAOF || true)"},
+		}},
+		{"a busy master counts as dead", "busy-master", InSynchronous, []Edit{
+			{insync + "busy.go", "s.Reachable", "false"},
+		}},
 	}
 }
