@@ -184,6 +184,12 @@ func (r *sizeRound) sendTwice(ctx context.Context, args ...any) error {
 		if err := r.writer.awaitWrite(ctx); err != nil {
 			return err
 		}
+		// Replicas that still repeat a write would take CPU time from the master, and lengthen the second stall.
+		for i, s := range r.servers {
+			if i+1 != r.master {
+				_ = s.Ping(ctx).Err()
+			}
+		}
 	}
 	return poll(ctx, sizePoll, "the slow log shows the command", func() error {
 		entries, err := master.SlowLogGet(ctx, 128).Result()

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/e2e/harness/restartlog"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 const (
@@ -55,7 +56,6 @@ func (f *fault) cutPowerInRestart(ctx context.Context, target restartlog.Phase, 
 	} else {
 		errtest.Must(f.t, f.replica.Boot(ctx))
 	}
-	errtest.Must(f.t, f.replica.WaitRunning(ctx))
 	cut := restartlog.Cut{Target: target, Hit: f.restartPhase(ctx, began, ended)}
 	f.cuts, f.details = append(f.cuts, cut), append(f.details, "hit="+string(cut.Hit))
 	if len(nodes) == 2 {
@@ -68,8 +68,11 @@ func (f *fault) cutPowerInRestart(ctx context.Context, target restartlog.Phase, 
 // restartPhase reads a part of the replica's journal, which survives power cuts.
 func (f *fault) restartPhase(ctx context.Context, since, until time.Time) restartlog.Phase {
 	stamp := func(t time.Time) string { return fmt.Sprintf("@%d.%06d", t.Unix(), t.Nanosecond()/1000) }
-	log, err := machinetest.Output(ctx, f.replica, "journalctl", "--output=cat", "--unit", machinetest.RedisUnit(),
-		"--since", stamp(since), "--until", stamp(until))
-	errtest.Must(f.t, err)
+	var log string
+	waittest.NoError(f.t, recoveryLimit, func() (err error) { // the node may be booting
+		log, err = machinetest.Output(ctx, f.replica, "journalctl", "--output=cat", "--unit", machinetest.RedisUnit(),
+			"--since", stamp(since), "--until", stamp(until))
+		return err
+	})
 	return restartlog.Current(log)
 }
