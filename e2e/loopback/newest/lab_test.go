@@ -81,23 +81,17 @@ func startLab(t *testing.T, network string, k kind) *lab {
 	t.Cleanup(func() { killAllIn(t, l.dir) })
 	l.run("lab", "up", "--dir", l.dir, "--timeout", "2m").Must(t)
 	if !k.hasAOF() {
-		directives := "appendonly = \"no\"\n"
+		spec := fleettest.ReadFile(t, filepath.Join(l.dir, "spec.toml")) + "[group.config]\nappendonly = \"no\"\n"
 		if k == withSnapshots {
-			directives += "save = \"3 1\"\n"
+			spec += "save = \"3 1\"\n"
 		}
-		l.configure(directives)
+		l.run("apply", redistest.Write(t, l.dir, "spec.toml", []byte(spec)), "--yes", "--wait", "--timeout", "2m").Must(t)
 	}
 	for _, n := range l.nodes {
 		n.sync()
 	}
 	l.startClients(ports)
 	return l
-}
-
-// configure adds directives to the spec. A lab can do that once.
-func (l *lab) configure(directives string) {
-	spec := fleettest.ReadFile(l.t, filepath.Join(l.dir, "spec.toml")) + "[group.config]\n" + directives
-	l.run("apply", redistest.Write(l.t, l.dir, "spec.toml", []byte(spec)), "--yes", "--wait", "--timeout", "2m").Must(l.t)
 }
 
 func (l *lab) startClients(ports []int) {

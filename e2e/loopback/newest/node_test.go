@@ -139,7 +139,11 @@ func (n *node) stop() fleettest.Result {
 // prepareStop does what precedes the servers' SIGTERM.
 func (n *node) prepareStop() fleettest.Result {
 	n.terminate("agent")
-	return fleettest.Exec(n.command("yield", "--config", filepath.Join(n.dir, "agent.toml"), "--wait", "2s"))
+	hook := n.command("yield", "--config", filepath.Join(n.dir, "agent.toml"), "--wait", "2s")
+	if pids := n.mainProcesses("redis"); len(pids) > 0 { // systemd sets this for ExecStop
+		hook.Env = append(hook.Env, fmt.Sprint("MAINPID=", pids[0]))
+	}
+	return fleettest.Exec(hook)
 }
 
 // terminate repeats SIGTERM as the server's unit does, because Redis ignores it while writing its first AOF.

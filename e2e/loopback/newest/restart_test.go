@@ -14,15 +14,16 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// With slowDirectives, each save and each load of fillerKeys takes about 1.5 s.
-const (
-	fillerKeys     = 300
-	slowDirectives = "key-load-delay = 5000\nrdb-key-save-delay = 5000\nloading-process-events-interval-bytes = 1024\n"
-)
+// With keyDelay microseconds for each key, a save or a load of fillerKeys takes about 1.5 s.
+const fillerKeys, keyDelay = 300, 5000
 
 // enlarge makes the group behave as if it had a lot of data.
 func (l *lab) enlarge() {
-	l.configure(slowDirectives)
+	for _, client := range l.clients {
+		errtest.Must(l.t, client.Do(l.t.Context(), "CONFIG", "SET", "key-load-delay", keyDelay, "rdb-key-save-delay", keyDelay,
+			"loading-process-events-interval-bytes", 1024).Err())
+		errtest.Must(l.t, client.ConfigRewrite(l.t.Context()).Err())
+	}
 	var masters map[int]server
 	if !l.await(time.Minute, func(h history) bool { masters = l.writable(h); return l.inSync(h) }) {
 		l.t.Fatal("the group does not replicate writes after the change of its settings")
@@ -49,7 +50,9 @@ func (n *node) phases() (phases []restartlog.Phase) {
 func (l *lab) awaitPhase(n *node, target restartlog.Phase) {
 	if n.target = target; target == restartlog.Saving {
 		n.saveLogs()
-		n.removeLogs()
+		for _, path := range n.glob("data/*/*.log") {
+			errtest.Must(l.t, os.Truncate(path, 0))
+		}
 		l.act(n, "stop")
 		l.noteHook(n.prepareStop())
 		signalAll(n.mainProcesses("redis"), syscall.SIGTERM)

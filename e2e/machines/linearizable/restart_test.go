@@ -3,6 +3,7 @@
 package linearizable
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -41,6 +42,7 @@ func (f *fault) cutPowerInRestart(ctx context.Context, target restartlog.Phase, 
 		fill, remove = append(fill, name, i), append(remove, name)
 	}
 	f.write(ctx, fill...)
+	f.setDelays(ctx, loadDelay, saveDelay)
 	began := time.Now()
 	machinetest.Run(ctx, f.t, f.replica, "systemctl", "restart", "--no-block", machinetest.RedisUnit())
 	f.waitFor(ctx, fmt.Sprintf("the phase %q on %s", target, f.replica.Name), func() bool {
@@ -63,6 +65,18 @@ func (f *fault) cutPowerInRestart(ctx context.Context, target restartlog.Phase, 
 	}
 	errtest.Must(f.t, f.restorePower(ctx))
 	f.write(ctx, remove...)
+	f.setDelays(ctx, cmp.Or(f.config["key-load-delay"], "0"), cmp.Or(f.config["rdb-key-save-delay"], "0"))
+}
+
+// setDelays changes how long the replica takes to load and to save a key, also after its next start.
+func (f *fault) setDelays(ctx context.Context, load, save string) {
+	waittest.NoError(f.t, recoveryLimit, func() error {
+		conn := f.connect(f.replica, machinetest.RedisPort, writerTimeout)
+		defer conn.Close()
+		err := conn.Do(ctx, "CONFIG", "SET", "key-load-delay", load, "rdb-key-save-delay", save,
+			"loading-process-events-interval-bytes", 4096).Err()
+		return cmp.Or(err, conn.ConfigRewrite(ctx).Err())
+	})
 }
 
 // restartPhase reads a part of the replica's journal, which survives power cuts.

@@ -125,8 +125,6 @@ func drawSetup(random *rand.Rand, engine string) setup {
 // prepare adds what a kind of fault needs to the setup, or reports that it cannot run on this fleet.
 func (s *setup) prepare(kind string) bool {
 	if strings.HasPrefix(kind, restartCut) {
-		s.config["key-load-delay"], s.config["rdb-key-save-delay"] = loadDelay, saveDelay
-		s.config["loading-process-events-interval-bytes"] = "4096"
 		delete(s.config, "repl-backlog-size") // it must cover the restart
 	}
 	switch kind {
