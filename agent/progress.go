@@ -124,5 +124,5 @@ func (a *agent) addProgress(r *fleet.InstanceReport, s observe.Seen) {
 // An AOF that was turned off manually is drift instead.
 func aofIncomplete(g fleet.InstanceGoal, s observe.Seen) bool {
 	m := s.Facts.Memory
-	return s.Info.Role == fleet.RoleReplica && g.Config.Persistent() && m.AOFWasOff && (s.Info.AOF || m.RaisePriority)
+	return s.Info.Role == fleet.RoleReplica && g.Config.Persistent() && m.AOFWasOff && (s.Info.AOF || m.RaisePriority || m.Resumed)
 }

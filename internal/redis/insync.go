@@ -11,11 +11,11 @@ import (
 // InSync reads the state and the note of a server in a synchronous group, in one round trip.
 func (s *Server) InSync(ctx context.Context) (insync.Server, error) {
 	commands := [][]any{
+		command("CONFIG", "GET", "appendonly"), // first, so that INFO shows the rewrite that turning it on starts
 		command("INFO", "server", "persistence", "stats", "replication"),
 		command("ACL", "USERS"),
 		command("CONFIG", "GET", "appendfsync"),
 		command("CONFIG", "GET", "no-appendfsync-on-rewrite"),
-		command("CONFIG", "GET", "appendonly"),
 	}
 	replies, err := s.pipelineAll(ctx, "INFO", commands)
 	if closedByPeer(err) { // a demotion closes all connections
@@ -24,11 +24,11 @@ func (s *Server) InSync(ctx context.Context) (insync.Server, error) {
 	if err != nil {
 		return insync.Server{}, err
 	}
-	info, _ := replies[0].Text()
-	users, _ := replies[1].StringSlice()
+	info, _ := replies[1].Text()
+	users, _ := replies[2].StringSlice()
 	server := ParseInSync(info)
-	server.Fsyncs = server.Fsyncs && directive(replies[2]) == "always" && directive(replies[3]) == "no"
-	server.AOFOff = directive(replies[4]) == "no"
+	server.Fsyncs = server.Fsyncs && directive(replies[3]) == "always" && directive(replies[4]) == "no"
+	server.AOFOff = directive(replies[0]) == "no"
 	if note := insync.FindNote(users); note.RunID == server.RunID {
 		server.Note = note
 	}
