@@ -36,7 +36,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 		}
 		before := in.lastRole
 		in.lastRole = info.Role
-		why := cmp.Or(in.demotionReason, "the server's ROLE changed; redfleet does not assign roles in a serving group")
+		why := cmp.Or(in.demotionReason, "the server reports a new role, as after a failover or switchover")
 		in.demotionReason = ""
 		if g.Synchronous > 0 {
 			why = "its agent applied the role from the in-sync record"

@@ -16,8 +16,9 @@ type Figures struct {
 	Memory    int64 `json:"memory_bytes"`
 	MaxMemory int64 `json:"maxmemory_bytes"`
 	Keys      int64 `json:"keys"`
-	// Clients and Commands include those of redfleet and Sentinel. A master's Clients include those behind proxies.
-	Clients   int64   `json:"clients"`
+	// Clients includes those of redfleet and Sentinel and, on a master, those behind proxies.
+	Clients int64 `json:"clients"`
+	// Commands includes those of redfleet and Sentinel.
 	Commands  float64 `json:"commands_per_s"`
 	Hits      float64 `json:"hits_per_s"`
 	Misses    float64 `json:"misses_per_s"`
