@@ -88,6 +88,7 @@ func (l *lab) shows(pattern string, command ...string) (text string) {
 }
 
 func TestFullSyncShowsProgress(t *testing.T) {
+	t.Parallel()
 	for diskless, stage := range map[string]string{"yes": "receiving", "no": "waiting for"} {
 		t.Run("diskless="+diskless, func(t *testing.T) {
 			l := newLab(t)
