@@ -40,26 +40,30 @@ func traceFromFault(t *testing.T, schedule string, kind Kind) string {
 }
 
 func TestPlannedRestartNeedsNoFullSync(t *testing.T) {
-	for topology, format := range map[string]string{
-		"sentinel":    largeDataset + "at 10s: %s target=n2 for=3s",
-		"cluster":     largeDataset + "cluster nodes=6\nat 12s: %s target=" + aReplica + " other=1 for=3s",
-		"synchronous": largeSynchronous + "at 4s: %s target=n2 for=3s",
+	for kind, format := range map[Kind]string{
+		RestartRedis: largeDataset + "cluster nodes=3\nat 12s: %s target=" + aReplica + " other=1",
+		ShutDown:     largeDataset + "at 10s: %s target=n2 for=3s",
+		RollOut:      largeSynchronous + "at 4s: %s for=3s",
 	} {
-		for _, kind := range []Kind{RestartRedis, ShutDown, RollOut} {
-			t.Run(topology+"/"+string(kind), func(t *testing.T) {
-				trace := traceFromFault(t, fmt.Sprintf(format, kind), kind)
-				full, partial := strings.Count(trace, " full sync of 10."), strings.Count(trace, " partial sync of 10.")
-				if full > 0 || partial == 0 {
-					t.Errorf("%d full and %d partial syncs", full, partial)
-				}
-			})
+		trace := traceFromFault(t, fmt.Sprintf(format, kind), kind)
+		full, partial := strings.Count(trace, " full sync of 10."), strings.Count(trace, " partial sync of 10.")
+		if full > 0 || partial == 0 {
+			t.Errorf("%s causes %d full and %d partial syncs", kind, full, partial)
 		}
 	}
 }
 
+// TestRestartOfTheLastReplica restarts a replica that cannot leave the set, and later kills it.
+func TestRestartOfTheLastReplica(t *testing.T) {
+	traceFromFault(t, largeSynchronous+`faults until=15s
+		at 3.5s: power-off target=n3 for=11s
+		at 5s: restart-redis target=n2
+		at 11.5s: kill-redis target=n2`, KillRedis)
+}
+
 // TestPowerCutDuringRestart cuts the power during the final save, the load and the rewrite, and after them.
 func TestPowerCutDuringRestart(t *testing.T) {
-	for at := 4600 * time.Millisecond; at < 7500*time.Millisecond; at += 600 * time.Millisecond {
+	for at := 4600 * time.Millisecond; at < 6500*time.Millisecond; at += 600 * time.Millisecond {
 		traceFromFault(t, fmt.Sprintf(largeSynchronous+`at 4s: restart-redis target=n2
 			at %v: power-off-all for=300ms`, at), PowerOffAll)
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -226,7 +227,7 @@ func (c *Coverage) MissingInSynchronous(seeds int) (missing []string) {
 			missing = append(missing, "fault "+string(kind))
 		}
 	}
-	for _, l := range inSyncLabels() {
+	for _, l := range append(inSyncLabels(), apply.LabelFinal, apply.LabelTune) {
 		if c.Labels[string(effect.After)+" "+string(l)] == 0 {
 			missing = append(missing, "label "+string(l))
 		}
