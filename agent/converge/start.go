@@ -152,7 +152,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	if !in.DownSince.IsZero() {
 		c.DownFor = now.Sub(in.DownSince)
 	}
-	if GivesUpAbsent(g, c.Copies, c.DownFor) && (c.Self.HasData || !slices.ContainsFunc(in.Servers, holdsData)) {
+	if !c.Copies.Forced && GivesUpAbsent(g, c.Copies, c.DownFor) {
 		c.WithoutAbsent, c.Copies.Forced = true, true
 	}
 	if g.Monitor != nil {
@@ -162,8 +162,6 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	}
 	return c
 }
-
-func holdsData(s fence.ServerView) bool { return s.Loading || s.Keys > 0 && !s.OnlyProbe }
 
 // startSentinel plans a sentinel's start. A sentinel with a file starts from it immediately
 // (promise sentinel-state-kept). Any other must first learn the master.

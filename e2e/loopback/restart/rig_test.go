@@ -56,6 +56,7 @@ func newRig(t *testing.T, spec string, engines ...string) *rig {
 		key := filepath.Join(r.Dir, "proxy.key")
 		r.Run("key", "proxy", key)
 		r.StartProxy(key, func(*specfile.ProxyConfig) {})
+		r.WaitState("the proxy reports", func(s fleet.State) bool { return s.Proxies["p1"].Alive })
 	}
 	path := r.WriteSpec("[[group]]\nname = \"main\"\nengine = %s\nnodes = [\"n1\", \"n2\", \"n3\"]\n%s", engine, spec)
 	r.Run("apply", path, "--yes", "--wait", "--timeout", "3m")
@@ -133,7 +134,7 @@ func (r *rig) logged(text string) (n int) {
 	return n
 }
 
-func (r *rig) fullSyncs() int { return r.logged("Full resync from") }
+func (r *rig) fullSyncs() int { return r.logged("sync: Loading DB in memory") }
 
 // checkRollingRestart restarts every server while a client increments a counter, which shows a repeated or missing write.
 func (r *rig) checkRollingRestart() {

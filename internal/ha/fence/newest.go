@@ -98,7 +98,7 @@ func AwaitNewest(c Case, patient bool) (Decision, bool) {
 		}
 		d.Promote = c.Copies.Unattended(c.Servers)
 		return d, true
-	case lost && !c.Copies.Forced:
+	case lost && (!c.Copies.Forced || c.WithoutAbsent): // only an operator gives up the keys of a running server
 		return noData, true
 	case v.Outcome == newest.Awaits:
 		return Hold(RuleAwaitNewest, fmt.Sprintf(

@@ -228,7 +228,8 @@ func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.Se
 	votes := len(claims.Slots) > 0 && c.DownFor < voteTimeout && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
 		mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
 	d.Promote = member.Addr()
-	d.Takeover = !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
+	unrivaled := allAnswer(c) || c.WithoutAbsent && mostShards(c, v, covered)
+	d.Takeover = !votes && unrivaled && len(claims.Slots.Without(v.Self().Slots)) == 0
 	d.Migrating, d.UnknownSlots = v.Migrating, v.Self().Slots.Without(claims.Slots)
 	return d
 }
