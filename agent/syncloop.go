@@ -16,9 +16,9 @@ import (
 // loopAttempts is how many full syncs at the end of a replica's log confirm a loop.
 const loopAttempts = 3
 
-// A replica logs syncStarted at the default log level, and syncFailed at every level. Valkey says primary for master.
+// A replica logs syncStarted at the default log level, and syncFailed at every level. Valkey and Redis 8 word them differently.
 var (
-	syncStarted = regexp.MustCompile(`\* Full resync from (master|primary)`)
+	syncStarted = regexp.MustCompile(`\* (Full resync from (master|primary)|PSYNC is not possible)`)
 	syncFailed  = regexp.MustCompile(`# (Failed trying to (load|rename)|I/O error trying to sync|Write error or short write|Opening the temp file|Timeout receiving bulk data)`)
 )
 

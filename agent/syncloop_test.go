@@ -15,6 +15,7 @@ func TestSyncLoopReason(t *testing.T) {
 	for name, tc := range map[string]struct{ log, want string }{
 		"three failed syncs":       {strings.Repeat(started+failed, 3), why},
 		"with loglevel warning":    {strings.Repeat(failed, 3), why},
+		"Redis 8":                  {strings.Repeat(at+"* PSYNC is not possible, initialize RDB channel.\n", 3) + failed, why},
 		"two failed syncs":         {strings.Repeat(started+failed, 2), ""},
 		"an earlier process":       {strings.Repeat("1"+started, 3) + started, ""},
 		"the master ends its link": {strings.Repeat(started, 3), "its log shows no error; check the master's log and client-output-buffer-limit"},

@@ -239,7 +239,7 @@ func (g *sizeGroup) readLogs(r *sizeResult, master int) error {
 		if err != nil {
 			return err
 		}
-		r.fullSyncs += strings.Count(text, "Full resync from")
+		r.fullSyncs += strings.Count(text, "Full resync from") + strings.Count(text, "PSYNC is not possible") // Redis 8
 		r.syncForks += strings.Count(text, "Starting BGSAVE for SYNC")
 		if match := loaded.FindStringSubmatch(text); match != nil && node == master {
 			r.load, _ = time.ParseDuration(match[1] + "s")
