@@ -240,9 +240,13 @@ func (v *view) whyNoMaster() string {
 	if m != nil && m.isLoading() {
 		return m.node + ", the last master, is " + m.loadProgress() + "; writes resume when loading completes."
 	}
-	if m != nil && m.up {
+	switch {
+	case m == nil:
+	case m.up:
 		what = m.node + ", the expected master, is now a replica"
-	} else if m != nil {
+	case m.inst != nil && m.agentOnline() && m.inst.Code == fleet.CodeTimeout && v.whyWritesWait() != "":
+		what = m.node + " is not responding"
+	default:
 		what = fmt.Sprintf("%s on %s, the last master, %s", m.id, m.node, m.whyDown())
 	}
 	if m != nil && m.reply.code != "" && (!v.votes || v.noPromotableReplica()) { // only repairing it helps

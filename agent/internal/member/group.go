@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/insync"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -168,11 +170,31 @@ func (g *group) keepAnnounced(ctx context.Context, m *Member, in *Input, sentine
 			continue
 		}
 		entry, err := client.Master(ctx, goal.Monitor.MasterName)
-		if err != nil || entry.Addr == goal.Addr || !g.leads.Load() {
+		if err != nil || !g.leads.Load() {
+			continue
+		}
+		if entry.Addr == goal.Addr {
+			m.endFailoverAttempt(ctx, client, goal.Monitor, entry)
 			continue
 		}
 		hello := redis.Hello{Addr: sender.Addr, MyID: sender.ID, MasterName: goal.Monitor.MasterName, Master: goal.Addr,
 			CurrentEpoch: entry.ConfigEpoch + 1, ConfigEpoch: entry.ConfigEpoch + 1}
 		_ = m.Effects.Do(ctx, LabelAnnounce, func(ctx context.Context) error { return client.Hello(ctx, hello) }) // the next check repeats it
 	}
+}
+
+// endFailoverAttempt briefly lowers the failover-timeout of a sentinel that tried to replace the master while it was busy.
+// It would wait that long for a promotion that cannot come, and no switchover starts meanwhile.
+func (m *Member) endFailoverAttempt(ctx context.Context, client *redis.SentinelClient, monitor *fleet.Monitor, entry redis.Instance) {
+	waits, lowered := entry.Has("failover_in_progress") && !entry.Down(), entry.FailoverTimeout == switchover.RetryTimeout
+	if waits == lowered {
+		return
+	}
+	timeout := monitor.FailoverTimeout.Std()
+	if waits {
+		timeout = switchover.RetryTimeout
+	}
+	_ = m.Effects.Do(ctx, LabelAnnounce, func(ctx context.Context) error { // the next check repeats it
+		return client.SetOption(ctx, monitor.MasterName, "failover-timeout", strconv.FormatInt(timeout.Milliseconds(), 10))
+	})
 }

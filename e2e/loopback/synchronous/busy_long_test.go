@@ -20,7 +20,7 @@ import (
 // newDefaultRig creates the group with the default lost_after.
 func newDefaultRig(t *testing.T) *rig {
 	r := newRig(t, 3)
-	delete(r.spec, "sentinel")
+	r.spec["sentinel"] = `{ failover_timeout = "1h" }` // a passive sentinel's attempt must block nothing
 	r.spec["config"] = `{ enable-debug-command = "yes", tcp-backlog = 16 }`
 	r.create()
 	return r
@@ -37,7 +37,7 @@ func (r *rig) pid(i int) int {
 func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
 	t.Parallel()
 	r := newDefaultRig(t)
-	master, replicas := r.roles()
+	master, _ := r.roles()
 	pid := r.pid(master)
 	r.keepsRoles(func() {
 		r.planned("slow-command", func() {
@@ -57,9 +57,11 @@ func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
 			}
 			waittest.For(t, waitLimit, "status shows a busy master", func() bool { return r.Try("status", "main").Contains("is busy") })
 			time.Sleep(8 * time.Second) // longer than down_after
-			t.Log(r.Try("status", "main"))
 		})
 	})
+	r.planned("switchover", r.switchover)
+	master, replicas := r.roles()
+	pid = r.pid(master)
 	r.fault("hung", func() {
 		errtest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
 		defer syscall.Kill(pid, syscall.SIGCONT)
