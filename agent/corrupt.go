@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
@@ -11,8 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// corruptFile matches the messages with which an engine refuses damaged data files, but not those about a newer format or
-// a missing module. engineStarts matches its first line.
+// corruptFile matches the messages with which an engine refuses damaged data files, and engineStarts its first line.
 var (
 	corruptFile = regexp.MustCompile(`Bad file format reading the append only file|Unexpected end of file reading the append only file|` +
 		`truncated file is not the last file|FATAL AOF MANIFEST FILE ERROR|Wrong RDB checksum|Wrong signature trying to load|` +
@@ -28,10 +28,20 @@ func (a *agent) checkCorruption(ctx context.Context, g fleet.InstanceGoal, s *ob
 		return
 	}
 	in.logReadAt = a.now()
-	starts := engineStarts.Split(string(a.logTail(ctx, g)), -1)
-	if cause := corruptFile.FindString(starts[len(starts)-1]); cause != "" {
+	if cause := corruptionIn(string(a.logTail(ctx, g))); cause != "" {
 		a.updateMemory(ctx, g, s, func(now *converge.Memory) { now.Corrupt = true })
 		a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s cannot load its data files (%s)", g.ID, a.cfg.Node, cause),
 			Why: "once it can start as a replica of a master with data, they are renamed to *.removed-N and it syncs in full"})
 	}
+}
+
+// corruptionIn returns the damage that the last start in a log has reported, or "". The engine reports intact data that it
+// has no module for in the same way.
+func corruptionIn(log string) string {
+	starts := engineStarts.Split(log, -1)
+	last := starts[len(starts)-1]
+	if strings.Contains(last, "no matching module") {
+		return ""
+	}
+	return corruptFile.FindString(last)
 }
