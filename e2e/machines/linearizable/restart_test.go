@@ -27,7 +27,7 @@ func restartKinds() (kinds []kind) {
 	for _, phase := range restartlog.Targets() {
 		for i, scope := range []string{"replica", "master", "all"} {
 			inject := func(f *fault, ctx context.Context) {
-				f.cutPowerInRestart(ctx, phase, []*machine.Node{f.replica, f.master, f.otherReplica}[:i+1])
+				f.cutPowerInRestart(ctx, phase, [][]*machine.Node{{f.replica}, {f.replica, f.master}, f.Nodes}[i])
 			}
 			kinds = append(kinds, kind{restartCut + string(phase) + "-" + scope, 1, inject})
 		}
@@ -53,7 +53,7 @@ func (f *fault) cutPowerInRestart(ctx context.Context, target restartlog.Phase, 
 	ended := time.Now()
 
 	// The master returns last, so that the others have to manage with their own files.
-	if len(nodes) == len(f.members) {
+	if len(nodes) == len(f.Nodes) {
 		f.bootWithout(ctx, f.master)
 	} else {
 		errtest.Must(f.t, f.replica.Boot(ctx))
