@@ -45,11 +45,12 @@ func TestObserveMasterAndReplica(t *testing.T) {
 	if len(master.RunID) != 40 || len(master.ReplID) != 40 || master.Offset == 0 || master.Clients == 0 {
 		t.Errorf("master: %+v", master)
 	}
-	if master.UsedMemory == 0 || master.Backlog == 0 || master.Policy != "noeviction" || master.FullSyncs != 1 {
+	if master.UsedMemory == 0 || master.Backlog == 0 || master.Policy != "noeviction" || master.FullSyncs != 1 ||
+		master.BacklogSize < 1<<20 || master.BacklogStart != 1 {
 		t.Errorf("master: %+v", master)
 	}
 	ignore := cmpopts.IgnoreFields(redis.Info{}, "RunID", "Uptime", "Clients", "UsedMemory", "Uncounted", "Backlog", "Policy", "SaveStops", "FullSyncs",
-		"Snapshot", "Commands", "Errors", "LinkIdle", "AOFSize", "Changes", "LastSave")
+		"Snapshot", "Commands", "Errors", "LinkIdle", "AOFSize", "Changes", "LastSave", "BacklogSize", "BacklogStart")
 	zeros, installed := strings.Repeat("0", 40), enginetest.Installed(t)
 	want := redis.Info{
 		Engine: installed.Name, Version: installed.Version.String(), Role: fleet.RoleMaster,
