@@ -10,6 +10,7 @@ import (
 // Phase is a part of a planned restart.
 type Phase string
 
+// The phases, in their order.
 const (
 	// Running is the phase before the stop, and Stopped the one between the final save and the load.
 	Running Phase = "running"
