@@ -5,6 +5,7 @@ package notify
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -46,12 +47,14 @@ type fixture struct {
 	// token is the daemons' token file, and root is the test's own token.
 	token, root string
 	limits      *limits
+	// entropy keeps the IDs of one transaction in order. Parallel tests would reset a shared one.
+	entropy *ulid.MonotonicEntropy
 }
 
 func newFixture(t *testing.T, addr string) *fixture {
 	t.Helper()
 	name := "f" + strings.ToLower(ulid.Make().String())
-	f := &fixture{t: t, name: name, keys: fleet.KeysOf(name), limits: quick()}
+	f := &fixture{t: t, name: name, keys: fleet.KeysOf(name), limits: quick(), entropy: ulid.Monotonic(rand.Reader, 0)}
 	f.use(addr)
 	return f
 }
@@ -79,7 +82,7 @@ func (f *fixture) txn(ops ...consul.Op) {
 func (f *fixture) op(e fleet.Event) consul.Op {
 	record, err := json.Marshal(e)
 	f.must(err)
-	return consul.Set(f.keys.Event(ulid.MustNew(ulid.Timestamp(e.At), ulid.DefaultEntropy()).String()), record)
+	return consul.Set(f.keys.Event(ulid.MustNew(ulid.Timestamp(e.At), f.entropy).String()), record)
 }
 
 // report writes events in as few transactions as possible.
