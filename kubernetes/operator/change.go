@@ -1,0 +1,118 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// changeGroup brings the members and the fleet's spec in line with the resource.
+func (p *pass) changeGroup(ctx context.Context) error {
+	// A rollout has nothing to protect in a group that is forming, or that has no replica. A group without a record may
+	// be serving.
+	_, recorded := p.state.Groups[p.g.Name]
+	outdated, err := p.ensureMembers(ctx, !p.serving() && (recorded || !p.g.Status.Initialized))
+	if err != nil {
+		return err
+	}
+	switch member, module := p.missingModule(); {
+	case module == "":
+		if applied, err := p.apply(ctx); !applied {
+			return err
+		}
+	case p.serving() && (outdated || p.rolling()): // the new pods may bring it
+		p.waitFor("pods with the module " + module)
+	default:
+		return invalid(fmt.Sprintf("spec.modules: the image of %s has no executable %s.so; "+
+			"add it to /opt/redfleet/modules, or use another image", member, module))
+	}
+	if outdated && len(p.neededMembers()) == 1 {
+		_, err = p.ensureMembers(ctx, true)
+		return err
+	}
+	return errors.Join(p.startRollout(ctx, outdated), p.removeMembers(ctx))
+}
+
+// missingModule returns a module that the resource adds, and a member that lacks its file.
+func (p *pass) missingModule() (member, module string) {
+	var applied fleet.GroupSpec
+	if !p.removed() {
+		applied, _ = p.state.Spec.Spec.Group(p.g.Name)
+	}
+	added := fleet.ModulesNotIn(p.g.Spec.Modules, applied.Modules)
+	for _, member := range p.members {
+		if r := p.state.Reports[member]; r.Alive {
+			if missing := fleet.ModulesNotIn(added, r.Report.Modules); len(missing) > 0 {
+				return member, missing[0]
+			}
+		}
+	}
+	return "", ""
+}
+
+// admin returns a client for commands, which reads the password files of the spec from passwords.
+func (p *pass) admin(passwords map[string]string) *admin.Client {
+	var agents []string
+	for _, node := range slices.Sorted(maps.Keys(p.state.Reports)) {
+		if r := p.state.Reports[node]; r.Alive && p.state.WhyUnresponsive(node) == "" {
+			agents = append(agents, cmp.Or(r.Report.HTTP, net.JoinHostPort(r.Report.Address, strconv.Itoa(agentPort))))
+		}
+	}
+	return &admin.Client{Target: p.fleet.target, Caller: admin.Caller{Name: "operator", Via: "kubernetes"}, FindEngine: directives.Finder(p.fleet.key, agents),
+		StartsProxies: true,
+		Files: func(path string) ([]byte, error) {
+			if password, known := passwords[path]; known {
+				return []byte(password), nil
+			}
+			return nil, fs.ErrNotExist
+		}}
+}
+
+// apply applies the spec once for each version, and reports whether the fleet has it.
+func (p *pass) apply(ctx context.Context) (bool, error) {
+	spec, err := p.g.fleetSpec(p.members)
+	if err != nil {
+		return false, err
+	}
+	f, attempt := p.fleet, hash(p.g.UID, p.g.Generation, spec, p.passwords)
+	if f.attempt == attempt && f.failure == nil && !p.removed() {
+		return true, nil
+	}
+	if f.attempt == attempt && f.failure != nil && time.Now().Before(f.retryAt) {
+		return false, f.failure
+	}
+	for _, member := range p.members {
+		if !p.state.Reports[member].Alive && !p.runsInstances(member) {
+			p.waitFor("the agent of " + member)
+			return false, nil
+		}
+	}
+	passwords := maps.Clone(p.passwords)
+	if p.serving() { // only a rotation can change a password that is in use
+		maps.Copy(passwords, p.current)
+	}
+	r := param.Defaults[admin.ApplyRequest]()
+	r.Source, r.Soak, r.Yes = admin.Source{File: specName, Spec: &spec}, duration(p.g.Spec.Soak), true
+	result, err := p.admin(passwords).Apply(ctx, r, admin.Unattended{})
+	if invalid, is := errors.AsType[*admin.InvalidSpecError](err); is {
+		err = invalidSpec(invalid.Problems)
+	}
+	f.attempt, f.failure, f.retryAt = attempt, err, time.Now().Add(retryDelay)
+	if err == nil && result.Changed {
+		p.started("Apply", "the change of the spec") // the state of this pass is now outdated
+		return false, nil
+	}
+	return err == nil, err
+}
