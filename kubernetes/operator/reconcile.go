@@ -40,6 +40,8 @@ type pass struct {
 	poll bool
 	// waits lists what keeps the group from matching the spec.
 	waits []string
+	// warnings lists what is accepted in the spec, but risky or without effect.
+	warnings []string
 	// refusedClaim is why a claim could not be expanded.
 	refusedClaim error
 }

@@ -83,7 +83,8 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 	}
 	out := fleet.GroupSpec{Name: g.Name, Topology: fleet.Topology(s.Topology), Engine: s.Engine, Nodes: members, Password: password(""),
 		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{},
-		Modules: s.Modules}
+		Modules: s.Modules, MaxLag: duration(s.MaxLag), OnCrash: s.OnCrash,
+		Sentinel: fleet.SentinelSpec{LostAfter: duration(s.LostAfter)}}
 	if shards, copies := g.shape(); g.isCluster() {
 		out.Shards = shards
 		out.Replicas = new(copies - 1)

@@ -32,6 +32,8 @@ type Backup struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:default=7
 	Keep int `json:"keep,omitempty"`
+	// Also retains every backup younger than this, such as 30d.
+	KeepFor Duration `json:"keepFor,omitempty"`
 	// Archives every write, for point-in-time recovery.
 	Log bool `json:"log,omitempty"`
 }

@@ -32,6 +32,10 @@ type Certificates struct {
 	Names []string `json:"names,omitempty"`
 	// Name of a Secret with tls.crt and tls.key, such as one of cert-manager, which the proxies present instead.
 	SecretName string `json:"secretName,omitempty"`
+	// Which clients get the certificate of secretName. With Port, those of the Service NAME-external. With ServerName,
+	// the default, all that do not ask for a name inside the cluster.
+	// +kubebuilder:validation:Enum=ServerName;Port
+	SelectBy string `json:"selectBy,omitempty"`
 	// Whether clients need the certificate in the Secret NAME-tls in addition to a password. Required by default.
 	// +kubebuilder:validation:Enum=Required;Optional
 	ClientAuth string `json:"clientAuth,omitempty"`

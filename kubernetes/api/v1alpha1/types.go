@@ -44,6 +44,9 @@ type RedisGroupList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.init) || has(oldSelf.init)",message="init cannot be added to an existing group; create a new one"
 // +kubebuilder:validation:XValidation:rule="!has(self.backup) || !has(self.members) || self.members > 1",message="backup needs at least 2 members, because it reads from a replica"
 // +kubebuilder:validation:XValidation:rule="!has(self.members) || self.members >= 3 || has(oldSelf.members) && self.members >= oldSelf.members",message="members cannot be reduced below 3"
+// +kubebuilder:validation:XValidation:rule="self.storage.?ephemeral.orValue(false) == oldSelf.storage.?ephemeral.orValue(false)",message="storage.ephemeral cannot be changed; import into a new group"
+// +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || self.?durability.orValue('fast') == 'fast'",message="storage.ephemeral needs durability: fast, because the other levels rely on volumes"
+// +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || !self.?hibernate.orValue(false)",message="hibernate needs volumes; with storage.ephemeral it would lose all data"
 type Spec struct {
 	// Image of the engine, such as redis:8.0. A change replaces the pods one at a time.
 	// +kubebuilder:validation:MinLength=1
@@ -77,6 +80,10 @@ type Spec struct {
 	// Volume of each member. A larger size also expands the existing claims.
 	// +kubebuilder:default={}
 	Storage *Storage `json:"storage,omitempty"`
+	// Saves the data and stops all pods, until it is false again.
+	Hibernate bool `json:"hibernate,omitempty"`
+	// Never schedules two members on one node. A change replaces the pods one at a time.
+	RequireSeparateNodes bool `json:"requireSeparateNodes,omitempty"`
 	// CPU and memory of each member. A change replaces the pods one at a time.
 	Resources corev1.ResourceRequirements `json:"resources,omitempty"`
 	// Security context of all pods, instead of the user and group 999. With {}, OpenShift assigns them. A change
@@ -107,6 +114,13 @@ type Spec struct {
 	Durability string `json:"durability,omitempty"`
 	// Time after which an unresponsive master is replaced, 5s by default.
 	DownAfter Duration `json:"downAfter,omitempty"`
+	// Time after which a silent node counts as lost: the spec's lost_after.
+	LostAfter Duration `json:"lostAfter,omitempty"`
+	// Time for which an isolated master accepts writes: the spec's max_lag.
+	MaxLag Duration `json:"maxLag,omitempty"`
+	// Response to a crash of the master's process, failover by default.
+	// +kubebuilder:validation:Enum=failover;restart
+	OnCrash string `json:"onCrash,omitempty"`
 	// Time for which the first restarted member must stay healthy before the others follow.
 	// +kubebuilder:default="30s"
 	Soak Duration `json:"soak,omitempty"`
@@ -152,11 +166,15 @@ type Metadata struct {
 const RestartAnnotation = "redfleet.io/restartedAt"
 
 // Storage describes a member's volume.
+//
+// +kubebuilder:validation:XValidation:rule="!self.?ephemeral.orValue(false) || !has(self.storageClassName)",message="storageClassName is not allowed with ephemeral, which uses no claims"
 type Storage struct {
+	// Uses an emptyDir instead of a claim, for a cache. Cannot be changed.
+	Ephemeral bool `json:"ephemeral,omitempty"`
 	// Size of the volume.
 	// +kubebuilder:default="1Gi"
 	Size *resource.Quantity `json:"size,omitempty"`
-	// StorageClass of the volume, instead of the default one.
+	// StorageClass of new claims, instead of the default one.
 	StorageClassName *string `json:"storageClassName,omitempty"`
 }
 

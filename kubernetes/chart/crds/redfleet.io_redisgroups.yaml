@@ -71,6 +71,11 @@ spec:
                     description: Number of backups to retain.
                     minimum: 1
                     type: integer
+                  keepFor:
+                    description: Also retains every backup younger than this, such
+                      as 30d.
+                    pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$
+                    type: string
                   log:
                     description: Archives every write, for point-in-time recovery.
                     type: boolean
@@ -114,6 +119,14 @@ spec:
                   secretName:
                     description: Name of a Secret with tls.crt and tls.key, such as
                       one of cert-manager, which the proxies present instead.
+                    type: string
+                  selectBy:
+                    description: |-
+                      Which clients get the certificate of secretName. With Port, those of the Service NAME-external. With ServerName,
+                      the default, all that do not ask for a name inside the cluster.
+                    enum:
+                    - ServerName
+                    - Port
                     type: string
                 type: object
               config:
@@ -198,6 +211,10 @@ spec:
                 - message: 'sourceRanges and loadBalancerClass need type: LoadBalancer'
                   rule: self.type == 'LoadBalancer' || !has(self.sourceRanges) &&
                     !has(self.loadBalancerClass)
+              hibernate:
+                description: Saves the data and stops all pods, until it is false
+                  again.
+                type: boolean
               image:
                 description: Image of the engine, such as redis:8.0. A change replaces
                   the pods one at a time.
@@ -357,6 +374,16 @@ spec:
                         type: object
                     type: object
                 type: object
+              lostAfter:
+                description: 'Time after which a silent node counts as lost: the spec''s
+                  lost_after.'
+                pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$
+                type: string
+              maxLag:
+                description: 'Time for which an isolated master accepts writes: the
+                  spec''s max_lag.'
+                pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$
+                type: string
               members:
                 description: Number of servers in a Sentinel group, 3 by default.
                   It cannot be reduced below 3.
@@ -370,6 +397,13 @@ spec:
                 items:
                   type: string
                 type: array
+              onCrash:
+                description: Response to a crash of the master's process, failover
+                  by default.
+                enum:
+                - failover
+                - restart
+                type: string
               passwordGrace:
                 default: 24h
                 description: Time for which the old password stays valid in a rotation.
@@ -472,6 +506,10 @@ spec:
                 maximum: 3
                 minimum: 1
                 type: integer
+              requireSeparateNodes:
+                description: Never schedules two members on one node. A change replaces
+                  the pods one at a time.
+                type: boolean
               resources:
                 description: CPU and memory of each member. A change replaces the
                   pods one at a time.
@@ -779,6 +817,10 @@ spec:
                 description: Volume of each member. A larger size also expands the
                   existing claims.
                 properties:
+                  ephemeral:
+                    description: Uses an emptyDir instead of a claim, for a cache.
+                      Cannot be changed.
+                    type: boolean
                   size:
                     anyOf:
                     - type: integer
@@ -788,10 +830,14 @@ spec:
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                   storageClassName:
-                    description: StorageClass of the volume, instead of the default
+                    description: StorageClass of new claims, instead of the default
                       one.
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - message: storageClassName is not allowed with ephemeral, which uses
+                    no claims
+                  rule: '!self.?ephemeral.orValue(false) || !has(self.storageClassName)'
               tls:
                 description: TLS mode. With on, the proxies also refuse plaintext
                   clients. Quote the value.
@@ -871,6 +917,15 @@ spec:
             - message: members cannot be reduced below 3
               rule: '!has(self.members) || self.members >= 3 || has(oldSelf.members)
                 && self.members >= oldSelf.members'
+            - message: storage.ephemeral cannot be changed; import into a new group
+              rule: self.storage.?ephemeral.orValue(false) == oldSelf.storage.?ephemeral.orValue(false)
+            - message: 'storage.ephemeral needs durability: fast, because the other
+                levels rely on volumes'
+              rule: '!self.storage.?ephemeral.orValue(false) || self.?durability.orValue(''fast'')
+                == ''fast'''
+            - message: hibernate needs volumes; with storage.ephemeral it would lose
+                all data
+              rule: '!self.storage.?ephemeral.orValue(false) || !self.?hibernate.orValue(false)'
           status:
             description: Status is the observed state of the group.
             properties:
