@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"sync/atomic"
 
@@ -41,13 +42,19 @@ func (s *suppliedCertificate) load(c specfile.ProxyConfig) (changed bool, _ erro
 	return true, nil
 }
 
-// prefer makes config present the supplied certificate, unless the client asks for a name that it lacks. A public CA
+// prefer makes config present the supplied certificate, selected by the requested name or by the port. A public CA
 // cannot certify internal names, so their clients keep getting the proxy's own certificate.
-func (s *suppliedCertificate) prefer(config *tls.Config) {
+func (s *suppliedCertificate) prefer(config *tls.Config, c specfile.ProxyConfig) {
 	own := config.GetCertificate
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if c := s.current.Load(); hello.ServerName == "" || c.Leaf.VerifyHostname(hello.ServerName) == nil {
-			return c, nil
+		supplied := s.current.Load()
+		selected := hello.ServerName == "" || supplied.Leaf.VerifyHostname(hello.ServerName) == nil
+		if c.TLSCertBalancerOnly {
+			local, isTCP := hello.Conn.LocalAddr().(*net.TCPAddr)
+			selected = isTCP && (local.Port == c.BalancerPort || local.Port == c.BalancerReadPort)
+		}
+		if selected {
+			return supplied, nil
 		}
 		return own(hello)
 	}

@@ -38,9 +38,9 @@ func (g *group) applyTLS(route fleet.Route) {
 		if g.p.Config.OptionalClientCerts {
 			t.ToClients.ClientAuth, t.ToClients.VerifyConnection = tls.NoClientCert, nil
 		}
-		t.NamesOnly = g.p.Config.TLSCertFile != ""
-		if t.NamesOnly {
-			g.p.supplied.prefer(t.ToClients)
+		if c := g.p.Config; c.TLSCertFile != "" {
+			t.NamesOnly = !c.TLSCertBalancerOnly
+			g.p.supplied.prefer(t.ToClients, c)
 		}
 	}
 	g.relay.SetTLS(t)

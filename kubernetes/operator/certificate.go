@@ -26,6 +26,7 @@ const renewBefore = 30 * 24 * time.Hour
 
 func (g group) usesTLS() bool        { return g.Spec.TLS != "" && g.Spec.TLS != string(fleet.TLSOff) }
 func (g group) clientSecret() string { return g.Name + "-tls" }
+func (g group) selectsByPort() bool  { return g.certificates().SelectBy == "Port" }
 
 func (g group) certificates() *v1alpha1.Certificates {
 	return cmp.Or(g.Spec.Certificates, &v1alpha1.Certificates{})

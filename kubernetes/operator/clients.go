@@ -74,8 +74,12 @@ func (g group) proxySettings(service string, tlsOnly bool) map[string]string {
 	if tlsOnly {
 		env["REDFLEET_TLS"] = "on"
 	}
-	if c.SecretName != "" {
+	awaitsExternalPorts := g.selectsByPort() && g.Status.External == nil
+	if c.SecretName != "" && !awaitsExternalPorts {
 		env["REDFLEET_TLS_CERT_FILE"], env["REDFLEET_TLS_KEY_FILE"] = "/etc/redfleet/"+corev1.TLSCertKey, "/etc/redfleet/"+corev1.TLSPrivateKeyKey
+		if g.selectsByPort() {
+			env["REDFLEET_TLS_CERT_BALANCER_ONLY"] = "true"
+		}
 	}
 	if c.ClientAuth == "Optional" {
 		env["REDFLEET_OPTIONAL_CLIENT_CERTS"] = "true"
@@ -107,6 +111,9 @@ func (g group) validateClients() error {
 		return invalid(`spec.certificates: the group does not use TLS; set tls to "both" or "on"`)
 	case g.certificates().SecretName == g.clientSecret():
 		return invalid("spec.certificates.secretName: " + g.clientSecret() + " is the Secret for applications; choose another name")
+	case g.selectsByPort() && (g.certificates().SecretName == "" || g.Spec.External == nil):
+		return invalid("spec.certificates.selectBy: Port presents your certificate only to outside clients; " +
+			"set both certificates.secretName and external, or remove selectBy")
 	}
 	return nil
 }

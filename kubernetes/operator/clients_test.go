@@ -51,9 +51,33 @@ func TestInvalidClientFields(t *testing.T) {
 		"certificates: {clientAuth: Optional}":            "spec.certificates: ",
 		"tls: both, certificates: {secretName: shop-tls}": "spec.certificates.secretName: ",
 		"tls: both, certificates: {names: ['*.example']}": "<nil>",
+
+		"tls: both, certificates: {selectBy: Port, secretName: a}": "spec.certificates.selectBy: ",
+		"tls: both, certificates: {selectBy: Port}, external: {}":  "spec.certificates.selectBy: ",
 	} {
 		if err := parse(t, spec).validate(); !strings.HasPrefix(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", spec, err, want)
+		}
+	}
+}
+
+func TestCertificateSelection(t *testing.T) {
+	for _, c := range []struct {
+		fields           string
+		supplied, byPort bool
+	}{
+		{"certificates: {secretName: a}, external: {host: a.example}", true, false},
+		{"certificates: {secretName: a, selectBy: ServerName}, external: {}", true, false},
+		{"certificates: {secretName: a, selectBy: Port}, external: {host: a.example}", true, true},
+		{"certificates: {secretName: a, selectBy: Port}, external: {}", false, false}, // no address yet
+	} {
+		g := parse(t, "tls: both, "+c.fields)
+		g.Status.External = g.externalAddress(g.externalService())
+		env := g.proxySettings("192.0.2.1", false)
+		env["REDFLEET_FLEET"], env["REDFLEET_NAME"], env["REDFLEET_ADDRESS"] = "shop", "p", "192.0.2.2"
+		got, err := specfile.Source{Getenv: func(name string) string { return env[name] }}.Proxy("")
+		if err != nil || (got.TLSCertFile != "") != c.supplied || got.TLSCertBalancerOnly != c.byPort {
+			t.Errorf("%s: got %+v and %v", c.fields, got, err)
 		}
 	}
 }

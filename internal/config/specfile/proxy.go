@@ -61,6 +61,9 @@ type ProxyConfig struct {
 	TLSCertFile string `toml:"tls_cert_file,omitempty"`
 	// TLSKeyFile is the private key of `tls_cert_file`.
 	TLSKeyFile string `toml:"tls_key_file,omitempty"`
+	// TLSCertBalancerOnly presents `tls_cert_file` on the load balancer's ports, and the proxy's own
+	// certificate on all others. Default: `false`.
+	TLSCertBalancerOnly bool `toml:"tls_cert_balancer_only,omitempty"`
 	// OptionalClientCerts accepts TLS clients with only a password. Default: `false`.
 	OptionalClientCerts bool `toml:"optional_client_certs,omitempty"`
 	// KeyFile is the proxy key, required for groups with TLS or users. Default:

@@ -89,6 +89,9 @@ func (ch *checks) proxyCertificate(c ProxyConfig) {
 	if c.TLSCertFile != "" {
 		ch.absolute("tls_cert_file", c.TLSCertFile)
 	}
+	if c.TLSCertBalancerOnly && (c.TLSCertFile == "" || c.BalancerHost == "") {
+		ch.addf("tls_cert_balancer_only", "also set tls_cert_file and balancer_host, or remove this setting")
+	}
 	ch.secretFile("tls_key_file", c.TLSKeyFile)
 }
 

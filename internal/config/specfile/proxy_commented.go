@@ -47,6 +47,7 @@ func proxyNotes() []keyNote {
 		{"tls_names", "Additional names and addresses in the certificates that this proxy issues.", `["cache.example.com"]`},
 		{"tls_cert_file", "Your own certificate for clients, and its key. A renewal needs no reload.", `"/etc/redfleet/tls.crt"`},
 		{"tls_key_file", "", `"/etc/redfleet/tls.key"`},
+		{"tls_cert_balancer_only", "Present that certificate only on the load balancer's ports.", "true"},
 		{"optional_client_certs", "Accept TLS clients with only a password.", "true"},
 		{"key_file", "Proxy key, required for groups with TLS or users. Create it with redfleet key proxy.\nA new key requires a restart.", `"/etc/redfleet/proxy.key"`},
 		{"max_clients", "Connection limit across all groups.", "20000"},

@@ -90,6 +90,7 @@ func TestBalancerAndCertificateSettings(t *testing.T) {
 		ports + "groups = ['a']\nbalancer_host = 'lb'\n[group.a]\nport = 6379": "already used by balancer_port",
 		"tls_names = ['a b']":                                                  "tls_names[0]",
 		"tls_cert_file = '/a/tls.crt'":                                         "set both",
+		"tls_cert_balancer_only = true":                                        "also set tls_cert_file",
 	} {
 		path := filepath.Join(t.TempDir(), "proxy.toml")
 		write(t, path, "fleet = 'shop'\nname = 'p1'\naddress = '10.0.0.1'\n"+settings)
