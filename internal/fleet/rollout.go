@@ -59,6 +59,8 @@ type Rolling struct {
 	// Tried lists the nodes with directives from an unfinished earlier rollout, which may be why a
 	// gate fails there.
 	Tried []string `json:"tried,omitempty"`
+	// Failed lists the checks that failed when the rollout reached the group.
+	Failed []string `json:"failed,omitempty"`
 	// Before is the baseline of the most recently changed server. Master is the master's baseline
 	// from before the first change.
 	Before Performance  `json:"before,omitzero"`
