@@ -42,8 +42,11 @@ func (g group) backupJob(o backupOwner, command ...string) (batchv1.JobSpec, err
 }
 
 func (g group) backupCronJob(o backupOwner) (*batchv1.CronJob, error) {
-	b := g.Spec.Backup
-	job, err := g.backupJob(o, "/bin/sh", "-c", backupScript, "backup", g.Name, o.store(b.URL), strconv.Itoa(b.Keep))
+	b, script := g.Spec.Backup, backupScript
+	if b.KeepFor != "" {
+		script += " --keep-for " + duration(b.KeepFor).String()
+	}
+	job, err := g.backupJob(o, "/bin/sh", "-c", script, "backup", g.Name, o.store(b.URL), strconv.Itoa(b.Keep))
 	return &batchv1.CronJob{ObjectMeta: g.meta(g.Name+backupSuffix, componentJob), Spec: batchv1.CronJobSpec{
 		Schedule: b.Schedule, ConcurrencyPolicy: batchv1.ForbidConcurrent,
 		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: g.labels(componentBackup)}, Spec: job}}}, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -26,21 +27,19 @@ const defaultDeadline = 6 * time.Hour
 func (g group) jobRevision(task ...any) string { return hash(task, g.revision(), g.Spec.Jobs) }
 
 // job returns a Job that runs command with the engine at hand, and with files in /etc/redfleet. It takes the members'
-// pod template, for their registry credentials and tolerations.
+// pod template, for their registry credentials, tolerations and node affinity.
 func (g group) job(command []string, files ...*corev1.SecretProjection) (batchv1.JobSpec, error) {
 	resources := *g.Spec.Resources.DeepCopy()
 	if limit, limited := resources.Limits[corev1.ResourceMemory]; limited { // for a server with the data, and the command
 		limit.Add(resource.MustParse("512Mi"))
 		resources.Limits[corev1.ResourceMemory] = limit
 	}
-	t := g.enginePod(componentJob, corev1.Container{Command: command, Resources: resources},
+	t := g.enginePod(componentJob, corev1.Container{Resources: resources},
 		map[string]string{"HOME": "/tmp", "SSL_CERT_DIR": "/etc/ssl/certs:/redfleet", "TMPDIR": "/tmp", "AWS_SHARED_CREDENTIALS_FILE": "/etc/redfleet/s3"})
-	t.Spec.RestartPolicy = corev1.RestartPolicyNever
+	t.Annotations = map[string]string{"kubectl.kubernetes.io/default-container": "redis"}
 	addFiles(&t, files...)
 	err := merge(&t, g.Spec.PodTemplate, "spec.podTemplate")
-	// A sidecar would keep the Job from completing.
-	t.Spec.Containers = slices.DeleteFunc(t.Spec.Containers, func(c corev1.Container) bool { return c.Name != "redis" })
-	t.Spec.Affinity = nil
+	adaptToJob(&t.Spec, command)
 	for _, containers := range [][]corev1.Container{t.Spec.InitContainers, t.Spec.Containers} {
 		for i := range containers {
 			containers[i].Resources = *cmp.Or(g.Spec.Jobs.Resources, &containers[i].Resources)
@@ -48,6 +47,25 @@ func (g group) job(command []string, files ...*corev1.SecretProjection) (batchv1
 	}
 	deadline := cmp.Or(duration(g.Spec.Jobs.Deadline).Std(), defaultDeadline)
 	return batchv1.JobSpec{Template: t, BackoffLimit: new(int32(2)), ActiveDeadlineSeconds: new(max(1, int64(deadline.Seconds())))}, err
+}
+
+// adaptToJob sets a pod's command, and removes the parts of spec.podTemplate that only work in a member.
+func adaptToJob(pod *corev1.PodSpec, command []string) {
+	pod.RestartPolicy = corev1.RestartPolicyNever
+	pod.TopologySpreadConstraints, pod.ReadinessGates = nil, nil
+	if pod.Affinity != nil {
+		pod.Affinity = &corev1.Affinity{NodeAffinity: pod.Affinity.NodeAffinity}
+	}
+	isData := func(v corev1.Volume) bool { return v.Name == "data" }
+	pod.Volumes = append(slices.DeleteFunc(pod.Volumes, isData), emptyDir("data")) // an init container may mount it
+	pod.Containers = slices.DeleteFunc(pod.Containers, func(c corev1.Container) bool { return c.Name != "redis" })
+	changesMemberMount := func(m corev1.VolumeMount) bool { return m.Name == "" }
+	for i, c := range pod.Containers {
+		pod.Containers[i] = corev1.Container{Name: c.Name, Image: c.Image, ImagePullPolicy: c.ImagePullPolicy,
+			Command: command, WorkingDir: c.WorkingDir, Env: c.Env, EnvFrom: c.EnvFrom, Resources: c.Resources,
+			VolumeMounts: slices.DeleteFunc(c.VolumeMounts, changesMemberMount), SecurityContext: c.SecurityContext,
+			TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError}
+	}
 }
 
 // bucketJob is like job, with access to a bucket. The platform adds the web identity of a role to every pod of a
@@ -89,6 +107,9 @@ func (g group) initJob(owner backupOwner) (_ *batchv1.Job, err error) {
 		}
 		job, err = g.job(command, files...)
 	}
+	// A Job's own deadline would delete the pod with its log.
+	job.Template.Spec.ActiveDeadlineSeconds = new(min(*job.ActiveDeadlineSeconds, math.MaxInt32))
+	job.ActiveDeadlineSeconds = nil
 	metav1.SetMetaDataAnnotation(&job.Template.ObjectMeta, annotationRevision, g.jobRevision(g.Spec.Init))
 	return &batchv1.Job{ObjectMeta: g.meta(g.Name+"-init-"+hash(g.Spec.Init)[:6], componentJob), Spec: job}, err
 }
@@ -126,8 +147,11 @@ func (p *pass) runInitJob(ctx context.Context) (done bool, _ error) {
 	if err = p.cached.Get(ctx, client.ObjectKeyFromObject(job), job); apierrors.IsNotFound(err) { // a Job cannot be changed
 		job, err = ensure(ctx, p, job)
 	}
-	if err != nil || job.Status.Succeeded > 0 {
-		return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	if p.markSucceeded(ctx, job); job.Status.Succeeded > 0 {
+		return true, nil
 	}
 	why := p.jobProblem(ctx, job)
 	if jobFailure(job) != nil {
@@ -152,9 +176,9 @@ func (p *pass) removeOutdatedInitJobs(ctx context.Context) error {
 			continue
 		}
 		started := func(pod corev1.Pod) bool {
-			return pod.Status.Phase == corev1.PodRunning || pod.Status.Phase == corev1.PodSucceeded
+			return pod.Status.Phase != corev1.PodFailed && commandStatus(&pod).State.Running != nil || commandSucceeded(&pod)
 		}
-		if !slices.ContainsFunc(p.listPods(ctx, client.MatchingLabels{batchv1.JobNameLabel: job.Name}), started) {
+		if !slices.ContainsFunc(p.jobPods(ctx, &job), started) {
 			err = errors.Join(err, p.remove(ctx, &job))
 		}
 	}
@@ -168,6 +192,9 @@ func (p *pass) listJobs(ctx context.Context, component string) ([]batchv1.Job, e
 	slices.SortFunc(jobs.Items, func(a, b batchv1.Job) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
+	for i := range jobs.Items {
+		p.markSucceeded(ctx, &jobs.Items[i])
+	}
 	return jobs.Items, err
 }
 

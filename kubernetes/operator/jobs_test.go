@@ -30,3 +30,27 @@ func TestJobsUseEitherTheSecretOrTheRole(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsIgnoreWhatOnlyWorksInAMember(t *testing.T) {
+	const nodes = "nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1}]}"
+	want, _ := parse(t, "podTemplate: {spec: {affinity: {"+nodes+"}}}").job([]string{"backup"})
+	got, err := parse(t, `podTemplate: {spec: {affinity: {`+nodes+`, podAffinity: {}, podAntiAffinity: {}},
+		restartPolicy: Always, readinessGates: [{conditionType: balancer}], topologySpreadConstraints: [{topologyKey: zone}],
+		volumes: [{name: data, emptyDir: {medium: Memory}}],
+		containers: [{name: exporter, image: exporter}, {name: redis, command: [tini], args: [run],
+			livenessProbe: {periodSeconds: 1}, readinessProbe: {periodSeconds: 1}, startupProbe: {tcpSocket: {port: 6379}},
+			lifecycle: {postStart: {exec: {command: [redis-cli]}}}, ports: [{containerPort: 6379, hostPort: 6379}],
+			terminationMessagePolicy: File, volumeMounts: [{mountPath: /data, subPath: a}]}]}}`).job([]string{"backup"})
+	if err != nil || hash(got) != hash(want) || got.Template.Spec.Affinity == nil || got.Template.Spec.Affinity.NodeAffinity == nil {
+		t.Errorf("got %v, %v\nwant %v", &got, err, &want)
+	}
+}
+
+func TestDeadlineOfInitialDataKeepsThePod(t *testing.T) {
+	for deadline, want := range map[string]int64{"1h": 3600, "9999d9999d9999d": 1<<31 - 1} {
+		job, err := parse(t, "init: {restore: {"+testBucket+"}}, jobs: {deadline: "+deadline+"}").initJob(backupOwner{})
+		if err != nil || job.Spec.ActiveDeadlineSeconds != nil || *job.Spec.Template.Spec.ActiveDeadlineSeconds != want {
+			t.Errorf("%s: got %v, %v", deadline, job, err)
+		}
+	}
+}

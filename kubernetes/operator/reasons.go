@@ -73,15 +73,19 @@ func (p *pass) whyNoProxies(ctx context.Context, d *appsv1.Deployment) string {
 
 // jobProblem returns why a Job has failed or cannot start, or "".
 func (p *pass) jobProblem(ctx context.Context, job *batchv1.Job) string {
-	pods := p.listPods(ctx, client.MatchingLabels{batchv1.JobNameLabel: job.Name})
+	pods := p.jobPods(ctx, job)
 	switch c := jobFailure(job); {
 	case c != nil && len(pods) > 0:
-		return cmp.Or(lastError(&pods[0]), pods[0].Status.Message, c.Message)
+		var causes []string // a retry may only report the partial data of the first attempt
+		for _, pod := range []*corev1.Pod{&pods[len(pods)-1], &pods[0]} {
+			causes = append(causes, cmp.Or(pod.Status.Message, lastError(pod), c.Message))
+		}
+		return strings.Join(slices.Compact(causes), "; on the last attempt: ")
 	case c != nil:
 		return c.Message
 	case len(pods) == 0:
 		return p.lastWarning(ctx, job)
-	case pods[0].Status.Phase == corev1.PodPending:
+	case pods[0].Status.Phase == corev1.PodPending && commandStatus(&pods[0]).State.Running == nil:
 		return cmp.Or(whyStuck(&pods[0]), p.lastWarning(ctx, &pods[0]))
 	}
 	return ""
@@ -107,14 +111,13 @@ func (p *pass) lastWarning(ctx context.Context, obj client.Object) string {
 
 // lastError returns the error with which the pod's command last exited, or "".
 func lastError(pod *corev1.Pod) string {
-	for _, c := range pod.Status.ContainerStatuses {
-		if end := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated); end != nil && end.ExitCode != 0 && c.State.Running == nil {
-			if end.Reason == "OOMKilled" {
-				return "OOMKilled; raise the memory limit in spec.jobs.resources"
-			}
-			start := strings.LastIndex("\n"+end.Message, "\nredfleet ") // the message is the end of the output
-			return strings.Join(strings.Fields(end.Message[max(start, 0):]), " ")
-		}
+	c := commandStatus(pod)
+	end := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
+	if end == nil || end.ExitCode == 0 || c.State.Running != nil {
+		return ""
+	} else if end.Reason == "OOMKilled" {
+		return "OOMKilled; raise the memory limit in spec.jobs.resources"
 	}
-	return ""
+	start := strings.LastIndex("\n"+end.Message, "\nredfleet ") // the message is the end of the output
+	return strings.Join(strings.Fields(end.Message[max(start, 0):]), " ")
 }
