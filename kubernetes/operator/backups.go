@@ -169,9 +169,10 @@ func (p *pass) jobsCondition(ctx context.Context, schedule *batchv1.CronJob, ope
 		}
 		return backupProblem("BackupFailed", "Job "+job.Name+" failed: "+why)
 	}
-	// After a change of the store, only the CronJob knows of the last success.
-	switch since := cmp.Or(status.LastSuccess, schedule.Status.LastSuccessfulTime, &schedule.CreationTimestamp); {
-	case len(open) == 0 && isLate(schedule.Spec.Schedule, since.Time, time.Now()):
+	// After a change of the store, only the CronJob knows of the last success. After hibernation, the CronJob is new.
+	lateSince := func(t *metav1.Time) bool { return t == nil || isLate(schedule.Spec.Schedule, t.Time, time.Now()) }
+	switch success := cmp.Or(status.LastSuccess, schedule.Status.LastSuccessfulTime); {
+	case len(open) == 0 && lateSince(success) && lateSince(&schedule.CreationTimestamp):
 		return backupProblem(reasonLate, "two scheduled backups have not run; see kubectl describe cronjob "+schedule.Name)
 	case status.LastSuccess == nil:
 		return metav1.Condition{Status: metav1.ConditionUnknown, Reason: "NoBackupYet", Message: "no backup Job has completed yet"}

@@ -98,6 +98,16 @@ func TestLateBackups(t *testing.T) {
 	}
 }
 
+func TestBackupsAreNotLateAfterHibernation(t *testing.T) {
+	schedule := &batchv1.CronJob{Spec: batchv1.CronJobSpec{Schedule: "@daily"}}
+	schedule.CreationTimestamp = metav1.Now()
+	p := &pass{g: parse(t, "")}
+	p.g.Status.Backup = &v1alpha1.BackupStatus{LastSuccess: new(metav1.NewTime(time.Now().AddDate(0, -1, 0)))}
+	if c := p.jobsCondition(t.Context(), schedule, nil); c.Reason == reasonLate {
+		t.Errorf("got %v", c)
+	}
+}
+
 func TestJobSettingsApplyToEveryContainer(t *testing.T) {
 	g := parse(t, `resources: {limits: {memory: 8Gi}}, jobs: {resources: {limits: {memory: 128Mi}}, deadline: 1h},
 		podTemplate: {spec: {containers: [{name: redis, resources: {limits: {memory: 9Gi}}}]}}`)
