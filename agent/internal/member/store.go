@@ -45,6 +45,9 @@ func (s *store) request(ctx context.Context, initial, proposed insync.Record) {
 		if errors.Is(err, consul.ErrConflict) { // another agent was first
 			r, err = s.member.exchange(ctx, initial, initial)
 		}
+		if err != nil { // idle connections may lead to the same lost node, and each would take another timeout
+			s.member.Consul.Close()
+		}
 		s.replies <- storeReply{insync.Consul{Record: r, AskedAt: now}, err}
 	})
 }
