@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -23,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/kubernetes/store"
 )
 
@@ -67,6 +67,8 @@ type fleets struct {
 	// lease is the operator's Lease, and host the name under which this process holds it.
 	lease client.ObjectKey
 	host  string
+	// exclusiveAt returns the time by which the previous leader has stopped.
+	exclusiveAt func() time.Time
 	// open maps a resource's client.ObjectKey to its *openFleet.
 	open        sync.Map
 	compressors sync.Pool
@@ -120,7 +122,7 @@ func (fs *fleets) checkLease(ctx context.Context) error {
 		return err
 	}
 	if holder := lease.Spec.HolderIdentity; holder == nil || !strings.HasPrefix(*holder, fs.host+"_") {
-		return errors.New("another operator has taken over")
+		return errTakenOver
 	}
 	return nil
 }
@@ -171,6 +173,10 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key, takeOver t
 	var all sync.WaitGroup
 	all.Go(func() {
 		defer stop()
+		// The Secret fences the previous coordinator's records, but not its commands to the servers.
+		if ctxtime.Sleep(running, time.Until(fs.exclusiveAt())) != nil {
+			return
+		}
 		options := coordinator.Options{Config: config.WithDefaults(), Log: log, Transport: server.Transport(),
 			Dialer: memberDialer{fs.services, g}}
 		if err := coordinator.Run(running, options); err != nil {

@@ -46,6 +46,8 @@ type Options struct {
 	ClusterDomain string
 	// StoreAddress is the host:port at which pods reach the operator.
 	StoreAddress string
+	// PodIP is where the standby probes this operator while it leads. If it is empty, the Lease has to expire.
+	PodIP string
 	// Namespaces limits the operator to these. It is empty for all.
 	Namespaces []string
 	Log        logrus.FieldLogger
@@ -77,9 +79,20 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 	for _, name := range options.Namespaces {
 		namespaces[name] = cache.Config{}
 	}
+	pod, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	lock, err := newLeaseLock(config, options, pod, stop)
+	if err != nil {
+		return err
+	}
 	m, err := ctrl.New(config, ctrl.Options{
-		Scheme: types, HealthProbeBindAddress: ":8081",
-		LeaderElection: true, LeaderElectionID: manager, LeaderElectionNamespace: options.OwnNamespace, LeaderElectionReleaseOnCancel: true,
+		Scheme: types, HealthProbeBindAddress: ":" + healthPort,
+		LeaderElection: true, LeaderElectionID: manager, LeaderElectionReleaseOnCancel: true,
+		LeaderElectionResourceLockInterface: lock, RetryPeriod: new(leasePollInterval), RenewDeadline: new(renewDeadline),
 		Cache: cache.Options{
 			DefaultLabelSelector: labels.SelectorFromSet(labels.Set{labelManager: manager}), DefaultTransform: cache.TransformStripManagedFields(),
 			DefaultNamespaces: namespaces,
@@ -113,9 +126,7 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 		}
 	}}
 	o.fleets.lease = client.ObjectKey{Namespace: o.OwnNamespace, Name: manager}
-	if o.fleets.host, err = os.Hostname(); err != nil {
-		return err
-	}
+	o.fleets.host, o.fleets.exclusiveAt = pod, func() time.Time { return lock.exclusiveAt }
 	serve := ctrl.RunnableFunc(func(ctx context.Context) error {
 		defer o.fleets.closeAll()
 		return store.NewGateway(o.live, o.fleets.storeOf).Serve(ctx, ":"+port, pair)

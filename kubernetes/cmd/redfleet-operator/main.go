@@ -21,7 +21,7 @@ import (
 const gcPercent = 40
 
 func main() {
-	o := operator.Options{Log: logrus.StandardLogger()}
+	o := operator.Options{Log: logrus.StandardLogger(), PodIP: os.Getenv("POD_IP")}
 	flag.StringVar(&o.Image, "image", "", "redfleet's `image`, for proxies and init containers")
 	flag.StringVar(&o.OwnNamespace, "namespace", "", "the `namespace` of the operator's Lease and certificate")
 	flag.StringVar(&o.StoreAddress, "store-address", "", "the `host:port` of the Service in front of the operator")
