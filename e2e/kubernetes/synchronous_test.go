@@ -16,11 +16,7 @@ func TestSynchronous(t *testing.T) {
 	g := startGroup(t, redis8+", durability: synchronous, proxies: 3")
 	startWriter := func() *writer {
 		g.clientNode = otherNode(g.nodeOf(g.master()))
-		options := g.options("shop")
-		options.ReadTimeout = 2 * time.Second // its proxy may lose power too
-		client := g.connect(g.options("shop"))
-		g.await(func() error { return client.FlushAll(t.Context()).Err() }) // an earlier writer's keys would hide a loss
-		return g.startWriter(workload{mayFail: true, options: options})
+		return g.startSynchronousWriter()
 	}
 
 	w, master := startWriter(), g.master()
@@ -54,6 +50,16 @@ func TestSynchronous(t *testing.T) {
 	boot()
 	g.awaitSettled(3)
 	w.finish("synchronous-power-off-with-operator", takeover+3*time.Second, fmt.Sprint("takeover_ms=", takeover.Milliseconds()))
+}
+
+// startSynchronousWriter empties the group first, because an earlier writer's keys would hide a loss.
+func (g *group) startSynchronousWriter() *writer {
+	g.t.Helper()
+	options := g.options("shop")
+	options.ReadTimeout = 2 * time.Second // its proxy may lose power too
+	client := g.connect(g.options("shop"))
+	g.await(func() error { return client.FlushAll(g.t.Context()).Err() })
+	return g.startWriter(workload{mayFail: true, options: options})
 }
 
 // leadingOperators returns the nodes of the operators that are labelled as the leader.

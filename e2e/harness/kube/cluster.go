@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -155,6 +156,20 @@ func (c *Cluster) StartAPIServer(ctx context.Context) error {
 
 // StopAPIServer kills the API server. etcd and all pods keep running.
 func (c *Cluster) StopAPIServer(ctx context.Context) error { return c.kill(ctx, apiServer) }
+
+// StallAPIServer suspends the API server for d. Requests wait, and are answered afterwards.
+func (c *Cluster) StallAPIServer(d time.Duration) error {
+	pids := processes(filepath.Join(c.cgroups[0], apiServer))
+	signal := func(s syscall.Signal) (err error) {
+		for _, pid := range pids {
+			err = errors.Join(err, syscall.Kill(pid, s))
+		}
+		return err
+	}
+	err := signal(syscall.SIGSTOP)
+	time.Sleep(d)
+	return errors.Join(err, signal(syscall.SIGCONT))
+}
 
 func (c *Cluster) path(elements ...string) string {
 	return filepath.Join(c.Dir, filepath.Join(elements...))
