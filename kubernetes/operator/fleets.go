@@ -51,6 +51,8 @@ type openFleet struct {
 	attempt string
 	failure error
 	retryAt time.Time
+	// warnings are those of the last successful apply.
+	warnings []string
 	// revision is Status.Revision, which the cache may not show yet.
 	revision string
 	// switchedAt is when a master was last asked to leave a cordoned node.
