@@ -49,6 +49,7 @@ spec:
             {{- range .Values.namespaces }}
             - --watch-namespace={{ . }}
             {{- end }}
+          env: [{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}]
           # A drain evicts masters at the same moment, and their switchovers should not wait for the standby.
           lifecycle: {preStop: {sleep: {seconds: 5}}}
           resources: {{ toJson .Values.resources }}

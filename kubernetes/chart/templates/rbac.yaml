@@ -20,7 +20,8 @@ rules:
   - {apiGroups: [redfleet.io], resources: [redisgroups/status, redisgroups/finalizers], verbs: [update]}
   - {apiGroups: [""], resources: [secrets, serviceaccounts, services], verbs: [get, list, watch, create, patch, delete]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}
-  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, watch, patch]}
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]} # ends Jobs that have an injected sidecar
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, watch, patch, delete]} # deletes only unbound ones
   - {apiGroups: [""], resources: [events], verbs: [list]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   - {apiGroups: [apps], resources: [statefulsets, deployments], verbs: [get, list, watch, create, patch, delete]}
