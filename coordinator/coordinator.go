@@ -49,6 +49,8 @@ type Options struct {
 	Jitter    consul.Jitter
 	// ForgetGap replaces replace.ForgetGap, unless it is zero.
 	ForgetGap time.Duration
+	// Ephemeral is set if the nodes have no volumes. Groups then continue without files that are lost.
+	Ephemeral bool
 }
 
 // Run campaigns for the lease and leads while holding it, until ctx is done. It returns only
@@ -83,7 +85,8 @@ func Run(ctx context.Context, o Options) error {
 	d := &daemon{
 		name: o.Config.Name, fleet: o.Config.Fleet, keys: fleet.KeysOf(o.Config.Fleet), client: client, key: key,
 		effects: effect.New(o.Hook), log: o.Log, now: time.Now, random: random, ids: ulid.Monotonic(random, 0),
-		journaled: o.Journaled, forgetGap: o.ForgetGap, network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup, https: o.Config.HTTPS,
+		journaled: o.Journaled, forgetGap: o.ForgetGap, ephemeral: o.Ephemeral,
+		network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup, https: o.Config.HTTPS,
 		enginePaths: o.EnginePaths,
 		wake:        o.Wake,
 		newUUID:     func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },

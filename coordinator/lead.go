@@ -61,6 +61,8 @@ type daemon struct {
 	isLeader atomic.Bool
 	// forgetGap is Options.ForgetGap.
 	forgetGap time.Duration
+	// ephemeral is Options.Ephemeral.
+	ephemeral bool
 	// network connects to the servers.
 	network redis.Network
 	// wake is Options.Wake.
@@ -216,8 +218,8 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	t.epochs.observeOperations(state, newestIndex(entries))
 	t.readAuthority(entries, state)
 	formable, refused := t.withoutUnformable(t.epochs.applyTo(state))
-	unreported := t.unreportedNodes(state)
-	p := t.planWithinLimits(formable, func(state fleet.State) plan.Plan { return plan.Renewing(state, t.newUUID, unreported) })
+	options := plan.Options{Renew: t.unreportedNodes(state), Ephemeral: t.ephemeral}
+	p := t.planWithinLimits(formable, func(state fleet.State) plan.Plan { return options.Next(state, t.newUUID) })
 	for i, g := range p.Goals {
 		p.Goals[i] = t.signGoal(state, g)
 	}

@@ -69,6 +69,8 @@ func decideFence(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Tra
 	}
 	if g.StartEmpty != nil && dataIsMissing(g, in) {
 		c.StartEmpty, c.Copies.Forced = g.StartEmpty, true
+	} else if !ExpectsFiles(g) {
+		c.StartEmpty = g.StartEmpty
 	}
 	decide := fence.Return
 	if row.Step == fleet.StepStart {

@@ -17,7 +17,8 @@ func withWritten(state fleet.State, rec fleet.Group, p *Plan) fleet.Group {
 
 // allowEmptyStart sets StartEmpty in the goals of a group that has lost all of its files, if it never had data or an
 // operator has given the data up. One request covers every shard of a cluster whose servers are all known to be empty.
-func allowEmptyStart(goals map[string]*fleet.Goal, state fleet.State, rec fleet.Group) {
+// An ephemeral group needs no request, and also gets StartEmpty for its sentinels if most of them are lost.
+func allowEmptyStart(goals map[string]*fleet.Goal, state fleet.State, rec fleet.Group, ephemeral bool) {
 	shards := map[fleet.Addr][]*fleet.InstanceGoal{} // by first server
 	for node := range state.Goals {
 		for i := range goalOf(goals, node).Instances {
@@ -26,9 +27,9 @@ func allowEmptyStart(goals map[string]*fleet.Goal, state fleet.State, rec fleet.
 			}
 		}
 	}
-	found, allowed, allEmpty := map[fleet.Addr]shardFiles{}, rec.Fresh && !rec.Written, true
+	found, allowed, allEmpty := map[fleet.Addr]shardFiles{}, ephemeral || rec.Fresh && !rec.Written, true
 	for key, instances := range shards {
-		files := inspectShard(state, instances[0])
+		files := inspectShard(state, instances[0], ephemeral)
 		found[key], allowed, allEmpty = files, allowed || files.requested, allEmpty && files.allEmpty
 	}
 	for key, files := range found {
@@ -38,8 +39,28 @@ func allowEmptyStart(goals map[string]*fleet.Goal, state fleet.State, rec fleet.
 		}
 		for _, g := range shards[key] {
 			g.StartEmpty = start
+			if start == nil && ephemeral && g.Kind == fleet.KindSentinel {
+				g.StartEmpty = rejoinSentinels(state, g)
+			}
 		}
 	}
+}
+
+// rejoinSentinels lets sentinels without files monitor a surviving sentinel's master, if no majority is left to name it.
+func rejoinSentinels(state fleet.State, g *fleet.InstanceGoal) (start *fleet.EmptyStart) {
+	running := 0
+	for _, m := range g.Sentinels {
+		node := state.Reports[m.Node]
+		r := node.Report.Instance(fleet.NewInstanceID(fleet.KindSentinel, g.Group, m.Addr.Port))
+		if node.Alive && state.WhyUnresponsive(m.Node) == "" && r != nil && r.Sentinel != nil {
+			start = &fleet.EmptyStart{Master: r.Sentinel.Master}
+			running++
+		}
+	}
+	if running >= fleet.Majority(len(g.Sentinels)) || g.Joining != nil && g.Joining.Await {
+		return nil
+	}
+	return start
 }
 
 // shardFiles is what the servers of a shard, or of a group without shards, report about their files.
@@ -53,21 +74,25 @@ type shardFiles struct {
 	underWay *fleet.EmptyStart
 }
 
-func inspectShard(state fleet.State, g *fleet.InstanceGoal) shardFiles {
+func inspectShard(state fleet.State, g *fleet.InstanceGoal, ephemeral bool) shardFiles {
 	files := shardFiles{allEmpty: true}
 	for _, m := range g.Servers {
 		node := state.Reports[m.Node]
 		r := node.Report.Instance(fleet.NewInstanceID(fleet.KindRedis, g.Group, m.Addr.Port))
+		if ephemeral && !node.Alive { // its copy is given up
+			continue
+		}
 		if !node.Alive || r == nil || r.HasCopy() {
 			files.allEmpty = false
 			continue
 		}
-		files.allEmpty = files.allEmpty && (r.AwaitsData() || r.Redis != nil)
-		if r.AwaitsData() && !files.requested {
+		waits := r.AwaitsData() || ephemeral && r.State == fleet.Prepared // without persistence, it awaits no data
+		files.allEmpty = files.allEmpty && (waits || r.Redis != nil)
+		if waits && !files.requested {
 			files.waiting, files.requested = m.Addr, r.Code == fleet.CodeStartEmpty
 		}
 		for _, was := range state.Goals[m.Node].Instances {
-			if was.GroupID == g.GroupID && was.StartEmpty != nil && was.StartEmpty.Master == m.Addr {
+			if was.ID == r.ID && was.GroupID == g.GroupID && was.StartEmpty != nil && was.StartEmpty.Master == m.Addr {
 				files.underWay = was.StartEmpty
 			}
 		}

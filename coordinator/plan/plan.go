@@ -45,6 +45,19 @@ func Next(state fleet.State, mint Mint) Plan { return Renewing(state, mint, nil)
 
 // Renewing is Next, but also gives the listed nodes a new epoch if their goals are unchanged, which makes them report.
 func Renewing(state fleet.State, mint Mint, renew []string) Plan {
+	return Options{Renew: renew}.Next(state, mint)
+}
+
+// Options holds the inputs of a plan that are not in the records.
+type Options struct {
+	// Renew lists the nodes that get a new epoch even if their goals are unchanged.
+	Renew []string
+	// Ephemeral is set if the nodes have no volumes, so that missing files cannot return.
+	Ephemeral bool
+}
+
+// Next returns the next plan for the whole fleet.
+func (o Options) Next(state fleet.State, mint Mint) Plan {
 	var p Plan
 	if reason := whyUnsafe(state); reason != "" {
 		return Plan{Halt: reason}
@@ -66,7 +79,7 @@ func Renewing(state fleet.State, mint Mint, renew []string) Plan {
 			keepGroup(goals, own, g.Name)
 			continue
 		}
-		allowEmptyStart(goals, own, rec)
+		allowEmptyStart(goals, own, rec, o.Ephemeral && rec.Phase == fleet.PhaseServing)
 		keepRemoved(goals, own, g.Name)
 	}
 	p.keepOthers(goals, state, parts, leaving)
@@ -74,7 +87,7 @@ func Renewing(state fleet.State, mint Mint, renew []string) Plan {
 	holdAtNewAddress(goals, state)
 	recertify(goals, state)
 	requestSpareChecks(goals, state)
-	p.Goals, p.Epoch = changed(state, fleetID, goals, renew)
+	p.Goals, p.Epoch = changed(state, fleetID, goals, o.Renew)
 	return p
 }
 
