@@ -118,15 +118,13 @@ func stoppedServer(r fleet.ReportRecord) *fleet.InstanceReport {
 
 // updateStatefulSet applies a member's StatefulSet, but keeps an earlier revision of its template until its turn.
 func (p *pass) updateStatefulSet(ctx context.Context, m *member, immediately bool) error {
+	if m.set.DeletionTimestamp != nil {
+		p.waitFor("StatefulSet " + m.name + " to be recreated")
+		return nil
+	}
 	limit, _ := strconv.Atoi(m.set.Spec.Template.Annotations[annotationRestart])
 	if m.set.Name != "" && !p.g.needsTemplate(m.set.Spec.Template, m.address, m.restart, immediately) {
-		before := m.set.DeepCopy()
-		m.set.Spec.Replicas = new(int32(1))
-		m.set.Spec.PersistentVolumeClaimRetentionPolicy = p.g.claimRetention()
-		if equality.Semantic.DeepEqual(before.Spec, m.set.Spec) {
-			return nil
-		}
-		return p.live.Patch(ctx, &m.set, client.MergeFrom(before))
+		return p.scale(ctx, &m.set, 1)
 	}
 	if m.revision() == p.g.revision() { // lost records must replace no pod
 		m.restart = max(m.restart, limit)
@@ -135,8 +133,19 @@ func (p *pass) updateStatefulSet(ctx context.Context, m *member, immediately boo
 	if err != nil {
 		return err
 	}
-	if claims := m.set.Spec.VolumeClaimTemplates; claims != nil { // they cannot be changed
-		set.Spec.VolumeClaimTemplates = claims
+	switch {
+	case m.set.Name == "":
+		if err := p.removeUnboundClaim(ctx, m); err != nil {
+			return err
+		}
+		if revision := m.pod.Annotations[annotationRevision]; revision != "" { // an adopted pod keeps its turn
+			set.Spec.Template.Annotations[annotationRevision] = revision
+			set.Spec.Template.Annotations[annotationRestart] = m.pod.Annotations[annotationRestart]
+		}
+	case slices.EqualFunc(m.set.Spec.VolumeClaimTemplates, set.Spec.VolumeClaimTemplates, sameStorage):
+		set.Spec.VolumeClaimTemplates = m.set.Spec.VolumeClaimTemplates // they cannot be changed
+	default:
+		return p.releaseStatefulSet(ctx, m, set)
 	}
 	if set, err = ensure(ctx, p, set); err == nil {
 		m.set = *set
@@ -144,10 +153,21 @@ func (p *pass) updateStatefulSet(ctx context.Context, m *member, immediately boo
 	return err
 }
 
+// scale sets the number of a StatefulSet's pods and the deletion policy of its claim, and keeps its template.
+func (p *pass) scale(ctx context.Context, set *appsv1.StatefulSet, pods int32) error {
+	before := set.DeepCopy()
+	set.Spec.Replicas, set.Spec.PersistentVolumeClaimRetentionPolicy = &pods, p.g.claimRetention()
+	if equality.Semantic.DeepEqual(before.Spec, set.Spec) {
+		return nil
+	}
+	return p.live.Patch(ctx, set, client.MergeFrom(before))
+}
+
 // updatePod deletes a member's pod if it must not run any longer with an earlier template.
 func (p *pass) updatePod(ctx context.Context, m *member) error {
 	pod, template := &m.pod, m.set.Spec.Template
-	if pod.Name == "" || pod.DeletionTimestamp != nil || m.set.Status.ObservedGeneration < m.set.Generation {
+	if pod.Name == "" || cmp.Or(pod.DeletionTimestamp, m.set.DeletionTimestamp) != nil ||
+		m.set.Status.ObservedGeneration < m.set.Generation {
 		return nil
 	}
 	if pod.Labels[appsv1.ControllerRevisionHashLabelKey] != m.set.Status.UpdateRevision &&

@@ -64,11 +64,14 @@ func (o *operator) metrics() http.Handler {
 		var all sync.WaitGroup // in parallel, because each store may wait for the API server
 		for key, f := range o.fleets.open.Range {
 			id := key.(client.ObjectKey)
+			g := group{RedisGroup: &v1alpha1.RedisGroup{}}
+			_ = o.cached.Get(ctx, id, g.RedisGroup) // empty on failure
+			if g.hibernating() {                    // its metrics would raise alerts
+				continue
+			}
 			collect := fleetmetrics.Collector(id.Name, coordinatorName, f.(*openFleet).snapshot)
 			all.Go(func() { collect(ctx, s.With("namespace", id.Namespace)) })
-			if g := new(v1alpha1.RedisGroup); o.cached.Get(ctx, id, g) == nil {
-				writeBackups(s.With("namespace", id.Namespace, "fleet", id.Name, "coordinator", coordinatorName, "group", id.Name), g.Status)
-			}
+			writeBackups(s.With("namespace", id.Namespace, "fleet", id.Name, "coordinator", coordinatorName, "group", id.Name), g.Status)
 		}
 		all.Wait()
 	})

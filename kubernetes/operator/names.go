@@ -109,6 +109,9 @@ func (g group) revision() string {
 	if restart := g.Annotations[v1alpha1.RestartAnnotation]; restart != "" || g.Spec.SecurityContext != nil {
 		parts = append(parts, restart, g.Spec.SecurityContext)
 	}
+	if g.Spec.RequireSeparateNodes {
+		parts = append(parts, "separate nodes")
+	}
 	return hash(parts...)
 }
 

@@ -118,15 +118,16 @@ func (g group) statefulSet(member, address string, restart int) (*appsv1.Statefu
 	t.Annotations = map[string]string{annotationRevision: g.revision(), annotationRestart: strconv.Itoa(restart),
 		"kubectl.kubernetes.io/default-container": "redis"}
 	selector := &metav1.LabelSelector{MatchLabels: maps.Clone(t.Labels)}
-	data := metav1.ObjectMeta{Name: "data", Annotations: neverPrune()}
-	claim := corev1.PersistentVolumeClaim{ObjectMeta: data, Spec: corev1.PersistentVolumeClaimSpec{
-		AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, StorageClassName: g.Spec.Storage.StorageClassName,
-		Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: *g.Spec.Storage.Size}},
-	}}
+	if g.Spec.Storage.Ephemeral {
+		t.Spec.Volumes = append(t.Spec.Volumes, emptyDir("data"))
+	}
 	err := merge(&t, g.Spec.PodTemplate, "spec.podTemplate")
+	if g.Spec.RequireSeparateNodes {
+		requireSeparateNodes(&t.Spec, g.labels(componentMember))
+	}
 	t.Spec.TerminationGracePeriodSeconds = cmp.Or(t.Spec.TerminationGracePeriodSeconds, new(g.gracePeriod(t.Spec)))
 	return &appsv1.StatefulSet{ObjectMeta: g.meta(member, componentMember), Spec: appsv1.StatefulSetSpec{
-		Replicas: new(int32(1)), ServiceName: member, Selector: selector, Template: t, VolumeClaimTemplates: []corev1.PersistentVolumeClaim{claim},
+		Replicas: new(int32(1)), ServiceName: member, Selector: selector, Template: t, VolumeClaimTemplates: g.claimTemplates(),
 		UpdateStrategy: appsv1.StatefulSetUpdateStrategy{Type: appsv1.OnDeleteStatefulSetStrategyType}, PersistentVolumeClaimRetentionPolicy: g.claimRetention(),
 	}}, err
 }
@@ -161,6 +162,15 @@ func spread(t *corev1.PodTemplateSpec) {
 		{Weight: 100, PodAffinityTerm: corev1.PodAffinityTerm{LabelSelector: peers, TopologyKey: corev1.LabelHostname}}}}}
 	t.Spec.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{
 		{MaxSkew: 1, TopologyKey: corev1.LabelTopologyZone, WhenUnsatisfiable: corev1.ScheduleAnyway, LabelSelector: peers}}
+}
+
+// requireSeparateNodes keeps a pod off the nodes of pods with these labels, in addition to its other rules.
+func requireSeparateNodes(pod *corev1.PodSpec, labels map[string]string) {
+	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
+	pod.Affinity.PodAntiAffinity = cmp.Or(pod.Affinity.PodAntiAffinity, &corev1.PodAntiAffinity{})
+	required := &pod.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution
+	*required = append(*required, corev1.PodAffinityTerm{
+		LabelSelector: &metav1.LabelSelector{MatchLabels: labels}, TopologyKey: corev1.LabelHostname})
 }
 
 // merge applies a user's strategic merge patch to t. Unknown fields are errors.

@@ -23,15 +23,9 @@ const probeInterval = 2 * time.Second
 // which takes most of a minute.
 func (o *operator) watchProxies(ctx context.Context) error {
 	for tick := time.Tick(probeInterval); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick:
-		}
 		var pods corev1.PodList
-		if err := o.cached.List(ctx, &pods, client.MatchingLabels{labelComponent: componentProxy}, client.UnsafeDisableDeepCopy); err != nil {
-			continue
-		}
+		proxies := client.MatchingLabels{labelComponent: componentProxy}
+		_ = o.cached.List(ctx, &pods, proxies, client.UnsafeDisableDeepCopy) // empty on failure
 		groups := map[client.ObjectKey][]*corev1.Pod{}
 		for i := range pods.Items {
 			if pod := &pods.Items[i]; isReady(pod) {
@@ -44,6 +38,11 @@ func (o *operator) watchProxies(ctx context.Context) error {
 			probing.Go(func() { o.labelProxies(ctx, proxies) })
 		}
 		probing.Wait()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+		}
 	}
 }
 
