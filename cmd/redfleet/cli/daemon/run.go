@@ -77,6 +77,9 @@ func (r *runCommand) run(cmd *cobra.Command, args []string) error {
 	case r.route != "" && (len(args) == 0 || args[0] != "proxy"):
 		return admin.Usagef("--route applies only to redfleet run proxy")
 	case r.install != "":
+		if left := awaitPeers(cmd.Context(), strings.Fields(os.Getenv("POD_PEERS")), peerTimeout); len(left) > 0 {
+			cmd.PrintErrf("cannot reach %s; continuing. If they are running, check the NetworkPolicies\n", strings.Join(left, ", "))
+		}
 		return install(r.install)
 	case len(args) == 0, args[0] == "agent":
 		return r.agent(cmd)
