@@ -67,8 +67,11 @@ func withSettings(inst *fleet.InstanceGoal, state fleet.State, g fleet.GroupSpec
 		return
 	}
 	if stands != nil && stands.Settings < s.Change {
-		if s.Rolling == nil && !mayGetSettings(state, rec, node, *stands) ||
-			s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) && !needsRolloutNow(state, rec, node, *stands) {
+		if s.Rolling == nil && !mayGetSettings(state, rec, node, *stands) {
+			return
+		}
+		if s.Rolling != nil && !slices.Contains(s.Rolling.Given, node) && !needsRolloutNow(state, rec, node, *stands) {
+			withRepairs(inst, *s)
 			return
 		}
 		if s.Rolling != nil && (Restarts(*s, *stands) || HasSkipped(state, node, stands.ID)) {

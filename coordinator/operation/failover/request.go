@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -14,7 +15,7 @@ import (
 // Meanwhile, status shows a switchover rather than an outage.
 const ShortRecoveryTimeout = fleet.Duration(3 * time.Second)
 
-// For returns a switchover of a group's masters away from node, on behalf of asker.
+// For returns a switchover of a group's masters away from node, on behalf of asker. Full memory does not prevent it.
 func For(state fleet.State, asker fleet.Operation, id, group, node string, force ...string) fleet.Operation {
 	kind := fleet.OperationFailover
 	if state.Groups[group].Cluster != nil {
@@ -22,6 +23,9 @@ func For(state fleet.State, asker fleet.Operation, id, group, node string, force
 	}
 	op := operation.New(id, fleet.ByOperation+asker.ID, state.Now, kind, []string{group})
 	op.Parent, op.Node, op.Force = asker.ID, node, force
+	if len(assess.FullMasters(state, group)) > 0 && !slices.Contains(force, assess.CheckWritable) {
+		op.Force = append(slices.Clip(force), assess.CheckWritable)
+	}
 	return op
 }
 

@@ -235,6 +235,13 @@ func TestSettling(t *testing.T) {
 			t.Errorf("the step is %+v", s)
 		}
 	})
+	t.Run("full", func(t *testing.T) {
+		f := settling(t)
+		assesstest.Redis(f.W, "n1").Redis.Full = &fleet.FullMemory{}
+		if s, _ := f.Next(knownFor(time.Hour)); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationDone {
+			t.Errorf("the step is %+v", s)
+		}
+	})
 	t.Run("not serving", func(t *testing.T) {
 		f := settling(t)
 		assesstest.Redis(f.W, "n2").Redis.Link = "down"

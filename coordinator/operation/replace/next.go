@@ -294,7 +294,8 @@ func settling(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 		if _, named := state.Spec.Spec.Group(group); !named {
 			continue
 		}
-		if a := assess.Group(state, group); a.State != fleet.GroupServing && a.State != fleet.GroupStandby {
+		a := assess.Group(state, group)
+		if a.State != fleet.GroupServing && a.State != fleet.GroupStandby && !assess.OnlyFull(state, a) {
 			why := assess.WithProgress(state, group, "waiting for group "+group+" to become healthy")
 			return operation.Wait(op, why+"; see redfleet verify")
 		}

@@ -80,10 +80,11 @@ func (sh shape) withoutNode(node string) (next fleet.GroupSpec, what string) {
 	return next, strings.Join(parts, " and ")
 }
 
-// failedCheck names a failed check other than drift, which does not reduce fault tolerance.
+// failedCheck names a failed check other than drift and full memory, which do not reduce fault tolerance.
 func (sh shape) failedCheck() string {
+	full := len(assess.FullMasters(sh.state, sh.rec.Name)) > 0
 	for _, c := range assess.Group(sh.state, sh.rec.Name).Checks {
-		if !c.OK && c.Name != assess.CheckDrift {
+		if !c.OK && c.Name != assess.CheckDrift && (c.Name != assess.CheckWritable || !full) {
 			return "check " + c.Name + " is failing"
 		}
 	}

@@ -308,6 +308,14 @@ func TestWhoCannotLeaveYet(t *testing.T) {
 	f.waits(f.apply(on(three, five)), "the server on n4 cannot be removed yet: n4 is the only in-sync replica; wait for another to catch up (n2, n3)")
 }
 
+func TestFullMasterIsMoved(t *testing.T) {
+	f := newFixture(t, fleet.Sentinel, 3)
+	f.after = func() { at.Redis(f.W, "n1").Redis.Full = &fleet.FullMemory{} }
+	f.report()
+	f.apply(on("n2 n3", three))
+	f.until("a switchover", func() bool { return slices.Contains(f.W.Requests["r01"].Force, assess.CheckWritable) })
+}
+
 // TestMovingTheMaster checks that a switchover needs a healthy group, and that retries are delayed
 // and limited.
 func TestMovingTheMaster(t *testing.T) {

@@ -41,6 +41,8 @@ type fixture struct {
 	ids    int
 	// stuck lists groups whose switchovers are refused, leaving the master on n1.
 	stuck []string
+	// forced lists the further checks that switchovers must ignore.
+	forced []string
 }
 
 type server struct {
@@ -140,7 +142,7 @@ func (f *fixture) report() {
 }
 
 func (f *fixture) move(m operation.Job) {
-	if !slices.Equal(m.For.Force, []string{"drift", "no-return"}) {
+	if !slices.Equal(m.For.Force, append([]string{"drift", "no-return"}, f.forced...)) {
 		f.t.Errorf("a failover passes over %q", m.For.Force)
 	}
 	f.moves, f.movedAt = append(f.moves, m.For.Node), append(f.movedAt, f.Now)

@@ -127,7 +127,7 @@ func (g group) closedGate(i instance, j faultFinder, gates ...fleet.Gate) (_ fle
 		default:
 			why = j(*m)[gate]
 		}
-		if why != "" {
+		if why != "" && (gate != fleet.GateErrors || !g.toleratesFull()) { // OOM errors vary with the clients' retries
 			return gate, fmt.Sprintf("the %s gate is closed: %s %s", gate, i, why)
 		}
 	}

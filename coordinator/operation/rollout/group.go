@@ -53,6 +53,14 @@ func withNewDirectives(state fleet.State, op fleet.Operation, name string) fleet
 		Modules: was.changesModules(spec.Modules)}
 	rec := was.rec.WithNodeTimeout(spec)
 	rec.Settings = &fleet.Settings{Change: plan.NextSettings(state, rec), Request: op.ID, Config: spec.WithDurability(), Rolling: rolling}
+	for _, c := range assess.Group(state, name).Checks {
+		if !c.OK {
+			rolling.Failed = append(rolling.Failed, c.Name)
+		}
+	}
+	if len(rolling.Failed) > 0 {
+		rec.Settings.Change++ // package plan needs a number for the directives that can repair them
+	}
 	rec.Settings.Upgrade = was.upgradeTo(spec.EngineSpec())
 	for _, node := range was.nodes() {
 		if was.hasTriedDirectives(node) {
@@ -120,7 +128,11 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 		return d
 	}
 	a := assess.Group(g.state, g.rec.Name)
-	if d, closed := g.gate(a); closed {
+	var repairs []string
+	if slow := slowAmong(left, a); len(slow) > 0 { // no write depends on them, and the change may speed them up
+		left, repairs = slow, []string{assess.CheckInSync}
+	}
+	if d, closed := g.gate(a, repairs...); closed {
 		return d
 	}
 	masters := g.masters(a)
@@ -205,10 +217,9 @@ func (g group) promoted(node string) bool {
 	})
 }
 
-// gate waits until the group can lose a server. All checks must pass except drift, which the
-// rollout fixes, and the spread of a cluster's masters, which the rollout itself disturbs.
-func (g group) gate(a fleet.Assessment) (_ decision, closed bool) {
-	if why, detail := unfit(a); why != "" {
+// gate waits until the group can lose a server.
+func (g group) gate(a fleet.Assessment, ignored ...string) (_ decision, closed bool) {
+	if why, detail := g.unfit(a, ignored...); why != "" {
 		return g.wait(why, detail), true
 	}
 	for _, i := range g.serversOn(g.nodes()...) {
@@ -219,9 +230,27 @@ func (g group) gate(a fleet.Assessment) (_ decision, closed bool) {
 	return decision{waits: "waiting before the next server"}, g.state.Now.Sub(g.rec.Settings.Rolling.Since) < restartDelay
 }
 
-func unfit(a fleet.Assessment) (why, detail string) {
+// slowAmong returns the nodes that a synchronous group leaves out for being slow, while it confirms writes without them.
+func slowAmong(nodes []string, a fleet.Assessment) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
+		set := a.InSync
+		return set == nil || set.Waiting != "" || !slices.Contains(set.Slow, node) || slices.Contains(set.Members, node)
+	})
+}
+
+// toleratesFull reports whether the group is full, and the rollout's directives are not the cause.
+func (g group) toleratesFull() bool {
+	r, full := g.rec.Settings.Rolling, assess.FullMasters(g.state, g.rec.Name)
+	changed := func(node string) bool { return !r.Again && slices.Contains(r.Given, node) }
+	return len(full) > 0 && (slices.Contains(r.Failed, assess.CheckWritable) || !slices.ContainsFunc(full, changed))
+}
+
+// unfit returns why the group cannot lose a server. It ignores manual settings, which a restart reverts, and the spread
+// of a cluster's masters, which the rollout itself disturbs.
+func (g group) unfit(a fleet.Assessment, ignored ...string) (why, detail string) {
+	ignored = append(ignored, assess.CheckDrift, assess.CheckReadOnly, cluster.CheckMasters)
 	for _, c := range a.Checks {
-		if !c.OK && c.Name != assess.CheckDrift && c.Name != cluster.CheckMasters {
+		if !c.OK && !slices.Contains(ignored, c.Name) && (c.Name != assess.CheckWritable || !g.toleratesFull()) {
 			return "check " + c.Name + " is failing", c.Seen
 		}
 	}

@@ -29,7 +29,7 @@ func (g group) moved(a fleet.Assessment) bool {
 // ready reports whether a parked group is healthy and still needs a switchover.
 func (g group) ready() bool {
 	a := assess.Group(g.state, g.rec.Name)
-	why, _ := unfit(a)
+	why, _ := g.unfit(a)
 	return why == "" && !g.moved(a)
 }
 
@@ -75,7 +75,7 @@ func runWindow(state fleet.State, op fleet.Operation, o operation.Options, win f
 		if g.moved(a) {
 			continue
 		}
-		why, _ := unfit(a)
+		why, _ := g.unfit(a)
 		if open && why == "" && len(asks) < operation.AtOnce && (!asked || last.Refused && state.Now.Sub(last.Since) >= restartDelay) {
 			ask := g.failover(o, a.Master.Node)
 			ask.Part = op.ID
