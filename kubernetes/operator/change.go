@@ -10,16 +10,27 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
 // changeGroup brings the members and the fleet's spec in line with the resource.
 func (p *pass) changeGroup(ctx context.Context) error {
+	defer func() {
+		p.warnings = slices.Concat(p.warnings, p.fleet.warnings, assess.Group(p.state, p.g.Name).Warnings)
+	}()
+	if err := p.checkLimit(ctx); err != nil {
+		return err
+	}
 	// A rollout has nothing to protect in a group that is forming, or that has no replica. A group without a record may
 	// be serving.
 	_, recorded := p.state.Groups[p.g.Name]
@@ -29,7 +40,17 @@ func (p *pass) changeGroup(ctx context.Context) error {
 	}
 	switch member, module := p.missingModule(); {
 	case module == "":
-		if applied, err := p.apply(ctx); !applied {
+		switch applied, err := p.apply(ctx); {
+		case applied:
+		case !p.newPodsMayAccept(ctx, err):
+			return err
+		case outdated || p.rolling():
+			p.poll = true
+			p.waitFor("new pods, because the current ones do not support the spec")
+		case oldAgent.MatchString(err.Error()):
+			return fmt.Errorf("%w. To restart the members with the new agent, run: kubectl annotate --overwrite "+
+				"redisgroup/%s %s=$(date +%%s)", err, p.g.Name, v1alpha1.RestartAnnotation)
+		default:
 			return err
 		}
 	case p.serving() && (outdated || p.rolling()): // the new pods may bring it
@@ -90,7 +111,9 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 	if f.attempt == attempt && f.failure == nil && !p.removed() {
 		return true, nil
 	}
-	if f.attempt == attempt && f.failure != nil && time.Now().Before(f.retryAt) {
+	needsUpgrade := oldAgent.MatchString(fmt.Sprint(f.failure)) || oldEngine.MatchString(fmt.Sprint(f.failure))
+	// A spec that is accepted just before the end of a rollout would start it again.
+	if f.attempt == attempt && f.failure != nil && (time.Now().Before(f.retryAt) || p.rolling() && needsUpgrade) {
 		return false, f.failure
 	}
 	for _, member := range p.members {
@@ -104,15 +127,40 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 		maps.Copy(passwords, p.current)
 	}
 	r := param.Defaults[admin.ApplyRequest]()
-	r.Source, r.Soak, r.Yes = admin.Source{File: specName, Spec: &spec}, duration(p.g.Spec.Soak), true
-	result, err := p.admin(passwords).Apply(ctx, r, admin.Unattended{})
+	r.Source, r.Yes = admin.Source{File: specName, Spec: &spec}, true
+	p.configureRollout(ctx, &r.RolloutOptions)
+	var warnings applyWarnings
+	result, err := p.admin(passwords).Apply(ctx, r, &warnings)
 	if invalid, is := errors.AsType[*admin.InvalidSpecError](err); is {
 		err = invalidSpec(invalid.Problems)
 	}
 	f.attempt, f.failure, f.retryAt = attempt, err, time.Now().Add(retryDelay)
+	if err == nil {
+		f.warnings = warnings.ofSpec
+	}
 	if err == nil && result.Changed {
+		for _, text := range warnings.ofChange {
+			p.events.Eventf(p.g.RedisGroup, nil, corev1.EventTypeWarning, "ApplyWarning", "Apply", "%.900s", text)
+		}
 		p.started("Apply", "the change of the spec") // the state of this pass is now outdated
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// applyWarnings collects the warnings of an apply. Those of the spec recur with each apply, and so suit the status.
+type applyWarnings struct {
+	admin.Unattended
+	ofSpec, ofChange []string
+}
+
+// Progress implements admin.UI.
+func (w *applyWarnings) Progress(text string) {
+	switch text, warns := strings.CutPrefix(text, "warning: "); {
+	case !warns, strings.HasPrefix(text, "group "): // about an outdated file, or the engine, which the assessment covers
+	case specPosition.MatchString(text):
+		w.ofSpec = append(w.ofSpec, invalidSpec([]string{text}).Error())
+	default:
+		w.ofChange = append(w.ofChange, text)
+	}
 }

@@ -19,8 +19,8 @@ import (
 )
 
 // derivesKey marks the records of a group whose maxmemory follows its memory limit. A group of 0.3.0 lacks it, and may
-// already hold more data than that would allow.
-const derivesKey = "kubernetes/derives-maxmemory"
+// already hold more data than that would allow. annotationDerives repeats it on the key's Secret, in case they are lost.
+const derivesKey, annotationDerives = "kubernetes/derives-maxmemory", "redfleet.io/derives-maxmemory"
 
 // overhead is the memory that the agent, the sentinel and an empty server need.
 const overhead = 64 << 20
@@ -41,11 +41,18 @@ func (g group) directive(name string) (string, bool) {
 // deriveMaxmemory sets the maxmemory of a group that has a memory limit but no such directive. It rises only after
 // the rollout of a higher limit.
 func (p *pass) deriveMaxmemory(ctx context.Context) error {
+	var key corev1.Secret
+	if err := p.secrets.get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: p.g.keySecret()}, &key); err != nil {
+		return err
+	}
 	store := p.fleet.target.Client
 	_, derives, err := store.Get(ctx, derivesKey)
-	if err == nil && !derives && p.state.Spec == nil && !p.g.Status.Initialized {
+	if err == nil && !derives && (key.Annotations[annotationDerives] != "" || p.state.Spec == nil && !p.g.Status.Initialized) {
 		derives = true
 		_, err = store.Txn(ctx, consul.Set(derivesKey, nil))
+	}
+	if err == nil && derives {
+		err = p.annotate(ctx, &key, map[string]string{annotationDerives: "true"})
 	}
 	if _, given := p.g.directive("maxmemory"); derives && !given {
 		want, has := p.memoryLimits(ctx)
@@ -62,6 +69,13 @@ func (p *pass) deriveMaxmemory(ctx context.Context) error {
 // because lowering the applied value for it would evict keys that the new limit has room for.
 func nextMaxmemory(want, has, applied int64) int64 {
 	return min(maxmemoryFor(want), max(maxmemoryFor(cmp.Or(has, want)), applied))
+}
+
+// wantedMaxmemory returns the derived or given maxmemory, or 0.
+func (g group) wantedMaxmemory() int64 {
+	text, _ := g.directive("maxmemory")
+	given, _ := redisconf.Size(text)
+	return cmp.Or(g.maxmemory, given)
 }
 
 // appliedMaxmemory returns the maxmemory in the fleet's spec, or 0.
@@ -129,10 +143,7 @@ func (p *pass) checkResources(ctx context.Context) metav1.Condition {
 
 // checkMaxmemory returns the reason and the message of a warning, if any.
 func (g group) checkMaxmemory(limit int64) (reason, message string) {
-	maxmemory := g.maxmemory
-	if text, given := g.directive("maxmemory"); given {
-		maxmemory, _ = redisconf.Size(text)
-	}
+	maxmemory := g.wantedMaxmemory()
 	aof, _ := g.directive("appendonly")
 	save, hasSave := g.directive("save")
 	persistent := aof != "no" || !hasSave || save != ""
@@ -144,6 +155,7 @@ func (g group) checkMaxmemory(limit int64) (reason, message string) {
 	case limit > 0 && maxmemory > limit*3/4:
 		return "MaxmemoryAboveLimit", fmt.Sprintf("maxmemory is %s, but a memory limit of %s leaves room for %s; "+
 			"lower spec.config.maxmemory or raise spec.resources.limits.memory", size(maxmemory), size(limit), size(limit*3/4))
+	case g.Spec.Storage.Ephemeral:
 	case maxmemory > volume.Value() || persistent && maxmemory > volume.Value()/2:
 		return "MaxmemoryAboveVolume", fmt.Sprintf("maxmemory is %s, and a volume of %s cannot hold that data while its files are rewritten; "+
 			"raise spec.storage.size to %s", size(maxmemory), volume, size(2*maxmemory))
