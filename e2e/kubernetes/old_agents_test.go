@@ -22,7 +22,8 @@ func loadImageWithAgentOf(t *testing.T, commit string) string {
 	operator, err := filepath.Abs("../../bin/image/" + runtime.GOARCH + "/redfleet-operator")
 	errtest.Must(t, errors.Join(err, os.Mkdir(dir, 0o700), os.Symlink(operator, dir+"/redfleet-operator"),
 		os.Symlink(prebuilt.Release(t, commit), dir+"/redfleet")))
-	pack := exec.CommandContext(t.Context(), "go", "-C", "../../.ci/tools", "run", "./image", "-name", name, "-o", dir+".tar", dir)
+	pack := exec.CommandContext(t.Context(), "go", "-C", "../../.ci/tools", "run", "./image",
+		"-name", name, "-o", dir+".tar", dir)
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -30,7 +31,7 @@ func loadImageWithAgentOf(t *testing.T, commit string) string {
 	return name
 }
 
-// The agents of 0.3.0 stay after an upgrade of the operator. A spec that they do not support must not block their restart.
+// The agents of 0.3.0 outlast an operator upgrade. A spec that they do not support must not block their restart.
 func TestOldAgentsAreRestarted(t *testing.T) {
 	upgrade := undo(t, func() { errtest.Must(t, installChart(image)) })
 	errtest.Must(t, installChart(loadImageWithAgentOf(t, "a07ad70f")))

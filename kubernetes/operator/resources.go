@@ -13,13 +13,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
 // derivesKey marks the records of a group whose maxmemory follows its memory limit. A group of 0.3.0 lacks it, and may
-// already hold more data than that would allow. annotationDerives repeats it on the key's Secret, in case they are lost.
+// already hold more data than that would allow. annotationDerives repeats it on the key Secret, for a recovery.
 const derivesKey, annotationDerives = "kubernetes/derives-maxmemory", "redfleet.io/derives-maxmemory"
 
 // overhead is the memory that the agent, the sentinel and an empty server need.
@@ -47,7 +51,8 @@ func (p *pass) deriveMaxmemory(ctx context.Context) error {
 	}
 	store := p.fleet.target.Client
 	_, derives, err := store.Get(ctx, derivesKey)
-	if err == nil && !derives && (key.Annotations[annotationDerives] != "" || p.state.Spec == nil && !p.g.Status.Initialized) {
+	isNew := p.state.Spec == nil && !p.g.Status.Initialized
+	if err == nil && !derives && (isNew || key.Annotations[annotationDerives] != "") {
 		derives = true
 		_, err = store.Txn(ctx, consul.Set(derivesKey, nil))
 	}
@@ -161,4 +166,45 @@ func (g group) checkMaxmemory(limit int64) (reason, message string) {
 			"raise spec.storage.size to %s", size(maxmemory), volume, size(2*maxmemory))
 	}
 	return "", ""
+}
+
+// checkLimit refuses a lower memory limit, or a newly derived maxmemory, if the data would not fit even after eviction.
+// It accepts anything for a group that is down, since the edit may be the repair.
+func (p *pass) checkLimit(ctx context.Context) error {
+	applied := p.appliedMaxmemory()
+	lowers := p.g.maxmemory > 0 && (applied == 0 || p.g.maxmemory>>20 < applied>>20) || p.lowersMemoryLimit(ctx)
+	if !lowers || !p.serving() || assess.Group(p.state, p.g.Name).State == fleet.GroupDown {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, retryDelay)
+	defer cancel()
+	c := p.admin(nil)
+	c.Dialer = memberDialer{p.fleets.services, p.g}
+	live, err := c.Begin("apply", admin.Unattended{}).OpenGroup(ctx, p.g.Name)
+	if err != nil {
+		return err
+	}
+	masters, err := keycopy.OpenGroup(ctx, live.Servers)
+	if err != nil {
+		return fmt.Errorf("checking whether the data fits the memory limit: %w", err)
+	}
+	defer masters.Close()
+	limit := p.g.memoryLimit()
+	capacity := limit * 3 / 4
+	if p.g.maxmemory > 0 {
+		capacity = maxmemoryFor(limit)
+	}
+	policy, _ := p.g.directive("maxmemory-policy")
+	if data := masters.AfterEviction(p.g.wantedMaxmemory(), strings.ToLower(policy)); data > capacity {
+		return invalid(fmt.Sprintf("spec.resources.limits.memory: %dMi holds %dMi of data, but a server has %dMi that "+
+			"cannot be evicted with this maxmemory and maxmemory-policy; raise the limit, or delete keys",
+			limit>>20, capacity>>20, data>>20))
+	}
+	return nil
+}
+
+// lowersMemoryLimit reports whether the spec has a lower limit than the pods, and its rollout has not started.
+func (p *pass) lowersMemoryLimit(ctx context.Context) bool {
+	want, has := p.memoryLimits(ctx)
+	return want > 0 && (has == 0 || want < has) && cmp.Or(p.fleet.revision, p.g.Status.Revision) != p.g.revision()
 }

@@ -230,7 +230,7 @@ func (g group) gate(a fleet.Assessment, ignored ...string) (_ decision, closed b
 	return decision{waits: "waiting before the next server"}, g.state.Now.Sub(g.rec.Settings.Rolling.Since) < restartDelay
 }
 
-// slowAmong returns the nodes that a synchronous group leaves out for being slow, while it confirms writes without them.
+// slowAmong returns the nodes that a synchronous group leaves out for being slow, unless its writes are waiting.
 func slowAmong(nodes []string, a fleet.Assessment) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
 		set := a.InSync

@@ -67,7 +67,8 @@ func TestRepairsGoFirst(t *testing.T) {
 			f.wait(10 * time.Second)
 			f.started()
 			f.OnEachGoal(func(g *fleet.InstanceGoal) {
-				onlyRepair := g.Config.Value(directive) == "new" && g.Config.Value("io-threads") == "" && g.Config.Value("maxmemory") != "1mb"
+				onlyRepair := g.Config.Value(directive) == "new" && g.Config.Value("io-threads") == "" &&
+					g.Config.Value("maxmemory") != "1mb"
 				if g.Kind == fleet.KindRedis && (!onlyRepair || g.Settings == 0) {
 					t.Errorf("change %d has the directives %v", g.Settings, g.Config)
 				}

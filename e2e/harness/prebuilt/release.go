@@ -24,7 +24,8 @@ func Release(t *testing.T, commit string) string {
 CGO_ENABLED=0 go -C "$2" build -trimpath -buildvcs=false -ldflags '-s -w' -o "$3" ./cmd/redfleet`
 	partial := path + "." + rand.Text()
 	defer os.Remove(partial)
-	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, t.TempDir(), partial).CombinedOutput(); err != nil {
+	build := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, t.TempDir(), partial)
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build commit %s: %v\n%sIn a shallow clone, run git fetch --unshallow", commit, err, out)
 	}
 	errtest.Must(t, os.Rename(partial, path))

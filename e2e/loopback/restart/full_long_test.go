@@ -29,7 +29,8 @@ func TestFullGroupLong(t *testing.T) {
 			}
 			r.do(r.master, "SETRANGE", "{b}large", 20<<20, "x")
 			waitFull(true)
-			r.Run("restart", "main", "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,latency,disk,memory", "--timeout", "5m")
+			r.Run("restart", "main", "--yes", "--wait", "--soak", "1s",
+				"--skip-gate", "fsync,latency,disk,memory", "--timeout", "5m")
 			waitFull(true)
 			r.waitEqual()
 
