@@ -65,3 +65,30 @@ func TestSuppliedCertificate(t *testing.T) {
 		return reply == "+OK"
 	})
 }
+
+func TestSuppliedCertificateByPort(t *testing.T) {
+	t.Parallel()
+	s, ca, file := newSite(t), pkitest.Root(t), filepath.Join(t.TempDir(), "tls.pem")
+	config, public := s.config("p1"), ca.Config(pkitest.Pair{})
+	keyFile, groupClient := s.addCertificates()
+	config.KeyFile, config.TLSCertFile, config.TLSKeyFile = keyFile, file, file
+	config.OptionalClientCerts, config.TLSCertBalancerOnly, config.BalancerHost = true, true, "redis.example.com"
+	config.BalancerPort, config.BalancerReadPort = redistest.FreePort(t, proxytest.Host), redistest.FreePort(t, proxytest.Host)
+	leaf := ca.Leaf(config.BalancerHost, proxytest.Host)
+	errtest.Must(t, os.WriteFile(file, []byte(leaf.Chain+leaf.Key), 0o600))
+	s.run(config, nil)
+	s.awaitReady(config)
+
+	for port, client := range map[int]*tls.Config{config.BalancerPort: public, config.BalancerReadPort: public,
+		config.Group["main"].Port: groupClient, config.Group["main"].ReadPort: groupClient} {
+		for _, name := range []string{config.BalancerHost, proxytest.Host} { // an address is not sent in the handshake
+			client = client.Clone()
+			client.ServerName = name
+			conn, err := tls.Dial("tcp", fmt.Sprint(config.Address, ":", port), client)
+			if err != nil {
+				t.Fatalf("a client of %s on port %d: %v", name, port, err)
+			}
+			_ = conn.Close()
+		}
+	}
+}

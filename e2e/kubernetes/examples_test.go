@@ -136,8 +136,13 @@ func TestClientExamples(t *testing.T) {
 
 	g.startPlainPod("app", `shop-client: "true"`, idle+pageExample(t, clientsGuide, "REDIS_URL"))
 	g.checkReach("app", map[string]bool{"shop:6379": true, "shop:6380": true, "shop-0:6379": false})
-	g.runExample("\nkubectl redfleet shop failover shop --yes --wait"+
-		`; kubectl exec app -- sh -c 'redis-cli -u "$REDIS_URL" GET cart'`, "imported")
+	g.runExample(`
+		kubectl redfleet shop failover shop --yes --wait
+		kubectl exec app -- sh -c 'redis-cli -u "$REDIS_URL" GET cart'`, "imported")
+	g.runExample(`
+		kubectl exec app -- sh -c 'redis-cli -u "$REDIS_URL" FLUSHALL'
+		kubectl exec old -- redis-cli -a old CONFIG SET min-replicas-to-write 0`+
+		pageExample(t, migrationGuide, "--cut-over"), "imported 1 key")
 	g.checkReach("old", map[string]bool{"shop:6379": false, "shop-0:26379": false, "shop-0:6480": false})
 	proxy := g.kubectl("get pods %s --output=jsonpath={.items[0].status.podIP}", proxyPods)
 	monitoring.checkReach("prometheus",
