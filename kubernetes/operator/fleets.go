@@ -180,7 +180,7 @@ func (fs *fleets) start(ctx context.Context, g group, key secret.Key, takeOver t
 			return
 		}
 		options := coordinator.Options{Config: config.WithDefaults(), Log: log, Transport: server.Transport(),
-			Dialer: memberDialer{fs.services, g}}
+			Dialer: memberDialer{fs.services, g}, Ephemeral: g.Spec.Storage.Ephemeral}
 		if err := coordinator.Run(running, options); err != nil {
 			log.WithError(err).Error("the coordinator failed")
 		}
