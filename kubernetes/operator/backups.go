@@ -47,6 +47,7 @@ func (g group) backupCronJob(o backupOwner) (*batchv1.CronJob, error) {
 		script += " --keep-for " + duration(b.KeepFor).String()
 	}
 	job, err := g.backupJob(o, "/bin/sh", "-c", script, "backup", g.Name, o.store(b.URL), strconv.Itoa(b.Keep))
+	g.awaitMembers(&job.Template.Spec)
 	return &batchv1.CronJob{ObjectMeta: g.meta(g.Name+backupSuffix, componentJob), Spec: batchv1.CronJobSpec{
 		Schedule: b.Schedule, ConcurrencyPolicy: batchv1.ForbidConcurrent,
 		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: g.labels(componentBackup)}, Spec: job}}}, err

@@ -107,6 +107,7 @@ func (g group) initJob(owner backupOwner) (_ *batchv1.Job, err error) {
 		}
 		job, err = g.job(command, files...)
 	}
+	g.awaitMembers(&job.Template.Spec)
 	// A Job's own deadline would delete the pod with its log.
 	job.Template.Spec.ActiveDeadlineSeconds = new(min(*job.ActiveDeadlineSeconds, math.MaxInt32))
 	job.ActiveDeadlineSeconds = nil
