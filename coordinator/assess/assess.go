@@ -56,6 +56,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 		a.Backup = g.Backup.Status(state.Groups[name], state.Now)
 	}
 	a.Certificates = v.certificates()
+	a.Indispensable = v.indispensableZones()
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	if phrases := v.unmentionedProgress(a.Reason); len(phrases) > 0 {

@@ -1,6 +1,7 @@
 package assess
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -24,6 +25,31 @@ func (v *view) checkWritable(f *finding) {
 	if refusal := v.writeRefusal(); refusal != "" {
 		f.fail(refusal)
 	}
+}
+
+// WhyNoWrites returns why a master of the group refuses writes or keeps them waiting, or "". It is also empty if the
+// group has no master.
+func WhyNoWrites(state fleet.State, name string) string {
+	g, ok := specOf(state, name)
+	if !ok {
+		return ""
+	}
+	v := newView(state, g)
+	for _, s := range v.shards {
+		if s.master != nil && s.writeRefusal() != "" {
+			return fmt.Sprintf("shard %d: %s", s.Number, s.writeRefusal())
+		}
+	}
+	if v.master == nil || v.explainSwitchover() != "" && v.awaitsOnlyReplicas() {
+		return v.whyWritesWait()
+	}
+	return cmp.Or(v.whyWritesWait(), v.writeRefusal())
+}
+
+// awaitsOnlyReplicas reports whether the master answers NOREPLICAS, as it does for a moment in every switchover.
+func (v *view) awaitsOnlyReplicas() bool {
+	r := v.master.inst.Redis
+	return r.GoodReplicas < r.MinReplicas && v.writeRefusal() == v.explainNoReplicas()
 }
 
 // writeRefusal returns why the master refuses writes and how to fix it, or "". Causes are tested in the

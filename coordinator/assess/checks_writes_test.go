@@ -66,3 +66,19 @@ func TestRefusedWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestWhyNoWrites(t *testing.T) {
+	t.Parallel()
+	replica, master, waiting := at.Healthy(fleet.Sentinel, 3), at.Healthy(fleet.Sentinel, 3), at.Healthy(fleet.Sentinel, 3)
+	at.Redis(replica, "n2").Redis.AOFError = true
+	at.Redis(master, "n1").Redis.AOFError = true
+	at.Synchronous(waiting, "n1", "n2", "n3")
+	at.Redis(waiting, "n1").Redis.InSync.Waiting = "n2 is silent"
+	cluster := at.HealthyCluster(3, 3, 1)
+	at.At(cluster, at.Master(cluster, 2)).Redis.Full = &fleet.FullMemory{Limit: 1 << 20, Policy: "noeviction"}
+	for want, state := range map[string]fleet.State{"": replica, "MISCONF": master, "n2 is silent": waiting, "OOM": cluster} {
+		if got := assess.WhyNoWrites(state, at.Group); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

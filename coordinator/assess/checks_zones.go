@@ -25,13 +25,46 @@ func (v *view) checkSpread(f *finding) {
 	copies := filter(live(v.servers), v.canServeAsMaster)
 	f.relyOn(live(v.servers)...)
 	zones := v.zonesOf(copies)
-	f.seen = "in zones " + health.List(zones)
+	f.seen = "in zones " + health.List(zones) + v.zoneRisk()
 	if len(zones) > 1 || len(copies) == 0 {
 		return
 	}
 	elsewhere := filter(v.servers, func(m *member) bool { return !slices.Contains(zones, m.rec.Report.Zone) })
 	f.fail(fmt.Sprintf("all usable copies are in zone %s (%s) and would be lost with it; check %s",
 		health.List(zones), health.List(nodesOf(copies)), health.List(nodesOf(elsewhere))))
+}
+
+// indispensableZones returns the zones of a Sentinel group that have so many of its nodes that the others could not
+// fail over or accept writes. That fails no check, because it cannot be avoided with two zones.
+func (v *view) indispensableZones() (places []string) {
+	all := slices.Concat(v.servers, v.sentinels)
+	zones := v.zonesOf(all)
+	if !v.votes || len(zones) < 2 {
+		return nil
+	}
+	sentinels, servers := max(v.g.Sentinel.Quorum, fleet.Majority(len(v.sentinels))), 1
+	if v.g.IsSynchronous() {
+		servers = fleet.Majority(len(v.servers))
+	} else if v.master != nil {
+		servers += v.master.inst.Redis.MinReplicas
+	}
+	for _, zone := range zones {
+		outside := func(m *member) bool { return m.rec.Report.Zone != zone }
+		inside := slices.DeleteFunc(slices.Clone(all), outside)
+		shared := slices.ContainsFunc(inside, func(m *member) bool { return m.node != inside[0].node })
+		if shared && (len(filter(v.sentinels, outside)) < sentinels || len(filter(v.servers, outside)) < servers) {
+			places = append(places, "zone "+zone)
+		}
+	}
+	return places
+}
+
+// zoneRisk returns a clause that names the indispensable zones, or "".
+func (v *view) zoneRisk() string {
+	if places := v.indispensableZones(); len(places) > 0 {
+		return "; the group would not survive the loss of " + health.Either(places)
+	}
+	return ""
 }
 
 // canServeAsMaster reports whether m is the master or a promotable replica in sync with it. A replica that only

@@ -210,7 +210,7 @@ func (v *view) stateWithMaster(checks []fleet.Check) (fleet.GroupState, string) 
 	if drift := failing(checks, func(name string) bool { return name != CheckDrift }); len(drift) > 0 {
 		reason += "; " + drift[0].Seen
 	}
-	return fleet.GroupServing, reason + "."
+	return fleet.GroupServing, reason + v.zoneRisk() + "."
 }
 
 func failing(checks []fleet.Check, ignore func(name string) bool) []fleet.Check {

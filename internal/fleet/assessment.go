@@ -38,7 +38,7 @@ type Assessment struct {
 	// Users lists the names of the application users.
 	Users []string `json:"users,omitempty"`
 	// Shards replaces Master and Replicas for a cluster. Indispensable lists the nodes and zones (as `zone a`) whose
-	// loss would leave cluster slots unserved.
+	// loss would leave cluster slots unserved, or a Sentinel group without failover or writes.
 	Shards        []ShardStatus `json:"shards,omitempty"`
 	Indispensable []string      `json:"would_not_survive,omitempty"`
 	// Unheard lists the nodes whose instances neither an agent nor a peer reports on.
