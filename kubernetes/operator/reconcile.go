@@ -10,6 +10,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -42,6 +43,8 @@ type pass struct {
 	waits []string
 	// warnings lists what is accepted in the spec, but risky or without effect.
 	warnings []string
+	// spread is the condition Spread, if it is known.
+	spread metav1.Condition
 	// refusedClaim is why a claim could not be expanded.
 	refusedClaim error
 }

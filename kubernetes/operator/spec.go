@@ -150,16 +150,20 @@ func duration(d v1alpha1.Duration) fleet.Duration {
 // specName is the generated spec's name in messages.
 const specName = "resource"
 
-var specPosition = regexp.MustCompile(`^` + specName + `(:\d+)?: (group\[0\]\.)?`)
+var specPosition = regexp.MustCompile(`^` + specName + `(:\d+)?: (warning: )?(group\[0\]\.)?`)
 
-// invalidSpec rewrites problems of the generated spec in terms of the resource's fields.
-func invalidSpec(problems []string) invalid {
-	fields := strings.NewReplacer("spec.user[", "spec.users[", "spec.sentinel.down_after", "spec.downAfter",
-		"spec.cluster.node_timeout", "spec.downAfter", ".password.file", ".passwordSecret", "spec.nodes", "spec.members")
-	for i, p := range problems {
-		problems[i] = fields.Replace(specPosition.ReplaceAllString(p, "spec."))
+func invalidSpec(problems []string) invalid { return invalid(inResourceTerms(problems)) }
+
+// inResourceTerms joins problems of the generated spec, with the names of the resource's fields.
+func inResourceTerms(problems []string) string {
+	fields := strings.NewReplacer("spec.user[", "spec.users[", "spec.sentinel.nodes", "spec.members", "spec.sentinel.", "spec.",
+		"spec.cluster.node_timeout", "spec.downAfter", ".password.file", ".passwordSecret", "spec.nodes", "spec.members",
+		"down_after", "downAfter", "lost_after", "lostAfter", "max_lag", "maxLag", "on_crash", "onCrash")
+	var reworded []string
+	for _, p := range problems {
+		reworded = append(reworded, fields.Replace(specPosition.ReplaceAllString(p, "spec.")))
 	}
-	return invalid(strings.Join(problems, "; "))
+	return strings.Join(reworded, "; ")
 }
 
 // validate checks everything that needs neither an engine nor the API server.

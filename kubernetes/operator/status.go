@@ -30,16 +30,21 @@ func (p *pass) report(ctx context.Context, before *v1alpha1.RedisGroup, failure 
 		ready, available = p.observe(ctx)
 	}
 	progress := progressOf(p.state, p.waits, failure)
+	if progress.Status == metav1.ConditionFalse && len(p.warnings) > 0 {
+		progress.Message = "the spec is applied, with warnings: " + inResourceTerms(p.warnings)
+	}
 	ready.Type, available.Type, progress.Type = v1alpha1.Ready, v1alpha1.Available, v1alpha1.Progressing
 	conditions := []metav1.Condition{ready, progress, available}
 	if p.members != nil { // the spec is valid
-		conditions = append(conditions, p.checkResources(ctx))
+		conditions = append(conditions, p.checkResources(ctx), warningsOf(p.warnings))
+	}
+	if p.spread.Type != "" {
+		conditions = append(conditions, p.spread)
 	}
 	for _, c := range conditions {
 		c.ObservedGeneration, c.Message = p.g.Generation, fmt.Sprintf("%.900s", p.g.reword(c.Message))
 		meta.SetStatusCondition(&p.g.Status.Conditions, c)
-		was := meta.FindStatusCondition(before.Status.Conditions, c.Type)
-		if c.Type != v1alpha1.Available && (was == nil || was.Reason != c.Reason) { // Available would repeat Ready
+		if deservesEvent(meta.FindStatusCondition(before.Status.Conditions, c.Type), c) {
 			p.events.Eventf(before, nil, p.eventType(c), c.Reason, c.Type, "%s", c.Message)
 		}
 	}
@@ -49,10 +54,22 @@ func (p *pass) report(ctx context.Context, before *v1alpha1.RedisGroup, failure 
 	return p.live.Status().Update(ctx, p.g.RedisGroup)
 }
 
+// deservesEvent reports whether a condition's change from was, which may be nil, is worth an Event.
+func deservesEvent(was *metav1.Condition, c metav1.Condition) bool {
+	switch c.Type {
+	case v1alpha1.Available: // it would repeat Ready
+		return false
+	case v1alpha1.Spread, v1alpha1.SpecWarnings:
+		return (c.Reason == reasonSharedNode || c.Reason == reasonWarned) && (was == nil || was.Message != c.Message)
+	}
+	return was == nil || was.Reason != c.Reason
+}
+
 // eventType returns Warning for a condition that needs attention. A change degrades the group as planned.
 func (p *pass) eventType(c metav1.Condition) string {
 	planned := p.isOpen(func(op fleet.Operation) bool { return !op.Halted && !op.Rotates() })
-	if slices.Contains([]string{"Down", "Invalid", "Failed", "Halted"}, c.Reason) || c.Reason == "Degraded" && !planned ||
+	if slices.Contains([]string{"Down", "Invalid", "Failed", "Halted", reasonSharedNode, reasonWarned}, c.Reason) ||
+		c.Reason == "Degraded" && !planned ||
 		c.Type == v1alpha1.ResourcesSufficient && c.Status == metav1.ConditionFalse {
 		return corev1.EventTypeWarning
 	}
@@ -102,6 +119,11 @@ func (p *pass) observe(ctx context.Context) (ready, available metav1.Condition) 
 		return c, c
 	}
 	ready, available = c, metav1.Condition{Status: metav1.ConditionTrue, Reason: "Serving", Message: "a proxy and a master serve clients"}
+	if a.State == fleet.GroupServing { // a missing member says nothing about the placement
+		p.spread = spreadOf(a, p.state)
+	} else if why := assess.WhyNoWrites(p.state, p.g.Name); why != "" {
+		available = metav1.Condition{Status: metav1.ConditionFalse, Reason: "NoWrites", Message: why}
+	}
 	if !slices.ContainsFunc(p.listPods(ctx, p.g.labels(componentProxy)), func(pod corev1.Pod) bool { return isReady(&pod) }) {
 		available = metav1.Condition{Status: metav1.ConditionFalse, Reason: "NoProxy", Message: "no proxy is ready"}
 	}

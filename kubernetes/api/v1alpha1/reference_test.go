@@ -64,7 +64,8 @@ func rows(path string, s apiextensionsv1.JSONSchemaProps) (text string) {
 			value = "`" + string(field.Default.Raw) + "`"
 		}
 		text += fmt.Sprintf("| `%s.%s` | %s | %s | %s |\n", path, name, kind, value, strings.ReplaceAll(strings.Join(strings.Fields(field.Description), " "), "*", `\*`))
-		if name != "resources" && name != "proxyResources" && name != "conditions" { // Kubernetes documents these
+		// Kubernetes documents these.
+		if !slices.Contains([]string{"resources", "proxyResources", "securityContext", "conditions"}, name) {
 			text += rows(path+"."+name, field)
 		}
 	}

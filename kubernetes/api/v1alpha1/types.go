@@ -20,6 +20,7 @@ import (
 // +kubebuilder:printcolumn:name=Progress,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Progressing")].message`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,28}[a-z0-9])?$')",message="metadata.name must be 1 to 30 lower-case letters, digits and hyphens, and start with a letter"
 // +kubebuilder:validation:XValidation:rule="self.spec.engine == oldSelf.spec.engine || !oldSelf.?status.?initialized.orValue(false)",message="engine cannot be changed once the group has served; import into a new group"
+// +kubebuilder:validation:XValidation:rule="!has(self.spec.init) || !has(oldSelf.spec.init) || self.spec.init == oldSelf.spec.init || !oldSelf.?status.?initialized.orValue(false)",message="init cannot be changed once the data has been copied; remove it, or create a new group"
 type RedisGroup struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -47,6 +48,7 @@ type RedisGroupList struct {
 // +kubebuilder:validation:XValidation:rule="self.storage.?ephemeral.orValue(false) == oldSelf.storage.?ephemeral.orValue(false)",message="storage.ephemeral cannot be changed; import into a new group"
 // +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || self.?durability.orValue('fast') == 'fast'",message="storage.ephemeral needs durability: fast, because the other levels rely on volumes"
 // +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || !self.?hibernate.orValue(false)",message="hibernate needs volumes; with storage.ephemeral it would lose all data"
+// +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.lostAfter) && !has(self.onCrash)",message="lostAfter and onCrash are not allowed in a cluster, whose masters vote on failovers"
 type Spec struct {
 	// Image of the engine, such as redis:8.0. A change replaces the pods one at a time.
 	// +kubebuilder:validation:MinLength=1
@@ -205,10 +207,14 @@ type User struct {
 const (
 	// Ready is true while the group passes verification and a proxy serves it.
 	Ready = "Ready"
-	// Available is true while a proxy and a master serve clients, also during a rollout or without a replica.
+	// Available is true while clients can write through a proxy, also during a rollout or without a replica.
 	Available = "Available"
 	// ResourcesSufficient is false if the data can outgrow the memory limit or the volume, or has done so.
 	ResourcesSufficient = "ResourcesSufficient"
+	// Spread is false if a node has so many members that its loss would stop the group.
+	Spread = "Spread"
+	// SpecWarnings is true if parts of the spec are accepted, but risky or without effect.
+	SpecWarnings = "SpecWarnings"
 	// Progressing is true while the group differs from the spec. Its message says what it waits for.
 	Progressing = "Progressing"
 )

@@ -926,6 +926,9 @@ spec:
             - message: hibernate needs volumes; with storage.ephemeral it would lose
                 all data
               rule: '!self.storage.?ephemeral.orValue(false) || !self.?hibernate.orValue(false)'
+            - message: lostAfter and onCrash are not allowed in a cluster, whose masters
+                vote on failovers
+              rule: self.topology != 'cluster' || !has(self.lostAfter) && !has(self.onCrash)
           status:
             description: Status is the observed state of the group.
             properties:
@@ -1051,6 +1054,10 @@ spec:
         - message: engine cannot be changed once the group has served; import into
             a new group
           rule: self.spec.engine == oldSelf.spec.engine || !oldSelf.?status.?initialized.orValue(false)
+        - message: init cannot be changed once the data has been copied; remove it,
+            or create a new group
+          rule: '!has(self.spec.init) || !has(oldSelf.spec.init) || self.spec.init
+            == oldSelf.spec.init || !oldSelf.?status.?initialized.orValue(false)'
     served: true
     storage: true
     subresources:
