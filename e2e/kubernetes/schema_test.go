@@ -82,7 +82,7 @@ func objectEdits() []edit {
 		map[string]string{
 			"external.type": `"type":"NodePort"`, "backup.role": "REDFLEET_S3_ROLE", "tls": `tls = "both"`,
 			"certificates.names": `,extra.example.com"`, "certificates.secretName": `"name":"public"`,
-			"certificates.selectBy": "SELECTBY", "certificates.clientAuth": "REDFLEET_OPTIONAL_CLIENT_CERTS",
+			"certificates.selectBy": "REDFLEET_TLS_CERT_BALANCER_ONLY", "certificates.clientAuth": "REDFLEET_OPTIONAL_CLIENT_CERTS",
 		},
 	}}
 }

@@ -61,6 +61,9 @@ func (o *operator) Reconcile(ctx context.Context, r reconcile.Request) (reconcil
 	}
 	p := &pass{operator: o, g: group{RedisGroup: resource.DeepCopy(), Options: o.Options}}
 	failure := p.run(ctx)
+	if errors.Is(failure, errTakenOver) { // the status is the successor's
+		return reconcile.Result{}, failure
+	}
 	if err := p.report(ctx, &resource, failure); apierrors.IsConflict(err) { // the cache lags
 		return reconcile.Result{RequeueAfter: 100 * time.Millisecond}, nil
 	} else if err != nil {
@@ -102,9 +105,18 @@ func (p *pass) run(ctx context.Context) (err error) {
 		return err
 	}
 	p.fleet = f
-	if problem != nil {
-		return errors.Join(problem, p.leaveCordonedNodes(ctx), p.checkExistingBackups(ctx))
+	ended := p.endJobs(ctx)
+	switch {
+	case p.shouldHibernate(ctx):
+		return errors.Join(ended, problem, p.hibernate(ctx))
+	case problem != nil:
+		return errors.Join(ended, problem, p.leaveCordonedNodes(ctx), p.checkExistingBackups(ctx))
 	}
+	return errors.Join(ended, p.maintain(ctx))
+}
+
+// maintain brings the group and its objects in line with a valid resource.
+func (p *pass) maintain(ctx context.Context) error {
 	p.members, p.current = p.g.wantedMembers(p.state), p.currentPasswords(ctx)
 	for _, name := range []string{p.g.account() + backupSuffix, p.g.account()} {
 		account, err := ensure(ctx, p, &corev1.ServiceAccount{ObjectMeta: p.g.meta(name, "")})

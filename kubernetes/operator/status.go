@@ -26,7 +26,10 @@ import (
 func (p *pass) report(ctx context.Context, before *v1alpha1.RedisGroup, failure error) error {
 	ready := metav1.Condition{Status: metav1.ConditionUnknown, Reason: "NoRecords", Message: "see the condition " + v1alpha1.Progressing}
 	available := ready
-	if p.fleet != nil {
+	if p.g.hibernating() {
+		ready = p.g.hibernationCondition()
+		available = ready
+	} else if p.fleet != nil {
 		ready, available = p.observe(ctx)
 	}
 	progress := progressOf(p.state, p.waits, failure)
