@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/pki"
@@ -54,7 +55,7 @@ func (r Runner) Check(ctx context.Context, op fleet.Operation) (Finding, error) 
 	if !found {
 		return Finding{}, fmt.Errorf("%w: group %q cannot fail over because it has no sentinels or no running server yet; see: redfleet status", ErrRefused, group)
 	}
-	t.Crash = r.Fault.Crash
+	t.Crash, t.Full = r.Fault.Crash, len(assess.FullMasters(state, group)) > 0
 	password, via, err := r.loadCredentials(ctx, state, group)
 	if err != nil {
 		return Finding{}, err
@@ -155,6 +156,7 @@ func querySentinels(ctx context.Context, via redis.Network, t switchover.Target,
 			defer func() { _ = c.Close() }()
 			v, err := c.Observe(ctx, t.MasterName, quorum)
 			out[i] = redis.SentinelView(m, v, err)
+			out[i].Flags = health.MasterFlags(out[i].Flags, t.Full)
 		})
 	}
 	all.Wait()

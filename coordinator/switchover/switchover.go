@@ -69,7 +69,8 @@ func Labels() []effect.Label {
 
 // open returns the connections for polling the group.
 func open(via redis.Network, t switchover.Target, password secret.Password) *announce.Group {
-	return announce.Open(via, announce.Target{Servers: t.Servers, Sentinels: t.Sentinels, MasterName: t.MasterName, Open: t.Open}, password)
+	return announce.Open(via, announce.Target{Servers: t.Servers, Sentinels: t.Sentinels, MasterName: t.MasterName, Open: t.Open,
+		Full: t.Full}, password)
 }
 
 // DialSentinel returns a client for one of the group's sentinels.

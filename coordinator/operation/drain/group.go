@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
@@ -147,10 +148,11 @@ func (g group) whyPromotable() string {
 	if server != nil && server.Redis != nil && server.Redis.ReplicaPriority != 0 {
 		return "waiting for the replica on " + g.node + " to become ineligible for promotion"
 	}
+	full := len(assess.FullMasters(g.state, g.name)) > 0
 	for _, i := range g.sentinels {
 		switch {
 		case i.Sentinel == nil:
-		case i.Sentinel.Master != g.a.Master.Addr || i.Sentinel.MasterFlags != "master":
+		case i.Sentinel.Master != g.a.Master.Addr || health.MasterFlags(i.Sentinel.MasterFlags, full) != "master":
 			return fmt.Sprintf("the sentinel on %s reports master %s (%s)", i.Node, i.Sentinel.Master, i.Sentinel.MasterFlags)
 		case server != nil && promotes(i, *server):
 			return "waiting up to 10 s for the sentinels to see that " + g.node + " is ineligible for promotion"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // resetStep is the next step in resetting a group's sentinels.
@@ -81,6 +82,7 @@ func lastToken(rec fleet.Group) *fleet.Forget {
 
 // whyUnsettled returns a reason to wait unless the sentinels agree on a healthy master.
 func (ms memberSet) whyUnsettled() string {
+	full := slices.ContainsFunc(ms.servers, func(m member) bool { return m.up && m.inst.Redis.Full != nil })
 	var master fleet.Addr
 	for _, member := range ms.sentinels {
 		if !member.up {
@@ -90,7 +92,7 @@ func (ms memberSet) whyUnsettled() string {
 		switch {
 		case r.Tilt:
 			return "waiting for the sentinel on " + member.Node + " to leave TILT mode"
-		case strings.Contains(r.MasterFlags, "failover") || down(r.MasterFlags) || strings.Contains(r.MasterFlags, "disconnected"):
+		case strings.Contains(r.MasterFlags, "failover") || !health.Reached(health.MasterFlags(r.MasterFlags, full)):
 			return "waiting for the sentinel on " + member.Node + " to see a healthy master"
 		case master != (fleet.Addr{}) && r.Master != master:
 			return "waiting for the sentinels to agree on the master"

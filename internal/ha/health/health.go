@@ -116,6 +116,15 @@ func (i *Instance) Name() string { return fleet.ShardMember{Node: i.Node, Port: 
 // Reached reports whether Sentinel flags show an instance as connected and not down.
 func Reached(flags string) bool { return !Flagged(flags, "s_down", "o_down", "disconnected") }
 
+// MasterFlags returns a sentinel's flags for its master. If the master's memory is full, it omits "disconnected", which
+// can then mean only that the master refuses SUBSCRIBE (hazard S26).
+func MasterFlags(flags string, full bool) string {
+	if full && flags == "master,disconnected" {
+		return "master"
+	}
+	return flags
+}
+
 // Flagged reports whether Sentinel flags contain any of words.
 func Flagged(flags string, words ...string) bool {
 	return slices.ContainsFunc(strings.Split(flags, ","), func(f string) bool { return slices.Contains(words, f) })

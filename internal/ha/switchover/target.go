@@ -23,6 +23,8 @@ type Target struct {
 	Sentinels  []fleet.Member
 	// Synchronous is set if the agents promote the new master, and not Sentinel.
 	Synchronous bool
+	// Full is set if the master has reached maxmemory.
+	Full bool
 	// Unmoved lists the nodes whose adopted servers still run under their original units.
 	Unmoved  []string
 	NoReturn []NoReturn

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -24,6 +25,8 @@ type Target struct {
 	// password.
 	MasterName string
 	Open       bool
+	// Full is set if the master has reached maxmemory.
+	Full bool
 }
 
 // Group holds the connections to a group's instances.
@@ -87,6 +90,7 @@ func (g *Group) Poll(ctx context.Context) ([]switchover.Server, []switchover.Sen
 		all.Go(func() {
 			v, err := c.Observe(ctx, g.target.MasterName, false)
 			sentinels[i] = redis.SentinelView(g.target.Sentinels[i], v, err)
+			sentinels[i].Flags = health.MasterFlags(sentinels[i].Flags, g.target.Full)
 		})
 	}
 	all.Wait()

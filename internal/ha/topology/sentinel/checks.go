@@ -71,7 +71,7 @@ func checkMaster(g health.Group, f *health.Finding) {
 		switch {
 		case g.Master != nil && r.Master != g.Master.Addr:
 			f.Fail("the sentinel on", i.Node, "names", health.NameAt(g.Servers, r.Master), "as master")
-		case !health.Reached(r.MasterFlags):
+		case !health.Reached(health.MasterFlags(r.MasterFlags, g.Master != nil && g.Master.Report.Redis.Full != nil)):
 			f.Fail("the sentinel on", i.Node, "flags its master as", r.MasterFlags)
 		}
 		if !slices.Equal(r.Monitored, []string{g.Spec.Sentinel.MasterName}) {
