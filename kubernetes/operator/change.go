@@ -49,7 +49,7 @@ func (p *pass) changeGroup(ctx context.Context) error {
 			p.waitFor("new pods, because the current ones do not support the spec")
 		case oldAgent.MatchString(err.Error()):
 			return fmt.Errorf("%w. To restart the members with the new agent, run: kubectl annotate --overwrite "+
-				"redisgroup/%s %s=$(date +%%s)", err, p.g.Name, v1alpha1.RestartAnnotation)
+				"-n %s redisgroup/%s %s=$(date +%%s)", err, p.g.Namespace, p.g.Name, v1alpha1.RestartAnnotation)
 		default:
 			return err
 		}
