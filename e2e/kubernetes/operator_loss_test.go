@@ -16,9 +16,15 @@ import (
 // not mistake a slow API server for a lost leader.
 func TestOperatorLease(t *testing.T) {
 	g := startGroup(t, redis8+", durability: synchronous, proxies: 3")
+	awaitStandby(t)
 	g.stallAPIServer()
 	g.loseOperatorWithReplica()
 	g.interruptAPIServer()
+}
+
+func awaitStandby(t *testing.T) {
+	t.Helper()
+	kubectl(t, "--namespace=redfleet wait deployment/redfleet --for=jsonpath={.status.readyReplicas}=2 --timeout=%s", timeout)
 }
 
 func leaseField(t *testing.T, name string) string {
@@ -28,7 +34,7 @@ func leaseField(t *testing.T, name string) string {
 
 func (g *group) stallAPIServer() {
 	t := g.t
-	w, holder := g.startSynchronousWriter(), leaseField(t, "holderIdentity")
+	w, holder := g.startFreshWriter(workload{}), leaseField(t, "holderIdentity")
 	for range 3 {
 		errtest.Must(t, cluster.StallAPIServer(5*time.Second))
 		w.awaitWrites()
@@ -48,7 +54,7 @@ func (g *group) loseOperatorWithReplica() {
 		g.awaitSettled(3)
 	}
 	g.clientNode = otherNode(node)
-	w, began := g.startSynchronousWriter(), time.Now()
+	w, began := g.startFreshWriter(workload{mayFail: true}), time.Now()
 	boot := powerOff(t, node)
 	w.awaitWrites()
 	acquired, err := time.Parse(time.RFC3339, leaseField(t, "acquireTime"))
@@ -63,15 +69,14 @@ func (g *group) loseOperatorWithReplica() {
 }
 
 func (g *group) interruptAPIServer() {
-	t, w := g.t, g.startSynchronousWriter()
+	t, w := g.t, g.startFreshWriter(workload{})
 	errtest.Must(t, cluster.StopAPIServer(t.Context()))
 	start := undo(t, func() { errtest.Must(t, cluster.StartAPIServer(context.Background())) })
 	for began := time.Now(); time.Since(began) < 45*time.Second; {
 		w.awaitWrites()
 	}
 	start()
-	// The leader has exited. The next test would otherwise have no standby until the kubelet's backoff ends.
-	kubectl(t, "--namespace=redfleet wait pods --all --for=condition=Ready --timeout=%s", timeout)
+	awaitStandby(t) // the leader has exited
 	g.await(func() error { _, err := g.plugin("shop verify"); return err })
 	w.finish("api-outage", time.Second)
 }

@@ -16,7 +16,7 @@ func TestSynchronous(t *testing.T) {
 	g := startGroup(t, redis8+", durability: synchronous, proxies: 3")
 	startWriter := func() *writer {
 		g.clientNode = otherNode(g.nodeOf(g.master()))
-		return g.startSynchronousWriter()
+		return g.startFreshWriter(workload{mayFail: true})
 	}
 
 	w, master := startWriter(), g.master()
@@ -52,14 +52,15 @@ func TestSynchronous(t *testing.T) {
 	w.finish("synchronous-power-off-with-operator", takeover+3*time.Second, fmt.Sprint("takeover_ms=", takeover.Milliseconds()))
 }
 
-// startSynchronousWriter empties the group first, because an earlier writer's keys would hide a loss.
-func (g *group) startSynchronousWriter() *writer {
+// startFreshWriter empties the group first, because an earlier writer's keys would hide a loss.
+func (g *group) startFreshWriter(load workload) *writer {
 	g.t.Helper()
-	options := g.options("shop")
-	options.ReadTimeout = 2 * time.Second // its proxy may lose power too
+	if load.options = g.options("shop"); load.mayFail {
+		load.options.ReadTimeout = 2 * time.Second // its proxy may lose power too
+	}
 	client := g.connect(g.options("shop"))
 	g.await(func() error { return client.FlushAll(g.t.Context()).Err() })
-	return g.startWriter(workload{mayFail: true, options: options})
+	return g.startWriter(load)
 }
 
 // leadingOperators returns the nodes of the operators that are labelled as the leader.
