@@ -93,6 +93,9 @@ func (l *leaseLock) Update(ctx context.Context, record resourcelock.LeaderElecti
 	if record.HolderIdentity != "" && began.Sub(l.renewedAt) < renewInterval {
 		return nil
 	}
+	if l.renewedAt.IsZero() { // a stopping standby has to learn that it got the Lease, so that it releases it
+		ctx = context.WithoutCancel(ctx)
+	}
 	err := l.Interface.Update(ctx, record)
 	if err == nil {
 		l.renewedAt = began

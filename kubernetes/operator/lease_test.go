@@ -30,7 +30,7 @@ type candidate struct {
 	read     *resourcelock.LeaderElectionRecord
 	writes   atomic.Int32
 
-	readsStall, writesStall, probesFail, leads atomic.Bool
+	readsStall, writesStall, repliesStall, probesFail, leads atomic.Bool
 }
 
 func (c *candidate) Identity() string { return c.identity }
@@ -64,7 +64,7 @@ func (c *candidate) Update(ctx context.Context, record resourcelock.LeaderElecti
 	}
 	c.read = &record
 	c.writes.Add(1)
-	return nil
+	return waitWhile(ctx, &c.repliesStall, renewDeadline/2)
 }
 
 func (c *candidate) run(t *testing.T) {
@@ -168,6 +168,17 @@ func TestALeaderOfAnEarlierReleaseHasItsFullLease(t *testing.T) {
 		during(leaseDuration+2*time.Second, &leader.readsStall, &leader.writesStall, &standby.probesFail)
 		if !standby.leads.Load() {
 			t.Error("the standby did not take over")
+		}
+	})
+}
+
+func TestAStandbyThatStopsWhileTakingTheLeaseReleasesIt(t *testing.T) {
+	inElection(t, probedLeader, func(t *testing.T, leader, standby *candidate) {
+		leader.lock.stop()
+		time.AfterFunc(time.Second, standby.lock.stop)
+		during(2*time.Second, &standby.repliesStall)
+		if time.Sleep(time.Second); leader.lease.Load().HolderIdentity != "" {
+			t.Error("the next operator has to wait for the Lease to expire")
 		}
 	})
 }
