@@ -4,7 +4,9 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -52,12 +54,12 @@ func TestAvailableFollowsWrites(t *testing.T) {
 	g.awaitCondition("Available", "True", "")
 
 	direct := g.connect(g.options(master))
-	dir := direct.ConfigGet(ctx, "dir").Val()["dir"]
-	g.kubectl("exec %s-0 -- rm -f %s/dump.rdb", master, dir)
-	g.kubectl("exec %s-0 -- mkdir %s/dump.rdb", master, dir)
+	volume := cluster.VolumeDir(g.kubectl("get pvc/data-%s-0 --output=jsonpath={.spec.volumeName}", master))
+	snapshot := volume + "/redfleet/redis-shop-6379/dump.rdb"
+	errtest.Must(t, errors.Join(os.RemoveAll(snapshot), os.Mkdir(snapshot, 0o755)))
 	errtest.Must(t, direct.Do(ctx, "BGSAVE", "SCHEDULE").Err())
 	awaitRefusal("MISCONF")
-	g.kubectl("exec %s-0 -- rm -r %s/dump.rdb", master, dir)
+	errtest.Must(t, os.Remove(snapshot))
 	errtest.Must(t, direct.Do(ctx, "BGSAVE", "SCHEDULE").Err())
 	g.awaitCondition("Available", "True", "")
 	g.awaitSettled(3)

@@ -41,7 +41,7 @@ func (c *Cluster) createVolumes(ctx context.Context) error {
 	for _, node := range Nodes() {
 		for i := range volumesPerNode {
 			name := fmt.Sprintf("%s-%d", node, i)
-			if err := os.MkdirAll(c.volumeDir(name), 0o755); err != nil {
+			if err := os.MkdirAll(c.VolumeDir(name), 0o755); err != nil {
 				return err
 			}
 			manifest = fmt.Appendf(manifest, localVolume, name, node)
@@ -59,7 +59,8 @@ func (c *Cluster) checkVolumesAvailable(ctx context.Context) error {
 	return err
 }
 
-func (c *Cluster) volumeDir(name string) string {
+// VolumeDir returns the directory of a PersistentVolume on the host.
+func (c *Cluster) VolumeDir(name string) string {
 	node, _, _ := strings.Cut(name, "-")
 	return c.path(node, "lib", "volumes", name)
 }
@@ -68,7 +69,7 @@ func (c *Cluster) volumeDir(name string) string {
 func (c *Cluster) CloneVolume(ctx context.Context, name string) (clone string, err error) {
 	node, _, _ := strings.Cut(name, "-")
 	clone = node + "-" + strings.ToLower(rand.Text()[:8])
-	if err := run(ctx, "cp", "--archive", c.volumeDir(name), c.volumeDir(clone)); err != nil {
+	if err := run(ctx, "cp", "--archive", c.VolumeDir(name), c.VolumeDir(clone)); err != nil {
 		return "", err
 	}
 	return clone, c.Apply(ctx, fmt.Sprintf(localVolume, clone, node))
@@ -79,9 +80,9 @@ func (c *Cluster) WipeVolume(name string) error {
 	if filepath.Base(name) != name {
 		return fmt.Errorf("%q is not the name of a volume", name)
 	}
-	entries, err := os.ReadDir(c.volumeDir(name))
+	entries, err := os.ReadDir(c.VolumeDir(name))
 	for _, entry := range entries {
-		if err := os.RemoveAll(filepath.Join(c.volumeDir(name), entry.Name())); err != nil {
+		if err := os.RemoveAll(filepath.Join(c.VolumeDir(name), entry.Name())); err != nil {
 			return err
 		}
 	}
