@@ -3,9 +3,11 @@
 package kubernetes
 
 import (
+	"compress/gzip"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"regexp"
 	"slices"
@@ -41,16 +43,16 @@ func settingEdits() []edit {
 		onCrash: restart, users: [{name: reader, commands: [+strlen], keys: ['~cart:*'], channels: ['&news'],
 		passwordSecret: {name: own, key: user}}]`,
 		map[string]string{
-			"config": `timeout = "?301`, "durability": `durability = "bounded"`, "maxLag": `max_lag = "13s"`,
-			"downAfter": `down_after = "4s"`, "lostAfter": `lost_after = "900ms"`,
-			"onCrash":    `(?s)spec.onCrash: with downAfter.*on_crash = "restart"`, // with the warning of apply
-			"users.name": `password.reader`, "users.commands": `\+strlen`, "users.keys": `~cart:`, "users.channels": `&news`,
+			"config": `"timeout":\["301"`, "durability": `"durability":"bounded"`, "maxLag": `"max_lag":"13s"`,
+			"downAfter": `"down_after":"4s"`, "lostAfter": `"lost_after":"900ms"`,
+			"onCrash":    `(?s)spec.onCrash: with downAfter.*"on_crash":"restart"`, // with the warning of apply
+			"users.name": `password.reader`, "users.commands": `\+strlen`, "users.keys": `~cart:`, "users.channels": `(&|u0026)news`,
 			"users.passwordSecret.name": encoded(userPassword), "users.passwordSecret.key": encoded(userPassword),
 		},
 	}, {
 		"passwordSecret: {name: own, key: group}, passwordGrace: 1s",
 		map[string]string{"passwordSecret.name": encoded(groupPassword), "passwordSecret.key": encoded(groupPassword),
-			"passwordGrace": `"grace": ?"1s"`},
+			"passwordGrace": `"grace":"1s"`},
 	}}
 }
 
@@ -80,7 +82,7 @@ func objectEdits() []edit {
 		backup: {role: true, credentialsSecret: null, log: false}, tls: both,
 		certificates: {names: [extra.example.com], secretName: public, selectBy: Port, clientAuth: Optional}`,
 		map[string]string{
-			"external.type": `"type":"NodePort"`, "backup.role": "REDFLEET_S3_ROLE", "tls": `tls = "both"`,
+			"external.type": `"type":"NodePort"`, "backup.role": "REDFLEET_S3_ROLE", "tls": `"tls":"both"`,
 			"certificates.names": `,extra.example.com"`, "certificates.secretName": `"name":"public"`,
 			"certificates.selectBy": "REDFLEET_TLS_CERT_BALANCER_ONLY", "certificates.clientAuth": "REDFLEET_OPTIONAL_CLIENT_CERTS",
 		},
@@ -92,7 +94,7 @@ func podEdits() []edit {
 		`certificates: null, backup: null, soak: 2s, image: 'localhost/redis:8', resources: {requests: {cpu: 13m}},
 		securityContext: {runAsUser: 999, fsGroup: 999, supplementalGroups: [4711]}, requireSeparateNodes: true,
 		podTemplate: {metadata: {labels: {tier: back}}}`,
-		map[string]string{"soak": `"soak": ?"2s"`, "image": `"image":"localhost/redis:8"`, "resources": `"cpu":"13m"`,
+		map[string]string{"soak": `"soak":"2s"`, "image": `"image":"localhost/redis:8"`, "resources": `"cpu":"13m"`,
 			"securityContext": `\[4711\]`, "requireSeparateNodes": "requiredDuringScheduling", "podTemplate": `"tier":"back"`},
 	},
 		{"members: 4", map[string]string{"members": `"name":"shop-3"`}},
@@ -146,14 +148,17 @@ func (e edit) withoutEffect(state string) []string {
 	})
 }
 
-// dump returns the resource's conditions, its objects, and the fleet's spec and operations if a member answers.
+// dump returns the resource's conditions, its objects, and its records, whose values are JSON.
 func (g *group) dump() string {
 	g.t.Helper()
-	spec, _ := g.plugin("shop spec show")
-	operations, _ := g.plugin("shop operations --all -o json")
+	state := strings.NewReader(g.kubectl("get secret/shop-state --output=jsonpath={.data.state}"))
+	unzipped, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, state))
+	errtest.Must(g.t, err)
+	records, err := io.ReadAll(unzipped)
+	errtest.Must(g.t, err)
 	return g.kubectl("get redisgroup/shop --output=jsonpath={.status.conditions}") +
 		g.kubectl("get statefulsets,deployments,cronjobs,services,pvc --output=jsonpath={.items}") +
-		g.kubectl("get secret/shop --output=jsonpath={.data}") + spec + operations
+		g.kubectl("get secret/shop --output=jsonpath={.data}") + string(records)
 }
 
 type schema struct {
