@@ -79,4 +79,10 @@ func (g *group) interruptAPIServer() {
 	awaitStandby(t) // the leader has exited
 	g.await(func() error { _, err := g.plugin("shop verify"); return err })
 	w.finish("api-outage", time.Second)
+	g.await(func() error { // the nodes have missed their heartbeats, which must not affect the next test
+		if taints := kubectl(t, "get nodes --output=jsonpath={.items[*].spec.taints}"); taints != "" {
+			return fmt.Errorf("the nodes have the taints %s", taints)
+		}
+		return nil
+	})
 }
