@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -49,7 +50,7 @@ func (r *run) update(ctx context.Context, h *host) error {
 	}
 	gated := before.Spec != nil && !r.request.SkipGate
 	if gated && h.facts.runsAll(h.Roles) {
-		if err := r.verify(ctx, gateTimeout); err != nil {
+		if err := r.healthGate(ctx); err != nil {
 			return admin.WithCode(admin.ExitHalted, fmt.Errorf("not upgraded, because the fleet is not healthy; fix that, or add --skip-health-gate:\n%w", err))
 		}
 	}
@@ -63,12 +64,28 @@ func (r *run) update(ctx context.Context, h *host) error {
 		if err := poll(ctx, gateTimeout, func() error { return r.requireRestarted(ctx, h, before) }); err != nil {
 			return err
 		}
-		return r.verify(ctx, gateTimeout)
+		return r.healthGate(ctx)
 	})
 	if err != nil {
 		return admin.WithCode(admin.ExitHalted, fmt.Errorf("%w\nthe remaining hosts were not upgraded", err))
 	}
 	return nil
+}
+
+// healthGate waits until the fleet is healthy, apart from full memory. The spec may raise maxmemory, and is applied only
+// after the upgrade.
+func (r *run) healthGate(ctx context.Context) error {
+	state, err := r.load(ctx)
+	if err != nil {
+		return err
+	}
+	isFull := func(group string) bool { return len(assess.FullMasters(state, group)) > 0 }
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(state.Groups)), isFull) {
+		return r.verify(ctx, gateTimeout)
+	}
+	return poll(ctx, gateTimeout, func() error {
+		return r.check(ctx, admin.Waiting{}, func(c fleet.Check) bool { return c.Name == assess.CheckWritable && isFull(c.Group) })
+	})
 }
 
 // requireRestarted returns an error unless the host's daemons are running again and its agent has reported since.
@@ -92,17 +109,25 @@ func (r *run) requireRestarted(ctx context.Context, h *host, before fleet.State)
 
 // verify waits until all checks pass, and otherwise returns those that fail.
 func (s *session) verify(ctx context.Context, timeout time.Duration) error {
+	return s.check(ctx, admin.Waiting{Wait: true, Timeout: timeout}, func(fleet.Check) bool { return false })
+}
+
+// check returns the checks that fail and are not ignored.
+func (s *session) check(ctx context.Context, wait admin.Waiting, ignored func(fleet.Check) bool) error {
 	client, err := s.admin()
 	if err != nil {
 		return err
 	}
-	verdict, err := client.Verify(ctx, admin.VerifyRequest{Waiting: admin.Waiting{Wait: true, Timeout: timeout}}, s.ui)
+	verdict, err := client.Verify(ctx, admin.VerifyRequest{Waiting: wait}, s.ui)
 	if verdict == nil || err == nil {
 		return err
 	}
 	var failed []error
-	for _, c := range verdict.Failed() {
+	for _, c := range slices.DeleteFunc(verdict.Failed(), ignored) {
 		failed = append(failed, errors.New(strings.TrimPrefix(c.Group+": "+c.Name+": "+c.Seen, ": ")))
+	}
+	if len(failed) == 0 && len(verdict.Failed()) > 0 {
+		return nil
 	}
 	return admin.WithCode(admin.ExitCheckFailed, errors.Join(failed...))
 }

@@ -86,6 +86,20 @@ func TestDeployReplacesAndUpgrades(t *testing.T) {
 	s.upgrade(s.replaceMaster(s.hosts[:3], s.hosts[3]))
 }
 
+// TestDeployUpgradesAFullGroup upgrades redfleet in the run that raises maxmemory.
+func TestDeployUpgradesAFullGroup(t *testing.T) {
+	s := newSite(t, 3, machinetest.Options{})
+	s.initFleet(s.hosts, ownConsul)
+	s.must(`sed -i '/^nodes = /a config = { maxmemory = "16mb" }' shop/fleet.toml`)
+	s.deploy("")
+	errtest.Must(t, s.Connect(t, s.hosts[0], proxyPort, s.password()).SetRange(s.ctx, "large", 20<<20, "x").Err())
+	s.eventually(". shop/env; redfleet status | grep OOM")
+	s.must("sed -i s/16mb/64mb/ shop/fleet.toml")
+	s.repack("99.0-1", "true")
+	s.deploy("--yes")
+	s.writeKey(s.hosts[0])
+}
+
 // TestDeployAddsAndRemoves adds and removes a host under writes, and then uninstalls the fleet.
 func TestDeployAddsAndRemoves(t *testing.T) {
 	s := newSite(t, 4, machinetest.Options{})
