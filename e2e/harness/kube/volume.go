@@ -10,7 +10,7 @@ import (
 )
 
 // volumesPerNode is enough for all tests of a package, since a released volume is not used again.
-const volumesPerNode = 100
+const volumesPerNode = 130
 
 const storageClass = `
 apiVersion: storage.k8s.io/v1
