@@ -30,8 +30,8 @@ func TestStorageClassCorrected(t *testing.T) {
 	w, before := g.startWriter(workload{}), g.kubectl(objects)
 	errtest.Must(t, g.apply(spec+"{storageClassName: other}"))
 	g.awaitOutput("other other other,Delete Delete Delete", templates)
-	g.awaitOutput(
-		"shop-0 shop-1 shop-2 shop-0 shop-1 shop-2", "get pods,pvc "+memberPods+" --output=jsonpath={..ownerReferences[*].name}")
+	g.awaitOutput("shop-0 shop-1 shop-2 shop-0 shop-1 shop-2",
+		"get pods,pvc %s --output=jsonpath={..ownerReferences[*].name}", memberPods)
 
 	g.awaitSettled(3)
 	g.awaitMessage("Progressing", "spec.storage.storageClassName applies only to new claims")

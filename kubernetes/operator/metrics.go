@@ -66,8 +66,8 @@ func (o *operator) metrics() http.Handler {
 			id := key.(client.ObjectKey)
 			g := group{RedisGroup: &v1alpha1.RedisGroup{}}
 			_ = o.cached.Get(ctx, id, g.RedisGroup) // empty on failure
-			if g.hibernating() {                    // its metrics would raise alerts
-				continue
+			if g.hibernating() {
+				continue // its metrics would raise alerts
 			}
 			collect := fleetmetrics.Collector(id.Name, coordinatorName, f.(*openFleet).snapshot)
 			all.Go(func() { collect(ctx, s.With("namespace", id.Namespace)) })
