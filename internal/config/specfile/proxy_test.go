@@ -39,11 +39,11 @@ func TestAProxysFileIsReadBack(t *testing.T) {
 }
 
 // TestAProxysExamplesCanBeUsed checks that the uncommented examples are valid, except for file
-// paths.
+// paths and the setting that needs one.
 func TestAProxysExamplesCanBeUsed(t *testing.T) {
 	t.Parallel()
 	text := regexp.MustCompile(`(?m)^# ([a-z_]+ = .*|\[group.*)$`).ReplaceAllString(CommentedProxy(ProxyConfig{}), "$1")
-	text = regexp.MustCompile(`(?m)^[a-z_]+_file = .*$`).ReplaceAllString(text, "")
+	text = regexp.MustCompile(`(?m)^([a-z_]+_file|tls_cert_balancer_only) = .*$`).ReplaceAllString(text, "")
 	path := filepath.Join(t.TempDir(), "proxy.toml")
 	write(t, path, text)
 	if c, err := ReadProxy(path, ""); err != nil || c.Group["sessions"].ReadPort != 8379 || c.VirtualAddress == "" {
