@@ -84,7 +84,7 @@ func (r *run) healthGate(ctx context.Context) error {
 		return r.verify(ctx, gateTimeout)
 	}
 	return poll(ctx, gateTimeout, func() error {
-		return r.check(ctx, admin.Waiting{}, func(c fleet.Check) bool { return c.Name == assess.CheckWritable && isFull(c.Group) })
+		return r.failedChecks(ctx, admin.Waiting{}, func(c fleet.Check) bool { return c.Name == assess.CheckWritable && isFull(c.Group) })
 	})
 }
 
@@ -109,11 +109,11 @@ func (r *run) requireRestarted(ctx context.Context, h *host, before fleet.State)
 
 // verify waits until all checks pass, and otherwise returns those that fail.
 func (s *session) verify(ctx context.Context, timeout time.Duration) error {
-	return s.check(ctx, admin.Waiting{Wait: true, Timeout: timeout}, func(fleet.Check) bool { return false })
+	return s.failedChecks(ctx, admin.Waiting{Wait: true, Timeout: timeout}, func(fleet.Check) bool { return false })
 }
 
-// check returns the checks that fail and are not ignored.
-func (s *session) check(ctx context.Context, wait admin.Waiting, ignored func(fleet.Check) bool) error {
+// failedChecks returns the checks that fail and are not ignored.
+func (s *session) failedChecks(ctx context.Context, wait admin.Waiting, ignored func(fleet.Check) bool) error {
 	client, err := s.admin()
 	if err != nil {
 		return err

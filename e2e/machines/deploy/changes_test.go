@@ -90,7 +90,7 @@ func TestDeployReplacesAndUpgrades(t *testing.T) {
 func TestDeployUpgradesAFullGroup(t *testing.T) {
 	s := newSite(t, 3, machinetest.Options{})
 	s.initFleet(s.hosts, ownConsul)
-	s.must(`sed -i '/^nodes = /a config = { maxmemory = "16mb" }' shop/fleet.toml`)
+	s.must(`sed -i '/^.group.config/a maxmemory = "16mb"' shop/fleet.toml`)
 	s.deploy("")
 	errtest.Must(t, s.Connect(t, s.hosts[0], proxyPort, s.password()).SetRange(s.ctx, "large", 20<<20, "x").Err())
 	s.eventually(". shop/env; redfleet status | grep OOM")
