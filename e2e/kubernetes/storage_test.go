@@ -49,7 +49,7 @@ func TestStorageClassCorrected(t *testing.T) {
 }
 
 func TestCacheWithoutVolumes(t *testing.T) {
-	const spec = redis8 + ", proxies: 1, soak: 1s, storage: {ephemeral: true}"
+	const spec = redis8 + ", proxies: 1, soak: 1s, storage: {ephemeral: true}" + noPersistence
 	g := startGroup(t, spec)
 	g.awaitOutput("", "get pvc --output=name")
 	w := g.startWriter(workload{})
