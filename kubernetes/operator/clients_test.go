@@ -2,12 +2,14 @@ package operator
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
 func TestClusterDomain(t *testing.T) {
@@ -75,6 +77,10 @@ func TestCertificateSelection(t *testing.T) {
 		g.Status.External = g.externalAddress(g.externalService())
 		env := g.proxySettings("192.0.2.1", false)
 		env["REDFLEET_FLEET"], env["REDFLEET_NAME"], env["REDFLEET_ADDRESS"] = "shop", "p", "192.0.2.2"
+		if env["REDFLEET_TLS_KEY_FILE"] != "" { // the file must exist
+			env["REDFLEET_TLS_KEY_FILE"] = t.TempDir() + "/tls.key"
+			errtest.Must(t, os.WriteFile(env["REDFLEET_TLS_KEY_FILE"], []byte("key"), 0o600))
+		}
 		got, err := specfile.Source{Getenv: func(name string) string { return env[name] }}.Proxy("")
 		if err != nil || (got.TLSCertFile != "") != c.supplied || got.TLSCertBalancerOnly != c.byPort {
 			t.Errorf("%s: got %+v and %v", c.fields, got, err)
