@@ -98,7 +98,7 @@ func podEdits() []edit {
 			"securityContext": `\[4711\]`, "requireSeparateNodes": "requiredDuringScheduling", "podTemplate": `"tier":"back"`},
 	},
 		{"members: 4", map[string]string{"members": `"name":"shop-3"`}},
-		{"members: 3, hibernate: true", map[string]string{"hibernate": `"reason":"Hibernated"`}},
+		{"members: 3, hibernate: true", map[string]string{"hibernate": `the group is hibernated`}},
 	}
 }
 
