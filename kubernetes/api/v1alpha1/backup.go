@@ -50,7 +50,7 @@ type BackupStatus struct {
 type Jobs struct {
 	// CPU and memory of each pod. By default those of a member, with a memory limit that is 512Mi higher.
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
-	// Time after which an unfinished Job fails, 6h by default.
+	// Time after which an unfinished Job fails, 6h by default. For init, it limits each attempt.
 	Deadline Duration `json:"deadline,omitempty"`
 }
 

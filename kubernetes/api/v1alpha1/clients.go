@@ -33,7 +33,7 @@ type Certificates struct {
 	// Name of a Secret with tls.crt and tls.key, such as one of cert-manager, which the proxies present instead.
 	SecretName string `json:"secretName,omitempty"`
 	// Which clients get the certificate of secretName. With Port, those of the Service NAME-external. With ServerName,
-	// the default, all that do not ask for a name inside the cluster.
+	// the default, all that ask for one of its names, or for none.
 	// +kubebuilder:validation:Enum=ServerName;Port
 	SelectBy string `json:"selectBy,omitempty"`
 	// Whether clients need the certificate in the Secret NAME-tls in addition to a password. Required by default.

@@ -123,7 +123,7 @@ spec:
                   selectBy:
                     description: |-
                       Which clients get the certificate of secretName. With Port, those of the Service NAME-external. With ServerName,
-                      the default, all that do not ask for a name inside the cluster.
+                      the default, all that ask for one of its names, or for none.
                     enum:
                     - ServerName
                     - Port
@@ -311,6 +311,7 @@ spec:
                 properties:
                   deadline:
                     description: Time after which an unfinished Job fails, 6h by default.
+                      For init, it limits each attempt.
                     pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$
                     type: string
                   resources:
