@@ -200,13 +200,15 @@ func variable(pod corev1.PodSpec, name string) string {
 	return ""
 }
 
-// removeMembers deletes the members that have left, once no operation needs their agents.
+// removeMembers deletes the members that have left, once no operation needs their agents. A member that never joined is
+// deleted immediately, because it may occupy the node for which a rollout waits.
 func (p *pass) removeMembers(ctx context.Context) error {
+	keep := p.neededMembers()
 	if p.isOpen(func(op fleet.Operation) bool { return !op.Rotates() }) {
-		return nil
+		keep = slices.AppendSeq(keep, maps.Keys(p.state.Goals))
 	}
-	if err := p.prune(ctx, &appsv1.StatefulSetList{}, componentMember, p.neededMembers()...); err != nil {
+	if err := p.prune(ctx, &appsv1.StatefulSetList{}, componentMember, keep...); err != nil {
 		return err
 	}
-	return p.prune(ctx, &corev1.ServiceList{}, componentMember, p.neededMembers()...)
+	return p.prune(ctx, &corev1.ServiceList{}, componentMember, keep...)
 }
