@@ -60,7 +60,7 @@ func TestBackupGuide(t *testing.T) {
 
 	run(g, example("generic s3"))
 	create(g, "shop", "members: 2\n"+example("schedule:")+example("jobs:"))
-	g.awaitMessage("Progressing", "matches the spec")
+	g.awaitCondition("Progressing", "False", "with 2 sentinels")
 	times := regexp.MustCompile(`\d{4}-[\d-]+T[\d:]+Z`)
 	got, want := run(g, example("create job")), strings.TrimSpace(example("lastSuccess"))
 	if !strings.HasSuffix(times.ReplaceAllString(got, ""), times.ReplaceAllString(want, "")) {

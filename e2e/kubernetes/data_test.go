@@ -146,6 +146,9 @@ func TestImport(t *testing.T) {
 	g.awaitReady()
 	w.group = g
 	w.report("import", 0)
+	if err := g.apply(redis8 + ", init: {import: {from: 'redis://other'}}"); !strings.Contains(fmt.Sprint(err), "init cannot be changed") {
+		t.Errorf("an edit of init after the import: %v", err)
+	}
 }
 
 func TestSettingsUsersAndTLS(t *testing.T) {
