@@ -21,6 +21,7 @@ func TestCopy(t *testing.T) {
 	w := source.startWriter(workload{})
 	w.Stop()
 	source.awaitReplication()
+	earlier := source.earlierPods()
 	g := source.copy("secrets,serviceaccounts,services,statefulsets,deployments,poddisruptionbudgets")
 	g.await(func() error {
 		restarts := g.kubectl("get pods --output=jsonpath={..containerStatuses[*].lastState.terminated.message}")
@@ -29,7 +30,7 @@ func TestCopy(t *testing.T) {
 		}
 		return nil
 	})
-	g.checkCopy(source, w, "copy", 3)
+	g.checkCopy(source, earlier, w, "copy", 3)
 
 	second := source.copy("secrets")
 	manifest := source.export("redisgroups")
@@ -46,7 +47,8 @@ func TestCopyOfACluster(t *testing.T) {
 	source.setShards(3)
 	w := source.startWriter(workload{sharded: true})
 	w.Stop()
-	source.copy("secrets").checkCopy(source, w, "copy-cluster", 6)
+	earlier := source.earlierPods()
+	source.copy("secrets").checkCopy(source, earlier, w, "copy-cluster", 6)
 }
 
 // copy copies the volumes and some objects to a new namespace.
@@ -85,16 +87,15 @@ func (g *group) export(kinds string) string {
 }
 
 // checkCopy creates the copy's resource, and checks that it serves its own data without ever connecting to the source.
-func (g *group) checkCopy(source *group, w *writer, name string, members int) {
+// earlier has the pods that predate the copy.
+func (g *group) checkCopy(source *group, earlier []string, w *writer, name string, members int) {
 	t := g.t
 	t.Helper()
 	services := strings.Fields(source.kubectl("get services --output=jsonpath={.items[*].spec.clusterIP}"))
-	const podAddresses = "get pods --output=jsonpath={.items[*].status.podIP}"
-	allowed := strings.Fields(source.kubectl(podAddresses) + " " + kubectl(t, "--namespace=redfleet "+podAddresses))
 	began := time.Now()
 	errtest.Must(t, cluster.Apply(t.Context(), source.export("redisgroups"), "--namespace="+g.namespace))
 	g.await(func() error {
-		if own := checkConnections(t, allowed, services); own == 0 {
+		if own := checkConnections(t, earlier, services); own == 0 {
 			t.Fatal("the nodes do not list even the source's own connections")
 		}
 		if r := g.resource(); r.condition("Available").Status != "True" {
@@ -105,7 +106,12 @@ func (g *group) checkCopy(source *group, w *writer, name string, members int) {
 	client := g.connect(g.options("shop"))
 	g.await(func() error { return client.Set(t.Context(), "copy", 1, 0).Err() })
 	serving := took("serving", began, 30*time.Second)
-	checkConnections(t, allowed, services)
+	checkConnections(t, earlier, services)
+	for own := range strings.FieldsSeq(g.kubectl("get pods --output=jsonpath={.items[*].status.podIP}")) {
+		if slices.Contains(earlier, own) {
+			t.Errorf("the connections of the pod at %s cannot be told from those of an earlier pod", own)
+		}
+	}
 	g.awaitSettled(members)
 	if n, err := source.connect(source.options("shop")).Exists(t.Context(), "copy").Result(); n != 0 || err != nil {
 		t.Errorf("the source has %d keys of the copy: %v", n, err)
@@ -115,6 +121,24 @@ func (g *group) checkCopy(source *group, w *writer, name string, members int) {
 }
 
 var connectionOfAPod = regexp.MustCompile(`(?m)^ipv4 .*? src=(\S+) dst=(\S+)`)
+
+// earlierPods returns the addresses of all pods, and of those that have connected to one of the group's Services. These
+// can be deleted pods of the previous test, whose Services had the same addresses.
+func (g *group) earlierPods() (addresses []string) {
+	g.t.Helper()
+	addresses = strings.Fields(kubectl(g.t, "get pods --all-namespaces --output=jsonpath={.items[*].status.podIP}"))
+	services := strings.Fields(g.kubectl("get services --output=jsonpath={.items[*].spec.clusterIP}"))
+	for _, node := range kube.Nodes() {
+		table, err := cluster.Connections(node)
+		errtest.Must(g.t, err)
+		for _, c := range connectionOfAPod.FindAllStringSubmatch(table, -1) {
+			if slices.Contains(services, c[2]) {
+				addresses = append(addresses, c[1])
+			}
+		}
+	}
+	return addresses
+}
 
 // checkConnections fails if a pod that is not allowed has connected to one of the Services. It counts the allowed connections.
 func checkConnections(t *testing.T, allowed, services []string) (count int) {
