@@ -34,8 +34,12 @@ func loadImageWithAgentOf(t *testing.T, commit string) string {
 // The agents of 0.3.0 outlast an operator upgrade. A spec that they do not support must not block their restart.
 func TestOldAgentsAreRestarted(t *testing.T) {
 	upgrade := undo(t, func() { errtest.Must(t, installChart(image)) })
-	errtest.Must(t, installChart(loadImageWithAgentOf(t, "a07ad70f")))
-	g := startGroup(t, redis8+", soak: 1s")
+	g, old := newGroup(t), loadImageWithAgentOf(t, "a07ad70f")
+	errtest.Must(t, installChart(old))
+	// A terminating operator still leads for a few seconds, and would create members with the current agent.
+	g.awaitOutput(old+" "+old, "--namespace=redfleet get pods --output=jsonpath={.items[*].spec.containers[0].image}")
+	errtest.Must(t, g.apply(redis8+", soak: 1s"))
+	g.awaitSettled(3)
 	upgrade()
 	errtest.Must(t, g.apply(redis8+", soak: 1s, durability: synchronous"))
 	g.awaitMessage("Progressing", "kubectl annotate")
