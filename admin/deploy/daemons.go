@@ -84,7 +84,8 @@ func (r *run) healthGate(ctx context.Context) error {
 		return r.verify(ctx, gateTimeout)
 	}
 	return poll(ctx, gateTimeout, func() error {
-		return r.failedChecks(ctx, admin.Waiting{}, func(c fleet.Check) bool { return c.Name == assess.CheckWritable && isFull(c.Group) })
+		return r.failedChecks(ctx, admin.Waiting{Timeout: gateTimeout},
+			func(c fleet.Check) bool { return c.Name == assess.CheckWritable && isFull(c.Group) })
 	})
 }
 
