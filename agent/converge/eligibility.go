@@ -80,6 +80,10 @@ func isBehind(in Instance) bool {
 	return in.Redis.BranchedOff || compared(in) && (outcome == newest.Behind || outcome == newest.Awaits)
 }
 
+// keepsPreference reports whether the server is the target of a switchover in a synchronous group. The in-sync set decides
+// there whether it may take over, whatever the positions that were sampled while the master stepped down.
+func keepsPreference(g *fleet.InstanceGoal) bool { return g.Preferred && g.Synchronous != 0 }
+
 // mustBar reports whether a promotable replica is behind, or has not caught up and may not lead either. While a group
 // forms, its replicas are promotable before their first sync, unless a stopped copy has keys and can start. A cluster
 // elects no replica that has never synced.
@@ -90,7 +94,7 @@ func mustBar(g *fleet.InstanceGoal, in Instance) bool {
 	if r.Priority == 0 || forming || g.Cluster != nil && linkTooOld(g, r.LinkDownFor) {
 		return false
 	}
-	return isBehind(in) || pending && compared(in)
+	return isBehind(in) && !keepsPreference(g) || pending && compared(in)
 }
 
 // mayLead reports whether a replica that is not eligible has the newest copy. One that is drained or awaits a module

@@ -6,7 +6,8 @@ import "github.com/redfleet/redfleet/internal/fleet"
 // prefers an ineligible replica (hazard S19).
 func prefer(g *fleet.InstanceGoal, in Instance) []Step {
 	r := in.Redis
-	if g.Preferred && !g.Drained && r.Role == fleet.RoleReplica && !isBehind(in) && !in.Memory.RaisePriority {
+	eligible := r.Role == fleet.RoleReplica && (!isBehind(in) || keepsPreference(g)) && !in.Memory.RaisePriority
+	if g.Preferred && !g.Drained && eligible {
 		if r.Priority <= fleet.PreferredPriority {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/newest"
 )
 
 // TestPriorityByTheGoal checks the priority of preferred and drained replicas.
@@ -42,6 +43,26 @@ func TestPriorityByTheGoal(t *testing.T) {
 		}
 		if strings.Join(got, ", ") != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+// TestTargetThatSeemsBehind checks that only a target that Sentinel would promote loses its priority to a later position.
+func TestTargetThatSeemsBehind(t *testing.T) {
+	at := func(node string, offset int64) newest.Answer {
+		return newest.Answer{Node: node, Position: newest.Position{Term: newest.Term{Count: 1}, ReplID: "history", Offset: offset, Written: offset}}
+	}
+	in := Instance{Redis: &Redis{Role: fleet.RoleReplica, Priority: fleet.PreferredPriority}, Memory: Memory{PriorityBefore: 100}}
+	in.Copies.Node, in.Copies.Voters, in.Copies.Answers = "n1", []string{"n1", "n2"}, []newest.Answer{at("n1", 10), at("n2", 20)}
+	for _, tc := range []struct {
+		synchronous     int
+		preferred, kept bool
+	}{{1, true, true}, {1, false, false}, {0, true, false}} {
+		g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Preferred: tc.preferred, Synchronous: tc.synchronous,
+			Monitor: &fleet.Monitor{}}
+		steps := planMaintenance(g, in, Facts{})
+		if tc.kept && len(steps) > 0 || !tc.kept && (len(steps) == 0 || steps[0].Kind != LowerPriority) {
+			t.Errorf("%+v: got %+v", tc, steps)
 		}
 	}
 }

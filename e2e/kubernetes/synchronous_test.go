@@ -72,16 +72,18 @@ func (g *group) leadingOperators() string {
 // moveMasterToOperator moves the master to the node of the leading operator, and returns that node.
 func (g *group) moveMasterToOperator() (node string) {
 	g.t.Helper()
+	var target string
 	g.await(func() error {
 		node = g.leadingOperators()
-		for _, member := range g.members() {
-			if g.nodeOf(member) == node {
-				_, err := g.plugin("shop failover shop --to %s --yes", member)
-				return err
+		for _, target = range g.members() {
+			if g.nodeOf(target) == node {
+				return nil
 			}
 		}
 		return fmt.Errorf("the leading operators are on %q", node)
 	})
+	_, err := g.plugin("shop failover shop --to %s --yes", target)
+	errtest.Must(g.t, err)
 	g.awaitSettled(3)
 	return node
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/newest"
 )
 
@@ -74,10 +75,12 @@ func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
 		}
 		return s.Priority
 	}
-	// All agents must agree on the order, and those of 0.4.0 neither publish nor compare engines.
+	// All agents must agree on the order, and those of 0.4.0, which publish no engine, rank by neither engine nor target.
 	comparable := !slices.ContainsFunc(candidates, func(s Server) bool { return s.Note.Engine == Engine{} })
 	// The master that stepped down may not have stored its successor's term yet, and is then no candidate.
 	switchover := slices.ContainsFunc(f.servers(), func(s Server) bool { return wasMaster(s) && !s.Master })
+	// A switchover lets the replicas catch up first, so their offsets differ only by the age of their replies.
+	isTarget := func(s Server) bool { return comparable && switchover && priority(s) == fleet.PreferredPriority }
 	return func(a, b Server) int {
 		olderEngine := 0
 		if comparable && !switchover {
@@ -87,6 +90,7 @@ func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
 			trueFirst(a.Master, b.Master), // it has just been promoted
 			trueFirst(f.intact(a), f.intact(b)),
 			trueFirst(!wasMaster(a), !wasMaster(b)),
+			trueFirst(isTarget(a), isTarget(b)),
 			olderEngine,
 			cmp.Compare(b.Offset, a.Offset),
 			cmp.Compare(priority(a), priority(b)),

@@ -173,6 +173,13 @@ func TestCandidates(t *testing.T) {
 	}
 	master := *serving(t, 3).n1
 	stepDown := func(g *group) { *g.n1 = master; g.n1.Master = false }
+	switchoverToN3 := func(g *group) {
+		stepDown(g)
+		g.n3.Priority = fleet.PreferredPriority
+		for _, s := range g.servers {
+			s.Note.Engine = EngineOf("redis", "8.0.2")
+		}
+	}
 	// n3 has the highest position, but the others were written later.
 	unordered := func(g *group) {
 		for i, s := range g.servers {
@@ -201,6 +208,13 @@ func TestCandidates(t *testing.T) {
 		"later in that switchover":     {func(g *group) { upgrading(g); stepDown(g); claim(g, g.n2) }, "n2 n3"},
 		"a stalled master in upgrades": {func(g *group) { upgrading(g); *g.n1 = master }, "n3 n2"},
 		"a master that still leads":    {func(g *group) { *g.n1 = master }, "n2 n3"},
+
+		"a switchover's target whose reply is older": {func(g *group) { switchoverToN3(g); g.n2.Offset++ }, "n3 n2 n1"},
+		"that switchover with an agent of 0.4.0": {func(g *group) {
+			switchoverToN3(g)
+			g.n2.Offset, g.n2.Note.Engine = 101, Engine{}
+		}, "n2 n3 n1"},
+		"a crash before that switchover": {func(g *group) { switchoverToN3(g); g.exit(g.n1); g.n2.Offset++ }, "n2 n3"},
 
 		"shutting down":        {func(g *group) { g.n2.Ending = true }, "n3"},
 		"loading":              {func(g *group) { g.n2.Loading = true }, "n3"},
