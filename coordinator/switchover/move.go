@@ -87,11 +87,14 @@ func (r *run) execute(ctx context.Context) (Outcome, error) {
 	}
 	r.stop = ctx.Done()
 	err := r.runSteps(context.WithoutCancel(ctx))
-	if err == nil && o.To != "" && r.out.To.Node != o.To {
-		err = fmt.Errorf("%w: the sentinel promoted the replica on %s, which happens if it loses contact with %s at the last moment; no write was lost",
-			ErrAstray, r.out.To.Node, o.To)
+	if err != nil || o.To == "" || r.out.To.Node == o.To {
+		return r.out, err
 	}
-	return r.out, err
+	why := "the sentinel promoted the replica on %s, which happens if it loses contact with %s at the last moment"
+	if o.Target.Synchronous {
+		why = "the agents promoted the replica on %s, which happens if %s does not take over within lost_after"
+	}
+	return r.out, fmt.Errorf("%w: "+why+"; no write was lost", ErrAstray, r.out.To.Node, o.To)
 }
 
 // run is the state of a switchover.

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
@@ -19,7 +20,7 @@ const takeoverTimeout = 15 * time.Second
 // stepDown moves the master of a synchronous group. It only detaches the old master, which the agents then replace as
 // after a crash. If none can, the old master's agent promotes it again. The pause protects clients that bypass the proxy.
 func (r *run) stepDown(ctx context.Context) error {
-	replicas, err := r.inSyncReplicas(ctx)
+	replicas, term, err := r.inSyncReplicas(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
@@ -31,10 +32,14 @@ func (r *run) stepDown(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.unpause(ctx))
 	}
 	r.o.Tell("all replicas have caught up with %s; detaching it, so that the agents promote one of them", r.o.Master.Node)
-	if err := errors.Join(r.demote(ctx, site.Nowhere()), r.unpause(ctx)); err != nil {
+	if err = r.demote(ctx, site.Nowhere()); redis.Refused(err) { // after a timeout, it can still take effect
+		r.out.Held = since(r.first)
+		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.unpause(ctx))
+	}
+	if err := errors.Join(err, r.unpause(ctx)); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
-	master, found := r.awaitTakeover(ctx, append(replicas, r.o.Master))
+	master, found := r.awaitTakeover(ctx, append(replicas, r.o.Master), term)
 	r.out.Held = since(r.first)
 	switch {
 	case !found:
@@ -46,19 +51,19 @@ func (r *run) stepDown(ctx context.Context) error {
 	return r.finish(ctx)
 }
 
-// inSyncReplicas returns the replicas that may take over.
-func (r *run) inSyncReplicas(ctx context.Context) ([]fleet.Member, error) {
+// inSyncReplicas returns the replicas that may take over, and the master's term.
+func (r *run) inSyncReplicas(ctx context.Context) (replicas []fleet.Member, term uint64, _ error) {
 	master, err := r.old.InSync(ctx)
-	replicas := slices.DeleteFunc(slices.Clone(r.o.Target.Servers), func(m fleet.Member) bool { return !master.Awaits(m.Node) })
+	replicas = slices.DeleteFunc(slices.Clone(r.o.Target.Servers), func(m fleet.Member) bool { return !master.Awaits(m.Node) })
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, 0, err
 	case len(replicas) == 0:
-		return nil, fmt.Errorf("the server on %s is not the master of the in-sync set", r.o.Master.Node)
+		return nil, 0, fmt.Errorf("the server on %s is not the master of the in-sync set", r.o.Master.Node)
 	case r.o.To != "" && !master.Awaits(r.o.To):
-		return nil, fmt.Errorf("the replica on %s is not in the in-sync set", r.o.To)
+		return nil, 0, fmt.Errorf("the replica on %s is not in the in-sync set", r.o.To)
 	}
-	return replicas, nil
+	return replicas, master.Note.Barrier.Term, nil
 }
 
 // catchUp pauses writes, and waits until the replicas have them all.
@@ -79,9 +84,17 @@ func (r *run) catchUp(ctx context.Context, replicas []fleet.Member) error {
 	return nil
 }
 
-func (r *run) awaitTakeover(ctx context.Context, servers []fleet.Member) (master fleet.Member, found bool) {
+// awaitTakeover waits for the master of a later term. A role does not show that: the old master may not have been
+// detached yet, and a server that is promoted late may already have lost its term.
+func (r *run) awaitTakeover(ctx context.Context, servers []fleet.Member, term uint64) (master fleet.Member, found bool) {
+	leads := func(m fleet.Member) bool {
+		ctx, cancel := context.WithTimeout(ctx, announce.PollTimeout)
+		defer cancel()
+		s, err := r.group.Server(m.Addr).InSync(ctx)
+		return err == nil && s.Master && s.Note.Barrier != nil && s.Note.Barrier.Term > term
+	}
 	for ; since(r.first) < takeoverTimeout; r.sleep(pollInterval) {
-		if i := slices.IndexFunc(servers, func(m fleet.Member) bool { return r.query(ctx, m).Role == fleet.RoleMaster }); i >= 0 {
+		if i := slices.IndexFunc(servers, leads); i >= 0 {
 			return servers[i], true
 		}
 	}

@@ -3,6 +3,7 @@
 package synchronous
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"maps"
@@ -11,17 +12,20 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/e2e/harness/writetest"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -46,6 +50,8 @@ type rig struct {
 	// load is that of the current step, and acknowledged has the writes of all earlier steps.
 	load         *load
 	acknowledged writetest.Writes
+	// demoting is called once, before the next switchover detaches the master. Its error takes the place of that command.
+	demoting atomic.Pointer[func() error]
 }
 
 // newRig starts the daemons, with these engines installed alongside the host's.
@@ -59,7 +65,12 @@ func newRig(t *testing.T, nodes int, engines ...string) *rig {
 		"sentinel": `{ down_after = "30s", lost_after = "20s", failover_timeout = "5s" }`,
 	}}
 	r.ForgetGap = time.Second
-	r.StartCoordinator(1, nil)
+	r.StartCoordinator(1, func(_ context.Context, l effect.Label, _ effect.Point) error {
+		if l == switchover.LabelDemote && r.demoting.Load() != nil {
+			return (*r.demoting.Swap(nil))()
+		}
+		return nil
+	})
 	r.StartAgents(nodes, engines...)
 	key := filepath.Join(r.Dir, "proxy.key")
 	r.Run("key", "proxy", key)
