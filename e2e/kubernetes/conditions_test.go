@@ -27,7 +27,10 @@ func (g *group) awaitCondition(name, status, text string) {
 }
 
 func TestAvailableFollowsWrites(t *testing.T) {
-	g := startGroup(t, redis8+", proxies: 3, durability: synchronous, config: {maxmemory: 16mb, save: '3600 1', stop-writes-on-bgsave-error: yes}")
+	// With replicas, a master that cannot save would soon be replaced.
+	g := newGroup(t)
+	errtest.Must(t, g.apply(redis8+", members: 1, config: {maxmemory: 16mb, save: '3600 1', stop-writes-on-bgsave-error: yes}"))
+	g.awaitSettled(1)
 	ctx, master := t.Context(), g.master()
 	g.clientNode = g.nodeOf(master)
 	g.awaitService()
@@ -62,10 +65,11 @@ func TestAvailableFollowsWrites(t *testing.T) {
 	errtest.Must(t, os.Remove(snapshot))
 	errtest.Must(t, direct.Do(ctx, "BGSAVE", "SCHEDULE").Err())
 	g.awaitCondition("Available", "True", "")
-	g.awaitSettled(3)
 
 	// Both replicas freeze, as on a lost node, so that no agent signs off.
+	g = startGroup(t, redis8+", proxies: 3, durability: synchronous")
 	master = g.master()
+	g.clientNode = g.nodeOf(master)
 	w := g.startWriter(workload{mayFail: true})
 	var thaws []func()
 	for _, member := range slices.DeleteFunc(g.members(), func(m string) bool { return m == master }) {
