@@ -20,7 +20,7 @@ const takeoverTimeout = 15 * time.Second
 // stepDown moves the master of a synchronous group. It only detaches the old master, which the agents then replace as
 // after a crash. If none can, the old master's agent promotes it again. The pause protects clients that bypass the proxy.
 func (r *run) stepDown(ctx context.Context) error {
-	replicas, term, err := r.inSyncReplicas(ctx)
+	replicas, err := r.inSyncReplicas(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
@@ -39,7 +39,7 @@ func (r *run) stepDown(ctx context.Context) error {
 	if err := errors.Join(err, r.unpause(ctx)); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
-	master, found := r.awaitTakeover(ctx, append(replicas, r.o.Master), term)
+	master, found := r.awaitTakeover(ctx, append(replicas, r.o.Master))
 	r.out.Held = since(r.first)
 	switch {
 	case !found:
@@ -51,19 +51,19 @@ func (r *run) stepDown(ctx context.Context) error {
 	return r.finish(ctx)
 }
 
-// inSyncReplicas returns the replicas that may take over, and the master's term.
-func (r *run) inSyncReplicas(ctx context.Context) (replicas []fleet.Member, term uint64, _ error) {
+// inSyncReplicas returns the replicas that may take over.
+func (r *run) inSyncReplicas(ctx context.Context) ([]fleet.Member, error) {
 	master, err := r.old.InSync(ctx)
-	replicas = slices.DeleteFunc(slices.Clone(r.o.Target.Servers), func(m fleet.Member) bool { return !master.Awaits(m.Node) })
+	replicas := slices.DeleteFunc(slices.Clone(r.o.Target.Servers), func(m fleet.Member) bool { return !master.Awaits(m.Node) })
 	switch {
 	case err != nil:
-		return nil, 0, err
+		return nil, err
 	case len(replicas) == 0:
-		return nil, 0, fmt.Errorf("the server on %s is not the master of the in-sync set", r.o.Master.Node)
+		return nil, fmt.Errorf("the server on %s is not the master of the in-sync set", r.o.Master.Node)
 	case r.o.To != "" && !master.Awaits(r.o.To):
-		return nil, 0, fmt.Errorf("the replica on %s is not in the in-sync set", r.o.To)
+		return nil, fmt.Errorf("the replica on %s is not in the in-sync set", r.o.To)
 	}
-	return replicas, master.Note.Barrier.Term, nil
+	return replicas, nil
 }
 
 // catchUp pauses writes, and waits until the replicas have them all.
@@ -84,14 +84,14 @@ func (r *run) catchUp(ctx context.Context, replicas []fleet.Member) error {
 	return nil
 }
 
-// awaitTakeover waits for the master of a later term. A role does not show that: the old master may not have been
-// detached yet, and a server that is promoted late may already have lost its term.
-func (r *run) awaitTakeover(ctx context.Context, servers []fleet.Member, term uint64) (master fleet.Member, found bool) {
+// awaitTakeover waits for a server that leads with a new replication ID. A role does not show that: the old master may
+// not have been detached yet, and a server that is promoted late may already have lost its term.
+func (r *run) awaitTakeover(ctx context.Context, servers []fleet.Member) (master fleet.Member, found bool) {
 	leads := func(m fleet.Member) bool {
 		ctx, cancel := context.WithTimeout(ctx, announce.PollTimeout)
 		defer cancel()
 		s, err := r.group.Server(m.Addr).InSync(ctx)
-		return err == nil && s.Master && s.Note.Barrier != nil && s.Note.Barrier.Term > term
+		return err == nil && s.Master && s.Note.Barrier != nil && s.ReplID != r.params.ReplID
 	}
 	for ; since(r.first) < takeoverTimeout; r.sleep(pollInterval) {
 		if i := slices.IndexFunc(servers, leads); i >= 0 {
