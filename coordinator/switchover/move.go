@@ -92,7 +92,7 @@ func (r *run) execute(ctx context.Context) (Outcome, error) {
 	}
 	why := "the sentinel promoted the replica on %s, which happens if it loses contact with %s at the last moment"
 	if o.Target.Synchronous {
-		why = "the agents promoted the replica on %s, which happens if %s does not take over within lost_after"
+		why = "the agents promoted the replica on %s, which happens if the server or the agent on %s stalls"
 	}
 	return r.out, fmt.Errorf("%w: "+why+"; no write was lost", ErrAstray, r.out.To.Node, o.To)
 }

@@ -68,7 +68,6 @@ func likelyNewest(s Server, copies []Server) bool {
 // compareCandidates returns a function that puts the best of the candidates first. The others can attach to the one with the
 // highest offset without a full sync, but cannot follow a newer engine for long.
 func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
-	wasMaster := func(s Server) bool { return s.Note.Barrier != nil }
 	priority := func(s Server) int {
 		if s.Priority == 0 || s.Note.Leaving {
 			return math.MaxInt
@@ -77,8 +76,7 @@ func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
 	}
 	// All agents must agree on the order, and those of 0.4.0, which publish no engine, rank by neither engine nor target.
 	comparable := !slices.ContainsFunc(candidates, func(s Server) bool { return s.Note.Engine == Engine{} })
-	// The master that stepped down may not have stored its successor's term yet, and is then no candidate.
-	switchover := slices.ContainsFunc(f.servers(), func(s Server) bool { return wasMaster(s) && !s.Master })
+	switchover := f.inSwitchover()
 	// A switchover lets the replicas catch up first, so their offsets differ only by the age of their replies.
 	isTarget := func(s Server) bool { return comparable && switchover && priority(s) == fleet.PreferredPriority }
 	return func(a, b Server) int {
@@ -97,6 +95,14 @@ func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
 			trueFirst(f.holdsTerm(a), f.holdsTerm(b)),
 			cmp.Compare(a.Node, b.Node))
 	}
+}
+
+func wasMaster(s Server) bool { return s.Note.Barrier != nil }
+
+// inSwitchover reports whether a master has stepped down. It need not be a candidate, since it may not have stored its
+// successor's term yet.
+func (f Facts) inSwitchover() bool {
+	return slices.ContainsFunc(f.servers(), func(s Server) bool { return wasMaster(s) && !s.Master })
 }
 
 func trueFirst(a, b bool) int {

@@ -13,6 +13,9 @@ import (
 // Its agent is then down, or cut off from Consul.
 const stalledAfter = 4
 
+// targetGrace is how much longer the other candidates wait for the target of a switchover, whose node may be busy.
+const targetGrace = 4 * time.Second
+
 // election records since when a majority has suspected the master of a version.
 type election struct {
 	version uint64
@@ -63,12 +66,21 @@ func (s *State) elect(f Facts) Step {
 	switch {
 	case len(candidates) == 0:
 		return Step{Waiting: f.whyNoCandidate(voters)}
-	case turn < 0 || f.Now.Sub(s.election.since) < time.Duration(turn)*f.LostAfter:
+	case turn < 0 || f.Now.Sub(s.election.since) < f.startOfTurn(turn, candidates[0]):
 		return Step{Waiting: "the server on " + candidates[0].Node + " is about to take over"}
 	case f.holdsTerm(f.Self):
 		return Step{Do: Promote}
 	}
 	return f.takeTerm()
+}
+
+// startOfTurn returns how long a candidate leaves the election to those before it. A master reports no priority.
+func (f Facts) startOfTurn(turn int, first Server) time.Duration {
+	start := time.Duration(turn) * f.LostAfter
+	if turn > 0 && f.inSwitchover() && (first.Priority == fleet.PreferredPriority || first.Master) {
+		start += targetGrace
+	}
+	return start
 }
 
 func (f Facts) whyNoMajority(voters []Server) string {

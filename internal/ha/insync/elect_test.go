@@ -91,6 +91,30 @@ func TestElection(t *testing.T) {
 			g.store(g.next(g.n2).Record, g.n2, g.n3)
 			g.expect(g.n3, "wait: n2 is about to take over")
 		},
+		"the target of a switchover has a longer turn": func(g *group) {
+			g.stepDownFor(g.n3)
+			g.expect(g.n2, "wait: n3 is about to take over")
+			g.pass(lostAfter + targetGrace - 1)
+			g.expect(g.n2, "wait: n3 is about to take over")
+			g.pass(1)
+			g.expect(g.n2, "propose "+byN2)
+		},
+		"it keeps that turn when it is promoted": func(g *group) {
+			g.stepDownFor(g.n3)
+			g.store(g.next(g.n3).Record, g.servers...)
+			g.n3.Master, g.n3.Priority = true, 0
+			g.expect(g.n2, "wait: n3 is about to take over")
+			g.pass(lostAfter)
+			g.expect(g.n2, "wait: n3 is about to take over")
+		},
+		"a target that has exited has none": func(g *group) {
+			g.stepDownFor(g.n3)
+			g.exit(g.n3)
+			g.expect(g.n2, "propose "+byN2)
+			g.expect(g.n1, "wait: n2 is about to take over")
+			g.pass(lostAfter)
+			g.expect(g.n1, "promote")
+		},
 		"a server that trusts the master does not stand": func(g *group) {
 			g.n1.Note.Suspects, g.n3.Note.Suspects = true, true
 			g.expect(g.n2, "wait")
@@ -173,13 +197,7 @@ func TestCandidates(t *testing.T) {
 	}
 	master := *serving(t, 3).n1
 	stepDown := func(g *group) { *g.n1 = master; g.n1.Master = false }
-	switchoverToN3 := func(g *group) {
-		stepDown(g)
-		g.n3.Priority = fleet.PreferredPriority
-		for _, s := range g.servers {
-			s.Note.Engine = EngineOf("redis", "8.0.2")
-		}
-	}
+	switchoverToN3 := func(g *group) { *g.n1 = master; g.stepDownFor(g.n3) }
 	// n3 has the highest position, but the others were written later.
 	unordered := func(g *group) {
 		for i, s := range g.servers {

@@ -98,6 +98,15 @@ func (g *group) loseMaster() {
 	}
 }
 
+// stepDownFor detaches all servers for a switchover.
+func (g *group) stepDownFor(target *Server) {
+	target.Priority = fleet.PreferredPriority
+	for _, s := range g.servers {
+		s.Master, s.LinkUp, s.Follows, s.Engine = false, false, fleet.Addr{}, EngineOf("redis", "8.0.2")
+		s.Note.Suspects, s.Note.Engine = true, s.Engine
+	}
+}
+
 // restart starts a server detached, with files at an offset. At 0 they are empty.
 func (g *group) restart(s *Server, offset int64) *Copy {
 	c := &Copy{}
