@@ -87,7 +87,7 @@ func TestStuckBackup(t *testing.T) {
 	// Each change replaces the Job, which then has another problem.
 	errtest.Must(t, g.apply(backedUp+bucket+"}, jobs: {resources: {requests: {memory: 1Pi}}}"))
 	g.awaitBackupProblem("Insufficient memory")
-	g.kubectl("create quota full --hard=pods=4")
+	g.limitPods(4)
 	errtest.Must(t, g.apply(backedUp+bucket+"}"))
 	g.awaitBackupProblem("exceeded quota: full")
 	g.kubectl("delete quota/full")

@@ -23,6 +23,13 @@ func (g *group) evict(member, dryRun string) error {
 	return err
 }
 
+// limitPods creates the quota full. It is enforced only once its controller has written the status.
+func (g *group) limitPods(pods int) {
+	g.t.Helper()
+	g.kubectl("create quota full --hard=pods=%d", pods)
+	g.awaitOutput(fmt.Sprint(pods), "get quota/full --output=jsonpath={.status.hard.pods}")
+}
+
 // A second eviction must wait while the first pod is replaced, also while a quota refuses its successor.
 func TestEvictionRace(t *testing.T) {
 	g := startGroup(t, redis8)
@@ -31,7 +38,7 @@ func TestEvictionRace(t *testing.T) {
 	refused := 0
 	for round := range 3 {
 		if round == 0 {
-			g.kubectl("create quota full --hard=pods=0")
+			g.limitPods(0)
 		}
 		old, _, _ := strings.Cut(g.kubectl(state), ",")
 		g.await(func() error { return g.evict("shop-0", "") })
