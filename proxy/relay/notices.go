@@ -3,6 +3,7 @@ package relay
 import (
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -42,10 +43,28 @@ func (s *session) handleMaintNotifications(c call) bool {
 		return s.refuse("ERR syntax error")
 	}
 	s.replyOK()
-	if s.relay.leaving && s.Endpoint != "" {
-		s.replyLocally(s.movingNotice())
+	if s.relay.leaving {
+		s.redirectAt = s.relay.now.Add(handshakeTime)
 	}
 	return true
+}
+
+// handshakeTime is how long a client may take to name its library after it has enabled notifications.
+const handshakeTime = 500 * time.Millisecond
+
+// canRedirect reports whether the client follows a MOVING notice safely. Before 9.24, go-redis can use the new connection
+// during its handshake, and then returns the replies of other commands without an error.
+func (s *session) canRedirect() bool {
+	if s.Endpoint == "" {
+		return false
+	}
+	rest, isV9 := strings.CutPrefix(s.LibVersion, "9.")
+	if !isV9 || !strings.HasPrefix(s.Library, "go-redis") {
+		return true
+	}
+	digits, _, _ := strings.Cut(rest, ".")
+	minor, _ := strconv.Atoi(digits)
+	return minor >= 24
 }
 
 // noticeHeader starts a push with its name and sequence number. more is the count of further values.
@@ -80,18 +99,31 @@ func (r *Relay) RedirectClients(to []Peer, within time.Duration) {
 	if len(to) == 0 {
 		return
 	}
-	notified := func(s *session) bool { return s.Endpoint != "" }
 	r.post(func() {
 		r.peers, r.leaving, r.exitBy = to, true, r.now.Add(within)
 		r.nextSequence()
 		for _, s := range r.allSessions() {
-			if notified(s) {
-				s.push(s.movingNotice())
-				s.markDirty()
-			}
+			s.redirectAt = r.now
 		}
 	})
-	r.await(within, func() bool { return !slices.ContainsFunc(r.allSessions(), notified) })
+	r.await(within, r.redirectDueClients)
+}
+
+// redirectDueClients sends the MOVING notices that are due, and reports whether all clients that can move have left.
+func (r *Relay) redirectDueClients() (allLeft bool) {
+	allLeft = true
+	for _, s := range r.allSessions() {
+		if !s.canRedirect() {
+			continue
+		}
+		allLeft = false
+		if !s.redirectAt.IsZero() && !r.now.Before(s.redirectAt) {
+			s.redirectAt = time.Time{}
+			s.push(s.movingNotice())
+			s.markDirty()
+		}
+	}
+	return allLeft
 }
 
 // movingNotice returns the session's MOVING notice. All connections from one host go to the same proxy,

@@ -80,6 +80,8 @@ type session struct {
 	subs  subscriptionSet
 	// needsRestore means that a subscription, MONITOR or broadcast tracking lacks a link; see restore.
 	needsRestore bool
+	// redirectAt is when a MOVING notice is due, or zero.
+	redirectAt time.Time
 }
 
 // clientInput holds the input that has not been turned into requests yet.
