@@ -204,8 +204,8 @@ func isOwnKey(name string) bool {
 func (s *Side) Own(ctx context.Context) (n int64, _ error) {
 	for _, sh := range s.shards {
 		names := sh.client(0).Scan(ctx, 0, "redfleet:*", 4*batchKeys).Iterator()
-		for names.Next(ctx) {
-			if isOwnKey(names.Val()) {
+		for name := range names.Vals(ctx) {
+			if isOwnKey(name) {
 				n++
 			}
 		}

@@ -52,8 +52,8 @@ func newSnapshotRig(t *testing.T, groupConfig ...string) *snapshotRig {
 func (r *snapshotRig) fill(keys int) {
 	keytest.Fill(r.t, r.source.Client, "k", keys)
 	if e := enginetest.Installed(r.t); e.Name == fleet.EngineRedis && e.Version.Major() >= 8 { // it has a type of its own
-		for streams := r.source.Client.ScanType(r.t.Context(), 0, "", 1000, "stream").Iterator(); streams.Next(r.t.Context()); {
-			r.source.Do("DEL", streams.Val())
+		for stream := range r.source.Client.ScanType(r.t.Context(), 0, "", 1000, "stream").Iterator().Vals(r.t.Context()) {
+			r.source.Do("DEL", stream)
 		}
 	}
 }
