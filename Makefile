@@ -56,7 +56,7 @@ test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest a
 	.ci/loopback -tag long -marked ci
 	.ci/engines redis-6.2.6 valkey-9.1.0
 
-# These need only an API server. They run after .ci/kubernetes, which installs it and builds the operator.
+# These need only an API server and the operator, which .ci/kubernetes installs and builds.
 OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale
 
 .PHONY: test-system
@@ -73,9 +73,10 @@ test-kubernetes-short: # the short set on Kubernetes
 	$(OPERATOR_TESTS) -skip TestManyResources
 
 .PHONY: test-kubernetes
-test-kubernetes: ## the image, the chart and the operator on three kubelets, then 200 resources; needs root
-	.ci/kubernetes
+test-kubernetes: ## 200 resources, then the image, the chart and the operator on three kubelets; needs root
+	.ci/kubernetes --build
 	$(OPERATOR_TESTS) -v
+	.ci/kubernetes
 
 .PHONY: test-deploy
 test-deploy: IMAGES := bookworm/none trixie/none
