@@ -87,7 +87,8 @@ func (o Options) withDefaults() Options {
 
 // Server stands in for Consul. Its handler is safe for concurrent use.
 type Server struct {
-	opts Options
+	opts    Options
+	handler http.Handler
 
 	// saver is nil unless the server is durable.
 	saver  *saver
@@ -117,7 +118,7 @@ type Server struct {
 // New returns an empty Server that saves nothing. The caller must call Close.
 func New(o Options) *Server {
 	life, end := context.WithCancelCause(context.Background())
-	return &Server{
+	s := &Server{
 		opts:    o.withDefaults(),
 		state:   newState(),
 		changed: make(chan struct{}),
@@ -129,6 +130,8 @@ func New(o Options) *Server {
 		life:    life,
 		end:     end,
 	}
+	s.handler = s.routes()
+	return s
 }
 
 // Close unblocks all requests, stops all timers and checks, and waits for them.
@@ -194,7 +197,9 @@ func (s *Server) wake() {
 }
 
 // Handler returns the HTTP API.
-func (s *Server) Handler() http.Handler {
+func (s *Server) Handler() http.Handler { return s.handler }
+
+func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	api := func(pattern string, h func(*http.Request) reply) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.respond(r, h).write(w) })

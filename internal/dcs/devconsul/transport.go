@@ -15,7 +15,7 @@ type Direct struct{ Handler http.Handler }
 
 // RoundTrip implements http.RoundTripper.
 func (d Direct) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
+	r = r.WithContext(r.Context()) // a copy, since a ServeMux stores its match in the request
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // gcPercent trades CPU for memory: the heap grows with the number of groups, but an idle one allocates little.
-const gcPercent = 40
+const gcPercent = 30
 
 func main() {
 	o := operator.Options{Log: logrus.StandardLogger(), PodIP: os.Getenv("POD_IP")}
