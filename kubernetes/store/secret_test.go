@@ -47,7 +47,9 @@ func newSecret(*testing.T) devconsul.Backend {
 	return Secret{Client: api, Meta: metav1.ObjectMeta{Namespace: "default", Name: strings.ToLower(rand.Text())}}
 }
 
-func TestBackend(t *testing.T) { devconsultest.RunBackend(t, newSecret) }
+func TestBackend(t *testing.T) {
+	devconsultest.RunBackend(t, newSecret, func(t *testing.T, test func(*testing.T)) { test(t) })
+}
 
 // TestConformance runs the suite that real Consul passes.
 func TestConformance(t *testing.T) {

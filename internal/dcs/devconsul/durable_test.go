@@ -31,7 +31,8 @@ func fileBackend(t *testing.T) devconsul.Backend {
 
 func TestFileBackend(t *testing.T) {
 	t.Parallel()
-	devconsultest.RunBackend(t, fileBackend)
+	// With the race detector, compressing a full store can take longer than a request's timeout in real time.
+	devconsultest.RunBackend(t, fileBackend, synctest.Test)
 }
 
 // onVirtualTime runs a test against a durable server.

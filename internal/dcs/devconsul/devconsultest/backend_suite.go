@@ -19,8 +19,8 @@ import (
 )
 
 // RunBackend tests a Backend, and a durable server on it. newBackend returns an empty one for each case. No case waits
-// for a timer, and all have ended when RunBackend returns.
-func RunBackend(t *testing.T, newBackend func(t *testing.T) devconsul.Backend) {
+// for a timer, and all have ended when RunBackend returns. Each runs through within, such as synctest.Test.
+func RunBackend(t *testing.T, newBackend func(*testing.T) devconsul.Backend, within func(*testing.T, func(*testing.T))) {
 	t.Helper()
 	t.Run("versions", func(t *testing.T) { testVersions(t, newBackend(t)) })
 	for name, run := range map[string]func(*store){
@@ -36,9 +36,11 @@ func RunBackend(t *testing.T, newBackend func(t *testing.T) devconsul.Backend) {
 		"repetitive values are limited too":    testFullBeforeCompression,
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &store{T: t, backend: &FaultyBackend{Backend: newBackend(t)}, keys: fleet.KeysOf("shop")}
-			s.open()
-			run(s)
+			within(t, func(t *testing.T) {
+				s := &store{T: t, backend: &FaultyBackend{Backend: newBackend(t)}, keys: fleet.KeysOf("shop")}
+				s.open()
+				run(s)
+			})
 		})
 	}
 }
