@@ -286,7 +286,11 @@ func (v value) plain() string {
 
 // info returns an INFO field.
 func (s *scriptRun) info(addr fleet.Addr, section, field string) string {
-	for line := range strings.Lines(s.ask(addr, "INFO", section)) {
+	return infoField(s.ask(addr, "INFO", section), field)
+}
+
+func infoField(info, field string) string {
+	for line := range strings.Lines(info) {
 		if v, found := strings.CutPrefix(strings.TrimRight(line, "\r\n"), field+":"); found {
 			return v
 		}

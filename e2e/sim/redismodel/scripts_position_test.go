@@ -25,7 +25,7 @@ func namedConnections(s *scriptRun) {
 	}
 }
 
-// aofGrowth compares the size of the AOF with the replication offset, on a master and its replica.
+// aofGrowth compares the size of the AOF and its buffer with the replication offset, on a master and its replica.
 func aofGrowth(s *scriptRun) {
 	s.serverConf(1, "appendonly yes", "repl-ping-replica-period 3600")
 	s.serverConf(2, "appendonly yes", fmt.Sprintf("replicaof %s 6379", s.g.host(1)))
@@ -39,7 +39,8 @@ func aofGrowth(s *scriptRun) {
 		s.ask(s.redis(1), "SET", "k", v)
 		s.await("2 has the write", 5*time.Second, func() bool { return s.ask(s.redis(2), "GET", "k") == v })
 		for i := range sizes {
-			sizes[i] = atoi(s.info(s.redis(i+1), "persistence", "aof_current_size"))
+			info := s.ask(s.redis(i+1), "INFO", "persistence")
+			sizes[i] = atoi(infoField(info, "aof_current_size")) + atoi(infoField(info, "aof_buffer_length"))
 		}
 		return sizes, atoi(s.info(s.redis(1), "replication", "master_repl_offset"))
 	}

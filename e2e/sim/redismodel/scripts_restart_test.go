@@ -33,19 +33,31 @@ func (s *scriptRun) stopAtKnownOffset(n int, key string) {
 		[]string{"CONFIG", "SET", "shutdown-on-sigterm", "save force"}, []string{"CONFIG", "SET", "rdbcompression", "no"},
 		[]string{"INFO"}, []string{"EXEC"})
 	errtest.Must(s.t, err)
+	// Writes stay in the buffer while an fsync runs in the background.
+	limit := s.aofSize(n) + atoi(infoField(v.plain(), "aof_buffer_length"))
 	s.report(1, "APPEND "+key+" more", "WAIT 1 100")
 	s.see("the paused replica answers: %t", s.answers(n))
 	s.end(s.redis(n), syscall.SIGTERM)
+	if size := s.aofSize(n); size > limit {
+		s.t.Errorf("the AOF has %d bytes, but had %d with its buffer when the replica was paused", size, limit)
+	}
 	aux, err := rdb.ReadAux(filepath.Join(s.directory(s.redis(n)), "dump.rdb"))
 	errtest.Must(s.t, err)
 	for _, line := range []string{
 		"master_replid:" + aux.ReplID, fmt.Sprint("slave_repl_offset:", aux.Offset),
-		fmt.Sprint("master_repl_offset:", aux.Offset), "aof_buffer_length:0",
+		fmt.Sprint("master_repl_offset:", aux.Offset),
 	} {
 		if !strings.Contains(v.plain(), line+"\r\n") {
 			s.t.Errorf("the last INFO lacks %s", line)
 		}
 	}
+}
+
+func (s *scriptRun) aofSize(n int) int {
+	files, err := rdb.Inspect(s.directory(s.redis(n)), rdb.DefaultNames())
+	errtest.Must(s.t, err)
+	_, _, size := files.AOFExtent()
+	return int(size)
 }
 
 // startFromSnapshot starts a server without its AOF, and then turns that on.
