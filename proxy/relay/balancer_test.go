@@ -37,6 +37,7 @@ func TestProxiesWithOneAddressAreOneNode(t *testing.T) {
 	for c := range want {
 		c.Want("HELLO 3", "%7…")
 		c.Want("CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip", "+OK")
+		c.Want("CLIENT SETINFO LIB-VER 1.0", "+OK")
 	}
 	r.RedirectClients(others, 0)
 	for c, address := range want {

@@ -172,6 +172,7 @@ func TestProxiesAppearAsClusterNodes(t *testing.T) {
 	proxytest.LogIn(t, r.Reads).Want("CLUSTER SLOTS", "[[:0 :8191 [10.0.0.1 :8379 …")
 	c.Want("HELLO 3", "%7…")
 	c.Want("CLIENT MAINT_NOTIFICATIONS ON", "+OK")
+	c.Want("CLIENT SETINFO LIB-VER 1.0", "+OK")
 	r.RedirectClients([]relay.Peer{peer("p1", "10.0.0.1")}, 0)
 	if got := c.Next(); !strings.HasPrefix(got, ">[SMIGRATED :") || !strings.HasSuffix(got, " [[10.0.0.2:7379 10.0.0.1:7379 0-16383]]]") {
 		t.Error(got)

@@ -364,6 +364,7 @@ func TestNotifications(t *testing.T) {
 		c.Want("CLIENT MAINT_NOTIFICATIONS ON", "-ERR…")
 		c.Want("HELLO 3", "%7…")
 		c.Want("CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type "+kind, "+OK")
+		c.Want("CLIENT SETINFO LIB-VER 1.0", "+OK")
 		return c
 	}
 	unresponsive, clients := r.client(), map[string]*proxytest.Client{"10.0.0.2:7379": receives("internal-ip"), "p2.example.com:7379": receives("internal-fqdn"),

@@ -43,9 +43,7 @@ func (s *session) handleMaintNotifications(c call) bool {
 		return s.refuse("ERR syntax error")
 	}
 	s.replyOK()
-	if s.relay.leaving {
-		s.redirectAt = s.relay.now.Add(handshakeTime)
-	}
+	s.handshakeEnd, s.redirected = s.relay.now.Add(handshakeTime), false
 	return true
 }
 
@@ -102,9 +100,6 @@ func (r *Relay) RedirectClients(to []Peer, within time.Duration) {
 	r.post(func() {
 		r.peers, r.leaving, r.exitBy = to, true, r.now.Add(within)
 		r.nextSequence()
-		for _, s := range r.allSessions() {
-			s.redirectAt = r.now
-		}
 	})
 	r.await(within, r.redirectDueClients)
 }
@@ -117,8 +112,8 @@ func (r *Relay) redirectDueClients() (allLeft bool) {
 			continue
 		}
 		allLeft = false
-		if !s.redirectAt.IsZero() && !r.now.Before(s.redirectAt) {
-			s.redirectAt = time.Time{}
+		if handshakeDone := s.LibVersion != "" || r.now.After(s.handshakeEnd); handshakeDone && !s.redirected {
+			s.redirected = true
 			s.push(s.movingNotice())
 			s.markDirty()
 		}

@@ -43,3 +43,17 @@ func TestUnsafeLibrariesAreNotRedirected(t *testing.T) {
 	}
 	<-left
 }
+
+func TestRedirectWaitsForAHandshakeInProgress(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	began := time.Now()
+	c := r.client()
+	c.Want("HELLO 3", "%7…")
+	c.Want("CLIENT MAINT_NOTIFICATIONS ON", "+OK")
+	go r.RedirectClients([]relay.Peer{{Name: "p2", Port: 7379, Endpoints: fleet.Endpoints{Address: "10.0.0.2"}}}, time.Hour)
+	c.Gets(">[MOVING…")
+	if waited := time.Since(began); waited < 500*time.Millisecond {
+		t.Errorf("the client had only %s to name its library", waited)
+	}
+}

@@ -80,8 +80,9 @@ type session struct {
 	subs  subscriptionSet
 	// needsRestore means that a subscription, MONITOR or broadcast tracking lacks a link; see restore.
 	needsRestore bool
-	// redirectAt is when a MOVING notice is due, or zero.
-	redirectAt time.Time
+	// handshakeEnd is how long a MOVING notice waits for the library's version. redirected means that it was sent.
+	handshakeEnd time.Time
+	redirected   bool
 }
 
 // clientInput holds the input that has not been turned into requests yet.
