@@ -193,6 +193,7 @@ func TestShutdownRedirectsClients(t *testing.T) {
 	c := proxytest.LogIn(t, addressOf(first))
 	c.Want("HELLO 3", "%7…")
 	c.Want("CLIENT MAINT_NOTIFICATIONS ON", "+OK")
+	c.Want("CLIENT SETINFO LIB-VER 1.0", "+OK") // ends the handshake, for which the notice waits
 	go stop()
 	if got := c.Next(); !strings.HasSuffix(got, " :15 "+addressOf(second)+"]") {
 		t.Error(got)
