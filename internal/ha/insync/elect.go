@@ -62,6 +62,9 @@ func (s *State) elect(f Facts) Step {
 		return Step{}
 	}
 	candidates := f.candidates(voters)
+	if holder := f.server(f.Stored.Master); f.isTakingOver(holder) {
+		candidates = append([]Server{holder}, where(candidates, func(s Server) bool { return s.Node != holder.Node })...)
+	}
 	turn := slices.IndexFunc(candidates, func(s Server) bool { return s.Node == f.Self.Node })
 	switch {
 	case len(candidates) == 0:
@@ -72,6 +75,19 @@ func (s *State) elect(f Facts) Step {
 		return Step{Do: Promote}
 	}
 	return f.takeTerm()
+}
+
+// isTakingOver reports whether a peer holds the term, and is known to be further with it than its last reply shows. That reply
+// cannot be ranked, so the peer keeps the first turn. Otherwise it could be replaced just after its promotion.
+func (f Facts) isTakingOver(peer Server) bool {
+	if peer.Node == f.Self.Node || f.lost(peer) || !f.holdsTerm(peer) {
+		return false
+	}
+	// Other agents can read a term from Consul before the reply to its proposal arrives.
+	awaitsConsul := peer.Note.Record.Related(f.Stored) && peer.Note.Record.Version < f.Stored.Term
+	// A replica attaches only to a server that leads.
+	hasReplica := slices.ContainsFunc(f.storing(f.Stored), func(s Server) bool { return s.LinkUp && s.Follows == peer.Addr })
+	return awaitsConsul || hasReplica && !peer.Master && !wasMaster(peer)
 }
 
 // startOfTurn returns how long a candidate leaves the election to those before it. A master reports no priority.

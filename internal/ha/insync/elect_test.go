@@ -107,6 +107,30 @@ func TestElection(t *testing.T) {
 			g.pass(lostAfter)
 			g.expect(g.n2, "wait: n3 is about to take over")
 		},
+		"the others learn of a term before its holder does": func(g *group) {
+			g.stepDownFor(g.n3)
+			g.store(g.next(g.n3).Record, g.n1, g.n2)
+			g.expect(g.n2, "wait: n3 is about to take over")
+			g.pass(lostAfter + targetGrace - 1)
+			g.expect(g.n2, "wait: n3 is about to take over")
+			g.pass(1)
+			g.expect(g.n2, "propose 7 in term 7 of n2 with n1 n2 n3")
+		},
+		"also after a crash": func(g *group) {
+			g.loseMaster()
+			g.restart(g.n1, 100)
+			g.store(g.next(g.n2).Record, g.n1, g.n3)
+			g.expect(g.n3, "wait: n2 is about to take over")
+			g.exit(g.n2)
+			g.expect(g.n3, "propose 7 in term 7 of n3 with n1 n2 n3")
+		},
+		"the old master follows the holder, whose last reply predates its promotion": func(g *group) {
+			g.stepDownFor(g.n3)
+			g.store(g.next(g.n3).Record, g.servers...)
+			g.n2.Offset++
+			g.n1.Follows, g.n1.LinkUp, g.n1.Note.Barrier, g.n1.Note.Suspects = g.n3.Addr, true, nil, false
+			g.expect(g.n2, "wait: n3 is about to take over")
+		},
 		"a target that has exited has none": func(g *group) {
 			g.stepDownFor(g.n3)
 			g.exit(g.n3)
