@@ -3,6 +3,7 @@ package switchover
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -59,6 +60,26 @@ func (o Observer) MasterNode(ctx context.Context) string {
 		return ""
 	}
 	return o.Finding.Target.NodeOf(now)
+}
+
+// successor returns the node of the master that has replaced the one promoted on a node, or "". The servers must confirm what
+// the sentinels report, because those may not have learned of the promotion yet.
+func (o Observer) successor(ctx context.Context, promoted string) string {
+	f := o.Finding
+	named := o.MasterNode(ctx)
+	if promoted == "" || named == "" || named == promoted {
+		return ""
+	}
+	group := open(f.via, f.Target, f.password)
+	defer group.Close()
+	servers, _ := group.Poll(ctx)
+	isMaster := func(node string) bool {
+		return slices.ContainsFunc(servers, func(s switchover.Server) bool { return s.Node == node && s.Role == fleet.RoleMaster })
+	}
+	if isMaster(named) && !isMaster(promoted) {
+		return named
+	}
+	return ""
 }
 
 // Unsettled returns why the group has not converged, or "". The voters and agents must agree on the

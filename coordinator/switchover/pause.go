@@ -100,14 +100,15 @@ func (r *run) lapsed() error {
 	return nil
 }
 
-// awaitOldMasterSync waits for the old master to sync with the new one, or returns a warning.
+// awaitOldMasterSync waits for the old master to sync with the new one, or returns a warning. The new one may itself be
+// replaced meanwhile, also by the old master.
 func (r *run) awaitOldMasterSync(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for {
 		old := announce.QueryServer(ctx, r.o.Master, r.old)
 		switch {
-		case old.Follows(r.out.To.Addr) && old.LinkUp:
+		case old.LinkUp, old.Role == fleet.RoleMaster && old.ReplID != r.params.ReplID:
 			return ""
 		case old.Gone:
 			return fmt.Sprintf("the server on %s exited before it caught up with the master on %s", r.o.Master.Node, r.out.To.Node)

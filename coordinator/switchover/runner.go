@@ -100,12 +100,21 @@ func (r Runner) Run(ctx context.Context, op fleet.Operation) (result switchover.
 	return result, err
 }
 
-// awaitHealthy waits until the group is healthy with its master on the given node.
+// awaitHealthy waits until the group is healthy with its master on the given node. If a failover replaces that master
+// meanwhile, it continues with the successor, unless the request is no longer met.
 func (o Observer) awaitHealthy(ctx context.Context, result *switchover.Result, master string, began time.Time) error {
 	for {
 		result.Why = o.Unsettled(ctx, master)
 		if result.Why == "" || time.Since(began) >= recoveryTimeout(o.Request) {
 			break
+		}
+		if successor := o.successor(ctx, master); successor != "" {
+			moved := fmt.Sprintf("the server on %s was promoted, but the one on %s has since replaced it; see: redfleet events", master, successor)
+			if o.Request.To != "" || successor == o.Finding.Master.Node {
+				result.Why = moved
+				return errors.New(moved)
+			}
+			master, result.Warnings = successor, append(result.Warnings, moved)
 		}
 		if err := ctxtime.Sleep(ctx, healthInterval); err != nil {
 			return fmt.Errorf("stopped waiting: %w", err)
