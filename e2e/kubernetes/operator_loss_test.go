@@ -78,11 +78,15 @@ func (g *group) interruptAPIServer() {
 	start()
 	awaitStandby(t) // the leader has exited
 	g.await(func() error { _, err := g.plugin("shop verify"); return err })
-	w.finish("api-outage", time.Second)
-	g.await(func() error { // the nodes have missed their heartbeats, which must not affect the next test
+	// The nodes have missed their heartbeats. Until its node controller has caught up, Kubernetes marks their pods as not
+	// ready, so the Service refuses the new connection that reads the keys back. The writer must not notice.
+	g.await(func() error {
 		if taints := kubectl(t, "get nodes --output=jsonpath={.items[*].spec.taints}"); taints != "" {
 			return fmt.Errorf("the nodes have the taints %s", taints)
 		}
 		return nil
 	})
+	g.awaitSettled(3)
+	g.awaitService()
+	w.finish("api-outage", time.Second)
 }

@@ -52,6 +52,8 @@ type rig struct {
 	acknowledged writetest.Writes
 	// demoting is called once, before the next switchover detaches the master. Its error takes the place of that command.
 	demoting atomic.Pointer[func() error]
+	// moved is called once, when the next switchover has found its new master.
+	moved atomic.Pointer[func()]
 }
 
 // newRig starts the daemons, with these engines installed alongside the host's.
@@ -68,6 +70,9 @@ func newRig(t *testing.T, nodes int, engines ...string) *rig {
 	r.StartCoordinator(1, func(_ context.Context, l effect.Label, _ effect.Point) error {
 		if l == switchover.LabelDemote && r.demoting.Load() != nil {
 			return (*r.demoting.Swap(nil))()
+		}
+		if l == switchover.LabelClients && r.moved.Load() != nil {
+			(*r.moved.Swap(nil))()
 		}
 		return nil
 	})
