@@ -1,7 +1,6 @@
 package adopt
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -107,70 +106,6 @@ func (s *search) checkServers() {
 		s.warn("the group has no replica, so it cannot fail over")
 	}
 	s.onePort("servers", addrs)
-}
-
-// checkPasswords checks that all servers use one password.
-func (s *search) checkPasswords() {
-	want := s.suppliedDigest()
-	for _, i := range s.servers {
-		if i.Redis == nil {
-			continue
-		}
-		if want == "" {
-			want = i.Password
-		}
-		switch {
-		case i.Password == "":
-			s.refuse("%s on %s has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", i.Unit, i.node)
-		case i.ownKey:
-			s.refuse("%s uses a node key, so the password of %s cannot be compared with the others; give the node the fleet key "+
-				"until the group is adopted", i.node, i.Unit)
-		case i.Password != want && len(s.ask.Passwords) > 0:
-			s.refuse("the password of %s on %s does not match the given password", i.Unit, i.node)
-		case i.Password != want:
-			s.refuse("the password of %s on %s differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)", i.Unit, i.node)
-		case i.Redis.MasterUser != "":
-			if !s.acceptsLogin(i.Redis.MasterUser, i.Redis.MasterAuth) {
-				s.refuse("masterauth of %s on %s is not a password of its masteruser %q, so it could not replicate from a new master: run "+
-					"CONFIG SET masterauth and CONFIG REWRITE", i.Unit, i.node, i.Redis.MasterUser)
-			}
-		case i.Redis.MasterAuth != i.Password:
-			s.refuse("masterauth of %s on %s does not match the group's password, so it could not replicate from a new master: run "+
-				"CONFIG SET masterauth and CONFIG REWRITE", i.Unit, i.node)
-		}
-	}
-	s.out.Password = want
-}
-
-// checkSentinelPasswords checks that the sentinels authenticate with the servers' password, and
-// require that password or none.
-func (s *search) checkSentinelPasswords() {
-	want := s.out.Password
-	open := s.sentinels[0].Password == ""
-	for _, v := range s.sentinels {
-		switch {
-		case (v.Password == "") != open:
-			s.refuse("some sentinels require a password and some do not; make them the same")
-		case !open && v.Password != want:
-			s.refuse("the sentinel on %s has a different password from the servers; redfleet uses one password for both", v.node)
-		}
-		if v.AuthUser == "" && v.AuthPass != want || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass) {
-			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", v.node, s.ask.MasterName, s.ask.MasterName)
-		}
-	}
-	if open {
-		s.warn("the sentinels have no password, and adoption does not set one: anyone who can reach them can trigger a failover")
-	}
-}
-
-// suppliedDigest returns the supplied password digest that a server uses, or else the first.
-func (s *search) suppliedDigest() string {
-	for _, i := range s.servers {
-		if slices.Contains(s.ask.Passwords, i.Password) {
-			return i.Password
-		}
-	}
-	return cmp.Or(s.ask.Passwords...)
 }
 
 // spec derives a Sentinel group's spec.

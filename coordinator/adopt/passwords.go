@@ -1,0 +1,49 @@
+package adopt
+
+import (
+	"cmp"
+	"slices"
+)
+
+// checkPasswords checks that all servers use one password.
+func (s *search) checkPasswords() {
+	want := s.suppliedDigest()
+	for _, i := range s.servers {
+		if i.Redis == nil {
+			continue
+		}
+		if want == "" {
+			want = i.Password
+		}
+		switch {
+		case i.Password == "":
+			s.refuse("%s on %s has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", i.Unit, i.node)
+		case i.ownKey:
+			s.refuse("%s uses a node key, so the password of %s cannot be compared with the others; give the node the fleet key "+
+				"until the group is adopted", i.node, i.Unit)
+		case i.Password != want && len(s.ask.Passwords) > 0:
+			s.refuse("the password of %s on %s does not match the given password", i.Unit, i.node)
+		case i.Password != want:
+			s.refuse("the password of %s on %s differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)", i.Unit, i.node)
+		case i.Redis.MasterUser != "":
+			if !s.acceptsLogin(i.Redis.MasterUser, i.Redis.MasterAuth) {
+				s.refuse("masterauth of %s on %s is not a password of its masteruser %q, so it could not replicate from a new master: run "+
+					"CONFIG SET masterauth and CONFIG REWRITE", i.Unit, i.node, i.Redis.MasterUser)
+			}
+		case i.Redis.MasterAuth != i.Password:
+			s.refuse("masterauth of %s on %s does not match the group's password, so it could not replicate from a new master: run "+
+				"CONFIG SET masterauth and CONFIG REWRITE", i.Unit, i.node)
+		}
+	}
+	s.out.Password = want
+}
+
+// suppliedDigest returns the supplied password digest that a server uses, or else the first.
+func (s *search) suppliedDigest() string {
+	for _, i := range s.servers {
+		if slices.Contains(s.ask.Passwords, i.Password) {
+			return i.Password
+		}
+	}
+	return cmp.Or(s.ask.Passwords...)
+}
