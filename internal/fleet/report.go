@@ -69,6 +69,8 @@ type Report struct {
 	Foreign []Unmanaged `json:"foreign,omitempty"`
 	// KnowsSecureAdoption is set if the agent supports the password hashes and certificates of adopted groups.
 	KnowsSecureAdoption bool `json:"knows_secure_adoption,omitempty"`
+	// KnowsDefaultUser is set if the agent supports GroupSpec.DefaultUser.
+	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
 	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`
 	// OwnKey is set if the agent has only node keys derived from Keys.

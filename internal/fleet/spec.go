@@ -97,6 +97,8 @@ type GroupSpec struct {
 	Modules []string `toml:"modules,omitempty" json:"modules,omitempty"`
 	// Users lists the [application users](docs/reference/spec.md#groupuser).
 	Users []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
+	// DefaultUser [restricts the `default` user](docs/reference/spec.md#groupdefault_user).
+	DefaultUser *DefaultUserSpec `toml:"default_user,omitempty" json:"default_user,omitempty"`
 	// OwnUsers makes redfleet authenticate with [dedicated ACL users](docs/security/users.md).
 	// Default: `true` if the group has users, unless it has a `site` without TLS.
 	//
