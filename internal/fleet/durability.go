@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,7 +46,7 @@ const (
 const lagMargin = Duration(time.Second)
 
 // WithDurability returns the group's config plus its modules and the directives of its durability level; Fast has
-// none. Validate rejects a spec that also sets them, so nothing is overridden.
+// none. Validate rejects a spec that gives them other values, so nothing is overridden.
 func (g GroupSpec) WithDurability() Directives {
 	if len(g.Modules) > 0 {
 		g.Config = g.Config.WithModules(g.Modules)
@@ -109,7 +110,7 @@ func (v *validator) durability(path string, g GroupSpec) {
 	}
 	for _, name := range g.Config.Names() {
 		canonical := strings.Replace(strings.ToLower(name), "min-slaves", "min-replicas", 1)
-		if value, sets := set[canonical]; sets {
+		if value, sets := set[canonical]; sets && (name != canonical || !slices.Equal(g.Config[name], []string{value})) {
 			v.errorf(path+".config."+name, "durability = %q sets %s to %s; remove this line, or set durability = %q",
 				g.Durability, canonical, value, Fast)
 		}

@@ -9,7 +9,7 @@ import (
 func TestSynchronousValidation(t *testing.T) {
 	t.Parallel()
 	for want, edit := range map[string]func(*GroupSpec){
-		"":                            func(g *GroupSpec) { g.Config = Directives{"maxmemory-policy": {"NoEviction"}} },
+		"":                            func(g *GroupSpec) { g.Config = Directives{"maxmemory-policy": {"NoEviction"}, "appendonly": {"yes"}} },
 		"needs topology":              func(g *GroupSpec) { g.Topology = Cluster },
 		`topology = "sentinel"`:       func(g *GroupSpec) { g.Topology = Replication },
 		"at least 3 servers":          func(g *GroupSpec) { g.Nodes, g.Sentinel.Nodes = g.Nodes[:2], g.Nodes },
