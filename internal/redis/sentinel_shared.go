@@ -40,7 +40,7 @@ func (s *SentinelClient) Askers(ctx context.Context) ([]string, error) {
 	return parsePollers(text(reply)), err
 }
 
-// parsePollers parses CLIENT LIST. It recognizes redfleet by the last command: a poll ends with ACL
+// parsePollers parses CLIENT LIST. It recognizes redfleet by the connection's name, or else by the last command: a poll ends with ACL
 // GETUSER, and a new connection has at most logged in.
 func parsePollers(list string) (hosts []string) {
 	for line := range strings.Lines(list) {
@@ -54,7 +54,8 @@ func parsePollers(list string) (hosts []string) {
 		if err != nil { // Unix socket
 			host = "localhost"
 		}
-		if !strings.HasPrefix(of["name"], "sentinel-") && of["name"] != subscriberName && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
+		own := strings.HasPrefix(of["name"], "sentinel-") || of["name"] == subscriberName || of["name"] == ownClient
+		if !own && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
 			hosts = append(hosts, fleet.Host(host))
 		}
 	}

@@ -101,6 +101,9 @@ func TestAskers(t *testing.T) {
 	if _, err := dialSentinel(t, p.addr).Observe(ctx, "one", false); err != nil {
 		t.Fatal(err)
 	}
+	if _, _, err := dialSentinel(t, p.addr).MasterAndEntry(ctx, "one"); err != nil { // as a proxy does
+		t.Fatal(err)
+	}
 	c := dialSentinel(t, p.addr)
 	if hosts, err := c.Askers(ctx); err != nil || len(hosts) > 0 {
 		t.Errorf("without an application: %q, %v", hosts, err)
