@@ -81,7 +81,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, planned.text))
 	r.Moved = g.Adopted != nil && s.Facts.Memory.Moved
 	if s.Unmoved {
-		r.Under = g.Adopted.Unit
+		r.Under, r.Movable = g.Adopted.Unit, true
 	}
 	r.Certificate = s.Facts.Certificate
 	if s.Facts.Memory.Started && g.Synchronous == 0 && !r.AwaitsData() { // a new server has no copy to continue from

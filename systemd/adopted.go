@@ -47,8 +47,16 @@ func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) 
 		Status: st.status(), Missing: st.load == "not-found", Masked: st.load == "masked",
 		Disabled: st.fragment == filepath.Join(unitDir, unit) &&
 			!strings.HasPrefix(get[string](p, "UnitFileState"), "enabled"),
-		GivesWay: !st.stale && slices.Contains(get[[]string](p, "DropInPaths"), giveWayPath(unit)),
+		GivesWay: !st.stale && slices.Contains(get[[]string](p, "DropInPaths"), giveWayPath(unit)) && hasCurrentDropIn(unit),
 	}, nil
+}
+
+// giveWayVersion marks a drop-in with the stop hook, which 0.4.0 and earlier did not write.
+const giveWayVersion = "# Version 2\n"
+
+func hasCurrentDropIn(unit string) bool {
+	text, _ := os.ReadFile(giveWayPath(unit)) // an unreadable one is written again
+	return bytes.Contains(text, []byte(giveWayVersion))
 }
 
 // giveWayPath returns the takeover drop-in's path. It sorts late to override operator drop-ins.
@@ -64,14 +72,12 @@ func giveWayPath(unit string) string {
 // and boots. Exit status 1 skips the original unit without failing it. Status 255 fails it and
 // systemd retries a second later, so it never starts after an interrupted move. If redfleet is
 // uninstalled, the unit starts normally.
+//
+// A server also stops as it does under redfleet's unit. That replaces the unit's own ExecStop=, which would run first.
 func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf string) error {
 	unit := g.Adopted.Unit
 	s.op.Lock()
 	defer s.op.Unlock()
-	conn, err := s.connection()
-	if err != nil {
-		return err
-	}
 	if g.Adopted.Socket.Path != "" {
 		if err := writeSocket(g, conf); err != nil {
 			return err
@@ -84,6 +90,24 @@ func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf strin
 	if _, err := replace(path, s.giveWay(g)); err != nil {
 		return err
 	}
+	return s.reload()
+}
+
+// KeepSocket installs the units for an adopted instance's Unix socket, which listens once the given path exists.
+func (s *Supervisor) KeepSocket(_ context.Context, g fleet.InstanceGoal, once string) error {
+	s.op.Lock()
+	defer s.op.Unlock()
+	if err := writeSocket(g, once); err != nil {
+		return err
+	}
+	return s.reload()
+}
+
+func (s *Supervisor) reload() error {
+	conn, err := s.connection()
+	if err != nil {
+		return err
+	}
 	ctx, cancel := withCallTimeout(s.ctx, reloadTimeout)
 	defer cancel()
 	if err := conn.ReloadContext(ctx); err != nil {
@@ -94,20 +118,28 @@ func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf strin
 
 func (s *Supervisor) giveWay(g fleet.InstanceGoal) []byte {
 	var b bytes.Buffer
-	command := "/usr/bin/redfleet takeover " + string(g.ID)
+	args := string(g.ID)
 	if s.options.Config != "" && s.options.Config != defaultConfig {
-		command += " --config " + s.options.Config
+		args += " --config " + s.options.Config
 	}
 	fmt.Fprintf(&b, `# Written by redfleet, which has adopted what this unit runs: at its next start
 # the instance moves to redfleet's own unit. See "redfleet adopt --help".
-[Unit]
+%s[Unit]
 StartLimitIntervalSec=0
 
 [Service]
-ExecCondition=+/bin/sh -c 'test -x /usr/bin/redfleet || exit 0; exec %s'
+ExecCondition=+/bin/sh -c 'test -x /usr/bin/redfleet || exit 0; exec /usr/bin/redfleet takeover %s'
 Restart=always
 RestartSec=1s
-`, command)
+`, giveWayVersion, args)
+	if g.Kind == fleet.KindRedis {
+		fmt.Fprintf(&b, `ExecStop=
+ExecStop=-+/usr/bin/redfleet yield %s
+ExecStop=-+/usr/bin/redfleet terminate %s
+KillMode=control-group
+KillSignal=SIGTERM
+`, args, g.ID)
+	}
 	if g.Adopted.Socket.Path != "" { // the socket may be in the runtime directory
 		b.WriteString("RuntimeDirectoryPreserve=yes\n")
 	}
@@ -116,13 +148,24 @@ RestartSec=1s
 
 // Nudge starts a unit prepared by GiveWay, without waiting for the job to finish.
 func (s *Supervisor) Nudge(ctx context.Context, unit string) error {
+	return s.submitMove(ctx, unit, (*dbus.Conn).StartUnitContext)
+}
+
+// RestartOrigin is like Nudge, for a unit that is running.
+func (s *Supervisor) RestartOrigin(ctx context.Context, unit string) error {
+	return s.submitMove(ctx, unit, (*dbus.Conn).RestartUnitContext)
+}
+
+func (s *Supervisor) submitMove(
+	ctx context.Context, unit string, submit func(*dbus.Conn, context.Context, string, string, chan<- string) (int, error),
+) error {
 	conn, err := s.connection()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := conn.StartUnitContext(ctx, unit, "replace", nil); err != nil {
+	if _, err := submit(conn, ctx, unit, "replace", nil); err != nil {
 		return fmt.Errorf("systemd refuses to start %s, which would move its instance: %w", unit, explainMasked(unit, err))
 	}
 	return nil

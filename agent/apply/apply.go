@@ -106,6 +106,9 @@ func Identity(dataDir string, id fleet.InstanceID) (string, error) {
 func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	switch s.Kind {
 	case converge.Install:
+		if err := a.restoreSocket(ctx, t); err != nil { // first, because the step is not repeated once the directory exists
+			return err
+		}
 		return a.install(ctx, t)
 	case converge.StartRedis:
 		return a.startRedis(ctx, s, t)

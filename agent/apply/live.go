@@ -84,13 +84,8 @@ func tryWrite(ctx context.Context, t Target, key string) error {
 }
 
 func (a *Applier) raisePriority(ctx context.Context, t Target) error {
-	var m converge.Memory
-	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil {
-		return err
-	}
-	unmoved := t.Goal.Adopted != nil && !m.Moved // its files must not change
 	err := a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
-		if err := t.Redis.ConfigSet(ctx, "replica-priority", "100"); err != nil || unmoved {
+		if err := t.Redis.ConfigSet(ctx, "replica-priority", "100"); err != nil {
 			return err
 		}
 		return a.rewrite(ctx, t, "replica-priority")

@@ -81,6 +81,12 @@ func (a *Applier) SkipsCompression(id fleet.InstanceID, in *redis.Info) bool {
 
 // restart stops an instance as planned. Under systemd, its unit records the final state.
 func (a *Applier) restart(ctx context.Context, t Target) error {
+	switch unmoved, err := a.unmoved(t); {
+	case err != nil:
+		return err
+	case unmoved:
+		return a.restartOrigin(ctx, t)
+	}
 	if t.Redis != nil && !a.UnitsFence {
 		_ = a.RecordFinalState(ctx, t) // it only spares a full sync
 	}

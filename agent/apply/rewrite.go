@@ -14,6 +14,9 @@ import (
 // redfleet rewrites at each start, at each change of master and every minute (hazard S15), and must
 // not persist a manual CONFIG SET as a side effect. Sentinel's rewrite after a failover still does.
 func (a *Applier) rewrite(ctx context.Context, t Target, names ...string) error {
+	if unmoved, err := a.unmoved(t); unmoved || err != nil { // its files must not change, and the move applies the spec
+		return err
+	}
 	path := filepath.Join(Dir(a.DataDir, t.Goal.ID), redisConf)
 	before, errBefore := ReadConf(path)
 	if err := t.Redis.ConfigRewrite(ctx); err != nil {

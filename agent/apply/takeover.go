@@ -41,8 +41,15 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 		if err := a.install(ctx, t); err != nil {
 			return err
 		}
+		origin, _ := readOrigin(t.Goal.Adopted.Conf) // the move reports an unreadable file, and must not be bypassed
 		// Mark it as started, so that its next start passes through the fence.
-		if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = true }); err != nil {
+		err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
+			if names := namesIn(origin); !m.Started && names != rdb.DefaultNames() {
+				m.OriginNames = converge.DataNames(names)
+			}
+			m.Started = true
+		})
+		if err != nil {
 			return err
 		}
 		conf := filepath.Join(Dir(a.DataDir, t.Goal.ID), string(t.Goal.Kind)+".conf")
@@ -52,6 +59,40 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 	default:
 		return a.Effects.Do(ctx, LabelOrigin, func(ctx context.Context) error { return a.Adopter.MaskOrigin(ctx, unit) })
 	}
+}
+
+// mover is the rest of the systemd Supervisor's methods for adopted instances.
+type mover interface {
+	RestartOrigin(ctx context.Context, unit string) error
+	KeepSocket(ctx context.Context, g fleet.InstanceGoal, once string) error
+}
+
+// restoreSocket gives an adopted instance its Unix socket on a new disk, where no original unit is left to give way.
+func (a *Applier) restoreSocket(ctx context.Context, t Target) error {
+	units, ok := a.Adopter.(mover)
+	if !ok || t.Goal.Adopted == nil || t.Goal.Adopted.Socket.Path == "" {
+		return nil
+	}
+	return a.Effects.Do(ctx, LabelGiveWay, func(ctx context.Context) error { return units.KeepSocket(ctx, t.Goal, Dir(a.DataDir, t.Goal.ID)) })
+}
+
+// restartOrigin restarts the original unit of an adopted instance, which moves it.
+func (a *Applier) restartOrigin(ctx context.Context, t Target) error {
+	units, ok := a.Adopter.(mover)
+	if !ok {
+		return errNoAdopter
+	}
+	return a.Effects.Do(ctx, LabelNudge, func(ctx context.Context) error { return units.RestartOrigin(ctx, t.Goal.Adopted.Unit) })
+}
+
+// unmoved reports whether an adopted instance still belongs to its original unit.
+func (a *Applier) unmoved(t Target) (bool, error) {
+	var m converge.Memory
+	if t.Goal.Adopted == nil {
+		return false, nil
+	}
+	_, err := a.Store.Instance(t.Goal.ID, &m)
+	return !m.Moved, err
 }
 
 // TakeOver moves a stopped adopted instance into redfleet's directory. Data files are renamed,
@@ -70,21 +111,25 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 		return err
 	}
 	dir := Dir(a.DataDir, t.Goal.ID)
-	conf := "sentinel.conf"
+	var memory converge.Memory
+	if _, err := a.Store.Instance(t.Goal.ID, &memory); err != nil {
+		return err
+	}
+	conf, names := "sentinel.conf", rdb.Names(memory.OriginNames).OrDefault()
 	if t.Goal.Kind == fleet.KindRedis {
 		conf = redisConf
-		if err := errors.Join(SameData(from.Conf, from.Dir), a.checkMovable(from.Dir, dir)); err != nil {
+		if err := errors.Join(SameFiles(from.Conf, from.Dir, names), a.checkMovable(from.Dir, dir, names)); err != nil {
 			return err
 		}
 	}
-	if err := a.copyConf(ctx, from.Conf, filepath.Join(dir, conf)); err != nil {
+	if err := a.copyConf(ctx, t.Goal, filepath.Join(dir, conf)); err != nil {
 		return err
 	}
 	if t.Goal.Kind == fleet.KindRedis {
 		if err := a.copyNodes(ctx, from.Nodes, dir); err != nil {
 			return err
 		}
-		if err := a.moveData(ctx, from.Dir, dir); err != nil {
+		if err := a.moveData(ctx, from.Dir, dir, names); err != nil {
 			return err
 		}
 	}
@@ -92,49 +137,12 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 }
 
 // dataNames returns the names of a server's data files.
-func dataNames() []string {
-	names := rdb.DefaultNames()
-	return []string{names.RDB, names.AOF, names.AOFDir}
-}
-
-// SameData returns an error if conf names a different data location than at adoption. It accepts a
-// symlink to dir, or an unused directory.
-func SameData(conf, dir string) error {
-	f, err := ReadConf(conf)
-	if f == nil || err != nil {
-		return err
-	}
-	names := rdb.DefaultNames()
-	for name, want := range map[string]string{"dir": dir, "dbfilename": names.RDB, "appendfilename": names.AOF, "appenddirname": names.AOFDir} {
-		lines := f.Get(name)
-		if len(lines) == 0 || len(lines[len(lines)-1]) != 1 {
-			continue
-		}
-		is := lines[len(lines)-1][0]
-		if is != want && (name != "dir" || otherData(is, want)) {
-			return fmt.Errorf("%s now sets %s %s, but the instance was adopted with %s: move its data back and restore that line first", conf, name, is, want)
-		}
-	}
-	return nil
-}
-
-// otherData reports whether dir is a different directory and contains data.
-func otherData(dir, than string) bool {
-	is, err := os.Stat(dir)
-	if err != nil || !filepath.IsAbs(dir) {
-		return false
-	}
-	if was, err := os.Stat(than); err == nil && os.SameFile(is, was) {
-		return false
-	}
-	data, err := rdb.Dataset(dir)
-	return err != nil || data.Present
-}
+func dataNames() []string { return rdb.DefaultNames().Entries() }
 
 // checkMovable checks for problems that would stop a move halfway.
-func (a *Applier) checkMovable(from, to string) error {
-	for _, name := range dataNames() {
-		is, will := filepath.Join(from, name), filepath.Join(to, name)
+func (a *Applier) checkMovable(from, to string, names rdb.Names) error {
+	for i, name := range dataNames() {
+		is, will := filepath.Join(from, names.Entries()[i]), filepath.Join(to, name)
 		info, err := os.Lstat(is)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -174,11 +182,16 @@ func bothSides(from, to string) error {
 	return fmt.Errorf("there is data in both %s and %s, and redfleet cannot choose between them; move one of them away", from, to)
 }
 
-// moveData renames the data files and chowns them to the instance user.
-func (a *Applier) moveData(ctx context.Context, from, to string) error {
-	for _, name := range dataNames() {
+// moveData renames the data files, which get the default names, and chowns them to the instance user.
+func (a *Applier) moveData(ctx context.Context, from, to string, names rdb.Names) error {
+	for i, name := range dataNames() {
+		is, will := filepath.Join(from, names.Entries()[i]), filepath.Join(to, name)
 		err := a.Effects.Do(ctx, LabelData, func(context.Context) error {
-			return errors.Join(rename(filepath.Join(from, name), filepath.Join(to, name)), a.chownTree(filepath.Join(to, name)))
+			err := errors.Join(rename(is, will), a.chownTree(will))
+			if err == nil && name == rdb.DefaultNames().AOFDir {
+				err = rdb.RenameAOF(will, names.AOF)
+			}
+			return err
 		})
 		if err != nil {
 			return err
@@ -283,8 +296,9 @@ func syncDir(path string) error {
 
 // copyConf copies the configuration and leaves the packaged file in place. It replaces an earlier
 // copy, because the old server may have rewritten its file since an interrupted run.
-func (a *Applier) copyConf(ctx context.Context, from, to string) error {
-	old, err := ReadConf(from)
+func (a *Applier) copyConf(ctx context.Context, g fleet.InstanceGoal, to string) error {
+	from := g.Adopted.Conf
+	old, err := readOrigin(from)
 	if err != nil {
 		return err
 	}
@@ -296,6 +310,10 @@ func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 	}
 	for _, name := range []string{"tls-client-cert-file", "tls-client-key-file", "tls-client-key-file-pass", "tls-dh-params-file"} {
 		old.Remove(name) // the instance user may be unable to read these files
+	}
+	// The next render takes these from the spec, which also has what CONFIG SET has changed, or uses the default names.
+	for _, name := range append(g.Config.WithModules(nil).Names(), "dbfilename", "appendfilename", "appenddirname") {
+		old.Remove(name)
 	}
 	return a.Effects.Do(ctx, LabelConf, func(context.Context) error { return safefile.Write(to, old.Bytes(), 0o600) })
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -133,7 +134,7 @@ func TestNothingMovesHalfWay(t *testing.T) {
 		if strings.Contains(c.message, "hard link") { // hard links matter only if the owner changes
 			a, target, data = manualSetup(t)
 			a.Owner = &Owner{UID: os.Getuid() + 1, GID: os.Getgid()}
-			err = errors.Join(c.spoil(data, ""), a.checkMovable(data, t.TempDir()))
+			err = errors.Join(c.spoil(data, ""), a.checkMovable(data, t.TempDir(), rdb.DefaultNames()))
 		}
 		if err == nil || !strings.Contains(err.Error(), c.message) {
 			t.Errorf("%s: %v", name, err)
@@ -153,7 +154,8 @@ func TestDirectoryByAnotherName(t *testing.T) {
 	if err := a.TakeOver(t.Context(), target); err != nil {
 		t.Error(err)
 	}
-	if otherData(t.TempDir(), data) || otherData("/no/such/folder", data) || otherData("./", data) {
+	names := rdb.DefaultNames()
+	if otherData(t.TempDir(), data, names) || otherData("/no/such/folder", data, names) || otherData("./", data, names) {
 		t.Error("a directory without data counts")
 	}
 }

@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,11 +43,15 @@ func loadServerState(ctx context.Context, o Options) (nodeState, error) {
 	if err != nil {
 		return n, err
 	}
-	if n.instance.Kind != fleet.KindRedis {
-		return n, fmt.Errorf("%s is a %s; the fence applies only to redis instances: a sentinel starts from its own file without waiting",
-			n.instance.ID, n.instance.Kind)
+	return n, cmp.Or(n.refuseSentinel(), n.refuseUnmoved())
+}
+
+func (n nodeState) refuseSentinel() error {
+	if n.instance.Kind == fleet.KindRedis {
+		return nil
 	}
-	return n, n.refuseUnmoved()
+	return fmt.Errorf("%s is a %s; the fence applies only to redis instances: a sentinel starts from its own file without waiting",
+		n.instance.ID, n.instance.Kind)
 }
 
 // refuseUnmoved rejects an adopted instance that has not moved, because its directory is still

@@ -43,13 +43,16 @@ var ErrNotYielded = errors.New("it is still the master")
 // Yield returns ErrNotYielded after o.Wait, or if there is no connected replica or no agent. The
 // server then stops as master, which is handled like a crash.
 func Yield(ctx context.Context, o Options) (result string, _ error) {
-	n, err := loadServerState(ctx, o)
+	n, err := loadState(ctx, o)
+	if err == nil {
+		err = n.refuseSentinel()
+	}
 	if err != nil {
 		return "", err
 	}
 	network := redis.Network{Dialer: o.network()}.Over(n.instance.TLS, n.issuer.ClientConfig()).For(fleet.ForRedfleet, n.rotated.Own)
 	result, err = n.awaitSwitchover(ctx, o, network)
-	if err == nil && o.Stops && n.instance.Assigned == fleet.Running {
+	if err == nil && o.Stops && n.instance.Assigned == fleet.Running && n.refuseUnmoved() == nil {
 		a := apply.Applier{DataDir: o.Config.DataDir, Store: n.store, Effects: effect.New(o.Hook)}
 		err := a.RecordFinalState(ctx, apply.Target{Goal: n.instance, Password: n.password, Network: network})
 		if err != nil && !errors.Is(err, redis.ErrUnreachable) {

@@ -13,12 +13,18 @@ type Origin struct {
 	Masked, GivesWay bool
 }
 
+// DataNames are a server's dbfilename, appenddirname and appendfilename.
+type DataNames struct {
+	RDB    string `json:"rdb,omitempty"`
+	AOFDir string `json:"aof_dir,omitempty"`
+	AOF    string `json:"aof,omitempty"`
+}
+
 // unmoved reports whether an adopted instance still belongs to its original unit.
 func unmoved(g *fleet.InstanceGoal, in Instance) bool { return g.Adopted != nil && !in.Memory.Moved }
 
-// planAdopted plans for an adopted instance that has not moved. It leaves a running instance and its
-// files alone, except for the priority of a replica that is behind. GiveWay comes first, so that no start, including systemd's own, bypasses the move
-// and finds an empty directory (hazard D1).
+// planAdopted plans for an adopted instance that has not moved. It leaves the files of a running instance alone. GiveWay comes
+// first, so that no start, including systemd's own, bypasses the move and finds an empty directory (hazard D1).
 func planAdopted(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	step := func(k Kind, reason string) ([]Step, why) {
 		return []Step{{Kind: k, Instance: g.ID, Reason: reason}}, why{reason: reason}
@@ -40,14 +46,28 @@ func planAdopted(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	case !in.Origin.GivesWay && in.Unit.State != fleet.UnitActivating:
 		steps, _ := step(GiveWay, "it will move to redfleet's unit at its next restart")
 		return steps, why{}
-	case runs && g.Kind == fleet.KindRedis && (in.Memory.RaisePriority || in.Redis.Skipped || isBehind(in)):
-		return planEligibility(g, in, f), why{}
 	case runs:
-		return nil, why{}
+		return maintainUnmoved(g, in, f), why{}
 	case in.Unit.State == fleet.UnitActivating:
 		return nil, why{reason: "systemd is starting " + g.Adopted.Unit + ", which moves the instance"}
 	}
 	return step(Move, g.Adopted.Unit+" is down: the instance moves to redfleet's unit")
+}
+
+// maintainUnmoved plans the changes to an instance that runs under its original unit: the priority of a replica that is
+// behind, the spec's settings, and its turn in a rolling restart.
+func maintainUnmoved(g *fleet.InstanceGoal, in Instance, f Facts) (steps []Step) {
+	if g.Kind == fleet.KindRedis && (in.Memory.RaisePriority || in.Redis.Skipped || isBehind(in)) {
+		steps = planEligibility(g, in, f)
+	}
+	switch {
+	case in.Unit.Stopping:
+	case g.Kind == fleet.KindRedis:
+		steps = append(steps, planSettings(g, in)...)
+	case g.Restart > in.Memory.Restarted && canSpareSentinel(g, in.Sentinel):
+		steps = append(steps, Step{Kind: Restart, Instance: g.ID, Reason: "it is next to move to redfleet's unit"})
+	}
+	return steps
 }
 
 // maskOrigin plans disabling the original unit once the moved instance is running.

@@ -62,3 +62,39 @@ func TestAdopted(t *testing.T) {
 		})
 	}
 }
+
+func TestChangesBeforeTheMove(t *testing.T) {
+	replica, master := &Redis{Role: fleet.RoleReplica, LinkUp: true}, &Redis{Role: fleet.RoleMaster}
+	peer := fleet.Member{Addr: fleet.Addr{Host: "n2"}, ID: "peer"}
+	for name, tc := range map[string]struct {
+		restart  int
+		redis    *Redis
+		sentinel *Sentinel
+		stopping bool
+		want     Kind
+	}{
+		"live settings":                      {redis: master, want: SetConfig},
+		"a replica's turn":                   {restart: 1, redis: replica, want: Restart},
+		"which has begun":                    {restart: 1, redis: replica, stopping: true},
+		"a master waits for its switchover":  {restart: 1, redis: master},
+		"a sentinel's turn":                  {restart: 1, sentinel: &Sentinel{Reached: map[string]bool{"peer": true}}, want: Restart},
+		"a sentinel that cannot be spared":   {restart: 1, sentinel: &Sentinel{}},
+		"a sentinel whose turn has not come": {sentinel: &Sentinel{Reached: map[string]bool{"peer": true}}},
+	} {
+		g := fleet.InstanceGoal{ID: "main", GroupID: "g", Kind: fleet.KindRedis, Topology: fleet.Sentinel, Assigned: fleet.Running,
+			Adopted: &fleet.Origin{Unit: "old.service"}, Settings: 1, Restart: tc.restart, Sentinels: []fleet.Member{peer}}
+		if tc.sentinel != nil {
+			g.Kind = fleet.KindSentinel
+		}
+		unit := fleet.UnitStatus{State: fleet.UnitActive, PID: 7, Stopping: tc.stopping}
+		in := Instance{Identity: "g", Unit: unit, Redis: tc.redis, Sentinel: tc.sentinel, Origin: &Origin{Unit: unit, GivesWay: true},
+			Memory: Memory{Started: true}}
+		var got Kind
+		for _, s := range Plan(fleet.Goal{Instances: []fleet.InstanceGoal{g}}, Facts{Instances: map[fleet.InstanceID]Instance{g.ID: in}}).Steps {
+			got += s.Kind
+		}
+		if got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+	}
+}

@@ -169,6 +169,8 @@ type Memory struct {
 	Site site.Memory `json:"site,omitzero"`
 	// Moved is set once an adopted instance uses redfleet's unit and directory.
 	Moved bool `json:"moved,omitempty"`
+	// OriginNames are the names of an adopted server's data files until it has moved. Empty ones are the defaults.
+	OriginNames DataNames `json:"origin_names,omitzero"`
 	// SyncLoop is set from when a replica is stopped for repeated full syncs until its link is stable.
 	SyncLoop SyncLoop `json:"sync_loop,omitzero"`
 	// Skips is set once a replica has failed to run a write from its master.

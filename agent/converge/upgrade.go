@@ -8,7 +8,7 @@ import (
 
 // upgrade adds engine upgrade steps. Restarts wait until the engine is known to be installed.
 func upgrade(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
-	if blockedReason(g, in) != "" || !in.Memory.Started || g.Assigned != fleet.Running {
+	if blockedReason(g, in) != "" || !in.Memory.Started || g.Assigned != fleet.Running || unmoved(g, in) {
 		return steps
 	}
 	if g.Upgrade > in.Memory.Upgraded {

@@ -34,7 +34,8 @@ func (o *Observer) unit(ctx context.Context, g fleet.InstanceGoal, s *Seen) (fle
 	s.Facts.Origin = &converge.Origin{Unit: old.Status, Missing: old.Missing, Masked: old.Masked || old.Disabled, GivesWay: old.GivesWay}
 	s.Unmoved = !s.Facts.Memory.Moved
 	if s.Unmoved {
-		s.Facts.Origin.Gone = g.Adopted.Moved || old.Status.State != fleet.UnitActive && (old.Missing || old.Masked) && nothingLeft(g)
+		unusable := old.Status.State != fleet.UnitActive && (old.Missing || old.Masked)
+		s.Facts.Origin.Gone = g.Adopted.Moved || unusable && nothingLeft(g, rdb.Names(s.Facts.Memory.OriginNames).OrDefault())
 		return old.Status, nil
 	}
 	status, err := o.Units.Status(ctx, g.ID)
@@ -46,7 +47,7 @@ func (o *Observer) unit(ctx context.Context, g fleet.InstanceGoal, s *Seen) (fle
 
 // nothingLeft reports whether an adopted instance has neither data nor a configuration that
 // mentions its group. A package's default file may still exist.
-func nothingLeft(g fleet.InstanceGoal) bool {
+func nothingLeft(g fleet.InstanceGoal, names rdb.Names) bool {
 	conf, err := os.ReadFile(g.Adopted.Conf)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false
@@ -56,6 +57,6 @@ func nothingLeft(g fleet.InstanceGoal) bool {
 			return false
 		}
 	}
-	data, err := rdb.Dataset(g.Adopted.Dir)
-	return err == nil && !data.Present
+	files, err := rdb.Inspect(g.Adopted.Dir, names)
+	return err == nil && !files.Dataset().Present
 }

@@ -113,8 +113,10 @@ type InstanceReport struct {
 	// ManualChanges lists the first few manually changed settings.
 	ManualChanges []Drifted `json:"by_hand,omitempty"`
 	// Under is an adopted instance's original unit. Moved is set once it runs under redfleet's.
-	Under         string          `json:"under,omitempty"`
-	Moved         bool            `json:"moved,omitempty"`
+	Under string `json:"under,omitempty"`
+	Moved bool   `json:"moved,omitempty"`
+	// Movable is set together with Under if the agent restarts and reconfigures such an instance.
+	Movable       bool            `json:"movable,omitempty"`
 	SecretVersion int             `json:"secret_version,omitempty"`
 	Dataset       *Dataset        `json:"dataset,omitempty"`
 	Redis         *RedisReport    `json:"redis,omitempty"`

@@ -199,11 +199,11 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 	if unwritten || !confirmed && !due && r.Master == master && r.RunID == info.RunID {
 		return s.Position
 	}
-	dir := ro.dir()
+	dir, names := ro.dir(), rdb.DefaultNames()
 	if ro.unmoved() {
-		dir = ro.goal.Adopted.Dir
+		dir, names = ro.goal.Adopted.Dir, rdb.Names(ro.in.Facts.Memory.OriginNames).OrDefault()
 	}
-	files, err := rdb.Inspect(dir, rdb.DefaultNames())
+	files, err := rdb.Inspect(dir, names)
 	s.AOF = extentOf(files)
 	s.Unused = err != nil || !info.AOF || files.Newest() != rdb.AOF || files.Behind()
 	s.AOF.Size = max(s.AOF.Size, info.AOFSize) // the engine postpones writes while an fsync is slow
