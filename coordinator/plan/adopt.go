@@ -58,7 +58,7 @@ func Unmoved(state fleet.State, group string) string {
 	for _, was := range rec.Adopted.Instances {
 		r, id := state.Reports[was.Node], fleet.NewInstanceID(was.Kind, group, was.Addr.Port)
 		if in := r.Report.Instance(id); !was.From.Moved && r.Alive && state.WhyUnresponsive(was.Node) == "" && (in == nil || in.Under != "") {
-			return fmt.Sprintf("%s on %s was adopted and still runs under %s; restart each such unit once to move it to redfleet's unit", id, was.Node, was.From.Unit)
+			return fmt.Sprintf("%s on %s was adopted and still runs under %s; %s", id, was.Node, was.From.Unit, fleet.MoveAdvice(group))
 		}
 	}
 	return ""

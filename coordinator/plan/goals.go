@@ -64,6 +64,9 @@ func addGroup(goals map[string]*fleet.Goal, state fleet.State, g fleet.GroupSpec
 		inst.Forget = forgetOf(rec, m.Node)
 		withEngine(&inst, state, g, rec, m.Node)
 		inst.Adopted = originOf(rec, m.Node, fleet.KindSentinel)
+		if s := rec.Settings; s != nil && s.Rolling != nil && slices.Contains(s.Rolling.Sentinels, m.Node) {
+			inst.Restart = max(inst.Restart, s.Change)
+		}
 		add(goals, m.Node, inst)
 	}
 	addRetired(goals, state, rec)

@@ -192,3 +192,8 @@ func (a *Adoption) Member(id string) *AdoptedInstance {
 	}
 	return &a.Instances[i]
 }
+
+// MoveAdvice is the advice for a change that needs all adopted instances of a group under redfleet's units.
+func MoveAdvice(group string) string {
+	return "first move the group to redfleet's units: redfleet restart " + group
+}

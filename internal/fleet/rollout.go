@@ -53,6 +53,8 @@ type Rolling struct {
 	// since.
 	Given   []string `json:"given,omitempty"`
 	Awaited []string `json:"awaited,omitempty"`
+	// Sentinels lists the nodes whose adopted sentinel has been told to move to redfleet's unit.
+	Sentinels []string `json:"sentinels,omitempty"`
 	// AtOnce is set if the awaited nodes got the change out of turn, because they need no restart
 	// or an earlier rollout left them unhealthy.
 	AtOnce bool `json:"at_once,omitempty"`

@@ -61,7 +61,8 @@ func next(state fleet.State, op fleet.Operation, _ operation.Options) (operation
 		return operation.Finish(state, op, true, "the spec no longer marks the group for adoption")
 	}
 	if _, recorded := state.Groups[name]; recorded {
-		return operation.Finish(state, op, false, "each instance of "+name+" moves to redfleet's unit and directory at its next restart")
+		return operation.Finish(state, op, false, "each instance of "+name+" moves to redfleet's unit and directory at its next restart; "+
+			"to move them all without downtime, run: redfleet restart "+name)
 	}
 	if operation.Begun(op) {
 		return operation.Wait(op, assess.Group(state, name).Reason)

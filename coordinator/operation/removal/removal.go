@@ -88,7 +88,7 @@ func (r *Removal) stop(node string, inst fleet.InstanceGoal, report fleet.Report
 		}
 	}
 	if report.Alive && rep != nil && rep.Under != "" {
-		r.Refused = append(r.Refused, fmt.Sprintf("%s on %s was adopted and still runs under %s; restart that unit first to move it to redfleet's unit", inst.ID, node, rep.Under))
+		r.Refused = append(r.Refused, fmt.Sprintf("%s on %s was adopted and still runs under %s; %s", inst.ID, node, rep.Under, fleet.MoveAdvice(rep.Group)))
 	}
 	r.Instances = append(r.Instances, s)
 }

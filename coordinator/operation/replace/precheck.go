@@ -25,8 +25,7 @@ func Foresee(state fleet.State, is, want fleet.GroupSpec) (refused []string, mov
 	}
 	for _, m := range slices.Concat(ms.servers, ms.sentinels) {
 		if m.inst != nil && m.inst.Under != "" {
-			refuse("%s on %s was adopted and still runs under %s, where redfleet cannot reconfigure it; restart each such unit manually "+
-				"once to move it to redfleet's unit", m.inst.ID, m.Node, m.inst.Under)
+			refuse("%s on %s was adopted and still runs under %s; %s", m.inst.ID, m.Node, m.inst.Under, fleet.MoveAdvice(m.inst.Group))
 			break
 		}
 	}

@@ -119,6 +119,9 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 		return d
 	}
 	if len(left) == 0 {
+		if d, decided := g.moveSentinels(); decided {
+			return d
+		}
 		return g.finish()
 	}
 	if !mayEnd {

@@ -18,7 +18,7 @@ func whyUnmoved(state fleet.State, group string) string {
 		return ""
 	}
 	return "group " + group + " was adopted and still runs on " + strings.Join(nodes, ", ") +
-		" from files not managed by redfleet; restart the units that redfleet status lists there"
+		" from files not managed by redfleet; " + fleet.MoveAdvice(group)
 }
 
 // refusedWhileAdopted returns why an adopted group cannot yet make a change to its client certificates, or "".

@@ -135,8 +135,7 @@ func (v view) whyDown(i *health.Instance) string {
 func (v view) unmoved() string {
 	for _, i := range v.now.Servers {
 		if i.Report != nil && i.Report.Under != "" {
-			return fmt.Sprintf("%s was adopted and still runs under %s, where redfleet cannot reconfigure it; restart each such unit "+
-				"manually once to move it to redfleet's unit", i.Name(), i.Report.Under)
+			return fmt.Sprintf("%s was adopted and still runs under %s; %s", i.Name(), i.Report.Under, fleet.MoveAdvice(i.Report.Group))
 		}
 	}
 	return ""

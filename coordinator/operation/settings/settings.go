@@ -152,13 +152,13 @@ func finishWhenApplied(fleetState fleet.State, op fleet.Operation, groups, other
 }
 
 // describeWhenApplied describes when a server will get the settings that it lacks. A live change needs an agent
-// that supports it, and an adopted server must have moved to redfleet's unit.
+// that supports it.
 func describeWhenApplied(state fleet.State, node string, rep *fleet.InstanceReport) string {
 	report := state.Reports[node]
 	switch {
 	case !report.Alive || state.WhyUnresponsive(node) != "":
 		return "not reporting, to be updated on return"
-	case rep != nil && rep.Unit.State == fleet.UnitActive && rep.Under == "" && report.Report.ReportsSettings():
+	case rep != nil && rep.Unit.State == fleet.UnitActive && (rep.Under == "" || rep.Movable) && report.Report.ReportsSettings():
 		return "delayed, to be updated while running"
 	}
 	return "to be updated at the next start"

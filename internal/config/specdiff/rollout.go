@@ -25,7 +25,7 @@ func (s Set) cannotRoll(state, own fleet.State) (why []string) {
 		}
 	}
 	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was}) // the master keeps these until the end
-	if but := cmp.Or(CannotRestart(state, s.Group), CannotRestart(state, runs)); but != "" && len(names) > 0 {
+	if but := cmp.Or(cannotChange(state, s.Group), cannotChange(state, runs)); but != "" && len(names) > 0 {
 		why = append(why, strings.Join(names, ", ")+" cannot be changed without a restart, and "+but)
 	}
 	if has, will := mastersDatabases(own, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
@@ -38,6 +38,40 @@ func (s Set) cannotRoll(state, own fleet.State) (why []string) {
 // CannotRestart returns why a rolling restart that is transparent to clients is impossible for the
 // group, or "".
 func CannotRestart(state fleet.State, g fleet.GroupSpec) string {
+	why := cannotSwitchOver(state, g)
+	node, rep := unmovedServer(state, g, func(i fleet.InstanceReport) bool { return why != "" || !i.Movable })
+	switch {
+	case rep == nil:
+		return why
+	case why != "":
+		return why + "; to move the adopted instances without a switchover, which interrupts clients, restart their units one at a " +
+			"time, such as " + rep.Under + " on " + node
+	}
+	return "the agent on " + node + " is too old to move " + string(rep.ID) + " from " + rep.Under + "; upgrade it"
+}
+
+// cannotChange is CannotRestart for a restart with other settings or another engine, which could not be rolled back to
+// an adopted instance's original unit.
+func cannotChange(state fleet.State, g fleet.GroupSpec) string {
+	if node, rep := unmovedServer(state, g, func(fleet.InstanceReport) bool { return true }); rep != nil {
+		return "its server on " + node + " was adopted and still runs under " + rep.Under + "; " + fleet.MoveAdvice(g.Name)
+	}
+	return cannotSwitchOver(state, g)
+}
+
+// unmovedServer returns the first matching server of the group that runs under its original unit, or nil.
+func unmovedServer(state fleet.State, g fleet.GroupSpec, matches func(fleet.InstanceReport) bool) (node string, _ *fleet.InstanceReport) {
+	for _, node := range g.Nodes {
+		for _, i := range serversOf(state.Reports[node].Report, g.Name) {
+			if i.Under != "" && matches(i) {
+				return node, &i
+			}
+		}
+	}
+	return "", nil
+}
+
+func cannotSwitchOver(state fleet.State, g fleet.GroupSpec) string {
 	least, _ := strconv.Atoi(cmp.Or(g.WithDurability().Value("min-replicas-to-write"), g.Config.Value("min-slaves-to-write")))
 	copies, l := g.Copies(), state.Groups[g.Name].Cluster
 	if l != nil { // more replicas may be yet to come
@@ -58,11 +92,6 @@ func CannotRestart(state fleet.State, g fleet.GroupSpec) string {
 		r, reported := state.Reports[node]
 		if reported && !r.Report.ReportsSettings() {
 			return "the agent on " + node + " runs version 0.1.0, which does not support rolling restarts; upgrade it"
-		}
-		for _, rep := range serversOf(r.Report, g.Name) {
-			if rep.Under != "" {
-				return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that unit manually once to move it to redfleet's unit"
-			}
 		}
 	}
 	return ""

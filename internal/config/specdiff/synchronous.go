@@ -43,7 +43,7 @@ func CannotBeSynchronous(state fleet.State, g fleet.GroupSpec) string {
 	case rec.Adopted.Sharing() != nil:
 		return synchronousNeeds + "sentinels that only redfleet manages; first run: redfleet adopt " + g.Name + " --leave-shared"
 	case rec.Adopted.Unmoved(g), !recorded && adopting(state, g.Name):
-		return synchronousNeeds + "all adopted instances to have moved to redfleet's units; restart their old units first, one at a time"
+		return synchronousNeeds + "all adopted instances to have moved to redfleet's units; first run: redfleet restart " + g.Name
 	}
 	for _, node := range nodesOf(g) {
 		if need := unmetOnNode(state, g, node); need != "" {

@@ -79,7 +79,7 @@ func (u *Upgrade) restarts(state fleet.State, node string, g fleet.GroupSpec, ki
 	switch rep := r.Instance(goal.ID); {
 	case kind == fleet.KindRedis: // see CannotRestart
 	case rep != nil && rep.Under != "":
-		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; restart that unit manually once to move it to redfleet's unit")
+		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; "+fleet.MoveAdvice(rep.Group))
 	case !r.ReportsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
 		u.refused = append(u.refused, "the agent on "+node+" runs version 0.1.0, which does not support rolling restarts; upgrade it")
 	}
@@ -178,7 +178,7 @@ func (s Set) cannotUpgrade(state fleet.State) []string {
 	why := u.refused
 	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was})
 	for _, g := range []fleet.GroupSpec{s.Group, runs} {
-		if but := CannotRestart(state, g); but != "" && len(u.Servers) > 0 {
+		if but := cannotChange(state, g); but != "" && len(u.Servers) > 0 {
 			why = []string{but}
 		}
 	}

@@ -40,7 +40,7 @@ func instanceOf(state fleet.State, node string, g fleet.InstanceGoal) Instance {
 	case !rec.Report.ReportsSettings():
 		in.Fixed = "the agent on " + node + " runs version 0.1.0, which cannot change replica-priority; upgrade it"
 	case rep.Under != "":
-		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + ", where redfleet cannot reconfigure it; restart that unit manually once"
+		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + "; " + fleet.MoveAdvice(g.Group)
 	}
 	if rec.Alive && state.WhyUnresponsive(node) == "" && rep.State == fleet.Running {
 		in.Redis, in.Sentinel = rep.Redis, rep.Sentinel

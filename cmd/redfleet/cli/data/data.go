@@ -27,8 +27,8 @@ instances. --dry-run shows what was found, any reasons for refusal and the group
 --all adopts every cluster and every master that a sentinel monitors. It skips refused groups and is safe to repeat.
 
 A group keeps its password (pass it with --password-file), master name and settings. Each instance moves to redfleet's
-own unit and directory at its next restart, whatever the cause; "redfleet status" shows which have moved. Restart one
-at a time: replicas and sentinels first, the master last.
+own unit and directory at its next restart, whatever the cause; "redfleet status" shows which have moved.
+"redfleet restart GROUP" moves them all, one at a time and with a switchover.
 
 ACL users keep their rules and passwords, of which redfleet stores the hashes, encrypted. The user "default" must be
 enabled, with all permissions and one password. Users cannot change until every instance has moved.
@@ -50,6 +50,6 @@ changed concurrently · 6 not completed within --timeout, or Consul is unreachab
   redfleet adopt --all --password-file /root/cache.password --password-file /root/queue.password --wait
   redfleet adopt sessions --password-file /root/redis.password --client-cert admin.crt --client-key admin.key
   redfleet adopt --all --leave-shared --wait
-  systemctl restart redis-server          # on one node: moves its server to a redfleet unit`,
+  redfleet restart sessions --wait        # moves the instances to redfleet's units`,
 	})
 }
