@@ -90,6 +90,7 @@ func (a *agent) survey(ctx context.Context) error {
 	surveyor := distro.Surveyor{
 		Units: a.outside.Units, Network: redis.Network{Dialer: a.outside.Network},
 		Host: a.cfg.Address, Bind: a.cfg.Bind, DataDir: a.cfg.DataDir, Digest: a.key.Digest, Shared: a.unmanaged.isShared,
+		Hostname: a.cfg.AnnounceHostname, ModulesDir: a.cfg.ModulesDir,
 		Defaults: engines.Defaults, Seeds: engines.Seeds, Judge: engines.Judge, Seal: stableSealer(a.key),
 	}
 	complained := ""

@@ -31,9 +31,6 @@ type settings struct {
 	lines []redisconf.Directive
 }
 
-// maxIncludes is the maximum include depth.
-const maxIncludes = 8
-
 // readSettings parses the file named in argv, its includes and the command-line options. As in the
 // engine, later values win.
 func readSettings(argv []string, sentinel bool) (settings, error) {
@@ -42,7 +39,7 @@ func readSettings(argv []string, sentinel bool) (settings, error) {
 	file := ""
 	if len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
 		var err error
-		if lines, err = readFile(rest[0], 0); err != nil {
+		if lines, err = readFile(rest[0]); err != nil {
 			return settings{}, err
 		}
 		file, rest = rest[0], rest[1:]
@@ -64,10 +61,7 @@ func readSettings(argv []string, sentinel bool) (settings, error) {
 	return s, err
 }
 
-func readFile(path string, depth int) ([]redisconf.Directive, error) {
-	if depth > maxIncludes {
-		return nil, fmt.Errorf("%s: includes are nested more than %d deep", path, maxIncludes)
-	}
+func readFile(path string) ([]redisconf.Directive, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -76,29 +70,10 @@ func readFile(path string, depth int) ([]redisconf.Directive, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	var lines []redisconf.Directive
-	for _, d := range f.Directives() {
-		lines = append(lines, d) // keep includes too, because they prevent adoption
-		if d.Name != "include" || len(d.Args) != 1 {
-			continue
-		}
-		pattern := d.Args[0]
-		if !filepath.IsAbs(pattern) { // assumes that the engine started in the file's directory
-			pattern = filepath.Join(filepath.Dir(path), pattern)
-		}
-		found, err := filepath.Glob(pattern)
-		if err != nil {
-			return nil, fmt.Errorf("%s: include %q: %w", path, pattern, err)
-		}
-		for _, file := range found {
-			more, err := readFile(file, depth+1)
-			if err != nil {
-				return nil, err
-			}
-			lines = append(lines, more...)
-		}
+	if f, err = f.WithIncludes(path, os.ReadFile); err != nil {
+		return nil, err
 	}
-	return lines, nil
+	return f.Directives(), nil
 }
 
 func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/systemd"
 )
@@ -25,7 +26,7 @@ func unitPatterns() []string {
 // as an exporter, unless the unit has a packaged name.
 func engineAndKind(u systemd.Unit) (unmanaged fleet.Unmanaged, ok bool) {
 	name := u.Name
-	if len(u.Argv) > 0 && slices.Contains([]string{"redis-server", "redis-sentinel", "valkey-server", "valkey-sentinel"}, path.Base(u.Argv[0])) {
+	if len(u.Argv) > 0 && isEngine(u.Argv[0]) {
 		name, ok = path.Base(u.Argv[0]), true
 	}
 	packaged := slices.ContainsFunc(Patterns(), func(pattern string) bool {
@@ -39,7 +40,7 @@ func engineAndKind(u systemd.Unit) (unmanaged fleet.Unmanaged, ok bool) {
 	if strings.Contains(name, "-sentinel") || slices.Contains(u.Argv, "--sentinel") || packaged && strings.Contains(u.Name, "-sentinel") {
 		unmanaged.Kind = fleet.KindSentinel
 	}
-	if ok && path.Dir(u.Argv[0]) != "/usr/bin" {
+	if ok && path.IsAbs(u.Argv[0]) && path.Dir(u.Argv[0]) != "/usr/bin" {
 		unmanaged.Program = u.Argv[0]
 	}
 	return unmanaged, ok || packaged
@@ -76,14 +77,14 @@ func keepSocket(u *fleet.Unmanaged, lines []redisconf.Directive) {
 }
 
 // refuseOverlaps refuses instances that share files, since moving one would take the other's
-// (promise data-wins). found includes adopted instances that have not moved.
-func refuseOverlaps(found []fleet.Unmanaged) {
+// (promise data-wins). found includes adopted instances that have not moved, and files has the names of their data files.
+func refuseOverlaps(found []fleet.Unmanaged, files []rdb.Names) {
 	for i := range found {
 		u := &found[i]
 		for j, other := range found {
 			switch {
 			case i == j:
-			case u.Redis != nil && other.Kind == fleet.KindRedis && u.Dir == other.Dir:
+			case u.Redis != nil && other.Kind == fleet.KindRedis && u.Dir == other.Dir && shareFiles(files[i], files[j]):
 				u.Refused = append(u.Refused, fmt.Sprintf("%s also stores its data in %s and would lose it in a move; give each "+
 					"instance its own directory", other.Unit, u.Dir))
 			case u.Conf != "" && u.Conf == other.Conf:
@@ -93,18 +94,25 @@ func refuseOverlaps(found []fleet.Unmanaged) {
 	}
 }
 
-// dataElsewhere refuses a server whose data location was overridden, as on the command line. The
-// move relies on conf and the default file names.
+// shareFiles reports whether two servers in one directory can write the same file, or the same AOF directory.
+func shareFiles(a, b rdb.Names) bool {
+	return slices.ContainsFunc(a.OrDefault().Entries(), func(name string) bool { return slices.Contains(b.OrDefault().Entries(), name) })
+}
+
+// liveNames returns the names of a running server's data files.
+func liveNames(live map[string]string) rdb.Names {
+	return rdb.Names{RDB: live["dbfilename"], AOF: live["appendfilename"], AOFDir: live["appenddirname"]}.OrDefault()
+}
+
+// dataElsewhere refuses a server whose data location was overridden, as on the command line. The move relies on conf.
 func dataElsewhere(conf string, live map[string]string) []string {
-	names := defaultNames()
-	for _, d := range [][2]string{{"dbfilename", names.RDB}, {"appendfilename", names.AOF}, {"appenddirname", names.AOFDir}} {
-		if is := live[d[0]]; is != "" && is != d[1] {
-			return []string{fmt.Sprintf("it runs with %s %s; redfleet uses the engine's default name, %s", d[0], is, d[1])}
-		}
+	if conf == "" {
+		return nil
 	}
-	if conf != "" && apply.SameData(conf, live["dir"]) != nil {
+	names := liveNames(live)
+	if err := apply.SameFiles(conf, live["dir"], names); err != nil {
 		return []string{fmt.Sprintf("its data is in %s, but %s points to other data or cannot be read; save its running configuration "+
-			"with CONFIG REWRITE", live["dir"], conf)}
+			"with CONFIG REWRITE", path.Join(live["dir"], names.RDB), conf)}
 	}
 	return nil
 }

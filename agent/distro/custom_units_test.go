@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
@@ -91,20 +92,22 @@ func TestReportedIsBounded(t *testing.T) {
 	}
 }
 
-// TestOverlaps checks that servers sharing a directory or file are refused. A sentinel may share a
+// TestOverlaps checks that servers that share a file are refused. A sentinel may share a
 // directory.
 func TestOverlaps(t *testing.T) {
 	server := func(conf, dir string) fleet.Unmanaged {
 		return fleet.Unmanaged{Kind: fleet.KindRedis, Conf: conf, Dir: dir, Redis: &fleet.UnmanagedRedis{}}
 	}
 	found := []fleet.Unmanaged{server("a", "/1"), server("b", "/1"), server("c", "/2"), server("c", "/3"), server("d", "/4"),
-		{Kind: fleet.KindSentinel, Conf: "e", Dir: "/4"}, {Kind: fleet.KindRedis}, {Kind: fleet.KindRedis}}
-	refuseOverlaps(found)
+		{Kind: fleet.KindSentinel, Conf: "e", Dir: "/4"}, {Kind: fleet.KindRedis}, {Kind: fleet.KindRedis}, server("f", "/4")}
+	files := make([]rdb.Names, len(found))
+	files[len(found)-1] = rdb.Names{RDB: "f.rdb", AOF: "f.aof", AOFDir: "f"}
+	refuseOverlaps(found, files)
 	got := ""
 	for _, u := range found {
 		got += fmt.Sprint(len(u.Refused))
 	}
-	if got != "11110000" {
+	if got != "111100000" {
 		t.Errorf("refusals of each: %s", got)
 	}
 }
@@ -120,7 +123,7 @@ func TestSurveyOfOwnUnits(t *testing.T) {
 	}{
 		"a usual one":               {},
 		"oneshot":                   {untracked: true, want: "tracks no process"},
-		"another name for its data": {hidden: "--dbfilename mine.rdb", want: "runs with dbfilename mine.rdb"},
+		"another name for its data": {hidden: "--dbfilename mine.rdb", want: "mine.rdb, but "},
 		"another directory":         {hidden: "--dir " + t.TempDir(), want: "points to other data"},
 		"two in one directory":      {twin: true, want: "also stores its data in"},
 	} {

@@ -205,15 +205,15 @@ func TestRealSentinel(t *testing.T) {
 	awaitRefusal([]string{"sentinel-00000000-"}, "2 clients") // those of another sentinel
 }
 
-func TestIncludesAreRefused(t *testing.T) {
+func TestIncludesAreReadAndLinksRefused(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"redis.conf": "include " + filepath.Join(dir, "local.conf") + "\n", "local.conf": "maxmemory 4gb\n"} {
 		errtest.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	set, err := readSettings([]string{"redis-server", filepath.Join(dir, "redis.conf")}, false)
 	errtest.Must(t, err)
-	if got := strings.Join(refusedLines(set), "; "); !strings.Contains(got, "it includes other files") {
-		t.Errorf("refused: %q", got)
+	if got := refusedLines(set); len(got) > 0 || set.value("maxmemory") != "4gb" {
+		t.Errorf("refused %q, with the lines %v", got, set.lines)
 	}
 	link := filepath.Join(dir, "link.conf")
 	errtest.Must(t, os.Symlink(filepath.Join(dir, "redis.conf"), link))

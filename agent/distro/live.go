@@ -18,12 +18,13 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 		}
 	}
 	refuse(live["requirepass"] == "", "it has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)")
-	announce := live["replica-announce-ip"]
-	refuse(announce != "" && fleet.Host(announce) != fleet.Host(host), "it announces "+announce+" (replica-announce-ip), but the node's agent announces "+host)
 	port := live["replica-announce-port"]
-	refuse(port != "" && port != "0" && port != live["port"], "it announces a different port ("+port+") than it listens on")
-	refuse(live["replica-read-only"] == "no", "its replicas accept writes (replica-read-only no)")
-	refuse(live["replica-announced"] == "no", "it is hidden from the sentinels' replica lists (replica-announced no), which redfleet does not support")
+	refuse(port != "" && port != "0" && port != live["port"], "it announces a different port ("+port+") than it listens on; "+
+		"if clients can reach its own port, run CONFIG SET replica-announce-port 0 and CONFIG REWRITE")
+	refuse(live["replica-read-only"] == "no", "its replicas accept writes (replica-read-only no): run CONFIG SET "+
+		"replica-read-only yes and CONFIG REWRITE; clients that write to a replica then get errors")
+	refuse(live["replica-announced"] == "no", "it is hidden from the sentinels' replica lists (replica-announced no): run "+
+		"CONFIG SET replica-announced yes and CONFIG REWRITE; clients that read from replicas then also use this one")
 	priority := live["replica-priority"]
 	refuse(priority == "0", "it can never be promoted (replica-priority 0), but redfleet requires that all servers can; to allow it, "+
 		"run CONFIG SET replica-priority 100 and CONFIG REWRITE")

@@ -5,11 +5,8 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
-
-func defaultNames() rdb.Names { return rdb.DefaultNames() }
 
 // persistent returns the directives that an adopted spec always sets, because redfleet's defaults
 // differ from the engine's.

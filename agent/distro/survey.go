@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,6 +33,8 @@ type Surveyor struct {
 	Network redis.Network
 	// Host is the node's address as known to peers.
 	Host string
+	// Hostname and ModulesDir are the agent's announce_hostname and modules_dir.
+	Hostname, ModulesDir string
 	// Bind are the addresses on which the node's instances listen.
 	Bind []string
 	// DataDir contains redfleet's instance directories.
@@ -56,20 +59,25 @@ func (s Surveyor) Survey(ctx context.Context) ([]fleet.Unmanaged, error) {
 	if err != nil {
 		return nil, err
 	}
+	units = slices.DeleteFunc(units, func(u systemd.Unit) bool { return !u.Running || u.Masked })
+	for i, u := range units {
+		units[i].Argv = engineCommand(u.Argv)
+	}
 	units = slices.DeleteFunc(units, func(u systemd.Unit) bool {
 		_, ok := engineAndKind(u)
-		return !ok || !u.Running || u.Masked
+		return !ok
 	})
 	var passwords []string
+	var files []rdb.Names
 	for _, u := range units {
 		set, _ := readSettings(u.Argv, false) // inspectUnit reports errors
-		passwords = append(passwords, set.plaintexts()...)
+		passwords, files = append(passwords, set.plaintexts()...), append(files, set.names)
 	}
 	var out []fleet.Unmanaged
 	for _, u := range units {
 		out = append(out, s.inspectUnit(ctx, u, passwords))
 	}
-	refuseOverlaps(out)
+	refuseOverlaps(out, files)
 	return out, nil
 }
 
@@ -78,6 +86,11 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []s
 	unmanaged, _ := engineAndKind(u)
 	refuse := func(format string, args ...any) {
 		unmanaged.Refused = append(unmanaged.Refused, fmt.Sprintf(format, args...))
+	}
+	if slices.ContainsFunc(u.Argv, func(arg string) bool { return strings.Contains(arg, unresolved) }) {
+		refuse("its script starts the engine with a variable that the script does not set; put the full command in the unit's " +
+			"ExecStart and run systemctl daemon-reload, which restarts nothing")
+		return unmanaged
 	}
 	set, err := readSettings(u.Argv, unmanaged.Kind == fleet.KindSentinel)
 	if port := set.clientPort(); port != 0 {
@@ -163,20 +176,27 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 	if err != nil {
 		return err
 	}
+	modules, refused := s.modules(set)
 	own := ownSettings(set.lines, live, defaults, seeds)
+	if len(modules) > 0 {
+		maps.Copy(own, moduleSettings(set.lines, live, defaults))
+		own = own.WithModules(modules)
+	}
 	verdict, err := s.Judge(ctx, u.Engine, own)
 	if err != nil {
 		return err
 	}
 	u.Version = info.Version
 	u.Redis = &fleet.UnmanagedRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
-	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host {
+	u.Refused = append(u.Refused, refused...)
+	s.useAnnounced(u, "replica-announce-ip", live["replica-announce-ip"])
+	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host && u.Addr.Host == s.Host {
 		u.Redis.Alias, u.Redis.Master.Host = info.Master.Host, address
 	}
 	u.Refused = append(u.Refused, refusedLive(live, s.Host, s.Bind...)...)
 	u.Refused = append(u.Refused, dataElsewhere(set.file, live)...)
 	keepSocket(u, []redisconf.Directive{{Name: "unixsocket", Args: []string{live["unixsocket"]}}})
-	u.Refused = append(u.Refused, unreproducible(own, live, verdict)...)
+	u.Refused = append(u.Refused, unreproducible(own.WithModules(nil), live, verdict)...)
 	u.Warned = warnedLive(live, s.Host, s.Bind)
 	if live["cluster-enabled"] == "yes" && !info.Loading {
 		view, serves, err := c.Cluster(ctx)
@@ -189,7 +209,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 		u.Refused = append(u.Refused, "it is loading its data")
 	}
 	u.Redis.MasterUser, u.Redis.MasterAuth = s.peerLogin(live["masteruser"], live["masterauth"])
-	names := defaultNames()
+	names := liveNames(live)
 	data := []string{filepath.Join(u.Dir, names.RDB), filepath.Join(u.Dir, names.AOF), filepath.Join(u.Dir, names.AOFDir)}
 	u.Refused = append(u.Refused, refuseSymlinks(data...)...)
 	for _, path := range append([]string{u.Dir}, data...) {
@@ -219,6 +239,9 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, u *fleet.Unmanaged
 	u.Version = v.Report.Version
 	u.Sentinel.MyID = v.Report.MyID
 	u.Sentinel.Watches = len(v.Report.Monitored)
+	if set.value("sentinel announce-hostnames") == "yes" {
+		s.useAnnounced(u, "announce-ip", set.value("sentinel announce-ip"))
+	}
 	if u.Sentinel.Watches > 1 || s.Shared(u.Addr) {
 		if u.Sentinel.Clients, err = c.Askers(ctx); err != nil {
 			u.Sentinel.Clients = []string{"unknown addresses"}
@@ -302,32 +325,16 @@ func refusedLines(set settings) (why []string) {
 			why = append(why, reason)
 		}
 	}
-	if set.names != defaultNames() {
-		why = append(why, fmt.Sprintf("its data files have custom names (%s, %s); redfleet uses the engine's defaults", set.names.RDB, set.names.AOF))
-	}
 	return why
 }
 
 func refusedLine(d redisconf.Directive) string {
-	first := ""
-	if len(d.Args) > 0 {
-		first = d.Args[0]
-	}
-	set := first != "" && first != "no"
 	switch d.Name {
 	case "rename-command", "sentinel rename-command":
 		return "commands are renamed (rename-command): redfleet and its checks need the original names"
-	case "loadmodule":
-		return "it loads a module, which redfleet does not support yet"
-	case "include":
-		return "it includes other files; put their lines into the file itself"
 	case "sentinel notification-script", "sentinel client-reconfig-script":
-		return d.Name + " is set: redfleet's sandbox runs no scripts; follow `redfleet events` or Consul instead"
-	case "sentinel announce-hostnames":
-		if set {
-			return "it announces host names (announce-hostnames), but only groups whose sentinels announce addresses can be adopted: " +
-				"run SENTINEL CONFIG SET announce-hostnames no on each sentinel"
-		}
+		return d.Name + " is set, but redfleet's units run no scripts: move its work to a webhook or Consul, and then remove the line and " +
+			"restart one sentinel at a time"
 	}
 	return ""
 }

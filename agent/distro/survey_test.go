@@ -55,10 +55,9 @@ func TestOwnSettings(t *testing.T) {
 func TestRefusedSettings(t *testing.T) {
 	for line, want := range map[string]string{
 		"rename-command CONFIG \"\"":                  "commands are renamed",
-		"loadmodule /x.so":                            "loads a module",
-		"dbfilename mine.rdb":                         "custom names",
-		"sentinel notification-script mymaster /x.sh": "runs no scripts", "sentinel announce-hostnames yes": "host names",
+		"sentinel notification-script mymaster /x.sh": "run no scripts",
 		// These are accepted.
+		"loadmodule /x.so": "", "dbfilename mine.rdb": "", "sentinel announce-hostnames yes": "",
 		"user default on #aa ~* &* +@all": "", "cluster-enabled yes": "", "tls-port 0": "", "sentinel resolve-hostnames yes": "", "maxmemory 1gb": "",
 	} {
 		set, err := settle(parsed(t, line), false)
@@ -69,7 +68,7 @@ func TestRefusedSettings(t *testing.T) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
-	ipv6 := map[string]string{"requirepass": "x", "port": "6379", "replica-announce-ip": "FD00::0011", "bind": "FD00::0011"}
+	ipv6 := map[string]string{"requirepass": "x", "port": "6379", "bind": "FD00::0011"}
 	if got := refusedLive(ipv6, "fd00::11"); len(got) > 0 {
 		t.Errorf("another spelling of the node's address: %q", got)
 	}
@@ -77,7 +76,7 @@ func TestRefusedSettings(t *testing.T) {
 	if got := refusedLive(good, "192.0.2.1"); len(got) > 0 {
 		t.Errorf("a usual server: %q", got)
 	}
-	for name, want := range map[string]string{"requirepass=": "has no password", "replica-announce-ip=198.51.100.1": "it announces 198.51.100.1",
+	for name, want := range map[string]string{"requirepass=": "has no password",
 		"replica-announce-port=1": "a different port", "replica-read-only=no": "accept writes", "port=": "port",
 		"bind=192.0.2.1 127.0.0.1 -::1": `bind = ["192.0.2.1", "127.0.0.1", "::1"]`, "replica-priority=0": "replica-priority 0", "replica-announced=no": "replica-announced"} {
 		live := map[string]string{}

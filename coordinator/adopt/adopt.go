@@ -77,6 +77,8 @@ type nodeInstance struct {
 	ownKey bool
 	// knowsSecure is set if the node's agent supports adopted users and certificates.
 	knowsSecure bool
+	// named is set if the instance announces a host name.
+	named bool
 }
 
 // sentinelView is a sentinel with its view of the group's master.
@@ -109,6 +111,7 @@ func Find(state fleet.State, ask Ask) Finding {
 	}
 	s.findServers()
 	s.instances(state)
+	s.checkAnnounced()
 	s.checkSentinels()
 	s.checkServers()
 	s.checkPasswords()
@@ -131,8 +134,9 @@ func (s *search) warn(format string, args ...any) {
 func unmanagedInstances(state fleet.State) (out []nodeInstance) {
 	for _, rec := range state.Reports {
 		for _, u := range rec.Report.Foreign {
+			named := slices.Contains(u.Refused, fleet.NeedsHostnameAdoption)
 			u.Refused = u.Refusals()
-			out = append(out, nodeInstance{u, rec.Report.Node, rec.Alive, rec.Report.OwnKey, rec.Report.KnowsSecureAdoption})
+			out = append(out, nodeInstance{u, rec.Report.Node, rec.Alive, rec.Report.OwnKey, rec.Report.KnowsSecureAdoption, named})
 		}
 	}
 	slices.SortFunc(out, func(a, b nodeInstance) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.Unit, b.Unit)) })

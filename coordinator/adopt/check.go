@@ -115,7 +115,7 @@ func (s *search) spec(state fleet.State) {
 		Name: s.ask.Group, Topology: fleet.Sentinel, Engine: fleet.EngineRedis,
 		Sentinel: fleet.SentinelSpec{
 			Port: first.nodeInstance.Addr.Port, MasterName: s.ask.MasterName, Quorum: first.Quorum, DownAfter: first.DownAfter,
-			FailoverTimeout: first.FailoverTimeout, ParallelSyncs: first.ParallelSyncs, Announce: fleet.AnnounceAddress,
+			FailoverTimeout: first.FailoverTimeout, ParallelSyncs: first.ParallelSyncs,
 			Open: first.Password == "",
 		},
 	}
@@ -133,7 +133,8 @@ func (s *search) spec(state fleet.State) {
 	if duplicates(g.Nodes) || duplicates(g.Sentinel.Nodes) {
 		s.refuse("two servers or two sentinels of the group run on one node; redfleet supports one of each per node")
 	}
-	g.Config = s.config()
+	g.Sentinel.Announce = announceOf(first.nodeInstance)
+	g.Config, g.Modules = s.config(), s.modules()
 	s.out.Spec = g
 	s.secure()
 	s.validate(state)
@@ -162,6 +163,7 @@ func (s *search) config() fleet.Directives {
 			names = slices.AppendSeq(names, maps.Keys(instance.Redis.Config))
 		}
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == fleet.LoadModule })
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		var values []string
@@ -185,6 +187,44 @@ func (s *search) config() fleet.Directives {
 		}
 	}
 	return out
+}
+
+// modules returns the servers' modules, which must be the same.
+func (s *search) modules() (modules []string) {
+	for n, i := range slices.DeleteFunc(slices.Clone(s.servers), func(i nodeInstance) bool { return i.Redis == nil }) {
+		if n == 0 {
+			modules = i.Redis.Config.Modules()
+		}
+		if !fleet.SameNames(modules, i.Redis.Config.Modules()) {
+			s.refuse("the servers load different modules, so a replica may be unable to run its master's writes: give them the same " +
+				"loadmodule lines, and restart each one that changes as a replica")
+		}
+	}
+	return modules
+}
+
+// announceOf returns whether an instance announces a host name or an address.
+func announceOf(i nodeInstance) string {
+	if i.named {
+		return fleet.AnnounceHostname
+	}
+	return fleet.AnnounceAddress
+}
+
+// checkAnnounced refuses a group in which only some instances announce host names.
+func (s *search) checkAnnounced() {
+	first := s.sentinels[0].nodeInstance
+	all := slices.Clone(s.servers)
+	for _, v := range s.sentinels {
+		all = append(all, v.nodeInstance)
+	}
+	for _, i := range all {
+		if i.named != first.named {
+			s.refuse("%s on %s announces its %s, but %s on %s its %s; make them the same with CONFIG SET replica-announce-ip and "+
+				"SENTINEL CONFIG SET announce-ip, which changes the hosts that clients are given", i.Unit, i.node, announceOf(i),
+				first.Unit, first.node, announceOf(first))
+		}
+	}
 }
 
 func duplicates(sorted []string) bool {

@@ -157,6 +157,9 @@ func memberOf(i nodeInstance) fleet.ShardMember {
 	return fleet.ShardMember{Node: i.node, Port: i.Addr.Port, ID: i.Redis.Cluster.ID}
 }
 
+// With largeValidityFactor, a replica stays electable for days, but only once it has been in sync.
+const validityFactor, largeValidityFactor = "cluster-replica-validity-factor", "100000"
+
 // clusterSpec derives the spec, using the lowest port and the smallest replica count.
 func (s *search) clusterSpec(state fleet.State, first nodeInstance) {
 	l := s.out.Layout
@@ -176,7 +179,11 @@ func (s *search) clusterSpec(state fleet.State, first nodeInstance) {
 			s.warn("%s has %d of the %d masters, so no failover would be possible after its loss; redfleet will spread them with switchovers", node, len(here), len(l.Shards))
 		}
 	}
-	s.out.Spec = l.Into(fleet.GroupSpec{Name: s.ask.Group, Engine: first.Engine, Config: s.config()})
+	s.out.Spec = l.Into(fleet.GroupSpec{Name: s.ask.Group, Engine: first.Engine, Config: s.config(), Modules: s.modules()})
+	if config := s.out.Spec.Config; config.Value(validityFactor) == "0" {
+		config[validityFactor] = []string{largeValidityFactor}
+		s.warn("%s 0 lets an empty replica take over and erase its shard, so each server gets %s when it moves", validityFactor, largeValidityFactor)
+	}
 	s.secure()
 	s.validate(state)
 }

@@ -6,9 +6,14 @@ import "slices"
 // would adopt it without them refuse it instead, and all others skip the entry.
 const NeedsNewerAdoption = "it has ACL users or TLS; to adopt it, upgrade this command and all coordinators"
 
-// Refusals returns Refused without NeedsNewerAdoption.
+// NeedsHostnameAdoption is like NeedsNewerAdoption, for an instance that announces a host name.
+const NeedsHostnameAdoption = "it announces a host name; to adopt it, upgrade this command and all coordinators"
+
+// Refusals returns Refused without the entries that are meant for older versions.
 func (u Unmanaged) Refusals() []string {
-	return slices.DeleteFunc(slices.Clone(u.Refused), func(why string) bool { return why == NeedsNewerAdoption })
+	return slices.DeleteFunc(slices.Clone(u.Refused), func(why string) bool {
+		return why == NeedsNewerAdoption || why == NeedsHostnameAdoption
+	})
 }
 
 // UnmanagedUser is an ACL user of an unmanaged instance, other than default.

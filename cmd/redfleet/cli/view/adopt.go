@@ -126,7 +126,7 @@ Once no client needs them, run: redfleet adopt --leave-shared.
 		return nil
 	}
 	_, err := fmt.Fprintf(w, `
-Adoption restarts nothing, changes none of these files, and sends the servers only read-only commands.
+Adoption restarts nothing, and changes none of these files.
 It writes a drop-in for these units on each node. The next time an instance starts, for any reason, it moves to a
 redfleet unit: its data is moved to the redfleet directory, and its configuration is copied there.
 %s
@@ -149,6 +149,9 @@ func GroupTOML(g fleet.GroupSpec) string {
 	if g.Password.File != "" {
 		line("password", "{ file = "+strconv.Quote(g.Password.File)+" }")
 	}
+	if len(g.Modules) > 0 {
+		line("modules", quotedList(g.Modules))
+	}
 	if g.UsesTLS() {
 		line("tls", strconv.Quote(string(g.TLS)))
 	}
@@ -169,6 +172,9 @@ func GroupTOML(g fleet.GroupSpec) string {
 		line("down_after", strconv.Quote(q.DownAfter.String()))
 		line("failover_timeout", strconv.Quote(q.FailoverTimeout.String()))
 		line("parallel_syncs", strconv.Itoa(q.ParallelSyncs))
+		if q.Announce == fleet.AnnounceHostname {
+			line("announce", strconv.Quote(q.Announce))
+		}
 	}
 	if g.Sentinel.Open {
 		line("open", "true")
