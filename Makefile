@@ -83,6 +83,11 @@ test-deploy: IMAGES := bookworm/none trixie/none
 test-deploy: images ## deploy, interrupt, change and uninstall fleets over SSH, and print the times; needs root
 	.ci/machines -v -parallel 1 ./e2e/machines/deploy
 
+.PHONY: test-adopt
+test-adopt: IMAGES := bookworm
+test-adopt: images ## adopt and move 19 deployments under a writer, on machines; needs root
+	.ci/machines -v -run '^TestDeployments$$' ./e2e/machines/adopt
+
 .PHONY: release-check
 release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs root
 	@.ci/release-check '$(value PARTS)'

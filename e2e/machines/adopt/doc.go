@@ -1,3 +1,7 @@
-// Package adopt tests the adoption of running groups that were built manually from the
-// distribution's packages.
+// Package adopt tests the adoption of running groups that were built manually from the distribution's packages.
+//
+// TestDeployments, which `make test-adopt` runs, builds the 19 deployments of fixtures_test.go. They imitate popular packages,
+// roles and guides, with Debian's Redis. An application with its original settings writes while each one is adopted and moved
+// with `redfleet restart`. No acknowledged write may be lost. After a node has lost its disk, every server must still allow
+// and deny what it did before. Errors are only counted, because a switchover disconnects clients that bypass the proxy.
 package adopt
