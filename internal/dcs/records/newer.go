@@ -10,12 +10,25 @@ import (
 // neededFormat names a setting in rec that older versions would drop, and the format that they reject. setting is "" if
 // there is none.
 func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
+	if setting := accessSetting(rec); setting != "" {
+		return accessFormat, setting
+	}
 	for _, g := range rec.Spec.Groups {
 		if g.IsSynchronous() {
 			return synchronousFormat, "group " + g.Name + " has synchronous durability"
 		}
 	}
 	return extendedFormat, newerSetting(rec)
+}
+
+// accessSetting names the first setting in rec that version 0.4.0 does not support, or returns "".
+func accessSetting(rec fleet.SpecRecord) string {
+	for _, g := range rec.Spec.Groups {
+		if g.DefaultUser != nil {
+			return "group " + g.Name + " has default_user"
+		}
+	}
+	return ""
 }
 
 // newerSetting names the first setting in rec that version 0.2.0 does not support, or returns "".

@@ -22,6 +22,8 @@ const (
 	extendedFormat = 3
 	// synchronousFormat is like extendedFormat, for a spec with synchronous durability. Versions up to 0.3.0 reject it.
 	synchronousFormat = 4
+	// accessFormat is like extendedFormat, for a spec with an accessSetting. Versions up to 0.4.0 reject it.
+	accessFormat = 5
 )
 
 // specIndex is the value of `spec` in the formats above. Each part is an immutable
@@ -43,7 +45,7 @@ func (ca *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Ent
 		return rec, nil, err
 	}
 	index, unread := ca.index.read(e)
-	if unread != nil || index.Version > synchronousFormat {
+	if unread != nil || index.Version > accessFormat {
 		return rec, nil, err
 	}
 	if index.Version >= extendedFormat && index.Parts == nil {

@@ -1,0 +1,51 @@
+package records
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
+)
+
+// ledBy returns the store's entries with a leader that reads the given format.
+func (s *testStore) ledBy(format uint64) []consul.Entry {
+	lease := consul.Entry{Key: fleet.KeysOf("shop").Lease(), Value: []byte("c1"), Session: "s", Flags: format}
+	return append(s.entries(), lease)
+}
+
+// TestAccessSettingsRaiseTheFormat checks that a spec is in format 5 exactly while it has a setting that 0.4.0 would
+// drop, whichever group has it, and that a leader of that version blocks the change.
+func TestAccessSettingsRaiseTheFormat(t *testing.T) {
+	t.Parallel()
+	for name, set := range map[string]func(*fleet.SpecRecord, *fleet.GroupSpec){
+		"default_user": func(_ *fleet.SpecRecord, g *fleet.GroupSpec) {
+			g.DefaultUser = &fleet.DefaultUserSpec{Commands: []string{"+@all", "-keys"}}
+		},
+	} {
+		for _, byGroup := range []bool{false, true} {
+			s, lower, rec := newTestStore(t), manyGroups(2), manyGroups(2)
+			lower.Spec.Groups[0].Durability, rec.Spec.Groups[0].Durability = fleet.Synchronous, fleet.Synchronous
+			set(&rec, &rec.Spec.Groups[1])
+			rec.Spec = rec.Spec.WithDefaults()
+			s.write(rec, byGroup)
+			s.has(rec, 0)
+			for flags, older := range map[uint64]bool{synchronousFormat: true, consul.HolderFlags: false} {
+				stored, err := SpecOf("shop", s.ledBy(flags))
+				errtest.Must(t, err)
+				_, err = stored.Change(lower, "r")
+				errtest.Must(t, err)
+				_, err = stored.Change(rec, "r")
+				problem := StateOf("shop", s.ledBy(flags), time.Now()).Problems[fleet.KeysOf("shop").Lease()]
+				if (err != nil) != older || (problem != "") != older {
+					t.Errorf("%s, a leader of format %d: error %v, problem %q", name, flags, err, problem)
+				}
+			}
+			raised := s.storedFormat()
+			if s.write(lower, byGroup); raised != accessFormat || s.storedFormat() != synchronousFormat {
+				t.Errorf("the format is %d with %s, and %d without it", raised, name, s.storedFormat())
+			}
+		}
+	}
+}
