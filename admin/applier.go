@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/agent/directives"
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/internal/config/placement"
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
@@ -179,6 +180,11 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 			for _, text := range a.s.indexWarnings(ctx, now, scale.Group) {
 				a.s.progressf("warning: %s", text)
 			}
+		}
+	}
+	for _, r := range p.Reshape {
+		if replace.ClosesSentinels(r.Was, r.Group) {
+			a.s.progressf("warning: %s", a.s.closingWarning(ctx, now, r.Was))
 		}
 	}
 	changes := false

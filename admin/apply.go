@@ -185,7 +185,7 @@ func describeRisks(p specdiff.Plan) (risks []string) {
 		}
 	}
 	for _, r := range p.Reshape {
-		if r.Was.SameMembers(r.Group) && r.Was.Service == r.Group.Service {
+		if r.Was.SameMembers(r.Group) && r.Was.Service == r.Group.Service && r.Was.Sentinel.Open == r.Group.Sentinel.Open {
 			continue
 		}
 		for _, l := range r.Lines() {

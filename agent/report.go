@@ -41,6 +41,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
 		Engines: a.engines.reports, KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true,
 	}
+	r.KnowsSentinelAccess = true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.OtherEngines, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Node() != ""
 	r.KnowsModules, r.Modules = true, a.engines.extra.modules

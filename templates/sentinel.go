@@ -73,7 +73,7 @@ func (d SentinelData) String() string {
 func (d SentinelData) GoString() string { return d.String() }
 
 // Open reports whether the sentinel accepts clients without a password.
-func (d SentinelData) Open() bool { return d.Monitor.Open }
+func (d SentinelData) Open() bool { return d.Monitor.AcceptsAnyone() }
 
 // Since is like RedisData.Since.
 func (d SentinelData) Since(version string) bool { return since(d.Engine, d.Version, version) }

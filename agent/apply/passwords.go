@@ -46,21 +46,27 @@ func (t Target) validPasswords() []string {
 	return []string{t.Password.Reveal(), t.Rotated.Second.Reveal()}
 }
 
-// unauthenticated reports whether the instance is a sentinel without authentication.
-func (t Target) unauthenticated() bool {
-	return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.Open
+// unauthenticated reports whether the instance is an open sentinel that also sends no password to its peers.
+func (t Target) unauthenticated() bool { return t.acceptsAnyone() && !t.Goal.Monitor.Closing }
+
+// acceptsAnyone reports whether the instance is a sentinel whose default user needs no password.
+func (t Target) acceptsAnyone() bool {
+	return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.AcceptsAnyone()
 }
 
 // withPasswords writes the group's users to f, and the valid passwords to the default user's line,
 // which overrides requirepass at startup. The default user's other rules are kept.
 func (t Target) withPasswords(f *redisconf.File) {
+	if t.acceptsAnyone() && t.Goal.Monitor.Closing {
+		f.Set("sentinel sentinel-pass", t.Password.Reveal())
+	}
 	t.withUsers(f)
 	users := f.Get("user")
 	locksOut := slices.ContainsFunc(users, func(user []string) bool { // a rewrite has saved a manual change
 		return len(user) > 0 && user[0] == "default" && !slices.Contains(user, redis.PasswordRule(t.Password.Reveal())) &&
 			!slices.Contains(user, ">"+t.Password.Reveal())
 	})
-	if t.Rotated.Changed == 0 && !locksOut || t.unauthenticated() {
+	if t.Rotated.Changed == 0 && !locksOut || t.acceptsAnyone() {
 		return
 	}
 	line := []string{"default", "on", "~*", "&*", "+@all"}
@@ -148,7 +154,7 @@ func (a *Applier) writeSentinelPasswords(ctx context.Context, t Target, path str
 		return nil // a new file gets the current secret
 	}
 	conf.Set("sentinel auth-pass", t.Goal.Monitor.MasterName, t.Password.Reveal())
-	if !t.unauthenticated() {
+	if !t.acceptsAnyone() {
 		conf.Set("requirepass", t.Password.Reveal())
 		conf.Set("sentinel sentinel-pass", t.Password.Reveal())
 	}
@@ -256,7 +262,7 @@ func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path string, 
 
 func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) error {
 	err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
-		if !t.unauthenticated() {
+		if !t.acceptsAnyone() {
 			if err := t.Sentinel.AcceptAlso(ctx, t.validPasswords()...); err != nil {
 				return err
 			}
@@ -269,7 +275,7 @@ func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) err
 	if err != nil {
 		return err
 	}
-	if err := a.setSentinelCredentials(ctx, t, path); err != nil || t.unauthenticated() {
+	if err := a.setSentinelCredentials(ctx, t, path); err != nil || t.acceptsAnyone() {
 		return err
 	}
 	return a.Effects.Do(ctx, LabelOnly, func(ctx context.Context) error {

@@ -327,4 +327,6 @@ type Sentinel struct {
 	FailsOver bool
 	// Replaces is set if the master is objectively down (ODOWN), so that a failover is due.
 	Replaces bool
+	// LacksPassword is set if the sentinel does not require the group password.
+	LacksPassword bool
 }

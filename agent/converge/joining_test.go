@@ -68,7 +68,7 @@ func TestJoins(t *testing.T) {
 func TestChangedSettingsOfASentinel(t *testing.T) {
 	g := &fleet.InstanceGoal{Change: 3, Monitor: &fleet.Monitor{Change: 2}}
 	for has, want := range map[int]Kind{1: SetMonitor, 2: SetQuorum} {
-		if steps := planSentinelChanges(g, Instance{Memory: Memory{Change: has}}); len(steps) != 1 || steps[0].Kind != want {
+		if steps := planSentinelChanges(g, Instance{Memory: Memory{Change: has}, Sentinel: &Sentinel{}}); len(steps) != 1 || steps[0].Kind != want {
 			t.Errorf("it has change %d: %+v", has, steps)
 		}
 	}

@@ -52,6 +52,14 @@ func planRelease(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 func planSentinelChanges(g *fleet.InstanceGoal, in Instance) []Step {
 	var steps []Step
 	if g.Monitor != nil && g.Monitor.Change > in.Memory.Change {
+		// SetMonitor comes last, because it tells the coordinator that this stage of closing is complete.
+		if g.Monitor.Closing || !g.Monitor.Open && in.Sentinel.LacksPassword {
+			if in.Passwords.FailsOver {
+				return nil // new credentials would drop its connections
+			}
+			steps = append(steps, Step{Kind: SetPasswords, Instance: g.ID, Invocation: invocation(in),
+				Reason: "the sentinels are being given a password"})
+		}
 		steps = append(steps, Step{Kind: SetMonitor, Instance: g.ID, Reason: "an operator changed the sentinels' settings"})
 	} else if g.Change > in.Memory.Change {
 		steps = append(steps, Step{Kind: SetQuorum, Instance: g.ID, Reason: "the members of the group changed"})

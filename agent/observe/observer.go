@@ -89,6 +89,7 @@ type connection struct {
 	sentinel *redis.SentinelClient
 	password secret.Password
 	addr     fleet.Addr
+	open     bool
 	// via connects to the group in TLS mode way.
 	via     redis.Network
 	tlsMode fleet.TLSMode

@@ -102,6 +102,10 @@ func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, s *instan
 }
 
 func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, state *instanceState, s *Seen) {
+	if state.open != g.Monitor.Open { // the client's login depends on it
+		state.close()
+		state.open = g.Monitor.Open
+	}
 	if state.sentinel == nil {
 		state.sentinel = state.via.Sentinel(g.Addr, g.SentinelPassword(state.password.Reveal()))
 	}
@@ -110,7 +114,8 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, state *in
 		s.Answer, s.Err = err.Error(), err
 		return
 	}
-	if g.Monitor.Open {
+	lacksPassword := !info.Report.PasswordOK
+	if g.Monitor.AcceptsAnyone() {
 		info.Report.PasswordOK = true // no password is expected
 	}
 	info.WasDown = state.past.wasDown(o.Now(), &info.Report)
@@ -121,7 +126,7 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, state *in
 		reached[p.ID] = p.Reached && !strings.Contains(p.Flags, "down") && !strings.Contains(p.Flags, "disconnected")
 	}
 	s.Facts.Sentinel = &converge.Sentinel{Peers: peers, Reached: reached, Master: info.Report.Master, WaitsFor: info.WaitsFor(),
-		Replaces: strings.Contains(info.Report.MasterFlags, "o_down") && !info.Report.Tilt}
+		Replaces: strings.Contains(info.Report.MasterFlags, "o_down") && !info.Report.Tilt, LacksPassword: lacksPassword}
 	s.Facts.Sentinel.FailsOver = info.Master.Has("failover_in_progress") && info.WaitsFor() == (fleet.Addr{})
 	if converge.Strangers(&g, s.Facts.Sentinel) {
 		s.Facts.Listening = o.listening(ctx, g.Addr, g.Sentinels)

@@ -155,7 +155,13 @@ type Monitor struct {
 	LostAfter Duration `json:"lost_after,omitempty"`
 	// Open is set if the sentinels require no password; see SentinelSpec.
 	Open bool `json:"open,omitempty"`
+	// Closing is set while open sentinels are being given a password, which they do not require yet. First, with Open,
+	// they get their credentials and internal users. Then, without Open, redfleet logs in to them.
+	Closing bool `json:"closing,omitempty"`
 }
+
+// AcceptsAnyone reports whether the sentinels accept clients without a password.
+func (m Monitor) AcceptsAnyone() bool { return m.Open || m.Closing }
 
 // SentinelPassword returns the given group password, or "" if the sentinels require none.
 func (g *InstanceGoal) SentinelPassword(group string) string {

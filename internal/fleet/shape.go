@@ -29,7 +29,7 @@ func (g GroupSpec) SameMembers(other GroupSpec) bool {
 func (g GroupSpec) Monitor() Monitor {
 	s := g.Sentinel
 	m := Monitor{MasterName: s.MasterName, Quorum: s.Quorum, DownAfter: s.DownAfter, FailoverTimeout: s.FailoverTimeout,
-		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open, LostAfter: s.LostAfter}
+		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open, Closing: s.Closing, LostAfter: s.LostAfter}
 	if g.OnCrash != OnCrashFailover {
 		m.OnCrash = g.OnCrash
 	}
@@ -44,6 +44,7 @@ func (g GroupSpec) WithMonitor(m Monitor) GroupSpec {
 	s.DownAfter = m.DownAfter
 	s.FailoverTimeout = m.FailoverTimeout
 	s.ParallelSyncs, s.Announce, s.Open, s.LostAfter = m.ParallelSyncs, m.Announce, m.Open, m.LostAfter
+	s.Closing = m.Closing
 	g.OnCrash = cmp.Or(m.OnCrash, OnCrashFailover)
 	return g
 }

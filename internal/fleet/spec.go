@@ -159,8 +159,10 @@ type SentinelSpec struct {
 	// `announce_hostname`. Default: `"address"`.
 	Announce string `toml:"announce,omitempty" json:"announce,omitempty"`
 	// Open disables the sentinels' password, so anyone who can reach them can reconfigure them.
-	// Intended for [adopted groups](docs/guides/migration.md). Default: `false`.
+	// Intended for [adopted groups](docs/guides/migration.md). Removing it is permanent. Default: `false`.
 	Open bool `toml:"open,omitempty" json:"open,omitempty"`
+	// Closing is Monitor.Closing of the running group. It is not a setting.
+	Closing bool `toml:"-" json:"-"`
 }
 
 // What happens when the process of a group's master dies.

@@ -57,7 +57,7 @@ func (v *validator) sentinel(path string, g GroupSpec) {
 	v.oneOf(path+".announce", "announce", s.Announce, []string{AnnounceAddress, AnnounceHostname})
 	if s.Open {
 		v.warnf(path+".open", "the sentinels require no password, so anyone who can reach port %d can trigger a failover or make them "+
-			"monitor another server; this is intended for adopted groups whose clients send no sentinel password", s.Port)
+			"monitor another server; remove this line once their clients send the group's password", s.Port)
 	}
 }
 

@@ -33,8 +33,8 @@ func (g Goal) visibleTo(group string) Goal {
 // visibleTo returns the facts about a node, and only those of its instances that the group runs or adopts.
 func (r Report) visibleTo(group string, adopted Adoption) Report {
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
-		KnowsSecureSite: r.KnowsSecureSite,
-		Hostname:        r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
+		KnowsSecureSite: r.KnowsSecureSite, KnowsSentinelAccess: r.KnowsSentinelAccess,
+		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		KnowsStats: r.KnowsStats, HTTPSIssuer: r.HTTPSIssuer,
 		KnowsModules: r.KnowsModules, Modules: r.Modules,

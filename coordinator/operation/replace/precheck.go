@@ -29,6 +29,9 @@ func Foresee(state fleet.State, is, want fleet.GroupSpec) (refused []string, mov
 			break
 		}
 	}
+	if ClosesSentinels(is, want) {
+		precheckClosing(state, is.Name, all, refuse)
+	}
 	ms.precheckLosses(ms.withoutIdle(is, want), want, refuse)
 	if is.SameMembers(want) {
 		return refused, ""

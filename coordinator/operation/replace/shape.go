@@ -55,6 +55,7 @@ func (sh shape) next() *decision {
 	}
 	for _, stage := range []func() *decision{
 		sh.applyMonitorSettings, sh.dropIdle, sh.addSentinels, sh.startSentinels, sh.awaitSentinels, sh.addServers, sh.awaitServers, sh.awaitSettings, sh.removeNode, sh.forgetLeavers,
+		sh.closeSentinels,
 	} {
 		if v := stage(); v != nil {
 			return v

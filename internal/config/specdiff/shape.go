@@ -45,7 +45,7 @@ func fixedInGroup(is, next fleet.GroupSpec) string {
 		add(a.Port != b.Port, "sentinel.port", a.Port, b.Port, "clients connect to the sentinels on this port")
 		add(a.MasterName != b.MasterName, "sentinel.master_name", a.MasterName, b.MasterName, "clients look up the master by this name, and Sentinel cannot rename it")
 		add(a.Announce != b.Announce, "sentinel.announce", a.Announce, b.Announce, names)
-		add(a.Open != b.Open, "sentinel.open", a.Open, b.Open, "it determines whether clients must send the sentinels a password")
+		add(!a.Open && b.Open, "sentinel.open", a.Open, b.Open, "clients that send the sentinels a password would get an error")
 	}
 	if len(why) == 0 {
 		return ""
@@ -162,6 +162,8 @@ func (r Reshape) Lines() (lines []Line) {
 			l.Nodes, l.Reason = without(next.Nodes, nil), "takes effect at the next crash"
 		case l.Key == "sentinel.lost_after":
 			l.Nodes, l.Reason = nodesOf(next), "the agents apply it; no server or sentinel changes"
+		case l.Key == "sentinel.open":
+			l.Reason = "the sentinels will permanently reject clients that send no password"
 		case l.Key == "sentinel.quorum":
 			quorum = append(quorum, l)
 			continue

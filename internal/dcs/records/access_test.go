@@ -49,3 +49,21 @@ func TestAccessSettingsRaiseTheFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderLeaderCannotCloseSentinels(t *testing.T) {
+	t.Parallel()
+	s, open := newTestStore(t), manyGroups(2)
+	open.Spec.Groups[0].Sentinel.Open = true
+	s.write(open, false)
+	for flags, older := range map[uint64]bool{synchronousFormat: true, consul.HolderFlags: false} {
+		stored, err := SpecOf("shop", s.ledBy(flags))
+		errtest.Must(t, err)
+		for _, allowed := range []fleet.SpecRecord{open, manyGroups(1)} {
+			_, err = stored.Change(allowed, "r")
+			errtest.Must(t, err)
+		}
+		if _, err = stored.Change(manyGroups(2), "r"); (err != nil) != older {
+			t.Errorf("a leader of format %d: the change returns %v", flags, err)
+		}
+	}
+}

@@ -31,6 +31,20 @@ func accessSetting(rec fleet.SpecRecord) string {
 	return ""
 }
 
+// closedGroup returns a group whose sentinels are open in old but not in next, or "". Version 0.4.0 would leave them
+// open and report success.
+func closedGroup(old, next fleet.Spec) string {
+	for _, was := range old.Groups {
+		if !was.Sentinel.Open {
+			continue
+		}
+		if g, kept := next.Group(was.Name); kept && !g.Sentinel.Open {
+			return g.Name
+		}
+	}
+	return ""
+}
+
 // newerSetting names the first setting in rec that version 0.2.0 does not support, or returns "".
 func newerSetting(rec fleet.SpecRecord) string {
 	for _, g := range rec.Spec.Groups {

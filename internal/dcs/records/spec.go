@@ -172,6 +172,10 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 	if err != nil {
 		return SpecChange{}, err
 	}
+	if group := closedGroup(s.Record.Spec, rec.Spec); group != "" && isOlderLeader(s.lease, accessFormat) {
+		return SpecChange{}, fmt.Errorf("the leader, coordinator %s, is too old to give the sentinels of group %s a "+
+			"password; nothing was changed; upgrade all coordinators first", s.lease.Value, group)
+	}
 	index := specIndex{Version: byGroupFormat, Rest: rec}
 	if format, setting := neededFormat(rec); setting != "" {
 		if isOlderLeader(s.lease, format) {

@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// closingWarning warns that a group's open sentinels will require a password, and names their clients.
+func (s *Session) closingWarning(ctx context.Context, now fleet.State, g fleet.GroupSpec) string {
+	text := "the sentinels of group " + g.Name + " will require its password, so their clients must send it"
+	hosts, err := s.sentinelClients(ctx, now, g.Name)
+	switch {
+	case len(hosts) > 0:
+		text += "; connected now: " + strings.Join(hosts, ", ")
+	case err == nil:
+		text += "; none is connected now, but some connect only briefly"
+	}
+	if err != nil {
+		text += fmt.Sprintf("; cannot list all clients: %v", err)
+	}
+	return text
+}
+
+// sentinelClients returns the sorted client hosts of a group's open sentinels. After an error, some may be missing.
+func (s *Session) sentinelClients(ctx context.Context, now fleet.State, group string) (hosts []string, err error) {
+	goal := plan.DefiningGoal(now, now.Groups[group])
+	if goal == nil {
+		return nil, fmt.Errorf("group %s has no goals", group)
+	}
+	via := redis.Network{Dialer: s.dialer}
+	if goal.TLS.Certified() {
+		key, err := s.sealingKey(ctx, now)
+		if err != nil {
+			return nil, err
+		}
+		servers, err := s.servers(ctx, now, key, group)
+		if err != nil {
+			return nil, err
+		}
+		via = servers.Network
+	}
+	for _, m := range goal.Sentinels {
+		sentinel := via.Sentinel(m.Addr, "")
+		some, failed := sentinel.ApplicationHosts(ctx)
+		_ = sentinel.Close()
+		if hosts = append(hosts, some...); failed != nil {
+			err = failed
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts), err
+}

@@ -1,0 +1,2 @@
+// Package sentinels tests changes to the passwords that sentinels require, through the CLI.
+package sentinels
