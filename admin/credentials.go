@@ -123,6 +123,10 @@ func (c *Client) UserList(ctx context.Context, r UserListRequest, ui UI) (_ *Use
 	}
 	list := &UserList{Fleet: state.Name, Users: []User{}}
 	for _, g := range spec.Groups {
+		if rules := g.DefaultRules(); rules != nil && (r.Group == "" || r.Group == g.Name) {
+			list.Users = append(list.Users, User{g.Name, "default", "password", append([]string{"~*", "&*"}, rules...),
+				state.World.Groups[g.Name].TwoPasswords})
+		}
 		for _, u := range g.Users {
 			user := User{g.Name, u.Name, "password", u.Rules(), slices.Contains(state.World.Groups[g.Name].UserList.Rotating, u.Name)}
 			if u.Certificate {

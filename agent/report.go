@@ -60,6 +60,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	a.notify.Status(statusLine(r, len(assigned)))
 	r.Instances = append(r.Instances, a.leftovers(assigned)...)
 	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.notAdopted(a.goal), true
+	r.KnowsDefaultUser = true
 	a.updateExporter(seen)
 	a.updateProbes(seen)
 	a.pub.Offer(a.recovery())

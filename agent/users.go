@@ -40,7 +40,7 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 	}
 	m := s.Facts.Memory
 	if u.Validated != all.Proposal && a.now().Sub(u.failedAt) >= usersCheckInterval {
-		refused, err := a.validateUsers(ctx, g, *s, all.Proposed)
+		refused, err := a.validateUsers(ctx, g, *s, all.Proposed, all.NextDefault)
 		if err == nil {
 			u.Validated, u.Refused = all.Proposal, refused
 		} else {
@@ -72,9 +72,12 @@ func (a *agent) liveUsers(ctx context.Context, g fleet.InstanceGoal) (map[string
 // validateUsers validates proposed users with the engine of the instance's next start, and returns the
 // reason for a rejection. It changes nothing.
 func (a *agent) validateUsers(
-	ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec,
+	ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec, rules fleet.DefaultRules,
 ) (string, error) {
-	if len(proposed) == 0 {
+	if g.Kind == fleet.KindSentinel {
+		rules = nil
+	}
+	if len(proposed) == 0 && rules == nil {
 		return "", nil
 	}
 	if s.Info != nil {
@@ -91,7 +94,7 @@ func (a *agent) validateUsers(
 	for i := 0; g.Kind == fleet.KindSentinel && i < len(proposed); i++ {
 		proposed[i].Commands = nil // they apply only to servers, and can be those of a module
 	}
-	v, err := e.ValidateUsers(ctx, fleet.GroupSpec{Users: proposed, Topology: g.Topology, Modules: g.Config.Modules()})
+	v, err := e.ValidateUsers(ctx, fleet.GroupSpec{Users: proposed, DefaultUser: rules.Spec(), Topology: g.Topology, Modules: g.Config.Modules()})
 	if err != nil || len(v[0].Problems) == 0 {
 		return "", err
 	}

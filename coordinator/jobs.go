@@ -77,6 +77,7 @@ func (t *term) startClusterJob(ctx context.Context, state fleet.State, secrets *
 		var issuer *pki.Issuer
 		issuer, err = pki.DecryptIssuer(t.key, sealed)
 		o.Network = t.network.Over(state.TLSMode(group), issuer.ClientConfig()).For(fleet.ForRedfleet, sealed.OwnUsers())
+		o.Network.Admin = state.Admin(group)
 	}
 	if o.Layout == nil {
 		err = errors.New("no goal contains the addresses of the cluster's instances")

@@ -146,13 +146,14 @@ func (t *term) withUsers(state fleet.State, sec fleet.Secret) (fleet.Secret, err
 	spec := state.Spec.Spec.WithDefaults()
 	g, _ := spec.Group(sec.Group)
 	own := g.WantsOwnUsers()
-	if len(g.Users) == 0 && own == fleet.NoOwnUsers {
+	if !g.NeedsUsers() {
 		return sec, nil
 	}
 	adopted, err := adoptedUsers(state, g)
 	if err != nil {
 		return sec, err
 	}
-	sec.Changed, sec.Users = sec.Version, &fleet.Users{All: adopted, Change: sec.Version, Own: own}
+	sec.Changed, sec.Users = sec.Version, &fleet.Users{All: adopted, Change: sec.Version, Own: own,
+		Default: g.DefaultRules(), NextDefault: g.DefaultRules()}
 	return rotation.WithUsers(sec, g.Users, state.Spec.Passwords, &secretStore{t: t, state: state})
 }

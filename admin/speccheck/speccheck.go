@@ -197,7 +197,7 @@ func (r *Result) validateUsers(ctx context.Context, engines *Engines, name strin
 	var at []int
 	var groups []fleet.GroupSpec
 	for i, g := range r.Spec.Groups {
-		if g.EngineSpec().String() == name && len(g.Users) > 0 {
+		if g.EngineSpec().String() == name && (len(g.Users) > 0 || g.DefaultRules() != nil) {
 			at, groups = append(at, i), append(groups, g)
 		}
 	}

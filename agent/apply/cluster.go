@@ -95,7 +95,7 @@ func (a *Applier) repairCluster(ctx context.Context, s converge.Step, t Target) 
 			}
 			return t.Redis.Replicate(ctx, s.Peer.ID)
 		default:
-			return t.Redis.ResetReplica(ctx)
+			return t.resetReplica(ctx)
 		}
 	})
 }

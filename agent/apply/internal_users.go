@@ -12,8 +12,12 @@ import (
 
 // ownUsers returns redfleet's internal users to set on the instance, or their names to delete.
 func (t Target) ownUsers() (users []redis.User, gone []string) {
-	for _, p := range redis.Purposes(t.Goal.Kind, t.Goal.Topology) {
-		if t.Rotated.Own == fleet.NoOwnUsers || t.unauthenticated() {
+	purposes := redis.Purposes(t.Goal.Kind, t.Goal.Topology)
+	if t.defaultRules() != nil {
+		purposes = append(purposes, fleet.ForAdmin)
+	}
+	for _, p := range purposes {
+		if t.Rotated.Own == fleet.NoOwnUsers && p != fleet.ForAdmin || t.unauthenticated() {
 			gone = append(gone, string(p))
 			continue
 		}

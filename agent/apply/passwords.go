@@ -190,6 +190,7 @@ func login[C client](ctx context.Context, dial func(redis.Network, fleet.Addr, s
 
 func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf.File) (applied AppliedUsers, err error) {
 	var had string
+	t.Network.Admin = t.acceptedAdmin(ctx, a.storedPasswords(t, conf))
 	t.Redis, had, err = login(ctx, redis.Network.Server, t, a.storedPasswords(t, conf))
 	defer t.Redis.Close()
 	if err == nil {

@@ -20,12 +20,16 @@ type AppliedUsers string
 func userDigests(users []redis.User, live map[string]string) AppliedUsers {
 	var words []string
 	for _, u := range users {
-		words = append(words, u.Name, digest(live[u.Name]))
+		words = append(words, u.Name, digest(u.Name, live[u.Name]))
 	}
 	return AppliedUsers(strings.Join(words, " "))
 }
 
-func digest(rules string) string {
+func digest(name, rules string) string {
+	if name == "default" { // its passwords are set later, and checked separately
+		u := redis.ParseUser(name, rules)
+		rules = fmt.Sprint(u.Rules(), u.Unsupported)
+	}
 	sum := sha256.Sum256([]byte(rules))
 	return fmt.Sprintf("%x", sum[:4])
 }
@@ -39,7 +43,7 @@ func (u AppliedUsers) ManualChanges(live map[string]string) (found []string, rep
 		switch rules, there := live[name]; {
 		case !there:
 			found = append(found, "user "+name+" was deleted")
-		case digest(rules) != pair[len(pair)-1]:
+		case digest(name, rules) != pair[len(pair)-1]:
 			found = append(found, "user "+name+" was changed to "+displayRules(rules))
 		}
 		delete(others, name)

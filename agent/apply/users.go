@@ -27,7 +27,7 @@ func (t Target) users() (users []redis.User, gone []string) {
 		users = append(users, redis.NewUser(u.Name, nil, append(hashes, rights...)))
 	}
 	own, unused := t.ownUsers()
-	return append(users, own...), append(all.Gone, unused...)
+	return slices.Concat(users, own, t.defaultUser()), append(all.Gone, unused...)
 }
 
 // byCertificate returns the value for fleet.CertificateLogin.

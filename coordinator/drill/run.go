@@ -74,7 +74,7 @@ func runLocked(ctx context.Context, o Options, f Finding, session string) (Outco
 		return Outcome{}, err
 	}
 	trusted := trustedDialer{cmp.Or[redis.Dialer](via.Dialer, new(net.Dialer)), hostsOf(state, f.Target), o.Proxies}
-	clients.Dial = trusted.DialContext
+	clients.Dial, clients.As = trusted.DialContext, state.Admin(o.Group)
 	if f.Target.Synchronous {
 		if err := addProxies(ctx, o, state, trusted, &clients); err != nil {
 			return Outcome{}, err

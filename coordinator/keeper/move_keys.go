@@ -84,7 +84,8 @@ func (p *pair) send(ctx context.Context, keys []string, replace bool) (int, erro
 		keys = keys[:1] // BUSYKEY does not name the key
 	}
 	n, bytes := slotmove.Send(keys, p.size)
-	t := redis.Transfer{To: p.target.Addr(), Password: p.Password.Reveal(), Replace: replace, Silence: max(time.Second, p.Layout.Cluster.NodeTimeout.Std()*3/4)}
+	t := redis.Transfer{To: p.target.Addr(), Replace: replace, Silence: max(time.Second, p.Layout.Cluster.NodeTimeout.Std()*3/4)}
+	t.User, t.Password = p.Network.Admin.Login(p.Password.Reveal())
 	err := p.runEffect(ctx, LabelSlotKeys, callTimeout+3*t.Silence, func(ctx context.Context) error {
 		began := time.Now()
 		err := p.source.SendKeys(ctx, t, keys[:n])

@@ -174,7 +174,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		created.Machines = best.Machines
 		created.UserList = best.Users.UserList()
 		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
-		g.Users = created.UserList.Users
+		g.Users, g.DefaultUser = created.UserList.Users, created.UserList.Default.Spec()
 		if has := created.UserList.Own != fleet.NoOwnUsers; has != (g.WantsOwnUsers() != fleet.NoOwnUsers) {
 			g.OwnUsers = &has
 		}

@@ -30,6 +30,9 @@ const (
 	// ForProxy lets a proxy find the master before any client has supplied the group password. The
 	// Route carries this user's password.
 	ForProxy Purpose = OwnPrefix + "-proxy"
+	// ForAdmin has all permissions, and replaces a restricted default user. It exists only on servers, and does not
+	// depend on OwnUsers.
+	ForAdmin Purpose = OwnPrefix + "-admin"
 )
 
 // Login derives the user's credentials from the group password with a one-way function, so a
@@ -59,11 +62,13 @@ const (
 	OwnUsersCreated
 	// OwnUsersUsed means that all instances have the users.
 	OwnUsersUsed
+	// OwnUsersOnly is OwnUsersUsed with a restricted default user. Secret.OwnUsers derives it; it is never stored.
+	OwnUsersOnly
 )
 
 // As returns p if internal users are in use, and otherwise the default user.
 func (o OwnUsers) As(p Purpose) Purpose {
-	if o != OwnUsersUsed {
+	if o < OwnUsersUsed {
 		return ""
 	}
 	return p
@@ -77,16 +82,21 @@ func (s Secret) OwnUsers() OwnUsers {
 	if s.Users == nil {
 		return NoOwnUsers
 	}
+	if s.Users.Own == OwnUsersUsed && s.Users.Default.Restrict() {
+		return OwnUsersOnly
+	}
 	return s.Users.Own
 }
 
 // NeedsUsers reports whether the spec requires ACL users.
-func (g GroupSpec) NeedsUsers() bool { return len(g.Users) > 0 || g.OwnUsers != nil && *g.OwnUsers }
+func (g GroupSpec) NeedsUsers() bool {
+	return len(g.Users) > 0 || g.DefaultRules() != nil || g.OwnUsers != nil && *g.OwnUsers
+}
 
 // WantsOwnUsers returns the group's target stage. By default, internal users are enabled if the
-// group has application users. A plaintext site is exempt, because 0.2.0 could not combine the two.
+// group has application users or restricts default. A plaintext site is exempt, because 0.2.0 could not combine the two.
 func (g GroupSpec) WantsOwnUsers() OwnUsers {
-	wants := len(g.Users) > 0 && (g.Site == nil || g.UsesTLS())
+	wants := (len(g.Users) > 0 || g.DefaultRules() != nil) && (g.Site == nil || g.UsesTLS())
 	if g.OwnUsers != nil {
 		wants = *g.OwnUsers
 	}

@@ -59,6 +59,8 @@ type Route struct {
 	Logins   []string `json:"logins,omitempty"`
 	// NoOwnUsers is set if the group has named users and is not getting ForProxy.
 	NoOwnUsers bool `json:"no_own_users,omitempty"`
+	// AvoidDefault is set if the default user may lack the commands that a proxy needs for itself.
+	AvoidDefault bool `json:"avoid_default,omitempty"`
 	// Successors are the new passwords of users that are being rotated, by user: see secret.EncryptSuccessor.
 	Successors map[string][]string `json:"successors,omitempty"`
 	// LimitsClients is set if the servers close a connection that buffers too much. Clients of a proxy then share none.
@@ -98,6 +100,8 @@ type ProxyReport struct {
 	Groups  []ProxyGroup `json:"groups"`
 	// Keyless is set if it serves all groups, and has no key for those that are created later.
 	Keyless bool `json:"keyless,omitempty"`
+	// KnowsDefaultUser is set if it supports Route.AvoidDefault.
+	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
 	// HoldsVirtual reports whether the host currently has Virtual. Older proxies omit it.
 	HoldsVirtual *bool `json:"holds_virtual,omitempty"`
 	// DeletedBinary is set if its binary was deleted or replaced after it started.

@@ -11,7 +11,8 @@ func (p Parts) Route(group string) (Route, bool) {
 	}
 	users := p.state.Groups[group].UserList
 	r := Route{Format: Format, Group: group, GroupID: g.GroupID, Topology: g.Topology, Service: g.Service, TLS: g.TLS,
-		OwnUsers: users.Own == OwnUsersUsed, NoOwnUsers: users.Own == NoOwnUsers && len(users.Users) > 0}
+		OwnUsers: users.Own == OwnUsersUsed, NoOwnUsers: users.Own == NoOwnUsers && len(users.Users) > 0,
+		AvoidDefault: users.AvoidDefault}
 	if g.Cluster != nil {
 		r.Port = g.Cluster.Port
 		for _, s := range g.Cluster.Members() {

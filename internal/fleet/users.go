@@ -64,7 +64,7 @@ func (r *SpecRecord) Unsealed(g GroupSpec) string {
 
 // WithUsersOf returns g with the users of other.
 func (g GroupSpec) WithUsersOf(other GroupSpec) GroupSpec {
-	g.Users, g.OwnUsers = other.Users, other.OwnUsers
+	g.Users, g.OwnUsers, g.DefaultUser = other.Users, other.OwnUsers, other.DefaultUser
 	return g
 }
 
@@ -82,6 +82,10 @@ type Users struct {
 	// version that added it.
 	Proposed []UserSpec `json:"proposed,omitempty"`
 	Proposal int        `json:"proposal,omitempty"`
+	// Default holds the default user's rules. Once set it never returns to nil, so an instance that missed the removal
+	// of a rule still gets it, and ForAdmin stays. NextDefault holds the proposed rules, and then the accepted ones.
+	Default     DefaultRules `json:"default,omitempty"`
+	NextDefault DefaultRules `json:"next_default,omitempty"`
 }
 
 // User is a user with its passwords, stored as in Secret.
@@ -168,6 +172,10 @@ type UserList struct {
 	Own   OwnUsers   `json:"own,omitempty"`
 	// Rotating lists the users with two passwords.
 	Rotating []string `json:"rotating,omitempty"`
+	// Default holds the default user's rules, if they deny anything.
+	Default DefaultRules `json:"default,omitempty"`
+	// AvoidDefault is set if proxies must use internal users. It precedes the rules that make this necessary.
+	AvoidDefault bool `json:"avoid_default,omitempty"`
 }
 
 // UserList returns the summary of u, which may be nil.
@@ -175,7 +183,8 @@ func (u *Users) UserList() (l UserList) {
 	if u == nil {
 		return l
 	}
-	l.Own = u.Own
+	l.Own, l.Default = u.Own, u.Default.OrNil()
+	l.AvoidDefault = u.Own == OwnUsersUsed && slices.Concat(u.Default, u.NextDefault).DenyManagement() != ""
 	for _, one := range u.All {
 		l.Users = append(l.Users, one.UserSpec)
 		if one.Next+one.Former != "" {
@@ -186,7 +195,7 @@ func (u *Users) UserList() (l UserList) {
 }
 
 // Any reports whether there are users other than default.
-func (l UserList) Any() bool { return len(l.Users) > 0 || l.Own != NoOwnUsers }
+func (l UserList) Any() bool { return len(l.Users) > 0 || l.Own != NoOwnUsers || l.Default != nil }
 
 // ByCertificate reports whether any user logs in with a certificate.
 func (l UserList) ByCertificate() bool {
@@ -258,5 +267,5 @@ func (st State) CannotHaveUsers(g GroupSpec) string {
 	case adopted.Unmoved(g):
 		return "the users of an adopted group cannot change until all its instances have moved to redfleet's units"
 	}
-	return ""
+	return st.CannotRestrictDefault(g)
 }

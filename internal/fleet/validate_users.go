@@ -27,6 +27,7 @@ func usersWithDefaults(users []UserSpec) []UserSpec {
 }
 
 func (v *validator) users(path string, g GroupSpec) {
+	v.defaultUser(path, g)
 	if len(g.Users) > MaxUsers {
 		v.errorf(path+".user", "%d users exceed the limit of %d per group", len(g.Users), MaxUsers)
 	}
@@ -39,7 +40,7 @@ func (v *validator) users(path string, g GroupSpec) {
 			v.errorf(at+".name", "%q is not a valid user name; use 1 to 63 letters, digits, dots, hyphens and underscores, starting "+
 				"with a letter or digit", u.Name)
 		case strings.EqualFold(u.Name, "default"):
-			v.errorf(at+".name", "the default user always has the group password and all permissions; choose another name")
+			v.errorf(at+".name", "the default user has the group password, and its rules go in [group.default_user]; choose another name")
 		case strings.HasPrefix(strings.ToLower(u.Name), OwnPrefix):
 			v.errorf(at+".name", "names that begin with %s are reserved for redfleet's own users; choose another name", OwnPrefix)
 		case slices.Contains(UserNames(g.Users[:i]), u.Name):

@@ -43,7 +43,7 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 		Instances: filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
 		Foreign: filter(r.Foreign, func(u *Unmanaged) bool {
 			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == u.Unit })
-		}), KnowsSecureAdoption: r.KnowsSecureAdoption}
+		}), KnowsSecureAdoption: r.KnowsSecureAdoption, KnowsDefaultUser: r.KnowsDefaultUser}
 }
 
 // visibleTo returns an operation as one of its groups may see it. all are the operations that it may be waiting for.

@@ -48,6 +48,8 @@ type Network struct {
 	User string
 	// As is set by For.
 	As fleet.Purpose
+	// Admin, if set, replaces the default user on servers.
+	Admin fleet.Purpose
 	// Timeout optionally replaces DefaultTimeout.
 	Timeout time.Duration
 	// name is the client name of the connections, if any.
@@ -79,7 +81,7 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 		_, theirs := fleet.ForProxy.Login(password)
 		proxies = digestOf(theirs)
 	}
-	user, shown := n.login(password)
+	user, shown := n.Login(password)
 	c := conn{
 		addr: addr, digest: digestOf(password), masterUser: masterUser, masterAuth: digestOf(masterAuth), proxies: proxies, asProxy: user == string(fleet.ForProxy),
 		client: goredis.NewClient(&goredis.Options{

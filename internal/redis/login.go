@@ -10,21 +10,24 @@ import (
 // For returns a copy of n that logs in as the internal user for p, if the group has internal users.
 // Its methods still take the group password.
 func (n Network) For(p fleet.Purpose, own fleet.OwnUsers) Network {
-	n.As = own.As(p)
+	if n.As = own.As(p); own == fleet.OwnUsersOnly {
+		n.Admin = fleet.ForAdmin
+	}
 	return n
 }
 
-func (n Network) login(group string) (user, password string) {
+// Login returns the credentials that n derives from the group password. user is empty for default.
+func (n Network) Login(group string) (user, password string) {
 	if fleet.ForProxy.Derived(group) { // a proxy passes its own password instead
 		return string(fleet.ForProxy), group
 	}
-	user, password = n.As.Login(group)
+	user, password = cmp.Or(n.As, n.Admin).Login(group)
 	return cmp.Or(user, n.User), password
 }
 
 // Auth returns the AUTH command for a raw connection.
 func (n Network) Auth(group string) []string {
-	if user, password := n.login(group); user != "" {
+	if user, password := n.Login(group); user != "" {
 		return []string{"AUTH", user, password}
 	}
 	return []string{"AUTH", group}

@@ -64,6 +64,8 @@ func Permissions(p fleet.Purpose, g fleet.InstanceGoal) []string {
 			only(cluster, "+cluster|nodes +cluster|info +readonly +multi +exec +set +del ~redfleet:{*}:wait"),
 			only(!cluster, "+pubsub|numsub +spublish &"+WaitChannel+" &"+lapseChannel), only(!cluster || valkey, "+select"),
 			only(!cluster, "+role +wait +acl|users"))
+	case fleet.ForAdmin:
+		return []string{"~*", "&*", fleet.AllCommands}
 	case fleet.ForBackup:
 		return slices.Concat([]string{"+info", "+psync", "+replconf"}, only(!cluster, "+role"), only(cluster, "+cluster +client|pause"))
 	}

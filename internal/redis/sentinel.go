@@ -30,6 +30,7 @@ func DialSentinelTimeout(addr fleet.Addr, password string, timeout time.Duration
 
 // Sentinel is like DialSentinel but uses n.
 func (n Network) Sentinel(addr fleet.Addr, password string) *SentinelClient {
+	n.Admin = "" // the default user of a sentinel is never restricted
 	return &SentinelClient{n.dial(addr, password, n.timeout())}
 }
 

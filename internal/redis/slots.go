@@ -17,7 +17,7 @@ type Mover struct{ *Server }
 
 // Mover prepares a client; the first call connects.
 func (n Network) Mover(addr fleet.Addr, password string) Mover {
-	n.As = "" // internal users may not access application keys
+	n.As = "" // only default and Admin may access application keys
 	return Mover{&Server{conn: n.dial(addr, password, time.Hour)}}
 }
 
@@ -180,8 +180,9 @@ func (m Mover) IsString(ctx context.Context, key string) (bool, error) {
 
 // Transfer holds the options of MIGRATE.
 type Transfer struct {
-	To       fleet.Addr
-	Password string
+	To fleet.Addr
+	// User is empty for default.
+	User, Password string
 	// Silence is the idle timeout. The source is blocked while it waits.
 	Silence time.Duration
 	// Replace overwrites existing keys.
@@ -192,6 +193,9 @@ type Transfer struct {
 // error.
 func (m Mover) SendKeys(ctx context.Context, t Transfer, keys []string) error {
 	args := append(make([]any, 0, 10+len(keys)), "MIGRATE", t.To.Host, t.To.Port, "", 0, t.Silence.Milliseconds(), "AUTH", t.Password)
+	if t.User != "" {
+		args = append(args[:len(args)-2], "AUTH2", t.User, t.Password)
+	}
 	if t.Replace {
 		args = append(args, "REPLACE")
 	}

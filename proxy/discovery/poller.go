@@ -137,6 +137,9 @@ func (po *poller) query(ctx context.Context) pollResult {
 	case po.key.kind == queryMaster && po.sentinel == nil:
 		po.sentinel = via.Sentinel(po.key.addr, po.password)
 	case po.key.kind != queryMaster && po.server == nil:
+		if via.As != "" {
+			via.As = fleet.ForRedfleet // following a rotation needs CONFIG GET
+		}
 		po.server = via.Server(po.key.addr, po.password)
 	}
 	switch po.key.kind {

@@ -64,6 +64,8 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 		w.route.ProxyPassword = ""
 		if fleet.ForProxy.Derived(w.password) {
 			w.route.Password, w.route.ProxyPassword = "", w.password
+		} else if w.group.AvoidDefault {
+			_, w.route.ProxyPassword = fleet.ForProxy.Login(w.password)
 		}
 		w.followRotation(auth)
 		w.fetchCommands(ctx, auth)

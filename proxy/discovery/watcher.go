@@ -96,6 +96,9 @@ func New(o Options, group fleet.Route) *Watcher {
 // SetGroup replaces the group's record.
 func (w *Watcher) SetGroup(group fleet.Route) {
 	w.mu.Lock()
+	if group.AvoidDefault != w.newGroup.AvoidDefault {
+		defer w.PasswordRejected() // the pollers log in again
+	}
 	w.newGroup = group
 	w.mu.Unlock()
 	w.Refresh()
@@ -160,6 +163,13 @@ type tlsSettings struct {
 	config *tls.Config
 }
 
+// avoidsDefault reports whether the watcher must derive the logins of internal users from the group password.
+func (w *Watcher) avoidsDefault() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.newGroup.AvoidDefault
+}
+
 func (w *Watcher) tlsSettings() tlsSettings {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -168,7 +178,11 @@ func (w *Watcher) tlsSettings() tlsSettings {
 
 func (w *Watcher) network() redis.Network {
 	r := w.tlsSettings()
-	return redis.Network{Dialer: w.Dialer, Timeout: w.Timeout}.Over(r.mode, r.config)
+	via := redis.Network{Dialer: w.Dialer, Timeout: w.Timeout}.Over(r.mode, r.config)
+	if w.avoidsDefault() {
+		via.As = fleet.ForProxy
+	}
+	return via
 }
 
 // timeout returns Options.Timeout, or else d.

@@ -46,7 +46,7 @@ type Route struct {
 	// Password is the default user's. Locked means no password learned from clients is still valid.
 	Password string
 	Locked   bool
-	// ProxyPassword is the password of fleet.ForProxy, used instead of Password.
+	// ProxyPassword is the password of fleet.ForProxy, which the relay's own commands use instead of Password.
 	ProxyPassword string
 	// Lineage changes when writes that were acknowledged may be lost.
 	Lineage uint64

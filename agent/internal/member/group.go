@@ -57,7 +57,7 @@ func (g *group) reconnect(ctx context.Context, m *Member, in *Input, work *sync.
 		return g
 	}
 	goal, password := &in.Goal, in.Password.Reveal()
-	access := fmt.Sprint(goal.Servers, goal.Sentinels, goal.TLS, goal.SecretVersion, *goal.Monitor, in.Via.As, password)
+	access := fmt.Sprint(goal.Servers, goal.Sentinels, goal.TLS, goal.SecretVersion, *goal.Monitor, in.Via.As, in.Via.Admin, password)
 	if g != nil && g.access == access {
 		g.in = in
 		return g

@@ -55,6 +55,7 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 	case fleet.OperationPending:
 		sec.Version++
 		sec.Users.Proposed, sec.Users.Proposal = want.Users, sec.Version
+		sec.Users.NextDefault = want.DefaultRules()
 		s, due := operation.Advance(state, op, fleet.OperationValidating, "")
 		put(&s, state, sec)
 		for _, other := range earlierRotations(state, op.Kind, op.Groups, "") { // a halted operation would stay open
@@ -65,7 +66,7 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 	case fleet.OperationValidating:
 		return decide(state, op, sec, own, o)
 	}
-	if sec.Users.Own != own { // every instance has the previous step
+	if !sec.Users.Settled(own) { // every instance has the previous step
 		return applyUsers(state, op, sec, own)
 	}
 	for _, node := range nodesLacking(state, group) {
@@ -92,6 +93,7 @@ func decide(state fleet.State, op fleet.Operation, sec fleet.Secret, own fleet.O
 	if refused != "" {
 		s, due := operation.Finish(state, op, true, refused+"; no server was changed")
 		sec.Version++
+		sec.Users.NextDefault = sec.Users.Default.OrNil()
 		put(&s, state, sec)
 		s.Events = append(s.Events, operation.Event(state, sec.Group, op, "group "+sec.Group+" keeps its current users", refused))
 		return s, due
@@ -111,9 +113,10 @@ func decide(state fleet.State, op fleet.Operation, sec fleet.Secret, own fleet.O
 	return s, due
 }
 
-// applyUsers applies the secret's users and moves redfleet's internal users one step toward own.
+// applyUsers applies the secret's users and takes one step toward own and the default user's accepted rules.
 func applyUsers(state fleet.State, op fleet.Operation, sec fleet.Secret, own fleet.OwnUsers) (operation.Step, bool) {
-	sec.Users.Own, sec.Users.Change = sec.Users.Own.Towards(own), sec.Version+1
+	sec.Users.Advance(own)
+	sec.Users.Change = sec.Version + 1
 	return change(state, op, fleet.OperationApplying, sec)
 }
 
@@ -174,6 +177,9 @@ func finishUsers(state fleet.State, op fleet.Operation, sec fleet.Secret) (opera
 	outcome := "group " + sec.Group + " has no application users"
 	if names := fleet.UserNames(sec.Users.UserList().Users); len(names) > 0 {
 		outcome = "each instance of group " + sec.Group + " has the users " + listNames(names)
+	}
+	if sec.Users.Default.Restrict() {
+		outcome += "; the default user has the rules " + strings.Join(sec.Users.Default, " ")
 	}
 	if sec.Users.Own == fleet.OwnUsersUsed {
 		outcome += "; redfleet logs in with its own users"

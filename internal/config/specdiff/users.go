@@ -1,6 +1,7 @@
 package specdiff
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,14 +20,15 @@ const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
 // users records the changes to a serving group's current users and returns next without them.
 func (p *Plan) users(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	has := state.Groups[next.Name].UserList
-	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, next.WantsOwnUsers())...)
+	lines := slices.Concat(userLines(has.Users, next.Users), defaultLines(has.Default, next.DefaultRules()),
+		ownLines(has.Own, next.WantsOwnUsers()))
 	due := len(lines) > 0 || state.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
 	why := state.CannotHaveUsers(next)
 	switch elsewhere := !old.SameMembers(next) || old.EngineSpec() != next.EngineSpec(); {
 	case why != "" && (due && (next.NeedsUsers() || state.Groups[next.Name].Adopted.Unmoved(next)) || elsewhere && has.Any()):
 		p.refuse(next.Name, why)
 		return next.WithUsersOf(old)
-	case has.Own != fleet.NoOwnUsers && len(next.Users) > 0 && next.OwnUsers == nil && next.WantsOwnUsers() == fleet.NoOwnUsers:
+	case has.Own != fleet.NoOwnUsers && next.NeedsUsers() && next.OwnUsers == nil && next.WantsOwnUsers() == fleet.NoOwnUsers:
 		p.refuse(next.Name, "it uses redfleet's own users, which are off by default with a plaintext [group.site]; "+
 			"set own_users = true to keep them, or false to remove them")
 		return next.WithUsersOf(old)
@@ -34,7 +36,8 @@ func (p *Plan) users(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSp
 	if due {
 		p.Users = append(p.Users, next.Name)
 	}
-	switch restated := append(userLines(old.Users, next.Users), Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers}, fleet.GroupSpec{OwnUsers: next.OwnUsers})...); {
+	switch restated := append(userLines(old.Users, next.Users), Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers, DefaultUser: old.DefaultUser},
+		fleet.GroupSpec{OwnUsers: next.OwnUsers, DefaultUser: next.DefaultUser})...); {
 	case len(lines) > 0:
 	case due:
 		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "the users are reapplied to every instance"}}
@@ -75,6 +78,16 @@ func userLines(old, next []fleet.UserSpec) (lines []Line) {
 	return lines
 }
 
+const defaultUserKey = "default_user.commands"
+
+func defaultLines(has, wants fleet.DefaultRules) []Line {
+	if slices.Equal(has, wants) {
+		return nil
+	}
+	text := func(rules fleet.DefaultRules) string { return cmp.Or(strings.Join(rules, " "), fleet.AllCommands) }
+	return []Line{{Key: defaultUserKey, From: text(has), To: text(wants), Reason: setsUsers}}
+}
+
 func ownLines(has, wants fleet.OwnUsers) []Line {
 	if has == wants {
 		return nil
@@ -90,7 +103,7 @@ func ownLines(has, wants fleet.OwnUsers) []Line {
 // UserLines returns a group's user changes, or all if group is empty.
 func (p Plan) UserLines(group string) (lines []Line) {
 	for _, l := range p.policies {
-		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users") {
+		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users" || l.Key == defaultUserKey) {
 			lines = append(lines, l)
 		}
 	}

@@ -324,7 +324,8 @@ func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	if err != nil {
 		return nil, err
 	}
-	return OpenShards(ctx, found, Server{Password: servers.Password, Dialer: servers.Network.Dialer})
+	user, password := servers.Network.Login(servers.Password)
+	return OpenShards(ctx, found, Server{User: user, Password: password, Dialer: servers.Network.Dialer})
 }
 
 // OpenShards connects to the given shards with the credentials in login.

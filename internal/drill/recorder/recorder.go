@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Options configures a Recorder. Zero values select the defaults shown in parentheses.
@@ -35,6 +36,8 @@ type Options struct {
 	// do not require it.
 	Password      string
 	OpenSentinels bool
+	// As is the user on servers and proxies (default).
+	As fleet.Purpose
 	// Dial optionally replaces net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Epoch is the history's time origin (now). Recorders of one history must share it.
@@ -191,7 +194,8 @@ func (r *Recorder) client(address string, retries int, connected func(context.Co
 	if retries == 0 {
 		retries = -1 // go-redis treats 0 as 3
 	}
-	return goredis.NewClient(&goredis.Options{Addr: address, Password: r.o.Password, Dialer: r.dial,
+	user, password := r.o.As.Login(r.o.Password)
+	return goredis.NewClient(&goredis.Options{Addr: address, Username: user, Password: password, Dialer: r.dial,
 		DialTimeout: r.o.Limit, ReadTimeout: r.o.Limit, WriteTimeout: r.o.Limit,
 		Protocol: 2, DisableIdentity: true, PoolSize: 1, PipelinePoolSize: -1, MaxRetries: retries, DialerRetries: 1, OnConnect: connected})
 }

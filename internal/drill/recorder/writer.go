@@ -30,8 +30,9 @@ func (r *Recorder) newMasterClient() *masterClient {
 	if r.o.OpenSentinels {
 		sentinels = ""
 	}
+	user, password := r.o.As.Login(r.o.Password)
 	c.Client = goredis.NewFailoverClient(&goredis.FailoverOptions{
-		MasterName: r.o.MasterName, SentinelAddrs: r.o.Sentinels, SentinelPassword: sentinels, Password: r.o.Password,
+		MasterName: r.o.MasterName, SentinelAddrs: r.o.Sentinels, SentinelPassword: sentinels, Username: user, Password: password,
 		DialTimeout: r.o.Limit, ReadTimeout: r.o.Limit, WriteTimeout: r.o.Limit,
 		Protocol: 2, DisableIdentity: true, PoolSize: 1, PipelinePoolSize: -1, MaxRetries: -1, DialerRetries: 1,
 		Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {

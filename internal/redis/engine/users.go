@@ -14,13 +14,17 @@ import (
 )
 
 // ValidateUsers validates each group's users against the engine, and returns one Verdict for each group. Problem paths
-// start with "user[n]". If the engine cannot be queried, it returns an error and the verdicts up to that group.
+// start with "user[n]" or "default_user". If the engine cannot be queried, it returns an error and the verdicts up to
+// that group.
 func (e Engine) ValidateUsers(ctx context.Context, groups ...fleet.GroupSpec) ([]Verdict, error) {
 	out := make([]Verdict, len(groups))
 	if !fleet.HasUsers(e.Version.String()) {
 		for i := range out {
 			out[i].Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot block an application's commands " +
 				"to a sentinel or grant read-only access to keys; users need Redis 7.0 or Valkey"}}
+			if len(groups[i].Users) == 0 {
+				out[i].Problems[0] = fleet.Problem{Path: "default_user", Message: "rules for the default user need Redis 7.0 or Valkey, not " + e.String()}
+			}
 		}
 		return out, nil
 	}
@@ -59,6 +63,11 @@ func (e Engine) validateUsers(
 				" does not support certificate login, which needs Redis 8.6 or Valkey 9.0 built with TLS; give the user a password"})
 		}
 		err = errors.Join(err, e.validateUser(ctx, client, at, u, g.Topology, &v), client.ACLDelUser(ctx, u.Name).Err())
+	}
+	if g.DefaultRules() != nil {
+		u, its := fleet.UserSpec{Name: string(fleet.ForAdmin), Commands: g.DefaultUser.Commands}, Verdict{}
+		err = errors.Join(err, e.validateUser(ctx, client, "default_user", u, "", &its), client.ACLDelUser(ctx, u.Name).Err())
+		v.Problems = append(v.Problems, its.Problems...) // the warnings are for users without the group password
 	}
 	return v, err
 }

@@ -198,5 +198,6 @@ func Open(state fleet.State, key secret.Key, sec fleet.Secret, via redis.Network
 	}
 	s := Of(state, sec.Group, password.Reveal())
 	s.Network = via.Over(state.TLSMode(sec.Group), issuer.ClientConfig())
+	s.Network.Admin = state.Admin(sec.Group)
 	return s, nil
 }

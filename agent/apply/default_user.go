@@ -1,0 +1,51 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// defaultRules returns the default user's command rules on the instance, or nil if redfleet does not manage them.
+func (t Target) defaultRules() fleet.DefaultRules {
+	if t.Rotated.Users == nil || t.Goal.Kind != fleet.KindRedis {
+		return nil
+	}
+	return t.Rotated.Users.Default
+}
+
+// defaultUser returns the default user, if redfleet manages its rules. They leave its passwords unchanged.
+func (t Target) defaultUser() []redis.User {
+	if t.defaultRules() == nil {
+		return nil
+	}
+	return []redis.User{{Name: "default", Rules: slices.Concat([]string{"on", "~*", "&*"}, t.defaultRules())}}
+}
+
+// acceptedAdmin returns fleet.ForAdmin if the running server accepts it with the current password or a stored one. The
+// secret cannot tell, because the server may be any number of changes behind.
+func (t Target) acceptedAdmin(ctx context.Context, stored []string) fleet.Purpose {
+	if t.defaultRules() == nil {
+		return ""
+	}
+	via := t.Network
+	via.As = fleet.ForAdmin
+	for _, password := range append(stored, t.Password.Reveal()) {
+		if password != "" && !errors.Is(via.Probe(ctx, t.Goal.Addr, password), redis.ErrAuth) {
+			return fleet.ForAdmin
+		}
+	}
+	return ""
+}
+
+// resetReplica empties a cluster's replica. Without internal users, the agent's usual login may lack FLUSHALL.
+func (t Target) resetReplica(ctx context.Context) error {
+	if t.Network.Admin = t.acceptedAdmin(ctx, nil); t.Network.Admin != "" {
+		t.Redis = t.Network.Server(t.Goal.Addr, t.Password.Reveal())
+		defer t.Redis.Close()
+	}
+	return t.Redis.ResetReplica(ctx)
+}

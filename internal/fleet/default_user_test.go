@@ -1,0 +1,90 @@
+package fleet
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func restricted(rules string) GroupSpec {
+	return GroupSpec{Name: "main", Nodes: []string{"n1"}, DefaultUser: &DefaultUserSpec{Commands: []string{rules}}}
+}
+
+func TestDefaultUserValidation(t *testing.T) {
+	ownOff, site := func(g *GroupSpec) { g.OwnUsers = new(false) }, func(g *GroupSpec) { g.Site = &SiteSpec{} }
+	for _, c := range []struct {
+		rules, want string
+		edit        func(*GroupSpec)
+	}{
+		{"+@all -@dangerous +info -@scripting -hgetall", "", nil},
+		{"+@all -flushall -flushdb -keys", "", ownOff},
+		{"-keys", `the first rule must be "+@all"`, nil},
+		{"+@all ~cart:*", "not a valid rule", nil},
+		{"+@all >hunter2", "password rules are not allowed", nil},
+		{"+@all -DEL", "loads its AOF", nil},
+		{"+@all -json.set", "loads its AOF", nil},
+		{"+@all -@write", "loads its AOF", nil},
+		{"+@all nocommands +get", "loads its AOF", nil},
+		{"+@all -select", "proxies need", nil},
+		{"+@all -config|set", "own_users = false", ownOff},
+		{"+@all -@admin", "the sites run", site},
+	} {
+		g, v := restricted(c.rules), &validator{}
+		if c.edit != nil {
+			c.edit(&g)
+		}
+		v.users("group[0]", g)
+		got := fmt.Sprint(v.errs)
+		if !strings.Contains(got, c.want) || c.want == "" && len(v.errs) > 0 || strings.Contains(got, "hunter2") {
+			t.Errorf("%s: %s, want %q", c.rules, got, c.want)
+		}
+	}
+}
+
+// TestDefaultUserStages checks that default is restricted last and regains its permissions first.
+func TestDefaultUserStages(t *testing.T) {
+	u := &Users{}
+	for _, c := range []struct {
+		rules string
+		own   OwnUsers
+		want  string
+	}{
+		{"+@all -@admin", OwnUsersUsed, "1[+@all] 2[+@all]! 2[+@all -@admin]! "},
+		{"+@all -keys", NoOwnUsers, "2[+@all -keys] 1[+@all -keys] 0[+@all -keys] "},
+		{"+@all -config", OwnUsersUsed, "1[+@all -keys] 2[+@all -keys]! 2[+@all -config]! "},
+		{"+@all", NoOwnUsers, "2[+@all] 1[+@all] 0[+@all] "},
+	} {
+		got := ""
+		for u.NextDefault = restricted(c.rules).DefaultRules(); !u.Settled(c.own) && len(got) < 200; got += " " {
+			u.Advance(c.own)
+			if got += fmt.Sprintf("%d%s", u.Own, u.Default); u.UserList().AvoidDefault {
+				got += "!"
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", c.rules, got, c.want)
+		}
+	}
+}
+
+func TestDefaultUserNeedsNewDaemons(t *testing.T) {
+	agent := Report{Node: "n1", KnowsTLS: true}
+	st := State{Reports: map[string]ReportRecord{"n1": {Report: agent}},
+		Proxies: map[string]ProxyRecord{"p1": {Alive: true, Report: ProxyReport{Groups: []ProxyGroup{{Group: "main"}}}}}}
+	check := func(rules, want string) {
+		t.Helper()
+		if got := st.CannotHaveUsers(restricted(rules)); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: %q, want %q", rules, got, want)
+		}
+	}
+	check("+@all", "")
+	check("+@all -keys", "the agent on n1 runs an older version")
+	agent.KnowsDefaultUser = true
+	st.Reports["n1"] = ReportRecord{Report: agent}
+	check("+@all -keys", "")
+	check("+@all -info", "proxy p1 runs an older version")
+	g := restricted("+@all -keys")
+	if g.EngineVersion = "6.2"; !strings.Contains(st.CannotHaveUsers(g), "Redis 6 is on n1") {
+		t.Error("Redis 6.2 is accepted")
+	}
+}
