@@ -32,15 +32,21 @@ func (t Target) accessOf(u fleet.User) (hashes, rights []string) {
 func (t Target) ChangedSinceAdoption(live map[string]string) (found []string) {
 	others := maps.Clone(live)
 	delete(others, "default")
+	// The rule for a command that the old file disables exists only in the spec.
+	enabled := func(rules []string) []string {
+		return slices.DeleteFunc(slices.Clone(rules), func(rule string) bool {
+			return rule[0] == '-' && slices.Contains(t.defaultRules(), rule)
+		})
+	}
 	for _, u := range t.Rotated.Users.Copy().All {
 		hashes, rights := t.accessOf(u)
 		rules, there := others[u.Name]
 		delete(others, u.Name)
 		switch is := redis.ParseUser(u.Name, rules); {
-		case !there && (len(rights) == 0 || slices.Equal(rights, []string{fleet.NoCommands})):
+		case !there && (len(rights) == 0 || slices.Equal(enabled(rights), []string{fleet.NoCommands})):
 		case !there:
 			found = append(found, "user "+u.Name+" was deleted, but returns when the instance moves")
-		case is.Unsupported != "" || !slices.Equal(is.Hashes, hashes) || !fleet.SameRules(is.Rules(), rights):
+		case is.Unsupported != "" || !slices.Equal(is.Hashes, hashes) || !fleet.SameRules(enabled(is.Rules()), enabled(rights)):
 			found = append(found, "user "+u.Name+" was changed, but reverts when the instance moves")
 		}
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -23,6 +25,21 @@ func (t Target) defaultUser() []redis.User {
 		return nil
 	}
 	return []redis.User{{Name: "default", Rules: slices.Concat([]string{"on", "~*", "&*"}, t.defaultRules())}}
+}
+
+// withoutDisabledCommands removes an adopted file's `rename-command X ""` lines that a rule has replaced, so that
+// fleet.ForAdmin can run those commands.
+func (t Target) withoutDisabledCommands(f *redisconf.File) {
+	if t.defaultRules() == nil {
+		return
+	}
+	lines := f.Get("rename-command")
+	f.Remove("rename-command")
+	for _, args := range lines {
+		if len(args) != 2 || args[1] != "" || !slices.Contains(t.defaultRules(), "-"+strings.ToLower(args[0])) {
+			f.Add("rename-command", args...)
+		}
+	}
 }
 
 // acceptedAdmin returns fleet.ForAdmin if the running server accepts it with the current password or a stored one. The

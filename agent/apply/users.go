@@ -59,6 +59,7 @@ func (t Target) withUsers(f *redisconf.File) {
 		f.Add("user", append([]string{u.Name}, u.Rules...)...)
 	}
 	t.withLogins(f)
+	t.withoutDisabledCommands(f)
 	if f.Remove(fleet.CertificateLogin); t.byCertificate() != "off" { // unknown to older engines
 		f.Add(fleet.CertificateLogin, t.byCertificate())
 	}

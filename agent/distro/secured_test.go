@@ -113,7 +113,7 @@ func TestSurveySecuredRefused(t *testing.T) {
 	for _, tc := range []struct{ lines, want string }{
 		{"user default off\nuser admin on >x ~* +@all\n", "default is disabled"},
 		{"user default on " + secret.Hash("x") + " ~* &* +@all\n", "only a hash"},
-		{"user default on >x ~* &* +@all -flushall\nuser app on >y +get\n", "default is restricted, or"},
+		{"user default on >x ~cart:* &* +@all\nuser app on >y +get\n", "default is restricted, or"},
 		{"user default on >x >y ~* &* +@all\n", "several passwords"},
 		{"requirepass x\nuser app on >y ~a +get (~b +set)\n", "has selectors"},
 		{"requirepass x\nuser app on nopass +get\n", "(nopass)"},
@@ -145,6 +145,7 @@ func TestAdviceOnUsers(t *testing.T) {
 		{admin + "requirepass chosen\nuser default on >chosen ~a &* +@all (~b +set)\n", ""},
 		{admin + "requirepass y\nuser app on >y ~a +get (~b +set)\n", ""},
 		{admin + "requirepass y\nuser app on nopass +get\n", ""},
+		{admin + "requirepass y\nuser default on >y ~* &* +@all -keys -role -del\n", ""},
 	} {
 		unit := manualInstance(t, root, tc.lines, tc.aclfile)
 		found := surveyUnits(t, key, unit)[0]

@@ -331,7 +331,7 @@ func refusedLines(set settings) (why []string) {
 func refusedLine(d redisconf.Directive) string {
 	switch d.Name {
 	case "rename-command", "sentinel rename-command":
-		return "commands are renamed (rename-command): redfleet and its checks need the original names"
+		return refusedRename(d)
 	case "sentinel notification-script", "sentinel client-reconfig-script":
 		return d.Name + " is set, but redfleet's units run no scripts: move its work to a webhook or Consul, and then remove the line and " +
 			"restart one sentinel at a time"

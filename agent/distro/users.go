@@ -21,7 +21,9 @@ const fixDefault = "redfleet needs the user default with all permissions and one
 	"which applications need not know. On each server, run `CONFIG SET requirepass PASSWORD`, " +
 	"`ACL SETUSER default reset on >PASSWORD ~* &* +@all`, " +
 	"`CONFIG REWRITE` and, with an aclfile, `ACL SAVE`. Stop one sentinel at a time, write the lines " +
-	"'requirepass PASSWORD' and 'user default on >PASSWORD ~* &* +@all' in place of its current ones, and start it"
+	"'requirepass PASSWORD' and 'user default on >PASSWORD ~* &* +@all' in place of its current ones, and start it. " +
+	"If default may not run those commands, edit the servers' files in the same way, and " + restartSafely + ". " +
+	"Clients that log in as default gain all permissions; [group.default_user] can deny commands again after the move"
 
 // value returns the last argument of the last line of a directive, or "".
 func (s settings) value(name string) (value string) {
@@ -112,7 +114,7 @@ func (s Surveyor) users(ctx context.Context, c userLister, set settings, unmanag
 	delete(live, "default")
 	if len(admin.Hashes) > 1 {
 		unmanaged.Refused = append(unmanaged.Refused, "its user default has several passwords, but a group has one: remove the others with ACL SETUSER")
-	} else if (len(live) > 0 || set.value("aclfile") != "") && !unrestricted(admin, set.password) {
+	} else if !reproducible(admin, set, unmanaged.Kind, len(live) > 0) {
 		unmanaged.Refused = append(unmanaged.Refused, "its user default is restricted, or lacks the password from its file; "+fixDefault)
 	}
 	if len(live) > fleet.MaxUsers {
@@ -134,12 +136,20 @@ func (s Surveyor) users(ctx context.Context, c userLister, set settings, unmanag
 		}
 		unmanaged.Users = append(unmanaged.Users, found)
 	}
+	addRestrictions(unmanaged, admin, set)
 	return admin, nil
 }
 
-// unrestricted reports whether u is as redfleet would create the user default, which a move to a new node does.
-func unrestricted(u redis.ListedUser, password secret.Password) bool {
-	logsIn := slices.Equal(u.Hashes, password.Hashes()) || u.NoPass && password.IsZero()
+// reproducible reports whether redfleet can create the user default as u, which a move to a new node does. others is
+// set if the instance has more users.
+func reproducible(u redis.ListedUser, set settings, kind fleet.Kind, others bool) bool {
+	plain := !others && set.value("aclfile") == ""
+	if kind == fleet.KindRedis {
+		u.Commands = []string{fleet.AllCommands} // addRestrictions checks them
+	} else if plain {
+		return true
+	}
+	logsIn := plain || slices.Equal(u.Hashes, set.password.Hashes()) || u.NoPass && set.password.IsZero()
 	return logsIn && u.Unsupported == "" && slices.Equal(u.Rules(), allPermissions())
 }
 

@@ -136,7 +136,7 @@ func (s *search) spec(state fleet.State) {
 	g.Sentinel.Announce = announceOf(first.nodeInstance)
 	g.Config, g.Modules = s.config(), s.modules()
 	s.out.Spec = g
-	s.secure()
+	s.secure(state)
 	s.validate(state)
 }
 

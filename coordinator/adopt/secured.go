@@ -7,12 +7,13 @@ import (
 )
 
 // secure adds the instances' ACL users and TLS settings to the spec.
-func (s *search) secure() {
+func (s *search) secure(state fleet.State) {
 	var sentinels []nodeInstance
 	for _, v := range s.sentinels {
 		sentinels = append(sentinels, v.nodeInstance)
 	}
 	servers := slices.DeleteFunc(slices.Clone(s.servers), func(i nodeInstance) bool { return i.Redis == nil }) // already refused
+	servers = s.restrictDefault(state, servers)
 	all := slices.Concat(servers, sentinels)
 	s.addUsers(s.commonUsers(servers), s.commonUsers(sentinels))
 	s.addTLS(all)
@@ -130,6 +131,9 @@ func (s *search) addTLS(all []nodeInstance) {
 func (f Finding) securedAs(g fleet.GroupSpec, marks fleet.Adoption) bool {
 	found, marked := f.Adoption.TLS, marks.TLS
 	if (found == nil) != (marked == nil) || found != nil && found.PeerTrust != marked.PeerTrust || f.Spec.TLS != g.TLS {
+		return false
+	}
+	if !fleet.SameRules(g.DefaultRules(), f.Spec.DefaultRules()) {
 		return false
 	}
 	return g.WantsOwnUsers() == fleet.NoOwnUsers && len(g.Users) == len(f.Users) && !slices.ContainsFunc(f.Users, func(u fleet.User) bool {

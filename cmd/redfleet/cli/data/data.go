@@ -31,7 +31,7 @@ own unit and directory at its next restart, whatever the cause; "redfleet status
 "redfleet restart GROUP" moves them all, one at a time and with a switchover.
 
 ACL users keep their rules and passwords, of which redfleet stores the hashes, encrypted. The user "default" must be
-enabled, with all permissions and one password. Users cannot change until every instance has moved.
+enabled, with one password, and disabled commands become its rules. Users cannot change until every instance has moved.
 
 A TLS-only group keeps its CA, its certificate files and tls-auth-clients. If it requires client certificates, pass one
 with --client-cert. redfleet stores it encrypted, and uses it until "redfleet tls new-issuer".

@@ -183,6 +183,10 @@ func GroupTOML(g fleet.GroupSpec) string {
 		b.WriteString("\n[group.certificates]\n")
 		line("names", quotedList(g.Certificates.Names))
 	}
+	if g.DefaultUser != nil {
+		b.WriteString("\n[group.default_user]\n")
+		line("commands", quotedList(g.DefaultUser.Commands))
+	}
 	for _, u := range g.Users {
 		b.WriteString("\n[[group.user]]\n")
 		line("name", strconv.Quote(u.Name))
