@@ -5,6 +5,13 @@ import (
 	"slices"
 )
 
+// introducePassword relies on a server without a password accepting any password that comes with a user name.
+const introducePassword = "setting a password locks out clients that do not send it, so first configure every client " +
+	"with the user name default and the new password, which works already (a password without the name does not). " +
+	"Then run `CONFIG SET masteruser default` and `CONFIG SET masterauth PASSWORD` on every server, and " +
+	"`SENTINEL SET NAME auth-user default auth-pass PASSWORD` on every sentinel. Last, run " +
+	"`CONFIG SET requirepass PASSWORD` and `CONFIG REWRITE` on every server"
+
 // checkPasswords checks that all servers use one password.
 func (s *search) checkPasswords() {
 	want := s.suppliedDigest()
@@ -17,7 +24,7 @@ func (s *search) checkPasswords() {
 		}
 		switch {
 		case i.Password == "":
-			s.refuse("%s on %s has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", i.Unit, i.node)
+			s.refuse("%s on %s has no password; %s", i.Unit, i.node, introducePassword)
 		case i.ownKey:
 			s.refuse("%s uses a node key, so the password of %s cannot be compared with the others; give the node the fleet key "+
 				"until the group is adopted", i.node, i.Unit)
