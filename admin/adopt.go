@@ -30,7 +30,7 @@ type AdoptRequest struct {
 	All           bool     `flag:"all" help:"adopt every cluster and every master that a sentinel monitors"`
 	MasterName    string   `flag:"master-name" help:"master <NAME> of the group, if the sentinels monitor several"`
 	Server        string   `flag:"server" help:"<ADDRESS:PORT> of one of the group's servers, if there are several clusters"`
-	PasswordFiles []string `flag:"password-file,file" help:"<FILE> with the group's current password; with --all, repeat for each password"`
+	PasswordFiles []string `flag:"password-file,file" help:"<FILE> with the group's current password; repeat for the sentinels' or, with --all, other groups'"`
 	ClientCert    string   `flag:"client-cert,file" help:"<FILE> with a client certificate for redfleet, if the instances require one"`
 	ClientKey     string   `flag:"client-key,file" help:"<FILE> with its private key, unless the certificate file contains it"`
 	SentinelPort  int      `flag:"sentinel-port" help:"first <PORT> for the new sentinels of groups with shared ones (default: the next after the shared port)"`
@@ -217,6 +217,12 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 			op := adoption.New(ulid.Make().String(), a.s.caller.Name, time.Now(), f.Group)
 			if f.Adoption.TLS != nil {
 				op.Certify.Client = f.Adoption.TLS.Client
+			}
+			if f.SentinelPassword != "" {
+				op.Rotation.Sealed, err = secret.Encrypt(a.key.Recipient(), a.passwords[f.SentinelPassword].password)
+				if err != nil {
+					return asked, err
+				}
 			}
 			rec, requests = &next, append(requests, op)
 		}

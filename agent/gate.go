@@ -115,7 +115,8 @@ func newInstances(facts converge.Facts, steps []converge.Step) map[fleet.Instanc
 	for _, s := range steps {
 		// An adopted instance is already running, and cleanup after a removed group needs no
 		// preflight.
-		old := s.Kind == converge.GiveWay || s.Kind == converge.Retire || s.Kind == converge.Release
+		old := s.Kind == converge.GiveWay || s.Kind == converge.AddPassword ||
+			s.Kind == converge.Retire || s.Kind == converge.Release
 		if !facts.Instances[s.Instance].Memory.Started && !old {
 			fresh[s.Instance] = true
 		}

@@ -137,6 +137,7 @@ func (a *agent) checkPasswords(ctx context.Context, g fleet.InstanceGoal, s *obs
 	s.Facts.Passwords = converge.Passwords{
 		Changed: a.passwords[g.GroupID].Changed, Refused: errors.Is(s.Err, redis.ErrAuth),
 		FailsOver: s.Sentinel != nil && s.Sentinel.Master.Has("failover_in_progress"),
+		Separate:  a.passwords[g.GroupID].Sentinel != "",
 	}
 	a.watchLogins(ctx, g, *s)
 	a.checkUsers(ctx, g, s)

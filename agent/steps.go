@@ -36,7 +36,7 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 		converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
 		converge.Promote, converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica,
 		converge.SetTLS, converge.EndClear, converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget,
-		converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
+		converge.SetPasswords, converge.AddPassword, converge.GiveWay, converge.Move, converge.MaskOrigin:
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a unit's fence detects the engine itself

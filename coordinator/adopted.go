@@ -40,6 +40,20 @@ func adoptedTLS(state fleet.State, group string) *fleet.TLSAdoption {
 	return &from
 }
 
+// adoptedSentinelPassword returns the separate sentinel password of a group that is being adopted, encrypted with the
+// current key, or "" if it has none.
+func (t *term) adoptedSentinelPassword(state fleet.State, group string) (string, error) {
+	if !state.Spec.Adopt[group].SentinelPassword {
+		return "", nil
+	}
+	for _, op := range operation.Open(state) {
+		if op.Kind == fleet.OperationAdopt && slices.Contains(op.Groups, group) && op.Rotation.Sealed != "" {
+			return t.keyOf(state).Reencrypt(op.Rotation.Sealed)
+		}
+	}
+	return "", errors.New("the adoption's operation is missing")
+}
+
 // whyCannotDecrypt returns why this coordinator cannot create the secret of a group that is being adopted, or "".
 func (t *term) whyCannotDecrypt(state fleet.State, g fleet.GroupSpec) string {
 	var err error

@@ -34,6 +34,12 @@ func (t *term) withoutUnformable(state fleet.State) (fleet.State, []fleet.Event)
 				refused[g.Name] = why
 			}
 		}
+		if _, formed := state.Groups[g.Name]; !formed {
+			if _, err := t.adoptedSentinelPassword(state, g.Name); err != nil {
+				refused[g.Name] = fmt.Sprintf("the password of its sentinels cannot be used: %v; "+
+					"run redfleet group remove %s, and adopt the group again", err, g.Name)
+			}
+		}
 		if _, formed := state.Groups[g.Name]; !formed && (g.NeedsUsers() || g.UsesTLS()) {
 			if why := t.whyCannotDecrypt(state, g); why != "" {
 				refused[g.Name] = why

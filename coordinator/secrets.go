@@ -83,8 +83,8 @@ func (ss *secretStore) Reseal(s fleet.Secret, recipient string) (fleet.Secret, e
 		return s, err
 	}
 	key := ss.t.key.For(recipient).ForNodes(s.Machines)
-	var errs [3]error
-	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former} {
+	var errs [4]error
+	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former, &s.Sentinel} {
 		*sealed, errs[i] = key.Reencrypt(*sealed)
 	}
 	users, err := s.Users.Resealed(key.Reencrypt)

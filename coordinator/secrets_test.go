@@ -81,3 +81,13 @@ func TestCAIsRecoveredWithoutTheOldKey(t *testing.T) {
 		t.Errorf("the CA is %q, want %q, to be written over the old record: %v", got, old.Fingerprint(), err)
 	}
 }
+
+func TestSentinelPasswordSurvivesKeyRotation(t *testing.T) {
+	t.Parallel()
+	ss, sec := newVault()
+	sec.Sentinel, ss.t.key = sec.Sealed, errtest.Value(ss.t.key.Renewed())
+	sec = errtest.Value(ss.Reseal(sec, ss.t.key.Newest()))
+	if _, err := ss.t.key.For(sec.Recipient).Alone().Decrypt(sec.Sentinel, sec.Recipient); err != nil {
+		t.Errorf("without the old key: %v", err)
+	}
+}

@@ -78,6 +78,9 @@ func (t *term) decisionOps(state fleet.State, g fleet.Group, events []fleet.Even
 		g.UserList = sec.Users.UserList()
 	}
 	if err == nil {
+		sec.Sentinel, err = t.adoptedSentinelPassword(state, g.Name)
+	}
+	if err == nil {
 		sec, err = t.withIssuer(state, &g, sec)
 	}
 	if err == nil {

@@ -124,6 +124,8 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 		return a.repoint(ctx, s, t)
 	case converge.SetPasswords:
 		return a.setPasswords(ctx, s, t)
+	case converge.AddPassword:
+		return a.addPassword(ctx, t)
 	case converge.SetTLS:
 		return a.setTLS(ctx, s, t)
 	case converge.EndClear:

@@ -30,6 +30,8 @@ const (
 type Rotated struct {
 	// Second is an additional valid password, or zero.
 	Second secret.Password
+	// OfSentinels is the separate password of adopted sentinels, or zero.
+	OfSentinels secret.Password
 	// Changed is copied from the secret, and is 0 before the first rotation.
 	Changed int
 	// Users are the secret's ACL users, and OfUsers their valid passwords.
@@ -66,7 +68,7 @@ func (t Target) withPasswords(f *redisconf.File) {
 		return len(user) > 0 && user[0] == "default" && !slices.Contains(user, redis.PasswordRule(t.Password.Reveal())) &&
 			!slices.Contains(user, ">"+t.Password.Reveal())
 	})
-	if t.Rotated.Changed == 0 && !locksOut || t.acceptsAnyone() {
+	if t.Rotated.Changed == 0 && !locksOut && len(t.acceptedPasswords()) == 1 || t.acceptsAnyone() {
 		return
 	}
 	line := []string{"default", "on", "~*", "&*", "+@all"}
@@ -81,7 +83,7 @@ func (t Target) withPasswords(f *redisconf.File) {
 	line = slices.DeleteFunc(line, func(rule string) bool {
 		return strings.HasPrefix(rule, "#") || strings.HasPrefix(rule, ">") || rule == "nopass"
 	})
-	for _, password := range t.validPasswords() {
+	for _, password := range t.acceptedPasswords() {
 		line = append(line, redis.PasswordRule(password))
 	}
 	f.Add("user", line...)
@@ -264,7 +266,7 @@ func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path string, 
 func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) error {
 	err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
 		if !t.acceptsAnyone() {
-			if err := t.Sentinel.AcceptAlso(ctx, t.validPasswords()...); err != nil {
+			if err := t.Sentinel.AcceptAlso(ctx, t.acceptedPasswords()...); err != nil {
 				return err
 			}
 		}
@@ -280,7 +282,7 @@ func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) err
 		return err
 	}
 	return a.Effects.Do(ctx, LabelOnly, func(ctx context.Context) error {
-		if err := t.Sentinel.AcceptOnly(ctx, t.validPasswords()...); err != nil {
+		if err := t.Sentinel.AcceptOnly(ctx, t.acceptedPasswords()...); err != nil {
 			return err
 		}
 		return t.Sentinel.FlushConfig(ctx)

@@ -16,7 +16,8 @@ const LabelUsers effect.Label = "agent: give an instance its group's users"
 
 // RotatedBy returns the credentials in p other than the current password.
 func RotatedBy(p state.Passwords) Rotated {
-	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers, Own: p.OwnUsers()}
+	return Rotated{Second: p.Other, Changed: p.Changed, Users: p.Users, OfUsers: p.OfUsers, Own: p.OwnUsers(),
+		OfSentinels: p.OfSentinels}
 }
 
 // users returns the users to set and the names to delete.

@@ -16,11 +16,17 @@ type Passwords struct {
 	FailsOver bool
 	// SetBack is set if manual changes to users must be reverted.
 	SetBack bool
+	// Separate is set if the group's sentinels were adopted with a separate password.
+	Separate bool
 }
 
 // planPasswords plans applying the secret on disk once per change and once per process, since a process
 // may have read its file just before a change.
 func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
+	if in.Passwords.Separate && in.Passwords.Refused && g.Kind == fleet.KindSentinel && unmoved(g, in) &&
+		g.Assigned == fleet.Running && blockedReason(g, in) == "" {
+		return []Step{{Kind: AddPassword, Instance: g.ID, Reason: "it accepts only the password that it was adopted with"}}
+	}
 	// A server that has locked its agent out may have saved the password that was set manually.
 	lockedOut := in.Passwords.Refused && g.Kind == fleet.KindRedis && (g.Settings > in.Memory.Settings || g.OnDrift == fleet.OnDriftRevert)
 	if in.Passwords.Changed == 0 && !lockedOut || g.Assigned != fleet.Running || blockedReason(g, in) != "" || unmoved(g, in) {

@@ -71,6 +71,8 @@ const (
 	Move Kind = "move"
 	// MaskOrigin takes the original unit out of service after the move.
 	MaskOrigin Kind = "mask-origin"
+	// AddPassword makes an unmoved sentinel with a separate password also accept the group's.
+	AddPassword Kind = "add-password"
 	// LeaveShared stops the shared sentinel Peer from monitoring the group. ForgetShared makes Peer
 	// forget the departed sentinels in Peers.
 	LeaveShared  Kind = "leave-shared"

@@ -15,6 +15,8 @@ type Passwords struct {
 	fleet.Secret
 	// Shown is the group's password. Other is valid too, during a rotation.
 	Shown, Other secret.Password
+	// OfSentinels is Secret.Sentinel, or zero.
+	OfSentinels secret.Password
 	// OfUsers maps user names to their valid passwords.
 	OfUsers map[string][]secret.Password
 	// Issuer is nil in a group that has never had TLS.
@@ -38,6 +40,9 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	p.Shown, err = key.Decrypt(sec.Sealed, sec.Recipient)
 	if err == nil && sec.Second() != "" {
 		p.Other, err = key.Decrypt(sec.Second(), sec.Recipient)
+	}
+	if err == nil && sec.Sentinel != "" {
+		p.OfSentinels, err = key.Decrypt(sec.Sentinel, sec.Recipient)
 	}
 	if err == nil && sec.Users != nil {
 		p.OfUsers, err = openUsers(key, sec)

@@ -45,6 +45,8 @@ type Finding struct {
 	Layout *fleet.Layout `json:"-"`
 	// Password is the digest of the group's password.
 	Password string `json:"-"`
+	// SentinelPassword is the digest of the sentinels' password, if they have a separate one.
+	SentinelPassword string `json:"-"`
 	// Users are the users in Spec, with their encrypted password hashes.
 	Users []fleet.User `json:"-"`
 }
@@ -115,7 +117,7 @@ func Find(state fleet.State, ask Ask) Finding {
 	s.checkSentinels()
 	s.checkServers()
 	s.checkPasswords()
-	s.checkSentinelPasswords()
+	s.checkSentinelPasswords(state)
 	s.spec(state)
 	return s.out
 }

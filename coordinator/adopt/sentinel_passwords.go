@@ -1,16 +1,22 @@
 package adopt
 
+import (
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
 // checkSentinelPasswords checks that the sentinels authenticate with the servers' password, and
-// require that password or none.
-func (s *search) checkSentinelPasswords() {
-	want := s.out.Password
-	open := s.sentinels[0].Password == ""
+// all require the same password or none.
+func (s *search) checkSentinelPasswords(state fleet.State) {
+	want, required := s.out.Password, s.sentinels[0].Password
+	open := required == ""
 	for _, v := range s.sentinels {
 		switch {
 		case (v.Password == "") != open:
 			s.refuse("some sentinels require a password and some do not; make them the same")
-		case !open && v.Password != want:
-			s.refuse("the sentinel on %s has a different password from the servers; redfleet uses one password for both", v.node)
+		case v.Password != required:
+			s.refuse("the sentinels on %s and %s require different passwords; make them the same", s.sentinels[0].node, v.node)
 		}
 		if v.AuthUser == "" && v.AuthPass != want || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass) {
 			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", v.node, s.ask.MasterName, s.ask.MasterName)
@@ -18,5 +24,27 @@ func (s *search) checkSentinelPasswords() {
 	}
 	if open {
 		s.warn("the sentinels have no password, and adoption does not set one: anyone who can reach them can trigger a failover")
+	} else if required != want {
+		s.keepSentinelPassword(state, required)
 	}
+}
+
+// keepSentinelPassword records that the sentinels have a separate password. Their agents will add the group's password
+// to it, so that redfleet and its proxies log in as in any other group.
+func (s *search) keepSentinelPassword(state fleet.State, digest string) {
+	s.out.SentinelPassword, s.out.Adoption.SentinelPassword = digest, true
+	if s.hasSharedSentinels() {
+		s.refuse("the sentinels monitor several masters and have a separate password, which the group's new sentinels " +
+			"could not use to vote with them; give this master its own sentinels first, or use redfleet import")
+	}
+	if len(s.ask.Passwords) > 0 && !slices.Contains(s.ask.Passwords, digest) {
+		s.refuse("the sentinels have a different password from the servers; pass it with a second --password-file")
+	}
+	for _, i := range s.out.Instances {
+		if !state.Reports[i.Node].Report.KnowsSentinelAccess {
+			s.refuse("the sentinels have a separate password, and the agent on %s is too old to keep it; upgrade it", i.Node)
+		}
+	}
+	s.warn("the sentinels keep their separate password, and will also accept the servers': " +
+		"any client that has it can trigger a failover")
 }

@@ -39,5 +39,8 @@ func Again(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption) Finding {
 	if len(f.Refused) == 0 && !f.securedAs(g, marks) {
 		f.Refused = append(f.Refused, "its users or TLS settings differ from the spec")
 	}
+	if len(f.Refused) == 0 && f.Adoption.SentinelPassword != marks.SentinelPassword {
+		f.Refused = append(f.Refused, "the password of its sentinels has changed")
+	}
 	return f
 }

@@ -44,6 +44,9 @@ func Finish(state fleet.State, op fleet.Operation, refused bool, outcome string)
 	op.Halted = false
 	op.SetWaits("")
 	op.Certify.Authority.Key, op.Certify.Client = "", fleet.Authority{} // the record outlives the need for these keys
+	if op.Kind == fleet.OperationAdopt {
+		op.Rotation.Sealed = ""
+	}
 	return Step{Requests: []fleet.Operation{op}}, true
 }
 

@@ -24,7 +24,7 @@ func adoptGroup(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption, mint
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology, Decision: d,
 		Phase: fleet.PhaseServing, Since: state.Now, CredentialsVersion: 1, TLS: g.InitialTLSMode(),
-		Adopted: &fleet.Adoption{Instances: marks.Instances, Shared: marks.Shared},
+		Adopted: &fleet.Adoption{Instances: marks.Instances, Shared: marks.Shared, SentinelPassword: marks.SentinelPassword},
 	}
 	rec.Cluster = adopt.Again(state, g, marks).Layout
 	p.Create = append(p.Create, rec)
@@ -69,7 +69,8 @@ func withMoved(state fleet.State, rec fleet.Group, p *Plan) fleet.Group {
 	if rec.Adopted == nil {
 		return rec
 	}
-	marks := fleet.Adoption{Instances: slices.Clone(rec.Adopted.Instances), Shared: rec.Adopted.Shared}
+	marks := *rec.Adopted
+	marks.Instances = slices.Clone(marks.Instances)
 	changed := false
 	for i, was := range marks.Instances {
 		if !was.From.Moved && slices.ContainsFunc(state.Reports[was.Node].Report.Instances, func(in fleet.InstanceReport) bool {

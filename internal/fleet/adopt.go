@@ -129,6 +129,9 @@ type Adoption struct {
 	TLS *TLSAdoption `json:"tls,omitempty"`
 	// Secured is set if the group was adopted with ACL users or TLS.
 	Secured bool `json:"secured,omitempty"`
+	// SentinelPassword is set if the sentinels have a separate password. The operation carries it to Secret.Sentinel in
+	// Rotation.Sealed, because the spec is kept permanently.
+	SentinelPassword bool `json:"sentinel_password,omitempty"`
 }
 
 // AdoptedInstance is one instance of an adopted group.

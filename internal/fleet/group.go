@@ -112,6 +112,9 @@ type Secret struct {
 	Next   string `json:"next,omitempty"`
 	Former string `json:"former,omitempty"`
 	Back   bool   `json:"back,omitempty"`
+	// Sentinel is the encrypted password that the sentinels had at adoption, if it differed from the servers'. They
+	// accept it as well as the group's, and rotations keep it.
+	Sentinel string `json:"sentinel,omitempty"`
 	// Users is set if the group has or had users other than default.
 	Users *Users `json:"users,omitempty"`
 	// Grace is the rotation's grace period, kept in case the operation is lost.

@@ -71,7 +71,7 @@ type Report struct {
 	KnowsSecureAdoption bool `json:"knows_secure_adoption,omitempty"`
 	// KnowsDefaultUser is set if the agent supports GroupSpec.DefaultUser.
 	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
-	// KnowsSentinelAccess is set if the agent supports Monitor.Closing.
+	// KnowsSentinelAccess is set if the agent supports Monitor.Closing and Secret.Sentinel.
 	KnowsSentinelAccess bool `json:"knows_sentinel_access,omitempty"`
 	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`

@@ -12,8 +12,9 @@ func (s Secret) Content() []byte {
 	return text
 }
 
-// Lacks reports whether s is missing the certificates or users that other has. Only a release that
+// Lacks reports whether s is missing the certificates, users or sentinel password that other has. Only a release that
 // does not know these fields drops them.
 func (s Secret) Lacks(other Secret) bool {
-	return s.TLS == nil && other.TLS != nil || s.Users == nil && other.Users != nil
+	return s.TLS == nil && other.TLS != nil || s.Users == nil && other.Users != nil ||
+		s.Sentinel == "" && other.Sentinel != ""
 }

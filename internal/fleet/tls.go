@@ -207,6 +207,9 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return NoSecureSite(r.Node)
 	case spec.IsSynchronous() && !r.KnowsSynchronous:
 		return "the group has synchronous durability, and the agent on " + r.Node + " runs an older version: upgrade it first"
+	case g.Adopted != nil && g.Adopted.SentinelPassword && !r.KnowsSentinelAccess:
+		return "the group has a separate sentinel password, and the agent on " + r.Node +
+			" runs an older version: upgrade it first"
 	case spec.IsSynchronous():
 		has = "synchronous durability"
 	case g.TLS.Certified() || spec.UsesTLS():

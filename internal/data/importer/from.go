@@ -87,6 +87,9 @@ func (f From) servers(ctx context.Context) (shards.Servers, error) {
 		return s, err
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return s, fmt.Errorf("%w; %s", err, f.closedHint())
+	case errors.Is(err, redis.ErrAuth) && f.MasterName != "" && f.MasterName != "0":
+		return s, fmt.Errorf("%w; pass the source password with --password-file, and any user name as redis://USER@%s; "+
+			"if the sentinels have a separate password, name the master itself in --from", err, f.Addr)
 	case errors.Is(err, redis.ErrAuth):
 		return s, fmt.Errorf("%w; pass the source password with --password-file, and any user name as redis://USER@%s", err, f.Addr)
 	case err != nil:

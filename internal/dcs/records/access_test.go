@@ -23,6 +23,9 @@ func TestAccessSettingsRaiseTheFormat(t *testing.T) {
 		"default_user": func(_ *fleet.SpecRecord, g *fleet.GroupSpec) {
 			g.DefaultUser = &fleet.DefaultUserSpec{Commands: []string{"+@all", "-keys"}}
 		},
+		"a sentinel password": func(r *fleet.SpecRecord, g *fleet.GroupSpec) {
+			r.Adopt[g.Name] = fleet.Adoption{SentinelPassword: true}
+		},
 	} {
 		for _, byGroup := range []bool{false, true} {
 			s, lower, rec := newTestStore(t), manyGroups(2), manyGroups(2)

@@ -27,6 +27,9 @@ func accessSetting(rec fleet.SpecRecord) string {
 		if g.DefaultUser != nil {
 			return "group " + g.Name + " has default_user"
 		}
+		if rec.Adopt[g.Name].SentinelPassword {
+			return "group " + g.Name + " has a separate sentinel password"
+		}
 	}
 	return ""
 }
