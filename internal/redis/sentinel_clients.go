@@ -13,8 +13,7 @@ func (s *SentinelClient) ApplicationHosts(ctx context.Context) (hosts []string, 
 	reply, err := s.do(ctx, "CLIENT", "LIST")
 	for line := range strings.Lines(text(reply)) {
 		of := clientFields(line)
-		name := of["name"]
-		if name == ownClient || strings.HasPrefix(name, "redfleet-") || strings.HasPrefix(name, "sentinel-") {
+		if isInternalClient(of["name"]) {
 			continue
 		}
 		host, _, err := net.SplitHostPort(of["addr"])
@@ -24,4 +23,9 @@ func (s *SentinelClient) ApplicationHosts(ctx context.Context) (hosts []string, 
 		hosts = append(hosts, fleet.Host(host))
 	}
 	return hosts, err
+}
+
+// isInternalClient reports whether a connection's name is that of a sentinel or of redfleet.
+func isInternalClient(name string) bool {
+	return name == ownClient || strings.HasPrefix(name, "redfleet-") || strings.HasPrefix(name, "sentinel-")
 }

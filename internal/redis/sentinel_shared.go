@@ -54,8 +54,7 @@ func parsePollers(list string) (hosts []string) {
 		if err != nil { // Unix socket
 			host = "localhost"
 		}
-		own := strings.HasPrefix(of["name"], "sentinel-") || of["name"] == subscriberName || of["name"] == ownClient
-		if !own && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
+		if !isInternalClient(of["name"]) && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
 			hosts = append(hosts, fleet.Host(host))
 		}
 	}
