@@ -23,9 +23,10 @@ func readOrigin(conf string) (*redisconf.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.WithIncludes(conf, func(path string) ([]byte, error) {
+	read := func(path string) ([]byte, error) {
 		return textfile.ReadRegular(path, textfile.MaxSize, func(included fs.FileInfo) error { return mayInclude(main, included) })
-	})
+	}
+	return redisconf.Includes{Glob: filepath.Glob, Read: read}.Expand(f, conf)
 }
 
 // mayInclude keeps a user who can write a configuration from having root copy a file that this user cannot read.

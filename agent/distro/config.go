@@ -70,7 +70,7 @@ func readFile(path string) ([]redisconf.Directive, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if f, err = f.WithIncludes(path, os.ReadFile); err != nil {
+	if f, err = (redisconf.Includes{Glob: filepath.Glob, Read: os.ReadFile}).Expand(f, path); err != nil {
 		return nil, err
 	}
 	return f.Directives(), nil

@@ -2,21 +2,25 @@ package redisconf
 
 import (
 	"fmt"
-	"path/filepath"
+	"path"
 )
 
 // maxIncludes is the maximum include depth.
 const maxIncludes = 8
 
-// WithIncludes returns a copy of the file at path in which each include line is replaced by the files that it names.
-// It assumes that the engine started in the file's directory.
-func (f *File) WithIncludes(path string, read func(path string) ([]byte, error)) (*File, error) {
-	return f.withIncludes(path, read, 0)
+// Includes gives access to included files.
+type Includes struct {
+	Glob func(pattern string) ([]string, error)
+	Read func(name string) ([]byte, error)
 }
 
-func (f *File) withIncludes(path string, read func(path string) ([]byte, error), depth int) (*File, error) {
+// Expand returns a copy of the named file in which each include line is replaced by the files that it matches. It assumes
+// that the engine started in the file's directory.
+func (in Includes) Expand(f *File, name string) (*File, error) { return in.expand(f, name, 0) }
+
+func (in Includes) expand(f *File, name string, depth int) (*File, error) {
 	if depth > maxIncludes {
-		return nil, fmt.Errorf("%s: includes are nested more than %d deep", path, maxIncludes)
+		return nil, fmt.Errorf("%s: includes are nested more than %d deep", name, maxIncludes)
 	}
 	out := &File{}
 	for _, l := range f.lines {
@@ -25,15 +29,15 @@ func (f *File) withIncludes(path string, read func(path string) ([]byte, error),
 			continue
 		}
 		pattern := l.args[0]
-		if !filepath.IsAbs(pattern) {
-			pattern = filepath.Join(filepath.Dir(path), pattern)
+		if !path.IsAbs(pattern) {
+			pattern = path.Join(path.Dir(name), pattern)
 		}
-		found, err := filepath.Glob(pattern)
+		found, err := in.Glob(pattern)
 		if err != nil {
-			return nil, fmt.Errorf("%s: include %q: %w", path, pattern, err)
+			return nil, fmt.Errorf("%s: include %q: %w", name, pattern, err)
 		}
 		for _, file := range found {
-			text, err := read(file)
+			text, err := in.Read(file)
 			if err != nil {
 				return nil, err
 			}
@@ -41,7 +45,7 @@ func (f *File) withIncludes(path string, read func(path string) ([]byte, error),
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", file, err)
 			}
-			if more, err = more.withIncludes(file, read, depth+1); err != nil {
+			if more, err = in.expand(more, file, depth+1); err != nil {
 				return nil, err
 			}
 			out.lines = append(out.lines, more.lines...)
