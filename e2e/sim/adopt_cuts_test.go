@@ -27,7 +27,7 @@ func adoptionUnderFaults(t *testing.T) {
 		"aborted and asked for again":        {noLeader + "at 11s: abort-operation\nat 15s: adopt-group for=10s", "aborted it before"},
 		"asked for a failover meanwhile":     {begun + "freeze-self target=self for=1s\n" + begun + "failover target=master for=19s", "+switch-master"},
 		"a failover is first":                {noLeader + "at 11s: failover target=master for=19s", "+switch-master"},
-		"its settings are changed":           {"at 10s: change-settings for=15s", "to be updated at the next start"},
+		"its settings are changed":           {"at 10s: change-settings for=15s", "have their new settings"},
 	} {
 		t.Run(name, func(t *testing.T) { c.holds(t) })
 	}

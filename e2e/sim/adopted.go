@@ -27,8 +27,7 @@ func (w *World) whyNotAdopted() string {
 		return kinds.All().DescribeProgress(op)
 	}
 	now, _ := w.records()
-	// Changed settings apply at the next start, and verify fails until then.
-	if a := assess.Group(now, "main"); !assess.Verified(a) && !w.schedule.has(ChangeSettings) {
+	if a := assess.Group(now, "main"); !assess.Verified(a) {
 		return "group main is not verified: " + a.Reason
 	}
 	for _, n := range w.nodes {

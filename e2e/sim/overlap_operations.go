@@ -82,7 +82,6 @@ func actions() []action {
 		{name: "import", ask: copyInto(fleet.OperationImport), copies: true, halt: killCopy},
 		{name: removeAction, ask: removeGroup, needsMove: true},
 		{name: adoptAction, kind: AdoptGroup, only: fleet.Sentinel, ask: adoptGroup, createsGroup: true, excludes: map[string]string{
-			"settings":    "an adopted server gets settings when it moves to redfleet's unit, which is not simulated; see adoptionUnderFaults",
 			"rotate-user": "a group can have users only after that move",
 			"new-issuer":  "a group can have TLS only after that move",
 		}},
