@@ -26,7 +26,11 @@ func adoptGroup(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption, mint
 		Phase: fleet.PhaseServing, Since: state.Now, CredentialsVersion: 1, TLS: g.InitialTLSMode(),
 		Adopted: &fleet.Adoption{Instances: marks.Instances, Shared: marks.Shared, SentinelPassword: marks.SentinelPassword},
 	}
-	rec.Cluster = adopt.Again(state, g, marks).Layout
+	found := adopt.Again(state, g, marks)
+	rec.Cluster = found.Layout
+	if want := g.WithDurability(); !want.Equal(found.Spec.WithDurability()) { // applied while the adoption was waiting
+		rec.Settings = &fleet.Settings{Change: 1, Config: want}
+	}
 	p.Create = append(p.Create, rec)
 	p.Events = append(p.Events, fleet.Event{At: state.Now, Group: g.Name, Node: d.Node,
 		What: fmt.Sprintf("adopted group %s with %d running instances", g.Name, len(marks.Instances)), Why: d.Reason})
