@@ -31,6 +31,7 @@ type AdoptRequest struct {
 	MasterName    string   `flag:"master-name" help:"master <NAME> of the group, if the sentinels monitor several"`
 	Server        string   `flag:"server" help:"<ADDRESS:PORT> of one of the group's servers, if there are several clusters"`
 	PasswordFiles []string `flag:"password-file,file" help:"<FILE> with the group's current password; repeat for the sentinels' or, with --all, other groups'"`
+	NoPassword    bool     `flag:"allow-no-password" help:"adopt servers that have no password, and leave them open until you close them"`
 	ClientCert    string   `flag:"client-cert,file" help:"<FILE> with a client certificate for redfleet, if the instances require one"`
 	ClientKey     string   `flag:"client-key,file" help:"<FILE> with its private key, unless the certificate file contains it"`
 	SentinelPort  int      `flag:"sentinel-port" help:"first <PORT> for the new sentinels of groups with shared ones (default: the next after the shared port)"`
@@ -78,9 +79,9 @@ func (r AdoptRequest) check() error {
 		return Usagef("--ignore-clients requires --leave-shared")
 	case r.SentinelPort < 0 || r.SentinelPort > 65535:
 		return Usagef("--sentinel-port is %d; use a valid port, such as 26400", r.SentinelPort)
-	case !r.DryRun && !r.LeaveShared && len(r.PasswordFiles) == 0:
+	case !r.DryRun && !r.LeaveShared && len(r.PasswordFiles) == 0 && !r.NoPassword:
 		return Usagef("--password-file is missing: the group keeps its password, which is stored encrypted with the fleet key; for a " +
-			"preview, use --dry-run")
+			"preview, use --dry-run; for servers without a password, use --allow-no-password")
 	}
 	return r.validate()
 }
@@ -155,13 +156,15 @@ func (a *adopter) readPasswords(ctx context.Context) (digests []string, err erro
 
 // find evaluates the requested groups and shows the findings.
 func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
-	ask := adopt.Ask{Fleet: a.s.name, Group: a.Group, MasterName: a.MasterName, SentinelPort: a.SentinelPort, Passwords: digests}
+	ask := adopt.Ask{Fleet: a.s.name, Group: a.Group, MasterName: a.MasterName, SentinelPort: a.SentinelPort, Passwords: digests,
+		AllowNoPassword: a.NoPassword}
 	if at, err := netip.ParseAddrPort(a.Server); err == nil {
 		ask.Server = fleet.Addr{Host: fleet.Host(at.Addr().String()), Port: int(at.Port())}
 	}
 	if !a.All {
 		f := adopt.Find(a.now, ask)
 		a.addClient(&f)
+		a.requirePasswords(&f)
 		f.Spec.Password.File, a.result.Finding = a.passwords[f.Password].file, &f
 		return []adopt.Finding{f}, a.s.ui.Show(a.result)
 	}
@@ -169,6 +172,7 @@ func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
 	for i, f := range survey.Groups {
 		survey.Groups[i].Spec.Password.File = a.passwords[f.Password].file
 		a.addClient(&survey.Groups[i])
+		a.requirePasswords(&survey.Groups[i])
 	}
 	a.result.Survey = &survey
 	err := a.s.ui.Show(a.result)
@@ -209,7 +213,7 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 		rec := a.now.Spec
 		var requests []fleet.Operation
 		for _, f := range some {
-			sealed, err := secret.Encrypt(a.key.Recipient(), a.passwords[f.Password].password)
+			sealed, err := a.encryptPassword(f)
 			if err != nil {
 				return asked, err
 			}
@@ -232,6 +236,21 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 		asked = append(asked, requests...)
 	}
 	return asked, nil
+}
+
+// encryptPassword returns the group's password for the spec's record, or "" for an open group, whose password is generated.
+func (a *adopter) encryptPassword(f adopt.Finding) (string, error) {
+	if f.Spec.OpensDefault() {
+		return "", nil
+	}
+	return secret.Encrypt(a.key.Recipient(), a.passwords[f.Password].password)
+}
+
+// requirePasswords refuses a group whose passwords were not given. Find checks only those that were.
+func (a *adopter) requirePasswords(f *adopt.Finding) {
+	if !a.DryRun && len(a.PasswordFiles) == 0 && f.Password+f.SentinelPassword != "" {
+		f.Refused = append(f.Refused, "it has a password; pass it with --password-file")
+	}
 }
 
 func refusedAdoption(found []adopt.Finding, all bool) error {

@@ -187,6 +187,11 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 			a.s.progressf("warning: %s", a.s.closingWarning(ctx, now, r.Was))
 		}
 	}
+	for _, l := range p.UserLines("") {
+		if l.Destructive && l.Key == specdiff.OpenDefaultKey {
+			a.s.progressf("warning: %s", a.s.defaultUserWarning(ctx, now, l.Group))
+		}
+	}
 	changes := false
 	if len(p.Refused) == 0 {
 		if p.record, changes, err = specdiff.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {

@@ -206,7 +206,10 @@ func describeRisks(p specdiff.Plan) (risks []string) {
 		}
 	}
 	for _, l := range p.UserLines("") {
-		if l.Destructive {
+		switch {
+		case l.Destructive && l.Key == specdiff.OpenDefaultKey:
+			add("Group %s will require a password: %s.", l.Group, l.Reason)
+		case l.Destructive:
 			add("Group %s: user %s will be removed: %s.", l.Group, strings.TrimPrefix(l.Key, "user."), l.Reason)
 		}
 	}

@@ -63,6 +63,9 @@ func (s *Session) Login(ctx context.Context, r LoginRequest) (l Login, err error
 		l.Password = nil
 	}
 	l.Engine, l.Cluster, l.User = g.Spec.Engine, g.Servers.Cluster, r.User
+	if sec.Users.Openness() != "" && !r.Sentinel {
+		l.User = cmp.Or(l.User, "default") // an open server rejects a password without a name
+	}
 	if l.Addr, err = s.findInstance(ctx, g, r); err != nil {
 		return l, err
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,8 +15,19 @@ import (
 // closingWarning warns that a group's open sentinels will require a password, and names their clients.
 func (s *Session) closingWarning(ctx context.Context, now fleet.State, g fleet.GroupSpec) string {
 	text := "the sentinels of group " + g.Name + " will require its password, so their clients must send it"
-	hosts, err := s.sentinelClients(ctx, now, g.Name)
-	switch {
+	return text + describeHosts(s.sentinelClients(ctx, now, g.Name))
+}
+
+// defaultUserWarning warns that a group's open servers will require a password, and names the clients of the default user.
+func (s *Session) defaultUserWarning(ctx context.Context, now fleet.State, group string) string {
+	text := "the servers of group " + group + " will require a password, which locks out the clients that do not log in as a named user"
+	return text + describeHosts(s.defaultUserClients(ctx, now, group))
+}
+
+// describeHosts returns clauses that list the hosts of clients. After an error, some may be missing.
+func describeHosts(hosts []string, err error) (text string) {
+	slices.Sort(hosts)
+	switch hosts = slices.Compact(hosts); {
 	case len(hosts) > 0:
 		text += "; connected now: " + strings.Join(hosts, ", ")
 	case err == nil:
@@ -27,7 +39,21 @@ func (s *Session) closingWarning(ctx context.Context, now fleet.State, g fleet.G
 	return text
 }
 
-// sentinelClients returns the sorted client hosts of a group's open sentinels. After an error, some may be missing.
+func (s *Session) defaultUserClients(ctx context.Context, now fleet.State, group string) (hosts []string, err error) {
+	key, err := s.sealingKey(ctx, now)
+	if err != nil {
+		return nil, err
+	}
+	servers, err := s.servers(ctx, now, key, group)
+	for _, addr := range servers.Addrs {
+		server := servers.Network.Server(addr, servers.Password)
+		some, failed := server.DefaultUserHosts(ctx)
+		_ = server.Close()
+		hosts, err = append(hosts, some...), cmp.Or(failed, err)
+	}
+	return hosts, err
+}
+
 func (s *Session) sentinelClients(ctx context.Context, now fleet.State, group string) (hosts []string, err error) {
 	goal := plan.DefiningGoal(now, now.Groups[group])
 	if goal == nil {
@@ -53,6 +79,5 @@ func (s *Session) sentinelClients(ctx context.Context, now fleet.State, group st
 			err = failed
 		}
 	}
-	slices.Sort(hosts)
-	return slices.Compact(hosts), err
+	return hosts, err
 }

@@ -31,6 +31,9 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 		*u = usersCheck{}
 		return
 	}
+	if s.Info != nil && all.Open != "" {
+		s.Info.PasswordOK = true // no password is expected
+	}
 	if s.Unmoved {
 		a.checkUnmovedUsers(ctx, g, s)
 		return

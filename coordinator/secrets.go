@@ -155,5 +155,8 @@ func (t *term) withUsers(state fleet.State, sec fleet.Secret) (fleet.Secret, err
 	}
 	sec.Changed, sec.Users = sec.Version, &fleet.Users{All: adopted, Change: sec.Version, Own: own,
 		Default: g.DefaultRules(), NextDefault: g.DefaultRules()}
+	if _, marked := state.Spec.Adopt[g.Name]; marked && g.OpensDefault() { // a new group always gets a password
+		sec.Users.Open = fleet.DefaultOpen
+	}
 	return rotation.WithUsers(sec, g.Users, state.Spec.Passwords, &secretStore{t: t, state: state})
 }

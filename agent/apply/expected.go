@@ -51,6 +51,10 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 			out[name] = real // the engine reports the resolved path
 		}
 	}
+	// Reverting protected-mode before an open server has its password would lock everyone out.
+	if conf, _ := ReadConf(filepath.Join(node.Dir, redisConf)); t.isOpenServer() || hasOpenDefault(conf) {
+		delete(out, protectedMode)
+	}
 	a.expectTLS(&t.Goal, out)
 	set, err := a.normalized(ctx, t, redisconf.WithoutAliases(t.Goal.Config))
 	known := map[string]bool{}

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 
@@ -32,7 +33,13 @@ func (t Target) ownUsers() (users []redis.User, gone []string) {
 }
 
 // peerCredentials returns the credentials with which the instance authenticates to its peers.
-func (t Target) peerCredentials() (user, password string) { return t.as().Login(t.Password.Reveal()) }
+func (t Target) peerCredentials() (user, password string) {
+	user, password = t.as().Login(t.Password.Reveal())
+	if t.Goal.Kind == fleet.KindRedis && t.Rotated.Users.Openness() != "" {
+		user = cmp.Or(user, "default") // an open master rejects a password without a name; sentinels ignore that error
+	}
+	return user, password
+}
 
 func (t Target) as() fleet.Purpose {
 	if t.Goal.Kind == fleet.KindSentinel {

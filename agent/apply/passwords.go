@@ -83,6 +83,11 @@ func (t Target) withPasswords(f *redisconf.File) {
 	line = slices.DeleteFunc(line, func(rule string) bool {
 		return strings.HasPrefix(rule, "#") || strings.HasPrefix(rule, ">") || rule == "nopass"
 	})
+	if t.isOpenServer() {
+		f.Set(protectedMode, "no") // as it was when the group was adopted
+		f.Add("user", append(line, "nopass")...)
+		return
+	}
 	for _, password := range t.acceptedPasswords() {
 		line = append(line, redis.PasswordRule(password))
 	}
@@ -122,7 +127,7 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 // uses the connection that the agent still has.
 func (a *Applier) restorePasswords(ctx context.Context, d fleet.Drifted, t Target) error {
 	conf, err := ReadConf(filepath.Join(Dir(a.DataDir, t.Goal.ID), redisConf))
-	if err == nil && d.Name == "requirepass" {
+	if err == nil && d.Name == "requirepass" && !t.isOpenServer() {
 		err = a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
 			// CONFIG SET ignores an unchanged value, although ACL SETUSER may have replaced the password.
 			_, interim := fleet.ForRedfleet.Login(t.Password.Reveal())
@@ -197,6 +202,12 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf
 	defer t.Redis.Close()
 	if err == nil {
 		applied, err = a.setUsers(ctx, t, t.Redis)
+	}
+	if err == nil && t.isOpenServer() {
+		return applied, a.updateOpenServer(ctx, t)
+	}
+	if err == nil && hasOpenDefault(conf) {
+		err = a.closeServer(ctx, t)
 	}
 	if err != nil {
 		return applied, err

@@ -17,7 +17,6 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 			why = append(why, reason)
 		}
 	}
-	refuse(live["requirepass"] == "", "it has no password")
 	port := live["replica-announce-port"]
 	refuse(port != "" && port != "0" && port != live["port"], "it announces a different port ("+port+") than it listens on; "+
 		"if clients can reach its own port, run CONFIG SET replica-announce-port 0 and CONFIG REWRITE")

@@ -165,8 +165,8 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 	if u.TLS != nil {
 		live["port"] = live["tls-port"]
 	}
-	if len(admin.Hashes) > 0 { // an ACL rule can set the password instead
-		live["requirepass"] = set.password.Reveal()
+	if admin.NoPass {
+		u.Refused = append(u.Refused, refusedOpen(set, live, addresses(s.Host, s.Bind))...)
 	}
 	defaults, err := s.Defaults(ctx, u.Engine)
 	if err != nil {

@@ -76,7 +76,7 @@ func TestRefusedSettings(t *testing.T) {
 	if got := refusedLive(good, "192.0.2.1"); len(got) > 0 {
 		t.Errorf("a usual server: %q", got)
 	}
-	for name, want := range map[string]string{"requirepass=": "has no password",
+	for name, want := range map[string]string{
 		"replica-announce-port=1": "a different port", "replica-read-only=no": "accept writes", "port=": "port",
 		"bind=192.0.2.1 127.0.0.1 -::1": `bind = ["192.0.2.1", "127.0.0.1", "::1"]`, "replica-priority=0": "replica-priority 0", "replica-announced=no": "replica-announced"} {
 		live := map[string]string{}

@@ -24,6 +24,8 @@ type Ask struct {
 	Server fleet.Addr
 	// Passwords holds digests of the supplied passwords, if any. One must be the group's.
 	Passwords []string
+	// AllowNoPassword accepts a group whose servers have no password.
+	AllowNoPassword bool
 	// SentinelPort is the first port to try if the group needs its own sentinels.
 	SentinelPort int
 }

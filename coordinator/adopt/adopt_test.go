@@ -170,7 +170,7 @@ func TestTheFirstReasonIsReported(t *testing.T) {
 		"it follows another, without a link": {func(r *fleet.Unmanaged) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
 			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379"},
 		"no password, and one was given": {func(r *fleet.Unmanaged) { r.Password = "" }, "digest",
-			"redis-server.service on n2 has no password; " + introducePassword},
+			"redis-server.service on n2 has no password, unlike other servers of the group; " + introducePassword},
 		"another password, and masterauth": {func(r *fleet.Unmanaged) { r.Password = "other" }, "",
 			"the password of redis-server.service on n2 differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)"},
 	} {

@@ -21,16 +21,21 @@ func (s *search) restrictDefault(state fleet.State, servers []nodeInstance) (res
 		i.Users = slices.DeleteFunc(slices.Clone(i.Users), func(u fleet.UnmanagedUser) bool { return u.Name == "default" })
 		rest = append(rest, i)
 	}
+	if s.out.Spec.DefaultUser != nil {
+		s.out.Spec.OwnUsers = new(false)
+	}
+	if s.isOpen() {
+		s.out.Spec.DefaultUser = s.out.Spec.DefaultUser.Opened()
+	}
 	if s.out.Spec.DefaultUser == nil {
 		return rest
 	}
-	s.out.Spec.OwnUsers = new(false)
 	if why := state.CannotRestrictDefault(s.out.Spec); why != "" {
 		s.refuse("%s", why)
 	}
 	for _, i := range servers {
 		if !fleet.HasUsers(i.Version) {
-			s.refuse("%s on %s runs %s %s, but redfleet needs 7.0 or later to keep commands disabled: upgrade it first",
+			s.refuse("%s on %s runs %s %s, but redfleet needs 7.0 or later to keep commands disabled or to introduce a password: upgrade it first",
 				i.Unit, i.node, i.Engine, i.Version)
 		}
 	}

@@ -3,6 +3,8 @@ package adopt
 import (
 	"cmp"
 	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // introducePassword relies on a server without a password accepting any password that comes with a user name.
@@ -12,8 +14,12 @@ const introducePassword = "setting a password locks out clients that do not send
 	"`SENTINEL SET NAME auth-user default auth-pass PASSWORD` on every sentinel. Last, run " +
 	"`CONFIG SET requirepass PASSWORD` and `CONFIG REWRITE` on every server"
 
-// checkPasswords checks that all servers use one password.
+// checkPasswords checks that all servers use one password, or that none has any.
 func (s *search) checkPasswords() {
+	if s.isOpen() {
+		s.checkOpen()
+		return
+	}
 	want := s.suppliedDigest()
 	for _, i := range s.servers {
 		if i.Redis == nil {
@@ -24,7 +30,7 @@ func (s *search) checkPasswords() {
 		}
 		switch {
 		case i.Password == "":
-			s.refuse("%s on %s has no password; %s", i.Unit, i.node, introducePassword)
+			s.refuse("%s on %s has no password, unlike other servers of the group; %s", i.Unit, i.node, introducePassword)
 		case i.ownKey:
 			s.refuse("%s uses a node key, so the password of %s cannot be compared with the others; give the node the fleet key "+
 				"until the group is adopted", i.node, i.Unit)
@@ -43,6 +49,26 @@ func (s *search) checkPasswords() {
 		}
 	}
 	s.out.Password = want
+}
+
+// isOpen reports whether the group's servers require no password.
+func (s *search) isOpen() bool {
+	return slices.ContainsFunc(s.servers, func(i nodeInstance) bool { return i.Redis != nil }) &&
+		!slices.ContainsFunc(s.servers, func(i nodeInstance) bool { return i.Password != "" })
+}
+
+func (s *search) checkOpen() {
+	if !s.ask.AllowNoPassword {
+		s.refuse("the servers have no password; add --allow-no-password to adopt them as they are, which does not affect " +
+			"clients, and introduce a password afterwards")
+	}
+	s.warn("%s", fleet.OpenWarning)
+	for _, i := range s.servers {
+		if i.Redis != nil && i.Redis.MasterUser == "" && i.Redis.MasterAuth != "" {
+			s.refuse("%s on %s has a masterauth, which a master without a password rejects: run CONFIG SET masterauth \"\" and "+
+				"CONFIG REWRITE", i.Unit, i.node)
+		}
+	}
 }
 
 // suppliedDigest returns the supplied password digest that a server uses, or else the first.

@@ -133,7 +133,7 @@ func (f Finding) securedAs(g fleet.GroupSpec, marks fleet.Adoption) bool {
 	if (found == nil) != (marked == nil) || found != nil && found.PeerTrust != marked.PeerTrust || f.Spec.TLS != g.TLS {
 		return false
 	}
-	if !fleet.SameRules(g.DefaultRules(), f.Spec.DefaultRules()) {
+	if !fleet.SameRules(g.DefaultRules(), f.Spec.DefaultRules()) || g.OpensDefault() != f.Spec.OpensDefault() {
 		return false
 	}
 	return g.WantsOwnUsers() == fleet.NoOwnUsers && len(g.Users) == len(f.Users) && !slices.ContainsFunc(f.Users, func(u fleet.User) bool {

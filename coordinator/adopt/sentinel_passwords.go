@@ -18,7 +18,7 @@ func (s *search) checkSentinelPasswords(state fleet.State) {
 		case v.Password != required:
 			s.refuse("the sentinels on %s and %s require different passwords; make them the same", s.sentinels[0].node, v.node)
 		}
-		if v.AuthUser == "" && v.AuthPass != want || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass) {
+		if v.AuthUser == "" && v.AuthPass != want && !s.isOpen() || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass) {
 			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", v.node, s.ask.MasterName, s.ask.MasterName)
 		}
 	}

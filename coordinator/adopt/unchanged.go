@@ -31,7 +31,7 @@ func Still(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption) (master f
 // Again repeats Find for a group marked for adoption.
 func Again(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption) Finding {
 	state.Spec = nil // the spec now has the group, which Find would refuse
-	ask := Ask{Fleet: "any", Group: g.Name, MasterName: g.Sentinel.MasterName}
+	ask := Ask{Fleet: "any", Group: g.Name, MasterName: g.Sentinel.MasterName, AllowNoPassword: g.OpensDefault()}
 	if len(marks.Instances) > 0 {
 		ask.Server = marks.Instances[0].Addr
 	}

@@ -45,6 +45,9 @@ func Group(state fleet.State, name string) fleet.Assessment {
 		Progress:  v.progress(),
 		Checks:    checks,
 	}
+	if state.Groups[name].UserList.Open == fleet.DefaultOpen {
+		a.Warnings = append(a.Warnings, fleet.OpenWarning)
+	}
 	if v.master != nil {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}
 	}

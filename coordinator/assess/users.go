@@ -21,7 +21,8 @@ func (v *view) usersDrift(f *finding) {
 	case v.rec.Phase == fleet.PhaseServing && len(has.Users) > 0 && len(v.g.Users) == 0:
 		f.fail("the group has the users " + health.List(fleet.UserNames(has.Users)) + ", but the stored spec has none" + droppedByOlderApply +
 			"; to keep them, apply a spec that lists them; a spec without them deletes them")
-	case v.rec.Phase == fleet.PhaseServing && (!fleet.SameUsers(has.Users, v.g.Users) || !slices.Equal(has.Default, v.g.DefaultRules())):
+	case v.rec.Phase == fleet.PhaseServing && (!fleet.SameUsers(has.Users, v.g.Users) || !slices.Equal(has.Default, v.g.DefaultRules()) ||
+		(has.Open != "") != v.g.OpensDefault()):
 		f.fail("the group's users differ from the spec; see redfleet operations --all for the cause, and run redfleet apply to retry")
 	case has.Any():
 		f.seen += "; users match on " + health.Count(len(live(v.servers))+len(live(v.sentinels)), "instance")
@@ -31,7 +32,7 @@ func (v *view) usersDrift(f *finding) {
 		if v.rec.UserList.Any() && !m.rec.Report.KnowsTLS {
 			f.fail(string(m.id), "on", m.node, "has none of the group's users because its agent runs an older version")
 		}
-		if v.rec.UserList.Default != nil && !m.rec.Report.KnowsDefaultUser {
+		if (v.rec.UserList.Default != nil || v.rec.UserList.Open != "") && !m.rec.Report.KnowsDefaultUser {
 			f.fail(string(m.id), "on", m.node, "may lack the default user's rules because its agent runs an older version")
 		}
 		if u := m.inst.Users; u != nil && len(u.ManualChanges) > 0 {

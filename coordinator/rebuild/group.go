@@ -175,6 +175,9 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		created.UserList = best.Users.UserList()
 		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
 		g.Users, g.DefaultUser = created.UserList.Users, created.UserList.Default.Spec()
+		if created.UserList.Open == fleet.DefaultOpen {
+			g.DefaultUser = g.DefaultUser.Opened()
+		}
 		if has := created.UserList.Own != fleet.NoOwnUsers; has != (g.WantsOwnUsers() != fleet.NoOwnUsers) {
 			g.OwnUsers = &has
 		}

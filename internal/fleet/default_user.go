@@ -11,6 +11,9 @@ import (
 type DefaultUserSpec struct {
 	// Commands are the command rules, such as `["+@all", "-flushall", "-keys"]`. Default: `["+@all"]`.
 	Commands []string `toml:"commands,omitempty" json:"commands,omitempty"`
+	// Open lets clients connect without a password. Only `redfleet adopt --allow-no-password` can set it. Remove it to
+	// [require a password](docs/guides/migration.md#adopt-servers-without-a-password). Default: `false`.
+	Open bool `toml:"open,omitempty" json:"open,omitempty"`
 }
 
 // AllCommands is the first of the default user's rules.
@@ -97,6 +100,7 @@ func WhyInvalidForDefault(rule string) string {
 }
 
 func (v *validator) defaultUser(path string, g GroupSpec) {
+	v.openDefault(path, g)
 	if g.DefaultUser == nil || len(g.DefaultUser.Commands) == 0 {
 		return
 	}
@@ -163,7 +167,8 @@ func (st State) CannotRestrictDefault(g GroupSpec) string {
 	const older = "the group has rules for the default user, and %s runs an older version: upgrade it first"
 	rules := g.DefaultRules()
 	for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
-		if r, reports := st.Reports[node]; rules != nil && reports && r.Problem == "" && !r.Report.KnowsDefaultUser {
+		r, reports := st.Reports[node]
+		if (rules != nil || g.OpensDefault()) && reports && r.Problem == "" && !r.Report.KnowsDefaultUser {
 			return fmt.Sprintf(older, "the agent on "+node)
 		}
 	}

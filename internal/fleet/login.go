@@ -90,7 +90,7 @@ func (s Secret) OwnUsers() OwnUsers {
 
 // NeedsUsers reports whether the spec requires ACL users.
 func (g GroupSpec) NeedsUsers() bool {
-	return len(g.Users) > 0 || g.DefaultRules() != nil || g.OwnUsers != nil && *g.OwnUsers
+	return len(g.Users) > 0 || g.DefaultRules() != nil || g.OpensDefault() || g.OwnUsers != nil && *g.OwnUsers
 }
 
 // WantsOwnUsers returns the group's target stage. By default, internal users are enabled if the

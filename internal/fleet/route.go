@@ -3,13 +3,14 @@ package fleet
 import "slices"
 
 // Route builds a group's route from its newest committed goal. It returns false before the group
-// has served and while all its goals are uncommitted.
+// has served and while all its goals are uncommitted. An open group has no route either: a proxy checks passwords
+// against the servers, so it would let in anyone who can reach it.
 func (p Parts) Route(group string) (Route, bool) {
 	g := p.newestGoal(group)
-	if g == nil || p.state.Groups[group].Phase != PhaseServing {
+	users := p.state.Groups[group].UserList
+	if g == nil || p.state.Groups[group].Phase != PhaseServing || users.Open != "" {
 		return Route{}, false
 	}
-	users := p.state.Groups[group].UserList
 	r := Route{Format: Format, Group: group, GroupID: g.GroupID, Topology: g.Topology, Service: g.Service, TLS: g.TLS,
 		OwnUsers: users.Own == OwnUsersUsed, NoOwnUsers: users.Own == NoOwnUsers && len(users.Users) > 0,
 		AvoidDefault: users.AvoidDefault}

@@ -40,7 +40,7 @@ type GroupSpec struct {
 	// Port is the server port. In a cluster, the port of the first instance on each node. Default:
 	// `6379`.
 	Port int `toml:"port,omitzero" json:"port"`
-	// Password is the [source of the password](docs/reference/spec.md#grouppassword). A group
+	// Password is the [source of the password](docs/reference/spec.md#grouppassword). A new group
 	// always has a password. Default: `{ generate = true }`.
 	Password PasswordSpec `toml:"password,omitempty" json:"password"`
 	// Service is the Consul service name, unique in the fleet. The supplied ACL policies only allow

@@ -201,7 +201,7 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return r.LacksModules(spec.Modules)
 	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
 		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
-	case (spec.DefaultRules() != nil || g.UserList.Default != nil) && !r.KnowsDefaultUser:
+	case (spec.DefaultRules() != nil || g.UserList.Default != nil || g.UserList.Open != "") && !r.KnowsDefaultUser:
 		return "the group has rules for the default user, and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case spec.SecuresSite() && !r.KnowsSecureSite:
 		return NoSecureSite(r.Node)

@@ -86,6 +86,8 @@ type Users struct {
 	// of a rule still gets it, and ForAdmin stays. NextDefault holds the proposed rules, and then the accepted ones.
 	Default     DefaultRules `json:"default,omitempty"`
 	NextDefault DefaultRules `json:"next_default,omitempty"`
+	// Open is set until every server of a group that was adopted without a password requires one.
+	Open Openness `json:"open,omitempty"`
 }
 
 // User is a user with its passwords, stored as in Secret.
@@ -176,6 +178,8 @@ type UserList struct {
 	Default DefaultRules `json:"default,omitempty"`
 	// AvoidDefault is set if proxies must use internal users. It precedes the rules that make this necessary.
 	AvoidDefault bool `json:"avoid_default,omitempty"`
+	// Open is copied from Users.
+	Open Openness `json:"open,omitempty"`
 }
 
 // UserList returns the summary of u, which may be nil.
@@ -183,7 +187,7 @@ func (u *Users) UserList() (l UserList) {
 	if u == nil {
 		return l
 	}
-	l.Own, l.Default = u.Own, u.Default.OrNil()
+	l.Own, l.Default, l.Open = u.Own, u.Default.OrNil(), u.Open
 	l.AvoidDefault = u.Own == OwnUsersUsed && slices.Concat(u.Default, u.NextDefault).DenyManagement() != ""
 	for _, one := range u.All {
 		l.Users = append(l.Users, one.UserSpec)
@@ -194,8 +198,10 @@ func (u *Users) UserList() (l UserList) {
 	return l
 }
 
-// Any reports whether there are users other than default.
-func (l UserList) Any() bool { return len(l.Users) > 0 || l.Own != NoOwnUsers || l.Default != nil }
+// Any reports whether there are users other than default, or default is restricted or open.
+func (l UserList) Any() bool {
+	return len(l.Users) > 0 || l.Own != NoOwnUsers || l.Default != nil || l.Open != ""
+}
 
 // ByCertificate reports whether any user logs in with a certificate.
 func (l UserList) ByCertificate() bool {
@@ -243,6 +249,14 @@ func (st State) ChangesUsers(group string) bool {
 		}
 	}
 	return false
+}
+
+// CannotChangeUsers returns why a serving group cannot get the users in g, or "". Removing all users is nearly always possible.
+func (st State) CannotChangeUsers(g GroupSpec) string {
+	if rec := st.Groups[g.Name]; g.NeedsUsers() || rec.Adopted.Unmoved(g) || rec.UserList.Open != "" {
+		return st.CannotHaveUsers(g)
+	}
+	return ""
 }
 
 // CannotHaveUsers returns why the group cannot have users according to the reports, or "".

@@ -25,12 +25,16 @@ func (n Network) Login(group string) (user, password string) {
 	return cmp.Or(user, n.User), password
 }
 
+// NamedLogin is Login, but also names the default user. An open server rejects a password without a name.
+func (n Network) NamedLogin(group string) (user, password string) {
+	user, password = n.Login(group)
+	return cmp.Or(user, "default"), password
+}
+
 // Auth returns the AUTH command for a raw connection.
 func (n Network) Auth(group string) []string {
-	if user, password := n.Login(group); user != "" {
-		return []string{"AUTH", user, password}
-	}
-	return []string{"AUTH", group}
+	user, password := n.NamedLogin(group)
+	return []string{"AUTH", user, password}
 }
 
 // ShowLogin sets the server's replication credentials. It also sets requirepass, since a derived
@@ -38,10 +42,7 @@ func (n Network) Auth(group string) []string {
 // (hazard C1).
 func (s *Server) ShowLogin(ctx context.Context, as fleet.Purpose, group string, others ...string) error {
 	user, password := as.Login(group)
-	keep := command("ACL", "SETUSER", "default")
-	for _, p := range others {
-		keep = append(keep, PasswordRule(p))
-	}
+	keep := withPasswords(command("ACL", "SETUSER", "default"), others)
 	_, err := s.transaction(ctx, "CONFIG SET", [][]any{command("CONFIG", "SET", "requirepass", group, "masteruser", user, "masterauth", password), keep})
 	return err
 }

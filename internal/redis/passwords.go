@@ -25,12 +25,27 @@ func (c conn) AcceptOnly(ctx context.Context, passwords ...string) error {
 	return c.accept(ctx, command("ACL", "SETUSER", "default", "resetpass"), passwords)
 }
 
+// RequirePassword gives an open default user passwords, and closes its other connections, which would stay logged in.
+// Replicas and sentinels that use it reconnect.
+func (s *Server) RequirePassword(ctx context.Context, passwords ...string) error {
+	_, err := s.transaction(ctx, "ACL SETUSER", [][]any{
+		withPasswords(command("ACL", "SETUSER", "default", "resetpass"), passwords),
+		command("CONFIG", "SET", "protected-mode", "yes"),
+		command("CLIENT", "KILL", "USER", "default"),
+	})
+	return err
+}
+
 func (c conn) accept(ctx context.Context, args []any, passwords []string) error {
+	_, err := c.do(ctx, withPasswords(args, passwords)...)
+	return err
+}
+
+func withPasswords(args []any, passwords []string) []any {
 	for _, p := range passwords {
 		args = append(args, PasswordRule(p))
 	}
-	_, err := c.do(ctx, args...)
-	return err
+	return args
 }
 
 // SetAuthPass sets the sentinel's password for a master's servers. Since Redis 7.0 this makes it

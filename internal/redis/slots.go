@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -192,10 +193,8 @@ type Transfer struct {
 // SendKeys migrates keys of one slot. Keys that the target accepted are deleted locally, even on
 // error.
 func (m Mover) SendKeys(ctx context.Context, t Transfer, keys []string) error {
-	args := append(make([]any, 0, 10+len(keys)), "MIGRATE", t.To.Host, t.To.Port, "", 0, t.Silence.Milliseconds(), "AUTH", t.Password)
-	if t.User != "" {
-		args = append(args[:len(args)-2], "AUTH2", t.User, t.Password)
-	}
+	args := append(make([]any, 0, 11+len(keys)), "MIGRATE", t.To.Host, t.To.Port, "", 0, t.Silence.Milliseconds(),
+		"AUTH2", cmp.Or(t.User, "default"), t.Password)
 	if t.Replace {
 		args = append(args, "REPLACE")
 	}

@@ -151,6 +151,10 @@ func Refused(state fleet.State, sec fleet.Secret, how fleet.Rotation) string {
 	if how.Sealed == "" {
 		return whyCannotContinue(state, sec, how)
 	}
+	if how.User == "" && sec.Users.Openness() != "" {
+		return "the servers of group " + group + " require no password, so any client could read a new one; remove open from " +
+			"[group.default_user] and apply the spec, which also replaces the password"
+	}
 	if sec.Second() != "" {
 		return how.Whose(group) + " already has two passwords; first run redfleet credentials finish " + how.Args(group)
 	}

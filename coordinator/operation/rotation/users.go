@@ -40,7 +40,7 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 	}
 	spec := state.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(group)
-	if why := state.CannotHaveUsers(want); why != "" && (want.NeedsUsers() || state.Groups[group].Adopted.Unmoved(want)) && !operation.Begun(op) {
+	if why := state.CannotChangeUsers(want); why != "" && !operation.Begun(op) {
 		return operation.Finish(state, op, true, why+"; nothing was changed")
 	}
 	if waits := whyAhead(state, only(group)); waits != "" {
@@ -68,6 +68,9 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 	}
 	if !sec.Users.Settled(own) { // every instance has the previous step
 		return applyUsers(state, op, sec, own)
+	}
+	if open := sec.Users.Open; open == fleet.DefaultClosing || open == fleet.DefaultOpen && !want.OpensDefault() {
+		return closeDefault(state, op, sec, o)
 	}
 	for _, node := range nodesLacking(state, group) {
 		if isOnline(state, node) {
@@ -183,6 +186,9 @@ func finishUsers(state fleet.State, op fleet.Operation, sec fleet.Secret) (opera
 	}
 	if sec.Users.Own == fleet.OwnUsersUsed {
 		outcome += "; redfleet logs in with its own users"
+	}
+	if sec.Next+sec.Former != "" {
+		outcome += "; the group's password is still being replaced (see redfleet operations)"
 	}
 	if away := nodesBehind(state, only(sec.Group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")

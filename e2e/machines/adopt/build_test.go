@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"text/template"
@@ -157,7 +158,10 @@ func (b built) render(text string, names instanceNames) string {
 
 // createCluster leaves the placement to redis-cli.
 func (b built) createCluster(ctx context.Context) {
-	argv := []string{"redis-cli", "--no-auth-warning", "-a", password, "--cluster", "create", "--cluster-replicas", "1", "--cluster-yes"}
+	argv := []string{"redis-cli", "--cluster", "create", "--cluster-replicas", "1", "--cluster-yes"}
+	if !b.noPassword {
+		argv = slices.Insert(argv, 1, "--no-auth-warning", "-a", password)
+	}
 	for _, n := range b.Nodes {
 		for _, port := range b.ports() {
 			argv = append(argv, fmt.Sprintf("%s:%d", n.Address, port))

@@ -108,6 +108,9 @@ func (b built) join(ctx context.Context) {
 // adoptArgs returns the command that adopts the deployment, and writes the files that it names.
 func (b built) adoptArgs(ctx context.Context) []string {
 	args := []string{"adopt", machinetest.GroupName}
+	if b.noPassword {
+		args = append(args, "--allow-no-password")
+	}
 	for i, secret := range slices.DeleteFunc([]string{b.password(), b.sentinelPassword}, func(s string) bool { return s == "" }) {
 		file := fmt.Sprintf("/root/%d.password", i)
 		errtest.Must(b.t, b.Nodes[0].PutFile(ctx, file, []byte(secret+"\n"), 0o600))

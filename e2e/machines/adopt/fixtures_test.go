@@ -113,7 +113,7 @@ func deployments() []deployment {
 		{name: "module", conf: "loadmodule " + module + " MINPREFIX 3\n", works: []string{"FT.SUGLEN none"}},
 		{name: "hardening-guide", conf: "rename-command CONFIG b840fc02d524045429941cc15f59e41c\n", refusal: "CONFIG"},
 		{name: "wrapper", unit: wrapperUnit, files: map[string]string{"/opt/redis/start.sh": wrapperScript}},
-		{name: "no-password", noPassword: true, conf: "protected-mode no\n", refusal: "the user name default and the new password"},
+		{name: "no-password", noPassword: true, conf: "protected-mode no\n"},
 		{name: "sentinel-password", sentinelPassword: "sentinel-Secret.3"},
 	}
 }

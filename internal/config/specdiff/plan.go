@@ -76,6 +76,9 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 		switch {
 		case removed(state, g.Name):
 			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status no longer lists it")
+		case g.OpensDefault() && !mayStayOpen(state, old, g.Name):
+			p.refuse(g.Name, "only a group that was adopted without a password can have open = true in [group.default_user], "+
+				"and only until it is closed; remove that line")
 		case (known || recorded) && neverServed(state, g.Name) && !adopting(state, g.Name):
 			p.correct(state, old, deployed, p.onBackup(old, p.onCertificates(old, g)))
 		case known:

@@ -21,11 +21,11 @@ const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
 func (p *Plan) users(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	has := state.Groups[next.Name].UserList
 	lines := slices.Concat(userLines(has.Users, next.Users), defaultLines(has.Default, next.DefaultRules()),
-		ownLines(has.Own, next.WantsOwnUsers()))
+		ownLines(has.Own, next.WantsOwnUsers()), closingLines(has.Open, next))
 	due := len(lines) > 0 || state.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
 	why := state.CannotHaveUsers(next)
 	switch elsewhere := !old.SameMembers(next) || old.EngineSpec() != next.EngineSpec(); {
-	case why != "" && (due && (next.NeedsUsers() || state.Groups[next.Name].Adopted.Unmoved(next)) || elsewhere && has.Any()):
+	case why != "" && (due && state.CannotChangeUsers(next) != "" || elsewhere && has.Any()):
 		p.refuse(next.Name, why)
 		return next.WithUsersOf(old)
 	case has.Own != fleet.NoOwnUsers && next.NeedsUsers() && next.OwnUsers == nil && next.WantsOwnUsers() == fleet.NoOwnUsers:
@@ -88,6 +88,25 @@ func defaultLines(has, wants fleet.DefaultRules) []Line {
 	return []Line{{Key: defaultUserKey, From: text(has), To: text(wants), Reason: setsUsers}}
 }
 
+// OpenDefaultKey is the key of the line that makes a group's servers require a password.
+const OpenDefaultKey = "default_user.open"
+
+// mayStayOpen reports whether a group's servers have never required a password.
+func mayStayOpen(state fleet.State, old fleet.GroupSpec, group string) bool {
+	if rec, recorded := state.Groups[group]; recorded {
+		return rec.UserList.Open == fleet.DefaultOpen
+	}
+	return old.OpensDefault() && adopting(state, group)
+}
+
+func closingLines(has fleet.Openness, wants fleet.GroupSpec) []Line {
+	if has == "" || wants.OpensDefault() {
+		return nil
+	}
+	return []Line{{Key: OpenDefaultKey, From: "true", To: "false", Destructive: true,
+		Reason: "clients of the default user are disconnected, and the group gets a new password"}}
+}
+
 func ownLines(has, wants fleet.OwnUsers) []Line {
 	if has == wants {
 		return nil
@@ -103,7 +122,8 @@ func ownLines(has, wants fleet.OwnUsers) []Line {
 // UserLines returns a group's user changes, or all if group is empty.
 func (p Plan) UserLines(group string) (lines []Line) {
 	for _, l := range p.policies {
-		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users" || l.Key == defaultUserKey) {
+		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users" || l.Key == defaultUserKey ||
+			l.Key == OpenDefaultKey) {
 			lines = append(lines, l)
 		}
 	}

@@ -105,3 +105,19 @@ func TestPasswordFileOfAdoptedUser(t *testing.T) {
 		}
 	}
 }
+
+// TestOnlyAnOpenGroupStaysOpen checks that no spec can open a new or a closed group.
+func TestOnlyAnOpenGroupStaysOpen(t *testing.T) {
+	for _, stage := range []fleet.Openness{fleet.DefaultOpen, fleet.DefaultClosing, ""} {
+		state := withUsers(nil, nil)
+		assesstest.EditGroup(state, func(g *fleet.Group) { g.UserList.Open = stage })
+		state.Spec.Spec.Groups[0].DefaultUser = &fleet.DefaultUserSpec{Open: true}
+		next := state.Spec.Spec
+		if p := Compare(next, state, nil); (len(p.Refused) == 0) != (stage == fleet.DefaultOpen) {
+			t.Errorf("at the stage %q: refused %q", stage, p.Refused)
+		}
+		if p := Compare(next, fleet.State{}, nil); len(p.Refused) != 1 {
+			t.Errorf("a new group: refused %q", p.Refused)
+		}
+	}
+}

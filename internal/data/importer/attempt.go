@@ -61,7 +61,7 @@ func (i *importer) open(ctx context.Context) (_ *attempt, err error) {
 	if a.from, err = keycopy.OpenShards(ctx, found, keycopy.Server{User: i.From.User, Password: i.From.Password, Dialer: i.From.network().Dialer}); err != nil {
 		return nil, err
 	}
-	user, password := i.To.Network.Login(i.To.Password)
+	user, password := i.To.Network.NamedLogin(i.To.Password)
 	if a.to, err = keycopy.OpenShards(ctx, a.targets, keycopy.Server{User: user, Password: password, Dialer: i.To.Network.Dialer}); err != nil {
 		return nil, err
 	}

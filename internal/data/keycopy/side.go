@@ -324,7 +324,7 @@ func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	if err != nil {
 		return nil, err
 	}
-	user, password := servers.Network.Login(servers.Password)
+	user, password := servers.Network.NamedLogin(servers.Password)
 	return OpenShards(ctx, found, Server{User: user, Password: password, Dialer: servers.Network.Dialer})
 }
 

@@ -19,7 +19,7 @@ func GroupLike(was fleet.GroupSpec, name string, nodes []string, in fleet.Spec) 
 		Engine: was.Engine, EngineVersion: was.EngineVersion, EngineInstall: was.EngineInstall,
 		OnCrash: was.OnCrash, OnDrift: was.OnDrift, Durability: was.Durability, MaxLag: was.MaxLag, Config: was.Config,
 		Shards: was.Shards, Replicas: was.Replicas, Instances: was.Instances, Cluster: was.Cluster,
-		Users: slices.Clone(was.Users), OwnUsers: was.OwnUsers, DefaultUser: was.DefaultUser, Modules: was.Modules,
+		Users: slices.Clone(was.Users), OwnUsers: was.OwnUsers, DefaultUser: was.DefaultRules().Spec(), Modules: was.Modules,
 		Certificates: fleet.CertificatesSpec{Life: was.Certificates.Life},
 		Sentinel: fleet.SentinelSpec{
 			Port: was.Sentinel.Port, DownAfter: was.Sentinel.DownAfter, FailoverTimeout: was.Sentinel.FailoverTimeout,

@@ -34,14 +34,14 @@ func accessSetting(rec fleet.SpecRecord) string {
 	return ""
 }
 
-// closedGroup returns a group whose sentinels are open in old but not in next, or "". Version 0.4.0 would leave them
+// closedGroup returns a group whose sentinels or servers are open in old but not in next, or "". Version 0.4.0 would leave them
 // open and report success.
 func closedGroup(old, next fleet.Spec) string {
 	for _, was := range old.Groups {
-		if !was.Sentinel.Open {
+		if !was.Sentinel.Open && !was.OpensDefault() {
 			continue
 		}
-		if g, kept := next.Group(was.Name); kept && !g.Sentinel.Open {
+		if g, kept := next.Group(was.Name); kept && (was.Sentinel.Open && !g.Sentinel.Open || was.OpensDefault() && !g.OpensDefault()) {
 			return g.Name
 		}
 	}

@@ -173,7 +173,7 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 		return SpecChange{}, err
 	}
 	if group := closedGroup(s.Record.Spec, rec.Spec); group != "" && isOlderLeader(s.lease, accessFormat) {
-		return SpecChange{}, fmt.Errorf("the leader, coordinator %s, is too old to give the sentinels of group %s a "+
+		return SpecChange{}, fmt.Errorf("the leader, coordinator %s, is too old to give the sentinels or servers of group %s a "+
 			"password; nothing was changed; upgrade all coordinators first", s.lease.Value, group)
 	}
 	index := specIndex{Version: byGroupFormat, Rest: rec}

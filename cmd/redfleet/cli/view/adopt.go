@@ -185,7 +185,12 @@ func GroupTOML(g fleet.GroupSpec) string {
 	}
 	if g.DefaultUser != nil {
 		b.WriteString("\n[group.default_user]\n")
-		line("commands", quotedList(g.DefaultUser.Commands))
+		if g.DefaultRules() != nil {
+			line("commands", quotedList(g.DefaultUser.Commands))
+		}
+		if g.OpensDefault() {
+			line("open", "true")
+		}
 	}
 	for _, u := range g.Users {
 		b.WriteString("\n[[group.user]]\n")
