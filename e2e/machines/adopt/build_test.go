@@ -155,7 +155,7 @@ func (b built) render(text string, names instanceNames) string {
 	return out.String()
 }
 
-// createCluster leaves the placement to redis-cli.
+// createCluster leaves the placement to redis-cli, which returns while some masters still reply CLUSTERDOWN.
 func (b built) createCluster(ctx context.Context) {
 	argv := []string{"redis-cli", "--no-auth-warning", "-a", password, "--cluster", "create", "--cluster-replicas", "1", "--cluster-yes"}
 	for _, n := range b.Nodes {
@@ -164,6 +164,14 @@ func (b built) createCluster(ctx context.Context) {
 		}
 	}
 	machinetest.Run(ctx, b.t, b.Nodes[0], argv...)
+	for _, n := range b.Nodes {
+		for _, port := range b.ports() {
+			c := b.Connect(b.t, n, port, b.password())
+			waittest.For(b.t, time.Minute, "the cluster serves", func() bool {
+				return strings.Contains(c.ClusterInfo(ctx).Val(), "cluster_state:ok")
+			})
+		}
+	}
 }
 
 // login returns the application's credentials.

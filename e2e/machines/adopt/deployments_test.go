@@ -79,6 +79,9 @@ func moveIn(t *testing.T, d deployment) (lost int) {
 	}
 	w.WaitMore(t, 20)
 	result := w.Stop()
+	for _, f := range result.Failed {
+		t.Errorf("a write failed at %s: %v", f.At.Format(time.StampMilli), f.Err)
+	}
 	b.checkProtections(ctx, "after the move")
 
 	b.replaceDisk(ctx)
