@@ -196,6 +196,15 @@ func (h *hardened) move(ctx context.Context, t *testing.T, n *machine.Node, unit
 	t.Logf("%s of %s moved in %.1f s", unit, n.Name, time.Since(start).Seconds())
 }
 
+// finishMove moves the remaining instances with a rolling restart.
+func (h *hardened) finishMove(ctx context.Context, t *testing.T) {
+	t.Helper()
+	h.run(ctx, t, "restart", machinetest.GroupName, "--yes", "--wait", "--soak", "1s", "--deadline", "2m", "--skip-gate", hostGates)
+	if a := h.WaitServing(ctx, t).Adopted; a.Moved != 6 {
+		t.Fatalf("after the restart, these instances have not moved: %v", a.Waiting)
+	}
+}
+
 // checkNoSecrets checks that Consul and the daemons' logs hold no password, hash or private key.
 func (h *hardened) checkNoSecrets(ctx context.Context, t *testing.T) {
 	t.Helper()

@@ -33,7 +33,7 @@ func TestAdoptSecured(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
 	h := newHardened(ctx, t, machinetest.Options{Nodes: 4, ACLs: true})
-	n1, n2, n3, n4 := h.Nodes[0], h.Nodes[1], h.Nodes[2], h.Nodes[3]
+	n1, n2, n4 := h.Nodes[0], h.Nodes[1], h.Nodes[3]
 	h.buildSentinelGroup(ctx, t)
 	had := map[int][]string{6379: h.users(ctx, t, n1, 6379), 26379: h.users(ctx, t, n1, 26379)}
 	sameUsers := func(n *machine.Node, port int) {
@@ -59,10 +59,7 @@ func TestAdoptSecured(t *testing.T) {
 	}
 	h.run(ctx, t, "failover", machinetest.GroupName, "--to", "n2", "--yes") // unmoved instances now follow a moved one
 	app.waitWrites(t)
-	h.move(ctx, t, n1, server, 3)
-	h.move(ctx, t, n1, sentinel, 4)
-	h.move(ctx, t, n3, sentinel, 5)
-	h.move(ctx, t, n3, server, 6)
+	h.finishMove(ctx, t)
 	for _, n := range h.Nodes[:3] {
 		sameUsers(n, 6379)
 		sameUsers(n, 26379)
@@ -163,18 +160,17 @@ func TestAdoptSecuredCluster(t *testing.T) {
 	app := startApp(ctx, t, goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: []string{n1.Address.String() + ":7000", n2.Address.String() + ":7000"},
 		Username: "app", Password: appPassword, Dialer: h.dialer(h.root.Config(h.app))}))
 	h.adopt(ctx, t)
-	moved := 0
-	for _, port := range []int{7001, 7000} {
+	h.move(ctx, t, n1, clusterUnit(7001), 1)
+	h.finishMove(ctx, t)
+	for _, port := range clusterPorts() {
 		for _, n := range h.Nodes {
-			moved++
-			h.move(ctx, t, n, clusterUnit(port), moved)
 			if d := cmp.Diff(had, h.users(ctx, t, n, port)); d != "" {
 				t.Errorf("the users on %s:%d (-before +after):\n%s", n.Name, port, d)
 			}
 		}
-		if failed := app.failures(); port == 7001 && len(failed) > 0 {
-			t.Errorf("%d writes failed while replicas moved, the first with: %v", len(failed), failed[0])
-		}
+	}
+	if failed := app.failures(); len(failed) > 0 {
+		t.Errorf("%d writes failed during the move, the first with: %v", len(failed), failed[0])
 	}
 	app.check(ctx, t)
 	h.checkNoSecrets(ctx, t)
