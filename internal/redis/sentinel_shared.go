@@ -2,9 +2,7 @@ package redis
 
 import (
 	"context"
-	"net"
 	"slices"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -33,31 +31,9 @@ func (s *SentinelClient) ForgetPeer(ctx context.Context, master string, peer fle
 	return err
 }
 
-// Askers returns the sorted hosts of the sentinel's clients, excluding other sentinels and
-// redfleet.
+// Askers returns ApplicationHosts sorted and without duplicates.
 func (s *SentinelClient) Askers(ctx context.Context) ([]string, error) {
-	reply, err := s.do(ctx, "CLIENT", "LIST")
-	return parsePollers(text(reply)), err
-}
-
-// parsePollers parses CLIENT LIST. It recognizes redfleet by the connection's name, or else by the last command: a poll ends with ACL
-// GETUSER, and a new connection has at most logged in.
-func parsePollers(list string) (hosts []string) {
-	for line := range strings.Lines(list) {
-		of := map[string]string{}
-		for _, field := range strings.Fields(line) {
-			key, value, _ := strings.Cut(field, "=")
-			of[key] = value
-		}
-		last, _, _ := strings.Cut(of["cmd"], "|")
-		host, _, err := net.SplitHostPort(of["addr"])
-		if err != nil { // Unix socket
-			host = "localhost"
-		}
-		if !isInternalClient(of["name"]) && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
-			hosts = append(hosts, fleet.Host(host))
-		}
-	}
+	hosts, err := s.ApplicationHosts(ctx)
 	slices.Sort(hosts)
-	return slices.Compact(hosts)
+	return slices.Compact(hosts), err
 }

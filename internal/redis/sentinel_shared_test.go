@@ -75,8 +75,8 @@ func TestAnEarIsNoAsker(t *testing.T) {
 		names, _ := c.OtherClients(ctx)
 		return slices.Contains(names, "redfleet-events")
 	})
-	if hosts, err := c.Askers(ctx); err != nil || len(hosts) > 0 {
-		t.Errorf("askers: %q, %v", hosts, err)
+	if hosts, err := c.ApplicationHosts(ctx); err != nil || len(hosts) > 0 {
+		t.Errorf("applications: %q, %v", hosts, err)
 	}
 	errtest.Must(t, c.Remove(ctx, "one"))
 	select {
@@ -91,10 +91,10 @@ func TestAnEarIsNoAsker(t *testing.T) {
 	<-ended
 }
 
-// TestAskers checks that Askers counts applications but not redfleet's own polls.
+// TestApplicationHosts checks that the list has applications but not redfleet's own polls.
 //
 //suite:engines
-func TestAskers(t *testing.T) {
+func TestApplicationHosts(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	p := launch(t, "redis-sentinel", freeAddr(t), "requirepass "+password, fmt.Sprintf("sentinel monitor one %s %d 2", host, freeAddr(t).Port))
@@ -105,13 +105,13 @@ func TestAskers(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := dialSentinel(t, p.addr)
-	if hosts, err := c.Askers(ctx); err != nil || len(hosts) > 0 {
+	if hosts, err := c.ApplicationHosts(ctx); err != nil || len(hosts) > 0 {
 		t.Errorf("without an application: %q, %v", hosts, err)
 	}
 	app := goredis.NewSentinelClient(&goredis.Options{Addr: p.addr.String(), Password: password})
 	defer func() { _ = app.Close() }()
-	errtest.Must(t, app.GetMasterAddrByName(ctx, "one").Err())
-	if hosts, err := c.Askers(ctx); err != nil || !slices.Equal(hosts, []string{"127.0.0.1"}) {
+	errtest.Must(t, app.Process(ctx, goredis.NewCmd(ctx, "CLIENT", "SETNAME", "checkout"))) // it has not queried a master yet
+	if hosts, err := c.ApplicationHosts(ctx); err != nil || !slices.Equal(hosts, []string{"127.0.0.1"}) {
 		t.Errorf("with one: %q, %v", hosts, err)
 	}
 }
