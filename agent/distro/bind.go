@@ -65,7 +65,7 @@ func bindAdvice(all []string) string {
 // localAddresses resolves bind values against the host's interfaces.
 type localAddresses struct {
 	own []net.Addr
-	// lookup returns the IPv4 addresses of a name.
+	// lookup returns the IPv4 addresses of a name, or else its IPv6 addresses.
 	lookup func(name string) []netip.Addr
 }
 
@@ -78,6 +78,9 @@ func hostAddresses(ctx context.Context) localAddresses {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip4", name)
+		if len(found) == 0 {
+			found, _ = net.DefaultResolver.LookupNetIP(ctx, "ip6", name)
+		}
 		return found
 	}}
 }
@@ -114,6 +117,12 @@ func (l localAddresses) address(host string) string {
 		return found[0].Unmap().String()
 	}
 	return host
+}
+
+// resolvesTo reports whether address is the only address of a name. A name with several may stand for other hosts too.
+func (l localAddresses) resolvesTo(name, address string) bool {
+	found := l.lookup(name)
+	return len(found) > 0 && !slices.ContainsFunc(found, func(ip netip.Addr) bool { return ip.Unmap().String() != fleet.Host(address) })
 }
 
 // has reports whether ip is local. A loopback interface owns its entire network.

@@ -1,6 +1,7 @@
 package distro
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -8,19 +9,29 @@ import (
 )
 
 func TestAnnouncedHost(t *testing.T) {
-	s := Surveyor{Host: "fd00::11", Hostname: "kv-1.example"}
-	for announced, want := range map[string]struct{ host, advice string }{
-		"":             {host: s.Host},
-		"FD00::0011":   {host: s.Host},
-		"KV-1.example": {host: s.Hostname},
-		"kv-2.example": {s.Host, `set announce_hostname = "kv-2.example"`},
-		"198.51.100.1": {s.Host, `set address = "198.51.100.1"`},
+	const address = "fd00::11"
+	dns := localAddresses{lookup: func(name string) []netip.Addr {
+		return map[string][]netip.Addr{
+			"own.example": {netip.MustParseAddr(address)}, "debian.example": {netip.MustParseAddr("127.0.1.1")},
+			"pool.example": {netip.MustParseAddr(address), netip.MustParseAddr("fd00::12")},
+		}[name]
+	}}
+	for _, tc := range []struct{ configured, announced, host, advice string }{
+		{"kv-1.example", "", address, ""},
+		{"kv-1.example", "FD00::0011", address, ""},
+		{"kv-1.example", "KV-1.example", "kv-1.example", ""},
+		{"kv-1.example", "own.example", address, `set announce_hostname = "own.example"`},
+		{"kv-1.example", "198.51.100.1", address, `set address = "198.51.100.1"`},
+		{"", "Own.example.", "own.example", ""},
+		{"", "debian.example", address, "does not resolve to " + address},
+		{"", "pool.example", address, "does not resolve to " + address},
+		{"", "unknown.example", address, "does not resolve to " + address},
 	} {
-		u := fleet.Unmanaged{Addr: fleet.Addr{Host: s.Host}}
-		s.useAnnounced(&u, "replica-announce-ip", announced)
+		u := fleet.Unmanaged{Addr: fleet.Addr{Host: address}}
+		Surveyor{Host: address, Hostname: tc.configured}.useAnnounced(&u, dns, "replica-announce-ip", tc.announced)
 		got := strings.Join(u.Refusals(), "; ")
-		if u.Addr.Host != want.host || !strings.Contains(got, want.advice) || want.advice == "" && got != "" {
-			t.Errorf("%q: host %s, refused for %q", announced, u.Addr.Host, got)
+		if u.Addr.Host != tc.host || !strings.Contains(got, tc.advice) || tc.advice == "" && got != "" {
+			t.Errorf("%q: host %s, refused for %q", tc, u.Addr.Host, got)
 		}
 	}
 }

@@ -189,7 +189,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 	u.Version = info.Version
 	u.Redis = &fleet.UnmanagedRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
 	u.Refused = append(u.Refused, refused...)
-	s.useAnnounced(u, "replica-announce-ip", live["replica-announce-ip"])
+	s.useAnnounced(u, hostAddresses(ctx), "replica-announce-ip", live["replica-announce-ip"])
 	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host && u.Addr.Host == s.Host {
 		u.Redis.Alias, u.Redis.Master.Host = info.Master.Host, address
 	}
@@ -240,7 +240,7 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, u *fleet.Unmanaged
 	u.Sentinel.MyID = v.Report.MyID
 	u.Sentinel.Watches = len(v.Report.Monitored)
 	if set.value("sentinel announce-hostnames") == "yes" {
-		s.useAnnounced(u, "announce-ip", set.value("sentinel announce-ip"))
+		s.useAnnounced(u, hostAddresses(ctx), "announce-ip", set.value("sentinel announce-ip"))
 	}
 	if u.Sentinel.Watches > 1 || s.Shared(u.Addr) {
 		if u.Sentinel.Clients, err = c.Askers(ctx); err != nil {

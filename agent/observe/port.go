@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"syscall"
 	"time"
 
@@ -45,7 +44,7 @@ func (o *Observer) listenAddrs(a fleet.Addr) (local []netip.AddrPort, behindNAT 
 	if err = o.Network.Local(at.Addr()); err == nil {
 		return []netip.AddrPort{at}, false, nil
 	}
-	if len(o.Bind) == 0 || !slices.Contains([]string{fleet.Host(o.Address), fleet.Host(o.Hostname)}, a.Host) {
+	if len(o.Bind) == 0 || a.Host != fleet.Host(o.Hostname) && at.Addr().String() != fleet.Host(o.Address) {
 		return nil, false, cannotListen(at.Addr().String(), err)
 	}
 	for _, host := range o.Bind {

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -133,9 +134,16 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, state *in
 	}
 }
 
+// isOwn reports whether a host in the goal stands for this node. Without announce_hostname, a name in the goal is the
+// one that the node was adopted with. As with a configured name, inspectPort checks where it resolves to.
+func (o *Observer) isOwn(host string) bool {
+	_, notAddress := netip.ParseAddr(host)
+	return host == fleet.Host(o.Address) || host == fleet.Host(o.Hostname) || o.Hostname == "" && notAddress != nil
+}
+
 // addresses adds the facts needed if the node, goal and files disagree on addresses.
 func (o *Observer) addresses(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *Seen) {
-	if o.Address != "" && g.Addr.Host != fleet.Host(o.Address) && g.Addr.Host != fleet.Host(o.Hostname) {
+	if o.Address != "" && !o.isOwn(g.Addr.Host) {
 		s.Facts.Elsewhere = o.Address
 		s.Facts.Stranger = g.Kind == fleet.KindRedis && o.acceptsWithoutPassword(ctx, g.Addr)
 	}

@@ -163,6 +163,9 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 	}
 	if spec != nil {
 		in.Plan = OfSpec(source, *spec, in.Config.Node, in.addresses())
+		if in.World != nil {
+			in.Plan.Hostname = hostnameIn(in.World.Goals[in.Config.Node])
+		}
 		return
 	}
 	goal, found, err := in.storedGoal()

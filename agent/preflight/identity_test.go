@@ -93,6 +93,21 @@ func TestNames(t *testing.T) {
 	}
 }
 
+// TestAdoptedHostname checks that a name in the goal replaces announce_hostname, unless another group lacks one.
+func TestAdoptedHostname(t *testing.T) {
+	named := func(host string) fleet.InstanceGoal {
+		return fleet.InstanceGoal{Addr: fleet.Addr{Host: host}, Monitor: &fleet.Monitor{Announce: fleet.AnnounceHostname}}
+	}
+	in := &Input{Config: config(), Plan: OfGoal(fleet.Goal{Instances: []fleet.InstanceGoal{named("h1")}})}
+	if got := in.announced(); len(got) != 1 || got[0].name != "h1" {
+		t.Errorf("the names to resolve are %+v", got)
+	}
+	in.Plan = OfGoal(fleet.Goal{Instances: []fleet.InstanceGoal{named("127.0.0.1"), named("h1")}})
+	if f := checkHostNames(in, in.announced()); f.Status != Error {
+		t.Errorf("with a group that has no name for the node: %+v", f)
+	}
+}
+
 func TestSystemd(t *testing.T) {
 	booted := map[string]string{"/run/systemd/system/": ""}
 	for name, c := range map[string]struct {

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -49,10 +50,11 @@ func gatherNames(ctx context.Context, in *Input) ([]nameFact, error) {
 
 // announced returns the host names that this node and its peers announce, if any.
 func (in *Input) announced() []nameFact {
-	if !in.Plan.Names || in.Config.AnnounceHostname == "" {
+	own := cmp.Or(in.Config.AnnounceHostname, in.Plan.Hostname)
+	if !in.Plan.Names || own == "" {
 		return nil
 	}
-	facts := []nameFact{{node: in.Config.Node, name: in.Config.AnnounceHostname, want: in.Config.Address}}
+	facts := []nameFact{{node: in.Config.Node, name: own, want: in.Config.Address}}
 	if in.World == nil {
 		return facts
 	}

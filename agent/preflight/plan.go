@@ -3,6 +3,7 @@ package preflight
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -19,6 +20,8 @@ type Plan struct {
 	Peers []Peer
 	// Names is set if any of this node's groups announces host names.
 	Names bool
+	// Hostname is the name that those groups have for this node, or "" if one has none.
+	Hostname string
 }
 
 // Instance is an instance planned for this node.
@@ -87,7 +90,7 @@ func (p *Plan) addGroup(g fleet.GroupSpec, node string, addresses map[string]str
 
 // OfGoal returns the plan for a node's goal. It performs no I/O.
 func OfGoal(goal fleet.Goal) Plan {
-	p := Plan{Source: fmt.Sprintf("goal %d", goal.Epoch)}
+	p := Plan{Source: fmt.Sprintf("goal %d", goal.Epoch), Hostname: hostnameIn(goal)}
 	seen := map[fleet.Addr]bool{}
 	for _, g := range goal.Instances {
 		if g.Adopted != nil {
@@ -114,6 +117,20 @@ func OfGoal(goal fleet.Goal) Plan {
 	}
 	slices.SortFunc(p.Peers, comparePeers)
 	return p
+}
+
+// hostnameIn returns Plan.Hostname for a goal. An adopted group has a name even for a node without announce_hostname.
+func hostnameIn(goal fleet.Goal) (name string) {
+	for _, g := range goal.Instances {
+		if g.Monitor == nil || g.Monitor.Announce != fleet.AnnounceHostname {
+			continue
+		}
+		if _, err := netip.ParseAddr(g.Addr.Host); err == nil {
+			return ""
+		}
+		name = g.Addr.Host
+	}
+	return name
 }
 
 func comparePeers(a, b Peer) int {

@@ -99,6 +99,9 @@ func TestRefused(t *testing.T) {
 		"persistence that differs": {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) {
 			r.Redis.Config = fleet.Directives{"appendonly": {"yes"}}
 		}, want: "appendonly differs"},
+		"two names on a node": {node: "n1", edit: func(_ *fleet.ReportRecord, r, s *fleet.Unmanaged) {
+			r.Refused, s.Refused, s.Addr.Host = []string{fleet.NeedsHostnameAdoption}, []string{fleet.NeedsHostnameAdoption}, "other.example"
+		}, want: "on the same node"},
 		"a name that cannot be one": {ask: Ask{Group: "Shop!"}, want: "is not a valid group name"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -211,18 +211,23 @@ func announceOf(i nodeInstance) string {
 	return fleet.AnnounceAddress
 }
 
-// checkAnnounced refuses a group in which only some instances announce host names.
+// checkAnnounced refuses a group in which only some instances announce host names, or a node has two.
 func (s *search) checkAnnounced() {
 	first := s.sentinels[0].nodeInstance
 	all := slices.Clone(s.servers)
 	for _, v := range s.sentinels {
 		all = append(all, v.nodeInstance)
 	}
+	const fix = "make them the same with CONFIG SET replica-announce-ip and CONFIG REWRITE, or SENTINEL CONFIG SET announce-ip and " +
+		"announce-hostnames; this changes the hosts that clients are given"
 	for _, i := range all {
-		if i.named != first.named {
-			s.refuse("%s on %s announces its %s, but %s on %s its %s; make them the same with CONFIG SET replica-announce-ip and "+
-				"SENTINEL CONFIG SET announce-ip, which changes the hosts that clients are given", i.Unit, i.node, announceOf(i),
-				first.Unit, first.node, announceOf(first))
+		neighbor := all[slices.IndexFunc(all, func(other nodeInstance) bool { return other.node == i.node })]
+		switch {
+		case i.named != first.named:
+			s.refuse("%s on %s announces its %s, but %s on %s its %s; %s", i.Unit, i.node, announceOf(i),
+				first.Unit, first.node, announceOf(first), fix)
+		case i.named && neighbor.named && i.Addr.Host != neighbor.Addr.Host:
+			s.refuse("%s on %s announces %s, but %s on the same node %s; %s", i.Unit, i.node, i.Addr.Host, neighbor.Unit, neighbor.Addr.Host, fix)
 		}
 	}
 }

@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/redfleet/redfleet/coordinator/elect"
@@ -49,6 +51,30 @@ func announcedHost(state fleet.State, g fleet.GroupSpec, node, stands string) st
 		return stands
 	}
 	return reported
+}
+
+// adoptedName returns the host name that a node was adopted with, or "". The node keeps it until it reports one of its
+// own. It comes from the records, so it survives the loss of the node's disk.
+func adoptedName(state fleet.State, g fleet.GroupSpec, adopted *fleet.Adoption, node string) string {
+	if adopted == nil || g.Sentinel.Announce != fleet.AnnounceHostname || state.Reports[node].Report.Hostname != "" {
+		return ""
+	}
+	hosts := []string{currentHost(state, g, node)}
+	for _, i := range adopted.Instances {
+		if i.Node == node {
+			hosts = append(hosts, i.Addr.Host)
+		}
+	}
+	for _, m := range adopted.Shared.Watching() {
+		if m.Node == node {
+			hosts = append(hosts, m.Addr.Host)
+		}
+	}
+	host := cmp.Or(hosts...)
+	if _, err := netip.ParseAddr(host); err == nil {
+		return ""
+	}
+	return host
 }
 
 // currentHost returns a node's host in the current goals, or "".

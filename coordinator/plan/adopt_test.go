@@ -157,3 +157,38 @@ func TestAdoptionAwaitsItsOwnTurn(t *testing.T) {
 		t.Error("a paused adoption continues, since that of another group has begun")
 	}
 }
+
+// TestAdoptedHostname checks that a node keeps the name that it was adopted with, unless it reports its own.
+func TestAdoptedHostname(t *testing.T) {
+	at := func(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }
+	rec := fleet.Group{ID: "g", Name: "main", Phase: fleet.PhaseServing, Adopted: &fleet.Adoption{
+		Instances: []fleet.AdoptedInstance{
+			{Node: "n1", Kind: fleet.KindRedis, Addr: at("one.example")}, {Node: "n2", Kind: fleet.KindRedis, Addr: at("two.example")}},
+		Shared: &fleet.Shared{Sentinels: []fleet.Member{{Node: "n3", Addr: at("three.example")}}},
+	}}
+	state := fleet.State{Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{
+		"n1": {Report: fleet.Report{Address: "192.0.2.1"}},
+		"n2": {Report: fleet.Report{Address: "192.0.2.2", Hostname: "configured.example"}},
+		"n3": {Report: fleet.Report{Address: "192.0.2.3"}},
+	}}
+	check := func(announce, want string) {
+		t.Helper()
+		g := fleet.Spec{Groups: []fleet.GroupSpec{{Name: "main", Nodes: []string{"n1", "n2"},
+			Sentinel: fleet.SentinelSpec{Nodes: []string{"n1", "n2", "n3"}, Announce: announce}}}}.WithDefaults().Groups[0]
+		goals := map[string]*fleet.Goal{}
+		if !addGroup(goals, state, g, rec) {
+			t.Fatal("no goals")
+		}
+		got := ""
+		for _, node := range g.Sentinel.Nodes {
+			got, state.Goals[node] = got+" "+goals[node].Instances[0].Addr.Host, *goals[node]
+		}
+		if got[1:] != want {
+			t.Errorf("the hosts are%s, want %s", got, want)
+		}
+	}
+	check(fleet.AnnounceHostname, "one.example configured.example three.example")
+	rec.Adopted.Shared = nil
+	check(fleet.AnnounceHostname, "one.example configured.example three.example")
+	check(fleet.AnnounceAddress, "192.0.2.1 192.0.2.2 192.0.2.3")
+}

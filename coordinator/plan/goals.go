@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -31,7 +32,7 @@ func addGroup(goals map[string]*fleet.Goal, state fleet.State, g fleet.GroupSpec
 	}
 	t := topology.Of(g.Topology)
 	for _, part := range t.Parts(g) {
-		found, ok := members(state, g, part)
+		found, ok := members(state, g, rec, part)
 		if !ok {
 			return false
 		}
@@ -105,10 +106,10 @@ func add(goals map[string]*fleet.Goal, node string, inst fleet.InstanceGoal) {
 }
 
 // members resolves the nodes of a part of the group to their addresses.
-func members(state fleet.State, g fleet.GroupSpec, part fleet.Part) ([]fleet.Member, bool) {
+func members(state fleet.State, g fleet.GroupSpec, rec fleet.Group, part fleet.Part) ([]fleet.Member, bool) {
 	out := make([]fleet.Member, 0, len(part.Nodes))
 	for _, n := range part.Nodes {
-		host := hostOf(state, g, n)
+		host := cmp.Or(adoptedName(state, g, rec.Adopted, n), hostOf(state, g, n))
 		if host == "" {
 			return nil, false
 		}

@@ -96,13 +96,6 @@ func moveIn(t *testing.T, d deployment) (lost int) {
 func (b built) join(ctx context.Context) {
 	b.Install(ctx, b.t)
 	b.Join(ctx, b.t)
-	if !b.hostnames {
-		return
-	}
-	b.awaitDryRun(ctx, 1, `announce_hostname = "`+hostname(b.Nodes[0])+`"`)
-	for _, n := range b.Nodes {
-		machinetest.Shell(ctx, b.t, n, fmt.Sprintf(`sed -i '1i announce_hostname = %q' /etc/redfleet/agent.toml && systemctl restart redfleet-agent`, hostname(n)))
-	}
 }
 
 // adoptArgs returns the command that adopts the deployment, and writes the files that it names.
