@@ -59,7 +59,7 @@ func bindAdvice(all []string) string {
 		}
 		quoted[i] = strconv.Quote(a)
 	}
-	return fmt.Sprintf("set bind = [%s] in the node's agent.toml, or ", strings.Join(quoted, ", "))
+	return fmt.Sprintf("set bind = [%s] in the node's agent.toml and restart redfleet-agent, or ", strings.Join(quoted, ", "))
 }
 
 // localAddresses resolves bind values against the host's interfaces.

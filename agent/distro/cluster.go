@@ -45,23 +45,26 @@ func refusedInCluster(live map[string]string, at fleet.Addr) (why []string) {
 	}
 	if other("cluster-port", "0", bus) {
 		why = append(why, fmt.Sprintf("its cluster bus is on port %s (cluster-port), but redfleet uses the server port plus %d: remove "+
-			"the line from its file and restart it", live["cluster-port"], fleet.BusOffset))
+			"the line from its file, open port %s between the nodes, and %s", live["cluster-port"], fleet.BusOffset, bus, restartSafely))
 	}
+	redirected := "clients are then redirected to " + at.String()
 	for _, d := range []struct {
 		name, to string
 		usual    []string
+		effect   string
 	}{
-		{"cluster-announce-port", "0", []string{"0", strconv.Itoa(at.Port)}},
-		{"cluster-announce-tls-port", "0", []string{"0", strconv.Itoa(at.Port)}},
-		{"cluster-announce-bus-port", "0", []string{"0", bus}},
-		{"cluster-announce-ip", at.Host, []string{at.Host}},
-		{"cluster-announce-client-ipv4", `""`, []string{at.Host}},
-		{"cluster-announce-client-ipv6", `""`, []string{at.Host}},
-		{"cluster-preferred-endpoint-type", "ip", []string{"ip"}},
-		{"cluster-replica-no-failover", "no", []string{"no"}},
+		{"cluster-announce-port", "0", []string{"0", strconv.Itoa(at.Port)}, redirected},
+		{"cluster-announce-tls-port", "0", []string{"0", strconv.Itoa(at.Port)}, redirected},
+		{"cluster-announce-bus-port", "0", []string{"0", bus}, "its peers must reach it on port " + bus},
+		{"cluster-announce-ip", at.Host, []string{at.Host}, redirected},
+		{"cluster-announce-client-ipv4", `""`, []string{at.Host}, redirected},
+		{"cluster-announce-client-ipv6", `""`, []string{at.Host}, redirected},
+		{"cluster-preferred-endpoint-type", "ip", []string{"ip"}, redirected},
+		{"cluster-replica-no-failover", "no", []string{"no"}, "it can then become a master"},
 	} {
 		if other(d.name, d.usual...) {
-			why = append(why, fmt.Sprintf("its %s is %s, which cannot be kept; if it is not needed: CONFIG SET %[1]s %[3]s, CONFIG REWRITE", d.name, live[d.name], d.to))
+			why = append(why, fmt.Sprintf("its %s is %s, which cannot be kept; if it is not needed: CONFIG SET %[1]s %[3]s, "+
+				"CONFIG REWRITE; %s", d.name, live[d.name], d.to, d.effect))
 		}
 	}
 	return why

@@ -1,6 +1,7 @@
 package distro
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -76,6 +77,8 @@ func readFile(path string) ([]redisconf.Directive, error) {
 	return f.Directives(), nil
 }
 
+var errRequirepass = errors.New("its requirepass cannot be used to log in")
+
 func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) {
 	s = settings{ask: fleet.Addr{Host: "127.0.0.1", Port: 6379}, names: rdb.DefaultNames(), dir: "/"}
 	if sentinel {
@@ -97,8 +100,8 @@ func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) 
 		case "requirepass":
 			var bad error
 			s.password, bad = secret.NewPassword(first)
-			if bad != nil { // keep parsing the rest
-				err = fmt.Errorf("its requirepass cannot be used to log in: %w", bad)
+			if bad != nil && first != "" { // keep parsing the rest; "" means no password
+				err = fmt.Errorf("%w: %w", errRequirepass, bad)
 			}
 		case "dir":
 			s.dir = filepath.Join("/", first) // systemd's default working directory

@@ -49,6 +49,8 @@ func engineAndKind(u systemd.Unit) (unmanaged fleet.Unmanaged, ok bool) {
 // plainPath matches paths that need no escaping in a unit file.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9._/@+-]+$`)
 
+const changeSocket = ". The socket's clients need the new path. To apply it, " + restartSafely
+
 // socketOf returns the configured Unix socket, or why it cannot be kept.
 func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 	file := ""
@@ -61,12 +63,13 @@ func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 		return fleet.Socket{}, nil
 	}
 	if !plainPath.MatchString(file) {
-		return fleet.Socket{}, []string{fmt.Sprintf("its socket %q (unixsocket) cannot be kept; use an absolute path of letters, digits and . _ -", file)}
+		return fleet.Socket{}, []string{fmt.Sprintf("its socket %q (unixsocket) cannot be kept; use an absolute path of letters, digits "+
+			"and . _ -%s", file, changeSocket)}
 	}
 	var st syscall.Stat_t
 	if err := syscall.Lstat(file, &st); err != nil || st.Mode&syscall.S_IFMT != syscall.S_IFSOCK {
 		return fleet.Socket{}, []string{"its socket " + file + " (unixsocket) is not visible to the agent, which has no access to /tmp " +
-			"and /home; use a path under /run, or remove the line if no client uses it"}
+			"and /home; use a path under /run, or remove the line if no client uses it" + changeSocket}
 	}
 	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: uint32(os.FileMode(st.Mode).Perm())}, nil
 }
@@ -86,9 +89,10 @@ func refuseOverlaps(found []fleet.Unmanaged, files []rdb.Names) {
 			case i == j:
 			case u.Redis != nil && other.Kind == fleet.KindRedis && u.Dir == other.Dir && shareFiles(files[i], files[j]):
 				u.Refused = append(u.Refused, fmt.Sprintf("%s also stores its data in %s and would lose it in a move; give each "+
-					"instance its own directory", other.Unit, u.Dir))
+					"instance its own directory: stop it as a replica, change dir in its file, and start it", other.Unit, u.Dir))
 			case u.Conf != "" && u.Conf == other.Conf:
-				u.Refused = append(u.Refused, fmt.Sprintf("%s also uses %s; give each instance its own file", other.Unit, u.Conf))
+				u.Refused = append(u.Refused, fmt.Sprintf("%s also uses %s; give each instance its own file, and restart it as a replica",
+					other.Unit, u.Conf))
 			}
 		}
 	}

@@ -10,24 +10,36 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// restartSafely tells how to load an edited file without an outage.
-const restartSafely = "restart one instance at a time, and each master after a failover"
+// restartSafely tells how to load edited files without losing writes. SENTINEL FAILOVER alone would lose those that
+// the old master still accepts.
+const restartSafely = "restart the replicas one at a time, until each is in sync. Then stop the master, run " +
+	"`SENTINEL FAILOVER NAME` on one sentinel, and start it when all name the new master (in a cluster, run CLUSTER FAILOVER on " +
+	"its replica, then restart it). Writes fail for a few seconds"
+
+// editSentinels tells how to edit the files of sentinels, which overwrite them while they run.
+const editSentinels = "stop one sentinel at a time, %s, and start it"
 
 // whyNeeded returns why a group cannot be adopted while a rule applies to its default user, or "". For a rule that
 // redfleet supports only after the move, it also says how to get it back.
 func whyNeeded(rule string) (why, later string) {
 	if (fleet.DefaultRules{rule}).DenyManagement() != "" {
 		return "redfleet needs it until every instance has moved",
-			fmt.Sprintf(", until you add %q to [group.default_user] and remove own_users = false after the move", rule)
+			fmt.Sprintf(`, until you add %q after "+@all" to commands in [group.default_user], and remove any own_users = false, `+
+				"after the move", rule)
 	}
 	return fleet.WhyInvalidForDefault(rule), ""
 }
 
 // refusedRename returns why a rename-command line cannot become a rule, or "".
 func refusedRename(d redisconf.Directive) string {
-	const fix = "commands are renamed (%s): %s. Remove the line from every file, then " + restartSafely + ". %s"
-	if d.Name != "rename-command" || len(d.Args) != 2 {
-		return fmt.Sprintf(fix, d.Name, "redfleet's sentinels use the original names", "The servers must accept those first")
+	const fix = "commands are renamed (%s): %s. Remove the line from every file, and " + restartSafely + ". %s"
+	if d.Name == "sentinel rename-command" && len(d.Args) == 3 {
+		return fmt.Sprintf("it uses another name for %s (sentinel rename-command), but redfleet uses the original: after the replicas "+
+			"have restarted with that name, and before you stop the master, run `SENTINEL SET %s rename-command %[1]s %[1]s` on every "+
+			"sentinel. A failover cannot succeed between those steps", strings.ToUpper(d.Args[1]), d.Args[0])
+	}
+	if len(d.Args) != 2 {
+		return "it has a " + d.Name + " line with the wrong number of arguments, and would not start again: correct its file"
 	}
 	line := "rename-command " + strings.ToUpper(d.Args[0]) // the new name may be a secret
 	why, later := whyNeeded("-" + strings.ToLower(d.Args[0]))
@@ -42,6 +54,12 @@ func refusedRename(d redisconf.Directive) string {
 			`Clients that use the new name must switch. To keep the command from all clients, change that name to "" instead`)
 	}
 	return ""
+}
+
+// explainsUnknownCommand reports whether err comes from a rename-command line that has its own refusal.
+func (s settings) explainsUnknownCommand(err error) bool {
+	return strings.Contains(err.Error(), "unknown command") &&
+		slices.ContainsFunc(s.lines, func(d redisconf.Directive) bool { return d.Name == "rename-command" && refusedRename(d) != "" })
 }
 
 // disabled returns a rule for each command that the configuration disables.
@@ -61,7 +79,7 @@ func addRestrictions(u *fleet.Unmanaged, admin redis.ListedUser, set settings) {
 	if u.Kind == fleet.KindSentinel {
 		if len(disabled) > 0 {
 			u.Refused = append(u.Refused, "it disables commands (rename-command), which redfleet does only on servers: "+
-				"remove those lines and restart one sentinel at a time. Its clients can then run those commands")
+				fmt.Sprintf(editSentinels, "remove those lines")+". Its clients can then run those commands")
 		}
 		return
 	}

@@ -20,7 +20,7 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 	refuse(live["requirepass"] == "", "it has no password")
 	port := live["replica-announce-port"]
 	refuse(port != "" && port != "0" && port != live["port"], "it announces a different port ("+port+") than it listens on; "+
-		"if clients can reach its own port, run CONFIG SET replica-announce-port 0 and CONFIG REWRITE")
+		"if clients can reach its own port, run CONFIG SET replica-announce-port 0 and CONFIG REWRITE; they are then given that port")
 	refuse(live["replica-read-only"] == "no", "its replicas accept writes (replica-read-only no): run CONFIG SET "+
 		"replica-read-only yes and CONFIG REWRITE; clients that write to a replica then get errors")
 	refuse(live["replica-announced"] == "no", "it is hidden from the sentinels' replica lists (replica-announced no): run "+
@@ -40,7 +40,8 @@ func refusedBind(live, host string, bind []string) []string {
 	if len(missing) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("it also listens on %s (bind), but would not after its move: %sremove that from the instance's bind",
+	return []string{fmt.Sprintf("it also listens on %s (bind), but would not after its move: %sremove that from the instance's bind, "+
+		"which cuts off the clients that use it",
 		strings.Join(missing, " and "), bindAdvice(append(addresses(host, bind), missing...)))}
 }
 

@@ -14,11 +14,11 @@ import (
 func otherFilesystem(from, to string) string {
 	var a, b syscall.Stat_t
 	if err := errors.Join(syscall.Stat(from, &a), syscall.Stat(to, &b)); err != nil {
-		return fmt.Sprintf("cannot determine whether its data can be moved (%v)", err)
+		return fmt.Sprintf("cannot determine whether its data can be moved (%v); the directory must exist outside /tmp and /home", err)
 	}
 	if a.Dev != b.Dev {
-		return fmt.Sprintf("its data in %s is on a different file system than %s, so it cannot be moved by renaming; set data_dir in "+
-			"the node's agent.toml to a directory on the same file system", from, to)
+		return fmt.Sprintf("its data in %s is on a different file system than %s, so it cannot be moved by renaming; %s",
+			from, to, changeDataDir(to))
 	}
 	// The move uses the host's mount namespace, not the agent's.
 	table, err := os.ReadFile("/proc/1/mountinfo")
@@ -35,8 +35,15 @@ func otherMount(table, from, to string) string {
 	if a == b {
 		return ""
 	}
-	return fmt.Sprintf("its data in %s is under the mount %s, but %s is under %s, so it cannot be moved by renaming; set data_dir in "+
-		"the node's agent.toml to a directory under the same mount", from, a, to, b)
+	return fmt.Sprintf("its data in %s is under the mount %s, but %s is under %s, so it cannot be moved by renaming; %s",
+		from, a, to, b, changeDataDir(to))
+}
+
+// changeDataDir explains how to move data_dir. It holds the agent's identity, and its unit can write nowhere else.
+func changeDataDir(current string) string {
+	return "if the node runs no redfleet instances yet, stop redfleet-agent, move " + current + " to the same mount as the data, " +
+		"set data_dir in agent.toml, add ReadWritePaths= for it with systemctl edit redfleet-agent, and start the agent. " +
+		"This does not affect clients"
 }
 
 // mountOf returns the mount point of path in a proc_pid_mountinfo(5) table.

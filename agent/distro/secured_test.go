@@ -145,6 +145,7 @@ func TestAdviceOnUsers(t *testing.T) {
 		{admin + "requirepass chosen\nuser default on >chosen ~a &* +@all (~b +set)\n", ""},
 		{admin + "requirepass y\nuser app on >y ~a +get (~b +set)\n", ""},
 		{admin + "requirepass y\nuser app on nopass +get\n", ""},
+		{admin + "requirepass y\nuser default on >y >chosen ~* &* +@all\n", ""},
 		{admin + "requirepass y\nuser default on >y ~* &* +@all -keys -role -del\n", ""},
 	} {
 		unit := manualInstance(t, root, tc.lines, tc.aclfile)

@@ -3,6 +3,7 @@ package distro
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -99,14 +100,18 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []s
 		unmanaged.Addr = fleet.Addr{Host: s.Host, Port: port}
 	}
 	if err != nil {
-		refuse("its configuration cannot be used (%v)", err)
+		fix := "correct the file, or move it out of /tmp and /home, where the agent has no access"
+		if errors.Is(err, errRequirepass) {
+			fix = "set another password on every instance, which its clients and peers must then send"
+		}
+		refuse("its configuration cannot be used (%v); %s", err, fix)
 		return unmanaged
 	}
 	set.password = set.login(passwords)
 	unmanaged.Password = s.Digest(set.password)
 	unmanaged.Refused = append(unmanaged.Refused, refusedLines(set)...)
 	if set.clientPort() == 0 {
-		refuse("it has no TCP port")
+		refuse("it has no TCP port: set port in its file and restart it, which disconnects its clients and exposes it on its bind addresses")
 		return unmanaged
 	}
 	if set.tlsPort() != 0 {
@@ -124,8 +129,8 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []s
 	} else {
 		err = s.server(ctx, set, &unmanaged)
 	}
-	if err != nil {
-		refuse("%s", explainLogin(unmanaged.Addr, set, err))
+	if err != nil && !set.explainsUnknownCommand(err) {
+		refuse("%s", explainLogin(unmanaged, set, err))
 	}
 	if unmanaged.Sentinel != nil && unmanaged.Sentinel.Watches > 1 {
 		return unmanaged // a shared sentinel is never moved
@@ -136,10 +141,11 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []s
 	unmanaged.Refused = append(unmanaged.Refused, refuseSymlinks(unmanaged.Conf)...)
 	if u.Untracked {
 		refuse("systemd tracks no process for its unit (Type=oneshot, or RemainAfterExit), so it cannot be moved; use Type=forking with " +
-			"a PIDFile, and restart it")
+			"a PIDFile, run systemctl daemon-reload, and " + restartSafely)
 	}
 	if unmanaged.Conf == "" {
-		refuse("its command line specifies no configuration file")
+		refuse("its command line specifies no configuration file: put its options in a file, name that in the unit's ExecStart, " +
+			"run systemctl daemon-reload, and " + restartSafely)
 	}
 	return unmanaged
 }
@@ -206,7 +212,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 		inCluster(u, view, serves, live)
 	}
 	if info.Loading {
-		u.Refused = append(u.Refused, "it is loading its data")
+		u.Refused = append(u.Refused, "it is loading its data; wait until it has finished")
 	}
 	u.Redis.MasterUser, u.Redis.MasterAuth = s.peerLogin(live["masteruser"], live["masterauth"])
 	names := liveNames(live)
@@ -299,7 +305,7 @@ func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive
 func refuseSymlinks(paths ...string) (why []string) {
 	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 {
-			why = append(why, path+" is a symbolic link: replace it with its target")
+			why = append(why, path+" is a symbolic link: move its target to that path")
 		}
 	}
 	return why
@@ -333,8 +339,8 @@ func refusedLine(d redisconf.Directive) string {
 	case "rename-command", "sentinel rename-command":
 		return refusedRename(d)
 	case "sentinel notification-script", "sentinel client-reconfig-script":
-		return d.Name + " is set, but redfleet's units run no scripts: move its work to a webhook or Consul, and then remove the line and " +
-			"restart one sentinel at a time"
+		return d.Name + " is set, but redfleet's units run no scripts: move its work to a webhook or Consul, or clients that rely on it " +
+			"will miss failovers. Then " + fmt.Sprintf(editSentinels, "remove the line")
 	}
 	return ""
 }

@@ -171,6 +171,12 @@ func TestAnUnusablePassword(t *testing.T) {
 	}
 }
 
+func TestAnEmptyPassword(t *testing.T) {
+	if set, err := settle(parsed(t, "requirepass x\nrequirepass \"\"\n"), false); err != nil || !set.password.IsZero() {
+		t.Errorf("got %+v, %v", set, err)
+	}
+}
+
 // TestBindOfASentinel checks that the file's last bind line applies.
 func TestBindOfASentinel(t *testing.T) {
 	for lines, want := range map[string]string{"port 26379": "*", "bind 192.0.2.1 127.0.0.1": "192.0.2.1 127.0.0.1", "bind 192.0.2.1\nbind 127.0.0.1": "127.0.0.1"} {

@@ -43,17 +43,21 @@ func refusedTLS(set settings) string {
 	switch {
 	case !set.enabled("tls-replication") || set.enabled("cluster-enabled") && !set.enabled("tls-cluster"):
 		return "it has a tls-port, but connects to its peers in plaintext: set tls-replication and, in a cluster, tls-cluster; " +
-			"or set tls-port 0, and enable TLS after the adoption"
+			"or set tls-port 0, and enable TLS after the adoption. Either way, clients must use the port that remains"
 	case set.ask.Port != 0:
-		return fmt.Sprintf("it also accepts plaintext on port %d, but would not after its move: set port 0", set.ask.Port)
+		return fmt.Sprintf("it also accepts plaintext on port %d, but would not after its move: switch its clients to TLS, "+
+			"then set port 0 with CONFIG SET and CONFIG REWRITE", set.ask.Port)
 	case set.value("unixsocket") != "":
-		return "its unix socket cannot be kept together with TLS: remove unixsocket and restart it"
+		return "its unix socket cannot be kept together with TLS: switch its clients to TLS, remove unixsocket, and " + restartSafely
 	case set.value("tls-key-file-pass") != "":
-		return "its private key has a passphrase: use a copy from openssl pkey, and remove tls-key-file-pass"
+		return "its private key has a passphrase: replace the file with a copy from openssl pkey, and remove the line tls-key-file-pass; " +
+			"this needs no restart"
 	case set.value("tls-ca-cert-file") == "" || set.value("tls-ca-cert-dir") != "":
-		return "its CA certificates must be in one file: set tls-ca-cert-file, and remove tls-ca-cert-dir"
+		return "its CA certificates must be in one file: put them all in tls-ca-cert-file, and remove the line tls-ca-cert-dir; " +
+			"clients with a certificate from any other CA are rejected after the move"
 	case !strings.EqualFold(cmp.Or(set.value(fleet.CertificateLogin), "off"), "off"):
-		return "it maps certificates to users (" + fleet.CertificateLogin + "): give the users passwords and turn that off"
+		return "it maps certificates to users (" + fleet.CertificateLogin + "): give the users passwords, make their " +
+			"clients send them, and turn that off"
 	}
 	return ""
 }
@@ -76,7 +80,8 @@ func inspectTLS(set settings, now time.Time) (*fleet.UnmanagedTLS, *tls.Config, 
 	}
 	pair, err := pki.ReadSupplied(found.Files, roots, now, uses...)
 	if err != nil {
-		return nil, nil, fmt.Errorf("its certificate cannot be kept: %w", err)
+		return nil, nil, fmt.Errorf("its certificate cannot be kept: %w; install a suitable one, and load it with "+
+			"CONFIG SET tls-cert-file", err)
 	}
 	found.Names = first(namesOf(pair.Leaf), maxPerList)
 	return found, &tls.Config{
@@ -93,11 +98,12 @@ func inspectTLS(set settings, now time.Time) (*fleet.UnmanagedTLS, *tls.Config, 
 func readCAs(file string) ([]*x509.Certificate, error) {
 	text, err := textfile.ReadRegular(file, textfile.MaxSize, anyFile)
 	if err != nil {
-		return nil, fmt.Errorf("the agent, which has no access to /tmp and /home, cannot read its tls-ca-cert-file: %w", err)
+		return nil, fmt.Errorf("the agent, which has no access to /tmp and /home, cannot read its tls-ca-cert-file: %w; "+
+			"copy the file to /etc, and change that line", err)
 	}
 	roots, err := pki.Parse(string(text))
 	if err != nil {
-		return nil, fmt.Errorf("its tls-ca-cert-file %s: %w", file, err)
+		return nil, fmt.Errorf("its tls-ca-cert-file %s: %w; it must contain the CA certificates in PEM format", file, err)
 	}
 	if len(roots) > maxCAs {
 		return nil, fmt.Errorf("its tls-ca-cert-file %s has more than %d certificates: use a file with only the CAs of the group "+

@@ -16,14 +16,31 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
-// fixDefault explains how to give redfleet the login that it needs.
-const fixDefault = "redfleet needs the user default with all permissions and one password, " +
-	"which applications need not know. On each server, run `CONFIG SET requirepass PASSWORD`, " +
-	"`ACL SETUSER default reset on >PASSWORD ~* &* +@all`, " +
-	"`CONFIG REWRITE` and, with an aclfile, `ACL SAVE`. Stop one sentinel at a time, write the lines " +
-	"'requirepass PASSWORD' and 'user default on >PASSWORD ~* &* +@all' in place of its current ones, and start it. " +
-	"If default may not run those commands, edit the servers' files in the same way, and " + restartSafely + ". " +
-	"Clients that log in as default gain all permissions; [group.default_user] can deny commands again after the move"
+// fixDefault explains how to give redfleet the login that it needs on an instance of a kind.
+func fixDefault(kind fleet.Kind) string {
+	const (
+		need   = "redfleet needs the user default with all permissions and one password, which applications need not know. "
+		lines  = "'requirepass PASSWORD' and 'user default on >PASSWORD ~* &* +@all' in place of its current lines"
+		effect = ". Clients with a named user are not affected. The others must send that password, and gain all permissions"
+	)
+	if kind == fleet.KindSentinel {
+		return need + "Use the password of the servers: " + fmt.Sprintf(editSentinels, "write "+lines) + effect
+	}
+	return need + "On each server, as a user that may, run `CONFIG SET requirepass PASSWORD`, " +
+		"`ACL SETUSER default reset on >PASSWORD ~* &* +@all`, `CONFIG REWRITE` and, with an aclfile, `ACL SAVE`" + effect +
+		"; [group.default_user] can deny commands again after the move. If no user may, write " + lines +
+		" (the second in the aclfile, if it has one), and " + strings.ReplaceAll(restartSafely, "`", "")
+}
+
+// fixPasswords explains how to leave the user default one password, which the files then have in plaintext.
+func fixPasswords(kind fleet.Kind) string {
+	const first = "make all its clients and peers send the same one, or they are locked out. Then "
+	if kind == fleet.KindSentinel {
+		return first + fmt.Sprintf(editSentinels, "put it in requirepass, remove the user default line")
+	}
+	return first + "run `CONFIG SET requirepass PASSWORD`, `ACL SETUSER default resetpass >PASSWORD`, `CONFIG REWRITE` and, " +
+		"with an aclfile, `ACL SAVE`"
+}
 
 // value returns the last argument of the last line of a directive, or "".
 func (s settings) value(name string) (value string) {
@@ -86,17 +103,16 @@ func (s settings) login(others []string) secret.Password {
 	return s.password
 }
 
-// explainLogin returns why the instance at addr could not be queried.
-func explainLogin(addr fleet.Addr, set settings, err error) string {
+// explainLogin returns why u could not be queried.
+func explainLogin(u fleet.Unmanaged, set settings, err error) string {
 	if errors.Is(err, redis.ErrAuth) && len(set.defaultRules()) > 0 {
-		return "its user default is disabled or restricted, or the files have only a hash of its password; " + fixDefault
+		return "its user default is disabled or restricted, or the files have only a hash of its password; " + fixDefault(u.Kind)
 	}
-	why := fmt.Sprintf("it is running but not responding at %s with the password from its file (%v)", addr, err)
+	why := fmt.Sprintf("it is running but not responding at %s with the password from its file (%v)", u.Addr, err)
 	if errors.Is(err, redis.ErrAuth) {
-		why += "; if the password or the user default was changed, " +
-			"run CONFIG REWRITE or, on a sentinel, SENTINEL FLUSHCONFIG"
+		return why + "; if the password or the user default was changed, run CONFIG REWRITE or, on a sentinel, SENTINEL FLUSHCONFIG"
 	}
-	return why
+	return why + "; check its log, and that its bind includes that address"
 }
 
 type userLister interface {
@@ -113,12 +129,14 @@ func (s Surveyor) users(ctx context.Context, c userLister, set settings, unmanag
 	admin := redis.ParseUser("default", live["default"])
 	delete(live, "default")
 	if len(admin.Hashes) > 1 {
-		unmanaged.Refused = append(unmanaged.Refused, "its user default has several passwords, but a group has one: remove the others with ACL SETUSER")
+		unmanaged.Refused = append(unmanaged.Refused, "its user default has several passwords, but a group has one: "+fixPasswords(unmanaged.Kind))
 	} else if !reproducible(admin, set, unmanaged.Kind, len(live) > 0) {
-		unmanaged.Refused = append(unmanaged.Refused, "its user default is restricted, or lacks the password from its file; "+fixDefault)
+		unmanaged.Refused = append(unmanaged.Refused,
+			"its user default is restricted, or lacks the password from its file; "+fixDefault(unmanaged.Kind))
 	}
 	if len(live) > fleet.MaxUsers {
-		unmanaged.Refused = append(unmanaged.Refused, fmt.Sprintf("it has %d users, but a group can have %d", len(live), fleet.MaxUsers))
+		unmanaged.Refused = append(unmanaged.Refused, fmt.Sprintf("it has %d users, but a group can have %d: delete the others with "+
+			"ACL DELUSER, which disconnects their clients", len(live), fleet.MaxUsers))
 		return admin, nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(live)) {
@@ -191,14 +209,15 @@ func refusedUser(u redis.ListedUser) string {
 	switch {
 	case strings.HasPrefix(u.Unsupported, "("):
 		return "has selectors, which a spec cannot express: add their permissions to its own rules or to a second " +
-			"user, then run `ACL SETUSER USER clearselectors` on each instance"
+			"user, then run `ACL SETUSER USER clearselectors` on each instance. Clients of a second user need its login first"
 	case u.Unsupported != "":
-		return fmt.Sprintf("has the rule %.40q, which a spec cannot express: change it with ACL SETUSER", u.Unsupported)
+		return fmt.Sprintf("has the rule %.40q, which a spec cannot express: remove it with ACL SETUSER, which may change what "+
+			"its clients can do", u.Unsupported)
 	case u.NoPass && !u.Off:
 		return "accepts any password (nopass): run `ACL SETUSER USER >PASSWORD` on each instance with the " +
 			"password that its clients send, or delete it"
 	case len(u.Hashes) > secret.MaxHashes:
-		return fmt.Sprintf("has more than %d passwords: remove the unused ones with ACL SETUSER", secret.MaxHashes)
+		return fmt.Sprintf("has more than %d passwords: remove those that no client sends with ACL SETUSER", secret.MaxHashes)
 	}
 	return ""
 }

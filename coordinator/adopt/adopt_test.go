@@ -171,7 +171,8 @@ func TestTheFirstReasonIsReported(t *testing.T) {
 		want     string
 	}{
 		"it follows another, without a link": {func(r *fleet.Unmanaged) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
-			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379"},
+			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379: " +
+				"send it REPLICAOF 192.0.2.1 6379 and CONFIG REWRITE"},
 		"no password, and one was given": {func(r *fleet.Unmanaged) { r.Password = "" }, "digest",
 			"redis-server.service on n2 has no password; " + introducePassword},
 		"another password, and masterauth": {func(r *fleet.Unmanaged) { r.Password = "other" }, "",

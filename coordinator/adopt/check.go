@@ -19,10 +19,12 @@ func (s *search) checkSentinels() {
 			s.refuse("the sentinel on %s names %s as the master, but the sentinel on %s names %s; wait until they agree", v.node, v.UnmanagedMaster.Addr, first.node, first.UnmanagedMaster.Addr)
 		}
 		if strings.Contains(v.Flags, "down") || strings.Contains(v.Flags, "failover") {
-			s.refuse("the sentinel on %s flags the master as %q; only a healthy group can be adopted", v.node, v.Flags)
+			s.refuse("the sentinel on %s flags the master as %q; only a healthy group can be adopted: start the master, "+
+				"or wait until the failover has finished", v.node, v.Flags)
 		}
 		if a, b := settingsOf(first), settingsOf(v); a != b {
-			s.refuse("the sentinels' settings differ: %s has %s, but %s has %s; make them the same with SENTINEL SET %s", first.node, a, v.node, b, s.ask.MasterName)
+			s.refuse("the sentinels' settings differ: %s has %s, but %s has %s; make them the same with SENTINEL SET %s "+
+				"(down-after-milliseconds and failover-timeout take milliseconds)", first.node, a, v.node, b, s.ask.MasterName)
 		}
 	}
 	s.checkPeers(addrs)
@@ -41,12 +43,14 @@ func (s *search) checkPeers(addrs []fleet.Addr) {
 		for _, p := range v.Peers {
 			if !slices.Contains(addrs, p) && !s.refuseUnreadable(p, fleet.KindSentinel) {
 				s.refuse("the sentinel on %s lists a peer at %s that no agent reports: join that node, set its agent to that address, "+
-					"or make the sentinels forget the peer", v.node, p)
+					"or, if the peer no longer exists, send SENTINEL RESET %s to one sentinel at a time, 30 seconds apart",
+					v.node, p, s.ask.MasterName)
 			}
 		}
 		for _, a := range addrs {
 			if a != v.nodeInstance.Addr && !slices.Contains(v.Peers, a) {
-				s.refuse("the sentinel on %s does not know the sentinel at %s", v.node, a)
+				s.refuse("the sentinel on %s does not know the sentinel at %s; they find each other through the master, so check "+
+					"that both can log in to it, and that their files have different myid lines", v.node, a)
 			}
 		}
 	}
@@ -66,7 +70,9 @@ func (s *search) onePort(what string, addrs []fleet.Addr) {
 		ports[strconv.Itoa(a.Port)] = true
 	}
 	if len(ports) > 1 {
-		s.refuse("the %s listen on different ports (%s); they must all use the same port", what, strings.Join(slices.Sorted(maps.Keys(ports)), ", "))
+		s.refuse("the %s listen on different ports (%s); they must all use the same port: stop one at a time (a server as a "+
+			"replica), change its port and start it, then send SENTINEL RESET to each sentinel, 30 seconds apart. Clients that list "+
+			"the old port need the new one", what, strings.Join(slices.Sorted(maps.Keys(ports)), ", "))
 	}
 }
 
@@ -87,17 +93,22 @@ func (s *search) checkServers() {
 		case r.Cluster != nil:
 			s.refuse("%s on %s is part of a Redis Cluster, which needs no sentinels: stop them, and adopt the cluster", i.Unit, i.node)
 		case i.Addr == master && r.Role != fleet.RoleMaster:
-			s.refuse("the sentinels name %s as the master, but that server is a %s", master, r.Role)
+			s.refuse("the sentinels name %s as the master, but that server is a %s; wait for their failover, or start it with "+
+				"SENTINEL FAILOVER %s", master, r.Role, s.ask.MasterName)
 		case i.Addr != master && r.Role == fleet.RoleMaster:
-			s.refuse("%s on %s is a second master alongside %s: first decide which has the data to keep", i.Unit, i.node, master)
+			s.refuse("%s on %s is a second master alongside %s: first decide which has the data to keep, then send REPLICAOF to "+
+				"the other, which discards its data and rejects its clients' writes", i.Unit, i.node, master)
 		case r.Role == fleet.RoleReplica && r.Master != master:
-			s.refuse("%s on %s replicates from %s instead of the master %s", i.Unit, i.node, r.Master, master)
+			s.refuse("%s on %s replicates from %s instead of the master %s: send it REPLICAOF %s %d and CONFIG REWRITE",
+				i.Unit, i.node, r.Master, master, master.Host, master.Port)
 		case r.Role == fleet.RoleReplica && !r.LinkUp:
-			s.refuse("the replication link of %s on %s is down; only a healthy group can be adopted", i.Unit, i.node)
+			s.refuse("the replication link of %s on %s is down; only a healthy group can be adopted: wait until it has "+
+				"synced, or find the cause in its log", i.Unit, i.node)
 		}
 	}
 	if len(lineages) > 1 {
-		s.refuse("the servers have different replication histories (%s)", strings.Join(slices.Sorted(maps.Keys(lineages)), ", "))
+		s.refuse("the servers have different replication histories (%s); wait until all replicas have synced with the master",
+			strings.Join(slices.Sorted(maps.Keys(lineages)), ", "))
 	}
 	if len(versions) > 1 {
 		s.warn("the servers have different versions (%s): an older version may be unable to read a newer one's data", strings.Join(slices.Sorted(maps.Keys(versions)), ", "))
@@ -131,7 +142,8 @@ func (s *search) spec(state fleet.State) {
 	slices.Sort(g.Nodes)
 	slices.Sort(g.Sentinel.Nodes)
 	if duplicates(g.Nodes) || duplicates(g.Sentinel.Nodes) {
-		s.refuse("two servers or two sentinels of the group run on one node; redfleet supports one of each per node")
+		s.refuse("two servers or two sentinels of the group run on one node; redfleet supports one of each per node: stop the extra " +
+			"one (a server as a replica), and send SENTINEL RESET to each sentinel, 30 seconds apart. Its clients must use the others")
 	}
 	g.Sentinel.Announce = announceOf(first.nodeInstance)
 	g.Config, g.Modules = s.config(), s.modules()
@@ -149,7 +161,7 @@ func (s *search) validate(state fleet.State) {
 	spec.Groups = append(slices.DeleteFunc(spec.Groups, func(g fleet.GroupSpec) bool { return g.Name == s.out.Spec.Name }), s.out.Spec)
 	_, errs := spec.Validate()
 	for _, e := range errs {
-		s.refuse("the resulting spec is invalid: %s", e)
+		s.refuse("the resulting spec is invalid: %s; change that on the running instances", e)
 	}
 }
 

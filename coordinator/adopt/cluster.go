@@ -89,13 +89,15 @@ func (s *search) checkMember(i, first nodeInstance) {
 	case len(c.Open) > 0:
 		s.refuse("%s has open slots (%s): wait for the move to complete, or close them with redis-cli --cluster fix %s", who, c.Open.Brief(), i.Addr)
 	case !c.OK:
-		s.refuse("%s refuses commands (CLUSTERDOWN); only a healthy cluster can be adopted", who)
+		s.refuse("%s refuses commands (CLUSTERDOWN); only a healthy cluster can be adopted: find the cause with "+
+			"redis-cli --cluster check %s", who, i.Addr)
 	case i.Redis.Role == fleet.RoleMaster && len(c.Slots) == 0:
 		s.refuse("%s is a master without slots: assign it slots (redis-cli --cluster rebalance --cluster-use-empty-masters), make it a "+
 			"replica (CLUSTER REPLICATE), or remove it (redis-cli --cluster del-node)", who)
 	case i.Redis.Role == fleet.RoleMaster:
 	case !i.Redis.LinkUp || master.Redis == nil || master.Redis.Role != fleet.RoleMaster:
-		s.refuse("%s has no link to a master of the cluster; only a healthy cluster can be adopted", who)
+		s.refuse("%s has no link to a master of the cluster; only a healthy cluster can be adopted: wait until it has synced, "+
+			"or find the cause in its log", who)
 	}
 }
 
@@ -111,7 +113,8 @@ func (s *search) checkView(i, first nodeInstance) {
 		case other.Addr != peer.Addr:
 			s.refuse("the cluster knows %s on %s as %s, but its agent reports %s: set the agent to the address that the cluster uses", other.Unit, other.node, peer.Addr, other.Addr)
 		case peer.Silent:
-			s.refuse("some instances cannot reach %s on %s on cluster bus port %d; only a healthy cluster can be adopted", other.Unit, other.node, other.Addr.Port+fleet.BusOffset)
+			s.refuse("some instances cannot reach %s on %s on cluster bus port %d; only a healthy cluster can be adopted: "+
+				"start it, or open that port between the nodes", other.Unit, other.node, other.Addr.Port+fleet.BusOffset)
 		}
 	}
 	for _, other := range s.servers {

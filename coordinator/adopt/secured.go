@@ -23,7 +23,7 @@ func (s *search) secure(state fleet.State) {
 	s.out.Adoption.Secured = true
 	if s.out.Adoption.Shared != nil {
 		s.refuse("a group with ACL users or TLS cannot be adopted from sentinels that also monitor other masters; " +
-			"give it its own sentinels first")
+			"give it its own sentinels first, whose port its clients then need, or use redfleet import")
 	}
 	for _, i := range all {
 		if !i.knowsSecure { // it would use the hashes as passwords
@@ -48,7 +48,7 @@ func (s *search) commonUsers(all []nodeInstance) []fleet.UnmanagedUser {
 			b, inOther := userOf(i, u.Name)
 			if inFirst != inOther || !fleet.SameRules(a.Rules(), b.Rules()) || !slices.Equal(a.Digests, b.Digests) {
 				s.refuse("user %q differs between %s on %s and %s on %s; give it the same rules and passwords with ACL SETUSER, "+
-					"or delete it with ACL DELUSER", u.Name, first.Unit, first.node, i.Unit, i.node)
+					"or delete it with ACL DELUSER, which disconnects its clients", u.Name, first.Unit, first.node, i.Unit, i.node)
 			}
 		}
 	}
@@ -112,12 +112,14 @@ func (s *search) addTLS(all []nodeInstance) {
 	for _, instance := range all {
 		switch {
 		case instance.TLS == nil:
-			s.refuse("%s on %s uses TLS, but %s on %s does not; enable it on all instances", first.Unit, first.node, instance.Unit, instance.node)
+			s.refuse("%s on %s uses TLS, but %s on %s does not; enable it on all instances, after which all clients need TLS",
+				first.Unit, first.node, instance.Unit, instance.node)
 		case instance.TLS.CA != first.TLS.CA:
 			s.refuse("%s on %s and %s on %s trust different CAs; put the same certificates in their tls-ca-cert-file",
 				first.Unit, first.node, instance.Unit, instance.node)
 		case instance.TLS.AuthClients != first.TLS.AuthClients:
-			s.refuse("tls-auth-clients differs between %s on %s and %s on %s; make it the same", first.Unit, first.node, instance.Unit, instance.node)
+			s.refuse("tls-auth-clients differs between %s on %s and %s on %s; make it the same. With yes, "+
+				"clients need a certificate", first.Unit, first.node, instance.Unit, instance.node)
 		default:
 			names = append(names, slices.DeleteFunc(slices.Clone(instance.TLS.Names), func(name string) bool { return name == instance.Addr.Host })...)
 		}

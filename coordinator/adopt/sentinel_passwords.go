@@ -6,6 +6,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// sameSentinelPassword names the user line too, because a sentinel writes one that overrides requirepass.
+const sameSentinelPassword = "make them the same: stop one at a time, change its requirepass line, remove its user default line, " +
+	"and start it. Its clients must then send that password"
+
 // checkSentinelPasswords checks that the sentinels authenticate with the servers' password, and
 // all require the same password or none.
 func (s *search) checkSentinelPasswords(state fleet.State) {
@@ -14,9 +18,9 @@ func (s *search) checkSentinelPasswords(state fleet.State) {
 	for _, v := range s.sentinels {
 		switch {
 		case (v.Password == "") != open:
-			s.refuse("some sentinels require a password and some do not; make them the same")
+			s.refuse("some sentinels require a password and some do not; %s", sameSentinelPassword)
 		case v.Password != required:
-			s.refuse("the sentinels on %s and %s require different passwords; make them the same", s.sentinels[0].node, v.node)
+			s.refuse("the sentinels on %s and %s require different passwords; %s", s.sentinels[0].node, v.node, sameSentinelPassword)
 		}
 		if v.AuthUser == "" && v.AuthPass != want || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass) {
 			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", v.node, s.ask.MasterName, s.ask.MasterName)
@@ -35,7 +39,8 @@ func (s *search) keepSentinelPassword(state fleet.State, digest string) {
 	s.out.SentinelPassword, s.out.Adoption.SentinelPassword = digest, true
 	if s.hasSharedSentinels() {
 		s.refuse("the sentinels monitor several masters and have a separate password, which the group's new sentinels " +
-			"could not use to vote with them; give this master its own sentinels first, or use redfleet import")
+			"could not use to vote with them; give this master its own sentinels first, whose port its clients then need, " +
+			"or use redfleet import")
 	}
 	if len(s.ask.Passwords) > 0 && !slices.Contains(s.ask.Passwords, digest) {
 		s.refuse("the sentinels have a different password from the servers; pass it with a second --password-file")

@@ -66,7 +66,8 @@ func (s *search) checkBinary(instance nodeInstance, engines []fleet.EngineReport
 	}
 	i := slices.IndexFunc(engines, func(e fleet.EngineReport) bool { return e.Name == instance.Engine && e.Problem == "" })
 	if i < 0 || slices.Compare(releaseSeries(engines[i].Version), releaseSeries(instance.Version)) < 0 {
-		s.refuse("%s on %s runs %s %s, but the agent has no engine of that version or newer: set %s_server = %q in its agent.toml",
+		s.refuse("%s on %s runs %s %s, but the agent has no engine of that version or newer: set %s_server = %q in its agent.toml, "+
+			"and restart redfleet-agent",
 			instance.Unit, instance.node, instance.Engine, instance.Version, instance.Engine, instance.Program)
 	} else if engines[i].Version != instance.Version {
 		s.warn("%s on %s runs %s %s, but will run %s under redfleet's unit; to keep the current version, set %s_server = %q in the node's agent.toml",
