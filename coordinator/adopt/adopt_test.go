@@ -211,6 +211,11 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 		"a server, without a reason":      {func(state fleet.State) { unread(state, "n2", server, fleet.Addr{}) }, []string{fmt.Sprintf(none, "2")}},
 		"a server, and another machine has none": {func(state fleet.State) { unread(state, "n2", server, fleet.Addr{}, "no"); gone(state, "n3", server) },
 			[]string{"redis-server.service on n2: no", fmt.Sprintf(none, "3")}},
+		"all servers": {func(state fleet.State) {
+			for node := range state.Reports {
+				unread(state, node, server, fleet.Addr{}, "no")
+			}
+		}, []string{"redis-server.service on n1: no", "redis-server.service on n2: no", "redis-server.service on n3: no"}},
 		"all sentinels": {func(state fleet.State) {
 			for node := range state.Reports {
 				unread(state, node, sentinel, fleet.Addr{}, "no")

@@ -15,6 +15,8 @@ const sameSentinelPassword = "make them the same: stop one at a time, change its
 func (s *search) checkSentinelPasswords(state fleet.State) {
 	want, required := s.out.Password, s.sentinels[0].Password
 	open := required == ""
+	// Without a server to compare with, advice to change auth-pass could break a working login.
+	known := slices.ContainsFunc(s.servers, func(i nodeInstance) bool { return i.Redis != nil })
 	for _, v := range s.sentinels {
 		switch {
 		case (v.Password == "") != open:
@@ -22,7 +24,7 @@ func (s *search) checkSentinelPasswords(state fleet.State) {
 		case v.Password != required:
 			s.refuse("the sentinels on %s and %s require different passwords; %s", s.sentinels[0].node, v.node, sameSentinelPassword)
 		}
-		if v.AuthUser == "" && v.AuthPass != want || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass) {
+		if known && (v.AuthUser == "" && v.AuthPass != want || v.AuthUser != "" && !s.acceptsLogin(v.AuthUser, v.AuthPass)) {
 			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", v.node, s.ask.MasterName, s.ask.MasterName)
 		}
 	}
