@@ -148,8 +148,9 @@ func (s *search) spec(state fleet.State) {
 	g.Sentinel.Announce = announceOf(first.nodeInstance)
 	g.Config, g.Modules = s.config(), s.modules()
 	s.out.Spec = g
-	s.secure(state)
-	s.validate(state)
+	if s.secure(state); len(s.servers) > 0 { // missing servers have their own refusals
+		s.validate(state)
+	}
 }
 
 // validate checks the spec as `redfleet apply` would.
