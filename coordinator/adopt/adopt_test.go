@@ -99,6 +99,9 @@ func TestRefused(t *testing.T) {
 		"persistence that differs": {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) {
 			r.Redis.Config = fleet.Directives{"appendonly": {"yes"}}
 		}, want: "appendonly differs"},
+		"two names on a node": {node: "n1", edit: func(_ *fleet.ReportRecord, r, s *fleet.Unmanaged) {
+			r.Refused, s.Refused, s.Addr.Host = []string{fleet.NeedsHostnameAdoption}, []string{fleet.NeedsHostnameAdoption}, "other.example"
+		}, want: "on the same node"},
 		"a name that cannot be one": {ask: Ask{Group: "Shop!"}, want: "is not a valid group name"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -168,7 +171,8 @@ func TestTheFirstReasonIsReported(t *testing.T) {
 		want     string
 	}{
 		"it follows another, without a link": {func(r *fleet.Unmanaged) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
-			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379"},
+			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379: " +
+				"send it REPLICAOF 192.0.2.1 6379 and CONFIG REWRITE"},
 		"no password, and one was given": {func(r *fleet.Unmanaged) { r.Password = "" }, "digest",
 			"redis-server.service on n2 has no password, unlike other servers of the group; " + introducePassword},
 		"another password, and masterauth": {func(r *fleet.Unmanaged) { r.Password = "other" }, "",
@@ -207,6 +211,11 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 		"a server, without a reason":      {func(state fleet.State) { unread(state, "n2", server, fleet.Addr{}) }, []string{fmt.Sprintf(none, "2")}},
 		"a server, and another machine has none": {func(state fleet.State) { unread(state, "n2", server, fleet.Addr{}, "no"); gone(state, "n3", server) },
 			[]string{"redis-server.service on n2: no", fmt.Sprintf(none, "3")}},
+		"all servers": {func(state fleet.State) {
+			for node := range state.Reports {
+				unread(state, node, server, fleet.Addr{}, "no")
+			}
+		}, []string{"redis-server.service on n1: no", "redis-server.service on n2: no", "redis-server.service on n3: no"}},
 		"all sentinels": {func(state fleet.State) {
 			for node := range state.Reports {
 				unread(state, node, sentinel, fleet.Addr{}, "no")
