@@ -174,8 +174,8 @@ func device(info fs.FileInfo) uint64 {
 }
 
 func otherDisk(from, to string) error {
-	return fmt.Errorf("%s and %s are on different file systems, and redfleet does not copy data: move it manually, or set data_dir in "+
-		"agent.toml to a directory on the same file system", from, to)
+	return fmt.Errorf("%s and %s are on different file systems, and redfleet does not copy data: move the data to the second "+
+		"path manually", from, to)
 }
 
 func bothSides(from, to string) error {
