@@ -2,6 +2,6 @@
 //
 // TestDeployments, which `make test-adopt` runs, builds the 19 deployments of fixtures_test.go. They imitate popular packages,
 // roles and guides, with Debian's Redis. An application with its original settings writes while each one is adopted and moved
-// with `redfleet restart`. No acknowledged write may be lost. After a node has lost its disk, every server must still allow
-// and deny what it did before. Errors are only counted, because a switchover disconnects clients that bypass the proxy.
+// with `redfleet restart`. It may see no error and lose no acknowledged write. After a node has lost its disk, every server
+// must still allow and deny what it did before.
 package adopt
