@@ -36,6 +36,8 @@ type DrillRequest struct {
 	// Via is a command prefix for running as root on the master's node. Partition is how long an isolation lasts.
 	Via       string
 	Partition time.Duration
+	// Lab is the directory of the lab that the caller's environment selects, if any.
+	Lab string
 }
 
 // DrillResult is the report of a drill, with the analysis of its clients' writes.
@@ -75,6 +77,9 @@ func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResu
 	}
 	if len(proxies) > 0 && !found.Target.Synchronous {
 		return nil, Usagef("group %s is not synchronous, so its drills use no proxy; omit --proxy", r.Group)
+	}
+	if o.Inject, err = injectInLab(r.Lab, o, found.Master.Node, found.Master.Addr); err != nil {
+		return nil, err
 	}
 	o.From = found.Master.Node // nothing is done if the master moves in the meantime
 	if err := s.confirm(ctx, r.Yes, faultQuestion(o, found)); err != nil {

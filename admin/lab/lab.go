@@ -87,6 +87,15 @@ func Open(o Options) (*Lab, error) {
 	return l, nil
 }
 
+// DirOf returns the directory of the lab that an agent's settings file belongs to, or "".
+func DirOf(agentFile string) string {
+	dir := filepath.Dir(filepath.Dir(agentFile))
+	if _, err := os.Stat(filepath.Join(dir, planFile)); err != nil || agentFile == "" {
+		return ""
+	}
+	return dir
+}
+
 // openOrCreate opens the lab in o.Dir or prepares a new one. It starts nothing.
 func openOrCreate(o Options, asked Plan) (*Lab, error) {
 	l, err := Open(o)

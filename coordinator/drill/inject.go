@@ -81,6 +81,9 @@ func Command(o Options) []string {
 // runOnNode runs Command through Via, or prompts the operator to run it. The command contains no
 // password.
 func (r *drillRun) runOnNode(ctx context.Context) error {
+	if r.o.Inject != nil {
+		return r.o.Inject(ctx)
+	}
 	argv := Command(r.o)
 	if len(r.o.Via) == 0 {
 		r.o.Tell("run this on %s (%s), as root, within %s:\n  %s", r.f.Master.Node, r.f.Master.Addr.Host, r.o.Timeout, strings.Join(argv, " "))

@@ -82,6 +82,8 @@ type Options struct {
 	// Via is a command prefix that runs a command on the master's node; {node} and {address} are
 	// expanded. If empty, the operator is prompted.
 	Via []string
+	// Inject, if set, injects the fault in this process instead.
+	Inject func(context.Context) error
 	// Who identifies the lock holder in messages.
 	Who string
 	// Lease is the coordinator's session, or empty in the CLI.

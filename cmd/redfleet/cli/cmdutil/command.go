@@ -18,6 +18,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/agent/container"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
@@ -248,6 +249,14 @@ func ConfigFlag(cmd *cobra.Command, config *string, standard string) {
 	cmd.Flags().StringVar(config, "config", standard, "settings `FILE` of the daemon")
 	param.MarkLocal(cmd.Flags(), "config")
 	_ = cmd.MarkFlagFilename("config", "toml") // fails only for an undefined flag
+}
+
+// AgentFile returns the value of --config. In a container, its default is the file that `redfleet run` has written.
+func AgentFile(cmd *cobra.Command, config string) string {
+	if dir := strings.TrimSpace(os.Getenv("REDFLEET_DATA_DIR")); dir != "" && !cmd.Flags().Changed("config") {
+		return container.SettingsFile(dir)
+	}
+	return config
 }
 
 // CatchSIGPIPE catches SIGPIPE until the returned function is called. A closed ssh session sends no

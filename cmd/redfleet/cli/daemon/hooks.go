@@ -59,7 +59,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
   redfleet fence redis-sessions-6379 --force no-majority`,
 		Args: cmdutil.ExactArgs("INSTANCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			config = agentFile(cmd, config)
+			config = cmdutil.AgentFile(cmd, config)
 			cfg, err := specfile.ReadAgent(config)
 			if err != nil {
 				return err

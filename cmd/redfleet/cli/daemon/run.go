@@ -158,11 +158,3 @@ func (r *runCommand) proxy(cmd *cobra.Command) error {
 	}
 	return err
 }
-
-// agentFile returns the value of --config. In a container, its default is the file that run has written.
-func agentFile(cmd *cobra.Command, config string) string {
-	if dir := strings.TrimSpace(os.Getenv("REDFLEET_DATA_DIR")); dir != "" && !cmd.Flags().Changed("config") {
-		return container.SettingsFile(dir)
-	}
-	return config
-}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/admin/param"
 	machine "github.com/redfleet/redfleet/agent/drill"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
@@ -49,7 +51,7 @@ func newDrillOf(app *cmdutil.App, kind drill.Kind) *cobra.Command {
 	var via string
 	var partition time.Duration
 	method := func(c *admin.Client, ctx context.Context, r admin.DrillRequest, ui admin.UI) (*admin.DrillResult, error) {
-		r.Kind, r.Via, r.Partition = kind, via, partition
+		r.Kind, r.Via, r.Partition, r.Lab = kind, via, partition, lab.DirOf(os.Getenv("REDFLEET_AGENT_CONFIG"))
 		return c.Drill(ctx, r, ui)
 	}
 	cmd := cmdutil.Define(app, method, printDrill, cmdutil.Options{Key: true}, &cobra.Command{
@@ -59,7 +61,8 @@ func newDrillOf(app *cmdutil.App, kind drill.Kind) *cobra.Command {
 			drill.Failover: `Performs a switchover like redfleet failover, without losing acknowledged writes: pauses writes on the master, requests
 a failover from one sentinel, makes the old master a replica, and waits until the group is healthy.`,
 			drill.Kill: `Kills the master process (SIGKILL) and waits until the group is healthy. This needs root on the master's node, which
-agents do not provide. Use --via to run the command there; otherwise it is printed for you to run.`,
+agents do not provide. Use --via to run the command there; otherwise it is printed for you to run. In a lab, the
+drill kills the process itself.`,
 			drill.Isolate: `Partitions the master's node from the group's other servers and sentinels for the duration of --for, while clients can
 still reach it, and waits until the group is healthy. The partition expires automatically, even if redfleet crashes.
 This needs root on that node. Use --via to run the command there; otherwise it is printed for you to run. Run the drill
@@ -135,7 +138,7 @@ Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 			if err := admin.CheckPartition(cut); err != nil {
 				return err
 			}
-			cfg, err := specfile.ReadAgent(config)
+			cfg, err := specfile.ReadAgent(cmdutil.AgentFile(cmd, config))
 			if err != nil {
 				return err
 			}
