@@ -34,6 +34,13 @@ lab: deps build ## start a highly available Redis with three nodes on this host
 lab-down: ## stop the lab and delete its files
 	bin/redfleet lab down --dir $(LAB_DIR)
 
+.PHONY: demo bin/demo
+demo: deps build bin/demo ## give a fast and a synchronous group the same fault, and count the lost writes
+	@bin/demo $(FLAGS)
+
+bin/demo:
+	go build -o $@ ./e2e/demo
+
 .PHONY: test
 test: deps ## in-process tests and a smoke set on real Redis and Sentinel
 	@go build ./... # so that the compiler does not starve the first tests

@@ -102,8 +102,8 @@ func libraryOwners() map[string][]string {
 		// devconsul encodes responses with the client's types.
 		"github.com/hashicorp/consul/api": {"internal/dcs/consul", "internal/dcs/devconsul"},
 		// engine and tempserver query their own servers over a private Unix socket; keycopy moves data
-		// in bulk; machinetest, bench and drill/recorder act as applications.
-		"github.com/redis/go-redis": {"internal/redis", "internal/redis/engine", "internal/data/keycopy", "internal/data/keycopy/keytest", "internal/data/tempserver", "internal/redis/redistest", "e2e/harness/machinetest", "e2e/harness/writetest", "e2e/bench", "internal/drill/recorder"},
+		// in bulk; machinetest, bench, demo and drill/recorder act as applications.
+		"github.com/redis/go-redis": {"internal/redis", "internal/redis/engine", "internal/data/keycopy", "internal/data/keycopy/keytest", "internal/data/tempserver", "internal/redis/redistest", "e2e/harness/machinetest", "e2e/harness/writetest", "e2e/bench", "e2e/demo", "internal/drill/recorder"},
 		// lab writes the files that specfile reads.
 		"github.com/BurntSushi/toml":   {"internal/config/specfile", "admin/lab"},
 		"github.com/spf13/cobra":       {"cmd/redfleet/..."},

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestQuickstart follows the quickstart up to the Vagrant lab, which e2e/machines/vagrant covers.
+// TestQuickstart follows the quickstart up to the demo. e2e/machines/vagrant covers the Vagrant lab.
 func TestQuickstart(t *testing.T) {
 	t.Parallel()
 	network := new(fleettest.Nets).Take(t)
