@@ -22,7 +22,7 @@ import (
 // ApplyOptions are the parameters of the commands that write a spec.
 type ApplyOptions struct {
 	PlanOptions
-	Confirmation `yes.help:"skip the confirmation prompt for changes that can evict keys, restart servers or change members"`
+	Confirmation `yes.help:"skip the confirmation prompt for changes that can evict keys, restart servers, or change members or TLS"`
 	Waiting      `timeout.default:"5m" wait.help:"wait until all checks pass, and show those still failing"`
 	Remake       []string `flag:"remake" help:"recreate or remove a <GROUP> that has never served, even though it has data"`
 }

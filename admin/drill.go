@@ -184,7 +184,8 @@ func describeImpact(o rehearsal.Options, asked string) string {
 	}
 	return fmt.Sprintf("The master's node will be partitioned from its peers for %s. Clients can still reach it, and the writes that it "+
 		"accepts are lost once another server is master. With durability = \"fast\", it accepts writes until about 10 "+
-		"s after the partition ends; otherwise, until max_lag after it starts.", o.Cut)
+		"s after the partition ends; otherwise, until max_lag after it starts. A synchronous group loses no write "+
+		"that a proxy has acknowledged.", o.Cut)
 }
 
 // CheckPartition validates the duration of an isolation.

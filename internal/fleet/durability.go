@@ -98,8 +98,8 @@ func (v *validator) durability(path string, g GroupSpec) {
 	set := g.durable()
 	switch {
 	case len(set) == 0 && g.MaxLag != 0:
-		v.errorf(path+".max_lag", "max_lag only applies with durability = %q or %q; set one of them, or remove max_lag",
-			Bounded, Acknowledged)
+		v.errorf(path+".max_lag", "max_lag only applies with durability = %q, %q or %q; set one of them, or remove max_lag",
+			Bounded, Acknowledged, Synchronous)
 	case len(set) == 0:
 		return
 	case g.MaxLag < minMaxLag || g.MaxLag > maxMaxLag:

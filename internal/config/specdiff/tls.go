@@ -50,7 +50,7 @@ func tlsImpact(is fleet.TLSStage, g fleet.GroupSpec) string {
 	case is.From(fleet.TLSSwitched):
 		return fmt.Sprintf("port %d switches to plaintext, and its TLS clients cannot reconnect; proxy clients are unaffected%s", g.Port, restarts)
 	case g.TLS == fleet.TLSBoth:
-		return fmt.Sprintf("the servers also accept TLS on port %d; nothing else changes", g.SecondPort())
+		return fmt.Sprintf("the servers also accept TLS on port %d; plaintext clients are unaffected", g.SecondPort())
 	}
 	return "the servers close their TLS port, and its clients cannot reconnect; proxy clients are unaffected"
 }

@@ -198,8 +198,7 @@ redfleet failover does, without losing acknowledged writes.
 In a cluster, the node's instances are recreated on the other nodes or on its replacement. Once they are in sync, its
 masters are switched over, with or without --failover.
 
-A new host that reuses the old node name needs no command. If its address differs and other nodes run version 0.1.0
-agents, use "remove NODE --replace-with NODE" to make the sentinels forget the old address.
+A new host that reuses the old node name needs no command.
 
 Exit codes: 0 submitted, or completed with --wait · 1 refused · 5 the spec was changed concurrently, or another
 operation is queued or is changing the members · 6 cannot reach Consul, or --timeout expired.`,

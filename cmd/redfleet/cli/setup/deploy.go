@@ -68,8 +68,7 @@ func newPull(app *cmdutil.App) *cobra.Command {
 		Long: `Writes the deployed hosts.toml and fleet.toml, the fleet key and Consul's credentials into DIR. It needs only root on the
 hosts, and restarts nothing. Files that differ are kept under another name.
 
-If DIR has no hosts.toml, give the SSH destination of a coordinator's host as HOST. A fleet that was last deployed by
-redfleet 0.3.0 has no copy of that file: create one with redfleet init first.
+If DIR has no hosts.toml, give the SSH destination of a coordinator's host as HOST.
 
 If the management token is lost, Consul gets a new one. If the key of Consul's CA is lost, the next redfleet deploy adds
 a new CA, which restarts Consul and redfleet's daemons one host at a time.
