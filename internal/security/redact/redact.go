@@ -1,0 +1,98 @@
+// Package redact removes secrets and user data from the documents and logs of a bug report.
+//
+// redfleet quotes every key name, value and ACL rule in its own messages, so those lose their quoted parts. An engine's
+// log can contain anything that a script writes, so it keeps only the messages in messages.txt.
+package redact
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Removed replaces what was removed.
+const Removed = "[removed]"
+
+var (
+	// excerpt matches the words that introduce unquoted text: warnings from an engine's log, or the error of an S3 server.
+	excerpt = regexp.MustCompile(`(last log output|its log shows| reported|while replaying them|commands failed in [^:]+|` +
+		`(server error|rejected the request) \([^:]*): |cannot write a snapshot \(`)
+	// quoted matches a string that Go has quoted, or else the rest of the text after an opening quote. An engine does not
+	// escape its quotes, and the end of a truncated string must not be confused with the start of the next.
+	quoted = regexp.MustCompile(`(?s)"(?:(?:\\.|[^"\\])*(?:\\.|[^"\\ (]))?"|".*|\B['` + "`].*")
+	// urlSecret matches the user and password of a URL, or its query.
+	urlSecret = regexp.MustCompile(`(://)\S*(@)|(\?)\S*=\S*`)
+	control   = regexp.MustCompile(`[^\P{Cc}\t\n]`)
+	literal   = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
+)
+
+// Text redacts a message of redfleet.
+func Text(text string) string {
+	var warnings []string
+	if at := excerpt.FindStringIndex(text); at != nil {
+		for warning := range strings.SplitSeq(text[at[1]:], "; ") {
+			warnings = append(warnings, engineMessage(warning))
+		}
+		text = text[:at[1]]
+	}
+	text = urlSecret.ReplaceAllString(quoted.ReplaceAllString(text, Removed), "$1$3"+Removed+"$2")
+	return control.ReplaceAllString(text, "?") + strings.Join(slices.Compact(warnings), "; ")
+}
+
+// Strings applies Text to each string in a JSON document or a structured log line.
+func Strings(document string) string {
+	return literal.ReplaceAllStringFunc(document, func(token string) string {
+		text, err := strconv.Unquote(token)
+		if err != nil {
+			text = Removed
+		}
+		var out strings.Builder
+		encoder := json.NewEncoder(&out)
+		encoder.SetEscapeHTML(false)
+		_ = encoder.Encode(Text(text)) // a string always has an encoding
+		return strings.TrimSuffix(out.String(), "\n")
+	})
+}
+
+var (
+	// plainValue matches a directive's value that consists of numbers, sizes and keywords.
+	plainValue = regexp.MustCompile(`(?i)^((-?[\d.]+([kmg]?b?|%)|yes|no|always|everysec|noeviction|(allkeys|volatile)-\w{3,6}|` +
+		`normal|replica|slave|pubsub|debug|verbose|notice|warning|local|disabled|swapdb|on-empty-db|ignore|panic|"")( +|$))*$`)
+	// secretDirective matches the directives of which even a number can be a secret, including all those of modules.
+	secretDirective = regexp.MustCompile(`(?i)pass|auth|secret|token|\.`)
+	commandRule     = regexp.MustCompile(`^([+-]@?[\w.|-]+|(all|no)commands)$`)
+)
+
+// Spec removes key and channel patterns, the arguments of modules and the free text of directives, in place.
+func Spec(spec *fleet.Spec) {
+	keepOnly := func(values []string, keep func(string) bool) {
+		for i, value := range values {
+			if !keep(value) {
+				values[i] = Removed
+			}
+		}
+	}
+	wildcard := func(rule string) bool { return rule == "~*" || rule == "&*" }
+	for _, g := range spec.Groups {
+		for name, values := range g.Config {
+			keepOnly(values, func(value string) bool { return plainValue.MatchString(value) && !secretDirective.MatchString(name) })
+		}
+		for i, module := range g.Modules {
+			if words := strings.Fields(module); len(words) > 1 {
+				g.Modules[i] = words[0] + " " + Removed
+			}
+		}
+		for _, user := range g.Users {
+			keepOnly(user.Commands, commandRule.MatchString)
+			keepOnly(user.Keys, wildcard)
+			keepOnly(user.Channels, wildcard)
+		}
+		if g.DefaultUser != nil {
+			keepOnly(g.DefaultUser.Commands, commandRule.MatchString)
+		}
+	}
+}

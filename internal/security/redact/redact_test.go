@@ -1,0 +1,88 @@
+package redact_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/redact"
+)
+
+func TestText(t *testing.T) {
+	for text, want := range map[string]string{
+		"the group's master is n1, and the sentinels' views agree":                 "the group's master is n1, and the sentinels' views agree",
+		fmt.Sprintf("key %q in slot 7, and %q", "a\"b 'c\n\\", "d"):                "key [removed] in slot 7, and [removed]",
+		fmt.Sprintf("key %q in slot 7", "x; its log shows: y"):                     "key [removed][removed]",
+		`n1: key "trunca…; n2: key ":1:session" in slot 7`:                         "n1: key [removed]",
+		"ERR unknown command 'it's', with args beginning with: 'a\nb' 'c":          "ERR unknown command [removed]",
+		"ERR unknown command `a`, with args beginning with: `b`":                   "ERR unknown command [removed]",
+		"cannot reach s3://id:se/c?r@et@bucket/x?token=t: refused":                 "cannot reach s3://[removed]@bucket/x?[removed] refused",
+		"exits; last log output: card 4111; a; Can't handle RDB format version 12": "exits; last log output: [removed]; Can't handle RDB format version 12",
+		"redis 7.0.15 reported: RDB has duplicated key '17' in DB 0":               "redis 7.0.15 reported: RDB has duplicated key[removed]",
+		"3 of their commands failed in redis 7.0.15: -ERR secret":                  "3 of their commands failed in redis 7.0.15: [removed]",
+		"the server rejected the request (Malformed: Credential=AKIA); check":      "the server rejected the request (Malformed: [removed]",
+		`Get "http://consul/v1/kv?recurse=": timeout`:                              "Get [removed]: timeout",
+		"n1\x1b[2J": "n1?[2J",
+	} {
+		if got := redact.Text(text); got != want {
+			t.Errorf("%q becomes\n%q, want\n%q", text, got, want)
+		}
+	}
+}
+
+func TestLog(t *testing.T) {
+	const (
+		server   = "71:M 03 Jan 2027 06:00:00.000 # "
+		sentinel = "72:X 03 Jan 2027 06:00:00.000 # "
+		daemon   = `time="2027-01-03T06:00:00.000Z" level=info msg=`
+	)
+	for _, c := range []struct{ name, log, want string }{
+		{"redis.log", server + "Connecting to MASTER 10.0.0.1:6379", ""},
+		{"redis.log", server + "Connecting to PRIMARY [fd00::1]:6379", ""},
+		{"redis.log", server + "Connection with replica secret lost.", server + "Connection with replica [removed] lost."},
+		{"redis.log", server + "DB saved on disk for secret", server + "DB saved on disk[removed]"},
+		{"redis.log", server + "4111111111111111\nsecret\n17", server + "[removed]\n[removed]"},
+		{"redis.log", server + "Failed opening the temp RDB file x: Permission denied", server + "Failed opening the temp RDB file[removed]Permission denied"},
+		{"redis.log", server + "==> db.c:12 'secret' is not true", server + "==> db.c:12"},
+		{"redis.log", "redis-server secret(debugCommand+0x1d)[0x55aa]", "(debugCommand+0x1d)[0x55aa]"},
+		{"redis.log", sentinel + "+sdown secret\n" + daemon + "secret", sentinel + "[removed]\n[removed]"},
+		{"sentinel.log", sentinel + "+switch-master main a.example 6379 b.example 6379", ""},
+		{"sentinel.log", sentinel + "+set master main 10.0.0.1 6379 auth-pass secret", sentinel + "+set master main 10.0.0.1 6379 auth-pass"},
+		{"agent.log", daemon + `"key \"secret\" is large" agent=n1`, daemon + `"key [removed] is large" agent=n1`},
+		{"agent.log", `{"level":"info","msg":"key \"secret\"","time":"now"}`, `{"level":"info","msg":"key [removed]","time":"now"}`},
+		{"agent.log", "panic: assignment to entry in nil map", ""},
+		{"added", "n1-1  | " + daemon + "started\r\n[pod/shop-0-0/redis] redis-shop-6379: " + server + "DB saved on disk\r", "n1-1  | " + daemon + "started\n[pod/shop-0-0/redis] redis-shop-6379: " + server + "DB saved on disk"},
+		{"added", "redis-shop-6379: " + daemon + "secret\nsecret | value", "redis-shop-6379: [removed]\n[removed]"},
+		{"added", daemon + "started\rredis-shop-6379: " + server + "secret", "[removed]"},
+		{"added", server + "a script\n" + daemon + "secret", server + "[removed]\n[removed]"},
+	} {
+		if c.want == "" {
+			c.want = c.log
+		}
+		if got := redact.Log(c.name, c.log+"\n"); got != c.want+"\n" {
+			t.Errorf("in %s, %q becomes\n%q, want\n%q", c.name, c.log, got, c.want+"\n")
+		}
+	}
+}
+
+func TestSpec(t *testing.T) {
+	spec := fleet.Spec{Groups: []fleet.GroupSpec{{
+		Config: fleet.Directives{"maxmemory": {"2gb"}, "save": {"900 1"}, "maxmemory-policy": {"allkeys-lru"},
+			"proc-title-template": {"secret"}, "requirepass": {"4711"}, "search.pin": {"4711"}},
+		Modules:     []string{"rejson", "search KEY secret"},
+		Users:       []fleet.UserSpec{{Name: "app", Commands: []string{"+@read", ">secret"}, Keys: []string{"~secret:*", "~*"}, Channels: []string{"&secret"}}},
+		DefaultUser: &fleet.DefaultUserSpec{Commands: []string{"-flushall", "+get >secret"}},
+	}}}
+	redact.Spec(&spec)
+	text, err := json.Marshal(spec)
+	if err != nil || strings.Contains(string(text), "secret") || strings.Contains(string(text), "4711") {
+		t.Errorf("the spec is %s (%v)", text, err)
+	}
+	for _, kept := range []string{"2gb", "900 1", "allkeys-lru", "rejson", "search [removed]", "+@read", "~*", "-flushall"} {
+		if !strings.Contains(string(text), `"`+kept+`"`) {
+			t.Errorf("the spec lacks %s: %s", kept, text)
+		}
+	}
+}
