@@ -37,6 +37,8 @@ func TestMain(m *testing.M) {
 			code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 			stop()
 			os.Exit(code)
+		case "report": // reads stdin and the environment
+			main()
 		}
 	}
 	goleak.VerifyTestMain(m)
