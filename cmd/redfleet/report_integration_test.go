@@ -85,7 +85,7 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 	errtest.Must(t, syscall.Kill(l.processes()["n1/coordinator-n1"].PID, syscall.SIGTERM))
 	waittest.For(t, time.Minute, "the coordinator exits", func() bool { return l.processes()["n1/coordinator-n1"].State != fleet.UnitActive })
 	l.run("start", "n1").want(t, exitGood, "", "")
-	l.appendTo("spec.toml", fmt.Sprintf("\n[group.config]\nproc-title-template = '{title} %[1]s'\n"+
+	l.appendTo("spec.toml", fmt.Sprintf("\n[group.config]\nproc-title-template = '%[1]s'\n"+
 		"[group.backup]\nto = 's3://backups/x?region=r&endpoint=%s'\nevery = '1h'\n"+
 		"[[group.user]]\nname = 'app'\npassword = { file = %q }\ncommands = ['+@read']\nkeys = ['~%[1]s:*']\nchannels = ['&%[1]s']\n",
 		private, store.URL, file(t, "password", private+"-password-of-app")))
@@ -96,22 +96,23 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 	// Manual changes, which the checks quote.
 	errtest.Must(t, master("CONFIG", "SET", "proc-title-template", private+"-drift"))
 	errtest.Must(t, master("ACL", "SETUSER", "app", "~"+private+"-rule"))
-	l.prints(private+"-rule", "verify")
-	l.prints(private+"-drift", "verify")
+	l.prints(private+"-rule", "verify", "-o", "json")
+	l.prints(private+"-drift", "verify", "-o", "json")
 	l.report(password).want(t, "verify.json", "proc-title-template is [removed]", "user app was changed to [removed]")
 
-	// A replica quotes a command that it cannot run.
+	// A replica that cannot run a command logs the preceding ones.
 	errtest.Must(t, replica("CONFIG", "SET", "replica-read-only", "no"))
 	errtest.Must(t, replica("SET", key, value))
+	errtest.Must(t, master("SET", key+":earlier", value))
 	errtest.Must(t, master("LPUSH", key, value))
-	l.logs(serverLogs, key+`\r\n`)
+	l.logs(serverLogs, key+":earlier")
 
 	// A server that cannot start has its warnings quoted in the status.
 	broken := group.Replicas[1].Node
 	l.appendTo(broken+"/data/redis-main-6379/redis.conf", "\n"+private+"-directive "+private+"-secret\n")
 	l.run("kill", broken, "--only", "redis").want(t, exitGood, "", "")
 	l.logs(serverLogs, private+"-secret")
-	l.prints("last log output: it rejects "+private, "verify")
+	l.prints("last log output: it rejects "+private, "verify", "-o", "json")
 
 	// A script logs data, imitates other lines, and is running when the master crashes.
 	script := `redis.log(redis.LOG_WARNING, KEYS[1]) redis.log(redis.LOG_WARNING, 'Connection with replica ' .. ARGV[1] .. ' lost.')
@@ -156,7 +157,7 @@ func TestReportOfAFailedSlotMoveNamesNoKey(t *testing.T) {
 			target = shard.Shard
 		}
 	}
-	l.eventually(holds, "verify")
+	l.eventually(holds, "verify", "-o", "json")
 	l.appendTo("spec.toml", "\n[group.config]\nproto-max-bulk-len = '1mb'\n")
 	l.command("apply", filepath.Join(l.dir, "spec.toml"), "--key", l.keyFile(), "--yes", "--wait").want(t, exitGood, "", "")
 	l.command("cluster", "move", "main", "--slots", fmt.Sprint(fleet.SlotOf(key)), "--to", fmt.Sprint(target), "--yes").want(t, exitGood, "", "")
