@@ -54,8 +54,10 @@ func check(ctx context.Context, from, to *Side, convert bool) (*sizeCheck, error
 			return nil, err
 		}
 		err = to.each(ctx, func(ctx context.Context, target *shard) error {
-			if err := target.hasDatabases(ctx, now.count()); err != nil {
-				return err
+			if from.pattern == "" { // a Survey checks only the databases that have selected keys
+				if err := target.hasDatabases(ctx, now.count()); err != nil {
+					return err
+				}
 			}
 			err := target.checkReadsVersion(ctx, source, version)
 			// An empty source does not show its format yet.

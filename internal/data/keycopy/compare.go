@@ -156,18 +156,29 @@ func (b batch) readFrom(ctx context.Context, other *shard) ([]value, error) {
 	return batch{other, b.db, b.names}.read(ctx)
 }
 
+// exist reports for each key whether the server has it.
+func (b batch) exist(ctx context.Context) ([]bool, error) {
+	replies, err := b.askEach(ctx, "EXISTS")
+	exists := make([]bool, len(replies))
+	for i, r := range replies {
+		if err := r.err(); err != nil {
+			return nil, b.from.wrapError(ctx, "EXISTS", err)
+		}
+		exists[i] = r.number > 0
+	}
+	return exists, err
+}
+
 func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
 	if !other.lacksDatabase(ctx, b.db) {
-		replies, err := batch{other, b.db, b.names}.askEach(ctx, "EXISTS")
+		exists, err := batch{other, b.db, b.names}.exist(ctx)
 		if err != nil {
 			return d, err
 		}
 		var lacking []string
-		for i, r := range replies {
-			if err := r.err(); err != nil {
-				return d, other.wrapError(ctx, "EXISTS", err)
-			} else if r.number == 0 {
-				lacking = append(lacking, b.names[i])
+		for i, name := range b.names {
+			if !exists[i] {
+				lacking = append(lacking, name)
 			}
 		}
 		b.names = lacking

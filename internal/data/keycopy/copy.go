@@ -17,8 +17,10 @@ type Done struct {
 	// Keys and Bytes count the payloads written. Gone counts keys absent from the source and
 	// unlinked at the target.
 	Keys, Bytes, Gone int64
-	// Kept lists the first 1,000 keys that CopyMissing found at the target. It may have written them itself.
-	Kept []Key
+	// Existing counts those of Keys that the target already had and kept, and Kept lists the first 1,000. The copy
+	// may have written them itself.
+	Existing int64
+	Kept     []Key
 }
 
 // Pace describes a pass over about total keys that has reached done after elapsed.
@@ -44,11 +46,15 @@ func (t *transfer) copyAll(ctx context.Context, from *Side) (Done, error) {
 	if err := copyFunctions(ctx, from, t.to, false, t.keep); err != nil {
 		return Done{}, err
 	}
-	err := runBatches(ctx, from.walkAll, t.copyBatch)
-	if err == nil {
-		err = from.runSnapshot(ctx, t.write)
-	}
+	err := t.copyKeys(ctx, from)
 	return t.done, err
+}
+
+func (t *transfer) copyKeys(ctx context.Context, from *Side) error {
+	if err := runBatches(ctx, from.walkAll, t.copyBatch); err != nil {
+		return err
+	}
+	return from.runSnapshot(ctx, t.write)
 }
 
 // CopyKeys copies the given keys. Keys absent from the source are deleted at the target.
@@ -64,6 +70,8 @@ type transfer struct {
 	progress func(Done)
 	// keep leaves existing keys as they are.
 	keep bool
+	// inUse is set if clients depend on the target's other keys and its free memory.
+	inUse bool
 
 	mu   sync.Mutex
 	done Done
@@ -74,6 +82,9 @@ func (t *transfer) copyBatch(ctx context.Context, b batch) error {
 }
 
 func (t *transfer) write(ctx context.Context, l loaded) error {
+	if t.inUse {
+		l = l.withoutExpiring(time.Now())
+	}
 	parts := l.byShard(t.to)
 	if lost := parts[nil]; lost != nil {
 		return fmt.Errorf("%w: no target master owns the slot of %s", ErrChanged, Key{l.db, lost.names[0]})
@@ -142,6 +153,11 @@ func (sh *shard) writeRequest(l loaded, keep bool) (r request, commands []writte
 
 func (sh *shard) write(ctx context.Context, l loaded, t *transfer) error {
 	r, commands := sh.writeRequest(l, t.keep)
+	if t.inUse {
+		if err := sh.checkBeforeWrite(ctx, r); err != nil {
+			return err
+		}
+	}
 	replies, err := sh.exchangeThrottled(ctx, l.db, r)
 	if err != nil {
 		return err
@@ -153,7 +169,7 @@ func (sh *shard) write(ctx context.Context, l loaded, t *transfer) error {
 			incomplete = incomplete || c.command == "MSETNX" && replies[i].number == 0
 		case strings.HasPrefix(err.Error(), "BUSYKEY"):
 			t.mu.Lock()
-			if len(t.done.Kept) < maxNamed {
+			if t.done.Existing++; len(t.done.Kept) < maxNamed {
 				t.done.Kept = append(t.done.Kept, Key{key.DB, strings.Clone(key.Name)})
 			}
 			t.mu.Unlock()

@@ -38,8 +38,12 @@ func (sh *shard) functions(ctx context.Context) (map[string]string, error) {
 	return all, err
 }
 
-// sourceFunctions is Functions, but fails if the masters have different versions of a library.
+// sourceFunctions is Functions, but fails if the masters have different versions of a library. After Select, it
+// returns none.
 func (s *Side) sourceFunctions(ctx context.Context) (map[string]string, error) {
+	if s.pattern != "" {
+		return nil, nil
+	}
 	all, foundOn := map[string]string{}, map[string]*shard{}
 	for _, sh := range s.shards {
 		own, err := sh.functions(ctx)

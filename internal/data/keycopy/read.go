@@ -40,10 +40,18 @@ func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 			return err
 		}
 		for _, db := range now.databases() {
+			var selected []string
 			for cursor := ""; cursor != "0"; {
 				var names []string
 				if names, cursor, err = sh.scan(ctx, db, cmp.Or(cursor, "0")); err != nil {
 					return err
+				}
+				if s.pattern != "" { // a page may have few matches, so collect a full batch
+					selected = append(selected, slices.DeleteFunc(names, s.skips)...)
+					if len(selected) == 0 || len(selected) < batchKeys && cursor != "0" {
+						continue
+					}
+					names, selected = selected, nil
 				}
 				if err := take(batch{sh, db, names}); err != nil {
 					return err

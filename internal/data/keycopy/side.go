@@ -90,6 +90,8 @@ type Side struct {
 	stop   func() bool
 	// snapshot has further keys of a source, or is nil.
 	snapshot *Snapshot
+	// pattern is set by Select.
+	pattern string
 }
 
 type shard struct {

@@ -84,7 +84,7 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 	var size, keys, now int64
 	end := string(binary.LittleEndian.AppendUint16(nil, s.snapshot.version)) + noChecksum
 	err := s.snapshot.scan(ctx, func(r *rdb.Record) error {
-		if !r.IsKey || s.snapshot.excluded(r) {
+		if !r.IsKey || s.skips(r.Name) || s.snapshot.excluded(r) {
 			size += int64(len(r.Raw) * min(len(l.names), 1))
 			return nil
 		}
@@ -148,9 +148,9 @@ func CheckSnapshot(ctx context.Context, from, to *Side, progress func(keys int64
 		if err := target.hasDatabases(ctx, from.snapshot.count); err != nil {
 			return nil, err
 		}
-		if err := target.checkReadsVersion(ctx, from.shards[0], from.snapshot.version); err != nil {
-			return nil, err
-		}
+	}
+	if err := from.checkSnapshotVersion(ctx, to); err != nil {
+		return nil, err
 	}
 	var mu sync.Mutex
 	var keys int64
@@ -169,6 +169,16 @@ func CheckSnapshot(ctx context.Context, from, to *Side, progress func(keys int64
 			mu.Unlock()
 		}
 		return nil
+	})
+}
+
+// checkSnapshotVersion returns ErrNewer if the side has a snapshot in a format that the target rejects.
+func (s *Side) checkSnapshotVersion(ctx context.Context, to *Side) error {
+	if s.snapshot == nil {
+		return nil
+	}
+	return to.each(ctx, func(ctx context.Context, target *shard) error {
+		return target.checkReadsVersion(ctx, s.shards[0], s.snapshot.version)
 	})
 }
 

@@ -39,6 +39,8 @@ type Plan struct {
 	Files []File `json:"files,omitempty"`
 	// Warnings describes newer or larger data that is not used.
 	Warnings []string `json:"warnings,omitempty"`
+	// Match is set with --match. Values are not compared then, so every key that would be replaced counts as changed.
+	Match *Match `json:"match,omitempty"`
 }
 
 func (p *Plan) warnOfIndexes(indexes []string) {
@@ -221,6 +223,7 @@ const minResaved = 20_000
 // them and saves a snapshot that does: reading that is several times faster than asking the server for each key.
 func (r *Restore) load(ctx context.Context, i int) (*loadedPart, error) {
 	fits := func(l *loadedPart) error {
+		l.Select(r.o.Match)
 		if err := keycopy.Check(ctx, l.Side, r.target); !errors.Is(err, keycopy.ErrTooLarge) {
 			return err
 		}
@@ -277,6 +280,9 @@ func (r *Restore) check(ctx context.Context) error {
 }
 
 func (r *Restore) checkParts(ctx context.Context) (err error) {
+	if r.o.Match != "" {
+		return r.checkMatching(ctx)
+	}
 	p := Plan{Source: r.Source, At: r.At, Warnings: r.source.Warnings}
 	if p.Held, err = r.target.UserKeys(ctx); err != nil {
 		return err
@@ -300,19 +306,9 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		partial, err := l.Marked(ctx)
-		if err != nil {
+		if err := r.describePart(ctx, i, &p); err != nil {
 			return err
 		}
-		keys, err := l.UserKeys(ctx)
-		if err != nil {
-			return err
-		}
-		p.Keys, p.Partial = p.Keys+keys, cmp.Or(p.Partial, partial)
-		if part := r.source.parts[i]; part.name != "" {
-			p.Files = append(p.Files, File{part.name, part.written, keys})
-		}
-		p.Warnings = slices.Concat(p.Warnings, l.warnings())
 		p.warnOfIndexes(slices.Concat(l.SearchIndexes(ctx), r.target.SearchIndexes(ctx))) // FLUSHALL drops the group's
 		shares, err := keycopy.Shares(ctx, l.Side, r.target)
 		if err != nil {
@@ -352,6 +348,25 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		r.bytes += need
 	}
 	return cmp.Or(r.checkUnchanged(), r.target.CheckCapacity(ctx, needs), r.checkDisk())
+}
+
+// describePart adds the keys, file and warnings of part i, which must be loaded, to a plan.
+func (r *Restore) describePart(ctx context.Context, i int, p *Plan) error {
+	l := r.parts[i]
+	partial, err := l.Marked(ctx)
+	if err != nil {
+		return err
+	}
+	keys, err := l.UserKeys(ctx)
+	if err != nil {
+		return err
+	}
+	p.Keys, p.Partial = p.Keys+keys, cmp.Or(p.Partial, partial)
+	if part := r.source.parts[i]; part.name != "" {
+		p.Files = append(p.Files, File{part.name, part.written, keys})
+	}
+	p.Warnings = slices.Concat(p.Warnings, l.warnings())
+	return nil
 }
 
 // checkUnchanged fails if a snapshot that is still to be read is no longer the one that was checked.

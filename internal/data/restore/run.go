@@ -36,12 +36,17 @@ type Result struct {
 	Expired int64 `json:"expired"`
 	// Compared is the comparison with the source. Differences are concurrent client writes.
 	Compared keycopy.Diff `json:"compared"`
+	// Matched is set with --match, which compares no keys, because clients keep writing them.
+	Matched *Matched `json:"matched,omitempty"`
 }
 
 // Run copies the source into the group. Unless overwrite is set, it fails if data would be lost, and
 // keeps the keys that clients create meanwhile. An interrupted run leaves a marker in the group; run it
-// again to finish.
+// again to finish. With Options.Match, overwrite has no effect.
 func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
+	if r.o.Match != "" {
+		return r.runMatching(ctx)
+	}
 	began := false
 	mark := fmt.Sprintf("a restore of %s, started at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
 	err = r.retryOnFailover(ctx, func(ctx context.Context) error {

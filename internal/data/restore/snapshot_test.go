@@ -38,6 +38,8 @@ type snapshotRig struct {
 	files         tempserver.Files
 	// afterCopy runs between the copy and the comparison.
 	beforeCopy, afterCopy func()
+	match                 string
+	replace               bool
 }
 
 func newSnapshotRig(t *testing.T, groupConfig ...string) *snapshotRig {
@@ -77,7 +79,7 @@ func (r *snapshotRig) prepare() (*Restore, error) {
 	waittest.For(r.t, waittest.Limit, "the last claim has ended", func() bool {
 		return !strings.Contains(fmt.Sprint(r.group.Do("CLIENT", "LIST")), "name=redfleet")
 	})
-	o := Options{Temp: r.t.TempDir(), Engines: []engine.Engine{enginetest.Installed(r.t)}}
+	o := Options{Temp: r.t.TempDir(), Engines: []engine.Engine{enginetest.Installed(r.t)}, Match: r.match, Replace: r.replace}
 	o.Effects = effect.New(func(_ context.Context, label effect.Label, at effect.Point) error {
 		if label == LabelCopy && at == effect.After {
 			r.afterCopy()

@@ -43,6 +43,10 @@ type Options struct {
 	// Modules and Config are those of the group. Scratch servers load its modules in addition to those of a backup.
 	Modules []string
 	Config  fleet.Directives
+	// Match, if set, is a pattern of SCAN. Only the keys that match it are restored, and all other data stays as it is.
+	// Replace lets them replace existing keys.
+	Match   string
+	Replace bool
 }
 
 func (o Options) report(what string, share float64) {

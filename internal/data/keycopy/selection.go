@@ -1,0 +1,185 @@
+package keycopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/bits"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Select limits the checks and copies of a source to the keys that match a pattern of SCAN, in all databases, and
+// leaves out its functions. Count still includes every key. An empty pattern selects everything.
+func (s *Side) Select(pattern string) { s.pattern = pattern }
+
+func (s *Side) skips(name string) bool { return s.pattern != "" && !matches(s.pattern, name) }
+
+// KeyList counts keys, and names a few of them.
+type KeyList struct {
+	Keys     int64 `json:"keys"`
+	Examples []Key `json:"examples,omitempty"`
+}
+
+func (l *KeyList) add(db int, name string) {
+	if l.Keys++; len(l.Examples) < 3 {
+		l.Examples = append(l.Examples, Key{db, strings.Clone(name)})
+	}
+}
+
+// Survey predicts what CopySelected would do to a target that is in use.
+type Survey struct {
+	// Replace is set if existing keys are replaced.
+	Replace bool `json:"replace"`
+	// Missing lists the selected, unexpired keys that the target lacks. Existing lists those that it has, with any value.
+	Missing  KeyList `json:"missing"`
+	Existing KeyList `json:"existing"`
+
+	growth map[*shard]growth
+}
+
+// growth is what a copy adds to a master: new keys, the size of all that is written, and the part of that size which
+// replaces nothing.
+type growth struct{ keys, written, bytes int64 }
+
+// Add looks up the selected keys of a source in the target. It includes the checks of CheckSnapshot.
+func (v *Survey) Add(ctx context.Context, from, to *Side) error {
+	if v.growth == nil {
+		v.growth = map[*shard]growth{}
+	}
+	if err := from.checkSnapshotVersion(ctx, to); err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	longest := to.sizeCheck(ctx).longest()
+	err := runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error {
+		return v.lookUp(ctx, &mu, loaded{b, make([]value, len(b.names))}, to, func(l loaded) (int64, error) {
+			size, err := l.totalSize(ctx)
+			return size + int64(len(l.names))*expiryOverhead, err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return from.runSnapshot(ctx, func(ctx context.Context, l loaded) error {
+		return v.lookUp(ctx, &mu, l, to, func(l loaded) (int64, error) { return from.snapshot.measure(ctx, l, longest) })
+	})
+}
+
+// lookUp adds a batch to the survey. measure estimates the memory of the keys that would be written.
+func (v *Survey) lookUp(ctx context.Context, mu *sync.Mutex, l loaded, to *Side, measure func(loaded) (int64, error)) error {
+	for sh, own := range l.byShard(to) {
+		if err := sh.hasDatabases(ctx, Count{Databases: map[int]int64{l.db: int64(len(l.names))}}); err != nil {
+			return err
+		}
+		exists, err := batch{sh, l.db, own.names}.exist(ctx)
+		if err != nil {
+			return err
+		}
+		written, replaced := loaded{batch: batch{from: l.from, db: l.db}}, batch{from: sh, db: l.db}
+		mu.Lock()
+		for i, name := range own.names {
+			if !exists[i] {
+				v.Missing.add(l.db, name)
+			} else if v.Existing.add(l.db, name); v.Replace {
+				replaced.names = append(replaced.names, name)
+			} else {
+				continue
+			}
+			written.add(name, own.values[i])
+		}
+		mu.Unlock()
+		size, err := measure(written)
+		freed, failed := replaced.totalSize(ctx)
+		if err = errors.Join(err, failed); err != nil {
+			return err
+		}
+		mu.Lock()
+		g := v.growth[sh]
+		v.growth[sh] = growth{g.keys + int64(len(written.names)-len(replaced.names)), g.written + size, g.bytes + max(size-freed, 0)}
+		mu.Unlock()
+	}
+	return nil
+}
+
+func (b batch) totalSize(ctx context.Context) (total int64, _ error) {
+	sizes, err := b.sizes(ctx)
+	for _, size := range sizes {
+		total += size
+	}
+	return total, err
+}
+
+// CheckMemory fails if the copy would make a master evict keys or reject writes, or if Check has seen a value that is
+// too large. It returns the size of the data to write.
+func (v *Survey) CheckMemory(ctx context.Context, to *Side) (written int64, _ error) {
+	sizes := to.sizeCheck(ctx)
+	for sh, g := range v.growth {
+		now, err := sh.info(ctx)
+		if err != nil {
+			return 0, err
+		}
+		// Input buffers, the replication backlog and larger hash tables also count towards maxmemory.
+		buffers := min(g.written, max(workers*batchBytes, sizes.payload))
+		backlog := min(g.written, max(now.number("repl_backlog_size")-now.number("repl_backlog_histlen"), 0))
+		keys := now.count()
+		tables := tableGrowth(keys.Keys, g.keys) + tableGrowth(keys.Expiring, g.keys)
+		if err := sh.checkHeadroom(now, g.bytes+buffers+backlog+tables); err != nil {
+			return 0, errors.Join(err, sizes.result())
+		}
+		written += g.written
+	}
+	return written, sizes.result()
+}
+
+// tableGrowth returns the size of the hash table that a server allocates if more keys take it past a power of two.
+func tableGrowth(keys, more int64) int64 {
+	const pointer = 8
+	if after := bits.Len64(uint64(keys + more)); after > bits.Len64(uint64(keys)) {
+		return pointer << after
+	}
+	return 0
+}
+
+// checkHeadroom fails if the master cannot take need more bytes alongside its data.
+func (sh *shard) checkHeadroom(now info, need int64) error {
+	limit, name, advice := now.number("maxmemory"), "maxmemory", "raise maxmemory in the spec"
+	if limit == 0 {
+		limit, name, advice = now.number("total_system_memory"), "host's memory", "delete other keys"
+	}
+	free := max(limit-now.number("used_memory")+now.number("mem_not_counted_for_evict"), 0)
+	if need <= free {
+		return nil
+	}
+	return fmt.Errorf("%s needs about %d MiB for these keys, but only %d MiB of its %s is free, so it would evict other keys or "+
+		"reject writes: %s, or use a narrower pattern", sh.server, need>>20+1, free>>20, name, advice)
+}
+
+// CopySelected copies the selected keys into a target that is in use. It deletes no key and changes no function. Without
+// replace, the server itself rejects each key that exists by then. It stops if a master runs short of memory.
+func CopySelected(ctx context.Context, from, to *Side, replace bool, progress func(Done)) (Done, error) {
+	t := &transfer{to: to, progress: progress, keep: !replace, inUse: true}
+	err := t.copyKeys(ctx, from)
+	return t.done, err
+}
+
+// withoutExpiring drops the keys that have expired or are about to, since writing one would delete the target's key.
+func (l loaded) withoutExpiring(now time.Time) loaded {
+	rest := loaded{batch: batch{from: l.from, db: l.db}}
+	for i, v := range l.values {
+		if !v.missing() && !v.expiresSoon(now) {
+			rest.add(l.names[i], v)
+		}
+	}
+	return rest
+}
+
+// checkBeforeWrite fails if clients have used up the memory since the survey, or the master has changed.
+func (sh *shard) checkBeforeWrite(ctx context.Context, r request) error {
+	now, err := sh.checkUnchanged(ctx)
+	if err != nil {
+		return err
+	}
+	return sh.checkHeadroom(now, int64(len(r.bytes)))
+}
