@@ -28,6 +28,10 @@ type RestoreRequest struct {
 	Of string
 	// Overwrite repeats the group's name to confirm that its data may be deleted. Yes does not confirm that.
 	Overwrite string
+	// Match, if set, is a pattern of SCAN. Only the keys that match it are restored, and all other data stays as it is.
+	// Replace lets them replace existing keys.
+	Match   *string
+	Replace bool
 	// Nodes are the nodes on which the group is created if the spec lacks it.
 	Nodes  []string
 	DryRun bool
@@ -76,8 +80,8 @@ type restoreRun struct {
 func (s *Session) restore(ctx context.Context, request RestoreRequest) (*RestoreResult, error) {
 	r := &restoreRun{RestoreRequest: request, s: s}
 	r.From = ""
-	if r.Overwrite != "" && r.Overwrite != r.Group {
-		return nil, Usagef("--overwrite %q does not match the target group %q", r.Overwrite, r.Group)
+	if err := r.validate(); err != nil {
+		return nil, err
 	}
 	o, err := s.tempServerOptions(ctx, r.Engines)
 	if err != nil {
@@ -99,6 +103,9 @@ func (s *Session) restore(ctx context.Context, request RestoreRequest) (*Restore
 	o.DeferRewrites = mayDeferRewrites(g)
 	o.Modules, o.Config = g.Spec.Modules, g.Spec.Config
 	o.DownAfter = downAfter(g.Spec)
+	if r.Match != nil {
+		o.Match, o.Replace = *r.Match, r.Replace
+	}
 	prepared, err := restore.Prepare(ctx, source.Source, g.Servers, o)
 	if err != nil {
 		if r.From != "" || len(r.Inputs) == 0 { // the source is a backup
@@ -108,11 +115,16 @@ func (s *Session) restore(ctx context.Context, request RestoreRequest) (*Restore
 	}
 	defer prepared.Close()
 	result := &RestoreResult{Group: r.Group, Plan: prepared.Plan}
-	if err := s.ui.Show(RestorePreview{r.Group, prepared.Plan, source.zone}); err != nil || r.DryRun {
+	if err := s.ui.Show(RestorePreview{r.Group, prepared.Plan, source.zone}); err != nil {
 		return result, err
 	}
+	if err := refuseMatch(prepared.Plan); err != nil {
+		return nil, nothingChanged(err)
+	} else if r.DryRun {
+		return result, nil
+	}
 	overwrite := r.Overwrite != ""
-	if !overwrite && prepared.Lost.Any() {
+	if !overwrite && !r.Replace && prepared.Lost.Any() {
 		overwrite = !r.Yes && !r.JSON && !r.stdinIsData && s.ui.Confirm(ctx, Question{Name: r.Group})
 		if !overwrite {
 			return result, overwriteError(restore.ErrNotNamed, r.Group)
@@ -130,9 +142,41 @@ func (s *Session) restore(ctx context.Context, request RestoreRequest) (*Restore
 	return result, nil
 }
 
+func (r *restoreRun) validate() error {
+	switch {
+	case r.Match == nil && r.Replace:
+		return Usagef("--replace requires --match; to replace all of the group's data, use --overwrite %s", r.Group)
+	case r.Match != nil && *r.Match == "":
+		return Usagef("--match is empty; pass a pattern as for SCAN, such as --match 'sessions:*'")
+	case r.Match != nil && r.Overwrite != "":
+		return Usagef("--overwrite deletes every key of the group, so it cannot be combined with --match; " +
+			"to replace the matching keys, use --replace")
+	case r.Overwrite != "" && r.Overwrite != r.Group:
+		return Usagef("--overwrite %q does not match the target group %q", r.Overwrite, r.Group)
+	}
+	return nil
+}
+
+// refuseMatch returns why a restore with a pattern should not run, or nil.
+func refuseMatch(p restore.Plan) error {
+	switch {
+	case p.Match == nil:
+	case p.Unfinished != "": // a completed restore would remove the warning about that one from the status
+		return errors.New("the group has an unfinished restore or import; run that again first, or accept its partial " +
+			"data by deleting the key redfleet:copy:unfinished")
+	case p.Match.Keys() == 0:
+		return errors.New("no unexpired key matches. The pattern must match the whole name, such as 'user:*'; " +
+			"if the keys were already deleted at that time, choose an earlier one with --to or --backup")
+	}
+	return nil
+}
+
 // copyKeys runs a prepared restore, and records it as an operation and in the events.
 func (r *restoreRun) copyKeys(ctx context.Context, prepared *restore.Restore, overwrite bool) (restore.Result, error) {
 	source := fmt.Sprintf("%s, as of %s", prepared.Source, prepared.At.UTC().Format(time.RFC3339))
+	if r.Match != nil { // the pattern can be a key name, which not every reader of the events may see
+		source = "the matching keys of " + source
+	}
 	record := func(what string) error { return r.s.RecordEvent(ctx, r.Group, what, source) }
 	end, err := r.s.BeginCopy(ctx, fleet.OperationRestore, r.Group)
 	if err != nil {
@@ -155,7 +199,11 @@ func (r *restoreRun) copyKeys(ctx context.Context, prepared *restore.Restore, ov
 		_ = record("restore stopped before changing any data")
 		return done, nothingChanged(err)
 	}
-	if err := record("restore completed: " + health.Count(int(done.Keys), "key")); err != nil {
+	restored := done.Keys
+	if done.Matched != nil {
+		restored = done.Matched.Restored
+	}
+	if err := record("restore completed: " + health.Count(int(restored), "key")); err != nil {
 		r.s.warn("the restore completed, but could not be recorded in redfleet events: " + err.Error())
 	}
 	return done, nil

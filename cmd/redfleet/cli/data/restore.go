@@ -44,10 +44,14 @@ replaced only with --overwrite.
 
 To finish an interrupted restore, run it again. The last step compares every key.
 
+--match restores only the keys that match a pattern, in all databases, while the clients keep running. It leaves other
+keys and functions alone, replaces existing keys only with --replace, and is refused if it would cause evictions.
+
 Exit codes: 0 restored, or --dry-run completed · 1 refused or interrupted · 2 overwrite not confirmed · 3 restored, but
 keys differ from the backup · 5 another restore or import into the group is in progress · 6 cannot reach Consul.`,
 		Example: `  redfleet restore copy --of main --to 12:03:17 --nodes n1,n2,n3   # into a new group configured like main
   redfleet restore main --to "2026-12-26 12:03:17" --dry-run        # show what would be lost
+  redfleet restore main --match 'sessions:*' --to "15m ago"         # bring back deleted keys
   redfleet restore main --backup 20261226T0300 --overwrite main
   redfleet restore main --from s3://backups/redis --of shop/main --old-key shop.key
   redfleet restore main --from dump.rdb.gz
@@ -78,11 +82,34 @@ keys differ from the backup · 5 another restore or import into the group is in 
 	flags.StringVar(&f.to, "to", "", "point-in-time recovery: restore all writes before `TIME`, such as 12:03:17 or \"2026-12-26 "+
 		"12:03:17 UTC\" (default: the time of the backup)")
 	flags.StringVar(&f.request.Overwrite, "overwrite", "", "repeat the `GROUP` name to confirm deleting its data")
+	flags.Var(patternFlag{&f.request}, "match", "restore only the keys that match `PATTERN`, as in SCAN, and keep all other data")
+	flags.BoolVar(&f.request.Replace, "replace", false, "with --match, also replace the matching keys that exist")
 	flags.StringSliceVar(&f.request.Nodes, "nodes", nil, "if the group is not in the spec, create it on these `NODES` with the configuration from the backup")
 	flags.BoolVar(&f.request.Yes, "yes", false, "create the group without prompting; does not confirm data loss")
 	flags.BoolVar(&f.request.DryRun, "dry-run", false, "check everything, show what would be lost, and change nothing")
 	return cmd
 }
+
+// patternFlag is the value of --match.
+type patternFlag struct{ request *admin.RestoreRequest }
+
+func (f patternFlag) Set(pattern string) error {
+	if f.request.Match != nil {
+		return errors.New("a restore takes one pattern; run the command once for each")
+	}
+	f.request.Match = &pattern
+	return nil
+}
+
+// String hides the pattern from the audit log, whose readers may not see key names.
+func (f patternFlag) String() string {
+	if f.request.Match == nil {
+		return ""
+	}
+	return "(hidden)"
+}
+
+func (patternFlag) Type() string { return "string" }
 
 // withoutPaths removes the paths that the shell made of a wildcard after --from. The group is the first argument or
 // the last.

@@ -136,7 +136,7 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 			fmt.Fprintf(w, "  %s: %s as of %s\n", file.Name, keys(file.Keys), file.At.In(now.Location()).Format(restore.TimeLayout))
 		}
 	}
-	if p.Keys == 0 {
+	if p.Keys == 0 && p.Match == nil {
 		fmt.Fprintln(w, "  warning: the source has no keys, so the group will be empty")
 	}
 	for _, warning := range p.Warnings {
@@ -147,6 +147,10 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 	}
 	if p.Unfinished != "" {
 		fmt.Fprintf(w, "group %s is in the middle of %s\n", group, p.Unfinished)
+	}
+	if p.Match != nil {
+		matchPlan(w, group, *p.Match)
+		return
 	}
 	switch lost := p.Lost; {
 	case lost.Any():
@@ -176,6 +180,10 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 
 // Restored writes the result of a restore.
 func Restored(w io.Writer, group string, r restore.Result, took time.Duration) {
+	if r.Matched != nil {
+		matchResult(w, group, r, took)
+		return
+	}
 	fmt.Fprintf(w, "restored in %s: group %s has %s, and its replicas are in sync\n  compared: %s\n", Age(took), group, keys(r.Keys), r.Compared)
 	if r.Compared.Uncompared > 0 {
 		fmt.Fprintln(w, "  the keys that were not compared were copied, and exist with the same type and expiry")
