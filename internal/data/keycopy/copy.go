@@ -17,10 +17,10 @@ type Done struct {
 	// Keys and Bytes count the payloads written. Gone counts keys absent from the source and
 	// unlinked at the target.
 	Keys, Bytes, Gone int64
-	// Existing counts those of Keys that the target already had and kept, and Kept lists the first 1,000. The copy
-	// may have written them itself.
+	// Existing counts those of Keys that the target already had, and kept.
 	Existing int64
-	Kept     []Key
+	// Kept lists the first 1,000 keys that CopyMissing found at the target. It may have written them itself.
+	Kept []Key
 }
 
 // Pace describes a pass over about total keys that has reached done after elapsed.
@@ -152,6 +152,11 @@ func (sh *shard) writeRequest(l loaded, keep bool) (r request, commands []writte
 }
 
 func (sh *shard) write(ctx context.Context, l loaded, t *transfer) error {
+	if t.inUse && t.keep {
+		if err := t.dropExisting(ctx, sh, &l); err != nil {
+			return err
+		}
+	}
 	r, commands := sh.writeRequest(l, t.keep)
 	if t.inUse {
 		if err := sh.checkBeforeWrite(ctx, r); err != nil {

@@ -43,18 +43,19 @@ type Survey struct {
 // replaces nothing.
 type growth struct{ keys, written, bytes int64 }
 
-// Add looks up the selected keys of a source in the target. It includes the checks of CheckSnapshot.
-func (v *Survey) Add(ctx context.Context, from, to *Side) error {
+// Add looks up the selected keys of a source in the target. It includes the checks of CheckSnapshot. progress is never
+// called concurrently.
+func (v *Survey) Add(ctx context.Context, from, to *Side, progress func()) error {
 	if v.growth == nil {
 		v.growth = map[*shard]growth{}
 	}
 	if err := from.checkSnapshotVersion(ctx, to); err != nil {
 		return err
 	}
-	var mu sync.Mutex
+	s := &surveyor{Survey: v, to: to, progress: progress}
 	longest := to.sizeCheck(ctx).longest()
 	err := runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error {
-		return v.lookUp(ctx, &mu, loaded{b, make([]value, len(b.names))}, to, func(l loaded) (int64, error) {
+		return s.lookUp(ctx, loaded{b, make([]value, len(b.names))}, func(l loaded) (int64, error) {
 			size, err := l.totalSize(ctx)
 			return size + int64(len(l.names))*expiryOverhead, err
 		})
@@ -63,13 +64,21 @@ func (v *Survey) Add(ctx context.Context, from, to *Side) error {
 		return err
 	}
 	return from.runSnapshot(ctx, func(ctx context.Context, l loaded) error {
-		return v.lookUp(ctx, &mu, l, to, func(l loaded) (int64, error) { return from.snapshot.measure(ctx, l, longest) })
+		return s.lookUp(ctx, l, func(l loaded) (int64, error) { return from.snapshot.measure(ctx, l, longest) })
 	})
 }
 
+// surveyor adds concurrent batches to a Survey.
+type surveyor struct {
+	*Survey
+	to       *Side
+	progress func()
+	mu       sync.Mutex
+}
+
 // lookUp adds a batch to the survey. measure estimates the memory of the keys that would be written.
-func (v *Survey) lookUp(ctx context.Context, mu *sync.Mutex, l loaded, to *Side, measure func(loaded) (int64, error)) error {
-	for sh, own := range l.byShard(to) {
+func (s *surveyor) lookUp(ctx context.Context, l loaded, measure func(loaded) (int64, error)) error {
+	for sh, own := range l.byShard(s.to) {
 		if err := sh.hasDatabases(ctx, Count{Databases: map[int]int64{l.db: int64(len(l.names))}}); err != nil {
 			return err
 		}
@@ -78,27 +87,28 @@ func (v *Survey) lookUp(ctx context.Context, mu *sync.Mutex, l loaded, to *Side,
 			return err
 		}
 		written, replaced := loaded{batch: batch{from: l.from, db: l.db}}, batch{from: sh, db: l.db}
-		mu.Lock()
+		s.mu.Lock()
 		for i, name := range own.names {
 			if !exists[i] {
-				v.Missing.add(l.db, name)
-			} else if v.Existing.add(l.db, name); v.Replace {
+				s.Missing.add(l.db, name)
+			} else if s.Existing.add(l.db, name); s.Replace {
 				replaced.names = append(replaced.names, name)
 			} else {
 				continue
 			}
 			written.add(name, own.values[i])
 		}
-		mu.Unlock()
+		s.mu.Unlock()
 		size, err := measure(written)
 		freed, failed := replaced.totalSize(ctx)
 		if err = errors.Join(err, failed); err != nil {
 			return err
 		}
-		mu.Lock()
-		g := v.growth[sh]
-		v.growth[sh] = growth{g.keys + int64(len(written.names)-len(replaced.names)), g.written + size, g.bytes + max(size-freed, 0)}
-		mu.Unlock()
+		s.mu.Lock()
+		g := s.growth[sh]
+		s.growth[sh] = growth{g.keys + int64(len(written.names)-len(replaced.names)), g.written + size, g.bytes + max(size-freed, 0)}
+		s.progress()
+		s.mu.Unlock()
 	}
 	return nil
 }
@@ -173,6 +183,23 @@ func (l loaded) withoutExpiring(now time.Time) loaded {
 		}
 	}
 	return rest
+}
+
+// dropExisting removes the keys that the master would reject, whose values would still need room in its input buffer.
+func (t *transfer) dropExisting(ctx context.Context, sh *shard, l *loaded) error {
+	exists, err := batch{sh, l.db, l.names}.exist(ctx)
+	rest := loaded{batch: batch{from: l.from, db: l.db}}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, found := range exists {
+		if found {
+			t.done.Existing++
+		} else {
+			rest.add(l.names[i], l.values[i])
+		}
+	}
+	*l = rest
+	return err
 }
 
 // checkBeforeWrite fails if clients have used up the memory since the survey, or the master has changed.

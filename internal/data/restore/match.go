@@ -36,8 +36,8 @@ func (r *Restore) checkMatching(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.o.report("looking up the matching keys"+r.source.partSuffix(i), 0)
-		if err := match.Add(ctx, l.Side, r.target); err != nil {
+		found := func() { r.o.report(fmt.Sprintf("looking up the matching keys: %d so far", match.Keys()), 0) }
+		if err := match.Add(ctx, l.Side, r.target, found); err != nil {
 			return err
 		}
 		if err := cmp.Or(r.describePart(ctx, i, &p), r.owners.add(ctx, i, l.Side, nil)); err != nil {

@@ -130,7 +130,7 @@ func TestMatchCausesNoEvictions(t *testing.T) {
 		r.group.Do("CONFIG", "SET", "maxmemory", used+bytes)
 	}
 	r.match = "k*"
-	for free := 1 << 20; ; free += 1 << 20 {
+	for free := 1 << 20; ; free += 2 << 20 {
 		leave(free)
 		_, _, err := r.restoreMatching()
 		keys := r.group.Do("DBSIZE")
@@ -142,11 +142,6 @@ func TestMatchCausesNoEvictions(t *testing.T) {
 		}
 	}
 
-	leave(1 << 20)
-	if _, done, err := r.restoreMatching(); err != nil || done.Matched.Kept != 1000 {
-		t.Errorf("keys that are kept need no memory: %+v, %v", done.Matched, err)
-	}
-
 	r.group.Do("CONFIG", "SET", "maxmemory", 0)
 	r.source.Do("SET", "late", strings.Repeat("x", 3<<20))
 	r.source.Do("CONFIG", "SET", "rdbcompression", "no")
@@ -154,6 +149,10 @@ func TestMatchCausesNoEvictions(t *testing.T) {
 	r.match, r.beforeCopy = "late", func() { leave(1 << 20) }
 	if _, _, err := r.restoreMatching(); !strings.Contains(fmt.Sprint(err), "would evict") {
 		t.Errorf("the memory was used up after the preview: %v", err)
+	}
+	r.group.Do("SET", "late", "new")
+	if _, done, err := r.restoreMatching(); err != nil || done.Matched.Kept != 1 {
+		t.Errorf("a large value that is not needed must not be sent: %+v, %v", done.Matched, err)
 	}
 	if evicted := r.group.Info("evicted_keys"); evicted != "0" {
 		t.Errorf("%s keys were evicted", evicted)
