@@ -37,6 +37,9 @@ func TestBackupAndRestoreLong(t *testing.T) {
 
 	kept := slices.Clone(r.acknowledged)
 	r.planned("backup-verify", func() { r.Run("backup", "verify", "main") })
+	errtest.Must(t, r.client().Del(t.Context(), kept[0].Key).Err())
+	r.planned("restore-match", func() { r.Run("restore", "main", "--to", point.Format(time.RFC3339), "--match", kept[0].Key) })
+	r.waitLogged()
 	r.Run("restore", "main", "--to", point.UTC().Format(time.DateTime)+" UTC", "--overwrite", "main")
 	undone, err := r.acknowledged[len(kept):].Missing(t.Context(), r.client())
 	if later := len(r.acknowledged) - len(kept); err != nil || len(undone) != later {

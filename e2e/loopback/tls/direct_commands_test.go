@@ -35,6 +35,9 @@ func directCommands(t *testing.T, topology fleet.Topology) *rig {
 	errtest.Must(t, through.Set(t.Context(), "b", "changed"))
 	r.Run("restore", "main", "--from", store, "--overwrite", "main")
 	has("b", "imported")
+	errtest.Must(t, through.Set(t.Context(), "b", "changed"))
+	r.Run("restore", "main", "--from", store, "--match", "b", "--replace")
+	has("b", "imported")
 	return r
 }
 

@@ -46,6 +46,9 @@ func (s *site) checkOverwrite(through fleet.Addr) {
 	s.wantReply([]fleet.Addr{through}, s.root(), "OK", "SET", "cart", "later")
 	s.Run("restore", "main", "--from", store, "--overwrite", "main")
 	s.wantReply([]fleet.Addr{through}, s.root(), "saved", "GET", "cart")
+	s.wantReply([]fleet.Addr{through}, s.root(), "OK", "SET", "cart", "later")
+	s.Run("restore", "main", "--from", store, "--match", "c*", "--replace")
+	s.wantReply([]fleet.Addr{through}, s.root(), "saved", "GET", "cart")
 }
 
 // TestDefaultUserLong restricts the default user of a serving group, and runs what used to depend on that user.
