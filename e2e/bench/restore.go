@@ -27,6 +27,8 @@ const (
 	// restoreGrowthLimit is how much longer a key may take at a larger size than at the first.
 	restoreGrowthLimit = 1.5
 	plainPort          = 6390
+	// matchedKeys is the number of keys that match key:1????.
+	matchedKeys = 10_000
 )
 
 // restoreBench restores one RDB file into an empty group of three. The baseline is a plain server without an AOF that
@@ -39,7 +41,7 @@ type restoreBench struct {
 
 func benchRestore(ctx context.Context, flags *flag.FlagSet, args []string, binary *string) error {
 	list := flags.String("keys", "2000000", "comma-separated numbers of keys; needs 1 GB of memory for each million")
-	only := flags.String("only", "restore,scratch,import", "comma-separated ways to fill the group")
+	only := flags.String("only", "restore,match,scratch,import", "comma-separated ways to fill the group")
 	network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -79,13 +81,18 @@ func (b restoreBench) run(ctx context.Context, ways []string) (took time.Duratio
 			return 0, err
 		}
 		var peak int64
-		if took, peak, err = b.measure(ctx, "restore", masterName, "--from", file); err != nil {
+		if took, peak, err = b.measure(ctx, nil, "restore", masterName, "--from", file); err != nil {
 			return 0, err
 		}
 		fmt.Printf("restore keys=%d engine_s=%.1f redfleet_s=%.1f ratio=%.2f rss_mb=%d\n",
 			b.keys, engine.Seconds(), took.Seconds(), took.Seconds()/engine.Seconds(), peak>>20)
 		if peak > restoreMemoryLimit {
 			return 0, fmt.Errorf("the restore used more than %d MB", restoreMemoryLimit>>20)
+		}
+	}
+	if slices.Contains(ways, "match") && b.keys >= 2*matchedKeys {
+		if _, _, err := b.measure(ctx, b.restoreMatching, "restore", masterName, "--from", file); err != nil {
+			return 0, err
 		}
 	}
 	if slices.Contains(ways, "scratch") {
@@ -186,7 +193,7 @@ func (b restoreBench) loadAndSync(ctx context.Context) (took time.Duration, err 
 }
 
 func (b restoreBench) printRate(ctx context.Context, name string, args ...string) error {
-	took, peak, err := b.measure(ctx, args...)
+	took, peak, err := b.measure(ctx, nil, args...)
 	if err == nil {
 		fmt.Printf("%s keys=%d redfleet_s=%.1f keys_per_s=%.0f rss_mb=%d\n",
 			name, b.keys, took.Seconds(), float64(b.keys)/took.Seconds(), peak>>20)
@@ -194,8 +201,10 @@ func (b restoreBench) printRate(ctx context.Context, name string, args ...string
 	return err
 }
 
-// measure runs a command that fills a new group, and checks that every server then has all keys.
-func (b restoreBench) measure(ctx context.Context, args ...string) (took time.Duration, peak int64, err error) {
+// measure runs a command that fills a new group, and checks that every server then has all keys. If then is not nil,
+// it runs last, and receives the command's duration.
+func (b restoreBench) measure(ctx context.Context, then func(context.Context, *lab, time.Duration) error, args ...string,
+) (took time.Duration, peak int64, err error) {
 	l, _, err := b.m.labUp(ctx, 3, b.m.consul.addr)
 	defer func() { err = errors.Join(err, l.down()) }()
 	if err != nil {
@@ -219,7 +228,56 @@ func (b restoreBench) measure(ctx context.Context, args ...string) (took time.Du
 			err = fmt.Errorf("%s has %d keys, expected %d", addr, keys, b.keys)
 		}
 	}
+	if err == nil && then != nil {
+		err = then(ctx, l, took)
+	}
 	return took, peak, err
+}
+
+// restoreMatching deletes some expiring keys of a full group, and restores them from a backup while a client writes
+// other keys as fast as it can. full is the duration of the restore into the empty, idle group.
+func (b restoreBench) restoreMatching(ctx context.Context, l *lab, full time.Duration) error {
+	password, err := l.password(ctx)
+	if err != nil {
+		return err
+	}
+	c := goredis.NewFailoverClient(&goredis.FailoverOptions{MasterName: masterName, Password: password, SentinelPassword: password,
+		SentinelAddrs: []string{fleet.Addr{Host: b.m.host(1), Port: fleet.DefaultSentinelPort}.String()}, Protocol: 2})
+	defer c.Close()
+	// each returns the sum of the replies to a command on each of the keys.
+	each := func(command string, args ...any) (int64, error) {
+		const script = "local n = 0 for i = ARGV[1], 2*ARGV[1]-1 do n = n + redis.call(ARGV[2], 'key:' .. i, unpack(ARGV, 3)) end return n"
+		return c.Eval(ctx, script, nil, append([]any{matchedKeys, command}, args...)...).Int64()
+	}
+	store, expires := b.m.temp, time.Now().Add(24*time.Hour).Unix()
+	_, dated := each("EXPIREAT", expires)
+	_, saved := l.run(ctx, "backup", masterName, "--to", store)
+	deleted, err := each("DEL")
+	if err := errors.Join(dated, saved, err); err != nil {
+		return err
+	}
+	running, stop := context.WithCancel(ctx)
+	writes := make(chan int)
+	go func() {
+		n := 0
+		for c.Set(running, "load:"+strconv.Itoa(n%1000), n, 0).Err() == nil {
+			n++
+		}
+		writes <- n
+	}()
+	began := time.Now()
+	_, err = l.run(ctx, "restore", masterName, "--from", store, "--match", "key:1????")
+	took := time.Since(began)
+	stop()
+	sum, failed := each("EXPIRETIME")
+	fmt.Printf("restore_match keys=%d matched=%d full_s=%.1f match_s=%.1f writes_per_s=%.0f\n",
+		b.keys, deleted, full.Seconds(), took.Seconds(), float64(<-writes)/took.Seconds())
+	if err = errors.Join(err, failed); err == nil && sum != matchedKeys*expires {
+		err = errors.New("some keys or their expiries were not restored")
+	} else if err == nil && took > full {
+		err = errors.New("the restore of some keys took longer than that of all")
+	}
+	return err
 }
 
 // peakMemory adds up the peak memory of a redfleet command and its scratch servers, until the command has ended.
