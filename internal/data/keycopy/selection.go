@@ -16,8 +16,9 @@ func (s *Side) Select(pattern string) { s.pattern = pattern }
 
 func (s *Side) skips(name string) bool { return s.pattern != "" && !matches(s.pattern, name) }
 
-// KeyList counts keys, and names a few of them.
+// KeyList summarizes a set of keys.
 type KeyList struct {
+	// Keys counts the keys. Examples lists up to three of them.
 	Keys     int64 `json:"keys"`
 	Examples []Key `json:"examples,omitempty"`
 }
@@ -32,8 +33,9 @@ func (l *KeyList) add(db int, name string) {
 type Survey struct {
 	// Replace is set if existing keys are replaced.
 	Replace bool `json:"replace"`
-	// Missing lists the selected, unexpired keys that the target lacks. Existing lists those that it has, with any value.
-	Missing  KeyList `json:"missing"`
+	// Missing lists the matching, unexpired keys that the group lacks.
+	Missing KeyList `json:"missing"`
+	// Existing lists the matching keys that the group has, with any value.
 	Existing KeyList `json:"existing"`
 
 	growth map[*shard]growth

@@ -11,6 +11,7 @@ import (
 
 // Match is what a restore of the keys that match a pattern would do.
 type Match struct {
+	// Pattern is the argument of --match.
 	Pattern string `json:"pattern"`
 	keycopy.Survey
 }
@@ -20,10 +21,11 @@ func (m Match) Keys() int64 { return m.Missing.Keys + m.Existing.Keys }
 
 // Matched is the outcome of a restore of the keys that match a pattern.
 type Matched struct {
-	// Restored counts the keys written. Kept counts those left as they were, because they existed.
+	// Restored counts the keys written.
 	Restored int64 `json:"restored"`
-	Kept     int64 `json:"kept"`
-	// Restarted is set if a failover restarted the copy. Kept then includes keys restored before the failover.
+	// Kept counts the keys that already existed. After a failover, it includes those restored before it.
+	Kept int64 `json:"kept"`
+	// Restarted is set if a failover restarted the copy.
 	Restarted bool `json:"restarted"`
 }
 
