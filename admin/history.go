@@ -36,23 +36,26 @@ type NewEvents []Event
 
 // EventsRequest is the request of [Client.Events].
 type EventsRequest struct {
-	Group string        `arg:"group,optional"`
-	Watch bool          `flag:"watch,w" help:"keep running and print new events (with -o json, one per line)"`
-	Since time.Duration `flag:"since" help:"show only events newer than this, such as 10m or 24h"`
+	Group string   `arg:"group,optional"`
+	Watch bool     `flag:"watch,w" help:"keep running and print new events (with -o json, one per line)"`
+	From  TimeText `flag:"since" help:"show only events since this <TIME>, such as 03:12, \"2026-01-02 03:12\" or 10m (ago)"`
+	// Since limits the age of the events if From is empty.
+	Since time.Duration
 }
 
 // Events returns the retained events. With Watch, it shows them as [NewEvents] until ctx is canceled instead.
 func (c *Client) Events(ctx context.Context, r EventsRequest, ui UI) (_ *EventList, err error) {
 	s := c.Begin("events", ui)
 	defer s.end(&err)
+	from, err := r.From.start(r.Since, time.Now())
+	if err != nil {
+		return nil, err
+	}
 	entries, source, err := s.readEvents(ctx, r.Group)
 	if err != nil {
 		return nil, err
 	}
-	filter := &eventFilter{keys: fleet.KeysOf(s.name), group: r.Group}
-	if r.Since != 0 {
-		filter.from = time.Now().Add(-r.Since.Abs()) // accept journalctl's negative form
-	}
+	filter := &eventFilter{keys: fleet.KeysOf(s.name), group: r.Group, from: from}
 	if !r.Watch {
 		return &EventList{Fleet: s.name, Events: filter.fresh(entries)}, nil
 	}
@@ -120,14 +123,20 @@ func (f *eventFilter) fresh(entries []consul.Entry) []Event {
 
 // AuditRequest is the request of [Client.Audit].
 type AuditRequest struct {
-	Group string        `arg:"group,optional"`
-	Since time.Duration `flag:"since" help:"show only entries newer than this, such as 10m or 24h"`
+	Group string   `arg:"group,optional"`
+	From  TimeText `flag:"since" help:"show only entries since this <TIME>, such as 03:12, \"2026-01-02 03:12\" or 24h (ago)"`
+	// Since limits the age of the entries if From is empty.
+	Since time.Duration
 }
 
 // Audit returns the audit log.
 func (c *Client) Audit(ctx context.Context, r AuditRequest, ui UI) (_ *audit.Log, err error) {
 	s := c.Begin("audit", ui)
 	defer s.end(&err)
+	from, err := r.From.start(r.Since, time.Now())
+	if err != nil {
+		return nil, err
+	}
 	if err := s.connect(); err != nil {
 		return nil, err
 	}
@@ -139,7 +148,7 @@ func (c *Client) Audit(ctx context.Context, r AuditRequest, ui UI) (_ *audit.Log
 		return nil, err
 	}
 	log.Entries = slices.DeleteFunc(log.Entries, func(a fleet.Audit) bool {
-		return r.Group != "" && !slices.Contains(a.Groups, r.Group) || r.Since != 0 && time.Since(a.At) > r.Since.Abs()
+		return r.Group != "" && !slices.Contains(a.Groups, r.Group) || a.At.Before(from)
 	})
 	return &log, nil
 }
@@ -179,7 +188,10 @@ func (c *Client) Replay(ctx context.Context, r ReplayRequest, ui UI) (_ *ReplayR
 	s := c.Begin("replay", ui)
 	defer s.end(&err)
 	now := time.Now()
-	when, err := parseTime(r.At, now)
+	var when time.Time
+	if strings.TrimSpace(r.At) != "" {
+		when, err = parseTime("--at", r.At, now)
+	}
 	switch {
 	case r.Event != "" && r.At != "", r.List && r.Event+r.At != "":
 		return nil, Usagef("use only one of --event, --at and --list")
@@ -218,29 +230,4 @@ func chooseFailover(all []replay.Failover, group, event string, when time.Time) 
 		return replay.Nearest(all, when), nil
 	}
 	return all[len(all)-1], nil
-}
-
-// parseTime parses a full or partial timestamp as printed by `events`, in now's zone, or a duration
-// before now. A time of day means its latest occurrence. Empty text yields the zero time.
-func parseTime(text string, now time.Time) (time.Time, error) {
-	if text = strings.TrimSpace(text); text == "" {
-		return time.Time{}, nil
-	}
-	if ago, err := fleet.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
-		return now.Add(-ago.Abs()), nil
-	}
-	for _, layout := range []string{"2006-01-02 15:04:05Z07:00", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, "T", " ", 1), now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
-		if t, err := time.ParseInLocation(layout, now.Format(time.DateOnly)+" "+text, now.Location()); err == nil {
-			if t.Sub(now) > time.Minute {
-				t = t.AddDate(0, 0, -1)
-			}
-			return t, nil
-		}
-	}
-	return time.Time{}, Usagef("--at %q is not a valid time; use 03:12, \"2026-01-02 03:12:45\", 2026-01-02T03:12:45Z, or 2h for two hours ago", text)
 }

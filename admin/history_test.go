@@ -24,9 +24,9 @@ func TestMoment(t *testing.T) {
 	now := time.Date(2026, 1, 2, 10, 0, 0, 0, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
 		"03:12": "01-02 03:12:00", "3:12": "01-02 03:12:00", " 23:59:30 ": "01-01 23:59:30", "2h": "01-02 08:00:00", "-90m": "01-02 08:30:00", "2h ago": "01-02 08:00:00",
-		"2026-01-01 03:04:05.678": "01-01 03:04:05", "2026-01-01T03:04:05Z": "01-01 04:04:05", "2026-01-01 03:04": "01-01 03:04:00", "yesterday": "", "25:00": "",
+		"2026-01-01 03:04:05.678": "01-01 03:04:05", "2026-01-01T03:04:05Z": "01-01 04:04:05", "2026-01-01 03:04": "01-01 03:04:00", "yesterday": "01-01 00:00:00", "25:00": "",
 	} {
-		got, err := parseTime(text, now)
+		got, err := parseTime("--at", text, now)
 		if want == "" && ExitCode(err) != ExitUsage || want != "" && (err != nil || got.In(now.Location()).Format("01-02 15:04:05") != want) {
 			t.Errorf("%q is %s (%v), want %q", text, got, err, want)
 		}

@@ -152,10 +152,14 @@ func TestEvents(t *testing.T) {
 	s.put(s.keys.Event("01A"), fleet.Event{At: now.Add(-time.Hour), Who: "c1", What: "long ago"})
 	s.put(s.keys.Event("01B"), fleet.Event{At: now, Who: "agent n1", Node: "n1", Group: "main", What: "just now", Why: "because"})
 	s.run("events").want(t, exitGood, "long ago", "")
-	out := s.run("events", "--since", "10m")
-	out.want(t, exitGood, "main@n1    just now: because", "")
-	if strings.Contains(out.stdout, "long ago") {
-		t.Errorf("--since shows what was before: %s", out.stdout)
+	s.run("events", "--since", "0").want(t, exitGood, "long ago", "")
+	printed := now.Format("2006-01-02 15:04:05.000")
+	for _, since := range []string{"10m", "-10m", "10 min ago", printed, now.Format(time.TimeOnly), now.UTC().Format(time.RFC3339Nano)} {
+		out := s.run("events", "--since", since)
+		out.want(t, exitGood, printed+"  main@n1    just now: because", "")
+		if strings.Contains(out.stdout, "long ago") {
+			t.Errorf("--since %s shows what was before: %s", since, out.stdout)
+		}
 	}
 	// Written last, but with an earlier timestamp.
 	s.put(s.keys.Event("01C"), fleet.Event{At: now.Add(-time.Minute), Who: "agent n1", What: "the cause"})

@@ -35,8 +35,8 @@ func TestDaysInFlagsAndParameters(t *testing.T) {
 	s := newSite(t)
 	s.run("apply", file(t, "spec.toml", shopSpec)).want(t, exitGood, "applied", "")
 	s.run("audit", "--since", "7d").want(t, exitGood, "apply", "")
-	s.run("audit", "--since", "7").want(t, exitUsage, "", `as in "1m"`)
-	s.run("audit", "--since", "1M").want(t, exitUsage, "", "months or minutes")
+	s.run("audit", "--since", "7").want(t, exitUsage, "", `"10m ago"`)
+	s.run("audit", "--since", "1M").want(t, exitUsage, "", "minutes or months")
 	redfleet(t, "audit", "--since", "1w", "--api", s.serveAPI()).want(t, exitGood, "apply", "")
 }
 

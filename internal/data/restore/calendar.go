@@ -18,21 +18,23 @@ var (
 		`((?:[.,]\d+)?(?:[Z +-].*)?)$`)
 	// clockTime splits text into what precedes the time of day, its hour, minute, second and AM or PM, and the rest.
 	clockTime = regexp.MustCompile(`(?i)^(|.*? |.*?\dT|.*?\d_|\S+/\d{4}:)(\d\d?)` +
-		`(?::(\d\d)(?::(\d\d)(?:[.,]\d+)?)?(?: ?([AP])\.?M\b\.?)?| ?([AP])\.?M\b\.?)(|[^\d:.].*)$`)
+		`(?::(\d\d)(?::(\d\d(?:[.,]\d+)?))?(?: ?([AP])\.?M\b\.?)?| ?([AP])\.?M\b\.?)(|[^\d:.].*)$`)
 	zoneOffset = regexp.MustCompile(`(?i)^(?:UTC|GMT)?([+-])(\d\d?)(?::?([0-5]\d))?$`)
 	zoneName   = regexp.MustCompile(`(?i)^(?:Z|UTC|MSK|[A-Z]{1,4}T)$`)
 	ordinal    = regexp.MustCompile(`(?i)(\d)(?:st|nd|rd|th)\b`)
 )
 
-// parseCalendarTime parses a time of day with an optional date, weekday and zone in any order.
-func parseCalendarTime(text string, now time.Time) (time.Time, error) {
+// parseCalendarTime parses a time of day with an optional date, weekday and zone in any order. A date alone means
+// the start of that day.
+func (p timeParser) parseCalendarTime(text string) (time.Time, error) {
+	now := p.now
 	text = compactTime.ReplaceAllString(decoration.ReplaceAllString(text, ""), "$1-$2-$3 $4:$5:$6$7")
 	m := clockTime.FindStringSubmatch(text)
-	if m == nil {
-		if day, err := parseDate(strings.ReplaceAll(text, ",", ""), now); err == nil && text != "" {
-			return now, fmt.Errorf("is a date without a time; add the time of day, as in \"%s 00:00\"",
-				day.Format(time.DateOnly))
-		}
+	dateOnly := m == nil
+	if dateOnly {
+		m = clockTime.FindStringSubmatch(text + " 00:00")
+	}
+	if m == nil || dateOnly && len(sortWords(text).date) == 0 {
 		return now, errNoTime
 	}
 	layout, clock := time.TimeOnly, m[2]+":"+cmp.Or(m[3], "00")+":"+cmp.Or(m[4], "00")
@@ -56,7 +58,14 @@ func parseCalendarTime(text string, now time.Time) (time.Time, error) {
 		return now, fmt.Errorf("names a %s, but %s is a %s; correct the date",
 			words.weekday, day.Format(time.DateOnly), day.Weekday())
 	}
-	return resolveWallClock(day, wall, zone)
+	t, err := resolveWallClock(day, wall, zone)
+	if !p.guess {
+		return t, err
+	}
+	if len(words.date) == 0 && t.Sub(now) > time.Minute {
+		t = t.AddDate(0, 0, -1)
+	}
+	return t, nil
 }
 
 // calendarWords are the words around a time of day, by meaning.
@@ -174,7 +183,7 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 // resolveWallClock returns the instant at which clocks in the zone showed a day and time. Around a daylight saving
 // change there can be two such instants, or none.
 func resolveWallClock(day, wall time.Time, zone *time.Location) (time.Time, error) {
-	t := time.Date(day.Year(), day.Month(), day.Day(), wall.Hour(), wall.Minute(), wall.Second(), 0, zone)
+	t := time.Date(day.Year(), day.Month(), day.Day(), wall.Hour(), wall.Minute(), wall.Second(), wall.Nanosecond(), zone)
 	if t.Format(time.TimeOnly) != wall.Format(time.TimeOnly) {
 		return t, errors.New("did not occur, because the clocks were set forward; append an offset or UTC")
 	}

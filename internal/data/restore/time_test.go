@@ -30,11 +30,11 @@ func TestParseMoment(t *testing.T) {
 			"1798282997", "@1798282997", "1798282997.123456", "1798282997123", "1798282997123-0",
 		},
 		"2026-12-26 12:03:17 +00:00": {
-			"12:03:17 utc", "2026-12-26T12:03:17.9Z", "20261226T120317Z", "Sat Dec 26 12:03:17 UTC 2026",
+			"12:03:17 utc", "2026-12-26T12:03:17.9Z", `time="2026-12-26T12:03:17Z"`, "20261226T120317Z", "Sat Dec 26 12:03:17 UTC 2026",
 			"2026-12-26 12:03:17 +0000 UTC", "12:03:17 Europe/London",
 		},
 		"2026-12-26 12:50:00 +01:00": {
-			"1h 10m ago", "1H10M AGO", "70 minutes ago", "an hour and 10 mins ago", "4200.0s ago", "-70m", "now-70m",
+			"1h 10m ago", "1H10M AGO", "70 minutes ago", "an hour and 10 mins ago", "4200.0s ago", "-70m", "now-70m", "70m", "70 min",
 		},
 		"2026-12-25 14:00:00 +01:00": {"1d ago", "a day ago", "yesterday 14:00", "2pm yesterday"},
 		"2026-12-25 12:03:17 -05:00": {
@@ -42,7 +42,8 @@ func TestParseMoment(t *testing.T) {
 			"2026-12-25 12:03:17 America/New_York",
 		},
 		"2026-12-25 12:03:17 -03:30": {"2026-12-25 12:03:17 -03:30"},
-		"2026-12-26 14:00:00 +01:00": {"now"},
+		"2026-12-26 14:00:00 +01:00": {"now", "0s", "0.0s ago"},
+		"2026-12-25 00:00:00 +01:00": {"2026-12-25", "yesterday", "25 Dec 2026"},
 		"2026-12-12 14:00:00 +01:00": {"2 weeks ago", "12/12/2026 14:00"},
 		"2026-12-26 09:03:00 +01:00": {" 9:03 "},
 		"2026-12-26 00:03:00 +01:00": {"12:03 am"},
@@ -57,6 +58,9 @@ func TestParseMoment(t *testing.T) {
 			if at, err := ParseTime(text, now); err != nil || at.Format(TimeLayout) != want || at.Nanosecond() != 0 {
 				t.Errorf("%q: %s, %v; want %s", text, at, err, want)
 			}
+			if at, err := ParseHistoryTime(text, now); err != nil || at.Format(TimeLayout) != want {
+				t.Errorf("%q in the history: %s, %v; want %s", text, at, err, want)
+			}
 		}
 	}
 	for want, spellings := range map[string][]string{
@@ -67,11 +71,10 @@ func TestParseMoment(t *testing.T) {
 		"ambiguous or unknown":     {"12:03 CST", "12:03 IST", "12:03 PST", "12:03 Europe/Nowhere", "12:03 +25"},
 		`"6m ago" for minutes`:     {"6M ago", "-6M"},
 		"vary in length":           {"1 month ago", "6mo ago", "1y ago"},
-		`"2026-12-25 00:00"`:       {"2026-12-25", "yesterday"},
 		"is a Saturday":            {"Fri 2026-12-26 12:00"},
 		"--backup":                 {"20261226T030000Z-idmw"},
 		"is not a recognized time": {
-			"", "soon", "10m", "ago", "-5m ago", "1,5h ago", "999999999d ago", "25:00", "13:00 pm", "12:3", "12:03:7",
+			"", "soon", "10", "+10m", "UTC", "Friday", "ago", "1,5h ago", "999999999d ago", "25:00", "13:00 pm", "12:3", "12:03:7",
 			"2026-02-30 12:00", "26/12/26 12:00", "12:00 +01:00 +02:00", "12:00 CET UTC", "12:00 13:00", "179828299",
 		},
 	} {
@@ -89,13 +92,30 @@ func TestParseMomentReadsWhatRedfleetPrints(t *testing.T) {
 		for _, at := range []time.Time{now, now.AddDate(0, -5, 0)} {
 			for _, text := range []string{
 				at.Format(TimeLayout), at.Format(time.DateTime), at.Format(time.RFC3339Nano), at.Format("2006-01-02 15:04 MST"),
-				at.Format("2006-01-02 15:04:05.000 MST"), at.Format("2 Jan 15:04:05"), at.String(),
+				at.Format("2006-01-02 15:04:05.000 MST"), at.Format("2 Jan 15:04:05"), at.Format(time.Stamp), at.String(),
 				at.UTC().Format(time.DateTime + " MST"), at.UTC().Format("20060102T150405Z"),
 			} {
 				if got, err := ParseTime(text, now); err != nil || !got.Equal(at) {
 					t.Errorf("%q in %s: %s, %v", text, name, got, err)
 				}
+				if got, err := ParseHistoryTime(text, now); err != nil || !got.Equal(at) {
+					t.Errorf("%q in the history in %s: %s, %v", text, name, got, err)
+				}
 			}
+		}
+	}
+}
+
+// TestParseHistoryTime covers the text that ParseTime refuses or rounds.
+func TestParseHistoryTime(t *testing.T) {
+	now := time.Date(2026, 12, 26, 14, 0, 0, 0, zone(t, "Europe/Berlin"))
+	for text, want := range map[string]string{
+		"2026-12-26 12:03:17.678": "2026-12-26 12:03:17.678", "23:50": "2026-12-25 23:50:00", "14:00:30": "2026-12-26 14:00:30",
+		"2026-12-27 01:00": "2026-12-27 01:00:00", "2026-10-25 02:30": "2026-10-25 02:30:00", "+10m": "2026-12-26 13:50:00",
+		"20261226T030000Z-idmw": "2026-12-26 04:00:00",
+	} {
+		if got, err := ParseHistoryTime(text, now); err != nil || got.In(now.Location()).Format(time.DateTime+".999") != want {
+			t.Errorf("%q: %s, %v; want %s", text, got, err, want)
 		}
 	}
 }
