@@ -70,6 +70,9 @@ func (a *agent) reportBlocked(seen map[fleet.InstanceID]observe.Seen, out conver
 		if s.Facts.Unit.State == "" {
 			continue // the supervisor query failed
 		}
+		if unit := s.Facts.Unit; unit.State == fleet.UnitActive && unit.Invocation != in.invocation {
+			in.invocation, in.stoppedForRestart = unit.Invocation, time.Time{} // the planned stop was of another process
+		}
 		if a.reportCrashLoop(g, s, out) {
 			continue
 		}

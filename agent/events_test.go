@@ -38,3 +38,22 @@ func TestFirstStartIsNotDown(t *testing.T) {
 		}
 	}
 }
+
+// TestPlannedRestartExplainsOneExit checks that a restart too quick to be seen does not explain a crash of the new process.
+func TestPlannedRestartExplainsOneExit(t *testing.T) {
+	g := fleet.InstanceGoal{ID: "redis-main-6379"}
+	for invocation, planned := range map[string]bool{"first": true, "second": false} {
+		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{g}}, applier: &apply.Applier{}, now: time.Now,
+			pub: publish.New(publish.Options{Now: time.Now})}
+		running := func(invocation string) {
+			facts := converge.Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive, Invocation: invocation}}
+			a.reportBlocked(map[fleet.InstanceID]observe.Seen{g.ID: {Facts: facts}}, converge.Outcome{})
+		}
+		running("first")
+		a.recordMemberEvent(g, converge.Step{Kind: converge.Restart}, nil)
+		running(invocation)
+		if got := !a.instances.of(g.ID).stoppedForRestart.IsZero(); got != planned {
+			t.Errorf("an exit of the %s process counts as planned: %t", invocation, got)
+		}
+	}
+}

@@ -50,6 +50,8 @@ type instanceState struct {
 	blockedReason string
 	// stoppedForRestart is when the agent stopped the instance for a planned restart, until it runs again.
 	stoppedForRestart time.Time
+	// invocation identifies the last process that was seen running.
+	invocation string
 	// firstStart is set until the first start of the instance has succeeded or failed.
 	firstStart bool
 	// crashLooping is set while the instance is reported as crash-looping.

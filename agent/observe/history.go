@@ -33,6 +33,8 @@ type history struct {
 	refusedAt time.Time
 	come      []offsetSample
 	down      map[fleet.Addr]time.Time
+	// master is the last master that the sentinel named.
+	master fleet.Addr
 }
 
 // offsetSample is a replication offset sample.
@@ -58,6 +60,10 @@ func (p *history) lag(now time.Time, i *redis.Info) {
 func (p *history) wasDown(now time.Time, s *fleet.SentinelReport) []fleet.Addr {
 	if p.down == nil {
 		p.down = map[fleet.Addr]time.Time{}
+	}
+	if s.Master != p.master { // a failure before its promotion cannot explain its next failover
+		p.master = s.Master
+		delete(p.down, s.Master)
 	}
 	for _, server := range append([]fleet.SeenInstance{{Addr: s.Master, Flags: s.MasterFlags}}, s.Replicas...) {
 		if strings.Contains(server.Flags, "_down") {

@@ -58,6 +58,7 @@ func TestWasDown(t *testing.T) {
 		{time.Second, fleet.SentinelReport{Master: next, MasterFlags: "master", Replicas: []fleet.SeenInstance{{Addr: old, Flags: "slave"}}}, []fleet.Addr{old}},
 		{downFor - time.Second, fleet.SentinelReport{Master: next, MasterFlags: "master"}, nil},
 		{time.Second, fleet.SentinelReport{Master: next, Replicas: []fleet.SeenInstance{{Addr: old, Flags: "slave,s_down"}}}, []fleet.Addr{old}},
+		{time.Second, fleet.SentinelReport{Master: old, MasterFlags: "master"}, nil}, // promoted again
 	} {
 		now = now.Add(poll.after)
 		if got := h.wasDown(now, &poll.report); !slices.Equal(got, poll.want) {
