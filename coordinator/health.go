@@ -82,7 +82,7 @@ func (h *healthTracker) nodeEvents(state fleet.State, now time.Time) (events []f
 		switch {
 		case h.offline[node]:
 			delete(h.offline, node)
-			e.What = "node " + node + " is back online"
+			e.What, e.Code = "node "+node+" is back online", fleet.CodeNodeOnline
 		case len(states) > 0:
 			h.offline[node], e.Code = true, fleet.CodeNodeOffline
 			e.What = "node " + node + " is offline"

@@ -21,7 +21,7 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 		want   []string
 	}{
 		"a replica's node": {[]func(fleet.State){healthy, lost("n3"), lost("n3"), healthy}, []string{
-			"main@n3 node n3 is offline [node-offline]", "main@n3 node n3 is back online []",
+			"main@n3 node n3 is offline [node-offline]", "main@n3 node n3 is back online [node-online]",
 			"main@ group main: state is serving, was degraded [group-health]"}},
 		"the master's node": {[]func(fleet.State){healthy, lost("n1")}, []string{
 			"main@n1 node n1 is offline [node-offline]", "main@ group main: state is down, was serving [group-health]"}},

@@ -35,6 +35,8 @@ const (
 	CodeSwitchoverRequested Code = "switchover-requested"
 	// CodeNodeOffline is the Event.What of a lost node.
 	CodeNodeOffline Code = "node-offline"
+	// CodeNodeOnline is the Event.What of a lost node's return.
+	CodeNodeOnline Code = "node-online"
 	// CodeGroupHealth is the Event.What of a change in a group's health, which follows from another event.
 	CodeGroupHealth Code = "group-health"
 )

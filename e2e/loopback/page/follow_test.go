@@ -69,8 +69,6 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(pagetest.HasText(`[data-proxy="n3"].absent`, "offline"))
 	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
 	s.Await(pagetest.Has(`[data-code="node-offline"]`))
-	checkCondition(t, s.Page, "the lost node is the headline, without its effects on the group's health",
-		"!"+pagetest.Has(`[data-code="node-offline"] + [data-code="group-health"], [data-code="group-health"] + [data-code="node-offline"]`))
 	checkCondition(t, s.Page, "the dead master is no replica", pagetest.HasText(`[data-replica="n3"] .role`, "FORMER MASTER"))
 	s.Await(pagetest.Has(pagetest.Disabled("failover", "n3 is not in sync")) + "&&" + pagetest.HasText(".unavailable", "all checks"))
 	s.screenshot("group")
@@ -95,6 +93,16 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(`[...document.querySelectorAll('[data-title="Memory"]')].every((cell) => cell.innerText.includes('B'))`)
 	s.Screen(1280, 560, "light")
 	s.screenshot("fleet")
+	s.showsRecovery()
+}
+
+// showsRecovery checks that the group page shows the loss of n3 together with the recovery that followed it.
+func (s *site) showsRecovery() {
+	s.Go("#/group/main")
+	const outages = `[aria-label="Outages and recoveries"] `
+	s.Await(pagetest.HasText(outages+"ul", "state is serving, was degraded") + "&&" + pagetest.Has(outages+`[data-code="node-online"]`))
+	checkCondition(s.t, s.Page, "the outage is still shown", pagetest.Has(outages+`[data-code="node-offline"]`))
+	checkPhoneWidth(s.t, s.Page, "#/group/main")
 }
 
 // showsAdvice opens the advice for a failing check, in which the manual's example group has become this one.

@@ -10,12 +10,7 @@ const sighting = (e) => e.kind === 'sentinel' || e.kind === 'trace';
 // This event keeps its old text in Consul, because older agents match on it.
 const what = (e) => (e.code === 'switchover-requested' ? 'switchover requested' : e.what);
 
-// The changes in a group's health around the loss of one of its nodes are the effects of that one event.
-const withoutEffects = (events) => {
-  const losses = events.filter((e) => e.code === 'node-offline');
-  const explains = (loss, e) => groupsOf(loss).includes(e.group) && Math.abs(Date.parse(loss.at) - Date.parse(e.at)) < 30_000;
-  return events.filter((e) => e.code !== 'group-health' || !losses.some((loss) => explains(loss, e)));
-};
+export const aboutHealth = (e) => ['node-offline', 'node-online', 'group-health'].includes(e.code);
 
 let withSentinels = true;
 
@@ -34,9 +29,18 @@ export function eventsView(group) {
 }
 
 export function recentEvents(about, group) {
-  const events = withoutEffects(state.events.all()).filter((e) => !sighting(e) && about(e)).slice(0, 6);
+  const all = state.events.all().filter((e) => !sighting(e) && about(e));
+  // A lost node changes the health of many groups, whose events must not displace its own.
+  const older = new Set(all.filter((e) => e.code === 'group-health').slice(2));
+  const events = all.filter((e) => !older.has(e)).slice(0, 6);
   return section('Recent events', h('a', { href: group ? address('events', group) : address('events') }, 'All events'),
     events.length ? eventList(events, group) : empty('No recent events.'));
+}
+
+/** outages lists a group's changes of health apart from other events, of which a recovery causes many. */
+export function outages(group) {
+  const events = state.events.all().filter((e) => aboutHealth(e) && groupsOf(e).includes(group));
+  return events.length > 0 && section('Outages and recoveries', null, paged('outages', events, (some) => eventList(some, group), '', 5));
 }
 
 /** eventList leaves out the name of the group whose view it is in. */

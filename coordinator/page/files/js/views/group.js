@@ -5,7 +5,7 @@ import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
 import { address, ago, empty, facts, heading, paged, section, status } from '../parts.js';
 import { state } from '../state.js';
-import { eventList, failoversOf, recentEvents } from './events.js';
+import { aboutHealth, eventList, failoversOf, outages, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
 import { operationList } from './operations.js';
 import { statistics } from './stats.js';
@@ -40,7 +40,8 @@ export function groupView(name) {
         section('Details', null, facts(details(g))),
         g.backup && section('Backups', [g.backup.late && status('bad', 'late'), h('a', { href: address('backups', name) }, 'All backups')], facts(backups(g.backup))),
         failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
-        recentEvents((e) => about(e) && e.kind !== 'failover', name))),
+        outages(name),
+        recentEvents((e) => about(e) && e.kind !== 'failover' && !aboutHealth(e), name))),
   ];
 }
 
