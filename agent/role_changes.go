@@ -8,20 +8,20 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 const (
-	// explainTimeout is the timeout for finding a failover's cause, which delays its event.
-	explainTimeout = 3 * time.Second
+	// outcomeTimeout limits the wait for a switchover's outcome, and explainTimeout the queries to the old master. Both
+	// delay a failover's event, which the coordinator records itself after 10 s.
+	outcomeTimeout, explainTimeout = 5 * time.Second, 3 * time.Second
 	// pingTimeout is short, because the old master's node is often down.
 	pingTimeout = 200 * time.Millisecond
-	// switchoverMaxAge is the maximum age of a switchover event that can explain a failover. A switchover
-	// sends no request later than this.
-	switchoverMaxAge = time.Minute
 	// recentRestart is the uptime below which an old master is assumed to have been down.
 	recentRestart = 10 * time.Second
 )
@@ -42,18 +42,21 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 			why = "its agent applied the role from the in-sync record"
 		}
 		from, known := serverAt(g, in.lastMaster)
+		if g.Synchronous > 0 && before == fleet.RoleMaster { // if it is promoted again, it does not replace its former master
+			in.lastMaster = info.Master
+		}
 		switch {
 		case before == "", g.Cluster != nil && seen[g.ID].Facts.Detached(): // a site switch is not a failover
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			member, shard := g.Cluster.Own()
-			e := fleet.Move{From: a.tracedMaster(g), To: member.Name(), Shard: shard.Number}.Event(g.Group,
+			e := fleet.Move{From: a.tracedMaster(g), To: member.Name(), Shard: shard.Number, ReplID: info.ReplID}.Event(g.Group,
 				"Redis Cluster promoted a replica")
 			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil
 			}
 			a.pub.RecordEvent(e)
 		case info.Role == fleet.RoleMaster && known:
-			a.reportFailover(ctx, g, from, info.Uptime, a.sentinelSawDown(g, from.Addr, seen))
+			a.reportFailover(ctx, g, from, info, a.sentinelSawDown(g, from.Addr, seen))
 		default:
 			a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s is %s, was %s", g.ID, a.cfg.Node, info.Role, before), Why: why})
 		}
@@ -76,12 +79,11 @@ func (a *agent) sentinelSawDown(g fleet.InstanceGoal, addr fleet.Addr, seen map[
 	})
 }
 
-// reportFailover records a failover event, finding the cause in the background if necessary. The uptime
+// reportFailover records a failover event, finding the cause in the background if necessary. The info
 // is the new master's.
-func (a *agent) reportFailover(
-	ctx context.Context, g fleet.InstanceGoal, from fleet.Member, uptime time.Duration, countedOut bool,
-) {
-	e := fleet.Move{From: from.Node, To: a.cfg.Node}.Event(g.Group, "")
+func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, info *redis.Info, countedOut bool) {
+	e, uptime := fleet.Move{From: from.Node, To: a.cfg.Node, ReplID: info.ReplID}.Event(g.Group, ""), info.Uptime
+	e.At = a.now()
 	claim, _, held := a.claims.active(g)
 	if held && claim.Master == from.Addr {
 		e.Why = fmt.Sprintf("%s on %s exited, and its agent requested a failover from the sentinel on %s", g.ID, from.Node, claim.Sentinel)
@@ -89,21 +91,20 @@ func (a *agent) reportFailover(
 		return
 	}
 	password, err := a.password(ctx, g)
-	if err != nil {
-		countedOut = true // the old master cannot be queried
-	}
+	assumeDown := countedOut || err != nil // the old master cannot be queried without the password
 	via := a.observer.Via(g)
 	a.claims.work.Go(func() {
-		bounded, cancel := context.WithTimeout(ctx, explainTimeout)
-		defer cancel()
-		e.Why = a.switchoverReason(bounded, g.Group, from.Node)
-		if e.Why == "" && g.Synchronous > 0 {
+		switch command, pending := a.awaitSwitchover(ctx, e); {
+		case command != "":
+			e.Why = command
+		case pending && !countedOut:
+			e.Why = "cause unconfirmed: a switchover was requested, but has not reported this promotion"
+		case g.Synchronous > 0:
 			e.Why = fmt.Sprintf("automatic failover within the in-sync set: %s (%s) was down or could not confirm writes", from.Node, from.Addr)
-		} else if e.Why == "" {
-			// Use a new timeout, because Consul may have exhausted the first.
+		default:
 			asked, cancel := context.WithTimeout(ctx, explainTimeout)
 			defer cancel()
-			e.Why = unplannedFailoverReason(from, countedOut || wasDown(asked, via, from.Addr, password, uptime))
+			e.Why = unplannedFailoverReason(from, assumeDown || wasDown(asked, via, from.Addr, password, uptime))
 			if reply := pingError(asked, via, from.Addr, password); reply != "" {
 				e.Why = fmt.Sprintf("automatic Sentinel failover: %s (%s) is running but answers %s", from.Node, from.Addr, reply)
 			}
@@ -140,24 +141,24 @@ func unplannedFailoverReason(from fleet.Member, down bool) string {
 	if down {
 		return fmt.Sprintf("automatic Sentinel failover: %s (%s) was down", from.Node, from.Addr)
 	}
-	return fmt.Sprintf("a manual SENTINEL FAILOVER, or %s (%s) stalled briefly: it is responding, and no redfleet command requested a failover", from.Node, from.Addr)
+	return fmt.Sprintf("a manual SENTINEL FAILOVER, or %s (%s) stalled briefly: it is responding, and no redfleet command caused this failover", from.Node, from.Addr)
 }
 
-// switchoverReason returns the command that recently requested a switchover from a node. It returns "" if
-// there is none or if Consul, which such commands need, is unreachable.
-func (a *agent) switchoverReason(ctx context.Context, group, from string) string {
-	entries, err := a.client.List(ctx, a.keys.Events())
-	if err != nil {
-		return ""
-	}
-	for _, entry := range slices.Backward(entries) {
-		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)
-		if err == nil && e.Planned(group, from) {
-			if a.now().Sub(e.At).Abs() < switchoverMaxAge {
-				return cmp.Or(e.Why, "redfleet failover")
-			}
-			return ""
+// awaitSwitchover returns the command whose switchover caused failover e. While a switchover has no outcome, it waits for
+// it, and sets pending if none arrives. It returns "" if Consul, which such commands need, is unreachable.
+func (a *agent) awaitSwitchover(ctx context.Context, e fleet.Event) (command string, pending bool) {
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
+	defer cancel()
+	check := func(entries []consul.Entry) {
+		if command, pending = replay.Cause(records.Events(a.keys, e.Group, entries), e); !pending {
+			cancel()
 		}
 	}
-	return ""
+	if entries, err := a.client.List(ctx, a.keys.Events()); err == nil { // a watch can start with stale entries
+		check(entries)
+	}
+	if pending {
+		_ = a.client.WatchPrefix(ctx, a.keys.Events(), check)
+	}
+	return command, pending
 }

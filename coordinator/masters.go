@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // agentEventTimeout is how long to wait for the new master's agent to record a failover and its cause.
@@ -72,16 +72,19 @@ func (m *masterTracker) dueEvents(keys fleet.Keys, entries []consul.Entry, now t
 	return out
 }
 
-// isRecorded reports whether entries has the same failover event within a minute of move.
+// isRecorded reports whether entries has an event for move. An equal move that another one has since reversed does not count.
 func isRecorded(keys fleet.Keys, entries []consul.Entry, move fleet.Event) bool {
-	return slices.ContainsFunc(entries, func(entry consul.Entry) bool {
-		if !strings.HasPrefix(entry.Key, keys.Events()) {
-			return false
-		}
-		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)
-		m, moved := e.MasterChange()
+	recorded := false
+	for _, f := range replay.List(records.Events(keys, move.Group, entries)) {
 		// An agent does not always know the previous master of a shard.
-		same := moved && m.To == move.Move.To && m.Shard == move.Move.Shard && (m.Shard > 0 || m.From == move.Move.From)
-		return err == nil && same && e.Group == move.Group && e.At.Sub(move.At).Abs() < time.Minute
-	})
+		same := f.To == move.Move.To && (f.Shard > 0 || f.From == move.Move.From)
+		switch {
+		case f.Shard != move.Move.Shard || f.At.Sub(move.At).Abs() >= time.Minute:
+		case same:
+			recorded = true
+		case f.At.Before(move.At):
+			recorded = false
+		}
+	}
+	return recorded
 }

@@ -50,6 +50,25 @@ func TestMovesAreReportedOnce(t *testing.T) {
 	}
 }
 
+// TestARepeatedMoveIsReported checks that an agent's event does not stand for the same move a few seconds later.
+func TestARepeatedMoveIsReported(t *testing.T) {
+	t.Parallel()
+	now, keys := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), fleet.KeysOf("shop")
+	var entries []consul.Entry
+	for i, move := range []fleet.Move{{From: "n1", To: "n2"}, {From: "n2", To: "n1"}} {
+		e := move.Event("main", "redfleet failover, by Ann")
+		e.At = now.Add(time.Duration(i-3) * time.Second)
+		b, err := records.Encode(e)
+		errtest.Must(t, err)
+		entries = append(entries, consul.Entry{Key: keys.Event(move.To), Value: b})
+	}
+	m := masterTracker{master: map[string]string{"main": "n1"}, unrecorded: map[string]fleet.Event{}}
+	m.observeGroup(fleet.Assessment{Name: "main", Master: &fleet.MasterStatus{Node: "n2"}}, false, now)
+	if got := m.dueEvents(keys, entries, now.Add(agentEventTimeout)); len(got) != 1 {
+		t.Errorf("reported %+v", got)
+	}
+}
+
 // TestAShardsMoveIsReported checks that a shard failover records an event.
 func TestAShardsMoveIsReported(t *testing.T) {
 	t.Parallel()

@@ -182,7 +182,10 @@ const maxEvents = 50
 
 // RecordEvent queues an event for the fleet's history.
 func (p *Publisher) RecordEvent(e fleet.Event) {
-	e.At, e.Who, e.Node = p.Now(), "agent "+p.Node, p.Node
+	e.Who, e.Node = "agent "+p.Node, p.Node
+	if e.At.IsZero() {
+		e.At = p.Now()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.events = append(p.events, e)

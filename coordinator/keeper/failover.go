@@ -24,13 +24,13 @@ const (
 	pollInterval    = 10 * time.Millisecond
 )
 
-// failover promotes a replica and returns an upper bound on the write pause, which lasts until the
+// failover promotes a replica and measures the write pause, which lasts until the
 // replica catches up. It polls for the result, since the engine's OK does not imply success (hazard
 // R4).
-func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, err error) {
+func (k *Keeper) failover(ctx context.Context, to string) (p shardfailover.Promotion, err error) {
 	member, _, isMember := k.Layout.Member(to)
 	if !isMember {
-		return 0, fmt.Errorf("the cluster has no instance %s", to)
+		return p, fmt.Errorf("the cluster has no instance %s", to)
 	}
 	var why, from string
 	var views shardfailover.Views
@@ -48,11 +48,11 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	})
 	switch {
 	case !fit:
-		return 0, errors.New(why)
+		return p, errors.New(why)
 	case led:
-		return 0, nil
+		return p, nil
 	}
-	began := time.Now()
+	began, demoted := time.Now(), false
 	err = k.withSlotsHeld(ctx, views, views[from].Self().Slots, to, func() error {
 		if slices.Contains(k.RestartedForModules, member.Addr()) {
 			defer k.unpause(ctx, from)
@@ -68,18 +68,25 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 		}
 		pollUntil(ctx, electionTimeout, func() bool {
 			v, _, err := k.servers[from].Cluster(ctx)
-			return err != nil || v.Self().Replica
+			demoted = err == nil && v.Self().Replica
+			return err != nil || demoted
 		})
 		return nil
 	})
 	if err != nil {
-		return 0, err
+		return p, err
 	}
-	held = fleet.Duration(time.Since(began).Round(time.Millisecond))
-	if !pollUntil(ctx, readyTimeout, func() bool { return shardfailover.Leads(k.Layout, k.Views(ctx), to) }) {
-		return held, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log", member.Name(), time.Since(began).Round(time.Second))
+	p.Held = fleet.Duration(time.Since(began).Round(time.Millisecond))
+	if !pollUntil(ctx, readyTimeout, func() bool {
+		views = k.Views(ctx)
+		return shardfailover.Leads(k.Layout, views, to)
+	}) {
+		return p, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log", member.Name(), time.Since(began).Round(time.Second))
 	}
-	return held, nil
+	if in, err := k.servers[to].Observe(ctx); err == nil && (demoted || views[from].Self().Replica) {
+		p.ReplID = in.ReplID
+	}
+	return p, nil
 }
 
 // pauseAndCatchUp pauses the master's writes, and returns an error unless the replica has received them all.

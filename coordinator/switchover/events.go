@@ -13,32 +13,42 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// recordRequest records who requested a switchover. Failure is only a warning, since older operator
-// tokens cannot write events.
-func (r Runner) recordRequest(ctx context.Context, op fleet.Operation, from string) {
+// recordRequest records who requested a switchover, and returns that event. Failure is only a warning, since older
+// operator tokens cannot write events.
+func (r Runner) recordRequest(ctx context.Context, op fleet.Operation, from string) fleet.Event {
 	event := fleet.PlannedFailover(time.Now(), op.By, commandName(op), op.Groups[0], from)
 	if err := r.recordEvent(ctx, event); err != nil && !errors.Is(err, context.Canceled) {
 		r.Progress("cannot record the requester in the event history: %v", err)
 	}
+	return event
 }
 
 // recordTimeout bounds the wait for Consul after a failover.
 const recordTimeout = 2 * time.Second
 
-// recordPause records for `redfleet replay` how long writes were paused. Errors are ignored; the
-// replay notes the missing event.
-func (r Runner) recordPause(ctx context.Context, op fleet.Operation, out Outcome, failed error) {
-	if out.To.Node == "" {
+// recordOutcome records which promotion a request caused and how long writes were paused, or that it caused none. It
+// records nothing if that is unknown. Errors are ignored; the failover's event then has an unconfirmed cause.
+func (r Runner) recordOutcome(ctx context.Context, request fleet.Event, out Outcome, failed error) {
+	e := fleet.Event{At: time.Now(), Who: request.Who, Group: request.Group, Node: request.Node}
+	if failed != nil && !errors.Is(failed, ErrAstray) {
+		e.Why = failed.Error()
+	}
+	switch {
+	case out.ReplID != "":
+		held := fleet.Duration(out.Held.Round(time.Millisecond))
+		e.At, e.Kind, e.What = out.HeldAt, fleet.EventTrace, "writes on "+e.Node+" were paused for "+held.String()
+		e.Marks = []fleet.TraceEvent{
+			{At: request.At, Word: fleet.MarkPlanned, Of: e.Node, To: out.To.Node, Text: request.Why, ReplID: out.ReplID},
+			{At: e.At, Word: fleet.MarkHeld, Of: e.Node, To: out.To.Node, For: held, Text: e.Why, ReplID: out.ReplID},
+		}
+	case errors.Is(failed, ErrUnchanged):
+		e.What, e.Marks = "the switchover was abandoned", []fleet.TraceEvent{{At: e.At, Word: fleet.MarkAbandoned, Of: e.Node}}
+	default:
 		return
 	}
-	e := fleet.TraceEvent{At: out.HeldAt, Word: fleet.MarkHeld, Of: out.From.Node, To: out.To.Node, For: fleet.Duration(out.Held.Round(time.Millisecond))}
-	if failed != nil && !errors.Is(failed, ErrAstray) {
-		e.Text = failed.Error()
-	}
-	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	_ = r.recordEvent(ctx, fleet.Event{At: e.At, Who: op.By, Group: op.Groups[0], Node: e.Of, Kind: fleet.EventTrace,
-		What: "writes on " + e.Of + " were paused for " + e.For.String(), Why: e.Text, Marks: []fleet.TraceEvent{e}})
+	_ = r.recordEvent(ctx, e)
 }
 
 func (r Runner) recordEvent(ctx context.Context, e fleet.Event) error {

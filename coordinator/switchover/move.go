@@ -48,12 +48,16 @@ type Options struct {
 	Effects effect.Runner
 	// Tell reports progress to the user.
 	Tell func(format string, args ...any)
+	// record, if set, receives the outcome as soon as it is known.
+	record func(Outcome, error)
 }
 
 // Outcome is what moveMaster observed.
 type Outcome struct {
 	// From and To are the old and new master. To is zero without a promotion.
 	From, To fleet.Member
+	// ReplID is the replication ID of the promotion that the switchover caused, if one was seen.
+	ReplID string
 	// Held is how long writes were paused. It is a lower bound if the demotion was not confirmed.
 	Held time.Duration
 	// HeldAt is when the pause began.
@@ -66,7 +70,10 @@ type Outcome struct {
 // case the pause is left to expire. Errors wrap ErrUnchanged, ErrLeft, ErrLapsed or ErrAstray. Once
 // the failover is requested, it ignores cancellation and finishes in bounded time.
 func moveMaster(ctx context.Context, o Options) (Outcome, error) {
-	return newRun(o).execute(ctx)
+	r := newRun(o)
+	out, err := r.execute(ctx)
+	r.recordOnce(err)
+	return out, err
 }
 
 func newRun(o Options) *run {
@@ -95,6 +102,14 @@ func (r *run) execute(ctx context.Context) (Outcome, error) {
 		why = "the agents promoted the replica on %s, which happens if the server or the agent on %s stalls"
 	}
 	return r.out, fmt.Errorf("%w: "+why+"; no write was lost", ErrAstray, r.out.To.Node, o.To)
+}
+
+// recordOnce reports the outcome, for which the new master's agent is waiting.
+func (r *run) recordOnce(err error) {
+	if record := r.o.record; record != nil {
+		r.o.record = nil
+		record(r.out, err)
+	}
 }
 
 // run is the state of a switchover.
@@ -209,6 +224,12 @@ func (r *run) facts(ctx context.Context) switchover.Facts {
 		Servers: servers, Sentinels: sentinels}
 	if f.Asked {
 		f.SinceAsked = since(r.askedAt)
+	}
+	for _, s := range servers {
+		// A replica also reveals the ID of a new master that has already failed.
+		if f.Asked && f.Refused == "" && r.out.ReplID == "" && s.Addr != r.o.Master.Addr && s.ReplID2 == r.params.ReplID {
+			r.out.ReplID = s.ReplID
+		}
 	}
 	select {
 	case <-r.stop:

@@ -86,6 +86,7 @@ func (r *run) finish(ctx context.Context) error {
 	if err := r.o.Effects.Do(ctx, LabelClients, r.old.EndClients); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
+	r.recordOnce(r.lapsed()) // the old master can take longer to sync than the agent waits
 	if why := r.awaitOldMasterSync(ctx); why != "" {
 		r.out.Warnings = append(r.out.Warnings, why)
 	}

@@ -68,19 +68,20 @@ func (r Runner) Run(ctx context.Context, op fleet.Operation) (result switchover.
 	var observer *Observer
 	var began time.Time
 	var outcome Outcome
-	var failed error
 	err = r.WithLock(ctx, op, func(ctx context.Context, f Finding, _ string) error {
 		if r.Lease == "" && op.To != "" && len(f.Target.Servers) > 2 {
 			return fmt.Errorf("%w: a switchover to %s needs a coordinator, and none picked up the request; start one, or omit --to",
 				ErrRefused, op.To)
 		}
-		r.recordRequest(ctx, op, f.Master.Node)
+		request := r.recordRequest(ctx, op, f.Master.Node)
 		if r.Starting != nil {
 			r.Starting()
 		}
 		observer, began = &Observer{r, op, f}, time.Now()
+		var failed error
 		outcome, failed = moveMaster(ctx, Options{Via: f.via, Target: f.Target, Password: f.password,
-			Master: f.Master, Ask: f.Ask, To: op.To, Effects: r.Effects, Tell: r.Progress})
+			Master: f.Master, Ask: f.Ask, To: op.To, Effects: r.Effects, Tell: r.Progress,
+			record: func(out Outcome, err error) { r.recordOutcome(ctx, request, out, err) }})
 		result = switchover.Result{Move: f.Change(began), HeldMS: outcome.Held.Milliseconds(),
 			Warnings: append([]string{}, outcome.Warnings...)}
 		return failed
@@ -91,7 +92,6 @@ func (r Runner) Run(ctx context.Context, op fleet.Operation) (result switchover.
 	if r.Moved != nil {
 		r.Moved()
 	}
-	r.recordPause(ctx, op, outcome, failed)
 	if op.Drill == "" && !errors.Is(err, ErrUnchanged) { // a drill does its own waiting
 		r.Progress("waiting for the group to become healthy")
 		err = errors.Join(err, observer.awaitHealthy(ctx, &result, outcome.To.Node, began))

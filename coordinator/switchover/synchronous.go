@@ -39,15 +39,17 @@ func (r *run) stepDown(ctx context.Context) error {
 	if err := errors.Join(err, r.unpause(ctx)); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
-	master, found := r.awaitTakeover(ctx, append(replicas, r.o.Master))
+	master, replID := r.awaitTakeover(ctx, append(replicas, r.o.Master))
 	r.out.Held = since(r.first)
 	switch {
-	case !found:
+	case replID == "":
 		return fmt.Errorf("no server has taken over within %s; no write was lost; see: redfleet status %s", takeoverTimeout, r.o.Target.Group)
 	case master.Node == r.o.Master.Node:
 		return fmt.Errorf("%w: no replica took over, so %s is the master again; check their agents", ErrUnchanged, master.Node)
 	}
-	r.out.To = master
+	if r.out.To = master; err == nil { // otherwise the old master may have crashed before it was detached
+		r.out.ReplID = replID
+	}
 	return r.finish(ctx)
 }
 
@@ -86,19 +88,20 @@ func (r *run) catchUp(ctx context.Context, replicas []fleet.Member) error {
 
 // awaitTakeover waits for a server that leads with a new replication ID. A role does not show that: the old master may
 // not have been detached yet, and a server that is promoted late may already have lost its term.
-func (r *run) awaitTakeover(ctx context.Context, servers []fleet.Member) (master fleet.Member, found bool) {
+func (r *run) awaitTakeover(ctx context.Context, servers []fleet.Member) (master fleet.Member, replID string) {
 	leads := func(m fleet.Member) bool {
 		ctx, cancel := context.WithTimeout(ctx, announce.PollTimeout)
 		defer cancel()
 		s, err := r.group.Server(m.Addr).InSync(ctx)
+		replID = s.ReplID
 		return err == nil && s.Master && s.Note.Barrier != nil && s.ReplID != r.params.ReplID
 	}
 	for ; since(r.first) < takeoverTimeout; r.sleep(pollInterval) {
 		if i := slices.IndexFunc(servers, leads); i >= 0 {
-			return servers[i], true
+			return servers[i], replID
 		}
 	}
-	return master, false
+	return master, ""
 }
 
 func (r *run) query(ctx context.Context, m fleet.Member) switchover.Server {

@@ -258,7 +258,7 @@ func (st State) Missed(op Operation) bool {
 }
 
 // PlannedFailover returns the event that a command records before a switchover. The new master's
-// agent uses it to explain the promotion.
+// agent then waits for the outcome. Older agents use it to explain the promotion.
 func PlannedFailover(at time.Time, who, verb, group, from string) Event {
 	return Event{At: at, Who: who, Group: group, Node: from, What: plannedBy, Code: CodeSwitchoverRequested,
 		Why: verb + ", by " + who}
@@ -281,6 +281,8 @@ type Move struct {
 	From  string `json:"from,omitempty"`
 	To    string `json:"to"`
 	Shard int    `json:"shard,omitempty"`
+	// ReplID is the replication ID that the promotion generated. Only agents record it, and older ones do not.
+	ReplID string `json:"replid,omitempty"`
 }
 
 // Event returns the event that records m.

@@ -26,6 +26,8 @@ type TraceEvent struct {
 	Errors int      `json:"errors,omitempty"`
 	For    Duration `json:"for,omitempty"`
 	Text   string   `json:"text,omitempty"`
+	// ReplID identifies the promotion that a switchover caused, by the new master's replication ID.
+	ReplID string `json:"replid,omitempty"`
 }
 
 // The Word values of redfleet's own marks.
@@ -60,6 +62,8 @@ const (
 	// writes.
 	MarkPlanned = "planned"
 	MarkHeld    = "held"
+	// MarkAbandoned records that a switchover ended without promoting a replica.
+	MarkAbandoned = "abandoned"
 	// MarkSuspected, MarkFailed and MarkCleared record a cluster master's flags: fail?, fail, and
 	// neither.
 	MarkSuspected = "suspected"

@@ -56,6 +56,14 @@ type Move struct {
 	Error string `json:"error,omitempty"`
 }
 
+// Promotion is the result of the job that switches a shard over. It is empty if the target was already the master.
+type Promotion struct {
+	// Held is an upper bound on the write pause.
+	Held fleet.Duration `json:"held,omitempty"`
+	// ReplID is the new master's replication ID. It is empty if a failure of the old master could have caused the promotion.
+	ReplID string `json:"replid,omitempty"`
+}
+
 // Moves returns the operation's moves so far.
 func Moves(op fleet.Operation) (moves []Move) {
 	_ = json.Unmarshal(op.Result, &moves) // empty before the first move
@@ -140,11 +148,17 @@ func recordResult(state fleet.State, op fleet.Operation, moves []Move, done *ope
 	if m.Error != "" {
 		return finish(state, with(op, moves), moves)
 	}
-	m.Moved = true
-	_ = json.Unmarshal(done.Result, &m.Held) // empty if the target was already master
+	var p Promotion
+	_ = json.Unmarshal(done.Result, &p) // written by this process
+	m.Moved, m.Held = true, p.Held
 	s, due := operation.Advance(state, with(op, moves), fleet.OperationRunning, "")
 	e := operation.Event(state, op.Groups[0], op, m.String(), "requested by "+op.By+": operation "+op.ID)
-	e.Marks = []fleet.TraceEvent{{At: op.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held, Text: "operation " + op.ID + ", by " + op.By}}
+	if p.ReplID == "" {
+		e.Why = "cause unconfirmed: operation " + op.ID + " requested this, but the cluster may have failed over automatically"
+	} else {
+		e.Marks = []fleet.TraceEvent{{At: op.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held,
+			Text: "operation " + op.ID + ", by " + op.By, ReplID: p.ReplID}}
+	}
 	s.Events = []fleet.Event{e}
 	return s, due
 }

@@ -157,8 +157,8 @@ func TestOneAfterTheOther(t *testing.T) {
 	f.move(1, 1)
 	want("the next coordinator", f.step(&op, 0), f.member(1, 1).ID, "")
 	f.move(1, 0)
-	f.done = &operation.Done{Result: json.RawMessage(`"7ms"`)}
-	if s := f.step(&op, 0); len(s.Events) != 1 || op.Cluster.Round != 1 || Moves(op)[0].Held != fleet.Duration(7*time.Millisecond) {
+	f.done = &operation.Done{Result: json.RawMessage(`{"held":"7ms","replid":"b"}`)}
+	if s := f.step(&op, 0); len(s.Events) != 1 || s.Events[0].Marks[0].ReplID != "b" || op.Cluster.Round != 1 || Moves(op)[0].Held != fleet.Duration(7*time.Millisecond) {
 		t.Fatalf("%+v", s)
 	}
 	want("old reports", f.step(&op, reportTimeout-1), "", "")

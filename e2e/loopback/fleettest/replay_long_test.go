@@ -85,7 +85,7 @@ func TestReplayOfASwitchoverLong(t *testing.T) {
 	}
 }
 
-// TestClusterReplayLong checks the replays of a frozen shard master and of the switchover back.
+// TestClusterReplayLong checks the replays of a frozen shard master, of the switchover back, and of a failure right after it.
 func TestClusterReplayLong(t *testing.T) {
 	t.Parallel()
 	f := bringUpCluster(t, 6, nil)
@@ -112,4 +112,7 @@ func TestClusterReplayLong(t *testing.T) {
 	if back := waitReplay(t, f, fleet.MarkPlanned, fleet.MarkPromoted); back.To != r.From || !strings.HasSuffix(back.Summary[0].Text, "by Ann") || back.Clients.HeldMS == nil {
 		t.Errorf("the way back: %+v, %+v", back.Move, back.Summary)
 	}
+	f.WaitFor(failoverTimeout, "the cluster is healthy", clusterHealthy)
+	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
+	waitCause(t, f, 3, "Redis Cluster promoted a replica")
 }

@@ -126,7 +126,7 @@ func (t *timeline) summary(r Replay) []Fact {
 	if t.asked.known() && (r.Decided == nil || r.Decided.Asked) { // the new master's agent may have learned the cause too late
 		add("why", "the server on %s had exited or was stopping, and its agent requested a failover", r.From)
 	} else {
-		add("why", "%s", cmp.Or(t.planned.Text, r.Why))
+		add("why", "%s", r.Why)
 	}
 	switch d := r.Decided; {
 	case d != nil && d.Asked:

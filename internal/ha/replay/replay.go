@@ -22,6 +22,8 @@ type Failover struct {
 	Why string `json:"why"`
 	// also lists duplicate events.
 	also []string
+	// planned and held are the marks of the switchover that caused it, if any.
+	planned, held mark
 }
 
 // Is reports whether event id belongs to the failover.
@@ -91,13 +93,32 @@ func List(events map[string]fleet.Event) []Failover {
 	slices.SortStableFunc(all, func(a, b Failover) int { return a.At.Compare(b.At) })
 	list, last := all[:0], map[int]int{}
 	for _, f := range all {
-		if i, ok := last[f.Shard]; ok && list[i].To == f.To && f.At.Sub(list[i].At) < mergeWindow {
+		if i, ok := last[f.Shard]; ok && list[i].isRepeatedBy(f) {
 			list[i].also = append(list[i].also, f.Event)
+			if list[i].ReplID == "" && f.ReplID != "" { // the agent knows more than the coordinator
+				list[i].ReplID, list[i].Why = f.ReplID, f.Why
+			}
 			continue
 		}
 		last[f.Shard], list = len(list), append(list, f)
 	}
+	byShard, previous := map[int]marks{}, map[int]time.Time{}
+	for i, f := range list {
+		if _, read := byShard[f.Shard]; !read {
+			byShard[f.Shard] = marksOf(events[f.Event].Group, events, f.Shard)
+		}
+		list[i].attribute(byShard[f.Shard], previous[f.Shard])
+		previous[f.Shard] = f.At
+	}
 	return list
+}
+
+// isRepeatedBy reports whether the shard's next event records the same promotion.
+func (f Failover) isRepeatedBy(next Failover) bool {
+	if f.ReplID != "" && next.ReplID != "" {
+		return f.ReplID == next.ReplID
+	}
+	return f.To == next.To && next.At.Sub(f.At) < mergeWindow
 }
 
 // Nearest returns the failover closest to at. list must not be empty.

@@ -98,7 +98,7 @@ func TestWhatIsReported(t *testing.T) {
 			"Which writes n1 accepted after its agent last checked"},
 		"a master that was shut down": {func(h history) { h.mark(100, "n1", fleet.TraceEvent{Word: fleet.MarkEnding, Of: "n1", Offset: 1000}) }, "nothing: n2 has every write"},
 		"a hold that lapsed": {func(h history) {
-			h.mark(5800, "n1", fleet.TraceEvent{Word: fleet.MarkHeld, Of: "n1", For: fleet.Duration(time.Second), Text: "it ran out"})
+			h.mark(5800, "n1", fleet.TraceEvent{Word: fleet.MarkHeld, Of: "n1", To: "n2", For: fleet.Duration(time.Second), Text: "it ran out"})
 		}, "{warning it ran out}] [Whether writes were lost"},
 		"a proxy": {func(h history) {
 			h.mark(6600, "", fleet.TraceEvent{Word: fleet.MarkWaited, Of: "app1", Count: 12, Errors: 1, For: fleet.Duration(5 * time.Second)})

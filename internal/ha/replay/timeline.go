@@ -105,8 +105,8 @@ type timeline struct {
 	sign, gone mark
 	// seen is its agent's last poll before the promotion.
 	seen mark
-	// planned and held mark a switchover, and asked an agent's failover request.
-	planned, held, asked mark
+	// asked is an agent's failover request.
+	asked mark
 	// sent is the promotion command, and promoted the poll that confirmed it.
 	elected, sent, promoted mark
 }
@@ -145,10 +145,6 @@ func find(f Failover, ms marks) timeline {
 	t.moved = earliest(t.moved, t.promoted, near.of(f.To, "+promoted-slave").last())
 	t.moved = earliest(t.moved, near.since(t.sent.At).of(f.From, "+switch-master").where(func(m mark) bool { return m.To == f.To && t.moved.Sub(m.At) < late }).first())
 	t.elected = near.of(f.From, "+elected-leader").where(func(m mark) bool { return !t.sent.known() || m.lane == t.sent.lane }).last()
-	t.held = near.of(f.From, fleet.MarkHeld).last()
-	if m := near.until(t.moved).of(f.From, fleet.MarkPlanned).last(); t.held.known() || m.Text == f.Why || m.To == f.To {
-		t.planned = m
-	}
 	if !t.planned.known() && !t.held.known() {
 		t.failure(ms.until(t.moved))
 	}
@@ -159,7 +155,9 @@ func find(f Failover, ms marks) timeline {
 	t.began = earliest(t.moved, t.sign, t.gone, t.planned, t.held, tried, t.sent)
 	t.marks = ms.since(t.began)
 	t.seen = ms.since(t.began.Add(-late)).until(t.moved).of(f.From, fleet.MarkLastSeen).last()
-	t.asked = t.marks.until(t.moved).of(f.From, fleet.MarkAsked).last()
+	if !t.planned.known() {
+		t.asked = t.marks.until(t.moved).of(f.From, fleet.MarkAsked).last()
+	}
 	return t
 }
 
@@ -262,8 +260,8 @@ func (t *timeline) shown(m, returned mark) bool {
 		return false
 	case m.Word == "-sdown" && m.Role == "sentinel":
 		return false
-	case m.Word == fleet.MarkPlanned:
-		return m == t.planned
+	case m.Word == fleet.MarkPlanned, m.Word == fleet.MarkHeld, m.Word == fleet.MarkAbandoned:
+		return m == t.planned || m == t.held
 	}
 	return m.At.Sub(t.moved) <= aftermath || m.Of == t.From && m.Role != "sentinel" && !m.At.After(cmp.Or(returned.At, t.moved))
 }
