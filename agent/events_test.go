@@ -43,8 +43,8 @@ func TestFirstStartIsNotDown(t *testing.T) {
 func TestPlannedRestartExplainsOneExit(t *testing.T) {
 	g := fleet.InstanceGoal{ID: "redis-main-6379"}
 	for invocation, planned := range map[string]bool{"first": true, "second": false} {
-		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{g}}, applier: &apply.Applier{}, now: time.Now,
-			pub: publish.New(publish.Options{Now: time.Now})}
+		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{g}}, applier: &apply.Applier{}, pub: publish.New(publish.Options{Now: time.Now})}
+		a.now = time.Now
 		running := func(invocation string) {
 			facts := converge.Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive, Invocation: invocation}}
 			a.reportBlocked(map[fleet.InstanceID]observe.Seen{g.ID: {Facts: facts}}, converge.Outcome{})

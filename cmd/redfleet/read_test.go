@@ -156,7 +156,7 @@ func TestEvents(t *testing.T) {
 	printed := now.Format("2006-01-02 15:04:05.000")
 	for _, since := range []string{"10m", "-10m", "10 min ago", printed, now.Format(time.TimeOnly), now.UTC().Format(time.RFC3339Nano)} {
 		out := s.run("events", "--since", since)
-		out.want(t, exitGood, printed+"  main@n1    just now: because", "")
+		out.want(t, exitGood, printed+"  agent n1       main@n1    just now: because", "")
 		if strings.Contains(out.stdout, "long ago") {
 			t.Errorf("--since %s shows what was before: %s", since, out.stdout)
 		}

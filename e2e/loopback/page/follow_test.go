@@ -102,6 +102,7 @@ func (s *site) showsRecovery() {
 	const outages = `[aria-label="Outages and recoveries"] `
 	s.Await(pagetest.HasText(outages+"ul", "state is serving, was degraded") + "&&" + pagetest.Has(outages+`[data-code="node-online"]`))
 	checkCondition(s.t, s.Page, "the outage is still shown", pagetest.Has(outages+`[data-code="node-offline"]`))
+	saveForReview(s.t, s.Page, "recovery", 1280, 800, "light")
 	checkPhoneWidth(s.t, s.Page, "#/group/main")
 }
 
