@@ -19,6 +19,11 @@ const (
 // strings of up to limit bytes.
 func (c *cursor) moduleValue(limit int, visit func(tag uint64, field string)) (id uint64) {
 	id = c.length()
+	c.moduleFields(limit, visit)
+	return id
+}
+
+func (c *cursor) moduleFields(limit int, visit func(tag uint64, field string)) {
 	for tag := c.length(); tag != moduleEnd && c.err == nil; tag = c.length() {
 		var field string
 		switch tag {
@@ -35,7 +40,6 @@ func (c *cursor) moduleValue(limit int, visit func(tag uint64, field string)) (i
 		}
 		visit(tag, field)
 	}
-	return id
 }
 
 func (c *cursor) skipModuleValue() { c.moduleValue(-1, func(uint64, string) {}) }

@@ -56,15 +56,18 @@ func Checksum(sum uint64, table *crc64.Table, b []byte) uint64 { return ^crc64.U
 // on without IsKey, since only a server with the module can interpret it. Scan fails on any
 // other type, on a file without a checksum, and if anything follows the checksum.
 func Scan(in io.Reader, visit func(*Record) error) error {
-	s := &scanner{in: in, visit: visit, buffer: make([]byte, scanChunk), table: NewCRCTable()}
-	s.more = s.extend
+	return (&scanner{in: in, visit: visit, table: NewCRCTable()}).scan()
+}
+
+func (s *scanner) scan() error {
+	s.buffer, s.more = make([]byte, scanChunk), s.extend
 	r := Record{Raw: s.take(magicLength)}
 	if err := cmp.Or(s.err, new(Aux).readMagic(strings.NewReader(r.Raw))); err != nil {
 		return err
 	}
 	for wanted := true; s.err == nil; {
 		if wanted {
-			if err := visit(&r); err != nil {
+			if err := s.visit(&r); err != nil {
 				return err
 			}
 		}
@@ -88,9 +91,11 @@ type scanner struct {
 	in     io.Reader
 	visit  func(*Record) error
 	buffer []byte
-	table  *crc64.Table
-	// sum is the checksum of all that was read.
-	sum uint64
+	// sum is the checksum of all that was read. It stays 0 without a table.
+	table *crc64.Table
+	sum   uint64
+	// measure, if set, reads each key in place of record, starting after the byte kind.
+	measure func(r *Record, kind byte)
 	// start is where the current record begins in the window, or what is left of it if it was divided.
 	start   int
 	divided bool
@@ -115,7 +120,9 @@ func (s *scanner) extend(n uint64) (uint64, error) {
 		} else if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return 0, err
 		}
-		s.sum = Checksum(s.sum, s.table, s.buffer[:read])
+		if s.table != nil {
+			s.sum = Checksum(s.sum, s.table, s.buffer[:read])
+		}
 		var window strings.Builder
 		window.Grow(len(s.data) - s.start + read)
 		window.WriteString(s.data[s.start:])
@@ -149,6 +156,8 @@ type cursor struct {
 	more func(n uint64) (uint64, error)
 	// size adds up the memory that the parsed strings need on a server.
 	size int64
+	// shape, if set, counts the parts of a value.
+	shape *shape
 }
 
 func (c *cursor) fail(format string, args ...any) {
@@ -213,9 +222,11 @@ func (c *cursor) text(limit int) (text string, decoded bool) {
 	case !encoded:
 		text = c.take(n)
 		c.size += int64(min(n, 1<<32))
+		c.shape.addString(n, n)
 	case n < encLZF:
 		unused := 64 - 8<<n
 		number := int64(c.littleEndian(1<<n)) << unused >> unused
+		c.shape.addNumber(number)
 		if limit < 0 {
 			return "", false
 		}
@@ -224,6 +235,7 @@ func (c *cursor) text(limit int) (text string, decoded bool) {
 		packedLength, length := c.length(), c.length()
 		packed := c.take(packedLength)
 		c.size += int64(min(length, 1<<32))
+		c.shape.addString(length, packedLength)
 		if c.err != nil || limit < 0 || length > uint64(limit) {
 			return "", false
 		}
@@ -267,9 +279,6 @@ func (s *scanner) record(r *Record) (wanted bool) {
 		case opFunction:
 			s.skipText()
 			return true
-		case typeModule:
-			s.skipText()
-			fallthrough
 		case opModuleAux:
 			s.skipModuleValue()
 			return true
@@ -291,7 +300,15 @@ func (s *scanner) record(r *Record) (wanted bool) {
 		case opFrequency:
 			s.take(1)
 		default:
-			if op > typeStream3 { // a name need not follow
+			switch {
+			case s.measure != nil:
+				s.measure(r, op)
+				return false
+			case op == typeModule:
+				s.skipText()
+				s.skipModuleValue()
+				return true
+			case op > typeStream3: // a name need not follow
 				s.fail("%w %d", ErrType, op)
 			}
 			r.Name, r.IsKey = s.text(maxString)
@@ -315,6 +332,8 @@ const (
 	typeZipmap, typeListZiplist, typeIntset, typeZsetZiplist, typeHashZiplist = 9, 10, 11, 12, 13
 	typeQuicklist, typeStream, typeHashListpack, typeZsetListpack             = 14, 15, 16, 17
 	typeQuicklist2, typeStream2, typeSetListpack, typeStream3                 = 18, 19, 20, 21
+	// Only Measure reads these. The first is Valkey's, and the others are those of Redis.
+	typeValkeyHashTTL, typeHashTTL, typeHashListpackTTL, typeStream4, typeStream5, typeArray = 22, 24, 25, 26, 27, 28
 )
 
 func (c *cursor) skipValue(kind byte) {
@@ -338,7 +357,7 @@ func (c *cursor) skipValue(kind byte) {
 		c.each(func() { c.skipText(); c.take(8) })
 	case typeQuicklist2:
 		c.each(func() { c.length(); c.skipText() })
-	case typeStream, typeStream2, typeStream3:
+	case typeStream, typeStream2, typeStream3, typeStream4, typeStream5:
 		c.skipStream(kind)
 	default:
 		c.fail("%w %d", ErrType, kind)
@@ -355,15 +374,27 @@ func (c *cursor) skipStream(kind byte) {
 		consumerTimes += timestamp
 	}
 	c.each(func() { c.skipText(); c.skipText() })
+	c.shape.endEntries()
 	c.skipLengths(streamCounters)
 	c.each(func() { // groups
 		c.skipText()
 		c.skipLengths(groupCounters)
-		c.each(func() { c.take(id + timestamp); c.length() }) // pending entries
-		c.each(func() {                                       // consumers
+		c.each(func() { c.shape.addPending(c.take(id + timestamp)); c.length() })
+		c.each(func() { // consumers
 			c.skipText()
 			c.take(consumerTimes)
 			c.each(func() { c.take(id) })
 		})
+		if kind >= typeStream5 { // entries that XNACK has released
+			c.each(func() { c.take(id) })
+		}
 	})
+	if kind >= typeStream4 { // the limits, producers and counters of XADD IDMP
+		c.skipLengths(2)
+		c.each(func() {
+			c.skipText()
+			c.each(func() { c.skipText(); c.skipLengths(2) })
+		})
+		c.skipLengths(2)
+	}
 }
