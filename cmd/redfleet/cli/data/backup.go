@@ -27,7 +27,7 @@ func newBackup() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup GROUP",
-		Short: "Back up a group, or list, verify, restore, export and expire its backups",
+		Short: "Back up a group, or list, verify, analyze, restore, export and expire its backups",
 		Long: `Takes a snapshot from replicas that are in sync, compresses it, encrypts it with the fleet key and uploads it to a
 store. Masters never fork for a backup, so a group without such a replica is refused. A cluster backup is consistent
 across shards, which pauses their writes for tens of milliseconds.
@@ -51,7 +51,7 @@ Exit codes: 0 the backup is stored · 1 failed · 6 Consul is unreachable.`,
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.to, "to", "", "destination `STORE`: "+storeForms)
 	f.sendFlags(cmd)
-	cmd.AddCommand(newBackupList(), newBackupVerify(), newBackupExpire(), newBackupExport(), newBackupRestore())
+	cmd.AddCommand(newBackupList(), newBackupVerify(), newBackupExpire(), newBackupExport(), newBackupAnalyze(), newBackupRestore())
 	return cmd
 }
 

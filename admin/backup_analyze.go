@@ -1,0 +1,118 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/data/analysis"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/restore"
+)
+
+// maxAnalysisRows limits the size of the result, which can have 64 KiB per key name.
+const maxAnalysisRows = 1000
+
+// BackupAnalyzeRequest is the request of [Client.BackupAnalyze].
+type BackupAnalyzeRequest struct {
+	BackupLocation
+	// ID is the backup's ID or a prefix of it. The default is the newest.
+	ID string
+	// Since is the backup to compare with: an ID or a prefix of it, a time, or "none". The default is the previous one.
+	Since string
+	analysis.Options
+}
+
+// BackupAnalysis is the memory usage in a backup of the fleet.
+type BackupAnalysis struct {
+	Report analysis.Report
+	Fleet  string
+}
+
+// BackupAnalyze reports which keys use the memory in a backup. Key names are data, so it needs the fleet key, which
+// also unlocks the slow log's arguments.
+func (c *Client) BackupAnalyze(ctx context.Context, r BackupAnalyzeRequest, ui UI) (_ *BackupAnalysis, err error) {
+	s := c.Begin("backup analyze", ui)
+	defer s.end(&err)
+	switch {
+	case r.Count < 1 || r.Count > maxAnalysisRows:
+		return nil, Usagef("--count is %d; it must be from 1 to %d", r.Count, maxAnalysisRows)
+	case r.Depth < 1:
+		return nil, Usagef("--depth is %d; use 1 or more", r.Depth)
+	case r.Separator == "":
+		return nil, Usagef("--separator is empty; give the text between the parts of a key name, such as : or /")
+	}
+	b, err := s.openBackups(ctx, r.BackupLocation)
+	if err != nil {
+		return nil, err
+	}
+	defer b.store.Close()
+	found, err := b.Find(ctx, r.ID, time.Time{})
+	if errors.Is(err, backup.ErrNone) && r.ID == "" {
+		err = withStoredGroups(fmt.Errorf("%w; take one with: redfleet backup %s", err, r.Group), storedGroups(ctx, b.store))
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.warn(found.Warnings...)
+	since, err := earlierBackup(ctx, b.Repo, &found.Manifest, strings.TrimSpace(r.Since))
+	if err != nil {
+		return nil, err
+	}
+	progress := s.throttledProgress()
+	tally, err := analysis.Read(ctx, b.Repo, &found.Manifest, r.Options, progress)
+	if err != nil {
+		return nil, err
+	}
+	var earlier *analysis.Tally
+	if since != nil {
+		if earlier, err = analysis.Read(ctx, b.Repo, since, r.Options, progress); err != nil && (r.Since != "" || ctx.Err() != nil) {
+			return nil, err
+		} else if err != nil {
+			s.warn(fmt.Sprintf("growth is not shown: %v; select another backup with --since", err))
+		}
+	}
+	return &BackupAnalysis{tally.Report(earlier), b.fleet}, nil
+}
+
+// earlierBackup returns the backup that since selects for a comparison with m, or nil for none.
+func earlierBackup(ctx context.Context, repo *backup.Repo, m *backup.Manifest, since string) (*backup.Manifest, error) {
+	if strings.EqualFold(since, "none") {
+		return nil, nil
+	}
+	until := m.At
+	if since != "" {
+		found, err := repo.Find(ctx, since, time.Time{})
+		switch {
+		case err == nil && found.At.Before(m.At):
+			return &found.Manifest, nil
+		case err == nil:
+			return nil, Usagef("--since selects backup %s, which is not older than %s", found.Manifest.ID, m.ID)
+		case !errors.Is(err, backup.ErrNone):
+			return nil, fmt.Errorf("--since: %w", err)
+		}
+		if until, err = restore.ParseTime(since, time.Now()); err != nil {
+			if until, err = restore.ParseTime(since+" ago", time.Now()); err != nil {
+				return nil, Usagef(`--since %q is neither the ID of a backup nor a time in the past, such as 7d or "2026-12-26 03:00"; `+
+					"see: redfleet backup list %s", since, m.Group)
+			}
+		}
+	}
+	all, err := repo.Backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range slices.Backward(all) {
+		if e.Restorable() && e.Manifest.FleetID == m.FleetID && e.At.Before(m.At) && !e.At.Truncate(time.Second).After(until) {
+			return e.Manifest, nil
+		}
+	}
+	if since == "" {
+		return nil, nil
+	}
+	return nil, fmt.Errorf("--since is understood as %s, and there is no usable backup from then or earlier to compare with; "+
+		"see: redfleet backup list %s", until.Format(restore.TimeLayout), m.Group)
+}
