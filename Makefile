@@ -246,7 +246,7 @@ sim-bugs: ## check that the simulation finds every planted bug
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-size bench-backup bench-restore bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-size bench-backup bench-restore bench-analyze bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
 
 .PHONY: bench-bringup
 bench-bringup: deps build # bring-up and failover times, compared with a manual setup
@@ -303,6 +303,10 @@ bench-size: deps $(if $(REDFLEET_BINARY),,build) ## restarts, stalls and crashes
 .PHONY: bench-backup
 bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impact on clients, compared with redis-cli --rdb
 	go run ./e2e/bench backup $(if $(GB),--gb $(GB))
+
+.PHONY: bench-analyze
+bench-analyze: deps build # backup analyze of 10 million keys (or KEYS=1000000), compared with the engine's load
+	go run ./e2e/bench analyze $(if $(KEYS),--keys $(KEYS))
 
 .PHONY: bench-restore
 bench-restore: deps build # a restore and an import of 2 million keys (or KEYS=200000), compared with the engine's load and sync

@@ -14,6 +14,7 @@
 //	bench proxy-crash the worst of 100 master crashes, through a proxy
 //	bench backup      backup under load, against redis-cli --rdb
 //	bench restore     restore and import, against the engine's own load and sync
+//	bench analyze     backup analyze, against the engine's load of the same keys
 //	bench synchronous throughput and latency through a proxy, synchronous against acknowledged without WAIT
 //	bench size        restarts, stalls and crashes of a group with data, against plain Sentinel
 //	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
@@ -49,6 +50,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench proxy [--only speed,idle,abuse] [--p 1,16] [--conns 1,50,1000] [--op get,set] [--size 64,16384] [--rounds 5] [--window 250ms] [--idle 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxy-crash [--crashes 100] [--groups 9] [--net 127.0.0] [--redfleet bin/redfleet]
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench analyze [--keys 10000000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
        bench synchronous [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench size [--gb 0.4] [--events crash,hung…] [--levels plain,fast,synchronous] [--limit 5m] [--net 127.0.0] [--redfleet bin/redfleet]
@@ -138,6 +140,8 @@ func run(ctx context.Context, args []string) error {
 		})
 	case "backup":
 		return benchBackup(ctx, flags, args[1:], binary)
+	case "analyze":
+		return benchAnalyze(ctx, flags, args[1:], binary)
 	case "restore":
 		return benchRestore(ctx, flags, args[1:], binary)
 	case "synchronous":
@@ -209,7 +213,18 @@ type machine struct {
 
 // withMachine sets up the environment, calls f and cleans up, killing any process still running
 // from the temporary directory.
-func withMachine(ctx context.Context, binary string, f func(*machine) error) (err error) {
+func withMachine(ctx context.Context, binary string, f func(*machine) error) error {
+	return withoutConsul(binary, func(m *machine) (err error) {
+		if m.consul, err = startConsul(ctx, filepath.Join(m.temp, "consul"), ""); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, m.consul.stop()) }()
+		return f(m)
+	})
+}
+
+// withoutConsul is like withMachine, but does not start Consul.
+func withoutConsul(binary string, f func(*machine) error) (err error) {
 	m := &machine{net: "127.0.0"}
 	if m.redfleet, err = filepath.Abs(binary); err != nil {
 		return err
@@ -228,10 +243,6 @@ func withMachine(ctx context.Context, binary string, f func(*machine) error) (er
 		return err
 	}
 	defer func() { err = errors.Join(err, killAllUnder(m.temp), os.RemoveAll(m.temp)) }()
-	if m.consul, err = startConsul(ctx, filepath.Join(m.temp, "consul"), ""); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, m.consul.stop()) }()
 	return f(m)
 }
 

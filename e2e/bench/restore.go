@@ -70,7 +70,7 @@ func benchRestore(ctx context.Context, flags *flag.FlagSet, args []string, binar
 // run prints a line for each way, and returns the duration of the ordinary restore.
 func (b restoreBench) run(ctx context.Context, ways []string) (took time.Duration, err error) {
 	file := filepath.Join(b.dir, "1", "dump.rdb")
-	if err := b.withServer(ctx, 1, func(c *goredis.Client) error { return b.fill(ctx, c) }); err != nil {
+	if err := b.withServer(ctx, 1, func(c *goredis.Client) error { return b.fill(ctx, c, "key:%d") }); err != nil {
 		return 0, err
 	}
 	if slices.Contains(ways, "restore") {
@@ -146,14 +146,15 @@ func awaitInfo(ctx context.Context, c *goredis.Client, line string) error {
 	})
 }
 
-func (b restoreBench) fill(ctx context.Context, c *goredis.Client) error {
+// fill saves keys whose names have the given format, with a number.
+func (b restoreBench) fill(ctx context.Context, c *goredis.Client, format string) error {
 	progress("writing %d keys", b.keys)
 	random := rand.NewChaCha8([32]byte{})
 	var raw [restoreValue / 2]byte
 	var pairs []any
 	for key := range b.keys {
 		_, _ = random.Read(raw[:]) // it never fails
-		pairs = append(pairs, "key:"+strconv.Itoa(key), hex.EncodeToString(raw[:]))
+		pairs = append(pairs, fmt.Sprintf(format, key), hex.EncodeToString(raw[:]))
 		if len(pairs) < 2000 && key < b.keys-1 {
 			continue
 		}
