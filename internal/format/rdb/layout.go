@@ -7,6 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// fieldTTL is the memory of the expiry of a hash field in Redis.
+const fieldTTL = 20
+
 // layout holds the bytes that MEMORY USAGE counts for the structures of a 64-bit engine. They were measured on the
 // engines of .ci/engines.
 type layout struct {
@@ -17,13 +20,12 @@ type layout struct {
 	// dict is the overhead of a hash table, and skiplist that of a large sorted set.
 	dict, skiplist int64
 	// member, field and scored are the overheads of an element in a large set, hash and sorted set, without the table.
-	// A field and its value can share an allocation, which saves padding.
 	member, field, scored int64
 	// stream is the overhead of a stream, treeNode that of a node in its radix trees, and pending that of a pending entry.
 	stream, treeNode, pending int64
 	// exact means that a listpack counts with its length, and not with its allocation.
 	exact bool
-	// buckets means that a hash table has buckets of seven elements.
+	// buckets means that a hash table has buckets of seven elements, and that a short field shares an allocation with its value.
 	buckets bool
 	// quicklists means that even a short list has a quicklist.
 	quicklists bool
@@ -38,7 +40,7 @@ func layoutOf(engine fleet.EngineReport) layout {
 	l := layout{entry: 40, dict: 72, skiplist: 680, member: 24, field: 24, scored: 72, stream: 80, treeNode: 250, pending: 50}
 	switch valkey := engine.Name == fleet.EngineValkey; {
 	case valkey && series >= 801:
-		l = layout{entry: 17, embedded: true, dict: 80, skiplist: 680, field: -4, scored: 47, stream: 100, treeNode: 25, pending: 26, buckets: true}
+		l = layout{entry: 17, embedded: true, dict: 80, skiplist: 680, scored: 47, stream: 100, treeNode: 25, pending: 26, buckets: true}
 		if series >= 901 {
 			l.overlaid, l.skiplist, l.scored = true, 600, 38
 		}
@@ -75,7 +77,7 @@ func (l layout) key(nameLength int64, expires bool, kind byte, s *shape) (string
 
 // value returns the type and the memory of a value.
 func (l layout) value(kind byte, s *shape) (string, int64) {
-	const quicklist, quicklistNode, fieldTTL, streamReserve, streamGroup, array, arraySlot = 40, 40, 20, 4096, 100, 160, 11
+	const quicklist, quicklistNode, streamReserve, streamGroup, array, arraySlot = 40, 40, 4096, 100, 160, 11
 	listpacks, compressed := s.allocated, s.stored+s.stored/8
 	if l.exact {
 		listpacks, compressed = s.plain, s.stored
@@ -106,10 +108,8 @@ func (l layout) value(kind byte, s *shape) (string, int64) {
 		return "hash", listpacks
 	case typeHashListpackTTL:
 		return "hash", listpacks + fieldTTL
-	case typeValkeyHashTTL:
-		return "hash", s.withHeaders + l.table(s.strings/2, l.field) + l.table(s.expiring, 8) - l.dict
-	case typeHash, typeHashTTL:
-		return "hash", s.withHeaders + l.table(s.strings/2, l.field) + s.expiring*fieldTTL
+	case typeHash, typeHashTTL, typeValkeyHashTTL:
+		return "hash", l.hash(s)
 	case typeArray:
 		return "array", array + s.withHeaders + s.elements*arraySlot
 	case typeModule:
@@ -121,6 +121,20 @@ func (l layout) value(kind byte, s *shape) (string, int64) {
 	// A pending entry is in the trees of its group and its consumer. An ID takes one node, or two if its time is new.
 	tree := 2*s.nodes + 2*(s.pending+s.milliseconds)
 	return "stream", l.stream + listpacks + tree*l.treeNode + s.pending*l.pending + (s.strings-2*s.nodes)*streamGroup
+}
+
+// hash returns the memory of a large hash.
+func (l layout) hash(s *shape) int64 {
+	const maxPair, pairHeaders = 128, 6
+	fields := max(s.strings/2, 1)
+	bytes, expiries := s.withHeaders, s.expiring*fieldTTL
+	if pair := s.plain/fields + pairHeaders; l.buckets && pair <= maxPair {
+		bytes = fields * allocation(pair)
+	}
+	if l.buckets && s.expiring > 0 {
+		expiries = l.table(s.expiring, 8) - l.dict
+	}
+	return bytes + expiries + l.table(fields, l.field)
 }
 
 // table returns the memory of a hash table with n elements of the given overhead.

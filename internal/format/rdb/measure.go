@@ -21,16 +21,17 @@ type Usage struct {
 }
 
 // Measure calls visit for each key of an RDB file that a server with this engine and list-compress-depth has written.
-// Unlike Scan, it reads the types of only one engine as well, and leaves it to the caller to verify the file.
+// Unlike Scan, it also reads the types that only one engine has, and does not verify the checksum.
 func Measure(in io.Reader, engine fleet.EngineReport, listCompressDepth int, visit func(Usage)) error {
 	s, l := &scanner{in: in, visit: func(*Record) error { return nil }}, layoutOf(engine)
 	s.shape, l.plainListNodes = &shape{}, 2*int64(listCompressDepth)
+	valkey := engine.Name == fleet.EngineValkey
 	s.measure = func(r *Record, kind byte) {
 		const opKeyMetadata = 0xF3 // Valkey uses it for a slot migration, during which backups are refused
-		for ; kind == opKeyMetadata && engine.Name != fleet.EngineValkey; kind = byte(s.littleEndian(1)) {
+		for ; kind == opKeyMetadata && !valkey; kind = byte(s.littleEndian(1)) {
 			s.each(func() { s.take(4); s.moduleFields(-1, func(uint64, string) {}) })
 		}
-		if kind > typeArray { // a name need not follow
+		if kind > typeArray || valkey && kind > typeValkeyHashTTL { // a name need not follow
 			s.fail("%w %d", ErrType, kind)
 		}
 		name, decoded := s.text(maxString)
