@@ -13,7 +13,7 @@ type Report struct {
 	Summary
 	Types    []Type   `json:"types"`
 	Prefixes []Prefix `json:"prefixes"`
-	// Other counts the keys that Prefixes omits.
+	// Other is the total of the prefixes that are not listed.
 	Other   Usage `json:"other"`
 	Largest []Key `json:"largest"`
 	// Since is the earlier backup. Growth lists the prefixes that use more memory than in Since.

@@ -36,7 +36,7 @@ func Measure(in io.Reader, engine fleet.EngineReport, listCompressDepth int, vis
 		}
 		name, decoded := s.text(maxString)
 		nameLength := s.shape.last
-		if !decoded {
+		if !decoded || nameLength > maxString { // text returns the end of a divided name
 			name = fmt.Sprintf("(a name of %d bytes)", nameLength)
 		}
 		*s.shape = shape{}
