@@ -128,7 +128,7 @@ func (l layout) hash(s *shape) int64 {
 	const maxPair, pairHeaders = 128, 6
 	fields := max(s.strings/2, 1)
 	bytes, expiries := s.withHeaders, s.expiring*fieldTTL
-	if pair := s.plain/fields + pairHeaders; l.buckets && pair <= maxPair {
+	if pair := (s.plain+fields-1)/fields + pairHeaders; l.buckets && pair <= maxPair {
 		bytes = fields * allocation(pair)
 	}
 	if l.buckets && s.expiring > 0 {
