@@ -2,7 +2,7 @@ package analysis
 
 import (
 	"cmp"
-	"maps"
+	"hash/maphash"
 	"slices"
 	"strings"
 
@@ -11,7 +11,7 @@ import (
 
 const (
 	// maxPrefixes is how many prefixes a Tally counts at a time.
-	maxPrefixes = 1 << 15
+	maxPrefixes = 1 << 13
 	// maxPrefixLength is how much of a name is searched for separators.
 	maxPrefixLength = 256
 )
@@ -28,14 +28,35 @@ type Options struct {
 // Tally counts keys in bounded memory.
 type Tally struct {
 	Summary
-	options  Options
-	types    []Type
-	prefixes map[Scope]*Prefix
-	largest  []Key
+	options Options
+	types   []Type
+	largest []Key
+	// index locates prefixes by a 64-bit hash, which is much faster than by Scope if each key has a new prefix.
+	prefixes []Prefix
+	index    map[uint64]int
+	seed     maphash.Seed
 }
 
 func newTally(o Options) *Tally {
-	return &Tally{options: o, types: []Type{}, prefixes: map[Scope]*Prefix{}, largest: []Key{}}
+	return &Tally{options: o, types: []Type{}, largest: []Key{},
+		prefixes: make([]Prefix, 0, maxPrefixes), index: map[uint64]int{}, seed: maphash.MakeSeed()}
+}
+
+func (t *Tally) hash(s Scope) uint64 { return maphash.String(t.seed, string(s.Prefix)) + uint64(s.DB) }
+
+// prefix returns the counters of a prefix, and adds them if it is new.
+func (t *Tally) prefix(s Scope) *Prefix {
+	hash := t.hash(s)
+	at, known := t.index[hash]
+	if !known {
+		if len(t.prefixes) == maxPrefixes {
+			t.dropSmallPrefixes()
+		}
+		at, s.Prefix = len(t.prefixes), Name(strings.Clone(string(s.Prefix)))
+		t.index[hash], t.prefixes = at, t.prefixes[:at+1]
+		t.prefixes[at] = Prefix{Scope: s, Types: t.prefixes[at].Types[:0], missed: t.Undercount}
+	}
+	return &t.prefixes[at]
 }
 
 func (o Options) prefixOf(name string) string {
@@ -55,15 +76,7 @@ func (t *Tally) addKey(key rdb.Usage) {
 	if !key.Expires {
 		u.NoExpiryKeys, u.NoExpiryBytes = 1, key.Bytes
 	}
-	prefix := t.options.prefixOf(key.Name)
-	p := t.prefixes[Scope{key.DB, Name(prefix)}]
-	if p == nil {
-		if len(t.prefixes) == maxPrefixes {
-			t.dropSmallPrefixes()
-		}
-		p = &Prefix{Scope: Scope{key.DB, Name(strings.Clone(prefix))}, missed: t.Undercount}
-		t.prefixes[p.Scope] = p
-	}
+	p := t.prefix(Scope{key.DB, Name(t.options.prefixOf(key.Name))})
 	t.add(u, 1)
 	p.add(u, 1)
 	t.types, p.Types = addToType(t.types, key.Type, u), addToType(p.Types, key.Type, u)
@@ -94,7 +107,14 @@ func (t *Tally) dropSmallPrefixes() {
 	}
 	slices.Sort(sizes)
 	t.Undercount = sizes[len(sizes)/2]
-	maps.DeleteFunc(t.prefixes, func(_ Scope, p *Prefix) bool { return p.Bytes+p.missed <= t.Undercount })
+	clear(t.index)
+	for i := range t.prefixes {
+		if p, kept := &t.prefixes[i], len(t.index); p.Bytes+p.missed > t.Undercount {
+			t.index[t.hash(p.Scope)] = kept
+			t.prefixes[kept], *p = *p, t.prefixes[kept] // a dropped one keeps its slice of types, for reuse
+		}
+	}
+	t.prefixes = t.prefixes[:len(t.index)]
 }
 
 // Report returns the results, with the growth since earlier unless that is nil. It omits prefixes and changes that are
@@ -104,18 +124,21 @@ func (t *Tally) Report(earlier *Tally) Report {
 	if earlier != nil {
 		r.Since = &earlier.Summary
 	}
-	for _, p := range slices.SortedFunc(maps.Values(t.prefixes), func(a, b *Prefix) int {
+	for _, p := range slices.SortedFunc(slices.Values(t.prefixes), func(a, b Prefix) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.DB, b.DB), cmp.Compare(a.Prefix, b.Prefix))
 	}) {
 		if len(r.Prefixes) < t.options.Count && p.Bytes > p.missed {
 			sortTypes(p.Types)
-			r.Prefixes = append(r.Prefixes, *p)
+			r.Prefixes = append(r.Prefixes, p)
 			r.Other.add(p.Usage, -1)
 		}
 		if earlier == nil {
 			continue
 		}
-		before := cmp.Or(earlier.prefixes[p.Scope], &Prefix{missed: earlier.Undercount})
+		before := Prefix{missed: earlier.Undercount}
+		if at, known := earlier.index[earlier.hash(p.Scope)]; known {
+			before = earlier.prefixes[at]
+		}
 		if added := p.Bytes - before.Bytes; added > p.missed+before.missed {
 			r.Growth = append(r.Growth, Growth{p.Scope, p.Keys - before.Keys, added, before.Bytes})
 		}
