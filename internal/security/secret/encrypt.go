@@ -120,26 +120,39 @@ func (k Key) decryptWithPrefix(sealed, recipient, mark string) (Password, error)
 // EncryptSuccessor encrypts the new password of a user for the proxies of its group. Decrypting takes both the password of
 // the proxy user and the user's old password, so a proxy learns it only for users whose clients it serves.
 func EncryptSuccessor(next Password, proxy, old string) string {
-	nonce := make([]byte, chacha20poly1305.NonceSizeX)
-	_, _ = rand.Read(nonce) // it never fails
-	return base64.StdEncoding.EncodeToString(successorCipher(proxy, old).Seal(nonce, nonce, []byte(next.Reveal()), nil))
+	return EncryptShared([]byte(next.Reveal()), proxy, successorOf+old)
 }
+
+const successorOf = "successor of "
 
 // DecryptSuccessor decrypts the result of EncryptSuccessor. ok is false if either password is wrong.
 func DecryptSuccessor(sealed, proxy, old string) (next string, ok bool) {
+	plain, ok := DecryptShared(sealed, proxy, successorOf+old)
+	if !ok { // of an adopted user's old password, the sender has only the hash
+		plain, ok = DecryptShared(sealed, proxy, successorOf+Hashed(Hash(old)).Reveal())
+	}
+	return string(plain), ok
+}
+
+// EncryptShared encrypts a message for everyone who knows both password and purpose.
+func EncryptShared(plain []byte, password, purpose string) string {
+	nonce := make([]byte, chacha20poly1305.NonceSizeX)
+	_, _ = rand.Read(nonce) // it never fails
+	return base64.StdEncoding.EncodeToString(sharedCipher(password, purpose).Seal(nonce, nonce, plain, nil))
+}
+
+// DecryptShared decrypts the result of EncryptShared. ok is false if the password or purpose is wrong.
+func DecryptShared(sealed, password, purpose string) (plain []byte, ok bool) {
 	raw, _ := base64.StdEncoding.DecodeString(sealed) // corrupt input fails below
 	var nonce [chacha20poly1305.NonceSizeX]byte
 	n := copy(nonce[:], raw)
-	plain, err := successorCipher(proxy, old).Open(nil, nonce[:], raw[n:], nil)
-	if err != nil { // of an adopted user's old password, the sender has only the hash
-		plain, err = successorCipher(proxy, Hashed(Hash(old)).Reveal()).Open(nil, nonce[:], raw[n:], nil)
-	}
-	return string(plain), err == nil
+	plain, err := sharedCipher(password, purpose).Open(nil, nonce[:], raw[n:], nil)
+	return plain, err == nil
 }
 
-func successorCipher(proxy, old string) cipher.AEAD {
-	mac := hmac.New(sha256.New, []byte(proxy))
-	mac.Write([]byte("successor of " + old))
+func sharedCipher(password, purpose string) cipher.AEAD {
+	mac := hmac.New(sha256.New, []byte(password))
+	mac.Write([]byte(purpose))
 	aead, _ := chacha20poly1305.NewX(mac.Sum(nil)) // fails only for a wrong key length
 	return aead
 }
