@@ -110,6 +110,8 @@ type ProxyReport struct {
 	Balancer Balancer `json:"balancer,omitzero"`
 	// KnowsSynchronous is set if the proxy supports Route.Synchronous.
 	KnowsSynchronous bool `json:"knows_synchronous,omitempty"`
+	// KnowsSamples is set if the proxy answers `redfleet clients`.
+	KnowsSamples bool `json:"knows_samples,omitempty"`
 }
 
 // Balancer is a load balancer in front of a group's proxies. It forwards each port to the same port of a proxy.

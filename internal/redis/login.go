@@ -3,6 +3,7 @@ package redis
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -35,6 +36,11 @@ func (n Network) NamedLogin(group string) (user, password string) {
 func (n Network) Auth(group string) []string {
 	user, password := n.NamedLogin(group)
 	return []string{"AUTH", user, password}
+}
+
+// hello is like Auth, but also names the connection as one of redfleet's.
+func (n Network) hello(group string) []string {
+	return slices.Concat([]string{"HELLO", "2"}, n.Auth(group), []string{"SETNAME", ownClient})
 }
 
 // ShowLogin sets the server's replication credentials. It also sets requirepass, since a derived

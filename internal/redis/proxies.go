@@ -118,6 +118,8 @@ type Hold struct {
 	// Step and Slots are set by HoldSlots.
 	Step  HoldStep
 	Slots fleet.Slots
+	// Sample is set by RequestSamples. Such a notice holds nothing.
+	Sample int
 }
 
 // SignedWith reports whether the notice was signed with password.
@@ -134,6 +136,8 @@ type Presence struct{ frames }
 type frames struct {
 	conn   net.Conn
 	unread []byte
+	// limit is the size of the largest frame. A confirmation repeats the name of its channel.
+	limit int
 }
 
 // Attend registers a proxy on a master.
@@ -161,10 +165,11 @@ func (n Network) attend(ctx context.Context, master fleet.Addr, password string,
 // subscribe returns a connection whose subscriptions are confirmed. It has the deadline of ctx.
 func (n Network) subscribe(ctx context.Context, addr fleet.Addr, password string, channels ...string) (frames, error) {
 	conn, _ := n.dialOnce(ctx, "tcp", addr.String())
-	in := frames{conn: conn}
+	request := slices.Concat(resp.Command(n.hello(password)...), resp.Command(append([]string{"SUBSCRIBE"}, channels...)...))
+	in := frames{conn: conn, limit: bufferSize + len(request)}
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
-	_, err := conn.Write(slices.Concat(resp.Command(n.Auth(password)...), resp.Command(append([]string{"SUBSCRIBE"}, channels...)...)))
+	_, err := conn.Write(request)
 	for i := 0; i <= len(channels) && err == nil; i++ {
 		_, err = in.frame()
 	}
@@ -215,7 +220,7 @@ func (f *frames) frame() ([]byte, error) {
 			}
 			return frame, nil
 		}
-		if err != nil || len(f.unread) > bufferSize {
+		if err != nil || len(f.unread) > f.limit {
 			return nil, resp.ErrReply
 		}
 		more := make([]byte, 256)
@@ -252,6 +257,10 @@ func parseNotice(notice string) (h Hold, ok bool) {
 	} else if _, err = fmt.Sscanf(notice, slotNoticeFormat, &ms, &h.Step, &at, &slots); err == nil {
 		h.text = fmt.Sprintf(slotNoticeFormat, ms, h.Step, at, slots)
 		h.Slots, err = fleet.ParseSlots(slots)
+	} else if _, err = fmt.Sscanf(notice, sampleNoticeFormat, &h.Sample, &at); err == nil {
+		if h.text = fmt.Sprintf(sampleNoticeFormat, h.Sample, at); h.Sample < 1 {
+			return h, false
+		}
 	}
 	h.For, h.At = time.Duration(ms)*time.Millisecond, time.UnixMicro(at)
 	h.signatures = strings.Fields(strings.TrimPrefix(notice, h.text))

@@ -1,14 +1,10 @@
 package redis
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -34,8 +30,8 @@ const (
 	gaugeTimeout = 10 * time.Second
 	// slotsPerBatch is the slots per round trip, and keysOfSlot the keys sampled per slot.
 	slotsPerBatch, keysOfSlot = 64, 32
-	// maxMonitored bounds what MONITOR costs a busy master.
-	maxMonitored = 100000
+	// maxMonitored and maxGaugeBytes bound what MONITOR costs a busy master.
+	maxMonitored, maxGaugeBytes = 100000, 256 << 20
 )
 
 func (g Gauge) dial() *Server { return &Server{conn: g.Network.dial(g.Addr, g.Password, gaugeTimeout)} }
@@ -130,36 +126,17 @@ func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialing, cancel := context.WithTimeout(ctx, gaugeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, g.For+gaugeTimeout)
 	defer cancel()
-	c, err := g.Network.dialer().DialContext(dialing, "tcp", g.Addr.String())
+	out := map[int]float64{}
+	took, err := g.Network.monitor(ctx, g.Addr, g.Password, monitorLimits{g.For, maxMonitored, maxGaugeBytes}, func(m monitored) {
+		if key, has := keyOf(m.args, firstKey); has && g.Slots.Has(fleet.SlotOf(key)) {
+			out[fleet.SlotOf(key)]++
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	_ = c.SetDeadline(time.Now().Add(gaugeTimeout))
-	fmt.Fprintf(c, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\nMONITOR\r\n", len(g.Password), g.Password) // errors surface in the reads
-	in := bufio.NewReader(c)
-	for range 2 {
-		if line, err := lineStart(in); err != nil || line != "+OK" {
-			return nil, fmt.Errorf("cannot start MONITOR on %s: %s", g.Addr, cmp.Or(line, fmt.Sprint(err)))
-		}
-	}
-	began, out := time.Now(), map[int]float64{}
-	_ = c.SetDeadline(began.Add(g.For))
-	for range maxMonitored {
-		line, err := lineStart(in)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			break
-		} else if err != nil {
-			return nil, fmt.Errorf("MONITOR on %s: %w", g.Addr, cmp.Or(ctx.Err(), err))
-		}
-		if key, has := keyOf(line, firstKey); has && g.Slots.Has(fleet.SlotOf(key)) {
-			out[fleet.SlotOf(key)]++
-		}
-	}
-	took := time.Since(began).Seconds()
 	for slot := range out {
 		out[slot] /= took
 	}
@@ -182,31 +159,8 @@ func (g Gauge) firstKeys(ctx context.Context) (map[string]int, error) {
 	return out, err
 }
 
-// lineStart reads a line, truncated to the buffer size.
-func lineStart(in *bufio.Reader) (string, error) {
-	b, more, err := in.ReadLine()
-	line := string(b)
-	for more && err == nil {
-		_, more, err = in.ReadLine()
-	}
-	return line, err
-}
-
-// keyOf returns the first key in a MONITOR line. A script's commands appear on separate lines.
-func keyOf(line string, firstKey map[string]int) (key string, has bool) {
-	_, rest, _ := strings.Cut(line, `] "`)
-	var words []string
-	for rest = `"` + rest; ; {
-		quoted, err := strconv.QuotedPrefix(rest)
-		if err != nil {
-			break
-		}
-		word, _ := strconv.Unquote(quoted)
-		words, rest = append(words, word), strings.TrimPrefix(rest[len(quoted):], " ")
-	}
-	if len(words) == 0 {
-		return "", false
-	}
+// keyOf returns the first key of a command. A script's commands appear separately in MONITOR.
+func keyOf(words []string, firstKey map[string]int) (key string, has bool) {
 	name := strings.ToLower(words[0])
 	at := firstKey[name]
 	if strings.HasPrefix(name, "xread") {

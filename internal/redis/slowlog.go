@@ -9,6 +9,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/ha/stats"
+	"github.com/redfleet/redfleet/internal/ha/traffic"
 )
 
 const (
@@ -44,11 +45,16 @@ func (c *StatsClient) SlowCommands(ctx context.Context, n int, withArguments boo
 	return entries[:min(n, len(entries))], err
 }
 
-// isInternal reports whether redfleet, Sentinel or a replica sent a command. A proxy's shared connections carry the
+// isInternalName reports whether a connection is redfleet's or Sentinel's. A proxy's shared connections carry the
 // commands of applications.
+func isInternalName(client string) bool {
+	return client == ownClient || strings.HasPrefix(client, "redfleet-") && !strings.HasPrefix(client, traffic.LinkPrefix) ||
+		strings.HasPrefix(client, "sentinel-") && (strings.HasSuffix(client, "-cmd") || strings.HasSuffix(client, "-pubsub"))
+}
+
+// isInternal reports whether redfleet, Sentinel or a replica sent a command.
 func isInternal(client string, words []any) bool {
-	return client == ownClient || strings.HasPrefix(client, "redfleet-") && !strings.HasPrefix(client, "redfleet-proxy-") ||
-		strings.HasPrefix(client, "sentinel-") && (strings.HasSuffix(client, "-cmd") || strings.HasSuffix(client, "-pubsub")) ||
+	return isInternalName(client) ||
 		slices.Contains([]string{"PSYNC", "REPLCONF"}, strings.ToUpper(text(words[0]))) ||
 		len(words) > 1 && (OwnChannel(text(words[1])) || text(words[1]) == helloChannel)
 }

@@ -156,7 +156,11 @@ func (w *Watcher) unregister() {
 // handleNotice handles a notice, or a lost connection, which is the first sign of a crash.
 func (w *Watcher) handleNotice(ctx context.Context, hold redis.Hold, err error) {
 	now := time.Now()
-	if err == nil && !w.verifyNotice(hold, now) {
+	if err == nil && hold.Sample > 0 {
+		w.answerSampleRequest(ctx, hold)
+		return
+	}
+	if passwords, _ := w.keys.all(); err == nil && !w.verifyNotice(hold, now, passwords) {
 		return
 	}
 	switch w.speedUp(now); {
@@ -178,9 +182,8 @@ func (w *Watcher) handleNotice(ctx context.Context, hold redis.Hold, err error) 
 	}
 }
 
-// verifyNotice reports whether a notice is signed with the group or proxy password and is not a replay.
-func (w *Watcher) verifyNotice(hold redis.Hold, now time.Time) bool {
-	passwords, _ := w.keys.all()
+// verifyNotice reports whether a notice is signed with one of the passwords and is not a replay.
+func (w *Watcher) verifyNotice(hold redis.Hold, now time.Time, passwords []string) bool {
 	stale := func(at time.Time) bool { return now.Sub(at).Abs() > maxClockSkew }
 	if stale(hold.At) || slices.ContainsFunc(w.seenNotices, hold.At.Equal) ||
 		!slices.ContainsFunc(passwords, hold.SignedWith) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // clusterHandlerOf returns the handler, if any, that makes a cluster look like one server for this command.
@@ -163,13 +164,13 @@ func (r *Relay) slotOf(c call) int {
 	if !r.Cluster {
 		return anySlot
 	}
-	if at := r.firstKey(c); at > 0 && at < len(c.args) {
+	if at := firstKey(r.route.Commands, c); at > 0 && at < len(c.args) {
 		return fleet.SlotOf(string(c.args[at]))
 	}
 	return anySlot
 }
 
-func (r *Relay) firstKey(c call) int {
+func firstKey(table map[string]redis.Command, c call) int {
 	counted := func(at int) int {
 		if at >= len(c.args) {
 			return 0
@@ -187,7 +188,7 @@ func (r *Relay) firstKey(c call) int {
 	case "xread", "xreadgroup":
 		return streamOption(c.args, "streams") + 1
 	}
-	known, ok := r.lookupCommand(c)
+	known, ok := c.lookUp(table)
 	if !ok {
 		return 1
 	}

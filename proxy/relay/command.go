@@ -118,6 +118,9 @@ func (s *session) handleCommand(raw []byte) bool {
 			return false
 		}
 	}
+	for _, sm := range r.samples {
+		sm.countCommand(s, raw)
+	}
 	if r.stats.Commands++; skips && s.Replies == replySkip {
 		s.Replies = replyOn
 	}
@@ -178,10 +181,12 @@ func (s *session) passThrough(c call) bool {
 }
 
 // lookupCommand looks up c in the servers' command table.
-func (r *Relay) lookupCommand(c call) (redis.Command, bool) {
-	known, ok := r.route.Commands[c.name]
+func (r *Relay) lookupCommand(c call) (redis.Command, bool) { return c.lookUp(r.route.Commands) }
+
+func (c call) lookUp(table map[string]redis.Command) (redis.Command, bool) {
+	known, ok := table[c.name]
 	if known.Container {
-		known = r.route.Commands[c.name+"|"+c.sub()]
+		known = table[c.name+"|"+c.sub()]
 	}
 	return known, ok
 }

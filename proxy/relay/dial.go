@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/ha/traffic"
 )
 
 const (
@@ -140,7 +141,10 @@ func (l *link) finishDial(conn net.Conn, err error) {
 	case err == nil && l.closed:
 		_ = conn.Close()
 	case err == nil:
-		l.connectedAt = l.relay.now
+		l.connectedAt, l.local = l.relay.now, addrPort(conn.LocalAddr())
+		for _, sm := range l.relay.samples {
+			sm.addLink(l)
+		}
 		l.socket, err = l.relay.Poller.Attach(conn, l)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
@@ -163,7 +167,7 @@ func (l *link) startHandshake() {
 		if l.owner != nil {
 			l.owner.replayClientState(l)
 		} else if as.User != string(fleet.ForProxy) {
-			l.sendInternal(resp.Command("CLIENT", "SETNAME", "redfleet-proxy-"+r.Name))
+			l.sendInternal(resp.Command("CLIENT", "SETNAME", traffic.LinkPrefix+r.Name))
 		}
 	}
 	if l.tail == nil {

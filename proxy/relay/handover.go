@@ -286,6 +286,7 @@ func (s *session) thaw(f frozenSession, find func(uint64) net.Conn) {
 		r.synchronous = r.synchronous || l.ReplID != "" // 0.4.0 lacks Frozen.Synchronous
 		l.thaw(fl)
 		if conn := find(fl.Socket); conn != nil {
+			l.local = addrPort(conn.LocalAddr())
 			l.socket, _ = r.Poller.Attach(conn, l)
 		}
 		l.key.secure = poll.IsTLS(l.socket)

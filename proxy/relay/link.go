@@ -3,6 +3,7 @@ package relay
 import (
 	"container/list"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,8 @@ type link struct {
 	loadsScripts bool
 	cancel       cancellation
 	serverState
+	// local is the address under which the server lists the link.
+	local netip.AddrPort
 }
 
 // linkOutput holds the commands that have not been written to the server yet.

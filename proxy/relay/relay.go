@@ -94,6 +94,7 @@ type Relay struct {
 
 	stats             Stats
 	impact            ClientImpact
+	samples           []*sample
 	closedLog, tlsLog logThrottle
 	scratch           scratch
 	pool              pool

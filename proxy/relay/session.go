@@ -3,6 +3,7 @@ package relay
 import (
 	"container/list"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -83,6 +84,8 @@ type session struct {
 	// handshakeEnd is how long a MOVING notice waits for the library's version. redirected means that it was sent.
 	handshakeEnd time.Time
 	redirected   bool
+	// remote is the client's address, unless it uses a Unix socket.
+	remote netip.AddrPort
 }
 
 // clientInput holds the input that has not been turned into requests yet.
@@ -118,7 +121,7 @@ func (r *Relay) allSessions() []*session { return valuesOf[*session](&r.sessions
 
 // addSession starts serving a client. It returns nil if the connection cannot be polled.
 func (r *Relay) addSession(conn net.Conn, st clientState) *session {
-	s := &session{clientState: st, relay: r, queue: requestQueue{replySize: initialReplySize}}
+	s := &session{clientState: st, relay: r, queue: requestQueue{replySize: initialReplySize}, remote: addrPort(conn.RemoteAddr())}
 	var err error
 	if s.socket, err = r.Poller.Attach(conn, s); err != nil {
 		r.stats.Rejected++
@@ -253,7 +256,11 @@ func (s *session) flush() {
 	}
 	wasFull := s.outputFull()
 	if s.socket != nil {
-		if _, err := s.out.writeTo(&s.relay.pool, s.socket.Write); err != nil {
+		written, err := s.out.writeTo(&s.relay.pool, s.socket.Write)
+		for _, sm := range s.relay.samples {
+			sm.usageOf(s).bytesOut += written
+		}
+		if err != nil {
 			s.closeSocket()
 		}
 	}
@@ -304,6 +311,9 @@ func (s *session) close() {
 	r := s.relay
 	s.closeSocket()
 	s.closed = true
+	for _, sm := range r.samples {
+		sm.addSession(s)
+	}
 	s.closeLinks()
 	s.in.data, s.in.backlog, s.Transaction = nil, buffer{}, nil
 	s.queue.head, s.queue.tail, s.queue.unsent = nil, nil, nil
