@@ -41,14 +41,8 @@ func (c *Client) SlowLog(ctx context.Context, r SlowLogRequest, ui UI) (_ *SlowL
 	if r.Count < 1 || r.Count > maxSlowEntries {
 		return nil, Usagef("--count is %d; it must be from 1 to %d", r.Count, maxSlowEntries)
 	}
-	g, err := s.OpenGroup(ctx, r.Group)
-	command, _ := rbac.Named(s.command)
-	switch h := s.delegate(); {
-	case h != nil && !h.May(command, r.Group):
-		return nil, MissingRole(*h, s.name, command, r.Group, nil)
-	case errors.Is(err, secret.ErrNoKey):
-		return nil, fmt.Errorf("%w, or use --api, which needs no key", err)
-	case err != nil:
+	g, err := s.openForData(ctx, r.Group)
+	if err != nil {
 		return nil, err
 	}
 	all, _ := serversOf(g.only(r.Group))
@@ -78,4 +72,17 @@ func (c *Client) SlowLog(ctx context.Context, r SlowLogRequest, ui UI) (_ *SlowL
 		}
 	}
 	return log, nil
+}
+
+// openForData is OpenGroup for a command that shows keys or values. Its errors name the missing role or key.
+func (s *Session) openForData(ctx context.Context, group string) (LiveGroup, error) {
+	g, err := s.OpenGroup(ctx, group)
+	command, _ := rbac.Named(s.command)
+	switch h := s.delegate(); {
+	case h != nil && !h.May(command, group):
+		return g, MissingRole(*h, s.name, command, group, nil)
+	case errors.Is(err, secret.ErrNoKey):
+		return g, fmt.Errorf("%w, or use --api, which needs no key", err)
+	}
+	return g, err
 }

@@ -76,7 +76,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 
 	base, ownSpec := guardedAPI(t, acl), specFile(fleet.Spec{Fleet: spec.Fleet, Groups: spec.Groups[:1]})
 	for _, v := range rbac.Verbs() {
-		args := map[string][]string{"status": {"main"}, "top": {"main"}, "slowlog": {"main"}, "verify": {"main"}, "events": {"main"}, "replay": {"main"}, "operations": {"--all"}, "plan": {ownSpec}}[v.Name]
+		args := map[string][]string{"status": {"main"}, "top": {"main"}, "slowlog": {"main"}, "clients": {"main"}, "verify": {"main"}, "events": {"main"}, "replay": {"main"}, "operations": {"--all"}, "plan": {ownSpec}}[v.Name]
 		if !v.Reads {
 			continue
 		}
@@ -87,7 +87,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 			for _, format := range []string{"json", "table"} {
 				words := append(append(append(strings.Fields(v.Name), args...), via...), "-o", format, "--fleet", "shop", "--token-file", tokenFile)
 				got := redfleet(t, words...)
-				if documents[strings.Join(words, " ")] = got.stdout + got.stderr; v.OfGroup && v.Name != "replay" && v.Name != "slowlog" && !strings.Contains(got.stdout, "main") && !strings.Contains(got.stdout, "shop") {
+				if documents[strings.Join(words, " ")] = got.stdout + got.stderr; v.OfGroup && v.Name != "replay" && v.Name != "slowlog" && v.Name != "clients" && !strings.Contains(got.stdout, "main") && !strings.Contains(got.stdout, "shop") {
 					t.Errorf("%v shows nothing: %+v", words, got)
 				}
 			}

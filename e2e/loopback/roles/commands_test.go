@@ -114,6 +114,7 @@ func (s *site) queuedCases(own string) []commandCase {
 		{command: "top", params: main[:1], args: 1, view: "#/group/main", sight: "[data-server]"},
 		{command: "slowlog", params: main[:1], args: 1, shows: slowArgument, view: "#/group/main", sight: "#slow-arguments",
 			before: func() { s.must("cli", "main", "eval", "for i = 1, 1e7 do end", "0", slowArgument) }},
+		{command: "clients", params: main[:1], args: 1, view: "#/group/main", sight: "#clients"},
 		{command: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
 		{command: "operations", shows: pendingID, view: "#/operations", sight: of},
 		{command: "audit", view: "#/audit", sight: "[data-audit]"},

@@ -1,2 +1,2 @@
-// Package stats tests the statistics in status, top and slowlog on real servers.
+// Package stats tests the statistics in status, top, slowlog and clients on real servers.
 package stats

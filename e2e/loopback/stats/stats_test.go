@@ -4,6 +4,7 @@ package stats
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/usage"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
@@ -74,6 +76,7 @@ func TestStatsLong(t *testing.T) {
 
 	s.checkTotals()
 	s.checkRoles()
+	s.checkClients()
 	s.checkHTTPS()
 	s.checkFailover()
 	s.checkWatch()
@@ -143,11 +146,43 @@ func (s *site) checkRoles() {
 				if log := s.Try("slowlog", "main", token, via); log.Contains(argument) != (role == rbac.Admin) || role != rbac.Admin && !log.Contains("role admin") {
 					s.t.Errorf("slowlog as %s: %s", who, log)
 				}
+				if got := s.Try("clients", "main", token, via); (got.Code == 0) != (role == rbac.Admin) || got.Code != 0 && !got.Contains("role admin") {
+					s.t.Errorf("clients as %s: %s", who, got)
+				}
 				if other := s.Try("top", "shards", token, via); (other.Code == 0) != (p.Group == "") {
 					s.t.Errorf("top of another group as %s: %s", who, other)
 				}
 			}
 		}
+	}
+}
+
+// checkClients checks that a client of a proxy and a direct one are each shown once, and that redfleet's are not.
+func (s *site) checkClients() {
+	token := s.acl.TokenFile(s.t, policy.Proxy(s.Name, policy.Node{Name: "p1", Consul: consultest.NodeName}).HCL())
+	stop := s.StartProxy(s.KeyFile(), func(c *specfile.ProxyConfig) {
+		c.Notice, c.Consul.TokenFile = fleet.Duration(time.Millisecond), token
+	})
+	defer stop()
+	for group, port := range map[string]int{"main": fleet.DefaultPort, "shards": 7000} {
+		proxied := fleet.Addr{Host: s.Host(9), Port: port + fleet.ProxyOffset}
+		waittest.For(s.t, time.Minute, "the proxy listens", func() bool { return s.Try("status", group).Contains(proxied.String()) })
+		ctx, cancel := context.WithCancel(s.t.Context())
+		for addr, command := range map[fleet.Addr]string{proxied: "get hot", s.top(group).Servers[0].Addr: "ping"} {
+			cmd := exec.CommandContext(ctx, "redis-cli", append([]string{"-h", addr.Host, "-p", strconv.Itoa(addr.Port), "-r", "30000", "-i", "0.01"},
+				strings.Fields(command)...)...)
+			cmd.Env = append(os.Environ(), "REDISCLI_AUTH="+s.PasswordOf(group))
+			errtest.Must(s.t, cmd.Start())
+			defer cmd.Wait()
+		}
+		defer cancel()
+		waittest.NoError(s.t, time.Minute, func() error {
+			var list admin.ClientList
+			s.JSON(&list, "clients", group, "--api", s.api)
+			c := list.Clients
+			return fleettest.Expect(len(c) == 2 && c[0].Proxy+c[1].Proxy == "p1" && c[0].Connections+c[1].Connections == 2 && c[1].Commands > 0 &&
+				len(list.Keys) == 1 && list.Keys[0].Name == "hot" && len(list.Missing) == 0, "%s: %+v", group, list)
+		})
 	}
 }
 

@@ -38,6 +38,7 @@ func Verbs() []Verb {
 		{Name: "operations resume", Needs: Operator, OfGroup: true},
 
 		{Name: "slowlog", Needs: Admin, OfGroup: true, Reads: true},
+		{Name: "clients", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "plan", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "apply", Needs: Admin, OfGroup: true},
 		{Name: "spec revert", Needs: Admin},

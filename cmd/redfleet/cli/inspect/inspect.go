@@ -25,7 +25,7 @@ import (
 func Commands(app *cmdutil.App) []*cobra.Command {
 	return []*cobra.Command{
 		newStatus(app), newVerify(app), newNodes(app), newOperations(app), newEvents(app), newReplay(app), newAudit(app), newNotify(),
-		newTop(app), newSlowLog(app),
+		newTop(app), newSlowLog(app), newClients(app),
 	}
 }
 

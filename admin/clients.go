@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/traffic"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/proxy/relay"
+)
+
+const (
+	maxClients = 1000
+	// sampleTimeout bounds the whole sample, and samplePoll is the time between two checks for the proxies' answers.
+	sampleTimeout, samplePoll = 4500 * time.Millisecond, 100 * time.Millisecond
+	// maxMonitored is shared by a group's servers, but each gets minMonitored. They limit the commands read from MONITOR.
+	maxMonitored, minMonitored = 120_000, 2000
+)
+
+// ClientsRequest is the request of [Client.Clients].
+type ClientsRequest struct {
+	Group string `arg:"group"`
+	Count int    `flag:"count" default:"20" help:"show the <N> busiest clients and keys"`
+}
+
+// ClientList is the JSON of `clients`; docs/reference/json.md describes it.
+type ClientList struct {
+	Fleet string    `json:"fleet"`
+	Group string    `json:"group"`
+	At    time.Time `json:"at"`
+	traffic.Ranking
+	// Missing lists the proxies and servers whose clients are not included.
+	Missing []MissingClients `json:"missing,omitempty"`
+}
+
+// MissingClients names a proxy or a server that returned no sample.
+type MissingClients struct {
+	Proxy   string     `json:"proxy,omitempty"`
+	Server  fleet.Addr `json:"server,omitzero"`
+	Problem string     `json:"problem"`
+}
+
+// Clients samples the traffic of a group's proxies and servers, and returns the busiest clients and keys. It fails only
+// if none of them responds.
+func (c *Client) Clients(ctx context.Context, r ClientsRequest, ui UI) (_ *ClientList, err error) {
+	s := c.Begin("clients", ui)
+	defer s.end(&err)
+	if r.Count < 1 || r.Count > maxClients {
+		return nil, Usagef("--count is %d; it must be from 1 to %d", r.Count, maxClients)
+	}
+	g, err := s.openForData(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	s.progressf("sampling the traffic of group %s for %s", r.Group, traffic.ProxyWindow)
+	proxies := proxiesToSample(g.State, r.Group)
+	sm := &sampling{Servers: g.Servers, request: time.Now(), count: r.Count, proxies: proxies, answers: map[string]traffic.ProxySample{}}
+	servers, failures := sm.run(ctx)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if len(failures) > 0 && !slices.Contains(failures, nil) && len(sm.answers) == 0 {
+		return nil, fmt.Errorf("no server of group %q returned its clients: %w; see: redfleet status %[1]s", r.Group, failures[0])
+	}
+	list, silent := &ClientList{Fleet: s.name, Group: r.Group, At: sm.request}, map[string]string{}
+	for _, p := range proxies {
+		if _, answered := sm.answers[p.name]; !answered {
+			list.Missing, silent[p.host] = append(list.Missing, MissingClients{Proxy: p.name, Problem: p.whySilent}), p.name
+		}
+	}
+	for i, err := range failures {
+		if err != nil {
+			list.Missing = append(list.Missing, MissingClients{Server: sm.Addrs[i], Problem: err.Error()})
+		}
+	}
+	list.Ranking = traffic.Merge(r.Count, sm.answers, silent, servers)
+	return list, nil
+}
+
+// sampledProxy is a proxy that may have clients. awaited is false if it is not expected to answer.
+type sampledProxy struct {
+	name, host, whySilent string
+	awaited               bool
+}
+
+// proxiesToSample omits the proxies that are stopped, and those that no client has logged in to.
+func proxiesToSample(state State, group string) (proxies []sampledProxy) {
+	for _, status := range state.only(group).withProxies().Groups[0].Proxies {
+		p := sampledProxy{name: status.Name, host: status.Address.Host}
+		switch {
+		case status.State == string(fleet.ProxyStopped), status.State == string(fleet.RouteIdle):
+			continue
+		case status.State == string(fleet.ProxyGone):
+			p.whySilent = "it is offline; if it was removed, run: redfleet proxy forget " + p.name
+		case !state.World.Proxies[p.name].Report.KnowsSamples:
+			p.whySilent = "it is too old to report its clients; upgrade redfleet on its host"
+		default:
+			p.awaited, p.whySilent = true, "it did not answer; check that it runs and can reach the servers: redfleet status "+group
+		}
+		proxies = append(proxies, p)
+	}
+	return proxies
+}
+
+// sampling is one run of Clients.
+type sampling struct {
+	shards.Servers
+	request time.Time
+	count   int
+	proxies []sampledProxy
+
+	mu      sync.Mutex
+	answers map[string]traffic.ProxySample
+}
+
+// run returns the sample or error of each server, and collects the proxies' answers.
+func (sm *sampling) run(ctx context.Context) ([]traffic.ServerSample, []error) {
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	sm.Network.Timeout = topTimeout
+	samples, failures := make([]traffic.ServerSample, len(sm.Addrs)), make([]error, len(sm.Addrs))
+	var all sync.WaitGroup
+	for i, addr := range sm.Addrs {
+		all.Go(func() { sm.queryProxies(ctx, addr) })
+		all.Go(func() {
+			_ = ctxtime.Sleep(ctx, traffic.ServerDelay) // SampleServer reports a cancellation
+			samples[i], failures[i] = sm.Network.SampleServer(ctx, addr, sm.Password, redis.SampleOptions{
+				Window: traffic.ServerWindow, MaxCommands: max(maxMonitored/len(sm.Addrs), minMonitored), KeyOf: relay.KeyOf})
+		})
+	}
+	all.Wait()
+	return samples, failures
+}
+
+// queryProxies requests samples through one server, and collects the answers there.
+// After an error, its proxies count as silent.
+func (sm *sampling) queryProxies(ctx context.Context, addr fleet.Addr) {
+	server := sm.Network.Server(addr, sm.Password)
+	defer server.Close()
+	if server.RequestSamples(ctx, sm.Password, sm.request, sm.count) != nil {
+		return
+	}
+	for wait := traffic.ProxyWindow + samplePoll; ctxtime.Sleep(ctx, wait) == nil; wait = samplePoll {
+		if answers, err := server.ProxySamples(ctx, sm.Password, sm.request); sm.add(answers) || err != nil {
+			return
+		}
+	}
+}
+
+// add stores answers, and reports whether all awaited proxies have answered.
+func (sm *sampling) add(answers []traffic.ProxySample) bool {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	for _, a := range answers {
+		sm.answers[a.Proxy] = a
+	}
+	return !slices.ContainsFunc(sm.proxies, func(p sampledProxy) bool { return p.awaited && sm.answers[p.name].Proxy == "" })
+}

@@ -1,0 +1,30 @@
+package inspect
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+)
+
+func newClients(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).Clients, cmdutil.Table(view.BusiestClients), cmdutil.Options{Key: true}, &cobra.Command{
+		Use:   "clients GROUP",
+		Short: "Show a group's busiest clients and hottest keys",
+		Long: `Samples a group's traffic for 2 seconds, and shows the busiest clients of its proxies and servers, and the hottest keys.
+It needs the admin role, and either the fleet key or --api. This command is read-only.
+
+Connections with the same host, name, user and proxy are shown as one client. In the ranking, 10 KiB count as one command.
+Only the first key of each command is counted. The connections of redfleet, Sentinel and replicas are omitted.
+
+Direct clients are measured with MONITOR, which slows a busy server for up to 1.25 seconds. It does not see administrative
+or rejected commands. Bytes sent to direct clients are shown only if the engine counts them, which Redis 7 does not.
+
+A proxy or server that does not answer is named below the tables. The connections of such a proxy are shown in place of its
+clients.`,
+		Example: `  redfleet clients sessions
+  redfleet clients sessions --count 100 -o json | jq -r '.clients[] | [.address, .name, .commands_per_s] | @tsv'`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
+}
