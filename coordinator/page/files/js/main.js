@@ -6,6 +6,7 @@ import { banners, bar, stale } from './frame.js';
 import { empty, heading } from './parts.js';
 import { changed, onChange, state } from './state.js';
 import { auditView } from './views/audit.js';
+import { clientsView } from './views/clients.js';
 import { connectView } from './views/connect.js';
 import { eventsView } from './views/events.js';
 import { fleetView } from './views/fleet.js';
@@ -22,7 +23,7 @@ const routes = [
   ['', fleetView, ''], ['group', groupView, ''], ['replay', replayView, 'events'], ['nodes', nodesView, 'nodes'], ['node', nodeView, 'nodes'],
   ['operations', operationsView, 'operations'], ['events', eventsView, 'events'], ['settings', settingsView, 'settings'],
   ['audit', auditView, 'audit'], ['sign-in', signInView], ['connect', connectView, ''], ['help', helpView, ''],
-  ['backups', backupsView, 'backups'], ['certificates', certificatesView, 'certificates'],
+  ['backups', backupsView, 'backups'], ['certificates', certificatesView, 'certificates'], ['clients', clientsView, ''],
 ];
 
 const unknownView = () => [heading('Page not found'), empty(['There is no page at this address. ', h('a', { href: '#/' }, 'Go to the fleet overview'), '.'])];

@@ -1,7 +1,7 @@
 // The charts, the figures of each server and the slow log, from the command top.
 import { h } from '../dom.js';
 import { mastersOf } from '../health.js';
-import { fetched, link, paged, section, table, time } from '../parts.js';
+import { address, fetched, link, paged, section, table, time } from '../parts.js';
 import { changed, may, state } from '../state.js';
 import { sentence } from '../words.js';
 import { styleSheet } from './chart.js';
@@ -60,7 +60,8 @@ export function statistics(name) {
   const figures = metrics.map((m) => h('div', { key: m.field }, h('dt', m.title), h('dd', figure(total, m, group?.servers))));
   const sections = [
     section('Statistics', h('span.chart-key.dim', h('span.failover', 'failover'), h('span.operation', 'operation')), charts),
-    group && section('Servers', null, paged('servers', group.servers, serverTable, 'No server is running.', 20)),
+    group && section('Servers', may('clients', name) && h('a.button.small', { id: 'clients', href: address('clients', name) }, 'Busiest clients'),
+      paged('servers', group.servers, serverTable, 'No server is running.', 20)),
     group && slowLog(group),
   ];
   return { figures, sections };
