@@ -18,7 +18,7 @@ import (
 const (
 	maxClients = 1000
 	// sampleTimeout bounds the whole sample, and samplePoll is the time between two checks for the proxies' answers.
-	sampleTimeout, samplePoll = 4500 * time.Millisecond, 100 * time.Millisecond
+	sampleTimeout, samplePoll = 4 * time.Second, 100 * time.Millisecond
 	// maxMonitored is shared by a group's servers, but each gets minMonitored. They limit the commands read from MONITOR.
 	maxMonitored, minMonitored = 120_000, 2000
 )

@@ -39,7 +39,6 @@ func (n Network) SampleServer(ctx context.Context, addr fleet.Addr, password str
 		of := clientFields(line)
 		c := all.at(listedAddress(of))
 		c.identify(of)
-		c.Connections++
 		c.sentBefore += parseFloat(of["tot-net-out"])
 	}
 	seconds, err := n.monitor(ctx, addr, password, monitorLimits{o.Window, o.MaxCommands, maxSampleBytes}, func(m monitored) {
@@ -56,6 +55,7 @@ func (n Network) SampleServer(ctx context.Context, addr fleet.Addr, password str
 	for line := range strings.Lines(text(list)) {
 		of := clientFields(line)
 		if c := all[listedAddress(of)]; c != nil {
+			c.Connections++
 			if c.identify(of); of["tot-net-out"] != "" {
 				c.BytesOut = new(*cmp.Or(c.BytesOut, new(float64)) + parseFloat(of["tot-net-out"]))
 			}
@@ -64,7 +64,7 @@ func (n Network) SampleServer(ctx context.Context, addr fleet.Addr, password str
 	delete(all, "lua") // the commands of scripts
 	sample.RunID = info["run_id"]
 	for _, c := range all {
-		if !c.internal {
+		if !c.internal && (c.Connections > 0 || c.Commands > 0) {
 			sample.Connections = append(sample.Connections, c.rates(seconds, time.Since(listedAt).Seconds()))
 		}
 	}

@@ -98,6 +98,21 @@ func TestSampleNamesEachClientOnce(t *testing.T) {
 	}
 }
 
+// TestServerSampleOmitsAnIdleClientThatLeaves covers a connection of redfleet that is listed just before it gets its name.
+func TestServerSampleOmitsAnIdleClientThatLeaves(t *testing.T) {
+	t.Parallel()
+	server := proxytest.Start(t)
+	leaves, _ := namedClient(t, server.Addr.String(), "leaves"), namedClient(t, server.Addr.String(), "stays")
+	sample, err := redis.Network{Timeout: waittest.Limit}.SampleServer(t.Context(), server.Addr, proxytest.Password,
+		redis.SampleOptions{Window: time.Hour, MaxCommands: 1, KeyOf: func(map[string]redis.Command, [][]byte) []byte {
+			server.Do("CLIENT", "KILL", leaves.LocalAddr().String())
+			return nil
+		}})
+	if got := fmt.Sprint(sample); err != nil || strings.Contains(got, "leaves") || !strings.Contains(got, "stays") {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
 // TestServerSampleOnEachEngine checks a client that connects for each command, and sends more than the sample reads.
 //
 //suite:engines
