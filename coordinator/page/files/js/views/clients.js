@@ -39,7 +39,7 @@ export function clientsView(group) {
 
 /** @param {ClientList} list */
 const sample = ({ at, clients, omitted, keys, missing = [] }) => [
-  missing.map((m) => h('p.note.warn', { 'data-missing': m.proxy ?? m.server }, mark('warn'),
+  missing.map((m) => h('p.note.warn.spaced', { 'data-missing': m.proxy ?? m.server }, mark('warn'),
     h('span', sentence(`The clients of ${m.proxy ? `proxy ${m.proxy}` : `server ${m.server}`} are missing: ${m.problem}`)))),
   section('Busiest clients', h('span.dim', 'Sampled at ', time(at)), paged('clients', clients, clientTable, 'No clients were seen.', 10),
     omitted > 0 && h('p.dim.fine', `And ${number(omitted)} more.`)),
