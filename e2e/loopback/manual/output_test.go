@@ -126,16 +126,20 @@ func (s *shell) extendSpec() {
 }
 
 // waitForOutput runs the commands up to the one with this prefix, and repeats that until it prints the section's output.
-func (s *shell) waitForOutput(prefix string) {
+func (s *shell) waitForOutput(prefix string, ignored ...*regexp.Regexp) {
 	s.t.Helper()
 	command := s.runUntil(prefix)
-	waittest.NoError(s.t, limit, func() error { return s.section.compare(s.run("sleep 1; " + command + " || true")) })
+	waittest.NoError(s.t, limit, func() error { return s.section.compare(s.run("sleep 1; "+command+" || true"), ignored...) })
 }
 
 // compare checks that output has the text of the section's text block, in which "…" stands for omitted text.
-func (s section) compare(output string) error {
+func (s section) compare(output string, ignored ...*regexp.Regexp) error {
 	normalize := func(text string) string {
-		return variable.ReplaceAllString(strings.Join(strings.Fields(text), " "), "*")
+		text = strings.Join(strings.Fields(text), " ")
+		for _, pattern := range ignored {
+			text = pattern.ReplaceAllString(text, "*")
+		}
+		return variable.ReplaceAllString(text, "*")
 	}
 	rest := normalize(output)
 	for part := range strings.SplitSeq(s.blocks("text")[0], "…") {
