@@ -128,8 +128,9 @@ func (l layout) hash(s *shape) int64 {
 	const maxPair, pairHeaders = 128, 6
 	fields := max(s.strings/2, 1)
 	bytes, expiries := s.withHeaders, s.expiring*fieldTTL
-	if pair := (s.plain+fields-1)/fields + pairHeaders; l.buckets && pair <= maxPair {
-		bytes = fields * allocation(pair)
+	if pair := s.plain/fields + pairHeaders; l.buckets && pair <= maxPair {
+		longer := s.plain % fields // the mean length is rarely a whole number
+		bytes = (fields-longer)*allocation(pair) + longer*allocation(pair+1)
 	}
 	if l.buckets && s.expiring > 0 {
 		expiries = l.table(s.expiring, 8) - l.dict
