@@ -95,10 +95,8 @@ func earlierBackup(ctx context.Context, repo *backup.Repo, m *backup.Manifest, s
 			return nil, fmt.Errorf("--since: %w", err)
 		}
 		if until, err = restore.ParseTime(since, time.Now()); err != nil {
-			if until, err = restore.ParseTime(since+" ago", time.Now()); err != nil {
-				return nil, Usagef(`--since %q is neither the ID of a backup nor a time in the past, such as 7d or "2026-12-26 03:00"; `+
-					"see: redfleet backup list %s", since, m.Group)
-			}
+			return nil, Usagef(`--since %q is neither the ID of a backup nor a time in the past, such as 7d or "2026-12-26 03:00"; `+
+				"see: redfleet backup list %s", since, m.Group)
 		}
 	}
 	all, err := repo.Backups(ctx)

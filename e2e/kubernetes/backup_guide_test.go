@@ -67,7 +67,8 @@ func TestBackupGuide(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	id := regexp.MustCompile(`\d{8}T\d{6}Z-\w{4}`).FindString(g.kubectl("logs job/first"))
-	if out := run(g, example("backup list")); id == "" || !strings.Contains(out, id) {
+	list := example("backup list")
+	if out := run(g, list); id == "" || !strings.Contains(out, id) {
 		t.Errorf("backup %s is not listed:\n%s", id, out)
 	}
 	run(g, example("annotate"))
@@ -87,6 +88,14 @@ func TestBackupGuide(t *testing.T) {
 		if got := g.kubectl("exec shop-restored-0-0 -- /redfleet/redfleet cli shop-restored -- GET order"); got != "paid" {
 			t.Errorf("the restored value is %q", got)
 		}
+	}
+	run(g, times.ReplaceAllString(example("--match"), at.UTC().Format(time.RFC3339)))
+	if got := client.Get(t.Context(), "order").Val(); got != "paid" {
+		t.Errorf("the value that was restored by its pattern is %q", got)
+	}
+	g.backUp()
+	if out := run(g, strings.Replace(list, "list", "analyze", 1)); !strings.Contains(out, "order") {
+		t.Errorf("the analysis lacks the key:\n%s", out)
 	}
 	for _, e := range unused {
 		t.Errorf("this example was not run: %s", e[0])

@@ -3,9 +3,12 @@
 package kubernetes
 
 import (
+	"compress/gzip"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,6 +53,31 @@ func (g *group) checkCounters(service string) {
 	}
 }
 
+// checkClientsAndReport checks that the plugin finds a client behind a proxy, and that a report has no password or key name.
+func (g *group) checkClientsAndReport() {
+	g.t.Helper()
+	options := g.options("shop")
+	options.ClientName = "nightly-batch"
+	errtest.Must(g.t, g.connect(options).Ping(g.t.Context()).Err())
+	if out := g.redfleet("clients shop"); !regexp.MustCompile(`nightly-batch +default +proxy `).MatchString(out) {
+		g.t.Errorf("the proxy's client is missing:\n%s", out)
+	}
+	g.redfleet("--member shop-0 report /tmp/report.tar.gz")
+	archive, err := gzip.NewReader(strings.NewReader(g.kubectl("exec shop-0-0 -- cat /tmp/report.tar.gz")))
+	errtest.Must(g.t, err)
+	files, err := io.ReadAll(archive)
+	errtest.Must(g.t, err)
+	report := string(files)
+	if !strings.Contains(report, "Ready to accept connections") {
+		g.t.Errorf("the report lacks the server's log:\n%s", report)
+	}
+	for _, private := range []string{g.secret("password"), "counter:1", "nightly-batch"} {
+		if strings.Contains(report, private) {
+			g.t.Errorf("the report contains %q", private)
+		}
+	}
+}
+
 //suite:kubernetes
 func TestCommandsAndModules(t *testing.T) {
 	g := startGroup(t, withModule+", proxies: 1, config: {maxmemory: 64mb, counter.limit: 7, "+
@@ -88,6 +116,8 @@ func TestCommandsAndModules(t *testing.T) {
 		!strings.Contains(url, "@"+g.secret("host")+":") {
 		t.Errorf("a client of %s read %q", url, got)
 	}
+
+	g.checkClientsAndReport()
 
 	master := g.master()
 	g.redfleet("failover shop --yes --wait")
