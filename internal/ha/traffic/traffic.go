@@ -14,7 +14,11 @@ import (
 
 // ProxyWindow is how long a proxy samples. The servers are sampled for ServerWindow, after ServerDelay, so that the
 // proxies report every connection that they had to a server during that time.
-const ProxyWindow, ServerDelay, ServerWindow = 2 * time.Second, 250 * time.Millisecond, 1250 * time.Millisecond
+const (
+	ProxyWindow  = 2 * time.Second
+	ServerDelay  = 250 * time.Millisecond
+	ServerWindow = 1250 * time.Millisecond
+)
 
 // UnixSocket is the address of a client that connects through a Unix socket.
 const UnixSocket = "unix-socket"
