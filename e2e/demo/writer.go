@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,7 +73,7 @@ func awaitWrites(ctx context.Context, writers []*writer) error {
 		for now := before; now < before+enough; time.Sleep(pause) {
 			var last error
 			if now, last = w.progress(); ctx.Err() != nil {
-				return fmt.Errorf("waiting for writes to %s: %w (last error: %v)", w.client.Options().Addr, context.Cause(ctx), last)
+				return fmt.Errorf("waiting for writes to %s: %w", w.client.Options().Addr, errors.Join(context.Cause(ctx), last))
 			}
 		}
 	}
