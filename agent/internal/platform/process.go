@@ -35,7 +35,9 @@ func (p processPlatform) NewSupervisor(_ string, log logrus.FieldLogger) (Superv
 func (p processPlatform) Kill(
 	ctx context.Context, g fleet.InstanceGoal, effects effect.Runner, label effect.Label,
 ) (int, error) {
-	units := process.New(state.RunDir(p.cfg.StateDir), logrus.StandardLogger())
+	log := logrus.New()
+	log.SetLevel(logrus.WarnLevel) // the caller reports the exit
+	units := process.New(state.RunDir(p.cfg.StateDir), log)
 	defer func() { _ = units.Close() }()
 	pid, err := runningPID(g.ID, func() (fleet.UnitStatus, error) { return units.Status(ctx, g.ID) })
 	if err != nil {

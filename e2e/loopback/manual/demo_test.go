@@ -38,6 +38,6 @@ func TestDrillInALabLong(t *testing.T) {
 	t.Parallel()
 	s := newLab(t, "")
 	s.run("redfleet failover main --to n2 --yes && redfleet verify --wait")
-	mustContain(t, s.run("redfleet drill kill main --yes 2>&1"), "killed redis-main-6379 on n2")
+	mustContain(t, s.run("redfleet drill kill main --yes 2>&1"), "baseline\nkilled redis-main-6379 on n2")
 	mustContain(t, s.run("! redfleet drill isolate main --yes 2>&1"), "none can be isolated")
 }
