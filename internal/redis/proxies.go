@@ -136,8 +136,8 @@ type Presence struct{ frames }
 type frames struct {
 	conn   net.Conn
 	unread []byte
-	// limit is the size of the largest frame. A confirmation repeats the name of its channel.
-	limit int
+	// extra is how much a frame may exceed bufferSize. A confirmation repeats the name of its channel.
+	extra int
 }
 
 // Attend registers a proxy on a master.
@@ -166,7 +166,7 @@ func (n Network) attend(ctx context.Context, master fleet.Addr, password string,
 func (n Network) subscribe(ctx context.Context, addr fleet.Addr, password string, channels ...string) (frames, error) {
 	conn, _ := n.dialOnce(ctx, "tcp", addr.String())
 	request := slices.Concat(resp.Command(n.hello(password)...), resp.Command(append([]string{"SUBSCRIBE"}, channels...)...))
-	in := frames{conn: conn, limit: bufferSize + len(request)}
+	in := frames{conn: conn, extra: len(request)}
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
 	_, err := conn.Write(request)
@@ -220,7 +220,7 @@ func (f *frames) frame() ([]byte, error) {
 			}
 			return frame, nil
 		}
-		if err != nil || len(f.unread) > f.limit {
+		if err != nil || len(f.unread) > bufferSize+f.extra {
 			return nil, resp.ErrReply
 		}
 		more := make([]byte, 256)
