@@ -1,5 +1,5 @@
 // Command demo shows what synchronous durability is for. It starts a lab with a fast and a synchronous group on the same
-// three nodes, and gives both the same fault under a writer: the replicas stall, and then the master's node dies for good.
+// three nodes, and gives both the same fault under a writer: the replicas stall, and then the master's node is lost.
 // It prints how many acknowledged writes each group lost, and fails if the synchronous one lost any.
 package main
 
