@@ -24,7 +24,7 @@ func TestPatternsMatchAsInScan(t *testing.T) {
 		}
 		return string(b)
 	}
-	names := []string{"", "é", "\xff", "A", "a/b", "a\nb", "{a}b", strings.Repeat("a", 200)}
+	names := []string{"", "é", "\xff", "A", "a/b", "a\nb", "{a}b", strings.Repeat("a", 20)}
 	for i := range 400 {
 		names = append(names, text(`aaabbc*?[]^-\`, 1+i%5))
 	}
@@ -43,5 +43,17 @@ func TestPatternsMatchAsInScan(t *testing.T) {
 		if slices.Sort(want); !slices.Equal(got, want) {
 			t.Fatalf("%q matches %q, want %q", pattern, got, want)
 		}
+	}
+}
+
+// TestManyStarsDoNotHang has no server to compare with: Redis 6.2.6 needs exponential time for such a pattern.
+func TestManyStarsDoNotHang(t *testing.T) {
+	t.Parallel()
+	pattern, name := strings.Repeat("a*", 50)+"b", strings.Repeat("a", 1000)
+	if matches(pattern, name) {
+		t.Error("a name without the last letter matches")
+	}
+	if !matches(pattern, name+"b") {
+		t.Error("a name with the last letter does not match")
 	}
 }
