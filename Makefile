@@ -57,10 +57,16 @@ test-sim: ## the simulation with fixed seeds
 	go run ./e2e/sim/simulate --seeds 40 --topology cluster
 	go run ./e2e/sim/simulate --seeds 30 --topology synchronous
 
-.PHONY: test-integration
-test-integration: ## fleets on real Redis and Consul, upgrades, and the oldest and newest engine
+.PHONY: test-integration test-fleets test-long test-engines
+test-integration: test-fleets test-long test-engines ## fleets on real Redis and Consul, upgrades, and the oldest and newest engine
+
+test-fleets:
 	.ci/loopback -tag integration
+
+test-long:
 	.ci/loopback -tag long -marked ci
+
+test-engines:
 	.ci/engines redis-6.2.6 valkey-9.1.0
 
 # These need only an API server and the operator, which .ci/kubernetes installs and builds.
@@ -69,8 +75,12 @@ OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./s
 .PHONY: test-system
 test-system: test-machines test-kubernetes-short ## short sets on systemd machines and on Kubernetes; needs root
 
+.PHONY: test-setup
+test-setup test-machines: IMAGES := bookworm bookworm/none
+test-setup: build images # the long builds, so that they do not take the CPU from tests that run at the same time
+	.ci/kubernetes --build
+
 .PHONY: test-machines
-test-machines: IMAGES := bookworm bookworm/none
 test-machines: images # the short set on systemd machines, with chaos
 	FAULTS=6 .ci/machines -marked ci
 

@@ -19,9 +19,9 @@ func Release(t *testing.T, commit string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	// Without -trimpath, the temporary directory would defeat the build cache.
+	// Without -trimpath, the temporary directory would defeat the build cache. Other tests may need the CPU meanwhile.
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -C "$2" -xf -
-CGO_ENABLED=0 go -C "$2" build -trimpath -buildvcs=false -ldflags '-s -w' -o "$3" ./cmd/redfleet`
+CGO_ENABLED=0 nice -n 19 go -C "$2" build -trimpath -buildvcs=false -ldflags '-s -w' -o "$3" ./cmd/redfleet`
 	partial := path + "." + rand.Text()
 	defer os.Remove(partial)
 	build := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, t.TempDir(), partial)
