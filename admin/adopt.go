@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -16,12 +15,10 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
-	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
-	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // AdoptRequest is the request of [Client.Adopt].
@@ -281,144 +278,4 @@ func requireAdoptionSupport(ctx context.Context, client *consul.Client, name str
 			"newer than version 0.1.0: %w", found[i].Group, err)
 	}
 	return nil
-}
-
-// SharedSentinels is what `redfleet adopt --leave-shared -o json` writes.
-type SharedSentinels struct {
-	Fleet  string        `json:"fleet"`
-	Groups []SharedGroup `json:"groups"`
-	// Clients describes the clients of the shared sentinels.
-	Clients []string `json:"clients"`
-}
-
-// SharedGroup is a group that still uses shared sentinels.
-type SharedGroup struct {
-	Group      string `json:"group"`
-	MasterName string `json:"master_name"`
-	Operation  string `json:"operation"`
-	// Shared and Own are the addresses of the shared sentinels and of the group's own, to which clients must move.
-	Shared []fleet.Addr `json:"shared"`
-	Own    []fleet.Addr `json:"own"`
-}
-
-// sharedSentinels returns the groups that still use shared sentinels, limited to group if it is not empty.
-func sharedSentinels(name string, state fleet.State, group string) (SharedSentinels, error) {
-	l := SharedSentinels{Fleet: name, Groups: []SharedGroup{}, Clients: []string{}}
-	marked := adopt.Marked(state)
-	if _, known := marked[group]; !known && group != "" {
-		return l, Usagef("fleet %q has no adopted group %q%s", name, group, DidYouMean(group, slices.Sorted(maps.Keys(marked))))
-	}
-	for _, one := range slices.Sorted(maps.Keys(marked)) {
-		shared := marked[one].Shared
-		if group != "" && one != group || len(shared.Watching()) == 0 {
-			continue
-		}
-		op, open := adoption.Unsharing(state, one)
-		if !open || op.Phase == adoption.Joining {
-			return l, fmt.Errorf("the new sentinels of group %s are not all running yet, so clients cannot have moved to them; nothing "+
-				"was changed; see redfleet operations", one)
-		}
-		spec, _ := state.Spec.Spec.Group(one)
-		g := SharedGroup{Group: one, MasterName: spec.Sentinel.MasterName, Operation: op.ID}
-		for _, m := range shared.Sentinels {
-			g.Shared = append(g.Shared, m.Addr)
-			g.Own = append(g.Own, fleet.Addr{Host: m.Addr.Host, Port: spec.Sentinel.Port})
-		}
-		l.Groups, l.Clients = append(l.Groups, g), append(l.Clients, adopt.Clients(state, shared)...)
-	}
-	slices.Sort(l.Clients)
-	l.Clients = slices.Compact(l.Clients)
-	return l, nil
-}
-
-// leaveShared records the operator's confirmation that clients use the groups' own sentinels.
-func (a *adopter) leaveShared(ctx context.Context, l SharedSentinels) error {
-	const question = "Clients that use only the shared sentinels will not find the master. Leave the shared sentinels?"
-	switch err := a.s.ui.Show(a.result); {
-	case err != nil || len(l.Groups) == 0:
-		return err
-	case len(l.Clients) > 0 && !a.IgnoreClients:
-		return fmt.Errorf("nothing was changed, because clients could lose access to the master:\n  %s\npoint them at the new sentinels "+
-			"and retry after a few seconds; if they only query other masters or are monitoring tools, add --ignore-clients", strings.Join(l.Clients, "\n  "))
-	case a.DryRun:
-		return nil
-	case a.s.confirm(ctx, a.Yes, question) != nil:
-		return errors.New("nothing was changed")
-	}
-	var asked []fleet.Operation
-	for _, g := range l.Groups {
-		op, err := a.s.changeOperation(ctx, g.Operation, "agreed", nil, func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
-			op.Agreed = a.s.caller.Name
-			op.SetWaits("")
-			return op, nil, nil
-		})
-		if err != nil {
-			return err
-		}
-		asked = append(asked, op)
-	}
-	return a.await(ctx, asked)
-}
-
-// adoptPollInterval is the poll interval of --wait. A wait reason is printed only if two consecutive polls
-// see it, since most waits are shorter.
-const adoptPollInterval = time.Second
-
-// await announces the operations and, if requested, polls until each is done or waits for the operator. That
-// includes the follow-up operation that the coordinator starts for shared sentinels.
-func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
-	a.result.Submitted = true
-	if err := a.s.ui.Show(a.result); err != nil || !a.Wait {
-		return err
-	}
-	until := time.Now().Add(a.Timeout)
-	seen, shown := map[string]string{}, map[string]string{}
-	for {
-		if err := a.s.withRetry(ctx, a.read); err != nil {
-			return err
-		}
-		finished := true
-		for _, first := range asked {
-			op, settled := currentAdoption(a.now, first)
-			if op.Refused {
-				return fmt.Errorf("operation %s was not carried out: %s", op.ID, op.Outcome)
-			}
-			words := kinds.All().DescribeProgress(op)
-			if leaderless(a.now) {
-				words += "; " + NoLeader
-			}
-			if words != shown[first.ID] && (settled || words == seen[first.ID]) {
-				shown[first.ID] = words
-				a.s.ui.Progress(words)
-			}
-			seen[first.ID], finished = words, finished && settled
-		}
-		switch {
-		case finished:
-			return nil
-		case time.Now().After(until):
-			return WithCode(ExitUnreachable, fmt.Errorf("the adoption has not completed after %s and continues in the background; "+
-				"see: redfleet operations", a.Timeout))
-		}
-		if ctxtime.Sleep(ctx, adoptPollInterval) != nil {
-			return WithCode(ExitUnreachable, fmt.Errorf("stopped waiting; the adoption continues in the background; see: redfleet operations (%w)", ctx.Err()))
-		}
-	}
-}
-
-// currentAdoption returns the current state of asked or its follow-up. settled is true if the coordinator has
-// nothing left to do.
-func currentAdoption(state fleet.State, asked fleet.Operation) (op fleet.Operation, settled bool) {
-	op, kept := state.Requests[asked.ID]
-	if !kept { // older completed operations are pruned
-		op = asked
-		op.Phase, op.Waits = fleet.OperationDone, ""
-	}
-	if op.Phase != fleet.OperationDone || op.Refused {
-		return op, false
-	}
-	if next, open := adoption.Unsharing(state, op.Groups[0]); open {
-		return next, next.Phase == adoption.Sharing && next.Agreed == "" && next.Waits != ""
-	}
-	return op, len(state.Groups[op.Groups[0]].Adopted.Sharing().Watching()) == 0
 }

@@ -1,0 +1,75 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation/adoption"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+)
+
+// adoptPollInterval is the poll interval of --wait. A wait reason is printed only if two consecutive polls
+// see it, since most waits are shorter.
+const adoptPollInterval = time.Second
+
+// await announces the operations and, if requested, polls until each is done or waits for the operator. That
+// includes the follow-up operation that the coordinator starts for shared sentinels.
+func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
+	a.result.Submitted = true
+	if err := a.s.ui.Show(a.result); err != nil || !a.Wait {
+		return err
+	}
+	until := time.Now().Add(a.Timeout)
+	seen, shown := map[string]string{}, map[string]string{}
+	for {
+		if err := a.s.withRetry(ctx, a.read); err != nil {
+			return err
+		}
+		finished := true
+		for _, first := range asked {
+			op, settled := currentAdoption(a.now, first)
+			if op.Refused {
+				return fmt.Errorf("operation %s was not carried out: %s", op.ID, op.Outcome)
+			}
+			words := kinds.All().DescribeProgress(op)
+			if leaderless(a.now) {
+				words += "; " + NoLeader
+			}
+			if words != shown[first.ID] && (settled || words == seen[first.ID]) {
+				shown[first.ID] = words
+				a.s.ui.Progress(words)
+			}
+			seen[first.ID], finished = words, finished && settled
+		}
+		switch {
+		case finished:
+			return nil
+		case time.Now().After(until):
+			return WithCode(ExitUnreachable, fmt.Errorf("the adoption has not completed after %s and continues in the background; "+
+				"see: redfleet operations", a.Timeout))
+		}
+		if ctxtime.Sleep(ctx, adoptPollInterval) != nil {
+			return WithCode(ExitUnreachable, fmt.Errorf("stopped waiting; the adoption continues in the background; see: redfleet operations (%w)", ctx.Err()))
+		}
+	}
+}
+
+// currentAdoption returns the current state of asked or its follow-up. settled is true if the coordinator has
+// nothing left to do.
+func currentAdoption(state fleet.State, asked fleet.Operation) (op fleet.Operation, settled bool) {
+	op, kept := state.Requests[asked.ID]
+	if !kept { // older completed operations are pruned
+		op = asked
+		op.Phase, op.Waits = fleet.OperationDone, ""
+	}
+	if op.Phase != fleet.OperationDone || op.Refused {
+		return op, false
+	}
+	if next, open := adoption.Unsharing(state, op.Groups[0]); open {
+		return next, next.Phase == adoption.Sharing && next.Agreed == "" && next.Waits != ""
+	}
+	return op, len(state.Groups[op.Groups[0]].Adopted.Sharing().Watching()) == 0
+}
