@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/analysis"
@@ -62,18 +63,28 @@ func (c *Client) BackupAnalyze(ctx context.Context, r BackupAnalyzeRequest, ui U
 	if err != nil {
 		return nil, err
 	}
+	// Each backup keeps one CPU busy, so both are read at once.
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
 	progress := s.throttledProgress()
-	tally, err := analysis.Read(ctx, b.Repo, &found.Manifest, r.Options, progress)
-	if err != nil {
-		return nil, err
-	}
 	var earlier *analysis.Tally
+	var earlierErr error
+	var background sync.WaitGroup
 	if since != nil {
-		if earlier, err = analysis.Read(ctx, b.Repo, since, r.Options, progress); err != nil && (r.Since != "" || ctx.Err() != nil) {
-			return nil, err
-		} else if err != nil {
-			s.warn(fmt.Sprintf("growth is not shown: %v; select another backup with --since", err))
-		}
+		background.Go(func() { earlier, earlierErr = analysis.Read(reading, b.Repo, since, r.Options, progress) })
+	}
+	tally, err := analysis.Read(reading, b.Repo, &found.Manifest, r.Options, progress)
+	if err != nil {
+		stop()
+	}
+	background.Wait()
+	switch {
+	case err != nil:
+		return nil, err
+	case earlierErr != nil && (r.Since != "" || ctx.Err() != nil):
+		return nil, earlierErr
+	case earlierErr != nil:
+		s.warn(fmt.Sprintf("growth is not shown: %v; select another backup with --since", earlierErr))
 	}
 	return &BackupAnalysis{tally.Report(earlier), b.fleet}, nil
 }

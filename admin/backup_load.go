@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/backup"
@@ -32,8 +33,11 @@ func (s *Session) tempServerOptions(ctx context.Context, given Engines) (restore
 
 // throttledProgress returns a callback that reports progress every few seconds.
 func (s *Session) throttledProgress() func(what string, share float64) {
+	var mu sync.Mutex
 	shown := time.Now()
 	return func(what string, share float64) {
+		mu.Lock()
+		defer mu.Unlock()
 		if time.Since(shown) < 3*time.Second {
 			return
 		}

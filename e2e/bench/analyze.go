@@ -60,8 +60,8 @@ func benchAnalyze(ctx context.Context, flags *flag.FlagSet, args []string, binar
 			}
 			fmt.Printf("analyze keys=%d prefixes=%d backups=%d engine_s=%.1f redfleet_s=%.1f ratio=%.2f rss_mb=%d\n",
 				report.Keys, c.prefixes, c.backups, engine.Seconds(), took.Seconds(), took.Seconds()/engine.Seconds(), peak>>20)
-			if report.Keys != int64(*keys) || peak > restoreMemoryLimit || took > engine*time.Duration(c.backups) {
-				slow = fmt.Errorf("expected %d keys, at most %d MB, and less time for each backup than the engine's", *keys, restoreMemoryLimit>>20)
+			if report.Keys != int64(*keys) || peak > restoreMemoryLimit || took > engine {
+				slow = fmt.Errorf("expected %d keys, at most %d MB, and less time than the engine's", *keys, restoreMemoryLimit>>20)
 			}
 		}
 		return slow
