@@ -160,10 +160,12 @@ func (r *report) addJSON(name string, document any) {
 
 func (r *report) add(name, text string) {
 	if r.bytes+len(text) > maxReportBytes {
-		r.lacks(name, fmt.Errorf("the archive has reached its limit of %d MB", maxReportBytes>>20), "describe it in your report if it matters")
+		r.lacks(name, fmt.Errorf("the archive has reached its limit of %d MB", maxReportBytes>>20),
+			"describe it in your report if it matters")
 		return
 	}
-	err := r.archive.WriteHeader(&tar.Header{Name: path.Join(r.directory(), name), Mode: 0o600, Size: int64(len(text)), ModTime: r.began.Truncate(time.Second)})
+	err := r.archive.WriteHeader(&tar.Header{Name: path.Join(r.directory(), name), Mode: 0o600,
+		Size: int64(len(text)), ModTime: r.began.Truncate(time.Second)})
 	if err == nil {
 		_, err = io.WriteString(r.archive, text)
 	}

@@ -108,7 +108,8 @@ func (r *report) addJournal(ctx context.Context) {
 	out, err := journalctl(ctx, "--field=_SYSTEMD_UNIT")
 	units := slices.DeleteFunc(strings.Fields(string(out)), func(unit string) bool { return !strings.HasPrefix(unit, "redfleet-") })
 	if len(units) == 0 {
-		r.lacks("the journal", cmp.Or(err, errors.New("it shows no redfleet unit to this user")), rootAdvice+"; for containers, "+containerAdvice)
+		r.lacks("the journal", cmp.Or(err, errors.New("it shows no redfleet unit to this user")),
+			rootAdvice+"; for containers, "+containerAdvice)
 	}
 	for _, unit := range slices.Sorted(slices.Values(units)) {
 		r.addLog(ctx, "journal/"+unit+".log", rootAdvice, func() (string, error) { return readJournal(ctx, unit) })
@@ -130,7 +131,8 @@ func readJournal(ctx context.Context, unit string) (string, error) {
 		if entry.Program == "redfleet" || entry.Program == "systemd" { // they also write to an instance's journal
 			source = "agent"
 		}
-		fmt.Fprintln(&log, time.UnixMicro(entry.Micros).UTC().Format("2006-01-02T15:04:05.000Z"), redact.Line(source, cmp.Or(entry.Message, redact.Removed)))
+		fmt.Fprintln(&log, time.UnixMicro(entry.Micros).UTC().Format("2006-01-02T15:04:05.000Z"),
+			redact.Line(source, cmp.Or(entry.Message, redact.Removed)))
 	}
 	return log.String(), err
 }

@@ -141,7 +141,8 @@ func unplannedFailoverReason(from fleet.Member, down bool) string {
 	if down {
 		return fmt.Sprintf("automatic Sentinel failover: %s (%s) was down", from.Node, from.Addr)
 	}
-	return fmt.Sprintf("a manual SENTINEL FAILOVER, or %s (%s) stalled briefly: it is responding, and no redfleet command caused this failover", from.Node, from.Addr)
+	return fmt.Sprintf("a manual SENTINEL FAILOVER, or %s (%s) stalled briefly: it is responding, "+
+		"and no redfleet command caused this failover", from.Node, from.Addr)
 }
 
 // awaitSwitchover returns the command whose switchover caused failover e. While a switchover has no outcome, it waits for

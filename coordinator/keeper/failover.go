@@ -81,7 +81,8 @@ func (k *Keeper) failover(ctx context.Context, to string) (p shardfailover.Promo
 		views = k.Views(ctx)
 		return shardfailover.Leads(k.Layout, views, to)
 	}) {
-		return p, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log", member.Name(), time.Since(began).Round(time.Second))
+		return p, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log",
+			member.Name(), time.Since(began).Round(time.Second))
 	}
 	if in, err := k.servers[to].Observe(ctx); err == nil && (demoted || views[from].Self().Replica) {
 		p.ReplID = in.ReplID

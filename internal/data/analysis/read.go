@@ -14,7 +14,8 @@ import (
 )
 
 // Read counts the keys in the snapshots of all shards of a backup. It calls progress often.
-func Read(ctx context.Context, repo *backup.Repo, m *backup.Manifest, o Options, progress func(what string, share float64)) (*Tally, error) {
+func Read(ctx context.Context, repo *backup.Repo, m *backup.Manifest, o Options,
+	progress func(what string, share float64)) (*Tally, error) {
 	t, what := newTally(o), "reading backup "+m.ID
 	t.Backup, t.At = m.ID, m.At
 	compressDepth, _ := strconv.Atoi(m.Spec.Config.Value("list-compress-depth")) // 0 by default
@@ -30,7 +31,8 @@ func Read(ctx context.Context, repo *backup.Repo, m *backup.Manifest, o Options,
 			return rdb.Measure(in, fleet.EngineReport{Name: shard.Engine, Version: shard.Version}, compressDepth, t.addKey)
 		})
 		if errors.Is(err, rdb.ErrType) {
-			err = fmt.Errorf("%s %s wrote data that this redfleet cannot read (%w); try a newer release of redfleet", shard.Engine, shard.Version, err)
+			err = fmt.Errorf("%s %s wrote data that this redfleet cannot read (%w); try a newer release of redfleet",
+				shard.Engine, shard.Version, err)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot analyze backup %s: %w", m.ID, err)

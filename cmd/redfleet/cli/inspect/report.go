@@ -36,7 +36,8 @@ Addresses, paths and the names of nodes, groups, users and operators remain.`,
   kubectl logs shop-0-0 -c redis | kubectl redfleet --member shop-0 shop report --log - - > report.tar.gz`,
 		Args: cmdutil.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := admin.ReportRequest{File: textfile.Path(strings.Join(args, "")), Logs: logs, Stdin: cmd.InOrStdin(), Stdout: cmd.OutOrStdout(),
+			r := admin.ReportRequest{File: textfile.Path(strings.Join(args, "")), Logs: logs,
+				Stdin: cmd.InOrStdin(), Stdout: cmd.OutOrStdout(),
 				Version: cmd.Root().Version, AgentFile: cmp.Or(os.Getenv("REDFLEET_AGENT_CONFIG"), "/etc/redfleet/agent.toml")}
 			if name, _ := conn.FleetName(); name == lab.Fleet {
 				r.LabDir = os.Getenv("REDFLEET_LAB_DIR")
@@ -59,7 +60,8 @@ Addresses, paths and the names of nodes, groups, users and operators remain.`,
 	}
 	conn.AddFlags(cmd)
 	format.AddFlag(cmd)
-	cmd.Flags().StringArrayVar(&logs, "log", nil, "also redact and add the log of a container or server in `FILE`, or - for stdin (repeatable)")
+	cmd.Flags().StringArrayVar(&logs, "log", nil,
+		"also redact and add the log of a container or server in `FILE`, or - for stdin (repeatable)")
 	return cmd
 }
 

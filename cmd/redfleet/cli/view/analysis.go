@@ -39,11 +39,14 @@ func Analysis(w io.Writer, group string, r analysis.Report, now time.Time, s Sty
 	}
 	largest := newTable(s, "largest keys", "type", "memory", "expires")
 	for _, k := range r.Largest {
-		largest.AppendRow(table.Row{keyName(k.DB, k.Name, ""), k.Type, size(float64(k.Bytes)), map[bool]string{true: "yes", false: "no"}[k.Expires]})
+		largest.AppendRow(table.Row{keyName(k.DB, k.Name, ""), k.Type, size(float64(k.Bytes)),
+			map[bool]string{true: "yes", false: "no"}[k.Expires]})
 	}
-	heading += fmt.Sprintf(" in about %s\nwithout an expiry: %s, %s of the memory", size(float64(r.Bytes)), keys(r.NoExpiryKeys), shareOf(r.NoExpiryBytes, r.Bytes))
+	heading += fmt.Sprintf(" in about %s\nwithout an expiry: %s, %s of the memory",
+		size(float64(r.Bytes)), keys(r.NoExpiryKeys), shareOf(r.NoExpiryBytes, r.Bytes))
 	if r.Undercount > 0 {
-		heading += fmt.Sprintf("\nthere are too many prefixes to count all, so each may lack up to %s; try another --depth or --separator", size(float64(r.Undercount)))
+		heading += fmt.Sprintf("\nthere are too many prefixes to count all, so each may lack up to %s; try another --depth or --separator",
+			size(float64(r.Undercount)))
 	}
 	parts := []string{heading, prefixes.Render(), types.Render(), largest.Render()}
 	if r.Since != nil {
@@ -60,7 +63,8 @@ func growth(r analysis.Report, s Style) string {
 	}
 	t := newTable(s, "prefix", "keys", "memory", "was")
 	for _, g := range r.Growth {
-		t.AppendRow(table.Row{keyName(g.DB, g.Prefix, "*"), fmt.Sprintf("%+d", g.AddedKeys), "+" + size(float64(g.AddedBytes)), size(float64(g.BytesBefore))})
+		t.AppendRow(table.Row{keyName(g.DB, g.Prefix, "*"), fmt.Sprintf("%+d", g.AddedKeys),
+			"+" + size(float64(g.AddedBytes)), size(float64(g.BytesBefore))})
 	}
 	return heading + "\n" + t.Render()
 }

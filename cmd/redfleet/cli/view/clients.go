@@ -23,7 +23,8 @@ func BusiestClients(w io.Writer, list admin.ClientList, s Style) error {
 		if c.BytesOut != nil {
 			out = size(*c.BytesOut)
 		}
-		clients.AppendRow(table.Row{c.Address, cmp.Or(c.Name, "-"), cmp.Or(c.User, "-"), via, c.Connections, quantity(c.Commands), size(c.BytesIn), out})
+		clients.AppendRow(table.Row{c.Address, cmp.Or(c.Name, "-"), cmp.Or(c.User, "-"), via, c.Connections,
+			quantity(c.Commands), size(c.BytesIn), out})
 	}
 	keys := newTable(s, "cmd/s", "db", "key")
 	for _, k := range list.Keys {

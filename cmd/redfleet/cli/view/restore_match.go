@@ -32,7 +32,8 @@ func matchPlan(w io.Writer, group string, m restore.Match) {
 
 // matchResult writes the result of a restore with a pattern.
 func matchResult(w io.Writer, group string, r restore.Result, took time.Duration) {
-	fmt.Fprintf(w, "restored %s in %s: group %s has %s, and its replicas are in sync\n", keys(r.Matched.Restored), Age(took), group, keys(r.Keys))
+	fmt.Fprintf(w, "restored %s in %s: group %s has %s, and its replicas are in sync\n",
+		keys(r.Matched.Restored), Age(took), group, keys(r.Keys))
 	switch {
 	case r.Matched.Kept > 0 && r.Matched.Restarted:
 		fmt.Fprintf(w, "  kept %s that already existed, or had been restored before the failover\n", keys(r.Matched.Kept))
