@@ -16,7 +16,16 @@ go 1.26
 # none
 -- internal/records/a.go --
 package records
-type Hidden struct{ ID int }
+type Hidden struct {
+	ID   int
+	Next map[string]*deep
+}
+
+type deep struct{ base }
+
+type base struct{ Level uint8 }
+
+func (*deep) Notify(interface{ Send() }) error { return nil }
 type Aliased struct{ Port int }
 // more types
 -- lib/a.go --
@@ -61,6 +70,13 @@ func TestCheck(t *testing.T) {
 		{"added interface method", []string{"Run()", "Run(); Stop()"}, "Runner.Stop: added"},
 		{"field of an aliased internal type", []string{"Port", "Address"}, "./lib.Alias.Port: removed"},
 		{"field lost in a move", moveOptions(""), "./lib.Options.Size: removed"},
+		{"field added to an exposed type", []string{"ID   int", "ID, Rank int"}, ""},
+		{"field of an exposed type", []string{"ID ", "Key "}, "./lib.Open.ID: removed"},
+		{"promoted field two types away", []string{"Level", "Depth"}, "./lib.Open.Next.Level: removed"},
+		{"type of an exposed field", []string{"uint8", "string"}, "./lib.Open.Next.Level: changed"},
+		{"method of an exposed type", []string{"Notify", "Tell"}, "./lib.Open.Next.Notify: removed"},
+		{"method added to an exposed interface", []string{"Send()", "Send(); Close()"}, "./lib.Open.Next.Notify.Close: added"},
+		{"exposed type replaced", []string{"[]records.Hidden", "[]records.Aliased"}, "./lib.Open.ID: removed"},
 		{"type error", []string{"Size int", "Size missing"}, "undefined: missing"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// incompatibleChanges returns apidiff's messages. It renames the types of both modules.
+// incompatibleChanges returns one message for each change. It renames the types of both modules.
 func incompatibleChanges(old, current module) (messages []string) {
+	messages = exposedChanges(old, current)
 	// Aliases come last, so that a type with several names keeps the one it was declared with.
 	var declared, aliases []typeName
 	for name, obj := range old.typeNames {
@@ -50,7 +51,7 @@ func (m module) typeNames(yield func(typeName, *types.TypeName) bool) {
 // renameTypes prevents apidiff, which matches the types of other packages by path and name, from
 // reporting harmless moves. A type that one of the public names refers to gets that name, so its
 // fields and methods are compared wherever it is declared. Types that callers could not name all
-// become internal.T, so replacing one of them with another is not detected.
+// become internal.T; exposedChanges compares those.
 func (m module) renameTypes(public []typeName) {
 	objects := maps.Collect(m.typeNames)
 	renamed := map[*types.TypeName]bool{}

@@ -2,8 +2,8 @@
 //
 //	apicheck ROOT COMMIT...
 //
-// It runs apidiff on the importable packages outside internal/ and e2e/. The file .ci/api.accepted
-// lists exceptions, one "COMMIT SYMBOL" per line.
+// It runs apidiff on the importable packages outside internal/ and e2e/, and follows the internal types that they
+// expose. The file .ci/api.accepted lists exceptions, one "COMMIT SYMBOL" per line.
 package main
 
 import (
