@@ -19,7 +19,6 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view/viewtest"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill/history"
-	"github.com/redfleet/redfleet/internal/drill/history/historytest"
 )
 
 // TestChaos injects FAULTS faults (default 12) scheduled from SEED (default 1), or the kinds listed
@@ -43,7 +42,7 @@ func TestChaos(t *testing.T) {
 // with a claimed bound accepted writes.
 func figures(base string, seed uint64, h history.History, r history.Result, took time.Duration) string {
 	var cut time.Duration
-	for _, k := range historytest.Kinds(r) {
+	for _, k := range r.Kinds() {
 		for _, g := range h.Groups {
 			if held := k.Groups[g.Name]; held.Claim.Isolated != history.Unclaimed {
 				cut = max(cut, held.Found.Isolated)
@@ -51,7 +50,7 @@ func figures(base string, seed uint64, h history.History, r history.Result, took
 		}
 	}
 	return fmt.Sprintf("%s faults=%d acked=%d lost=%d lost_planned=%d lost_waited=%d dual_master_ms=%d cut_bounded_ms=%d unasked_restarts=%d %s violations=%d seed=%d took_s=%.0f",
-		base, len(h.Faults), r.Total.Acknowledged, r.Total.Lost, historytest.LostAgainstClaim(r), r.Total.LostWaited, r.Total.Dual.Milliseconds(),
+		base, len(h.Faults), r.Total.Acknowledged, r.Total.Lost, r.LostAgainstClaim(), r.Total.LostWaited, r.Total.Dual.Milliseconds(),
 		cut.Milliseconds(), r.Total.Unasked, proxyFigures(r), len(r.Violations), seed, took.Seconds())
 }
 

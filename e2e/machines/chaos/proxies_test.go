@@ -13,7 +13,6 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill/history"
-	"github.com/redfleet/redfleet/internal/drill/history/historytest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -80,7 +79,7 @@ func (f *fault) stoppedProxies() []string {
 // node's proxy acknowledged writes.
 func proxyFigures(r history.Result) string {
 	var longest time.Duration
-	for _, k := range historytest.Kinds(r) {
+	for _, k := range r.Kinds() {
 		for _, held := range k.Groups {
 			if held.Claim.Lost == 0 {
 				longest = max(longest, held.Found.Proxied.Longest)

@@ -15,14 +15,13 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/redfleet/redfleet/internal/drill/history"
-	"github.com/redfleet/redfleet/internal/drill/history/historytest"
 )
 
 // HistoryKinds writes the results per fault kind as "found ≤ bound". A bare number has no bound,
 // and "-" is 0. Each group has columns for lost writes, the time with two writable masters, and the
 // time that a partitioned master accepted writes.
 func HistoryKinds(w io.Writer, r history.Result) error {
-	kinds := historytest.Kinds(r)
+	kinds := r.Kinds()
 	names := map[string]bool{}
 	for _, k := range kinds {
 		for name := range k.Groups {
@@ -57,7 +56,7 @@ func HistoryKinds(w io.Writer, r history.Result) error {
 	return nil
 }
 
-func kindRow(k historytest.Kind, groups []string) table.Row {
+func kindRow(k history.Kind, groups []string) table.Row {
 	var lost, dual, isolated table.Row
 	for _, name := range groups {
 		held, ok := k.Groups[name]
@@ -92,7 +91,7 @@ func formatDurationBound(found, most time.Duration) string {
 }
 
 // formatRecovery formats the time to recovery and the number of faults without recovery.
-func formatRecovery(k historytest.Kind) string {
+func formatRecovery(k history.Kind) string {
 	text := fmt.Sprintf("%.1f s", k.Whole.Seconds())
 	switch {
 	case k.Broken == k.Faults:

@@ -1,12 +1,9 @@
-// Package historytest summarizes checked histories for the reports of chaos tests.
-package historytest
+package history
 
 import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // Kind aggregates the results and claims of all faults of one kind.
@@ -24,12 +21,12 @@ type Kind struct {
 
 // Held pairs a group's aggregate results for one fault kind with the loosest of its claims.
 type Held struct {
-	Found history.Found
-	Claim history.Claim
+	Found Found
+	Claim Claim
 }
 
 // Kinds returns the results per fault kind, sorted by name.
-func Kinds(r history.Result) (kinds []Kind) {
+func (r Result) Kinds() (kinds []Kind) {
 	for _, row := range r.Rows {
 		f := row.Fault
 		if f == nil {
@@ -55,7 +52,7 @@ func Kinds(r history.Result) (kinds []Kind) {
 	return kinds
 }
 
-func (h Held) with(f history.Found, c history.Claim) Held {
+func (h Held) with(f Found, c Claim) Held {
 	h.Found.Add(f)
 	h.Claim = looserClaim(h.Claim, c)
 	return h
@@ -63,7 +60,7 @@ func (h Held) with(f history.Found, c history.Claim) Held {
 
 // LostAgainstClaim returns the number of acknowledged writes lost when no loss was allowed, as
 // during planned actions and faults that affect no server.
-func LostAgainstClaim(r history.Result) (lost int) {
+func (r Result) LostAgainstClaim() (lost int) {
 	for _, row := range r.Rows {
 		if row.Fault == nil {
 			lost += row.All.Lost
@@ -79,15 +76,15 @@ func LostAgainstClaim(r history.Result) (lost int) {
 }
 
 // looserClaim merges two claims, keeping the more permissive limits.
-func looserClaim(c, o history.Claim) history.Claim {
+func looserClaim(c, o Claim) Claim {
 	c.Lost, c.LostWaited = looser(c.Lost, o.Lost), looser(c.LostWaited, o.LostWaited)
 	c.Dual, c.Isolated, c.Gap = looser(c.Dual, o.Dual), looser(c.Isolated, o.Isolated), looser(c.Gap, o.Gap)
 	return c
 }
 
 func looser[T int | time.Duration](a, b T) T {
-	if a == history.Unclaimed || b == history.Unclaimed {
-		return history.Unclaimed
+	if a == Unclaimed || b == Unclaimed {
+		return Unclaimed
 	}
 	return max(a, b)
 }
