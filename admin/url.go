@@ -126,7 +126,7 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 		}
 		conn.Endpoints[i].URL, kinds = connectionURL(e, r.User, ""), append(kinds, e.Via)
 	}
-	for _, u := range state.World.Groups[r.Group].UserList.Users {
+	for _, u := range state.World.Groups[r.Group].Users().Users {
 		if !u.Certificate {
 			conn.Users = append(conn.Users, u.Name)
 		}

@@ -49,7 +49,8 @@ func reportedLayout(state fleet.State, group string) *fleet.Layout {
 	slices.SortStableFunc(l.Shards, func(a, b fleet.Shard) int { return a.Begins[0].First - b.Begins[0].First })
 	for i := range l.Shards {
 		s := &l.Shards[i]
-		s.Number, s.Members = i+1, append(s.Members, followers[s.Members[0].ID]...)
+		s.Number = i + 1
+		s.SetMembers(append(s.Members, followers[s.Members[0].ID]...))
 	}
 	return l
 }

@@ -5,10 +5,12 @@ package drill
 
 import (
 	"time"
+
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 // Kind is the type of failure that a drill injects.
-type Kind string
+type Kind = switchover.DrillKind
 
 // The kinds of drills.
 const (
@@ -23,9 +25,6 @@ const (
 
 // Kinds returns all kinds of drills.
 func Kinds() []Kind { return []Kind{Failover, Kill, Isolate} }
-
-// OnNode reports whether the drill must run as root on the master's node.
-func (k Kind) OnNode() bool { return k == Kill || k == Isolate }
 
 // Limits and default for the length of an isolation, whose end is scheduled in advance.
 const (

@@ -67,6 +67,9 @@ type Group struct {
 	Takeovers []Takeover `json:"takeovers,omitempty"`
 	// Site is the result of the last promotion or demotion. State.Site returns the effective state.
 	Site Site `json:"site,omitzero"`
+
+	// Deprecated: Use UserList.
+	Roster UserList `json:"-"`
 }
 
 // Settings is the latest change to the directives of a serving group.

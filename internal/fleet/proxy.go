@@ -112,6 +112,9 @@ type ProxyReport struct {
 	KnowsSynchronous bool `json:"knows_synchronous,omitempty"`
 	// KnowsSamples is set if the proxy answers `redfleet clients`.
 	KnowsSamples bool `json:"knows_samples,omitempty"`
+
+	// Deprecated: Use Endpoints.
+	Reach Endpoints `json:"-"`
 }
 
 // Balancer is a load balancer in front of a group's proxies. It forwards each port to the same port of a proxy.

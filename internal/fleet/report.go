@@ -81,6 +81,9 @@ type Report struct {
 	Newer *Secret `json:"newer,omitempty"`
 	// DeletedBinary lists the node's daemons, by unit, whose binary was deleted or replaced after they started.
 	DeletedBinary []string `json:"deleted_binary,omitempty"`
+
+	// Deprecated: Use OtherEngines.
+	Beside []EngineReport `json:"-"`
 }
 
 // EngineReport is one engine installed on a node.
@@ -146,6 +149,9 @@ type InstanceReport struct {
 	// than its earlier attempts, by the node's clock.
 	Progress   *Progress `json:"progress,omitempty"`
 	AdvancedAt time.Time `json:"advanced_at,omitzero"`
+
+	// Deprecated: Use ManualChanges.
+	ByHand []Drifted `json:"-"`
 }
 
 // RefusesLogin reports whether the process refuses the credentials of its own agent.
@@ -263,6 +269,9 @@ type RedisReport struct {
 	// Settings is the last settings change that the server applied, or rejected with SettingsError.
 	Settings      int    `json:"settings,omitempty"`
 	SettingsError string `json:"settings_error,omitempty"`
+
+	// Deprecated: Use Measurements.
+	Vitals *Measurements `json:"-"`
 }
 
 // FullMemory describes a server at maxmemory with nothing to evict.
@@ -333,6 +342,9 @@ type SeenInstance struct {
 	ReportsMaster bool `json:"says_master,omitempty"`
 	// Priority is a replica's slave-priority.
 	Priority int `json:"priority,omitempty"`
+
+	// Deprecated: Use ReportsMaster.
+	SaysMaster bool `json:"-"`
 }
 
 // ReportsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
@@ -359,12 +371,13 @@ func (r *Report) Instance(id InstanceID) *InstanceReport {
 }
 
 // UnmarshalJSON normalizes the node's address and host name with Host, because older agents report
-// them as configured.
+// them as configured. It also fills the aliases.
 func (r *Report) UnmarshalJSON(b []byte) error {
 	type plain Report
 	if err := json.Unmarshal(b, (*plain)(r)); err != nil {
 		return err
 	}
 	r.Address, r.Hostname = Host(r.Address), Host(r.Hostname)
+	*r = r.withAllAliases()
 	return nil
 }

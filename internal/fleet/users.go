@@ -215,6 +215,11 @@ type UsersReport struct {
 	Refused   string `json:"refused,omitempty"`
 	// ManualChanges describes the first few manual changes to users.
 	ManualChanges []string `json:"by_hand,omitempty"`
+
+	// Deprecated: Use Validated.
+	Judged int `json:"-"`
+	// Deprecated: Use ManualChanges.
+	ByHand []string `json:"-"`
 }
 
 // The kinds of user operations. They are separate so that a coordinator without user support
@@ -253,7 +258,7 @@ func (st State) ChangesUsers(group string) bool {
 
 // CannotChangeUsers returns why a serving group cannot get the users in g, or "". Removing all users is nearly always possible.
 func (st State) CannotChangeUsers(g GroupSpec) string {
-	if rec := st.Groups[g.Name]; g.NeedsUsers() || rec.Adopted.Unmoved(g) || rec.UserList.Open != "" {
+	if rec := st.Groups[g.Name]; g.NeedsUsers() || rec.Adopted.Unmoved(g) || rec.Users().Open != "" {
 		return st.CannotHaveUsers(g)
 	}
 	return ""

@@ -115,7 +115,7 @@ func compareToBaseline(was fleet.Performance) faultFinder {
 
 // closedGate returns the first of gates that is neither skipped nor known to be open for the server.
 func (g group) closedGate(i instance, j faultFinder, gates ...fleet.Gate) (_ fleet.Gate, why string) {
-	m := g.reportedState(i).Measurements
+	m := g.measurements(i)
 	for _, gate := range gates {
 		switch {
 		case slices.Contains(g.op.Rollout.SkipGates, gate):
@@ -138,7 +138,7 @@ func (g group) closedGate(i instance, j faultFinder, gates ...fleet.Gate) (_ fle
 // only if all gates are skipped.
 func (g group) worstLatency(servers []instance) (worst fleet.Performance) {
 	for _, i := range servers {
-		m := cmp.Or(g.reportedState(i).Measurements, &fleet.Measurements{})
+		m := cmp.Or(g.measurements(i), &fleet.Measurements{})
 		worst = fleet.Performance{Fsync: max(worst.Fsync, m.Fsync), Errors: max(worst.Errors, m.Errors), Latency: max(worst.Latency, m.Latency)}
 	}
 	return worst
@@ -187,4 +187,12 @@ func (g group) drained() (_ decision, waits bool) {
 		return decision{}, false
 	}
 	return g.wait(nodes[0]+" is drained", "redfleet undrain "+nodes[0]), true
+}
+
+// measurements returns the server's latest measurements, or nil.
+func (g group) measurements(i instance) *fleet.Measurements {
+	if m := g.reportedState(i).WithAliases().Measurements; m != nil {
+		return new(m.WithAliases())
+	}
+	return nil
 }

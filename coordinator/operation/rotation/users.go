@@ -131,7 +131,9 @@ func validationResults(state fleet.State, sec fleet.Secret) (waits []string, ref
 	}
 	var why []string
 	away := nodesBehind(state, only(sec.Group))
-	validated := func(i instance) bool { return i.seen.Users != nil && i.seen.Users.Validated == sec.Users.Proposal }
+	validated := func(i instance) bool {
+		return i.seen.Users != nil && i.seen.Users.WithAliases().Validated == sec.Users.Proposal
+	}
 	refuse := nodesWith(state, only(sec.Group), func(i instance) bool {
 		refuses := validated(i) && i.seen.Users.Refused != ""
 		if refuses {

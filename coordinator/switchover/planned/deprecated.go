@@ -79,7 +79,8 @@ func (o Options) LockTTL() time.Duration { return o.runner().LockTTL(o.request()
 
 // Check calls [switchover.Runner.Check].
 func Check(ctx context.Context, o Options) (Finding, error) {
-	return o.runner().Check(ctx, o.request())
+	f, err := o.runner().Check(ctx, o.request())
+	return o.withKind(f), err
 }
 
 // Run calls [switchover.Runner.Run].
@@ -90,7 +91,14 @@ func Run(ctx context.Context, o Options) (decide.Result, error) {
 
 // WithLock calls [switchover.Runner.WithLock].
 func WithLock(ctx context.Context, o Options, do func(ctx context.Context, f Finding, session string) error) error {
-	return o.runner().WithLock(ctx, o.request(), do)
+	return o.runner().WithLock(ctx, o.request(), func(ctx context.Context, f Finding, session string) error {
+		return do(ctx, o.withKind(f), session)
+	})
+}
+
+func (o Options) withKind(f Finding) Finding {
+	f.Target.Kind = o.Kind //nolint:staticcheck // for programs written against 0.3.0
+	return f
 }
 
 // Locked calls [switchover.Locked].
@@ -121,6 +129,8 @@ type Observer struct {
 }
 
 func (o Observer) current() switchover.Observer {
+	t := &o.Finding.Target
+	t.Crash = t.Crash || t.Kind.OnNode() //nolint:staticcheck // for programs written against 0.3.0
 	return switchover.Observer{Runner: o.Options.runner(), Request: o.Options.request(), Finding: o.Finding}
 }
 

@@ -159,7 +159,8 @@ func (u *Upgrade) reads(state fleet.State, g fleet.GroupSpec, master string) boo
 func readsAll(state fleet.State, g fleet.GroupSpec) bool {
 	var writers []fleet.EngineReport
 	for _, node := range g.Nodes {
-		writers = slices.Concat(writers, state.Reports[node].Report.Engines, state.Reports[node].Report.OtherEngines)
+		report := state.Reports[node].Report.WithAliases()
+		writers = slices.Concat(writers, report.Engines, report.OtherEngines)
 	}
 	return !slices.ContainsFunc(g.Nodes, func(node string) bool {
 		r := state.Reports[node].Report

@@ -61,7 +61,8 @@ func NewNodes(name string, state fleet.State) Nodes {
 		r := state.Reports[node]
 		n := Node{
 			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
-			Problem: problemOf(state, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.OtherEngines...), Instances: []Instance{},
+			Problem: problemOf(state, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.WithAliases().OtherEngines...),
+			Instances: []Instance{},
 		}
 		n.OK, n.Stale, n.Drained = n.Problem == "", offline(state, node), state.Goals[node].Drained
 		for _, i := range r.Report.Instances {

@@ -92,7 +92,7 @@ func masters(a fleet.Assessment) (out []fleet.Addr) {
 }
 
 func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
-	r := rec.Report
+	r := rec.Report.WithAliases()
 	p := fleet.ProxyStatus{Name: r.Name, State: printable(string(r.State)), Local: r.Local,
 		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
 	if host := printable(r.Address); g.Port != 0 { // 0 until the proxy learns the group's port

@@ -34,6 +34,9 @@ type Target struct {
 	RestartedForModules []fleet.Addr
 	// Shard is set for a cluster. Servers then lists only that shard's servers.
 	Shard Shard
+
+	// Deprecated: Use Crash.
+	Kind DrillKind `json:"-"`
 }
 
 // NoReturn is a node to which the master could not return once it has moved away.

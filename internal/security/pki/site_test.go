@@ -23,7 +23,9 @@ func TestWhomASiteAccepts(t *testing.T) {
 		t.Helper()
 		got := "accepted"
 		if why := home.issuer().Trust().validateSite(peer.machine(at).Leaf, now); why != nil {
-			got = why.Message
+			if got = why.Message; why.Says != got {
+				t.Errorf("Says = %q, want %q", why.Says, got)
+			}
 		}
 		if !strings.Contains(got, text) {
 			t.Errorf("want %q, got %q", text, got)
