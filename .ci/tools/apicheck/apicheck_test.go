@@ -14,6 +14,10 @@ module example.com/m
 go 1.26
 -- .ci/api.accepted --
 # none
+-- .ci/testdata/HEAD.go --
+package main
+import "example.com/m/lib"
+func main() { _ = lib.Limits{1} }
 -- internal/records/a.go --
 package records
 type Hidden struct {
@@ -33,6 +37,7 @@ package lib
 import "example.com/m/internal/records"
 type Alias = records.Aliased
 type Options struct{ Size int }
+type Limits struct{ Max int }
 type Runner interface{ Run() }
 func Open(Options, []records.Hidden) {}
 -- extra/a.go --
@@ -77,6 +82,9 @@ func TestCheck(t *testing.T) {
 		{"method of an exposed type", []string{"Notify", "Tell"}, "./lib.Open.Next.Notify: removed"},
 		{"method added to an exposed interface", []string{"Send()", "Send(); Close()"}, "./lib.Open.Next.Notify.Close: added"},
 		{"exposed type replaced", []string{"[]records.Hidden", "[]records.Aliased"}, "./lib.Open.ID: removed"},
+		{"exposed type no longer comparable", []string{"Level uint8", "Level uint8; Tags []string"}, "deep is no longer comparable"},
+		{"program broken by the change", []string{"Max int", "Max, Min int"}, "against the working tree"},
+		{"program that never compiled", []string{"Max int", "Max, Min int", "{1}", "{1, 2}"}, "against HEAD"},
 		{"type error", []string{"Size int", "Size missing"}, "undefined: missing"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -92,7 +100,7 @@ func TestCheck(t *testing.T) {
 				}
 			}
 			writeTree(t, root, strings.NewReplacer(c.edits...).Replace(release))
-			err := check(root, "HEAD")
+			err := check(root, "HEAD", "HEAD") // twice, because the comparisons share the working tree's types
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// incompatibleChanges returns one message for each change. It renames the types of both modules.
+// incompatibleChanges returns one message for each change.
 func incompatibleChanges(old, current module) (messages []string) {
 	messages = exposedChanges(old, current)
 	// Aliases come last, so that a type with several names keeps the one it was declared with.
@@ -24,8 +24,8 @@ func incompatibleChanges(old, current module) (messages []string) {
 		}
 	}
 	names := slices.Concat(declared, aliases)
-	old.renameTypes(names)
-	current.renameTypes(names)
+	defer old.renameTypes(names)()
+	defer current.renameTypes(names)()
 	for _, change := range apidiff.ModuleChanges(old.api(), current.api()).Changes {
 		if !change.Compatible {
 			messages = append(messages, strings.ReplaceAll(change.Message, old.path+"/", "./"))
@@ -51,13 +51,13 @@ func (m module) typeNames(yield func(typeName, *types.TypeName) bool) {
 // renameTypes prevents apidiff, which matches the types of other packages by path and name, from
 // reporting harmless moves. A type that one of the public names refers to gets that name, so its
 // fields and methods are compared wherever it is declared. Types that callers could not name all
-// become internal.T; exposedChanges compares those.
-func (m module) renameTypes(public []typeName) {
+// become internal.T; exposedChanges compares those. It returns a function that restores the names.
+func (m module) renameTypes(public []typeName) (restore func()) {
 	objects := maps.Collect(m.typeNames)
-	renamed := map[*types.TypeName]bool{}
+	original := map[*types.TypeName]types.TypeName{}
 	rename := func(obj *types.TypeName, pkg *types.Package, name string) {
-		if !renamed[obj] && obj.Pkg() != nil && m.packages[obj.Pkg().Path()] != nil {
-			renamed[obj] = true
+		if _, renamed := original[obj]; !renamed && obj.Pkg() != nil && m.packages[obj.Pkg().Path()] != nil {
+			original[obj] = *obj
 			*obj = *types.NewTypeName(obj.Pos(), pkg, name, obj.Type())
 		}
 	}
@@ -73,6 +73,11 @@ func (m module) renameTypes(public []typeName) {
 		// apidiff already handles the unexported types of public packages.
 		if !obj.IsAlias() && (obj.Exported() || !m.isPublic(name.path)) {
 			rename(obj, internal, "T")
+		}
+	}
+	return func() {
+		for obj, was := range original {
+			*obj = was
 		}
 	}
 }

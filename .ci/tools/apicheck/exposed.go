@@ -70,6 +70,9 @@ func (w *walk) compare(p pair) {
 		w.seen[key] = true
 		p.hidden = !w.named[named.Origin()]
 		w.compareMembers(p)
+		if types.Comparable(p.was) && !types.Comparable(p.is) {
+			w.report(pair{way: p.way + " ==", hidden: p.hidden}, "%s is no longer comparable", p.was)
+		}
 		p.was, p.is = p.was.Underlying(), p.is.Underlying()
 	} else if _, ok := p.was.(*types.Struct); ok || types.IsInterface(p.was) && named == nil {
 		w.compareMembers(p)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -52,7 +53,8 @@ func (l loader) loadCommit(root, commit string) (module, error) {
 	}
 	defer os.RemoveAll(dir)
 	archive := filepath.Join(dir, "source.tar")
-	if _, err := run(root, "git", "archive", "--output", archive, commit, "--", ".", ":!*_test.go"); err != nil {
+	args := []string{"archive", "--output", archive, commit, "--", "*.go", "*go.mod", "go.*", ":!*_test.go"}
+	if _, err := run(root, "git", args...); err != nil {
 		return module{}, fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
 	}
 	if _, err := run(dir, "tar", "-xf", archive); err != nil {
@@ -118,6 +120,20 @@ func (l loader) typeCheck(p listedPackage, loaded map[string]*types.Package) (*t
 	}
 	config := types.Config{IgnoreFuncBodies: true, Importer: importer{loaded, p.ImportMap}}
 	return config.Check(p.ImportPath, l.files, files, nil)
+}
+
+// checkProgram type-checks a file against one version. The file can import only the module's packages.
+func (l loader) checkProgram(path string, m module, version string) error {
+	file, err := parser.ParseFile(l.files, path, nil, parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	config := types.Config{Importer: importer{loaded: m.packages}, Error: func(err error) {
+		errs = append(errs, fmt.Errorf("does not compile against %s: %w", version, err))
+	}}
+	_, _ = config.Check("main", l.files, []*ast.File{file}, nil) // Error receives every error
+	return errors.Join(errs...)
 }
 
 // importer implements types.Importer for packages that are already loaded.

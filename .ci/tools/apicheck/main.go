@@ -3,7 +3,8 @@
 //	apicheck ROOT COMMIT...
 //
 // It runs apidiff on the importable packages outside internal/ and e2e/, and follows the internal types that they
-// expose. The file .ci/api.accepted lists exceptions, one "COMMIT SYMBOL" per line.
+// expose. The file .ci/api.accepted lists exceptions, one "COMMIT SYMBOL" per line. If there is a program
+// .ci/testdata/COMMIT.go, it must compile against both that commit and the working tree.
 package main
 
 import (
@@ -14,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 )
@@ -23,6 +25,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: apicheck ROOT COMMIT...")
 		os.Exit(64)
 	}
+	debug.SetGCPercent(400) // most allocations are short-lived syntax trees
 	if err := check(os.Args[1], os.Args[2:]...); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -37,15 +40,20 @@ func check(root string, commits ...string) error {
 	}
 	accepted := strings.Split(string(text), "\n")
 	l := newLoader()
+	current, err := l.load(root)
+	if err != nil {
+		return err
+	}
 	var breaks []error
 	for _, commit := range commits {
 		old, err := l.loadCommit(root, commit)
 		if err != nil {
 			return err
 		}
-		current, err := l.load(root) // for each commit, because incompatibleChanges modifies it
-		if err != nil {
-			return err
+		program := filepath.Join(root, ".ci", "testdata", commit+".go")
+		if _, err := os.Stat(program); err == nil {
+			breaks = append(breaks, l.checkProgram(program, old, commit),
+				l.checkProgram(program, current, "the working tree"))
 		}
 		for _, change := range incompatibleChanges(old, current) {
 			if symbol, _, _ := strings.Cut(change, ": "); !slices.Contains(accepted, commit+" "+symbol) {
