@@ -45,8 +45,9 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		out.Locked = slices.ContainsFunc(views, func(v View) bool { return v.Locked })
 		return m, out
 	}
+	rank := map[bool]int{false: 0, true: 1}
 	best := slices.MaxFunc(answered, func(a, b View) int {
-		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), cmp.Compare(a.rank(), b.rank()), a.SentAt.Compare(b.SentAt))
+		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), rank[a.Serves]-rank[b.Serves], a.SentAt.Compare(b.SentAt))
 	})
 	out, replIDs := Map{}, map[fleet.Addr]string{}
 	for _, n := range best.Nodes {
@@ -99,11 +100,4 @@ func (v View) epoch() (highest uint64) {
 		highest = max(highest, n.Epoch)
 	}
 	return highest
-}
-
-func (v View) rank() int {
-	if v.Serves {
-		return 1
-	}
-	return 0
 }

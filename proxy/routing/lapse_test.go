@@ -16,47 +16,116 @@ func unreported(ms, received int) Facts {
 	return f
 }
 
-func TestLapse(t *testing.T) {
-	const fence = "n2:6379 is the new master, but another proxy may still write to n1:6379; soon"
-	const doubted, again = "the master n1:6379 is not responding to the sentinels; soon", "waiting for the sentinels to confirm the master n1:6379 again; soon"
-	older := server(1, func(s *Server) { s.AllLapseAt = time.Time{} })
-	earlier := server(1, func(s *Server) { s.AllLapseAt = at(-3000) })
-	replaced := func(ms int) Facts {
-		return healthy(2, ms).with(silent(1), sentinel(2, func(s *Sentinel) { s.DownAfter = 5 * time.Second }))
+func downAfter(d time.Duration) func(*Facts) {
+	return func(f *Facts) {
+		for i := range f.Sentinels {
+			f.Sentinels[i].DownAfter = d
+		}
 	}
+}
+
+// proxy polls a group whose master n1 stops answering the sentinels at 0.
+type proxy struct {
+	t      *testing.T
+	memory Memory
+	last   Decision
+}
+
+// pollUntil polls four times a second, up to ms.
+func (p *proxy) pollUntil(ms int) {
+	for now := -1000; now <= ms; now += 250 {
+		p.poll(unreported(now, min(now, 0)))
+	}
+}
+
+func (p *proxy) poll(f Facts) { p.memory, p.last = Next(p.memory, f) }
+
+// expect polls, and checks the decision.
+func (p *proxy) expect(f Facts, want string) {
+	p.t.Helper()
+	p.poll(f)
+	if got := summary(p.memory, p.last); got != want {
+		p.t.Errorf("at %s: got %q, want %q", f.Now.Sub(at(0)), got, want)
+	}
+}
+
+// fork returns a copy, so that a story can try another ending.
+func (p proxy) fork() *proxy { return &p }
+
+func TestLapse(t *testing.T) {
+	const (
+		fence   = "n2:6379 is the new master, but another proxy may still write to n1:6379; soon"
+		doubted = "the master n1:6379 is not responding to the sentinels; soon"
+		again   = "waiting for the sentinels to confirm the master n1:6379 again; soon"
+	)
+	replaced := func(ms int) Facts { return healthy(2, ms).with(silent(1), downAfter(5*time.Second)) }
 	receives := func(n int) func(*Facts) { return sentinel(n, func(s *Sentinel) { s.Silence = 0 }) }
-	for name, c := range map[string]struct {
-		until int // the master is unheard from 0 until then
-		then  []Facts
-		want  string
-	}{
-		"a short silence":              {2000, nil, "n1 until 3000, lineage 1"},
-		"the sentinels doubt it":       {2250, nil, doubted},
-		"only one does":                {2000, []Facts{unreported(2250, 0).with(receives(1), receives(2))}, "n1 until 3250, lineage 1"},
-		"it returns soon":              {3000, []Facts{unreported(3250, 3250)}, "n1 until 4250, lineage 1"},
-		"it returns late":              {5000, []Facts{unreported(5100, 5100), unreported(5349, 5100)}, again},
-		"and stays":                    {5000, []Facts{unreported(5100, 5100), unreported(5350, 5100)}, "n1 until 6350, lineage 1"},
-		"it is not replaced":           {10500, nil, "n1 until 11500, lineage 1"},
-		"it is replaced":               {5000, []Facts{replaced(5249)}, "n2 until 6249, lineage 2"},
-		"the doubt was seen too early": {5000, []Facts{replaced(5250)}, fence},
-		"they switch one by one": {5000, []Facts{unreported(5050, 0).with(receives(1), sentinel(2, func(s *Sentinel) { s.Master = addr(2) })), replaced(5100)},
-			"n2 until 6100, lineage 2"},
-		"it is replaced too soon":        {4250, []Facts{replaced(4300)}, fence},
-		"only a minority doubts it":      {5000, []Facts{unreported(5200, 0).with(receives(1), mute(2)), replaced(5300)}, fence},
-		"an older proxy is registered":   {5000, []Facts{unreported(5200, 0).with(older), replaced(5300)}, fence},
-		"the list of proxies is too old": {5000, []Facts{unreported(5200, 0).with(earlier), replaced(5300)}, fence},
+	allLapseAt := func(t time.Time) func(*Facts) { return server(1, func(s *Server) { s.AllLapseAt = t }) }
+	for name, story := range map[string]func(*proxy){
+		"the lease is renewed until a majority doubts the master": func(p *proxy) {
+			p.pollUntil(1750)
+			p.expect(unreported(2000, 0), "n1 until 3000, lineage 1")
+			p.fork().expect(unreported(2001, 0), doubted)
+			p.expect(unreported(2250, 0).with(receives(1), receives(2)), "n1 until 3250, lineage 1")
+		},
+		"doubt begins 3 s before down-after, but not before two pings are missed": func(p *proxy) {
+			p.pollUntil(1750)
+			p.expect(unreported(2000, 0).with(downAfter(3*time.Second)), "n1 until 3000, lineage 1")
+			p.expect(unreported(3000, 0).with(downAfter(6*time.Second)), "n1 until 4000, lineage 1")
+			p.expect(unreported(3001, 0).with(downAfter(6*time.Second)), doubted)
+		},
+		"a master that is not replaced becomes usable again": func(p *proxy) {
+			p.pollUntil(9750)
+			p.expect(unreported(10000, 0), doubted)
+			p.expect(unreported(10001, 0), again)
+			p.expect(unreported(10251, 0), "n1 until 11251, lineage 1")
+		},
+		"a master that returns after the leases may have lapsed needs two majorities": func(p *proxy) {
+			p.pollUntil(4000)
+			p.fork().expect(unreported(4249, 4249), "n1 until 5249, lineage 1")
+			p.expect(unreported(4250, 4250), again)
+			p.expect(unreported(4499, 4250), again)
+			p.expect(unreported(4500, 4250), "n1 until 5500, lineage 1")
+		},
+		"so does a new master, if the proxy has not polled for that long": func(p *proxy) {
+			p.pollUntil(0)
+			p.fork().expect(healthy(2, 2249).with(downAfter(5*time.Second)), "n2 until 3249, lineage 2")
+			p.expect(healthy(2, 2250).with(downAfter(5*time.Second)),
+				"waiting for the sentinels to confirm the master n2:6379 again; soon")
+		},
+		"the fence is skipped once the doubt has outlasted every lease": func(p *proxy) {
+			p.pollUntil(4250)
+			p.poll(unreported(4499, 0))
+			p.fork().expect(replaced(4550), fence)
+			p.poll(unreported(4500, 0))
+			p.expect(replaced(4550), "n2 until 5550, lineage 2")
+		},
+		"the fence applies if another proxy had time for two majorities": func(p *proxy) {
+			p.pollUntil(5000)
+			p.fork().expect(replaced(5249), "n2 until 6249, lineage 2")
+			p.expect(replaced(5250), fence)
+		},
+		"the sentinels may switch one by one": func(p *proxy) {
+			p.pollUntil(5000)
+			p.poll(unreported(5050, 0).with(receives(1), sentinel(2, func(s *Sentinel) { s.Master = addr(2) })))
+			p.expect(replaced(5100), "n2 until 6100, lineage 2")
+		},
+		"the doubt of a minority is not enough": func(p *proxy) {
+			p.pollUntil(5000)
+			p.poll(unreported(5200, 0).with(receives(1), mute(2)))
+			p.expect(replaced(5300), fence)
+		},
+		"every proxy must have been known to let its lease lapse just before the silence": func(p *proxy) {
+			p.pollUntil(5000)
+			p.poll(unreported(5200, 0).with(allLapseAt(time.Time{}))) // an older proxy is registered
+			p.fork().expect(replaced(5300), fence)
+			p.poll(unreported(5200, 0).with(allLapseAt(at(-2251))))
+			p.fork().expect(replaced(5300), fence)
+			p.poll(unreported(5200, 0).with(allLapseAt(at(-2250))))
+			p.expect(replaced(5300), "n2 until 6300, lineage 2")
+		},
 	} {
-		var m Memory
-		var d Decision
-		for ms := -1000; ms <= c.until; ms += 250 {
-			m, d = Next(m, unreported(ms, min(ms, 0)))
-		}
-		for _, f := range c.then {
-			m, d = Next(m, f)
-		}
-		if got := summary(m, d); got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
+		t.Run(name, func(t *testing.T) { story(&proxy{t: t}) })
 	}
 }
 

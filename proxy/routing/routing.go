@@ -161,18 +161,13 @@ func sentinelMajority(f Facts) (master fleet.Addr, sentAt time.Time, d Decision)
 	}
 	master, votes, answered := fleet.MostNamed(f.Sentinels, Sentinel.vote)
 	majority, locked, why := fleet.Majority(len(f.Sentinels)), 0, ""
-	var times []time.Time
+	if votes >= majority {
+		return master, f.majoritySince(master, func(Sentinel) bool { return true }), d
+	}
 	for _, s := range f.Sentinels {
 		if why = cmp.Or(why, s.Error); s.Locked {
 			locked++
 		}
-		if s.vote() == master {
-			times = append(times, s.SentAt)
-		}
-	}
-	if votes >= majority {
-		slices.SortFunc(times, time.Time.Compare)
-		return master, times[len(times)-majority], d
 	}
 	d.Why = fmt.Sprintf("%d of %d sentinels are responding, and %d must agree on the master",
 		answered, len(f.Sentinels), majority)
