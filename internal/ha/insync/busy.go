@@ -1,7 +1,6 @@
 package insync
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -48,9 +47,4 @@ func (b *busyMasters) limit(f Facts) time.Duration {
 func (b *busyMasters) spares(f Facts) bool {
 	master := f.server(f.Stored.Master)
 	return f.busy(master) && f.Now.Sub(master.AskedAt) <= b.limit(f)
-}
-
-func (b *busyMasters) explain(f Facts) string {
-	return fmt.Sprintf("the master on %s is busy, for example with a slow command or a fork, and is replaced if that lasts %s",
-		f.Stored.Master, b.limit(f))
 }

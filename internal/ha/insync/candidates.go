@@ -106,13 +106,8 @@ func (f Facts) inSwitchover() bool {
 }
 
 func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
+	rank := map[bool]int{true: 0, false: 1}
+	return rank[a] - rank[b]
 }
 
 func (f Facts) whyNoCandidate(voters []Server) string {

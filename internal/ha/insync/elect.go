@@ -33,11 +33,13 @@ func (s *State) suspects(f Facts) bool {
 		return !s.busy.spares(f)
 	case master.RunID == "", f.leads(f.Self):
 		return false
-	case master.Master && f.holdsTerm(master) && master.Note.RunID == "": // its agent may be the first to see a lower level
-	case !f.leads(master), master.Ending, master.Note.Leaving && !f.Local.Leaving:
-		return true
 	}
-	return f.Self.LinkUp && f.Self.durable() && f.Now.Sub(s.progress.confirmingAt) > stalledAfter*f.LostAfter
+	resigns := !f.leads(master) || master.Ending || master.Note.Leaving && !f.Local.Leaving
+	// A master that only lacks its note has not resigned: its agent may be the first to see a lower durability level.
+	lacksNote := master.Master && f.holdsTerm(master) && master.Note.RunID == ""
+	// A replica blames the master for unconfirmed writes only if it is not the cause itself.
+	stalled := f.Self.LinkUp && f.Self.durable() && f.Now.Sub(s.progress.confirmingAt) > stalledAfter*f.LostAfter
+	return resigns && !lacksNote || stalled
 }
 
 // elect decides whether a server that does not lead takes a new term, or is promoted in the term that it has taken.
@@ -51,7 +53,8 @@ func (s *State) elect(f Facts) Step {
 	followsAnother := func(s Server) bool { return s.Follows != fleet.Addr{} && s.Follows != f.Self.Addr }
 	switch {
 	case s.busy.spares(f):
-		return Step{Waiting: s.busy.explain(f)}
+		return Step{Waiting: fmt.Sprintf("the master on %s is busy, for example with a slow command or a fork, "+
+			"and is replaced if that lasts %s", f.Stored.Master, s.busy.limit(f))}
 	case f.leads(f.Self), f.Stored.Version > 0 && !f.Self.Note.Suspects:
 		return Step{}
 	case len(voters) < f.majority():

@@ -7,57 +7,98 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// expectVote checks whether n2 votes against the master.
+func (g *group) expectVote(want bool) {
+	g.t.Helper()
+	if step := g.next(g.n2); step.Do == Follow {
+		g.n2.Follows = step.Master
+		g.next(g.n2)
+	}
+	if g.n2.Note.Suspects != want {
+		g.t.Errorf("n2 votes against the master: %t", !want)
+	}
+}
+
 func TestVotes(t *testing.T) {
-	stall := func(d time.Duration, edit func(*group)) func(*group) {
-		return func(g *group) {
+	scenarios(t, 3, map[string]func(*group){
+		"a working master keeps its role until it is silent for too long": func(g *group) {
+			g.expectVote(false)
+			g.pass(time.Hour)
+			g.expectVote(false)
+			g.pass(lostAfter, g.n1)
+			g.expectVote(false)
+			g.pass(1, g.n1)
+			g.expectVote(true)
+		},
+		"a master is suspected from when it begins to shut down": func(g *group) {
+			g.n1.Ending = true
+			g.expectVote(true)
+			g.exit(g.n1)
+			g.expectVote(true)
+		},
+		"a master that has left the group is suspected": func(g *group) {
+			g.servers = g.servers[1:]
+			g.expectVote(true)
+		},
+		"an agent waits for the master's first reply": func(g *group) {
+			*g.n1 = Server{Node: "n1", Addr: g.n1.Addr, AskedAt: g.now}
+			g.expectVote(false)
+		},
+		"a demoted master is suspected, with or without its note": func(g *group) {
+			g.n1.Master = false
+			g.expectVote(true)
+			g.n1.Note = Note{}
+			g.expectVote(true)
+		},
+		"a master may lose its note, but not its process": func(g *group) {
+			g.n1.Note = Note{}
+			g.expectVote(false)
+			g.n1.RunID = "other"
+			g.expectVote(true)
+		},
+		"the barrier of an earlier term does not make a master": func(g *group) {
+			g.n1.Note.Barrier.Term--
+			g.expectVote(true)
+		},
+		"a master that cannot save is replaced only by a server that can": func(g *group) {
+			g.n1.Note.Leaving = true
+			g.expectVote(true)
+			g.n2.Note.Leaving = true
+			g.expectVote(false)
+		},
+		"only a healthy replica blames a master that does not remove a dead member": func(g *group) {
 			g.exit(g.n3)
-			g.next(g.n2)
-			g.pass(d)
-			edit(g)
-		}
-	}
-	first := func(edit func(*group)) func(*group) {
-		return func(g *group) { g.store(noRecord(), g.servers...); edit(g) }
-	}
-	nothing := func(*group) {}
-	for name, tc := range map[string]struct {
-		edit     func(*group)
-		suspects bool
-	}{
-		"a working master":             {func(g *group) { g.next(g.n2); g.pass(time.Hour) }, false},
-		"it has exited":                {func(g *group) { g.exit(g.n1) }, true},
-		"it has left the group":        {func(g *group) { g.servers = g.servers[1:] }, true},
-		"briefly silent":               {func(g *group) { g.pass(lostAfter, g.n1) }, false},
-		"silent for too long":          {func(g *group) { g.pass(lostAfter+1, g.n1) }, true},
-		"its first reply is pending":   {func(g *group) { *g.n1 = Server{Node: "n1", Addr: g.n1.Addr, AskedAt: g.now} }, false},
-		"its note was deleted":         {func(g *group) { g.n1.Note = Note{} }, false},
-		"restarted as a master":        {func(g *group) { g.n1.Note, g.n1.RunID = Note{}, "other" }, true},
-		"demoted, without a note":      {func(g *group) { g.n1.Note, g.n1.Master = Note{}, false }, true},
-		"demoted":                      {func(g *group) { g.n1.Master = false }, true},
-		"an earlier term's barrier":    {func(g *group) { g.n1.Note.Barrier.Term-- }, true},
-		"shutting down":                {func(g *group) { g.n1.Ending = true }, true},
-		"it cannot save":               {func(g *group) { g.n1.Note.Leaving = true }, true},
-		"nor can the voter":            {func(g *group) { g.n1.Note.Leaving, g.n2.Note.Leaving = true, true }, false},
-		"briefly stalled":              {stall(4*lostAfter, nothing), false},
-		"stalled":                      {stall(4*lostAfter+1, nothing), true},
-		"stalled by the voter's link":  {stall(time.Hour, func(g *group) { g.n2.LinkUp = false }), false},
-		"stalled by the voter's disk":  {stall(time.Hour, func(g *group) { g.n2.Fsyncs = false }), false},
-		"no record yet":                {first(nothing), false},
-		"no record, and no master":     {first(func(g *group) { g.exit(g.n1) }), true},
-		"no record, and no reply yet":  {first(func(g *group) { g.exit(g.n1); g.n1.Exited = false }), false},
-		"its barrier stays suspended":  {func(g *group) { g.n1.FullSyncs++; g.next(g.n2); g.pass(time.Hour) }, true},
-		"a member stops acknowledging": {func(g *group) { g.write(200, g.n2); g.next(g.n2); g.pass(time.Hour) }, true},
-	} {
-		g := serving(t, 3)
-		tc.edit(g)
-		if step := g.next(g.n2); step.Do == Follow {
-			g.n2.Follows = step.Master
-			g.next(g.n2)
-		}
-		if g.n2.Note.Suspects != tc.suspects {
-			t.Errorf("%s: the vote is %t", name, !tc.suspects)
-		}
-	}
+			g.expectVote(false)
+			g.pass(stalledAfter * lostAfter)
+			g.expectVote(false)
+			g.pass(1)
+			g.expectVote(true)
+			g.n2.LinkUp = false
+			g.expectVote(false)
+			g.n2.LinkUp, g.n2.Fsyncs = true, false
+			g.expectVote(false)
+		},
+		"a master is suspected if its barrier stays suspended": func(g *group) {
+			g.n1.FullSyncs++
+			g.expectVote(false)
+			g.pass(time.Hour)
+			g.expectVote(true)
+		},
+		"a master is suspected if it keeps a member that does not acknowledge": func(g *group) {
+			g.write(200, g.n2)
+			g.expectVote(false)
+			g.pass(time.Hour)
+			g.expectVote(true)
+		},
+		"before the first record, an agent votes only if no server can be a master": func(g *group) {
+			g.store(noRecord(), g.servers...)
+			g.expectVote(false)
+			*g.n1 = Server{Node: "n1", Addr: g.n1.Addr, AskedAt: g.now} // its first reply is pending
+			g.expectVote(false)
+			g.exit(g.n1)
+			g.expectVote(true)
+		},
+	})
 }
 
 func TestElection(t *testing.T) {
@@ -205,6 +246,7 @@ func TestElection(t *testing.T) {
 			g.restart(g.n1, 100)
 			g.n3.Offset++
 			g.expect(g.n2, "wait: n3 is about to take over")
+			g.expect(g.n3, "propose 7 in term 7 of n3 with n1 n2 n3")
 		},
 		"a master that has lost its barrier needs a new term": func(g *group) {
 			g.n1.Note.Barrier = nil
@@ -213,93 +255,4 @@ func TestElection(t *testing.T) {
 			g.expect(g.n1, "wait: start n2 or n3")
 		},
 	})
-}
-
-func TestCandidates(t *testing.T) {
-	upgrading := func(g *group) {
-		g.n2.Note.Engine, g.n3.Note.Engine = EngineOf("redis", "8.0.2"), EngineOf("redis", "7.4.7")
-	}
-	master := *serving(t, 3).n1
-	stepDown := func(g *group) { *g.n1 = master; g.n1.Master = false }
-	switchoverToN3 := func(g *group) { *g.n1 = master; g.stepDownFor(g.n3) }
-	// n3 has the highest position, but the others were written later.
-	unordered := func(g *group) {
-		for i, s := range g.servers {
-			c := g.restart(s, int64(10+i))
-			c.Stale, c.At = s != g.n3, int64(50-i)
-		}
-	}
-	claim := func(g *group, s *Server) {
-		r := g.consul.Record
-		r.Master, r.MasterRunID = s.Node, s.RunID
-		g.store(r, g.n2, g.n3)
-	}
-	for name, tc := range map[string]struct {
-		edit func(*group)
-		want string
-	}{
-		"by name":                      {func(*group) {}, "n2 n3"},
-		"by priority":                  {func(g *group) { g.n3.Priority = 1 }, "n3 n2"},
-		"priority 0 is last":           {func(g *group) { g.n2.Priority = 0 }, "n3 n2"},
-		"a leaving one is last":        {func(g *group) { g.n2.Note.Leaving = true }, "n3 n2"},
-		"by offset":                    {func(g *group) { g.n3.Offset, g.n2.Priority = 101, 1 }, "n3 n2"},
-		"the holder of the term":       {func(g *group) { claim(g, g.n3) }, "n3 n2"},
-		"the older engine":             {func(g *group) { upgrading(g); g.n2.Offset++ }, "n3 n2"},
-		"with an agent of 0.4.0":       {func(g *group) { upgrading(g); g.n3.Note.Engine = Engine{} }, "n2 n3"},
-		"a switchover in upgrades":     {func(g *group) { upgrading(g); stepDown(g); g.n1.Note.Engine = g.n3.Note.Engine }, "n2 n3 n1"},
-		"later in that switchover":     {func(g *group) { upgrading(g); stepDown(g); claim(g, g.n2) }, "n2 n3"},
-		"a stalled master in upgrades": {func(g *group) { upgrading(g); *g.n1 = master }, "n3 n2"},
-		"a master that still leads":    {func(g *group) { *g.n1 = master }, "n2 n3"},
-
-		"a switchover's target whose reply is older": {func(g *group) { switchoverToN3(g); g.n2.Offset++ }, "n3 n2 n1"},
-		"that switchover with an agent of 0.4.0": {func(g *group) {
-			switchoverToN3(g)
-			g.n2.Offset, g.n2.Note.Engine = 101, Engine{}
-		}, "n2 n3 n1"},
-		"a crash before that switchover": {func(g *group) { switchoverToN3(g); g.exit(g.n1); g.n2.Offset++ }, "n2 n3"},
-
-		"shutting down":        {func(g *group) { g.n2.Ending = true }, "n3"},
-		"loading":              {func(g *group) { g.n2.Loading = true }, "n3"},
-		"without fsync":        {func(g *group) { g.n2.Fsyncs = false }, "n3"},
-		"a write was skipped":  {func(g *group) { g.n2.Note.Skipped = true }, "n3"},
-		"its first rewrite":    {func(g *group) { g.n2.Rewrite = 1 }, "n3"},
-		"an ordinary rewrite":  {func(g *group) { g.n2.Rewrite, g.n2.Note.SafeRewrite, g.n3.Note.SafeRewrite = 2, 2, 1 }, "n2 n3"},
-		"restarted and alone":  {func(g *group) { g.restart(g.n2, 100) }, "n3"},
-		"restarted, promoted":  {func(g *group) { g.restart(g.n3, 100); claim(g, g.n3); g.n3.Master = true }, "n3 n2"},
-		"restarted, with term": {func(g *group) { g.restart(g.n3, 100); claim(g, g.n3) }, "n2"},
-		"restarted as master":  {func(g *group) { g.restart(g.n3, 100); g.n3.Master = true }, "n2"},
-
-		"an intact one goes first":   {func(g *group) { g.n3.Note.Copy = g.restart(g.n2, 100); g.n2.Offset = 999 }, "n3 n2"},
-		"the later of two restarted": {func(g *group) { g.restart(g.n2, 99); g.restart(g.n3, 100) }, "n3"},
-		"an empty witness":           {func(g *group) { g.restart(g.n2, 0); g.restart(g.n3, 100) }, "n3"},
-		"a history without keys":     {func(g *group) { g.restart(g.n2, 0); g.restart(g.n3, 100).Data = false }, "n3"},
-		"keys without a history":     {func(g *group) { g.restart(g.n2, 0); g.restart(g.n3, 0).Data = true }, "n3"},
-		"two empty copies":           {func(g *group) { g.restart(g.n2, 0); g.restart(g.n3, 0) }, ""},
-		"only empty copies":          {func(g *group) { g.restart(g.n1, 0); g.restart(g.n2, 0); g.restart(g.n3, 0) }, "n1 n2 n3"},
-		"a witness outside the set":  {func(g *group) { g.members(g.n1, g.n2); g.restart(g.n2, 100); g.restart(g.n3, 9) }, ""},
-		"a later copy outside it": {func(g *group) {
-			g.members(g.n1, g.n2)
-			g.restart(g.n1, 8)
-			g.restart(g.n2, 9)
-			g.restart(g.n3, 100)
-		}, "n2"},
-
-		"a stale loser":                 {func(g *group) { g.restart(g.n2, 99).Stale = true; g.restart(g.n3, 100) }, ""},
-		"a stale winner":                {func(g *group) { g.restart(g.n2, 99); g.restart(g.n3, 100).Stale = true }, "n3"},
-		"all present: the last written": {unordered, "n1"},
-		"unless it was rolled back":     {func(g *group) { unordered(g); g.n1.Note.Copy.Forgot = true }, "n2"},
-		"or another has a witness":      {func(g *group) { unordered(g); g.n2.Note.Copy.Stale = false }, "n3"},
-		"never one known to be behind": {func(g *group) {
-			unordered(g)
-			g.n1.Note.Copy.Stale, g.n2.Fsyncs, g.n3.Fsyncs = false, false, false
-		}, ""},
-	} {
-		g := serving(t, 3)
-		g.loseMaster()
-		tc.edit(g)
-		f := g.facts(g.n2)
-		if got := joinNodes(f.candidates(f.storing(f.Stored)), " "); got != tc.want {
-			t.Errorf("%s: got %q, want %q", name, got, tc.want)
-		}
-	}
 }

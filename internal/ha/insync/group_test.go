@@ -132,16 +132,20 @@ func (g *group) facts(self *Server) Facts {
 	return f
 }
 
+func (g *group) state(s *Server) *State {
+	if g.states[s.Node] == nil {
+		g.states[s.Node] = &State{}
+	}
+	return g.states[s.Node]
+}
+
 // next returns the step of a server's agent, after it has published its note.
 func (g *group) next(self *Server) Step {
-	if g.states[self.Node] == nil {
-		g.states[self.Node] = &State{}
-	}
-	step := g.states[self.Node].Next(g.facts(self))
+	step := g.state(self).Next(g.facts(self))
 	for range 3 {
 		if step.Do == Publish {
 			self.Note = step.Note
-			step = g.states[self.Node].Next(g.facts(self))
+			step = g.state(self).Next(g.facts(self))
 		}
 	}
 	return step

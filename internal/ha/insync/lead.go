@@ -17,22 +17,27 @@ const attachTime = 250 * time.Millisecond
 // LeaveTimeout is how long a planned stop waits for its server to be removed from the barrier.
 const LeaveTimeout = 3 * time.Second
 
-// nextBarrier returns the barrier for the server's note. A replica enters it before it enters the record, and leaves it only
-// with a new version of the record, which also defeats a delayed request to add that replica.
+// nextBarrier returns the barrier for the server's note.
 func (s *State) nextBarrier(f Facts) *Barrier {
-	r, last := f.Stored, f.Self.Note.Barrier
+	// Replies are confirmed in a term only once a majority has stored it, and so has left the previous master.
+	startsTerm := f.Self.Master && f.holdsTerm(f.Self) && f.Stored.Version == f.Stored.Term && f.applies(f.Stored)
 	switch {
 	case f.Self.LinkUp:
 		return nil
 	case f.leads(f.Self):
-	case f.Self.Master && f.holdsTerm(f.Self) && r.Version == r.Term && f.applies(r):
-		last = &Barrier{Term: r.Term}
-	default:
-		return last
+		return s.updateBarrier(f, *f.Self.Note.Barrier)
+	case startsTerm:
+		return s.updateBarrier(f, Barrier{Term: f.Stored.Term})
 	}
-	b, nodes := *last, slices.Collect(maps.Keys(last.Replicas))
+	return f.Self.Note.Barrier
+}
+
+// updateBarrier keeps the barrier a superset of the in-sync set. A replica enters it before it enters the record, and
+// leaves it only once a new version of the record applies, which also defeats a delayed request to add that replica.
+func (s *State) updateBarrier(f Facts, b Barrier) *Barrier {
+	r, nodes := f.Stored, slices.Collect(maps.Keys(b.Replicas))
 	if b.Version != r.Version && f.applies(r) {
-		b.Version, nodes = r.Version, slices.DeleteFunc(r.Members(), func(node string) bool { return node == f.Self.Node })
+		b.Version, nodes = r.Version, slices.DeleteFunc(r.Members(), func(n string) bool { return n == f.Self.Node })
 	}
 	for _, peer := range f.Peers {
 		if b.Version == r.Version && s.mayJoin(f, peer) {
@@ -48,7 +53,7 @@ func (s *State) nextBarrier(f Facts) *Barrier {
 		fsyncs = fsyncs && (peer.RunID == "" || peer.Fsyncs && !peer.Note.Skipped)
 	}
 	if !fsyncs {
-		b.ReplID = ""
+		b.ReplID = "" // suspends the barrier, because an acknowledgement no longer means that a write is on disk
 	} else if verified {
 		b.ReplID, b.FullSyncs = f.Self.ReplID, f.Self.FullSyncs
 	}
@@ -65,18 +70,23 @@ func (s *State) mayJoin(f Facts, peer Server) bool {
 		p.verified(f, peer) && p.acknowledges(f, peer) && peer.Offset >= p.previousOffset
 }
 
-// lead decides whether the master changes the in-sync set. It removes a member only if a healthy majority remains: a
-// smaller set could not confirm either, and would leave fewer servers that may take over.
+// lead decides whether the master changes the in-sync set.
 func (s *State) lead(f Facts) Step {
 	r, b, missing := f.Stored, f.Self.Note.Barrier, s.progress.missing(f)
 	step := Step{Leads: f.applies(r), Slow: s.leftOut(f)}
 	set, joining := s.healthySet(f, slices.Concat(missing, step.Slow))
+	// Versions take effect one at a time: the last one must apply, and the barrier must have been made from it.
+	settled := step.Leads && b.Version == r.Version
+	// The set is always a majority. A smaller one could not confirm, and would leave fewer servers that may take over.
+	isMajority := len(set) >= f.majority()
+	// The barrier needs the set without the master, plus the joining replicas. Only a new version drops any other.
+	barrierHasExtra := len(b.Replicas) != len(set)-1+joining
+	outdated := !maps.Equal(set, r.Set) || barrierHasExtra
 	attaching := f.Now.Sub(s.progress.changedAt) < attachTime && slices.ContainsFunc(missing, func(node string) bool {
 		peer := f.server(node)
 		return f.intact(peer) && !f.lost(peer) && !peer.Syncing
 	})
-	unchanged := maps.Equal(set, r.Set) && len(b.Replicas) == len(set)-1+joining
-	if step.Leads && b.Version == r.Version && len(set) >= f.majority() && !attaching && !unchanged {
+	if outdated && settled && isMajority && !attaching {
 		step.Do, step.Record = Propose, r
 		step.Record.Version, step.Record.Set = r.Version+1, set
 	}
@@ -86,12 +96,11 @@ func (s *State) lead(f Facts) Step {
 		step.Waiting = "the master does not sync each write to its AOF; apply the spec again"
 	case f.Local.Skipped:
 		step.Waiting = "the master's data directory does not have its writes; see redfleet verify"
-	case len(missing) == 0:
-	case len(set) < f.majority():
+	case len(missing) > 0 && !isMajority:
 		step.Waiting = fmt.Sprintf("%s, and %d servers must have each write; bring a replica back, or wait for its sync", lacking, f.majority())
-	case f.Consul.Failing:
+	case len(missing) > 0 && f.Consul.Failing:
 		step.Waiting = lacking + ", and the in-sync set cannot change because " + noConsul
-	default:
+	case len(missing) > 0:
 		step.Waiting = lacking + ", and a majority of the agents must run to change the in-sync set"
 	}
 	return step
@@ -103,6 +112,7 @@ func (s *State) healthySet(f Facts, without []string) (set map[string]string, jo
 	for node := range f.Self.Note.Barrier.Replicas {
 		switch peer := f.server(node); {
 		case slices.Contains(without, node):
+			continue
 		case s.progress.caughtUp(f, peer):
 			set[node] = peer.RunID
 		case f.Stored.has(node):

@@ -55,10 +55,13 @@ func TestShrinking(t *testing.T) {
 			clear(g.n1.Acknowledged)
 			g.consul.Failing = true
 			g.expect(g.n1, "lead: 2 servers must have each write")
+			g.n1.Note.Skipped = true // its own fault is named first
+			g.expect(g.n1, "lead: data directory")
 		},
 		"without Consul": func(g *group) {
-			g.exit(g.n3)
 			g.consul.Failing = true
+			g.expect(g.n1, "lead")
+			g.exit(g.n3)
 			g.expect(g.n1, withoutN3+": Consul is unreachable")
 		},
 		"a silent replica": func(g *group) {

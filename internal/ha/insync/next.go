@@ -96,11 +96,10 @@ func (s *State) Next(f Facts) Step {
 	if f.leads(f.Self) {
 		step = s.lead(f)
 	}
-	switch age := f.Now.Sub(f.Consul.AskedAt); {
-	case step.Do != Wait:
-	case step.Leads && age > repairInterval:
+	switch idle, age := step.Do == Wait, f.Now.Sub(f.Consul.AskedAt); {
+	case idle && step.Leads && age > repairInterval:
 		step.Do, step.Record = Propose, f.Stored
-	case (step.Waiting != "" || f.Consul.Failing) && age > refetchInterval:
+	case idle && (step.Waiting != "" || f.Consul.Failing) && age > refetchInterval:
 		step.Do = Fetch
 	}
 	return step
@@ -116,12 +115,12 @@ func (s *State) awaitsAOF(f Facts) bool {
 // masterToFollow returns the master that the server should have, and whether it has another. A replica attaches only to a
 // server that leads the stored term, so a replaced master gets no acknowledgement from a server that knows its successor.
 func (f Facts) masterToFollow() (addr fleet.Addr, wrong bool) {
-	master := f.server(f.Stored.Master)
-	switch {
-	case f.Stored.Version == 0, f.Self.Master && f.holdsTerm(f.Self):
+	if f.Stored.Version == 0 || f.Self.Master && f.holdsTerm(f.Self) {
 		return addr, false
-	case master.Node == f.Self.Node:
-	case f.leads(master), f.Self.Follows == master.Addr && (master.Master || master.RunID == ""):
+	}
+	master := f.server(f.Stored.Master)
+	stays := f.Self.Follows == master.Addr && (master.Master || master.RunID == "") // until it is seen as a replica
+	if master.Node != f.Self.Node && (f.leads(master) || stays) {
 		addr = master.Addr
 	}
 	return addr, f.Self.Master || f.Self.Follows != addr

@@ -27,7 +27,8 @@ type Record struct {
 	// GroupID and Generation are those of the goal. A record with other values counts as missing.
 	GroupID    string `json:"group_id"`
 	Generation int    `json:"generation"`
-	// Version is 0 until the record is created. Term is the version in which Master took over.
+	// Version is 0 until the record is created. Term is the version in which Master took over. It is unrelated to the
+	// [newest.Term] of a Copy, which numbers replication IDs.
 	Version uint64 `json:"version"`
 	Term    uint64 `json:"term"`
 	// Master is a node, and MasterRunID the only process on it that may be master in this term.
@@ -59,7 +60,7 @@ func (r Record) Members() []string { return slices.Sorted(maps.Keys(r.Set)) }
 
 func (r Record) has(node string) bool {
 	_, found := r.Set[node]
-	return found || r.Version == 0
+	return found || r.Version == 0 // until the first version, nothing has been confirmed
 }
 
 // Note is what an agent tells the other agents and the proxies. It is stored on the agent's own server, as the name of a

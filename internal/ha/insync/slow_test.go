@@ -55,6 +55,32 @@ func TestSlowReplica(t *testing.T) {
 			}
 			g.expectSet(g.run(firstDelay+time.Second, 0), "n1 n2 n3/")
 		},
+		"one that is always a poll behind is slow after slowAfter": func(g *group) {
+			g.write(101, g.n2)
+			g.next(g.n1)
+			for late := lateAfter; late <= slowAfter; late += lateAfter {
+				g.pass(lateAfter)
+				g.write(g.n1.Offset+1, g.n2)
+				g.n3.Offset, g.n1.Acknowledged[g.n3.Addr] = g.n1.Offset-2, g.n1.Offset-2
+				if slow := len(g.next(g.n1).Slow) > 0; slow != (late == slowAfter) {
+					g.t.Errorf("after %s, it is slow: %t", late, slow)
+				}
+			}
+		},
+		"an old reply does not make it slow if it acknowledges": func(g *group) {
+			for range 2 * slowAfter / lateAfter {
+				g.pass(lateAfter)
+				g.write(g.n1.Offset+1, g.n2, g.n3)
+				g.n3.Offset -= 5
+				g.expect(g.n1, "lead")
+			}
+		},
+		"one that has disconnected is not reported as slow": func(g *group) {
+			slowDown(g)
+			delete(g.n1.Acknowledged, g.n3.Addr)
+			g.pass(lateAfter)
+			g.expectSet(g.next(g.n1), "n1 n2/")
+		},
 		"long stalls count too": func(g *group) { g.expectSet(g.run(30*time.Second, 4*time.Second, g.n3), "n1 n2/n3") },
 		"occasional ones do not": func(g *group) {
 			for range 10 {
@@ -82,4 +108,13 @@ func TestSlowReplica(t *testing.T) {
 			g.expectSet(g.run(2*time.Second, stall, g.n3), "n1 n2 n3/")
 		},
 	})
+}
+
+func TestDelayIsForgottenAfterMaxDelay(t *testing.T) {
+	for keptUp, want := range map[time.Duration]time.Duration{maxDelay: 2 * firstDelay, maxDelay + 1: firstDelay} {
+		r := pace{late: slowAfter, until: time.Unix(1000, 0), delay: firstDelay}
+		if r.addLate(lateAfter, r.until.Add(keptUp)); r.delay != want {
+			t.Errorf("after keeping up for %s, the delay is %s, want %s", keptUp, r.delay, want)
+		}
+	}
 }
