@@ -109,7 +109,7 @@ func All() []Bug {
 			{"agent/internal/positions/round.go", "if ro.paused && eligible &&", "if false && ro.paused && eligible &&"},
 		}},
 		{"a copy leads although another node holds a later one", "newest-wins", "power-off target=first", []Edit{
-			{"internal/ha/newest/rule.go", "case a.After(self.Position) &&", "case false && a.After(self.Position) &&"},
+			{"internal/ha/newest/rule.go", "return a.After(other.Position) &&", "return false && a.After(other.Position) &&"},
 		}},
 		{"the copies of one term count as equal", "newest-wins", "power-off target=first", []Edit{
 			{"internal/ha/newest/position.go", "return p.Written > other.Offset", "return false"},

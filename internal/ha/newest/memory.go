@@ -98,27 +98,34 @@ func AtRest(r Record, m Memory, s Stopped) Answer {
 	if s.Under != s.Node {
 		a.Outlived = s.Under
 	}
-	switch {
-	case len(r.Samples) == 0 && !rolledBack:
+	if len(r.Samples) == 0 && !rolledBack {
 		return withoutRecord(a, s)
-	case !s.Master || rolledBack:
-	case !p.Known() && s.Files.AOF == AOF{} && s.Files.Saved > r.Taken: // saved under an ID that began after the last sample
-		a.Term = Term{r.Last().Term.Epoch, r.Last().Term.Count + 1}
-	case !intact:
-	case !r.Master && s.mayLackPromotion(r): // it ranks as the replica that it was
-	case !r.Master: // promoted after the last sample
-		a.Term.Count, a.ReplID = a.Term.Count+1, ""
-	case r.Boot == s.Boot || s.Under == s.Node:
-		a.Complete, a.Offset = true, a.Offset+r.unsampledPings(s.Files, s.Sentinels)
+	}
+	if s.Master && !rolledBack {
+		return asMaster(a, r, s, intact)
 	}
 	return a
 }
 
-// mayLackPromotion reports whether a power failure can have left the files of a newly promoted master without the last
-// writes of its predecessor. Files that were written long after the last sample show that no agent was watching.
-func (s Stopped) mayLackPromotion(r Record) bool {
+// asMaster raises the answer of a stopped master by what its files prove about the time after its last sample. A copy
+// must not outrank writes that it may lack, so without such proof it keeps the sampled position.
+func asMaster(a Answer, r Record, s Stopped, intact bool) Answer {
 	lostPower := r.Boot != s.Boot && s.Under != s.Node
-	return lostPower && s.Files.Modified-r.Taken <= int64((idleInterval+sampleDelay).Seconds())
+	// A power failure just after a promotion can take the predecessor's last writes. Files that were written long after
+	// the last sample show that the promotion is older, and that no agent was watching.
+	mayLackWrites := lostPower && s.Files.Modified-r.Taken <= int64((idleInterval+sampleDelay).Seconds())
+	promotedSinceSample := intact && !r.Master && !mayLackWrites
+	savedUnderNewID := !a.Known() && s.Files.AOF == AOF{} && s.Files.Saved > r.Taken
+	if promotedSinceSample {
+		a.Term.Count, a.ReplID = a.Term.Count+1, ""
+	}
+	if savedUnderNewID {
+		a.Term = Term{r.Last().Term.Epoch, r.Last().Term.Count + 1}
+	}
+	if a.Complete = intact && r.Master && !lostPower; a.Complete {
+		a.Offset += r.unsampledPings(s.Files, s.Sentinels)
+	}
+	return a
 }
 
 // withoutRecord completes the answer for files that an earlier release wrote.

@@ -10,9 +10,11 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 )
 
-// Term orders the replication IDs of a group. The zero value means that an ID has no term yet.
+// Term orders the replication IDs of a group, at any durability level; it is not the term of an in-sync set's master.
+// The zero value means that an ID has no term yet.
 type Term struct {
 	// Epoch is the master's config epoch in Sentinel or the cluster, so two masters cannot share a term.
 	Epoch uint64 `json:"epoch,omitempty"`
@@ -28,12 +30,7 @@ func (t Term) Compare(other Term) int {
 // String formats the term as EPOCH.COUNT.
 func (t Term) String() string { return fmt.Sprintf("%d.%d", t.Epoch, t.Count) }
 
-func maxTerm(a, b Term) Term {
-	if a.Compare(b) < 0 {
-		return b
-	}
-	return a
-}
+func maxTerm(a, b Term) Term { return slices.MaxFunc([]Term{a, b}, Term.Compare) }
 
 // Unbounded is the offset of a master whose position was never recorded. It has at least what its replicas have.
 const Unbounded = math.MaxInt64

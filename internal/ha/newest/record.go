@@ -181,11 +181,9 @@ func (r *Record) OnDisk(f Files) (p Position, intact bool) {
 		return r.ofSnapshot(f), false
 	case order > 0:
 		saved := r.ofSnapshot(f)
-		if saved.After(r.Last()) { // a full sync
-			return saved, true
-		}
-		if !f.rewrites(last.AOF) && r.Last().After(saved) {
-			return saved, false
+		fullSync, recreated := saved.After(r.Last()), !f.rewrites(last.AOF) && r.Last().After(saved)
+		if fullSync || recreated {
+			return saved, fullSync
 		}
 		return r.Last(), true
 	case order < 0:

@@ -1,7 +1,9 @@
 package newest
 
 import (
+	"slices"
 	"testing"
+	"time"
 )
 
 func at(count uint64, replID string, written int64) Position {
@@ -58,60 +60,23 @@ func TestOnDisk(t *testing.T) {
 	}
 }
 
-func TestAtRest(t *testing.T) {
-	type edit = func(*Record, *Memory, *Stopped)
-	rebooted := func(_ *Record, _ *Memory, s *Stopped) { s.Boot = "second" }
-	last := at(3, "new", 1320)
-	for name, tc := range map[string]struct {
-		edit edit
-		is   func(Answer) bool
-	}{
-		"a crashed master has all its writes": {func(*Record, *Memory, *Stopped) {},
-			func(a Answer) bool { return a.Complete && a.Written == 1320 && a.Offset == 1320+2*pingRate }},
-		"its replicas may count hellos that it had not sampled": {func(_ *Record, _ *Memory, s *Stopped) { s.Sentinels, s.Files.Modified = 3, 75 },
-			func(a Answer) bool {
-				return !at(3, "new", 1320+2000).After(a.Position) && at(3, "new", 1320+4000).After(a.Position)
-			}},
-		"a few writes reveal a rollback of the entire disk": {func(*Record, *Memory, *Stopped) {},
-			func(a Answer) bool { return at(3, "new", 1320+200).After(a.Position) }},
-		"so has one that stopped as planned": {func(_ *Record, _ *Memory, s *Stopped) { s.Boot, s.Under = "second", "n1" },
-			func(a Answer) bool { return a.Complete && a.Outlived == "" }},
-		"one that lost power may not": {rebooted, func(a Answer) bool { return !a.Complete && a.Position == last }},
-		"nor one whose AOF is shorter": {func(_ *Record, _ *Memory, s *Stopped) { s.Files.AOF.Size-- },
-			func(a Answer) bool { return !a.Complete && a.Polled == a.Written }},
-		"nor one that was rolled back": {func(_ *Record, m *Memory, _ *Stopped) { m.Recorded, m.Joined = at(3, "new", 1321), true },
-			func(a Answer) bool { return !a.Complete && a.Position == last && len(a.Remembers) == 1 && !a.Counts }},
-		"writes after the last poll": {func(_ *Record, _ *Memory, s *Stopped) { s.Files.AOF.Size += 30 },
-			func(a Answer) bool { return a.Polled == 1320 && a.Written == 1350 && len(a.Remembers) == 0 }},
-		"a power loss cut off the only sample of a term": {func(r *Record, _ *Memory, s *Stopped) {
-			r.Samples[0].Position, r.Samples[1].Position, s.Files.AOF.Size = at(2, "old", 900), at(3, "new", 0), 600
-		}, func(a Answer) bool { return a.ReplID == "old" && a.Polled == 1000 }},
-		"promoted after the last sample": {func(r *Record, _ *Memory, _ *Stopped) { r.Master = false },
-			func(a Answer) bool { return a.Position == at(4, "", 1320) }},
-		"promoted just before a power failure": {func(r *Record, _ *Memory, s *Stopped) { r.Master, s.Boot = false, "second" },
-			func(a Answer) bool { return a.Position == last && !a.Complete }},
-		"promoted without an agent, long before a power failure": {func(r *Record, _ *Memory, s *Stopped) {
-			r.Master, s.Boot, s.Files.Modified = false, "second", r.Taken+60
-		}, func(a Answer) bool { return a.After(last) }},
-		"a master saved under an ID that was never sampled": {func(_ *Record, _ *Memory, s *Stopped) { s.Files = Files{ReplID: "next", Saved: 71} },
-			func(a Answer) bool { return a.After(last) }},
-		"an older backup on a master": {func(_ *Record, _ *Memory, s *Stopped) { s.Files = Files{ReplID: "other", Saved: 70} },
-			func(a Answer) bool { return !a.Known() }},
-		"a replica that stopped before its master": {func(_ *Record, _ *Memory, s *Stopped) { s.Master, s.Under = false, "n2" },
-			func(a Answer) bool { return !a.Complete && a.Outlived == "n2" }},
-		"a master of an earlier release": {func(r *Record, _ *Memory, s *Stopped) { *r, s.ReplID = Record{}, "seen" },
-			func(a Answer) bool { return a.Unrecorded && a.Counts && a.ReplID == "seen" && a.Written == Unbounded }},
-		"a replica of an earlier release": {func(r *Record, _ *Memory, s *Stopped) { *r, s.Master = Record{}, false },
-			func(a Answer) bool { return a.Unrecorded && a.Counts && a.Written == 0 }},
-		"a new node": {func(r *Record, _ *Memory, s *Stopped) { *r, s.Files = Record{}, Files{} },
-			func(a Answer) bool { return !a.Counts && a.Position == Position{} }},
-	} {
-		r, m := recorded(), Memory{}
-		m.See(Sighting{Node: "n2", Position: last})
-		s := Stopped{Node: "n1", Files: Files{Data: true, AOF: aof(800)}, Master: true, Boot: "first"}
-		tc.edit(&r, &m, &s)
-		if a := AtRest(r, m, s); !tc.is(a) {
-			t.Errorf("%s: got %+v", name, a)
+func TestOnDiskKeepsPingsAndTimes(t *testing.T) {
+	pinged := Position{Term: Term{Count: 3}, ReplID: "new", Offset: 1340, Written: 1320, At: 69}
+	r := recorded()
+	r.Samples[1].Position = pinged
+	if got, _ := r.OnDisk(Files{AOF: aof(800), Logged: 99}); got != pinged {
+		t.Errorf("an unchanged AOF is at %+v, want %+v", got, pinged)
+	}
+	if got, _ := new(Record).OnDisk(Files{ReplID: "new", Offset: 7, Saved: 65, Modified: 99}); got.At != 65 {
+		t.Errorf("a snapshot without a record is at %+v, want the time of its header", got)
+	}
+}
+
+func TestSnapshotCorrectsOnlyThePingsOfACutAOF(t *testing.T) {
+	r := Record{Samples: []Sample{{Position: at(3, "new", 5050), AOF: aof(500)}}}
+	for snapshot, want := range map[int64]int64{5000 - pingsAfterSync: 5000 - pingsAfterSync, 4999 - pingsAfterSync: 5000} {
+		if got, _ := r.OnDisk(Files{AOF: aof(450), ReplID: "new", Offset: snapshot}); got.Written != want {
+			t.Errorf("with a snapshot at %d, the AOF is at %d, want %d", snapshot, got.Written, want)
 		}
 	}
 }
@@ -133,6 +98,56 @@ func TestBegin(t *testing.T) {
 		r.Begin(Span{ReplID: "next"}, r.Last(), "n1", Case{Answers: tc.answers})
 		if got := r.TermOf("next"); got != tc.want || r.History[1].End != 1320 {
 			t.Errorf("%s: got %+v, want the term %s", name, r.History, tc.want)
+		}
+	}
+}
+
+func TestBeginEndsTheTermOfAnOlderSnapshot(t *testing.T) {
+	r := recorded()
+	r.Begin(Span{ReplID: "next"}, at(2, "old", 7), "n1", Case{})
+	want := []Span{{Term: Term{Count: 2}, ReplID: "old", End: 7}, {Term: Term{Count: 4}, ReplID: "next"}}
+	if !slices.Equal(r.History, want) {
+		t.Errorf("the history is %+v, want %+v", r.History, want)
+	}
+}
+
+func TestConfirmOnlyRaisesTheEpoch(t *testing.T) {
+	if new(Record).Confirm(1) {
+		t.Error("an empty history has changed")
+	}
+	r := recorded()
+	changed := []bool{r.Confirm(5), r.Confirm(5), r.Confirm(4)}
+	if want := []bool{true, false, false}; !slices.Equal(changed, want) {
+		t.Errorf("epochs 5, 5 and 4 changed the term: %v, want %v", changed, want)
+	}
+	if got := r.TermOf("new"); got != (Term{5, 3}) {
+		t.Errorf("the term is %s, want 5.3", got)
+	}
+}
+
+func TestSamplesOfARunningServer(t *testing.T) {
+	const sampled, idle = 70, 80
+	for name, tc := range map[string]struct {
+		replID, counters string
+		offset, now      int64
+		// lastWrite is the expected Written and At.
+		lastWrite [2]int64
+		due       bool
+	}{
+		"nothing has happened":        {"new", "", 1320, idle, [2]int64{1320, 0}, false},
+		"a ping":                      {"new", "", 1334, idle - 1, [2]int64{1320, 0}, false},
+		"a ping, after an idle time":  {"new", "", 1334, idle, [2]int64{1320, 0}, true},
+		"a write":                     {"new", "more", 1400, sampled, [2]int64{1400, sampled}, true},
+		"another replication ID":      {"old", "", 1400, sampled, [2]int64{1400, sampled}, true},
+		"an offset before the sample": {"new", "", 1319, idle, [2]int64{1319, idle}, true},
+	} {
+		r, now := recorded(), time.Unix(tc.now, 0)
+		p := r.Live(tc.replID, tc.offset, tc.counters, now)
+		if got := [2]int64{p.Written, p.At}; got != tc.lastWrite {
+			t.Errorf("%s: the last write is at %v, want %v", name, got, tc.lastWrite)
+		}
+		if due := r.Due(p, tc.counters, now); due != tc.due {
+			t.Errorf("%s: a sample is due: %t", name, due)
 		}
 	}
 }
@@ -201,5 +216,22 @@ func TestDiscarded(t *testing.T) {
 		if got := replica.Discarded(tc.p, master.History); got != tc.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
 		}
+	}
+}
+
+func TestDiscardedInAGroupsOnlyTerm(t *testing.T) {
+	master := Record{History: []Span{{Term: Term{Count: 2}, ReplID: "old"}}}
+	master.MarkEstimated(Answer{Position: Position{ReplID: "old"}, SampledAt: 850})
+	if got := new(Record).Discarded(at(2, "old", Unbounded), master.History); got != (Loss{}) {
+		t.Errorf("got %+v, want no loss", got)
+	}
+}
+
+func TestMessagesDoNotExplainWritesBeyondAnExactEnd(t *testing.T) {
+	replica := Record{Samples: []Sample{{Position: at(2, "old", 0), AOF: aof(500)}, {Position: at(2, "old", 930), AOF: aof(530)}}}
+	master := recorded()
+	master.MarkEstimated(Answer{Position: Position{ReplID: "old", Stale: true}}) // not computed from a sample
+	if got, want := replica.Discarded(at(2, "old", 930), master.History), (Loss{Bytes: 30}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

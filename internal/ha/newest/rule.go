@@ -6,16 +6,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Answer is what one node holds and remembers.
+// Answer is what one node holds and remembers. Its four groups of fields describe the copy, the state of its server,
+// the files if the position comes from them, and what the node knows about the rest of the group.
 type Answer struct {
 	Node string `json:"node"`
 	// Sent orders the answers of one node, in Unix milliseconds.
 	Sent int64 `json:"sent"`
-	// Position is that of the node's copy, and Data is set if the copy has keys.
+	// Position is that of the node's copy. Data is set if the copy has keys, and Tail if it was read from an AOF.
 	Position `json:"position,omitzero"`
 	Data     bool `json:"data,omitempty"`
-	// Tail is set if the position comes from an AOF.
-	Tail Tail `json:"tail,omitempty"`
+	Tail     Tail `json:"tail,omitempty"`
+
 	// Master is set if the server is a master or was one when it stopped, and Running if it responds.
 	Master  bool `json:"master,omitempty"`
 	Running bool `json:"running,omitempty"`
@@ -25,6 +26,7 @@ type Answer struct {
 	Unavailable bool `json:"unavailable,omitempty"`
 	// Skipped is set for a replica that failed to run a write before its position.
 	Skipped bool `json:"skipped,omitempty"`
+
 	// Complete is set for a stopped master whose files have every write that it acknowledged.
 	Complete bool `json:"complete,omitempty"`
 	// Unrecorded is set for files whose position no agent has ever recorded.
@@ -35,6 +37,7 @@ type Answer struct {
 	Polled int64 `json:"polled,omitempty"`
 	// SampledAt and Slack are the offset and slack of the sample from which the position of an AOF was computed.
 	SampledAt, Slack int64 `json:"-"`
+
 	// Unlinked lists the nodes whose replicas a master has not heard from for a few seconds.
 	Unlinked []string `json:"unlinked,omitempty"`
 	// Outlived is the node of a master that was still running when this replica was stopped.
@@ -96,17 +99,14 @@ type Verdict struct {
 func (c Case) Decide(node string) Verdict {
 	c = c.normalized()
 	self, _ := c.Answer(node)
-	counted, yields := 0, ""
+	lastMaster := ""
 	for _, a := range c.Answers {
-		if a.Counts {
-			counted++
-		}
-		switch {
-		case a.Node == node, a.Unavailable && c.Forced:
-		case a.After(self.Position) && !(self.Eligible && a.spares(self)), self.Skipped && a.outranks(self):
+		competes := a.Node != node && !(a.Unavailable && c.Forced)
+		if competes && a.bars(self) {
 			return Verdict{Behind, a.Node}
-		case a.Master && !a.Unavailable && !self.After(a.Position):
-			yields = a.Node
+		}
+		if competes && a.Master && !a.Unavailable && !self.After(a.Position) {
+			lastMaster = a.Node
 		}
 	}
 	absent := c.Absent()
@@ -115,26 +115,34 @@ func (c Case) Decide(node string) Verdict {
 	}
 	for _, a := range c.Answers {
 		for _, seen := range a.Remembers {
-			if slices.Contains(absent, seen.Node) && seen.After(self.Position) && (!self.Eligible || slices.Contains(seen.Unlinked, node)) {
+			ordinaryFailover := self.Eligible && !slices.Contains(seen.Unlinked, node)
+			if slices.Contains(absent, seen.Node) && seen.After(self.Position) && !ordinaryFailover {
 				return Verdict{Awaits, seen.Node}
 			}
 		}
 	}
+	// Any two majorities share a voter, so one that has kept its memory knows of every write that a majority has seen.
+	counting := slices.DeleteFunc(slices.Clone(c.Answers), func(a Answer) bool { return !a.Counts })
+	wouldKnow := len(absent) == 0 || len(counting) >= fleet.Majority(len(c.Voters))
 	switch {
 	case self.Eligible:
+		return Verdict{Outcome: Leads}
 	case slices.Contains(absent, self.Outlived):
 		return Verdict{Awaits, self.Outlived}
-	case len(absent) > 0 && counted < fleet.Majority(len(c.Voters)):
+	case !wouldKnow:
 		return Verdict{Unconfirmed, absent[0]}
-	case yields != "" && !self.Master:
-		return Verdict{Yields, yields}
+	case lastMaster != "" && !self.Master:
+		return Verdict{Yields, lastMaster}
 	}
 	return Verdict{Outcome: Leads}
 }
 
-// outranks reports whether a goes before a copy that has skipped a write: it is intact, as recent, and as able to lead.
-func (a Answer) outranks(skipped Answer) bool {
-	return !a.Skipped && !a.Partial && a.Known() && !skipped.After(a.Position) && (!a.Unavailable || skipped.Unavailable)
+// bars reports whether the copy a keeps other from leading. A later copy does, except in an ordinary failover. A copy
+// that has skipped a write also gives way to an intact one that is as recent, and as able to lead.
+func (a Answer) bars(other Answer) bool {
+	asRecent := !a.Partial && a.Known() && !other.After(a.Position)
+	replacesSkipped := other.Skipped && !a.Skipped && asRecent && (!a.Unavailable || other.Unavailable)
+	return a.After(other.Position) && !(other.Eligible && a.spares(other)) || replacesSkipped
 }
 
 // spares reports whether an eligible replica may replace the later copy a. That is an ordinary failover, which gives up
@@ -224,10 +232,9 @@ func (c Case) normalized() Case {
 		switch a := &c.Answers[i]; {
 		case !a.Data && (unranked || !a.Known()):
 			a.Position = Position{}
-		case a.Known():
-		case a.Written == Unbounded:
+		case !a.Known() && a.Written == Unbounded:
 			a.Term = Term{Epoch: Unbounded}
-		default:
+		case !a.Known():
 			a.Term = Term{Count: firstCount - 1}
 		}
 	}

@@ -23,6 +23,7 @@ func TestTailsOrderCopiesThatAreClose(t *testing.T) {
 		"a copy without a tail is between":  {[]Answer{at(900, "abcdef"), at(500, "bcdefg"), at(700, "")}, "n2"},
 		"the writes are the same":           {[]Answer{at(500, "abcdef"), at(500, "bcdef")}, "n1"},
 		"the writes repeat":                 {[]Answer{at(900, "abababab"), at(500, "ababababa")}, "n1"},
+		"the same write repeats":            {[]Answer{at(900, "aaaaa"), at(500, "aaaaaa")}, "n1"},
 		"they share too few writes":         {[]Answer{at(900, "abcdef"), at(500, "cdefgh")}, "n1"},
 		"one has too few writes":            {[]Answer{at(900, "cdef"), at(500, "abcdefg")}, "n1"},
 		"they differ earlier":               {[]Answer{at(900, "xbcdef"), at(500, "abcdefg")}, "n1"},
