@@ -20,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
-// recordFile holds the newest.Record in an instance's directory.
+// recordFile holds the newest.PositionRecord in an instance's directory.
 const recordFile = "position.json"
 
 // Applies reports whether an instance's group has copies to choose between.
@@ -33,7 +33,7 @@ func Applies(g *fleet.InstanceGoal, in converge.Instance) bool {
 type Local struct {
 	goal   *fleet.InstanceGoal
 	node   string
-	record newest.Record
+	record newest.PositionRecord
 	memory newest.Memory
 }
 
@@ -49,7 +49,7 @@ func Load(dataDir string, store *state.Store, g *fleet.InstanceGoal, m converge.
 	l := Local{goal: g, node: nodeAt(slices.Concat(g.Servers, g.Sentinels), g.Addr)}
 	text, err := safefile.Read(filepath.Join(apply.Dir(dataDir, g.ID), recordFile))
 	if err != nil || json.Unmarshal(text, &l.record) != nil || l.record.Key != key {
-		l.record = newest.Record{Key: key}
+		l.record = newest.PositionRecord{Key: key}
 	}
 	if store.Copies(g.ID, &l.memory) != nil || l.memory.Key != key {
 		l.memory = newest.Memory{Key: key}

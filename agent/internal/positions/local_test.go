@@ -21,7 +21,7 @@ import (
 type recordedCopy struct {
 	*redistest.Proc
 	node, dir string
-	record    newest.Record
+	record    newest.PositionRecord
 }
 
 func (c *recordedCopy) files(t *testing.T) newest.Files {
@@ -34,7 +34,7 @@ func (c *recordedCopy) sample(t *testing.T) {
 	offset, err := strconv.ParseInt(c.Info("master_repl_offset"), 10, 64)
 	errtest.Must(t, err)
 	id := c.Info("master_replid")
-	c.record = newest.Record{History: []newest.Span{{Term: newest.Term{Count: 2}, ReplID: id}}, Master: c.Info("role") == "master"}
+	c.record = newest.PositionRecord{History: []newest.Span{{Term: newest.Term{Count: 2}, ReplID: id}}, Master: c.Info("role") == "master"}
 	c.record.Add(newest.Sample{Position: c.record.Live(id, offset, "", time.Now()), AOF: c.files(t).AOF}, "", time.Now())
 }
 

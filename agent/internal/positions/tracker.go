@@ -97,7 +97,7 @@ type Tracker struct {
 	// inherited is the answer from before the server became master, until that master has a term.
 	inherited newest.Answer
 	// lastRecord is the record after the last poll. It stands in for the file while the directory is covered.
-	lastRecord newest.Record
+	lastRecord newest.PositionRecord
 	// namedAs is the replication ID under which the local sentinel last named the server as master.
 	namedAs string
 	// emptied is set if the server has dropped its data for a sync that then failed.

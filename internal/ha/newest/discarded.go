@@ -13,7 +13,7 @@ type Estimate struct {
 }
 
 // MarkEstimated records that the term before the current one ended at the position of a copy's files.
-func (r *Record) MarkEstimated(files Answer) {
+func (r *PositionRecord) MarkEstimated(files Answer) {
 	if n := len(r.History); n > 1 && r.History[n-2].ReplID == files.ReplID && files.SampledAt > 0 {
 		r.History[n-2].Estimate = Estimate{From: files.SampledAt, Slack: files.Slack, Complete: files.Complete, Stale: files.Stale}
 	}
@@ -30,7 +30,7 @@ type Loss struct {
 }
 
 // Discarded returns what the recorded copy, which is at p, loses by following a master with this history.
-func (r *Record) Discarded(p Position, history []Span) Loss {
+func (r *PositionRecord) Discarded(p Position, history []Span) Loss {
 	i := slices.IndexFunc(history, func(s Span) bool { return s.ReplID == p.ReplID })
 	if i >= 0 && i == len(history)-1 {
 		return Loss{}
@@ -50,7 +50,7 @@ func (r *Record) Discarded(p Position, history []Span) Loss {
 
 // unloggedSince bounds the bytes after an offset that were in the replication stream but not in the AOF, such as pub/sub
 // messages. It returns 0 if the samples do not reach back to that offset.
-func (r *Record) unloggedSince(offset int64) (bytes int64) {
+func (r *PositionRecord) unloggedSince(offset int64) (bytes int64) {
 	for i := len(r.Samples) - 1; i >= 0 && offset > 0; i-- {
 		s := r.Samples[i]
 		if s.Offset <= offset {

@@ -302,7 +302,7 @@ func (m *model) damage(rollBack, wholeDisk bool) func(*state, int) bool {
 			s.durable &= m.onMajority(s)
 		}
 		if !rollBack {
-			was = member{dir: directory{record: m.record(newest.Record{})}, memory: m.memory(newest.Memory{})}
+			was = member{dir: directory{record: m.record(newest.PositionRecord{})}, memory: m.memory(newest.Memory{})}
 		}
 		if s.damaged, n.dir = s.damaged+1, was.dir; wholeDisk {
 			n.memory, n.under = was.memory, 0

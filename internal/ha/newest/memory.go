@@ -13,9 +13,9 @@ const sightings = 4
 
 // Memory is what an agent has seen of its group. It is stored outside the data directory.
 type Memory struct {
-	// Key is as in Record.
+	// Key is as in PositionRecord.
 	Key string `json:"key"`
-	// Recorded is the last position in the node's own Record. It reveals a data directory that was wiped or rolled back.
+	// Recorded is the last position in the node's PositionRecord. It reveals a wiped or rolled-back data directory.
 	Recorded Position `json:"recorded,omitzero"`
 	// Seen holds the last sightings of each other server's node, oldest first.
 	Seen map[string][]Sighting `json:"seen,omitempty"`
@@ -76,7 +76,7 @@ type Stopped struct {
 }
 
 // AtRest returns the answer for a copy whose position comes from its files.
-func AtRest(r Record, m Memory, s Stopped) Answer {
+func AtRest(r PositionRecord, m Memory, s Stopped) Answer {
 	p, intact := r.OnDisk(s.Files)
 	interval := idleInterval
 	if s.EverySecond {
@@ -109,7 +109,7 @@ func AtRest(r Record, m Memory, s Stopped) Answer {
 
 // asMaster raises the answer of a stopped master by what its files prove about the time after its last sample. A copy
 // must not outrank writes that it may lack, so without such proof it keeps the sampled position.
-func asMaster(a Answer, r Record, s Stopped, intact bool) Answer {
+func asMaster(a Answer, r PositionRecord, s Stopped, intact bool) Answer {
 	lostPower := r.Boot != s.Boot && s.Under != s.Node
 	// A power failure just after a promotion can take the predecessor's last writes. Files that were written long after
 	// the last sample show that the promotion is older, and that no agent was watching.

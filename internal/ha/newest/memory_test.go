@@ -8,7 +8,7 @@ import (
 
 // stoppedCopy is the input of AtRest.
 type stoppedCopy struct {
-	record Record
+	record PositionRecord
 	memory Memory
 	Stopped
 }
@@ -88,15 +88,15 @@ func TestAtRest(t *testing.T) {
 			Answer{Position: last, Polled: 1320, SampledAt: 1320, Outlived: "n2"},
 		},
 		"a master of an earlier release": {
-			func(c *stoppedCopy) { c.record, c.ReplID = Record{}, "seen" },
+			func(c *stoppedCopy) { c.record, c.ReplID = PositionRecord{}, "seen" },
 			Answer{Position: at(0, "seen", Unbounded), Unrecorded: true, Counts: true, Remembers: sawN2},
 		},
 		"a replica of an earlier release": {
-			func(c *stoppedCopy) { c.record, c.Master = Record{}, false },
+			func(c *stoppedCopy) { c.record, c.Master = PositionRecord{}, false },
 			Answer{Unrecorded: true, Counts: true, Remembers: sawN2},
 		},
 		"a new node": {
-			func(c *stoppedCopy) { c.record, c.Files = Record{}, Files{} },
+			func(c *stoppedCopy) { c.record, c.Files = PositionRecord{}, Files{} },
 			Answer{Unrecorded: true, Remembers: sawN2},
 		},
 	} {

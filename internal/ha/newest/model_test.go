@@ -33,7 +33,7 @@ type layout struct {
 
 // directory is a data directory.
 type directory struct {
-	record *newest.Record
+	record *newest.PositionRecord
 	// files is what a start would load, synced the part that survives a power loss, and base what the AOF's base has.
 	files, synced, base writes
 	// created is the time of the AOF's base or of the snapshot, or 0 without one. id and offset are the snapshot's header.
@@ -88,16 +88,16 @@ type model struct {
 	image state
 	// Equal records and memories share a pointer, which makes states comparable.
 	seed     maphash.Seed
-	records  map[uint64]*newest.Record
+	records  map[uint64]*newest.PositionRecord
 	memories map[uint64]*newest.Memory
 }
 
 // newModel returns a model whose image is a settled group with one write on every disk.
 func newModel(l layout, b bug) *model {
-	m := &model{layout: l, bug: b, seed: maphash.MakeSeed(), records: map[uint64]*newest.Record{}, memories: map[uint64]*newest.Memory{}}
+	m := &model{layout: l, bug: b, seed: maphash.MakeSeed(), records: map[uint64]*newest.PositionRecord{}, memories: map[uint64]*newest.Memory{}}
 	s := &m.image
 	for i := range s.nodes {
-		s.nodes[i] = member{dir: directory{record: m.record(newest.Record{})}, memory: m.memory(newest.Memory{})}
+		s.nodes[i] = member{dir: directory{record: m.record(newest.PositionRecord{})}, memory: m.memory(newest.Memory{})}
 	}
 	m.rewrite(s, 0)
 	m.lead(s, 0)
@@ -110,7 +110,7 @@ func newModel(l layout, b bug) *model {
 	return m
 }
 
-func (m *model) record(r newest.Record) *newest.Record {
+func (m *model) record(r newest.PositionRecord) *newest.PositionRecord {
 	var h maphash.Hash
 	h.SetSeed(m.seed)
 	for _, span := range r.History {
@@ -150,7 +150,7 @@ func intern[T any](known map[uint64]*T, hash uint64, v T) *T {
 }
 
 // editable returns a copy of a shared record.
-func editable(shared *newest.Record) newest.Record {
+func editable(shared *newest.PositionRecord) newest.PositionRecord {
 	r := *shared
 	r.History, r.Samples = slices.Clone(r.History), slices.Clip(r.Samples)
 	return r

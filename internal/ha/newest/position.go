@@ -2,7 +2,7 @@
 // In a cluster, each shard is a group. It performs no I/O.
 //
 // Redis cannot rank stopped copies, because a server that loads its AOF has a new replication ID and no offset. Each
-// agent therefore keeps a [Record] of its copy's position and a [Memory] of the others', and gives both to its peers as
+// agent therefore keeps a [PositionRecord] of its copy and a [Memory] of the others, and gives both to its peers as
 // an [Answer]. [Decide] is the only rule that uses them.
 package newest
 

@@ -9,7 +9,7 @@ import (
 const (
 	// firstCount is the count of a group's first term. The one before it ranks data without a term.
 	firstCount = 2
-	// maxHistory and maxSamples limit a Record. The samples cover more than a power failure takes from the AOF.
+	// maxHistory and maxSamples limit a PositionRecord. The samples cover more than a power failure takes from the AOF.
 	maxHistory, maxSamples = 16, 4
 	// noSeq is the Seq of an AOF without a manifest, as in Redis 6.2.
 	noSeq = 1
@@ -24,8 +24,8 @@ const (
 	pingsAfterSync = 2048
 )
 
-// Record is the position of a copy. It is stored with the data, so that it is wiped, copied and rolled back with it.
-type Record struct {
+// PositionRecord locates a copy in the group's history. It is stored, wiped, copied and rolled back with the data.
+type PositionRecord struct {
 	// Key names the group, shard and site epoch. A record with another key is ignored.
 	Key string `json:"key"`
 	// History and Samples are in order of time.
@@ -88,7 +88,7 @@ func (f Files) rewrites(earlier AOF) bool {
 }
 
 // Last returns the last sampled position.
-func (r *Record) Last() Position {
+func (r *PositionRecord) Last() Position {
 	if len(r.Samples) == 0 {
 		return Position{}
 	}
@@ -96,14 +96,14 @@ func (r *Record) Last() Position {
 }
 
 // TermOf returns the term of a replication ID in the history, or zero.
-func (r *Record) TermOf(replID string) Term {
+func (r *PositionRecord) TermOf(replID string) Term {
 	if i := slices.IndexFunc(r.History, func(s Span) bool { return s.ReplID == replID }); i >= 0 {
 		return r.History[i].Term
 	}
 	return Term{}
 }
 
-func (r *Record) withTerm(p Position) Position {
+func (r *PositionRecord) withTerm(p Position) Position {
 	p.Term = maxTerm(p.Term, r.TermOf(p.ReplID))
 	return p
 }
@@ -111,7 +111,7 @@ func (r *Record) withTerm(p Position) Position {
 // Begin adds a term for a new replication ID of the server on the node master. The previous term ended at from. An ID that has
 // no term in c gets a higher count than those that do, but only that server's epoch: it may have been replaced before an
 // agent saw the ID.
-func (r *Record) Begin(span Span, from Position, master string, c Case) {
+func (r *PositionRecord) Begin(span Span, from Position, master string, c Case) {
 	last := maxTerm(Term{Count: firstCount - 1}, r.Last().Term)
 	if n := len(r.History); n > 0 {
 		last = maxTerm(last, r.History[n-1].Term)
@@ -135,7 +135,7 @@ func (r *Record) Begin(span Span, from Position, master string, c Case) {
 }
 
 // Confirm raises the epoch of the current term to the one in which Sentinel or the cluster names its master.
-func (r *Record) Confirm(epoch uint64) (changed bool) {
+func (r *PositionRecord) Confirm(epoch uint64) (changed bool) {
 	n := len(r.History)
 	if n == 0 || r.History[n-1].Term.Epoch >= epoch {
 		return false
@@ -145,7 +145,7 @@ func (r *Record) Confirm(epoch uint64) (changed bool) {
 }
 
 // Live returns the position of a running server, given a replication ID from the history and the server's write counters.
-func (r *Record) Live(replID string, offset int64, counters string, now time.Time) Position {
+func (r *PositionRecord) Live(replID string, offset int64, counters string, now time.Time) Position {
 	p := r.Last()
 	if p.ReplID != replID || r.Counters != counters || p.Written > offset {
 		p = Position{ReplID: replID, Written: offset, At: now.Unix()}
@@ -155,20 +155,20 @@ func (r *Record) Live(replID string, offset int64, counters string, now time.Tim
 }
 
 // Due reports whether a live position must be recorded.
-func (r *Record) Due(p Position, counters string, now time.Time) bool {
+func (r *PositionRecord) Due(p Position, counters string, now time.Time) bool {
 	last := r.Last()
 	return p.ReplID != last.ReplID || counters != r.Counters ||
 		p.Offset != last.Offset && now.Sub(time.Unix(r.Taken, 0)).Abs() >= idleInterval
 }
 
 // Add appends a sample.
-func (r *Record) Add(s Sample, counters string, now time.Time) {
+func (r *PositionRecord) Add(s Sample, counters string, now time.Time) {
 	r.Samples, r.Counters, r.Taken = lastOf(append(r.Samples, s), maxSamples), counters, now.Unix()
 }
 
 // OnDisk returns a lower bound of the position of the data that a start would load. intact is set if the AOF has all that
 // it had at the last sample.
-func (r *Record) OnDisk(f Files) (p Position, intact bool) {
+func (r *PositionRecord) OnDisk(f Files) (p Position, intact bool) {
 	if f.AOF == (AOF{}) {
 		return r.ofSnapshot(f), false
 	}
@@ -206,7 +206,7 @@ func (r *Record) OnDisk(f Files) (p Position, intact bool) {
 }
 
 // sampleFor returns the last sample that an AOF reaches, or the closest one.
-func (r *Record) sampleFor(aof AOF) (from Sample) {
+func (r *PositionRecord) sampleFor(aof AOF) (from Sample) {
 	for i, s := range slices.Backward(r.Samples) {
 		if i == len(r.Samples)-1 || from.AOF.Size > aof.Size && s.AOF.compareBase(aof) == 0 && !s.Unused {
 			from = s
@@ -217,7 +217,7 @@ func (r *Record) sampleFor(aof AOF) (from Sample) {
 
 // outgrownBy reports whether the AOF has writes that a running agent, which takes a sample at this interval, would have
 // recorded, or comes from a full sync that it has not recorded yet.
-func (r *Record) outgrownBy(f Files, interval time.Duration) bool {
+func (r *PositionRecord) outgrownBy(f Files, interval time.Duration) bool {
 	if !f.Data || f.Logged == 0 {
 		return false
 	}
@@ -233,12 +233,12 @@ func (r *Record) outgrownBy(f Files, interval time.Duration) bool {
 
 // unsampledPings bounds the bytes by which a replica with the same writes as a master's files can appear to be ahead of them.
 // A fixed margin would hide a small rollback.
-func (r *Record) unsampledPings(f Files, sentinels int) int64 {
+func (r *PositionRecord) unsampledPings(f Files, sentinels int) int64 {
 	unsampled := min(max(0, f.Modified-r.Taken), int64(idleInterval.Seconds()))
 	return (unsampled + int64(sampleDelay.Seconds())) * int64(pingRate+sentinels*helloRate)
 }
 
-func (r *Record) ofSnapshot(f Files) Position {
+func (r *PositionRecord) ofSnapshot(f Files) Position {
 	p := Position{ReplID: f.ReplID, Offset: f.Offset, Written: f.Offset, At: f.Saved}
 	if f.ReplID != "" && f.Appended > 0 {
 		p.Offset, p.Written, p.At = f.Offset+f.Appended, f.Offset+f.Appended, f.Modified

@@ -13,8 +13,8 @@ func at(count uint64, replID string, written int64) Position {
 func aof(size int64) AOF { return AOF{Created: 50, Seq: 2, Size: size} }
 
 // recorded returns a master's record with two samples, 300 bytes of writes and 20 of pings apart.
-func recorded() Record {
-	return Record{
+func recorded() PositionRecord {
+	return PositionRecord{
 		History: []Span{{Term: Term{Count: 2}, ReplID: "old", End: 900}, {Term: Term{Count: 3}, ReplID: "new", Alone: 60}},
 		Samples: []Sample{{Position: at(3, "new", 1000), AOF: aof(500)}, {Position: at(3, "new", 1320), AOF: aof(800)}},
 		Master:  true, Boot: "first", Taken: 70,
@@ -67,13 +67,13 @@ func TestOnDiskKeepsPingsAndTimes(t *testing.T) {
 	if got, _ := r.OnDisk(Files{AOF: aof(800), Logged: 99}); got != pinged {
 		t.Errorf("an unchanged AOF is at %+v, want %+v", got, pinged)
 	}
-	if got, _ := new(Record).OnDisk(Files{ReplID: "new", Offset: 7, Saved: 65, Modified: 99}); got.At != 65 {
+	if got, _ := new(PositionRecord).OnDisk(Files{ReplID: "new", Offset: 7, Saved: 65, Modified: 99}); got.At != 65 {
 		t.Errorf("a snapshot without a record is at %+v, want the time of its header", got)
 	}
 }
 
 func TestSnapshotCorrectsOnlyThePingsOfACutAOF(t *testing.T) {
-	r := Record{Samples: []Sample{{Position: at(3, "new", 5050), AOF: aof(500)}}}
+	r := PositionRecord{Samples: []Sample{{Position: at(3, "new", 5050), AOF: aof(500)}}}
 	for snapshot, want := range map[int64]int64{5000 - pingsAfterSync: 5000 - pingsAfterSync, 4999 - pingsAfterSync: 5000} {
 		if got, _ := r.OnDisk(Files{AOF: aof(450), ReplID: "new", Offset: snapshot}); got.Written != want {
 			t.Errorf("with a snapshot at %d, the AOF is at %d, want %d", snapshot, got.Written, want)
@@ -112,7 +112,7 @@ func TestBeginEndsTheTermOfAnOlderSnapshot(t *testing.T) {
 }
 
 func TestConfirmOnlyRaisesTheEpoch(t *testing.T) {
-	if new(Record).Confirm(1) {
+	if new(PositionRecord).Confirm(1) {
 		t.Error("an empty history has changed")
 	}
 	r := recorded()
@@ -179,7 +179,7 @@ func TestStalePosition(t *testing.T) {
 		}
 	}
 	for _, data := range []bool{false, true} {
-		if a := AtRest(Record{}, Memory{}, Stopped{Files: Files{Data: data, AOF: aof(88), Logged: 9}}); a.Stale != data {
+		if a := AtRest(PositionRecord{}, Memory{}, Stopped{Files: Files{Data: data, AOF: aof(88), Logged: 9}}); a.Stale != data {
 			t.Errorf("an AOF without a record, data %t: got %+v", data, a.Position)
 		}
 	}
@@ -188,7 +188,7 @@ func TestStalePosition(t *testing.T) {
 func TestDiscarded(t *testing.T) {
 	stale := func(p Position) Position { p.Stale = true; return p }
 	// The replica received 50 bytes of writes and 2,000 of messages between its samples. The master's term ended at 900.
-	replica := Record{Samples: []Sample{{Position: at(2, "old", 850), AOF: aof(500)}, {Position: at(2, "old", 2900), AOF: aof(550)}}}
+	replica := PositionRecord{Samples: []Sample{{Position: at(2, "old", 850), AOF: aof(500)}, {Position: at(2, "old", 2900), AOF: aof(550)}}}
 	restarted := Estimate{From: 850, Complete: true}
 	for name, tc := range map[string]struct {
 		p    Position
@@ -220,15 +220,15 @@ func TestDiscarded(t *testing.T) {
 }
 
 func TestDiscardedInAGroupsOnlyTerm(t *testing.T) {
-	master := Record{History: []Span{{Term: Term{Count: 2}, ReplID: "old"}}}
+	master := PositionRecord{History: []Span{{Term: Term{Count: 2}, ReplID: "old"}}}
 	master.MarkEstimated(Answer{Position: Position{ReplID: "old"}, SampledAt: 850})
-	if got := new(Record).Discarded(at(2, "old", Unbounded), master.History); got != (Loss{}) {
+	if got := new(PositionRecord).Discarded(at(2, "old", Unbounded), master.History); got != (Loss{}) {
 		t.Errorf("got %+v, want no loss", got)
 	}
 }
 
 func TestMessagesDoNotExplainWritesBeyondAnExactEnd(t *testing.T) {
-	replica := Record{Samples: []Sample{{Position: at(2, "old", 0), AOF: aof(500)}, {Position: at(2, "old", 930), AOF: aof(530)}}}
+	replica := PositionRecord{Samples: []Sample{{Position: at(2, "old", 0), AOF: aof(500)}, {Position: at(2, "old", 930), AOF: aof(530)}}}
 	master := recorded()
 	master.MarkEstimated(Answer{Position: Position{ReplID: "old", Stale: true}}) // not computed from a sample
 	if got, want := replica.Discarded(at(2, "old", 930), master.History), (Loss{Bytes: 30}); got != want {

@@ -14,7 +14,7 @@ import (
 
 // bug distorts the rule by changing its input.
 type bug struct {
-	atRest func(*newest.Record, *newest.Stopped)
+	atRest func(*newest.PositionRecord, *newest.Stopped)
 	answer func(*newest.Answer)
 	decide func(*newest.Case)
 }
@@ -95,7 +95,7 @@ func (m *model) checkDiscarded(s *state) (violation string) {
 		member, master := &s.nodes[i], s.master()
 		// If a power loss has cut the last sample off, the size of the difference is only an estimate.
 		if !s.blurred && member.answers() && member.dir.sampled&^member.holds() == 0 && member.dir.sampled&^master.data != 0 {
-			if new(newest.Record).Discarded(m.answer(s, i).Position, master.dir.record.History) == (newest.Loss{}) {
+			if new(newest.PositionRecord).Discarded(m.answer(s, i).Position, master.dir.record.History) == (newest.Loss{}) {
 				return names[i] + " " + silentLoss
 			}
 		}
@@ -232,7 +232,7 @@ func TestSearchFindsPlantedBugs(t *testing.T) {
 		"a removed node is awaited": {witness, settled, deadlock, bug{decide: func(c *newest.Case) {
 			c.Servers, c.Voters = []string{"n1", "n2", "absent"}, slices.Repeat(c.Voters, 2)
 		}}},
-		"a power loss takes nothing": {witness, settled, passesOver, bug{atRest: func(r *newest.Record, s *newest.Stopped) {
+		"a power loss takes nothing": {witness, settled, passesOver, bug{atRest: func(r *newest.PositionRecord, s *newest.Stopped) {
 			if len(r.Samples) > 0 {
 				s.Files.AOF = r.Samples[len(r.Samples)-1].AOF
 			}
