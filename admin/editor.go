@@ -144,7 +144,7 @@ func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 		if why := e.now.NeedsMaster(op); why != "" {
 			return errors.New("nothing was changed: " + why)
 		}
-		created, err := records.Encode(op)
+		request, err := records.Encode(op)
 		if err != nil {
 			return err
 		}
@@ -154,10 +154,10 @@ func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 				return err
 			}
 			if len(upon) <= capacity {
-				created, capacity = upon, capacity-len(upon)
+				request, capacity = upon, capacity-len(upon)
 			}
 		}
-		ops = append(ops, consul.Create(fleet.KeysOf(e.s.name).Operation(op.ID), created))
+		ops = append(ops, consul.Create(fleet.KeysOf(e.s.name).Operation(op.ID), request))
 	}
 	err := e.put(ctx, rec, ops...)
 	if errors.Is(err, consul.ErrConflict) {

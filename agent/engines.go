@@ -26,13 +26,13 @@ type engineInventory struct {
 // findEngines detects the installed engines and updates their reports. Detection runs the binary,
 // so known engines are rechecked only on request. A known engine that does not respond, as on a
 // busy node, is kept.
-func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine, recreate bool) map[string]engine.Engine {
+func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine, recheck bool) map[string]engine.Engine {
 	found := map[string]engine.Engine{}
 	a.engines.reports = nil
 	for _, name := range fleet.Engines() {
 		was, is := known[name]
 		e, err := was, error(nil)
-		if !is || recreate {
+		if !is || recheck {
 			e, err = a.findEngine(ctx, name)
 		}
 		if is && err != nil && !errors.Is(err, engine.ErrMissing) && !errors.Is(err, engine.ErrOther) && !errors.Is(err, engine.ErrTooOld) {

@@ -57,9 +57,9 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 		u.ManualChanges, u.key = nil, ""
 	case u.key != of || a.now().Sub(u.comparedAt) >= usersCheckInterval:
 		if live, err := a.liveUsers(ctx, g); err == nil { // the next poll reports an unresponsive instance
-			found, repairs := apply.AppliedUsers(m.Users).ManualChanges(live)
+			found, revertible := apply.AppliedUsers(m.Users).ManualChanges(live)
 			u.ManualChanges, u.key, u.comparedAt = found[:min(len(found), maxDrifted)], of, a.now()
-			s.Facts.Passwords.SetBack = repairs && g.OnDrift == fleet.OnDriftRevert
+			s.Facts.Passwords.SetBack = revertible && g.OnDrift == fleet.OnDriftRevert
 		}
 	}
 }

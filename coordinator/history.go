@@ -51,13 +51,13 @@ func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []str
 	if len(traceEvents) <= keepTraces {
 		return own
 	}
-	var idle, reporting []string
+	var idle, nearFailover []string
 	for _, key := range traceEvents[:len(traceEvents)-recentTraces] {
 		if e := now[key]; slices.ContainsFunc(moved[e.Group], func(at time.Time) bool { return at.Sub(e.At).Abs() < failoverWindow }) {
-			reporting = append(reporting, key)
+			nearFailover = append(nearFailover, key)
 		} else {
 			idle = append(idle, key)
 		}
 	}
-	return append(own, append(idle, reporting...)[:len(traceEvents)-keepTraces]...)
+	return append(own, append(idle, nearFailover...)[:len(traceEvents)-keepTraces]...)
 }

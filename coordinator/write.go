@@ -99,8 +99,8 @@ func (t *term) decisionOps(state fleet.State, g fleet.Group, events []fleet.Even
 	if err != nil {
 		return nil, err
 	}
-	reported, err := t.events.eventOps(events)
-	return append(reported, consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)), err
+	eventOps, err := t.events.eventOps(events)
+	return append(eventOps, consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)), err
 }
 
 // newSecret returns a new group's secret with the operator's password or a generated one.
@@ -181,12 +181,12 @@ func (t *term) goalOps(p plan.Plan) ([]consul.Op, error) {
 		}
 		// Write a corrected decision's events along with its record.
 		events := slices.DeleteFunc(slices.Clone(p.Events), func(e fleet.Event) bool { return e.Group != g.Name })
-		reported, err := t.events.eventOps(events)
+		eventOps, err := t.events.eventOps(events)
 		if err != nil {
 			return nil, err
 		}
 		t.events.logEvents(events)
-		ops = append(append(ops, reported...), consul.Set(t.keys.Group(g.Name), b))
+		ops = append(append(ops, eventOps...), consul.Set(t.keys.Group(g.Name), b))
 	}
 	return ops, nil
 }

@@ -37,7 +37,7 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 		config[strings.ToLower(name)] = values // CONFIG GET returns lowercase names
 	}
 	delete(config, fleet.SocketDirective) // takes effect at a start
-	validated, err := a.normalized(ctx, t, config)
+	normalized, err := a.normalized(ctx, t, config)
 	if err != nil {
 		return err
 	}
@@ -63,19 +63,19 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 		names := slices.Concat(config.Names(), drifted(usual, config, live))
 		for _, name := range orderMaxmemory(names, live["maxmemory"], config["maxmemory"]) {
 			want, asked := usual[name], len(config[name]) > 0
-			if ignored := validated[name]; asked && ignored.Name != "" && ignored.Value == "" && !ignored.Live {
+			if ignored := normalized[name]; asked && ignored.Name != "" && ignored.Value == "" && !ignored.Live {
 				continue // the engine ignores it in a file too
 			}
 			if asked {
 				// Prefer the normalized value: CONFIG SET does not reset the classes of
 				// client-output-buffer-limit that the spec omits.
-				want = cmp.Or(validated[name].Value, liveValue(config[name]))
+				want = cmp.Or(normalized[name].Value, liveValue(config[name]))
 			}
-			if got, known := live[name]; known && asked && (got == want || got == validated[name].Value || got != "" && got == validated[name].Cut) {
+			if got, known := live[name]; known && asked && (got == want || got == normalized[name].Value || got != "" && got == normalized[name].Cut) {
 				continue
 			}
 			err := t.Redis.ConfigSet(ctx, name, want)
-			if cut := validated[name].Cut; asked && cut != "" && redis.Refused(err) { // use the value that a start would
+			if cut := normalized[name].Cut; asked && cut != "" && redis.Refused(err) { // use the value that a start would
 				err = t.Redis.ConfigSet(ctx, name, cut)
 			}
 			if err != nil {

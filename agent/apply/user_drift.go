@@ -36,7 +36,7 @@ func digest(name, rules string) string {
 
 // ManualChanges describes the manual changes in live, and reports whether setting the users again would
 // revert any. Unmanaged users are never deleted, because that would close their connections.
-func (u AppliedUsers) ManualChanges(live map[string]string) (found []string, repairs bool) {
+func (u AppliedUsers) ManualChanges(live map[string]string) (found []string, revertible bool) {
 	others := maps.Clone(live)
 	for pair := range slices.Chunk(strings.Fields(string(u)), 2) {
 		name := pair[0]
@@ -48,13 +48,13 @@ func (u AppliedUsers) ManualChanges(live map[string]string) (found []string, rep
 		}
 		delete(others, name)
 	}
-	repairs = len(found) > 0
+	revertible = len(found) > 0
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		if name != "default" && !site.IsMark(name) && !site.IsLogin(name) && !insync.IsNote(name) {
 			found = append(found, fmt.Sprintf("user %.63q is not in the spec", name))
 		}
 	}
-	return found, repairs
+	return found, revertible
 }
 
 // displayRules formats ACL rules for display, without password hashes and default flags.

@@ -87,7 +87,7 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 		}
 	}
 	reports, waited, hadExtra := agentRuns(ctx, o.network(), o.Config.HTTP), false, false
-	receives := time.Now().Add(yieldDemotionWait)
+	demotionDeadline := time.Now().Add(yieldDemotionWait)
 	var last redis.Info
 	defer func() {
 		if err := n.recordStop(asked, o, network, last); err != nil && result != "" {
@@ -101,7 +101,7 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 		}
 		followed := slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State == "online" })
 		if followed {
-			receives = time.Now().Add(yieldDemotionWait)
+			demotionDeadline = time.Now().Add(yieldDemotionWait)
 		}
 		hadExtra = hadExtra || hasExtraReplica(in)
 		switch {
@@ -119,7 +119,7 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 				awaitExtraReplica(ctx, network.Server(in.Master, n.password.Reveal()))
 			}
 			return fmt.Sprintf("it is a replica of %s", in.Master), nil
-		case err == nil && !followed && (n.instance.Cluster == nil && !waited || time.Now().After(receives)):
+		case err == nil && !followed && (n.instance.Cluster == nil && !waited || time.Now().After(demotionDeadline)):
 			return "", fmt.Errorf("%w and has no connected replica", ErrNotYielded)
 		case err == nil && !reports:
 			return "", fmt.Errorf("%w, and no agent is running here to notify a coordinator", ErrNotYielded)

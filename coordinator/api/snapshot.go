@@ -208,7 +208,7 @@ func (s *encodedSnapshot) since(before *encodedSnapshot) []byte {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if text, created := s.changes[before.number]; created {
+	if text, cached := s.changes[before.number]; cached {
 		return text
 	}
 	var text []byte

@@ -158,13 +158,13 @@ func (v *view) formedState(checks []fleet.Check) (fleet.GroupState, string) {
 	if v.joining() {
 		return fleet.GroupForming, "adoption is in progress: the group's own sentinels are joining the shared ones; see redfleet operations."
 	}
-	if unreported := v.explainUnknownMaster(); unreported != "" {
-		return fleet.GroupDegraded, unreported
+	if why := v.explainUnknownMaster(); why != "" {
+		return fleet.GroupDegraded, why
 	}
 	if why := v.unreportedMaster(); why != "" {
 		return fleet.GroupDegraded, why
 	}
-	if own, validates := topology.Of(v.g.Topology).(topology.Assessor); validates && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
+	if own, isAssessor := topology.Of(v.g.Topology).(topology.Assessor); isAssessor && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
 		return own.Verdict(v.now, v.instancesCheckFirst(failing(checks, isAdvisory)))
 	}
 	if moves := v.explainSwitchover(); moves != "" {

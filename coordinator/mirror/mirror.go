@@ -151,11 +151,11 @@ func (m *Mirror) Fetch(ctx context.Context, now time.Time) ([]consul.Entry, erro
 
 // readPartition rereads p if its watches report a newer index.
 func (m *Mirror) readPartition(ctx context.Context, p *partition, r watchResults, now time.Time) error {
-	received := r.indexOf(p)
+	watchedIndex := r.indexOf(p)
 	switch {
-	case received < p.wrote && now.Sub(p.wroteAt) >= CatchUp:
+	case watchedIndex < p.wrote && now.Sub(p.wroteAt) >= CatchUp:
 		return fmt.Errorf("Consul has not returned the write at index %d", p.wrote)
-	case received <= p.has || p.leaderOnly && received <= p.wrote:
+	case watchedIndex <= p.has || p.leaderOnly && watchedIndex <= p.wrote:
 		return nil
 	}
 	entries, err := m.fetch(ctx, p, r)
@@ -168,7 +168,7 @@ func (m *Mirror) readPartition(ctx context.Context, p *partition, r watchResults
 	maps.DeleteFunc(m.entries, func(key string, _ consul.Entry) bool { return p.contains(key) })
 	m.storeEntries(entries, now)
 	p.seen = p.newest(entries)
-	p.has = max(received, p.seen)
+	p.has = max(watchedIndex, p.seen)
 	if p.contains(m.keys.Spec()) {
 		m.spec = r.index[m.keys.Spec()]
 	}

@@ -111,9 +111,9 @@ func (k Kinds) isBrief(op fleet.Operation) bool {
 // concurrently.
 func (k Kinds) blockerOf(state fleet.State, op fleet.Operation, open []fleet.Operation) *fleet.Operation {
 	kind, _ := k.Of(op.Kind)
-	repairs := kind.Mends && !Begun(op) && slices.ContainsFunc(open, func(other fleet.Operation) bool { return other.Kind == op.Kind && Begun(other) && touches(other, op) })
+	followsRepair := kind.Mends && !Begun(op) && slices.ContainsFunc(open, func(other fleet.Operation) bool { return other.Kind == op.Kind && Begun(other) && touches(other, op) })
 	for _, other := range open {
-		passed := other.Halted || k.overtakesPaused(op, other) || repairs && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
+		passed := other.Halted || k.overtakesPaused(op, other) || followsRepair && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
 		if other.ID != op.ID && !passed && touches(other, op) && k.goesFirst(state, other, op) {
 			return &other
 		}
@@ -147,7 +147,7 @@ func touches(a, b fleet.Operation) bool {
 // Kind.Inherits, the newer operation takes over from a started one unless that is paused.
 func (k Kinds) goesFirst(state fleet.State, a, b fleet.Operation) bool {
 	kind, _ := k.Of(a.Kind)
-	successors := kind.Inherits && a.Kind == b.Kind
+	newerTakesOver := kind.Inherits && a.Kind == b.Kind
 	switch {
 	case a.Into != b.Into: // a command cannot be made to wait
 		return a.Into != ""
@@ -156,8 +156,8 @@ func (k Kinds) goesFirst(state fleet.State, a, b fleet.Operation) bool {
 	case k.yields(state, a, b) != k.yields(state, b, a):
 		return k.yields(state, b, a)
 	case Begun(a) != Begun(b):
-		return Begun(a) && (!successors || a.Paused != "")
-	case successors && Begun(a):
+		return Begun(a) && (!newerTakesOver || a.Paused != "")
+	case newerTakesOver && Begun(a):
 		return a.ID > b.ID
 	}
 	return a.ID < b.ID

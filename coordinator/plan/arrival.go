@@ -47,7 +47,7 @@ func currentInstance(state fleet.State, node string, inst fleet.InstanceGoal) *f
 // expected reports whether all reporting members use the addresses in inst, and the other members'
 // sentinels are too few to elect a master.
 func expected(state fleet.State, inst fleet.InstanceGoal) bool {
-	received := func(m fleet.Member) bool { return state.Reports[m.Node].Alive && state.WhyUnresponsive(m.Node) == "" }
+	isOnline := func(m fleet.Member) bool { return state.Reports[m.Node].Alive && state.WhyUnresponsive(m.Node) == "" }
 	all, master := slices.Concat(inst.Servers, inst.Sentinels), false
 	if inst.Cluster != nil { // a replica of any shard could mistake inst for its master
 		all = nil
@@ -56,7 +56,7 @@ func expected(state fleet.State, inst fleet.InstanceGoal) bool {
 		}
 	}
 	for _, m := range all {
-		if !received(m) {
+		if !isOnline(m) {
 			continue
 		}
 		if !renumbered(state, m.Node, inst) {
@@ -66,10 +66,10 @@ func expected(state fleet.State, inst fleet.InstanceGoal) bool {
 			return i.GroupID == inst.GroupID && i.Redis != nil && i.Redis.Role == fleet.RoleMaster
 		})
 	}
-	if len(slices.DeleteFunc(slices.Clone(inst.Sentinels), received)) >= fleet.Majority(len(inst.Sentinels)) {
+	if len(slices.DeleteFunc(slices.Clone(inst.Sentinels), isOnline)) >= fleet.Majority(len(inst.Sentinels)) {
 		return false
 	}
-	return master || len(slices.DeleteFunc(all, received)) == 0 || state.Now.Sub(inst.Arrived) > offlineMemberTimeout
+	return master || len(slices.DeleteFunc(all, isOnline)) == 0 || state.Now.Sub(inst.Arrived) > offlineMemberTimeout
 }
 
 // renumbered reports whether a node has received and applied the addresses in inst.

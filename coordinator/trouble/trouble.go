@@ -119,9 +119,9 @@ func backups(a fleet.Assessment) []Trouble {
 	return nil
 }
 
-func first(polls ...func() []Trouble) []Trouble {
-	for _, observe := range polls {
-		if found := observe(); len(found) > 0 {
+func first(finders ...func() []Trouble) []Trouble {
+	for _, find := range finders {
+		if found := find(); len(found) > 0 {
 			return found
 		}
 	}
@@ -132,10 +132,10 @@ func first(polls ...func() []Trouble) []Trouble {
 // its groups.
 func halted(state fleet.State, open []fleet.Operation, found []Trouble) (out []Trouble) {
 	for _, op := range open {
-		repairs := func(t Trouble) bool {
+		needsRepair := func(t Trouble) bool {
 			return (t.Kind == SlotsUnserved || t.Kind == SlotsOpen) && slices.Contains(op.Groups, t.Group)
 		}
-		if !op.Halted || op.Kind == fleet.OperationRepair && slices.ContainsFunc(found, repairs) {
+		if !op.Halted || op.Kind == fleet.OperationRepair && slices.ContainsFunc(found, needsRepair) {
 			continue
 		}
 		groups := slices.DeleteFunc(slices.Clone(op.Groups), func(name string) bool { return rolling(state, name, op) == nil })

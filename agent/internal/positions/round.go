@@ -124,10 +124,10 @@ func (ro *round) observeServer(ctx context.Context, info redis.Info) {
 	a.Unavailable = !master && (ro.goal.Drained || facts.Redis != nil && facts.Redis.AwaitsModules ||
 		info.ReplicaPriority == 0 && !facts.Memory.RaisePriority && !ro.paused)
 	for _, m := range ro.goal.Servers {
-		received := func(r redis.Replica) bool {
+		isLinked := func(r redis.Replica) bool {
 			return r.Addr == m.Addr && r.State == redis.Online && r.Silence <= silentAfter
 		}
-		if master && m.Addr != ro.goal.Addr && !slices.ContainsFunc(info.Replicas, received) {
+		if master && m.Addr != ro.goal.Addr && !slices.ContainsFunc(info.Replicas, isLinked) {
 			a.Unlinked = append(a.Unlinked, m.Node)
 		}
 	}

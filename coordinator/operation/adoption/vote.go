@@ -100,8 +100,8 @@ func (v vote) whyUnsettled() string {
 	return ""
 }
 
-func reasonSuffix(reason string, reported bool) string {
-	if reason == "" || !reported {
+func reasonSuffix(reason string, show bool) string {
+	if reason == "" || !show {
 		return ""
 	}
 	return ": " + reason

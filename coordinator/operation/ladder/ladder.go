@@ -154,13 +154,13 @@ type instance struct {
 
 func instances(state fleet.State, rec fleet.Group) (all []instance) {
 	for _, node := range slices.Sorted(maps.Keys(state.Goals)) {
-		received := state.Reports[node]
+		record := state.Reports[node]
 		for _, g := range state.Goals[node].Instances {
 			if g.GroupID != rec.ID || g.Assigned != fleet.Running {
 				continue
 			}
-			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), offline: !received.Alive || state.WhyUnresponsive(node) != ""}
-			if rep := received.Report.Instance(g.ID); rep != nil {
+			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), offline: !record.Alive || state.WhyUnresponsive(node) != ""}
+			if rep := record.Report.Instance(g.ID); rep != nil {
 				i.report = *rep
 			}
 			all = append(all, i)

@@ -181,8 +181,8 @@ func stillRuns(state fleet.State, ms memberSet, node string) string {
 			continue
 		}
 		rep := rec.Report.Instance(inst.ID)
-		received := rec.Report.Epoch >= goal.Epoch || !ms.countedOut(inst)
-		if rec.Alive && rep != nil && !rep.Retired && rep.State != fleet.Absent && received {
+		hasGoal := rec.Report.Epoch >= goal.Epoch || !ms.countedOut(inst)
+		if rec.Alive && rep != nil && !rep.Retired && rep.State != fleet.Absent && hasGoal {
 			return fmt.Sprintf("waiting for %s to stop on %s", inst.ID, node)
 		}
 		if ms.monitor != nil || inst.Kind != fleet.KindRedis {

@@ -113,8 +113,8 @@ func withActualSpecs(state fleet.State) fleet.State {
 	}
 	rec.Spec = rec.Spec.WithDefaults()
 	for i, g := range rec.Spec.Groups {
-		if created, ok := state.Groups[g.Name]; ok {
-			rec.Spec.Groups[i] = plan.DeployedSpec(state, g, created)
+		if group, ok := state.Groups[g.Name]; ok {
+			rec.Spec.Groups[i] = plan.DeployedSpec(state, g, group)
 		}
 	}
 	state.Spec = &rec

@@ -23,7 +23,7 @@ type ManualChange struct {
 	Then string `json:"then"`
 }
 
-// ManualChange returns the manual changes in the retained groups.
+// ManualChanges returns the manual changes in the retained groups.
 func (p Plan) ManualChanges(state fleet.State) (out []ManualChange) {
 	groups, set := map[string]fleet.GroupSpec{}, map[string]bool{}
 	for _, g := range p.Keep {

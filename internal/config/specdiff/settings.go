@@ -225,9 +225,9 @@ func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]stri
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		old, had := before[name]
 		now, has := after[name]
-		regardless, known := usual[name]
+		usualValue, known := usual[name]
 		switch {
-		case known && had != has && old.Value+now.Value == regardless:
+		case known && had != has && old.Value+now.Value == usualValue:
 		case had && has && old.Value == now.Value, ignored(old) && ignored(now):
 		case !has && (adopted && !old.OfModule && !onlyOfSynchronous(before, name) || ofSeveralLines(name)):
 			refused = append(refused, fmt.Sprintf("%s was removed from config, but there is no default to revert to; set a value explicitly (it was %s)",

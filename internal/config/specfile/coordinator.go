@@ -146,9 +146,9 @@ func credential(dir, file string) string {
 	if dir == "" || file == "" {
 		return file
 	}
-	transferred := filepath.Join(dir, filepath.Base(file))
-	if info, err := os.Stat(transferred); err != nil || info.Size() <= 1 {
+	loaded := filepath.Join(dir, filepath.Base(file))
+	if info, err := os.Stat(loaded); err != nil || info.Size() <= 1 {
 		return file
 	}
-	return transferred
+	return loaded
 }

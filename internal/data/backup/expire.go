@@ -30,20 +30,20 @@ const (
 // toward Count, and expires when a good one would. The last good backup, any that may be the last verified one, and
 // any whose directory cannot be listed are always kept.
 func (k Keep) expires(backups []Entry, now time.Time) []bool {
-	goes := make([]bool, len(backups))
+	expired := make([]bool, len(backups))
 	good, proven := 0, false
 	for i, e := range slices.Backward(backups) {
 		verified := e.Verified() && !e.Foreign
 		unknown := e.ProofProblem != "" || e.Unreadable && e.has(proofFile)
 		last := !proven && (verified || unknown)
 		unlisted := e.Unreadable && len(e.files) == 0
-		goes[i] = k != Keep{} && good >= max(1, k.Count) && now.Sub(e.At) >= k.For && !last && !unlisted
+		expired[i] = k != Keep{} && good >= max(1, k.Count) && now.Sub(e.At) >= k.For && !last && !unlisted
 		if e.Good() && !e.Foreign && !unknown { // its verification may have failed
 			good++
 		}
 		proven = proven || verified
 	}
-	return goes
+	return expired
 }
 
 // Expired is what retention removes.
@@ -78,9 +78,9 @@ func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, er
 	}
 	var kept []Entry
 	var oldest time.Time
-	for i, proceeds := range k.expires(backups, now) {
+	for i, expired := range k.expires(backups, now) {
 		e, own := backups[i], false
-		if !proceeds {
+		if !expired {
 			oldest = cmp.Or(oldest, e.At)
 		} else if own, err = r.owns(ctx, e); err != nil {
 			return ex, err

@@ -159,7 +159,7 @@ func (d *localDir) makeDir(dir string, mode fs.FileMode) error {
 	if err := os.Mkdir(dir, mode.Perm()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if created, err := os.Stat(dir); err == nil && created.Mode().Perm() != mode.Perm() {
+	if info, err := os.Stat(dir); err == nil && info.Mode().Perm() != mode.Perm() {
 		_ = os.Chmod(dir, mode&(fs.ModePerm|fs.ModeSetgid)) // if a sandbox forbids this, the umask applies
 	}
 	return syncDir(path.Dir(dir))

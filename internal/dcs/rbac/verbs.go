@@ -84,7 +84,7 @@ func Named(name string) (Verb, bool) {
 	return Verb{}, false
 }
 
-// Inbox returns where a holder other than a fleet admin submits a permitted command for group.
+// Desk returns where a holder other than a fleet admin submits a permitted command for group.
 func (h Holder) Desk(v Verb, group string) fleet.Inbox {
 	if h.Fleet.Covers(v.Needs) {
 		return fleet.Inbox{}

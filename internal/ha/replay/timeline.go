@@ -223,12 +223,12 @@ func (t *timeline) steps() []Step {
 	add := func(m mark, text string) {
 		steps = append(steps, Step{At: m.At, MS: m.At.Sub(t.began).Milliseconds(), Lane: m.lane, Word: m.Word, Of: m.Of, Text: text})
 	}
-	reported, returned := t.marks, t.returned()
+	marks, returned := t.marks, t.returned()
 	if !t.promoted.known() { // use the failover event instead
-		reported = append(slices.Clone(reported), mark{fleet.TraceEvent{At: t.At, Word: fleet.MarkPromoted, Of: t.To}, nodeOf(t.To)})
-		slices.SortStableFunc(reported, func(a, b mark) int { return a.At.Compare(b.At) })
+		marks = append(slices.Clone(marks), mark{fleet.TraceEvent{At: t.At, Word: fleet.MarkPromoted, Of: t.To}, nodeOf(t.To)})
+		slices.SortStableFunc(marks, func(a, b mark) int { return a.At.Compare(b.At) })
 	}
-	for _, m := range reported {
+	for _, m := range marks {
 		text, n := describe(m.TraceEvent), len(steps)
 		switch {
 		case !t.shown(m, returned):

@@ -58,17 +58,17 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 			p.Behind = &behind
 		}
 	}
-	received := "it has had no replication link since it started"
+	linkText := "it has had no replication link since it started"
 	if seconds := best.Silent.Seconds(); seconds >= 0 {
 		p.HeardS = &seconds
-		received = fmt.Sprintf("it last received data %s ago", best.Silent.Round(time.Second))
+		linkText = fmt.Sprintf("it last received data %s ago", best.Silent.Round(time.Second))
 		if !best.Link { // the engine counts from when it dropped the link
-			received = fmt.Sprintf("its link has been down for %s, and may have been stalled before that for up to repl-timeout (usually a minute)", best.Silent.Round(time.Second))
+			linkText = fmt.Sprintf("its link has been down for %s, and may have been stalled before that for up to repl-timeout (usually a minute)", best.Silent.Round(time.Second))
 		}
 	}
 	master, serves := others.Any(func(s Server) bool { return s.Master })
 	p.Planned = serves && master.Mark != Mark{} && master.ReplID == best.ReplID && ready.has(Case{Own: own, Others: others}.Fed)
-	p.Message = fmt.Sprintf("%s is the most up to date, at offset %d with %d keys, and %s. ", p.Node, p.Offset, p.Keys, received)
+	p.Message = fmt.Sprintf("%s is the most up to date, at offset %d with %d keys, and %s. ", p.Node, p.Offset, p.Keys, linkText)
 	switch {
 	case p.Planned:
 		p.Message = fmt.Sprintf("Nothing is lost. The other site's master is %d bytes ahead of %s; the promotion stops it first and waits "+

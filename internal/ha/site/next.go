@@ -133,11 +133,11 @@ func (c Case) fence() (steps []Step) {
 	}
 	for _, s := range c.Others.Answering() {
 		older := s.Mark.State.Owns() && s.Mark.Epoch < m.Epoch
-		reported := s.Mark != Mark{} && !s.Mark.State.Owns() && s.Mark.Epoch <= m.Epoch
+		gaveWay := s.Mark != Mark{} && !s.Mark.State.Owns() && s.Mark.Epoch <= m.Epoch
 		switch {
-		case s.Master && !s.Cluster && (older || reported) && m.State != fleet.SiteClaiming:
+		case s.Master && !s.Cluster && (older || gaveWay) && m.State != fleet.SiteClaiming:
 			steps = append(steps, c.step(Depose, s, fmt.Sprintf("%s at the other site accepts writes, but this site has epoch %d", s.Addr, m.Epoch))...)
-		case older, reported && s.Cluster && !s.Frozen:
+		case older, gaveWay && s.Cluster && !s.Frozen:
 			steps = append(steps, c.step(Fence, s, fmt.Sprintf("%s at the other site has epoch %d, but this site has %d", s.Addr, s.Mark.Epoch, m.Epoch))...)
 		}
 	}

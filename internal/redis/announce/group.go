@@ -31,24 +31,24 @@ type Target struct {
 
 // Group holds the connections to a group's instances.
 type Group struct {
-	target       Target
-	via          redis.Network
-	announcement string // the sentinels' password
-	servers      []*redis.Server
-	sentinels    []*redis.SentinelClient
+	target           Target
+	via              redis.Network
+	sentinelPassword string
+	servers          []*redis.Server
+	sentinels        []*redis.SentinelClient
 }
 
 // Open returns a Group that connects to t on first use.
 func Open(via redis.Network, t Target, password secret.Password) *Group {
 	g := &Group{target: t, via: via}
 	if !t.Open {
-		g.announcement = password.Reveal()
+		g.sentinelPassword = password.Reveal()
 	}
 	for _, m := range t.Servers {
 		g.servers = append(g.servers, via.Server(m.Addr, password.Reveal()))
 	}
 	for _, m := range t.Sentinels {
-		g.sentinels = append(g.sentinels, via.Sentinel(m.Addr, g.announcement))
+		g.sentinels = append(g.sentinels, via.Sentinel(m.Addr, g.sentinelPassword))
 	}
 	return g
 }

@@ -26,7 +26,7 @@ func Hints(list []Hint, s Style) string {
 	var b strings.Builder
 	b.WriteString(s.dim("next steps"))
 	for _, h := range list {
-		if alongside := width + words + len("     # "); s.Width > 0 && alongside > s.Width {
+		if oneLineWidth := width + words + len("     # "); s.Width > 0 && oneLineWidth > s.Width {
 			b.WriteString("\n  " + s.dim("# "+h.What) + "\n  " + h.Command)
 			continue
 		}

@@ -280,15 +280,15 @@ func allAnswer(c fence.Case) bool {
 
 // mostShards reports whether most shards with slots have a responding peer that satisfies such.
 func mostShards(c fence.Case, v nodesconf.View, such func(nodesconf.View) bool) bool {
-	voters, received := 0, 0
+	voters, matching := 0, 0
 	for _, s := range c.Cluster.Goal.Shards {
 		if _, owns := owner(s, v); !owns {
 			continue
 		}
 		voters++
 		if slices.ContainsFunc(c.Cluster.Peers, func(p nodesconf.View) bool { return s.Has(p.Myself) && such(p) }) {
-			received++
+			matching++
 		}
 	}
-	return received >= fleet.Majority(voters)
+	return matching >= fleet.Majority(voters)
 }

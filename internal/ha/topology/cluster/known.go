@@ -129,7 +129,7 @@ func tookOver(c fence.Case, n nodesconf.Node) bool {
 	was := c.Cluster.Own.Self()
 	_, shard := c.Cluster.Goal.Own()
 	_, promoted := fence.Succeeded(c)
-	received := slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
+	outranked := slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
 		own, _ := v.Node(was.ID)
 		return own.Epoch > n.Epoch
 	})
@@ -138,7 +138,7 @@ func tookOver(c fence.Case, n nodesconf.Node) bool {
 	replaced, _ := view.Node(was.ID)
 	afterwards := replaced.Epoch >= was.Epoch && replaced.Epoch > n.Epoch && len(replaced.Slots) == 0
 	return n.ID != was.ID && shard.Has(n.ID) && len(n.Slots.Common(was.Slots)) > 0 &&
-		(afterwards || !received && (promoted || n.Epoch == was.Epoch))
+		(afterwards || !outranked && (promoted || n.Epoch == was.Epoch))
 }
 
 func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
