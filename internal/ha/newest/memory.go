@@ -13,9 +13,9 @@ const sightings = 4
 
 // Memory is what an agent has seen of its group. It is stored outside the data directory.
 type Memory struct {
-	// Key is as in Record.
+	// Key is as in PositionRecord.
 	Key string `json:"key"`
-	// Recorded is the last position in the node's own Record. It reveals a data directory that was wiped or rolled back.
+	// Recorded is the last position in the node's PositionRecord. It reveals a wiped or rolled-back data directory.
 	Recorded Position `json:"recorded,omitzero"`
 	// Seen holds the last sightings of each other server's node, oldest first.
 	Seen map[string][]Sighting `json:"seen,omitempty"`
@@ -76,7 +76,7 @@ type Stopped struct {
 }
 
 // AtRest returns the answer for a copy whose position comes from its files.
-func AtRest(r Record, m Memory, s Stopped) Answer {
+func AtRest(r PositionRecord, m Memory, s Stopped) Answer {
 	p, intact := r.OnDisk(s.Files)
 	interval := idleInterval
 	if s.EverySecond {
@@ -98,27 +98,34 @@ func AtRest(r Record, m Memory, s Stopped) Answer {
 	if s.Under != s.Node {
 		a.Outlived = s.Under
 	}
-	switch {
-	case len(r.Samples) == 0 && !rolledBack:
+	if len(r.Samples) == 0 && !rolledBack {
 		return withoutRecord(a, s)
-	case !s.Master || rolledBack:
-	case !p.Known() && s.Files.AOF == AOF{} && s.Files.Saved > r.Taken: // saved under an ID that began after the last sample
-		a.Term = Term{r.Last().Term.Epoch, r.Last().Term.Count + 1}
-	case !intact:
-	case !r.Master && s.mayLackPromotion(r): // it ranks as the replica that it was
-	case !r.Master: // promoted after the last sample
-		a.Term.Count, a.ReplID = a.Term.Count+1, ""
-	case r.Boot == s.Boot || s.Under == s.Node:
-		a.Complete, a.Offset = true, a.Offset+r.unsampledPings(s.Files, s.Sentinels)
+	}
+	if s.Master && !rolledBack {
+		return asMaster(a, r, s, intact)
 	}
 	return a
 }
 
-// mayLackPromotion reports whether a power failure can have left the files of a newly promoted master without the last
-// writes of its predecessor. Files that were written long after the last sample show that no agent was watching.
-func (s Stopped) mayLackPromotion(r Record) bool {
+// asMaster raises the answer of a stopped master by what its files prove about the time after its last sample. A copy
+// must not outrank writes that it may lack, so without such proof it keeps the sampled position.
+func asMaster(a Answer, r PositionRecord, s Stopped, intact bool) Answer {
 	lostPower := r.Boot != s.Boot && s.Under != s.Node
-	return lostPower && s.Files.Modified-r.Taken <= int64((idleInterval+sampleDelay).Seconds())
+	// A power failure just after a promotion can take the predecessor's last writes. Files that were written long after
+	// the last sample show that the promotion is older, and that no agent was watching.
+	mayLackWrites := lostPower && s.Files.Modified-r.Taken <= int64((idleInterval+sampleDelay).Seconds())
+	promotedSinceSample := intact && !r.Master && !mayLackWrites
+	savedUnderNewID := !a.Known() && s.Files.AOF == AOF{} && s.Files.Saved > r.Taken
+	if promotedSinceSample {
+		a.Term.Count, a.ReplID = a.Term.Count+1, ""
+	}
+	if savedUnderNewID {
+		a.Term = Term{r.Last().Term.Epoch, r.Last().Term.Count + 1}
+	}
+	if a.Complete = intact && r.Master && !lostPower; a.Complete {
+		a.Offset += r.unsampledPings(s.Files, s.Sentinels)
+	}
+	return a
 }
 
 // withoutRecord completes the answer for files that an earlier release wrote.
