@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -62,7 +63,9 @@ type agent struct {
 	// passwords holds the secrets by group ID.
 	passwords map[string]groupSecret
 	instances instanceStates
-	engines   engineInventory
+	// owners holds each instance's roles.Owner, as of the last pass. It is shared.
+	owners  sync.Map
+	engines engineInventory
 	// purged lists the purge operations already executed.
 	purged []string
 	// lastStepAt is when a step was last executed, and expectedAt when expected settings were last computed.

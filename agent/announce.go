@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/announce"
@@ -51,7 +52,7 @@ func (a *failoverAttempt) announcePromotion(ctx context.Context) {
 		defer cancel()
 		g := openGroup(a.via, a.g, a.password)
 		defer g.Close()
-		why := a.a.runAnnouncement(ctx, g, asked)
+		why := a.a.runAnnouncement(ctx, a.a.owner(a.g.ID), g, asked)
 		a.a.log.WithField("instance", a.g.ID).Infof("leaving the rest of the failover to the sentinels: %s", why)
 	})
 }
@@ -72,7 +73,8 @@ func (w stallWatch) announceElection(ctx context.Context, via redis.Network, pas
 		g.Sentinels = slices.DeleteFunc(slices.Clone(g.Sentinels), lost)
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		group := openGroup(via, g, password)
-		w.a.runAnnouncement(ctx, group, switchover.Asked{Old: master.Addr, Of: fleet.Member{Node: w.a.cfg.Node, Addr: g.Addr}, Relay: true})
+		asked := switchover.Asked{Old: master.Addr, Of: fleet.Member{Node: w.a.cfg.Node, Addr: g.Addr}, Relay: true}
+		w.a.runAnnouncement(ctx, w.a.owner(g.ID), group, asked)
 		group.Close()
 		cancel()
 		return
@@ -80,18 +82,19 @@ func (w stallWatch) announceElection(ctx context.Context, via redis.Network, pas
 }
 
 // runAnnouncement performs announcement steps until none remain or ctx is done, and returns why it stopped.
-func (a *agent) runAnnouncement(ctx context.Context, g *announce.Group, asked switchover.Asked) (why string) {
+func (a *agent) runAnnouncement(ctx context.Context, o roles.Owner, g *announce.Group, asked switchover.Asked) string {
+	labels := map[switchover.Action]effect.Label{switchover.Follow: LabelFollow, switchover.Announce: LabelTell}
 	for done := switchover.Wait; ; {
 		servers, sentinels := g.Poll(ctx)
 		announcement := g.Decide(ctx, asked, servers, sentinels)
-		var err error
-		switch announcement.Do {
-		case switchover.Over:
+		if announcement.Do == switchover.Over {
 			return announcement.Why
-		case switchover.Follow:
-			err = a.effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return g.Repoint(ctx, announcement) })
-		case switchover.Announce:
-			err = a.effects.Do(ctx, LabelTell, func(ctx context.Context) error { return g.NotifySentinels(ctx, asked, announcement) })
+		}
+		var err error
+		if label, due := labels[announcement.Do]; due {
+			err = a.effects.Do(ctx, label, o.Guard(roles.SentinelFailover, func(ctx context.Context) error {
+				return g.Announce(ctx, asked, announcement)
+			}))
 		}
 		if err != nil {
 			announcement.Why = err.Error()

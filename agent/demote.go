@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
@@ -33,8 +34,8 @@ type masterCheck struct {
 // be down.
 func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
-		s := seen[g.ID]
-		if g.Kind != fleet.KindRedis || !g.SentinelFailsOver() || g.Seed != nil || g.Assigned != fleet.Running ||
+		s, owner := seen[g.ID], a.owner(g.ID)
+		if g.Kind != fleet.KindRedis || !owner.Allows(roles.Realignment) || g.Assigned != fleet.Running ||
 			s.Unmoved || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
 			continue
 		}
@@ -51,7 +52,9 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			}
 			log := a.log.WithField("instance", g.ID)
 			log.Warnf("demoting the server on %s: most sentinels have replaced this master with the server on %s", old.Node, by.Node)
-			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Demote(ctx, old.Addr, by.Addr) }); err != nil {
+			if err := a.effects.Do(ctx, LabelDepose, owner.Guard(roles.Realignment, func(ctx context.Context) error {
+				return group.Demote(ctx, old.Addr, by.Addr)
+			})); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
 				a.instances.of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -42,6 +43,7 @@ const (
 // failoverAttempt is one attempt to trigger an immediate failover.
 type failoverAttempt struct {
 	a        *agent
+	by       roles.Mechanism
 	g        fleet.InstanceGoal
 	term     masterTerm
 	password secret.Password
@@ -61,7 +63,7 @@ func (a *agent) attemptFailover(ctx context.Context, g fleet.InstanceGoal, t mas
 	if err != nil {
 		return
 	}
-	attempt := &failoverAttempt{a: a, g: g, term: t, password: password, via: a.observer.Via(g)}
+	attempt := &failoverAttempt{a: a, by: roles.Evidence, g: g, term: t, password: password, via: a.observer.Via(g)}
 	found := evidence.Case{Sentinels: s.Facts.Sentinels, Servers: s.Facts.Servers,
 		Listening: s.Facts.PortOwner != "" || s.Facts.WrongAddress != ""}
 	if t.shuttingDown { // the observer queries peers only if the server is down
@@ -231,7 +233,7 @@ func (a *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 		return &declinedError{"no-sentinel", d.Sentinel + " runs no sentinel of the group"}
 	}
 	asked := fleet.TraceEvent{At: a.a.now(), Word: fleet.MarkAsked, Of: cmp.Or(a.lost, a.a.cfg.Node), To: d.Sentinel}
-	err := a.a.effects.Do(ctx, LabelAsk, func(ctx context.Context) error {
+	err := a.a.effects.Do(ctx, LabelAsk, a.a.owner(a.g.ID).Guard(a.by, func(ctx context.Context) error {
 		// Check as late as possible: if the node froze since the last poll, the sentinels may have
 		// begun their own failover (hazard S18).
 		if since := a.a.now().Sub(a.term.endedAt); since > evidence.RequestDeadline(*a.g.Monitor) || ctx.Err() != nil {
@@ -240,12 +242,12 @@ func (a *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		return a.via.AskFailover(ctx, sentinel.Addr, a.g.SentinelPassword(a.password.Reveal()), a.g.Monitor.MasterName)
-	})
+	}))
 	var left *declinedError
 	switch {
 	case errors.As(err, &left):
 		return left
-	case redis.Refused(err):
+	case redis.Refused(err), errors.Is(err, roles.ErrRefused):
 		return &declinedError{"refused", err.Error()}
 	}
 	a.a.traceAction(a.g, asked)

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
@@ -74,7 +75,7 @@ func (w *lossWatch) watchHeartbeats(ctx context.Context) {
 // node's kernel responds, or after evidence.Patience.
 func (w *lossWatch) investigate(ctx context.Context, received *receivedBeats) {
 	c, master := w.access.Load(), w.witnesses.Master
-	a := &failoverAttempt{a: w.a, g: c.g, password: c.password, via: c.via, lost: master.Node}
+	a := &failoverAttempt{a: w.a, by: roles.LostNode, g: c.g, password: c.password, via: c.via, lost: master.Node}
 	a.g.Addr = master.Addr
 	a.g.Sentinels = w.witnesses.Members // every query to the lost node would wait for its timeout
 	a.g.Servers = slices.DeleteFunc(slices.Clone(c.g.Servers), func(m fleet.Member) bool { return m == master })

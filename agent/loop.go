@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -245,7 +246,17 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}
+	for _, g := range a.goal.Instances {
+		a.owners.Store(g.ID, roles.OwnerOf(&g, seen[g.ID].Facts.Detached()))
+	}
 	return seen, facts
+}
+
+// owner returns the current owner of an instance's roles. A background task can outlast the goal that started it.
+func (a *agent) owner(id fleet.InstanceID) roles.Owner {
+	stored, _ := a.owners.Load(id)
+	owner, _ := stored.(roles.Owner)
+	return owner
 }
 
 // dropExpiredFailures drops the expired failures of instances with no pending step.

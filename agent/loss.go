@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -73,7 +74,7 @@ func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]obse
 func (a *agent) lossWitnesses(g *fleet.InstanceGoal, in *instanceState, s observe.Seen) (evidence.Witnesses, bool) {
 	var master fleet.Addr
 	switch {
-	case s.Unmoved, s.Facts.Asleep():
+	case s.Unmoved, !a.owner(g.ID).Allows(roles.LostNode):
 	case g.Kind == fleet.KindRedis && in.masterTerm != nil:
 		return evidence.WitnessesOf(g, g.Addr)
 	case s.Sentinel != nil:

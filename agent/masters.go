@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -32,7 +33,7 @@ func (a *agent) watchMasters(ctx context.Context, seen map[fleet.InstanceID]obse
 		}
 		s := seen[g.ID]
 		a.handleAbortedShutdown(ctx, g, s)
-		if t, ended := a.updateMasterTerm(g, s); ended && g.SentinelFailsOver() {
+		if t, ended := a.updateMasterTerm(g, s); ended && a.owner(g.ID).Allows(roles.Evidence) {
 			t.endedAt, tried = a.now(), true
 			if !t.shuttingDown { // during a shutdown, the report could make a coordinator request one too
 				a.publish(seen, converge.Outcome{}) // stop directing clients to the master
@@ -52,11 +53,11 @@ func (a *agent) updateMasterTerm(g fleet.InstanceGoal, s observe.Seen) (_ master
 		t := masterTerm{last: lastMasterState(s.Info), starts: s.Facts.Memory.Starts, shuttingDown: s.Info.Ending}
 		first := t.shuttingDown && (in.masterTerm == nil || !in.masterTerm.shuttingDown)
 		in.masterTerm = &t
-		return t, first && !s.Unmoved && g.Seed == nil
+		return t, first && !s.Unmoved
 	case s.Info != nil:
 		in.masterTerm = nil
 	case s.Facts.Problem == "" && s.Facts.Unit.State != fleet.UnitActive && s.Facts.Unit.State != "":
-		if in.masterTerm == nil || g.Seed != nil {
+		if in.masterTerm == nil || g.Seed != nil { // it counts once the group serves
 			break
 		}
 		t := *in.masterTerm

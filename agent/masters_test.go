@@ -42,7 +42,6 @@ func TestReignOf(t *testing.T) {
 		"it was asked for while it ended":    {serves, []observe.Seen{master, ending, asked}, false},
 		"it exited, no request sent yet":     {serves, []observe.Seen{master, ending, ended}, true},
 		"it resumes, and exits again":        {serves, []observe.Seen{master, ending, master, ending}, true},
-		"it is ending while the group forms": {forms, []observe.Seen{master, ending}, false},
 		"it is ending, and its unit is old":  {serves, []observe.Seen{master, ownEnding}, false},
 		"it runs":                            {serves, []observe.Seen{master}, false},
 		"it was a replica by then":           {serves, []observe.Seen{master, replica, ended}, false},

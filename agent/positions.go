@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -88,7 +89,9 @@ func (a *agent) bar(ctx context.Context, g fleet.InstanceGoal, server *redis.Ser
 
 // demote makes a running master an ineligible replica. Trackers call it outside the main loop.
 func (a *agent) demote(ctx context.Context, g fleet.InstanceGoal, server *redis.Server, master fleet.Addr) error {
-	if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return server.ReplicaOf(ctx, master) }); err != nil {
+	if err := a.effects.Do(ctx, LabelDepose, a.owner(g.ID).Guard(roles.NewestCopy, func(ctx context.Context) error {
+		return server.ReplicaOf(ctx, master)
+	})); err != nil {
 		return err
 	}
 	barred := a.bar(ctx, g, server)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/announce"
@@ -35,7 +36,8 @@ const (
 func (a *agent) watchStalledFailovers(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		s, running := seen[g.ID], &a.instances.of(g.ID).watchingStall
-		if s.Sentinel == nil || s.Unmoved || g.Assigned != fleet.Running || !g.SentinelFailsOver() || !needsStallWatch(s.Sentinel.Master) {
+		if s.Sentinel == nil || s.Unmoved || g.Assigned != fleet.Running ||
+			!a.owner(g.ID).Allows(roles.FailoverRepair) || !needsStallWatch(s.Sentinel.Master) {
 			continue
 		}
 		password, err := a.password(ctx, g)
@@ -101,9 +103,9 @@ func (w stallWatch) run(ctx context.Context) error {
 			err = w.restoreTimeout(ctx)
 		case due && !lowered:
 			w.a.log.WithField("instance", w.g.ID).Warnf("repairing a stalled failover: %s", stall.Why)
-			err = w.a.effects.Do(ctx, LabelUnstall, func(ctx context.Context) error {
+			err = w.a.effects.Do(ctx, LabelUnstall, w.a.owner(w.g.ID).Guard(roles.FailoverRepair, func(ctx context.Context) error {
 				return w.applyRemedy(ctx, stall, master.Addr, sentinels)
-			})
+			}))
 		case !due && w.a.now().Sub(began) > stallWatchFor:
 			return nil
 		}
@@ -122,7 +124,7 @@ func (w stallWatch) applyRemedy(ctx context.Context, stall switchover.Stall, nam
 		return w.group.Server(named).ReplicaOf(ctx, fleet.Addr{})
 	case switchover.Correct:
 		peer := sentinels[slices.IndexFunc(sentinels, func(s switchover.Sentinel) bool { return s.Member() == stall.Peer })]
-		return w.group.NotifySentinels(ctx, switchover.Asked{Of: peer.Member()},
+		return w.group.Announce(ctx, switchover.Asked{Of: peer.Member()},
 			switchover.Announcement{Master: stall.Server, Epoch: stall.Epoch, ID: peer.MyID, To: []fleet.Member{{Addr: w.g.Addr}}})
 	default:
 		return w.setTimeout(ctx, switchover.RetryTimeout)

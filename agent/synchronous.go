@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/insync"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // inSyncMember is a running member.Member.
@@ -41,7 +42,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 		}
 		restarts := func(step converge.Step) bool { return step.Instance == id && step.Kind == converge.Restart }
 		input := member.Input{
-			Goal: g, Via: a.observer.Via(g), Password: secret.Shown,
+			Goal: g, Owner: a.owner(id), Via: a.observer.Via(g), Password: secret.Shown,
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
 			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || replicaHasAOFGap(s),
@@ -82,7 +83,7 @@ func (a *agent) needsMember(g *fleet.InstanceGoal, in *instanceState) bool {
 	switch {
 	case g.Kind != fleet.KindRedis || g.Assigned != fleet.Running || g.Monitor == nil:
 		return false
-	case g.Synchronous > 0:
+	case a.owner(g.ID).Allows(roles.Takeover):
 		in.noRecord = false
 		return true
 	case in.member != nil:

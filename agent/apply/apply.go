@@ -14,6 +14,8 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
+	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/security/pki"
@@ -84,6 +86,11 @@ type Target struct {
 	Sentinel *redis.SentinelClient
 }
 
+// owner returns the owner of the target's roles at a step. A server that joins a promoted cluster is still detached.
+func (t Target) owner(s site.Step) roles.Owner {
+	return roles.OwnerOf(&t.Goal, s.Memory.Detached && !s.Memory.Joins)
+}
+
 // Dir returns an instance's directory.
 func Dir(dataDir string, id fleet.InstanceID) string { return filepath.Join(dataDir, string(id)) }
 
@@ -143,7 +150,7 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	case converge.LeaveShared, converge.ForgetShared:
 		return a.leaveShared(ctx, s, t)
 	case converge.ForSite:
-		return a.forSite(ctx, s.Site, t)
+		return t.owner(s.Site).Guard(roles.SiteChange, func(ctx context.Context) error { return a.forSite(ctx, s.Site, t) })(ctx)
 	case converge.Promote:
 		return a.promote(ctx, s, t)
 	case converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica:

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
@@ -57,7 +58,7 @@ func (a *Applier) writeNodes(ctx context.Context, g fleet.InstanceGoal, v *nodes
 func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error {
 	successor := t.Network.Server(s.Master, t.Password.Reveal())
 	defer successor.Close()
-	return a.Effects.Do(ctx, LabelPromote, func(ctx context.Context) error {
+	return a.Effects.Do(ctx, LabelPromote, t.owner(s.Site).Guard(roles.Fence, func(ctx context.Context) error {
 		if t.Goal.Cluster == nil { // Sentinel promotes it
 			return successor.ConfigSet(ctx, replicaPriority, strconv.Itoa(s.Priority))
 		}
@@ -65,7 +66,7 @@ func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error 
 			return successor.TakeOver(ctx, s.UnknownSlots, s.Migrating)
 		}
 		return successor.Promote(ctx, redis.Forced)
-	})
+	}))
 }
 
 // endStranded stops an instance so that the fence restarts it. A cluster master saves its offset on the way, and then
@@ -83,7 +84,7 @@ func (a *Applier) repairCluster(ctx context.Context, s converge.Step, t Target) 
 	if t.Redis == nil {
 		return nil // exited since planning
 	}
-	return a.Effects.Do(ctx, LabelTend, func(ctx context.Context) error {
+	return a.Effects.Do(ctx, LabelTend, t.owner(s.Site).Guard(roles.ClusterRepair, func(ctx context.Context) error {
 		switch s.Kind {
 		case converge.Meet:
 			return t.Redis.Meet(ctx, s.Master)
@@ -97,5 +98,5 @@ func (a *Applier) repairCluster(ctx context.Context, s converge.Step, t Target) 
 		default:
 			return t.resetReplica(ctx)
 		}
-	})
+	}))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
@@ -112,7 +113,7 @@ func (a *Applier) elect(ctx context.Context, s converge.Step, t Target) error {
 	if err := a.allowElections(ctx, s, t); err != nil {
 		return err
 	}
-	return a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
+	return a.Effects.Do(ctx, LabelPriority, t.owner(s.Site).Guard(roles.NewestCopy, func(ctx context.Context) error {
 		err := t.Redis.ConfigSet(ctx, replicaPriority, strconv.Itoa(s.Priority))
 		switch {
 		case err != nil, s.Master == fleet.Addr{}:
@@ -123,7 +124,7 @@ func (a *Applier) elect(ctx context.Context, s converge.Step, t Target) error {
 			return t.Redis.Promote(ctx, redis.Forced)
 		}
 		return t.Redis.ResetLinkDowntime(ctx, s.Master)
-	})
+	}))
 }
 
 // introduce sends a peer's hello to the local sentinel. With epochs of 0, it conveys only the

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
@@ -86,7 +87,7 @@ func (a *Applier) repoint(ctx context.Context, s converge.Step, t Target) error 
 	if t.Redis == nil {
 		return nil // exited since planning
 	}
-	err := a.Effects.Do(ctx, LabelRepoint, func(ctx context.Context) error {
+	err := a.Effects.Do(ctx, LabelRepoint, t.owner(s.Site).Guard(roles.AddressChange, func(ctx context.Context) error {
 		role, err := t.Redis.Role(ctx)
 		if err == nil && role.Master == s.Master {
 			err = t.Redis.ReplicaOf(ctx, s.Follow)
@@ -95,7 +96,7 @@ func (a *Applier) repoint(ctx context.Context, s converge.Step, t Target) error 
 			return err
 		}
 		return a.rewrite(ctx, t)
-	})
+	}))
 	if err != nil {
 		return err
 	}

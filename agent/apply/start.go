@@ -17,6 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/ha/roles"
+	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 	"github.com/redfleet/redfleet/templates"
@@ -36,6 +38,9 @@ func (a *Applier) startRedis(ctx context.Context, s converge.Step, t Target) err
 // Prepare writes redis.conf with the role from a StartRedis step. It then records the start in
 // advance, so that a crash leads to the fence and never to a second first start.
 func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error {
+	if s.Follow != site.Nowhere() && !t.owner(s.Site).Allows(roles.Fence) {
+		return fmt.Errorf("start %s with a role: %w", t.Goal.ID, roles.ErrRefused)
+	}
 	node, err := a.node(t)
 	if err != nil {
 		return err
@@ -219,7 +224,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 		a.makePortable(t.Goal, f)
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, a.tlsSettings(t))
-		startPassive(&t.Goal, f)
+		t.startPassive(f)
 		if !s.Fenced {
 			promotedConf(&t.Goal, s.Site.Memory, f)
 		}
@@ -229,7 +234,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	}
 	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
 		m.Restarted, m.Site.Detached = converge.NextStart(&t.Goal, *m), false
-		m.Passive = m.Passive || t.Goal.Synchronous > 0
+		m.Passive = m.Passive || t.passive()
 		m.Started, m.Retired, m.Tries = true, false, m.Tries.Another(s.Asked)
 	}); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/newest"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
@@ -48,7 +49,7 @@ func planEligibility(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 		}
 		return []Step{{Kind: Elect, Instance: g.ID, Priority: electedPriority, Elections: in.Memory.NoElections, Master: r.Master,
 			Takeover: true, Reason: "it has the newest copy of the data, and every server of its shard is a replica"}}
-	case g.Synchronous == 0 && mayLead(g, in):
+	case mayLead(g, in):
 		return elect(g, in, f.Now)
 	case r.Skipped && (r.Priority != 0 || r.Electable):
 		return step(LowerPriority, r.Electable, "it has skipped a write from its master")
@@ -80,9 +81,11 @@ func isBehind(in Instance) bool {
 	return in.Redis.BranchedOff || compared(in) && (outcome == newest.Behind || outcome == newest.Awaits)
 }
 
-// keepsPreference reports whether the server is the target of a switchover in a synchronous group. The in-sync set decides
-// there whether it may take over, whatever the positions that were sampled while the master stepped down.
-func keepsPreference(g *fleet.InstanceGoal) bool { return g.Preferred && g.Synchronous != 0 }
+// barsPromotion reports whether a replica's position keeps it from being promoted. For the target of a switchover, an
+// in-sync set decides that, whatever the positions that were sampled while the master stepped down.
+func barsPromotion(g *fleet.InstanceGoal, in Instance) bool {
+	return isBehind(in) && (!g.Preferred || in.owner(g) != roles.InSyncSet)
+}
 
 // mustBar reports whether a promotable replica is behind, or has not caught up and may not lead either. While a group
 // forms, its replicas are promotable before their first sync, unless a stopped copy has keys and can start. A cluster
@@ -94,7 +97,7 @@ func mustBar(g *fleet.InstanceGoal, in Instance) bool {
 	if r.Priority == 0 || forming || g.Cluster != nil && linkTooOld(g, r.LinkDownFor) {
 		return false
 	}
-	return isBehind(in) && !keepsPreference(g) || pending && compared(in)
+	return barsPromotion(g, in) || pending && compared(in)
 }
 
 // mayLead reports whether a replica that is not eligible has the newest copy. One that is drained or awaits a module
@@ -102,7 +105,8 @@ func mustBar(g *fleet.InstanceGoal, in Instance) bool {
 func mayLead(g *fleet.InstanceGoal, in Instance) bool {
 	c, r := in.Copies, in.Redis
 	switch own := c.Own(); {
-	case !compared(in) || own.Eligible || r.Skipped && !own.Skipped || in.Unit.Stopping || c.Verdict().Outcome != newest.Leads:
+	case !in.owner(g).Allows(roles.NewestCopy) || !compared(in) || own.Eligible ||
+		r.Skipped && !own.Skipped || in.Unit.Stopping || c.Verdict().Outcome != newest.Leads:
 		return false
 	case g.Drained || r.AwaitsModules:
 		return len(c.Absent()) == 0 && len(c.Leaders()) == 0

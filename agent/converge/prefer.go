@@ -6,7 +6,7 @@ import "github.com/redfleet/redfleet/internal/fleet"
 // prefers an ineligible replica (hazard S19).
 func prefer(g *fleet.InstanceGoal, in Instance) []Step {
 	r := in.Redis
-	eligible := r.Role == fleet.RoleReplica && (!isBehind(in) || keepsPreference(g)) && !in.Memory.RaisePriority
+	eligible := r.Role == fleet.RoleReplica && !barsPromotion(g, in) && !in.Memory.RaisePriority
 	if g.Preferred && !g.Drained && eligible {
 		if r.Priority <= fleet.PreferredPriority {
 			return nil

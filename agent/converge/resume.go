@@ -44,10 +44,7 @@ func resumes(g *fleet.InstanceGoal, in Instance, d fence.Decision) bool {
 
 // runningMaster returns the master that a starting replica will follow, if it is serving.
 func runningMaster(g *fleet.InstanceGoal, in Instance, d fence.Decision) (fence.ServerView, bool) {
-	addr := d.Follow
-	if g.Synchronous > 0 && d.Start { // it starts detached
-		addr, _, _ = fleet.MostNamed(in.Sentinels, fence.SentinelView.Vote)
-	}
+	addr := expectedMaster(g, in, d)
 	for _, s := range in.Servers {
 		if s.Addr == addr && s.Role == fleet.RoleMaster && !s.Loading && !s.Ending {
 			return s, true

@@ -42,8 +42,8 @@ func TestAlongsideSharedSentinels(t *testing.T) {
 		"its node has left":      {joined: "n1 n2", left: "n1", lists: "n1:2", shared: watches(), held: true, want: "retire"},
 	} {
 		g := fleet.InstanceGoal{ID: "s", GroupID: "g", Kind: fleet.KindSentinel, Topology: fleet.Sentinel, Assigned: fleet.Running, Addr: at("n1", 3).Addr,
-			Sentinels: []fleet.Member{at("n1", 3), at("n2", 3)},
-			Shared:    &fleet.Shared{Sentinels: []fleet.Member{at("n1", 2), at("n2", 2)}, Joined: strings.Fields(tc.joined), Left: strings.Fields(tc.left)}}
+			Sentinels: []fleet.Member{at("n1", 3), at("n2", 3)}, Monitor: &fleet.Monitor{},
+			Shared: &fleet.Shared{Sentinels: []fleet.Member{at("n1", 2), at("n2", 2)}, Joined: strings.Fields(tc.joined), Left: strings.Fields(tc.left)}}
 		if tc.held {
 			g.Assigned = fleet.Held
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/ha/topology"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
@@ -19,6 +20,8 @@ const ruleSite = "site"
 
 // Detached reports whether the instance has no role, because its site is or just was dormant.
 func (in Instance) Detached() bool { return in.Site != nil && in.Site.Memory.Detached }
+
+func (in Instance) owner(g *fleet.InstanceGoal) roles.Owner { return roles.OwnerOf(g, in.Detached()) }
 
 // Asleep reports whether the instance's site is dormant.
 func (in Instance) Asleep() bool { return in.Site != nil && !in.Site.Memory.State.Serves() }
@@ -49,8 +52,11 @@ func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, 
 	for _, s := range own {
 		steps = append(steps, Step{Kind: ForSite, Instance: g.ID, Reason: s.Reason, Site: s})
 	}
+	for i := range others {
+		others[i].Site.Memory.Detached = in.Detached() // for the guard in package apply
+	}
 	return append(steps, slices.DeleteFunc(others, func(s Step) bool {
-		return in.Detached() && slices.Contains([]Kind{RaisePriority, Elect, Prefer, Unprefer, EndStranded, WriteProbe, TryWrite, ClearProbe}, s.Kind)
+		return in.Detached() && slices.Contains([]Kind{RaisePriority, Prefer, Unprefer, EndStranded, WriteProbe, TryWrite, ClearProbe}, s.Kind)
 	})...), why{reason: waits}
 }
 
@@ -64,7 +70,7 @@ func decideFence(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Tra
 	if in.Detached() {
 		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s in epoch %d: it accepts no writes, and its agent selects its upstream", in.Site.Memory.State, in.Site.Memory.Epoch))
 	}
-	if g.Synchronous > 0 {
+	if !in.owner(g).Allows(roles.Fence) {
 		return holdIfDataIsMissing(g, in, fence.Synchronous(c, site.Nowhere()))
 	}
 	if g.StartEmpty != nil && dataIsMissing(g, in) {

@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/newest"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/topology"
 	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
@@ -28,7 +29,8 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	if resume && in.NoAgent && c.DownFor < agentWait {
 		return nil, why{"await-agent", "waiting briefly for the agent, with which it can continue without a full sync"}
 	}
-	withoutAgent := c.Copies.NoAgent && g.Cluster == nil && g.Synchronous == 0 && d.Start && d.Follow != fleet.Addr{}
+	withoutAgent := c.Copies.NoAgent && g.Cluster == nil && in.owner(g).Allows(roles.NewestCopy) && d.Start &&
+		d.Follow != fleet.Addr{}
 	if withoutAgent {
 		d = electWithoutAgent(g, c, d)
 	}

@@ -5,12 +5,14 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // Replicates reports whether the instance is a replica in a serving Sentinel group, the
 // precondition for checking Stranded.
 func Replicates(g *fleet.InstanceGoal, r *Redis) bool {
-	return g.Assigned == fleet.Running && g.Seed == nil && g.SentinelFailsOver() && r.Role == fleet.RoleReplica && !r.Loading
+	return g.Assigned == fleet.Running && roles.OwnerOf(g, false).Allows(roles.Realignment) &&
+		r.Role == fleet.RoleReplica && !r.Loading
 }
 
 // Stranded reports whether a replica has the wrong master and no sentinel will correct it (hazard

@@ -26,7 +26,8 @@ func TestStepsOfAStage(t *testing.T) {
 		"clear ends with a sentinel": {fleet.KindSentinel, fleet.TLSOn, TLS{}, left, Restart},
 		"a sentinel differs":         {fleet.KindSentinel, fleet.TLSSwitched, TLS{Differs: true}, Clear{}, Restart},
 	} {
-		g := &fleet.InstanceGoal{Kind: tc.kind, Assigned: fleet.Running, TLS: fleet.TLSMode{Stage: tc.stage, Step: 1}}
+		g := &fleet.InstanceGoal{Kind: tc.kind, Assigned: fleet.Running, TLS: fleet.TLSMode{Stage: tc.stage, Step: 1},
+			Monitor: &fleet.Monitor{}}
 		in := Instance{TLS: tc.is, Memory: Memory{Clear: tc.clear}, Unit: fleet.UnitStatus{Invocation: "this"}, Redis: &Redis{}, Sentinel: &Sentinel{}}
 		var got []Kind
 		for _, s := range planMaintenance(g, in, Facts{}) {

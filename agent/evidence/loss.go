@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // Witnesses are the sentinels that receive a master's heartbeats: all but the one on its own node.
@@ -25,8 +26,8 @@ type Witnesses struct {
 // WitnessesOf returns the witnesses of a group's master, and false if the group does not detect a lost node.
 func WitnessesOf(g *fleet.InstanceGoal, master fleet.Addr) (w Witnesses, ok bool) {
 	i := slices.IndexFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == master })
-	if i < 0 || !g.SentinelFailsOver() || !g.Monitor.DetectsLoss() || g.Assigned != fleet.Running ||
-		g.Seed != nil || g.Shared != nil || g.Joining != nil || len(g.Servers) < 2 ||
+	if i < 0 || !roles.OwnerOf(g, false).Allows(roles.LostNode) || !g.Monitor.DetectsLoss() ||
+		g.Assigned != fleet.Running || g.Shared != nil || g.Joining != nil || len(g.Servers) < 2 ||
 		g.TLS.Either() { // all sentinels restart together at these stages
 		return w, false
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
@@ -63,7 +64,8 @@ func (k *Keeper) failover(ctx context.Context, to string) (p shardfailover.Promo
 		if err := k.checkSkips(ctx, member); err != nil {
 			return err
 		}
-		if err := k.Effects.Do(ctx, LabelFailover, func(ctx context.Context) error { return k.servers[to].Promote(ctx, redis.Planned) }); err != nil {
+		promote := func(ctx context.Context) error { return k.servers[to].Promote(ctx, redis.Planned) }
+		if err := k.Effects.Do(ctx, LabelFailover, roles.Cluster.Guard(roles.Switchover, promote)); err != nil {
 			return err
 		}
 		pollUntil(ctx, electionTimeout, func() bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -201,7 +202,7 @@ func (m *migration) assign(ctx context.Context, slots fleet.Slots, owner string)
 
 func (m *migration) takeOver(ctx context.Context, id string, unknown fleet.Slots) error {
 	promote := func(ctx context.Context) error { return m.movers[id].TakeOver(ctx, unknown, nil) }
-	if err := m.runEffect(ctx, LabelTakeover, callTimeout, promote); err != nil {
+	if err := m.runEffect(ctx, LabelTakeover, callTimeout, roles.Cluster.Guard(roles.ClusterRepair, promote)); err != nil {
 		return err
 	}
 	return await(ctx, callTimeout, fmt.Sprintf("%s has not taken over; check its log", m.name(id)), func(ctx context.Context) (bool, error) {

@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis/announce"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // announce announces a promotion to the group, since writes stay paused until most sentinels know the
@@ -16,15 +17,11 @@ func (r *run) announce(ctx context.Context, f switchover.Facts) bool {
 	defer cancel()
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
 	a := r.group.Decide(ctx, asked, f.Servers, f.Sentinels)
-	var err error
-	switch a.Do {
-	case switchover.Follow:
-		err = r.o.Effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return r.group.Repoint(ctx, a) })
-	case switchover.Announce:
-		err = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.NotifySentinels(ctx, asked, a) })
-	default:
+	label, due := map[switchover.Action]effect.Label{switchover.Follow: LabelFollow, switchover.Announce: LabelTell}[a.Do]
+	if !due {
 		return false
 	}
+	err := r.o.Effects.Do(ctx, label, func(ctx context.Context) error { return r.group.Announce(ctx, asked, a) })
 	if err != nil {
 		r.o.Tell("%v", err) // the next poll retries, and the sentinels converge anyway
 	}
@@ -43,7 +40,7 @@ func (r *run) announceToLeader(ctx context.Context, master fleet.Addr, f switcho
 	defer cancel()
 	asked.Of = from
 	// On failure, the sentinel still detects the promotion.
-	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.NotifySentinels(ctx, asked, a) })
+	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.Announce(ctx, asked, a) })
 }
 
 // announceToLeaderTimeout limits how long greet prolongs the pause.

@@ -1,12 +1,14 @@
 package switchover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/announce"
@@ -93,7 +95,8 @@ func (r *run) execute(ctx context.Context) (Outcome, error) {
 			ErrUnchanged, o.Target.DownAfter, switchover.ShortestDownAfter)
 	}
 	r.stop = ctx.Done()
-	err := r.runSteps(context.WithoutCancel(ctx))
+	owner := cmp.Or(o.Target.Owner, roles.Sentinel) // a caller of Run may have left it out
+	err := owner.Guard(roles.Switchover, r.runSteps)(context.WithoutCancel(ctx))
 	if err != nil || o.To == "" || r.out.To.Node == o.To {
 		return r.out, err
 	}

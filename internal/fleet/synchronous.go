@@ -35,6 +35,8 @@ func (m Monitor) SynchronousLostAfter() time.Duration {
 func (m Monitor) SynchronousBusyFor() time.Duration { return cmp.Or(m.LostAfter.Std(), MaxBusy) }
 
 // SentinelFailsOver reports whether the group's sentinels choose its master. In a synchronous group, the agents do.
+//
+// Deprecated: It ignores standby sites. Test Monitor and Synchronous instead.
 func (g *InstanceGoal) SentinelFailsOver() bool { return g.Monitor != nil && g.Synchronous == 0 }
 
 // InSyncReport is the in-sync set of a synchronous group.

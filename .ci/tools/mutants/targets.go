@@ -85,6 +85,7 @@ func targets() []target {
 		target{dir: "internal/ha/newest", depths: []depth{unit("internal/ha/newest"), unit("internal/ha/fence"), simulated()}},
 		target{dir: "internal/ha/fence", depths: append([]depth{unit("internal/ha/fence")}, rules...)},
 		target{dir: "internal/ha/topology/cluster", files: []string{"fence.go", "known.go", "place.go", "corrections.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
+		target{dir: "internal/ha/roles", depths: []depth{unit("internal/ha/roles")}},
 		target{dir: "proxy/routing", depths: []depth{unit("proxy/routing")}},
 		target{dir: "internal/fleet", files: []string{"majority.go"}, depths: []depth{unit("internal/fleet")}},
 		target{dir: "internal/format/nodesconf", depths: []depth{unit("internal/format/nodesconf")}},

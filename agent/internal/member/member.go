@@ -25,6 +25,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/ha/insync"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
@@ -53,6 +54,7 @@ const (
 // Input is what the agent's loop knows about the server.
 type Input struct {
 	Goal     fleet.InstanceGoal
+	Owner    roles.Owner
 	Via      redis.Network
 	Password secret.Password
 	// PID is the server's process, or 0 if that is unknown.
@@ -121,7 +123,7 @@ func (m *Member) Run(ctx context.Context) {
 		in := m.input.Load()
 		m.group = m.group.reconnect(ctx, m, in, &work)
 		poll := m.poll
-		if in.Goal.Synchronous == 0 {
+		if !in.Owner.Allows(roles.Takeover) {
 			poll = m.leave
 		}
 		acted, err := poll(ctx, in)
@@ -183,7 +185,7 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 		return true, m.Effects.Do(ctx, LabelNote, func(ctx context.Context) error { return m.group.admin.SetNote(ctx, &step.Note) })
 	case insync.Follow, insync.Promote:
 		m.group.announce(false)
-		return true, m.changeRole(ctx, self, step)
+		return true, m.changeRole(ctx, roles.Takeover, self, step)
 	case insync.Fetch, insync.Propose:
 		m.store.request(ctx, insync.Initial(&in.Goal), step.Record)
 	}
@@ -253,9 +255,9 @@ func (m *Member) save(ctx context.Context, in *Input, r insync.Record) error {
 }
 
 // changeRole promotes, repoints or detaches the server. Like Sentinel, it disconnects the clients of a demoted master.
-func (m *Member) changeRole(ctx context.Context, self insync.Server, step insync.Step) error {
+func (m *Member) changeRole(ctx context.Context, by roles.Mechanism, self insync.Server, step insync.Step) error {
 	server := m.group.own
-	err := m.Effects.Do(ctx, LabelRole, func(ctx context.Context) error {
+	err := m.Effects.Do(ctx, LabelRole, m.input.Load().Owner.Guard(by, func(ctx context.Context) error {
 		if step.Do == insync.Promote {
 			return server.PromoteProcess(ctx, self.RunID)
 		}
@@ -263,7 +265,7 @@ func (m *Member) changeRole(ctx context.Context, self insync.Server, step insync
 			return err
 		}
 		return errors.Join(server.EndClients(ctx), server.Unpause(ctx))
-	})
+	}))
 	switch {
 	case err != nil:
 		return err
@@ -302,9 +304,9 @@ func (m *Member) leave(ctx context.Context, in *Input) (acted bool, _ error) {
 	case !running:
 	case self.Note.RunID != "":
 		return true, m.Effects.Do(ctx, LabelNote, func(ctx context.Context) error { return m.group.admin.SetNote(ctx, nil) })
-	case found && !self.Master && self.Follows == fleet.Addr{}:
+	case found && !self.Master && self.Follows == fleet.Addr{} && in.Owner.Allows(roles.Handback):
 		// The last master follows itself. It then resumes like any server that the sentinels name, if its copy may lead.
-		return true, m.changeRole(ctx, self, insync.Step{Do: insync.Follow, Master: master.Addr})
+		return true, m.changeRole(ctx, roles.Handback, self, insync.Step{Do: insync.Follow, Master: master.Addr})
 	default:
 		m.status.Store(&Status{Left: true})
 		return false, m.Effects.Do(ctx, LabelStore, func(context.Context) error { return os.RemoveAll(filepath.Join(m.Dir, recordFile)) })

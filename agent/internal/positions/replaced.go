@@ -7,13 +7,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/newest"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // replaced reports whether the server is still a master although its sentinel has switched to another, as after a pause or
 // a partition. A server that was just promoted has a new replication ID, and so does not count.
 func (ro *round) replaced() bool {
 	switch {
-	case !ro.last.Master || !ro.last.Running || ro.in.Named == fleet.Addr{} || ro.goal.Synchronous > 0:
+	case !ro.last.Master || !ro.last.Running || ro.in.Named == fleet.Addr{},
+		!roles.OwnerOf(ro.goal, ro.in.Facts.Detached()).Allows(roles.NewestCopy):
 		return false
 	case ro.in.Named == ro.goal.Addr:
 		ro.namedAs = ro.info.ReplID

@@ -115,7 +115,7 @@ func All() []Bug {
 			{"internal/ha/newest/position.go", "return p.Written > other.Offset", "return false"},
 		}},
 		{"the replica with the newest copy is never made eligible", "resumable", "power-off target=first", []Edit{
-			{"agent/converge/eligibility.go", "case g.Synchronous == 0 && mayLead(g, in):", "case false && mayLead(g, in):"},
+			{"agent/converge/eligibility.go", "case mayLead(g, in):", "case false && mayLead(g, in):"},
 		}},
 		{"a master of a cluster starts again without a look at its data or its replicas", "no-empty-master", InCluster, []Edit{
 			{"internal/ha/topology/cluster/fence.go", "asOwner(c, v)", `fence.Start("as-it-was", fleet.Addr{}, "the fence is skipped")`},

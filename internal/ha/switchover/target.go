@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // Target is a group as its goals describe it.
@@ -21,7 +22,8 @@ type Target struct {
 	DownAfter  time.Duration
 	Servers    []fleet.Member
 	Sentinels  []fleet.Member
-	// Synchronous is set if the agents promote the new master, and not Sentinel.
+	// Owner owns the group's roles. Synchronous is set if the agents promote the new master, and not Sentinel.
+	Owner       roles.Owner
 	Synchronous bool
 	// Full is set if the master has reached maxmemory.
 	Full bool
@@ -49,7 +51,7 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 			}
 			t := Target{Fleet: name, Group: group, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 				DownAfter: shortestDownAfter(state, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels,
-				Synchronous: g.Synchronous > 0}
+				Owner: roles.OwnerOf(&g, g.Site.Dormant()), Synchronous: g.Synchronous > 0}
 			if state.Spec != nil {
 				spec, _ := state.Spec.Spec.Group(group)
 				t.Durability = string(spec.Durability)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // TestTargetOf checks that only the goal of a running server with sentinels defines the target.
@@ -20,7 +21,7 @@ func TestTargetOf(t *testing.T) {
 		return fleet.State{Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{g}}}}
 	}
 	want := Target{Fleet: "shop", Group: "main", MasterName: "main-1", Open: true, DownAfter: 5 * time.Second,
-		Servers: members.Servers, Sentinels: members.Sentinels}
+		Servers: members.Servers, Sentinels: members.Sentinels, Owner: roles.Sentinel}
 	got, ok := TargetOf(world(valid), "shop", "main")
 	if diff := cmp.Diff(want, got); diff != "" || !ok {
 		t.Errorf("without a spec (-want +got):\n%s", diff)

@@ -24,12 +24,6 @@ func (g *Group) Decide(ctx context.Context, a switchover.Asked, servers []switch
 	return switchover.NextAnnouncement(a, vote, servers, sentinels)
 }
 
-// Repoint points the replicas in a.To at the promoted server. They need no full sync, because none
-// is ahead of its offset at promotion.
-func (g *Group) Repoint(ctx context.Context, a switchover.Announcement) error {
-	return toEach(a.To, func(m fleet.Member) error { return g.Server(m.Addr).ReplicaOf(ctx, a.Master.Addr) })
-}
-
 // Demote makes old a replica of master and, like Sentinel, disconnects its clients so that they
 // rediscover the master. It also lifts any write pause, which would block replication and is
 // unnecessary on a replica.
@@ -41,9 +35,12 @@ func (g *Group) Demote(ctx context.Context, old, master fleet.Addr) error {
 	return errors.Join(server.EndClients(ctx), server.Unpause(ctx))
 }
 
-// NotifySentinels sends the sentinels in announcement.To the hello that the failover leader, or announcement.From, will send
-// shortly afterwards.
-func (g *Group) NotifySentinels(ctx context.Context, a switchover.Asked, announcement switchover.Announcement) error {
+// Announce tells the members in announcement.To of the promoted server. Replicas follow it, without a full sync because
+// none is ahead of it. Sentinels get the hello that the failover leader, or announcement.From, will send shortly.
+func (g *Group) Announce(ctx context.Context, a switchover.Asked, announcement switchover.Announcement) error {
+	if master := announcement.Master.Addr; announcement.Do == switchover.Follow {
+		return toEach(announcement.To, func(m fleet.Member) error { return g.Server(m.Addr).ReplicaOf(ctx, master) })
+	}
 	hello := redis.Hello{Addr: a.Of.Addr, MyID: announcement.ID, CurrentEpoch: announcement.Epoch, MasterName: g.target.MasterName, Master: announcement.Master.Addr, ConfigEpoch: announcement.Epoch}
 	if announcement.From.ID != "" {
 		hello.Addr, hello.MyID = announcement.From.Addr, announcement.From.ID

@@ -32,7 +32,7 @@ func effects() map[string]string {
 		"Starter.Start": "process", "units.Start": "process", "Starter.Stop": "process", "Starter.Retire": "process", "exec.Command": "process", "exec.CommandContext": "process", "runTool": "process",
 		// Redis
 		"ConfigRewrite": "redis", "ConfigSet": "redis", "Redis.Set": "redis", "Redis.Del": "redis", "ReplicaOf": "redis",
-		"Shutdown": "redis", "PauseWrites": "redis", "Unpause": "redis", "EndClients": "redis", "HoldProxies": "redis", "HoldSlots": "redis", "ReleaseProxies": "redis", "Sentinel.Failover": "redis", "AskFailover": "redis", "Sentinel.Hello": "redis", "Repoint": "redis", "TellSentinels": "redis", "Depose": "redis", "Sentinel.Reset": "redis", "SetQuorum": "redis", "SetMonitor": "redis", "AcceptAlso": "redis", "AcceptOnly": "redis", "SetAuthPass": "redis", "SetSentinelPass": "redis", "FlushConfig": "redis", "tryWrite": "redis",
+		"Shutdown": "redis", "PauseWrites": "redis", "Unpause": "redis", "EndClients": "redis", "HoldProxies": "redis", "HoldSlots": "redis", "ReleaseProxies": "redis", "Sentinel.Failover": "redis", "AskFailover": "redis", "Sentinel.Hello": "redis", "Announce": "redis", "group.Demote": "redis", "Sentinel.Reset": "redis", "SetQuorum": "redis", "SetMonitor": "redis", "AcceptAlso": "redis", "AcceptOnly": "redis", "SetAuthPass": "redis", "SetSentinelPass": "redis", "FlushConfig": "redis", "tryWrite": "redis",
 		"RequirePassword": "redis", "ShowLogin": "redis", "SetAuth": "redis", "SetSentinelLogin": "redis", "SetUsers": "redis", "Redis.LoadCertificate": "redis", "Relisten": "redis", "Redis.End": "redis",
 		// Consul
 		"Txn": "consul", "Acquire": "consul", "Client.Release": "consul", "CreateSession": "consul", "DestroySession": "consul",
