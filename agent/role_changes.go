@@ -41,7 +41,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 		if g.Synchronous > 0 {
 			why = "its agent applied the role from the in-sync record"
 		}
-		from, known := serverAt(g, in.lastMaster)
+		from, known := g.Server(fleet.NodeAt(g.Servers, in.lastMaster))
 		if g.Synchronous > 0 && before == fleet.RoleMaster { // if it is promoted again, it does not replace its former master
 			in.lastMaster = info.Master
 		}
@@ -55,20 +55,12 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 				e.Kind, e.Move = "", nil
 			}
 			a.pub.RecordEvent(e)
-		case info.Role == fleet.RoleMaster && known:
+		case info.Role == fleet.RoleMaster && known && from.Addr != g.Addr:
 			a.reportFailover(ctx, g, from, info, a.sentinelSawDown(g, from.Addr, seen))
 		default:
 			a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s is %s, was %s", g.ID, a.cfg.Node, info.Role, before), Why: why})
 		}
 	}
-}
-
-func serverAt(g fleet.InstanceGoal, addr fleet.Addr) (fleet.Member, bool) {
-	at := slices.IndexFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == addr })
-	if at < 0 || addr == g.Addr {
-		return fleet.Member{}, false
-	}
-	return g.Servers[at], true
 }
 
 // sentinelSawDown reports whether the local sentinel considers addr down, or did before the failover.

@@ -2,7 +2,6 @@ package boot
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -17,13 +16,12 @@ import (
 // recordStop records which master is running when the server stops as planned. That master will have writes that no
 // other agent sees if the entire group stops, and it syncs its AOF before it exits.
 func (n nodeState) recordStop(ctx context.Context, o Options, via redis.Network, in redis.Info) error {
-	master := n.runningMaster(ctx, via, in)
-	i := slices.IndexFunc(n.instance.Servers, func(s fleet.Member) bool { return s.Addr == master })
-	if i < 0 {
+	master := fleet.NodeAt(n.instance.Servers, n.runningMaster(ctx, via, in))
+	if master == "" {
 		return nil
 	}
 	return effect.New(o.Hook).Do(ctx, apply.LabelRemember, func(context.Context) error {
-		_, err := state.UpdateInstance(n.store, n.instance.ID, func(s *converge.Memory) { s.StoppedUnder = n.instance.Servers[i].Node })
+		_, err := state.UpdateInstance(n.store, n.instance.ID, func(s *converge.Memory) { s.StoppedUnder = master })
 		return err
 	})
 }

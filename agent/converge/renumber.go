@@ -46,21 +46,14 @@ func (r Renumbering) Noted(old *fleet.InstanceGoal, master fleet.Addr, now time.
 	}
 	r.Since = now.UnixMilli()
 	if r.Master != master {
-		r.Master, r.Node = master, nodeAt(old, master)
+		r.Master, r.Node = master, fleet.NodeAt(old.Servers, master)
 	}
 	return r
 }
 
-func nodeAt(g *fleet.InstanceGoal, addr fleet.Addr) string {
-	if i := slices.IndexFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == addr }); i >= 0 {
-		return g.Servers[i].Node
-	}
-	return ""
-}
-
 // Ambiguous reports whether another member now has the master's old address.
 func (r Renumbering) Ambiguous(g *fleet.InstanceGoal) bool {
-	now := nodeAt(g, r.Master)
+	now := fleet.NodeAt(g.Servers, r.Master)
 	return now != "" && now != r.Node
 }
 

@@ -31,7 +31,7 @@ func (p *Plan) group(f Found, state fleet.State, name string) {
 	if s := newest.Seed; s != nil { // the group resumes forming
 		rec.Phase, rec.WriteProved, rec.Probe = fleet.PhaseStarting, false, s.Probe
 		rec.Fresh, rec.Written, rec.Looking = s.Fresh, s.Written, s.Await
-		rec.Decision.Master, rec.Decision.Node = s.Master, serverAt(newest, s.Master)
+		rec.Decision.Master, rec.Decision.Node = s.Master, fleet.NodeAt(newest.Servers, s.Master)
 		rec.Decision.Reason = "the group was still forming, and its nodes' goals name this node as the elected master"
 	}
 	rec.Cluster, rec.TLS = layoutOf(newest), newest.TLS.Recorded()
@@ -211,15 +211,6 @@ func (p *Plan) masters(state fleet.State) {
 			g.Decision.Reason = "the records were rebuilt from the agents; this node was the master at that time"
 		}
 	}
-}
-
-func serverAt(g fleet.InstanceGoal, addr fleet.Addr) string {
-	for _, m := range g.Servers {
-		if m.Addr == addr {
-			return m.Node
-		}
-	}
-	return ""
 }
 
 // groupOrder infers the spec's order of groups from the goals, breaking ties by name. A different

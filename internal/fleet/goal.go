@@ -201,6 +201,14 @@ func member(list []Member, node string) (Member, bool) {
 	return Member{}, false
 }
 
+// NodeAt returns the node of the member with an address, or "".
+func NodeAt(members []Member, addr Addr) string {
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.Addr == addr }); i >= 0 {
+		return members[i].Node
+	}
+	return ""
+}
+
 // Server finds the group's redis instance on a node.
 func (g *InstanceGoal) Server(node string) (Member, bool) { return member(g.Servers, node) }
 

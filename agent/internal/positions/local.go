@@ -46,7 +46,7 @@ func Load(dataDir string, store *state.Store, g *fleet.InstanceGoal, m converge.
 		shard = own.Number
 	}
 	key := fmt.Sprintf("%s/%d/%d", g.GroupID, shard, m.Site.Epoch)
-	l := Local{goal: g, node: nodeAt(slices.Concat(g.Servers, g.Sentinels), g.Addr)}
+	l := Local{goal: g, node: fleet.NodeAt(slices.Concat(g.Servers, g.Sentinels), g.Addr)}
 	text, err := safefile.Read(filepath.Join(apply.Dir(dataDir, g.ID), recordFile))
 	if err != nil || json.Unmarshal(text, &l.record) != nil || l.record.Key != key {
 		l.record = newest.Record{Key: key}
@@ -87,11 +87,4 @@ func Describe(files rdb.Files, aof bool) newest.Files {
 func extentOf(files rdb.Files) newest.AOF {
 	created, seq, size := files.AOFExtent()
 	return newest.AOF{Created: max(0, created.Unix()), Seq: seq + 1, Size: size} // never zero, which means no AOF
-}
-
-func nodeAt(members []fleet.Member, addr fleet.Addr) string {
-	if i := slices.IndexFunc(members, func(m fleet.Member) bool { return m.Addr == addr }); i >= 0 {
-		return members[i].Node
-	}
-	return ""
 }

@@ -256,7 +256,7 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 		if len(info.Replicas) == 0 {
 			span.Alone = time.Now().Add(-info.Uptime).Unix()
 		}
-		ro.record.Begin(span, from.Position, nodeAt(ro.goal.Servers, ro.master()), c)
+		ro.record.Begin(span, from.Position, fleet.NodeAt(ro.goal.Servers, ro.master()), c)
 		ro.record.MarkEstimated(from)
 	case continues && info.Offset < from.Offset:
 		return false
@@ -268,7 +268,7 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 	case !continues && time.Since(ro.unnamedAt) < silentAfter: // only the master's history shows what a full sync discarded
 		return false
 	default:
-		ro.record.Begin(span, from.Position, nodeAt(ro.goal.Servers, ro.master()), c)
+		ro.record.Begin(span, from.Position, fleet.NodeAt(ro.goal.Servers, ro.master()), c)
 	}
 	ro.inherited = newest.Answer{}
 	return ro.saveRecord(ctx)
@@ -282,11 +282,11 @@ func (ro *round) remember(ctx context.Context, answers []newest.Answer) {
 	seen := map[string]newest.Sighting{}
 	if own := ro.last.Position; ro.live && ro.current && !ro.relinks {
 		m.Joined = true
-		seen[nodeAt(ro.goal.Servers, ro.info.Master)] = newest.Sighting{Position: own}
+		seen[fleet.NodeAt(ro.goal.Servers, ro.info.Master)] = newest.Sighting{Position: own}
 		for _, r := range ro.info.Replicas {
 			if acknowledged := own; r.State == redis.Online {
 				acknowledged.Written = min(own.Written, r.Offset)
-				seen[nodeAt(ro.goal.Servers, r.Addr)] = newest.Sighting{Position: acknowledged}
+				seen[fleet.NodeAt(ro.goal.Servers, r.Addr)] = newest.Sighting{Position: acknowledged}
 			}
 		}
 	}

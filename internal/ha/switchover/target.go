@@ -78,14 +78,7 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 func (t Target) Majority() int { return fleet.Majority(len(t.Sentinels)) }
 
 // NodeOf returns the node of a server, or "" if the address is not in the group.
-func (t Target) NodeOf(server fleet.Addr) string {
-	for _, m := range t.Servers {
-		if m.Addr == server {
-			return m.Node
-		}
-	}
-	return ""
-}
+func (t Target) NodeOf(server fleet.Addr) string { return fleet.NodeAt(t.Servers, server) }
 
 // shortestDownAfter returns the shortest current or pending down-after among the group's sentinels. Writes
 // must not be paused long enough for any sentinel to consider the master down.
