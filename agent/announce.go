@@ -34,7 +34,7 @@ const pollElection, firstElection = 50 * time.Millisecond, 3 * time.Second
 
 // openGroup returns connections to every member of an instance's group.
 func openGroup(via redis.Network, g fleet.InstanceGoal, password secret.Password) *announce.Group {
-	return announce.Open(via, announce.Target{
+	return announce.Open(via, switchover.Target{
 		Servers: g.Servers, Sentinels: g.Sentinels, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 	}, password)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redis/announce"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/effect"
@@ -135,7 +136,7 @@ func freeAddr(t *testing.T) fleet.Addr {
 // observe polls the group as the code under test does.
 func (g *group) observe() (master fleet.Member, f facts) {
 	g.t.Helper()
-	e := open(redis.Network{}, g.target, g.password())
+	e := announce.Open(redis.Network{}, g.target, g.password())
 	defer e.Close()
 	f.servers, f.sentinels = e.Poll(context.Background())
 	for _, s := range f.servers {

@@ -79,7 +79,7 @@ func moveMaster(ctx context.Context, o Options) (Outcome, error) {
 }
 
 func newRun(o Options) *run {
-	e := open(o.Via, o.Target, o.Password)
+	e := announce.Open(o.Via, o.Target, o.Password)
 	return &run{o: o, group: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, sleep: time.Sleep,
 		params: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
 }
@@ -143,11 +143,8 @@ func (r *run) runSteps(ctx context.Context) error {
 		return fmt.Errorf("%w: %s", ErrUnchanged, why)
 	}
 	defer r.holdProxies(ctx)()
-	r.first = time.Now()
-	r.out.HeldAt = r.first
 	if err := r.begin(ctx); err != nil {
-		r.out.Held = since(r.first)
-		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.unpause(ctx))
+		return r.abort(ctx, err)
 	}
 	for {
 		f := r.facts(ctx)
@@ -210,6 +207,8 @@ func (r *run) renewAndAnnounce(ctx context.Context, step switchover.Step, f swit
 
 // begin pauses writes and records the master's final offset.
 func (r *run) begin(ctx context.Context) error {
+	r.first = time.Now()
+	r.out.HeldAt = r.first
 	if err := r.pause(ctx); err != nil {
 		return err
 	}
@@ -219,6 +218,12 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	r.params.ReplID, r.params.Offset = in.ReplID, in.Offset
 	return nil
+}
+
+// abort ends the pause of a switchover that has changed no role.
+func (r *run) abort(ctx context.Context, cause error) error {
+	r.out.Held = since(r.first)
+	return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, cause), r.unpause(ctx))
 }
 
 func (r *run) facts(ctx context.Context) switchover.Facts {
@@ -307,7 +312,7 @@ func (r *run) requestFailover(ctx context.Context) {
 		r.askedAt = time.Now()
 		ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
-		return r.o.Via.AskFailover(ctx, r.o.Ask.Addr, sentinelPassword(r.o.Target, r.o.Password), r.o.Target.MasterName)
+		return r.o.Via.AskFailover(ctx, r.o.Ask.Addr, r.o.Target.SentinelPassword(r.o.Password.Reveal()), r.o.Target.MasterName)
 	})
 	switch {
 	case r.askedAt.IsZero():

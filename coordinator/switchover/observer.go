@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
 // queryTimeout bounds the final query for the master.
@@ -70,7 +71,7 @@ func (o Observer) successor(ctx context.Context, promoted string) string {
 	if promoted == "" || named == "" || named == promoted {
 		return ""
 	}
-	group := open(f.via, f.Target, f.password)
+	group := announce.Open(f.via, f.Target, f.password)
 	defer group.Close()
 	servers, _ := group.Poll(ctx)
 	isMaster := func(node string) bool {

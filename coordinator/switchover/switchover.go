@@ -17,7 +17,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redis/announce"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
@@ -67,21 +66,7 @@ func Labels() []effect.Label {
 	return []effect.Label{LabelPause, LabelAsk, LabelFollow, LabelTell, LabelDemote, LabelUnpause, LabelClients}
 }
 
-// open returns the connections for polling the group.
-func open(via redis.Network, t switchover.Target, password secret.Password) *announce.Group {
-	return announce.Open(via, announce.Target{Servers: t.Servers, Sentinels: t.Sentinels, MasterName: t.MasterName, Open: t.Open,
-		Full: t.Full}, password)
-}
-
 // DialSentinel returns a client for one of the group's sentinels.
 func DialSentinel(via redis.Network, t switchover.Target, at fleet.Addr, password secret.Password) *redis.SentinelClient {
-	return via.Sentinel(at, sentinelPassword(t, password))
-}
-
-// sentinelPassword returns the sentinels' password, if any.
-func sentinelPassword(t switchover.Target, password secret.Password) string {
-	if t.Open {
-		return ""
-	}
-	return password.Reveal()
+	return via.Sentinel(at, t.SentinelPassword(password.Reveal()))
 }

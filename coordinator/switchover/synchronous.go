@@ -25,16 +25,12 @@ func (r *run) stepDown(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
 	defer r.holdProxies(ctx)()
-	r.first = time.Now()
-	r.out.HeldAt = r.first
 	if err := r.catchUp(ctx, replicas); err != nil {
-		r.out.Held = since(r.first)
-		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.unpause(ctx))
+		return r.abort(ctx, err)
 	}
 	r.o.Tell("all replicas have caught up with %s; detaching it, so that the agents promote one of them", r.o.Master.Node)
 	if err = r.demote(ctx, site.Nowhere()); redis.Refused(err) { // after a timeout, it can still take effect
-		r.out.Held = since(r.first)
-		return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, err), r.unpause(ctx))
+		return r.abort(ctx, err)
 	}
 	if err := errors.Join(err, r.unpause(ctx)); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())

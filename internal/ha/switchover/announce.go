@@ -3,10 +3,10 @@ package switchover
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Actions of a Announcement, in addition to Wait.
@@ -73,7 +73,7 @@ func NextAnnouncement(a Asked, v Vote, servers []Server, sentinels []Sentinel) A
 	case !fence.FailsOver(lead):
 		return announcement(Wait, "the sentinel on %s shows no failover", a.Of.Node)
 	}
-	i := slices.IndexFunc(lead.Entries, func(r fleet.SeenInstance) bool { return hasFlag(r.Flags, "promoted") })
+	i := slices.IndexFunc(lead.Entries, func(r fleet.SeenInstance) bool { return health.Flagged(r.Flags, "promoted") })
 	if i < 0 {
 		return announcement(Wait, "the sentinel on %s has not chosen a replica yet", a.Of.Node)
 	}
@@ -130,7 +130,7 @@ func repointReplicas(a Asked, lead Sentinel, m Server, servers []Server) (w Anno
 // countedOut reports whether the sentinel considers the replica down or does not know it.
 func countedOut(s Sentinel, replica fleet.Addr) bool {
 	i := slices.IndexFunc(s.Entries, func(r fleet.SeenInstance) bool { return r.Addr == replica })
-	return i < 0 || hasFlag(s.Entries[i].Flags, "s_down")
+	return i < 0 || health.Flagged(s.Entries[i].Flags, "s_down")
 }
 
 // notifySentinels returns the step that notifies sentinels that still name the old master. If one runs its
@@ -162,6 +162,3 @@ func knows(s, peer Sentinel) bool {
 		return p.ID == peer.MyID && p.Addr == peer.Addr
 	})
 }
-
-// hasFlag reports whether Sentinel's comma-separated flags include one.
-func hasFlag(flags, one string) bool { return slices.Contains(strings.Split(flags, ","), one) }

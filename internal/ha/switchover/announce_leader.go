@@ -1,10 +1,6 @@
 package switchover
 
-import (
-	"slices"
-
-	"github.com/redfleet/redfleet/internal/fleet"
-)
+import "github.com/redfleet/redfleet/internal/fleet"
 
 // AnnounceToLeader returns the announcement for the leading sentinel after the old master's demotion. That
 // sentinel would otherwise send clients to the old master for up to another second. The
@@ -17,8 +13,7 @@ func AnnounceToLeader(a Asked, master fleet.Addr, servers []Server, sentinels []
 		return from, announcement
 	}
 	for _, s := range sentinels {
-		known := slices.ContainsFunc(lead.Peers, func(p fleet.SeenInstance) bool { return p.ID == s.MyID && p.Addr == s.Addr })
-		if known && s.Names == master {
+		if knows(lead, s) && s.Names == master {
 			return s.Member(), Announcement{Do: Announce, Master: m.Member(), Epoch: s.Epoch, ID: s.MyID, To: []fleet.Member{a.Of}}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Chooses reports whether a sentinel has seen replica as promotable and as having the strictly lowest
@@ -13,7 +14,7 @@ import (
 func Chooses(seen []fleet.SeenInstance, replica fleet.Addr) bool {
 	i := slices.IndexFunc(seen, func(r fleet.SeenInstance) bool { return r.Addr == replica && r.Promotable })
 	return i >= 0 && !slices.ContainsFunc(seen, func(r fleet.SeenInstance) bool {
-		return r.Addr != replica && r.Priority != 0 && !hasFlag(r.Flags, "s_down") && r.Priority <= seen[i].Priority
+		return r.Addr != replica && r.Priority != 0 && !health.Flagged(r.Flags, "s_down") && r.Priority <= seen[i].Priority
 	})
 }
 

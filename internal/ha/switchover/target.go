@@ -77,6 +77,14 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 // Majority returns the size of a majority of the group's sentinels.
 func (t Target) Majority() int { return fleet.Majority(len(t.Sentinels)) }
 
+// SentinelPassword returns the given group password, or "" if the sentinels require none.
+func (t Target) SentinelPassword(group string) string {
+	if t.Open {
+		return ""
+	}
+	return group
+}
+
 // NodeOf returns the node of a server, or "" if the address is not in the group.
 func (t Target) NodeOf(server fleet.Addr) string { return fleet.NodeAt(t.Servers, server) }
 

@@ -45,7 +45,7 @@ func (g *Group) Announce(ctx context.Context, a switchover.Asked, announcement s
 	if announcement.From.ID != "" {
 		hello.Addr, hello.MyID = announcement.From.Addr, announcement.From.ID
 	}
-	return toEach(announcement.To, func(m fleet.Member) error { return g.via.SendHello(ctx, m.Addr, g.announcement, hello) })
+	return toEach(announcement.To, func(m fleet.Member) error { return g.via.SendHello(ctx, m.Addr, g.sentinelPassword, hello) })
 }
 
 // toEach calls do concurrently, so that an unresponsive member delays no other.

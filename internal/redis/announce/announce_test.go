@@ -28,7 +28,7 @@ func TestNoVoteOfTheSilent(t *testing.T) {
 	at := fleet.Member{Node: "n1", Addr: fleet.Addr{Host: "192.0.2.1", Port: 26379}}
 	for silence, want := range map[string]bool{"": true, "timeout": false} {
 		d := &dialer{}
-		g := Open(redis.Network{Dialer: d}, Target{Sentinels: []fleet.Member{at}, MasterName: "main"}, secret.Password{})
+		g := Open(redis.Network{Dialer: d}, switchover.Target{Sentinels: []fleet.Member{at}, MasterName: "main"}, secret.Password{})
 		g.Decide(t.Context(), switchover.Asked{Of: at}, nil, []switchover.Sentinel{{Node: at.Node, Addr: at.Addr, Error: silence}})
 		g.Close()
 		if d.asked.Load() != want {

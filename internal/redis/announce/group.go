@@ -18,37 +18,23 @@ import (
 // PollTimeout is the timeout of one poll. A frozen instance delays the entire poll by this long.
 const PollTimeout = 400 * time.Millisecond
 
-// Target describes the group to poll.
-type Target struct {
-	Servers, Sentinels []fleet.Member
-	// MasterName is the group's name in Sentinel. Open is true if the sentinels require no
-	// password.
-	MasterName string
-	Open       bool
-	// Full is set if the master has reached maxmemory.
-	Full bool
-}
-
 // Group holds the connections to a group's instances.
 type Group struct {
-	target       Target
-	via          redis.Network
-	announcement string // the sentinels' password
-	servers      []*redis.Server
-	sentinels    []*redis.SentinelClient
+	target           switchover.Target
+	via              redis.Network
+	sentinelPassword string
+	servers          []*redis.Server
+	sentinels        []*redis.SentinelClient
 }
 
 // Open returns a Group that connects to t on first use.
-func Open(via redis.Network, t Target, password secret.Password) *Group {
-	g := &Group{target: t, via: via}
-	if !t.Open {
-		g.announcement = password.Reveal()
-	}
+func Open(via redis.Network, t switchover.Target, password secret.Password) *Group {
+	g := &Group{target: t, via: via, sentinelPassword: t.SentinelPassword(password.Reveal())}
 	for _, m := range t.Servers {
 		g.servers = append(g.servers, via.Server(m.Addr, password.Reveal()))
 	}
 	for _, m := range t.Sentinels {
-		g.sentinels = append(g.sentinels, via.Sentinel(m.Addr, g.announcement))
+		g.sentinels = append(g.sentinels, via.Sentinel(m.Addr, g.sentinelPassword))
 	}
 	return g
 }
