@@ -19,13 +19,18 @@ const caughtUpWithin = 1 << 20
 // caughtUp reports whether a connected replica has its master's replication ID and is within
 // caughtUpWithin of its offset (hazard S19). It is false for a chained replica.
 func (s *instanceState) caughtUp(ctx context.Context, replica redis.Info) bool {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	c := s.via.Server(replica.Master, s.password.Reveal())
-	defer c.Close()
-	master, err := c.Observe(ctx)
+	master, err := s.queryMaster(ctx, replica.Master, queryTimeout)
 	return err == nil && master.Role == fleet.RoleMaster && master.ReplID == replica.ReplID &&
 		master.Offset-replica.Offset <= caughtUpWithin
+}
+
+// queryMaster observes a replica's master on a new connection.
+func (s *instanceState) queryMaster(ctx context.Context, at fleet.Addr, timeout time.Duration) (redis.Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c := s.via.Server(at, s.password.Reveal())
+	defer c.Close()
+	return c.Observe(ctx)
 }
 
 // keyCheck holds a replica's key count at the last poll, and the last comparison with its master's.
@@ -49,11 +54,7 @@ func (o *Observer) lacksKeys(ctx context.Context, s *instanceState, info *redis.
 		return false
 	}
 	s.keys.comparedAt = o.Now()
-	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout, o.timeout))
-	defer cancel()
-	c := s.via.Server(info.Master, s.password.Reveal())
-	defer c.Close()
-	master, err := c.Observe(ctx)
+	master, err := s.queryMaster(ctx, info.Master, max(queryTimeout, o.timeout))
 	if err != nil {
 		s.keys.count = before // so that a drop is checked again at the next poll
 		return s.keys.lacking

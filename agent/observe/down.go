@@ -212,14 +212,11 @@ func (o *Observer) listening(ctx context.Context, self fleet.Addr, members []fle
 			continue
 		}
 		wg.Go(func() {
-			conn, err := o.dial(ctx, m.Addr)
-			if err != nil {
-				return
+			if o.Listens(ctx, m.Addr) {
+				mu.Lock()
+				out[m.Addr] = true
+				mu.Unlock()
 			}
-			_ = conn.Close()
-			mu.Lock()
-			out[m.Addr] = true
-			mu.Unlock()
 		})
 	}
 	wg.Wait()
@@ -325,7 +322,7 @@ func queryServers(ctx context.Context, via redis.Network, g fleet.InstanceGoal, 
 				return
 			}
 			info.Master = fleet.Unalias(g.Servers, info.Master)
-			views[i] = serverView(views[i].Addr, info)
+			views[i] = redis.ServerView(fleet.Member{Addr: views[i].Addr}, info, nil)
 			views[i].Stored = c.StoredAnswer(ctx, &info)
 			for _, read := range read {
 				read(ctx, nodes[i], c)
@@ -338,8 +335,4 @@ func queryServers(ctx context.Context, via redis.Network, g fleet.InstanceGoal, 
 	}
 	wg.Wait()
 	return views
-}
-
-func serverView(addr fleet.Addr, info redis.Info) fence.ServerView {
-	return redis.ServerView(fleet.Member{Addr: addr}, info, nil)
 }

@@ -24,7 +24,7 @@ import (
 // keys, for an empty one (promise no-empty-master).
 func TestServerThatLoads(t *testing.T) {
 	addr := fleet.Addr{Host: "n2", Port: 6379}
-	view := serverView(addr, redis.Info{Role: fleet.RoleReplica, Loading: true, ReplID: "a"})
+	view := redis.ServerView(fleet.Member{Addr: addr}, redis.Info{Role: fleet.RoleReplica, Loading: true, ReplID: "a"}, nil)
 	d := fence.Return(replication.Topology{}, fence.Case{
 		Self:    fence.Self{Addr: fleet.Addr{Host: "n1", Port: 6379}},
 		Servers: []fence.ServerView{view},

@@ -30,11 +30,7 @@ func (o *Observer) watchSkips(ctx context.Context, g fleet.InstanceGoal, state *
 	if !converge.ResyncDue(&g, s.Facts, o.Now()) {
 		return
 	}
-	query, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	c := state.via.Server(r.Master, state.password.Reveal())
-	defer c.Close()
-	master, err := c.Observe(query)
+	master, err := state.queryMaster(ctx, r.Master, queryTimeout)
 	if err != nil || master.Ending || !engineOf(s.Info).Reads(engineOf(&master)) {
 		return
 	}

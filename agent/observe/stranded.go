@@ -28,8 +28,8 @@ func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, s *instan
 		return false
 	}
 	st.asked = now
-	switch {
-	case s.isMaster(ctx, in.Redis.Master) || !o.outOfReach(ctx, g, s, in):
+	switch master, err := s.queryMaster(ctx, in.Redis.Master, queryTimeout); {
+	case err == nil && master.Role == fleet.RoleMaster || !o.outOfReach(ctx, g, s, in):
 		st.since = time.Time{}
 	case st.since.IsZero():
 		st.since = now
@@ -40,14 +40,4 @@ func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, s *instan
 func (o *Observer) outOfReach(ctx context.Context, g fleet.InstanceGoal, s *instanceState, in converge.Instance) bool {
 	in.Sentinels, in.Servers = o.Group(ctx, g, s.password)
 	return converge.Stranded(&g, in)
-}
-
-// isMaster reports whether a server responds as a master.
-func (s *instanceState) isMaster(ctx context.Context, at fleet.Addr) bool {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	c := s.via.Server(at, s.password.Reveal())
-	defer c.Close()
-	info, err := c.Observe(ctx)
-	return err == nil && info.Role == fleet.RoleMaster
 }
