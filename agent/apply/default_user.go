@@ -33,13 +33,9 @@ func (t Target) withoutDisabledCommands(f *redisconf.File) {
 	if t.defaultRules() == nil {
 		return
 	}
-	lines := f.Get("rename-command")
-	f.Remove("rename-command")
-	for _, args := range lines {
-		if len(args) != 2 || args[1] != "" || !slices.Contains(t.defaultRules(), "-"+strings.ToLower(args[0])) {
-			f.Add("rename-command", args...)
-		}
-	}
+	removeLines(f, "rename-command", func(args []string) bool {
+		return len(args) == 2 && args[1] == "" && slices.Contains(t.defaultRules(), "-"+strings.ToLower(args[0]))
+	})
 }
 
 // acceptedAdmin returns fleet.ForAdmin if the running server accepts it with the current password or a stored one. The

@@ -15,9 +15,7 @@ func (a *Applier) prefer(ctx context.Context, s converge.Step, t Target) error {
 	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.PriorityBefore = s.Priority }); err != nil {
 		return err
 	}
-	return a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
-		return t.Redis.ConfigSet(ctx, replicaPriority, strconv.Itoa(fleet.PreferredPriority))
-	})
+	return a.configSet(ctx, LabelPriority, t, replicaPriority, strconv.Itoa(fleet.PreferredPriority))
 }
 
 // unprefer restores the priority unless it has changed since, for example to 0. It also rewrites

@@ -293,13 +293,7 @@ func (a *Applier) siteConf(g *fleet.InstanceGoal, m site.Memory, f *redisconf.Fi
 	if g.Site == nil {
 		return
 	}
-	users := f.Get("user")
-	f.Remove("user")
-	for _, user := range users {
-		if len(user) > 0 && !site.IsMark(user[0]) && !site.IsLogin(user[0]) {
-			f.Add("user", user...)
-		}
-	}
+	removeLines(f, "user", func(u []string) bool { return len(u) == 0 || site.IsMark(u[0]) || site.IsLogin(u[0]) })
 	f.Add("user", site.Mark{Epoch: m.Epoch, State: m.State}.User(g.Group), "off")
 	if g.Cluster != nil {
 		clusterSiteConf(g, m, f)

@@ -299,6 +299,15 @@ func (a *Applier) writeConf(ctx context.Context, label effect.Label, path string
 	return a.Effects.Do(ctx, label, func(context.Context) error { return safefile.Write(path, next, 0o600) })
 }
 
+// removeLines removes the matching lines of a directive, and moves its other lines to the end of f.
+func removeLines(f *redisconf.File, directive string, match func(args []string) bool) {
+	kept := slices.DeleteFunc(f.Get(directive), match)
+	f.Remove(directive)
+	for _, args := range kept {
+		f.Add(directive, args...)
+	}
+}
+
 // ReadConf parses an engine's configuration file. It returns nil, nil if the file does not exist.
 func ReadConf(path string) (*redisconf.File, error) {
 	b, err := safefile.Read(path)

@@ -43,13 +43,8 @@ func (t Target) startPassive(f *redisconf.File) {
 
 // removeNote removes the insync.Note that CONFIG REWRITE has saved for the previous process.
 func removeNote(f *redisconf.File) {
-	users := f.Get("user")
 	isNote := func(user []string) bool { return len(user) > 0 && insync.IsNote(user[0]) }
-	if !slices.ContainsFunc(users, isNote) {
-		return
-	}
-	f.Remove("user")
-	for _, user := range slices.DeleteFunc(users, isNote) {
-		f.Add("user", user...)
+	if slices.ContainsFunc(f.Get("user"), isNote) {
+		removeLines(f, "user", isNote)
 	}
 }

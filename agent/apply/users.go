@@ -49,13 +49,7 @@ func (t Target) withUsers(f *redisconf.File) {
 	for _, u := range users {
 		written = append(written, u.Name)
 	}
-	lines := f.Get("user")
-	f.Remove("user")
-	for _, line := range lines {
-		if len(line) > 0 && !slices.Contains(written, line[0]) {
-			f.Add("user", line...)
-		}
-	}
+	removeLines(f, "user", func(user []string) bool { return len(user) == 0 || slices.Contains(written, user[0]) })
 	for _, u := range users {
 		f.Add("user", append([]string{u.Name}, u.Rules...)...)
 	}
