@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -71,15 +72,12 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 // local Sentinel names another master. If a replica is missing, and the local Sentinel is silent or lists a
 // reachable second master, it backs off, because that can last for hours.
 func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
-	for _, other := range a.goal.Instances {
-		s := seen[other.ID].Sentinel
-		if other.Group == g.Group && s != nil && s.Report.Master != (fleet.Addr{}) {
-			if s.Report.Master != g.Addr {
-				return true
-			}
-			if !slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.ReportsMaster && r.Flags == "slave" }) {
-				return false
-			}
+	if s := a.localSentinel(g, seen).Report; s.Master != (fleet.Addr{}) {
+		if s.Master != g.Addr {
+			return true
+		}
+		if !slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.ReportsMaster && r.Flags == "slave" }) {
+			return false
 		}
 	}
 	last := &a.instances.of(g.ID).masterCheck
@@ -95,4 +93,14 @@ func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.Instance
 	}
 	*last = next
 	return true
+}
+
+// localSentinel returns the view of a group's sentinel on this node, which is empty unless one has responded.
+func (a *agent) localSentinel(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) *redis.View {
+	for _, other := range a.goal.Instances {
+		if s := seen[other.ID].Sentinel; s != nil && other.Group == g.Group && other.GroupID == g.GroupID {
+			return s
+		}
+	}
+	return &redis.View{}
 }

@@ -69,13 +69,8 @@ func (a *agent) trackerInput(id fleet.InstanceID, seen map[fleet.InstanceID]obse
 	}
 	in := positions.Input{Goal: g, Via: a.observer.Via(g), Password: secret.Shown, Facts: facts}
 	in.Blocked = facts.Problem != "" || a.instances.of(id).failure.kind == converge.StartRedis || converge.CannotStart(out.Rules[id])
-	for _, other := range a.goal.Instances {
-		if s := seen[other.ID]; other.GroupID == g.GroupID && s.Sentinel != nil {
-			in.Named = s.Sentinel.Report.Master
-			in.Epoch = s.Sentinel.Report.ConfigEpoch
-			in.Disputed = s.Sentinel.Master.Down()
-		}
-	}
+	s := a.localSentinel(g, seen)
+	in.Named, in.Epoch, in.Disputed = s.Report.Master, s.Report.ConfigEpoch, s.Master.Down()
 	return in, true
 }
 

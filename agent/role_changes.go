@@ -56,19 +56,11 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 			}
 			a.pub.RecordEvent(e)
 		case info.Role == fleet.RoleMaster && known && from.Addr != g.Addr:
-			a.reportFailover(ctx, g, from, info, a.sentinelSawDown(g, from.Addr, seen))
+			a.reportFailover(ctx, g, from, info, slices.Contains(a.localSentinel(g, seen).WasDown, from.Addr))
 		default:
 			a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s is %s, was %s", g.ID, a.cfg.Node, info.Role, before), Why: why})
 		}
 	}
-}
-
-// sentinelSawDown reports whether the local sentinel considers addr down, or did before the failover.
-func (a *agent) sentinelSawDown(g fleet.InstanceGoal, addr fleet.Addr, seen map[fleet.InstanceID]observe.Seen) bool {
-	return slices.ContainsFunc(a.goal.Instances, func(other fleet.InstanceGoal) bool {
-		s := seen[other.ID].Sentinel
-		return other.Group == g.Group && s != nil && slices.Contains(s.WasDown, addr)
-	})
 }
 
 // reportFailover records a failover event, finding the cause in the background if necessary. The info

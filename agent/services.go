@@ -68,15 +68,8 @@ func (a *agent) tagOf(g fleet.InstanceGoal, s observe.Seen, seen map[fleet.Insta
 
 // replacedAsMaster reports whether the local sentinel names another master, and no claim explains why.
 func (a *agent) replacedAsMaster(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
-	for _, other := range a.goal.Instances {
-		if other.Group != g.Group || other.Kind != fleet.KindSentinel {
-			continue
-		}
-		if s := seen[other.ID].Sentinel; s != nil && s.Report.Master != (fleet.Addr{}) && s.Report.Master != g.Addr {
-			return !a.claimExplains(g, s.Report.Master)
-		}
-	}
-	return false
+	named := a.localSentinel(g, seen).Report.Master
+	return named != fleet.Addr{} && named != g.Addr && !a.claimExplains(g, named)
 }
 
 // service returns an instance's registration. A serving instance starts as passing, without waiting
