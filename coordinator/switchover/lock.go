@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -119,10 +120,7 @@ func unlock(ctx context.Context, sessionLasts bool, try func(ctx context.Context
 		if !errors.Is(err, consul.ErrUnavailable) || !sessionLasts {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(unlockPause):
-		}
+		_ = ctxtime.Sleep(ctx, unlockPause) // the loop checks ctx
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 	defer cancel()
