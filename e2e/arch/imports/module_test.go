@@ -25,6 +25,8 @@ type pkg struct {
 	own, others map[string]string
 	// clock lists the positions that use the clock.
 	clock []string
+	// functions is for the rule about roles.
+	functions []function
 }
 
 // module maps directories to packages.
@@ -93,6 +95,7 @@ func (m module) add(root fs.FS, file string) error {
 		}
 	}
 	p.clock = append(p.clock, clockUses(set, parsed)...)
+	p.functions = append(p.functions, functionsOf(set, parsed)...)
 	return nil
 }
 

@@ -35,6 +35,9 @@ func validModule() fstest.MapFS {
 		"internal/ha/newest/newest.go":             file("newest", own("internal/fleet")),
 		"proxy/routing/lead.go":                    file("lead"),
 		"agent/witness/tape.go":                    file("witness"),
+		"internal/ha/roles/roles.go":               file("roles"),
+		"internal/redis/server.go":                 file("redis", `func (s *Server) Reset(ctx C) { s.do(ctx, "CLUSTER", "RESET") }`),
+		"agent/repair.go":                          file("agent", own("internal/ha/roles"), "func Repair() { o.Guard(m, reset) }", "func reset(ctx C) { s.Reset(ctx) }"),
 		"internal/ha/replay/replay.go":             file("replay"),
 		"internal/format/resp/reply.go":            file("resp"),
 		"internal/ha/switchover/next.go":           file("switchover"),
@@ -117,6 +120,16 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 			"what decides does not reach outside", "agent/converge → internal/ha/topology → internal/ha/fence → internal/sys/process imports os/exec"},
 		{"a decision looks at the clock", "coordinator/plan/bad.go", file("plan", `"time"`, "var at = time.Now()"),
 			"what decides has no clock", "coordinator/plan/bad.go:3:10: time.Now"},
+		{"a mechanism calls a client directly", "agent/bad.go", file("agent", "func Bad() { effects.Do(ctx, l, s.Reset) }"),
+			"roles change only under a guard", "agent/bad.go:2:33: Reset: Bad changes a role"},
+		{"a mechanism bypasses the guard of a helper", "agent/bad.go", file("agent", "func Bad() { reset(ctx) }"),
+			"roles change only under a guard", "Reset ← agent/bad.go:2:14: Bad changes a role"},
+		{"a mechanism is called back", "agent/bad.go", file("agent", "func Bad() { run(T{F: bad}) }", "func bad(c, d C) { reset(c) }"),
+			"roles change only under a guard", "Bad changes a role"},
+		{"a mechanism sends its own command", "admin/bad.go", file("admin", `func Bad() { send("REPLICAOF", "NO", "ONE") }`),
+			"roles change only under a guard", "admin/bad.go:2:14: Bad changes a role"},
+		{"a second writer of a role", "agent/bad.go", file("agent", `func bad() { f.Set("replicaof", host, port) }`),
+			"roles change only under a guard", "only apply.Applier.Prepare may write a role"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

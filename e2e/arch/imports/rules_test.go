@@ -23,6 +23,7 @@ func rules() []rule {
 		{"internal/fleet rests on the standard library alone", standardOnly("internal/fleet")},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},
+		{"roles change only under a guard", rolesChangeUnderAGuard},
 	}
 }
 
@@ -77,11 +78,15 @@ func downward(m module) (broken []string) {
 	return broken
 }
 
+func isShipped(dir string) bool {
+	return !strings.HasSuffix(dir, "test") && !strings.HasPrefix(dir, "e2e/")
+}
+
 // noTestHelpers reports shipped packages that import testing or a package whose name ends in
 // "test".
 func noTestHelpers(m module) (broken []string) {
 	for _, p := range m.sorted() {
-		if strings.HasSuffix(p.dir, "test") || strings.HasPrefix(p.dir, "e2e/") { // not shipped
+		if !isShipped(p.dir) {
 			continue
 		}
 		for target, at := range p.own {
@@ -168,6 +173,7 @@ func pure() []string {
 		"coordinator/operation/replace/spare",
 		"internal/drill", "internal/ha/fence", "internal/ha/health", "internal/ha/newest", "internal/ha/insync",
 		"proxy/routing", "internal/ha/replay", "internal/format/resp", "internal/ha/switchover", "internal/ha/topology",
+		"internal/ha/roles",
 	}
 }
 
