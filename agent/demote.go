@@ -7,7 +7,9 @@ import (
 
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -33,8 +35,8 @@ type masterCheck struct {
 // be down.
 func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
-		s := seen[g.ID]
-		if g.Kind != fleet.KindRedis || !g.SentinelFailsOver() || g.Seed != nil || g.Assigned != fleet.Running ||
+		s, owner := seen[g.ID], a.owner(g.ID)
+		if g.Kind != fleet.KindRedis || !owner.Allows(roles.Realignment) || g.Assigned != fleet.Running ||
 			s.Unmoved || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
 			continue
 		}
@@ -51,7 +53,9 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			}
 			log := a.log.WithField("instance", g.ID)
 			log.Warnf("demoting the server on %s: most sentinels have replaced this master with the server on %s", old.Node, by.Node)
-			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Demote(ctx, old.Addr, by.Addr) }); err != nil {
+			if err := a.effects.Do(ctx, LabelDepose, owner.Guard(roles.Realignment, func(ctx context.Context) error {
+				return group.Demote(ctx, old.Addr, by.Addr)
+			})); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
 				a.instances.of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +
@@ -68,15 +72,12 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 // local Sentinel names another master. If a replica is missing, and the local Sentinel is silent or lists a
 // reachable second master, it backs off, because that can last for hours.
 func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
-	for _, other := range a.goal.Instances {
-		s := seen[other.ID].Sentinel
-		if other.Group == g.Group && s != nil && s.Report.Master != (fleet.Addr{}) {
-			if s.Report.Master != g.Addr {
-				return true
-			}
-			if !slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.ReportsMaster && r.Flags == "slave" }) {
-				return false
-			}
+	if s := a.localSentinel(g, seen).Report; s.Master != (fleet.Addr{}) {
+		if s.Master != g.Addr {
+			return true
+		}
+		if !slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.ReportsMaster && r.Flags == "slave" }) {
+			return false
 		}
 	}
 	last := &a.instances.of(g.ID).masterCheck
@@ -92,4 +93,14 @@ func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.Instance
 	}
 	*last = next
 	return true
+}
+
+// localSentinel returns the view of a group's sentinel on this node, which is empty unless one has responded.
+func (a *agent) localSentinel(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) *redis.View {
+	for _, other := range a.goal.Instances {
+		if s := seen[other.ID].Sentinel; s != nil && other.Group == g.Group && other.GroupID == g.GroupID {
+			return s
+		}
+	}
+	return &redis.View{}
 }

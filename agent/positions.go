@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -68,13 +69,8 @@ func (a *agent) trackerInput(id fleet.InstanceID, seen map[fleet.InstanceID]obse
 	}
 	in := positions.Input{Goal: g, Via: a.observer.Via(g), Password: secret.Shown, Facts: facts}
 	in.Blocked = facts.Problem != "" || a.instances.of(id).failure.kind == converge.StartRedis || converge.CannotStart(out.Rules[id])
-	for _, other := range a.goal.Instances {
-		if s := seen[other.ID]; other.GroupID == g.GroupID && s.Sentinel != nil {
-			in.Named = s.Sentinel.Report.Master
-			in.Epoch = s.Sentinel.Report.ConfigEpoch
-			in.Disputed = s.Sentinel.Master.Down()
-		}
-	}
+	s := a.localSentinel(g, seen)
+	in.Named, in.Epoch, in.Disputed = s.Report.Master, s.Report.ConfigEpoch, s.Master.Down()
 	return in, true
 }
 
@@ -88,7 +84,9 @@ func (a *agent) bar(ctx context.Context, g fleet.InstanceGoal, server *redis.Ser
 
 // demote makes a running master an ineligible replica. Trackers call it outside the main loop.
 func (a *agent) demote(ctx context.Context, g fleet.InstanceGoal, server *redis.Server, master fleet.Addr) error {
-	if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return server.ReplicaOf(ctx, master) }); err != nil {
+	if err := a.effects.Do(ctx, LabelDepose, a.owner(g.ID).Guard(roles.NewestCopy, func(ctx context.Context) error {
+		return server.ReplicaOf(ctx, master)
+	})); err != nil {
 		return err
 	}
 	barred := a.bar(ctx, g, server)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
 // Target is a group as its goals describe it.
@@ -21,7 +22,8 @@ type Target struct {
 	DownAfter  time.Duration
 	Servers    []fleet.Member
 	Sentinels  []fleet.Member
-	// Synchronous is set if the agents promote the new master, and not Sentinel.
+	// Owner owns the group's roles. Synchronous is set if the agents promote the new master, and not Sentinel.
+	Owner       roles.Owner
 	Synchronous bool
 	// Full is set if the master has reached maxmemory.
 	Full bool
@@ -52,7 +54,7 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 			}
 			t := Target{Fleet: name, Group: group, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 				DownAfter: shortestDownAfter(state, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels,
-				Synchronous: g.Synchronous > 0}
+				Owner: roles.OwnerOf(&g, g.Site.Dormant()), Synchronous: g.Synchronous > 0}
 			if state.Spec != nil {
 				spec, _ := state.Spec.Spec.Group(group)
 				t.Durability = string(spec.Durability)
@@ -78,15 +80,16 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 // Majority returns the size of a majority of the group's sentinels.
 func (t Target) Majority() int { return fleet.Majority(len(t.Sentinels)) }
 
-// NodeOf returns the node of a server, or "" if the address is not in the group.
-func (t Target) NodeOf(server fleet.Addr) string {
-	for _, m := range t.Servers {
-		if m.Addr == server {
-			return m.Node
-		}
+// SentinelPassword returns the given group password, or "" if the sentinels require none.
+func (t Target) SentinelPassword(group string) string {
+	if t.Open {
+		return ""
 	}
-	return ""
+	return group
 }
+
+// NodeOf returns the node of a server, or "" if the address is not in the group.
+func (t Target) NodeOf(server fleet.Addr) string { return fleet.NodeAt(t.Servers, server) }
 
 // shortestDownAfter returns the shortest current or pending down-after among the group's sentinels. Writes
 // must not be paused long enough for any sentinel to consider the master down.
