@@ -131,6 +131,10 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 		return r, err
 	}
 	progress("agents=%d: all groups are serving after %.1f s; measuring for %s", r.agents, r.took.Seconds(), b.window)
+	r.missed, err = b.await(ctx, "all positions are recorded", func() error { return f.tracked(len(spec.Groups)) })
+	if r.missed != nil || err != nil {
+		return r, err
+	}
 	if err := ctxtime.Sleep(ctx, settle); err != nil {
 		return r, err
 	}

@@ -217,6 +217,16 @@ func (f *modelFleet) serving(ctx context.Context, groups int) (last time.Time, e
 	return last, err
 }
 
+// tracked returns an error unless every member of the groups has recorded its position.
+func (f *modelFleet) tracked(groups int) error {
+	for _, n := range f.nodes[:groups*perGroup] {
+		if err := n.model.CheckTracked(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // changed returns the duration of the only operation, or an error if it is not done.
 func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 	state, err := f.read(ctx, f.keys.Operations())

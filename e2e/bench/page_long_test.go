@@ -67,6 +67,7 @@ func (b pageBench) bringUp(ctx context.Context) {
 	b.must(b.f.migrate(ctx))
 	b.must(b.f.apply(ctx, spec))
 	b.must(b.await(ctx, "all groups are serving", func() error { _, err := b.f.serving(ctx, len(spec.Groups)); return err }))
+	b.must(b.await(ctx, "all positions are recorded", func() error { return b.f.tracked(len(spec.Groups)) }))
 	b.must(ctxtime.Sleep(ctx, min(settle, b.window)))
 	b.must(b.await(ctx, "all checks pass", func() error { return b.f.verified(ctx) }))
 }

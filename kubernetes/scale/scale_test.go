@@ -56,6 +56,11 @@ func TestManyResources(t *testing.T) {
 		g.throttle(nil)
 	}
 	time.Sleep(15 * time.Second) // sentinels learn about their replicas every 10 s
+	for _, g := range groups {
+		for _, n := range g.nodes {
+			errtest.Must(t, await(ctx, time.Second, n.CheckTracked))
+		}
+	}
 
 	rest := m.measureRest(t, groups)
 	changed := m.timeChanges(t, timed)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -23,7 +25,8 @@ import (
 
 // Node is an agent's network and the supervisor of its simulated instances.
 type Node struct {
-	// Turns, if set, makes each poll wait for a tick. Nodes that share a ticker are limited together.
+	// Turns, if set, makes each poll of the agent's main loop wait for a tick. Nodes that share a ticker are limited
+	// together. Position tracking and statistics keep their own pace.
 	Turns atomic.Pointer[time.Ticker]
 	// Touched counts instance starts and stops.
 	Touched atomic.Int64
@@ -34,6 +37,8 @@ type Node struct {
 
 	mu    sync.Mutex
 	units map[fleet.InstanceID]*redismodel.Process
+	// serverDir is the directory of the node's redis-server.
+	serverDir string
 }
 
 // NewWorld returns a world without latency for the nodes of one group. The caller must run it.
@@ -51,7 +56,7 @@ func New(w *redismodel.World, address string) *Node {
 // Outside returns the dependencies of the node's agent.
 func (n *Node) Outside() agent.Outside {
 	return agent.Outside{
-		Network: n, FindEngine: redismodel.FindEngine, Supervisor: n, MachineID: n.address, NoSampling: true, NoTracking: true,
+		Network: n, FindEngine: redismodel.FindEngine, Supervisor: n, MachineID: n.address,
 		Preflight: func(context.Context, fleet.Goal) preflight.Document { return preflight.Document{OK: true} },
 	}
 }
@@ -92,6 +97,9 @@ func (n *Node) Start(_ context.Context, u fleet.Unit) error {
 		return fmt.Errorf("%s did not start: %w", u.Name, err)
 	}
 	n.units[u.Name] = p
+	if isServer(u.Name) {
+		n.serverDir = u.Dir
+	}
 	n.Touched.Add(1)
 	return nil
 }
@@ -119,9 +127,23 @@ func (n *Node) Server() *redismodel.Process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, p := range n.units {
-		if strings.HasPrefix(string(id), string(fleet.KindRedis)+"-") {
+		if isServer(id) {
 			return p
 		}
+	}
+	return nil
+}
+
+func isServer(id fleet.InstanceID) bool {
+	return strings.HasPrefix(string(id), string(fleet.KindRedis)+"-")
+}
+
+// CheckTracked returns an error unless the agent has recorded the position of its server's data.
+func (n *Node) CheckTracked() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if _, err := os.Stat(filepath.Join(n.serverDir, "position.json")); err != nil {
+		return fmt.Errorf("the agent at %s has recorded no position: %w", n.address, err)
 	}
 	return nil
 }
