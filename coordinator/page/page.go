@@ -7,12 +7,10 @@ import (
 	"crypto/sha256"
 	"embed"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"path"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/docs"
@@ -32,18 +30,14 @@ func Handler() http.Handler {
 		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
 		".json": "application/json",
 	}
-	script := sync.OnceValues(bundle)
-	go func() { _, _ = script() }() // before the first visit
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", policy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), "index.html")
-		content, err := read(name, script)
+		content, err := read(name)
 		switch {
-		case errors.Is(err, errBundle):
-			http.Error(w, err.Error(), http.StatusInternalServerError)
 		case err != nil:
 			http.Error(w, "not found; the web UI is at / and the API at /v1/", http.StatusNotFound)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
@@ -60,10 +54,8 @@ func Handler() http.Handler {
 }
 
 // read returns an embedded or generated file.
-func read(name string, script func() ([]byte, error)) ([]byte, error) {
+func read(name string) ([]byte, error) {
 	switch name {
-	case "page.js":
-		return script()
 	case "advice.json":
 		return json.Marshal(docs.ReadAdvice())
 	case "page.css": // one request instead of five

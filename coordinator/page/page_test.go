@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -58,13 +59,48 @@ func TestStyleSheetsAreCombined(t *testing.T) {
 	}
 }
 
-func TestScriptsAreBundled(t *testing.T) {
-	got := ask(t, http.MethodGet, "/page.js", "")
-	if got.Code != http.StatusOK {
-		t.Fatalf("page.js: %d %s", got.Code, got.Body)
+// TestEveryScriptIsLoadedAtOnce checks that no view needs a later request for its code, which would fail while the
+// coordinator is unreachable. A browser need not fetch the imports of a preloaded module.
+func TestEveryScriptIsLoadedAtOnce(t *testing.T) {
+	loaded := map[string]bool{}
+	matches := func(name, pattern string) [][]string {
+		got := ask(t, http.MethodGet, name, "")
+		if got.Code != http.StatusOK {
+			t.Errorf("%s: %d", name, got.Code)
+		}
+		return regexp.MustCompile(pattern).FindAllStringSubmatch(got.Body.String(), -1)
 	}
+	var load func(name string)
+	load = func(name string) {
+		if loaded[name] {
+			return
+		}
+		loaded[name] = true
+		for _, m := range matches(name, `(?m)^(?:import|export) (?:[^;]* from )?'(\..*)';`) {
+			load(path.Join(path.Dir(name), m[1]))
+		}
+	}
+	for _, m := range matches("/", `<script .*src="(.*?)"`) {
+		load("/" + m[1])
+	}
+	for _, m := range matches("/", `"modulepreload" .*href="(.*?)"`) {
+		loaded["/"+m[1]] = true
+	}
+	err := fs.WalkDir(files, "files", func(name string, _ fs.DirEntry, err error) error {
+		if path.Ext(name) == ".js" && !loaded[strings.TrimPrefix(name, "files")] {
+			t.Errorf("index.html neither imports nor preloads %s", name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLicenseIsServedWithUPlot(t *testing.T) {
+	got := ask(t, http.MethodGet, "/third_party/uplot.js", "")
 	if !strings.Contains(got.Body.String(), "Permission is hereby granted") {
-		t.Error("page.js lacks the licence of uPlot")
+		t.Error("uplot.js lacks its license")
 	}
 }
 

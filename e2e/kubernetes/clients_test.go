@@ -222,7 +222,7 @@ func TestWebUI(t *testing.T) {
 		}
 		return nil
 	}
-	for path, want := range map[string]string{"": "page.js", "page.js": "(", "v1/self": `"failover"`, "v1/stream": `"shop-2"`,
+	for path, want := range map[string]string{"": "js/main.js", "js/main.js": "(", "v1/self": `"failover"`, "v1/stream": `"shop-2"`,
 		"v1/url?group=shop": g.secret("host"), "v1/top?group=shop": `"memory`} {
 		errtest.Must(t, request(http.MethodGet, url+path, "", http.StatusOK, want))
 	}

@@ -112,7 +112,6 @@ func libraryOwners() map[string][]string {
 		"github.com/prometheus":        {"internal/sys/metrics"},
 		"filippo.io/age":               {"internal/security/secret"},
 		"github.com/minio":             {"internal/data/storage", "internal/data/storage/storetest"},
-		"github.com/evanw/esbuild":     {"coordinator/page"},
 		"github.com/pkg/sftp":          {"internal/data/storage"},
 		"github.com/chromedp":          {"e2e/loopback/page/pagetest"},
 		"k8s.io":                       {"kubernetes/..."},
