@@ -16,6 +16,7 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
+      volumes: [/tmp] # test clusters and machines cannot keep their overlays on the container's overlay
     timeout-minutes: 90
     strategy:
       fail-fast: false

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/redfleet/redfleet/e2e/harness/overlay"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -75,6 +76,9 @@ func Up(ctx context.Context, dir string) (*Cluster, error) {
 	}
 	if _, err := os.Stat(filepath.Join(Binaries(), "kubelet")); err != nil {
 		return nil, fmt.Errorf("run .ci/install kubernetes: %w", err)
+	}
+	if err := overlay.Check(filepath.Dir(c.Dir)); err != nil {
+		return nil, fmt.Errorf("containerd cannot run: %w, or set TMPDIR (for kubelab, %s) to a path on a disk", err, DirVariable)
 	}
 	if c.cgroups, err = newCgroups(); err != nil {
 		return nil, err

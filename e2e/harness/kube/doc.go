@@ -13,5 +13,6 @@
 // localhost/valkey:9. Only localhost/redis:8 has a module, the tests' own counter.
 //
 // The package requires root and `.ci/install kubernetes`. Under cgroup v2 it enables the cpu, cpuset, memory and pids
-// controllers in the top cgroup, which in a container must not have processes.
+// controllers in the top cgroup, which in a container must not have processes. The cluster's directory cannot be on an
+// overlay, so a container also needs a volume at /tmp.
 package kube

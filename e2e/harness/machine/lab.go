@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/e2e/harness/overlay"
 )
 
 // maxNodes keeps a lab below the inotify instance limit (usually 128). Each node's systemd uses
@@ -146,6 +148,9 @@ func cacheDir() (string, error) {
 func (l *Lab) claim(ctx context.Context) error {
 	if err := os.MkdirAll(l.options.Dir, 0o700); err != nil {
 		return fmt.Errorf("the parent directory of labs: %w", err)
+	}
+	if err := overlay.Check(l.options.Dir); err != nil && !l.options.Bare {
+		return fmt.Errorf("nodes cannot start: %w, or set XDG_CACHE_HOME to a directory on a disk", err)
 	}
 	unlock, err := lock(ctx, filepath.Join(l.options.Dir, ".lock"))
 	if err != nil {
