@@ -125,7 +125,8 @@ func TestFixKeepsTheLast(t *testing.T) {
 
 // TestFixAlongsideThePackage checks that the package's settings files are not duplicated.
 func TestFixAlongsideThePackage(t *testing.T) {
-	in := &Input{Root: machine(t, bare(map[string]string{kernel.SysctlPath: kernel.Sysctl(), kernel.TmpfilesPath: kernel.Tmpfiles()})), Config: config(), Plan: server()}
+	const sysctl = "vm.overcommit_memory = 1\nnet.core.somaxconn = 4096\n"
+	in := &Input{Root: machine(t, bare(map[string]string{kernel.SysctlPath: sysctl, kernel.TmpfilesPath: kernel.Tmpfiles()})), Config: config(), Plan: server()}
 	fix := FixOf(in, kernelChecks(t.Context(), t, in))
 	if len(fix.Files) != 0 || len(fix.Commands) != 3 || fix.Commands[2][2] != kernel.TmpfilesPath {
 		t.Errorf("%+v", fix)

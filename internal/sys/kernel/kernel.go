@@ -34,9 +34,6 @@ const (
 	Somaxconn  = "net.core.somaxconn"
 )
 
-// Sysctl returns the sysctl.d(5) file.
-func Sysctl() string { return sysctlText }
-
 // Tmpfiles returns the tmpfiles.d(5) file.
 func Tmpfiles() string { return tmpfilesText }
 

@@ -23,7 +23,7 @@ func TestSettings(t *testing.T) {
 
 // TestEachLineHasAName checks that every setting in the file has a constant.
 func TestEachLineHasAName(t *testing.T) {
-	for line := range strings.Lines(Sysctl()) {
+	for line := range strings.Lines(sysctlText) {
 		name, _, set := strings.Cut(strings.TrimSpace(line), " =")
 		if set && !strings.HasPrefix(line, "#") && name != Overcommit && name != Somaxconn {
 			t.Errorf("%q is not known", line)
