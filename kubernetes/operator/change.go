@@ -40,14 +40,15 @@ func (p *pass) changeGroup(ctx context.Context) error {
 	}
 	switch member, module := p.missingModule(); {
 	case module == "":
-		switch applied, err := p.apply(ctx); {
+		applied, err := p.apply(ctx)
+		switch unsupported, _ := errors.AsType[unsupportedError](err); {
 		case applied:
 		case !p.newPodsMayAccept(ctx, err):
 			return err
 		case outdated || p.rolling():
 			p.poll = true
 			p.waitFor("new pods, because the current ones do not support the spec")
-		case oldAgent.MatchString(err.Error()):
+		case unsupported.oldAgent:
 			return fmt.Errorf("%w. To restart the members with the new agent, run: kubectl annotate --overwrite "+
 				"-n %s redisgroup/%s %s=$(date +%%s)", err, p.g.Namespace, p.g.Name, v1alpha1.RestartAnnotation)
 		default:
@@ -111,7 +112,7 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 	if f.attempt == attempt && f.failure == nil && !p.removed() {
 		return true, nil
 	}
-	needsUpgrade := oldAgent.MatchString(fmt.Sprint(f.failure)) || oldEngine.MatchString(fmt.Sprint(f.failure))
+	needsUpgrade := errors.As(f.failure, new(unsupportedError))
 	// A spec that is accepted just before the end of a rollout would start it again.
 	if f.attempt == attempt && f.failure != nil && (time.Now().Before(f.retryAt) || p.rolling() && needsUpgrade) {
 		return false, f.failure
@@ -131,9 +132,7 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 	p.configureRollout(ctx, &r.RolloutOptions)
 	var warnings applyWarnings
 	result, err := p.admin(passwords).Apply(ctx, r, &warnings)
-	if invalid, is := errors.AsType[*admin.InvalidSpecError](err); is {
-		err = invalidSpec(invalid.Problems)
-	}
+	err = classifyRefusal(p.state, spec.WithDefaults().Groups[0], err)
 	f.attempt, f.failure, f.retryAt = attempt, err, time.Now().Add(retryDelay)
 	if err == nil {
 		f.warnings = warnings.ofSpec

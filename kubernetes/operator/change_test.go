@@ -1,12 +1,12 @@
 package operator
 
 import (
+	"errors"
 	"fmt"
-	"regexp"
 	"testing"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -24,16 +24,35 @@ func TestApplyWarnings(t *testing.T) {
 }
 
 func TestRefusalsOfOldPodsAreRecognized(t *testing.T) {
-	state := assesstest.Healthy(fleet.Sentinel, 3)
-	g := state.Spec.Spec.Groups[0]
-	g.Durability, g.EngineVersion = fleet.Synchronous, "6.2"
-	for newAgents, pattern := range map[bool]*regexp.Regexp{false: oldAgent, true: oldEngine} {
-		for node, r := range state.Reports {
-			r.Report.KnowsSynchronous = newAgents
-			state.Reports[node] = r
-		}
-		if why := specdiff.CannotBeSynchronous(state, g); !pattern.MatchString(why) {
-			t.Errorf("%s does not match %q", pattern, why)
-		}
+	refused := errors.New("refused")
+	problem := func(text string) error { return &admin.InvalidSpecError{Problems: []string{"resource:3: " + text}} }
+	for name, tc := range map[string]struct {
+		err                   error
+		version               string
+		newAgent              bool
+		unsupported, oldAgent bool
+	}{
+		"accepted":             {version: "6.2.6"},
+		"old agent":            {err: refused, version: "7.0.15", unsupported: true, oldAgent: true},
+		"old agent and engine": {err: refused, version: "6.2.6", unsupported: true, oldAgent: true},
+		"old engine":           {err: refused, version: "6.2.6", newAgent: true, unsupported: true},
+		"another reason":       {err: refused, version: "7.0.15", newAgent: true},
+		"invalid value":        {err: problem("redis 6.2.6 refuses the value"), version: "6.2.6"},
+		"unknown directive":    {err: problem("redis 7.0.15 does not know this directive"), unsupported: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			state := assesstest.Healthy(fleet.Sentinel, 3)
+			g := state.Spec.Spec.Groups[0]
+			g.Durability = fleet.Synchronous
+			for node, r := range state.Reports {
+				r.Report.KnowsTLS, r.Report.KnowsSynchronous = true, tc.newAgent
+				r.Report.Engines = []fleet.EngineReport{{Name: "redis", Version: tc.version}}
+				state.Reports[node] = r
+			}
+			got, is := errors.AsType[unsupportedError](classifyRefusal(state, g, tc.err))
+			if is != tc.unsupported || got.oldAgent != tc.oldAgent {
+				t.Errorf("got unsupported=%t oldAgent=%t, want %t and %t", is, got.oldAgent, tc.unsupported, tc.oldAgent)
+			}
+		})
 	}
 }

@@ -3,14 +3,16 @@ package operator
 import (
 	"cmp"
 	"context"
-	"regexp"
+	"errors"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // startRollout starts a rolling restart if a member is outdated. A new revision takes over from an earlier rollout,
@@ -39,11 +41,36 @@ func (p *pass) configureRollout(ctx context.Context, o *admin.RolloutOptions) {
 	}
 }
 
-// These match the refusals of a spec that a newer agent or engine would accept.
-var (
-	oldAgent  = regexp.MustCompile(`the agents? on .* too old`)
-	oldEngine = regexp.MustCompile(`Redis 6 is on|does not know this directive`)
-)
+// unsupportedError is the refusal of a spec that needs a newer agent, or else a newer engine.
+type unsupportedError struct {
+	error
+	oldAgent bool
+}
+
+func (e unsupportedError) Unwrap() error { return e.error }
+
+// classifyRefusal returns the error of applying g, as an unsupportedError if the members are too old for g.
+func classifyRefusal(state fleet.State, g fleet.GroupSpec, err error) error {
+	if spec, is := errors.AsType[*admin.InvalidSpecError](err); is {
+		err = invalidSpec(spec.Problems)
+		if strings.Contains(strings.Join(spec.Problems, "\n"), engine.UnknownDirective) {
+			return unsupportedError{error: err}
+		}
+		return err
+	}
+	rec, oldAgent, oldEngine := state.Groups[g.Name], false, false
+	g.Modules = nil // missingModule covers them
+	for _, member := range g.Nodes {
+		report := state.Reports[member].Report
+		oldEngine = oldEngine || rec.CannotJoin(g, report) != ""
+		report.Engines, report.OtherEngines = nil, nil // leaves the reasons that concern the agent
+		oldAgent = oldAgent || rec.CannotJoin(g, report) != ""
+	}
+	if err != nil && (oldAgent || oldEngine) {
+		return unsupportedError{err, oldAgent}
+	}
+	return err
+}
 
 // newPodsMayAccept reports whether the refusal of a spec is due to something that a rollout replaces. A lower memory
 // limit is never rolled out without the spec, which has its maxmemory.
@@ -52,6 +79,6 @@ func (p *pass) newPodsMayAccept(ctx context.Context, refusal error) bool {
 	newImage := slices.ContainsFunc(p.listPods(ctx, p.g.labels(componentMember)), func(pod corev1.Pod) bool {
 		return !slices.ContainsFunc(pod.Spec.Containers, hasImage)
 	})
-	return refusal != nil && p.serving() && !p.lowersMemoryLimit(ctx) &&
-		(oldAgent.MatchString(refusal.Error()) || newImage && oldEngine.MatchString(refusal.Error()))
+	unsupported, is := errors.AsType[unsupportedError](refusal)
+	return is && p.serving() && !p.lowersMemoryLimit(ctx) && (unsupported.oldAgent || newImage)
 }

@@ -57,6 +57,10 @@ func complaintIn(err error, session []*probe) (at, line int, complaint string) {
 	return -1, 0, ""
 }
 
+// UnknownDirective follows the engine's name in the problem of a directive that it does not have. Agents of all
+// releases send this text in their verdicts, so it must not change.
+const UnknownDirective = " does not know this directive"
+
 // reject records why the engine rejected a probe.
 func (va *validator) reject(ctx context.Context, p *probe, line int, complaint string) error {
 	if va.known == nil {
@@ -74,7 +78,7 @@ func (va *validator) reject(ctx context.Context, p *probe, line int, complaint s
 	p.decided = true
 	va.refusalsLeft--
 	if !slices.Contains(va.known, p.name) {
-		p.problem = fmt.Sprintf("%s does not know this directive", va.engine)
+		p.problem = va.engine.String() + UnknownDirective
 		if near, ok := fleet.Nearest(p.name, va.known); ok {
 			p.problem += fmt.Sprintf("; did you mean %s?", near)
 		}
