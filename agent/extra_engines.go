@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -128,7 +129,7 @@ func (a *agent) afterFetch(ctx context.Context, err error) {
 	}
 	why := "apt downloaded an unusable binary"
 	if err != nil {
-		why = strings.TrimPrefix(err.Error(), string(LabelFetch)+": ")
+		why = cmp.Or(errors.Unwrap(err), err).Error() // without the label
 	}
 	was := b.failed[b.fetching]
 	if was.reason != why {

@@ -122,14 +122,14 @@ func deploy(ctx context.Context, caller admin.Caller, request Request, ui admin.
 
 // interrupted describes an error after the checks. The commands that deploy runs speak only of their own changes.
 func interrupted(err error, changed bool) error {
-	code := admin.ExitCode(err)
-	if changed && strings.Contains(err.Error(), "nothing was changed") {
-		err = errors.New(strings.ReplaceAll(err.Error(), "nothing was changed", "the hosts were updated, but this step was refused"))
-	}
+	next := "fix the cause, and run the same command again; it continues where it stopped"
 	if known, ok := errors.AsType[*admin.Error](err); ok && known.Next != "" {
-		return err
+		next = known.Next
 	}
-	return &admin.Error{Code: code, Err: err, Next: "fix the cause, and run the same command again; it continues where it stopped"}
+	if changed {
+		next = "this error is about the last step only, and earlier steps may have changed the hosts; " + next
+	}
+	return &admin.Error{Code: admin.ExitCode(err), Err: err, Next: next}
 }
 
 // check inspects all hosts and plans their changes. Apart from staging the packages, it changes nothing.

@@ -3,6 +3,7 @@ package preflight
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -88,7 +89,8 @@ func (in *Input) value(s setting) string {
 func reason(argv []string, out []byte, err error) string {
 	message := strings.Join(strings.Fields(string(out)), " ")
 	if err != nil {
-		message = strings.TrimSpace(message + " (" + strings.TrimPrefix(err.Error(), string(LabelApply)+": ") + ")")
+		cause := cmp.Or(errors.Unwrap(err), err) // without the label
+		message = strings.TrimSpace(message + " (" + cause.Error() + ")")
 	}
 	message = cmp.Or(message, "no output; a container may lack permission to change this setting")
 	return strings.Join(argv, " ") + ": " + message

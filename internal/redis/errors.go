@@ -36,6 +36,12 @@ var (
 	ErrInProgress = errors.New("failover in progress")
 )
 
+// deniedError is ErrAuth for a user who is logged in, but may not run the command.
+type deniedError struct{}
+
+func (deniedError) Error() string { return "permission denied" }
+func (deniedError) Unwrap() error { return ErrAuth }
+
 // replyErrors classifies error replies by prefix.
 var replyErrors = []struct {
 	prefix string
@@ -43,7 +49,7 @@ var replyErrors = []struct {
 }{
 	{"NOAUTH", ErrAuth},
 	{"WRONGPASS", ErrAuth},
-	{"NOPERM", ErrAuth},
+	{"NOPERM", deniedError{}},
 	{"ERR invalid password", ErrAuth},
 	{"ERR AUTH <password> called without any password", ErrAuth},
 	{"LOADING", ErrLoading},

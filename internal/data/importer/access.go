@@ -242,20 +242,10 @@ func isUnknown(err error) bool {
 	return err != nil && strings.Contains(strings.ToLower(err.Error()), "unknown command")
 }
 
-// describedError is an error with a clearer text.
-type describedError struct {
-	error
-	text string
-}
-
-func (d describedError) Error() string { return d.text }
-func (d describedError) Unwrap() error { return d.error }
-
-// describe rewords errors for a source that is not redfleet's own, where NOPERM does not mean a wrong password.
+// describe adds advice to an error of a TLS connection.
 func describe(err error) error {
 	if err == nil {
 		return nil
 	}
-	text := strings.ReplaceAll(err.Error(), redis.ErrAuth.Error()+": NOPERM", "permission denied: NOPERM")
-	return describedError{err, text + tlsHint(text)}
+	return fmt.Errorf("%w%s", err, tlsHint(err.Error()))
 }

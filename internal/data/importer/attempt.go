@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -238,7 +237,7 @@ func (a *attempt) warnEarly(ctx context.Context) {
 		a.Progress("warning: " + warning)
 	}
 	if _, err := a.sources[0].checkFence(ctx); errors.Is(err, errRefused) {
-		a.Progress("warning: a cutover would be refused" + strings.TrimPrefix(err.Error(), errRefused.Error()))
+		a.Progress("warning: " + err.Error())
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // errRefused means that the source still accepts writes and the import can continue.
-var errRefused = errors.New("cutover refused")
+var errRefused = errors.New("cannot cut over")
 
 const stopWriters = "stop the source's writers, and cut over with --writers-stopped"
 

@@ -32,7 +32,7 @@ var (
 	// Copied keys may be lost: rediscover the servers and copy everything again.
 	ErrChanged = errors.New("a master or its slots changed")
 	// ErrNewer means that the target's engine cannot read the source's format.
-	ErrNewer = errors.New("the data is from a newer engine")
+	ErrNewer = errors.New("unsupported data format")
 	// ErrClaimed is returned by Claim.
 	ErrClaimed = errors.New("another restore or import into this group is in progress")
 )

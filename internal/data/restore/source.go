@@ -342,9 +342,7 @@ func (e *formatError) Unwrap() error { return e.error }
 func (e *formatError) advise(group []string) error {
 	for _, reader := range group {
 		if advice := rdb.FormatAdvice(e.head.Writer(), reader); advice != "" {
-			// The other engine need not be the newer one.
-			cause := strings.TrimPrefix(e.Error(), keycopy.ErrNewer.Error()+": ")
-			return fmt.Errorf("%s. The group runs %s; %s", cause, reader, advice)
+			return fmt.Errorf("%s. The group runs %s; %s", e.Error(), reader, advice)
 		}
 	}
 	return fmt.Errorf("%w. Install the group's engine, %s, on this host, or pass its binary with --redis-server or --valkey-server", e, group[0])
