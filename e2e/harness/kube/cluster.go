@@ -78,7 +78,8 @@ func Up(ctx context.Context, dir string) (*Cluster, error) {
 		return nil, fmt.Errorf("run .ci/install kubernetes: %w", err)
 	}
 	if err := overlay.Check(filepath.Dir(c.Dir)); err != nil {
-		return nil, fmt.Errorf("containerd cannot run: %w, or set TMPDIR (for kubelab, %s) to a path on a disk", err, DirVariable)
+		return nil, fmt.Errorf("containerd cannot run: %w, or set TMPDIR (for kubelab, %s) to a path on a disk",
+			err, DirVariable)
 	}
 	if c.cgroups, err = newCgroups(); err != nil {
 		return nil, err

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redfleet/redfleet/e2e/harness/overlay"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -21,7 +23,8 @@ func mountOverlay(dir string) (root string, err error) {
 	for _, name := range []string{"lower", "upper", "work", "root"} {
 		err = errors.Join(err, os.Mkdir(filepath.Join(dir, name), 0o700))
 	}
-	root, options := filepath.Join(dir, "root"), fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", dir)
+	root = filepath.Join(dir, "root")
+	options := fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", dir)
 	return root, errors.Join(err, syscall.Mount("overlay", root, "overlay", 0, options))
 }
 
@@ -29,12 +32,15 @@ func mountOverlay(dir string) (root string, err error) {
 func TestDirectoryOnAnOverlay(t *testing.T) {
 	dir := t.TempDir()
 	errtest.Must(t, overlay.Check(dir))
-	runtime.LockOSThread() // the thread, and its mount namespace, end with the test
+	runtime.LockOSThread() // never unlocked, because the thread loses its working directory
+	host, err := os.Open("/proc/thread-self/ns/mnt")
+	errtest.Must(t, err)
 	errtest.Must(t, syscall.Unshare(syscall.CLONE_NEWNS))
+	// Go never ends the main thread, which would keep the namespace and its mounts.
+	defer func() { errtest.Must(t, errors.Join(unix.Setns(int(host.Fd()), unix.CLONE_NEWNS), host.Close())) }()
 	errtest.Must(t, syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""))
 	root, err := mountOverlay(dir)
 	errtest.Must(t, err)
-	defer func() { errtest.Must(t, syscall.Unmount(root, syscall.MNT_DETACH)) }()
 	if _, err := mountOverlay(root); !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("mounting an overlay on an overlay: got %v, want EINVAL", err)
 	}
