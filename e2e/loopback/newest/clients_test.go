@@ -16,9 +16,6 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// pollInterval is the time between two polls of a server, and between two writes to a master.
-const pollInterval = 200 * time.Millisecond
-
 // shardTags has a hash tag for each third of the slots.
 const shardTags = "bca"
 
@@ -67,6 +64,9 @@ func (r *recorder) watch(ctx context.Context, s server, client *goredis.Client, 
 	for ; ctx.Err() == nil; time.Sleep(pollInterval) {
 		polled, err := poll(ctx, client, r.now())
 		if err != nil {
+			if goredis.HasErrorPrefix(err, "LOADING") || goredis.HasErrorPrefix(err, "EXECABORT") { // KEYS is refused only then
+				r.record(entry{server: s, loading: true})
+			}
 			continue
 		}
 		r.record(entry{server: s, sample: polled})

@@ -30,13 +30,19 @@
 //   - races: the same, but the older copy had just been resumed, or the master had resumed during its failover and only
 //     then accepted the writes. They must be in kept files.
 //   - stuck: a shard had no writable master although all nodes were running.
-//   - minority: only absent copies or the failed master held the missing writes. This is not a failure.
-//   - degraded: a replica was not in sync at the end. This is not a failure.
+//   - degraded: three minutes after the last start, a replica was still not in sync.
+//   - slow: a shard accepted no write for longer than down_after, or node_timeout, plus 10 s, although it could have had
+//     a master. That needs all nodes, or in a Sentinel group, a majority with a copy of the last write that was not shut
+//     down before another node. The time counts from the last fault, or the end of a resumed sentinel's TILT, and
+//     excludes loading. Once all nodes are back, only a write that survives ends it.
+//   - minority: only absent copies or the failed master held the missing writes.
+//
+// A sequence fails if it is lost, stuck or degraded. A slow one fails only in `make test-newest`, which therefore needs
+// an idle host.
 //
 // restart_cuts shows, for each phase of a restart, how many of the power cuts that were aimed at it hit it.
 //
-// worst_recovery_s is the longest time from the last start to a write that survived, without the time that a
-// resumed sentinel spent in TILT. with_tilt_s includes that time.
+// worst_recovery_s is the longest such time without a write. with_tilt_s includes TILT and loading.
 //
 // As on a real ext4, a power cut can leave zeros in place of the unsynced end of a file.
 // The nodes share a kernel. Peers therefore see the connections of a killed node close, and no clock restarts.

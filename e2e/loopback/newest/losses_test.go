@@ -12,7 +12,7 @@ import (
 )
 
 // scripted builds a history in which n1 acknowledges write 1 at second 0, and n3 later becomes master without it.
-// Each line is "SECOND NODE WHAT", where WHAT is an action, or "has", "saved" or "leads" for a sample.
+// Each line is "SECOND NODE WHAT", where WHAT is an action, "loading", or "has", "saved" or "leads" for a sample.
 func scripted(t *testing.T, script string) history {
 	var h history
 	for line := range strings.SplitSeq("0 n1 leads; "+script, "; ") {
@@ -24,6 +24,9 @@ func scripted(t *testing.T, script string) history {
 		switch words[2] {
 		case "has", "saved":
 			e.sample = s
+			h = append(h, e)
+		case "loading":
+			e.loading = true
 			h = append(h, e)
 		case "leads":
 			s.master, s.writes = true, new(big.Int)

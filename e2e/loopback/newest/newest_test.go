@@ -116,7 +116,7 @@ func playAll(t *testing.T, sequences []sequence) {
 					cuts = append(cuts, v.cuts...)
 					for name, is := range map[string]bool{
 						"sequences": true, "lost": v.lost, "stuck": v.stuck, "races": v.race, "minority": v.minority,
-						"degraded": v.degraded, "clusters": s.kind == cluster, "aborted": !finished,
+						"degraded": v.degraded, "slow": v.slow, "clusters": s.kind == cluster, "aborted": !finished,
 					} {
 						if is {
 							counts[name]++
@@ -133,9 +133,10 @@ func playAll(t *testing.T, sequences []sequence) {
 	if err := cuts.Check(); err != nil {
 		t.Error(err)
 	}
-	fmt.Printf("newest sequences=%d lost=%d stuck=%d worst_recovery_s=%.1f races=%d with_tilt_s=%.1f minority=%d degraded=%d "+
-		"clusters=%d aborted=%d\n", counts["sequences"], counts["lost"], counts["stuck"], recovery.Seconds(), counts["races"],
-		withTilt.Seconds(), counts["minority"], counts["degraded"], counts["clusters"], counts["aborted"])
+	fmt.Printf("newest sequences=%d lost=%d stuck=%d degraded=%d slow=%d worst_recovery_s=%.1f races=%d with_tilt_s=%.1f "+
+		"minority=%d clusters=%d aborted=%d\n", counts["sequences"], counts["lost"], counts["stuck"], counts["degraded"],
+		counts["slow"], recovery.Seconds(), counts["races"], withTilt.Seconds(), counts["minority"], counts["clusters"],
+		counts["aborted"])
 	if counts["sequences"] == 0 {
 		t.Error("no sequence is selected")
 	}
@@ -149,7 +150,8 @@ func playOne(t *testing.T, network string, s sequence) verdict {
 	}
 	v := l.evaluate()
 	result := "ok"
-	if v.lost || v.stuck {
+	campaign := setting(t, "SEEDS", 0) > 0 // other runs must not depend on the speed of the host
+	if v.lost || v.stuck || v.degraded || v.slow && campaign {
 		result = "FAILED"
 		t.Errorf("%s\nrepeat with: %s", strings.Join(v.findings, "\n"), s.repeat)
 	}
@@ -162,7 +164,7 @@ func playOne(t *testing.T, network string, s sequence) verdict {
 	}
 	alone := setting(t, "SEEDS", 0) == 1
 	missed := slices.ContainsFunc(v.cuts, func(c restartlog.Cut) bool { return c.Hit != c.Target })
-	if t.Failed() || alone || missed || v.race || v.degraded || v.recovery > s.kind.downAfter()+10*time.Second {
+	if t.Failed() || alone || missed || v.race || v.slow {
 		report := l.report(fmt.Sprintf("%s%s\nrepeat with: %s\n", line, strings.Join(v.findings, "\n"), s.repeat), keep)
 		if t.Failed() || alone {
 			line = report + "\n"

@@ -2,13 +2,14 @@ package newest
 
 import (
 	"fmt"
-	"maps"
 	"math/big"
 	"slices"
 	"time"
 )
 
 const (
+	// pollInterval is the time between two polls of a server, and between two writes to a master.
+	pollInterval = 200 * time.Millisecond
 	// fsyncDelay is how long a running server may take to sync a write with appendfsync everysec.
 	fsyncDelay = 1500 * time.Millisecond
 	// answerDelay is how long a node must have been up before a choice has to consider its copy.
@@ -46,13 +47,14 @@ type sample struct {
 // write is an acknowledged write.
 type write struct{ id, shard int }
 
-// entry is a sample of a server, a write that it acknowledged, or an action on its node.
+// entry is a sample of a server, a write that it acknowledged, an action on its node, or a LOADING error.
 type entry struct {
-	at     time.Duration
-	server server
-	sample *sample
-	write  *write
-	action string
+	at      time.Duration
+	server  server
+	sample  *sample
+	write   *write
+	action  string
+	loading bool
 }
 
 // history is everything that the test did and saw, in order.
@@ -93,6 +95,11 @@ func (h history) terms() []*term {
 	return terms
 }
 
+// termOf returns the term that acknowledged a write.
+func termOf(terms []*term, ack entry) *term {
+	return terms[slices.IndexFunc(terms, func(t *term) bool { return t.server == ack.server && slices.Contains(t.acks, ack.at) })]
+}
+
 // finalTerm returns the term that acknowledged the last write of a shard, or nil.
 func finalTerm(terms []*term, shard int) (final *term) {
 	for _, t := range terms {
@@ -115,6 +122,8 @@ type holding struct {
 	actionAt time.Duration
 	// leftAt is when the node last stopped running.
 	leftAt time.Duration
+	// outlived is set if it was shut down before another node, for which it may wait, and has not replicated since.
+	outlived bool
 }
 
 func (h *holding) stored(at time.Duration) {
@@ -146,7 +155,7 @@ func (h *holding) observe(e entry, id int, k kind) {
 	if s.asked < h.actionAt || s.writes.Bit(id) == 0 {
 		return
 	}
-	h.inMemory = true
+	h.inMemory, h.outlived = true, h.outlived && !s.linked && !s.master
 	switch {
 	case k.hasAOF() && !s.appending:
 		h.seen = nil
@@ -191,6 +200,11 @@ func (h history) holdings(id int, k kind, before time.Duration) map[server]*hold
 			all[e.server].observe(e, id, k)
 		} else if e.action != "" {
 			all[e.server].act(e)
+		}
+		if e.action == "stop" || e.action == "shutdown" {
+			for _, other := range all {
+				all[e.server].outlived = all[e.server].outlived || other.running() || other.action == "pause"
+			}
 		}
 	}
 	return all
@@ -238,7 +252,7 @@ func (h history) explain(ack entry, k kind, terms []*term) loss {
 		}
 	}
 	// A copy from a later term is not older than the writes that a replaced master went on accepting.
-	own := terms[slices.IndexFunc(terms, func(t *term) bool { return t.server == ack.server && slices.Contains(t.acks, ack.at) })]
+	own := termOf(terms, ack)
 	replaced := slices.ContainsFunc(terms, func(t *term) bool { return t.shard == own.shard && t.began > own.began && t.began < ack.at })
 	var disks, up []string
 	holdings := h.holdings(ack.write.id, k, at)
@@ -264,23 +278,4 @@ func (h history) explain(ack entry, k kind, terms []*term) loss {
 		required: len(disks) >= majority || len(up) > 0,
 		race:     holdings[chosen].resumedBefore(at) || overtaken,
 	}
-}
-
-// recovery returns the time from allUp until a shard accepted a write that survived, with and without TILT.
-func (h history) recovery(k kind, shard int, allUp time.Duration) (total, withoutTilt time.Duration) {
-	survived := finalTerm(h.terms(), shard).last
-	first := h[slices.IndexFunc(h, func(e entry) bool {
-		return e.at >= allUp && e.write != nil && e.write.shard == shard && survived.Bit(e.write.id) == 1
-	})]
-	tiltEnds := map[string]time.Duration{}
-	for _, e := range h {
-		switch {
-		case e.action == "resume" && k != cluster:
-			tiltEnds[e.server.node] = e.at + tiltPeriod
-		case e.action == "start":
-			delete(tiltEnds, e.server.node)
-		}
-	}
-	from := slices.Max(append(slices.Collect(maps.Values(tiltEnds)), allUp))
-	return first.at - allUp, max(0, first.at-from)
 }

@@ -21,9 +21,9 @@ import (
 
 // verdict is the result of one sequence. The package comment explains the fields.
 type verdict struct {
-	lost, race, stuck, minority, degraded bool
-	recovery, withTilt                    time.Duration
-	// findings describe the missing writes and masters.
+	lost, race, stuck, slow, minority, degraded bool
+	recovery, withTilt                          time.Duration
+	// findings describe the missing writes, masters and replicas.
 	findings []string
 	cuts     restartlog.Cuts
 }
@@ -33,25 +33,29 @@ func (l *lab) evaluate() (v verdict) {
 	v.cuts = l.cuts
 	allUp := l.now()
 	l.note("all nodes are running")
-	serving := func(h history) bool { return len(l.writable(h)) == len(l.shards) }
 	// A master that is about to be replaced can accept writes, so the group has to stay in sync for a while.
-	for stable := false; !stable && !v.stuck && !v.degraded; {
-		v.stuck = !l.await(max(5*time.Second, allUp+stuckAfter-l.now()), serving)
-		synced := !v.stuck && l.await(syncLimit, l.inSync)
-		if synced {
-			time.Sleep(l.kind.downAfter())
-			stable = l.await(2*time.Second, l.inSync)
-		}
-		v.degraded = !v.stuck && (!synced && l.await(2*time.Second, serving) || !stable && l.now() > allUp+stuckAfter+syncLimit)
+	stable := false
+	for !stable && l.await(allUp+stuckAfter+syncLimit-l.now(), l.inSync) {
+		time.Sleep(l.kind.downAfter())
+		stable = l.await(2*time.Second, l.inSync)
 	}
 	h := l.history()
 	shards := slices.Sorted(maps.Keys(l.writable(l.since(max(allUp, l.now()-5*time.Second)))))
 	if v.stuck = len(shards) < len(l.shards); v.stuck {
 		v.findings = append(v.findings, fmt.Sprintf("STUCK: %d of %d shards have a writable master", len(shards), len(l.shards)))
 	}
+	if v.degraded = !stable && !v.stuck; v.degraded {
+		v.findings = append(v.findings, fmt.Sprintf("DEGRADED: the servers are not in sync %.0f s after the last start",
+			(l.now()-allUp).Seconds()))
+	}
 	for _, shard := range shards {
-		total, withoutTilt := h.recovery(l.kind, shard, allUp)
-		v.withTilt, v.recovery = max(v.withTilt, total), max(v.recovery, withoutTilt)
+		for _, o := range h.outages(l.kind, shard, allUp) {
+			v.withTilt, v.recovery = max(v.withTilt, o.total), max(v.recovery, o.counted)
+			if o.counted > l.kind.recoveryLimit() {
+				v.slow = true
+				v.findings = append(v.findings, fmt.Sprintf("SLOW: %s; the limit is %v", o, l.kind.recoveryLimit()))
+			}
+		}
 	}
 	for _, missing := range h.losses(l.kind, shards) {
 		label := "LOST"
