@@ -69,6 +69,8 @@ type copyState struct {
 	failed time.Duration
 	// lastPaused and lastSilent are when it was last seen paused, and unable to answer.
 	lastPaused, lastSilent time.Duration
+	// lastDown is when the server itself was last seen stopped, paused or unreachable, whatever its agent did.
+	lastDown time.Duration
 }
 
 func newLedger(w *World) *ledger {
@@ -224,6 +226,9 @@ func (l *ledger) updateCopy(v copyView) *copyState {
 	}
 	if !v.answers() || !c.answers() {
 		c.lastSilent = now
+	}
+	if v.pid == 0 || v.pid != c.pid || v.paused || v.partitioned {
+		c.lastDown = now
 	}
 	if v.linked {
 		l.dropped.Delete(v.addr.String())

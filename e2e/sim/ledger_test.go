@@ -65,6 +65,11 @@ func (h *history) off(servers ...int) {
 	h.kill(servers...)
 }
 
+func (h *history) freezeAgent(i int) {
+	h.views[i].agentRuns = false
+	h.l.recordAgentFault(nodeHost(i), time.Minute)
+}
+
 func (h *history) wipe(servers ...int) {
 	for _, i := range servers {
 		h.l.destroy(h.views[i].name, nil, false)
@@ -137,11 +142,32 @@ func TestLedger(t *testing.T) {
 		"its successor had accepted nothing":                      {func(h *history) { h.succeed(false); h.write(long, 0) }, lostAnswering},
 		"a replica has just resumed":                              {func(h *history) { h.write(long, 0, 1); h.off(0, 1); h.resume(time.Second) }, inRace},
 		"a replica resumed long ago":                              {func(h *history) { h.write(long, 0, 1); h.off(0, 1); h.resume(long) }, lostMajority},
-		"an agent is frozen": {func(h *history) {
+		"the promoted server's agent is frozen": {func(h *history) {
 			h.write(long, 0, 1)
 			h.off(0, 1)
 			h.l.recordAgentFault(nodeHost(2), long)
 		}, withoutAgent},
+		"the agent of a running holder is frozen": {func(h *history) {
+			h.write(long, 0, 1)
+			h.off(0)
+			h.freezeAgent(1)
+		}, lostMajority},
+		"the agent of a stopped holder is frozen": {func(h *history) {
+			h.write(long, 0, 1)
+			h.off(0)
+			h.freezeAgent(1)
+			h.kill(1)
+		}, withoutAgent},
+		"that agent is frozen, but another holder's answers": {func(h *history) {
+			h.write(long, 0, 1)
+			h.freezeAgent(1)
+			h.kill(0, 1)
+		}, lostMajority},
+		"the agent of a node without the write is frozen": {func(h *history) {
+			h.write(long, 0)
+			h.freezeAgent(1)
+			h.kill(0, 1)
+		}, lostAnswering},
 		"an agent was frozen earlier": {func(h *history) {
 			h.l.recordAgentFault(nodeHost(2), time.Second)
 			h.write(long, 0, 1)

@@ -36,7 +36,7 @@ const (
 	inRace loss = "races"
 	// onReplacedMaster means that a master accepted the write after another had taken over.
 	onReplacedMaster loss = "two_masters"
-	// withoutAgent means that a fault had stopped one of the agents in the 3 s before the takeover.
+	// withoutAgent means that a fault had stopped an agent that was needed to prevent the takeover; see lackedAgent.
 	withoutAgent loss = "no_agent"
 	// withClone means that a second host ran under the name of a node.
 	withClone loss = "clones"
@@ -68,20 +68,18 @@ func isMajority(shard []*copyState, counts func(*copyState) bool) bool {
 
 // evaluate decides whether master may take over without a write.
 func (l *ledger) evaluate(e *entry, master *copyState, shard []*copyState) verdict {
-	now := l.w.now()
-	recent := func(at, within time.Duration) bool { return at > 0 && now-at < within }
 	holds := func(c *copyState) bool { return e.holders[c.name] }
-	requested := func(c *copyState) bool { return holds(c) && recent(l.requests[c.addr.Host], answerTime) }
+	requested := func(c *copyState) bool { return holds(c) && l.recent(l.requests[c.addr.Host], answerTime) }
 	answers := func(c *copyState) bool {
 		ordinary := c != master && c.failed > 0 && c.term == e.term && c.failed-e.arrived < answerTime
-		return holds(c) && !ordinary && (c == master || requested(c) || !recent(c.lastSilent, answerTime))
+		return holds(c) && !ordinary && (c == master || requested(c) || !l.recent(c.lastSilent, answerTime))
 	}
-	race := recent(master.lastPaused, raceTime+time.Second)
+	race := l.recent(master.lastPaused, raceTime+time.Second)
 	if l.w.schedule.Cluster > 0 { // a request names the replica, so there is nothing to race against
-		race = recent(master.lastPaused, raceTime) && !slices.ContainsFunc(shard, requested)
+		race = l.recent(master.lastPaused, raceTime) && !slices.ContainsFunc(shard, requested)
 	}
 	v := verdict{detail: fmt.Sprintf("%s took over at %v without the copies on %v",
-		master.name, now.Round(time.Millisecond), slices.Sorted(maps.Keys(e.holders)))}
+		master.name, l.w.now().Round(time.Millisecond), slices.Sorted(maps.Keys(e.holders)))}
 	switch {
 	case e.everywhere:
 		v.kind = lostEverywhere
@@ -99,11 +97,23 @@ func (l *ledger) evaluate(e *entry, master *copyState, shard []*copyState) verdi
 	case v.kind != lostMajority && v.kind != lostAnswering:
 	case race:
 		v.kind = inRace
-	case slices.ContainsFunc(shard, func(c *copyState) bool { return c.hostRuns && recent(l.agentFaults[c.addr.Host], answerTime) }):
+	case l.lackedAgent(e, master, shard, answers):
 		v.kind = withoutAgent
 	}
 	return v
 }
+
+// lackedAgent reports whether a stopped agent explains why master took over without a write. Only its own agent can bar a
+// server, and only after a holder has reported its copy. A running server does that itself, and a stopped one needs its agent.
+func (l *ledger) lackedAgent(e *entry, master *copyState, shard []*copyState, answers func(*copyState) bool) bool {
+	stopped := func(c *copyState) bool { return c.hostRuns && l.recent(l.agentFaults[c.addr.Host], answerTime) }
+	hidden := func(c *copyState) bool { return e.holders[c.name] && stopped(c) && l.recent(c.lastDown, answerTime) }
+	reported := func(c *copyState) bool { return e.holders[c.name] && !hidden(c) && (stopped(c) || answers(c)) }
+	return stopped(master) || slices.ContainsFunc(shard, hidden) && !slices.ContainsFunc(shard, reported)
+}
+
+// recent reports whether a time is set, and is in the future or less than within ago.
+func (l *ledger) recent(at, within time.Duration) bool { return at > 0 && l.w.now()-at < within }
 
 // hasRival reports whether master has an earlier acknowledged write that no holder of e has, so that one of them must be lost.
 func (l *ledger) hasRival(e *entry, master *copyState) bool {

@@ -54,6 +54,10 @@ func TestOutages(t *testing.T) {
 			at 25s: shut-down-agent-first target=first-replica for=10s
 			at 26s: shut-down-agent-first target=first-master for=9s
 			at 33s: wipe-data target=first-master`,
+		"a stale replica returns while the other replica's agent is frozen": aof + `faults until=50s
+			at 15s: power-off target=n3 for=11s
+			at 24s: freeze-agent target=n2 for=20s
+			at 25s: power-off target=n1 for=20s`,
 		"the master cannot write its AOF, then loses power": `seed 176 plain=true persist=true evidence=true
 			lost after=600ms
 			on "agent: start an instance" after 2: power-off target=self for=4.766729072s
