@@ -167,13 +167,10 @@ func TestClusterSchedules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, err := ParseSchedule(c.schedule)
 			errtest.Must(t, err)
-			r := run(t, s, true)
-			if len(r.Violations) > 0 || r.Coverage.Rules[wholeAtLast] == 0 {
-				t.Errorf("it is not whole: %q", r.Violations)
-			}
-			if !regexp.MustCompile(c.shows).MatchString(strings.Join(r.Trace, " ")) {
-				t.Errorf("%q did not come up", c.shows)
-			}
+			shows := regexp.MustCompile(c.shows)
+			reach(t, s, func(r Result) bool {
+				return r.Coverage.Rules[wholeAtLast] > 0 && shows.MatchString(strings.Join(r.Trace, " "))
+			})
 		})
 	}
 }

@@ -3,7 +3,6 @@
 package sim
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/agent"
@@ -42,6 +41,7 @@ func TestSentinelSchedules(t *testing.T) {
 			at 12.1s: kill-and-restart-redis target=n3 other= for=20ms
 			at 14s: kill-and-restart-redis target=master other= for=20ms`},
 		"a master promoted during bootstrap loses its disk in a power loss": {shows: "which does not respond as master", schedule: `seed 686488196 plain=true persist=true evidence=false
+			saves take=4500ms
 			on "agent: try a write on a replica" before 2: kill-self target=self other= for=0s
 			at 690.492363ms: apply target=main other= for=0s
 			at 10.629265996s: freeze-redis target=master other=n3 for=3.265s
@@ -50,10 +50,10 @@ func TestSentinelSchedules(t *testing.T) {
 		"Consul is emptied between a new agent's first read and its session": {shows: "recovered, without [n1]", schedule: `seed 686490486 plain=false persist=true evidence=false
 			proxies first=n1
 			on "agent: write redis.conf" before 2: consul-loss target=self other= for=0s
-			on "recover: hold the lock" after 1: consul-loss target=self other= for=0s
+			on "agent: make a Consul session" before 7: consul-loss target=self other= for=0s
 			at 764.761661ms: apply target=main other= for=0s
 			at 10.363589105s: lose-disk target=n1 other=n2 for=9.741841606s
-			at 20.134282138s: recover target= other= for=15s`},
+			at 21s: recover target= other= for=15s`},
 		"the first master gets data after its replicas have started, then freezes": {shows: "lower-priority", schedule: `seed 686489972 plain=false persist=true evidence=false
 			proxies first=n2
 			on "agent: make the folder of an instance" after 1: consul-late target=self other= for=4.423852226s
@@ -64,38 +64,16 @@ func TestSentinelSchedules(t *testing.T) {
 			at 4.841867756s: kill-agent target=n1 other=n2 for=0s
 			at 14.024216162s: freeze-host target=n1 other=n3 for=3.735s`},
 		"the only eligible replica and then the master lose power": {shows: "by the rule no-replica", schedule: `seed 113 plain=false persist=true evidence=false
-			on "agent: set a sentinel's quorum" before 2: freeze-self target=self other= for=24.414623019s
-			on "agent: end the session of its own earlier run" before 1: kill-self target=self other= for=0s
-			on "agent: make the newest data the base of the AOF" after 1: kill-self target=self other= for=0s
-			on "agent: give the claim on a group up" before 3: kill-self target=self other= for=0s
-			on "coordinator: carry out a request" after 1: power-off target=self other= for=8.24612655s
-			on "agent: make the folder of an instance" before 1: kill-self target=self other= for=0s
-			at 946.300124ms: apply target=main other= for=0s
-			at 4.024926955s: apply-second-group target=n2 other=n3 for=0s
-			at 4.258687981s: consul-requests-lost target=c2 other=n1 for=4.671369221s
-			at 7.304727975s: freeze-redis target=n3 other=n1 for=5.268816786s
-			at 8.185020374s: cut target=n4 other=n1 for=15s
-			at 8.185020374s: cut target=n4 other=n2 for=15s
-			at 8.185020374s: cut target=n4 other=n3 for=15s
-			at 8.685020374s: node-replace target=n3 other=n4 for=20s
-			at 9.664170851s: cut target=n1 other=n3 for=776.46238ms
-			at 10.75336965s: apply-again target=n2 other=n3 for=0s
-			at 12.060692637s: node-replace target=n4 other=n3 for=20s
-			at 13.039221775s: freeze-host target=n2 other=n1 for=5.134585901s
-			at 15.702106869s: power-off target=master other=n3 for=6.149647755s
-			at 16.740150982s: kill-redis target=n2 other=n1 for=7.734576099s
-			at 33.718324642s: consul-answers-lost target=n4 other=n1 for=1.677162148s`},
+			saves take=3s
+			at 1s: apply target=main
+			at 19s: power-off target=n2 for=9s
+			at 20.5s: kill-redis target=n3
+			at 22.5s: power-off target=n1 for=5.3s`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := ParseSchedule(c.schedule)
 			errtest.Must(t, err)
-			r := run(t, s, true)
-			if len(r.Violations) > 0 {
-				t.Errorf("violations: %q", r.Violations)
-			}
-			if !strings.Contains(strings.Join(r.Trace, "\n"), c.shows) {
-				t.Errorf("the trace lacks %q", c.shows)
-			}
+			reach(t, s, func(r Result) bool { return traced(r, c.shows) })
 		})
 	}
 }

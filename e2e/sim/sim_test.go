@@ -4,8 +4,10 @@ import (
 	"flag"
 	"os"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -60,6 +62,34 @@ func run(t *testing.T, s Schedule, keepTrace bool) Result {
 		}
 	})
 	return out
+}
+
+const (
+	// timings is how many runs a schedule gets to reach its situation. If one in three does, all of them miss it less
+	// than once in 100,000 times.
+	timings = 30
+	// timingStep spreads those runs over one tick of a server.
+	timingStep = 3 * time.Millisecond
+)
+
+// reach replays a schedule until a run reaches the situation that it is meant to test. Latencies and save times depend on
+// the exact time, so any new query of the product decides the races of a run again. Each further run does the same, by
+// applying the spec slightly earlier. No run may violate a promise.
+func reach(t *testing.T, s Schedule, reached func(Result) bool) {
+	t.Helper()
+	apply := &s.Events[slices.IndexFunc(s.Events, func(e Event) bool { return e.Kind == Apply })]
+	for range timings {
+		r := run(t, s, true)
+		if len(r.Violations) > 0 {
+			t.Fatalf("violations: %q\n%s", r.Violations, s)
+		}
+		if reached(r) {
+			return
+		}
+		t.Logf("the situation is not reached with the spec applied at %v", apply.At)
+		apply.At -= timingStep
+	}
+	t.Errorf("none of %d runs reaches the situation", timings)
 }
 
 // TestOne runs one seed or one schedule and prints what happened.
