@@ -7,11 +7,12 @@
 // rarely coincide. This makes runs reproducible with GOMAXPROCS=1 and without the race detector.
 //
 // Seeds must finish deterministically. From 300 seeds, every fault, effect label and transition
-// outside Unreached must occur; those in Rare from 3,000. A simulated operator follows the advice of
-// "redfleet status".
+// outside Unreached must occur; those in Rare from 3,000. If one is missing, up to 900 more seeds run
+// until it occurs. A simulated operator follows the advice of "redfleet status".
 //
-// Save times change with any shift in timing, so a fixed schedule that depends on them needs a line
-// such as "saves take=4s".
+// Any new query of the product shifts the timing of every seed. A schedule that must reach a situation
+// therefore injects its faults at labels, fixes save times with a line such as "saves take=4s", and is
+// replayed with other timings until it gets there; see reach in sim_test.go.
 //
 // The overlap table interrupts running, paused and halted operations with another operation, a node
 // replacement, a Consul restore or "redfleet recover". Both must complete, or one must wait or be
@@ -42,6 +43,7 @@
 //	shutdown.go      clean shutdowns with the stop hook
 //	faults_disk.go   wiped and rolled-back disks
 //	ledger*.go       the copies of each write, and which losses are allowed
+//	loss_rates.go    the ceilings of the allowed losses
 //	invariants.go    the promise checker
 //	written.go       checks of Consul writes
 //	turns.go         checks of concurrent operations in a group
@@ -73,7 +75,11 @@
 //   - a node held that had been up and reachable for 3 s, or that requested the failover. The last
 //     3 s of a failed master's own writes are exempt.
 //
-// The summary counts the other lost writes by their cause; see ledger_verdict.go.
+// The last two are excused if the promoted server had just resumed, if its own agent was stopped, or
+// if a holder's agent was stopped while its server was down and no other holder could report the write.
+//
+// The summary counts the other lost writes by their cause; see ledger_verdict.go. A campaign fails if
+// significantly more of its seeds lose writes for one cause than loss_rates.go records.
 //
 // # Gaps
 //

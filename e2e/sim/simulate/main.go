@@ -103,6 +103,7 @@ type total struct {
 	bad          []sim.SeedReport
 	unlike       []sim.SeedReport
 	cover        *sim.Coverage
+	losses       sim.LossRates
 }
 
 // search selects the seeds to run.
@@ -141,6 +142,7 @@ func runSeeds(ctx context.Context, program string, s search) (total, error) {
 				t.seeds++
 				t.steps += r.Steps
 				t.cover.Add(r.Coverage)
+				t.losses.Add(r.Coverage)
 				if r.Unlike != "" {
 					t.unlike = append(t.unlike, r)
 				}
@@ -225,17 +227,17 @@ func many(ctx context.Context, topology string, first uint64, seeds int, known [
 	}
 	began := time.Now()
 	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, each: func(t *total, r sim.SeedReport) {
-		if len(r.Violations) > 0 {
-			fmt.Printf("\nseed %d failed:\n  %s\nminimized schedule; replay it with make sim SCHEDULE=file:\n%s", r.Seed, strings.Join(r.Violations, "\n  "), r.Schedule)
-		}
-		if t.seeds%progressEvery == 0 {
+		if printFailure(r); t.seeds%progressEvery == 0 {
 			fmt.Printf("%d of %d seeds after %s\n", t.seeds, seeds, time.Since(began).Round(time.Second))
 		}
 	}})
+	if err == nil && ctx.Err() == nil {
+		err = t.completeCoverage(ctx, program, topology, first, seeds)
+	}
 	if err != nil {
 		return err
 	}
-	fmt.Print(t.cover)
+	fmt.Printf("%s%s\n", t.cover, t.losses)
 	for _, r := range t.unlike {
 		fmt.Printf("\nseed %d ran differently the second time:\n%s", r.Seed, r.Unlike)
 	}
@@ -247,8 +249,54 @@ func many(ctx context.Context, topology string, first uint64, seeds int, known [
 	return t.failures(topology, seeds, known)
 }
 
+func printFailure(r sim.SeedReport) {
+	if len(r.Violations) > 0 {
+		fmt.Printf("\nseed %d failed:\n  %s\nminimized schedule; replay it with make sim SCHEDULE=file:\n%s",
+			r.Seed, strings.Join(r.Violations, "\n  "), r.Schedule)
+	}
+}
+
+// extraSeeds is how many more seeds may run to cover what the requested ones have missed.
+const extraSeeds = 900
+
+// completeCoverage runs the following seeds until nothing is missing. Any change to the product shifts the timing of all
+// seeds, so a fixed range misses an uncommon case now and then.
+func (t *total) completeCoverage(ctx context.Context, program, topology string, first uint64, seeds int) error {
+	missing := t.missing(topology, seeds)
+	if len(missing) == 0 {
+		return nil
+	}
+	fmt.Printf("running up to %d more seeds to cover: %s\n", extraSeeds, strings.Join(missing, "; "))
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	s := search{topology: topology, first: first + uint64(seeds), seeds: extraSeeds}
+	s.each = func(_ *total, r sim.SeedReport) {
+		printFailure(r)
+		if t.cover.Add(r.Coverage); len(t.missing(topology, seeds)) == 0 {
+			stop()
+		}
+	}
+	more, err := runSeeds(ctx, program, s)
+	t.seeds, t.steps = t.seeds+more.seeds, t.steps+more.steps
+	t.bad, t.unlike = append(t.bad, more.bad...), append(t.unlike, more.unlike...)
+	return err
+}
+
+// missing returns what a run of that many seeds must cover, but has not.
+func (t *total) missing(topology string, seeds int) []string {
+	switch topology {
+	case string(fleet.Sentinel):
+		return t.cover.Missing(seeds)
+	case string(fleet.Cluster):
+		return t.cover.MissingInClusters(seeds)
+	case sim.InSynchronous:
+		return t.cover.MissingInSynchronous(seeds)
+	}
+	return nil // the other schedules use few fault kinds
+}
+
 // failures returns all failures of the run, except violations by the known seeds.
-func (t total) failures(topology string, seeds int, known []string) error {
+func (t *total) failures(topology string, seeds int, known []string) error {
 	var errs []error
 	if t.seeds < seeds {
 		errs = append(errs, fmt.Errorf("only %d of %d seeds were run", t.seeds, seeds))
@@ -260,16 +308,11 @@ func (t total) failures(topology string, seeds int, known []string) error {
 	if len(t.unlike) > 0 {
 		errs = append(errs, fmt.Errorf("%d seeds were not reproducible, so a failing seed may not fail again", len(t.unlike)))
 	}
-	missing := t.cover.Missing(seeds)
-	if topology == string(fleet.Cluster) {
-		missing = t.cover.MissingInClusters(seeds)
-	} else if topology == sim.InSynchronous {
-		missing = t.cover.MissingInSynchronous(seeds)
-	} else if topology == bugs.InProxies || topology == sim.InStore { // these schedules use few fault kinds
-		missing = nil
+	for _, excess := range t.losses.Exceeding(sim.RecordedLossRates(topology)) {
+		errs = append(errs, fmt.Errorf("a class of lost writes has grown: %s", excess))
 	}
-	if len(missing) > 0 {
-		errs = append(errs, fmt.Errorf("not covered by %d seeds: %s", seeds, strings.Join(missing, "; ")))
+	if missing := t.missing(topology, seeds); len(missing) > 0 {
+		errs = append(errs, fmt.Errorf("not covered by %d seeds: %s", t.seeds, strings.Join(missing, "; ")))
 	}
 	return errors.Join(errs...)
 }
