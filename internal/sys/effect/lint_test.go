@@ -34,6 +34,8 @@ func effects() map[string]string {
 		"ConfigRewrite": "redis", "ConfigSet": "redis", "Redis.Set": "redis", "Redis.Del": "redis", "ReplicaOf": "redis",
 		"Shutdown": "redis", "PauseWrites": "redis", "Unpause": "redis", "EndClients": "redis", "HoldProxies": "redis", "HoldSlots": "redis", "ReleaseProxies": "redis", "Sentinel.Failover": "redis", "AskFailover": "redis", "Sentinel.Hello": "redis", "Announce": "redis", "group.Demote": "redis", "Sentinel.Reset": "redis", "SetQuorum": "redis", "SetMonitor": "redis", "AcceptAlso": "redis", "AcceptOnly": "redis", "SetAuthPass": "redis", "SetSentinelPass": "redis", "FlushConfig": "redis", "tryWrite": "redis",
 		"RequirePassword": "redis", "ShowLogin": "redis", "SetAuth": "redis", "SetSentinelLogin": "redis", "SetUsers": "redis", "Redis.LoadCertificate": "redis", "Relisten": "redis", "Redis.End": "redis",
+		// The SetUsers of a group's record only assigns fields.
+		"g.SetUsers": "", "rec.SetUsers": "", "created.SetUsers": "",
 		// Consul
 		"Txn": "consul", "Acquire": "consul", "Client.Release": "consul", "CreateSession": "consul", "DestroySession": "consul",
 		"Register": "consul", "Deregister": "consul", "lease.Run": "consul", "txn": "consul",
