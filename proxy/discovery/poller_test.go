@@ -20,3 +20,17 @@ func TestKilledServerRefusesConnections(t *testing.T) {
 		t.Errorf("got %+v", r.PollResult)
 	}
 }
+
+// TestOldRefusalIsNoLockout checks that a poll from before a client brought the new password cannot log that client out.
+func TestOldRefusalIsNoLockout(t *testing.T) {
+	t.Parallel()
+	refusal := pollResult{password: "old", refused: []string{"old"}}
+	refusal.Locked = true
+	w := &Watcher{pollers: []*poller{{latest: refusal}}}
+	if !w.triedAll([]string{"old"}) {
+		t.Error("the refusal of the only password does not count")
+	}
+	if w.triedAll([]string{"old", "new"}) {
+		t.Error("the refusal also counts for a password that was not tried")
+	}
+}

@@ -105,7 +105,7 @@ func (w *Watcher) facts() (f routing.Facts, views []routing.View) {
 
 // triedAll reports whether the proxy has passwords and every rejected login used them.
 func (w *Watcher) triedAll(passwords []string) bool {
-	untried := func(p *poller) bool { return p.latest.Locked && p.latest.password == "" }
+	untried := func(p *poller) bool { return p.latest.Locked && !slices.Equal(p.latest.refused, passwords) }
 	return len(passwords) > 0 && !slices.ContainsFunc(w.pollers, untried)
 }
 
