@@ -144,7 +144,7 @@ func plainLetter(r rune) rune {
 
 func (a *ACL) client(t testing.TB, token string) *consul.Client {
 	t.Helper()
-	c, err := consul.New(consul.Options{Address: a.Addr, Token: token})
+	c, err := consul.New(consul.Options{Address: a.Addr, Token: token, Timeout: waittest.Limit})
 	errtest.Must(t, err)
 	t.Cleanup(c.Close)
 	return c
