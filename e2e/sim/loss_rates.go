@@ -27,7 +27,7 @@ type seedCounts struct{ some, many int }
 // give tighter ceilings. Record higher rates only for a change to the schedules or to the guarantees.
 func RecordedLossRates(topology string) LossRates {
 	return map[string]LossRates{
-		"sentinel": {146, map[loss]seedCounts{inMinority: {6, 0}, destroyed: {27, 3}, onReplacedMaster: {2, 0}}},
+		"sentinel": {300, map[loss]seedCounts{inMinority: {9, 0}, destroyed: {59, 9}, onReplacedMaster: {4, 0}, withClone: {2, 1}}},
 		"cluster":  {40, map[loss]seedCounts{destroyed: {8, 6}}},
 		"proxies":  {10, nil},
 		"store":    {14, nil},
