@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // access is how a command reads the fleet and submits operations. It follows from the token's permissions, and is
@@ -217,10 +218,8 @@ func (d delegated) watch(ctx context.Context, first State, show func(State) erro
 		return err
 	}
 	for out := false; ; {
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, groupPollInterval) != nil {
 			return ctx.Err()
-		case <-time.After(groupPollInterval):
 		}
 		state, err := d.s.LoadOnce(ctx)
 		switch {

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 func (s *Session) newOperation(kind fleet.OperationKind, groups []string) fleet.Operation {
@@ -173,10 +174,7 @@ func watchRequest(ctx context.Context, client *consul.Client, name string, op fl
 			} else if errors.Is(err, consul.ErrDenied) {
 				return err
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(groupPollInterval):
-			}
+			_ = ctxtime.Sleep(ctx, groupPollInterval)
 		}
 	}
 	return watchKeys(ctx, client, []string{keys.Lease(), keys.Operation(op.ID)}, func(entries []consul.Entry) { fn(records.StateOf(name, entries, time.Now())) })

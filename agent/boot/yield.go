@@ -124,13 +124,11 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 		case err == nil && !reports:
 			return "", fmt.Errorf("%w, and no agent is running here to notify a coordinator", ErrNotYielded)
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, yieldPoll) != nil {
 			if asked.Err() != nil {
 				return "", fmt.Errorf("%w, and the wait was canceled", ErrNotYielded)
 			}
 			return "", fmt.Errorf("%w after %s: no coordinator completed a switchover", ErrNotYielded, o.Wait)
-		case <-time.After(yieldPoll):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // worker manages one group's backups in one store. It runs one task at a time, concurrently with
@@ -162,10 +163,8 @@ func (w *worker) runArchiver(ctx context.Context) {
 		if ctx.Err() == nil { // Follow returns only on spool errors
 			receive(backup.LogState{Problem: err.Error()})
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, logFailureDelay) != nil {
 			return
-		case <-time.After(logFailureDelay):
 		}
 	}
 }

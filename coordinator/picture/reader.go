@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -104,10 +105,7 @@ func (r *reader) snapshot(ctx context.Context) *Picture {
 
 // wait waits for a change or the next beat.
 func (r *reader) wait(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(max(minSnapshotInterval, 2*r.assessTime)):
-	}
+	_ = ctxtime.Sleep(ctx, max(minSnapshotInterval, 2*r.assessTime))
 	select {
 	case <-ctx.Done():
 	case <-r.watched.wake:

@@ -12,6 +12,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // ReadBack records which sequence numbers each server has. Call it when the group is healthy, because a
@@ -90,10 +91,8 @@ func (r *Recorder) barrier(ctx context.Context) error {
 		if err != nil || have >= want {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, r.o.ProbePause) != nil {
 			return fmt.Errorf("%d of %d replicas are in sync with %s: %w", have, want, master, ctx.Err())
-		case <-time.After(r.o.ProbePause):
 		}
 	}
 }
