@@ -74,7 +74,7 @@ func Replace(state fleet.State, node, with string) Plan {
 		member := slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)
 		switch {
 		case member && node != with:
-			p.checkGroup(now, c)
+			p.checkGroup(now, c, "group "+g.Name+": ")
 		case len(c.Ghosts) == 0:
 			continue
 		case !member && !isFormerMember(now, g, node):
@@ -161,12 +161,10 @@ func quorum(was, before, after int) int {
 	return min(was, after)
 }
 
-// checkGroup adds the refusals, warnings and switchover for one group's change.
-func (p *Plan) checkGroup(state fleet.State, c Change) {
+// checkGroup adds the refusals, warnings and switchover for one group's change. Each refusal starts with prefix.
+func (p *Plan) checkGroup(state fleet.State, c Change, prefix string) {
 	name := c.Before.Name
-	refuse := func(format string, args ...any) {
-		p.Refused = append(p.Refused, "group "+name+": "+fmt.Sprintf(format, args...))
-	}
+	refuse := func(format string, args ...any) { p.Refused = append(p.Refused, prefix+fmt.Sprintf(format, args...)) }
 	rec, recorded := state.Groups[name]
 	if !recorded || rec.Phase != fleet.PhaseServing {
 		refuse("it is still forming: change its nodes in the spec and apply it, which recreates a group that has never served")

@@ -32,8 +32,8 @@ func (sh shape) removeNode() *decision {
 	}
 	next, what := sh.withoutNode(node)
 	p := Plan{Node: node, Groups: []Change{{Before: sh.is, After: next}}}
-	p.checkGroup(sh.state, p.Groups[0])
-	why := cmp.Or(strings.TrimPrefix(strings.Join(p.Refused, "; "), "group "+sh.rec.Name+": "), promoting(sh.state, p))
+	p.checkGroup(sh.state, p.Groups[0], "")
+	why := cmp.Or(strings.Join(p.Refused, "; "), promoting(sh.state, p))
 	if why == "" && len(p.Moves) == 0 {
 		return sh.write(next, sh.joining, "removing "+what+" on "+node+"; the files are kept")
 	}
