@@ -69,19 +69,21 @@ func (a *adopter) leaveShared(ctx context.Context, l SharedSentinels) error {
 		return err
 	case len(l.Clients) > 0 && !a.IgnoreClients:
 		return fmt.Errorf("nothing was changed, because clients could lose access to the master:\n  %s\npoint them at the new sentinels "+
-			"and retry after a few seconds; if they only query other masters or are monitoring tools, add --ignore-clients", strings.Join(l.Clients, "\n  "))
+			"and retry after a few seconds; if they only query other masters or are monitoring tools, add --ignore-clients",
+			strings.Join(l.Clients, "\n  "))
 	case a.DryRun:
 		return nil
 	case a.s.confirm(ctx, a.Yes, question) != nil:
 		return errors.New("nothing was changed")
 	}
+	agree := func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
+		op.Agreed = a.s.caller.Name
+		op.SetWaits("")
+		return op, nil, nil
+	}
 	var asked []fleet.Operation
 	for _, g := range l.Groups {
-		op, err := a.s.changeOperation(ctx, g.Operation, "agreed", nil, func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
-			op.Agreed = a.s.caller.Name
-			op.SetWaits("")
-			return op, nil, nil
-		})
+		op, err := a.s.changeOperation(ctx, g.Operation, "agreed", nil, agree)
 		if err != nil {
 			return err
 		}

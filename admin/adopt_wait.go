@@ -52,7 +52,8 @@ func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
 				"see: redfleet operations", a.Timeout))
 		}
 		if ctxtime.Sleep(ctx, adoptPollInterval) != nil {
-			return WithCode(ExitUnreachable, fmt.Errorf("stopped waiting; the adoption continues in the background; see: redfleet operations (%w)", ctx.Err()))
+			return WithCode(ExitUnreachable,
+				fmt.Errorf("stopped waiting; the adoption continues in the background; see: redfleet operations (%w)", ctx.Err()))
 		}
 	}
 }

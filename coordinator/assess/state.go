@@ -164,7 +164,8 @@ func (v *view) formedState(checks []fleet.Check) (fleet.GroupState, string) {
 	if why := v.unreportedMaster(); why != "" {
 		return fleet.GroupDegraded, why
 	}
-	if own, isAssessor := topology.Of(v.g.Topology).(topology.Assessor); isAssessor && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
+	own, isAssessor := topology.Of(v.g.Topology).(topology.Assessor)
+	if isAssessor && slices.ContainsFunc(v.servers, func(m *member) bool { return m.rec.Alive }) {
 		return own.Verdict(v.now, v.instancesCheckFirst(failing(checks, isAdvisory)))
 	}
 	if moves := v.explainSwitchover(); moves != "" {

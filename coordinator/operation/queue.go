@@ -111,9 +111,12 @@ func (k Kinds) isBrief(op fleet.Operation) bool {
 // concurrently.
 func (k Kinds) blockerOf(state fleet.State, op fleet.Operation, open []fleet.Operation) *fleet.Operation {
 	kind, _ := k.Of(op.Kind)
-	followsRepair := kind.Mends && !Begun(op) && slices.ContainsFunc(open, func(other fleet.Operation) bool { return other.Kind == op.Kind && Begun(other) && touches(other, op) })
+	followsRepair := kind.Mends && !Begun(op) && slices.ContainsFunc(open, func(other fleet.Operation) bool {
+		return other.Kind == op.Kind && Begun(other) && touches(other, op)
+	})
 	for _, other := range open {
-		passed := other.Halted || k.overtakesPaused(op, other) || followsRepair && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
+		passed := other.Halted || k.overtakesPaused(op, other) ||
+			followsRepair && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
 		if other.ID != op.ID && !passed && touches(other, op) && k.goesFirst(state, other, op) {
 			return &other
 		}
