@@ -10,11 +10,7 @@ import (
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/cache"
-	"k8s.io/client-go/util/cert"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -27,8 +23,6 @@ const (
 	// maxReviews limits concurrent reviews. Anyone who reaches the port can cause one, and they share the operator's
 	// allowance at the API server with the saves.
 	maxReviews = 4
-	// certificateLife is long, because pods read the CA only when they start.
-	certificateLife = 30 * 365 * 24 * time.Hour
 )
 
 // Gateway passes each request to the store that belongs to the caller's ServiceAccount.
@@ -97,27 +91,4 @@ func (g *Gateway) Serve(ctx context.Context, address string, pair tls.Certificat
 		return err
 	}
 	return nil
-}
-
-// Certificate returns the gateway's certificate for host, and the chain that pods trust. Both are kept in the Secret
-// at, which is created on first use.
-func Certificate(ctx context.Context, c client.Client, at client.ObjectKey, host string) (_ tls.Certificate, ca []byte, _ error) {
-	var s corev1.Secret
-	err := c.Get(ctx, at, &s)
-	if apierrors.IsNotFound(err) {
-		s = corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: at.Namespace, Name: at.Name}, Type: corev1.SecretTypeTLS, Data: map[string][]byte{}}
-		s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey], err = cert.GenerateSelfSignedCertKeyWithOptions(
-			cert.SelfSignedCertKeyOptions{Host: host, MaxAge: certificateLife})
-		if err == nil {
-			err = c.Create(ctx, &s)
-		}
-		if apierrors.IsAlreadyExists(err) { // another replica was first
-			return Certificate(ctx, c, at, host)
-		}
-	}
-	if err != nil {
-		return tls.Certificate{}, nil, err
-	}
-	pair, err := tls.X509KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
-	return pair, s.Data[corev1.TLSCertKey], err
 }
