@@ -90,7 +90,7 @@ test-kubernetes-short: # the short set on Kubernetes
 	$(OPERATOR_TESTS) -skip TestManyResources
 
 .PHONY: test-kubernetes
-test-kubernetes: ## 200 resources, then the image, the chart and the operator on three kubelets; needs root
+test-kubernetes: ## up to 200 resources, then the image, the chart and the operator on three kubelets; needs root
 	.ci/kubernetes --build
 	$(OPERATOR_TESTS) -v
 	.ci/kubernetes
@@ -288,12 +288,12 @@ bench-footprint: deps build # resource usage of an idle agent, and of spec check
 	go run ./e2e/bench spec
 
 .PHONY: bench-fleet
-bench-fleet: deps build # 10, 100 and 1,000 agents on one Consul, with Redis modelled: bring-up, one change, and idle load
+bench-fleet: deps build # 10 and 200 agents on one Consul, with Redis modelled: bring-up, one change, and idle load
 	go run ./e2e/bench fleet
 
 .PHONY: bench-page
-bench-page: deps consul # the web UI with 1,000 modelled nodes: first load, an update, and coordinator resource usage
-	@REDFLEET_PAGE_AGENTS=1000 $(FULL) -run '^TestPageLong$$' ./e2e/bench
+bench-page: deps consul # the web UI with 200 modelled nodes (or AGENTS=1000): first load, an update, and coordinator resource usage
+	@REDFLEET_PAGE_AGENTS=$(or $(AGENTS),200) $(FULL) -run '^TestPageLong$$' ./e2e/bench
 
 .PHONY: bench-cluster
 bench-cluster: deps build # creating a cluster and moving 4,096 slots, compared with redis-cli

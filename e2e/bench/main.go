@@ -6,7 +6,7 @@
 //	bench clients     each kind of failover, with the clients of docs/guides/clients.md
 //	bench footprint   resource usage of an idle agent
 //	bench spec        CPU time of spec check and plan with 1,000 groups
-//	bench fleet       10, 100 and 1,000 real agents with Consul and simulated Redis
+//	bench fleet       10 and 200 real agents with Consul and simulated Redis
 //	bench masters     simultaneous master crashes in many groups of real servers
 //	bench cluster     cluster creation and resharding under load, against redis-cli
 //	bench proxied     failovers and proxy upgrades, with single-address clients
@@ -43,7 +43,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench clients [--rounds 20] [--only planned,crash,shutdown,sentinel-failover,refusal,silence] [--with go-redis,redis-py…] [--redfleet bin/redfleet]
        bench footprint [--window 2m] [--redfleet bin/redfleet]
        bench spec [--groups 1000] [--redfleet bin/redfleet]
-       bench fleet [--agents 10,100,1000] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]
+       bench fleet [--agents 10,200] [--window 2m] [--limit 5m] [--redfleet bin/redfleet]
        bench masters [--groups 30] [--redfleet bin/redfleet]
        bench cluster [--rounds 3] [--net 127.0.0] [--redfleet bin/redfleet]
        bench proxied [--rounds N] [--only failover,drain,restart,crash,upgrade,move] [--with go-redis,redis-py…] [--net 127.0.0] [--redfleet bin/redfleet]
@@ -174,7 +174,7 @@ func run(ctx context.Context, args []string) error {
 			return err
 		})
 	case "fleet":
-		agents := flags.String("agents", "10,100,1000", "comma-separated fleet sizes")
+		agents := flags.String("agents", "10,200", "comma-separated fleet sizes")
 		window := flags.Duration("window", 2*time.Minute, "how long to measure each idle fleet")
 		limit := flags.Duration("limit", 5*time.Minute, "timeout for each step")
 		if err := flags.Parse(args[1:]); err != nil {

@@ -25,7 +25,7 @@ import (
 )
 
 // TestPageLong benchmarks the web UI on a simulated fleet. It is a test so that it can use the UI
-// tests' browser driver. `make bench-page` runs it with 1,000 agents.
+// tests' browser driver. `make bench-page` runs it with 200 agents.
 func TestPageLong(t *testing.T) {
 	agents, err := strconv.Atoi(cmp.Or(os.Getenv("REDFLEET_PAGE_AGENTS"), "9"))
 	if err != nil || agents < 3*perGroup {

@@ -1,7 +1,7 @@
 //go:build e2e
 
-// Package scale tests the operator with 200 resources on a real API server, and the chart's alerts. It needs root,
-// `.ci/install kubernetes`, and the operator that `make image` builds.
+// Package scale tests the operator with up to 200 resources on a real API server, and the chart's alerts. It needs
+// root, `.ci/install kubernetes`, and the operator that `make image` builds.
 package scale
 
 import (

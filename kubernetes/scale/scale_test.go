@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -27,11 +28,13 @@ import (
 )
 
 // The Leases of the operator and the API server take 36 writes a minute, so the test cannot pass with fewer than 50.
-var resources = flag.Int("resources", 200, "the number of resources, from 50 to 250")
+// The modelled pods need about one core for every 50 resources.
+var resources = flag.Int("resources", min(200, 50*runtime.NumCPU()), "the number of resources, from 50 to 250")
 
 const (
-	// maxMemory is the limit for the operator's peak resident memory, in bytes.
-	maxMemory  = 500e6
+	// The operator's peak resident memory is limited to these bytes, which makes 500 MB for 200 resources.
+	baseMemory, memoryPerResource = 100e6, 2e6
+
 	changeGoal = 2 * time.Second
 	// formingTurn and restingTurn pace the polls of all agents together, which would otherwise take the whole host.
 	formingTurn, restingTurn = 5 * time.Millisecond, 15 * time.Millisecond
@@ -75,7 +78,7 @@ func TestManyResources(t *testing.T) {
 	if rest.writes > float64(*resources) {
 		t.Errorf("%.0f writes a minute at rest; the limit is %d", rest.writes, *resources)
 	}
-	if memory > maxMemory {
+	if maxMemory := baseMemory + memoryPerResource*float64(*resources); memory > maxMemory {
 		t.Errorf("the operator used up to %.0f MB; the limit is %.0f", memory/1e6, maxMemory/1e6)
 	}
 }
@@ -87,7 +90,7 @@ func (m *model) createAll(ctx context.Context, t *testing.T) (groups []*group) {
 		errtest.Must(t, m.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}))
 	}
 	creating, unfailed := errgroup.WithContext(ctx)
-	creating.SetLimit(10)
+	creating.SetLimit(runtime.NumCPU()) // more would starve the modelled pods
 	for i := 0; i < *resources && unfailed.Err() == nil; i++ {
 		g := &group{number: i}
 		g.Namespace, g.Name = namespaces[i%2], fmt.Sprint("shop", i/2)
