@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [cuts, e2e, integration, long]
+  build-tags: [cuts, e2e, integration, long, sim]
 
 linters:
   default: none

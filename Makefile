@@ -47,14 +47,16 @@ test: deps ## in-process tests and a smoke set on real Redis and Sentinel
 	.ci/suite
 
 .PHONY: test-race
-test-race: ## the same tests with the race detector, in packages that start goroutines
+test-race: ## the same tests with the race detector, in packages that start goroutines, except the simulation
 	@.ci/install integration
-	@.ci/suite -race $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u | grep -xFf <(.ci/suite -packages))
+	@.ci/suite -race $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u | \
+		grep -xFf <(.ci/suite -packages) | grep -vx ./e2e/sim)
 
 .PHONY: test-sim
-test-sim: ## the simulation with fixed seeds
-	go run ./e2e/sim/simulate --seeds 300
-	go run ./e2e/sim/simulate --seeds 40 --topology cluster
+test-sim: ## the simulation with fixed schedules and seeds
+	.ci/suite -tag sim -timeout 60m
+	go run ./e2e/sim/simulate --seeds 100
+	go run ./e2e/sim/simulate --seeds 15 --topology cluster
 	go run ./e2e/sim/simulate --seeds 30 --topology synchronous
 
 .PHONY: test-integration test-fleets test-long test-engines

@@ -32,7 +32,7 @@ type test struct {
 
 // build compiles the test binary for d and profiles its tests.
 func (r *runner) build(ctx context.Context, d depth, path string) (*binary, error) {
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags=integration",
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags=integration,sim",
 		"-overlay", r.overlay, "-o", path, "./"+d.dir)
 	cmd.Dir = r.root
 	if out, err := cmd.CombinedOutput(); err != nil {

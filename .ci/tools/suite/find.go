@@ -77,7 +77,7 @@ func (s selection) inFile(path string) (names []string, err error) {
 		tag = string(m[1])
 	}
 	for _, m := range testFunc.FindAllStringSubmatch(string(text), -1) {
-		if !slices.Contains([]string{"", "integration", "long", "e2e", "cuts"}, tag) {
+		if !slices.Contains([]string{"", "integration", "long", "e2e", "sim", "cuts"}, tag) {
 			return nil, fmt.Errorf("%s: no suite runs tests with the build tag %s", path, tag)
 		}
 		if tag == s.tag && (s.mark == "" || strings.Contains(m[1], "//suite:"+s.mark+"\n")) {

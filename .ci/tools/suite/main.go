@@ -34,7 +34,7 @@ func main() {
 func run(ctx context.Context, out io.Writer, args []string) error {
 	var s selection
 	flags := flag.NewFlagSet("suite", flag.ExitOnError)
-	flags.StringVar(&s.tag, "tag", "", "the suite's build `tag`: integration, long, e2e or cuts; none for make test")
+	flags.StringVar(&s.tag, "tag", "", "the suite's build `tag`: integration, long, e2e, sim or cuts; none for make test")
 	flags.StringVar(&s.mark, "marked", "", "only tests with this `mark`: ci, engines or kubernetes")
 	flags.StringVar(&s.run, "run", "", "only tests that match this `pattern`, as for go test")
 	flags.StringVar(&s.skip, "skip", "", "leave out top-level tests that match this `pattern`")
