@@ -37,8 +37,10 @@ func (a *agent) isCovered(g *fleet.InstanceGoal, in *converge.Instance) bool {
 }
 
 // checkDirectory reports a covered directory as a problem, which keeps all steps from writing to the one that covers it.
+// A replica in a sync loop must still be stopped: it burdens its master, and the sync would replace its data anyway.
 func (a *agent) checkDirectory(g fleet.InstanceGoal, s *observe.Seen) {
-	if g.Assigned == fleet.Running && a.isCovered(&g, &s.Facts) {
+	loops := s.Facts.Redis != nil && s.Facts.Redis.SyncLoop != ""
+	if g.Assigned == fleet.Running && !loops && a.isCovered(&g, &s.Facts) {
 		s.Facts.Problem = apply.Dir(a.cfg.DataDir, g.ID) + " was covered by a mount or replaced, so a restart would not find " +
 			"the server's writes: undo that, or restart the server while another one has the data, replicas first"
 	}

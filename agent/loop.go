@@ -229,6 +229,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		}
 		began := a.now()
 		s := a.observer.Observe(ctx, g, password)
+		a.checkSyncLoop(ctx, g, &s)
 		a.checkDirectory(g, &s)
 		a.exported.usage.Record(a.now(), g, s.Info)
 		a.traceObservation(ctx, g, password, began, s)
@@ -238,7 +239,6 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.persistTLSStage(ctx, g, &s)
 		a.checkPasswords(ctx, g, &s)
 		a.checkCertificate(ctx, g, &s)
-		a.checkSyncLoop(ctx, g, &s)
 		a.checkCorruption(ctx, g, &s)
 		a.tune(ctx, g, &s)
 		a.checkSettings(ctx, g, &s, a.withoutOwnChanges(ctx, g, s, a.serverDrift(ctx, g, s, password)))
