@@ -3,6 +3,7 @@ package evidence
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +45,14 @@ func TestWitnessesOf(t *testing.T) {
 		if got := fmt.Sprint(nodes, w.Renew, ok); got != c.want {
 			t.Errorf("sentinels %v: %s, want %s", c.sentinels, got, c.want)
 		}
+	}
+}
+
+func TestOneReplicaIsEnoughForWitnesses(t *testing.T) {
+	g := watched("n1", "n2", "n3")
+	g.Servers = g.Servers[:2]
+	if _, ok := WitnessesOf(g, addr("n1")); !ok {
+		t.Error("a group of two servers and three sentinels does not detect a lost node")
 	}
 }
 
@@ -89,6 +98,8 @@ func TestDecideLoss(t *testing.T) {
 		"on_crash does not apply":         {both, func(c *Case) { c.Monitor.OnCrash = fleet.OnCrashRestart }, "ask"},
 		"too soon":                        {both, func(c *Case) { c.SinceEnd = -ms }, "not-silent"},
 		"too late":                        {both, func(c *Case) { c.SinceEnd = 2 * time.Second }, "too-late"},
+		"exactly at lost_after":           {both, func(c *Case) { c.SinceEnd = 0 }, "ask"},
+		"silent for half of lost_after":   {both, func(c *Case) { c.Sentinels[1].Silence = 400 * ms }, "ask"},
 		"only the deputy":                 {both[1:], func(*Case) {}, "not-silent"},
 		"a witness is unreachable":        {both, func(c *Case) { c.Sentinels[1].Answered = false }, "not-silent"},
 		"the master replied to a witness": {both, func(c *Case) { c.Sentinels[1].Silence = 399 * ms }, "not-silent"},
@@ -104,6 +115,9 @@ func TestDecideLoss(t *testing.T) {
 		}), c.silent)
 		if d.Rule != c.want || (d.Verdict == Ask) != (c.want == "ask") || d.Verdict == Ask && d.Sentinel != "n3" {
 			t.Errorf("%s: %+v, want %s", name, d, c.want)
+		}
+		if strings.Contains(d.Reason, "n1 is lost") != (c.want == "ask") {
+			t.Errorf("%s: the reason is %q", name, d.Reason)
 		}
 	}
 }
@@ -147,6 +161,9 @@ func TestLease(t *testing.T) {
 			now := start.Add(time.Duration(at) * ms)
 			if is := l.State(now); is != state {
 				state, got = is, got+fmt.Sprintf(", %s %d", []string{"", "held", "lapsed", "abandoned"}[is], at)
+				if !strings.HasPrefix(", "+c.want, got) {
+					break // the first wrong change is reported below
+				}
 			}
 			due, next := l.Due(now)
 			if !next.After(now) || state == Held && next.After(l.expiry()) {
@@ -173,6 +190,63 @@ func TestLateReplyShowsTheLapse(t *testing.T) {
 	l.State(start)
 	l.Record(start.Add(700*ms), 0, start.Add(200*ms), true)
 	if got := l.State(start.Add(700 * ms)); got != Lapsed {
+		t.Errorf("the state is %d", got)
+	}
+}
+
+// heldLease returns a lease whose first heartbeats both witnesses confirmed at start. It expires 600 ms later.
+func heldLease(start time.Time) *Lease {
+	g := watched("n1", "n2", "n3")
+	w, _ := WitnessesOf(g, addr("n1"))
+	l := NewLease(*g.Monitor, w)
+	l.Record(start, 0, start, true)
+	l.Record(start, 1, start, true)
+	l.State(start)
+	return l
+}
+
+// TestHeartbeatSchedule follows a lease whose witnesses stop replying. Times are in milliseconds.
+func TestHeartbeatSchedule(t *testing.T) {
+	start := time.Unix(1000, 0)
+	l := heldLease(start)
+	for _, step := range []struct {
+		name     string
+		at, next int
+		to       []int
+		confirm  bool
+	}{
+		{"each witness gets a first heartbeat", 200, 250, []int{0, 1}, true},
+		{"nothing is due until the next interval", 250, 400, nil, false},
+		{"at rest, the deputy's sentinel is enough", 400, 450, []int{0}, false},
+		{"without its reply, all are tried", 450, 500, []int{0, 1}, false},
+		{"the expiry comes before the next retry", 780, 800, []int{0, 1}, false},
+	} {
+		now := start.Add(time.Duration(step.at) * ms)
+		to, next := l.Due(now)
+		if !slices.Equal(to, step.to) || next.Sub(start) != time.Duration(step.next)*ms {
+			t.Fatalf("%s: heartbeats to %v, and the next step at %s", step.name, to, next.Sub(start))
+		}
+		for _, i := range to {
+			if step.confirm {
+				l.Record(now, i, now, true)
+			}
+		}
+	}
+}
+
+// TestARenewalJustBeforeThePauseEnds checks that a confirmed master keeps its lease, even if the agent notices the
+// confirmation only after the limit of the pause.
+func TestARenewalJustBeforeThePauseEnds(t *testing.T) {
+	start := time.Unix(1000, 0)
+	l := heldLease(start)
+	if got := l.State(start.Add(time.Second)); got != Lapsed {
+		t.Fatalf("the state without replies is %d", got)
+	}
+	end := l.PauseEnd()
+	for _, at := range []time.Time{end.Add(-RequestWindow - 2*ms), end.Add(-ms)} {
+		l.Record(at, 0, at, true)
+	}
+	if got := l.State(end.Add(ms)); got != Held {
 		t.Errorf("the state is %d", got)
 	}
 }
