@@ -98,3 +98,23 @@ func TestChangesBeforeTheMove(t *testing.T) {
 		}
 	}
 }
+
+// TestPriorityBeforeTheMove checks that a replica under its original unit is ineligible while it lacks writes.
+func TestPriorityBeforeTheMove(t *testing.T) {
+	caughtUp := func(in *Instance) { in.Memory.RaisePriority, in.Redis.Priority, in.Redis.CaughtUp = true, 0, true }
+	for name, tc := range map[string]struct {
+		edit func(*Instance)
+		want []Kind
+	}{
+		"it is in sync":          {func(*Instance) {}, nil},
+		"it has skipped a write": {func(in *Instance) { in.Redis.Skipped = true }, []Kind{LowerPriority}},
+		"another copy is newer":  {func(in *Instance) { in.Copies = copies(5, -1, 6) }, []Kind{LowerPriority}},
+		"it has caught up again": {caughtUp, []Kind{RaisePriority}},
+	} {
+		s := situationOf(fleet.KindRedis).running()
+		s.g.Adopted, s.in.Origin = &fleet.Origin{Unit: "old.service"}, &Origin{GivesWay: true}
+		s.in.Redis = &Redis{Role: fleet.RoleReplica, LinkUp: true, Priority: defaultPriority}
+		tc.edit(&s.in)
+		s.wantSteps(t, name, tc.want...)
+	}
+}

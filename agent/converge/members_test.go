@@ -113,3 +113,24 @@ func TestReleased(t *testing.T) {
 		})
 	}
 }
+
+// TestSentinelsGetAPasswordFirst checks that a settings change is confirmed only after the sentinel has its password,
+// and that this does not interrupt a failover.
+func TestSentinelsGetAPasswordFirst(t *testing.T) {
+	both := []Kind{SetPasswords, SetMonitor}
+	for name, tc := range map[string]struct {
+		open, closing, lacks, failsOver bool
+		want                            []Kind
+	}{
+		"it has the password":     {want: []Kind{SetMonitor}},
+		"it lacks the password":   {lacks: true, want: both},
+		"and leads a failover":    {lacks: true, failsOver: true},
+		"the sentinels stay open": {open: true, lacks: true, want: []Kind{SetMonitor}},
+		"they are being closed":   {open: true, closing: true, lacks: true, want: both},
+	} {
+		s := situationOf(fleet.KindSentinel).running()
+		s.g.Monitor.Change, s.g.Monitor.Open, s.g.Monitor.Closing = 1, tc.open, tc.closing
+		s.in.Sentinel, s.in.Passwords.FailsOver = &Sentinel{LacksPassword: tc.lacks}, tc.failsOver
+		s.wantSteps(t, name, tc.want...)
+	}
+}

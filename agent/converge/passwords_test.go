@@ -74,3 +74,87 @@ func TestUsersAreSetBack(t *testing.T) {
 		}
 	}
 }
+
+// TestAnAdoptedSentinelGetsTheGroupPassword checks when the agent adds the group's password to a sentinel that was
+// adopted with its own.
+func TestAnAdoptedSentinelGetsTheGroupPassword(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		edit func(*situation)
+		want bool
+	}{
+		"it refuses the group's password": {func(*situation) {}, true},
+		"it accepts it":                   {func(s *situation) { s.in.Passwords.Refused = false }, false},
+		"it had no separate password":     {func(s *situation) { s.in.Passwords.Separate = false }, false},
+		"it is a server":                  {func(s *situation) { s.g.Kind = fleet.KindRedis }, false},
+		"it has moved":                    {func(s *situation) { s.in.Memory.Moved = true }, false},
+		"it has left the group":           {func(s *situation) { s.g.Assigned = fleet.Held }, false},
+		"it belongs to another group":     {func(s *situation) { s.in.Identity = "other" }, false},
+	} {
+		s := situationOf(fleet.KindSentinel).running()
+		s.g.Adopted, s.in.Passwords = &fleet.Origin{}, Passwords{Separate: true, Refused: true}
+		tc.edit(s)
+		if steps, _ := s.plan(); (len(steps) == 1 && steps[0].Kind == AddPassword) != tc.want {
+			t.Errorf("%s: got %+v", name, steps)
+		}
+	}
+}
+
+// TestAServerThatLocksItsAgentOut checks that a manually set password is replaced only if manual settings would be,
+// even in a group whose passwords were never rotated.
+func TestAServerThatLocksItsAgentOut(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		kind fleet.Kind
+		edit func(*fleet.InstanceGoal)
+		want []Kind
+	}{
+		"drift is only reported": {fleet.KindRedis, func(*fleet.InstanceGoal) {}, nil},
+		"drift is reverted": {fleet.KindRedis, func(g *fleet.InstanceGoal) { g.OnDrift = fleet.OnDriftRevert },
+			[]Kind{SetPasswords}},
+		"new settings are due": {fleet.KindRedis, func(g *fleet.InstanceGoal) { g.Settings++ }, []Kind{SetPasswords}},
+		"it is a sentinel":     {fleet.KindSentinel, func(g *fleet.InstanceGoal) { g.Settings++ }, nil},
+	} {
+		s := situationOf(tc.kind).running()
+		s.g.Settings, s.in.Memory.Settings, s.in.Passwords.Refused = 2, 2, true
+		tc.edit(&s.g)
+		s.wantSteps(t, name, tc.want...)
+	}
+}
+
+// TestWhenAPasswordCountsAsDrift checks that a difference is not reported while the agent may be about to remove it.
+func TestWhenAPasswordCountsAsDrift(t *testing.T) {
+	t.Parallel()
+	neverRotated := func(s *situation) { s.in.Passwords, s.in.Memory = Passwords{}, Memory{} }
+	for name, tc := range map[string]struct {
+		edit func(*situation)
+		want bool
+	}{
+		"the last rotation was applied": {func(*situation) {}, true},
+		"a rotation is pending":         {func(s *situation) { s.in.Passwords.Changed++ }, false},
+		"the process is new":            {func(s *situation) { s.in.Unit.Invocation = "i2" }, false},
+		"no rotation yet":               {neverRotated, true},
+		"it runs under its old unit":    {func(s *situation) { s.g.Adopted = &fleet.Origin{} }, false},
+	} {
+		s := situationOf(fleet.KindRedis).running()
+		s.in.Passwords.Changed, s.in.Memory.Passwords, s.in.Memory.PasswordsOf = 1, 1, "i1"
+		tc.edit(s)
+		if drift := PasswordDrift(&s.g, s.in, false, true); (len(drift) > 0) != tc.want {
+			t.Errorf("%s: got %+v", name, drift)
+		}
+	}
+}
+
+func TestPasswordDriftNamesTheDirective(t *testing.T) {
+	t.Parallel()
+	s := situationOf(fleet.KindRedis).running()
+	for _, changed := range []string{"requirepass", "masterauth"} {
+		drift := PasswordDrift(&s.g, s.in, changed != "requirepass", changed != "masterauth")
+		if len(drift) != 1 || drift[0].Name != changed || !IsPassword(drift[0]) {
+			t.Errorf("%s was changed: got %+v", changed, drift)
+		}
+	}
+	if IsPassword(fleet.Drifted{Name: "maxmemory"}) {
+		t.Error("maxmemory counts as a password")
+	}
+}

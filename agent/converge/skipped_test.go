@@ -59,3 +59,47 @@ func TestResyncsTakeTurnsAndBackOff(t *testing.T) {
 	resyncsAfter(0)
 	resyncsAfter(time.Minute)
 }
+
+// TestWhichReplicasGetATurnToResync checks that every server of a group gets a turn, unless its restart would not cause
+// a full sync.
+func TestWhichReplicasGetATurnToResync(t *testing.T) {
+	for name, tc := range map[string]struct {
+		detached   bool
+		appendonly string
+		want       bool
+	}{
+		"a replica":                {false, "yes", true},
+		"a replica without an AOF": {false, "no", true},
+		"a standby":                {true, "yes", true},
+		"a standby without an AOF": {true, "no", false},
+	} {
+		s := atPromotedSite(situationOf(fleet.KindRedis))
+		s.g.Config, s.in.Site.Memory.Detached = fleet.Directives{"appendonly": {tc.appendonly}}, tc.detached
+		s.in.Redis, s.in.Memory.Skips.Lacking = &Redis{Skipped: true, LinkUp: true}, true
+		hadTurn := map[string]bool{}
+		for second := range int64(60) {
+			var due []string
+			for _, m := range s.g.Servers {
+				if s.g.Addr = m.Addr; ResyncDue(&s.g, s.in, time.Unix(1e9+second, 0)) {
+					due, hadTurn[m.Node] = append(due, m.Node), true
+				}
+			}
+			if len(due) > 1 {
+				t.Fatalf("%s: %v have the same turn", name, due)
+			}
+		}
+		for _, m := range s.g.Servers {
+			if hadTurn[m.Node] != tc.want {
+				t.Errorf("%s: %s had a turn: %t", name, m.Node, hadTurn[m.Node])
+			}
+		}
+	}
+}
+
+func TestAReplicaIsIneligibleBeforeItResyncs(t *testing.T) {
+	s := situationOf(fleet.KindRedis).running()
+	s.in.Redis = &Redis{Role: fleet.RoleReplica, LinkUp: true, Skipped: true, MayResync: true, Priority: 100}
+	s.wantSteps(t, "it is eligible", LowerPriority)
+	s.in.Redis.Priority = 0
+	s.wantSteps(t, "it is ineligible", Restart)
+}
