@@ -192,3 +192,23 @@ func TestAdoptedHostname(t *testing.T) {
 	check(fleet.AnnounceHostname, "one.example configured.example three.example")
 	check(fleet.AnnounceAddress, "192.0.2.1 192.0.2.2 192.0.2.3")
 }
+
+// TestSettingsAppliedBeforeAdoption checks that directives that were applied while the adoption was waiting become the
+// group's first settings change.
+func TestSettingsAppliedBeforeAdoption(t *testing.T) {
+	for _, applied := range []bool{false, true} {
+		state := adopttest.Group("1", "2", "3")
+		rec := adopt.Record(nil, "shop", adopt.Find(state, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
+		if state.Spec = &rec; applied {
+			rec.Spec.Groups[0].Config = fleet.Directives{"hz": {"77"}}
+		}
+		p := Next(state, func() string { return "id" })
+		if len(p.Create) != 1 {
+			t.Fatalf("applied %t: the group is not adopted: %+v", applied, p)
+		}
+		s := p.Create[0].Settings
+		if (s != nil) != applied || s != nil && (s.Change != 1 || s.Config.Value("hz") != "77") {
+			t.Errorf("applied %t: the settings are %+v", applied, s)
+		}
+	}
+}

@@ -144,6 +144,9 @@ func TestEngineOfAStoppedReplica(t *testing.T) {
 		"it has skipped a write": {func(state fleet.State, old, _ fleet.ShardMember) {
 			at.At(state, old).Redis = &fleet.RedisReport{Role: fleet.RoleReplica, Link: "up", Skipped: true}
 		}, "7.4/1/1"},
+		"the record of the upgrade is lost": {func(state fleet.State, _, _ fleet.ShardMember) {
+			at.EditGroup(state, func(g *fleet.Group) { g.Settings = nil })
+		}, "7.4/1/1"},
 		"its agent is dead": {func(state fleet.State, old, _ fleet.ShardMember) {
 			at.Edit(state, old.Node, func(r *fleet.ReportRecord) { r.Alive = false })
 		}, "/0/0"},

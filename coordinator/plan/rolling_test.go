@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -68,5 +69,43 @@ func TestARolloutWhoseRecordWasLost(t *testing.T) {
 				t.Error(diff)
 			}
 		})
+	}
+}
+
+// TestRepairsBeforeAServersTurn checks that a waiting server gets only the directives that can repair the failed check,
+// and never a maxmemory that would evict keys.
+func TestRepairsBeforeAServersTurn(t *testing.T) {
+	config := func(maxmemory, maxclients, hz string) fleet.Directives {
+		return fleet.Directives{"maxmemory": {maxmemory}, "maxclients": {maxclients}, "hz": {hz}}
+	}
+	const current, unused = 3, 4 // change numbers
+	old := config("2gb", "100", "10")
+	for name, tc := range map[string]struct {
+		next, want fleet.Directives
+		change     int
+	}{
+		"more memory":                  {config("4gb", "100", "20"), config("4gb", "100", "10"), unused},
+		"less memory and more clients": {config("1gb", "200", "20"), config("2gb", "200", "10"), unused},
+		"nothing that repairs":         {config("2gb", "100", "20"), old, current},
+	} {
+		got := fleet.InstanceGoal{Config: old, Settings: current}
+		rolling := &fleet.Rolling{Failed: []string{assess.CheckWritable}}
+		withRepairs(&got, fleet.Settings{Change: unused + 1, Config: tc.next, Rolling: rolling})
+		if diff := cmp.Diff(fleet.InstanceGoal{Config: tc.want, Settings: tc.change}, got); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
+
+// TestRolloutRestartsListedSentinels checks that a sentinel restarts once the rollout tells it to move to its new unit.
+func TestRolloutRestartsListedSentinels(t *testing.T) {
+	g := newRollingGroup(func(g rollingGroup) { g.settings.Rolling.Sentinels = []string{"n2"} })
+	for _, goal := range Next(g.State, func() string { return "id" }).Goals {
+		g.Goals[goal.Node] = goal
+	}
+	for node, want := range map[string]int{"n1": 0, "n2": rollingChange, "n3": 0} {
+		if got := g.InstanceGoal(node, "main", fleet.KindSentinel).Restart; got != want {
+			t.Errorf("the sentinel on %s has restart number %d, want %d", node, got, want)
+		}
 	}
 }
