@@ -1,6 +1,7 @@
 package assess_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 // TestRefusedWrites checks that a master that rejects writes fails the writable check, and that the
@@ -79,6 +81,20 @@ func TestWhyNoWrites(t *testing.T) {
 	for want, state := range map[string]fleet.State{"": replica, "MISCONF": master, "n2 is silent": waiting, "OOM": cluster} {
 		if got := assess.WhyNoWrites(state, at.Group); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// TestSentinelDisconnectedFromAFullMaster checks that a sentinel's "disconnected" flag is a fault, unless the master's
+// memory is full, which makes it refuse SUBSCRIBE (hazard S26).
+func TestSentinelDisconnectedFromAFullMaster(t *testing.T) {
+	t.Parallel()
+	for _, full := range []*fleet.FullMemory{nil, {Limit: 48 << 20, Policy: "noeviction"}} {
+		state := at.Healthy(fleet.Sentinel, 3)
+		at.Redis(state, "n1").Redis.Full = full
+		at.SentinelOn(state, "n2").Sentinel.MasterFlags = "master,disconnected"
+		if got := failed(assess.Group(state, at.Group)); slices.Contains(got, sentinel.CheckMaster) != (full == nil) {
+			t.Errorf("full memory %+v: the checks %v fail", full, got)
 		}
 	}
 }

@@ -444,3 +444,17 @@ func TestExcerptOfACluster(t *testing.T) {
 		t.Error("the layout is to be left out of a second goal, in the excerpt alone")
 	}
 }
+
+// TestLoadingMasterWillVote checks that the status does not report a lost majority while the master that completes it
+// is loading its data.
+func TestLoadingMasterWillVote(t *testing.T) {
+	t.Parallel()
+	state := crossed()
+	loading := at.At(state, at.ShardMember(state, 1, 0))
+	loading.State, loading.Redis.Loading = fleet.Held, true
+	at.StopMember(state, at.ShardMember(state, 2, 0))
+	const want = "no master is serving in shard 2; waiting for a replica to take over"
+	if a := assess.Group(state, at.Group); !strings.Contains(a.Reason, want) {
+		t.Errorf("got %q, want %q", a.Reason, want)
+	}
+}

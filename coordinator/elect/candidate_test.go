@@ -1,6 +1,7 @@
 package elect_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -181,5 +182,37 @@ func TestWhatARemovedGroupLeft(t *testing.T) {
 				t.Error("the reports that were read are changed")
 			}
 		})
+	}
+}
+
+// TestAgentOfASecuredSite checks that a paired group with TLS waits for agents that support both together.
+func TestAgentOfASecuredSite(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		http  string
+		knows bool
+		want  string
+	}{
+		"it supports both":      {"n1:6480", true, ""},
+		"it supports each only": {"n1:6480", false, fleet.NoSecureSite("n1")},
+		"it supports no sites": {"", false,
+			"its agent runs version 0.1.0, which does not support standby sites: upgrade it"},
+	} {
+		g, r := group(), report("n1")
+		g.Site, g.TLS = &fleet.SiteSpec{Servers: []string{"10.1.0.1"}}, fleet.TLSOn
+		r.Report.HTTP, r.Report.KnowsSecureSite = c.http, c.knows
+		if got := elect.Candidates(g, map[string]fleet.ReportRecord{"n1": r})[0].Out; got != c.want {
+			t.Errorf("%s: out: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyServersNeedTheModules(t *testing.T) {
+	t.Parallel()
+	g := group()
+	g.Nodes, g.Sentinel.Nodes, g.Modules = []string{"n1"}, []string{"n1", "n2"}, []string{"bloom"}
+	got := elect.Candidates(g, map[string]fleet.ReportRecord{"n1": report("n1"), "n2": report("n2")})
+	if server, sentinel := got[0].Out, got[1].Out; !strings.Contains(server, "module") || sentinel != "" {
+		t.Errorf("the server's node is out for %q, the sentinel's for %q", server, sentinel)
 	}
 }

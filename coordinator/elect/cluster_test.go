@@ -100,3 +100,24 @@ func TestFirstFaultOfANode(t *testing.T) {
 		}
 	}
 }
+
+// TestStandbyClusterIsPlacedDespiteData checks that data of unknown origin blocks only the active site. A standby saves
+// its data before it syncs.
+func TestStandbyClusterIsPlacedDespiteData(t *testing.T) {
+	for standby, want := range map[bool]error{false: elect.ErrUnfit, true: nil} {
+		state := at.FreshCluster(3, 3, 1)
+		g := state.Spec.Spec.Groups[0]
+		g.Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1:6379"}, Standby: standby}
+		for _, node := range g.Nodes {
+			at.Edit(state, node, func(r *fleet.ReportRecord) {
+				r.Report.HTTP, r.Report.KnowsSecureSite = node+":6480", true
+				r.Report.Instances = []fleet.InstanceReport{
+					{Group: at.Group, Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}},
+				}
+			})
+		}
+		if _, err := elect.Cluster(state, g, "id"); !errors.Is(err, want) {
+			t.Errorf("standby %t: got %v, want %v", standby, err, want)
+		}
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -30,5 +32,25 @@ func TestAskedByAnOperation(t *testing.T) {
 	}
 	if moves[1].Result = json.RawMessage(`{"lossy":true}`); failover.Lossy(moves[0]) || !failover.Lossy(moves[1]) {
 		t.Error("only one whose result reports it may have lost writes")
+	}
+}
+
+func TestFullMemoryDoesNotPreventARequestedSwitchover(t *testing.T) {
+	t.Parallel()
+	const writable = assess.CheckWritable
+	for name, tc := range map[string]struct {
+		full        *fleet.FullMemory
+		force, want []string
+	}{
+		"memory is free":              {nil, []string{"drift"}, []string{"drift"}},
+		"memory is full":              {&fleet.FullMemory{}, []string{"drift"}, []string{"drift", writable}},
+		"the check is already forced": {&fleet.FullMemory{}, []string{writable}, []string{writable}},
+	} {
+		state := assesstest.Healthy(fleet.Sentinel, 3)
+		assesstest.Redis(state, "n1").Redis.Full = tc.full
+		op := failover.For(state, fleet.Operation{ID: "a"}, "1", assesstest.Group, "n1", tc.force...)
+		if !slices.Equal(op.Force, tc.want) {
+			t.Errorf("%s: it forces %v, want %v", name, op.Force, tc.want)
+		}
 	}
 }
