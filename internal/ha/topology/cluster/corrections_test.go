@@ -102,3 +102,19 @@ func TestStrangers(t *testing.T) {
 		t.Errorf("under another id it is to meet %v", got)
 	}
 }
+
+func TestOnlyReplicas(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		view string
+		want bool
+	}{
+		"each follows the other":      {"a1>a2 a2>a1" + others, true},
+		"one is a master":             {"a1 a2>a1" + others, false},
+		"another shard has the slots": {"a1>a2 a2>a1 x:4=" + slotsA + others, false},
+	} {
+		if got := OnlyReplicas(memberGoal("a1"), sees("a1", c.view)); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

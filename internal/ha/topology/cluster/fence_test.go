@@ -396,6 +396,8 @@ func TestAReplicaStartsWithTheEpochThatVotersRecordForItsMaster(t *testing.T) {
 		"the higher epoch wins no slot": {downCase(a1, was, tookOver, answer("b1:6=99-199 a2:7", "b1")),
 			"a1>a2 a2:7=0-98 b1:6=99-199 b2>b1 c1:3=" + slotsC + " c2>c1"},
 		"another shard's master is left": {downCase(a1, asDeployed, answer("a1:1="+slotsA+" a2>a1 b1:5="+slotsB, "a2"), answer(asDeployed, "b1")), asDeployed},
+		"its master is the first member": {downCase(memberGoal("a2"), asDeployed, answer(asDeployed, "a1"),
+			answer(was, "b1")), "a1:5=" + slotsA + " a2>a1" + others},
 	} {
 		v := knownView(c.Case)
 		if master, _ := v.Node(v.Self().Follows); written(v) != c.want || v.CurrentEpoch < master.Epoch {

@@ -155,3 +155,18 @@ func TestIncompleteMasterAwaitsAnOlderRelease(t *testing.T) {
 		t.Errorf("it is held although n2 is known to be older: %+v", d)
 	}
 }
+
+// TestMasterAwaitsPositionsForALimitedTime checks that absent agents cannot keep the master down indefinitely.
+func TestMasterAwaitsPositionsForALimitedTime(t *testing.T) {
+	for downFor, rule := range map[time.Duration]string{
+		answerTimeout - time.Millisecond: fence.RuleAwaitNewest,
+		answerTimeout:                    "no-replica",
+	} {
+		c := crashed(func(c *fence.Case) {
+			c.Sentinels, c.Copies, c.DownFor = names(addr("n1"), 3, nil), copies("n1", 5, -1, -1), downFor
+		})
+		if d := (Topology{}).Return(c); d.Rule != rule {
+			t.Errorf("after %s: got %s (%s), want %s", downFor, d.Rule, d.Reason, rule)
+		}
+	}
+}

@@ -19,6 +19,10 @@ func TestFormerMasterWaitsWhileListed(t *testing.T) {
 		"one still names it":        {func(c *fence.Case) { c.Sentinels[0].Names = c.Self.Addr }, true},
 		"the leader still lists it": {leads, true},
 		"that sentinel is silent":   {func(c *fence.Case) { leads(c); c.Sentinels[0].Answered = false }, false},
+		"its wait is almost over": {func(c *fence.Case) {
+			leads(c)
+			c.DownFor = c.DownAfter + listedMargin - time.Millisecond
+		}, true},
 		"it has waited long enough": {func(c *fence.Case) { leads(c); c.DownFor = c.DownAfter + listedMargin }, false},
 		"it was a replica":          {func(c *fence.Case) { leads(c); c.Self.Follows = addr("n3") }, false},
 		"another master failed":     {func(c *fence.Case) { leads(c); c.Sentinels[0].Replicas = []fleet.Addr{c.Self.Addr} }, false},
