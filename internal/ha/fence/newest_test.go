@@ -2,6 +2,7 @@ package fence
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -35,9 +36,20 @@ func remembersN2(c *Copies) {
 
 func forced(c *Copies) { c.Forced = true }
 
+func wiped(c *Copies) { c.Answers[0].Position, c.Answers[0].Data = newest.Position{}, false }
+
+func flushed(c *Copies) { c.Answers[0].Data = false }
+
+// besideReplica returns the case of the stopped master n1, while the replica on n2 runs and has keys.
+func besideReplica(c Copies) Case {
+	return Case{Copies: c, Self: Self{HasData: c.Own().Data, HadData: true},
+		Servers: []ServerView{{Addr: addr("n2"), Answered: true, Role: fleet.RoleReplica, Keys: 1}}}
+}
+
+// ruleAndPromotion returns a decision's rule, followed by the node to promote if there is one.
+func ruleAndPromotion(d Decision) string { return strings.TrimSpace(d.Rule + " " + d.Promote.Host) }
+
 func TestAwaitNewest(t *testing.T) {
-	wiped := func(c *Copies) { c.Answers[0].Position, c.Answers[0].Data = newest.Position{}, false }
-	flushed := func(c *Copies) { c.Answers[0].Data = false }
 	noAgent := func(c *Copies) { c.Answers[1].Sent = 0 }
 	unrecorded := func(c *Copies) { c.Answers[0].Unrecorded = true }
 	for name, tc := range map[string]struct {
@@ -60,16 +72,98 @@ func TestAwaitNewest(t *testing.T) {
 		"its data is gone, and no agent answers": {copies(5, -1, -1).with(wiped), false, "no-empty-master"},
 		"its last write deleted all keys":        {copies(6, 5, 5).with(flushed), true, ""},
 		"its files have no record":               {copies(5, -1, -1).with(unrecorded), true, ""},
+		"unrecorded files are not compared":      {copies(5, 6, 5).with(unrecorded), true, ""},
+		"its data is gone, and n2 has no agent": {
+			copies(5, 5, 5).with(wiped).with(noAgent), false, "no-empty-master n2"},
+		"its data is gone, and n2 is remembered": {
+			copies(5, -1, -1).with(wiped).with(remembersN2), false, "no-empty-master"},
 	} {
-		c := Case{Copies: tc.copies, Self: Self{HasData: tc.copies.Own().Data, HadData: true},
-			Servers: []ServerView{{Addr: addr("n2"), Answered: true, Role: fleet.RoleReplica, Keys: 1}}}
-		d, held := AwaitNewest(c, tc.patient)
-		got := d.Rule
-		if d.Promote != (fleet.Addr{}) {
-			got += " " + d.Promote.Host
-		}
-		if got != tc.want || held != (tc.want != "") || d.Start {
+		d, held := AwaitNewest(besideReplica(tc.copies), tc.patient)
+		if got := ruleAndPromotion(d); got != tc.want || held != (tc.want != "") || d.Start {
 			t.Errorf("%s: got %q (%s), want %q", name, got, d.Reason, tc.want)
+		}
+	}
+}
+
+// TestGivingUpARunningCopy checks that an empty master starts beside a replica with keys only on an operator's order.
+func TestGivingUpARunningCopy(t *testing.T) {
+	c := besideReplica(copies(5, -1, -1).with(wiped).with(forced))
+	if d, held := AwaitNewest(c, false); held {
+		t.Errorf("an operator gave up the other copies: got %+v, want no hold", d)
+	}
+	c.WithoutAbsent = true
+	if d, held := AwaitNewest(c, false); !held || d.Rule != "no-empty-master" {
+		t.Errorf("the wait for absent servers timed out: got %+v, want no-empty-master", d)
+	}
+}
+
+// TestAwaitAnswered checks when an override of RuleNoMajority also gives up n2, which is remembered with newer data.
+func TestAwaitAnswered(t *testing.T) {
+	for name, tc := range map[string]struct {
+		edit     func(*Copies)
+		override bool
+		want     string
+	}{
+		"there is no override":            {func(*Copies) {}, false, RuleAwaitNewest},
+		"it has its data":                 {func(*Copies) {}, true, ""},
+		"its data has no known position":  {func(c *Copies) { c.Answers[0].Position = newest.Position{} }, true, ""},
+		"its last write deleted all keys": {flushed, true, ""},
+		"its data is gone":                {wiped, true, "no-empty-master"},
+	} {
+		c := besideReplica(copies(5, -1, -1).with(remembersN2).with(tc.edit))
+		c.Forced = tc.override
+		if d, held := AwaitAnswered(c); d.Rule != tc.want || held != (tc.want != "") {
+			t.Errorf("%s: got %+v, want %q", name, d, tc.want)
+		}
+	}
+}
+
+// blankCopies returns what n3 knows if all directories are blank, the server on n1 is stopped and the others run.
+func blankCopies() Copies {
+	c := copies(-1, -1, -1)
+	c.Node = "n3"
+	for _, node := range c.Servers {
+		c.Answers = append(c.Answers, newest.Answer{Node: node, Blank: true, Counts: true, Running: node != "n1"})
+	}
+	return c
+}
+
+// TestBlankVerdict checks that a blank replica does not replace a server that waits for its files.
+func TestBlankVerdict(t *testing.T) {
+	leads := newest.Verdict{Outcome: newest.Leads}
+	for name, tc := range map[string]struct {
+		edit func(*Copies)
+		want newest.Verdict
+	}{
+		"n1 waits for its files":      {func(*Copies) {}, newest.Verdict{Outcome: newest.Awaits, Node: "n1"}},
+		"an operator gives them up":   {forced, leads},
+		"n1 has started":              {func(c *Copies) { c.Answers[0].Running = true }, leads},
+		"the local server is stopped": {func(c *Copies) { c.Answers[2].Running = false }, leads},
+		"the local server has data": {func(c *Copies) {
+			c.Answers[2].Position, c.Answers[2].Blank, c.Answers[2].Data = position(5), false, true
+		}, leads},
+	} {
+		if got := blankCopies().with(tc.edit).Verdict(); got != tc.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
+		}
+	}
+}
+
+func TestAllBlank(t *testing.T) {
+	for name, tc := range map[string]struct {
+		answer newest.Answer
+		want   bool
+	}{
+		"a blank directory":           {newest.Answer{Node: "n2", Blank: true}, true},
+		"a record without keys":       {newest.Answer{Node: "n2", Position: position(5)}, false},
+		"keys without a record":       {newest.Answer{Node: "n2", Blank: true, Data: true}, false},
+		"a node of an old release":    {newest.Answer{Node: "n2", Partial: true}, true},
+		"a node with only a sentinel": {newest.Answer{Node: "n4"}, true},
+	} {
+		c := blankCopies()
+		c.Voters, c.Answers[1] = append(c.Voters, "n4"), tc.answer
+		if got := c.AllBlank(); got != tc.want {
+			t.Errorf("%s: got %t, want %t", name, got, tc.want)
 		}
 	}
 }
@@ -128,5 +222,19 @@ func TestWait(t *testing.T) {
 		if got := fmt.Sprint(tc.copies.Wait()); got != tc.want {
 			t.Errorf("%s: got %s, want %s", name, got, tc.want)
 		}
+	}
+}
+
+// TestWaitEndsWithAMaster checks that a running master ends the wait for n2, and that a running replica does not.
+func TestWaitEndsWithAMaster(t *testing.T) {
+	c := copies(5, -1, 4).with(remembersN2)
+	n3 := &c.Answers[1]
+	n3.Running = true
+	if w := c.Wait(); w == nil || w.For != "n2" {
+		t.Errorf("n3 runs as a replica: got %v, want a wait for n2", w)
+	}
+	n3.Master = true
+	if w := c.Wait(); w != nil {
+		t.Errorf("n3 runs as master: got %v, want no wait", w)
 	}
 }
