@@ -31,6 +31,12 @@ func TestWhichReasonIsReported(t *testing.T) {
 		"a silent replica has no priority": {func(_ *Params, f *Facts) {
 			f.Servers[2] = Server{Node: "n3", Addr: at(3).Addr, Error: "timeout"}
 		}, Wait, "the replica on n3 is not responding"},
+		"a replica that skipped writes cannot be promoted": {func(_ *Params, f *Facts) {
+			f.Servers[2].Skipped, f.Servers[2].Priority, f.Sentinels[1].Entries[1].Promotable = true, 0, false
+		}, RequestFailover, "offset 1000"},
+		"a replica that skipped writes also lags": {func(_ *Params, f *Facts) {
+			f.Servers[2].Skipped, f.Servers[2].Offset = true, offset-1
+		}, Wait, "n3 has skipped writes"},
 	} {
 		p, f := params(), inSync()
 		tt.edit(&p, &f)

@@ -25,6 +25,8 @@ func TestUnchangedSummary(t *testing.T) {
 		"the master is still on n1; writes were paused for 7 ms": {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, HeldMS: 7},
 		"clients are still sent to n1; writes were paused for 7 ms": {
 			Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, HeldMS: 7, Why: "cause"},
+		"the master is already on n2; nothing was changed": { // in an unhealthy group
+			Move: Move{MasterBefore: "n2", MasterAfter: "n2"}, Why: "links"},
 	} {
 		if got := s.Summary(); len(got) != 1 || got[0] != text {
 			t.Errorf("%q, want %q", got, text)

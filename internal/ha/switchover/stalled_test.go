@@ -51,6 +51,7 @@ func TestStalled(t *testing.T) {
 		"the master is back":       {func(f *Facts) { f.Servers[0].Error, f.Servers[0].Role = "", fleet.RoleMaster }, 0, 0},
 		"a peer was elected":       {func(f *Facts) { in(&f.Sentinels[1], "wait_promotion") }, 0, 0},
 		"a peer has a later epoch": {func(f *Facts) { f.Sentinels[1].Epoch++ }, 0, 0},
+		"that peer is unreachable": {func(f *Facts) { f.Sentinels[0].Epoch++ }, Retry, second},
 		"it is promoting":          {func(f *Facts) { chose(f, "wait_promotion", "slave,promoted") }, 0, 0},
 		"its candidate is slow":    {func(f *Facts) { chose(f, "wait_promotion", "slave,promoted"); f.Servers[1].Error = "timeout" }, 0, 0},
 		"its candidate exited":     {func(f *Facts) { chose(f, "wait_promotion", "slave,promoted"); f.Servers[1].Gone = true }, Retry, first},

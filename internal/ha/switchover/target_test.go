@@ -80,3 +80,13 @@ func TestNewMaster(t *testing.T) {
 		}
 	}
 }
+
+func TestSentinelPassword(t *testing.T) {
+	t.Parallel()
+	if got := (Target{}).SentinelPassword("secret"); got != "secret" {
+		t.Errorf("got %q, want the group password", got)
+	}
+	if got := (Target{Open: true}).SentinelPassword("secret"); got != "" {
+		t.Errorf("got %q for sentinels that require no password", got)
+	}
+}
