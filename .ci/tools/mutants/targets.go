@@ -98,7 +98,7 @@ func targets() []target {
 		target{dir: "internal/ha/topology/sentinel", files: []string{"sentinel.go"}, depths: append([]depth{unit("internal/ha/topology/sentinel")}, goals...)},
 		target{dir: "internal/ha/topology/sentinel", files: []string{"checks.go"}, depths: checks},
 		target{dir: "internal/ha/topology/replication", depths: append([]depth{unit("internal/ha/topology/replication")}, goals...)},
-		target{dir: "internal/ha/health", depths: checks},
+		target{dir: "internal/ha/health", depths: append([]depth{unit("internal/ha/health")}, checks...)},
 		target{dir: "internal/ha/topology/cluster", files: []string{"cluster.go", "checks.go", "state.go"}, depths: []depth{unit("coordinator/assess"), unit("coordinator/plan")}},
 		target{dir: "agent/state", files: []string{"accept.go", "secret.go", "instance.go"}, depths: []depth{unit("agent/state")}},
 		target{dir: "internal/security/secret", depths: []depth{unit("internal/security/secret")}},
