@@ -89,7 +89,7 @@ func (r *runner) binary(ctx context.Context, d depth) (*binary, error) {
 }
 
 // maxTimeouts limits the timeouts of one mutant at one depth, because an endless loop would time
-// out in every test that reaches it.
+// out in every test that reaches it. Unit tests are short enough to try them all.
 const maxTimeouts = 2
 
 // test runs one test at a time until one catches m. The tests that reach m come first, at every
@@ -104,7 +104,7 @@ func (r *runner) test(ctx context.Context, m *mutant) (outcome, error) {
 				return o, err
 			}
 			for _, t := range r.history.order(b.tests, m, reaching) {
-				if timeouts[i] == maxTimeouts {
+				if timeouts[i] == maxTimeouts && d.name != "unit" {
 					break
 				}
 				switch failure, err := b.try(ctx, t, m); {
