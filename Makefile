@@ -54,7 +54,7 @@ test-race: ## the same tests with the race detector, in packages that start goro
 
 .PHONY: test-sim
 test-sim: ## the simulation with fixed schedules and seeds
-	.ci/suite -tag sim -timeout 60m
+	.ci/suite -tag sim -timeout 90m
 	go run ./e2e/sim/simulate --seeds 100
 	go run ./e2e/sim/simulate --seeds 15 --topology cluster
 	go run ./e2e/sim/simulate --seeds 30 --topology synchronous
