@@ -58,6 +58,8 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	done := application(t, f)
 	op.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutTimeout), MaxUnavailable: maximum,
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
+	// All servers share one host, so each restart slows the others.
+	op.Rollout.SkipGates = []fleet.Gate{fleet.GateFsync, fleet.GateLatency}
 	f.Apply(fleet.SpecRecord{Spec: next})
 	submit(t, f, op)
 	if op = waitOperation(t, f, op.ID, limit, func(op fleet.Operation) bool { return op.Phase == fleet.OperationDone || op.Halted }); op.Halted || len(op.Windows) != 1 {
