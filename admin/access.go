@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // access is how a command reads the fleet and submits operations. It follows from the token's permissions, and is
@@ -63,10 +64,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 	})
 	watches.Go(func() {
 		_ = client.WatchSilent(ctx, first.Name, func(map[string]fleet.MissedCheck) {
-			select {
-			case checks <- struct{}{}:
-			default:
-			}
+			wakeup.Send(checks)
 		})
 	})
 	defer func() { cancel(); watches.Wait() }()

@@ -8,19 +8,11 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // stopSignal is Options.Stopping.
 type stopSignal <-chan struct{}
-
-func (s stopSignal) received() bool {
-	select {
-	case <-s:
-		return true
-	default:
-		return false
-	}
-}
 
 // mark returns units that report running instances as stopping after the signal, as systemd does during ExecStop. The
 // coordinator then performs a switchover.
@@ -38,7 +30,7 @@ type stoppingUnits struct {
 
 func (u stoppingUnits) Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
 	status, err := u.units.Status(ctx, name)
-	status.Stopping = status.State == fleet.UnitActive && u.stopping.received()
+	status.Stopping = status.State == fleet.UnitActive && wakeup.Received(u.stopping)
 	return status, err
 }
 
@@ -75,7 +67,7 @@ func (a *agent) withholdSteps(out *converge.Outcome) {
 		if s.Kind != converge.StartRedis && s.Kind != converge.StartSentinel && s.Kind != converge.Restart {
 			return false
 		}
-		if a.stopping.received() {
+		if wakeup.Received(a.stopping) {
 			out.Reasons[s.Instance] = "its container is stopping"
 			return true
 		}

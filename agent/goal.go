@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // goalUpdate is the latest state of the goal and control watches.
@@ -71,10 +72,7 @@ func (a *agent) watchGoal(ctx context.Context) error {
 				a.pub.Recheck() // Consul may have lost its state, including the session (K5)
 			}
 			a.updates.set(func(o *goalUpdate) { o.goal, o.goalRead = decodeWatched[fleet.Goal](e), true })
-			select {
-			case changed <- struct{}{}:
-			default:
-			}
+			wakeup.Send(changed)
 		})
 	}()
 	go func() {
@@ -226,12 +224,7 @@ func (u *goalUpdates) set(change func(*goalUpdate)) {
 }
 
 // wakeUp triggers a pass without blocking.
-func (u *goalUpdates) wakeUp() {
-	select {
-	case u.wake <- struct{}{}:
-	default:
-	}
-}
+func (u *goalUpdates) wakeUp() { wakeup.Send(u.wake) }
 
 func (u *goalUpdates) get() goalUpdate {
 	u.mu.Lock()

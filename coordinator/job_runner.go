@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // jobRunner runs the switchovers and cluster jobs of one term in the background, and keeps their results for the
@@ -57,12 +58,7 @@ func (r *jobRunner) update(change func()) {
 	change()
 }
 
-func (r *jobRunner) wake() {
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
-}
+func (r *jobRunner) wake() { wakeup.Send(r.changed) }
 
 // jobOf implements operation.Options.Job.
 func (r *jobRunner) jobOf(op fleet.Operation) (_ *operation.Done, busy bool) {

@@ -41,6 +41,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -174,12 +175,7 @@ func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
 	}
 }
 
-func (p *proxy) wake() {
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
-}
+func (p *proxy) wake() { wakeup.Send(p.changed) }
 
 func (p *proxy) logConsulError(what string, err error) {
 	switch {

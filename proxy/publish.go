@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 const (
@@ -79,10 +80,7 @@ func (p *publisher) update(edit func()) {
 	p.mu.Lock()
 	edit()
 	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(p.wake)
 }
 
 // finish requests the final round and, unless the proxy is being replaced, waits for it.

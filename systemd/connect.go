@@ -10,6 +10,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
+
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // privateSocket connects directly to systemd on hosts without a D-Bus daemon.
@@ -98,10 +100,7 @@ func (s *Supervisor) listen(signals <-chan *godbus.Signal) {
 		if signal.Name != "org.freedesktop.DBus.Properties.PropertiesChanged" || !strings.HasPrefix(string(signal.Path), unitPath+"redfleet_2d") {
 			continue
 		}
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+		wakeup.Send(s.wake)
 	}
 }
 

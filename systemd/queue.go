@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // queue is an unbounded buffer of exits, so that producers never block.
@@ -20,10 +21,7 @@ func (q *queue) add(id fleet.InstanceID) {
 	q.mu.Lock()
 	q.waiting = append(q.waiting, id)
 	q.mu.Unlock()
-	select {
-	case q.filled <- struct{}{}:
-	default:
-	}
+	wakeup.Send(q.filled)
 }
 
 func (q *queue) take() []fleet.InstanceID {

@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // Labels for the publisher's side effects.
@@ -138,21 +139,11 @@ func (p *Publisher) Publish(r fleet.Report, services []Service) {
 }
 
 // wakeUp signals Run to write pending changes.
-func (p *Publisher) wakeUp() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func (p *Publisher) wakeUp() { wakeup.Send(p.wake) }
 
 // Recheck renews the session immediately. Call it when Consul may have lost the session; if so,
 // everything is rewritten.
-func (p *Publisher) Recheck() {
-	select {
-	case p.recheck <- struct{}{}:
-	default:
-	}
-}
+func (p *Publisher) Recheck() { wakeup.Send(p.recheck) }
 
 // Out records a Consul failure, so that the services are registered again when Consul recovers.
 func (p *Publisher) Out() {
@@ -170,12 +161,7 @@ func (p *Publisher) outageSinceRenewal() bool {
 
 // Republish forces a rewrite of the report, services and recovery offer. Call it after Consul was
 // restored to an older state (hazard K5).
-func (p *Publisher) Republish() {
-	select {
-	case p.republish <- struct{}{}:
-	default:
-	}
-}
+func (p *Publisher) Republish() { wakeup.Send(p.republish) }
 
 // maxEvents limits the event queue. The oldest events are dropped.
 const maxEvents = 50
@@ -266,22 +252,12 @@ func (p *Publisher) await(ctx context.Context, renew, again <-chan time.Time) (p
 	case <-again:
 		a.retry = true
 	}
-	a.renew = received(renew) || a.renew
-	a.renew = received(p.recheck) || a.renew
-	a.republish = received(p.republish) || a.republish
-	a.news = received(p.wake) || a.news || a.republish
-	a.retry = received(again) || a.retry
+	a.renew = wakeup.Received(renew) || a.renew
+	a.renew = wakeup.Received(p.recheck) || a.renew
+	a.republish = wakeup.Received(p.republish) || a.republish
+	a.news = wakeup.Received(p.wake) || a.news || a.republish
+	a.retry = wakeup.Received(again) || a.retry
 	return a, true
-}
-
-// received reports whether a non-blocking receive from ch succeeded.
-func received[T any](ch <-chan T) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
 }
 
 // logOutcome logs when publishing starts to fail and when it recovers.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // Line is one NDJSON message of a streamed command.
@@ -58,10 +60,7 @@ func (o *outbox) put(l Line) bool {
 		l = Line{Exit: new(exitUnreachable), Error: "the output was read too slowly and is incomplete; the command was interrupted", Do: "check redfleet operations for operations still in progress"}
 	}
 	o.text, o.ended = append(append(o.text, mustJSON(l)...), '\n'), l.Exit != nil
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(o.wake)
 	return !o.ended
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // worker manages one group's backups in one store. It runs one task at a time, concurrently with
@@ -43,12 +44,7 @@ func newWorker(s *Schedule, g Group, stop func()) *worker {
 	return w
 }
 
-func (w *worker) wake() {
-	select {
-	case w.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (w *worker) wake() { wakeup.Send(w.wakeup) }
 
 func (w *worker) run(ctx context.Context) {
 	var working sync.WaitGroup

@@ -28,6 +28,7 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // The labels of the clerk's effects.
@@ -103,10 +104,7 @@ func (c *Clerk) note(edit func()) {
 	c.mu.Lock()
 	edit()
 	c.mu.Unlock()
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(c.wake)
 }
 
 // ErrShutOut means that the token lost access to the per-group records. The caller must destroy the

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // watchResults holds the watches' results.
@@ -38,10 +39,7 @@ func (in *inbox) update(edit func()) {
 	in.mu.Lock()
 	edit()
 	in.mu.Unlock()
-	select {
-	case in.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(in.wake)
 }
 
 func (in *inbox) drain() watchResults {

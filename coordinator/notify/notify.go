@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -88,7 +89,7 @@ func Run(ctx context.Context, o Options) error {
 		report(what, err)
 		if errors.Is(err, consul.ErrDenied) {
 			for _, r := range receivers {
-				signal(r.denied)
+				wakeup.Send(r.denied)
 			}
 		}
 	}
@@ -133,14 +134,6 @@ func receiversOf(o Options) (all []*receiver) {
 		all = append(all, newReceiver(o, ".journal", ".journal/"+o.Config.Name, journal{o.Config}, func(fleet.Event) bool { return true }))
 	}
 	return all
-}
-
-// signal signals c without blocking.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // target is a delivery method. Its errors must contain no secret, and only the host of a URL.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // progress is a receiver's position, as stored in Consul.
@@ -85,8 +86,8 @@ func (q *queue) add(fresh []message, newest uint64, now time.Time) {
 		q.remove(1)
 		q.drop()
 	}
-	signal(q.filled)
-	signal(q.moved)
+	wakeup.Send(q.filled)
+	wakeup.Send(q.moved)
 }
 
 // applyProgress applies the active sender's progress.
@@ -154,7 +155,7 @@ func (q *queue) next(now time.Time) (message, bool) {
 func (q *queue) done(m message, taken bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	defer signal(q.moved)
+	defer wakeup.Send(q.moved)
 	q.unreported = m.Dropped > 0 && !taken
 	if taken {
 		q.counts.sent++

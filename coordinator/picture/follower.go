@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 const (
@@ -70,10 +71,7 @@ func (f *Follower) request(after *Picture) (*Picture, <-chan struct{}) {
 	if f.newest != nil && f.newest != after {
 		return f.newest, nil
 	}
-	select {
-	case f.wanted <- struct{}{}:
-	default:
-	}
+	wakeup.Send(f.wanted)
 	return nil, f.changed
 }
 

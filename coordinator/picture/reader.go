@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 const (
@@ -62,10 +63,7 @@ func (r *watchResults) update(edit func()) {
 	r.mu.Lock()
 	edit()
 	r.mu.Unlock()
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(r.wake)
 }
 
 func newReader(client *consul.Client, name string) *reader {

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/announce"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 const (
@@ -185,10 +186,8 @@ func (r *run) awaitReady(ctx context.Context) (why string) {
 		if why != last {
 			r.o.Tell("not ready yet: %s", why)
 		}
-		select {
-		case <-r.stop:
+		if wakeup.Received(r.stop) {
 			return "the switchover was cancelled; " + why
-		default:
 		}
 	}
 }
@@ -239,11 +238,7 @@ func (r *run) facts(ctx context.Context) switchover.Facts {
 			r.out.ReplID = s.ReplID
 		}
 	}
-	select {
-	case <-r.stop:
-		f.Stop = true
-	default:
-	}
+	f.Stop = wakeup.Received(r.stop)
 	return r.seen.Add(r.params, f)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 	"github.com/redfleet/redfleet/proxy/routing"
 )
 
@@ -247,10 +248,7 @@ func (w *Watcher) triggerPolls(now time.Time) time.Duration {
 	}
 	for _, po := range w.pollers {
 		if pollAll || po.key.kind != queryRole || po.latest.Error != "" {
-			select {
-			case po.trigger <- struct{}{}:
-			default:
-			}
+			wakeup.Send(po.trigger)
 		}
 	}
 	return interval

@@ -19,6 +19,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 	"github.com/redfleet/redfleet/proxy/relay"
 	"github.com/redfleet/redfleet/proxy/routing"
 )
@@ -112,12 +113,7 @@ func (w *Watcher) SetTLS(config *tls.Config) {
 }
 
 // Refresh implements relay.Watcher.
-func (w *Watcher) Refresh() {
-	select {
-	case w.refresh <- struct{}{}:
-	default:
-	}
-}
+func (w *Watcher) Refresh() { wakeup.Send(w.refresh) }
 
 // AddPassword implements relay.Watcher.
 func (w *Watcher) AddPassword(password string) {

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 const (
@@ -153,10 +154,7 @@ func (g *group) announce(leads bool) {
 		return
 	}
 	for _, wake := range g.announcers {
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
+		wakeup.Send(wake)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 const (
@@ -117,10 +118,7 @@ func (t *Tracker) Update(in Input) {
 		t.wake = make(chan struct{}, 1)
 	}
 	if was := t.input.Swap(&in); was != nil && was.summary() != in.summary() {
-		select {
-		case t.wake <- struct{}{}:
-		default:
-		}
+		wakeup.Send(t.wake)
 	}
 }
 

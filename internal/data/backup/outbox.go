@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 var errFull = errors.New("the local spool is full of backup log data waiting for upload")
@@ -37,10 +38,7 @@ func (o *outbox) add(h partHeader) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.heads, o.size = append(o.heads, h), o.size+h.weight()
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(o.wake)
 }
 
 func (o *outbox) full(capacity int64) bool {

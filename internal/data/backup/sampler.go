@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // maxSamples is how many seconds are remembered while the log cannot be read.
@@ -96,10 +97,7 @@ func (s *sampler) sampleNow(ctx context.Context) {
 			sm.states = s.queryAll(ctx, addrs)
 		}
 	})
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }
 
 func (s *sampler) queryAll(ctx context.Context, addrs []fleet.Addr) map[fleet.Addr]serverState {
