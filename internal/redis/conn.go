@@ -23,6 +23,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/dialerr"
 )
 
 // DefaultTimeout is how long one connection attempt, read or write may take; a
@@ -115,28 +116,10 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 	return c
 }
 
-// dialOnce hides a dial error from go-redis's pool by deferring it to the connection's first use.
-// The pool would log the error to stderr, cache it, and redial once a second, so a restarted
-// instance would be noticed late.
+// dialOnce defers any error to the connection's first use.
 func (n Network) dialOnce(ctx context.Context, network, addr string) (net.Conn, error) {
-	c, err := n.dialer().DialContext(ctx, network, addr)
-	if err != nil {
-		return failedConn{err: err}, nil
-	}
-	return c, nil
+	return dialerr.Defer(n.dialer().DialContext(ctx, network, addr))
 }
-
-// failedConn is a connection that could not be made.
-type failedConn struct{ err error }
-
-func (c failedConn) Read([]byte) (int, error)       { return 0, c.err }
-func (c failedConn) Write([]byte) (int, error)      { return 0, c.err }
-func (failedConn) Close() error                     { return nil }
-func (failedConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (failedConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (failedConn) SetDeadline(time.Time) error      { return nil }
-func (failedConn) SetReadDeadline(time.Time) error  { return nil }
-func (failedConn) SetWriteDeadline(time.Time) error { return nil }
 
 // Addr returns the instance's address.
 func (c conn) Addr() fleet.Addr { return c.addr }

@@ -11,6 +11,8 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/redfleet/redfleet/internal/sys/dialerr"
 )
 
 const (
@@ -65,8 +67,7 @@ func (l *link) client(db int) *goredis.Client {
 	return l.clients[db]
 }
 
-// dial defers any error to the connection's first use. The go-redis pool would log it to stderr and
-// keep redialing.
+// dial defers any error to the connection's first use.
 func (l *link) dial(ctx context.Context, _, addr string) (c net.Conn, err error) {
 	plain := &net.Dialer{Timeout: dialTimeout}
 	switch {
@@ -79,20 +80,8 @@ func (l *link) dial(ctx context.Context, _, addr string) (c net.Conn, err error)
 	default:
 		c, err = plain.DialContext(ctx, "tcp", addr)
 	}
-	if err != nil {
-		c, _ = net.Pipe()
-		return failedConn{c, err}, nil
-	}
-	return c, nil
+	return dialerr.Defer(c, err)
 }
-
-type failedConn struct {
-	net.Conn
-	err error
-}
-
-func (c failedConn) Read([]byte) (int, error)  { return 0, c.err }
-func (c failedConn) Write([]byte) (int, error) { return 0, c.err }
 
 func (l *link) close() {
 	l.mu.Lock()
