@@ -102,10 +102,8 @@ func (v *view) tlsDrift(f *finding) {
 			return
 		}
 	}
-	for _, op := range v.fleetState.Requests {
-		if op.Kind == fleet.OperationTLS && op.Phase != fleet.OperationDone && slices.Contains(op.Groups, v.g.Name) {
-			return
-		}
+	if len(fleet.OpenOperations(v.fleetState, v.g.Name, fleet.OperationTLS)) > 0 {
+		return
 	}
 	switch is, want := cmp.Or(v.rec.TLS.Stage, fleet.TLSOff), cmp.Or(v.g.TLS, fleet.TLSOff); {
 	case is == want:

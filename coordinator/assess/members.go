@@ -55,17 +55,14 @@ func (v *view) lateSentinels() []*member {
 // hasPendingMonitorChange reports whether a pending operation will change the Sentinel settings. A quorum
 // change that accompanies a membership change is ignored.
 func (v *view) hasPendingMonitorChange(has fleet.Monitor) bool {
-	for _, op := range v.fleetState.Requests {
-		if op.Kind != fleet.OperationReshape || op.Phase == fleet.OperationDone || !slices.Contains(op.Groups, v.g.Name) {
-			continue
-		}
-		spec := v.fleetState.Spec.Spec.WithDefaults()
-		asked, _ := spec.Group(v.g.Name)
-		if !fleet.SameNames(asked.Sentinel.Nodes, v.g.Sentinel.Nodes) {
-			asked.Sentinel.Quorum = has.Quorum
-		}
-		has.Change = 0
-		return asked.Monitor() != has
+	if len(fleet.OpenOperations(v.fleetState, v.g.Name, fleet.OperationReshape)) == 0 {
+		return false
 	}
-	return false
+	spec := v.fleetState.Spec.Spec.WithDefaults()
+	asked, _ := spec.Group(v.g.Name)
+	if !fleet.SameNames(asked.Sentinel.Nodes, v.g.Sentinel.Nodes) {
+		asked.Sentinel.Quorum = has.Quorum
+	}
+	has.Change = 0
+	return asked.Monitor() != has
 }

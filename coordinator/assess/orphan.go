@@ -108,11 +108,8 @@ func orphanReason(state fleet.State, name string, recorded bool, nodes []string)
 		}
 		found = fmt.Sprintf("%s %s it (%s)", health.Count(len(nodes), "agent"), verb, health.List(nodes))
 	}
-	for _, op := range state.Requests {
-		down := op.Kind == fleet.OperationRemove || op.Kind == fleet.OperationRemake
-		if down && op.Phase != fleet.OperationDone && slices.Contains(op.Groups, name) {
-			return "the group is being removed, and its data is kept; " + cmp.Or(op.Waits, "the removal is in progress") + "."
-		}
+	if open := fleet.OpenOperations(state, name, fleet.OperationRemove, fleet.OperationRemake); len(open) > 0 {
+		return "the group is being removed, and its data is kept; " + cmp.Or(open[0].Waits, "the removal is in progress") + "."
 	}
 	what := "the spec does not include group " + name
 	if state.Spec == nil {

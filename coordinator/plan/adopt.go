@@ -40,10 +40,7 @@ func adoptGroup(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption, mint
 // awaitsTurn reports whether the group's adoption is queued or paused. Version 0.1.0 creates no
 // operation, so the mark in the spec suffices.
 func awaitsTurn(state fleet.State, group string) (waits bool) {
-	for _, op := range state.Requests {
-		if op.Kind != fleet.OperationAdopt || op.Phase == fleet.OperationDone || !slices.Contains(op.Groups, group) {
-			continue
-		}
+	for _, op := range fleet.OpenOperations(state, group, fleet.OperationAdopt) {
 		if op.Phase == fleet.OperationRunning && op.Paused == "" {
 			return false // even if others are queued
 		}

@@ -1,8 +1,10 @@
 package fleet
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -292,4 +294,16 @@ func (m Move) Event(group, why string) Event {
 		what = fmt.Sprintf("%s is the master of shard %d now", m.To, m.Shard)
 	}
 	return Event{Group: group, What: what, Why: why, Kind: EventFailover, Move: &m}
+}
+
+// OpenOperations returns a group's unfinished operations, oldest first: all, or those of the given kinds.
+func OpenOperations(st State, group string, kinds ...OperationKind) (open []Operation) {
+	for _, op := range st.Requests {
+		selected := len(kinds) == 0 || slices.Contains(kinds, op.Kind)
+		if selected && op.Phase != OperationDone && slices.Contains(op.Groups, group) {
+			open = append(open, op)
+		}
+	}
+	slices.SortFunc(open, func(a, b Operation) int { return cmp.Compare(a.ID, b.ID) })
+	return open
 }

@@ -94,10 +94,5 @@ func (st State) NeedsMeasurements(rec Group) bool {
 
 // InRollout reports whether an unfinished rollout includes the group.
 func (st State) InRollout(group string) bool {
-	for _, op := range st.Requests {
-		if op.Kind == OperationRollout && op.Phase != OperationDone && slices.Contains(op.Groups, group) {
-			return true
-		}
-	}
-	return false
+	return len(OpenOperations(st, group, OperationRollout)) > 0
 }

@@ -56,12 +56,7 @@ func (op Operation) Rotates() bool {
 
 // Rotates reports whether an unfinished rotation includes the group.
 func (st State) Rotates(group string) bool {
-	for _, op := range st.Requests {
-		if op.Rotates() && op.Phase != OperationDone && slices.Contains(op.Groups, group) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(OpenOperations(st, group), Operation.Rotates)
 }
 
 // Second returns the other encrypted password that is valid during a rotation, or "".

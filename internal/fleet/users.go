@@ -248,12 +248,7 @@ func HasUsers(version string) bool { return !strings.HasPrefix(version, "6.") }
 
 // ChangesUsers reports whether an unfinished OperationUsers includes the group.
 func (st State) ChangesUsers(group string) bool {
-	for _, op := range st.Requests {
-		if op.Kind == OperationUsers && op.Phase != OperationDone && slices.Contains(op.Groups, group) {
-			return true
-		}
-	}
-	return false
+	return len(OpenOperations(st, group, OperationUsers)) > 0
 }
 
 // CannotChangeUsers returns why a serving group cannot get the users in g, or "". Removing all users is nearly always possible.

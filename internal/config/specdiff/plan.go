@@ -74,7 +74,7 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 			g = p.onReplaceAfter(state, old, g)
 		}
 		switch {
-		case removed(state, g.Name):
+		case len(fleet.OpenOperations(state, g.Name, fleet.OperationRemove)) > 0:
 			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status no longer lists it")
 		case g.OpensDefault() && !mayStayOpen(state, old, g.Name):
 			p.refuse(g.Name, "only a group that was adopted without a password can have open = true in [group.default_user], "+
@@ -124,16 +124,6 @@ func deployedAs(is, g fleet.GroupSpec) bool {
 	is.ReplaceAfter = g.ReplaceAfter
 	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
-}
-
-// removed reports whether the group's removal is pending.
-func removed(state fleet.State, name string) bool {
-	for _, op := range state.Requests {
-		if op.Kind == fleet.OperationRemove && op.Phase != fleet.OperationDone && slices.Contains(op.Groups, name) {
-			return true
-		}
-	}
-	return false
 }
 
 // compare plans the changes to a serving group.
@@ -198,12 +188,7 @@ func (p *Plan) compare(state fleet.State, old fleet.GroupSpec, deployed map[stri
 
 // changing reports whether the group has an open operation.
 func changing(state fleet.State, name string) bool {
-	for _, op := range state.Requests {
-		if op.Phase != fleet.OperationDone && slices.Contains(op.Groups, name) {
-			return true
-		}
-	}
-	return false
+	return len(fleet.OpenOperations(state, name)) > 0
 }
 
 // replacing returns the ID of a node replacement in the group that can still be aborted, or "".

@@ -62,7 +62,7 @@ func (p *Plan) scale(state fleet.State, old, is, next fleet.GroupSpec) (refused 
 	l := state.Groups[next.Name].Cluster
 	unfinished := l != nil && slices.ContainsFunc(l.Members(), func(s fleet.ShardMember) bool { return s.Leaves }) // even if its operation was lost
 	switch {
-	case old.SameSize(next) && len(openOperation(state, next.Name, fleet.OperationScale)) > 0:
+	case old.SameSize(next) && len(fleet.OpenOperations(state, next.Name, fleet.OperationScale)) > 0:
 	case !is.SameSize(next) || unfinished:
 		p.Scale = append(p.Scale, Scale{Group: next, Was: is, Rolled: state.InRollout(next.Name)})
 	case !old.SameSize(next):

@@ -1,7 +1,6 @@
 package specdiff
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -56,7 +55,8 @@ func fixedInGroup(is, next fleet.GroupSpec) string {
 // reshape records a shape change relative to the running group, since the stored spec may be ahead.
 // It reports whether the group is refused.
 func (p *Plan) reshape(state fleet.State, old, is, next fleet.GroupSpec) (refused bool) {
-	reshaping, replacing := openOperation(state, next.Name, fleet.OperationReshape), openOperation(state, next.Name, fleet.OperationReplace)
+	reshaping := fleet.OpenOperations(state, next.Name, fleet.OperationReshape)
+	replacing := fleet.OpenOperations(state, next.Name, fleet.OperationReplace)
 	underWay := len(reshaping)+len(replacing) > 0
 	m := state.Groups[next.Name].Members
 	unfinished := len(reshaping) > 0 || m != nil && m.Joining != nil // even if its operation was lost
@@ -74,23 +74,13 @@ func (p *Plan) reshape(state fleet.State, old, is, next fleet.GroupSpec) (refuse
 			return true
 		}
 	}
-	if rolling := openOperation(state, next.Name, fleet.OperationRollout); len(rolling) > 0 && is.Service != next.Service {
+	if rolling := fleet.OpenOperations(state, next.Name, fleet.OperationRollout); len(rolling) > 0 && is.Service != next.Service {
 		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" is restarting its servers, because the rollout looks them "+
 			"up by that name; wait for it to finish")
 		return true
 	}
 	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is, Rolled: state.InRollout(next.Name)})
 	return false
-}
-
-func openOperation(state fleet.State, group string, kind fleet.OperationKind) (out []fleet.Operation) {
-	for _, op := range state.Requests {
-		if op.Kind == kind && op.Phase != fleet.OperationDone && slices.Contains(op.Groups, group) {
-			out = append(out, op)
-		}
-	}
-	slices.SortFunc(out, func(a, b fleet.Operation) int { return cmp.Compare(a.ID, b.ID) })
-	return out
 }
 
 // ValidateShapes validates each shape change against the current group. Call it after ValidateSettings.

@@ -23,8 +23,7 @@ func (p *Plan) site(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpe
 		p.refuse(next.Name, "a serving group must be recreated to become a standby: run redfleet group remove, then apply")
 	case want != nil && olderAgent(state, next) != "":
 		p.refuse(next.Name, "[group.site] is not supported by the agent on "+olderAgent(state, next)+", which runs version 0.1.0: upgrade it first")
-	case old.Site == nil && len(openOperation(state, next.Name, fleet.OperationScale))+
-		len(openOperation(state, next.Name, fleet.OperationReshard)) > 0:
+	case old.Site == nil && len(fleet.OpenOperations(state, next.Name, fleet.OperationScale, fleet.OperationReshard)) > 0:
 		p.refuse(next.Name, "[group.site] cannot be added during scaling or a slot move; see redfleet operations")
 	case old.Site == nil && next.Topology == fleet.Cluster && !old.SameSize(next): // its scaling would wait forever
 		p.refuse(next.Name, "[group.site] cannot be added together with a change of size; apply that change first")

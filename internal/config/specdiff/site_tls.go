@@ -14,7 +14,7 @@ func (p *Plan) secureSites(state fleet.State, next fleet.Spec) {
 	for _, g := range next.Groups {
 		rec, nodes := state.Groups[g.Name], nodesOf(g)
 		switches := rec.Phase == fleet.PhaseServing && cmp.Or(rec.TLS.Stage, fleet.TLSOff) != cmp.Or(g.TLS, fleet.TLSOff) ||
-			len(openOperation(state, g.Name, fleet.OperationTLS)) > 0
+			len(fleet.OpenOperations(state, g.Name, fleet.OperationTLS)) > 0
 		// The agents of a group that has left a pair keep its site state.
 		secures := g.SecuresSite() || g.Site != nil && rec.Users().Own != fleet.NoOwnUsers ||
 			switches && g.UsesTLS() && state.Site(g.Name) != nil

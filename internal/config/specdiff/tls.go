@@ -14,7 +14,7 @@ import (
 func (p *Plan) tls(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	rec, name := state.Groups[next.Name], next.Name
 	is, want := cmp.Or(rec.TLS.Stage, fleet.TLSOff), cmp.Or(next.TLS, fleet.TLSOff)
-	moving := len(openOperation(state, name, fleet.OperationTLS)) > 0
+	moving := len(fleet.OpenOperations(state, name, fleet.OperationTLS)) > 0
 	line := Line{Group: name, Nodes: nodesOf(next), Key: "tls", From: string(is), To: string(want), Effect: Live}
 	switch why := cannotTLS(state, next); {
 	case rec.TLS.HasSecond() && next.UsesTLS() && next.SecondPort() != old.Port+rec.TLS.Shift && next.Port == old.Port:
