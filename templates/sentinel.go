@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
@@ -117,14 +118,7 @@ func (d SentinelData) check() error {
 	return checkCommon(d.Addr, d.Node)
 }
 
-func hexID(id string) bool {
-	for i := range len(id) {
-		if c := id[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return false
-		}
-	}
-	return len(id) == 40
-}
+func hexID(id string) bool { return len(id) == 40 && strings.Trim(id, "0123456789abcdef") == "" }
 
 // wants returns the directives that the rendered sentinel.conf must contain.
 func (d SentinelData) wants() []want {

@@ -25,22 +25,14 @@ func withActualMembers(state fleet.State, g fleet.GroupSpec) fleet.GroupSpec {
 			if inst.GroupID != rec.ID || inst.Group != g.Name || inst.Assigned != fleet.Running || len(inst.Servers) == 0 {
 				continue
 			}
-			m := fleet.Membership{Servers: nodeNames(inst.Servers), Sentinels: g.Sentinel.Nodes, Quorum: g.Sentinel.Quorum}
+			m := fleet.Membership{Servers: fleet.NodesOf(inst.Servers), Sentinels: g.Sentinel.Nodes, Quorum: g.Sentinel.Quorum}
 			if inst.Monitor != nil {
-				m.Sentinels, m.Quorum = nodeNames(inst.Sentinels), inst.Monitor.Quorum
+				m.Sentinels, m.Quorum = fleet.NodesOf(inst.Sentinels), inst.Monitor.Quorum
 			}
 			return topology.Changed(g, m)
 		}
 	}
 	return g
-}
-
-func nodeNames(members []fleet.Member) []string {
-	out := make([]string, len(members))
-	for i, m := range members {
-		out[i] = m.Node
-	}
-	return out
 }
 
 // lateSentinels returns the running sentinels that lack the latest settings.

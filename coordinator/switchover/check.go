@@ -138,13 +138,7 @@ func (f Finding) Unchanged() switchover.Result {
 }
 
 // Nodes returns the nodes of the group's servers.
-func (f Finding) Nodes() []string {
-	var names []string
-	for _, m := range f.Target.Servers {
-		names = append(names, m.Node)
-	}
-	return names
-}
+func (f Finding) Nodes() []string { return fleet.NodesOf(f.Target.Servers) }
 
 // querySentinels queries the group's sentinels concurrently.
 func querySentinels(ctx context.Context, via redis.Network, t switchover.Target, password secret.Password, quorum bool) []switchover.Sentinel {

@@ -201,6 +201,14 @@ func member(list []Member, node string) (Member, bool) {
 	return Member{}, false
 }
 
+// NodesOf returns the members' nodes, in order.
+func NodesOf(members []Member) (nodes []string) {
+	for _, m := range members {
+		nodes = append(nodes, m.Node)
+	}
+	return nodes
+}
+
 // NodeAt returns the node of the member with an address, or "".
 func NodeAt(members []Member, addr Addr) string {
 	if i := slices.IndexFunc(members, func(m Member) bool { return m.Addr == addr }); i >= 0 {

@@ -110,10 +110,8 @@ func (r *Replies) others() (answers []newest.Answer) {
 // voters returns the sorted nodes that have a server or sentinel of the group.
 func (l *Local) voters() []string { return nodesOf(slices.Concat(l.goal.Servers, l.goal.Voters())) }
 
-func nodesOf(members []fleet.Member) (nodes []string) {
-	for _, m := range members {
-		nodes = append(nodes, m.Node)
-	}
+func nodesOf(members []fleet.Member) []string {
+	nodes := fleet.NodesOf(members)
 	slices.Sort(nodes)
 	return slices.Compact(nodes)
 }

@@ -51,9 +51,7 @@ func nodesOf(state fleet.State, group string) []string {
 			if i.Group != group {
 				continue
 			}
-			for _, m := range slices.Concat(i.Servers, i.Sentinels) {
-				nodes = append(nodes, m.Node)
-			}
+			nodes = append(nodes, fleet.NodesOf(slices.Concat(i.Servers, i.Sentinels))...)
 		}
 	}
 	slices.Sort(nodes)

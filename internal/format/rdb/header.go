@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/sys/safefile"
@@ -161,14 +162,7 @@ func (a *Aux) set(name, value string) {
 	}
 }
 
-func isReplID(s string) bool {
-	for i := range len(s) {
-		if c := s[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return false
-		}
-	}
-	return len(s) == 40
-}
+func isReplID(s string) bool { return len(s) == 40 && strings.Trim(s, "0123456789abcdef") == "" }
 
 // truncatedHeader converts EOF in the header to ErrCorrupt.
 func truncatedHeader(err error) error {
