@@ -55,10 +55,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 	watches.Go(func() {
 		keys := fleet.KeysOf(first.Name)
 		_ = client.WatchPrefix(ctx, keys.Prefix(), func(e []consul.Entry) {
-			select {
-			case <-changes: // drop the unread, outdated value
-			default:
-			}
+			wakeup.Received(changes) // drop the unread, outdated value
 			changes <- e
 		}, keys.Open()...)
 	})

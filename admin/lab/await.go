@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // pollInterval is the poll interval while only Consul services are pending. A blocking query per
@@ -72,10 +73,7 @@ func watchRecords(ctx context.Context, client *consul.Client, changes chan []con
 		})
 	})
 	_ = client.WatchPrefix(ctx, keys.Prefix(), func(e []consul.Entry) {
-		select {
-		case <-changes: // drop the unread, outdated snapshot
-		default:
-		}
+		wakeup.Received(changes) // drop the unread, outdated snapshot
 		changes <- e
 		_ = ctxtime.Sleep(forming, formingInterval)
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // Source delivers a fleet's records from a Mirror if the fleet allows it, and otherwise from a watch on all of them. It
@@ -83,9 +84,6 @@ func Start(ctx context.Context, watches ...func(context.Context)) (stop func()) 
 
 // Replace sends newest on a channel of capacity 1, dropping any unread value. There must be only one sender.
 func Replace[T any](ch chan T, newest T) {
-	select {
-	case <-ch:
-	default:
-	}
+	wakeup.Received(ch)
 	ch <- newest
 }

@@ -102,10 +102,7 @@ func (f *Follower) publish(p *Picture) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if time.Since(f.requestedAt) > f.linger {
-		select {
-		case <-f.wanted: // left by the last request
-		default:
-		}
+		wakeup.Received(f.wanted) // left by the last request
 		f.newest = nil
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/sys/osdep"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
 // minRate is the minimum read rate in bytes per second, so that a fork does not last hours on a
@@ -52,12 +53,7 @@ func (w *idleWriter) Write(b []byte) (n int, err error) {
 }
 
 func (w *idleWriter) yields() bool {
-	select {
-	case <-w.from:
-		return w.spent.Seconds() <= float64(w.written)/minRate
-	default:
-		return false
-	}
+	return wakeup.Received(w.from) && w.spent.Seconds() <= float64(w.written)/minRate
 }
 
 func (w *idleWriter) close() { close(w.work) }
