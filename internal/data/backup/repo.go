@@ -40,11 +40,6 @@ const (
 	LabelRemove   effect.Label = "backup: remove from the store"
 )
 
-// Labels returns all effect labels.
-func Labels() []effect.Label {
-	return []effect.Label{LabelSync, LabelPause, LabelSpool, LabelReady, LabelPiece, LabelManifest, LabelClear, LabelLog, LabelProof, LabelRemove}
-}
-
 // Repo is one group's data in a store. It is safe for concurrent goroutines and processes.
 type Repo struct {
 	// Effects lets tests inject interruptions.

@@ -228,8 +228,8 @@ func TestKilledAtEachStep(t *testing.T) {
 	if whole() != 1 {
 		t.Error("retention has left no backup")
 	}
-	for _, l := range Labels() {
-		if _, cut := seen.Load(l); !cut && l != LabelLog && l != LabelProof {
+	for _, l := range []effect.Label{LabelSync, LabelPause, LabelSpool, LabelReady, LabelPiece, LabelManifest, LabelClear, LabelRemove} {
+		if _, cut := seen.Load(l); !cut {
 			t.Errorf("no run was cut at %q", l)
 		}
 	}

@@ -31,11 +31,6 @@ const (
 	LabelResume effect.Label = "import: end the source's pause"
 )
 
-// Labels returns the effect labels in execution order.
-func Labels() []effect.Label {
-	return []effect.Label{LabelClear, LabelCopy, LabelPause, LabelLast, LabelFence, LabelResume}
-}
-
 // Options configures an import.
 type Options struct {
 	From From

@@ -194,7 +194,7 @@ func TestImportRestarts(t *testing.T) {
 // has all of them.
 func TestImportIsCut(t *testing.T) {
 	t.Parallel()
-	for _, label := range Labels() {
+	for _, label := range []effect.Label{LabelClear, LabelCopy, LabelPause, LabelLast, LabelFence, LabelResume} {
 		for _, point := range []effect.Point{effect.Before, effect.After} {
 			t.Run(fmt.Sprint(point, " ", label), func(t *testing.T) {
 				t.Parallel()
