@@ -1,6 +1,7 @@
 package positions
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -29,5 +30,15 @@ func TestReplicaCountsOnceItHasSynced(t *testing.T) {
 		if got := stored.memory.Answer("n2", false).Counts; got != want {
 			t.Errorf("with a link that is down for %s, the node counts: %t, want %t", linkDownFor, got, want)
 		}
+	}
+}
+
+func TestEachNodeVotesOnce(t *testing.T) {
+	local := Local{goal: &fleet.InstanceGoal{
+		Servers:   []fleet.Member{{Node: "n2"}, {Node: "n1"}},
+		Sentinels: []fleet.Member{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}},
+	}}
+	if got, want := local.voters(), []string{"n1", "n2", "n3"}; !slices.Equal(got, want) {
+		t.Errorf("the voters are %v, want %v", got, want)
 	}
 }
