@@ -5,13 +5,16 @@ package switchover
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
@@ -123,4 +126,31 @@ func (g *group) unasked(_ context.Context, l effect.Label, at effect.Point) erro
 		g.t.Error("a sentinel was asked")
 	}
 	return nil
+}
+
+// TestSentinelStallsBeforeTheRequest checks that a request that was never sent is not reported as a possible loss of
+// writes, which would halt a rollout.
+func TestSentinelStallsBeforeTheRequest(t *testing.T) {
+	t.Parallel()
+	g := newPatientGroup(t)
+	g.record(1, time.Millisecond)
+	pid, err := strconv.Atoi(g.sentinels["n1"].Info("process_id"))
+	errtest.Must(t, err)
+	_, err = moveMaster(t.Context(), g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
+		if l == LabelAsk && at == effect.Before {
+			return syscall.Kill(pid, syscall.SIGSTOP)
+		}
+		return nil
+	}))
+	errtest.Must(t, syscall.Kill(pid, syscall.SIGCONT))
+	if !errors.Is(err, ErrUnchanged) {
+		t.Errorf("got %v, want %v", err, ErrUnchanged)
+	}
+	g.writing(100)
+	_, f := g.observe()
+	for _, s := range f.sentinels {
+		if s.Error == "" && (s.Names != g.addr("n1") || fence.FailsOver(s)) {
+			t.Errorf("the sentinel on %s names %s (%s)", s.Node, s.Names, s.Flags)
+		}
+	}
 }

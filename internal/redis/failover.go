@@ -1,9 +1,11 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -17,8 +19,15 @@ import (
 func (n Network) AskFailover(ctx context.Context, addr fleet.Addr, password, master string) error {
 	s := n.resetting().Sentinel(addr, password)
 	defer func() { _ = s.Close() }()
+	// Connect and log in with a query first, so that a failure to do so leaves no doubt. Not every user may send PING.
+	_, err := s.Master(ctx, master)
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return fmt.Errorf("%w: %w", errNotSent, err)
+	}
 	return s.Failover(ctx, master)
 }
+
+var errNotSent = errors.New("the request was not sent")
 
 // resetting returns a copy of n whose connections close with a TCP reset.
 func (n Network) resetting() Network {
@@ -26,8 +35,10 @@ func (n Network) resetting() Network {
 	return n
 }
 
-// Refused reports whether the instance rejected the request, which then has no effect.
-func Refused(err error) bool { return err != nil && isReply(err) && !errors.Is(err, ErrUnreachable) }
+// Refused reports whether a request had no effect, because the instance rejected it or it was never sent.
+func Refused(err error) bool {
+	return isReply(err) && !errors.Is(err, ErrUnreachable) || errors.Is(err, errNotSent)
+}
 
 // resettingDialer dials connections that close with a TCP reset, even if the process is killed.
 type resettingDialer struct{ Dialer }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -43,6 +44,8 @@ type crashScenario struct {
 	requests atomic.Int32
 	// stall is how long an agent sleeps just before its request.
 	stall atomic.Int64
+	// freezeSentinels stops all sentinels just before the request.
+	freezeSentinels atomic.Bool
 }
 
 // newCrash brings up a group that is ready for an evidence-based failover.
@@ -132,8 +135,17 @@ func (s *crashScenario) count(_ context.Context, l effect.Label, at effect.Point
 		time.Sleep(d)
 		return nil // the log shows whether it still sends the request
 	}
+	if s.freezeSentinels.Load() {
+		s.signalSentinels(syscall.SIGSTOP)
+	}
 	s.requests.Add(1)
 	return nil
+}
+
+func (s *crashScenario) signalSentinels(sig syscall.Signal) {
+	for i := 1; i <= 3; i++ {
+		signal(s.t, s.Fleet, i, fleet.KindSentinel, sig)
+	}
 }
 
 func (s *crashScenario) record() {
@@ -235,6 +247,15 @@ func TestEvidence(t *testing.T) {
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
 		s.waitLog("(no-claim)")
 		s.checkNoRequest()
+	})
+	t.Run("the request cannot be sent", func(t *testing.T) {
+		t.Parallel()
+		s := newCrash(t, nil, withEvidenceTimeouts)
+		s.freezeSentinels.Store(true)
+		kill(t, s.Fleet, s.old, fleet.KindRedis)
+		s.waitLog("not requesting a failover (refused)")
+		s.signalSentinels(syscall.SIGCONT)
+		s.waitHealthy()
 	})
 	t.Run("Consul's answer is lost", func(t *testing.T) {
 		t.Parallel()

@@ -40,7 +40,7 @@ type Params struct {
 type Facts struct {
 	// Since is the time since writes were first paused.
 	Since time.Duration
-	// Asked is set if the failover was requested, SinceAsked ago. Refused is the sentinel's error.
+	// Asked is set if the failover was requested, SinceAsked ago. Refused is why the request had no effect.
 	Asked      bool
 	SinceAsked time.Duration
 	Refused    string

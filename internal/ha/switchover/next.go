@@ -182,7 +182,7 @@ func beforePromotion(p Params, f Facts) Step {
 	case f.Promoted:
 		return awaitSentinels(f, "a server was promoted but is not responding as master")
 	case f.Refused != "":
-		return step(Abort, "the sentinel on %s refused: %s", p.Ask.Node, f.Refused)
+		return step(Abort, "the sentinel on %s did not start a failover: %s", p.Ask.Node, f.Refused)
 	case ask.Error == "" && fence.FailsOver(ask):
 		if withinDeadline {
 			return step(Wait, "the sentinel on %s is running the failover", p.Ask.Node)
