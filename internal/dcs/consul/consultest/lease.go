@@ -160,8 +160,8 @@ func leaseChaos(t *testing.T, e *env) {
 		client, who := e.newClient(t), "c"+strconv.Itoa(i)
 		lease := client.Lease(e.key("lease"), who, e.opts.TTL, 0)
 		all = append(all, async(func() error {
-			return lease.Run(ctx, func(ctx context.Context, held *consul.Held) error {
-				return e.term(ctx, client, held, &log)
+			return lease.Run(ctx, func(leased context.Context, held *consul.Held) error {
+				return e.term(ctx, leased.Done(), client, held, &log)
 			})
 		}))
 	}
@@ -185,25 +185,23 @@ func leaseChaos(t *testing.T, e *env) {
 	log.check(t)
 }
 
-// term allocates a term number and writes until the lease is lost, always with the guard obtained
-// at the start.
-func (e *env) term(ctx context.Context, client *consul.Client, held *consul.Held, log *writeLog) error {
+// term allocates a term number and writes with the guard obtained at the start. It ignores lost until a write fails,
+// because the guard alone must stop the writes. ctx ends with the test.
+func (e *env) term(ctx context.Context, lost <-chan struct{}, client *consul.Client, held *consul.Held, log *writeLog) error {
 	guard, err := held.Guard()
 	if err != nil {
 		return err
 	}
-	// Ignore cancellation: the guard alone must stop the writes.
-	blind := context.WithoutCancel(ctx)
-	entry, _, err := client.Get(blind, e.key("term"))
+	entry, _, err := client.Get(ctx, e.key("term"))
 	if err != nil {
 		return err
 	}
 	number, _ := strconv.Atoi(string(entry.Value))
 	number++
-	_, err = client.Txn(blind, guard, consul.CAS(e.key("term"), []byte(strconv.Itoa(number)), entry.Index))
+	_, err = client.Txn(ctx, guard, consul.CAS(e.key("term"), []byte(strconv.Itoa(number)), entry.Index))
 	for n := 0; err == nil; n++ {
 		var res []consul.Entry
-		res, err = client.Txn(blind, guard, consul.Set(e.key("data"), fmt.Appendf(nil, "%d:%d", number, n)))
+		res, err = client.Txn(ctx, guard, consul.Set(e.key("data"), fmt.Appendf(nil, "%d:%d", number, n)))
 		if err == nil {
 			log.add(res[1].Index, number)
 		}
@@ -212,7 +210,7 @@ func (e *env) term(ctx context.Context, client *consul.Client, held *consul.Held
 	if !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrUnavailable) {
 		return err
 	}
-	<-ctx.Done()
+	<-lost
 	return err
 }
 
