@@ -3,6 +3,7 @@
 package page
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -23,8 +24,13 @@ func TestClientsViewLong(t *testing.T) {
 			cmd.Args = append(cmd.Args[:len(cmd.Args)-2], "client", "setname", name)
 		}
 		cmd.Env = append(os.Environ(), "REDISCLI_AUTH="+password)
+		replies, err := cmd.StdoutPipe()
+		errtest.Must(t, err)
 		errtest.Must(t, cmd.Start())
 		t.Cleanup(func() { _ = cmd.Wait() })
+		_, err = replies.Read(make([]byte, 1)) // the view samples only once, so the client must be connected by then
+		errtest.Must(t, err)
+		go io.Copy(io.Discard, replies)
 	}
 	const name, key = "<b>nightly-batch</b>", "<img src=x>"
 	load("7379", name, "")
