@@ -129,6 +129,9 @@ func waves(state fleet.State, op fleet.Operation, o operation.Options, p progres
 	case len(due) > 0:
 		return due[0], true
 	case len(p.waiting) > 0 && len(p.active) < most:
+		if len(waits) > 0 { // a busy coordinator may never reach the Wait below
+			op.SetWaits(p.describe(waits[0], len(failed)))
+		}
 		return operation.Step{Requests: []fleet.Operation{op}, Groups: []fleet.Group{withNewDirectives(state, op, p.waiting[0])}}, true
 	}
 	unready := slices.IndexFunc(p.parked, func(g group) bool { return !g.ready() })

@@ -411,3 +411,18 @@ func TestDeadlineFollowsProgress(t *testing.T) {
 		f.until("it halts", func() bool { return f.W.Requests[id].Halted })
 	}
 }
+
+// TestStartingAGroupUpdatesProgress covers a coordinator so busy that some step is always due.
+func TestStartingAGroupUpdatesProgress(t *testing.T) {
+	f := newFixture(t, "b", "c")
+	id := f.ask(threads("2"), func(r *fleet.Rollout) { r.MastersTogether = fleet.Duration(time.Minute) })
+	f.phase(id, fleet.OperationWaves)
+	f.W.Groups["main"].Settings.Rolling.Parked = true
+	s, _ := f.Next(operation.Options{ID: f.id})
+	if len(s.Groups) != 1 || s.Groups[0].Name != "c" {
+		t.Fatalf("the step writes %+v, want group c", s.Groups)
+	}
+	if got, want := s.Requests[0].Waits, "1 have one server left"; !strings.Contains(got, want) {
+		t.Errorf("the operation waits for %q, want %q in it", got, want)
+	}
+}
