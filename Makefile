@@ -65,7 +65,7 @@ test-integration: test-fleets test-long test-engines ## fleets on real Redis and
 test-fleets:
 	.ci/loopback -tag integration
 
-test-long:
+test-long: old-binaries
 	.ci/loopback -tag long -marked ci
 
 test-engines:
@@ -79,7 +79,7 @@ test-system: test-machines test-kubernetes-short ## short sets on systemd machin
 
 .PHONY: test-setup
 test-setup test-machines: IMAGES := bookworm bookworm/none
-test-setup: build images # the long builds, so that they do not take the CPU from tests that run at the same time
+test-setup: build images old-binaries # the long builds, so that they do not take the CPU from tests that run at the same time
 	.ci/kubernetes --build
 
 .PHONY: test-machines
@@ -149,10 +149,13 @@ consul:
 	@.ci/consul
 
 # Built beforehand, because that takes longer than a test may.
-.PHONY: images
+.PHONY: images old-binaries
 images: consul
 	@.ci/install machines
 	@go run ./e2e/harness/images $(IMAGES)
+
+old-binaries:
+	@.ci/old-binary 01d2c8b 9ca68cbf a07ad70f 202a2934
 
 .PHONY: docs
 docs: ## regenerate the reference pages and the spec schema from the code
