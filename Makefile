@@ -68,8 +68,14 @@ test-fleets:
 test-long: old-binaries
 	.ci/loopback -tag long -marked ci
 
-test-engines:
-	.ci/engines redis-6.2.6 valkey-9.1.0
+.PHONY: test-oldest-engine test-newest-engine
+test-engines: test-oldest-engine test-newest-engine
+
+test-oldest-engine:
+	.ci/engines redis-6.2.6
+
+test-newest-engine:
+	.ci/engines valkey-9.1.0
 
 # These need only an API server and the operator, which .ci/kubernetes installs and builds.
 OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale
