@@ -71,6 +71,9 @@ func TestOneMoreWriteWinsAfterAPowerCut(t *testing.T) {
 				dir := t.TempDir()
 				proc, addr := redistest.Serve(t, dir, "", conf...)
 				copies = append(copies, &recordedCopy{Proc: proc, node: node, dir: dir})
+				if node == "n1" { // before Redis 7, this key will be in the RDB preamble of the replica's AOF
+					proc.Do("SET", "first", "a value\r\n*1\r\nwith lines")
+				}
 				conf = append(conf, fmt.Sprint("replicaof ", addr.Host, " ", addr.Port))
 			}
 			master, replica, older, newer := copies[0], copies[1], copies[c.older], copies[1-c.older]

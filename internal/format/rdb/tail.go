@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/sys/safefile"
@@ -8,6 +9,10 @@ import (
 
 // tailBytes is how much of an AOF LastWrites reads.
 const tailBytes = 64 << 10
+
+// preamble matches up to the end of the snapshot that starts an AOF before Redis 7.0. The first command after it is
+// SELECT, and it alone does not follow a line end.
+var preamble = regexp.MustCompile(`(?s)^.*(?:[^\r]\n|[^\n])\*2\r\n\$6\r\nSELECT\r\n`)
 
 // LastWrites returns the last complete commands of the AOF, for comparison with another copy's. It omits those that each
 // server logs on its own, and returns nothing if the file is unreadable.
@@ -25,6 +30,9 @@ func (f Files) LastWrites() (writes []string) {
 	tail := make([]byte, min(f.aof.lastSize, tailBytes))
 	if _, err := file.ReadAt(tail, f.aof.lastSize-int64(len(tail))); err != nil {
 		return nil
+	}
+	if f.aof.single {
+		tail = tail[len(preamble.Find(tail)):]
 	}
 	for _, command := range strings.Split(string(tail), "\n*")[1:] {
 		command, _, _ = strings.Cut(command, "\n#TS:") // aof-timestamp-enabled
