@@ -29,7 +29,7 @@ type writer struct {
 func (w *writer) start(t *testing.T, write writetest.Func) *writer {
 	t.Helper()
 	t.Cleanup(func() { _ = w.client.Close() })
-	w.Writer = writetest.Start(t, w.prefix+":", 5*time.Millisecond, write)
+	w.Writer = writetest.Start(t, w.prefix+":", 25*time.Millisecond, write)
 	w.WaitMoreWithin(t, waitLimit, 1)
 	return w
 }
