@@ -62,8 +62,8 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 	r := newReport(out, strings.TrimSpace(string(module)), tests)
 	r.verbose, r.progress = *verbose, s.tag != ""
 	common := []string{"test", "-json", "-count=1", "-vet=off", fmt.Sprint("-race=", *race), "-tags=" + s.tag, "-parallel=" + *parallel, "-timeout=" + *timeout}
-	if s == (selection{}) {
-		goTest(ctx, r, slices.Concat(common, dirs))
+	if s == (selection{skip: s.skip}) {
+		goTest(ctx, r, slices.Concat(common, []string{"-skip=" + s.skip}, dirs))
 		return r.finish()
 	}
 	// One package at a time, so that neither other fleets nor the compiler starve a test of CPU.
