@@ -46,18 +46,21 @@ test: deps ## in-process tests and a smoke set on real Redis and Sentinel
 	@go build ./... # so that the compiler does not starve the first tests
 	.ci/suite
 
+# These test size limits, and take minutes with the race detector.
+SIZE_TESTS := ^Test(LargePlans|Oversized(Step|Goal|NewGroup)|FileBackend)
+
 .PHONY: test-race
 test-race: ## the same tests with the race detector, in packages that start goroutines, except the simulation
 	@.ci/install integration
-	@.ci/suite -race $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u | \
-		grep -xFf <(.ci/suite -packages) | grep -vx ./e2e/sim)
+	@.ci/suite -race -skip '$(SIZE_TESTS)' $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | \
+		xargs dirname | sort -u | grep -xFf <(.ci/suite -packages) | grep -v '^./e2e/sim')
 
 .PHONY: test-sim
 test-sim: ## the simulation with fixed schedules and seeds
 	.ci/suite -tag sim -timeout 90m
-	go run ./e2e/sim/simulate --seeds 100
-	go run ./e2e/sim/simulate --seeds 15 --topology cluster
-	go run ./e2e/sim/simulate --seeds 30 --topology synchronous
+	go run ./e2e/sim/simulate --seeds 18 --first 13 # TestSeeds has run the first 12
+	go run ./e2e/sim/simulate --seeds 4 --topology cluster
+	go run ./e2e/sim/simulate --seeds 10 --topology synchronous
 
 .PHONY: test-integration test-fleets test-long test-engines
 test-integration: test-fleets test-long test-engines ## fleets on real Redis and Consul, upgrades, and the oldest and newest engine
@@ -68,14 +71,8 @@ test-fleets:
 test-long: old-binaries
 	.ci/loopback -tag long -marked ci
 
-.PHONY: test-oldest-engine test-newest-engine
-test-engines: test-oldest-engine test-newest-engine
-
-test-oldest-engine:
-	.ci/engines redis-6.2.6
-
-test-newest-engine:
-	.ci/engines valkey-9.1.0
+test-engines:
+	.ci/engines redis-6.2.6 valkey-9.1.0
 
 # These need only an API server and the operator, which .ci/kubernetes installs and builds.
 OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale

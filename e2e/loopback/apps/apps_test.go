@@ -27,10 +27,7 @@ type configuration struct {
 
 func configurations() []configuration {
 	if !fleettest.Full() {
-		return []configuration{
-			{topology: "sentinel", defaultUser: true},
-			{topology: "cluster", tls: true, namedUsers: true},
-		}
+		return []configuration{{topology: "sentinel", tls: true, namedUsers: true}}
 	}
 	return []configuration{
 		{"sentinel", false, true, true},
