@@ -2,6 +2,7 @@ package converge
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -25,6 +26,9 @@ const (
 
 // promoteInterval is the minimum interval between promotion requests. Each aborts the previous election.
 const promoteInterval = time.Second
+
+// electionTimeout is how long Redis continues a manual failover.
+const electionTimeout = 5 * time.Second
 
 // Cluster holds the facts specific to a cluster instance.
 type Cluster struct {
@@ -92,6 +96,19 @@ func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time
 	}
 	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Migrating: d.Migrating,
 		UnknownSlots: d.UnknownSlots, Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
+}
+
+// holdDuringElection blocks a start as master while a requested promotion can still succeed. The request cannot be
+// withdrawn, and a replica that answers late, or changes its role between two queries, looks unable to take over.
+func holdDuringElection(in Instance, d fence.Decision, now time.Time) fence.Decision {
+	if in.Cluster == nil || !d.Start || d.Follow != (fleet.Addr{}) {
+		return d
+	}
+	requested := in.Cluster.Asked.After(in.DownSince) && now.Sub(in.Cluster.Asked) < electionTimeout
+	if requested && slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return !s.Gone }) {
+		return fence.Hold("await-failover", "it was its shard's master: waiting for the result of the failover that it requested")
+	}
+	return d
 }
 
 // planClusterRepair plans the repairs that keep a running instance in its assigned shard and role.

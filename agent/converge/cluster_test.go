@@ -51,10 +51,22 @@ func TestClusterSteps(t *testing.T) {
 			in.Memory.Renumbering, in.Redis.Master = Renumbering{Since: 1, At: addr("n1", 6379)}, addr(follows, 6379)
 		}
 	}
+	// unable is a master with data that requested a failover some time ago, and whose replica now gives no INFO.
+	unable := func(ago time.Duration, gone bool) Instance {
+		return down("n1", "n2", func(in *Instance) {
+			in.Disk.Dataset.Present, in.Disk.Bytes = true, 100
+			in.DownSince, in.Cluster.Asked = now.Add(-6*time.Second), now.Add(-ago)
+			in.Servers[0] = fence.ServerView{Addr: addr("n2", 6379), Gone: gone}
+		})
+	}
 	for name, c := range map[string]struct {
 		in   Instance
 		want string
 	}{
+		"a requested failover may still succeed": {unable(electionTimeout-1, false), ""},
+		"the requested failover has timed out":   {unable(electionTimeout, false), string(StartRedis) + " nodes 100"},
+		"the requested replica has exited":       {unable(time.Second, true), string(StartRedis) + " nodes 100"},
+
 		"an empty master is replaced": {down("n1", "n2", plain), "promote n2 takeover"},
 		"also while systemd waits":    {down("n1", "n2", func(in *Instance) { in.Unit.State = fleet.UnitActivating }), "promote n2 takeover"},
 		"and while its starts pause": {down("n1", "n2", func(in *Instance) {

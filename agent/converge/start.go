@@ -25,6 +25,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	}
 	c := fenceCase(g, in, f.Now)
 	d := holdAfterSyncLoop(g, in, decideFence(g, in, c, row), f.Now)
+	d = holdDuringElection(in, d, f.Now)
 	resume := resumes(g, in, d)
 	if resume && in.NoAgent && c.DownFor < agentWait {
 		return nil, why{"await-agent", "waiting briefly for the agent, with which it can continue without a full sync"}
