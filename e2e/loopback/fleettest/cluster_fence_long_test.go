@@ -559,7 +559,8 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	waittest.For(t, servingTimeout, "the shard is by itself again", func() bool {
 		v, ok, _ := c.At(source.Addr).Cluster(t.Context())
 		seen, _ := v.Node(target.ID)
-		return ok && !seen.Replica && linked() && containsAll(c.send(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
+		return ok && !seen.Replica && !self(target).Replica && linked() &&
+			containsAll(c.send(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
 	})
 
 	slot := fleet.SlotOf(key)

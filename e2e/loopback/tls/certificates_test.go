@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/pki"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // issue runs `redfleet tls issue` and returns a client configuration and the certificate's path.
@@ -91,7 +92,14 @@ func TestProxyFollowsCertificatesLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, fleet.Sentinel, "")
 	r.apply(fleet.TLSBoth, "--wait")
-	proxy := net.JoinHostPort(r.Host(9), "7379")
+	proxy := r.proxyAddr()
+	waittest.NoError(t, waitLimit, func() error { // apply waits for the servers, and the proxy opens its port after them
+		conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", proxy)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
 	for _, name := range []string{"a", "b", "c", "d"} {
 		config, _ := r.issue("main", name)
 		if _, err := r.connect(proxy, config); err != nil {
