@@ -101,8 +101,14 @@ func (s *site) showsRecovery() {
 	s.Go("#/group/main")
 	const outages = `[aria-label="Outages and recoveries"] `
 	s.Await(pagetest.HasText(outages+"ul", "state is serving, was degraded") + "&&" + pagetest.Has(outages+`[data-code="node-online"]`))
-	checkCondition(s.t, s.Page, "the outage is still shown", pagetest.Has(outages+`[data-code="node-offline"]`))
 	saveForReview(s.t, s.Page, "recovery", 1280, 800, "light")
+	offline := pagetest.Has(outages + `[data-code="node-offline"]`)
+	onFirstPage := pagetest.Eval[bool](s.Page, offline) // depends on how many states the group went through
+	s.Click(outages + ".pager button:last-child")
+	s.Await(pagetest.HasText(outages+".pager", "6–"))
+	if !onFirstPage {
+		checkCondition(s.t, s.Page, "the outage is still listed", offline)
+	}
 	checkPhoneWidth(s.t, s.Page, "#/group/main")
 }
 
