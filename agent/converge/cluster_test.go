@@ -52,11 +52,14 @@ func TestClusterSteps(t *testing.T) {
 		}
 	}
 	// unable is a master with data that requested a failover some time ago, and whose replica now gives no INFO.
-	unable := func(ago time.Duration, gone bool) Instance {
+	unable := func(ago time.Duration, gone bool, edits ...func(*Instance)) Instance {
 		return down("n1", "n2", func(in *Instance) {
 			in.Disk.Dataset.Present, in.Disk.Bytes = true, 100
 			in.DownSince, in.Cluster.Asked = now.Add(-6*time.Second), now.Add(-ago)
 			in.Servers[0] = fence.ServerView{Addr: addr("n2", 6379), Gone: gone}
+			for _, edit := range edits {
+				edit(in)
+			}
 		})
 	}
 	for name, c := range map[string]struct {
@@ -65,6 +68,7 @@ func TestClusterSteps(t *testing.T) {
 	}{
 		"a requested failover may still succeed": {unable(electionTimeout-1, false), ""},
 		"the requested failover has timed out":   {unable(electionTimeout, false), string(StartRedis) + " nodes 100"},
+		"the request predates the crash":         {unable(time.Second, false, func(in *Instance) { in.DownSince = in.Cluster.Asked }), string(StartRedis) + " nodes 100"},
 		"the requested replica has exited":       {unable(time.Second, true), string(StartRedis) + " nodes 100"},
 
 		"an empty master is replaced": {down("n1", "n2", plain), "promote n2 takeover"},
