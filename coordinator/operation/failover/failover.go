@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 // queueTimeout limits the wait to start. An operator does not expect a switchover to run much later.
@@ -103,10 +105,21 @@ func resumeInherited(state fleet.State, op fleet.Operation, late bool) (operatio
 	case a.Master.Node == op.Node && late:
 		return operation.Finish(state, op, true, "the coordinator leader changed during the switchover, and the master was not moved")
 	case a.Master.Node == op.Node:
-		return operation.Step{Job: &operation.Job{For: op, Task: operation.TaskSwitchover}}, true
+		return restart(op, a)
 	}
 	message := "the coordinator leader changed during the switchover, so the length of the write pause is unknown"
 	return finishAsFound(state, op, a, message)
+}
+
+// restart runs a switchover again. The previous leader's write pause may have run to its end. It blocks the sentinels'
+// connections too, so they reconnect, and until then the switchover would be refused.
+func restart(op fleet.Operation, a fleet.Assessment) (operation.Step, bool) {
+	for _, c := range a.Checks {
+		if c.Name == sentinel.CheckMaster && !c.OK && !slices.Contains(op.Force, c.Name) {
+			return operation.Wait(op, "the coordinator leader changed during the switchover; waiting for the sentinels to reach the master: "+c.Seen)
+		}
+	}
+	return operation.Step{Job: &operation.Job{For: op, Task: operation.TaskSwitchover}}, true
 }
 
 // finishAsFound completes a switchover whose master was not moved by this coordinator.

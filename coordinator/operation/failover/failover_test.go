@@ -25,6 +25,9 @@ func TestAPlannedFailover(t *testing.T) {
 		moved *operation.Done
 		busy  bool
 		edit  func(*operationtest.Fleet)
+		// flags, if set, are those that the sentinel on n2 has for the master.
+		flags string
+		force []string
 		// want has the form "[move] phase [refused] message".
 		want string
 	}{
@@ -39,6 +42,11 @@ func TestAPlannedFailover(t *testing.T) {
 		"another master is on its way":      {phase: fleet.OperationPending, busy: true, want: "made waiting for the switchover of another group"},
 		"its coordinator died too soon":     {phase: fleet.OperationRunning, since: 3*minute - 1, want: "move"},
 		"and the next one came late":        {phase: fleet.OperationRunning, since: 3 * minute, want: "done refused the coordinator leader changed during the switchover, and the master was not moved"},
+		"a sentinel reconnects after the write pause": {phase: fleet.OperationRunning, flags: "master,disconnected",
+			want: "begun the coordinator leader changed during the switchover; waiting for the sentinels to reach the master: the sentinel on n2"},
+		"and that check is overridden": {phase: fleet.OperationRunning, flags: "master,disconnected", force: []string{"sentinel-master"}, want: "move"},
+		"and it never reconnects": {phase: fleet.OperationRunning, since: 3 * minute, flags: "master,disconnected",
+			want: "done refused the coordinator leader changed during the switchover, and the master was not moved"},
 		"its coordinator died after it": {phase: fleet.OperationRunning, edit: func(f *operationtest.Fleet) { f.Master = "n2" },
 			want: `done the master is on n2; the coordinator leader changed during the switchover, so the length of the write pause is unknown {"switched":{"fleet":"shop","group":"main","master_before":"n1","master_after":"n2"`},
 		"its coordinator died in the midst": {phase: fleet.OperationRunning, since: 3*minute - 1, edit: func(f *operationtest.Fleet) { f.Dead["n1"] = true },
@@ -55,8 +63,12 @@ func TestAPlannedFailover(t *testing.T) {
 					assesstest.Kill(f.W, node)
 				}
 			}
+			if tc.flags != "" {
+				assesstest.SentinelOn(f.W, "n2").Sentinel.MasterFlags = tc.flags
+			}
 			request := operation.New("r0", "test", f.Now.Add(-tc.since), fleet.OperationFailover, []string{assesstest.Group})
 			request.Node, request.Phase, request.Since, request.Within = "n1", tc.phase, request.At, fleet.Duration(2*minute)
+			request.Force = tc.force
 			f.W.Now, f.W.Requests["r0"] = f.Now, request
 			s, due := f.Next(operation.Options{Known: func(string) time.Duration { return tc.known }, Job: func(op fleet.Operation) (*operation.Done, bool) {
 				if op.ID != "r0" {
