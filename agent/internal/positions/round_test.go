@@ -42,3 +42,19 @@ func TestEachNodeVotesOnce(t *testing.T) {
 		t.Errorf("the voters are %v, want %v", got, want)
 	}
 }
+
+// A crashed master's agent fails over only to a replica whose published answer is eligible.
+func TestChangeOfEligibilityWakesTheTracker(t *testing.T) {
+	for _, barred := range []bool{true, false} {
+		var tracker Tracker
+		in := Input{Facts: converge.Instance{Memory: converge.Memory{RaisePriority: barred}}}
+		tracker.Update(in)
+		if tracker.Update(in); len(tracker.wake) != 0 {
+			t.Fatal("woken without a change")
+		}
+		in.Facts.Memory.RaisePriority = !barred
+		if tracker.Update(in); len(tracker.wake) == 0 {
+			t.Errorf("not woken when barred changed to %t", !barred)
+		}
+	}
+}

@@ -128,7 +128,8 @@ func (in *Input) summary() string {
 	if in.Facts.Redis != nil {
 		r = *in.Facts.Redis
 	}
-	return fmt.Sprint(in.Facts.Unit.State, r.Role, r.LinkUp, r.Loading, in.Named, in.Epoch, in.Disputed, in.Facts.Memory.Override)
+	return fmt.Sprint(in.Facts.Unit.State, r.Role, r.LinkUp, r.Loading, in.Named, in.Epoch, in.Disputed,
+		in.Facts.Memory.Override, in.Facts.Memory.RaisePriority)
 }
 
 // Result returns the latest result, or nil while the copy is the master or in sync with it.
