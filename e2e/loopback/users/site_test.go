@@ -196,5 +196,6 @@ func (s *site) proxy() fleet.Addr {
 	s.StartProxy(key, func(c *specfile.ProxyConfig) { c.Notice = fleet.Duration(time.Millisecond) })
 	at := fleet.Addr{Host: s.Host(9), Port: fleet.DefaultPort + fleet.ProxyOffset}
 	waittest.For(s.t, waitLimit, "the proxy listens", func() bool { return !strings.Contains(s.send(at, login{}, "PING"), "refused") })
+	s.WaitState("the proxy reports the group", func(state fleet.State) bool { return len(state.Proxies["p1"].Report.Groups) > 0 })
 	return at
 }
