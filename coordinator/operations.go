@@ -29,7 +29,12 @@ const (
 // advanceOperations writes the next step of the open operations and reports whether it wrote. Requests,
 // groups and events go into one transaction, with check-and-set on each record. Events that do not
 // fit wait for the next pass.
-func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, state fleet.State) (bool, error) {
+func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, state fleet.State) (_ bool, err error) {
+	if slices.ContainsFunc(operation.Open(state), func(op fleet.Operation) bool { return op.Kind == fleet.OperationUsers }) {
+		if state, err = records.WithProxies(ctx, t.client, t.fleet, state); err != nil {
+			return false, err
+		}
+	}
 	t.timers.learnTokens(state)
 	t.jobs.forgetClosed(operation.Open(state))
 	maps.DeleteFunc(t.timers.faults, func(group string, _ fault) bool { return state.Groups[group].Cluster == nil })

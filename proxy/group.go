@@ -160,6 +160,7 @@ func (g *group) reconcile(route fleet.Route) {
 	defer g.mu.Unlock()
 	g.report.Synchronous, g.report.ConfirmationMS = synchronous, confirmationMS
 	g.report.Certificates = cmp.Or(route.Certificates, &fleet.Certificates{}).Changed
+	g.report.AvoidDefault = new(route.AvoidDefault)
 	if unreachable && status.Why != g.report.Why {
 		g.Log.Error(status.Why)
 	}

@@ -224,15 +224,14 @@ func (c *Clerk) applyHold(ctx context.Context, s submission) error {
 
 // checkSynchronous refuses settings that turn on synchronous durability while the group cannot have it.
 func (c *Clerk) checkSynchronous(ctx context.Context, s submission) error {
-	g, state := s.Settings.Next, s.state
+	g := s.Settings.Next
 	if !g.IsSynchronous() || s.Settings.Was.IsSynchronous() {
 		return nil
 	}
-	entries, err := c.Client.List(ctx, c.Keys.Proxies()) // the leader does not watch them
+	state, err := records.WithProxies(ctx, c.Client, fleet.NameIn(c.Keys.Spec()), s.state)
 	if err != nil {
 		return err
 	}
-	state.Proxies = records.StateOf(fleet.NameIn(c.Keys.Spec()), entries, state.Now).Proxies
 	if why := cmp.Or(specdiff.CannotBeSynchronous(state, g), specdiff.LacksProxy(state, g)); why != "" {
 		return refusal{errors.New(why)}
 	}

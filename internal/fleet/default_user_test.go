@@ -41,7 +41,8 @@ func TestDefaultUserValidation(t *testing.T) {
 	}
 }
 
-// TestDefaultUserStages checks that default is restricted last and regains its permissions first.
+// TestDefaultUserStages checks that default is restricted last and regains its permissions first. "!" marks the
+// steps in which proxies avoid it.
 func TestDefaultUserStages(t *testing.T) {
 	u := &Users{}
 	for _, c := range []struct {
@@ -50,9 +51,9 @@ func TestDefaultUserStages(t *testing.T) {
 		want  string
 	}{
 		{"+@all -@admin", OwnUsersUsed, "1[+@all] 2[+@all]! 2[+@all -@admin]! "},
-		{"+@all -keys", NoOwnUsers, "2[+@all -keys] 1[+@all -keys] 0[+@all -keys] "},
+		{"+@all -keys", NoOwnUsers, "2[+@all -keys]! 1[+@all -keys] 0[+@all -keys] "},
 		{"+@all -config", OwnUsersUsed, "1[+@all -keys] 2[+@all -keys]! 2[+@all -config]! "},
-		{"+@all", NoOwnUsers, "2[+@all] 1[+@all] 0[+@all] "},
+		{"+@all", NoOwnUsers, "2[+@all]! 1[+@all] 0[+@all] "},
 	} {
 		got := ""
 		for u.NextDefault = restricted(c.rules).DefaultRules(); !u.Settled(c.own) && len(got) < 200; got += " " {

@@ -169,6 +169,8 @@ type ProxyGroup struct {
 	Keys []string `json:"keys,omitempty"`
 	// Certificates is the Certificates.Changed of its route. It is 0 without TLS, and in the reports of 0.3.0 and earlier.
 	Certificates int `json:"certificates,omitempty"`
+	// AvoidDefault is the Route.AvoidDefault of its route. It is nil in the reports of 0.4.0 and earlier.
+	AvoidDefault *bool `json:"avoid_default,omitempty"`
 	// PasswordFile is set if it has the group password from a file.
 	PasswordFile bool `json:"password_file,omitempty"`
 	// LockedOut is set while it cannot serve named users for lack of a login. Why has the reason.

@@ -176,7 +176,8 @@ type UserList struct {
 	Rotating []string `json:"rotating,omitempty"`
 	// Default holds the default user's rules, if they deny anything.
 	Default DefaultRules `json:"default,omitempty"`
-	// AvoidDefault is set if proxies must use internal users. It precedes the rules that make this necessary.
+	// AvoidDefault is set if proxies must use internal users. It precedes the default user's rules and outlasts them,
+	// because a proxy can learn of a change before the servers have it.
 	AvoidDefault bool `json:"avoid_default,omitempty"`
 	// Open is copied from Users.
 	Open Openness `json:"open,omitempty"`
@@ -188,7 +189,7 @@ func (u *Users) UserList() (l UserList) {
 		return l
 	}
 	l.Own, l.Default, l.Open = u.Own, u.Default.OrNil(), u.Open
-	l.AvoidDefault = u.Own == OwnUsersUsed && slices.Concat(u.Default, u.NextDefault).DenyManagement() != ""
+	l.AvoidDefault = u.Own == OwnUsersUsed && (u.Default != nil || u.NextDefault != nil)
 	for _, one := range u.All {
 		l.Users = append(l.Users, one.UserSpec)
 		if one.Next+one.Former != "" {

@@ -3,6 +3,7 @@ package rotation
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -49,6 +50,9 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 	if waits := awaited(state, op, group); waits != "" {
 		return waitForNodes(state, op, waits, nodesBehind(state, only(group)))
 	}
+	if name := laggingProxy(state, group); name != "" {
+		return operation.Wait(op, "waiting for proxy "+name+" to receive the group's route from Consul")
+	}
 	own := want.WantsOwnUsers()
 	sec.Users = sec.Users.Copy()
 	switch op.Phase {
@@ -78,6 +82,21 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 		}
 	}
 	return finishUsers(state, op, sec)
+}
+
+// laggingProxy returns a running proxy that does not know yet which users to log in as, or "". The next step could take its
+// login away, and it would disconnect its clients.
+func laggingProxy(state fleet.State, group string) string {
+	users := state.Groups[group].Users()
+	lags := func(g fleet.ProxyGroup) bool {
+		return g.Group == group && g.AvoidDefault != nil && *g.AvoidDefault != users.AvoidDefault
+	}
+	for _, name := range slices.Sorted(maps.Keys(state.Proxies)) {
+		if p := state.Proxies[name]; p.Alive && slices.ContainsFunc(p.Report.Groups, lags) {
+			return name
+		}
+	}
+	return ""
 }
 
 // decide accepts or discards the proposed users.

@@ -92,6 +92,40 @@ func TestUsersWaitForANodeThatIsAway(t *testing.T) {
 	f.rest(waiting, fleet.OperationDone, "took over")
 }
 
+// TestUsersWaitForProxies checks that no step takes away a login that a running proxy still uses.
+func TestUsersWaitForProxies(t *testing.T) {
+	f, _ := withUsers(t)
+	validates := f.edit
+	f.edit = func(r *fleet.Report) { validates(r); r.KnowsDefaultUser = true }
+	f.report()
+	proxy := func(alive bool, group string, avoids *bool) fleet.ProxyRecord {
+		return fleet.ProxyRecord{Alive: alive,
+			Report: fleet.ProxyReport{KnowsDefaultUser: true, Groups: []fleet.ProxyGroup{{Group: group, AvoidDefault: avoids}}}}
+	}
+	avoids := false
+	f.W.Proxies = map[string]fleet.ProxyRecord{"p1": proxy(true, "main", &avoids), "stopped": proxy(false, "main", new(false)),
+		"elsewhere": proxy(true, "other", new(false)), "older": proxy(true, "main", nil)}
+	spec := &f.W.Spec.Spec.Groups[0]
+
+	spec.DefaultUser = &fleet.DefaultUserSpec{Commands: []string{"+@all -@dangerous"}}
+	id := f.ask(fleet.OperationUsers, fleet.Rotation{})
+	f.rest(id, fleet.OperationApplying, "waiting for proxy p1 to receive the group's route from Consul")
+	if rules := f.secrets["main"].Users.Default; rules.Restrict() {
+		t.Fatalf("the proxy logs in as default, which has the rules %s", rules)
+	}
+	avoids = true
+	f.rest(id, fleet.OperationDone, "has the rules +@all -@dangerous; redfleet logs in with its own users")
+
+	spec.DefaultUser = nil
+	id = f.apply(nil)
+	f.rest(id, fleet.OperationApplying, "waiting for proxy p1 to receive the group's route from Consul")
+	if f.secrets["main"].Users.Own == fleet.NoOwnUsers {
+		t.Fatal("the proxy logs in as an internal user, which was removed")
+	}
+	avoids = false
+	f.rest(id, fleet.OperationDone, "has no application users")
+}
+
 func TestUsersNeedNewAgents(t *testing.T) {
 	f := newFixture(t)
 	f.rest(f.apply(nil, user("a")), fleet.OperationDone, "on n1, n2, n3 runs an older version: upgrade it first; nothing was changed")

@@ -51,6 +51,18 @@ func (s *site) checkOverwrite(through fleet.Addr) {
 	s.wantReply([]fleet.Addr{through}, s.root(), "saved", "GET", "cart")
 }
 
+// applyWithClient applies the spec, and checks that a client of the default user keeps its connection to a proxy.
+func (s *site) applyWithClient(through fleet.Addr) {
+	s.t.Helper()
+	pool := goredis.NewClient(&goredis.Options{Addr: through.String(), Password: s.Password(), MaxRetries: -1})
+	defer pool.Close()
+	conn := pool.Conn()
+	defer conn.Close()
+	errtest.Must(s.t, conn.Exists(s.t.Context(), "cart").Err())
+	s.apply()
+	errtest.Must(s.t, conn.Exists(s.t.Context(), "cart").Err())
+}
+
 // TestDefaultUserLong restricts the default user of a serving group, and runs what used to depend on that user.
 func TestDefaultUserLong(t *testing.T) {
 	t.Parallel()
@@ -67,7 +79,7 @@ func TestDefaultUserLong(t *testing.T) {
 	s.group = group + defaultUser("+@all -nosuchcommand")
 	s.Fails(`refuses "-nosuchcommand"`, "apply", s.spec())
 	s.group = group + defaultUser("+@all -@dangerous")
-	s.apply()
+	s.applyWithClient(through)
 	s.wantReply(all, s.root(), "NOPERM", "KEYS", "*")
 	s.checkOverwrite(through)
 
@@ -106,7 +118,7 @@ func TestDefaultUserLong(t *testing.T) {
 	})
 
 	s.group = group
-	s.apply()
+	s.applyWithClient(through)
 	s.wantReply(all, s.root(), "[cart]", "KEYS", "c*")
 	s.WaitServing(waitLimit)
 }

@@ -58,6 +58,13 @@ func nodesOf(state fleet.State, group string) []string {
 	return slices.Compact(nodes)
 }
 
+// WithProxies adds the proxy reports to the records. The leader does not watch them.
+func WithProxies(ctx context.Context, r Reader, name string, state fleet.State) (fleet.State, error) {
+	entries, err := r.List(ctx, fleet.KeysOf(name).Proxies())
+	state.Proxies = StateOf(name, entries, state.Now).Proxies
+	return state, err
+}
+
 // WithServiceOf adds the catalog entries of one group to the records.
 func WithServiceOf(ctx context.Context, r Reader, name, group string, state fleet.State) (_ fleet.State, err error) {
 	state.Services, err = Services(ctx, r, state.Parts().Of(group).Spec)
