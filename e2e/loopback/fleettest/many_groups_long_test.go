@@ -25,7 +25,7 @@ import (
 
 // TestChangeManyGroupsLong rolls out a change to many groups. An independent observer checks that
 // each server restarts once, one per group at a time, and that all masters switch within one
-// window.
+// window. At full size, its 300 instances keep two cores busy, so it needs an idle or a larger host.
 func TestChangeManyGroupsLong(t *testing.T) {
 	groups, nodes, maximum, limit := 4, 5, 2, rolloutTimeout
 	if !Full() {
