@@ -124,6 +124,8 @@ type holding struct {
 	leftAt time.Duration
 	// outlived is set if it was shut down before another node, for which it may wait, and has not replicated since.
 	outlived bool
+	// damaged is set if its data directory was wiped or rolled back, and it has not replicated since.
+	damaged bool
 }
 
 func (h *holding) stored(at time.Duration) {
@@ -144,7 +146,9 @@ func (h *holding) act(e entry) {
 		h.inMemory = false
 	case "kill", "crash":
 		h.inMemory = false
-	case "wipe", "rollback", "revert":
+	case "wipe", "rollback":
+		h.onDisk, h.damaged = false, true
+	case "revert": // the node cannot know
 		h.onDisk = false
 	}
 	h.action, h.actionAt, h.seen = e.action, e.at, nil
@@ -152,7 +156,11 @@ func (h *holding) act(e entry) {
 
 func (h *holding) observe(e entry, id int, k kind) {
 	s := e.sample
-	if s.asked < h.actionAt || s.writes.Bit(id) == 0 {
+	if s.asked < h.actionAt {
+		return
+	}
+	h.damaged = h.damaged && !s.linked && !s.master
+	if s.writes.Bit(id) == 0 {
 		return
 	}
 	h.inMemory, h.outlived = true, h.outlived && !s.linked && !s.master

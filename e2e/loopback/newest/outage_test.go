@@ -68,17 +68,20 @@ func (h history) outages(k kind, shard int, allUp time.Duration) (all []outage) 
 }
 
 // canServe reports whether a master is due just before a time: all nodes run, or in a Sentinel group, a majority with a
-// copy of the last write. A shard of a cluster also needs the other shards, and waits for its absent copy.
+// copy of the last write. A shard of a cluster also needs the other shards, and waits for its absent copy. A damaged
+// node is not part of a majority, because it may have shared a later write with the absent one.
 func (h history) canServe(k kind, lastWrite int, before time.Duration) bool {
 	copies := h.holdings(lastWrite, k, before)
-	running, current := 0, false
+	running, intact, current := 0, 0, false
 	for _, c := range copies {
 		if c.running() {
-			running++
+			if running++; !c.damaged {
+				intact++
+			}
 			current = current || (c.inMemory || c.onDisk) && !c.outlived
 		}
 	}
-	return running == len(copies) || k != cluster && running >= majority && current
+	return running == len(copies) || k != cluster && intact >= majority && current
 }
 
 func TestOutages(t *testing.T) {
@@ -103,6 +106,7 @@ func TestOutages(t *testing.T) {
 		{"a fault restarts the clock", withAOF, lastTwo + "5 n2 start; 10 n3 start; 20 n3 crash; 30 n2 leads", 99, 10},
 		{"no majority", withAOF, lastTwo + "5 n2 start; 25 n3 start; 30 n2 leads", 99, 5},
 		{"no current copy", withAOF, lastTwo + "4 n2 wipe; 5 n2 start; 10 n3 start; 25 n1 start; 30 n1 leads", 25, 5},
+		{"a wiped node is not part of a majority", withAOF, lastTwo + "4 n3 wipe; 5 n2 start; 10 n3 start; 25 n1 start; 30 n2 leads", 25, 5},
 		{"all nodes, and no current copy", withSnapshots, lastTwo + "5 n1 start; 5 n2 start; 10 n3 start; 30 n2 leads", 10, 20},
 		{"a replica that was shut down before the master", withAOF,
 			onTwo + "3 n2 stop; 3 n2 stopped; 3 n1 kill; 5 n2 start; 10 n3 start; 25 n1 start; 30 n1 leads", 25, 5},
