@@ -158,7 +158,7 @@ images: consul
 	@go run ./e2e/harness/images $(IMAGES)
 
 old-binaries:
-	@.ci/old-binary 01d2c8b 9ca68cbf a07ad70f 202a2934
+	@.ci/old-binary 01d2c8b 9ca68cbf a07ad70f 202a2934 95632d2c
 
 .PHONY: docs
 docs: ## regenerate the reference pages and the spec schema from the code

@@ -45,6 +45,7 @@ func TestChartRollback(t *testing.T) {
 	}
 	const current = "../../kubernetes/chart"
 	chart030, chart040 := releasedChart(t, "a07ad70f"), releasedChart(t, "202a2934")
+	chart050 := releasedChart(t, "95632d2c")
 	t.Cleanup(func() {
 		install()
 		errtest.Must(t, installChart(image))
@@ -52,7 +53,7 @@ func TestChartRollback(t *testing.T) {
 	// The leader needs its permissions to release the Lease.
 	kubectl(t, "--namespace=redfleet delete deployment/redfleet --cascade=foreground")
 
-	for _, history := range [][]string{{chart030, current}, {chart030, chart040, current}} {
+	for _, history := range [][]string{{chart030, current}, {chart030, chart040, chart050, current}} {
 		install(history...)
 		helm("rollback redfleet 1")
 		expect("Recreate")

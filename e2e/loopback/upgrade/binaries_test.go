@@ -17,6 +17,7 @@ const (
 	release020 = "9ca68cbf"
 	release030 = "a07ad70f"
 	release040 = "202a2934"
+	release050 = "95632d2c"
 )
 
 // program is one version's redfleet binary.

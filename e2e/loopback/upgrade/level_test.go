@@ -18,7 +18,7 @@ import (
 func TestProxyWithoutConsulFollowsTheLevelLong(t *testing.T) {
 	t.Parallel()
 	released, present := build(t, release040)
-	f := bringUp040(t, released, present)
+	f := bringUpSynchronous(t, released, present, spec040)
 	f.stopWriters()
 	f.writers = nil
 	f.upgrade("agent n1", "agent n2", "agent n3", "coordinator n1", "coordinator n2")

@@ -22,8 +22,8 @@ import (
 const (
 	upgradeEngine, upgradeWithoutMaster = "upgrade-engine", "upgrade-without-master"
 	upgradePackage, replaceMember       = "upgrade-package", "replace-member"
-	// previousRelease is the commit of 0.4.0.
-	previousRelease = "202a2934"
+	// previousRelease is the commit of 0.5.0.
+	previousRelease = "95632d2c"
 	// operationLimit has a wide margin for a busy host.
 	operationLimit = 4 * time.Minute
 )

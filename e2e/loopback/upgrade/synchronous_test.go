@@ -31,15 +31,39 @@ keys     = ["~*"]
 password = { file = "app.password" }
 `
 
+// spec050 has format 5. Its default user is denied writes that a named user may run, which only an existing group may keep.
+const spec050 = spec040 + `
+[[group.user]]
+name     = "ops"
+commands = ["+@all"]
+keys     = ["~*"]
+
+[group.default_user]
+commands = ["+@all", "-flushall", "-flushdb", "-keys"]
+`
+
 // TestUpgradeFrom040Long upgrades a synchronous group of 0.4.0 under writes. No confirmed write may be lost.
 //
 //suite:ci
 func TestUpgradeFrom040Long(t *testing.T) {
 	t.Parallel()
-	released, present := build(t, release040)
+	upgradeSynchronous(t, release040, spec040)
+}
+
+// TestUpgradeFrom050Long does the same for a group of 0.5.0 that has rules for the default user.
+//
+//suite:ci
+func TestUpgradeFrom050Long(t *testing.T) {
+	t.Parallel()
+	upgradeSynchronous(t, release050, spec050)
+}
+
+func upgradeSynchronous(t *testing.T, release, spec string) {
+	t.Helper()
+	released, present := build(t, release)
 	t.Run("node by node", func(t *testing.T) {
 		t.Parallel()
-		f := bringUp040(t, released, present)
+		f := bringUpSynchronous(t, released, present, spec)
 		before := f.inSyncRecord("n1")
 		f.upgrade("agent n1", "coordinator n1")
 		f.reloadProxy(1, "sessions")
@@ -54,13 +78,13 @@ func TestUpgradeFrom040Long(t *testing.T) {
 		f.run(present, "plan", "fleet.toml", "--detailed-exitcode").Must(t)
 		f.run(released, "plan", "fleet.toml", "--detailed-exitcode").Must(t)
 	})
-	// Every server restarts, so the election has only the positions and records that 0.4.0 left on the disks.
+	// Every server restarts, so the election has only the positions and records that the release left on the disks.
 	t.Run("during a power failure", func(t *testing.T) {
 		t.Parallel()
-		f := bringUp040(t, released, present)
+		f := bringUpSynchronous(t, released, present, spec)
 		before, reports := f.inSyncRecord("n1"), f.world().Reports
 		f.killAll()
-		for _, who := range daemons040 {
+		for _, who := range synchronousDaemons {
 			f.start(present, who)
 		}
 		f.waitReported(reports, "agent n1", "agent n2", "agent n3")
@@ -73,22 +97,22 @@ func TestUpgradeFrom040Long(t *testing.T) {
 	})
 }
 
-var daemons040 = []string{"proxy n1", "proxy n2", "coordinator n1", "coordinator n2", "agent n1", "agent n2", "agent n3"}
+var synchronousDaemons = []string{"proxy n1", "proxy n2", "coordinator n1", "coordinator n2", "agent n1", "agent n2", "agent n3"}
 
-// bringUp040 creates the fleet using only 0.4.0, and writes through both proxies.
-func bringUp040(t *testing.T, released, present program) *releasedFleet {
+// bringUpSynchronous creates the fleet using only the release, and writes through both proxies.
+func bringUpSynchronous(t *testing.T, released, present program, spec string) *releasedFleet {
 	t.Helper()
 	_, addr := fleettest.StandIn(t)
 	f := &releasedFleet{site: newSite(t, addr, released, present), began: time.Now()}
 	f.write("app.password", password+"\n")
-	f.write("fleet.toml", spec040)
+	f.write("fleet.toml", spec)
 	f.run(released, "key", "proxy", "proxy.key").Must(t)
 	for i, node := range []string{"n1", "n2"} {
 		settings := fmt.Sprintf(proxySettings, node, f.host(i+1), f.file("proxy.key"), f.file(node, "proxy"), addr, "")
 		f.write(node+"/proxy.toml", settings)
 	}
-	f.start(f.install(released), daemons040[0])
-	for _, who := range daemons040[1:] {
+	f.start(f.install(released), synchronousDaemons[0])
+	for _, who := range synchronousDaemons[1:] {
 		f.start(released, who)
 	}
 	f.waitReported(nil, "agent n1", "agent n2", "agent n3")
