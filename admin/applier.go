@@ -171,7 +171,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if p.Plan, err = planner.Plan(ctx, next, now, a.asked); err != nil {
 		return p, err
 	}
-	if err := checkLostAfter(p.Plan, now); err != nil {
+	if err := checkAgentVersions(p.Plan, now); err != nil {
 		return p, err
 	}
 	p.RefuseSynchronous(now, next, a.lacksProxy)
@@ -220,14 +220,20 @@ func (a *applier) lacksProxy(now fleet.State, g fleet.GroupSpec) string {
 	return specdiff.LacksProxy(now, g)
 }
 
-// checkLostAfter refuses to create or reshape a group with lost_after while one of its agents is too old for it.
-func checkLostAfter(p specdiff.Plan, now fleet.State) error {
+// checkAgentVersions refuses to create or reshape a group with a setting that one of its agents is too old for.
+func checkAgentVersions(p specdiff.Plan, now fleet.State) error {
 	groups := slices.Concat(p.Make, p.Remake)
 	for _, r := range p.Reshape {
 		groups = append(groups, r.Group)
 	}
 	for _, g := range groups {
-		if why := now.CannotDetectLoss(g); why != "" {
+		why := now.CannotDetectLoss(g)
+		for _, node := range g.Nodes {
+			if r, reports := now.Reports[node]; reports && r.Problem == "" {
+				why = cmp.Or(why, g.CannotRespondToFaults(r.Report))
+			}
+		}
+		if why != "" {
 			return fmt.Errorf("group %q: %s", g.Name, why)
 		}
 	}

@@ -47,7 +47,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.KnowsModules, r.Modules = true, a.engines.extra.modules
 	r.DeletedBinary, r.KnowsSecureSite = a.binaries.units(), true
 	r.KnowsStats, r.HTTPSIssuer = true, a.httpsIssuer()
-	r.KnowsSynchronous = true
+	r.KnowsSynchronous, r.KnowsFaultResponses = true, true
 	r.KnowsSpareChecks, r.SpareChecks = true, a.spareResults
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {

@@ -42,6 +42,12 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if g.OnDrift == OnDriftLeave { // so that it equals a spec of version 0.1.0
 		g.OnDrift = ""
 	}
+	if g.OnReplicaError == OnReplicaErrorExit {
+		g.OnReplicaError = ""
+	}
+	if g.OnSlowDisk == OnSlowDiskFailover {
+		g.OnSlowDisk = ""
+	}
 	if g.TLS == TLSOff {
 		g.TLS = ""
 	}

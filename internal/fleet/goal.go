@@ -151,6 +151,9 @@ type Monitor struct {
 	Change int `json:"change,omitempty"`
 	// OnCrash is empty for OnCrashFailover.
 	OnCrash string `json:"on_crash,omitempty"`
+	// OnReplicaError and OnSlowDisk are those of the spec, and empty by default.
+	OnReplicaError string `json:"on_replica_error,omitempty"`
+	OnSlowDisk     string `json:"on_slow_disk,omitempty"`
 	// LostAfter is 0 unless the agents detect a lost node; see DetectsLoss.
 	LostAfter Duration `json:"lost_after,omitempty"`
 	// Open is set if the sentinels require no password; see SentinelSpec.

@@ -73,6 +73,8 @@ type Report struct {
 	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
 	// KnowsSentinelAccess is set if the agent supports Monitor.Closing and Secret.Sentinel.
 	KnowsSentinelAccess bool `json:"knows_sentinel_access,omitempty"`
+	// KnowsFaultResponses is set if the agent supports Monitor.OnReplicaError and Monitor.OnSlowDisk.
+	KnowsFaultResponses bool `json:"knows_fault_responses,omitempty"`
 	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`
 	// OwnKey is set if the agent has only node keys derived from Keys.

@@ -10,6 +10,7 @@ import (
 func (g GroupSpec) WithShapeOf(other GroupSpec) GroupSpec {
 	g.Topology, g.Nodes, g.Prefer, g.Service = other.Topology, other.Nodes, other.Prefer, other.Service
 	g.Sentinel, g.OnCrash = other.Sentinel, other.OnCrash
+	g.OnReplicaError, g.OnSlowDisk = other.OnReplicaError, other.OnSlowDisk
 	return g
 }
 
@@ -29,7 +30,8 @@ func (g GroupSpec) SameMembers(other GroupSpec) bool {
 func (g GroupSpec) Monitor() Monitor {
 	s := g.Sentinel
 	m := Monitor{MasterName: s.MasterName, Quorum: s.Quorum, DownAfter: s.DownAfter, FailoverTimeout: s.FailoverTimeout,
-		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open, Closing: s.Closing, LostAfter: s.LostAfter}
+		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open, Closing: s.Closing, LostAfter: s.LostAfter,
+		OnReplicaError: g.OnReplicaError, OnSlowDisk: g.OnSlowDisk}
 	if g.OnCrash != OnCrashFailover {
 		m.OnCrash = g.OnCrash
 	}
@@ -46,6 +48,7 @@ func (g GroupSpec) WithMonitor(m Monitor) GroupSpec {
 	s.ParallelSyncs, s.Announce, s.Open, s.LostAfter = m.ParallelSyncs, m.Announce, m.Open, m.LostAfter
 	s.Closing = m.Closing
 	g.OnCrash = cmp.Or(m.OnCrash, OnCrashFailover)
+	g.OnReplicaError, g.OnSlowDisk = m.OnReplicaError, m.OnSlowDisk
 	return g
 }
 

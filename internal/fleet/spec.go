@@ -76,6 +76,17 @@ type GroupSpec struct {
 	// MaxLag limits the writes to an isolated master, which stops accepting writes within this time
 	// plus one second. Whole seconds from 3s to 1h. Not allowed with `"fast"`. Default: `"10s"`.
 	MaxLag Duration `toml:"max_lag,omitzero" json:"max_lag,omitempty"`
+	// OnReplicaError is what a replica of a synchronous group does if a write from its master fails, one of `"exit"`
+	// or `"resync"`. `"resync"` is a [weaker promise](docs/guides/modules.md) for modules that replicate their
+	// errors. Default: `"exit"`.
+	//
+	// "exit" is stored as "".
+	OnReplicaError string `toml:"on_replica_error,omitempty" json:"on_replica_error,omitempty"`
+	// OnSlowDisk is what a synchronous group does if its master's disk is [much slower](docs/guides/synchronous.md)
+	// than a replica's, one of `"failover"` or `"stay"`. Default: `"failover"`.
+	//
+	// "failover" is stored as "".
+	OnSlowDisk string `toml:"on_slow_disk,omitempty" json:"on_slow_disk,omitempty"`
 	// Sentinel configures the [sentinels](docs/reference/spec.md#groupsentinel).
 	Sentinel SentinelSpec `toml:"sentinel,omitempty" json:"sentinel"`
 	// Shards is the number of shards, at least 3. Cluster only. See the [cluster

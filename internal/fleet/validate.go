@@ -49,6 +49,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.replaceAfter(path+".replace_after", g.ReplaceAfter)
 	v.prefer(path+".prefer", g)
 	v.onCrash(path+".on_crash", g)
+	v.faultResponses(path, g)
 	v.onDrift(path+".on_drift", g)
 	v.sentinel(path+".sentinel", g)
 	v.cluster(path, g)

@@ -84,6 +84,7 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 	out := fleet.GroupSpec{Name: g.Name, Topology: fleet.Topology(s.Topology), Engine: s.Engine, Nodes: members, Password: password(""),
 		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{},
 		Modules: s.Modules, MaxLag: duration(s.MaxLag), OnCrash: s.OnCrash,
+		OnReplicaError: s.OnReplicaError, OnSlowDisk: s.OnSlowDisk,
 		Sentinel: fleet.SentinelSpec{LostAfter: duration(s.LostAfter)}}
 	if shards, copies := g.shape(); g.isCluster() {
 		out.Shards = shards
@@ -158,7 +159,8 @@ func invalidSpec(problems []string) invalid { return invalid(inResourceTerms(pro
 func inResourceTerms(problems []string) string {
 	fields := strings.NewReplacer("spec.user[", "spec.users[", "spec.sentinel.nodes", "spec.members", "spec.sentinel.", "spec.",
 		"spec.cluster.node_timeout", "spec.downAfter", ".password.file", ".passwordSecret", "spec.nodes", "spec.members",
-		"down_after", "downAfter", "lost_after", "lostAfter", "max_lag", "maxLag", "on_crash", "onCrash")
+		"down_after", "downAfter", "lost_after", "lostAfter", "max_lag", "maxLag", "on_crash", "onCrash",
+		"on_replica_error", "onReplicaError", "on_slow_disk", "onSlowDisk")
 	var reworded []string
 	for _, p := range problems {
 		reworded = append(reworded, fields.Replace(specPosition.ReplaceAllString(p, "spec.")))

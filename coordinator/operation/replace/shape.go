@@ -103,7 +103,7 @@ func (sh shape) applyMonitorSettings() *decision {
 		return &decision{failed: "sentinels were added just before a spec without them was applied, and cannot be removed"}
 	}
 	s, want := &next.Sentinel, sh.want.Sentinel
-	next.OnCrash = sh.want.OnCrash
+	next.OnCrash, next.OnReplicaError, next.OnSlowDisk = sh.want.OnCrash, sh.want.OnReplicaError, sh.want.OnSlowDisk
 	s.DownAfter = want.DownAfter
 	s.FailoverTimeout = want.FailoverTimeout
 	s.ParallelSyncs = want.ParallelSyncs

@@ -20,12 +20,12 @@ type Entry struct {
 	CreateIndex uint64
 	// Session is the lock holder, if any.
 	Session string
-	// Flags is HolderFlags if this version acquired the lock, 4 for version 0.4.0, 3 for 0.3.0, and 0 for older ones.
+	// Flags is HolderFlags if this version acquired the lock, 3 to 5 for versions 0.3.0 to 0.5.0, and 0 for older ones.
 	Flags uint64
 }
 
 // HolderFlags tells others what the holder of a lock supports: it is the newest spec format that this version reads.
-const HolderFlags = 5
+const HolderFlags = 6
 
 // Newest returns the highest index among the entries under prefix, or 0.
 func Newest(entries []Entry, prefix string) (index uint64) {

@@ -53,6 +53,36 @@ func TestAccessSettingsRaiseTheFormat(t *testing.T) {
 	}
 }
 
+// TestFaultResponsesRaiseTheFormat checks that 0.5.0 can neither drop these keys, nor is locked out by their defaults.
+func TestFaultResponsesRaiseTheFormat(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		onReplicaError, onSlowDisk string
+		format                     int
+	}{
+		{fleet.OnReplicaErrorExit, fleet.OnSlowDiskFailover, synchronousFormat},
+		{fleet.OnReplicaErrorResync, "", responseFormat},
+		{"", fleet.OnSlowDiskStay, responseFormat},
+	} {
+		s, rec := newTestStore(t), manyGroups(2)
+		g := &rec.Spec.Groups[1]
+		g.Durability, g.OnReplicaError, g.OnSlowDisk = fleet.Synchronous, c.onReplicaError, c.onSlowDisk
+		rec.Spec = rec.Spec.WithDefaults()
+		s.write(rec, false)
+		s.has(rec, 0)
+		if got := s.storedFormat(); got != c.format {
+			t.Errorf("%+v: the format is %d", c, got)
+		}
+		for flags, refuses := range map[uint64]bool{accessFormat: c.format == responseFormat, consul.HolderFlags: false} {
+			stored, err := SpecOf("shop", s.ledBy(flags))
+			errtest.Must(t, err)
+			if _, err = stored.Change(rec, "r"); (err != nil) != refuses {
+				t.Errorf("%+v, a leader of format %d: the change returns %v", c, flags, err)
+			}
+		}
+	}
+}
+
 func TestOlderLeaderCannotCloseSentinels(t *testing.T) {
 	t.Parallel()
 	s, open := newTestStore(t), manyGroups(2)

@@ -10,6 +10,11 @@ import (
 // neededFormat names a setting in rec that older versions would drop, and the format that they reject. setting is "" if
 // there is none.
 func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
+	for _, g := range rec.Spec.Groups {
+		if key := g.FaultResponse(); key != "" {
+			return responseFormat, "group " + g.Name + " has " + key
+		}
+	}
 	if setting := accessSetting(rec); setting != "" {
 		return accessFormat, setting
 	}

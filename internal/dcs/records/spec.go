@@ -24,6 +24,8 @@ const (
 	synchronousFormat = 4
 	// accessFormat is like extendedFormat, for a spec with an accessSetting. Versions up to 0.4.0 reject it.
 	accessFormat = 5
+	// responseFormat is like extendedFormat, for a spec with a FaultResponse. Versions up to 0.5.0 reject it.
+	responseFormat = 6
 )
 
 // specIndex is the value of `spec` in the formats above. Each part is an immutable
@@ -45,7 +47,7 @@ func (ca *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Ent
 		return rec, nil, err
 	}
 	index, unread := ca.index.read(e)
-	if unread != nil || index.Version > accessFormat {
+	if unread != nil || index.Version > responseFormat {
 		return rec, nil, err
 	}
 	if index.Version >= extendedFormat && index.Parts == nil {

@@ -123,6 +123,12 @@ type Spec struct {
 	// Response to a crash of the master's process, failover by default.
 	// +kubebuilder:validation:Enum=failover;restart
 	OnCrash string `json:"onCrash,omitempty"`
+	// Response of a synchronous group's replica to a write that it cannot run, exit by default.
+	// +kubebuilder:validation:Enum=exit;resync
+	OnReplicaError string `json:"onReplicaError,omitempty"`
+	// Response of a synchronous group to a master whose disk is much slower than a replica's, failover by default.
+	// +kubebuilder:validation:Enum=failover;stay
+	OnSlowDisk string `json:"onSlowDisk,omitempty"`
 	// Time for which the first restarted member must stay healthy before the others follow.
 	// +kubebuilder:default="30s"
 	Soak Duration `json:"soak,omitempty"`
