@@ -27,11 +27,13 @@ func newRestart(app *cmdutil.App) *cobra.Command {
 		Use:   "restart GROUP...",
 		Short: "Perform a rolling restart without losing acknowledged writes",
 		Long: `The coordinator performs a rolling restart without changing any settings. One replica (the canary) restarts first and
-must stay healthy for --soak. The other replicas follow, and the master restarts last, after a switchover. Sentinels are
-not restarted. A cluster restarts node by node: a node's masters are switched over, then its servers restart.
+must stay healthy for --soak. The other replicas follow, and the master restarts last, after a switchover. A cluster
+restarts node by node: a node's masters are switched over, then its servers restart. Sentinels keep running, except
+adopted ones that are still under their old units: those restart last, one at a time, and move to redfleet's units.
 
-Before each restart, all of the group's checks except drift must pass, no save may be in progress, and there must be
-enough free disk space and memory. Afterwards, errors, latency and disk speed must return to their previous levels.
+Before each restart, the group's checks must pass, except drift, read-only and a cluster's masters check. A group whose
+memory is full can be restarted too. No save may be in progress, and the node must have enough free disk space and
+memory. After each restart, errors, latency and disk speed must return to their previous levels.
 Otherwise the rollout halts; use redfleet operations to see the reason and to resume it.
 
 Exit codes: 0 submitted, or completed with --wait · 1 refused or halted · 2 not confirmed · 5 the spec was changed
@@ -127,13 +129,15 @@ func newDrain(app *cmdutil.App) *cobra.Command {
 		Use:   "drain NODE",
 		Short: "Prepare a node for maintenance by moving its masters elsewhere",
 		Long: `Performs a switchover for every master on a node, and waits until the node is safe to shut down. The node stays drained
-until redfleet undrain, even across reboots: its servers are not promoted, no new instances start on it, and rolling
-restarts leave its groups alone. Its replicas and sentinels keep running, and start again after a reboot.
+until redfleet undrain, even across reboots: Sentinel does not promote its servers, no new instances start on it, and
+rolling restarts leave its groups alone. Its replicas and sentinels keep running, and start again after a reboot.
 
 A drain is refused if a group would lose its sentinel quorum, its master, or the replicas that it needs to accept
 writes. Other drained nodes count as down. --skip GROUP accepts this for one group and leaves its master in place.
-A cluster is checked per shard, and can still elect a replica on the drained node after a crash.
-A drain is also refused if another Consul server has failed and Consul needs this node's for its quorum.
+A cluster is checked per shard. A drain is also refused if an adopted server on the node still runs under its old unit,
+or if another Consul server has failed and Consul needs this node's server for its quorum.
+
+If a master fails, a cluster or a synchronous group can still promote a replica on the drained node.
 
 The command does not prompt and is safe to repeat. The coordinator does the work, even if this command exits.
 
