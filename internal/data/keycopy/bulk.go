@@ -106,13 +106,18 @@ func (l *link) exchange(ctx context.Context, db int, r request) ([]reply, error)
 	if err != nil {
 		return nil, l.wrapError(ctx, r.first, err)
 	}
+	l.release(db, c)
+	return replies, nil
+}
+
+// release returns a working connection for reuse.
+func (l *link) release(db int, c *bulkConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.idle[db] = append(l.idle[db], c)
 	if l.open.Err() != nil {
 		_ = c.Close()
 	}
-	return replies, nil
 }
 
 // acquire returns an idle connection that still works, or a new one.
@@ -140,10 +145,14 @@ func (l *link) acquire(ctx context.Context, db int) (*bulkConn, error) {
 	if db != 0 {
 		login.add("SELECT", strconv.Itoa(db))
 	}
+	required := login.commands
 	login.add("READONLY") // needed for cluster replicas; fails outside a cluster
+	if l.noTouch {
+		login.add("CLIENT", "NO-TOUCH", "ON")
+	}
 	c := &bulkConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10)}
 	replies, err := l.roundTrip(ctx, c, login, pipelineTimeout)
-	for i := 0; err == nil && i < len(replies)-1; i++ {
+	for i := 0; err == nil && i < required; i++ {
 		if err = replies[i].err(); err != nil {
 			_ = c.Close()
 		}

@@ -36,6 +36,10 @@ const (
 	OtherValue  = "another value"
 	OtherExpiry = "another expiry"
 	NotCompared = "its type cannot be compared"
+	// Only CompareReplicas reports these. They count as not compared.
+	Hot       = "it kept changing"
+	Oversized = "it is too large"
+	Moving    = "its slot is moving"
 )
 
 const (
@@ -86,7 +90,7 @@ func (d *Diff) note(k Key, how string) {
 		d.Missing++
 	case Extra:
 		d.Extra++
-	case NotCompared:
+	case NotCompared, Hot, Oversized, Moving:
 		d.Uncompared++
 	default:
 		d.Other++

@@ -29,6 +29,8 @@ type link struct {
 	server Server
 	// downAfter is set by Side.SetDownAfter.
 	downAfter time.Duration
+	// noTouch keeps reads from counting as a use of the key, on engines that support it.
+	noTouch bool
 	// open ends when the link is closed.
 	open context.Context
 	end  context.CancelFunc
@@ -57,6 +59,9 @@ func (l *link) client(db int) *goredis.Client {
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 			OnConnect: func(ctx context.Context, c *goredis.Conn) error {
 				_ = c.ReadOnly(ctx) // needed for cluster replicas; fails outside a cluster
+				if l.noTouch {
+					_ = c.Do(ctx, "CLIENT", "NO-TOUCH", "ON")
+				}
 				return nil
 			},
 		})

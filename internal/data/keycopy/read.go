@@ -43,7 +43,7 @@ func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 			var selected []string
 			for cursor := ""; cursor != "0"; {
 				var names []string
-				if names, cursor, err = sh.scan(ctx, db, cmp.Or(cursor, "0")); err != nil {
+				if names, cursor, err = sh.scan(ctx, db, cmp.Or(cursor, "0"), batchKeys, ""); err != nil {
 					return err
 				}
 				if s.pattern != "" { // a page may have few matches, so collect a full batch
@@ -62,10 +62,16 @@ func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 	})
 }
 
-// scan returns about a batch of names, without redfleet's own, and the next cursor.
-func (sh *shard) scan(ctx context.Context, db int, cursor string) (names []string, next string, _ error) {
+// scan visits about count keys, and returns their names and the next cursor. It omits redfleet's own keys and, if kind
+// is set, keys of other types.
+func (sh *shard) scan(ctx context.Context, db int, cursor string, count int, kind string,
+) (names []string, next string, _ error) {
+	args := []string{cursor, "COUNT", strconv.Itoa(count)}
+	if kind != "" {
+		args = append(args, "TYPE", kind)
+	}
 	var r request
-	r.add("SCAN", cursor, "COUNT", strconv.Itoa(batchKeys))
+	r.add("SCAN", args...)
 	replies, err := sh.exchange(ctx, db, r)
 	if err != nil {
 		return nil, "", err

@@ -15,6 +15,15 @@ const (
 	stallTimeout = 30 * time.Second
 )
 
+// promotedError means that a replica has become a master. It wraps ErrChanged.
+type promotedError struct{ replica Server }
+
+func (e promotedError) Error() string {
+	return fmt.Sprintf("%v: the replica %s has become a master", ErrChanged, e.replica)
+}
+
+func (promotedError) Unwrap() error { return ErrChanged }
+
 // AwaitReplicas waits until every replica reaches its master's current offset. It returns ErrChanged if a
 // master changed or a replica was promoted since Open, because a failover can lose acknowledged
 // writes. It also fails if a master has evicted keys.
@@ -41,7 +50,7 @@ func (sh *shard) checkUnchanged(ctx context.Context) (info, error) {
 	if err != nil {
 		return nil, err
 	}
-	if now["role"] != "master" || now["master_replid"] != sh.began["master_replid"] {
+	if now["role"] != "master" && !sh.standby || now["master_replid"] != sh.began["master_replid"] {
 		return nil, fmt.Errorf("%w: %s restarted or lost the master role", ErrChanged, sh.server)
 	}
 	// Evictions before the copy started cannot affect copied keys.
@@ -59,7 +68,7 @@ func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {
 			return err
 		}
 		if now["role"] == "master" {
-			return fmt.Errorf("%w: the replica %s has become a master", ErrChanged, replica.server)
+			return promotedError{replica.server}
 		}
 		at := now.number("slave_repl_offset")
 		if now["master_link_status"] == "up" && now["master_replid"] == sh.began["master_replid"] && at >= offset {

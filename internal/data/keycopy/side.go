@@ -61,6 +61,8 @@ type Shard struct {
 	Slots fleet.Slots
 	// Static promises that no client changes the keys.
 	Static bool
+	// noTouch sets link.noTouch.
+	noTouch bool
 }
 
 // Key identifies a key by database and binary-safe name.
@@ -103,7 +105,9 @@ type shard struct {
 	// absolute is true if PEXPIRETIME is available.
 	absolute bool
 	static   bool
-	pace     throttle
+	// standby is set if the server may be a replica of another site.
+	standby bool
+	pace    throttle
 	// refusesMGET is set after the first error reply to it.
 	refusesMGET atomic.Bool
 	// evicted is evicted_keys at Open or the last Clear.
@@ -121,7 +125,7 @@ func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 	s, crc, capacity := &Side{}, rdb.NewCRCTable(), semaphore.NewWeighted(workers*batchBytes)
 	for _, given := range shards {
 		sh := &shard{link: newLink(given.Master), slots: given.Slots, converts: map[*shard]bool{}, crc: crc, capacity: capacity}
-		sh.static = given.Static
+		sh.static, sh.noTouch = given.Static, given.noTouch
 		if len(sh.slots) == 0 {
 			sh.slots = fleet.AllSlots()
 		}
@@ -326,22 +330,36 @@ func OpenGroup(ctx context.Context, servers shards.Servers) (*Side, error) {
 	if err != nil {
 		return nil, err
 	}
-	user, password := servers.Network.NamedLogin(servers.Password)
-	return OpenShards(ctx, found, Server{User: user, Password: password, Dialer: servers.Network.Dialer})
+	return OpenShards(ctx, found, loginOf(servers))
 }
 
 // OpenShards connects to the given shards with the credentials in login.
 func OpenShards(ctx context.Context, found []shards.Shard, login Server) (*Side, error) {
+	all := make([]Shard, len(found))
+	for i, sh := range found {
+		all[i] = withLogin(sh, login)
+	}
+	return Open(ctx, all...)
+}
+
+// ShardOf returns a shard of a group, with the group's credentials.
+func ShardOf(servers shards.Servers, found shards.Shard) Shard {
+	return withLogin(found, loginOf(servers))
+}
+
+func loginOf(servers shards.Servers) Server {
+	user, password := servers.Network.NamedLogin(servers.Password)
+	return Server{User: user, Password: password, Dialer: servers.Network.Dialer}
+}
+
+func withLogin(found shards.Shard, login Server) Shard {
 	at := func(addr fleet.Addr) Server {
 		login.Addr = addr.String()
 		return login
 	}
-	all := make([]Shard, len(found))
-	for i, sh := range found {
-		all[i] = Shard{Master: at(sh.Master), Slots: sh.Slots}
-		for _, r := range sh.Replicas {
-			all[i].Replicas = append(all[i].Replicas, at(r))
-		}
+	sh := Shard{Master: at(found.Master), Slots: found.Slots}
+	for _, r := range found.Replicas {
+		sh.Replicas = append(sh.Replicas, at(r))
 	}
-	return Open(ctx, all...)
+	return sh
 }

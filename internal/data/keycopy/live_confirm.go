@@ -1,0 +1,336 @@
+package keycopy
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+)
+
+const (
+	// maxAttempts is how often a key may change during its comparison before it counts as hot.
+	maxAttempts = 4
+	retryPause  = 20 * time.Millisecond
+)
+
+// suspect is a key that has not been shown to be equal yet.
+type suspect struct {
+	name     string
+	attempts int
+	// fieldExpiry is set once a server has a field expiry in this hash. From then on, all read it field by field.
+	fieldExpiry bool
+}
+
+// confirmInParts confirms keys in parts that the servers can read without a long delay.
+func (w *walker) confirmInParts(ctx context.Context, db int, names []string) error {
+	sizes := make([]int64, len(names))
+	servers := []*shard{w.master}
+	for _, r := range w.working() {
+		servers = append(servers, r.shard)
+	}
+	for _, server := range servers {
+		replies, _ := batch{server, db, names}.measure(ctx) // confirm finds the cause of an error
+		for i, r := range replies {
+			if size := sizeOf(r); size <= maxCompared {
+				sizes[i] = max(sizes[i], size)
+			}
+		}
+	}
+	limit := int64(batchBytes)
+	if w.Rate > 0 {
+		limit = int64(w.batchKeys()) * bytesPerKey
+	}
+	var part []*suspect
+	var bytes int64
+	for i, name := range names {
+		part, bytes = append(part, &suspect{name: name}), bytes+sizes[i]
+		if i+1 < len(names) && bytes+sizes[i+1] <= limit {
+			continue
+		}
+		if err := w.confirm(ctx, db, part, bytes); err != nil {
+			return err
+		}
+		part, bytes = nil, 0
+	}
+	return nil
+}
+
+// confirm records a result for each key. A difference counts only if the key did not change on the master from before
+// the replica caught up until after it was read. bytes is the size of the keys together.
+func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int64) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	if err := w.pace(ctx, bytes/bytesPerKey); err != nil {
+		return err
+	}
+	var a *attempt
+	if err := whileBusy(ctx, func() (err error) { a, err = w.attempt(ctx, db, keys); return err }); err != nil {
+		return err
+	}
+	var changed, unsure []*suspect
+	for i, k := range keys {
+		f := w.judge(a, i)
+		switch {
+		case !f.doubtful || f.steady && a.untouched:
+		case f.steady && len(keys) > 1: // the write that WATCH saw may have been to another key
+			unsure = append(unsure, k)
+			continue
+		case k.attempts+1 < maxAttempts:
+			k.attempts, changed = k.attempts+1, append(changed, k)
+			continue
+		default:
+			f.markHot()
+		}
+		w.record(Key{db, k.name}, f)
+	}
+	for _, part := range [][]*suspect{unsure[:len(unsure)/2], unsure[len(unsure)/2:], changed} {
+		if err := w.confirm(ctx, db, part, bytes*int64(len(part))/int64(len(keys))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attempt holds the reads of some keys: from the master, from the replicas once they had caught up, and, if any key
+// was not equal, from the master again.
+type attempt struct {
+	before, after []state
+	replicas      []*replica
+	states        [][]state
+	// now is the latest of the servers' clocks after the reads.
+	now time.Time
+	// untouched is set if no client wrote to any of the keys meanwhile, not even to restore the same value.
+	untouched bool
+	// rewound is set if a client may have undone a change to a stream, which WATCH does not see.
+	rewound bool
+}
+
+// streamRewinds lists the commands that can return a stream to an earlier state without affecting WATCH. Redis 6.2 does
+// not count subcommands.
+const streamRewinds = "xgroup xgroup|destroy xgroup|setid xgroup|delconsumer xsetid"
+
+func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt, error) {
+	watch, err := w.master.watch(ctx, db, keys)
+	if err != nil {
+		return nil, err
+	}
+	defer watch.abandon()
+	rewinds, err := w.master.calls(ctx, streamRewinds)
+	if err != nil {
+		return nil, err
+	}
+	a := &attempt{}
+	if a.before, err = w.master.states(ctx, db, keys); err != nil {
+		return nil, err
+	}
+	err = w.readReplicas(ctx, &a.now, func(r *replica) error {
+		states, err := r.states(ctx, db, keys)
+		if err == nil {
+			a.replicas, a.states = append(a.replicas, r), append(a.states, states)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	a.after = a.before
+	for i := range keys {
+		if !w.judge(a, i).doubtful {
+			continue
+		}
+		if a.after, err = w.master.states(ctx, db, keys); err != nil {
+			return nil, err
+		}
+		rewindsNow, err := w.master.calls(ctx, streamRewinds)
+		if err != nil {
+			return nil, err
+		}
+		now, err := w.master.checkUnchanged(ctx)
+		if err != nil {
+			return nil, err
+		}
+		a.rewound, a.now = rewindsNow != rewinds, later(a.now, now)
+		break
+	}
+	a.untouched, err = watch.end(ctx)
+	return a, err
+}
+
+// readReplicas calls read for each replica once it has caught up, and advances now to the replicas' clocks. A replica
+// that fails meanwhile is no longer among working.
+func (c *comparison) readReplicas(ctx context.Context, now *time.Time, read func(*replica) error) error {
+	replicas, err := c.catchUp(ctx)
+	for _, r := range replicas {
+		var after info
+		if err = whileBusy(ctx, func() error { return read(r) }); err == nil {
+			after, err = c.checkReplica(ctx, r)
+			*now = later(*now, after)
+		}
+		if err != nil {
+			if err = c.fail(ctx, r, err); err != nil {
+				break
+			}
+		}
+	}
+	return err
+}
+
+// later returns the later of t and the time of an INFO reply.
+func later(t time.Time, i info) time.Time {
+	return time.UnixMicro(max(t.UnixMicro(), i.number("server_time_usec")))
+}
+
+// finding is the result of one attempt for one key.
+type finding struct {
+	// how has a Difference.How, or "" if equal, for each replica to which the key counts.
+	how map[*replica]string
+	// doubtful is set if how holds only if the key did not change. steady is set if its value was the same afterwards.
+	doubtful, steady bool
+	// agreed is set if there are several replicas, and they equal each other.
+	agreed bool
+}
+
+func (w *walker) judge(a *attempt, i int) finding {
+	before, after := a.before[i], a.after[i]
+	f := finding{how: map[*replica]string{}, agreed: len(a.replicas) > 1}
+	again := before.differs(after, a.now, func(x, y int64) bool { return w.master.sameExpiry(w.master, x, y) })
+	f.steady = (again == "" || again == Oversized || again == absent) && (before.kind != "stream" || !a.rewound)
+	for n, r := range a.replicas {
+		same := func(x, y int64) bool { return w.sameExpiry(r, x, y) }
+		theirs := a.states[n][i]
+		if n > 0 {
+			among := a.states[0][i].differs(theirs, a.now, same)
+			f.agreed = f.agreed && (among == "" || among == absent)
+		}
+		// Each key counts in one walk only: the master's if the master has it, and otherwise the replica's.
+		ownWalk := w.extra == nil && before.kind != noKey || w.extra == r && before.kind == noKey
+		if how := before.differs(theirs, a.now, same); ownWalk && how != absent {
+			f.how[r] = how
+			f.doubtful = f.doubtful || how != "" && how != Oversized && how != NotCompared
+		}
+	}
+	return f
+}
+
+// markHot replaces the differences, which could not be confirmed.
+func (f *finding) markHot() {
+	for r, how := range f.how {
+		if how != "" && how != Moving {
+			f.how[r] = Hot
+		}
+	}
+}
+
+// watch is a connection on which keys are watched.
+type watch struct {
+	sh   *shard
+	db   int
+	conn *bulkConn
+	// refused is set if a key could not be watched, because its slot is moving.
+	refused bool
+}
+
+// watch starts to watch keys. It does not affect other clients' transactions.
+func (sh *shard) watch(ctx context.Context, db int, keys []*suspect) (*watch, error) {
+	conn, err := sh.acquire(ctx, db)
+	if err != nil {
+		return nil, sh.wrapError(ctx, "WATCH", err)
+	}
+	var r request
+	for _, k := range keys {
+		r.add("WATCH", k.name)
+	}
+	w := &watch{sh: sh, db: db, conn: conn}
+	replies, err := sh.roundTrip(ctx, conn, r, pipelineTimeout)
+	for i := 0; err == nil && i < len(replies); i++ {
+		if err = replies[i].err(); isRedirect(err) {
+			w.refused, err = true, nil
+		}
+	}
+	if err != nil {
+		w.abandon()
+		return nil, sh.wrapError(ctx, "WATCH", err)
+	}
+	return w, nil
+}
+
+// end runs an empty transaction, and reports whether the keys were untouched. If that fails, as it does after the
+// server's idle timeout, they count as touched.
+func (w *watch) end(ctx context.Context) (untouched bool, _ error) {
+	var r request
+	r.add("MULTI")
+	r.add("EXEC")
+	replies, err := w.sh.roundTrip(ctx, w.conn, r, pipelineTimeout)
+	if err != nil {
+		return false, context.Cause(ctx)
+	}
+	if err := replies[0].err(); err != nil {
+		return false, w.sh.wrapError(ctx, "MULTI", err)
+	}
+	if replies[1].err() == nil {
+		w.sh.release(w.db, w.conn)
+		w.conn = nil
+	}
+	return replies[1].kind == '*' && replies[1].number == 0 && !w.refused, nil
+}
+
+// abandon closes the connection, unless end has released it.
+func (w *watch) abandon() {
+	if w.conn != nil {
+		_ = w.conn.Close()
+	}
+}
+
+// calls returns a text that changes whenever the server runs one of the commands, which are separated by spaces.
+func (sh *shard) calls(ctx context.Context, commands string) (counts string, _ error) {
+	reply, err := sh.do(ctx, "INFO", "commandstats")
+	stats := parseInfo(text(reply))
+	for name := range strings.FieldsSeq(commands) {
+		counts += stats["cmdstat_"+name] + " "
+	}
+	return counts, err
+}
+
+// compareFunctions records the libraries that differ, unless clients keep changing them.
+func (c *comparison) compareFunctions(ctx context.Context) error {
+	const changes = "function|load function|delete function|flush function|restore"
+	for n := 1; ; n++ {
+		var ours map[string]string
+		theirs := map[*replica]map[string]string{}
+		before, err := c.master.calls(ctx, changes)
+		if err == nil {
+			err = whileBusy(ctx, func() (err error) { ours, err = c.master.functions(ctx); return err })
+		}
+		if err == nil {
+			err = c.readReplicas(ctx, new(time.Time), func(r *replica) (err error) {
+				theirs[r], err = r.functions(ctx)
+				return err
+			})
+		}
+		if err != nil {
+			return err
+		}
+		after, err := c.master.calls(ctx, changes)
+		replicas := c.working()
+		equal := !slices.ContainsFunc(replicas, func(r *replica) bool { return !maps.Equal(ours, theirs[r]) })
+		switch {
+		case err != nil, equal:
+			return err
+		case before == after:
+			recordLibraries(replicas, ours, theirs)
+			return nil
+		case n == maxAttempts:
+			for _, r := range replicas {
+				r.diff.LibrariesHot = !maps.Equal(ours, theirs[r])
+			}
+			return nil
+		}
+		if err := ctxtime.Sleep(ctx, retryPause); err != nil {
+			return err
+		}
+	}
+}

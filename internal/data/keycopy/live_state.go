@@ -1,0 +1,356 @@
+package keycopy
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+)
+
+const (
+	// maxScreened keeps a batch of the first pass within batchBytes.
+	maxScreened = batchBytes / batchKeys
+	// maxCompared is the size above which a value is not read, because the server answers no client meanwhile.
+	maxCompared = batchBytes
+)
+
+// measure returns the reply to MEMORY USAGE for each key. The sample is large enough to notice a few huge elements in
+// any key that would otherwise be within maxCompared.
+func (b batch) measure(ctx context.Context) ([]reply, error) {
+	var r request
+	for _, name := range b.names {
+		r.add("MEMORY", "USAGE", name, "SAMPLES", "50000")
+	}
+	return b.from.exchange(ctx, b.db, r)
+}
+
+func sizeOf(measured reply) int64 {
+	if measured.err() != nil {
+		return unknownSize
+	}
+	return max(measured.number, 0)
+}
+
+// readSmall returns the values of the keys up to maxScreened, and their size. The other values are zero, and so are
+// all after an error.
+func (b batch) readSmall(ctx context.Context) (values []value, bytes int64) {
+	measured, err := b.measure(ctx)
+	sizes := make([]int64, len(b.names))
+	for i, r := range measured {
+		if size := sizeOf(r); size <= maxScreened {
+			sizes[i], bytes = size, bytes+size
+		}
+	}
+	if err == nil {
+		values, err = b.readSmallStrings(ctx, sizes)
+		b.from.refusesMGET.Store(false) // it was probably a redirect, and all servers must read strings the same way
+	}
+	if err == nil {
+		others, at := b.where(func(i int) bool { return sizes[i] > 0 && !values[i].plain })
+		var dumped []value
+		dumped, err = others.read(ctx)
+		for n, v := range dumped {
+			values[at[n]] = v
+		}
+	}
+	if err != nil {
+		return make([]value, len(b.names)), 0
+	}
+	return values, bytes
+}
+
+// where returns the keys that keep selects, with their positions in b.
+func (b batch) where(keep func(i int) bool) (some batch, at []int) {
+	some = batch{from: b.from, db: b.db}
+	for i, name := range b.names {
+		if keep(i) {
+			some.names, at = append(some.names, name), append(at, i)
+		}
+	}
+	return some, at
+}
+
+// sameBytes reports whether w is stored exactly as v, which exists.
+func sameBytes(v, w value) bool {
+	if v.plain || w.plain || w.missing() {
+		return v.plain == w.plain && v.payload == w.payload
+	}
+	return v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]
+}
+
+// state is a key on one server, in a form that does not depend on its encoding.
+type state struct {
+	content
+	// value has the expiry, and the payload of a module's type.
+	value
+	// unread is Oversized or Moving if the content has no parts for that reason.
+	unread string
+	// byField is suspect.fieldExpiry at the time of the read.
+	byField bool
+}
+
+// states reads keys. If one of them moves to another shard meanwhile, it reads them again in halves.
+func (sh *shard) states(ctx context.Context, db int, keys []*suspect) ([]state, error) {
+	if all, err := sh.readStates(ctx, db, keys); !isRedirect(err) {
+		return all, err
+	} else if len(keys) == 1 {
+		return []state{{unread: Moving}}, nil
+	}
+	first, err := sh.states(ctx, db, keys[:len(keys)/2])
+	if err != nil {
+		return nil, err
+	}
+	second, err := sh.states(ctx, db, keys[len(keys)/2:])
+	return append(first, second...), err
+}
+
+func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect) ([]state, error) {
+	all, b := make([]state, len(keys)), batch{from: sh, db: db}
+	for _, k := range keys {
+		b.names = append(b.names, k.name)
+	}
+	measured, err := b.measure(ctx)
+	if err != nil {
+		return nil, err
+	}
+	types, err := b.askEach(ctx, "TYPE")
+	for i, kind := range types {
+		switch all[i].kind = strings.Clone(kind.text); {
+		case isRedirect(kind.err()), isRedirect(measured[i].err()):
+			all[i] = state{unread: Moving}
+		case kind.err() != nil:
+			err = sh.wrapError(ctx, "TYPE", kind.err())
+		case sizeOf(measured[i]) > maxCompared:
+			all[i].unread = Oversized
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	present, at := b.where(func(i int) bool { return all[i].unread != Moving && all[i].kind != noKey })
+	_, expiries, err := present.withExpiries(ctx, request{})
+	if err != nil {
+		return nil, err
+	}
+	for n, i := range at {
+		all[i].expires = expiries[n]
+	}
+	return all, b.readValues(ctx, keys, all)
+}
+
+// readValues adds the values to states that have a type.
+func (b batch) readValues(ctx context.Context, keys []*suspect, all []state) error {
+	readable := func(i int) bool { return all[i].unread == "" && all[i].kind != noKey }
+	dumped, at := b.where(func(i int) bool { return readable(i) && (all[i].kind == "hash" || !isCommonType(all[i].kind)) })
+	values, err := dumped.read(ctx)
+	if err != nil {
+		return err
+	}
+	for n, i := range at {
+		switch v := values[n]; {
+		case v.missing():
+			all[i] = state{content: content{kind: noKey}}
+		case all[i].kind == "hash":
+			keys[i].fieldExpiry = keys[i].fieldExpiry || v.hasFieldExpiry()
+			all[i].byField = keys[i].fieldExpiry
+		default:
+			all[i].payload = v.payload
+		}
+	}
+	filtered := func(i int) bool { return all[i].kind == "string" || all[i].kind == "stream" }
+	_, at = b.where(func(i int) bool { return readable(i) && !filtered(i) })
+	var others []mismatch
+	for _, i := range at {
+		others = append(others, mismatch{name: b.names[i], fieldExpiry: all[i].byField})
+	}
+	contents, err := b.from.contents(ctx, b.db, others)
+	if err != nil {
+		return err
+	}
+	for n, i := range at {
+		all[i].content = contents[n]
+	}
+	_, at = b.where(func(i int) bool { return readable(i) && filtered(i) && all[i].parts == nil })
+	return b.addReplicatedDigests(ctx, all, at)
+}
+
+// addReplicatedDigests adds a digest to the strings and streams at the given positions. It covers only the parts that
+// a master replicates.
+func (b batch) addReplicatedDigests(ctx context.Context, all []state, at []int) error {
+	r := request{read: func(c *bulkConn, _ int, into *reply) error {
+		if err := c.readHead(into); err != nil || into.kind == '-' || into.number < 0 {
+			return err
+		}
+		h, digest := sha256.New(), c.hashStream
+		if into.kind == '$' {
+			digest = c.hashWithoutCache
+		}
+		err := digest(h, *into)
+		into.text = string(h.Sum(nil))
+		return err
+	}}
+	for _, i := range at {
+		if all[i].kind == "string" {
+			r.add("GET", b.names[i])
+		} else {
+			r.add("XINFO", "STREAM", b.names[i], "FULL", "COUNT", "0")
+		}
+	}
+	replies, err := b.from.exchange(ctx, b.db, r)
+	for n, r := range replies {
+		switch i, err := at[n], r.err(); {
+		case err == nil && r.text != "":
+			all[i].parts = map[string]part{"": {value: r.text}}
+		case err == nil, hasCode(err, "WRONGTYPE", "ERR no such key"):
+			all[i].kind = noKey
+		default:
+			return b.from.wrapError(ctx, "reading a "+all[i].kind, err)
+		}
+	}
+	return err
+}
+
+// hashWithoutCache hashes a string. It skips the header of a HyperLogLog, in which PFCOUNT on a replica caches a count.
+func (c *bulkConn) hashWithoutCache(h hash.Hash, head reply) error {
+	const magic, encodingBytes, headerBytes = "HYLL", 8, 16
+	if head.number >= headerBytes {
+		if header, err := c.in.Peek(headerBytes); err == nil && string(header[:len(magic)]) == magic {
+			h.Write(header[:encodingBytes])
+			_, _ = c.in.Discard(headerBytes) // they are buffered
+			head.number -= headerBytes
+		}
+	}
+	return c.hashString(h, head)
+}
+
+// hashStream hashes the reply to XINFO STREAM FULL, or one of its groups: the entries, each group's position, and the
+// ID and owner of each pending entry. A master does not replicate idle consumers, nor the delivery time and count
+// when a consumer reads its pending entries again. The statistics depend on the engine's version.
+func (c *bulkConn) hashStream(h hash.Hash, head reply) (err error) {
+	for range head.number / 2 {
+		var name, v reply
+		if err := errors.Join(c.read(&name), c.readHead(&v)); err != nil {
+			return err
+		}
+		switch name.text {
+		case "entries", "last-generated-id", "name", "last-delivered-id":
+			err = c.hashReply(h, v)
+		case "groups":
+			err = c.eachItem(v, func(_ int64, group reply) error { return c.hashStream(h, group) })
+		case "pending":
+			err = c.eachItem(v, func(_ int64, entry reply) error {
+				return c.eachItem(entry, func(i int64, field reply) error {
+					if i >= 2 {
+						return c.hashReply(nil, field)
+					}
+					return c.hashReply(h, field)
+				})
+			})
+		default:
+			err = c.hashReply(nil, v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachItem calls visit with the head of each item of an array. visit must read the rest of the item.
+func (c *bulkConn) eachItem(array reply, visit func(i int64, head reply) error) (err error) {
+	for i := int64(0); err == nil && i < array.number; i++ {
+		var head reply
+		if err = c.readHead(&head); err == nil {
+			err = visit(i, head)
+		}
+	}
+	return err
+}
+
+// hashReply reads the rest of a reply, and adds it to h unless h is nil.
+func (c *bulkConn) hashReply(h hash.Hash, head reply) (err error) {
+	switch {
+	case head.kind == '$' && head.number >= 0 && h == nil:
+		_, err = c.in.Discard(int(head.number) + len("\r\n"))
+		return err
+	case head.kind == '$' && head.number >= 0:
+		return c.hashString(h, head)
+	case h != nil:
+		fmt.Fprint(h, head.kind, head.number, head.text)
+	}
+	if head.kind == '*' {
+		err = c.eachItem(head, func(_ int64, item reply) error { return c.hashReply(h, item) })
+	}
+	return err
+}
+
+// absent is the result of differs for a key that neither server has, or that is about to expire.
+const absent = "absent"
+
+// differs returns how w differs from v as a Difference.How, or "" if they are equal. now is a time that no server's
+// clock had passed when it was read, so that whatever one of them has expired is left out on both.
+func (v state) differs(w state, now time.Time, sameExpiry func(a, b int64) bool) string {
+	for _, s := range []*state{&v, &w} {
+		if s.byField {
+			s.content = s.withoutExpiring(now)
+		}
+	}
+	switch {
+	case v.unread == Moving || w.unread == Moving:
+		return Moving
+	case v.expiresSoon(now), v.kind == noKey && (w.kind == noKey || w.expiresSoon(now)):
+		return absent
+	case w.kind == noKey:
+		return Missing
+	case v.kind == noKey:
+		return Extra
+	case v.kind != w.kind:
+		return OtherValue
+	case !sameExpiry(v.expires, w.expires) && (v.payload == "" || !nearExpiry(v.expires, w.expires)):
+		return OtherExpiry // a module may replicate a TTL
+	case v.unread != "" || w.unread != "":
+		return Oversized
+	case v.parts == nil && w.parts == nil:
+		return compareModuleStates(v, w)
+	case v.byField != w.byField:
+		return Hot // until the next attempt, in which both are read by field
+	case v.equal(w.content):
+		return ""
+	case v.byField && maps.EqualFunc(v.parts, w.parts, func(p, q part) bool { return p.value == q.value }):
+		return OtherExpiry
+	}
+	return OtherValue
+}
+
+// compareModuleStates compares the payloads of a module's type. Top-K decays counters at random, and a t-digest merges
+// its samples whenever it is read, so healthy copies of those differ.
+func compareModuleStates(v, w state) string {
+	if v.missing() || w.missing() {
+		return Hot // the type changed between two reads
+	}
+	equal, differ := compareInModule(v.value, w.value)
+	switch {
+	case equal, sameBytes(v.value, w.value):
+		return ""
+	case differ && v.kind != "TopK-TYPE" && v.kind != "TDIS-TYPE":
+		return OtherValue
+	}
+	return NotCompared
+}
+
+// hasCode reports whether err is an error reply that begins with one of the codes.
+func hasCode(err error, codes ...string) bool {
+	var reply goredis.Error
+	return errors.As(err, &reply) &&
+		slices.ContainsFunc(codes, func(code string) bool { return strings.HasPrefix(reply.Error()+" ", code+" ") })
+}
+
+// isRedirect reports whether a cluster's server has refused a key because its slot is moving or has moved.
+func isRedirect(err error) bool { return hasCode(err, "MOVED", "ASK", "TRYAGAIN") }
