@@ -96,8 +96,11 @@ func (s *session) handleCommand(raw []byte) bool {
 		sc.name = append(sc.name, c)
 	}
 	h, inTurn := handlerOf(sc.name)
+	s.plain = isPlain(sc.name)
 	switch {
 	case h != nil:
+	case string(sc.name) == "set" && hasGetOption(raw):
+		h, s.plain = (*session).handleSetGet, false
 	case knownToBlock(string(sc.name)):
 		h = (*session).forwardBlocking
 	case !isKnown(string(sc.name)), r.changed[string(sc.name)]:

@@ -168,6 +168,7 @@ func (l *link) startHandshake() {
 			l.owner.replayClientState(l)
 		} else if as.User != string(fleet.ForProxy) {
 			l.sendInternal(resp.Command("CLIENT", "SETNAME", traffic.LinkPrefix+r.Name))
+			l.learnSeparator()
 		}
 	}
 	if l.tail == nil {

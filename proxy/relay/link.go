@@ -29,6 +29,8 @@ type link struct {
 	out  linkOutput
 	in   linkInput
 	held heldReplies
+	// separator is used only on a shared link.
+	separator separator
 	// head and tail delimit the pending requests, which await their replies in this order.
 	head, tail *request
 	pending    int
@@ -134,6 +136,7 @@ func (l *link) busy() bool {
 }
 
 func (l *link) send(r *request) {
+	l.separate(r)
 	l.out.enqueue(r.raw)
 	r.state = sent
 	r.link = l
@@ -273,6 +276,9 @@ func (l *link) handleReply(reply []byte) {
 	r := l.head
 	if r == nil {
 		l.fail(fmt.Errorf("unsolicited reply %.40q", reply))
+		return
+	}
+	if len(l.separator.pending) > 0 && l.misplaced(r, reply) {
 		return
 	}
 	// Dequeue first, because the session may recycle the request.

@@ -209,8 +209,8 @@ func (s *session) handleHello(c call) bool {
 			s.Endpoint = "" // a push would break a RESP2 client
 		}
 		s.setLogin(as)
-		hello := resp.Command("HELLO", strconv.Itoa(int(g.protocol)))
-		s.forward(hello, anySlot, shared|repeatable|exclusive).finish = withoutID
+		command := resp.Command("HELLO", strconv.Itoa(int(g.protocol)))
+		s.forward(command, anySlot, shared|repeatable|exclusive|greets).finish = withoutID
 		return nil
 	}
 	switch {

@@ -146,6 +146,10 @@ const (
 	// like HIMPORT PREPARE, so that such state is its likely purpose.
 	unknown
 	setsState
+	// needsSeparator marks a command that is not plain, separates the separator, and greets a client's own HELLO.
+	needsSeparator
+	separates
+	greets
 )
 
 func (r *request) is(f flags) bool { return r.flags&f != 0 }
@@ -180,6 +184,9 @@ func (p *pool) putRequest(r *request) {
 func (s *session) forward(raw []byte, slot int, f flags) *request {
 	if len(raw) > maxSharedSize {
 		f |= dedicated
+	}
+	if !s.plain {
+		f |= needsSeparator
 	}
 	r := s.enqueue(s.relay.pool.getRequest(raw, slot, f))
 	r.arrivedAt = s.relay.now

@@ -67,8 +67,8 @@ type session struct {
 	queue requestQueue
 	out   buffer
 	wait  serverWait
-	// muteReply suppresses the current command's reply.
-	muteReply bool
+	// muteReply suppresses the current command's reply. plain is set if that command needs no separator.
+	muteReply, plain bool
 	// buffered is the session's share of Stats.Buffered.
 	buffered int
 	// lastLink is the link used last, and generation that of the route when the requests in flight were sent.

@@ -84,6 +84,10 @@ func (s *session) handleInTransaction(c call) bool {
 		if !slices.Contains(allowed, c.sub()) {
 			errText = "ERR Command not allowed inside a transaction"
 		}
+	case "set":
+		if answeredTwice(c) {
+			errText = badDigest
+		}
 	case "script":
 		if c.sub() == "debug" {
 			errText = "ERR Command not allowed inside a transaction"
