@@ -1,6 +1,7 @@
 package keycopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// DefaultRate is a ReplicaOptions.Rate that clients hardly notice.
-const DefaultRate = 10_000
+// These defaults keep a comparison from delaying clients. A server answers no client while it reads a value.
+const (
+	DefaultRate     = 10_000
+	DefaultMaxBytes = 4 << 20
+)
 
 // ReplicaOptions are the parameters of CompareReplicas.
 type ReplicaOptions struct {
@@ -23,6 +27,11 @@ type ReplicaOptions struct {
 	Types []string
 	// Rate limits the keys per second, unless it is 0. A large key counts once for each KiB.
 	Rate int
+	// MaxBytes is the size in memory above which a key is oversized. If it is 0, DefaultMaxBytes applies.
+	MaxBytes int64
+	// Settle, if set, is called once after the scan if keys are hot. Up to 1,000 of them then get further attempts
+	// without a rate limit, for which Settle can pause writes.
+	Settle func(context.Context) error
 	// Standby is set if the master is itself a replica of another site.
 	Standby bool
 	// Progress, if set, receives the number of the master's keys read so far. It is never called concurrently.
@@ -43,6 +52,7 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 		return nil, err
 	}
 	master.standby = o.Standby
+	o.MaxBytes = cmp.Or(o.MaxBytes, DefaultMaxBytes)
 	c := &comparison{ReplicaOptions: o, master: master}
 	for _, server := range sh.Replicas {
 		r := &replica{named: map[Key]bool{}}
@@ -58,6 +68,9 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 		g.Go(func() error { return c.walk(walking, r) })
 	}
 	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	if err := c.settle(ctx); err != nil {
 		return nil, err
 	}
 	if len(o.Types) == 0 {
@@ -87,6 +100,8 @@ type comparison struct {
 	replicas []*replica
 	// confirming is held during confirm, which limits the memory in use and the load on the servers.
 	confirming sync.Mutex
+	// deferred, under confirming, holds the hot keys that wait for Settle.
+	deferred []deferredKey
 
 	// mu guards keys and the results of the replicas.
 	mu   sync.Mutex

@@ -34,7 +34,7 @@ func (w *walker) confirmInParts(ctx context.Context, db int, names []string) err
 	for _, server := range servers {
 		replies, _ := batch{server, db, names}.measure(ctx) // confirm finds the cause of an error
 		for i, r := range replies {
-			if size := sizeOf(r); size <= maxCompared {
+			if size := sizeOf(r); size <= w.MaxBytes {
 				sizes[i] = max(sizes[i], size)
 			}
 		}
@@ -82,6 +82,9 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 		case k.attempts+1 < maxAttempts:
 			k.attempts, changed = k.attempts+1, append(changed, k)
 			continue
+		case w.Settle != nil && len(w.deferred) < maxNamed:
+			w.deferred = append(w.deferred, deferredKey{w, Key{db, k.name}})
+			continue
 		default:
 			f.markHot()
 		}
@@ -89,6 +92,34 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 	}
 	for _, part := range [][]*suspect{unsure[:len(unsure)/2], unsure[len(unsure)/2:], changed} {
 		if err := w.confirm(ctx, db, part, bytes*int64(len(part))/int64(len(keys))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deferredKey is a hot key, with the walker that found it.
+type deferredKey struct {
+	walker *walker
+	Key
+}
+
+// settle calls Settle and confirms the deferred keys, if there are any.
+func (c *comparison) settle(ctx context.Context) error {
+	if len(c.deferred) == 0 {
+		return nil
+	}
+	if err := c.Settle(ctx); err != nil {
+		return err
+	}
+	c.Settle, c.Rate = nil, 0
+	batches := map[deferredKey][]string{}
+	for _, k := range c.deferred {
+		at := deferredKey{k.walker, Key{DB: k.DB}}
+		batches[at] = append(batches[at], k.Name)
+	}
+	for at, names := range batches {
+		if err := at.walker.confirmInParts(ctx, at.DB, names); err != nil {
 			return err
 		}
 	}
@@ -124,11 +155,11 @@ func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt
 		return nil, err
 	}
 	a := &attempt{}
-	if a.before, err = w.master.states(ctx, db, keys); err != nil {
+	if a.before, err = w.master.states(ctx, db, keys, w.MaxBytes); err != nil {
 		return nil, err
 	}
 	err = w.readReplicas(ctx, &a.now, func(r *replica) error {
-		states, err := r.states(ctx, db, keys)
+		states, err := r.states(ctx, db, keys, w.MaxBytes)
 		if err == nil {
 			a.replicas, a.states = append(a.replicas, r), append(a.states, states)
 		}
@@ -142,7 +173,7 @@ func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt
 		if !w.judge(a, i).doubtful {
 			continue
 		}
-		if a.after, err = w.master.states(ctx, db, keys); err != nil {
+		if a.after, err = w.master.states(ctx, db, keys, w.MaxBytes); err != nil {
 			return nil, err
 		}
 		rewindsNow, err := w.master.calls(ctx, streamRewinds)

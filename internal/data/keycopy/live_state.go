@@ -14,15 +14,11 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-const (
-	// maxScreened keeps a batch of the first pass within batchBytes.
-	maxScreened = batchBytes / batchKeys
-	// maxCompared is the size above which a value is not read, because the server answers no client meanwhile.
-	maxCompared = batchBytes
-)
+// maxScreened keeps a batch of the first pass within batchBytes.
+const maxScreened = batchBytes / batchKeys
 
 // measure returns the reply to MEMORY USAGE for each key. The sample is large enough to notice a few huge elements in
-// any key that would otherwise be within maxCompared.
+// any key that would otherwise be within DefaultMaxBytes.
 func (b batch) measure(ctx context.Context) ([]reply, error) {
 	var r request
 	for _, name := range b.names {
@@ -97,21 +93,21 @@ type state struct {
 }
 
 // states reads keys. If one of them moves to another shard meanwhile, it reads them again in halves.
-func (sh *shard) states(ctx context.Context, db int, keys []*suspect) ([]state, error) {
-	if all, err := sh.readStates(ctx, db, keys); !isRedirect(err) {
+func (sh *shard) states(ctx context.Context, db int, keys []*suspect, maxBytes int64) ([]state, error) {
+	if all, err := sh.readStates(ctx, db, keys, maxBytes); !isRedirect(err) {
 		return all, err
 	} else if len(keys) == 1 {
 		return []state{{unread: Moving}}, nil
 	}
-	first, err := sh.states(ctx, db, keys[:len(keys)/2])
+	first, err := sh.states(ctx, db, keys[:len(keys)/2], maxBytes)
 	if err != nil {
 		return nil, err
 	}
-	second, err := sh.states(ctx, db, keys[len(keys)/2:])
+	second, err := sh.states(ctx, db, keys[len(keys)/2:], maxBytes)
 	return append(first, second...), err
 }
 
-func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect) ([]state, error) {
+func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect, maxBytes int64) ([]state, error) {
 	all, b := make([]state, len(keys)), batch{from: sh, db: db}
 	for _, k := range keys {
 		b.names = append(b.names, k.name)
@@ -127,7 +123,7 @@ func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect) ([]sta
 			all[i] = state{unread: Moving}
 		case kind.err() != nil:
 			err = sh.wrapError(ctx, "TYPE", kind.err())
-		case sizeOf(measured[i]) > maxCompared:
+		case sizeOf(measured[i]) > maxBytes:
 			all[i].unread = Oversized
 		}
 	}

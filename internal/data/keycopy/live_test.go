@@ -79,7 +79,7 @@ func TestCompareReplicasFindsEachKind(t *testing.T) {
 		return []string{"XADD " + name + " 1-1 f v", "XADD " + name + " 2-1 f v", "XGROUP CREATE " + name + " g 0",
 			"XREADGROUP GROUP g alice COUNT 1 STREAMS " + name + " >"}
 	}
-	large := strings.Repeat("x", maxCompared+1)
+	large := strings.Repeat("x", DefaultMaxBytes+1)
 	type planted struct {
 		master       []string
 		replica, how string
@@ -147,6 +147,9 @@ func TestCompareReplicasFindsEachKind(t *testing.T) {
 	one, _ = g.compare(t, ReplicaOptions{Types: []string{"zset", "list"}, Rate: 100_000})
 	if diff := cmp.Diff(map[string]string{"zset": OtherValue, "list": OtherValue}, named(one)); diff != "" || one.Equal != 300 {
 		t.Errorf("two types: %s\n%s", one, diff)
+	}
+	if one, _ = g.compare(t, ReplicaOptions{MaxBytes: 2 * DefaultMaxBytes}); named(one)["grown"] != OtherValue {
+		t.Errorf("with a higher limit: %s", one)
 	}
 }
 
@@ -245,9 +248,10 @@ func TestChangeThatIsUndoneIsHot(t *testing.T) {
 			master := start(t)
 			replica := master.replica(t)
 			master.run(c.create, "WAIT 1 0")
+			settled := false
 			before := func(s Server, commands ...string) Server {
 				s.Dialer = onRequest(func(request string) {
-					if strings.Contains(request, "MEMORY") {
+					if strings.Contains(request, "MEMORY") && !settled {
 						master.run(commands...)
 					}
 				})
@@ -257,6 +261,13 @@ func TestChangeThatIsUndoneIsHot(t *testing.T) {
 			diffs, err := CompareReplicas(t.Context(), sh, ReplicaOptions{})
 			if err != nil || diffs[0].Err != nil || diffs[0].Differing() != 0 || diffs[0].Hot != 1 {
 				t.Errorf("got %+v, %v", diffs, err)
+			}
+			diffs, err = CompareReplicas(t.Context(), sh, ReplicaOptions{Settle: func(context.Context) error {
+				settled = true
+				return nil
+			}})
+			if err != nil || diffs[0].Equal != 1 || diffs[0].Uncompared != 0 {
+				t.Errorf("after the writes have stopped: %+v, %v", diffs, err)
 			}
 		})
 	}
