@@ -98,6 +98,7 @@ func (s *Session) runDrain(ctx context.Context, state State, kind fleet.Operatio
 			"use --skip GROUP to accept this for a group", r.Node, strings.Join(refused, "\n  "))
 	}
 	if kind == fleet.OperationDrain {
+		s.warnOfEngineBugsOn(state.World, r.Node)
 		if err := s.checkConsulQuorum(ctx, state.World, r); err != nil {
 			return fleet.Operation{}, err
 		}
@@ -174,6 +175,7 @@ func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ 
 	if r.Failover && len(p.Moves) > 0 {
 		s.progressf("%s is the master of %s: a switchover will run first, pausing writes for about 0.3 s.", r.Node, strings.Join(p.Moves, ", "))
 	}
+	s.warnOfEngineBugsOn(e.now, r.Node)
 	if s.confirm(ctx, r.Yes, "Continue?") != nil {
 		return nil, errors.New("nothing was changed")
 	}

@@ -118,6 +118,7 @@ func (c *Client) Restart(ctx context.Context, r RestartRequest, ui UI) (_ *opera
 	if err != nil {
 		return nil, err
 	}
+	s.warnOfEngineBugs(e.now, groups...)
 	op := s.newOperation(fleet.OperationRollout, groups)
 	op.Rollout, op.Rollout.Again = how, true
 	question := fmt.Sprintf("Fleet %s: %s. Each master is switched over before it restarts. Continue?", s.name, kinds.All().Describe(op))

@@ -132,6 +132,7 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest, ui UI) (_ *fleetst
 		}
 	}
 	s.warnOfForeignKeys(ctx, state.World, groups)
+	s.warnOfEngineBugs(state.World, groups...)
 	s.showWarnings(fleetstatus.ConsulWarnings(s.consulHealth(ctx)))
 	if r.Certificate != "" {
 		check, err := s.checkCertificate(ctx, r.Group, r.Certificate)

@@ -150,6 +150,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
 	r.Measurements, r.Cluster, r.NoClients = s.Vitals, s.Cluster, i.Refuses
+	r.EngineBugs = s.EngineBugs
 	if facts := s.Facts.Redis; facts != nil {
 		r.AwaitsModules = facts.AwaitsModules && facts.Priority == 0 && !facts.Electable
 	}

@@ -54,11 +54,12 @@ type Observer struct {
 }
 
 // instanceState is the state kept for an instance between polls. A new process resets all of it except the connection's
-// settings, downSince and terms.
+// settings, downSince, terms and bugs.
 type instanceState struct {
 	connection
 	downSince time.Time
 	terms     roleHistory
+	bugs      seenBugs
 
 	memory     state.Reread[converge.Memory]
 	invocation string
@@ -81,6 +82,7 @@ type instanceState struct {
 	syncs    syncWatch
 	skips    skipWatch
 	joined   linkTracker
+	streams  streamSearch
 }
 
 // connection holds the clients of an instance, and the settings with which they connect.
@@ -113,6 +115,8 @@ type Seen struct {
 	EmptyMark string
 	// LacksKeys is set if an in-sync replica has far fewer keys than its master.
 	LacksKeys bool
+	// EngineBugs names the known engine bugs whose commands the server has run.
+	EngineBugs []string
 	// Skips is the new value of Memory.Skips for a responding server.
 	Skips converge.Skips
 	// LinkStable is true for a master, and for a replica whose link has been up for a while. ManySyncs is true when the
@@ -155,6 +159,7 @@ func (o *Observer) Close() {
 
 func (s *instanceState) close() {
 	s.probes.stop()
+	s.streams.close()
 	if s.server != nil {
 		s.server.Close()
 	}
@@ -197,7 +202,7 @@ func (o *Observer) Observe(ctx context.Context, g fleet.InstanceGoal, password s
 	if state.invocation != unit.Invocation {
 		state.close()
 		*state = instanceState{connection: state.connection, invocation: unit.Invocation, pid: unit.PID, downSince: state.downSince,
-			terms: state.terms}
+			terms: state.terms, bugs: state.bugs}
 	}
 	s.Lingers = state.lingers(unit, o.Now())
 	if g.Kind == fleet.KindSentinel {

@@ -71,6 +71,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, state *inst
 		s.Facts.Redis.CaughtUp = state.caughtUp(ctx, info)
 	}
 	o.watchSkips(ctx, g, state, s)
+	s.EngineBugs = o.watchEngineBugs(ctx, g, state, &info)
 	s.Facts.Redis.AwaitsModules = g.AwaitsModules > s.Facts.Memory.Restarted
 	if (s.Facts.Redis.Skipped || s.Facts.Redis.AwaitsModules) && g.Cluster != nil {
 		live, _ := state.server.ConfigGet(ctx, "cluster-replica-no-failover") // after an error, barring it again is harmless

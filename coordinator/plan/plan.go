@@ -131,7 +131,7 @@ func advance(state, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fle
 		return electGroup(state, g, mint, p)
 	}
 	if rec.Phase == fleet.PhaseServing {
-		return withWritten(own, withTLS(own, g, withMoved(own, rec, p), p), p), true
+		return withEngineBugs(own, withWritten(own, withTLS(own, g, withMoved(own, rec, p), p), p), p), true
 	}
 	if own.Site(g.Name).Dormant() { // a dormant site has no master and must get no seed
 		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, state.Now, "", ""

@@ -37,7 +37,7 @@ func (st State) EngineWarnings(g GroupSpec) (warnings []string) {
 		warnings = append(warnings, "the cluster bus is unauthenticated, so any host that reaches it can take over the "+
 			`cluster; set tls = "on", or restrict the bus ports (server port + 10000) to the cluster's nodes`)
 	}
-	return warnings
+	return append(warnings, st.EngineBugWarnings(g.Name)...)
 }
 
 func (st State) hasSpecOf(group string) bool {

@@ -44,6 +44,8 @@ type Group struct {
 	Looking string `json:"looking,omitempty"`
 	// Written is set once a server of a fresh group has reported data.
 	Written bool `json:"written,omitempty"`
+	// EngineBugs names the known engine bugs whose commands a server has ever run, sorted.
+	EngineBugs []string `json:"engine_bugs,omitempty"`
 	// Probe is the value that verifies replication during bootstrap.
 	Probe string `json:"probe,omitempty"`
 	// WriteProved is set if, during bootstrap, each replica received a write from the master and

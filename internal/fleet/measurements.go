@@ -16,11 +16,13 @@ const (
 	GateFsync   Gate = "fsync"
 	GateErrors  Gate = "errors"
 	GateLatency Gate = "latency"
+	// GateCopies requires that the keys which a known engine bug can change are equal on the replicas, before a master moves.
+	GateCopies Gate = "copies"
 )
 
 // Gates returns all gates in evaluation order.
 func Gates() []Gate {
-	return []Gate{GateSave, GateDisk, GateMemory, GateFsync, GateErrors, GateLatency}
+	return []Gate{GateSave, GateDisk, GateMemory, GateFsync, GateErrors, GateLatency, GateCopies}
 }
 
 // Measurements holds a server's measurements while its goal has Measure set. They cover a few seconds and

@@ -214,6 +214,8 @@ type RedisReport struct {
 	LacksKeys bool `json:"lacks_keys,omitempty"`
 	// Skipped is set if a replica could not run a write from its master, until it has synced in full.
 	Skipped bool `json:"skipped,omitempty"`
+	// EngineBugs names the known bugs of its engine whose commands the server has run since its agent started.
+	EngineBugs []string `json:"engine_bugs,omitempty"`
 	// AwaitsModules is set once the server is ineligible because of the goal's field of that name.
 	AwaitsModules bool `json:"awaits_modules,omitempty"`
 	// Replicas are the replicas that a master sees online.

@@ -29,12 +29,13 @@ type faultFinder func(fleet.Measurements) faults
 // gateBeforeRestart describes the gate that blocks a node's restart, if any. A restart can cause a full sync,
 // for which the master forks and either side may write to disk.
 func (g group) gateBeforeRestart(serversAndMasters []instance) string {
+	measured := slices.DeleteFunc(fleet.Gates(), func(gate fleet.Gate) bool { return gate == fleet.GateCopies })
 	for _, at := range serversAndMasters {
 		evaluate := func(m fleet.Measurements) faults { return resourceFaults(m, g.state.Reports[at.node].Report.Memory) }
 		if slices.Contains(g.rec.Settings.Rolling.Tried, at.node) { // must not block a rollback
 			evaluate = func(fleet.Measurements) faults { return nil }
 		}
-		if _, closed := g.closedGate(at, evaluate, fleet.Gates()...); closed != "" {
+		if _, closed := g.closedGate(at, evaluate, measured...); closed != "" {
 			return closed
 		}
 	}

@@ -120,6 +120,9 @@ func TestNothingIsMeasured(t *testing.T) {
 	f.edit = func(_ string, r *fleet.InstanceReport) { r.Redis.Measurements = nil }
 	id := f.ask(threads("2"), nil)
 	for _, gate := range fleet.Gates() {
+		if gate == fleet.GateCopies { // it needs no measurements
+			continue
+		}
 		f.wait(5 * time.Second)
 		f.reports(id, "main: the server on n2 has not been measured yet")
 		f.skip(id, gate)

@@ -1,0 +1,48 @@
+package fleet_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestEngineBugsNeedBothTheCommandAndTheEngine(t *testing.T) {
+	persist, all := []string{fleet.BugLatePersist}, []string{fleet.BugLatePersist, fleet.BugReusedID, fleet.BugVectorUpdate}
+	for _, c := range []struct {
+		name, engine, version, groupID string
+		recorded, reported, want       []string
+	}{
+		{"never run", "redis", "8.8.0", "id", nil, nil, nil},
+		{"reported", "redis", "7.4.7", "id", nil, persist, persist},
+		{"recorded before a restart", "redis", "8.8.0", "id", persist, nil, persist},
+		{"reported by an earlier group of the same name", "redis", "8.8.0", "other", nil, persist, nil},
+		{"the engine was replaced", "valkey", "9.1.0", "id", all, nil, nil},
+		{"older than some bugs", "redis", "7.4.7", "id", all, nil, persist},
+		{"a two-digit series", "redis", "8.10.1", "id", all, nil, all},
+		{"a bug that only a newer redfleet knows", "redis", "8.8.0", "id", []string{"future"}, nil, nil},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			goal := fleet.InstanceGoal{ID: "i", Group: "main", Kind: fleet.KindRedis, Engine: c.engine, Assigned: fleet.Running}
+			report := fleet.InstanceReport{ID: "i", Group: "main", GroupID: c.groupID,
+				Redis: &fleet.RedisReport{Version: c.version, EngineBugs: c.reported}}
+			st := fleet.State{
+				Groups:  map[string]fleet.Group{"main": {ID: "id", Name: "main", EngineBugs: c.recorded}},
+				Goals:   map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{goal}}},
+				Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Instances: []fleet.InstanceReport{report}}}},
+			}
+			var got []string
+			for _, b := range st.EngineBugsOf("main") {
+				got = append(got, b.Name)
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+			text := strings.Join(st.EngineWarnings(fleet.GroupSpec{Name: "main", Engine: c.engine}), "\n")
+			if warns := strings.Contains(text, "HPERSIST") && strings.Contains(text, "Valkey 9.1"); warns != (c.want != nil) {
+				t.Errorf("the warnings are %q", text)
+			}
+		})
+	}
+}
