@@ -81,9 +81,11 @@ func (c *Client) Failover(ctx context.Context, r FailoverRequest, ui UI) (_ *Fai
 	s.AuditGroup(r.Group)
 	f := &failoverRun{s: s, FailoverRequest: r}
 	f.state, err = s.LoadGroup(ctx, r.Group)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	s.warnOfEngineBugs(f.state.World, r.Group)
+	switch {
 	case f.state.isCluster(r.Group):
 		return f.switchShards(ctx)
 	case r.All || len(r.Shards) > 0:

@@ -19,9 +19,12 @@ import (
 
 // startJob starts a job in the background.
 func (t *term) startJob(ctx context.Context, state fleet.State, secrets *secretStore, work operation.Job) {
-	if work.Task == operation.TaskSwitchover {
+	switch work.Task {
+	case operation.TaskSwitchover:
 		t.startSwitchover(ctx, work.For)
-	} else {
+	case operation.TaskCompare:
+		t.startComparison(ctx, state, secrets, work.Comparison)
+	default:
 		t.startClusterJob(ctx, state, secrets, work)
 	}
 }

@@ -101,6 +101,8 @@ type term struct {
 	backups *backups.Schedule
 	ca      authority
 	restore restoreState
+
+	comparisons comparisons
 }
 
 // newTerm returns a new term.
@@ -109,6 +111,7 @@ func (d *daemon) newTerm(held *consul.Held) *term {
 	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now},
 		jobs: newJobRunner(), waker: newWaker(d.wake, d.log),
 		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
+	t.comparisons.latest = map[string]*comparison{}
 	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, EnginePaths: d.enginePaths, Log: d.log,
 		Effects: d.effects, Wake: t.jobs.wake, Running: &d.background})
 	return t

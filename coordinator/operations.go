@@ -37,10 +37,11 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, st
 	}
 	t.timers.learnTokens(state)
 	t.jobs.forgetClosed(operation.Open(state))
+	t.comparisons.forgetUnneeded(state)
 	maps.DeleteFunc(t.timers.faults, func(group string, _ fault) bool { return state.Groups[group].Cluster == nil })
 	secrets := &secretStore{t: t, state: state, entries: entries}
 	step, due := kinds.All().Next(state, operation.Options{Gap: t.forgetGap, Known: t.timers.tokenAge,
-		Job: t.jobs.jobOf, Shown: t.timers.faultAge,
+		Job: t.jobs.jobOf, Compared: t.comparisons.find, Shown: t.timers.faultAge,
 		ID: t.newID, Secrets: secrets, Certifier: secrets})
 	if !due {
 		return t.haltFrozen(ctx, entries, state)

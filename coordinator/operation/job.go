@@ -3,6 +3,7 @@ package operation
 import (
 	"encoding/json"
 
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -11,6 +12,12 @@ type Task string
 
 // TaskSwitchover moves the master of a Sentinel group. Package coordinator/switchover performs it.
 const TaskSwitchover Task = "switchover"
+
+// TaskCompare compares replicas with their master. It runs alongside a group's other jobs, and Options.Compared has its result.
+const TaskCompare Task = "compare"
+
+// Compare returns the step that starts a comparison.
+func Compare(r copies.Request) Step { return Step{Job: &Job{Task: TaskCompare, Comparison: r}} }
 
 // The tasks on a cluster; coordinator/keeper has a function for each.
 const (
@@ -35,6 +42,8 @@ type Job struct {
 	Task Task
 	// To is the target instance's ID, if any.
 	To string
+	// Comparison replaces For in a TaskCompare.
+	Comparison copies.Request
 }
 
 // Done is a job's outcome. In a cluster, the step that consumes it increments the operation's Round.

@@ -8,6 +8,7 @@ package operation
 import (
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -91,6 +92,8 @@ type Options struct {
 	// Job returns the state of an operation's job on this coordinator, or nil. A cluster's job appears only when it has
 	// ended, and only for the current round. If busy is set, no job can start for the operation.
 	Job func(fleet.Operation) (done *Done, busy bool)
+	// Compared returns the progress or outcome of a comparison on this coordinator, or nil if none has started.
+	Compared func(copies.Request) *copies.Result
 	// Shown returns how long this coordinator has seen the same fault in a group. An empty fault
 	// means none.
 	Shown func(group, fault string) time.Duration

@@ -42,7 +42,8 @@ type fixture struct {
 	// stuck lists groups whose switchovers are refused, leaving the master on n1.
 	stuck []string
 	// forced lists the further checks that switchovers must ignore.
-	forced []string
+	forced   []string
+	comparer comparer
 }
 
 type server struct {
@@ -99,14 +100,16 @@ func (f *fixture) pass() {
 		if f.Plan() {
 			continue
 		}
-		s, due := f.Next(operation.Options{ID: f.id, Known: func(string) time.Duration { return 0 },
+		s, due := f.Next(operation.Options{ID: f.id, Compared: f.compared, Known: func(string) time.Duration { return 0 },
 			Job: func(op fleet.Operation) (*operation.Done, bool) { return f.moved[op.ID], false }})
 		if !due {
 			break
 		}
 		f.Take(s)
 		f.Told = append(f.Told, s.Events...)
-		if s.Job != nil {
+		if s.Job != nil && s.Job.Task == operation.TaskCompare {
+			f.compare(s.Job.Comparison)
+		} else if s.Job != nil {
 			f.move(*s.Job)
 		}
 	}

@@ -146,6 +146,9 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 	case !hasMaster:
 		return decision{step: g.restartNode(node, masters)}
 	case g.op.Rollout.MastersTogether > 0 && g.rec.Cluster == nil:
+		if d, closed := g.copiesGate(o, node); closed {
+			return d
+		}
 		return decision{step: g.park(true)}
 	}
 	return g.requestSwitchover(o, node)
@@ -271,6 +274,9 @@ func (g group) requestSwitchover(o operation.Options, from string) decision {
 		return decision{failed: failover.Loss(last)}
 	}
 	if d := g.wait("the master has not moved away from "+from, last.Outcome); d.failed != "" || asked && g.state.Now.Sub(last.Since) < switchoverDelay {
+		return d
+	}
+	if d, closed := g.copiesGate(o, from); closed {
 		return d
 	}
 	ask := g.failover(o, from)

@@ -134,7 +134,7 @@ func waves(state fleet.State, op fleet.Operation, o operation.Options, p progres
 		}
 		return operation.Step{Requests: []fleet.Operation{op}, Groups: []fleet.Group{withNewDirectives(state, op, p.waiting[0])}}, true
 	}
-	unready := slices.IndexFunc(p.parked, func(g group) bool { return !g.ready() })
+	unready := slices.IndexFunc(p.parked, func(g group) bool { return !g.ready(o) })
 	switch {
 	case unready >= 0 && len(p.active) < most:
 		return p.parked[unready].park(false), true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -27,10 +28,11 @@ func (g group) moved(a fleet.Assessment) bool {
 }
 
 // ready reports whether a parked group is healthy and still needs a switchover.
-func (g group) ready() bool {
+func (g group) ready(o operation.Options) bool {
 	a := assess.Group(g.state, g.rec.Name)
 	why, _ := g.unfit(a)
-	return why == "" && !g.moved(a)
+	_, gate, _ := g.parkedCopies(o, a, g.state.Now)
+	return why == "" && !g.moved(a) && gate != copies.Failed && gate != copies.Closed
 }
 
 // announce schedules a window and records an event for each group.
@@ -61,6 +63,9 @@ func describeUpcoming(win fleet.Window, parked []group) string {
 // rollout does not run while a switchover is open, so it sees only completed ones.
 func runWindow(state fleet.State, op fleet.Operation, o operation.Options, win fleet.Window, parked []group) (operation.Step, bool) {
 	if state.Now.Before(win.Opens) {
+		if s, due := compareForWindow(state, o, win.Opens, parked); due {
+			return s, true
+		}
 		return operation.Wait(op, describeUpcoming(win, parked))
 	}
 	moves, open := switchoversOf(state, op, win), state.Now.Before(win.Closes)
@@ -76,6 +81,11 @@ func runWindow(state fleet.State, op fleet.Operation, o operation.Options, win f
 			continue
 		}
 		why, _ := g.unfit(a)
+		r, gate, unproven := g.parkedCopies(o, a, state.Now)
+		if open && why == "" && gate == copies.Due && !failover.Lossy(last) {
+			return operation.Compare(r), true
+		}
+		why = cmp.Or(why, unproven)
 		if open && why == "" && len(asks) < operation.AtOnce && (!asked || last.Refused && state.Now.Sub(last.Since) >= restartDelay) {
 			ask := g.failover(o, a.Master.Node)
 			ask.Part = op.ID

@@ -2,10 +2,12 @@ package shardfailover
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -27,16 +29,44 @@ func startAutomatic(state fleet.State, o operation.Options) (operation.Step, boo
 		if len(c.Shards) == 0 {
 			continue
 		}
-		op, due := c.forStoppingMaster()
-		if !due {
-			op, due = c.forSpreading()
-		}
-		if due {
+		if op, due := c.forStoppingMaster(); due {
 			op.ID = o.ID()
 			return operation.Step{Requests: []fleet.Operation{op}}, true
 		}
+		if op, due := c.forSpreading(); due {
+			if s, due := c.startSpreading(op, o); due {
+				return s, true
+			}
+		}
 	}
 	return operation.Step{}, false
+}
+
+// startSpreading requests a switchover that spreads the masters. It often promotes a replica that has just restarted, so
+// it passes the same gate as those of a rollout. A closed gate counts as a failed attempt.
+func (c Cluster) startSpreading(op fleet.Operation, o operation.Options) (operation.Step, bool) {
+	s := c.shard(op.Cluster.Shards[0])
+	to, _ := c.successor(op, s)
+	r := copies.NewRequest(c.state, c.Spec.Name, fmt.Sprint("attempt ", op.Cluster.Failures), []copies.Shard{{
+		Master:   fleet.Member{Node: s.Master.Node, Addr: s.Master.Addr},
+		Replicas: []fleet.Member{{Node: to.Node, Addr: to.Addr}},
+	}})
+	override := fmt.Sprintf("redfleet failover %s --shard %d --to %s", c.Spec.Name, s.Number, op.To)
+	switch gate, why := copies.Decide(r, o.Compared, c.state.Now, override); gate {
+	case copies.Due:
+		return operation.Compare(r), true
+	case copies.Running:
+		return operation.Step{}, false
+	case copies.Open:
+		op.ID = o.ID()
+		return operation.Step{Requests: []fleet.Operation{op}}, true
+	default:
+		op.ID = o.ID()
+		move := Move{Shard: s.Number, Error: why}
+		step, due := finish(c.state, with(op, []Move{move}), []Move{move})
+		step.Events = []fleet.Event{operation.Event(c.state, c.Spec.Name, op, "the masters of "+c.Spec.Name+" cannot be spread", move.String())}
+		return step, due
+	}
 }
 
 // pastSwitchovers returns the cluster's switchovers, oldest first.

@@ -1,0 +1,109 @@
+//go:build long
+
+package restart
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+)
+
+const orders = "{b}orders"
+
+func (r *rig) restartAll() fleettest.Result {
+	return r.Try("restart", "main", "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,errors,latency,disk,memory", "--timeout", "5m")
+}
+
+// awaitWarning waits until verify passes and warns of a command.
+func (r *rig) awaitWarning(command string) {
+	r.t.Helper()
+	waittest.NoError(r.t, limit, func() error {
+		result := r.Try("verify")
+		return fleettest.Expect(result.Code == 0 && result.Contains(command), "verify: %s", result)
+	})
+}
+
+// run sends commands that are separated by semicolons to the master.
+func (r *rig) run(commands string) {
+	r.t.Helper()
+	for line := range strings.SplitSeq(commands, ";") {
+		var command []any
+		for word := range strings.FieldsSeq(line) {
+			command = append(command, word)
+		}
+		r.do(r.master, command...)
+	}
+}
+
+// TestRestartKeepsPersistedFieldsLong has a replica lose a field to a late HPERSIST.
+func TestRestartKeepsPersistedFieldsLong(t *testing.T) {
+	for name, c := range map[string]struct{ spec, engine, persist string }{
+		"hpersist": {sentinel, "redis-7.4.7", "HPERSIST " + orders},
+		"cluster":  {cluster, "redis-8.8.0", "HGETEX " + orders + " PERSIST"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, c.spec, c.engine)
+			r.run(fmt.Sprintf("HSET %s a paid b paid; HEXPIRE %[1]s 1000 FIELDS 1 b", orders))
+			if result := r.Try("verify"); result.Contains("HPERSIST") {
+				t.Errorf("verify warns too early: %s", result)
+			}
+			for _, replica := range r.replicas {
+				r.do(replica, "CLIENT", "PAUSE", 3000, "WRITE")
+			}
+			r.run(fmt.Sprintf("HEXPIRE %s 2 FIELDS 1 a; %s FIELDS 1 a", orders, c.persist))
+			r.awaitWarning("HPERSIST")
+			if result := r.restartAll(); result.Code == 0 || !result.Contains("differs from its master in 1 of its hash keys") {
+				t.Fatalf("restart: %s", result)
+			}
+			r.Run("compare", "main", "--repair", "--yes")
+			r.Run("operations", "resume")
+			r.WaitState("the rollout ends", func(s fleet.State) bool { return !s.InRollout("main") })
+			r.awaitWarning("HPERSIST") // no running server has run it
+			if value := r.do(r.Shards("main")[0].Master, "HGET", orders, "a"); value != "paid" {
+				t.Errorf("the field is %q", value)
+			}
+		})
+	}
+}
+
+// TestRestartPassesWithAHashThatAlwaysChangesLong needs the gate's write pause to compare that hash.
+func TestRestartPassesWithAHashThatAlwaysChangesLong(t *testing.T) {
+	r := newRig(t, sentinel+"[[group.user]]\nname = \"app\"\ncommands = [\"+@read\"]\nkeys = [\"~*\"]\n", "redis-8.8.0")
+	r.run(fmt.Sprintf("HSET %s a paid; HEXPIRE %[1]s 1000 FIELDS 1 a; HPERSIST %[1]s FIELDS 1 a", orders))
+	r.awaitWarning("HPERSIST")
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	client := goredis.NewClient(&goredis.Options{Addr: r.master.String(), Password: r.Password(), Protocol: 2, MaxRetries: -1})
+	defer client.Close()
+	go func() {
+		for ctx.Err() == nil && client.HIncrBy(ctx, orders, "count", 1).Err() == nil { // until the switchover
+		}
+	}()
+	r.restartAll().Must(t)
+}
+
+// TestOnlyIdempotentEntriesCauseAWarningLong hides a stream among other keys, in another database.
+func TestOnlyIdempotentEntriesCauseAWarningLong(t *testing.T) {
+	r := newRig(t, sentinel, "redis-8.8.0")
+	r.run("XADD plain * f 1; VADD vectors VALUES 2 1 0 a")
+	r.awaitWarning("VADD")
+	if result := r.Try("verify"); result.Contains("IDMP") {
+		t.Errorf("verify warns of a plain XADD: %s", result)
+	}
+	r.do(r.master, "EVAL", `redis.call('SELECT', 3)
+		for i = 1, 600 do redis.call('SET', i, i) end
+		return redis.call('XADD', 'jobs', 'IDMPAUTO', 'producer', '*', 'f', 1)`, 0)
+	r.awaitWarning("IDMP")
+	r.run("VADD vectors VALUES 2 0 1 a") // not replicated; a restart from a snapshot does not repair that
+	if result := r.restartAll(); result.Code == 0 || !result.Contains("differs from its master in 1 of its stream and vectorset keys") {
+		t.Errorf("restart: %s", result)
+	}
+}
