@@ -19,8 +19,8 @@ type FinalState struct {
 	AOFCreated int64 `json:"aof_created"`
 }
 
-// savedIn reports whether the snapshot has that state, and the AOF nothing more.
-func (f FinalState) savedIn(files newest.Files) bool {
+// SavedIn reports whether the snapshot has that state, and the AOF nothing more.
+func (f FinalState) SavedIn(files newest.Files) bool {
 	sameAOF := files.AOF != newest.AOF{} && files.AOF.Created == f.AOFCreated && files.AOF.Size <= f.AOFSize
 	return f.ReplID != "" && files.ReplID == f.ReplID && files.Offset == f.Offset && sameAOF
 }
@@ -39,7 +39,7 @@ func resumes(g *fleet.InstanceGoal, in Instance, d fence.Decision) bool {
 	master, runs := runningMaster(g, in, d)
 	final := in.Memory.Final
 	return runs && g.Config.Persistent() && !in.Memory.Skips.Lacking &&
-		final.savedIn(in.Disk.Files) && final.continuesFrom(master)
+		final.SavedIn(in.Disk.Files) && final.continuesFrom(master)
 }
 
 // runningMaster returns the master that a starting replica will follow, if it is serving.

@@ -61,6 +61,18 @@ func TestStartFromTheFinalSnapshot(t *testing.T) {
 	}
 }
 
+func TestStartLoadsTheSnapshotThatGaveThePosition(t *testing.T) {
+	for _, want := range []bool{false, true} {
+		in := stoppedAsPlanned()
+		in.Memory.Final = FinalState{}
+		in.Copies.Node, in.Copies.Answers = "n1", []newest.Answer{{Node: "n1", FromSnapshot: want}}
+		out, _, _ := planOne(goal(fleet.KindRedis, nil), in, time.Time{})
+		if s := out.Steps[0]; s.SnapshotFirst != want || s.AOFWasOff != want {
+			t.Errorf("position from the snapshot: %t; the step is %+v", want, s)
+		}
+	}
+}
+
 func TestCorruptFilesNeedAMasterWithData(t *testing.T) {
 	for keys := range int64(2) {
 		in := stoppedAsPlanned()

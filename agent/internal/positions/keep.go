@@ -18,10 +18,22 @@ type heldNote struct {
 	Files string `json:"files,omitempty"`
 }
 
-func (ro *round) held() (note heldNote, found bool) {
-	text, found := kept.Pending(ro.dir())
+func (l *Local) held() (note heldNote, found bool) {
+	text, found := kept.Pending(l.dir)
 	_ = json.Unmarshal(text, &note) // without a note, the files count as different from the master's
 	return note, found
+}
+
+// asBeforeStart restores what the AOF showed about a position, until a start from the final snapshot replaced it.
+func (l *Local) asBeforeStart(p newest.Position) newest.Position {
+	if p.Inexact || !p.Known() {
+		return p
+	}
+	before, _ := l.held()
+	if before.Growth != (newest.Growth{}) && !before.Inexact && before.ReplID == p.ReplID && before.Offset == p.Offset {
+		p.Growth, p.Stale, p.At = before.Growth, false, before.At
+	}
+	return p
 }
 
 // keepFiles links the data files of a running server that a sync could overwrite at any moment, and releases them when that
@@ -38,13 +50,13 @@ func (ro *round) keepFiles(ctx context.Context) {
 	risk := !ro.current || ro.relinks || ro.last.Master && (ro.paused || ro.disputed() || len(ro.last.Unlinked) > 0)
 	note, held := ro.held()
 	if held && ro.live && !ro.unnamed && (!risk || ro.last.Master && note.Files != now.Files) {
-		held = !ro.do(ctx, LabelKeep, func(context.Context) error { return kept.Discard(ro.dir()) })
+		held = !ro.do(ctx, LabelKeep, func(context.Context) error { return kept.Discard(ro.dir) })
 	}
 	if !held && ro.live && !ro.unnamed && risk && ro.last.Data {
 		text, _ := json.Marshal(now) // cannot fail
-		ro.do(ctx, LabelKeep, func(context.Context) error { return kept.Hold(ro.dir(), text) })
+		ro.do(ctx, LabelKeep, func(context.Context) error { return kept.Hold(ro.dir, text) })
 	}
-	removed, err := kept.Prune(ro.dir(), time.Now())
+	removed, err := kept.Prune(ro.dir, time.Now())
 	if err != nil {
 		ro.Log.WithError(err).Debug("cannot check the kept files")
 	}
@@ -69,7 +81,7 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 	}
 	path := ""
 	ro.do(ctx, LabelKeep, func(context.Context) (err error) {
-		path, err = kept.Keep(ro.dir(), time.Now())
+		path, err = kept.Keep(ro.dir, time.Now())
 		return err
 	})
 	e := fleet.Event{Group: ro.goal.Group, Why: "the sync had replaced its files before they could be kept, or it had none"}

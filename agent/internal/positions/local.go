@@ -33,6 +33,7 @@ func Applies(g *fleet.InstanceGoal, in converge.Instance) bool {
 type Local struct {
 	goal   *fleet.InstanceGoal
 	node   string
+	dir    string
 	record newest.PositionRecord
 	memory newest.Memory
 }
@@ -46,8 +47,8 @@ func Load(dataDir string, store *state.Store, g *fleet.InstanceGoal, m converge.
 		shard = own.Number
 	}
 	key := fmt.Sprintf("%s/%d/%d", g.GroupID, shard, m.Site.Epoch)
-	l := Local{goal: g, node: fleet.NodeAt(slices.Concat(g.Servers, g.Sentinels), g.Addr)}
-	text, err := safefile.Read(filepath.Join(apply.Dir(dataDir, g.ID), recordFile))
+	l := Local{goal: g, node: fleet.NodeAt(slices.Concat(g.Servers, g.Sentinels), g.Addr), dir: apply.Dir(dataDir, g.ID)}
+	text, err := safefile.Read(filepath.Join(l.dir, recordFile))
 	if err != nil || json.Unmarshal(text, &l.record) != nil || l.record.Key != key {
 		l.record = newest.PositionRecord{Key: key}
 	}
@@ -63,10 +64,14 @@ func (l *Local) AtRest(in converge.Instance) newest.Answer {
 	if l.goal.Cluster != nil {
 		master = in.Memory.Seat.Slots != "" && in.Memory.Seat.Follows == ""
 	}
+	files := in.Disk.Files
+	// A synchronous group always starts from its AOFs, which have every confirmed write.
+	files.SavedLast = l.goal.Synchronous == 0 && (files.SavedLast || in.Memory.Final.SavedIn(files))
 	a := newest.AtRest(l.record, l.memory, newest.Stopped{
-		Node: l.node, Files: in.Disk.Files, Master: master, Boot: in.Boot, Under: in.Memory.StoppedUnder, ReplID: in.Memory.ReplID,
+		Node: l.node, Files: files, Master: master, Boot: in.Boot, Under: in.Memory.StoppedUnder, ReplID: in.Memory.ReplID,
 		Sentinels: len(l.goal.Sentinels), EverySecond: l.goal.Synchronous > 0,
 	})
+	a.Position = l.asBeforeStart(a.Position)
 	a.Blank = converge.ExpectsFiles(l.goal) && !a.Data && len(l.record.History) == 0
 	a.Skipped = !a.Master && in.Memory.Skips.Lacking
 	return a
@@ -80,6 +85,7 @@ func Describe(files rdb.Files, aof bool) newest.Files {
 	if aof && files.Newest() == rdb.AOF {
 		f.AOF, f.Logged, f.Appended = extentOf(files), max(0, files.AOFTime.Unix()), files.AppendedSinceSnapshot()
 		f.Tail = newest.TailOf(files.LastWrites())
+		f.SavedLast = files.SavedAfterAOF()
 	}
 	return f
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
@@ -199,7 +198,7 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 	if unwritten || !confirmed && !due && r.Master == master && r.RunID == info.RunID {
 		return s.Position
 	}
-	dir, names := ro.dir(), rdb.DefaultNames()
+	dir, names := ro.dir, rdb.DefaultNames()
 	if ro.unmoved() {
 		dir, names = ro.goal.Adopted.Dir, rdb.Names(ro.in.Facts.Memory.OriginNames).OrDefault()
 	}
@@ -216,8 +215,6 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 	return s.Position
 }
 
-func (ro *round) dir() string { return apply.Dir(ro.DataDir, ro.goal.ID) }
-
 func (ro *round) covered() bool { return ro.Covered != nil && ro.Covered(ro.goal, &ro.in.Facts) }
 
 func (ro *round) saveRecord(ctx context.Context) (saved bool) {
@@ -226,7 +223,7 @@ func (ro *round) saveRecord(ctx context.Context) (saved bool) {
 	}
 	text, _ := json.Marshal(ro.record) // cannot fail
 	began := time.Now()
-	saved = ro.do(ctx, LabelRecord, func(context.Context) error { return safefile.Write(filepath.Join(ro.dir(), recordFile), text, 0o600) })
+	saved = ro.do(ctx, LabelRecord, func(context.Context) error { return safefile.Write(filepath.Join(ro.dir, recordFile), text, 0o600) })
 	ro.repliedAt = ro.repliedAt.Add(time.Since(began)) // a slow disk is not a pause
 	if !saved {
 		ro.record.Samples = nil // so that remember does not note a position that is not on disk

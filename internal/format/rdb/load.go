@@ -54,6 +54,16 @@ func (f Files) AppendedSinceSnapshot() int64 {
 	return f.aof.increments
 }
 
+// saveMargin exceeds the time between a fork and the child's writing of the header, in which the server still takes writes.
+const saveMargin = time.Second
+
+// SavedAfterAOF reports whether the save of the snapshot began after the last write to the AOF, so that it has them all. The
+// file's own time shows only when the save ended. A header from after that time was written by another clock.
+func (f Files) SavedAfterAOF() bool {
+	began := f.Aux.Created
+	return f.rdbComplete && f.aof.padded == "" && began.Sub(f.aof.begun) >= saveMargin && !began.After(f.RDBTime)
+}
+
 // AOFWasOff records that the agent last saw the server with AOF off, so a later snapshot supersedes
 // the AOF. If keeps is false, the group has no persistence and the AOF never counts as data.
 func (f *Files) AOFWasOff(keeps bool) {

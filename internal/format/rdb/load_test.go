@@ -10,6 +10,33 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
+func TestSavedAfterAOF(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, "appendonly yes\nsave 3600 1\n")
+	s.Do("SET", "key", "value")
+	s.Stop(syscall.SIGTERM)
+	began := inspected(t, s.dir).Aux.Created
+	parts, _ := filepath.Glob(filepath.Join(s.dir, "appendonly*", "*"))
+	parts = append(parts, filepath.Join(s.dir, "appendonly.aof")) // before Redis 7.0
+	for name, tc := range map[string]struct {
+		logged, ended time.Duration
+		want          bool
+	}{
+		"the last write came first":   {logged: -time.Second, want: true},
+		"a write just after the fork": {logged: -time.Millisecond, ended: time.Minute},
+		"a write during the save":     {logged: time.Second, ended: time.Minute},
+		"the disk has a slower clock": {logged: -time.Minute, ended: -time.Second},
+	} {
+		for _, part := range parts {
+			_ = os.Chtimes(part, time.Time{}, began.Add(tc.logged))
+		}
+		errtest.Must(t, os.Chtimes(filepath.Join(s.dir, "dump.rdb"), time.Time{}, began.Add(tc.ended)))
+		if got := inspected(t, s.dir).SavedAfterAOF(); got != tc.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
 func TestAppendedSinceSnapshot(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, "appendonly yes\nsave \"\"\n")

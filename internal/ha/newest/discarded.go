@@ -39,10 +39,10 @@ func (r *PositionRecord) Discarded(p Position, history []Span) Loss {
 		return Loss{Unrelated: true}
 	}
 	beyond, end := p.Written-history[i].End, history[i].Estimate
-	if beyond <= 0 {
-		return Loss{Possible: p.Stale}
+	if beyond <= 0 { // a lower bound does not show that, unless the term's own master has resumed with all its writes
+		return Loss{Possible: p.Stale || p.Inexact && !end.Complete}
 	}
-	if writes := beyond - end.Slack - r.unloggedSince(end.From); writes > 0 && !end.Stale {
+	if writes := beyond - end.Slack - r.unloggedSince(end.From) - p.unlogged(); writes > 0 && !end.Stale {
 		return Loss{Bytes: writes}
 	}
 	return Loss{Possible: p.Stale || end.Stale || !end.Complete}

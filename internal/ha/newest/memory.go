@@ -27,7 +27,7 @@ type Memory struct {
 
 // See adds a sighting. Call it at most once a second for each node.
 func (m *Memory) See(s Sighting) {
-	s.Offset = s.Written
+	s.Offset, s.Inexact, s.Growth = s.Written, false, Growth{}
 	if !s.Known() { // pings alone must not cause a write to disk
 		s.Position = Position{}
 	}
@@ -78,21 +78,26 @@ type Stopped struct {
 // AtRest returns the answer for a copy whose position comes from its files.
 func AtRest(r PositionRecord, m Memory, s Stopped) Answer {
 	p, intact := r.OnDisk(s.Files)
+	p = r.markInexact(p, s.Files)
 	interval := idleInterval
 	if s.EverySecond {
 		interval = time.Second
 	}
-	if r.outgrownBy(s.Files, interval) {
+	saved, fromSnapshot := r.finalSnapshot(s.Files, p)
+	if fromSnapshot {
+		p, s.Files.Tail = saved, ""
+	} else if r.outgrownBy(s.Files, interval) {
 		p.Stale, p.At = true, s.Files.Logged
 	}
 	rolledBack := m.Recorded.After(r.Last())
 	a := m.Answer(s.Node, rolledBack || s.Files.AOF == AOF{} || !p.Known())
 	a.Position, a.Data, a.Master, a.Polled = p, s.Files.Data, s.Master, p.Written
 	a.History, a.Tail, a.Counts = r.History, s.Files.Tail, a.Counts && !rolledBack
+	a.FromSnapshot = fromSnapshot
 	if last := r.Last(); last.ReplID == p.ReplID {
 		a.Polled = min(p.Written, last.Written)
 	}
-	if from := r.sampleFor(s.Files.AOF); s.Files.AOF != (AOF{}) && from.Offset <= p.Offset {
+	if from := r.sampleFor(s.Files.AOF); s.Files.AOF != (AOF{}) && from.Offset <= p.Offset && !fromSnapshot {
 		a.SampledAt, a.Slack = from.Offset, from.Slack
 	}
 	if s.Under != s.Node {

@@ -17,6 +17,10 @@ type stoppedCopy struct {
 func TestAtRest(t *testing.T) {
 	last := at(3, "new", 1320)
 	plusPings := func(p Position, bytes int64) Position { p.Offset += bytes; return p }
+	grown := func(p Position, from int64) Position {
+		p.Inexact, p.Growth = true, Growth{from, p.Written - from}
+		return p
+	}
 	// Only a copy that has lost writes gives its latest sightings.
 	sawN2 := []Sighting{{Node: "n2", Position: last}}
 	for name, tc := range map[string]struct {
@@ -33,7 +37,7 @@ func TestAtRest(t *testing.T) {
 		},
 		"it can have writes after its last poll": {
 			func(c *stoppedCopy) { c.Files.AOF.Size += 30 },
-			Answer{Position: plusPings(at(3, "new", 1350), 2*pingRate), Complete: true, Polled: 1320, SampledAt: 1320},
+			Answer{Position: plusPings(grown(at(3, "new", 1350), 1320), 2*pingRate), Complete: true, Polled: 1320, SampledAt: 1320},
 		},
 		"a reboot after a planned stop loses nothing": {
 			func(c *stoppedCopy) { c.Boot, c.Under = "second", "n1" },
@@ -45,11 +49,11 @@ func TestAtRest(t *testing.T) {
 		},
 		"a shorter AOF has lost writes": {
 			func(c *stoppedCopy) { c.Files.AOF.Size-- },
-			Answer{Position: at(3, "new", 1299), Polled: 1299, SampledAt: 1000},
+			Answer{Position: grown(at(3, "new", 1299), 1000), Polled: 1299, SampledAt: 1000},
 		},
 		"an AOF that reaches no sample is not estimated from one": {
 			func(c *stoppedCopy) { c.Files.AOF.Size = 450 },
-			Answer{Position: at(3, "new", 950), Polled: 950},
+			Answer{Position: inexact(at(3, "new", 950)), Polled: 950},
 		},
 		"a directory that was rolled back does not count": {
 			func(c *stoppedCopy) { c.memory.Recorded, c.memory.Joined = at(3, "new", 1321), true },
@@ -60,7 +64,7 @@ func TestAtRest(t *testing.T) {
 				c.record.Samples[0].Position, c.record.Samples[1].Position = at(2, "old", 900), at(3, "new", 0)
 				c.Files.AOF.Size = 600
 			},
-			Answer{Position: at(2, "old", 1000), Polled: 1000, SampledAt: 900},
+			Answer{Position: grown(at(2, "old", 1000), 900), Polled: 1000, SampledAt: 900},
 		},
 		"a promotion after the last sample begins a term": {
 			func(c *stoppedCopy) { c.record.Master = false },

@@ -48,6 +48,10 @@ type Position struct {
 	// Stale is set if the copy's files grew long after its last sample. Pub/sub messages and barriers advance the offset but
 	// not the AOF, so the copy can be later than this position by any amount.
 	Stale bool `json:"stale,omitempty"`
+	// Inexact is set if the position is a lower bound at all, because no sample or snapshot has the end of the AOF.
+	Inexact bool `json:"inexact,omitempty"`
+	// Growth is set if the AOF has grown since a sample, also if a final snapshot makes the position exact.
+	Growth Growth `json:"growth,omitzero"`
 }
 
 // Known reports whether the position has a term.

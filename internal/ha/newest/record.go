@@ -79,6 +79,8 @@ type Files struct {
 	Saved  int64
 	// Appended is how many bytes of writes the AOF is known to have beyond the snapshot.
 	Appended int64
+	// SavedLast is set if the snapshot is known to have every write of the AOF.
+	SavedLast bool
 }
 
 // rewrites reports whether a later AOF can be a rewrite of an earlier one. A start also creates an AOF: from a snapshot,

@@ -10,6 +10,8 @@ func at(count uint64, replID string, written int64) Position {
 	return Position{Term: Term{Count: count}, ReplID: replID, Offset: written, Written: written}
 }
 
+func inexact(p Position) Position { p.Inexact = true; return p }
+
 func aof(size int64) AOF { return AOF{Created: 50, Seq: 2, Size: size} }
 
 // recorded returns a master's record with two samples, 300 bytes of writes and 20 of pings apart.
@@ -202,6 +204,10 @@ func TestDiscarded(t *testing.T) {
 		"never recorded":                   {p: at(2, "old", Unbounded), want: Loss{Unrelated: true}},
 		"of another history":               {p: at(2, "other", 1), want: Loss{Unrelated: true}},
 		"behind by a stale position":       {p: stale(at(2, "old", 800)), want: Loss{Possible: true}},
+		"behind by a lower bound":          {p: inexact(at(2, "old", 800)), want: Loss{Possible: true}},
+		"a lower bound behind its master":  {p: inexact(at(2, "old", 800)), end: restarted},
+		"a snapshot ahead by messages":     {p: Position{ReplID: "old", Written: 5000, Growth: Growth{800, 90}}, want: Loss{Possible: true}},
+		"a snapshot ahead by writes":       {p: Position{ReplID: "old", Written: 5000, Growth: Growth{800, 130}}, want: Loss{Bytes: 30}},
 		"ahead even by a stale position":   {p: stale(at(2, "old", 930)), want: Loss{Bytes: 30}},
 		"ahead of a restart by messages":   {p: at(2, "old", 2900), end: restarted},
 		"ahead of a restart by writes":     {p: at(2, "old", 2940), end: restarted, want: Loss{Bytes: 40}},

@@ -29,6 +29,8 @@ type Answer struct {
 
 	// Complete is set for a stopped master whose files have every write that it acknowledged.
 	Complete bool `json:"complete,omitempty"`
+	// FromSnapshot is set if the server must start from its snapshot instead of its AOF to have this position.
+	FromSnapshot bool `json:"from_snapshot,omitempty"`
 	// Unrecorded is set for files whose position no agent has ever recorded.
 	Unrecorded bool `json:"-"`
 	// Blank is set for a directory with neither keys nor a record, in a group that should have both on some node.
@@ -238,6 +240,7 @@ func (c Case) normalized() Case {
 			a.Term = Term{Count: firstCount - 1}
 		}
 	}
+	orderByGrowth(c.Answers)
 	orderByTails(c.Answers)
 	return c
 }
