@@ -56,20 +56,34 @@ func isUnused(i *redis.Info) bool {
 	return i != nil && i.Role == fleet.RoleReplica && i.Keys == 0 && i.LinkDownFor < 0 && !i.Loading
 }
 
-// restartCovered restarts the replicas that started from an empty directory and have received nothing, once their real
-// directory is back. Any other covered server keeps running, because it may have the only copy of a write.
+// foundItsVolume reports whether a server of a synchronous group may be restarted from the data in its directory.
+func (a *agent) foundItsVolume(g *fleet.InstanceGoal, in converge.Instance) bool {
+	if m := a.instances.of(g.ID).member; m == nil || !m.Status().MaySwitchDirectory {
+		return false
+	}
+	local := positions.Load(a.cfg.DataDir, a.store, g, in.Memory)
+	return !local.AtRest(converge.Instance{}).Blank
+}
+
+// restartCovered restarts the replicas that started from an empty directory and have received nothing, or from an outdated
+// one, once their real directory is back. Any other covered server keeps running, because it may have the only copy of a write.
 func (a *agent) restartCovered(ctx context.Context, seen map[fleet.InstanceID]observe.Seen, out *converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]
-		if !isUnused(s.Info) || !a.isCovered(&g, &s.Facts) {
+		reason := "it is empty, and its directory was covered by a mount or replaced"
+		if a.foundItsVolume(&g, s.Facts) {
+			reason = "its data volume was mounted after it had started"
+		} else if !isUnused(s.Info) {
+			continue
+		}
+		if !a.isCovered(&g, &s.Facts) {
 			continue
 		}
 		// A server refuses to exit if it cannot save to a deleted directory. The next pass repeats a failed command.
 		server, _ := a.observer.Connections(g.ID)
 		err := a.effects.Do(ctx, apply.LabelRestart, func(ctx context.Context) error { return server.ConfigSet(ctx, "save", "") })
 		if err == nil {
-			out.Steps = append(out.Steps, converge.Step{Kind: converge.Restart, Instance: g.ID,
-				Reason: "it is empty, and its directory was covered by a mount or replaced"})
+			out.Steps = append(out.Steps, converge.Step{Kind: converge.Restart, Instance: g.ID, Reason: reason})
 		}
 	}
 }

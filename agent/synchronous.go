@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/member"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/ha/roles"
 )
@@ -46,6 +47,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
 			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || replicaHasAOFGap(s),
+			Forced:    s.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, a.now()),
 		}
 		if simulated := a.outside.Supervisor != nil; !simulated {
 			input.PID = s.Facts.Unit.PID

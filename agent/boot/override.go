@@ -52,6 +52,10 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 		return converge.Plan(n.goal, converge.Facts{Now: time.Now(), Instances: map[fleet.InstanceID]converge.Instance{id: in}})
 	}
 	plan := Override{Instance: n.instance, rule: rule, store: n.store, effects: effect.New(o.Hook)}
+	if rule == fence.RuleAwaitNewest && n.instance.Synchronous > 0 {
+		err := n.planLastResort(ctx, observer, &plan)
+		return plan, err
+	}
 	if rule == fence.RuleAwaitNewest {
 		if err := n.planContinuation(observer, in, &plan); err != nil || plan.Running {
 			return plan, err
@@ -89,13 +93,35 @@ func (n nodeState) planContinuation(observer *observe.Observer, in converge.Inst
 	}
 	wait := in.Copies.Wait()
 	if wait == nil {
-		return fmt.Errorf("%s is not the newest available copy of a group that is waiting, so nothing was changed: "+
-			"redfleet status %s names the node on which to run this command", g.ID, g.Group)
+		return notTheNewest(g)
 	}
 	plan.Discards = wait.Discards(n.config.Node)
 	plan.Start.Reason = "an operator chose to continue without " + wait.For + ", which discards " + plan.Discards
 	plan.via, plan.password = observer.Via(*g), n.password
 	return nil
+}
+
+// planLastResort checks that a synchronous group is waiting because its copies are outdated, and that this is the best one.
+func (n nodeState) planLastResort(ctx context.Context, observer *observe.Observer, plan *Override) error {
+	g := &n.instance
+	plan.via, plan.password, plan.Running = observer.Via(*g), n.password, true
+	server := plan.via.Server(g.Addr, n.password.Reveal())
+	defer func() { _ = server.Close() }()
+	self, err := server.InSync(ctx)
+	if err != nil {
+		return fmt.Errorf("%s does not respond, so nothing was changed: %w", g.ID, err)
+	}
+	if !self.Note.LastResort || self.Note.Copy == nil {
+		return notTheNewest(g)
+	}
+	plan.Discards = self.Note.Copy.Lacks()
+	plan.Start.Reason = "an operator chose to continue from an outdated copy, which discards " + plan.Discards
+	return nil
+}
+
+func notTheNewest(g *fleet.InstanceGoal) error {
+	return fmt.Errorf("%s is not the newest available copy of a group that is waiting, so nothing was changed: "+
+		"redfleet status %s names the node on which to run this command", g.ID, g.Group)
 }
 
 // promoted reports whether the running server has become the master.

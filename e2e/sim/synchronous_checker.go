@@ -63,11 +63,18 @@ func (c *synchronousChecker) record() insync.Record {
 
 // readRecord notes the record that a node has just stored.
 func (c *synchronousChecker) readRecord(n *node) {
-	var r insync.Record
+	var file struct {
+		insync.Record
+		Age insync.Age
+	}
 	text, err := os.ReadFile(filepath.Join(n.instanceDir(mainServer), "in-sync.json"))
-	if err != nil || json.Unmarshal(text, &r) != nil {
+	if err != nil || json.Unmarshal(text, &file) != nil {
 		return
 	}
+	if file.Age == insync.Outdated && !slices.ContainsFunc(slices.Concat(wipes(), diskRollbacks()), c.w.schedule.has) {
+		c.failOnce("in-sync", "%s considers its directory outdated, although no disk was faulty", n.name)
+	}
+	r := file.Record
 	key, majority := fmt.Sprint(r.Version, r.MasterRunID, r.Set), fleet.Majority(len(c.w.members()))
 	defer c.checkDisks()
 	c.mu.Lock()

@@ -5,7 +5,6 @@ package member
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -63,6 +62,8 @@ type Input struct {
 	Stopping, SaveStops bool
 	// Skipped is set if the server could not run a write from its master.
 	Skipped bool
+	// Forced is set while an operator lets this server take over although its copy is outdated.
+	Forced bool
 	// Tracker is nil while the server's position is not recorded.
 	Tracker *positions.Tracker
 }
@@ -72,6 +73,8 @@ type Status struct {
 	Report *fleet.InSyncReport
 	// Awaited is set if replies wait for this replica.
 	Awaited bool
+	// MaySwitchDirectory is set if the server may be restarted from a directory that has covered its own.
+	MaySwitchDirectory bool
 	// Left is set once the server is under Sentinel's control again.
 	Left bool
 }
@@ -95,6 +98,7 @@ type Member struct {
 	store  store
 	state  insync.State
 	stored insync.Record
+	age    insync.Age
 	// runID is the process for which stored was read.
 	runID string
 	// silent is set if the server did not answer the last poll.
@@ -162,9 +166,10 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 		if !m.stored.Related(initial) {
 			m.stored = initial
 		}
+		_, m.age = m.onDisk()
 	}
 	f := insync.Facts{Now: time.Now(), LostAfter: in.Goal.Monitor.SynchronousLostAfter(), Self: self, Local: m.local(in, self),
-		Peers: peers, Stored: m.stored, Consul: m.store.last,
+		Peers: peers, Stored: m.stored, Consul: m.store.last, Instance: in.Goal.ID, Forced: in.Forced,
 		BusyFor: in.Goal.Monitor.SynchronousBusyFor(), Stalled: stalled, Maintenance: in.Goal.Measure}
 	step := m.state.Next(f)
 	defer func() {
@@ -177,7 +182,7 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 		if step.Record.MasterRunID != self.RunID { // even if the disk is full
 			m.group.announce(false)
 		}
-		return true, m.save(ctx, in, step.Record)
+		return true, m.save(ctx, in, step)
 	case insync.Publish:
 		if c := step.Note.Copy; c != nil && self.Note.Copy == nil {
 			m.Log.Infof("the data is at offset %d of replication ID %.8s, in term %s of its history", c.Offset, c.ReplID, c.Term)
@@ -208,7 +213,7 @@ func (m *Member) reportSlow(in *Input, slow []string) {
 
 // local returns what only this node can observe about its server.
 func (m *Member) local(in *Input, self insync.Server) insync.Local {
-	l := insync.Local{Leaving: in.SaveStops || in.Stopping && !self.Master, Skipped: in.Skipped}
+	l := insync.Local{Leaving: in.SaveStops || in.Stopping && !self.Master, Skipped: in.Skipped, Age: m.age}
 	if self.Rewrite > 0 {
 		// Until its first rewrite is done, an AOF collects new writes in this file, which a start ignores.
 		names := rdb.DefaultNames()
@@ -230,27 +235,26 @@ func (m *Member) local(in *Input, self insync.Server) insync.Local {
 }
 
 // Stored returns the record in a server's directory, or the zero value. An unreadable file counts as a lost disk.
-func Stored(dir string) (r insync.Record) {
-	text, err := safefile.Read(filepath.Join(dir, recordFile))
-	if err != nil || json.Unmarshal(text, &r) != nil {
-		return insync.Record{}
-	}
-	return r
-}
+func Stored(dir string) insync.Record { return readFile(dir).Record }
 
-func (m *Member) save(ctx context.Context, in *Input, r insync.Record) error {
-	text, _ := json.Marshal(r) // cannot fail
+func (m *Member) save(ctx context.Context, in *Input, step insync.Step) error {
+	r, text := step.Record, m.encode(step)
 	err := m.Effects.Do(ctx, LabelStore, func(context.Context) error { return safefile.Write(filepath.Join(m.Dir, recordFile), text, 0o600) })
 	if err != nil {
 		return err
 	}
 	before, now := strings.Join(m.stored.Members(), ", "), strings.Join(r.Members(), ", ")
-	m.Log.Infof("in-sync record %d: term %d of %s, with %s", r.Version, r.Term, r.Master, now)
+	if !r.Equal(m.stored) {
+		m.Log.Infof("in-sync record %d: term %d of %s, with %s", r.Version, r.Term, r.Master, now)
+	}
+	if step.Age == insync.Outdated && m.age != step.Age {
+		m.Log.Warn("this data directory and most others have missed changes of the in-sync set, so they may be old copies")
+	}
 	if r.MasterRunID == m.runID && now != before {
 		m.Report(fleet.Event{Group: in.Goal.Group, What: fmt.Sprintf("the in-sync set of group %s is %s", in.Goal.Group, now),
 			Why: "it was " + cmp.Or(before, "created for synchronous durability")})
 	}
-	m.stored = r
+	m.stored, m.age = r, step.Age
 	return nil
 }
 
@@ -289,6 +293,7 @@ func (m *Member) updateStatus(f insync.Facts, waiting string) {
 	s := Status{Report: &fleet.InSyncReport{Term: f.Stored.Term, Master: f.Stored.Master, Members: f.Stored.Members(), Waiting: waiting}}
 	s.Report.Starting, s.Report.Slow = m.notice.Pending(f.Self, f.Now), m.slow
 	s.Awaited = slices.ContainsFunc(f.Peers, func(peer insync.Server) bool { return peer.Awaits(m.Node) })
+	s.MaySwitchDirectory = m.maySwitchDirectory(f)
 	if !reflect.DeepEqual(s, m.Status()) {
 		m.status.Store(&s)
 		m.Changed()

@@ -27,6 +27,8 @@
 // the store back with it. A rolled-back disk together with such a store can lose a write, because they are each other's only
 // witnesses.
 //
+// Without a faulty disk, no majority ever skips a version, which is how the agents recognize outdated copies.
+//
 // # What is left out
 //
 // The number of versions and faults is bounded, and the group's members are fixed. The model has no Sentinel, and no

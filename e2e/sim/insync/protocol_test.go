@@ -241,7 +241,7 @@ func (s *steps) takeOver(i int) {
 	if s.canSwap(one.stored) && s.require(membersOnly, one.inSet.has(one.stored)) {
 		s.step(i, "takes a term", func(self *server) {
 			v := s.next.addVersion(self.stored)
-			s.next.term[v], self.stored, self.claims = v, v, v
+			s.next.term[v], self.stored, self.claims, self.behind = v, v, v, false
 		})
 	}
 	if one.claims != 0 && s.require(storedByMost, s.applies(one.claims)) && s.require(secondMember, !one.restarted || s.hasWitness(one)) {

@@ -108,6 +108,27 @@ func TestLimitOfThePromise(t *testing.T) {
 	t.Log(finding)
 }
 
+// TestOnlyAFaultyDiskLeavesAMajorityBehind checks that no sequence of crashes, such as power failures during elections,
+// makes the copies look outdated. Neither does a restored store.
+func TestOnlyAFaultyDiskLeavesAMajorityBehind(t *testing.T) {
+	for name, tc := range map[string]struct {
+		bounds
+		removed safeguard
+		behind  bool
+	}{
+		"restarts":                      {bounds: bounds{versions: 2, restarts: 2}},
+		"a restored store":              {bounds: bounds{versions: 2, restores: 1}},
+		"disks that went back":          {bounds: bounds{versions: 2, diskFaults: 2}, behind: true},
+		"versions that follow too soon": {bounds: bounds{versions: 2}, removed: appliedParent, behind: true},
+	} {
+		tc.ages = true
+		finding, states := search(3, tc.bounds, tc.removed, (*state).majorityBehind)
+		if t.Logf("%s: %d states; %s", name, states, finding); (finding != "") != tc.behind {
+			t.Errorf("%s: want a majority behind: %t", name, tc.behind)
+		}
+	}
+}
+
 // TestGroupCanRecover checks that the model is not safe merely because it stops. A server from outside the first set
 // must be able to join it, take over and answer a client.
 func TestGroupCanRecover(t *testing.T) {

@@ -1,5 +1,7 @@
 package insync
 
+import product "github.com/redfleet/redfleet/internal/ha/insync"
+
 const maxServers, maxVersions = 5, 6
 
 // version identifies a version of the record. They count from 1, so 0 means none. A term is identified by its first version.
@@ -34,6 +36,8 @@ type server struct {
 	// stored is the version of the record on its disk. abandoned has those that it replaced with other than a successor.
 	stored    version
 	abandoned versions
+	// behind is set if it skipped a version when it stored this one.
+	behind bool
 	// rewriting is set from a full sync until the new AOF is complete, and restarted from a start until then.
 	rewriting, restarted bool
 	// claims is the term that it has taken and not begun, and leads the term in which it is master.
@@ -64,7 +68,11 @@ type shared struct {
 }
 
 // bounds limits how often each event occurs in one run.
-type bounds struct{ versions, restarts, diskFaults, restores, wipes uint8 }
+type bounds struct {
+	versions, restarts, diskFaults, restores, wipes uint8
+	// ages turns on server.behind, which multiplies the states.
+	ages bool
+}
 
 type state struct {
 	shared
@@ -118,6 +126,9 @@ func (s *state) store(one *server, v version) {
 	if !s.descends(v, one.stored) {
 		one.abandoned.put(one.stored, true)
 	}
+	if from, to := uint64(s.number(one.stored)), uint64(s.number(v)); s.left.ages && from != to {
+		one.behind = product.Current.After(from, to) == product.Behind
+	}
 	one.stored = v
 }
 
@@ -168,6 +179,16 @@ func (s *state) hold(d data) {
 	for i := range s.servers() {
 		s.slots[i].acknowledged = false
 	}
+}
+
+// majorityBehind reports if a majority has skipped a version on its way to the same one. The agents then wait for an operator.
+func (s *state) majorityBehind() string {
+	for _, first := range s.servers() {
+		if s.count(func(one server) bool { return one.behind && one.stored == first.stored }) >= s.majority() {
+			return "a majority is behind"
+		}
+	}
+	return ""
 }
 
 // violation returns how the promise is broken, or "".

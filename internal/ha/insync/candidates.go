@@ -13,16 +13,25 @@ import (
 
 // candidates returns the voters that may take over, best first.
 func (f Facts) candidates(voters []Server) []Server {
+	if f.Forced && f.Self.Note.LastResort {
+		return f.rank(voters, nil)
+	}
+	return f.rank(voters, f.outdated(voters))
+}
+
+// rank returns the candidates other than the outdated ones, which still count as witnesses.
+func (f Facts) rank(voters, outdated []Server) []Server {
+	isCurrent := func(s Server) bool { return !includes(outdated, s.Node) }
 	able := where(voters, func(s Server) bool { return f.Stored.has(s.Node) && s.durable() && !s.Ending && !f.leads(s) })
 	copies := where(voters, func(s Server) bool { return f.Stored.has(s.Node) && s.Note.Copy != nil })
 	allPresent := len(copies) >= cmp.Or(len(f.Stored.Set), len(f.servers()))
 
 	candidates := where(able, func(s Server) bool {
 		justPromoted := s.Master && f.holdsTerm(s)
-		return f.intact(s) || justPromoted || hasWitness(s, copies)
+		return f.intact(s) || justPromoted || isCurrent(s) && hasWitness(s, copies)
 	})
 	if len(candidates) == 0 && allPresent && !f.onlyOthersHaveData(voters) { // waiting would reveal nothing more
-		candidates = where(able, func(s Server) bool { return likelyNewest(s, copies) })
+		candidates = where(able, func(s Server) bool { return likelyNewest(s, where(copies, isCurrent)) })
 	}
 	slices.SortFunc(candidates, f.compareCandidates(slices.Clone(candidates)))
 	return candidates
@@ -111,6 +120,9 @@ func trueFirst(a, b bool) int {
 }
 
 func (f Facts) whyNoCandidate(voters []Server) string {
+	if best, found := f.lastResort(voters); found {
+		return f.whyOutdated(voters, best)
+	}
 	absent := slices.DeleteFunc(f.Stored.Members(), func(node string) bool { return includes(voters, node) })
 	if len(absent) == 0 && f.onlyOthersHaveData(voters) {
 		return "every member of the in-sync set has lost its data; mount their volumes, or lower the durability level " +

@@ -86,6 +86,9 @@ type Facts struct {
 	// Stored is the record on this node's disk.
 	Stored Record
 	Consul Consul
+	// Instance is the ID of the group's servers. Forced is set while an operator lets an outdated copy on this node take over.
+	Instance fleet.InstanceID
+	Forced   bool
 }
 
 // Consul is the result of the last requests to Consul.

@@ -19,7 +19,7 @@ const (
 	// Propose writes Step.Record to Consul by compare-and-swap, unless Consul has that version or a later one. The request
 	// may take effect at any later time.
 	Propose
-	// Store writes Step.Record to the node's disk.
+	// Store writes Step.Record and Step.Age to the node's disk.
 	Store
 	// Follow makes the server a replica of Step.Master, or detaches it if that is zero.
 	Follow
@@ -33,6 +33,7 @@ const (
 type Step struct {
 	Do     Action
 	Record Record
+	Age    Age
 	Master fleet.Addr
 	Note   Note
 	// Leads is set if the server is the master, and a majority knows of no other.
@@ -53,6 +54,8 @@ type State struct {
 	progress progress
 	election election
 	busy     busyMasters
+	// outdated has the run IDs of the servers that were seen with the age Outdated.
+	outdated map[string]bool
 }
 
 const (
@@ -70,9 +73,10 @@ func (s *State) Next(f Facts) Step {
 	}
 	s.busy.update(f)
 	s.attached = s.attached || f.Self.Master || f.Self.LinkUp
-	lostRecord := s.awaitsRecord(f)
-	if r := f.newestRecord(); !r.Equal(f.Stored) && lostRecord == "" {
-		return Step{Do: Store, Record: r}
+	s.rememberOutdated(f)
+	lostRecord, latest := s.awaitsRecord(f), f.newestRecord()
+	if age := f.nextAge(latest); (!latest.Equal(f.Stored) || age != f.Local.Age) && lostRecord == "" {
+		return Step{Do: Store, Record: latest, Age: age}
 	}
 	if !f.Self.Note.Record.Related(f.Stored) && f.Consul.AskedAt.Before(s.startedAt) { // its disk may have an old version
 		return Step{Do: Fetch, Waiting: "the server on " + f.Self.Node + " has restarted, and must first read the in-sync set from Consul"}
@@ -85,6 +89,10 @@ func (s *State) Next(f Facts) Step {
 	note.Suspects = lostRecord == "" && s.suspects(f)
 	if f.Self.Master || f.Self.LinkUp {
 		note.Copy = nil
+	}
+	if note.Age == Outdated {
+		best, found := f.lastResort(f.storing(f.Stored))
+		note.LastResort = found && best.Node == f.Self.Node
 	}
 	if !reflect.DeepEqual(note, f.Self.Note) {
 		return Step{Do: Publish, Note: note}

@@ -73,6 +73,8 @@ type Note struct {
 	Record Record `json:"record"`
 	// Suspects is a vote to replace that master.
 	Suspects bool `json:"suspects,omitempty"`
+	// LastResort is set while the group waits because its copies are outdated, and this is the one to continue from.
+	LastResort bool `json:"last_resort,omitempty"`
 	Local
 	// Barrier is set from when the server leads until it has synced with a successor.
 	Barrier *Barrier `json:"barrier,omitempty"`
@@ -88,6 +90,8 @@ type Local struct {
 	SafeRewrite int64 `json:"safe_rewrite,omitempty"`
 	// Copy is set while the server has no link to a master.
 	Copy *Copy `json:"copy,omitempty"`
+	// Age is stored with the record.
+	Age Age `json:"age,omitempty"`
 }
 
 // Copy is the position of a server's data. Data is set if it has keys.

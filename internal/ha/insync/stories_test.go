@@ -114,11 +114,14 @@ func TestPowerFailureWhileAReplicaIsDown(t *testing.T) {
 type story struct {
 	*group
 	disks map[string]Record
-	log   []string
+	ages  map[string]Age
+	// forced is the node on which an operator runs fence --force.
+	forced string
+	log    []string
 }
 
 func newStory(t *testing.T) *story {
-	g := &story{group: serving(t, 3), disks: map[string]Record{}}
+	g := &story{group: serving(t, 3), disks: map[string]Record{}, ages: map[string]Age{}}
 	for _, s := range g.servers {
 		g.disks[s.Node] = s.Note.Record
 	}
@@ -158,7 +161,8 @@ func (g *story) then(want string) {
 // act carries out the next step of a server's agent.
 func (g *story) act(s *Server) Step {
 	f := g.facts(s)
-	f.Stored = g.disks[s.Node]
+	f.Stored, f.Local.Age, f.Forced = g.disks[s.Node], g.ages[s.Node], g.forced == s.Node
+	f.Instance = "redis-main-6379"
 	step := g.state(s).Next(f)
 	switch r := step.Record; step.Do {
 	case Propose:
@@ -167,8 +171,13 @@ func (g *story) act(s *Server) Step {
 			g.logf(s, "proposes version %d: master %s, set %v", r.Version, r.Master, r.Members())
 		}
 	case Store:
-		g.disks[s.Node] = r
-		g.logf(s, "stores version %d", r.Version)
+		if !r.Equal(f.Stored) {
+			g.logf(s, "stores version %d", r.Version)
+		}
+		if step.Age == Outdated && f.Local.Age != Outdated {
+			g.logf(s, "finds its directory outdated")
+		}
+		g.disks[s.Node], g.ages[s.Node] = r, step.Age
 	case Follow:
 		g.follow(s, step.Master)
 	case Promote:

@@ -52,6 +52,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
   sync-loop     a replica was stopped for repeated full syncs. This retries now.
   await-newest  a node that may have newer data is down. This continues from the copy on this node, also if its server
                 is running as a replica, and discards the newer writes. redfleet status names the node to run it on.
+                It also continues a synchronous group whose copies are all outdated.
   no-data       no node has the group's files. This starts the group empty or, in a cluster, each shard that has lost
                 them. Run it on one node. It needs Consul and a coordinator.`,
 		Example: `  redfleet fence redis-sessions-6379
