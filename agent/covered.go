@@ -65,8 +65,9 @@ func (a *agent) foundItsVolume(g *fleet.InstanceGoal, in converge.Instance) bool
 	return !local.AtRest(converge.Instance{}).Blank
 }
 
-// restartCovered restarts the replicas that started from an empty directory and have received nothing, or from an outdated
-// one, once their real directory is back. Any other covered server keeps running, because it may have the only copy of a write.
+// restartCovered restarts the replicas that started from an empty directory and have received nothing, or from an
+// outdated one, once their real directory is back. Any other covered server keeps running, because it may have the only
+// copy of a write.
 func (a *agent) restartCovered(ctx context.Context, seen map[fleet.InstanceID]observe.Seen, out *converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		s := seen[g.ID]

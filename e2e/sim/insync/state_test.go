@@ -181,7 +181,7 @@ func (s *state) hold(d data) {
 	}
 }
 
-// majorityBehind reports if a majority has skipped a version on its way to the same one. The agents then wait for an operator.
+// majorityBehind returns a finding if a majority has skipped a version on its way to the same one.
 func (s *state) majorityBehind() string {
 	for _, first := range s.servers() {
 		if s.count(func(one server) bool { return one.behind && one.stored == first.stored }) >= s.majority() {

@@ -57,8 +57,8 @@ func (f Files) AppendedSinceSnapshot() int64 {
 // saveMargin exceeds the time between a fork and the child's writing of the header, in which the server still takes writes.
 const saveMargin = time.Second
 
-// SavedAfterAOF reports whether the save of the snapshot began after the last write to the AOF, so that it has them all. The
-// file's own time shows only when the save ended. A header from after that time was written by another clock.
+// SavedAfterAOF reports whether the save of the snapshot began after the last write to the AOF, so that it has them
+// all. The file's own time shows only when the save ended. A header from after that time was written by another clock.
 func (f Files) SavedAfterAOF() bool {
 	began := f.Aux.Created
 	return f.rdbComplete && f.aof.padded == "" && began.Sub(f.aof.begun) >= saveMargin && !began.After(f.RDBTime)

@@ -86,9 +86,10 @@ type Facts struct {
 	// Stored is the record on this node's disk.
 	Stored Record
 	Consul Consul
-	// Instance is the ID of the group's servers. Forced is set while an operator lets an outdated copy on this node take over.
+	// Instance is the ID of the group's servers.
 	Instance fleet.InstanceID
-	Forced   bool
+	// Forced is set while an operator lets an outdated copy on this node take over.
+	Forced bool
 }
 
 // Consul is the result of the last requests to Consul.

@@ -22,13 +22,14 @@ func (r *PositionRecord) markInexact(p Position, f Files) Position {
 	return p
 }
 
-// finalSnapshot returns the exact position of a snapshot that has all writes of the AOF, if no agent has sampled the last of
-// them. bound is the position of the AOF.
+// finalSnapshot returns the exact position of a snapshot that has all writes of the AOF, if no agent has sampled the
+// last of them. bound is the position of the AOF.
 //
 // The position holds only if the next start loads that snapshot. The AOF can have less: a full sync replaces the snapshot
 // first, and a power failure can spare it.
 func (r *PositionRecord) finalSnapshot(f Files, bound Position) (p Position, ok bool) {
-	p = Position{Term: bound.Term, ReplID: f.ReplID, Offset: f.Offset, Written: f.Offset, At: f.Logged, Growth: bound.Growth}
+	p = Position{Term: bound.Term, ReplID: f.ReplID, Offset: f.Offset, Written: f.Offset}
+	p.At, p.Growth = f.Logged, bound.Growth
 	unsampled := bound.Inexact && f.Saved-r.Taken > int64(sampleDelay.Seconds())
 	return p, unsampled && f.SavedLast && p.ReplID != "" && p.ReplID == bound.ReplID && p.Offset >= bound.Offset
 }
@@ -41,8 +42,8 @@ func (p Position) unlogged() int64 {
 	return p.Written - p.Growth.From - p.Growth.Bytes
 }
 
-// orderByGrowth moves each lower bound past the final snapshots that have fewer writes. Otherwise a snapshot would outrank a
-// later copy by the messages that neither AOF has.
+// orderByGrowth moves each lower bound past the final snapshots that have fewer writes. Otherwise a snapshot would
+// outrank a later copy by the messages that neither AOF has.
 func orderByGrowth(answers []Answer) {
 	snapshots := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return a.unlogged() <= 0 })
 	for i := range answers {
