@@ -147,6 +147,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 		MasterAuthOK: i.MasterAuthOK, Peers: s.Probes, ProbeSeen: s.ProbeSeen, WriteRefused: s.WriteRefused, Drift: s.Drift,
 	}
 	r.Settings, r.SettingsError = s.Facts.Memory.Settings, s.Facts.Memory.SettingsError
+	r.Resync = s.Facts.Memory.Resync
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
 	r.Measurements, r.Cluster, r.NoClients = s.Vitals, s.Cluster, i.Refuses

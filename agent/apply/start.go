@@ -52,6 +52,9 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if s, err = prepareFiles(ctx, s, t); err != nil {
 		return err
 	}
+	if s, err = a.prepareRequestedResync(ctx, s, t); err != nil {
+		return err
+	}
 	withModules, err := a.prepareModules(ctx, &s, &t)
 	if err != nil {
 		return err

@@ -175,6 +175,8 @@ type Memory struct {
 	SyncLoop SyncLoop `json:"sync_loop,omitzero"`
 	// Skips is set once a replica has failed to run a write from its master.
 	Skips Skips `json:"skips,omitzero"`
+	// Resync is the last start for a full sync that an operator requested.
+	Resync fleet.ResyncStart `json:"resync,omitzero"`
 	// LacksKeys is set while a replica has far fewer keys than its master, which only a full sync repairs.
 	LacksKeys bool `json:"lacks_keys,omitempty"`
 	// Final is set from a planned stop until the next start. Resumed is set if that start used it, until the new AOF is complete.

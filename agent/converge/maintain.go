@@ -66,10 +66,18 @@ func planSettings(g *fleet.InstanceGoal, in Instance) []Step {
 		}
 		return []Step{{Kind: Restart, Instance: g.ID, Reason: "it is next in a rolling restart"}}
 	}
+	if ResyncRequested(g, in.Memory) && in.Redis.Role == fleet.RoleReplica && in.Redis.LinkUp {
+		return []Step{{Kind: Restart, Instance: g.ID, Reason: "an operator requested a full sync"}}
+	}
 	if g.Settings > in.Memory.Settings {
 		return []Step{{Kind: SetConfig, Instance: g.ID, Drift: in.Drift.Settings, Reason: "an operator changed the group's settings"}}
 	}
 	return nil
+}
+
+// ResyncRequested reports whether the server has yet to start for the full sync that its goal requests.
+func ResyncRequested(g *fleet.InstanceGoal, m Memory) bool {
+	return g.Resync != "" && g.Resync != m.Resync.Request
 }
 
 func planProbe(g *fleet.InstanceGoal, r *Redis) []Step {

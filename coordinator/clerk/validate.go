@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/resync"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -67,6 +68,12 @@ func requestOf(state fleet.State, i fleet.Inbox, ask fleet.Submission, id string
 		return op, checkRollout(state, i, op)
 	case kind == fleet.OperationSettings && ask.Settings != nil:
 		return op, checkNoSharedOperation(state, i)
+	case kind == fleet.OperationResync && i.Admin && one:
+		op.Node, op.Resync = asked.Node, asked.Resync
+		if !resync.HasServers(state, op) {
+			return op, errors.New("the group has no such replica or master")
+		}
+		return op, nil
 	case kind == fleet.OperationRotate && i.Admin:
 		how := asked.Rotation
 		op.Rotation = fleet.Rotation{Sealed: how.Sealed, Back: how.Back, Grace: max(how.Grace, 0), Without: filterBounded(how.Without, fleet.ValidName)}
@@ -222,5 +229,6 @@ func verbOf(ask fleet.Submission, op fleet.Operation) string {
 		return "credentials revert"
 	}
 	return map[fleet.OperationKind]string{fleet.OperationFailover: "failover", fleet.OperationShardFailover: "failover", fleet.OperationRollout: "restart",
-		fleet.OperationDrain: "drain", fleet.OperationUndrain: "undrain", fleet.OperationRotate: "credentials finish"}[op.Kind]
+		fleet.OperationDrain: "drain", fleet.OperationUndrain: "undrain", fleet.OperationRotate: "credentials finish",
+		fleet.OperationResync: "compare"}[op.Kind]
 }

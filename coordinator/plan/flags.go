@@ -6,18 +6,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// setFlags sets the drain and preference flags in the goals. A drain persists in the goal until an
+// setFlags sets the drain, preference and resync flags in the goals. A drain persists in the goal until an
 // undrain. A server is preferred only during the switchover to it.
 func setFlags(goals map[string]*fleet.Goal, state fleet.State) {
 	for node, goal := range goals {
 		goal.Drained = state.Goals[node].Drained
 	}
-	preferred := map[string][]string{}
+	preferred, resyncs := map[string][]string{}, map[fleet.Addr]string{}
 	for _, id := range nodes(state.Requests) {
 		switch op := state.Requests[id]; {
 		case op.Phase == fleet.OperationPending, op.Phase == fleet.OperationDone:
 		case op.Kind == fleet.OperationFailover:
 			preferred[op.To] = append(preferred[op.To], op.Groups...)
+		case op.Kind == fleet.OperationResync:
+			resyncs[op.Resync.Replica] = op.ID
 		case op.Kind == fleet.OperationPurge:
 			purge(goals, state, op)
 		case op.Kind == fleet.OperationDrain && !state.Drained(op.Node):
@@ -29,7 +31,7 @@ func setFlags(goals map[string]*fleet.Goal, state fleet.State) {
 	for node, goal := range goals {
 		for i := range goal.Instances {
 			g := &goal.Instances[i]
-			g.Drained = goal.Drained != nil
+			g.Drained, g.Resync = goal.Drained != nil, resyncs[g.Addr]
 			g.Preferred = g.Kind == fleet.KindRedis && slices.Contains(preferred[node], g.Group)
 		}
 	}

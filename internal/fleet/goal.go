@@ -115,6 +115,8 @@ type InstanceGoal struct {
 	// Restart is the number of the last change that requires a restart. A server started before it
 	// restarts once it is a replica.
 	Restart int `json:"restart,omitempty"`
+	// Resync is the ID of an operation that requests a full sync. A replica restarts for it once, without its files.
+	Resync string `json:"resync,omitempty"`
 	// Recertify allows this sentinel to restart if its certificate is due for renewal.
 	Recertify bool `json:"recertify,omitempty"`
 	// Measure makes the agent report the server's Measurements for a rollout.

@@ -138,6 +138,8 @@ type Operation struct {
 	Cluster ClusterOperation `json:"cluster,omitzero"`
 	// Site is set for a site promotion or demotion.
 	Site SiteOperation `json:"site,omitzero"`
+	// Resync is set for an OperationResync.
+	Resync Resync `json:"resync,omitzero"`
 	// Certify holds the parameters of a certificate change.
 	Certify Certify `json:"certify,omitzero"`
 	// Rotation holds the parameters of a rotation.

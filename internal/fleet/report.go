@@ -216,6 +216,8 @@ type RedisReport struct {
 	Skipped bool `json:"skipped,omitempty"`
 	// EngineBugs names the known bugs of its engine whose commands the server has run since its agent started.
 	EngineBugs []string `json:"engine_bugs,omitempty"`
+	// Resync is set once the server has started for its goal's Resync.
+	Resync ResyncStart `json:"resync,omitzero"`
 	// AwaitsModules is set once the server is ineligible because of the goal's field of that name.
 	AwaitsModules bool `json:"awaits_modules,omitempty"`
 	// Replicas are the replicas that a master sees online.

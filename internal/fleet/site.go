@@ -241,7 +241,7 @@ func (st State) Dormant(group string) string {
 // NeedsMaster returns the Dormant message that prevents op from starting, or "".
 func (st State) NeedsMaster(op Operation) (why string) {
 	if slices.Contains([]OperationKind{OperationFailover, OperationRollout, OperationReplace, OperationReshape,
-		OperationScale, OperationReshard, OperationShardFailover, OperationRepair}, op.Kind) {
+		OperationScale, OperationReshard, OperationShardFailover, OperationRepair, OperationResync}, op.Kind) {
 		for _, group := range op.Groups {
 			why = cmp.Or(why, st.Dormant(group))
 		}

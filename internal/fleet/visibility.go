@@ -68,6 +68,7 @@ func (op Operation) visibleTo(group string, all map[string]Operation) Operation 
 	o.Result = op.Result
 	o.Cluster = op.Cluster
 	o.Site = op.Site
+	o.Resync = op.Resync
 	o.Rotation.User = op.Rotation.User
 	o.Certify = Certify{Add: op.Certify.Add, Revoke: op.Certify.Revoke}
 	for id, other := range all {

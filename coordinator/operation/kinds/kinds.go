@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/coordinator/operation/resync"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
@@ -31,5 +32,5 @@ import (
 func All() operation.Kinds {
 	return slices.Concat(removal.Kinds(), drain.Kinds(), datacopy.Kinds(), scaling.Kinds(), rotation.Kinds(), rotation.CertificateKinds(), operation.Kinds{repair.Kind(), shardfailover.Kind(), ladder.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()},
-		operation.Kinds{promotion.Kind(), promotion.ClusterKind()})
+		operation.Kinds{promotion.Kind(), promotion.ClusterKind(), resync.Kind()})
 }

@@ -39,6 +39,7 @@ func Verbs() []Verb {
 
 		{Name: "slowlog", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "clients", Needs: Admin, OfGroup: true, Reads: true},
+		{Name: "compare", Needs: Admin, OfGroup: true},
 		{Name: "plan", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "apply", Needs: Admin, OfGroup: true},
 		{Name: "spec revert", Needs: Admin},
