@@ -80,6 +80,7 @@ func (s *site) liveCases() []commandCase {
 	main, node := []string{"group=main"}, []string{"node=n4"}
 	return []commandCase{
 		{command: "verify", params: append(main, "wait=true"), args: 1},
+		{command: "compare", params: main, args: 1, before: s.waitHealthy},
 		{command: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.waitHealthy},
 		{command: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
 		{command: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},

@@ -1,0 +1,76 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// maxComparedKeys limits the keys that are listed for each replica. The JSON has more.
+const maxComparedKeys = 20
+
+// Comparison writes the counts for each replica, the keys that differ or were not compared, and a summary.
+func Comparison(w io.Writer, c admin.Comparison, s Style) error {
+	if len(c.Replicas) == 0 {
+		return writeLines(w, "", "group "+c.Group+" has no replica to compare")
+	}
+	counts := newTable(s, "replica", "master", "equal", "missing", "extra", "different", "not compared", "result")
+	var details []string
+	for _, r := range c.Replicas {
+		result, master := s.good("no differences"), "-"
+		switch {
+		case r.Repaired:
+			result = s.good("repaired")
+		case r.Differences() > 0:
+			result = s.bad("differs")
+		case r.Problem != "":
+			result = s.warn("incomplete")
+		}
+		if r.Master.Host != "" {
+			master = r.Master.String()
+		}
+		counts.AppendRow(table.Row{r.Name(), master, r.Equal, r.Missing, r.Extra, r.Other + int64(len(r.Libraries)), r.Uncompared, result})
+		if lines := comparedKeys(r); len(lines) > 0 {
+			details = append(details, s.bold(r.Name())+"\n  "+strings.Join(lines, "\n  "))
+		}
+	}
+	summary := fmt.Sprintf("Compared %s in %.1f s: %s", health.Count(int(c.Keys), "key"), c.Seconds,
+		health.Count(int(c.Differences), "difference"))
+	if c.SlotsMoved {
+		summary += "\n" + s.warn("warning: slots were moving, so some of their keys may not have been compared")
+	}
+	repaired := slices.ContainsFunc(c.Replicas, func(r admin.ReplicaComparison) bool { return r.Repaired })
+	if warning := c.Agreement(); warning != "" && !repaired {
+		summary += "\n" + s.warn("warning: "+warning)
+	}
+	return writeLines(w, "", strings.Join(slices.Concat([]string{counts.Render()}, details, []string{summary}), "\n\n"))
+}
+
+func comparedKeys(r admin.ReplicaComparison) (lines []string) {
+	if r.Problem != "" {
+		lines = append(lines, "not compared completely: "+r.Problem)
+	}
+	for _, name := range r.Libraries {
+		lines = append(lines, fmt.Sprintf("function library %q: missing, extra or different", name))
+	}
+	if r.LibrariesHot {
+		lines = append(lines, "function libraries: not compared, because they kept changing")
+	}
+	shown := r.Keys[:min(len(r.Keys), maxComparedKeys)]
+	for i, k := range shown {
+		if int64(i) >= r.Differing() { // those that differ come first
+			k.How = "not compared, because " + k.How
+		}
+		lines = append(lines, fmt.Sprintf("%s: %s", k.Key, k.How))
+	}
+	if more := r.Differing() + r.Uncompared - int64(len(shown)); more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more; -o json lists up to 1,000", more))
+	}
+	return lines
+}
