@@ -271,7 +271,7 @@ sim-bugs: ## check that the simulation finds every planted bug
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 .PHONY: bench
-bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-size bench-backup bench-restore bench-analyze bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
+bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-proxy-crash bench-synchronous bench-size bench-backup bench-restore bench-analyze bench-compare bench-tls ## all benchmarks; docs/reference/benchmarks.md describes them
 
 .PHONY: bench-bringup
 bench-bringup: deps build # bring-up and failover times, compared with a manual setup
@@ -332,6 +332,10 @@ bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impac
 .PHONY: bench-analyze
 bench-analyze: deps build # backup analyze of 10 million keys (or KEYS=1000000), compared with the engine's load
 	go run ./e2e/bench analyze $(if $(KEYS),--keys $(KEYS))
+
+.PHONY: bench-compare
+bench-compare: deps build # compare of 2 million keys (or KEYS=200000) on three servers, under writes
+	go run ./e2e/bench compare $(if $(KEYS),--keys $(KEYS))
 
 .PHONY: bench-restore
 bench-restore: deps build # a restore and an import of 2 million keys (or KEYS=200000), compared with the engine's load and sync

@@ -15,6 +15,7 @@
 //	bench backup      backup under load, against redis-cli --rdb
 //	bench restore     restore and import, against the engine's own load and sync
 //	bench analyze     backup analyze, against the engine's load of the same keys
+//	bench compare     compare under writes: time, memory, planted differences and the clients' p99
 //	bench synchronous throughput and latency through a proxy, synchronous against acknowledged without WAIT
 //	bench size        restarts, stalls and crashes of a group with data, against plain Sentinel
 //	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
@@ -51,6 +52,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench proxy-crash [--crashes 100] [--groups 9] [--net 127.0.0] [--redfleet bin/redfleet]
        bench backup [--gb 2] [--rounds 3] [--load 10000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench analyze [--keys 10000000] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench compare [--keys 2000000] [--load 5000] [--window 10s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
        bench synchronous [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench size [--gb 0.4] [--events crash,hung…] [--levels plain,fast,synchronous] [--limit 5m] [--net 127.0.0] [--redfleet bin/redfleet]
@@ -142,6 +144,8 @@ func run(ctx context.Context, args []string) error {
 		return benchBackup(ctx, flags, args[1:], binary)
 	case "analyze":
 		return benchAnalyze(ctx, flags, args[1:], binary)
+	case "compare":
+		return benchCompare(ctx, flags, args[1:], binary)
 	case "restore":
 		return benchRestore(ctx, flags, args[1:], binary)
 	case "synchronous":
