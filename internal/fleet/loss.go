@@ -39,6 +39,10 @@ func (v *validator) lostAfter(path string, g GroupSpec) {
 	case m.LostAfter == 0:
 	case m.LostAfter < minLostAfter:
 		v.errorf(path, "%s is too short: one lost packet would pause the master; use %q or more", m.LostAfter, minLostAfter)
+	case g.IsSynchronous() && m.LostAfter.Std() < MaxBusy:
+		v.warnf(path, "a synchronous group then also replaces a master that is only busy for %s, as with a "+
+			"slow command or a fork; remove this line to replace an unreachable master after %s, and a busy one "+
+			"after %s", m.LostAfter, defaultSynchronousLostAfter, MaxBusy)
 	case g.IsSynchronous(): // the sentinels take no part
 	case !m.DetectsLoss():
 		v.warnf(path, "it has no effect with down_after = %q; use down_after = %q or more, or remove this line",

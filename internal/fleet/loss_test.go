@@ -50,3 +50,13 @@ func TestLostAfterNeedsNewAgents(t *testing.T) {
 		t.Error("exactly the node with the old agent must be refused")
 	}
 }
+
+func TestSynchronousLostAfterWarnsOfBusyMasters(t *testing.T) {
+	for lostAfter, warns := range map[time.Duration]bool{0: false, 600 * time.Millisecond: true, MaxBusy - 1: true, MaxBusy: false} {
+		var v validator
+		v.lostAfter("lost_after", GroupSpec{Durability: Synchronous, Sentinel: SentinelSpec{LostAfter: Duration(lostAfter)}})
+		if len(v.errs) > 0 || warns != (len(v.warnings) == 1 && strings.Contains(v.warnings[0].Message, "only busy")) {
+			t.Errorf("lost_after %s: errors %v, warnings %v", lostAfter, v.errs, v.warnings)
+		}
+	}
+}
