@@ -158,6 +158,7 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 func (f *failoverRun) switchWithoutKey(ctx context.Context) (*FailoverResult, error) {
 	f.state = f.state.only(f.Group)
 	a := f.state.Groups[0]
+	a.Master = cmp.Or(a.Master, assess.ForSwitchover(f.state.World, f.Group).Master)
 	if a.Master == nil {
 		return nil, fmt.Errorf("%w: group %q has no known master: %s", switchover.ErrRefused, f.Group, a.Reason)
 	}
@@ -249,7 +250,7 @@ func (f *failoverRun) checkTarget() error {
 	if len(nodes) > 0 && !slices.Contains(nodes, f.To) {
 		return Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, f.Group, strings.Join(nodes, ", "))
 	}
-	if why := decide.WhyNotTarget(f.state.World, assess.Group(f.state.World, f.Group), f.To); why != "" {
+	if why := decide.WhyNotTarget(f.state.World, assess.ForSwitchover(f.state.World, f.Group), f.To); why != "" {
 		return fmt.Errorf("%w: %s", switchover.ErrRefused, why)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/insync"
 )
 
 // driftInterval is the interval between drift checks. driftRecheck applies while settings differ, since
@@ -42,6 +43,11 @@ func deferredRewrite(name, got, want string) bool {
 	}
 	size, _ := strconv.ParseInt(got, 10, 64)
 	return size > 64<<20 && size%(1<<20) == 1
+}
+
+// measuresFsyncs reports whether the agent has turned the latency monitor on, because the master is slow to answer.
+func measuresFsyncs(name, got, want string) bool {
+	return name == insync.LatencyMonitor && got == insync.LatencyThreshold && want == "0"
 }
 
 // ownFiles is the number of file descriptors that a server reserves (CONFIG_MIN_RESERVED_FDS).
@@ -98,7 +104,8 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 	s.drift.at, s.drift.found = o.Now(), nil
 	for name, want := range expected {
 		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) &&
-			!limitedByOpenFiles(name, got, s.pid) && !olderBacklog(name, got) && !deferredRewrite(name, got, want) {
+			!limitedByOpenFiles(name, got, s.pid) && !olderBacklog(name, got) && !deferredRewrite(name, got, want) &&
+			!measuresFsyncs(name, got, want) {
 			s.drift.found = append(s.drift.found, fleet.Drifted{Name: name, Is: got, Want: want})
 		}
 	}

@@ -48,6 +48,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	if state.Groups[name].Users().Open == fleet.DefaultOpen {
 		a.Warnings = append(a.Warnings, fleet.OpenWarning)
 	}
+	a.Warnings = append(a.Warnings, v.slowDiskWarnings()...)
 	if v.master != nil {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}
 	}

@@ -182,7 +182,12 @@ func (v *view) isSlow(m *member) bool {
 	if v.g.Topology == fleet.Cluster {
 		observers, peerView = filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil }), busVote
 	}
-	timedOut := m.agentOnline() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil &&
+	return m.timedOut() && len(observers) > 0 &&
+		!slices.ContainsFunc(observers, func(o *member) bool { return peerView(o, m) != seesUp })
+}
+
+// timedOut reports whether m's process runs, but has not answered its agent in time.
+func (m *member) timedOut() bool {
+	return m.agentOnline() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil &&
 		m.inst.ReasonCode() == fleet.CodeTimeout
-	return timedOut && len(observers) > 0 && !slices.ContainsFunc(observers, func(o *member) bool { return peerView(o, m) != seesUp })
 }

@@ -36,9 +36,11 @@ func (v *view) findInSync() *fleet.InSyncReport {
 		}
 	}
 	set.Members, set.Waiting = append([]string{}, set.Members...), ""
+	set.SlowDisk = findSlowDisk(set, filter(reporters, current))
 	for _, m := range filter(reporters, current) {
 		r := *m.inst.Redis.InSync
 		if m == v.master && m.node == set.Master && r.Term == set.Term {
+			r.SlowDisk = set.SlowDisk
 			return &r // a partitioned replica reports a wait that does not affect clients
 		}
 		set.Waiting = cmp.Or(set.Waiting, r.Waiting)

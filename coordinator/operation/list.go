@@ -71,7 +71,8 @@ func (k Kinds) Entry(op fleet.Operation) Entry {
 
 // Prunable returns the IDs of the oldest completed operations beyond keep. A cluster's last switchover and last repair
 // stay if they failed, and do not count toward keep: they hold the counters that bound automatic retries. So does the
-// restore or import that left a group with partial data, which the status reports.
+// restore or import that left a group with partial data, which the status reports, and a group's last switchover away
+// from a slow disk.
 func Prunable(state fleet.State, keep int) []string {
 	type series struct {
 		kind  fleet.OperationKind
@@ -94,6 +95,8 @@ func Prunable(state fleet.State, keep int) []string {
 		if op, found := fleetstatus.InterruptedCopy(state, group); found {
 			ids = slices.DeleteFunc(ids, func(id string) bool { return id == op.ID })
 		}
+		slowDisk := state.LastSlowDiskSwitchover(group)
+		ids = slices.DeleteFunc(ids, func(id string) bool { return id == slowDisk.ID })
 	}
 	excess := max(len(ids)-keep, 0)
 	ids = slices.DeleteFunc(ids, func(id string) bool {

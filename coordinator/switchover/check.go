@@ -27,6 +27,8 @@ type Finding struct {
 	switchover.Judgement
 	password secret.Password
 	via      redis.Network
+	// slow is set if the master is slow to answer.
+	slow bool
 }
 
 // Access returns the password and the network with which the group was queried.
@@ -69,11 +71,16 @@ func (r Runner) Check(ctx context.Context, op fleet.Operation) (Finding, error) 
 	if claim.Session != "" {
 		facts.Claim = "an agent detected a master crash and holds the failover claim for the group"
 	}
-	force := op.Force
+	force, slow := op.Force, false
 	if !t.Crash {
 		force = Tolerated(state, group, force)
+		slow = allowForSlowMaster(state, t, facts.Sentinels)
 	}
-	return Finding{Target: t, Judgement: switchover.Check(t, facts, force), password: password, via: via}, nil
+	if slow {
+		force = slices.Concat(force, assess.ChecksOfSlowServer())
+	}
+	judgement := switchover.Check(t, facts, force)
+	return Finding{Target: t, Judgement: judgement, password: password, via: via, slow: slow}, nil
 }
 
 // readiness returns the group's health, and the operations that are in the way.

@@ -75,6 +75,9 @@ func (r Runner) recordEvent(ctx context.Context, e fleet.Event) error {
 }
 
 func commandName(op fleet.Operation) string {
+	if op.Code == fleet.CodeSlowDisk {
+		return "automatic switchover"
+	}
 	if op.Drill == "" {
 		return "redfleet failover"
 	}

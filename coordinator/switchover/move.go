@@ -67,6 +67,8 @@ type Outcome struct {
 	HeldAt time.Time
 	// Warnings lists problems that lost no writes.
 	Warnings []string
+	// slow is set if the old master was slow to answer.
+	slow bool
 }
 
 // moveMaster pauses writes, requests the failover and demotes the old master. On return, writes are unpaused unless that would lose them, in which
@@ -81,7 +83,8 @@ func moveMaster(ctx context.Context, o Options) (Outcome, error) {
 
 func newRun(o Options) *run {
 	e := announce.Open(o.Via, o.Target, o.Password)
-	return &run{o: o, group: e, old: e.Server(o.Master.Addr), out: Outcome{From: o.Master}, sleep: time.Sleep,
+	old := e.Server(o.Master.Addr)
+	return &run{o: o, group: e, old: old, patient: old, out: Outcome{From: o.Master}, sleep: time.Sleep,
 		params: switchover.Params{DownAfter: o.Target.DownAfter, Master: o.Master, Ask: o.Ask, To: o.To}}
 }
 
@@ -96,6 +99,7 @@ func (r *run) execute(ctx context.Context) (Outcome, error) {
 			ErrUnchanged, o.Target.DownAfter, switchover.ShortestDownAfter)
 	}
 	r.stop = ctx.Done()
+	defer r.connectPatiently()()
 	owner := cmp.Or(o.Target.Owner, roles.Sentinel) // a caller of Run may have left it out
 	err := owner.Guard(roles.Switchover, r.runSteps)(context.WithoutCancel(ctx))
 	if err != nil || o.To == "" || r.out.To.Node == o.To {
@@ -126,8 +130,11 @@ type run struct {
 	stop   <-chan struct{}
 	// sleep waits between polls.
 	sleep func(d time.Duration)
+	// patient is the old master until it is paused. Its replies may take patience longer than usual.
+	patient  *redis.Server
+	patience time.Duration
 
-	// first is when the pause began, and until its earliest end.
+	// first is when the prompt pause began, and until its earliest end.
 	first, until time.Time
 	askedAt      time.Time
 	refused      string
@@ -176,6 +183,7 @@ func (r *run) awaitReady(ctx context.Context) (why string) {
 	for began := time.Now(); ; r.sleep(readyInterval) {
 		var f switchover.Facts
 		f.Servers, f.Sentinels = r.group.Poll(ctx)
+		r.awaitMasterReply(ctx, f.Servers)
 		for _, s := range f.Sentinels {
 			r.params.Epoch = max(r.params.Epoch, s.Epoch)
 		}
@@ -206,9 +214,8 @@ func (r *run) renewAndAnnounce(ctx context.Context, step switchover.Step, f swit
 
 // begin pauses writes and records the master's final offset.
 func (r *run) begin(ctx context.Context) error {
-	r.first = time.Now()
-	r.out.HeldAt = r.first
-	if err := r.pause(ctx); err != nil {
+	r.out.HeldAt = time.Now()
+	if err := r.firstPause(ctx); err != nil {
 		return err
 	}
 	in, err := r.old.Observe(ctx)
@@ -221,7 +228,7 @@ func (r *run) begin(ctx context.Context) error {
 
 // abort ends the pause of a switchover that has changed no role.
 func (r *run) abort(ctx context.Context, cause error) error {
-	r.out.Held = since(r.first)
+	r.out.Held = since(r.out.HeldAt)
 	return errors.Join(fmt.Errorf("%w: %w", ErrUnchanged, cause), r.unpause(ctx))
 }
 
@@ -259,7 +266,7 @@ func (r *run) executeStep(ctx context.Context, step switchover.Step) (end bool, 
 	case switchover.Wait:
 		return false, nil
 	}
-	r.out.Held = since(r.first)
+	r.out.Held = since(r.out.HeldAt)
 	return true, r.executeLastStep(ctx, step)
 }
 

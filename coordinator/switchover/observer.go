@@ -118,6 +118,13 @@ func (o Observer) failing(state fleet.State, a fleet.Assessment) string {
 	for _, name := range Tolerated(state, a.Name, o.Request.Force) {
 		forced[name] = true
 	}
+	old := o.Finding.Master.Node
+	leftOut := a.InSync != nil && slices.Equal(a.InSync.Slow, []string{old})
+	if o.Finding.slow && (leftOut || assess.IsSlowServer(state, a.Name, old)) { // waiting does not repair its disk
+		for _, name := range assess.ChecksOfSlowServer() {
+			forced[name] = true
+		}
+	}
 	for _, check := range fleetstatus.New(state, []fleet.Assessment{a}).Failed() {
 		if !forced[check.Name] {
 			return fmt.Sprintf("%s: %s; expected: %s", check.Name, check.Seen, check.Want)

@@ -11,7 +11,26 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
-// pause starts or renews the old master's write pause.
+// firstPause pauses the old master's writes. A slow master answers only after the fsync of the writes that came with
+// the command, when little of the pause may be left. The pause is then repeated, until the master answers promptly.
+func (r *run) firstPause(ctx context.Context) error {
+	for length := switchover.Pause(r.params.DownAfter); ; {
+		r.first = time.Now()
+		r.until = r.first.Add(length)
+		err := r.o.Effects.Do(ctx, LabelPause, func(ctx context.Context) error {
+			return r.patient.PauseWrites(ctx, length)
+		})
+		if err != nil || !r.wasSlow(r.first) {
+			return err
+		}
+		if since(r.out.HeldAt) > 2*r.patience {
+			return fmt.Errorf("the server on %s stays slow although its writes are paused", r.o.Master.Node)
+		}
+		length = max(length, since(r.first)+time.Second)
+	}
+}
+
+// pause renews the old master's write pause.
 func (r *run) pause(ctx context.Context) error {
 	length := switchover.Pause(r.params.DownAfter)
 	sent := time.Now()
@@ -21,7 +40,7 @@ func (r *run) pause(ctx context.Context) error {
 	}
 	// The new pause began before its reply, and the previous one no earlier than its request. If
 	// that has expired, there may have been a gap.
-	if !r.until.IsZero() && r.pauseRemaining() <= 0 {
+	if r.pauseRemaining() <= 0 {
 		r.seen.Late()
 	}
 	r.until = sent.Add(length)
@@ -50,7 +69,7 @@ func since(t time.Time) time.Duration { return -remaining(t, time.Now(), time.No
 
 // unpause unpauses writes. If it fails, the pause still expires.
 func (r *run) unpause(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, unpauseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, unpauseTimeout+r.patience)
 	defer cancel()
 	err := r.o.Effects.Do(ctx, LabelUnpause, r.old.Unpause)
 	if err != nil {
@@ -80,6 +99,9 @@ func (r *run) demote(ctx context.Context, to fleet.Addr) error {
 // finish unpauses the demoted master, disconnects its clients and waits until it replicates from
 // the new master.
 func (r *run) finish(ctx context.Context) error {
+	if r.out.slow { // it is about to sync the new master's writes
+		r.old = r.patient
+	}
 	if err := r.unpause(ctx); err != nil {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}

@@ -16,20 +16,31 @@ const proxyTimeout = 300 * time.Millisecond
 // Safety does not depend on this: a command sent anyway is paused, rejected and resent to the new
 // master. But its outcome is in doubt if the old master closes the connection first.
 func (r *run) holdProxies(ctx context.Context) (release func()) {
-	holding, cancel := context.WithTimeout(ctx, proxyTimeout)
+	holding, cancel := context.WithTimeout(ctx, proxyTimeout+2*r.patience)
 	defer cancel()
-	writing, err := r.old.Proxies(holding)
+	writing, err := r.patient.Proxies(holding)
 	if err != nil || writing == 0 {
 		return func() {}
 	}
 	all := writing
-	err = r.o.Effects.Do(holding, LabelProxies, func(ctx context.Context) error {
-		return r.old.HoldProxies(ctx, switchover.Pause(r.params.DownAfter), all)
-	})
-	for ; err == nil && writing > 0; r.sleep(time.Millisecond) {
-		var now int
-		if now, err = r.old.Proxies(holding); err == nil {
-			writing = now
+	notify := func(ctx context.Context) error {
+		hold := switchover.Pause(r.params.DownAfter)
+		if r.out.slow { // pausing it may take another fsync
+			hold *= 2
+		}
+		return r.patient.HoldProxies(ctx, hold, all)
+	}
+	// The notice is repeated after each stall of the master: a proxy waits only briefly for its commands, and its hold
+	// expires.
+	for stalled := true; err == nil && stalled; {
+		err, stalled = r.o.Effects.Do(holding, LabelProxies, notify), false
+		for began := time.Now(); err == nil && !stalled && writing > 0 && since(began) < proxyTimeout; {
+			asked := time.Now()
+			var now int
+			if now, err = r.patient.Proxies(holding); err == nil {
+				writing, stalled = now, r.wasSlow(asked)
+			}
+			r.sleep(time.Millisecond)
 		}
 	}
 	if writing > 0 {

@@ -84,6 +84,7 @@ func (r Runner) Run(ctx context.Context, op fleet.Operation) (result switchover.
 			record: func(out Outcome, err error) { r.recordOutcome(ctx, request, out, err) }})
 		result = switchover.Result{Move: f.Change(began), HeldMS: outcome.Held.Milliseconds(),
 			Warnings: append([]string{}, outcome.Warnings...)}
+		observer.Finding.slow = f.slow || outcome.slow
 		return failed
 	})
 	if observer == nil {
@@ -121,6 +122,12 @@ func (o Observer) awaitHealthy(ctx context.Context, result *switchover.Result, m
 		}
 	}
 	result.Whole = result.Why == ""
+	if result.Whole && o.Finding.slow {
+		o.Finding.slow = false
+		if o.Unsettled(ctx, master) != "" {
+			result.Degraded = "the server on " + o.Finding.Master.Node + " is still slow; check its disk"
+		}
+	}
 	result.WholeMS = time.Since(began).Milliseconds()
 	return nil
 }

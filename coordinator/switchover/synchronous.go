@@ -36,7 +36,7 @@ func (r *run) stepDown(ctx context.Context) error {
 		r.out.Warnings = append(r.out.Warnings, err.Error())
 	}
 	master, replID := r.awaitTakeover(ctx, append(replicas, r.o.Master))
-	r.out.Held = since(r.first)
+	r.out.Held = since(r.out.HeldAt)
 	switch {
 	case replID == "":
 		return fmt.Errorf("no server has taken over within %s; no write was lost; see: redfleet status %s", takeoverTimeout, r.o.Target.Group)
@@ -51,7 +51,7 @@ func (r *run) stepDown(ctx context.Context) error {
 
 // inSyncReplicas returns the replicas that may take over.
 func (r *run) inSyncReplicas(ctx context.Context) ([]fleet.Member, error) {
-	master, err := r.old.InSync(ctx)
+	master, err := r.patient.InSync(ctx)
 	replicas := slices.DeleteFunc(slices.Clone(r.o.Target.Servers), func(m fleet.Member) bool { return !master.Awaits(m.Node) })
 	switch {
 	case err != nil:

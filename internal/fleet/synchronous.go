@@ -2,6 +2,8 @@ package fleet
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,6 +24,9 @@ const MaxBusy = 30 * time.Second
 
 // Synchronous reports whether a record's directives are those of the level Synchronous.
 func (d Directives) Synchronous() bool { return d.Value(titleDirective) == synchronousTitle }
+
+// SyncsWrites reports whether a server syncs its AOF before each reply, as from the level Acknowledged upwards.
+func (d Directives) SyncsWrites() bool { return strings.EqualFold(d.Value("appendfsync"), "always") }
 
 // IsSynchronous reports whether the group has the level Synchronous, by name or as the directives of a record.
 func (g GroupSpec) IsSynchronous() bool { return g.Durability == Synchronous || g.Config.Synchronous() }
@@ -50,8 +55,41 @@ type InSyncReport struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Slow lists the replicas that are left out of the set because they are persistently slower than the others.
 	Slow []string `json:"slow,omitempty"`
+	// SlowDisk is set while the master's fsyncs are persistently much slower than those of a replica in the set.
+	SlowDisk *SlowDisk `json:"slow_disk,omitempty"`
 	// Starting is set for a few seconds after the level is turned on, while a proxy without Consul may not know of it.
 	Starting bool `json:"starting,omitempty"`
+}
+
+// SlowDisk describes a master's slow disk.
+type SlowDisk struct {
+	// Node is the master's node, and Fsync the typical duration of its fsyncs.
+	Node  string   `json:"node"`
+	Fsync Duration `json:"fsync"`
+	// Faster lists the replicas whose fsyncs take a tenth of that, or less.
+	Faster []string `json:"faster"`
+}
+
+// String describes the finding.
+func (d SlowDisk) String() string {
+	return fmt.Sprintf("each fsync of the master on %s takes about %s, at least ten times as long as on %s",
+		d.Node, d.Fsync, strings.Join(d.Faster, " and "))
+}
+
+// CodeSlowDisk is the code of Operation.By for an automatic switchover away from a slow disk.
+const CodeSlowDisk Code = "slow-disk"
+
+// SlowDiskInterval is the minimum time between two automatic switchovers of a group away from a slow disk.
+const SlowDiskInterval = time.Hour
+
+// LastSlowDiskSwitchover returns the latest such operation of a group, or the zero value.
+func (st State) LastSlowDiskSwitchover(group string) (last Operation) {
+	for _, op := range st.Requests {
+		if op.Code == CodeSlowDisk && slices.Contains(op.Groups, group) && op.ID > last.ID {
+			last = op
+		}
+	}
+	return last
 }
 
 // synchronous rejects a group that cannot keep the promise of the level Synchronous.

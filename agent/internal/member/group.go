@@ -37,9 +37,12 @@ type group struct {
 	peers      []*peer
 	// last is the local server's last reply.
 	last atomic.Pointer[insync.Server]
+	// inScript is set if it has refused the last query because of a slow script.
+	inScript bool
 	// leads is set while the local server is to be announced. A change wakes the announcers.
 	leads      atomic.Bool
 	announcers []chan struct{}
+	disks      diskWatch
 }
 
 type peer struct {
@@ -76,6 +79,8 @@ func (g *group) reconnect(ctx context.Context, m *Member, in *Input, work *sync.
 			g.peers = append(g.peers, p)
 		}
 	}
+	g.disks.stalled = make(chan struct{}, 1)
+	work.Go(func() { g.disks.run(ctx, m, in, asDefault) })
 	for _, sentinel := range goal.Sentinels {
 		wake := make(chan struct{}, 1)
 		g.announcers = append(g.announcers, wake)
@@ -102,6 +107,8 @@ func (g *group) poll(ctx context.Context) (self insync.Server, peers []insync.Se
 	if reply := self; err == nil {
 		g.last.Store(&reply)
 	}
+	g.disks.noteReply(self)
+	g.inScript = redis.Busy(err)
 	var replies []chan struct{}
 	for _, p := range g.peers {
 		if p.busy.Swap(true) {
@@ -116,6 +123,9 @@ func (g *group) poll(ctx context.Context) (self insync.Server, peers []insync.Se
 			s, err := query(ctx, p.client.InSync, p.Member, servers)
 			if err == nil || s.Exited {
 				p.last.Store(&s)
+			}
+			if s.Master {
+				g.disks.noteReply(s)
 			}
 			p.failed.Store(err != nil)
 			p.busy.Store(false)

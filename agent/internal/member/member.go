@@ -39,6 +39,8 @@ const (
 	LabelRole     effect.Label = "agent: apply the role from the in-sync record"
 	LabelNote     effect.Label = "agent: publish the in-sync note"
 	LabelAnnounce effect.Label = "agent: announce the master to a passive sentinel"
+	LabelMeasure  effect.Label = "agent: turn the latency monitor on or off"
+	LabelEnd      effect.Label = "agent: stop a replaced master that is in a script"
 )
 
 const (
@@ -159,7 +161,7 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 	if m.silent = !running; m.silent { // the main loop reports why
 		m.group.announce(false)
 		m.workingAt = time.Now()
-		return false, nil
+		return false, m.endScriptIfReplaced(ctx, in, peers)
 	}
 	if initial := insync.Initial(&in.Goal); self.RunID != m.runID || !m.stored.Related(initial) {
 		m.runID, m.stored, m.workingAt = self.RunID, Stored(m.Dir), time.Now()
@@ -292,6 +294,7 @@ func (m *Member) updateStatus(f insync.Facts, waiting string) {
 	}
 	s := Status{Report: &fleet.InSyncReport{Term: f.Stored.Term, Master: f.Stored.Master, Members: f.Stored.Members(), Waiting: waiting}}
 	s.Report.Starting, s.Report.Slow = m.notice.Pending(f.Self, f.Now), m.slow
+	s.Report.SlowDisk = m.group.disks.found.Load()
 	s.Awaited = slices.ContainsFunc(f.Peers, func(peer insync.Server) bool { return peer.Awaits(m.Node) })
 	s.MaySwitchDirectory = m.maySwitchDirectory(f)
 	if !reflect.DeepEqual(s, m.Status()) {

@@ -28,9 +28,16 @@ func Kind() operation.Kind {
 		KeepsSpec: true,
 		Patience:  queueTimeout,
 		Limit:     queueTimeout,
-		Own:       switchoverForStoppingMaster,
+		Own:       startAutomatic,
 		Words:     describe,
 	}
+}
+
+func startAutomatic(state fleet.State, o operation.Options) (operation.Step, bool) {
+	if step, due := switchoverForStoppingMaster(state, o); due {
+		return step, true
+	}
+	return switchoverForSlowDisk(state, o)
 }
 
 // New returns the request for a switchover of a group. The caller may set Node, To, Force and Within.
@@ -96,7 +103,7 @@ func begin(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 // resumeInherited resumes a switchover started by a previous leader. If the master has already moved, for
 // any reason, the operation completes.
 func resumeInherited(state fleet.State, op fleet.Operation, late bool) (operation.Step, bool) {
-	a := assess.Group(state, group(op))
+	a := assess.ForSwitchover(state, group(op))
 	switch {
 	case a.Master == nil && !late:
 		return operation.Wait(op, "the coordinator leader changed during the switchover; waiting for the group to have a master")

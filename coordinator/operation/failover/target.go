@@ -17,7 +17,7 @@ const steerTimeout = 30 * time.Second
 // preferred priority from OperationSteering until the operation ends, so no cleanup is needed. The
 // other replicas stay promotable.
 func steer(state fleet.State, op fleet.Operation, busy, late bool) (operation.Step, bool) {
-	a := assess.Group(state, group(op))
+	a := assess.ForSwitchover(state, group(op))
 	if a.Master != nil && (a.Master.Node == op.To || op.Node != "" && a.Master.Node != op.Node) {
 		return finishAsFound(state, op, a, "this operation did not move it")
 	}
@@ -47,6 +47,12 @@ func refuse(state fleet.State, op fleet.Operation, why string) (operation.Step, 
 
 // dissentingSentinel returns a node whose sentinel might promote another replica, or "".
 func dissentingSentinel(state fleet.State, group, to string) string {
+	for _, i := range switchover.Instances(state, group, fleet.KindRedis) {
+		preferred := i.Redis != nil && i.Redis.ReplicaPriority == fleet.PreferredPriority
+		if i.Node == to && i.Goal.Synchronous > 0 && preferred {
+			return "" // the agents choose, and they read the priority several times a second
+		}
+	}
 	for _, i := range switchover.Instances(state, group, fleet.KindSentinel) {
 		if server, _ := i.Goal.Server(to); i.Sentinel != nil && !switchover.Chooses(i.Sentinel.Replicas, server.Addr) {
 			return i.Node

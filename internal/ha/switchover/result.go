@@ -31,6 +31,8 @@ type Result struct {
 	Whole   bool   `json:"whole"`
 	WholeMS int64  `json:"whole_ms"`
 	Why     string `json:"why"`
+	// Degraded is set with Whole if `verify` fails only because the old master is still slow to answer.
+	Degraded string `json:"degraded,omitempty"`
 	// Warnings lists problems that lost no writes.
 	Warnings []string `json:"warnings"`
 }
@@ -48,6 +50,9 @@ func (r Result) Summary() []string {
 		return []string{fmt.Sprintf("the master is still on %s; writes were paused for %d ms", r.MasterBefore, r.HeldMS)}
 	}
 	out := append([]string{fmt.Sprintf("the master was on %s and is now on %s; writes were paused for %d ms", r.MasterBefore, r.NodeAfter(), r.HeldMS)}, r.Warnings...)
+	if r.Degraded != "" {
+		return append(out, "the group serves, but is degraded: "+r.Degraded)
+	}
 	if r.Whole {
 		return append(out, fmt.Sprintf("the group was healthy again after %d ms", r.WholeMS))
 	}

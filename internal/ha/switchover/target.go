@@ -25,6 +25,8 @@ type Target struct {
 	// Owner owns the group's roles. Synchronous is set if the agents promote the new master, and not Sentinel.
 	Owner       roles.Owner
 	Synchronous bool
+	// SyncsWrites is set if each write waits for an fsync, during which the master answers nobody.
+	SyncsWrites bool
 	// Full is set if the master has reached maxmemory.
 	Full bool
 	// Unmoved lists the nodes whose adopted servers still run under their original units.
@@ -54,7 +56,8 @@ func TargetOf(state fleet.State, name, group string) (Target, bool) {
 			}
 			t := Target{Fleet: name, Group: group, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 				DownAfter: shortestDownAfter(state, g).Std(), Servers: g.Servers, Sentinels: g.Sentinels,
-				Owner: roles.OwnerOf(&g, g.Site.Dormant()), Synchronous: g.Synchronous > 0}
+				Owner: roles.OwnerOf(&g, g.Site.Dormant()), Synchronous: g.Synchronous > 0,
+				SyncsWrites: g.Config.SyncsWrites()}
 			if state.Spec != nil {
 				spec, _ := state.Spec.Spec.Group(group)
 				t.Durability = string(spec.Durability)
