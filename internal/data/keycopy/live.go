@@ -138,7 +138,8 @@ func (c *comparison) catchUp(ctx context.Context) ([]*replica, error) {
 		return nil, err
 	}
 	for _, r := range c.working() {
-		err := c.master.await(ctx, r.link, now.number("master_repl_offset"))
+		r.reached = now.number("master_repl_offset")
+		err := c.master.await(ctx, r.link, r.reached)
 		if err == nil {
 			_, err = c.checkReplica(ctx, r)
 		}
@@ -161,6 +162,8 @@ func (c *comparison) checkReplica(ctx context.Context, r *replica) (info, error)
 		return nil, promotedError{r.server}
 	case now["run_id"] != r.began["run_id"] || now["master_replid"] != c.master.began["master_replid"]:
 		return nil, fmt.Errorf("%s restarted or changed its master during the comparison", r.server)
+	case now.number("slave_repl_offset") < r.reached: // a full sync that fails can leave it empty
+		return nil, fmt.Errorf("%s began a full sync during the comparison", r.server)
 	}
 	return now, nil
 }

@@ -32,6 +32,8 @@ const maxNamedUncompared = 100
 // replica is a replica with its results so far.
 type replica struct {
 	*shard
+	// reached is the offset of the last catchUp.
+	reached    int64
 	diff       ReplicaDiff
 	uncompared []Difference
 	// named has the keys of diff.Keys and uncompared, because SCAN can return a key twice.
