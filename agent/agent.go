@@ -181,6 +181,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	a.applier.Adopter, _ = a.units.(apply.Adopter)
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.stopping.mark(a.units), a.now)
 	a.observer.OwnUsers = a.ownUsers
+	a.observer.Log = a.readLog
 	a.observer.Address = a.cfg.Address
 	a.observer.Hostname = a.cfg.AnnounceHostname
 	a.observer.Bind = a.cfg.Bind

@@ -38,7 +38,7 @@ func (a *agent) addLogExcerpts(ctx context.Context, facts converge.Facts, out co
 // logTail returns the tail of an instance's log, or nil if unavailable.
 func (a *agent) logTail(ctx context.Context, g fleet.InstanceGoal) []byte {
 	const maxBytes = 8 << 10
-	log := a.platform.LogTail(ctx, g.ID, a.applier.LogFile(g))
+	log := a.readLog(ctx, g, 0)
 	return log[max(0, len(log)-maxBytes):]
 }
 

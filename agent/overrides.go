@@ -24,7 +24,7 @@ func (a *agent) checkSettings(ctx context.Context, g fleet.InstanceGoal, s *obse
 		a.checkDrift(g, s, drift)
 		return
 	}
-	overrides := safeconf.For(g.Config, s.Info.Engine, s.Info.Version)
+	overrides := safeconf.ForGoal(&g, s.Info.Engine, s.Info.Version)
 	a.checkDrift(g, s, slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool {
 		_, unsafe := overrides.Replace(d.Name, d.Is)
 		return unsafe

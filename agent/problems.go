@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/redfleet/redfleet/agent/observe"
@@ -14,7 +15,7 @@ type serverProblem struct{ what, why, resolved string }
 // problemsOf returns a server's problems by name. Absent problems have a zero entry, so that their
 // resolution is detected.
 func problemsOf(s observe.Seen) map[string]serverProblem {
-	out := map[string]serverProblem{"rewrite": {}, "replicas": {}, "memory": {}, "disk": {}, "stop": {}}
+	out := map[string]serverProblem{"rewrite": {}, "replicas": {}, "memory": {}, "disk": {}, "stop": {}, "load": {}}
 	if s.RewriteError != "" {
 		out["rewrite"] = serverProblem{"cannot rewrite its redis.conf (" + s.RewriteError + ")",
 			"Sentinel ignores this error, so a role change would be lost at the next start",
@@ -27,10 +28,14 @@ func problemsOf(s observe.Seen) map[string]serverProblem {
 	}
 	if s.Skips.Lacking {
 		out["skipped"] = serverProblem{"has skipped a write from its master",
-			"it could not run the command (see its log), so it is the last choice in a failover until it has synced in full",
+			cmp.Or(s.Skips.Cause, "a command failed") + " (see its log), so it is the last choice in a failover until it has synced in full",
 			"no longer lacks writes of its master"}
 	} else if s.Info != nil {
 		out["skipped"] = serverProblem{}
+	}
+	if s.LoadFailure != "" {
+		out["load"] = serverProblem{"skipped a write when it loaded its AOF", s.LoadFailure + " (see its log); a full " +
+			"sync repairs a replica, but on a master that write is undone", ""}
 	}
 	if s.Full != nil {
 		out["memory"] = serverProblem{"refuses writes (OOM)", "its memory is full and no keys can be evicted",

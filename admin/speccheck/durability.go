@@ -11,13 +11,16 @@ import (
 // durabilityWarnings warns of the values that the agents override, and of directives whose effect is unknown.
 func durabilityWarnings(g fleet.GroupSpec) (out []fleet.Problem) {
 	config := g.WithDurability()
-	overrides := safeconf.For(config, g.Engine, g.EngineVersion)
+	overrides := safeconf.For(config, g.Engine, g.EngineVersion).OnReplicaError(g.OnReplicaError)
 	for _, name := range g.Config.Names() {
 		if safe, unsafe := overrides.Replace(name, config.Value(name)); unsafe {
 			out = append(out, fleet.Problem{Path: "config." + name, Message: fmt.Sprintf(
 				"with %q, %s, so redfleet overrides it with %q at durability = %q; remove this line",
 				config.Value(name), overrides[redisconf.Canonical(name)].Risk, safe, g.Durability)})
 		}
+	}
+	if warning := safeconf.ModuleWarning(g); warning != "" {
+		out = append(out, fleet.Problem{Path: "modules", Message: warning})
 	}
 	for _, name := range safeconf.Unclassified(config, g.Config.Names()) {
 		out = append(out, fleet.Problem{Path: "config." + name, Message: fmt.Sprintf(

@@ -20,7 +20,7 @@ func (a *Applier) overrides(g fleet.InstanceGoal) safeconf.Overrides {
 	if eng, _ := a.Engine(g); eng.Version != nil {
 		version = eng.Version.String()
 	}
-	return safeconf.For(g.Config, g.Engine, version)
+	return safeconf.ForGoal(&g, g.Engine, version)
 }
 
 // overrideFile replaces the unsafe values in redis.conf, whether from the spec, a custom template or a manual change.

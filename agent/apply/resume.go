@@ -38,7 +38,7 @@ func (a *Applier) RecordFinalState(ctx context.Context, t Target) error {
 		in, err = server.PauseAll(ctx, pauseFor, a.finalSaveSettings(&t.Goal, &in))
 		return err
 	})
-	if err != nil || !canResume(&in) {
+	if err != nil || !canResume(&in) || in.Failures().Skipped(m.Skips.BaselineOf(in.RunID)) > 0 {
 		return err
 	}
 	files, err := rdb.Inspect(Dir(a.DataDir, t.Goal.ID), rdb.DefaultNames())
@@ -50,10 +50,9 @@ func (a *Applier) RecordFinalState(ctx context.Context, t Target) error {
 	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Final = final })
 }
 
-// canResume reports whether a server is a replica with an exact copy of its master's data up to its offset, and a working disk.
+// canResume reports whether a server is a replica in sync, with a working disk.
 func canResume(in *redis.Info) bool {
-	exact := in.Role == fleet.RoleReplica && in.LinkUp && !in.Loading && in.Skipped == 0
-	return exact && in.AOF && in.AOFOK && in.SaveOK
+	return in.Role == fleet.RoleReplica && in.LinkUp && !in.Loading && in.AOF && in.AOFOK && in.SaveOK
 }
 
 // finalSaveSettings returns the directives for a quick final snapshot. Without save points, its failure must not prevent

@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,14 +19,42 @@ type Skips struct {
 	Restarts int   `json:"restarts,omitempty"`
 	At       int64 `json:"at,omitempty"`
 	Change   int   `json:"change,omitempty"`
+	// Cause names the command that failed, if the log shows it.
+	Cause string `json:"cause,omitempty"`
+	// Baseline corrects the count of failed commands of the process RunID, as in failures.Watch. Both are empty if it is 0.
+	RunID    string `json:"run_id,omitempty"`
+	Baseline int64  `json:"baseline,omitempty"`
 }
 
-// Observed returns k after a poll of the server. failed is set if the process has counted a failed command.
+// BaselineOf returns the baseline of a process.
+func (k Skips) BaselineOf(runID string) int64 {
+	if k.RunID != runID {
+		return 0
+	}
+	return k.Baseline
+}
+
+// Explained returns k with the details of a poll. A master's baseline is not stored, because its clients change it.
+func (k Skips) Explained(r *Redis, runID string, baseline int64, cause string) Skips {
+	if k.Cause = cmp.Or(cause, k.Cause); !k.Lacking {
+		k.Cause = ""
+	}
+	switch {
+	case r.Role == fleet.RoleMaster:
+	case baseline == 0:
+		k.RunID, k.Baseline = "", 0
+	default:
+		k.RunID, k.Baseline = runID, baseline
+	}
+	return k
+}
+
+// Observed returns k after a poll of the server. failed is set if the process has skipped a write.
 func (k Skips) Observed(r *Redis, failed bool) Skips {
 	switch {
 	case r.Role == fleet.RoleMaster, k.Resyncing && r.LinkUp && !failed:
 		k.Lacking, k.Resyncing = false, false
-	case failed && r.LinkDownFor >= 0: // before its first link, the count comes from loading the AOF
+	case failed && r.LinkDownFor >= 0: // a replica that has no link yet may still sync in full
 		k.Lacking, k.Resyncing = true, false
 	}
 	return k

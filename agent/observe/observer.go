@@ -37,6 +37,8 @@ type Observer struct {
 	Issuer func(fleet.InstanceGoal) *pki.Issuer
 	// OwnUsers returns the rollout stage of a group's internal users. If nil, no group has any.
 	OwnUsers func(fleet.InstanceGoal) fleet.OwnUsers
+	// Log returns the end of a server's log, with up to extra bytes more than usual. If nil, no log is read.
+	Log func(ctx context.Context, g fleet.InstanceGoal, extra int64) []byte
 	// Address and Hostname come from agent.toml.
 	Address, Hostname string
 	// Bind are the addresses on which instances listen. Behind a NAT they do not include Address.
@@ -119,6 +121,8 @@ type Seen struct {
 	EngineBugs []string
 	// Skips is the new value of Memory.Skips for a responding server.
 	Skips converge.Skips
+	// LoadFailure describes a write in its AOF that the process could not run, if any.
+	LoadFailure string
 	// LinkStable is true for a master, and for a replica whose link has been up for a while. ManySyncs is true when the
 	// master of a replica without a stable link was just found to have started many full syncs.
 	LinkStable, ManySyncs bool

@@ -110,7 +110,7 @@ func (k *Keeper) pauseAndCatchUp(ctx context.Context, master string, replica fle
 // offsets, which count such writes.
 func (k *Keeper) checkSkips(ctx context.Context, replica fleet.ShardMember) error {
 	in, err := k.servers[replica.ID].Observe(ctx)
-	if err == nil && in.Skipped > 0 {
+	if err == nil && k.servers[replica.ID].SkippedWrites(ctx, &in) > 0 {
 		return errors.New(replica.Name() + " has skipped writes, and must restart for a full sync")
 	}
 	return err

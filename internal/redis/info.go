@@ -98,8 +98,9 @@ type Info struct {
 	SaveStops bool
 	// FullSyncs counts the full syncs started with replicas.
 	FullSyncs int64
-	// Skipped counts the commands from a master that failed here.
-	Skipped int64
+	// Skipped counts the commands from a master or an AOF that failed here. Server.SkippedWrites leaves out the harmless ones.
+	Skipped   int64
+	excusable int64
 	// BufferedSync means that this replica has buffered writes during a dual-channel sync (Valkey).
 	BufferedSync bool
 

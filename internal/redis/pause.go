@@ -15,12 +15,9 @@ func (s *Server) PauseAll(ctx context.Context, d time.Duration, directives map[s
 	for _, name := range slices.Sorted(maps.Keys(directives)) {
 		tx.Do(ctx, "CONFIG", "SET", name, directives[name])
 	}
-	reply := tx.Info(ctx)
+	reply := tx.Info(ctx, "all")
 	if _, err := tx.Exec(ctx); paused.Err() != nil || reply.Val() == "" {
 		return Info{}, s.wrapError("CLIENT PAUSE", err)
 	}
-	var in Info
-	eachInfoLine(reply.Val(), in.parseField)
-	in.finishParsing()
-	return in, nil
+	return parseInfoAll(reply.Val()), nil
 }

@@ -23,7 +23,7 @@ func Purposes(kind fleet.Kind, topology fleet.Topology) []fleet.Purpose {
 const WaitChannel = "__redfleet__:wait"
 
 // PermissionsVersion is raised when Permissions grants more, so that an upgraded agent updates existing users.
-const PermissionsVersion = 4
+const PermissionsVersion = 5
 
 // Permissions returns an internal user's ACL rules for an instance. Add any new command here and to
 // TestEachPermissionIsNeededLong. Do not name subcommands that Redis 7.0 lacks: the running engine,
@@ -67,7 +67,8 @@ func Permissions(p fleet.Purpose, g fleet.InstanceGoal) []string {
 	case fleet.ForAdmin:
 		return []string{"~*", "&*", fleet.AllCommands}
 	case fleet.ForBackup:
-		return slices.Concat([]string{"+info", "+psync", "+replconf"}, only(!cluster, "+role"), only(cluster, "+cluster +client|pause"))
+		return slices.Concat([]string{"+info", "+psync", "+replconf", "+client|list"},
+			only(!cluster, "+role"), only(cluster, "+cluster +client|pause"))
 	}
 	return nil
 }

@@ -28,8 +28,8 @@ func (host) MachineID() string {
 	return strings.TrimSpace(string(b))
 }
 
-func (host) LogTail(_ context.Context, _ fleet.InstanceID, path string) []byte {
-	const maxBytes = 1 << 20 // includes what precedes a crash report
+func (host) LogTail(_ context.Context, _ fleet.InstanceID, path string, extra int64) []byte {
+	maxBytes := 1<<20 + extra // includes what precedes a crash report
 	f, err := safefile.Open(path)
 	if err != nil {
 		return nil

@@ -43,7 +43,8 @@ type Platform interface {
 	// MachineID returns what distinguishes this node from its clones, or "".
 	MachineID() string
 	// LogTail returns the end of an instance's log, or nil if it is unavailable. path is from Applier.LogFile.
-	LogTail(ctx context.Context, id fleet.InstanceID, path string) []byte
+	// A file is read extra bytes further back than usual.
+	LogTail(ctx context.Context, id fleet.InstanceID, path string, extra int64) []byte
 }
 
 // Supervisor runs the instances' processes. It has the methods of agent.Supervisor.

@@ -82,9 +82,9 @@ func (p systemdPlatform) Kill(
 	})
 }
 
-func (p systemdPlatform) LogTail(ctx context.Context, id fleet.InstanceID, path string) []byte {
+func (p systemdPlatform) LogTail(ctx context.Context, id fleet.InstanceID, path string, extra int64) []byte {
 	if path == "" {
 		return systemd.Output(ctx, id)
 	}
-	return p.host.LogTail(ctx, id, path)
+	return p.host.LogTail(ctx, id, path, extra)
 }

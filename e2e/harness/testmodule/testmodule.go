@@ -1,4 +1,5 @@
-// Package testmodule compiles the Redis modules of the tests: counter, which has a data type, and empty.
+// Package testmodule compiles the Redis modules of the tests: counter, which has a data type, empty, and
+// redisbloom, which replicates its errors.
 package testmodule
 
 import (

@@ -276,6 +276,7 @@ func takeBackup(b *bench) job {
 	servers := shards.Servers{Addrs: []fleet.Addr{master.addr, replica.addr}, Password: groupPassword, Own: fleet.OwnUsersUsed}
 	return func(ctx context.Context) error {
 		defer to.Close()
+		b.dial(replica).SkippedWrites(ctx, &redis.Info{Role: fleet.RoleReplica, Skipped: 1})
 		return errOf(backup.Open(to, "test", "main", key).Take(ctx, backup.Group{Servers: servers}, backup.TakeOptions{Spool: b.t.TempDir()}))
 	}
 }
@@ -286,6 +287,7 @@ func holdShard(b *bench) job {
 	return func(ctx context.Context) error {
 		p, err := c.Point(ctx, time.Millisecond)
 		_, _, owns := c.Owns(ctx, p)
+		c.SkippedWrites(ctx, &redis.Info{Role: fleet.RoleReplica, Skipped: 1})
 		return errors.Join(err, owns)
 	}
 }

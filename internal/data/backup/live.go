@@ -147,7 +147,7 @@ func (s liveShard) inSync(ctx context.Context, master redis.Point, needs sourceN
 				reasons = append(reasons, err.Error())
 			case why != "":
 				reasons = append(reasons, server.Addr().String()+" "+why)
-			case needs.data && p.Skipped > 0:
+			case needs.data && server.SkippedWrites(ctx, &p.Info) > 0:
 				reasons = append(reasons, server.Addr().String()+" has skipped writes, and must restart for a full sync")
 			case p.Snapshot || p.AOFRewrite:
 				busy = append(busy, candidate{server, p})

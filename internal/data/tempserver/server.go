@@ -63,6 +63,8 @@ type Server struct {
 	dir     *Dir
 	head    rdb.Aux
 	process *engine.Process
+	// excused counts the harmless failures in the log, which has no others before the offset excusedUpTo.
+	excused, excusedUpTo int64
 }
 
 // Start starts a server and waits until it has loaded d. progress, if not nil, receives the
@@ -199,9 +201,9 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 			continue
 		}
 		// The engine continues after a replayed command fails, leaving wrong data.
-		if n := info["unexpected_error_replies"]; n != "0" {
+		if failed, _ := strconv.ParseInt(info["unexpected_error_replies"], 10, 64); !s.excuse(failed) {
 			reason := s.failureReason()
-			return fmt.Errorf("%w: %s of their commands failed in %s: %s", refusalClass(reason), n, s.Engine, reason)
+			return fmt.Errorf("%w: %d of their commands failed in %s: %s", refusalClass(reason), failed-s.excused, s.Engine, reason)
 		}
 		used, _ := strconv.ParseInt(info["used_memory"], 10, 64)
 		startup, _ := strconv.ParseInt(info["used_memory_startup"], 10, 64)
@@ -269,7 +271,8 @@ func refusalClass(reason string) error {
 }
 
 func (s *Server) failureReason() string {
-	log, _ := os.ReadFile(filepath.Join(s.dir.Path, logName))
+	var log []byte
+	s.withNewLog(func(in io.Reader) { log, _ = io.ReadAll(in) })
 	return firstWarnings(string(log))
 }
 

@@ -89,6 +89,24 @@ func For(config fleet.Directives, engine, version string) Overrides {
 	return overrides
 }
 
+// OnReplicaError returns the overrides for that value of the spec's on_replica_error.
+func (all Overrides) OnReplicaError(response string) Overrides {
+	if _, exits := all[Propagation]; exits && response == fleet.OnReplicaErrorResync {
+		all = maps.Clone(all)
+		all[Propagation] = Override{Safe: []string{PropagationDefault},
+			Risk: `a replica exits if a write fails, although the spec has on_replica_error = "resync"`}
+	}
+	return all
+}
+
+// ForGoal returns the overrides of the server in a goal, which runs that engine and version.
+func ForGoal(g *fleet.InstanceGoal, engine, version string) Overrides {
+	if g.Monitor == nil {
+		return For(g.Config, engine, version)
+	}
+	return For(g.Config, engine, version).OnReplicaError(g.Monitor.OnReplicaError)
+}
+
 // reaches reports whether config has an AOF and the directives of a level.
 func reaches(config fleet.Directives, level fleet.Durability) bool {
 	switch level {

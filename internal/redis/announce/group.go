@@ -89,5 +89,6 @@ func QueryServer(ctx context.Context, m fleet.Member, c *redis.Server) switchove
 	if err == nil && in.Loading {
 		err = errors.New("it is loading its data")
 	}
+	in.Skipped = c.SkippedWrites(ctx, &in)
 	return redis.ServerView(m, in, err)
 }
