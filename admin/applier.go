@@ -33,6 +33,8 @@ type applier struct {
 	where speccheck.Options
 	// unseen is set if the spec is not from the operator's own file.
 	unseen bool
+	// restored is Planner.Restored.
+	restored string
 	// newFleetWarning is reported if the spec creates the fleet.
 	newFleetWarning string
 	// editor is set once the fleet is read; failed is the read error.
@@ -167,7 +169,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	engines := a.where.Engines()
 	key := func() (secret.Key, error) { return a.s.sealingKey(ctx, now) }
 	planner := Planner{Judge: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files,
-		InUse: a.modulesInUse(ctx, engines)}
+		InUse: a.modulesInUse(ctx, engines), Restored: a.restored}
 	if p.Plan, err = planner.Plan(ctx, next, now, a.asked); err != nil {
 		return p, err
 	}

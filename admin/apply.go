@@ -277,7 +277,7 @@ func (s *Session) EnsureGroup(ctx context.Context, g NewGroup) error {
 	options := param.Defaults[ApplyRequest]().ApplyOptions
 	options.Engines, options.Confirmation = g.Engines, g.Confirmation
 	a := s.newApplier(options)
-	a.unseen = true
+	a.unseen, a.restored = true, g.Name
 	if err := a.open(ctx, ""); err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type Planner struct {
 	Files secret.Files
 	// InUse may be nil.
 	InUse specdiff.ModulesInUse
+	// Restored names a group that is created from a backup, if any.
+	Restored string
 }
 
 // Plan compares a spec with the fleet and returns what applying it would do.
@@ -40,6 +42,7 @@ func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.State, as
 	p.ValidateSettings(ctx, now, pl.Judge, pl.Usual)
 	p.ValidateModules(now, pl.InUse)
 	p.ValidateRollout(asked.Rollout)
+	p.RefuseUndoneWrites(now, next, pl.Restored)
 	if err := p.ComparePasswords(now, pl.Key); err != nil {
 		return p, err
 	}

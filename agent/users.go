@@ -22,6 +22,7 @@ type usersCheck struct {
 	// key identifies the secret version and process of the last comparison.
 	key                  string
 	comparedAt, failedAt time.Time
+	rewrite              rulesRewrite
 }
 
 // checkUsers detects manual ACL changes and validates proposed users with the engine.
@@ -37,6 +38,9 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 	if s.Unmoved {
 		a.checkUnmovedUsers(ctx, g, s)
 		return
+	}
+	if g.Kind == fleet.KindRedis && s.Facts.Problem == "" {
+		a.checkDeniedWrites(ctx, g, s, all.UserList())
 	}
 	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.PermissionsVersion {
 		s.Facts.Memory.PasswordsOf = "" // an earlier release set the users, so they are set again as for a new process

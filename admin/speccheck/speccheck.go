@@ -226,6 +226,13 @@ func (r *Result) validateUsers(ctx context.Context, engines *Engines, name strin
 		} else if asked := fmt.Sprintf("%s (%s)", e, e.Server); !slices.Contains(r.Asked, asked) {
 			r.Asked = append(r.Asked, asked)
 		}
+		version := g.EngineVersion
+		if version == "" && e.Version != nil {
+			version = e.Version.String()
+		}
+		if warning := g.UndoneWrites().Warning(); warning != "" && g.LoadsAOFAsDefault(version) {
+			v.Warnings = append(v.Warnings, fleet.Problem{Path: "default_user.commands", Message: warning})
+		}
 		for n, u := range g.Users {
 			for _, p := range passwordProblems(fleet.GroupSpec{Password: u.Password}, engines.paths.Files) {
 				v.Problems = append(v.Problems, fleet.Problem{Path: fmt.Sprintf("user[%d].%s", n, p.Path), Message: p.Message})

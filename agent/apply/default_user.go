@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/redis"
 )
@@ -25,6 +27,24 @@ func (t Target) defaultUser() []redis.User {
 		return nil
 	}
 	return []redis.User{{Name: "default", Rules: slices.Concat([]string{"on", "~*", "&*"}, t.defaultRules())}}
+}
+
+// forLoading returns t with the newly denied writes allowed to the default user, if the server is about to load an AOF
+// that may hold them (hazard D18). The agent sets the exact rules once the data is loaded.
+func (a *Applier) forLoading(t Target) (Target, error) {
+	var m converge.Memory
+	_, err := a.Store.Instance(t.Goal.ID, &m)
+	names := m.NewlyDenied(t.Rotated.Users.UserList().DeniedWrites())
+	if err != nil || len(names) == 0 {
+		return t, err
+	}
+	if files, err := rdb.Inspect(Dir(a.DataDir, t.Goal.ID), rdb.DefaultNames()); err != nil || files.AOFExists {
+		t.Rotated.Users = t.Rotated.Users.Copy()
+		for _, name := range names {
+			t.Rotated.Users.Default = append(slices.Clip(t.defaultRules()), "+"+strings.TrimSuffix(name, fleet.StillAllowed))
+		}
+	}
+	return t, nil
 }
 
 // withoutDisabledCommands removes an adopted file's `rename-command X ""` lines that a rule has replaced, so that

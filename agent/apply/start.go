@@ -106,6 +106,9 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if err != nil {
 		return err
 	}
+	if t, err = a.forLoading(t); err != nil {
+		return err
+	}
 	_, errConf := os.Stat(conf)
 	err = a.writeConf(ctx, LabelRedis, conf, rendered, owned, func(f *redisconf.File) {
 		// This is the only place that writes a role. It comes from the seed, or from the sentinels

@@ -152,6 +152,8 @@ type Memory struct {
 	PasswordsOf string `json:"passwords_of,omitempty"`
 	// Rights is the redis.PermissionsVersion with which redfleet's own users were last set.
 	Rights int `json:"rights,omitempty"`
+	// AOFLacks lists the writes that the default user is denied, and that a rewrite has since removed from the AOF.
+	AOFLacks string `json:"aof_lacks,omitempty"`
 	// Users holds the digests of the users set on that invocation.
 	Users string `json:"users,omitempty"`
 	// TLS is the last observed stage, in the group with ID TLSOf. Clear is set once a server has

@@ -2,6 +2,7 @@ package converge
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -18,6 +19,15 @@ type Passwords struct {
 	SetBack bool
 	// Separate is set if the group's sentinels were adopted with a separate password.
 	Separate bool
+	// LoadsDeniedWrites is set while a server loads data, and its AOF may hold writes that the default user is denied.
+	// RewriteDue is set if a rewrite would remove them.
+	LoadsDeniedWrites, RewriteDue bool
+}
+
+// NewlyDenied returns the entries of fleet.UserList.DeniedWrites for which the server's AOF has not been rewritten.
+func (m Memory) NewlyDenied(denied []string) []string {
+	done := strings.Fields(m.AOFLacks)
+	return slices.DeleteFunc(slices.Clone(denied), func(name string) bool { return slices.Contains(done, name) })
 }
 
 // planPasswords plans applying the secret on disk once per change and once per process, since a process
@@ -32,10 +42,13 @@ func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 	if in.Passwords.Changed == 0 && !lockedOut || g.Assigned != fleet.Running || blockedReason(g, in) != "" || unmoved(g, in) {
 		return nil
 	}
+	if in.Passwords.RewriteDue {
+		return []Step{{Kind: RewriteAOF, Instance: g.ID, Reason: "a load would skip the writes in it that the default user is now denied"}}
+	}
 	due := !HasPasswords(g, in) || lockedOut
 	if in.Unit.State == fleet.UnitActive {
 		ends := slices.ContainsFunc(others, func(s Step) bool { return s.Kind == Restart || s.Kind == EndStranded })
-		listens := answers(g.Kind, in) || in.Passwords.Refused
+		listens := answers(g.Kind, in) && !in.Passwords.LoadsDeniedWrites || in.Passwords.Refused
 		due = (due || in.Passwords.SetBack || in.Memory.PasswordsOf != in.Unit.Invocation) && listens && !ends && !in.Passwords.FailsOver
 	} else { // a sentinel can start from its file without the agent
 		due = due && len(others) == 0 && in.Unit.State != fleet.UnitActivating

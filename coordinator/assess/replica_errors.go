@@ -1,17 +1,17 @@
 package assess
 
 import (
+	"slices"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/safeconf"
 )
 
-// replicaErrorWarnings describes what a failed write costs a synchronous group, if that is not the usual promise.
+// replicaErrorWarnings describes the settings with which a write can fail on a replica, or when an AOF is loaded.
 func (v *view) replicaErrorWarnings() []string {
+	warnings := []string{safeconf.ModuleWarning(v.g), v.fleetState.UndoneWrites(v.g).Warning()}
 	if v.g.IsSynchronous() && v.g.OnReplicaError == fleet.OnReplicaErrorResync {
-		return []string{safeconf.ResyncWarning}
+		warnings = append(warnings, safeconf.ResyncWarning)
 	}
-	if warning := safeconf.ModuleWarning(v.g); warning != "" {
-		return []string{warning}
-	}
-	return nil
+	return slices.DeleteFunc(warnings, func(warning string) bool { return warning == "" })
 }

@@ -17,9 +17,13 @@ import (
 func (p *Plan) refuseOversized(now, next fleet.Spec) {
 	for _, g := range next.Groups {
 		old, _ := now.Group(g.Name)
-		if size := encodedSize(g.Users); size > fleet.MaxUsersBytes && !fleet.SameUsers(old.Users, g.Users) {
-			p.refuse(g.Name, fmt.Sprintf("its users take %d KiB, and the limit is %d KiB, since Consul must store a change of them in one transaction; "+
-				"use fewer or shorter rules, such as one key prefix in place of many keys", kibibytes(size), fleet.MaxUsersBytes>>10))
+		size, what := encodedSize(g.Users), "its users"
+		if rules := g.DefaultRules(); rules != nil {
+			size, what = size+max(encodedSize(rules), encodedSize(g.DefaultUser.Commands)), "its users and the rules of default_user"
+		}
+		if size > fleet.MaxUsersBytes && (!fleet.SameUsers(old.Users, g.Users) || !slices.Equal(old.DefaultRules(), g.DefaultRules())) {
+			p.refuse(g.Name, fmt.Sprintf("%s take %d KiB, and the limit is %d KiB, since Consul must store a change of them in one transaction; "+
+				"use fewer or shorter rules, such as one key prefix in place of many keys", what, kibibytes(size), fleet.MaxUsersBytes>>10))
 		}
 	}
 	before, after := goalSizes(now), goalSizes(next)

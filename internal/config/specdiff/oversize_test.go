@@ -14,6 +14,11 @@ func TestOversizedSpecIsRefused(t *testing.T) {
 			g.Users = []fleet.UserSpec{{Name: "app", Keys: []string{strings.Repeat("x", kib<<10)}}}
 		}
 	}
+	rules := func(n int) func(*fleet.GroupSpec) {
+		return func(g *fleet.GroupSpec) {
+			g.DefaultUser = &fleet.DefaultUserSpec{Commands: []string{"+@all" + strings.Repeat(" -keys", n)}}
+		}
+	}
 	config := func(kib int) func(*fleet.GroupSpec) {
 		return func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"save": {strings.Repeat("x", kib<<10)}} }
 	}
@@ -34,6 +39,9 @@ func TestOversizedSpecIsRefused(t *testing.T) {
 		"users that fit":                {spec(), spec(users(63)), ""},
 		"too many rules":                {spec(), spec(users(64)), `group "g0": its users take 65 KiB`},
 		"users that a group has":        {spec(users(100)), spec(users(100)), ""},
+		"rules of default that fit":     {spec(), spec(rules(8000)), ""},
+		"too many rules of default":     {spec(), spec(rules(100_000)), `group "g0": its users and the rules of default_user take 782 KiB`},
+		"rules that a group has":        {spec(rules(100_000)), spec(rules(100_000)), ""},
 		"directives that fit":           {spec(), spec(config(180), config(180)), ""},
 		"directives of two groups":      {spec(config(200)), spec(config(200), config(190)), `group "g1": the goal of node n1`},
 		"directives that shrink":        {spec(config(200), config(200)), spec(config(200), config(190)), ""},

@@ -88,6 +88,20 @@ func defaultLines(has, wants fleet.DefaultRules) []Line {
 	return []Line{{Key: defaultUserKey, From: text(has), To: text(wants), Reason: setsUsers}}
 }
 
+// RefuseUndoneWrites refuses each group in which a named user could newly run a write that a load of the AOF may undo.
+// A group keeps what its stored spec has, and the group named restored keeps what its backup had.
+func (p *Plan) RefuseUndoneWrites(state fleet.State, next fleet.Spec, restored string) {
+	for _, g := range next.Groups {
+		old, _ := p.stored.Group(g.Name)
+		had := old.UndoneWrites()
+		added := slices.DeleteFunc(state.UndoneWrites(g), func(w fleet.UndoneWrite) bool { return slices.Contains(had, w) })
+		_, recorded := state.Groups[g.Name]
+		if lostSpec := recorded && old.Name == ""; len(added) > 0 && g.Name != restored && !lostSpec {
+			p.refuse(g.Name, added.Warning())
+		}
+	}
+}
+
 // OpenDefaultKey is the key of the line that makes a group's servers require a password.
 const OpenDefaultKey = "default_user.open"
 
