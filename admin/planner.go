@@ -99,28 +99,6 @@ func scalingOf(p scaling.Plan) specdiff.Scaling {
 // NewRequest creates the record of an operation. Successive calls must return ascending ids.
 type NewRequest func(kind fleet.OperationKind, groups []string) fleet.Operation
 
-// reshapeTurn is the place of a reshape among the operations of a plan.
-type reshapeTurn int
-
-const (
-	beforeSettings reshapeTurn = iota
-	beforeRollout
-	afterRollout
-)
-
-// turnOf returns when a reshape runs. If on_replica_error = "resync" comes or goes with the durability level, it
-// outlasts that level at both ends, so that no replica exits in between.
-func turnOf(r specdiff.Reshape) reshapeTurn {
-	had, has := r.Was.OnReplicaError != "", r.Group.OnReplicaError != ""
-	switch {
-	case r.Rolled, had && !r.Group.IsSynchronous() && r.Was.SameMembers(r.Group):
-		return afterRollout
-	case has && !had:
-		return beforeSettings
-	}
-	return beforeRollout
-}
-
 // Requests returns the operations that carry out a plan, in the order in which they are to run.
 func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Operation) {
 	add := func(kind fleet.OperationKind, groups []string, atOnce int) []fleet.Operation {
@@ -130,11 +108,12 @@ func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []f
 		}
 		return out[first:]
 	}
-	reshapeAt := func(turn reshapeTurn) {
-		due := func(r specdiff.Reshape) (string, bool) { return r.Group.Name, turnOf(r) == turn }
-		add(fleet.OperationReshape, names(p.Reshape, due), GroupsPerRequest)
-	}
-	scale := func(rolled bool) {
+	reshape := func(rolled bool) {
+		add(fleet.OperationReshape, names(p.Reshape, func(r specdiff.Reshape) (string, bool) {
+			// on_replica_error = "resync" must last as long as the synchronous level, or the replicas could exit.
+			outlastsLevel := r.Was.OnReplicaError != "" && !r.Group.IsSynchronous() && r.Was.SameMembers(r.Group)
+			return r.Group.Name, (r.Rolled || outlastsLevel) == rolled
+		}), GroupsPerRequest)
 		add(fleet.OperationScale, names(p.Scale, func(s specdiff.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
 	}
 	users := add(fleet.OperationUsers, p.Users, 1)
@@ -142,16 +121,13 @@ func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []f
 		users[i].Rotation.Without = asked.Without
 	}
 	add(fleet.OperationRemake, slices.Concat(p.Drop, names(p.Remake, func(g fleet.GroupSpec) (string, bool) { return g.Name, true })), GroupsPerRequest)
-	reshapeAt(beforeSettings)
 	add(fleet.OperationSettings, ChangedGroups(p, false), GroupsPerRequest)
-	reshapeAt(beforeRollout) // so that the rollout includes the new members
-	scale(false)
+	reshape(false) // first, so that the rollout includes the new members
 	rolled := ChangedGroups(p, true)
 	if rollout := add(fleet.OperationRollout, rolled, len(rolled)); len(rollout) > 0 {
 		rollout[0].Rollout = asked.Rollout
 	}
-	reshapeAt(afterRollout)
-	scale(true)
+	reshape(true)
 	tls := add(fleet.OperationTLS, names(p.TLS, func(l specdiff.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
 	for i := 0; asked.EndClearClients && i < len(tls); i++ {
 		tls[i].Force = []string{fleet.ForcePlaintextClients}

@@ -24,11 +24,29 @@ const applyTimeout = 30 * time.Second
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationSettings, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Brief: true, Limit: applyTimeout,
-		Undo: fleet.GroupSpec.WithSettingsOf,
+		Undo: fleet.GroupSpec.WithSettingsOf, Yields: yieldsToResync,
 		Words: func(op fleet.Operation) string {
 			return "new settings for " + strings.Join(op.Groups, ", ")
 		},
 	}
+}
+
+// yieldsToResync lets a reshape set on_replica_error = "resync" first, so that the replicas of a group that becomes
+// synchronous do not exit in between. It does not if a third operation is open, which could be waiting for op.
+func yieldsToResync(state fleet.State, op, other fleet.Operation) bool {
+	if other.Kind != fleet.OperationReshape || other.Paused != "" || operation.Begun(op) || state.Spec == nil {
+		return false
+	}
+	spec, pending := state.Spec.Spec.WithDefaults(), false
+	isThird := func(open fleet.Operation) bool { return open.ID != op.ID && open.ID != other.ID }
+	for _, name := range other.Groups {
+		if slices.ContainsFunc(fleet.OpenOperations(state, name), isThird) {
+			return false
+		}
+		g, _ := spec.Group(name)
+		pending = pending || g.OnReplicaError != "" && plan.DeployedSpec(state, g, state.Groups[name]).OnReplicaError == ""
+	}
+	return pending
 }
 
 func next(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
