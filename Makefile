@@ -118,6 +118,10 @@ release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs
 test-apps: ## job queues and socket.io through the proxy, during changes and crashes
 	@$(FULL) -parallel 2 ./e2e/loopback/apps
 
+.PHONY: test-workloads
+test-workloads: ## commands generated from each engine's command table, through the proxy during a rolling restart
+	@$(FULL) -parallel 3 ./e2e/loopback/workloads
+
 # SEED and SEEDS have defaults for other targets.
 given = $(if $(filter command environment,$(origin $1)),$($1))
 

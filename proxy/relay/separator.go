@@ -9,7 +9,7 @@ import (
 )
 
 // separator keeps the replies of a shared link's sessions apart. Replies are matched to requests by their order, so if
-// an engine answered a command twice or not at all, each later client would get another client's reply (hazard E12).
+// an engine answered a command twice or not at all, each later client would get another client's reply (hazard E13).
 //
 // After a session has sent a command that is not plain, the relay therefore sends HELLO before anything from another
 // session. All replies up to HELLO's belong to the first session. HELLO needs no permission, and also works while a
