@@ -15,10 +15,14 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-const orders = "{b}orders"
+const (
+	orders = "{b}orders"
+	// restricted denies the default user what the agents and the gate need.
+	restricted = `default_user = { commands = ["+@all", "-scan", "-xinfo", "-client"] }` + "\n"
+)
 
-func (r *rig) restartAll() fleettest.Result {
-	return r.Try("restart", "main", "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,errors,latency,disk,memory", "--timeout", "5m")
+func (r *rig) rollOut(command, arg string) fleettest.Result {
+	return r.Try(command, arg, "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,errors,latency,disk,memory", "--timeout", "5m")
 }
 
 // awaitWarning waits until verify passes and warns of a command.
@@ -60,7 +64,7 @@ func TestRestartKeepsPersistedFieldsLong(t *testing.T) {
 			}
 			r.run(fmt.Sprintf("HEXPIRE %s 2 FIELDS 1 a; %s FIELDS 1 a", orders, c.persist))
 			r.awaitWarning("HPERSIST")
-			if result := r.restartAll(); result.Code == 0 || !result.Contains("differs from its master in 1 of its hash keys") {
+			if result := r.rollOut("restart", "main"); result.Code == 0 || !result.Contains("differs from its master in 1 of its hash keys") {
 				t.Fatalf("restart: %s", result)
 			}
 			r.Run("compare", "main", "--repair", "--yes")
@@ -74,9 +78,9 @@ func TestRestartKeepsPersistedFieldsLong(t *testing.T) {
 	}
 }
 
-// TestRestartPassesWithAHashThatAlwaysChangesLong needs the gate's write pause to compare that hash.
-func TestRestartPassesWithAHashThatAlwaysChangesLong(t *testing.T) {
-	r := newRig(t, sentinel+"[[group.user]]\nname = \"app\"\ncommands = [\"+@read\"]\nkeys = [\"~*\"]\n", "redis-8.8.0")
+// TestUpgradePassesWithAHashThatAlwaysChangesLong needs the gate's write pause to compare that hash.
+func TestUpgradePassesWithAHashThatAlwaysChangesLong(t *testing.T) {
+	r := newRig(t, synchronous+restricted, "redis-7.4.7", "redis-8.8.0")
 	r.run(fmt.Sprintf("HSET %s a paid; HEXPIRE %[1]s 1000 FIELDS 1 a; HPERSIST %[1]s FIELDS 1 a", orders))
 	r.awaitWarning("HPERSIST")
 	ctx, stop := context.WithCancel(t.Context())
@@ -87,12 +91,16 @@ func TestRestartPassesWithAHashThatAlwaysChangesLong(t *testing.T) {
 		for ctx.Err() == nil && client.HIncrBy(ctx, orders, "count", 1).Err() == nil { // until the switchover
 		}
 	}()
-	r.restartAll().Must(t)
+	spec := r.WriteSpec("[[group]]\nname = \"main\"\nengine = { version = \"8.8.0\" }\nnodes = [\"n1\", \"n2\", \"n3\"]\n%s",
+		synchronous+restricted)
+	if result := r.rollOut("apply", spec); result.Code != 0 || !result.Contains("HPERSIST") {
+		t.Errorf("apply: %s", result)
+	}
 }
 
 // TestOnlyIdempotentEntriesCauseAWarningLong hides a stream among other keys, in another database.
 func TestOnlyIdempotentEntriesCauseAWarningLong(t *testing.T) {
-	r := newRig(t, sentinel, "redis-8.8.0")
+	r := newRig(t, sentinel+restricted, "redis-8.8.0")
 	r.run("XADD plain * f 1; VADD vectors VALUES 2 1 0 a")
 	r.awaitWarning("VADD")
 	if result := r.Try("verify"); result.Contains("IDMP") {
@@ -103,7 +111,7 @@ func TestOnlyIdempotentEntriesCauseAWarningLong(t *testing.T) {
 		return redis.call('XADD', 'jobs', 'IDMPAUTO', 'producer', '*', 'f', 1)`, 0)
 	r.awaitWarning("IDMP")
 	r.run("VADD vectors VALUES 2 0 1 a") // not replicated; a restart from a snapshot does not repair that
-	if result := r.restartAll(); result.Code == 0 || !result.Contains("differs from its master in 1 of its stream and vectorset keys") {
+	if result := r.rollOut("restart", "main"); result.Code == 0 || !result.Contains("differs from its master in 1 of its stream and vectorset keys") {
 		t.Errorf("restart: %s", result)
 	}
 }
