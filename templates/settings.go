@@ -83,12 +83,16 @@ func parseSetting(name string, values []string) (setting, error) {
 	return s, nil
 }
 
-// Default returns a line that sets name to value, or a comment if the spec overrides it.
+// Default returns a line that sets name to value, or a comment if the spec overrides it. A feature that can crash this
+// version of the engine is turned off instead.
 func (d RedisData) Default(name, value string) string {
 	for set := range d.Config {
 		if redisconf.Canonical(set) == redisconf.Canonical(name) {
 			return "# " + name + ": see the spec's settings below"
 		}
+	}
+	if value == "yes" && d.crashesWith(name) {
+		value = "no"
 	}
 	return name + " " + value
 }

@@ -225,6 +225,41 @@ func TestOlderServerGetsLazyFreeingLong(t *testing.T) {
 	errtest.Must(t, os.WriteFile(conf, regexp.MustCompile(`(?m)^\S*lazy\S* yes\n`).ReplaceAll([]byte(fleettest.ReadFile(t, conf)), nil), 0o600))
 	r.powerOn(replica)
 	r.waitConfig(replica, "lazyfree-lazy-user-del", "yes")
-	r.waitConfig(replica, "replica-lazy-flush", "yes")
+	r.waitConfig(replica, "lazyfree-lazy-server-del", "yes")
 	r.waitConfig(replica, "lazyfree-lazy-expire", "no")
+}
+
+// TestFunctionFlushCrashesNoServerLong upgrades the agents of servers that 0.5.0 started with lazy flushes, which
+// crash Redis 7.2 when many functions are replaced (hazard E12).
+//
+//suite:ci
+func TestFunctionFlushCrashesNoServerLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sentinel, "redis-7.2.11")
+	flushes := []string{"lazyfree-lazy-user-flush", "replica-lazy-flush"}
+	for _, addr := range r.servers() {
+		errtest.Must(t, r.Agents[r.node(addr)].Stop())
+		r.do(addr, "CONFIG", "SET", flushes[0], "yes", flushes[1], "yes")
+		r.do(addr, "CONFIG", "REWRITE")
+		r.powerOn(addr)
+	}
+	for _, addr := range r.servers() {
+		for _, name := range flushes {
+			r.waitConfig(addr, name, "no")
+		}
+	}
+	var library strings.Builder
+	library.WriteString("#!lua name=app\n")
+	for i := range 400 {
+		fmt.Fprintf(&library, "redis.register_function('f%d', function() return %d end)\n", i, i)
+	}
+	starts := r.logged("Ready to accept connections")
+	for range 200 {
+		r.do(r.master, "FUNCTION", "FLUSH")
+		r.do(r.master, "FUNCTION", "LOAD", library.String())
+	}
+	r.waitEqual()
+	if n := r.logged("Ready to accept connections") - starts; n > 0 || starts == 0 {
+		t.Errorf("the servers started %d times before the deployments, and %d times during them", starts, n)
+	}
 }

@@ -37,7 +37,7 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 // memory is freed.
 func (s *Side) Clear(ctx context.Context, mark string) error {
 	err := s.each(ctx, func(ctx context.Context, sh *shard) error {
-		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH"}}
+		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH", "SYNC"}} // hazard E12
 		if sh == s.shardOf(markKey) && mark != "" {
 			commands = append(commands, command{"SET", markKey, mark})
 		}
