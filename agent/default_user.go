@@ -39,7 +39,8 @@ func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *
 		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.AOFLacks = strings.Join(lacks, " ") })
 	}
 	// A write that is allowed again is forgotten before the server gets the new rules.
-	record(slices.DeleteFunc(strings.Fields(s.Facts.Memory.AOFLacks), func(name string) bool { return !slices.Contains(denied, name) }))
+	allowed := func(name string) bool { return !slices.Contains(denied, name) }
+	record(slices.DeleteFunc(strings.Fields(s.Facts.Memory.AOFLacks), allowed))
 	m := s.Facts.Memory
 	if info == nil || len(m.NewlyDenied(denied)) == 0 {
 		w.running = false
@@ -49,7 +50,8 @@ func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *
 		*w = rulesRewrite{of: of}
 	}
 	s.Facts.Passwords.LoadsDeniedWrites, w.running = info.Loading, w.running && info.AOFRewrite
-	if info.Loading || info.AOFRewrite || m.Passwords != a.passwords[g.GroupID].Changed || m.PasswordsOf != s.Facts.Unit.Invocation {
+	hasRules := m.Passwords == a.passwords[g.GroupID].Changed && m.PasswordsOf == s.Facts.Unit.Invocation
+	if info.Loading || info.AOFRewrite || !hasRules {
 		return
 	}
 	if !info.AOF {
@@ -63,12 +65,13 @@ func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *
 	case err != nil:
 	case !w.requestedAt.IsZero() && base != w.base:
 		record(denied)
-	case a.now().Sub(w.requestedAt) >= rulesRewriteInterval && !a.rewritesForRules() && a.receivesNoDeniedWrites(ctx, g, info, w, users):
+	case a.now().Sub(w.requestedAt) < rulesRewriteInterval, a.rewritesForRules():
+	case a.receivesNoDeniedWrites(ctx, g, info, w, users):
 		w.base, w.requestedAt, w.running, s.Facts.Passwords.RewriteDue = base, a.now(), true, true
 	}
 }
 
-// rewritesForRules reports whether another server of this node is busy with that rewrite, which needs memory for a fork.
+// rewritesForRules reports whether another server of this node has forked for that rewrite.
 func (a *agent) rewritesForRules() bool {
 	for _, in := range a.instances {
 		if in.users.rewrite.running {
@@ -78,8 +81,8 @@ func (a *agent) rewritesForRules() bool {
 	return false
 }
 
-// receivesNoDeniedWrites reports whether the server is a master, or has received all that its master ran before that had
-// the rules. The master of another site has rules of its own.
+// receivesNoDeniedWrites reports whether the server is a master, or has received all that its master ran
+// without the rules. The master of another site has rules of its own.
 func (a *agent) receivesNoDeniedWrites(
 	ctx context.Context, g fleet.InstanceGoal, info *redis.Info, w *rulesRewrite, users fleet.UserList,
 ) bool {

@@ -28,7 +28,8 @@ func problemsOf(s observe.Seen) map[string]serverProblem {
 	}
 	if s.Skips.Lacking {
 		out["skipped"] = serverProblem{"has skipped a write from its master",
-			cmp.Or(s.Skips.Cause, "a command failed") + " (see its log), so it is the last choice in a failover until it has synced in full",
+			cmp.Or(s.Skips.Cause, "a command failed") + " (see its log), " +
+				"so it is the last choice in a failover until it has synced in full",
 			"no longer lacks writes of its master"}
 	} else if s.Info != nil {
 		out["skipped"] = serverProblem{}

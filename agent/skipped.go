@@ -27,7 +27,8 @@ func (a *agent) reportFailedWrite(ctx context.Context, g fleet.InstanceGoal, s o
 				`avoid the error, or set on_replica_error = "resync"`
 		}
 		a.pub.RecordEvent(fleet.Event{Group: g.Group, Why: why,
-			What: fmt.Sprintf("%s on %s exited because it could not run a write from its master (%s)", g.ID, a.cfg.Node, f)})
+			What: fmt.Sprintf("%s on %s exited because it could not run a write from its master (%s)",
+				g.ID, a.cfg.Node, f)})
 	}
 }
 

@@ -41,7 +41,8 @@ func (a *Applier) forLoading(t Target) (Target, error) {
 	if files, err := rdb.Inspect(Dir(a.DataDir, t.Goal.ID), rdb.DefaultNames()); err != nil || files.AOFExists {
 		t.Rotated.Users = t.Rotated.Users.Copy()
 		for _, name := range names {
-			t.Rotated.Users.Default = append(slices.Clip(t.defaultRules()), "+"+strings.TrimSuffix(name, fleet.StillAllowed))
+			allow := "+" + strings.TrimSuffix(name, fleet.StillAllowed)
+			t.Rotated.Users.Default = append(slices.Clip(t.defaultRules()), allow)
 		}
 	}
 	return t, nil

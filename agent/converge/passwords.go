@@ -43,7 +43,7 @@ func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 		return nil
 	}
 	if in.Passwords.RewriteDue {
-		return []Step{{Kind: RewriteAOF, Instance: g.ID, Reason: "a load would skip the writes in it that the default user is now denied"}}
+		return []Step{{Kind: RewriteAOF, Instance: g.ID, Reason: "it may hold writes that default is now denied"}}
 	}
 	due := !HasPasswords(g, in) || lockedOut
 	if in.Unit.State == fleet.UnitActive {

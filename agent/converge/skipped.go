@@ -21,7 +21,7 @@ type Skips struct {
 	Change   int   `json:"change,omitempty"`
 	// Cause names the command that failed, if the log shows it.
 	Cause string `json:"cause,omitempty"`
-	// Baseline corrects the count of failed commands of the process RunID, as in failures.Watch. Both are empty if it is 0.
+	// Baseline is failures.Watch.Baseline of the process RunID. Both are empty if it is 0.
 	RunID    string `json:"run_id,omitempty"`
 	Baseline int64  `json:"baseline,omitempty"`
 }

@@ -16,8 +16,8 @@ func (s *search) secure(state fleet.State) {
 	servers = s.restrictDefault(state, servers)
 	all := slices.Concat(servers, sentinels)
 	s.addUsers(s.commonUsers(servers), s.commonUsers(sentinels))
-	if warning := s.out.Spec.UndoneWrites().Warning(); warning != "" && s.out.Spec.LoadsAOFAsDefault(servers[0].Version) {
-		s.warn("%s", warning)
+	if undone := s.out.Spec.UndoneWrites(); len(undone) > 0 && s.out.Spec.LoadsAOFAsDefault(servers[0].Version) {
+		s.warn("%s", undone.Warning())
 	}
 	s.addTLS(all)
 	if len(s.out.Users) == 0 && s.out.Adoption.TLS == nil {

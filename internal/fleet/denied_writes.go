@@ -46,7 +46,7 @@ func (w deniableWrite) allowedBy(rules []string) (always, sometimes bool) {
 	return always, sometimes
 }
 
-// deniedWrites returns the writes that r denies. An affected engine skips them in the transactions of its AOF (hazard D18).
+// deniedWrites returns the writes that r denies. An affected engine can skip them in its AOF (hazard D18).
 func (r DefaultRules) deniedWrites() (names []string) {
 	for _, w := range deniableWrites() {
 		if always, _ := w.allowedBy(r); r.Restrict() && !always {

@@ -98,7 +98,7 @@ type Info struct {
 	SaveStops bool
 	// FullSyncs counts the full syncs started with replicas.
 	FullSyncs int64
-	// Skipped counts the commands from a master or an AOF that failed here. Server.SkippedWrites leaves out the harmless ones.
+	// Skipped counts the commands from a master or an AOF that failed here. See Server.SkippedWrites.
 	Skipped   int64
 	excusable int64
 	// BufferedSync means that this replica has buffered writes during a dual-channel sync (Valkey).

@@ -44,7 +44,9 @@ func yieldsToResync(state fleet.State, op, other fleet.Operation) bool {
 			return false
 		}
 		g, _ := spec.Group(name)
-		pending = pending || g.OnReplicaError != "" && plan.DeployedSpec(state, g, state.Groups[name]).OnReplicaError == ""
+		if g.OnReplicaError != "" && plan.DeployedSpec(state, g, state.Groups[name]).OnReplicaError == "" {
+			pending = true
+		}
 	}
 	return pending
 }

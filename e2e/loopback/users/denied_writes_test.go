@@ -30,7 +30,9 @@ func TestDeniedWritesMatchTheEngineLong(t *testing.T) {
 	for _, name := range append(categories, "all") {
 		rules := fleet.DefaultRules{"+@all", fmt.Sprint("-@", name)}
 		listed, _ := server.Client.Do(t.Context(), "ACL", "CAT", name).StringSlice()
-		want := slices.DeleteFunc(slices.Clone(all), func(command string) bool { return name != "all" && !slices.Contains(listed, command) })
+		want := slices.DeleteFunc(slices.Clone(all), func(command string) bool {
+			return name != "all" && !slices.Contains(listed, command)
+		})
 		if got := (fleet.UserList{Default: rules}).DeniedWrites(); !slices.Equal(got, want) {
 			t.Errorf("%s denies %s, and the engine has %s", rules, got, want)
 		}
@@ -46,10 +48,10 @@ func (s *site) coldStart() {
 	for n := 1; n <= 3; n++ {
 		s.Agents[n] = s.StartAgent(n, nil)
 	}
-	s.WaitServing(waitLimit)
 	for _, at := range servers {
 		s.eventually(at, s.root(), "no permissions", "ACL", "DRYRUN", "default", "FLUSHDB")
 	}
+	s.WaitServing(waitLimit)
 }
 
 // TestDeniedWriteIsNotUndoneLong replaces a database in one transaction, and then denies FLUSHDB.
@@ -92,7 +94,9 @@ func TestDeniedWriteIsNotUndoneLong(t *testing.T) {
 				s.wantReply([]fleet.Addr{at}, s.root(), "OK", "CONFIG", "REWRITE")
 			}
 			s.coldStart()
-			s.wantReply(s.servers(), s.root(), "[price]", "KEYS", "[jp]*")
+			for at := range bases {
+				s.eventually(at, s.root(), "[price]", "KEYS", "[jp]*")
+			}
 			if events := s.Run("events"); strings.Contains(events, "skipped a write") {
 				t.Error(events)
 			}
@@ -121,7 +125,8 @@ func TestFailuresInTheAOFDoNotStopTheGroupLong(t *testing.T) {
 		waittest.For(t, waitLimit, "the first rewrite is recorded", func() bool { return s.aofLacks(at) != "" })
 	}
 	admin := s.admin()
-	c := goredis.NewClient(&goredis.Options{Addr: s.WaitServing(waitLimit).Master.Addr.String(), Username: admin.user, Password: admin.password})
+	master := s.WaitServing(waitLimit).Master.Addr
+	c := goredis.NewClient(&goredis.Options{Addr: master.String(), Username: admin.user, Password: admin.password})
 	defer c.Close()
 	tx := c.TxPipeline()
 	tx.FlushDB(t.Context())
@@ -131,6 +136,7 @@ func TestFailuresInTheAOFDoNotStopTheGroupLong(t *testing.T) {
 
 	s.coldStart()
 	s.eventually(through, s.root(), "OK", "SET", "price", 4)
+	s.WaitServing(waitLimit)
 	s.Run("failover", "main", "--yes")
 	events := strings.Join(strings.Fields(s.Run("events")), " ")
 	if strings.Contains(events, "skipped a write from its master") || !strings.Contains(events, "skipped a write when it loaded its AOF") {

@@ -19,11 +19,14 @@ func (p *Plan) refuseOversized(now, next fleet.Spec) {
 		old, _ := now.Group(g.Name)
 		size, what := encodedSize(g.Users), "its users"
 		if rules := g.DefaultRules(); rules != nil {
-			size, what = size+max(encodedSize(rules), encodedSize(g.DefaultUser.Commands)), "its users and the rules of default_user"
+			size += max(encodedSize(rules), encodedSize(g.DefaultUser.Commands))
+			what = "its users and the rules of default_user"
 		}
-		if size > fleet.MaxUsersBytes && (!fleet.SameUsers(old.Users, g.Users) || !slices.Equal(old.DefaultRules(), g.DefaultRules())) {
-			p.refuse(g.Name, fmt.Sprintf("%s take %d KiB, and the limit is %d KiB, since Consul must store a change of them in one transaction; "+
-				"use fewer or shorter rules, such as one key prefix in place of many keys", what, kibibytes(size), fleet.MaxUsersBytes>>10))
+		unchanged := fleet.SameUsers(old.Users, g.Users) && slices.Equal(old.DefaultRules(), g.DefaultRules())
+		if size > fleet.MaxUsersBytes && !unchanged {
+			p.refuse(g.Name, fmt.Sprintf("%s take %d KiB, and the limit is %d KiB, since Consul must store a change of "+
+				"them in one transaction; use fewer or shorter rules, such as one key prefix in place of many keys",
+				what, kibibytes(size), fleet.MaxUsersBytes>>10))
 		}
 	}
 	before, after := goalSizes(now), goalSizes(next)

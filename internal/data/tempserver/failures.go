@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/failures"
 )
 
-// excuse reports whether the server's first failed commands, of which there are that many, were all harmless. The engine
+// excuse reports whether the log shows that many harmless failures before any other. The engine
 // logs a failure before it counts it.
 func (s *Server) excuse(failed int64) bool {
 	if s.excused >= failed {

@@ -203,7 +203,8 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 		// The engine continues after a replayed command fails, leaving wrong data.
 		if failed, _ := strconv.ParseInt(info["unexpected_error_replies"], 10, 64); !s.excuse(failed) {
 			reason := s.failureReason()
-			return fmt.Errorf("%w: %d of their commands failed in %s: %s", refusalClass(reason), failed-s.excused, s.Engine, reason)
+			return fmt.Errorf("%w: %d of their commands failed in %s: %s",
+				refusalClass(reason), failed-s.excused, s.Engine, reason)
 		}
 		used, _ := strconv.ParseInt(info["used_memory"], 10, 64)
 		startup, _ := strconv.ParseInt(info["used_memory_startup"], 10, 64)
