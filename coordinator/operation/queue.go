@@ -154,10 +154,10 @@ func (k Kinds) goesFirst(state fleet.State, a, b fleet.Operation) bool {
 	switch {
 	case a.Into != b.Into: // a command cannot be made to wait
 		return a.Into != ""
-	case k.yields(state, a, b) != k.yields(state, b, a):
-		return k.yields(state, b, a)
 	case k.isBrief(a) != k.isBrief(b):
 		return k.isBrief(a)
+	case k.yields(state, a, b) != k.yields(state, b, a):
+		return k.yields(state, b, a)
 	case Begun(a) != Begun(b):
 		return Begun(a) && (!newerTakesOver || a.Paused != "")
 	case newerTakesOver && Begun(a):

@@ -24,31 +24,11 @@ const applyTimeout = 30 * time.Second
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationSettings, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Brief: true, Limit: applyTimeout,
-		Undo: fleet.GroupSpec.WithSettingsOf, Yields: yieldsToResync,
+		Undo: fleet.GroupSpec.WithSettingsOf,
 		Words: func(op fleet.Operation) string {
 			return "new settings for " + strings.Join(op.Groups, ", ")
 		},
 	}
-}
-
-// yieldsToResync lets a reshape set on_replica_error = "resync" first, so that the replicas of a group that becomes
-// synchronous do not exit in between. It does not if a third operation is open, which could be waiting for op.
-func yieldsToResync(state fleet.State, op, other fleet.Operation) bool {
-	if other.Kind != fleet.OperationReshape || other.Paused != "" || operation.Begun(op) || state.Spec == nil {
-		return false
-	}
-	spec, pending := state.Spec.Spec.WithDefaults(), false
-	isThird := func(open fleet.Operation) bool { return open.ID != op.ID && open.ID != other.ID }
-	for _, name := range other.Groups {
-		if slices.ContainsFunc(fleet.OpenOperations(state, name), isThird) {
-			return false
-		}
-		g, _ := spec.Group(name)
-		if g.OnReplicaError != "" && plan.DeployedSpec(state, g, state.Groups[name]).OnReplicaError == "" {
-			pending = true
-		}
-	}
-	return pending
 }
 
 func next(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
@@ -97,13 +77,33 @@ func beginChange(state fleet.State, op fleet.Operation, groups []string) (operat
 		g, _ := spec.Group(name)
 		rec := state.Groups[name].WithNodeTimeout(g)
 		next := g.WithDurability()
-		was := plan.DeployedSpec(state, g, rec).Config
+		deployed := plan.DeployedSpec(state, g, rec)
+		was := deployed.Config
+		if g.OnReplicaError != "" && deployed.OnReplicaError == "" && deployed.Topology == fleet.Sentinel {
+			rec.Members = withOnReplicaError(rec.Members, deployed, g.OnReplicaError)
+		}
 		rec.Settings = &fleet.Settings{Change: plan.NextSettings(state, rec), Request: op.ID, Config: next,
 			MasterFirst: redisconf.LessMemory(was.Value("maxmemory"), next.Value("maxmemory"))}
 		s.Groups = append(s.Groups, rec)
 		s.Events = append(s.Events, operation.Event(state, name, op, "applying new settings to group "+name, "requested by an operator: operation "+op.ID))
 	}
 	return s, due
+}
+
+// withOnReplicaError returns the membership with that key set, ahead of the reshape that would set it. The goals then get
+// it together with the synchronous level, so that no replica exits in between. Sentinels ignore it, so it is no Change.
+func withOnReplicaError(was *fleet.Membership, deployed fleet.GroupSpec, response string) *fleet.Membership {
+	m := fleet.Membership{Servers: deployed.Nodes, Sentinels: deployed.Sentinel.Nodes, Quorum: deployed.Sentinel.Quorum}
+	if was != nil {
+		m = *was
+	}
+	monitor := deployed.Monitor()
+	if m.Monitor != nil {
+		monitor = *m.Monitor
+	}
+	monitor.OnReplicaError = response
+	m.Monitor, m.SentinelPort = &monitor, deployed.Sentinel.Port
+	return &m
 }
 
 // finishWhenApplied completes the operation once every running server has applied or rejected the settings.
