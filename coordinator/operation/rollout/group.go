@@ -273,11 +273,15 @@ func (g group) requestSwitchover(o operation.Options, from string) decision {
 	if failover.Lossy(last) && last.Since.After(g.op.Since) {
 		return decision{failed: failover.Loss(last)}
 	}
-	if d := g.wait("the master has not moved away from "+from, last.Outcome); d.failed != "" || asked && g.state.Now.Sub(last.Since) < switchoverDelay {
-		return d
+	unmoved := g.wait("the master has not moved away from "+from, last.Outcome)
+	if asked && (unmoved.failed != "" || g.state.Now.Sub(last.Since) < switchoverDelay) {
+		return unmoved
 	}
 	if d, closed := g.copiesGate(o, from); closed {
 		return d
+	}
+	if unmoved.failed != "" {
+		return unmoved
 	}
 	ask := g.failover(o, from)
 	rolling.Move = ask.ID
