@@ -71,7 +71,7 @@ func TestParseInfo(t *testing.T) {
 			var got Info
 			eachInfoLine(c.reply, got.parseField)
 			got.finishParsing()
-			if diff := cmp.Diff(c.want, got); diff != "" {
+			if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(Info{})); diff != "" {
 				t.Errorf("info (-want +got):\n%s", diff)
 			}
 		})
