@@ -4,6 +4,7 @@ package redis_test
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,9 @@ func TestReadDiskSeesOnlyFsyncs(t *testing.T) {
 	t.Parallel()
 	const password, delay = "correct-horse-battery", 600 * time.Millisecond
 	proc, addr := redistest.Serve(t, t.TempDir(), password, "appendonly yes", "appendfsync always")
+	if strings.HasPrefix(proc.Info("redis_version"), "6.") {
+		return // it cannot be part of a synchronous group
+	}
 	server := redis.Network{Timeout: redistest.Timeout}.Server(addr, password)
 	defer server.Close()
 	read := func() insync.DiskReading {
