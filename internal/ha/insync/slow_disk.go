@@ -12,8 +12,8 @@ const (
 	SlowFsync, slowDiskAfter, slowerBy = 500 * time.Millisecond, 20 * time.Second, 10
 	// minSlowFsyncs and maxIdle keep a few separate stalls from counting as one slow period.
 	minSlowFsyncs, maxIdle = 4, 10 * time.Second
-	// keptFsyncs is the number of samples from which the median is taken.
-	keptFsyncs = 32
+	// keptFsyncs is the number of recent samples that are compared.
+	keptFsyncs = 16
 )
 
 // An agent sets LatencyMonitor to LatencyThreshold (in milliseconds) while it measures fsyncs, unless the monitor is
@@ -60,8 +60,8 @@ func (f *fsyncs) add(r DiskReading) (took time.Duration, ok bool) {
 	return took, took > 0
 }
 
-func (f *fsyncs) median() time.Duration {
-	return slices.Sorted(slices.Values(f.samples))[len(f.samples)/2]
+func (f *fsyncs) percentile(p int) time.Duration {
+	return slices.Sorted(slices.Values(f.samples))[len(f.samples)*p/100]
 }
 
 // DiskComparison compares a master's fsyncs with those of one replica. The zero value is ready to use.
@@ -81,15 +81,16 @@ func (c *DiskComparison) Add(master, replica DiskReading) time.Duration {
 	idle := !c.slowFrom.IsZero() && master.At.Sub(c.slowUntil)-took > maxIdle
 	switch {
 	case !ok || fast || idle || master.Saving || wasSaving:
-		c.master.samples, c.slowFrom = nil, time.Time{}
+		c.master.samples, c.replica.samples, c.slowFrom = nil, nil, time.Time{}
 	case took != 0 && c.slowFrom.IsZero():
 		c.slowFrom, c.slowUntil = master.At.Add(-took), master.At
 	case took != 0:
 		c.slowUntil = master.At
 	}
 	persistent := len(c.master.samples) >= minSlowFsyncs && c.slowUntil.Sub(c.slowFrom) >= slowDiskAfter
-	if !persistent || len(c.replica.samples) == 0 || c.master.median() < slowerBy*c.replica.median() {
+	// The replica may stall once, but must have been fast for most of the same period.
+	if !persistent || len(c.replica.samples) == 0 || c.master.percentile(50) < slowerBy*c.replica.percentile(75) {
 		return 0
 	}
-	return c.master.median()
+	return c.master.percentile(50)
 }

@@ -79,6 +79,14 @@ func TestSlowDiskIsFound(t *testing.T) {
 		"rare slow fsyncs":            {repeat(9, func(d *disks) { d.write(1, s, quick); d.idle(11 * s) }), never},
 		"idle":                        {func(d *disks) { d.idle(minute) }, never},
 		"idle after slow fsyncs":      {func(d *disks) { d.write(15*s, s, quick); d.idle(minute) }, never},
+		"all disks become slow": {func(d *disks) {
+			d.write(minute, quick, quick)
+			d.write(minute, 5*s, 5*s)
+		}, never},
+		"the replica's follows a little later": {func(d *disks) {
+			d.write(14*s, s, quick)
+			d.write(minute, s, s)
+		}, never},
 		"slow commands": {func(d *disks) {
 			d.write(1, s, quick)
 			repeat(30, func(d *disks) { d.now = d.now.Add(2 * s); d.write(1, quick, quick) })(d)
