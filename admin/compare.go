@@ -242,17 +242,19 @@ func (c *comparing) finish() *Comparison {
 	for _, addr := range c.g.Servers.Addrs {
 		node, report := c.server(addr)
 		if !slices.Contains(c.seen, addr) && !c.hasNoSlots(report) {
-			c.Replicas = append(c.Replicas, ReplicaComparison{Node: node, Addr: addr, Problem: "it does not respond, or follows no master"})
+			const problem = "it does not respond, or follows no master"
+			c.Replicas = append(c.Replicas, ReplicaComparison{Node: node, Addr: addr, Problem: problem})
 		}
 	}
 	for _, r := range c.Replicas {
 		c.Differences, c.NotCompared = c.Differences+r.Differences(), c.NotCompared+r.Uncompared
 	}
-	c.Replicas, c.Seconds = append([]ReplicaComparison{}, c.Replicas...), time.Since(c.began).Round(time.Millisecond).Seconds()
+	c.Replicas = append([]ReplicaComparison{}, c.Replicas...) // never null in the JSON
+	c.Seconds = time.Since(c.began).Round(time.Millisecond).Seconds()
 	return &c.Comparison
 }
 
-// hasNoSlots reports whether a server that was not compared belongs to a cluster's shard that is still or already empty.
+// hasNoSlots reports whether a server that was not compared belongs to a cluster's shard without slots.
 func (c *comparing) hasNoSlots(report *fleet.RedisReport) bool {
 	return c.g.Servers.Cluster && report != nil && !slices.Contains(c.seen, report.Master) &&
 		!slices.ContainsFunc(report.Replicas, func(addr fleet.Addr) bool { return slices.Contains(c.seen, addr) })

@@ -50,8 +50,8 @@ func (s *Session) repairReplicas(ctx context.Context, c *Comparison, yes bool) e
 	if warning := c.Agreement(); warning != "" {
 		s.progressf("warning: %s", warning)
 	}
-	question := fmt.Sprintf("Group %s: replace the data on %s with the master's? Each replica restarts and syncs in full, "+
-		"one at a time, and keeps its current files.", c.Group, strings.Join(names, " and "))
+	question := fmt.Sprintf("Group %s: replace the data on %s with the master's? Each replica restarts and syncs "+
+		"in full, one at a time, and keeps its current files.", c.Group, strings.Join(names, " and "))
 	if err := s.confirm(ctx, yes, question); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (c Comparison) Agreement() string {
 	if sum == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the replicas agree against the master on %s, so the master may be the copy that is wrong. A repair "+
-		"keeps the master's data; to keep the replicas' data instead, first run: redfleet failover %s",
+	return fmt.Sprintf("the replicas agree against the master on %s, so the master may be the copy that is wrong. "+
+		"A repair keeps the master's data; to keep the replicas' data instead, first run: redfleet failover %s",
 		health.Count(int(sum), "difference"), c.Group)
 }

@@ -43,7 +43,8 @@ type server struct {
 func find(state fleet.State, op fleet.Operation, addr fleet.Addr) server {
 	for node, goal := range state.Goals {
 		for _, g := range goal.Instances {
-			if g.Addr != addr || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running || !slices.Contains(op.Groups, g.Group) {
+			isServer := g.Kind == fleet.KindRedis && g.Assigned == fleet.Running && slices.Contains(op.Groups, g.Group)
+			if !isServer || g.Addr != addr {
 				continue
 			}
 			s, r := server{node: node, goal: g}, state.Reports[node]
@@ -61,7 +62,8 @@ func (s server) isLinked() bool { return s.report != nil && s.report.Link == "up
 
 // HasServers reports whether op's group has the replica and the master that op names.
 func HasServers(state fleet.State, op fleet.Operation) bool {
-	return op.Node != "" && find(state, op, op.Resync.Replica).node == op.Node && find(state, op, op.Resync.Master).node != ""
+	replica, master := find(state, op, op.Resync.Replica), find(state, op, op.Resync.Master)
+	return op.Node != "" && replica.node == op.Node && master.node != "" && op.Resync.Replica != op.Resync.Master
 }
 
 // Refusal returns why the replica cannot be taken down for a full sync now, or "".
@@ -74,7 +76,7 @@ func Refusal(state fleet.State, op fleet.Operation) string {
 	case state.Dormant(group) != "":
 		return state.Dormant(group)
 	case !master.isMaster():
-		return fmt.Sprintf("the server on %s is no longer the master; compare the group again", master.node)
+		return replaced(master)
 	case !state.Reports[op.Node].Report.KnowsFaultResponses:
 		return "the agent on " + op.Node + " is too old for this; upgrade redfleet there"
 	case len(drained) > 0:
@@ -91,11 +93,15 @@ func Refusal(state fleet.State, op fleet.Operation) string {
 	return ""
 }
 
+func replaced(master server) string {
+	return "the server on " + master.node + " is no longer the master; compare the group again"
+}
+
 // stopsWrites returns why the master needs the replica to accept writes, or "".
 func stopsWrites(state fleet.State, replica, master server) string {
 	if replica.goal.Synchronous > 0 {
-		others, majority := inSync(state, replica), len(replica.goal.Servers)/2+1
-		if others = slices.DeleteFunc(others, func(node string) bool { return node == replica.node }); len(others) < majority {
+		others := slices.DeleteFunc(inSync(state, replica), func(node string) bool { return node == replica.node })
+		if majority := len(replica.goal.Servers)/2 + 1; len(others) < majority {
 			return fmt.Sprintf("%d other servers must be in the in-sync set; first bring another replica back", majority)
 		}
 	}
@@ -141,7 +147,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 	case started && replica.report.Resync.NoMaster:
 		return operation.Finish(state, op, true, "the master did not respond when the replica restarted, so it kept its data")
 	case !started && !master.isMaster(), replica.isLinked() && replica.report.Master != op.Resync.Master:
-		return operation.Finish(state, op, true, "the server on "+master.node+" is no longer the master; compare the group again")
+		return operation.Finish(state, op, true, replaced(master))
 	case replica.node == "" || !state.Reports[op.Node].Alive:
 		return operation.Finish(state, op, true, "the node "+op.Node+" is offline or has left the group")
 	case o.Late && state.Now.Sub(state.LastAdvance(op.Groups...)) >= limit:

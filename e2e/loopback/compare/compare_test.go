@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/e2e/harness/writetest"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/data/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
@@ -37,7 +38,7 @@ func newRig(t *testing.T, settings string) rig {
 	r.StartCoordinator(1, nil)
 	r.StartAgents(3)
 	if strings.Contains(settings, "synchronous") {
-		r.StartProxy(r.KeyFile(), nil)
+		r.StartProxy(r.KeyFile(), func(*specfile.ProxyConfig) {})
 	}
 	r.apply(settings)
 	return r

@@ -25,10 +25,14 @@ func TestOtherEnginesAndModulesLong(t *testing.T) {
 	for _, engines := range [][2]string{{"redis-6.2.6", "redis-8.8.0"}, {"redis-6.2.6", "valkey-9.1.0"},
 		{"redis-7.4.7", "redis-8.8.0"}, {"redis-8.8.0", "redis-8.8.0"}} {
 		t.Run(engines[0]+" to "+engines[1], func(t *testing.T) {
+			load, modules := "", engines[0] != "redis-6.2.6" // which cannot load the test module
+			if modules {
+				load = "loadmodule " + module
+			}
 			serve := func(engine, line string) (*redistest.Proc, keycopy.Server) {
 				cache, _ := os.UserCacheDir()
 				t.Setenv("PATH", filepath.Join(cache, "redfleet", "engines", engine, "bin"))
-				p, addr := redistest.Serve(t, t.TempDir(), "", "loadmodule "+module, "replica-read-only no", line)
+				p, addr := redistest.Serve(t, t.TempDir(), "", load, "replica-read-only no", line)
 				return p, keycopy.Server{Addr: addr.String()}
 			}
 			master, at := serve(engines[0], "")
@@ -36,15 +40,16 @@ func TestOtherEnginesAndModulesLong(t *testing.T) {
 			replica, replicaAt := serve(engines[1], "replicaof 127.0.0.1 "+master.Info("tcp_port"))
 			waittest.For(t, waittest.Limit, "the link is up", func() bool { return replica.Info("master_link_status") == "up" })
 			keytest.Fill(t, master.Client, "replicated", 600)
-			master.Do("COUNTER.ADD", "same", 1)
-			master.Do("COUNTER.ADD", "changed", 1)
+			add := map[bool]string{true: "COUNTER.ADD", false: "INCRBY"}[modules]
+			master.Do(add, "same", 1)
+			master.Do(add, "changed", 1)
 			want, equal := []keycopy.Difference{{Key: keycopy.Key{Name: "changed"}, How: keycopy.OtherValue}}, int64(1201)
 			vectors := engines[0] == "redis-8.8.0"
 			for i := 0; vectors && i < 200; i++ {
 				master.Do("VADD", []string{"vectors", "updated"}[i%2], "VALUES", 3, i, i*i%7, 1, fmt.Sprint("item", i))
 			}
 			master.Do("WAIT", 1, 0)
-			if replica.Do("COUNTER.ADD", "changed", 1); vectors {
+			if replica.Do(add, "changed", 1); vectors {
 				replica.Do("VSETATTR", "updated", "item1", `{"n":1}`)
 				want, equal = append(want, keycopy.Difference{Key: keycopy.Key{Name: "updated"}, How: keycopy.OtherValue}), equal+1
 			}

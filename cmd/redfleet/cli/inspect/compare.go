@@ -9,7 +9,8 @@ import (
 )
 
 func newCompare(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Compare, cmdutil.Table(view.Comparison), cmdutil.Options{Key: true}, &cobra.Command{
+	options := cmdutil.Options{Key: true}
+	return cmdutil.Define(app, (*admin.Client).Compare, cmdutil.Table(view.Comparison), options, &cobra.Command{
 		Use:   "compare GROUP",
 		Short: "Compare the data of each replica with its master",
 		Long: `Compares the keys, values, expiries and function libraries of each replica with its master while the group serves.

@@ -35,7 +35,8 @@ func Comparison(w io.Writer, c admin.Comparison, s Style) error {
 		if r.Master.Host != "" {
 			master = r.Master.String()
 		}
-		counts.AppendRow(table.Row{r.Name(), master, r.Equal, r.Missing, r.Extra, r.Other + int64(len(r.Libraries)), r.Uncompared, result})
+		different := r.Other + int64(len(r.Libraries))
+		counts.AppendRow(table.Row{r.Name(), master, r.Equal, r.Missing, r.Extra, different, r.Uncompared, result})
 		if lines := comparedKeys(r); len(lines) > 0 {
 			details = append(details, s.bold(r.Name())+"\n  "+strings.Join(lines, "\n  "))
 		}
