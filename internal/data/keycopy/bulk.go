@@ -88,6 +88,8 @@ type bulkConn struct {
 	used time.Time
 	// texts has room for the next short strings of replies, which saves an allocation for each.
 	texts strings.Builder
+	// maxString is that of the link.
+	maxString int64
 }
 
 // recheckAfter is less than the shortest idle timeout that a server can have.
@@ -150,7 +152,7 @@ func (l *link) acquire(ctx context.Context, db int) (*bulkConn, error) {
 	if l.noTouch {
 		login.add("CLIENT", "NO-TOUCH", "ON")
 	}
-	c := &bulkConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10)}
+	c := &bulkConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10), maxString: l.maxString}
 	replies, err := l.roundTrip(ctx, c, login, pipelineTimeout)
 	for i := 0; err == nil && i < required; i++ {
 		if err = replies[i].err(); err != nil {
@@ -230,6 +232,11 @@ func (c *bulkConn) read(r *reply) error {
 	switch r.kind {
 	case '+', '-', ':':
 	case '$':
+		if c.maxString > 0 && r.number > c.maxString {
+			_, err = c.in.Discard(int(r.number) + len("\r\n"))
+			r.number = -1
+			break
+		}
 		r.text, err = c.readString(r.number)
 	case '*':
 		r.items = make([]reply, 0, min(max(r.number, 0), 2*batchKeys))

@@ -47,7 +47,7 @@ type ReplicaOptions struct {
 func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]ReplicaDiff, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // closes the connections
-	master, err := openLive(ctx, sh, sh.Master)
+	master, err := openLive(ctx, sh, sh.Master, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,9 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 	c := &comparison{ReplicaOptions: o, master: master}
 	for _, server := range sh.Replicas {
 		r := &replica{named: map[Key]bool{}}
-		r.shard, r.diff.Err = openLive(ctx, sh, server)
+		if r.shard, r.diff.Err = openLive(ctx, sh, server, 0); r.diff.Err == nil {
+			r.limited, r.diff.Err = openLive(ctx, sh, server, 2*maxScreened)
+		}
 		c.replicas = append(c.replicas, r)
 	}
 	if _, err := c.catchUp(ctx); err != nil {
@@ -85,8 +87,8 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 }
 
 // openLive connects to one server of sh, until ctx is done.
-func openLive(ctx context.Context, sh Shard, server Server) (*shard, error) {
-	side, err := Open(ctx, Shard{Master: server, Slots: sh.Slots, noTouch: true})
+func openLive(ctx context.Context, sh Shard, server Server, maxString int64) (*shard, error) {
+	side, err := Open(ctx, Shard{Master: server, Slots: sh.Slots, noTouch: true, maxString: maxString})
 	if err != nil {
 		return nil, err
 	}
@@ -298,52 +300,6 @@ func (w *walker) enqueue(ctx context.Context, db int, names []string, enough int
 	}
 	names, w.pending = w.pending, nil
 	return w.confirmInParts(ctx, db, names)
-}
-
-// screen counts the small keys that are the same on all servers, and returns the other keys. It leaves errors to
-// confirm, which finds their cause.
-func (w *walker) screen(ctx context.Context, b batch) (doubtful []string, _ error) {
-	replicas := w.working()
-	ours, bytes := b.readSmall(ctx)
-	equal := make([]bool, len(b.names))
-	for i, v := range ours {
-		equal[i] = !v.missing()
-	}
-	for _, r := range replicas {
-		theirs, _ := batch{r.shard, b.db, b.names}.readSmall(ctx)
-		for i, v := range ours {
-			equal[i] = equal[i] && sameBytes(v, theirs[i]) && w.sameExpiry(r, v.expires, theirs[i].expires)
-		}
-	}
-	for i, name := range b.names {
-		if !equal[i] {
-			doubtful = append(doubtful, name)
-		}
-	}
-	w.countEqual(replicas, len(b.names)-len(doubtful), len(b.names))
-	return doubtful, w.pace(ctx, max(bytes/bytesPerKey-int64(len(b.names)), 0))
-}
-
-// absentFromMaster returns the keys of a replica that the master may lack.
-func (w *walker) absentFromMaster(ctx context.Context, b batch) (doubtful []string, _ error) {
-	var r request
-	perCommand := w.master.keysPerCommand()
-	for some := range slices.Chunk(b.names, perCommand) {
-		r.add("EXISTS", some...)
-	}
-	replies, err := w.master.exchange(ctx, b.db, r)
-	if err == nil && len(replies) < len(b.names) {
-		if replies[0].number == int64(len(b.names)) {
-			return nil, nil
-		}
-		replies, err = batch{w.master, b.db, b.names}.askEach(ctx, "EXISTS")
-	}
-	for i, r := range replies {
-		if r.number != 1 {
-			doubtful = append(doubtful, b.names[i])
-		}
-	}
-	return doubtful, err
 }
 
 // relativeExpiryDrift is the tolerance, in milliseconds, for an expiry that was replicated as a TTL. A replica counts

@@ -14,9 +14,6 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// maxScreened keeps a batch of the first pass within batchBytes.
-const maxScreened = batchBytes / batchKeys
-
 // measure returns the reply to MEMORY USAGE for each key. The sample is large enough to notice a few huge elements in
 // any key that would otherwise be within DefaultMaxBytes.
 func (b batch) measure(ctx context.Context) ([]reply, error) {
@@ -34,34 +31,6 @@ func sizeOf(measured reply) int64 {
 	return max(measured.number, 0)
 }
 
-// readSmall returns the values of the keys up to maxScreened, and their size. The other values are zero, and so are
-// all after an error.
-func (b batch) readSmall(ctx context.Context) (values []value, bytes int64) {
-	measured, err := b.measure(ctx)
-	sizes := make([]int64, len(b.names))
-	for i, r := range measured {
-		if size := sizeOf(r); size <= maxScreened {
-			sizes[i], bytes = size, bytes+size
-		}
-	}
-	if err == nil {
-		values, err = b.readSmallStrings(ctx, sizes)
-		b.from.refusesMGET.Store(false) // it was probably a redirect, and all servers must read strings the same way
-	}
-	if err == nil {
-		others, at := b.where(func(i int) bool { return sizes[i] > 0 && !values[i].plain })
-		var dumped []value
-		dumped, err = others.read(ctx)
-		for n, v := range dumped {
-			values[at[n]] = v
-		}
-	}
-	if err != nil {
-		return make([]value, len(b.names)), 0
-	}
-	return values, bytes
-}
-
 // where returns the keys that keep selects, with their positions in b.
 func (b batch) where(keep func(i int) bool) (some batch, at []int) {
 	some = batch{from: b.from, db: b.db}
@@ -71,14 +40,6 @@ func (b batch) where(keep func(i int) bool) (some batch, at []int) {
 		}
 	}
 	return some, at
-}
-
-// sameBytes reports whether w is stored exactly as v, which exists.
-func sameBytes(v, w value) bool {
-	if v.plain || w.plain || w.missing() {
-		return v.plain == w.plain && v.payload == w.payload
-	}
-	return v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]
 }
 
 // state is a key on one server, in a form that does not depend on its encoding.

@@ -251,7 +251,7 @@ func TestChangeThatIsUndoneIsHot(t *testing.T) {
 			settled := false
 			before := func(s Server, commands ...string) Server {
 				s.Dialer = onRequest(func(request string) {
-					if strings.Contains(request, "MEMORY") && !settled {
+					if (strings.Contains(request, "MEMORY") || strings.Contains(request, "MGET")) && !settled {
 						master.run(commands...)
 					}
 				})

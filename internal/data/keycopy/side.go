@@ -61,8 +61,9 @@ type Shard struct {
 	Slots fleet.Slots
 	// Static promises that no client changes the keys.
 	Static bool
-	// noTouch sets link.noTouch.
-	noTouch bool
+	// noTouch and maxString set the link's fields.
+	noTouch   bool
+	maxString int64
 }
 
 // Key identifies a key by database and binary-safe name.
@@ -125,7 +126,7 @@ func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 	s, crc, capacity := &Side{}, rdb.NewCRCTable(), semaphore.NewWeighted(workers*batchBytes)
 	for _, given := range shards {
 		sh := &shard{link: newLink(given.Master), slots: given.Slots, converts: map[*shard]bool{}, crc: crc, capacity: capacity}
-		sh.static, sh.noTouch = given.Static, given.noTouch
+		sh.static, sh.noTouch, sh.maxString = given.Static, given.noTouch, given.maxString
 		if len(sh.slots) == 0 {
 			sh.slots = fleet.AllSlots()
 		}

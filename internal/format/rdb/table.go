@@ -1,0 +1,30 @@
+package rdb
+
+import (
+	"io"
+	"slices"
+)
+
+// SameTable reports whether two DUMP payloads, without their footers, are hash tables of a set or a hash that have the
+// same stored entries. Each server saves such a table in its own order.
+func SameTable(a, b string) bool {
+	if len(a) != len(b) || a == "" || a[0] != b[0] || a[0] != typeSet && a[0] != typeHash {
+		return false
+	}
+	x, okA := sortedEntries(a)
+	y, okB := sortedEntries(b)
+	return okA && okB && slices.Equal(x, y)
+}
+
+func sortedEntries(payload string) (entries []string, ok bool) {
+	c := cursor{data: payload[1:], more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}
+	c.each(func() {
+		start := c.at
+		if c.skipText(); payload[0] == typeHash {
+			c.skipText()
+		}
+		entries = append(entries, c.data[start:c.at])
+	})
+	slices.Sort(entries)
+	return entries, c.err == nil && c.at == len(c.data)
+}
