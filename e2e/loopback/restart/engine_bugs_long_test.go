@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -46,11 +47,13 @@ func (r *rig) run(commands string) {
 	}
 }
 
-// TestRestartKeepsPersistedFieldsLong has a replica lose a field to a late HPERSIST.
+// TestRestartKeepsPersistedFieldsLong makes the replicas lose a field to a late HPERSIST.
+//
+//suite:ci
 func TestRestartKeepsPersistedFieldsLong(t *testing.T) {
 	for name, c := range map[string]struct{ spec, engine, persist string }{
-		"hpersist": {sentinel, "redis-7.4.7", "HPERSIST " + orders},
-		"cluster":  {cluster, "redis-8.8.0", "HGETEX " + orders + " PERSIST"},
+		"hpersist": {sentinel, "redis-7.4.7", `'HPERSIST', KEYS[1]`},
+		"cluster":  {cluster, "redis-8.8.0", `'HGETEX', KEYS[1], 'PERSIST'`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -60,9 +63,14 @@ func TestRestartKeepsPersistedFieldsLong(t *testing.T) {
 				t.Errorf("verify warns too early: %s", result)
 			}
 			for _, replica := range r.replicas {
-				r.do(replica, "CLIENT", "PAUSE", 3000, "WRITE")
+				r.do(replica, "CLIENT", "PAUSE", limit.Milliseconds(), "WRITE")
 			}
-			r.run(fmt.Sprintf("HEXPIRE %s 2 FIELDS 1 a; %s FIELDS 1 a", orders, c.persist))
+			r.do(r.master, "EVAL", "redis.call('HPEXPIRE', KEYS[1], 100, 'FIELDS', 1, 'a'); "+
+				"return redis.call("+c.persist+", 'FIELDS', 1, 'a')", 1, orders)
+			time.Sleep(200 * time.Millisecond) // until the expiry has passed
+			for _, replica := range r.replicas {
+				r.do(replica, "CLIENT", "UNPAUSE")
+			}
 			r.awaitWarning("HPERSIST")
 			if result := r.rollOut("restart", "main"); result.Code == 0 || !result.Contains("differs from its master in 1 of its hash keys") {
 				t.Fatalf("restart: %s", result)
@@ -87,10 +95,14 @@ func TestUpgradePassesWithAHashThatAlwaysChangesLong(t *testing.T) {
 	defer stop()
 	client := goredis.NewClient(&goredis.Options{Addr: r.master.String(), Password: r.Password(), Protocol: 2, MaxRetries: -1})
 	defer client.Close()
-	go func() {
-		for ctx.Err() == nil && client.HIncrBy(ctx, orders, "count", 1).Err() == nil { // until the switchover
-		}
-	}()
+	r.do(r.master, "EVAL", "for i = 1, 3000 do redis.call('HSET', KEYS[1], i, i) end return 1", 1, orders) // slow to read
+	for range 8 {
+		go func() {
+			for err := error(nil); ctx.Err() == nil && !goredis.HasErrorPrefix(err, "READONLY"); { // until the switchover
+				err = client.HIncrBy(ctx, orders, "count", 1).Err()
+			}
+		}()
+	}
 	spec := r.WriteSpec("[[group]]\nname = \"main\"\nengine = { version = \"8.8.0\" }\nnodes = [\"n1\", \"n2\", \"n3\"]\n%s",
 		synchronous+restricted)
 	if result := r.rollOut("apply", spec); result.Code != 0 || !result.Contains("HPERSIST") {
