@@ -34,7 +34,7 @@ func EngineBugs() []EngineBug {
 		Commands: "HPERSIST or HGETEX PERSIST", Counted: "hpersist", // replicas receive both as HPERSIST
 		Effect:     "a replica that receives the command after the field's old expiry loses the field",
 		Unaffected: "Valkey 9.1 does not have this bug",
-		Workaround: "remove a field's expiry by setting it again with HSET",
+		Workaround: "remove a field's expiry by setting the field again with HSET",
 	}, {
 		Name: BugReusedID, Engine: EngineRedis, Since: "8.6", KeyType: "stream",
 		Commands: "XADD with IDMP or IDMPAUTO", Counted: "xadd", // only the stream shows which options were used
