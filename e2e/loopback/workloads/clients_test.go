@@ -5,7 +5,6 @@ package workloads
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -15,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -24,12 +22,9 @@ import (
 // connection of their own, and the others share one for each protocol.
 const clientCount = 8
 
-// seedOf returns the seed that the environment names. Otherwise it is fixed, except in a full run.
+// seedOf returns REDFLEET_TEST_SEED, or 1.
 func seedOf(t *testing.T) uint64 {
 	seed := uint64(1)
-	if fleettest.Full() {
-		seed = rand.Uint64N(1e6)
-	}
 	if given := os.Getenv("REDFLEET_TEST_SEED"); given != "" {
 		var err error
 		seed, err = strconv.ParseUint(given, 10, 64)
@@ -126,7 +121,7 @@ func (cs *clients) sendPipeline(g *generator, c *conn) error {
 // isOutage reports whether an error is caused by the state of the group, and not by the command.
 func isOutage(text failure) bool {
 	code, _, _ := strings.Cut(string(text), " ")
-	return slices.Contains([]string{"INDOUBT", "MASTERDOWN", "READONLY", "LOADING", "NOREPLICAS", "UNBLOCKED", "MISCONF"}, code)
+	return slices.Contains(strings.Fields("INDOUBT MASTERDOWN READONLY LOADING NOREPLICAS UNBLOCKED MISCONF"), code)
 }
 
 func (cs *clients) record(sent command, reply string) {

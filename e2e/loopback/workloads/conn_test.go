@@ -26,7 +26,7 @@ func parse(format string, args ...any) command { return strings.Fields(fmt.Sprin
 // failure is an error reply. Other replies are nil, a string, or a []any, into which maps are flattened.
 type failure string
 
-// conn is a connection that never retries or reconnects. It has its own parser, so that the proxy's is not its own judge.
+// conn is a connection that never retries or reconnects. Its parser is independent of the proxy's.
 type conn struct {
 	net.Conn
 	in *bufio.Reader

@@ -9,8 +9,10 @@
 // with ordinary commands, and shares no code with `redfleet compare`.
 //
 // bugs_test.go lists the engine bugs that redfleet cannot work around. The generator avoids them, and each has a test
-// on plain servers that fails once the engine is fixed. If a run reports a difference, repeat its seed on plain
-// servers to see whether the engine alone causes it:
+// on plain servers that fails once the engine is fixed.
+//
+// The seed is 1 unless REDFLEET_TEST_SEED is set. Other seeds may find further engine bugs. If a run reports a
+// difference, repeat its seed on plain servers to see whether the engine alone causes it:
 //
 //	REDFLEET_TEST_SEED=7 go test -tags long -run TestPlainServersLong ./e2e/loopback/workloads
 //

@@ -31,6 +31,8 @@ const (
 	synchronous = "durability = 'synchronous'\n"
 	// withModule loads a model of RedisBloom, whose commands all fail and are replicated anyway.
 	withModule = "modules = ['redisbloom']\n"
+	// resync keeps those failures from stopping the replicas of a synchronous group.
+	resync = "on_replica_error = 'resync'\n"
 )
 
 func scenarios() []scenario {
@@ -38,7 +40,7 @@ func scenarios() []scenario {
 		return []scenario{{"fast", redis88, fast + withModule, (*group).runGenerated}}
 	}
 	all := []scenario{
-		{"synchronous with a module", redis88, synchronous + withModule + "on_replica_error = 'resync'\n", (*group).runGenerated},
+		{"synchronous with a module", redis88, synchronous + withModule + resync, (*group).runGenerated},
 		{"reservations", redis74, fast, (*group).runReservations},
 		{"reservations", redis88, synchronous, (*group).runReservations},
 		{"reservations", valkey91, synchronous, (*group).runReservations},
@@ -122,7 +124,8 @@ func (g *group) installModules(dir string) {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		settings := filepath.Join(node, "agent.toml")
 		g.Run("lab", "kill", node, "--only", "agent")
-		g.WriteFile(settings, fmt.Sprintf("modules_dir = %q\n%s", dir, fleettest.ReadFile(g.t, filepath.Join(g.WorkDir, settings))))
+		others := fleettest.ReadFile(g.t, filepath.Join(g.WorkDir, settings))
+		g.WriteFile(settings, fmt.Sprintf("modules_dir = %q\n%s", dir, others))
 		g.Run("lab", "start", node)
 	}
 }
@@ -243,5 +246,7 @@ func (g *group) finish(sum *totals) {
 	sum.Lock()
 	defer sum.Unlock()
 	sum.engines[g.engine] = true
-	sum.commands, sum.exits, sum.differences = sum.commands+int(g.commands.Load()), sum.exits+exits, sum.differences+differences
+	sum.commands += int(g.commands.Load())
+	sum.exits += exits
+	sum.differences += differences
 }
