@@ -33,7 +33,8 @@ func TestExtraReplyReachesNoOtherClient(t *testing.T) {
 		start func(t *testing.T) *rig
 		login string
 	}{
-		"default user": {func(t *testing.T) *rig { return newRigFor(t, faultyEngine(t), relay.Options{}) }, proxytest.Password},
+		"default user": {func(t *testing.T) *rig { return newRigFor(t, faultyEngine(t), relay.Options{}) },
+			proxytest.Password},
 		"user without PING": {func(t *testing.T) *rig { return newRigFor(t, faultyEngine(t), relay.Options{}) },
 			"app secret"},
 		"cluster": {func(t *testing.T) *rig {

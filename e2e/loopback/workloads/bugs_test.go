@@ -121,10 +121,10 @@ var knownBugs = []knownBug{{
 		return p.differ()
 	},
 }, {
-	name: "trimmed-stream-does-not-load", engines: []engine{redis88},
+	name: "trimmed-stream-does-not-load", engines: []engine{redis88}, config: []string{"save 3600 1"},
 	avoid: func(c command) bool { return slices.Contains(c, "MINID") && !slices.Contains(c, "~") },
 	shows: func(p *pair) bool {
-		p.write("XADD s 1-1 a 1; XADD s 2-1 a 1; XDEL s 2-1; XTRIM s MINID 2-1; SAVE")
+		p.write("XADD s 1-1 a 1; XADD s 2-1 a 1; XDEL s 2-1; XTRIM s MINID 2-1")
 		p.masterServer.process.Stop(syscall.SIGTERM)
 		return !p.masterServer.tryStart()
 	},

@@ -77,7 +77,7 @@ func (cs *clients) repeat(name string, round func() error) {
 // await returns after n more commands, or once the test has failed.
 func (cs *clients) await(n int64) {
 	n += cs.commands.Load()
-	waittest.For(cs.t, 5*limit, "the clients make progress", func() bool { return cs.commands.Load() >= n || cs.t.Failed() })
+	waittest.For(cs.t, 5*limit, "commands are answered", func() bool { return cs.commands.Load() >= n || cs.t.Failed() })
 }
 
 // generate starts the clients that send generated commands.

@@ -64,7 +64,7 @@ func sorted(items []any) string {
 	return strings.Join(texts, " ")
 }
 
-// describe returns a key's type, expiry and value in a form that does not depend on its encoding, or "" if it is absent.
+// describe returns a key's type, expiry and value independently of its encoding, or "" if it is absent.
 func (cmp comparison) describe(c *conn, key string) string {
 	run := func(name string, args ...string) any { // fails if the key expires meanwhile, or the engine lacks the command
 		replies, err := c.pipeline(slices.Concat(strings.Fields(name), command{key}, args))

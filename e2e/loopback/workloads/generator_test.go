@@ -128,7 +128,8 @@ func (g *generator) arguments() []string {
 
 // damage removes, repeats, swaps or replaces an argument. The name is never changed.
 func (g *generator) damage(words []string) []string {
-	odd := pick(g, "", "0", "-1", "1.5", "nan", "inf", "9223372036854775808", "-9223372036854775808", lineBreak, "\x00\xff")
+	odd := pick(g, "", "0", "-1", "1.5", "nan", "inf", "9223372036854775808", "-9223372036854775808",
+		lineBreak, "\x00\xff")
 	if len(words) == 0 {
 		return []string{odd}
 	}

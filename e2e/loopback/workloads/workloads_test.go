@@ -101,8 +101,8 @@ func startGroup(t *testing.T, network, modules string, s scenario) *group {
 	if strings.Contains(s.spec, withModule) {
 		g.installModules(modules)
 	}
-	g.AppendFile("spec.toml", fmt.Sprintf("[[group]]\nname = 'app'\nnodes = ['n1', 'n2', 'n3']\nport = 6380\nengine = %q\n%s"+
-		"sentinel = { port = 26380, down_after = '30s' }", s.engine.family(), s.spec))
+	g.AppendFile("spec.toml", fmt.Sprintf("[[group]]\nname = 'app'\nnodes = ['n1', 'n2', 'n3']\nport = 6380\n"+
+		"engine = %q\n%ssentinel = { port = 26380, down_after = '30s' }", s.engine.family(), s.spec))
 	waittest.NoError(t, limit, func() error { // until the agents have reported their modules
 		plan := g.Try("plan", "spec.toml")
 		return fleettest.Expect(!plan.Contains("does not have the module"), "%s", plan)
@@ -194,7 +194,7 @@ func (g *group) runReservations() {
 	}
 	master, _ := g.servers()
 	kept := list(master.do(g.t, "HKEYS", "orders"))
-	lost := slices.DeleteFunc(slices.Clone(confirmed), func(field string) bool { return slices.Contains(kept, any(field)) })
+	lost := slices.DeleteFunc(slices.Clone(confirmed), func(f string) bool { return slices.Contains(kept, any(f)) })
 	if len(lost) > 0 || len(confirmed) == 0 {
 		g.t.Errorf("%d of %d confirmed fields are lost", len(lost), len(confirmed))
 	}
