@@ -112,8 +112,9 @@ type comparing struct {
 	s            *Session
 	g            LiveGroup
 	began, shown time.Time
-	// seen has the servers of the shards that are done.
-	seen []fleet.Addr
+	// seen has the servers of the shards that are done, and spent is the time that their last attempts took.
+	seen  []fleet.Addr
+	spent time.Duration
 	// total is the number of keys that the masters had at the start.
 	total int64
 }
@@ -215,17 +216,18 @@ func (c *comparing) countKeys(ctx context.Context, found []shards.Shard) int64 {
 }
 
 func (c *comparing) compareShard(ctx context.Context, sh shards.Shard, rate int) error {
-	keys := c.Keys
+	keys, began := c.Keys, time.Now()
 	options := keycopy.ReplicaOptions{Rate: rate, Standby: c.g.World.Site(c.Group).Dormant(), Progress: func(n int64) {
 		if keys = c.Keys + n; time.Since(c.shown) >= compareProgress {
 			c.shown = time.Now()
-			c.s.progressf("compared %s", keycopy.Pace(keys, max(c.total, keys), time.Since(c.began)))
+			c.s.progressf("compared %s", keycopy.Pace(keys, max(c.total, keys), c.spent+time.Since(began)))
 		}
 	}}
 	diffs, err := keycopy.CompareReplicas(ctx, keycopy.ShardOf(c.g.Servers, sh), options)
 	if err != nil {
 		return err
 	}
+	c.spent += time.Since(began)
 	c.Keys, c.seen = keys, slices.Concat(c.seen, sh.Replicas, []fleet.Addr{sh.Master})
 	for i, d := range diffs {
 		r := ReplicaComparison{Addr: sh.Replicas[i], Master: sh.Master, ReplicaDiff: d}
