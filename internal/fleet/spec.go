@@ -159,8 +159,9 @@ type SentinelSpec struct {
 	// DownAfter is Sentinel's `down-after-milliseconds`, from 100ms to 1h. Default: `"5s"`.
 	DownAfter Duration `toml:"down_after,omitzero" json:"down_after,omitempty"`
 	// LostAfter is how long the master's entire node may be silent before an [early
-	// failover](docs/internals/failover.md#a-lost-node), from 500ms to a quarter of `down_after`. Default: off.
-	// With `durability = "synchronous"` it applies to every server, has no upper limit, and is `"1s"`, or `"30s"` for a busy master.
+	// failover](docs/internals/failover.md#a-lost-node), from 500ms to a quarter of `down_after`. A synchronous
+	// group also applies it to replicas, and accepts any longer time. Default: off. In a synchronous group, `"1s"` for
+	// an unreachable server and `"30s"` for a busy master.
 	LostAfter Duration `toml:"lost_after,omitzero" json:"lost_after,omitempty"`
 	// FailoverTimeout is Sentinel's `failover-timeout`, from 1s to 1h. Default: `"60s"`.
 	FailoverTimeout Duration `toml:"failover_timeout,omitzero" json:"failover_timeout,omitempty"`
