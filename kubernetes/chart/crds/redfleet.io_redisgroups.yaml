@@ -405,6 +405,20 @@ spec:
                 - failover
                 - restart
                 type: string
+              onReplicaError:
+                description: Response of a synchronous group's replica to a write
+                  that it cannot run, exit by default.
+                enum:
+                - exit
+                - resync
+                type: string
+              onSlowDisk:
+                description: Response of a synchronous group to a master whose disk
+                  is much slower than a replica's, failover by default.
+                enum:
+                - failover
+                - stay
+                type: string
               passwordGrace:
                 default: 24h
                 description: Time for which the old password stays valid in a rotation.
