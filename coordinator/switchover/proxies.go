@@ -23,17 +23,17 @@ func (r *run) holdProxies(ctx context.Context) (release func()) {
 		return func() {}
 	}
 	all := writing
-	notify := func(ctx context.Context) error {
+	// The notice is repeated after each stall of the master: a proxy waits only briefly for its commands, and its hold
+	// expires.
+	for stalled := true; err == nil && stalled; {
 		hold := switchover.Pause(r.params.DownAfter)
 		if r.out.slow { // pausing it may take another fsync
 			hold *= 2
 		}
-		return r.patient.HoldProxies(ctx, hold, all)
-	}
-	// The notice is repeated after each stall of the master: a proxy waits only briefly for its commands, and its hold
-	// expires.
-	for stalled := true; err == nil && stalled; {
-		err, stalled = r.o.Effects.Do(holding, LabelProxies, notify), false
+		stalled = false
+		err = r.o.Effects.Do(holding, LabelProxies, func(ctx context.Context) error {
+			return r.patient.HoldProxies(ctx, hold, all)
+		})
 		for began := time.Now(); err == nil && !stalled && writing > 0 && since(began) < proxyTimeout; {
 			asked := time.Now()
 			var now int

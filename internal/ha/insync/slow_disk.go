@@ -18,7 +18,10 @@ const (
 
 // An agent sets LatencyMonitor to LatencyThreshold (in milliseconds) while it measures fsyncs, unless the monitor is
 // already on. The value is under a tenth of SlowFsync, and unlikely to be mistaken for an operator's.
-const LatencyMonitor, LatencyThreshold = "latency-monitor-threshold", "49"
+const (
+	LatencyMonitor   = "latency-monitor-threshold"
+	LatencyThreshold = "49"
+)
 
 // DiskReading is what a server with appendfsync always reports about its own fsyncs.
 type DiskReading struct {
