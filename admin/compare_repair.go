@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/operation/resync"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
@@ -34,7 +34,7 @@ func (s *Session) repairReplicas(ctx context.Context, c *Comparison, yes bool) e
 			continue
 		}
 		differing, names = append(differing, r), append(names, r.Name())
-		if why := resync.Refusal(state.World, request(r)); why != "" && !slices.Contains(refused, why) {
+		if why := kinds.ResyncRefusal(state.World, request(r)); why != "" && !slices.Contains(refused, why) {
 			refused = append(refused, why)
 		}
 	}

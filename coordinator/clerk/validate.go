@@ -8,9 +8,9 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/redfleet/redfleet/coordinator/internal/resync"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
-	"github.com/redfleet/redfleet/coordinator/operation/resync"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"

@@ -10,6 +10,7 @@ package kinds
 import (
 	"slices"
 
+	"github.com/redfleet/redfleet/coordinator/internal/resync"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
 	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
@@ -20,12 +21,12 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
-	"github.com/redfleet/redfleet/coordinator/operation/resync"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/operation/settings"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // All returns the kinds that this release supports.
@@ -34,3 +35,6 @@ func All() operation.Kinds {
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()},
 		operation.Kinds{promotion.Kind(), promotion.ClusterKind(), resync.Kind()})
 }
+
+// ResyncRefusal returns why the replica that op names cannot be taken down for a full sync now, or "".
+func ResyncRefusal(state fleet.State, op fleet.Operation) string { return resync.Refusal(state, op) }

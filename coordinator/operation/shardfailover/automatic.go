@@ -64,7 +64,8 @@ func (c Cluster) startSpreading(op fleet.Operation, o operation.Options) (operat
 		op.ID = o.ID()
 		move := Move{Shard: s.Number, Error: why}
 		step, due := finish(c.state, with(op, []Move{move}), []Move{move})
-		step.Events = []fleet.Event{operation.Event(c.state, c.Spec.Name, op, "the masters of "+c.Spec.Name+" cannot be spread", move.String())}
+		what := "the masters of " + c.Spec.Name + " cannot be spread"
+		step.Events = []fleet.Event{operation.Event(c.state, c.Spec.Name, op, what, move.String())}
 		return step, due
 	}
 }
