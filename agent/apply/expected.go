@@ -68,14 +68,15 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 	if err != nil || t.Goal.Adopted != nil || t.Goal.Seed != nil {
 		return out, err
 	}
-	return out, a.addOtherDirectives(ctx, t, f, data.Backlog(), known, out)
+	return out, a.addOtherDirectives(ctx, t, f, data, known, out)
 }
 
 // addOtherDirectives adds to out the directives that are neither owned by redfleet nor in known, with values
 // from the built-in template or else the engine's defaults. It omits values from a custom template,
 // which may have changed since the server was created.
 func (a *Applier) addOtherDirectives(
-	ctx context.Context, t Target, rendered *redisconf.File, backlog string, known map[string]bool, out map[string]string,
+	ctx context.Context, t Target, rendered *redisconf.File, data templates.RedisData,
+	known map[string]bool, out map[string]string,
 ) error {
 	defaults, err := a.engineDefaults(ctx, t)
 	if err != nil || len(defaults) == 0 {
@@ -85,7 +86,10 @@ func (a *Applier) addOtherDirectives(
 	if err != nil {
 		return err
 	}
-	seeds["repl-backlog-size"] = backlog                             // depends on maxmemory
+	for name, value := range seeds { // some depend on the engine's version (hazard E12)
+		seeds[name] = strings.TrimPrefix(data.Default(name, value), name+" ")
+	}
+	seeds["repl-backlog-size"] = data.Backlog()                      // depends on maxmemory
 	known["masteruser"] = t.Rotated.Users != nil                     // covered by the password check
 	known["crash-memcheck-enabled"] = true                           // servers from older releases use the default; not worth a restart
 	known["databases"] = known["databases"] || t.Goal.Cluster != nil // always 1 in a cluster
