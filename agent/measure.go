@@ -24,7 +24,12 @@ func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.See
 		}}
 	}
 	server, _ := a.observer.Connections(g.ID)
-	return m.Sample(ctx, s.Info, server.Ping)
+	measured := m.Sample(ctx, s.Info, server.Ping)
+	if simulated := a.outside.Supervisor != nil; simulated && measured != nil {
+		// This host's free space changes with other work, which would make a simulation unrepeatable.
+		measured.FreeMemory, measured.FreeDisk = a.outside.Size.Memory, a.outside.Size.Memory
+	}
+	return measured
 }
 
 // meter measures one server process, identified by run ID.
