@@ -69,6 +69,12 @@ type GroupSpec struct {
 	// ReplaceAfter is how long a node must be dead before a [spare replaces
 	// it](docs/guides/maintenance.md#replace-dead-nodes-automatically), at least 10s. Default: off.
 	ReplaceAfter Duration `toml:"replace_after,omitzero" json:"replace_after,omitempty"`
+	// ReplaceOntoSurvivors lets `replace_after` rebuild a dead node's servers on the other nodes if no spare is
+	// suitable. Cluster only. Default: `false`.
+	ReplaceOntoSurvivors bool `toml:"replace_onto_survivors,omitempty" json:"replace_onto_survivors,omitempty"`
+	// PromoteAfter is how long a replica waits for its master's node after a [cold
+	// start](docs/operations/disaster-recovery.md) before it takes over, at least 10s. Cluster only. Default: off.
+	PromoteAfter Duration `toml:"promote_after,omitzero" json:"promote_after,omitempty"`
 	// Durability is the guarantee for acknowledged writes, one of `"fast"`, `"bounded"`, `"acknowledged"` or
 	// `"synchronous"`. All but the first need a replica, and the last needs three servers and a proxy. See
 	// [Guarantees](docs/operations/guarantees.md). Default: `"fast"`.

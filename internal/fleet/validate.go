@@ -46,7 +46,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.certificates(path+".certificates", g.Certificates)
 	v.password(path+".password", g.Password)
 	v.service(path+".service", fleet, g)
-	v.replaceAfter(path+".replace_after", g.ReplaceAfter)
+	v.recoveryPolicy(path, g)
 	v.prefer(path+".prefer", g)
 	v.onCrash(path+".on_crash", g)
 	v.faultResponses(path, g)

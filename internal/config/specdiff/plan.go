@@ -119,9 +119,9 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 }
 
 // deployedAs reports whether a deployed group matches g, ignoring what goals lack: the preferred
-// node, password source, backups, certificates, users and replace_after.
+// node, password source, backups, certificates, users and the recovery policy.
 func deployedAs(is, g fleet.GroupSpec) bool {
-	is.ReplaceAfter = g.ReplaceAfter
+	is = is.WithRecoveryPolicyOf(g)
 	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// onReplaceAfter records a change of replace_after, which the coordinator reads from the spec, and returns next without
-// it. It refuses to swap a former spare for a replaced node, as every file from before an automatic replacement would.
+// onReplaceAfter records a change of the recovery policy, which the coordinator reads from the spec, and returns next
+// without it. It refuses to swap a former spare for a replaced node, as every file from before an automatic replacement would.
 func (p *Plan) onReplaceAfter(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	added, removed := without(next.AllNodes(), old.AllNodes()), without(old.AllNodes(), next.AllNodes())
 	rec := state.Groups[old.Name]
@@ -19,10 +19,9 @@ func (p *Plan) onReplaceAfter(state fleet.State, old, next fleet.GroupSpec) flee
 			"redfleet node remove %[2]s --replace-with %[1]s", added[dead], removed[spare]))
 		next = next.WithShapeOf(old) // one reason is enough
 	}
-	for _, l := range Diff(fleet.GroupSpec{ReplaceAfter: old.ReplaceAfter}, fleet.GroupSpec{ReplaceAfter: next.ReplaceAfter}) {
+	for _, l := range Diff(fleet.GroupSpec{}.WithRecoveryPolicyOf(old), fleet.GroupSpec{}.WithRecoveryPolicyOf(next)) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
 		p.policies, p.Restated = append(p.policies, l), true
 	}
-	next.ReplaceAfter = old.ReplaceAfter
-	return next
+	return next.WithRecoveryPolicyOf(old)
 }

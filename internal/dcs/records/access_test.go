@@ -53,6 +53,30 @@ func TestAccessSettingsRaiseTheFormat(t *testing.T) {
 	}
 }
 
+// TestRecoveryPolicyRaisesTheFormat checks that 0.5.0 cannot drop the keys that it does not know.
+func TestRecoveryPolicyRaisesTheFormat(t *testing.T) {
+	t.Parallel()
+	const hour = fleet.Duration(time.Hour)
+	for _, c := range []struct {
+		policy fleet.GroupSpec
+		format int
+	}{
+		{fleet.GroupSpec{ReplaceAfter: hour}, extendedFormat},
+		{fleet.GroupSpec{ReplaceAfter: hour, ReplaceOntoSurvivors: true}, responseFormat},
+		{fleet.GroupSpec{PromoteAfter: hour}, responseFormat},
+	} {
+		s, rec := newTestStore(t), manyGroups(2)
+		g := &rec.Spec.Groups[1]
+		*g = fleet.GroupSpec{Name: g.Name, Nodes: g.Nodes, Topology: fleet.Cluster}.WithRecoveryPolicyOf(c.policy)
+		rec.Spec = rec.Spec.WithDefaults()
+		s.write(rec, false)
+		s.has(rec, 0)
+		if got := s.storedFormat(); got != c.format {
+			t.Errorf("%+v: the format is %d", c.policy, got)
+		}
+	}
+}
+
 // TestFaultResponsesRaiseTheFormat checks that 0.5.0 can neither drop these keys, nor is locked out by their defaults.
 func TestFaultResponsesRaiseTheFormat(t *testing.T) {
 	t.Parallel()

@@ -11,7 +11,7 @@ import (
 // there is none.
 func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
 	for _, g := range rec.Spec.Groups {
-		if key := g.FaultResponse(); key != "" {
+		if key := responseSetting(g); key != "" {
 			return responseFormat, "group " + g.Name + " has " + key
 		}
 	}
@@ -24,6 +24,17 @@ func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
 		}
 	}
 	return extendedFormat, newerSetting(rec)
+}
+
+// responseSetting returns the first key of g that version 0.5.0 does not support, or "".
+func responseSetting(g fleet.GroupSpec) string {
+	switch {
+	case g.ReplaceOntoSurvivors:
+		return "replace_onto_survivors"
+	case g.PromoteAfter != 0:
+		return "promote_after"
+	}
+	return g.FaultResponse()
 }
 
 // accessSetting names the first setting in rec that version 0.4.0 does not support, or returns "".

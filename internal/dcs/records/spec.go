@@ -24,7 +24,7 @@ const (
 	synchronousFormat = 4
 	// accessFormat is like extendedFormat, for a spec with an accessSetting. Versions up to 0.4.0 reject it.
 	accessFormat = 5
-	// responseFormat is like extendedFormat, for a spec with a FaultResponse. Versions up to 0.5.0 reject it.
+	// responseFormat is like extendedFormat, for a spec with a responseSetting. Versions up to 0.5.0 reject it.
 	responseFormat = 6
 )
 
