@@ -69,6 +69,8 @@ type Route struct {
 	KeyEvents bool `json:"key_events,omitempty"`
 	// Synchronous makes the proxy hold each reply until the group's in-sync set has the data.
 	Synchronous bool `json:"synchronous,omitempty"`
+	// NodeTimeout is a cluster's node timeout. It is zero if the leader is of release 0.5.0 or earlier.
+	NodeTimeout Duration `json:"node_timeout,omitempty"`
 }
 
 // ProxyState is a proxy's lifecycle state.

@@ -15,7 +15,7 @@ func (p Parts) Route(group string) (Route, bool) {
 		OwnUsers: users.Own == OwnUsersUsed, NoOwnUsers: users.Own == NoOwnUsers && len(users.Users) > 0,
 		AvoidDefault: users.AvoidDefault}
 	if g.Cluster != nil {
-		r.Port = g.Cluster.Port
+		r.Port, r.NodeTimeout = g.Cluster.Port, g.Cluster.Cluster.NodeTimeout
 		for _, s := range g.Cluster.Members() {
 			r.Servers = append(r.Servers, Member{Node: s.Node, Addr: s.Addr(), ID: s.ID, Alias: s.Hostname})
 		}

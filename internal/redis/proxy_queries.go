@@ -49,6 +49,20 @@ func (s *Server) ObserveRole(ctx context.Context) (in Info, masterAuth string, e
 	return in, config["requirepass"], err
 }
 
+// ClusterSummary returns the lines of CLUSTER INFO that change when a master fails, recovers or is replaced. Unlike
+// Cluster, its cost does not grow with the cluster.
+func (s *Server) ClusterSummary(ctx context.Context) (summary string, err error) {
+	reply, err := s.do(ctx, "CLUSTER", "INFO")
+	eachInfoLine(text(reply), func(key, value string) {
+		switch key {
+		case "cluster_state", "cluster_slots_pfail", "cluster_slots_fail", "cluster_known_nodes", "cluster_size",
+			"cluster_current_epoch", "cluster_my_epoch":
+			summary += key + ":" + value + "\n"
+		}
+	})
+	return summary, err
+}
+
 // Note returns the note on a server of a synchronous group, or the zero value.
 func (s *Server) Note(ctx context.Context) (insync.Note, error) {
 	users, err := s.client.ACLUsers(ctx).Result()

@@ -83,12 +83,17 @@ func (c *cluster) change(sub string, args []string) value {
 }
 
 func (c *cluster) info() string {
-	assigned := 0
+	assigned, failing, failed := 0, 0, 0
 	for _, m := range c.members {
-		assigned += m.slots.Count()
+		if assigned += m.slots.Count(); m.failed {
+			failed += m.slots.Count()
+		} else if m.failing {
+			failing += m.slots.Count()
+		}
 	}
-	return fmt.Sprintf("cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_known_nodes:%d\r\ncluster_size:%d\r\ncluster_current_epoch:%d\r\ncluster_my_epoch:%d\r\n",
-		c.state(), assigned, len(c.members), c.size, c.epoch, c.myself.effectiveMaster().epoch)
+	return fmt.Sprintf("cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_pfail:%d\r\ncluster_slots_fail:%d\r\n"+
+		"cluster_known_nodes:%d\r\ncluster_size:%d\r\ncluster_current_epoch:%d\r\ncluster_my_epoch:%d\r\n",
+		c.state(), assigned, failing, failed, len(c.members), c.size, c.epoch, c.myself.effectiveMaster().epoch)
 }
 
 // index caches the keys by slot, because one pipeline can query thousands of slots.
