@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/proxy/discovery"
 	"github.com/redfleet/redfleet/proxy/poll"
 	"github.com/redfleet/redfleet/proxy/relay"
+	"github.com/redfleet/redfleet/proxy/routing"
 )
 
 // group is the proxy's state for one group.
@@ -48,10 +49,12 @@ type group struct {
 
 	mu     sync.Mutex
 	report fleet.ProxyGroup
-	// unroutedSince is when the group lost its master. unreachable is true if the proxy cannot listen or lacks a
-	// certificate.
+	// unroutedSince is when the group lost its master. It stays zero while a cluster serves without a failed shard.
+	// unreachable is true if the proxy cannot listen or lacks a certificate.
 	unroutedSince time.Time
 	unreachable   bool
+	// flaggedWithin is that of the watcher's status.
+	flaggedWithin time.Duration
 }
 
 // endpoint is one of a group's listen addresses.
@@ -167,9 +170,9 @@ func (g *group) reconcile(route fleet.Route) {
 	g.report.State = status.State
 	g.report.Masters = status.Masters
 	g.report.Why = status.Why
-	g.unreachable = unreachable
+	g.unreachable, g.flaggedWithin = unreachable, status.FlaggedWithin
 	g.report.LockedOut = lockout != ""
-	if status.State != fleet.RouteWrong {
+	if status.State != fleet.RouteWrong || status.Outage == routing.ShardLost {
 		g.unroutedSince = time.Time{}
 	} else if g.unroutedSince.IsZero() {
 		g.unroutedSince = time.Now()
@@ -202,10 +205,10 @@ func (g *group) unroutedFor() time.Duration {
 // status returns the group's report, and whether load balancers should send it clients.
 func (g *group) status() (s fleet.ProxyGroup, ready bool) {
 	// Stay ready during a failover: no proxy has a master then, and clients should wait here.
-	withinWait := g.unroutedFor() < g.p.Config.Wait.Std()
+	unrouted := g.unroutedFor()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.report, withinWait && !g.unreachable
+	return g.report, unrouted < max(g.p.Config.Wait.Std(), g.flaggedWithin) && !g.unreachable
 }
 
 // reportErrors records an event for failed commands, at most once a minute.

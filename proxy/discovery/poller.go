@@ -32,6 +32,7 @@ type poller struct {
 	// refusedAt is when all passwords were last rejected.
 	refusedAt time.Time
 	previous  pollResult
+	cache     witnessCache
 }
 
 type pollerKey struct {
@@ -60,6 +61,8 @@ type pollResult struct {
 	view   routing.View
 	runID  string
 	note   noteResult
+	// witness is set with Server in a cluster.
+	witness routing.Witness
 	// answeredAt is when the process with runID last answered, and replacedAt when its predecessor did.
 	answeredAt, replacedAt time.Time
 	// password was used to log in, and masterAuth is the password that the server presents to others.
@@ -171,6 +174,10 @@ func (po *poller) query(ctx context.Context) pollResult {
 		} else if po.key.masterName != "" && in.Role == fleet.RoleMaster {
 			r.AllLapseAt = po.allLapseAt(ctx, sentAt)
 		}
+		if po.key.cluster && in.RunID != "" {
+			po.readWitness(ctx)
+		}
+		r.witness = po.cache.witness
 	}
 	r.PollResult = (routing.PollResult{Addr: po.key.addr, SentAt: sentAt})
 	if err != nil {
@@ -217,6 +224,8 @@ type pollRate struct {
 	spedUpAt, fastSince time.Time
 	// polledAt is the time of the last poll, and polledAllAt of the last poll of all servers.
 	polledAt, polledAllAt time.Time
+	// confirmedAt is the time of the last round of polls for a cluster's write leases.
+	confirmedAt time.Time
 }
 
 // speedUp switches to fast polling for speedUpPeriod.
@@ -246,8 +255,9 @@ func (w *Watcher) triggerPolls(now time.Time) time.Duration {
 	if pollAll {
 		w.polledAllAt = now
 	}
+	confirmers := w.confirmers(now)
 	for _, po := range w.pollers {
-		if pollAll || po.key.kind != queryRole || po.latest.Error != "" {
+		if pollAll || po.key.kind != queryRole || po.latest.Error != "" || slices.Contains(confirmers, po.key.addr) {
 			wakeup.Send(po.trigger)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/proxy/relay"
 	"github.com/redfleet/redfleet/proxy/routing"
@@ -28,12 +29,18 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 	}
 	var memory routing.Memory
 	var locked bool
+	var outage routing.Outage
 	before := w.route
 	if w.isCluster() {
 		var m routing.Map
 		memory, m = routing.Cluster(w.memory, f, views)
 		w.applySlotMap(m, views)
-		locked = m.Locked
+		var leases routing.Leases
+		memory, leases = routing.ClusterLeases(memory, f, w.slotMap.nodes)
+		w.applyLeases(leases)
+		if locked = m.Locked; len(leases.Held) == 0 {
+			outage = m.Outage
+		}
 	} else {
 		var d routing.Decision
 		if memory, d = routing.Next(w.memory, f); d.Pending {
@@ -80,11 +87,12 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 	if w.route.Locked && auth.Locked {
 		w.keys.fallBack(auth.refused)
 	}
-	w.updateStatus(len(passwords) == 0 && auth.Locked)
+	w.updateStatus(len(passwords) == 0 && auth.Locked, outage)
 }
 
 func (w *Watcher) facts() (f routing.Facts, views []routing.View) {
 	f.Now, f.DrainedMaster, f.Synchronous = time.Now(), w.drainedMaster, w.group.Synchronous
+	f.Witnesses, f.NodeTimeout = map[fleet.Addr]routing.Witness{}, w.nodeTimeout()
 	for _, po := range w.pollers {
 		switch r := po.latest; po.key.kind {
 		case queryMaster:
@@ -95,7 +103,7 @@ func (w *Watcher) facts() (f routing.Facts, views []routing.View) {
 			f.Sentinels = append(f.Sentinels, one)
 		case queryRole:
 			r.Follows = fleet.Unalias(w.group.Servers, r.Follows)
-			f.Servers = append(f.Servers, r.Server)
+			f.Servers, f.Witnesses[po.key.addr] = append(f.Servers, r.Server), r.witness
 		case querySlotMap:
 			views = append(views, r.view)
 		}
@@ -111,8 +119,9 @@ func (w *Watcher) triedAll(passwords []string) bool {
 
 // slotMapSource tracks which servers of a cluster are polled for the slot map.
 type slotMapSource struct {
-	// members lists the servers in the last slot map.
+	// members lists the servers in the last slot map, and nodes is the view from which it was computed.
 	members []fleet.Addr
+	nodes   []nodesconf.Node
 	// offset selects the first server to poll. It last changed at rotatedAt.
 	offset    int
 	rotatedAt time.Time
@@ -137,7 +146,7 @@ func (w *Watcher) applySlotMap(m routing.Map, views []routing.View) {
 	if len(m.Shards) == 0 {
 		return // keep the previous map
 	}
-	w.route.Shards, w.route.Servers = nil, map[fleet.Addr]fleet.Addr{}
+	w.route.Shards, w.route.Servers, w.slotMap.nodes = nil, map[fleet.Addr]fleet.Addr{}, m.Nodes
 	for _, sh := range m.Shards {
 		w.route.Shards = append(w.route.Shards, relay.Shard(sh))
 	}
@@ -217,7 +226,7 @@ func (w *Watcher) fetchCommands(ctx context.Context, r pollResult) {
 }
 
 // updateStatus updates the status. idle means servers respond but the proxy has no password.
-func (w *Watcher) updateStatus(idle bool) {
+func (w *Watcher) updateStatus(idle bool, outage routing.Outage) {
 	s := Status{State: fleet.RouteActive, Locked: w.route.Locked, Synchronous: w.route.Synchronous}
 	for _, sh := range w.route.Shards {
 		if sh.Master != (fleet.Addr{}) {
@@ -228,7 +237,10 @@ func (w *Watcher) updateStatus(idle bool) {
 	case idle:
 		s = Status{State: fleet.RouteIdle}
 	case w.route.Why != "":
-		s.State, s.Why = fleet.RouteWrong, w.route.Why
+		s.State, s.Why, s.Outage = fleet.RouteWrong, w.route.Why, outage
+		if outage == routing.ShardUnreachable {
+			s.FlaggedWithin = 2*w.nodeTimeout() + time.Second
+		}
 	}
 	w.mu.Lock()
 	before := w.status

@@ -168,7 +168,7 @@ func (w *Watcher) handleNotice(ctx context.Context, hold redis.Hold, err error) 
 		w.unregister()
 		w.lastAttempt = time.Time{}
 	case w.isCluster():
-		w.applyHoldStep(hold, now)
+		w.applyHoldStep(ctx, hold, now)
 	case hold.For <= 0 && !w.holdUntil.IsZero():
 		w.holdUntil = now
 	case hold.For > 0:
@@ -244,7 +244,7 @@ func (w *Watcher) updateClusterHold(ctx context.Context, f routing.Facts, views 
 }
 
 // applyHoldStep carries out a step of a hold.
-func (w *Watcher) applyHoldStep(hold redis.Hold, now time.Time) {
+func (w *Watcher) applyHoldStep(ctx context.Context, hold redis.Hold, now time.Time) {
 	limit := min(hold.For, w.timeout(maxHold))
 	until := now.Add(limit)
 	switch {
@@ -254,8 +254,7 @@ func (w *Watcher) applyHoldStep(hold redis.Hold, now time.Time) {
 		w.resubscribeAt = time.Time{}
 		w.resubscribed = false
 		w.relay.SetRoute(w.route)
-		w.relay.AwaitHeldDrained(limit / 4) // the coordinator waits for a third of the limit
-		w.presence.Writes(false)
+		w.drainHeldSlots(ctx, limit/4) // the coordinator waits for a third of the limit
 	case len(w.route.HeldSlots) == 0: // the hold has expired, or began before the proxy registered
 	case hold.Step == redis.HoldResubscribe:
 		w.holdUntil, w.resubscribeAt = until, now
@@ -264,6 +263,20 @@ func (w *Watcher) applyHoldStep(hold redis.Hold, now time.Time) {
 		w.relay.SetRoute(w.route)
 	}
 	w.Log.Debugf("hold of slots %s: %s", hold.Slots.Brief(), hold.Step)
+}
+
+// drainHeldSlots waits for the commands that were sent before the hold, then signals the coordinator. It waits in the
+// background, because the write leases of all shards would expire meanwhile.
+func (w *Watcher) drainHeldSlots(ctx context.Context, limit time.Duration) {
+	hold := w.holdUntil
+	w.tasks.Go(func() {
+		w.relay.AwaitHeldDrained(limit)
+		w.post(ctx, func() {
+			if w.holdUntil.Equal(hold) && w.presence != nil {
+				w.presence.Writes(false)
+			}
+		})
+	})
 }
 
 // moveSubscribers moves the subscribers in the background, then signals the coordinator.

@@ -53,6 +53,10 @@ type Status struct {
 	Locked bool
 	// Synchronous means that the master asks for its replies to be held.
 	Synchronous bool
+	// Outage is set if a cluster serves without the masters that the proxy lacks.
+	Outage routing.Outage
+	// FlaggedWithin is how long the cluster can take to flag a master as failed. It is set with routing.ShardUnreachable.
+	FlaggedWithin time.Duration
 }
 
 // Watcher watches one group. Its exported methods are safe for concurrent use.
@@ -82,6 +86,7 @@ type Watcher struct {
 	password, masterAuth string
 	loggedMasters        []fleet.Addr
 	slotMap              slotMapSource
+	leases               routing.Leases
 	commands             commandFetch
 	pollRate
 	switchover

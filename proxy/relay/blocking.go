@@ -66,9 +66,9 @@ func blockingFlags(command []byte, inEngine bool) flags {
 		return dedicated | exclusive | blocks | repeatable | listens
 	}
 	if !inEngine && !knownToBlock(name) {
-		return dedicated | exclusive | blocks | blocksInModule
+		return dedicated | exclusive | blocks | blocksInModule | writes
 	}
-	return dedicated | exclusive | blocks
+	return dedicated | exclusive | blocks | writes
 }
 
 // knownToBlock reports whether a command can wait for data even if no command table says so. Redis 6.2 lacks the flag.

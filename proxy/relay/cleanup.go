@@ -54,7 +54,7 @@ func (r *Relay) cleanUp() {
 			l.nudge()
 		case l.head == nil && idle >= idleTimeout && !l.holdsClientState() && !l.carriesBarrier():
 			l.close()
-		case l.key.secure != r.tls.secure:
+		case l.key.secure != r.tls.secure, l.blockedWithoutLease():
 			l.cancelBlocked()
 		}
 	}

@@ -201,8 +201,10 @@ func (r *Relay) isWrite(c call) bool {
 
 // commandFlags returns the request flags implied by the command.
 func (s *session) commandFlags(c call) (f flags) {
-	if known, _ := s.relay.lookupCommand(c); known.Reads {
+	if known, listed := s.relay.lookupCommand(c); known.Reads {
 		f = onlyReads
+	} else if s.relay.Cluster && (known.Writes || !listed || mayWriteUndeclared(c.name)) {
+		f = writes
 	}
 	if strings.HasPrefix(c.name, "eval") || strings.HasPrefix(c.name, "fcall") {
 		f |= scripted

@@ -25,6 +25,8 @@ type link struct {
 	ready, closed, dirty bool
 	// retiredAt is when the link stopped accepting requests, or zero.
 	connectedAt, usedAt, retiredAt time.Time
+	// unleasedAt is when blockedWithoutLease found the lease expired, or zero.
+	unleasedAt time.Time
 
 	out  linkOutput
 	in   linkInput

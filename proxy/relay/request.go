@@ -150,6 +150,8 @@ const (
 	needsSeparator
 	separates
 	greets
+	// writes marks a request that may change data in a cluster.
+	writes
 )
 
 func (r *request) is(f flags) bool { return r.flags&f != 0 }

@@ -30,6 +30,8 @@ type Route struct {
 	HeldSlots fleet.Slots
 	// Until is when the write lease expires; zero means never.
 	Until time.Time
+	// Leases is when the write lease on each cluster master expires; see awaitsLease. One that is not listed needs none.
+	Leases map[fleet.Addr]time.Time
 	// Synchronous means that the master asks for its replies to be held. If it does not, new commands wait from
 	// LevelKnownUntil on, because that may have changed; zero means never.
 	Synchronous     bool
@@ -69,6 +71,8 @@ type server struct {
 	addr fleet.Addr
 	// master is set if the server was last routed to as a master, and read if it serves the read port.
 	master, read bool
+	// leasedUntil is the server's entry in Route.Leases.
+	leasedUntil time.Time
 	// retryAt is when dialing may resume, and lastError is the last dial error.
 	retryAt   time.Time
 	lastError string
@@ -134,6 +138,7 @@ func (r *Relay) applyRoute(route Route) {
 	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) {
 		r.applyShards()
 	}
+	r.applyLeases()
 	if reflect.ValueOf(before.Commands).Pointer() != reflect.ValueOf(route.Commands).Pointer() { // a table is never modified
 		r.changed = changedCommands(route.Commands)
 	}
@@ -162,7 +167,7 @@ func (r *Relay) before(until time.Time) bool {
 
 func (r *Relay) server(addr fleet.Addr) *server {
 	if r.servers[addr] == nil && addr != (fleet.Addr{}) {
-		r.servers[addr] = &server{addr: addr}
+		r.servers[addr] = &server{addr: addr, leasedUntil: r.route.Leases[addr]}
 	}
 	return r.servers[addr]
 }

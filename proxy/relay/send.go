@@ -60,6 +60,10 @@ func (s *session) dispatch(r *request) bool {
 	if s.intercept(r, to) {
 		return true
 	}
+	if s.awaitsLease(r, to) {
+		s.relay.needsRefresh = true
+		return s.failIfOverdue(r, to)
+	}
 	if r.is(callsByHash) && !s.provideScripts(r, to) {
 		return s.failIfOverdue(r, to)
 	} else if r.is(abandoned) {
@@ -148,7 +152,7 @@ func (s *session) sendPrelude(r *request, l *link) {
 // failIfOverdue fails the request and returns true if the session is overdue.
 func (s *session) failIfOverdue(r *request, to *server) bool {
 	if !s.overdue() {
-		s.wait.benign = to != nil && to.lastError == "" && r.refusal != notReady
+		s.wait.benign = to != nil && to.lastError == "" && r.refusal != notReady && !s.awaitsLease(r, to)
 		return false
 	}
 	why := s.relay.route.Why
@@ -156,6 +160,8 @@ func (s *session) failIfOverdue(r *request, to *server) bool {
 		why = "the server is too busy"
 		if s.relay.synchronous && !s.Reads {
 			why = notConfirming
+		} else if s.awaitsLease(r, to) {
+			why = NotConfirmed
 		}
 		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.lastError, why))
 	}

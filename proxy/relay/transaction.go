@@ -29,6 +29,8 @@ type transaction struct {
 	Unchecked, Own, CallsByHash, FlushesScripts bool
 	// These set the request flags unknown and setsState.
 	Unknown, SetsState bool
+	// NonWrites counts the commands that lack the request flag writes. Earlier releases hand over 0.
+	NonWrites int
 }
 
 const (
@@ -125,6 +127,9 @@ func (s *session) addToTransaction(t *transaction, c call) {
 	f := s.commandFlags(c)
 	t.Commands = append(t.Commands, c.raw...)
 	t.Count = t.Count + 1
+	if f&writes == 0 {
+		t.NonWrites++
+	}
 	t.Unchecked = t.Unchecked || f&mayWrite != 0
 	t.CallsByHash = t.CallsByHash || f&callsByHash != 0
 	t.FlushesScripts = t.FlushesScripts || f&flushesScripts != 0
@@ -201,6 +206,9 @@ func (s *session) endTransaction(c call) bool {
 
 func (s *session) sendTransaction(t *transaction) {
 	f, slot := runsTransaction, t.Slot
+	if t.NonWrites < t.Count {
+		f |= writes
+	}
 	if t.Unchecked {
 		f |= mayWrite
 	}

@@ -29,12 +29,29 @@ type Map struct {
 	// Shards is sorted by first slot. Members includes instances without slots.
 	Shards  []Shard
 	Members []fleet.Addr
-	Why     string
-	Locked  bool
+	// Nodes is the view from which the map was computed.
+	Nodes  []nodesconf.Node
+	Why    string
+	Locked bool
+	Outage Outage
 }
 
-// Cluster computes routes from the view with the highest config epoch. No lease is needed: a
-// partitioned master stops serving, and a replaced master redirects.
+// Outage says whether a cluster serves its other shards while a proxy lacks some masters.
+type Outage int
+
+// Outage values.
+const (
+	// NoPartialOutage means that the proxy has all masters or a minority, or that the cluster is down.
+	NoPartialOutage Outage = iota
+	// ShardUnreachable means that the cluster has not flagged a missing master as failed. Either it soon will, or only
+	// the proxy cannot reach that master.
+	ShardUnreachable
+	// ShardLost means that the cluster has flagged all missing masters as failed, so no other proxy can do better.
+	ShardLost
+)
+
+// Cluster computes routes from the view with the highest config epoch. A replaced master redirects,
+// and ClusterLeases limits the writes to a partitioned one.
 func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	answered := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !v.ok() })
 	if len(answered) == 0 {
@@ -49,7 +66,8 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	best := slices.MaxFunc(answered, func(a, b View) int {
 		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), rank[a.Serves]-rank[b.Serves], a.SentAt.Compare(b.SentAt))
 	})
-	out, replIDs := Map{}, map[fleet.Addr]string{}
+	out, replIDs := Map{Nodes: best.Nodes}, map[fleet.Addr]string{}
+	missing, failed := 0, 0
 	for _, n := range best.Nodes {
 		if n.Handshake || n.NoAddr {
 			continue
@@ -63,6 +81,9 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 			sh.Master = fleet.Addr{}
 			out.Why = cmp.Or(s.Error, "the master "+n.Addr.String()+" has failed")
 			out.Locked = s.Locked
+			if missing++; n.Failed {
+				failed++
+			}
 		}
 		replIDs[n.Addr] = m.ReplIDs[n.Addr]
 		if s.isMaster() {
@@ -75,6 +96,11 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	if len(out.Shards) == 0 {
 		out.Why = "no cluster master owns any slots"
 	}
+	if missing > 0 && best.Serves && len(out.Shards)-missing >= fleet.Majority(len(out.Shards)) {
+		if out.Outage = ShardUnreachable; failed == missing {
+			out.Outage = ShardLost
+		}
+	}
 	replaced := func(a fleet.Addr) bool { return m.ReplIDs[a] != "" && m.ReplIDs[a] != replIDs[a] }
 	if m.Lineage == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(m.ReplIDs)), replaced) {
 		m.Lineage++
@@ -85,8 +111,10 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 
 func replicasOf(v View, master nodesconf.Node, f Facts, headless bool) (replicas []fleet.Addr) {
 	for _, n := range v.Nodes {
-		s := f.server(n.Addr)
-		if n.Follows == master.ID && readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && s.Offset > 1) {
+		if n.Follows != master.ID {
+			continue
+		}
+		if s := f.server(n.Addr); readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && s.Offset > 1) {
 			replicas = append(replicas, n.Addr)
 		}
 	}

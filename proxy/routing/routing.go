@@ -4,7 +4,7 @@
 // answered with that master. Once a majority names another server, no proxy can renew its lease, so
 // all writes to the old master stop within Fence without coordination. A proxy waits that long
 // before using the new master, unless the old one reports being a replica or has exited, or all leases
-// lapsed before the failover (see lapse.go).
+// lapsed before the failover (see lapse.go). In a cluster, each master has its own lease (see confirm.go).
 //
 // It is not a supported Go API.
 package routing
@@ -87,6 +87,9 @@ type Facts struct {
 	DrainedMaster Server
 	// Synchronous is set if a replaced master cannot confirm writes, so that no lease on it has to expire first.
 	Synchronous bool
+	// Witnesses holds the views of a cluster's servers, and NodeTimeout is its node timeout.
+	Witnesses   map[fleet.Addr]Witness
+	NodeTimeout time.Duration
 }
 
 func (f Facts) server(addr fleet.Addr) Server {
@@ -115,6 +118,8 @@ type Memory struct {
 	Blind  bool
 	// ReplIDs holds the replication IDs of a cluster's masters.
 	ReplIDs map[fleet.Addr]string
+	// Confirmations has an entry for each master of a cluster that has replicas.
+	Confirmations map[fleet.Addr]Confirmation
 }
 
 // Decision is a routing decision.
