@@ -59,7 +59,7 @@ func (s *Session) statusOf(state State, group string) *fleetstatus.Status {
 	shown := state.only(group)
 	status := fleetstatus.NewStatus(state.Name, shown.Groups).WithFleet(shown.World)
 	if !s.groupScoped() { // a group's token cannot see the spares
-		status.Replacements = spare.Status(state.World, group)
+		status.Replacements, status.Advice = spare.Status(state.World, group), spare.Advice(state.World, group)
 	}
 	return &status
 }

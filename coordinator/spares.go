@@ -131,7 +131,8 @@ func (t *term) recordCountdowns(ctx context.Context, entries []consul.Entry, sta
 }
 
 // recordTakeover marks the groups of a dead node before the spec changes, since they need not fit in one transaction.
-// If the spec does not change, the marks have no effect, and are dropped when the node returns.
+// If the spec does not change, the marks have no effect, and are dropped when the node returns. with is empty
+// if the surviving nodes take over.
 func (t *term) recordTakeover(
 	ctx context.Context, entries []consul.Entry, state fleet.State, l spare.Lost, with string,
 ) error {
@@ -166,7 +167,14 @@ func (t *term) submitReplacement(ctx context.Context, entries []consul.Entry, c 
 		return err
 	}
 	audit := fleet.Audit{ID: t.newID(), At: t.now(), Who: "replace_after", From: t.name, Via: "coordinator", Verb: "node remove",
-		Args: []string{c.Node, "--replace-with", r.With}, Groups: c.GroupNames()[:min(len(c.Groups), maxAuditGroups)]}
+		Args: []string{c.Node}, Groups: c.GroupNames()[:min(len(c.Groups), maxAuditGroups)]}
+	what, edit := "removing node "+c.Node, "remove it from"
+	if r.With != "" {
+		audit.Args = append(audit.Args, "--replace-with", r.With)
+		what, edit = "spare "+r.With+" is replacing node "+c.Node, "replace it with "+r.With+" in"
+	} else if len(r.Onto) > 0 {
+		what = "rebuilding the servers of node " + c.Node + " on " + strings.Join(r.Onto, ", ")
+	}
 	guard, err := t.lease.Guard()
 	ops, errs := []consul.Op{guard}, []error{err}
 	for _, op := range r.Operations {
@@ -197,7 +205,6 @@ func (t *term) submitReplacement(ctx context.Context, entries []consul.Entry, c 
 		e.SharedWhy = true
 		events = append(events, e)
 	}
-	why := fmt.Sprintf("%s has been offline for %s; replace it with %s in your spec file",
-		c.Node, fleet.Duration(c.After), r.With)
-	return t.events.record(ctx, append(events, c.event(t.now(), "spare "+r.With+" is replacing node "+c.Node, why)))
+	why := fmt.Sprintf("%s has been offline for %s; %s your spec file", c.Node, fleet.Duration(c.After), edit)
+	return t.events.record(ctx, append(events, c.event(t.now(), what, why)))
 }

@@ -87,6 +87,7 @@ func (o Options) Next(state fleet.State, mint Mint) Plan {
 	holdAtNewAddress(goals, state)
 	recertify(goals, state)
 	requestSpareChecks(goals, state)
+	measureSurvivors(goals, state)
 	p.Goals, p.Epoch = changed(state, fleetID, goals, o.Renew)
 	return p
 }

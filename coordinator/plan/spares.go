@@ -46,3 +46,46 @@ func spareCheckFor(dead fleet.Goal) fleet.SpareCheck {
 	}
 	return check
 }
+
+// measureSurvivors requests the measurements that decide whether the other nodes of a cluster have room for the servers
+// of a node that awaits replacement.
+func measureSurvivors(goals map[string]*fleet.Goal, state fleet.State) {
+	var dead []string
+	for _, rec := range state.Groups {
+		if rec.Countdown.Node != "" {
+			dead = append(dead, rec.Countdown.Node)
+		}
+	}
+	if len(dead) == 0 || state.Spec == nil {
+		return
+	}
+	for _, g := range state.Spec.Spec.WithDefaults().Groups {
+		listed := len(g.Nodes)
+		g.Nodes = slices.DeleteFunc(slices.Clone(g.Nodes), func(node string) bool { return slices.Contains(dead, node) })
+		if _, unplaceable := g.Unplaceable(); !g.ReplaceOntoSurvivors || len(g.Nodes) == listed || unplaceable != "" {
+			continue
+		}
+		for _, node := range g.Nodes {
+			if goal := goals[node]; goal != nil {
+				measureNode(goal.Instances, g.Name)
+			}
+		}
+	}
+}
+
+// measureNode measures a node's servers of the group. Without any, another server reports the node's free memory. That
+// is never a synchronous one, for which Measure also means that a rollout is running.
+func measureNode(instances []fleet.InstanceGoal, group string) {
+	runs := func(i fleet.InstanceGoal) bool {
+		return i.Kind == fleet.KindRedis && i.Assigned == fleet.Running && i.Synchronous == 0
+	}
+	measured := false
+	for n, i := range instances {
+		if runs(i) && i.Group == group {
+			instances[n].Measure, measured = true, true
+		}
+	}
+	if n := slices.IndexFunc(instances, runs); n >= 0 && !measured {
+		instances[n].Measure = true
+	}
+}

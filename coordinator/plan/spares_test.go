@@ -43,3 +43,30 @@ func TestSpareChecks(t *testing.T) {
 		t.Errorf("afterwards: %q", got)
 	}
 }
+
+func TestSurvivorsAreMeasuredDuringACountdown(t *testing.T) {
+	for name, tc := range map[string]struct {
+		nodes     int
+		survivors bool
+		dead      string
+		want      int
+	}{
+		"a countdown":  {6, true, "n1", 5},
+		"no countdown": {6, true, "", 0},
+		"only spares":  {6, false, "n1", 0},
+		"no placement": {3, true, "n1", 0},
+	} {
+		state := assesstest.HealthyCluster(tc.nodes, 3, 1)
+		state.Spec.Spec.Groups[0].ReplaceOntoSurvivors = tc.survivors
+		assesstest.EditGroup(state, func(g *fleet.Group) { g.Countdown.Node = tc.dead })
+		measured := 0
+		for _, g := range plan.Next(state, func() string { return "new" }).Goals {
+			if g.Instances[0].Measure {
+				measured++
+			}
+		}
+		if measured != tc.want {
+			t.Errorf("%s: %d nodes are measured, want %d", name, measured, tc.want)
+		}
+	}
+}

@@ -69,7 +69,8 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 		return p.refuse("%s", why)
 	}
 	want.Port, want.Cluster = old.Port, old.Cluster
-	l, err := cluster.PlaceChange(v.rec.ID+request, old, want, v.nodes(want), v.emptyFirst(want, leave)...)
+	from, nodes := v.placementInput(want)
+	l, err := cluster.PlaceChange(v.rec.ID+request, from, want, nodes, v.emptyFirst(want, leave)...)
 	if errors.Is(err, cluster.ErrDoesNotFit) {
 		err = fmt.Errorf("%w; %s", err, capacityAdvice(want))
 	}

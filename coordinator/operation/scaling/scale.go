@@ -51,6 +51,7 @@ func (ru run) scale() (operation.Step, bool) {
 func (ru run) writeLayout() (operation.Step, bool) {
 	spec := ru.state.Spec.Spec.WithDefaults()
 	want, _ := spec.Group(ru.rec.Name)
+	ru.rebuild = ru.rebuildOf(ru.op, want)
 	p := ru.plan(want, ru.op.ID, ru.op.Cluster.Shards)
 	if len(p.Refused) > 0 {
 		return ru.wait(p.Refused[0])

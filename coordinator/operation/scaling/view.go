@@ -15,6 +15,8 @@ type view struct {
 	state fleet.State
 	rec   fleet.Group
 	now   health.Group
+	// rebuild, if set, fixes where a plan puts the new instances.
+	rebuild *Rebuild
 }
 
 // viewOf returns the group's view, or why it is not a serving cluster.
@@ -28,7 +30,7 @@ func viewOf(state fleet.State, group string) (_ view, why string) {
 	case rec.Phase != fleet.PhaseServing || rec.Cluster == nil:
 		return view{}, fmt.Sprintf("cluster %s is still forming: change it in the spec and apply it, which recreates a group that has never served", group)
 	}
-	return view{state, rec, assess.Cluster(state, group)}, ""
+	return view{state: state, rec: rec, now: assess.Cluster(state, group)}, ""
 }
 
 // Owners maps shard numbers to their slots.

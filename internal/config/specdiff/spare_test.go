@@ -37,3 +37,16 @@ func TestReplaceAfter(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOutdatedFileDoesNotAddARebuiltNode(t *testing.T) {
+	for node, want := range map[string]string{"n7": "redfleet cluster scale main --nodes n1,n2,n3,n4,n7] 0", "n8": "[] 1"} {
+		state := assesstest.HealthyCluster(4, 3, 1)
+		assesstest.EditGroup(state, func(g *fleet.Group) { g.Takeovers = []fleet.Takeover{{Node: "n7"}} })
+		next := state.Spec.Spec.WithDefaults()
+		next.Groups[0].Nodes = []string{"n1", "n2", "n3", "n4", node}
+		p := Compare(next, state, nil)
+		if got := fmt.Sprint(p.Refused, len(p.Scale)); !strings.HasSuffix(got, want) {
+			t.Errorf("with %s: got %s, want %s", node, got, want)
+		}
+	}
+}

@@ -38,6 +38,9 @@ type Status struct {
 	Interrupted []Request `json:"interrupted,omitempty"`
 	// Replacements lists the offline nodes of groups with `replace_after`. Omitted for a group's token.
 	Replacements []Replacement `json:"replacements,omitempty"`
+	// Advice names a command for cluster nodes that are offline and will not be replaced automatically, or that have
+	// returned after their replacement. Omitted for a group's token.
+	Advice []Advice `json:"advice,omitempty"`
 	// Stats holds the statistics of the groups whose agents respond within 0.3 seconds. Omitted with --watch, and if the
 	// groups have servers on more than 100 nodes.
 	Stats []stats.Group `json:"stats,omitempty"`
@@ -54,11 +57,20 @@ type Replacement struct {
 	// Node is the offline node. With is the spare that would take over, or empty.
 	Node string `json:"node"`
 	With string `json:"with"`
-	// Due is when `replace_after` elapses, if the countdown is running. Blocked is why no spare can take over, or empty.
+	// Onto lists the surviving nodes that would get its servers, if no spare takes over.
+	Onto []string `json:"onto,omitempty"`
+	// Due is when `replace_after` elapses, if the countdown is running. Blocked is why no node can take over, or empty.
 	Due     time.Time `json:"due,omitzero"`
 	Blocked string    `json:"blocked"`
 	// Skipped lists why other spares were not chosen.
 	Skipped []string `json:"skipped,omitempty"`
+}
+
+// Advice is what an operator can do about a node.
+type Advice struct {
+	// Node is the node. Text describes its situation, and ends with a command.
+	Node string `json:"node"`
+	Text string `json:"text"`
 }
 
 // Request is the progress of an operation.

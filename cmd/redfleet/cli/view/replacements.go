@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // maxReplacements limits the lines after a large outage.
@@ -14,12 +15,19 @@ const maxReplacements = 5
 // replacements writes when each offline node is replaced, or why it is not.
 func replacements(w io.Writer, list []fleetstatus.Replacement, s Style) error {
 	for _, r := range list[:min(len(list), maxReplacements)] {
-		text := "spare " + r.With + " will replace it once replace_after has elapsed"
+		text := "it will be removed"
+		if r.With != "" {
+			text = "spare " + r.With + " will replace it"
+		} else if len(r.Onto) > 0 {
+			text = "its servers will be rebuilt on " + health.List(r.Onto)
+		}
 		switch {
 		case r.Blocked != "":
 			text = "automatic replacement is " + s.warn("blocked") + ": " + r.Blocked
-		case !r.Due.IsZero():
-			text = "spare " + r.With + " will replace it at " + r.Due.UTC().Format(time.DateTime+" MST")
+		case r.Due.IsZero():
+			text += " once replace_after has elapsed"
+		default:
+			text += " at " + r.Due.UTC().Format(time.DateTime+" MST")
 		}
 		for _, why := range r.Skipped {
 			text += "\n  " + why

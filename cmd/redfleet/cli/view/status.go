@@ -46,7 +46,7 @@ func consulHealth(w io.Writer, h *fleet.ConsulHealth, s Style) error {
 	return writeLines(w, "", lines)
 }
 
-// pending writes the interrupted copies, automatic replacements and unfinished operations.
+// pending writes the interrupted copies, automatic replacements, advice and unfinished operations.
 func pending(w io.Writer, st fleetstatus.Status, s Style) error {
 	for _, r := range st.Interrupted {
 		_, err := fmt.Fprintf(w, "\noperation %s: %s into %s: %s; unless its command reported success, the group may have "+
@@ -59,6 +59,11 @@ func pending(w io.Writer, st fleetstatus.Status, s Style) error {
 	}
 	if err := replacements(w, st.Replacements, s); err != nil {
 		return err
+	}
+	for _, a := range st.Advice {
+		if _, err := fmt.Fprintf(w, "\n%s\n", a.Text); err != nil {
+			return err
+		}
 	}
 	return requests(w, st.Requests, s)
 }

@@ -1,5 +1,6 @@
-// Package spare decides when a spare replaces a dead node. The result is what `redfleet node remove --replace-with`
-// submits: a spec and its operations. It performs no I/O; package coordinator keeps the time and writes the result.
+// Package spare decides when a dead node is replaced, by a spare or else by the other nodes of its clusters. The result
+// is what `redfleet node remove` submits: a spec and its operations. It performs no I/O; package coordinator keeps the
+// time and writes the result.
 //
 // It is not a supported Go API.
 package spare
@@ -19,7 +20,7 @@ import (
 // nodesPerFailure is how many nodes a fleet needs for each offline node that counts as an independent failure.
 const nodesPerFailure = 50
 
-// Lost is an offline node of a group that has replace_after.
+// Lost is an offline node of a group.
 type Lost struct {
 	Node string
 	// Groups are all groups of the node, and After is their longest replace_after.
@@ -29,11 +30,16 @@ type Lost struct {
 	Hold string
 }
 
-// Find returns the lost nodes, sorted by name.
-func Find(state fleet.State) (lost []Lost) {
+// Find returns the lost nodes of the groups that have replace_after, sorted by name.
+func Find(state fleet.State) []Lost {
 	if state.Spec == nil || !slices.ContainsFunc(state.Spec.Spec.Groups, func(g fleet.GroupSpec) bool { return g.ReplaceAfter > 0 }) {
 		return nil
 	}
+	return slices.DeleteFunc(offline(state), func(l Lost) bool { return l.After == 0 })
+}
+
+// offline returns the offline nodes of all groups, sorted by name.
+func offline(state fleet.State) (lost []Lost) {
 	groupsOn := map[string][]fleet.GroupSpec{}
 	for _, g := range state.Spec.Spec.WithDefaults().Groups {
 		for _, node := range g.AllNodes() {
@@ -52,9 +58,7 @@ func Find(state fleet.State) (lost []Lost) {
 		for _, g := range l.Groups {
 			l.After = max(l.After, g.ReplaceAfter.Std())
 		}
-		if l.After > 0 {
-			lost = append(lost, l)
-		}
+		lost = append(lost, l)
 	}
 	if len(lost) == 0 {
 		return nil

@@ -28,7 +28,9 @@ const maxSkipped = 5
 
 // Replacement holds what to write in one transaction.
 type Replacement struct {
+	// With is the spare. Without one, Onto lists the surviving nodes that get new replicas.
 	With string
+	Onto []string
 	Spec fleet.SpecRecord
 	// Operations have no IDs yet.
 	Operations []fleet.Operation
@@ -36,7 +38,8 @@ type Replacement struct {
 	Skipped []string
 }
 
-// Plan returns the replacement of l with the best spare, or why it is blocked. It does not check the time.
+// Plan returns the replacement of l with the best spare or else with the surviving nodes, or why it is blocked. It does
+// not check the time.
 func (l Lost) Plan(state fleet.State) (_ Replacement, blocked string) {
 	if len(state.Problems) > 0 {
 		return Replacement{}, "some records cannot be read; see redfleet verify"
@@ -62,14 +65,16 @@ func (l Lost) Plan(state fleet.State) (_ Replacement, blocked string) {
 			skipped = append(skipped, "spare "+spare+" cannot take over: "+why)
 		}
 	}
-	return Replacement{}, cmp.Or(strings.Join(skipped, "; "),
-		"there is no spare; join a node, and set "+fleet.SpareLabel+` = "true" under [labels] in its agent.toml`)
+	return l.withoutSpare(state, skipped)
 }
 
 // whyBusy names an unfinished replacement anywhere in the fleet, or an operation on the node or its groups. A running
 // rotation does not count, because it waits for the dead node.
 func (l Lost) whyBusy(state fleet.State) string {
 	for _, op := range operation.Open(state) {
+		if l.supersedes(op) {
+			continue
+		}
 		stopped := op.Halted || op.Paused != ""
 		affected := op.Node == l.Node || slices.ContainsFunc(l.Groups, func(g fleet.GroupSpec) bool {
 			return op.Into == g.Name || slices.Contains(op.Groups, g.Name)
@@ -151,13 +156,13 @@ func Status(state fleet.State, group string) (out []fleetstatus.Replacement) {
 			continue
 		}
 		r, blocked := l.Plan(state)
-		s := fleetstatus.Replacement{Node: l.Node, With: r.With, Blocked: blocked, Skipped: r.Skipped}
+		s := fleetstatus.Replacement{Node: l.Node, With: r.With, Onto: r.Onto, Blocked: blocked, Skipped: r.Skipped}
 		if c := state.Groups[l.Groups[0].Name].Countdown; state.Leader != nil && *state.Leader == "" {
-			s.With, s.Blocked = "", cmp.Or(blocked, "no coordinator is leader")
+			s.With, s.Onto, s.Blocked = "", nil, cmp.Or(blocked, "no coordinator is leader")
 		} else if c.Node == l.Node && l.Hold == "" {
 			s.Due = c.Ends
 			if blocked == "" && state.Now.Sub(c.Ends) > overdueAfter { // only the leader knows if its write was refused
-				s.With, s.Blocked = "", "it is overdue; see redfleet events"
+				s.With, s.Onto, s.Blocked = "", nil, "it is overdue; see redfleet events"
 			}
 		}
 		out = append(out, s)
