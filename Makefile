@@ -329,6 +329,12 @@ bench-size: deps $(if $(REDFLEET_BINARY),,build) ## restarts, stalls and crashes
 	@go run ./e2e/bench size --redfleet $(or $(REDFLEET_BINARY),bin/redfleet) $(if $(GB),--gb $(GB)) \
 		--events '$(EVENTS)' --levels '$(LEVELS)' $(FLAGS)
 
+.PHONY: bench-unattended
+bench-unattended: deps $(if $(REDFLEET_BINARY),,build) ## a cluster's failures without an operator: EVENTS=cold-start,partition SETUPS=redfleet,plain; needs root
+	@.ci/install disks
+	@.ci/consul >/dev/null
+	@go run ./e2e/bench unattended --redfleet $(or $(REDFLEET_BINARY),bin/redfleet) --events '$(EVENTS)' --setups '$(SETUPS)' $(FLAGS)
+
 .PHONY: bench-backup
 bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impact on clients, compared with redis-cli --rdb
 	go run ./e2e/bench backup $(if $(GB),--gb $(GB))

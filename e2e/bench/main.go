@@ -18,6 +18,7 @@
 //	bench compare     compare under writes: time, memory, planted differences and the clients' p99
 //	bench synchronous throughput and latency through a proxy, synchronous against acknowledged without WAIT
 //	bench size        restarts, stalls and crashes of a group with data, against plain Sentinel
+//	bench unattended  failures of a cluster without an operator, against a plain Redis Cluster
 //	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
 //	bench suite       Redis's test suite, run directly and through a proxy
 //
@@ -56,6 +57,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
        bench synchronous [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench size [--gb 0.4] [--events crash,hung…] [--levels plain,fast,synchronous] [--limit 5m] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench unattended [--events cold-start,partition…] [--setups redfleet,plain] [--parallel 12] [--limit 90s] [--logs dist/unattended] [--net 127.0.0] [--redfleet bin/redfleet]
        bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench suite [--only unit/multi,unit/type/list…] [--net 127.0.0] [--redfleet bin/redfleet]`
 
@@ -152,6 +154,8 @@ func run(ctx context.Context, args []string) error {
 		return benchSynchronous(ctx, flags, args[1:], binary)
 	case "size":
 		return benchSize(ctx, flags, args[1:], binary)
+	case "unattended":
+		return benchUnattended(ctx, flags, args[1:], binary)
 	case "tls":
 		return benchTLS(ctx, flags, args[1:], binary)
 	case "spec":

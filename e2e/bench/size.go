@@ -129,7 +129,8 @@ func (b sizeBench) measure(ctx context.Context, g *sizeGroup, event sizeEvent) (
 	if r.master, err = g.awaitIdle(ctx); err != nil {
 		return r.result, err
 	}
-	r.watch, r.writer = watchServers(ctx, g, r.master), startListWriter(ctx, g.application, "bench:"+event.name)
+	r.watch = watchServers(ctx, g, r.master)
+	r.writer = startListWriter(ctx, g.application, "bench:"+event.name, writeInterval)
 	defer r.watch.stop()
 	defer r.writer.stop()
 	if err := errors.Join(r.writer.awaitWrite(ctx), r.watch.awaitFirstPolls(ctx), g.skipLogs()); err != nil {
@@ -155,7 +156,8 @@ func (b sizeBench) measure(ctx context.Context, g *sizeGroup, event sizeEvent) (
 	if err := errors.Join(g.readLogs(&r.result, r.watch.master), g.readMemory(&r.result)); err != nil {
 		return r.result, err
 	}
-	r.result.acknowledged, r.result.lost, err = r.writer.countLost(ctx)
+	lost, err := r.writer.findLost(ctx)
+	r.result.acknowledged, r.result.lost = len(r.writer.acknowledged()), len(lost)
 	return r.result, errors.Join(err, g.checkKeys(ctx))
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -186,15 +187,20 @@ func (g *sizeGroup) discard() error {
 
 // killNodes freezes all processes first, so that none reacts to the exit of another.
 func (g *sizeGroup) killNodes(ctx context.Context) error {
+	pids, err := freezeUnder(g.dir)
+	return errors.Join(err, endProcesses(ctx, syscall.SIGKILL, pids...))
+}
+
+// freezeUnder sends SIGSTOP to the processes under the directories, and returns their PIDs.
+func freezeUnder(dirs ...string) (pids []int, err error) {
 	list, err := processes()
-	var pids []int
 	for _, p := range list {
-		if p.under(g.dir) {
+		if slices.ContainsFunc(dirs, p.under) {
 			_ = syscall.Kill(p.pid, syscall.SIGSTOP)
 			pids = append(pids, p.pid)
 		}
 	}
-	return errors.Join(err, endProcesses(ctx, syscall.SIGKILL, pids...))
+	return pids, err
 }
 
 // endProcesses signals processes, and waits until their last threads have exited and so released their ports.

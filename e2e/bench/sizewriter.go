@@ -16,7 +16,7 @@ const writeInterval = 10 * time.Millisecond
 
 // listWriter appends consecutive numbers to a list, and continues after errors.
 type listWriter struct {
-	client *goredis.Client
+	client goredis.Cmdable
 	key    string
 	stop   func()
 
@@ -29,12 +29,12 @@ type acknowledgedWrite struct {
 	sent, answered time.Time
 }
 
-func startListWriter(ctx context.Context, client *goredis.Client, key string) *listWriter {
+func startListWriter(ctx context.Context, client goredis.Cmdable, key string, interval time.Duration) *listWriter {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	w := &listWriter{client: client, key: key, stop: func() { cancel(); running.Wait() }}
 	running.Go(func() {
-		for n := 0; ctxtime.Sleep(ctx, writeInterval) == nil; n++ {
+		for n := 0; ctxtime.Sleep(ctx, interval) == nil; n++ {
 			if sent := time.Now(); client.RPush(ctx, key, n).Err() == nil {
 				w.mu.Lock()
 				w.writes = append(w.writes, acknowledgedWrite{n, sent, time.Now()})
@@ -72,8 +72,8 @@ func (w *listWriter) longestPause(since time.Time) (longest time.Duration) {
 	return max(longest, time.Since(since))
 }
 
-// countLost stops the writer, and counts the acknowledged writes that the list lacks.
-func (w *listWriter) countLost(ctx context.Context) (acknowledged, lost int, err error) {
+// findLost stops the writer, and returns the acknowledged writes that the list lacks.
+func (w *listWriter) findLost(ctx context.Context) (lost []acknowledgedWrite, err error) {
 	w.stop()
 	stored := map[string]bool{}
 	err = poll(ctx, sizePoll, "the writes can be read back", func() error {
@@ -85,8 +85,8 @@ func (w *listWriter) countLost(ctx context.Context) (acknowledged, lost int, err
 	})
 	for _, write := range w.writes {
 		if !stored[strconv.Itoa(write.number)] {
-			lost++
+			lost = append(lost, write)
 		}
 	}
-	return len(w.writes), lost, err
+	return lost, err
 }
