@@ -24,16 +24,17 @@ type Witness struct {
 	SentAt time.Time
 	// Serves is false if the server reports the cluster as down.
 	Serves bool
-	// owners has the masters with slots, by ID.
-	owners map[string]nodesconf.Node
+	// owners lists the masters with slots. trusts has their IDs, with false for those that are suspected of failure.
+	owners []nodesconf.Node
+	trusts map[string]bool
 }
 
 // NewWitness returns the witness for a server's view.
 func NewWitness(v nodesconf.View, serves bool, sentAt time.Time) Witness {
-	w := Witness{SentAt: sentAt, Serves: serves, owners: map[string]nodesconf.Node{}}
+	w := Witness{SentAt: sentAt, Serves: serves, trusts: map[string]bool{}}
 	for _, n := range v.Nodes {
 		if !n.Replica && len(n.Slots) > 0 {
-			w.owners[n.ID] = n
+			w.owners, w.trusts[n.ID] = append(w.owners, n), !n.Failing
 		}
 	}
 	return w
@@ -41,9 +42,9 @@ func NewWitness(v nodesconf.View, serves bool, sentAt time.Time) Witness {
 
 // confirms reports whether the server neither suspects a master nor knows its successor. A view from before a failover
 // therefore confirms the new master, which can be used immediately.
-func (w Witness) confirms(master nodesconf.Node) bool {
-	if known, owns := w.owners[master.ID]; owns {
-		return !known.Failing
+func (w Witness) confirms(master *nodesconf.Node) bool {
+	if trusted, owns := w.trusts[master.ID]; owns {
+		return trusted
 	}
 	for _, other := range w.owners {
 		if other.Epoch > master.Epoch && len(master.Slots) > 0 && other.Slots.Has(master.Slots[0].First) {
@@ -73,20 +74,23 @@ type Leases struct {
 
 // ClusterLeases computes the write leases for the nodes of the latest Map.
 func ClusterLeases(m Memory, f Facts, nodes []nodesconf.Node) (Memory, Leases) {
-	var voters []fleet.Addr
+	var voters []voter
 	replicas := map[string][]fleet.Addr{}
 	for _, n := range nodes {
 		if n.Replica {
 			replicas[n.Follows] = append(replicas[n.Follows], n.Addr)
 		} else if len(n.Slots) > 0 {
-			voters = append(voters, n.Addr)
+			voters = append(voters, voter{n.Addr, f.Witnesses[n.Addr]})
 		}
 	}
 	if len(voters) == 0 {
 		return m, Leases{}
 	}
-	slices.SortStableFunc(voters, func(a, b fleet.Addr) int { return f.Witnesses[b].SentAt.Compare(f.Witnesses[a].SentAt) })
-	out := Leases{Until: map[fleet.Addr]time.Time{}, Quorum: voters[:fleet.Majority(len(voters))]}
+	slices.SortStableFunc(voters, func(a, b voter) int { return b.SentAt.Compare(a.SentAt) })
+	out := Leases{Until: map[fleet.Addr]time.Time{}}
+	for _, v := range voters[:fleet.Majority(len(voters))] {
+		out.Quorum = append(out.Quorum, v.addr)
+	}
 	before := m.Confirmations
 	m.Confirmations = map[fleet.Addr]Confirmation{}
 	for _, n := range nodes {
@@ -94,7 +98,7 @@ func ClusterLeases(m Memory, f Facts, nodes []nodesconf.Node) (Memory, Leases) {
 			continue
 		}
 		c, own := before[n.Addr], f.Witnesses[n.Addr]
-		c.At = latest(c.At, f.confirmedByVoters(n, voters), f.confirmedByAll(n, replicas[n.ID]))
+		c.At = latest(c.At, confirmedByVoters(&n, voters), f.confirmedByAll(&n, replicas[n.ID]))
 		c = c.observe(own.SentAt, f.NodeTimeout)
 		from := c.At
 		switch missing := c.Seen.Sub(c.MissingSince); {
@@ -123,20 +127,26 @@ func (c Confirmation) observe(sentAt time.Time, nodeTimeout time.Duration) Confi
 	return c
 }
 
+// voter is a master with slots.
+type voter struct {
+	addr fleet.Addr
+	Witness
+}
+
 // confirmedByVoters returns the oldest query time in the most recent majority that confirms a master, or zero. voters is
 // sorted from the most recent answer. As in Redis, the master counts toward its own majority.
-func (f Facts) confirmedByVoters(master nodesconf.Node, voters []fleet.Addr) time.Time {
+func confirmedByVoters(master *nodesconf.Node, voters []voter) time.Time {
 	needed := fleet.Majority(len(voters))
 	if len(master.Slots) > 0 {
 		needed--
 	}
 	if needed == 0 {
-		return f.Witnesses[master.Addr].SentAt
+		return voters[0].SentAt
 	}
-	for _, addr := range voters {
-		if w := f.Witnesses[addr]; addr != master.Addr && w.confirms(master) {
+	for _, v := range voters {
+		if v.addr != master.Addr && v.confirms(master) {
 			if needed--; needed == 0 {
-				return w.SentAt
+				return v.SentAt
 			}
 		}
 	}
@@ -144,7 +154,7 @@ func (f Facts) confirmedByVoters(master nodesconf.Node, voters []fleet.Addr) tim
 }
 
 // confirmedByAll returns the oldest query time of the servers if they all confirm a master, or zero.
-func (f Facts) confirmedByAll(master nodesconf.Node, servers []fleet.Addr) time.Time {
+func (f Facts) confirmedByAll(master *nodesconf.Node, servers []fleet.Addr) time.Time {
 	var times []time.Time
 	for _, addr := range servers {
 		if !f.Witnesses[addr].confirms(master) {

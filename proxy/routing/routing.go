@@ -93,8 +93,10 @@ type Facts struct {
 }
 
 func (f Facts) server(addr fleet.Addr) Server {
-	if i := slices.IndexFunc(f.Servers, func(s Server) bool { return s.Addr == addr }); i >= 0 {
-		return f.Servers[i]
+	for i := range f.Servers { // slices.IndexFunc would copy each server, which is slow in a large cluster
+		if f.Servers[i].Addr == addr {
+			return f.Servers[i]
+		}
 	}
 	return Server{PollResult: PollResult{Addr: addr}}
 }
