@@ -38,9 +38,9 @@ func newRun(app *cmdutil.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [agent|proxy|coordinator]",
 		Short: "Run a daemon as a container's main process",
-		Long: `Runs a daemon, by default the agent, as the main process of a container, and logs to stdout. Settings come from the
-environment: REDFLEET_KEY for a key of the daemon's settings file, and REDFLEET_CONSUL_KEY for a key under [consul].
-Lists are comma-separated. The variables override --config.
+		Long: `Runs a daemon, by default the agent, as the main process of a container, and logs to stdout. Each key of the
+daemon's settings file has an environment variable: REDFLEET_NODE sets node, and REDFLEET_CONSUL_ADDRESS sets address
+under [consul]. Lists are comma-separated. The variables override --config.
 
 The agent is restarted if it exits, which does not affect Redis. On SIGTERM, a master is switched over first. Then the
 servers, the sentinels and the agent stop.

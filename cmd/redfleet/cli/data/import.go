@@ -30,6 +30,8 @@ Without --from, it applies to the import in progress. With --from, the cutover s
 
 If the source blocks CLIENT or CONFIG, as managed services do, stop its writers and use --cut-over --writers-stopped.
 
+If --from is a file, this command does the same as redfleet restore --from FILE, and has its exit codes.
+
 Exit codes: 0 cutover completed · 1 refused or interrupted, and the source is unchanged · 5 another import or restore
 into the group is in progress.`,
 		Example: `  redfleet import cart --from redis://10.0.9.1:26379/mymaster --password-file old.password

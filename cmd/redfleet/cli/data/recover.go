@@ -20,8 +20,9 @@ goals, identities and encrypted passwords, and offer them to a Consul that has n
 what was offered, what is missing and what it would write, then prompts for confirmation. Coordinators and agents
 resume with the same identities, passwords and goals. Redis is not restarted.
 
-The spec is rebuilt from the goals, which do not include password file names, the preferred initial master or
-[group.backup]. Use --spec FILE to store your own spec instead; it must be consistent with the goals.
+The spec is rebuilt from the goals, which do not include password file names, the preferred initial master,
+[group.backup], replace_after, replace_onto_survivors or promote_after. Use --spec FILE to store your own spec instead;
+it must be consistent with the goals.
 
 Recovery requires an offer from every node of every group, except nodes listed in --without. An interrupted run can be
 repeated. Coordinators can stay running, because they write nothing until the fleet's records exist.

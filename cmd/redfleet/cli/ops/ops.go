@@ -58,6 +58,8 @@ Sentinel chooses the new master unless you pass --to NODE. That node's replica i
 continue for up to 10 s until the sentinels notice. NODE must have a replica that is in sync, and must not be drained.
 If it already has the master, nothing is done.
 
+In a synchronous group, the agents promote a replica of the in-sync set, and the sentinels only announce it.
+
 The coordinator does the work, even if this command exits. If no coordinator is leader, the command performs the
 switchover itself, except with --to. With a leader, you need no key, only the role operator in the fleet or in this
 group (see redfleet role policy).

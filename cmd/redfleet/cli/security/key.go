@@ -71,7 +71,8 @@ func newKeyRotate(app *cmdutil.App) *cobra.Command {
 		Use:   "rotate",
 		Short: "Re-encrypt all secrets with the new key",
 		Long: `The coordinator re-encrypts each group's password with the newer key in the key file, and each agent saves the result
-to disk. The rotation is refused unless every agent has the new key, and waits until the coordinator has it.`,
+to disk. The rotation is refused unless every agent has the new key, and every running proxy that needs a proxy key has
+one derived from it. It waits until the coordinator has the new key.`,
 		Example: `  redfleet key rotate --key both.key --wait`,
 	})
 }

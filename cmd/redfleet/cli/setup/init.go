@@ -50,9 +50,9 @@ With --package, that is all that redfleet deploy needs, and the first group uses
 unless --consul gives the address of an existing one on each host.
 
 Without --package, it also writes the files for joining the nodes manually: agent.toml, coordinator.toml, and
-least-privilege Consul ACL policies for each agent, the coordinators, operators and viewers. With --consul and a token
-that may write ACLs and read all nodes, it creates the policies and a token for each in Consul, and saves the tokens in
-files that only you can read. Without --consul, it prints the commands that create them.
+least-privilege Consul ACL policies for each agent, the coordinators, operators, viewers and redfleet recover. With
+--consul and a token that may write ACLs and read all nodes, it creates the policies and a token for each in Consul, and
+saves the tokens in files that only you can read. Without --consul, it prints the commands that create them.
 
 If Consul uses TLS or a reverse proxy, set its environment variables: CONSUL_CACERT, CONSUL_CLIENT_CERT,
 CONSUL_CLIENT_KEY, CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
