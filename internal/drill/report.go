@@ -101,7 +101,7 @@ func (r Report) Fill(h history.History, checked history.Result) Report {
 // Summary returns the report as human-readable lines.
 func (r Report) Summary() []string {
 	if !r.Done {
-		return []string{fmt.Sprintf("nothing was changed; the master is on %s", r.NodeAfter())}
+		return []string{"the drill caused no failure; the master is on " + r.NodeAfter()}
 	}
 	lost := fmt.Sprintf("%d acknowledged writes were lost, of which %d had reached every replica", r.Lost, r.LostWaited)
 	if !r.Looked {

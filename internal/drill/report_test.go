@@ -74,7 +74,7 @@ func TestNothingDone(t *testing.T) {
 	t.Parallel()
 	h := history.History{Groups: []history.Group{{Name: "main"}}, Length: time.Second}
 	r := Report{Kind: Failover, Move: switchover.Move{MasterBefore: "n1", MasterAfter: "n1"}}.Fill(h, history.Check(h))
-	if text := r.Summary(); r.Done || len(text) != 1 || text[0] != "nothing was changed; the master is on n1" {
+	if text := r.Summary(); r.Done || len(text) != 1 || text[0] != "the drill caused no failure; the master is on n1" {
 		t.Errorf("%+v: %q", r, text)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
@@ -20,7 +21,7 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 			warnings = append(warnings, "the newer backup "+e.ID+" is not used: it is still running, or was interrupted")
 		}
 	}
-	sawOwn := false
+	keys, sawOwn := health.Count(int(newest.Keys()), "key"), false
 	for _, e := range slices.Backward(backups[:len(backups)-1]) {
 		earlier, otherKey := e.Manifest, errors.Is(e.problem, secret.ErrWrongKey)
 		if otherKey {
@@ -33,13 +34,15 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 			continue
 		}
 		recreated, shrunk := earlier.GroupID != newest.GroupID, 2*newest.Keys() < earlier.Keys()
-		other := fmt.Sprintf("the earlier backup %s has %d keys; to restore it, use --backup %[1]s", e.ID, earlier.Keys())
+		other := fmt.Sprintf("the earlier backup %s has %s; to restore it, use --backup %[1]s",
+			e.ID, health.Count(int(earlier.Keys()), "key"))
 		if otherKey {
 			other += ", and pass its key file with --old-key"
 		}
 		switch {
 		case recreated && shrunk:
-			return nil, fmt.Errorf("the newest backup, %s, is from a recreated group and has %d keys; %s; to restore the newest, use --backup %s", newest.ID, newest.Keys(), other, Latest)
+			return nil, fmt.Errorf("the newest backup, %s, is from a recreated group and has %s; %s; "+
+				"to restore the newest, use --backup %s", newest.ID, keys, other, Latest)
 		case newest.Keys() == 0:
 			return nil, fmt.Errorf("the newest backup, %s, is empty; %s; to restore the empty one, use --backup %s",
 				newest.ID, other, Latest)
@@ -48,7 +51,7 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 		case recreated:
 			return warnings, nil
 		case shrunk && !sawOwn:
-			warnings = append(warnings, fmt.Sprintf("this backup has only %d keys; %s", newest.Keys(), other))
+			warnings = append(warnings, fmt.Sprintf("this backup has only %s; %s", keys, other))
 		}
 		sawOwn = true
 	}

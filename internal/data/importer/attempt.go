@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
@@ -260,7 +261,7 @@ func (a *attempt) copyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.Progress(fmt.Sprintf("copying %d keys from %s", all.Keys, a.From))
+	a.Progress(fmt.Sprintf("copying %s from %s", health.Count(int(all.Keys), "key"), a.From))
 	began := time.Now()
 	notifiedAt := began
 	copyKeys := keycopy.CopyMissing
@@ -373,7 +374,8 @@ func (a *attempt) follow(ctx context.Context) error {
 		}
 		if time.Since(notifiedAt) >= followProgressInterval {
 			notifiedAt = time.Now()
-			a.Progress(fmt.Sprintf("in sync: the last %d changed keys took %s; waiting for the cutover", changed, time.Since(began).Round(time.Millisecond)))
+			a.Progress(fmt.Sprintf("in sync: copied %s in %s; waiting for the cutover",
+				health.Count(changed, "changed key"), time.Since(began).Round(time.Millisecond)))
 		}
 		select {
 		case <-ctx.Done():

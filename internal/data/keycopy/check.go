@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Check returns an error if the target lacks a database, function support or format that the source
@@ -165,15 +167,16 @@ func (sh *shard) hasDatabases(ctx context.Context, c Count) error {
 		highest = max(highest, db)
 	}
 	err := sh.client(highest).Ping(ctx).Err()
+	keys := health.Count(int(c.Databases[highest]), "key")
 	switch {
 	case err == nil:
 		return nil
 	case highest == 0 || !isReply(err):
 		return sh.wrapError(ctx, "PING", err)
 	case sh.began["cluster_enabled"] == "1":
-		return fmt.Errorf("database %d has %d keys, and the target is a cluster, which has only database 0: choose a Sentinel group as the target",
-			highest, c.Databases[highest])
+		return fmt.Errorf("database %d has %s, and the target is a cluster, which has only database 0: "+
+			"choose a Sentinel group as the target", highest, keys)
 	}
-	return fmt.Errorf("database %d has %d keys, and %s has no such database: set `databases` to %d or more in the target's config",
-		highest, c.Databases[highest], sh.server, highest+1)
+	return fmt.Errorf("database %d has %s, and %s has no such database: "+
+		"set `databases` to %d or more in the target's config", highest, keys, sh.server, highest+1)
 }

@@ -69,6 +69,9 @@ func (d Diff) String() string {
 		named = append(named, fmt.Sprintf("%s (%s)", difference.Key, difference.How))
 	}
 	text := fmt.Sprintf("%d keys are equal", d.Equal)
+	if d.Equal == 1 {
+		text = "1 key is equal"
+	}
 	if d.Differing() > 0 {
 		text += fmt.Sprintf(", %d missing, %d extra, %d different", d.Missing, d.Extra, d.Other)
 	}

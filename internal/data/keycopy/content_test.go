@@ -49,7 +49,7 @@ func TestDiffNamesWhatWasNotCompared(t *testing.T) {
 	part.note(Key{Name: "a"}, "")
 	part.note(Key{Name: "doc"}, NotCompared)
 	d.Add(part)
-	if want := `1 keys are equal, 1 not compared: "doc" (its type cannot be compared)`; d.String() != want || d.Differing() != 0 {
+	if want := `1 key is equal, 1 not compared: "doc" (its type cannot be compared)`; d.String() != want || d.Differing() != 0 {
 		t.Errorf("got %s with %d differing, want %s", d, d.Differing(), want)
 	}
 }

@@ -37,7 +37,7 @@ func TestBackupOfAMasterWithAnUnreplicatedKey(t *testing.T) {
 	_, err = repo.Take(ctx, backup.Group{Servers: servers}, backup.TakeOptions{Spool: t.TempDir()})
 	errtest.Must(t, err)
 
-	const words = "have 1 keys, 0 of them with an expiry; expected 2 and 0"
+	const words = "have 1 key, 0 with an expiry; expected 2 and 0"
 	if proof, err := Verify(ctx, repo, "", o); err != nil || proof.OK || !strings.Contains(proof.Problem, words) {
 		t.Fatalf("%+v, %v", proof, err)
 	}

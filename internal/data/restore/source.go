@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
@@ -309,8 +310,8 @@ func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progres
 func checkCounts(c keycopy.Count, want backup.Shard) error {
 	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
 	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
-		return fmt.Errorf("%w: slots %s have %d keys, %d of them with an expiry; expected %d and %d",
-			errCount, want.Slots.Brief(), c.Keys, c.Expiring, want.Keys, want.Expiring)
+		return fmt.Errorf("%w: slots %s have %s, %d with an expiry; expected %d and %d",
+			errCount, want.Slots.Brief(), health.Count(int(c.Keys), "key"), c.Expiring, want.Keys, want.Expiring)
 	}
 	return nil
 }

@@ -40,6 +40,9 @@ type Result struct {
 // Summary returns the result as human-readable lines.
 func (r Result) Summary() []string {
 	if r.MasterAfter == r.MasterBefore && r.HeldMS == 0 {
+		if !r.Whole && r.Why == "" { // it was refused before the pause, and its error says that nothing was changed
+			return []string{"the master is still on " + r.MasterBefore}
+		}
 		return []string{fmt.Sprintf("the master is already on %s; nothing was changed", r.MasterBefore)}
 	}
 	if r.MasterAfter == r.MasterBefore && r.Why != "" { // in a synchronous group, the master may have moved anyway

@@ -23,6 +23,7 @@ func TestUnchangedSummary(t *testing.T) {
 	for text, s := range map[string]Result{
 		"the master is already on n1; nothing was changed":       {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, Whole: true},
 		"the master is still on n1; writes were paused for 7 ms": {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, HeldMS: 7},
+		"the master is still on n1":                              {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}},
 		"clients are still sent to n1; writes were paused for 7 ms": {
 			Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, HeldMS: 7, Why: "cause"},
 		"the master is already on n2; nothing was changed": { // in an unhealthy group

@@ -21,6 +21,9 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 	for _, e := range events {
 		about := strings.Trim(e.Group+"@"+e.Node, "@")
 		head := fmt.Sprintf("  %-14s %-10s ", e.Who, orDash(about))
+		if e.WhatCode() == fleet.CodeSwitchoverRequested { // older daemons match the stored text
+			e.What = "switchover requested"
+		}
 		why := ""
 		if e.Why != "" {
 			why = ": " + e.Why

@@ -128,7 +128,11 @@ func details(w io.Writer, a fleet.Assessment, s Style) error {
 		lines += "\n  " + s.dim("in-sync set: ") + members + "\n  " + s.dim(fleetstatus.SynchronousScope)
 	}
 	for _, node := range a.Drained {
-		lines += "\n  " + s.warn(node+" is drained") + s.dim(": its servers are not promoted until you run redfleet undrain "+node)
+		effect := "its servers are not promoted"
+		if a.Topology == fleet.Cluster || a.InSync != nil {
+			effect = "its servers are promoted only after a failure,"
+		}
+		lines += "\n  " + s.warn(node+" is drained") + s.dim(": "+effect+" until you run redfleet undrain "+node)
 	}
 	lines += groupWarnings(a.Warnings, s)
 	if len(a.Users) > 0 {

@@ -44,7 +44,8 @@ export const restart = (g) => button({
 export function drain(n, kind) {
   const [verb, label, says] = n.drained
     ? ['undrain', 'Undrain', `The servers on ${n.name} become eligible for promotion again. The command waits until they are in sync. Masters are not moved back.`]
-    : ['drain', 'Drain', `Every master on ${n.name} is switched over to another node, and its servers are not promoted until you undrain it. `
+    : ['drain', 'Drain', `Every master on ${n.name} is switched over to another node, and Sentinel does not promote its servers until you undrain it. `
+      + 'A cluster or a synchronous group can still promote them after a failure. '
       + 'Its replicas and sentinels keep running. The drain is refused if a group or a degraded Consul cannot tolerate losing the node.'];
   return button({ verb, label, says, title: `${label} ${n.name}`, command: `redfleet ${verb} ${n.name}`, body: { node: n.name } }, undefined, { class: kind });
 }
