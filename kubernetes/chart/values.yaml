@@ -2,7 +2,7 @@
 image: ""
 # For a private registry. Each RedisGroup also needs them, in podTemplate and proxyTemplate.
 imagePullSecrets: []
-# One replica leads. Another takes over within seconds if it stops, and after 15 s if its node is lost.
+# One replica leads. Another takes over within seconds if it stops or its node is lost.
 replicas: 2
 # The namespaces that the operator manages, and in which it can read Secrets. Empty means all.
 namespaces: []

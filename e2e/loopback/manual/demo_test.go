@@ -5,6 +5,7 @@ package manual
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,7 +25,8 @@ func TestDemoLong(t *testing.T) {
 	s.substitute("make demo", "TMPDIR="+temp+" make --assume-old=deps --assume-old=build --assume-old=bin/demo demo FLAGS='--net "+
 		strings.TrimSuffix(network, ".")+"'")
 	output := s.runRest()
-	errtest.Must(t, s.section.compare(output))
+	counts := regexp.MustCompile(`fast \d+ writes acknowledged, \d+|synchronous \d+|fast_lost=\d+`)
+	errtest.Must(t, s.section.compare(output, counts))
 	if strings.Contains(output, "fast_lost=0") {
 		t.Error("the fast group lost nothing, so the demo shows no difference")
 	}

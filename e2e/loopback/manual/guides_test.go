@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -83,7 +84,8 @@ func TestImportLong(t *testing.T) {
 trap 'kill $! || true; cat import.log >&2' EXIT
 until grep -qs 'waiting for the cutover' import.log; do kill -0 $!; sleep 0.1; done
 ` + cutOver + "; wait $!")
-	errtest.Must(t, s.section.compare(strings.ReplaceAll(output, "main", "cart")))
+	asInGuide := strings.NewReplacer("main", "cart", source.String(), "10.0.9.2:6379")
+	errtest.Must(t, s.section.compare(asInGuide.Replace(output)))
 }
 
 // TestStandbyLong applies the guide's specs to two labs, and compares the status of the standby.
@@ -99,7 +101,9 @@ func TestStandbyLong(t *testing.T) {
 		s.run("redfleet apply fleet.toml --wait; umask 077; redfleet credentials show sessions >" + password)
 	}
 	standby.open(page, "Check the standby")
-	standby.waitForOutput("redfleet site status")
+	// The offsets and the servers that carry the link differ between runs, and the page has other node names.
+	details := regexp.MustCompile(`replica of \S+|here, \w+|\d+ bytes ahead of \w+|\b\d+ 0\b`)
+	standby.waitForOutput("redfleet site status", details)
 }
 
 // writeGroup replaces fleet.toml with a spec that has only this group.

@@ -66,13 +66,14 @@ func TestBackupAndRestoreLong(t *testing.T) {
 	t.Parallel()
 	s, store := newLab(t, ""), t.TempDir()
 	s.run("redfleet cli main SET greeting hello")
+	details := regexp.MustCompile(`as of [^,]+|\d+ B\b|\d+:6379`) // the time, the sizes and the replica
 	for _, step := range []struct{ page, title string }{
 		{"guides/backup.md", "Take a backup"},
 		{"guides/restore.md", "Restore into a new group"},
 	} {
 		s.open(step.page, step.title)
 		s.substitute("/mnt/backups", store)
-		errtest.Must(t, s.section.compare(s.runRest()))
+		errtest.Must(t, s.section.compare(strings.ReplaceAll(s.runRest(), store, "/mnt/backups"), details))
 	}
 }
 
