@@ -102,6 +102,8 @@ type ReplicaStatus struct {
 	LagBytes int64  `json:"lag_bytes"`
 	// Error is set if the server is running but answers with an error, such as `MISCONF`, `LOADING` or `BUSY`.
 	Error string `json:"error,omitempty"`
+	// LastMaster is true if the group or shard has no master, and this server, which is down, was the last one.
+	LastMaster bool `json:"last_master,omitempty"`
 }
 
 // SentinelStatus is one sentinel; OK when it runs and its peers reach it.

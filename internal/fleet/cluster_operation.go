@@ -84,6 +84,8 @@ type RepairChoice struct {
 	Keep int `json:"keep,omitempty"`
 	// Forget lists the IDs of instances outside the layout.
 	Forget []string `json:"forget,omitempty"`
+	// Elect is the ID of a replica that stands for election because promote_after has passed.
+	Elect string `json:"elect,omitempty"`
 }
 
 // MovesSlots reports whether an operation is migrating the group's slots. Open slots and

@@ -145,6 +145,9 @@ type InstanceReport struct {
 	FailedLogins []string `json:"failed_logins,omitempty"`
 	// Wait is set on the server with the newest available copy, while its group or shard waits for another.
 	Wait *Wait `json:"wait,omitempty"`
+	// FellBehind lists the IDs of the cluster's replicas that this instance last saw down or out of sync while their master
+	// was running. The agent stores it, so it is also reported while the instance is down and after a reboot.
+	FellBehind []string `json:"fell_behind,omitempty"`
 	// Failure is set while an action on the instance has failed at every attempt for a minute.
 	Failure Failure `json:"failure,omitzero"`
 	// Progress is set once a load, sync or save has lasted a few seconds. AdvancedAt is when such work last got further
