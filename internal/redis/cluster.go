@@ -3,9 +3,7 @@ package redis
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -95,47 +93,6 @@ func (s *Server) ResetReplica(ctx context.Context) error {
 	}
 	_, err := s.do(ctx, "FLUSHALL") // the reset leaves the keys in its files
 	return err
-}
-
-// Promotion is a CLUSTER FAILOVER mode.
-type Promotion string
-
-// Planned pauses the master until the replica catches up. Forced does not need the master.
-const (
-	Planned Promotion = ""
-	Forced  Promotion = "FORCE"
-)
-
-// Promote sends CLUSTER FAILOVER to a replica. It returns before the failover starts (hazard R4).
-func (s *Server) Promote(ctx context.Context, how Promotion) error {
-	args := command("CLUSTER", "FAILOVER")
-	if how != Planned {
-		args = append(args, string(how))
-	}
-	_, err := s.do(ctx, args...)
-	return err
-}
-
-// TakeOver promotes a replica immediately, without an election. In the same pipeline, so that no
-// client intervenes, it assigns the master's slots that were unknown to the replica and restores
-// the migrating slots, which map to target IDs. The server rejects slots that have already moved.
-func (s *Server) TakeOver(ctx context.Context, unknown fleet.Slots, migrating map[int]string) error {
-	commands := [][]any{command("CLUSTER", "FAILOVER", "TAKEOVER")}
-	if len(unknown) > 0 {
-		v, _, err := s.Cluster(ctx)
-		if err != nil {
-			return err
-		}
-		commands = append(commands, forSlots("SETSLOT", unknown, "NODE", v.Myself)...)
-	}
-	for _, slot := range slices.Sorted(maps.Keys(migrating)) {
-		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "MIGRATING", migrating[slot]))
-	}
-	replies, err := s.pipeline(ctx, commands...)
-	if err != nil {
-		return err
-	}
-	return s.wrapError("CLUSTER FAILOVER", replies[0].Err())
 }
 
 // getFromReplica reads a key from a cluster replica. The key's slot must belong to its shard.

@@ -72,6 +72,13 @@ type conn struct {
 	// client logs in as it.
 	proxies digest
 	asProxy bool
+	// origin connects to other servers of the group with the same login.
+	origin *origin
+}
+
+type origin struct {
+	network  Network
+	password string
 }
 
 func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) conn {
@@ -85,6 +92,7 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 	user, shown := n.Login(password)
 	c := conn{
 		addr: addr, digest: digestOf(password), masterUser: masterUser, masterAuth: digestOf(masterAuth), proxies: proxies, asProxy: user == string(fleet.ForProxy),
+		origin: &origin{n, password},
 		client: goredis.NewClient(&goredis.Options{
 			Addr:                  addr.String(),
 			Username:              user,
