@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -20,6 +21,9 @@ const (
 	reportTimeout = 10 * time.Second
 	// maxFailures is how many jobs may fail in a row before the operation halts. That outlasts a failover and a reboot.
 	maxFailures = 300
+	// progressWindow is how long after the last progress of a load or sync failed jobs are not counted. Slots cannot move
+	// until it ends, however long it takes.
+	progressWindow = time.Minute
 	// maxFailedSwitchovers is lower, because a switchover can pause a shard's writes even if it fails.
 	maxFailedSwitchovers = 20
 )
@@ -54,6 +58,8 @@ func (ru run) applyJobResult(done operation.Done) (operation.Step, bool) {
 	most := maxFailures
 	if done.Task == operation.TaskFailover {
 		most = maxFailedSwitchovers
+	} else if ru.state.AdvancedWithin(progressWindow, ru.rec.Name) {
+		at.Failures = min(at.Failures, 1)
 	}
 	switch why := slotmove.GiveUp(*at, done.Err, done.Code, most); {
 	case why != "":
@@ -63,7 +69,8 @@ func (ru run) applyJobResult(done operation.Done) (operation.Step, bool) {
 		}
 		return operation.Halt(ru.op, fmt.Sprintf("%s; then run redfleet operations resume %s, or start another move, which replaces this one", why, ru.op.ID))
 	case done.Err != "":
-		ru.op.SetWaits(fmt.Sprintf("%s (attempt %d of %d)", done.Err, at.Failures, most))
+		why = fmt.Sprintf("%s (attempt %d of %d)", done.Err, at.Failures, most)
+		ru.op.SetWaits(assess.WithProgress(ru.state, ru.rec.Name, why))
 	case done.Task == operation.TaskProveEmpty:
 		return ru.removeMembers(ru.leavers(func(s health.Shard) bool { return s.Leaves }))
 	}

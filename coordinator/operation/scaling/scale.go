@@ -99,7 +99,8 @@ func (ru run) waitForInstances(why string) (operation.Step, bool) {
 		if i.Up || i.Report == nil || !ru.isOnline(i.Node) || ru.state.Now.Sub(ru.op.Since) < startTimeout {
 			continue
 		}
-		if i.Report.Failure.Error != "" || i.Report.ReasonCode() == fleet.CodeCrashLoop {
+		advances := ru.state.Now.Sub(i.Report.AdvancedAt).Abs() < progressWindow
+		if !advances && (i.Report.Failure.Error != "" || i.Report.ReasonCode() == fleet.CodeCrashLoop) {
 			return operation.Halt(ru.op, fmt.Sprintf("%s fails to start: %s. Fix that, and once it is running: redfleet operations resume %s",
 				i.Name(), cmp.Or(i.Report.Failure.Error, i.Report.Reason), ru.op.ID))
 		}
