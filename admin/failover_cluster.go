@@ -10,10 +10,12 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	decide "github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
@@ -172,6 +174,10 @@ func (f *failoverRun) awaitShards(ctx context.Context, d *ShardFailover) error {
 		if c.Name == cluster.CheckMasters {
 			d.Warnings = append(d.Warnings, c.Seen+"; the coordinator rebalances the masters after a minute; use redfleet drain to keep them off a node")
 		}
+	}
+	if places := cluster.ZonesAtRisk(assess.Cluster(state.World, f.Group)); len(places) > 0 && len(d.Warnings) == 0 {
+		d.Warnings = append(d.Warnings, "the cluster would not survive the loss of "+health.Either(places)+
+			" now; the coordinator rebalances the masters after a minute")
 	}
 	return nil
 }

@@ -50,6 +50,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	}
 	a.Warnings = append(a.Warnings, v.slowDiskWarnings()...)
 	a.Warnings = append(a.Warnings, v.replicaErrorWarnings()...)
+	a.Warnings = append(a.Warnings, v.zoneWarnings()...)
 	if v.master != nil {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}
 	}

@@ -200,6 +200,15 @@ func (g *group) colocatedMasters() (out []Trouble) {
 	return out
 }
 
+// zonesAtRisk returns a trouble if a cluster would not survive the loss of a zone, although its layout could. A node with
+// half of the masters has its own trouble.
+func (g *group) zonesAtRisk() []Trouble {
+	if g.expectedDegraded() || g.fails(cluster.CheckMasters) || len(cluster.ZonesAtRisk(g.now)) == 0 {
+		return nil
+	}
+	return g.whole(ZoneRedundancyLost)
+}
+
 func (g *group) otherChecks() []Trouble {
 	if g.expectedDegraded() {
 		return nil

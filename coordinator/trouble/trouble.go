@@ -38,6 +38,7 @@ const (
 	SlotsOpen          Kind = "SlotsOpen"
 	Drift              Kind = "Drift"
 	MastersTogether    Kind = "MastersTogether"
+	ZoneRedundancyLost Kind = "ZoneRedundancyLost"
 	CheckFails         Kind = "CheckFails"
 	ProxyGone          Kind = "ProxyGone"
 	ProxyAstray        Kind = "ProxyAstray"
@@ -91,10 +92,13 @@ func ofGroup(state fleet.State, parts fleet.Parts, a fleet.Assessment, open []fl
 		return []Trouble{{Kind: NotFormed, Group: a.Name}}
 	}
 	g := group{state: state, a: a, work: workIn(state, a.Name, open)}
-	if len(g.failing()) == 0 {
+	if len(g.failing())+len(a.Indispensable) == 0 {
 		return g.proxies()
 	}
 	g.now = assess.Cluster(parts.Of(a.Name), a.Name)
+	if len(g.failing()) == 0 {
+		return append(g.zonesAtRisk(), g.proxies()...)
+	}
 	// An outage or lost quorum subsumes the group's down instances and the proxies that find no
 	// master.
 	if out := first(g.unserved, g.quorumLost); len(out) > 0 {
@@ -102,7 +106,7 @@ func ofGroup(state fleet.State, parts fleet.Parts, a fleet.Assessment, open []fl
 	}
 	out := append(g.storage(), first(g.writesRefused, g.members)...)
 	if len(out) == 0 {
-		out = first(g.openSlots, g.drift, g.colocatedMasters, g.otherChecks)
+		out = append(first(g.openSlots, g.drift, g.colocatedMasters, g.otherChecks), g.zonesAtRisk()...)
 	}
 	return append(out, g.proxies()...)
 }

@@ -192,6 +192,26 @@ func TestWhatPlansExplain(t *testing.T) {
 	})
 }
 
+func TestTroublesOfZones(t *testing.T) {
+	zones := func(names string) edit {
+		return func(state fleet.State) {
+			for i, zone := range names {
+				at.Edit(state, fmt.Sprint("n", i+1), func(r *fleet.ReportRecord) { r.Report.Zone = string(zone) })
+			}
+		}
+	}
+	moved := func(state fleet.State) { at.MoveMaster(state, at.ShardMember(state, 3, 1)) }
+	play(t, func() fleet.State { return at.HealthyCluster(6, 3, 1) }, []fixture{
+		{"spread", []edit{zones("abcbca")}, ""},
+		{"two masters in a zone", []edit{zones("abcbca"), moved}, "ZoneRedundancyLost main"},
+		{"with drift", []edit{zones("abcbca"), moved, drifts("n2")}, "Drift main n2; ZoneRedundancyLost main"},
+		{"by a drain", []edit{zones("abcbca"), moved, drained("n3")}, ""},
+		{"by a rollout", []edit{zones("abcbca"), moved, asked(fleet.Operation{Kind: fleet.OperationRollout})}, ""},
+		{"by a lost node", []edit{zones("abcbca"), moved, off("n3")}, "NodeGone main n3"},
+		{"two zones", []edit{zones("ababab"), moved}, ""},
+	})
+}
+
 func TestTroublesOfACluster(t *testing.T) {
 	open := func(state fleet.State) { at.ClusterReport(state, at.Master(state, 1)).Open = fleet.AllSlots() }
 	moved := func(state fleet.State) { at.MoveMaster(state, at.ShardMember(state, 1, 1)) }

@@ -26,7 +26,9 @@ import (
 // changeGroup brings the members and the fleet's spec in line with the resource.
 func (p *pass) changeGroup(ctx context.Context) error {
 	defer func() {
-		p.warnings = slices.Concat(p.warnings, p.fleet.warnings, assess.Group(p.state, p.g.Name).Warnings)
+		zones := assess.ZoneWarnings(p.state, p.g.Name) // the condition Spread reports these
+		own := slices.DeleteFunc(assess.Group(p.state, p.g.Name).Warnings, func(w string) bool { return slices.Contains(zones, w) })
+		p.warnings = slices.Concat(p.warnings, p.fleet.warnings, own)
 	}()
 	if err := p.checkLimit(ctx); err != nil {
 		return err

@@ -278,6 +278,20 @@ groups:
             suggested command moves them, or shows what prevents that.
           do: 'redfleet failover {{ $labels.group }} --from {{ $labels.node }} --fleet {{ $labels.fleet }}'
 
+      - alert: RedfleetZoneRedundancyLost
+        # A cluster could survive the loss of any zone, but now would not.
+        # First step: Run `redfleet status GROUP`, whose warning names the zone and the remedy.
+        # See: docs/guides/cluster-operations.md#automatic-master-balancing
+        expr: redfleet:trouble{trouble="ZoneRedundancyLost"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} would not survive the loss of a zone'
+          description: >-
+            The cluster is serving, but one zone has half of its masters or more, or all usable copies of a shard, and the
+            coordinator has not corrected that. The suggested command names the zone and the remedy.
+          do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
+
       - alert: RedfleetCheckFails
         # A [check](docs/reference/checks.md) fails that no other alert covers.
         # First step: Run `redfleet verify GROUP`.

@@ -1,7 +1,6 @@
 package shardfailover
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -117,7 +116,7 @@ func (c Cluster) forSpreading() (fleet.Operation, bool) {
 	if waits || !c.isStable() || slices.ContainsFunc(c.Shards, c.awaitsOldMaster) {
 		return fleet.Operation{}, false
 	}
-	op, due := c.nextSpreading(c.choices(chosen), c.choices(nil))
+	op, due := c.nextSpreading(c.choices(chosen))
 	return op, due && c.canStart(op)
 }
 
@@ -134,36 +133,12 @@ func (c Cluster) awaitsOldMaster(s health.Shard) bool {
 	})
 }
 
-// nextSpreading returns the next switchover that spreads the masters, by the preferred choices if they allow one.
-func (c Cluster) nextSpreading(preferred, all []cluster.Choice) (fleet.Operation, bool) {
-	shard, to, due := c.nextSpread(preferred)
-	if !due {
-		shard, to, due = c.nextSpread(all)
-	}
+// nextSpreading returns the next switchover that spreads the masters over the zones and nodes.
+func (c Cluster) nextSpreading(choices []cluster.Choice) (fleet.Operation, bool) {
+	shard, to, due := cluster.NextSpread(choices, cluster.ZonesOf(c.Group))
 	op := New("", fleet.BySpreadMasters, c.state.Now, c.Spec.Name, shard)
 	op.Code, op.To, op.Cluster.Failures = fleet.CodeSpreadMasters, to, c.failures()
 	return op, due && op.Cluster.Failures < maxAttempts
-}
-
-// nextSpread is cluster.NextSpread. With one instance per node, as in pods, no two masters share a node, so it spreads
-// them over the zones instead.
-func (c Cluster) nextSpread(choices []cluster.Choice) (shard int, to string, due bool) {
-	if c.Spec.Instances != 1 {
-		return cluster.NextSpread(choices)
-	}
-	zone := func(node string) string { return cmp.Or(c.state.Reports[node].Report.Zone, "node "+node) }
-	zones, successors := make([]cluster.Choice, len(choices)), map[int][]string{}
-	for i, choice := range choices {
-		zones[i] = cluster.Choice{Shard: choice.Shard, Master: zone(choice.Master)}
-		successors[choice.Shard] = choice.Others
-		for _, node := range choice.Others {
-			zones[i].Others = append(zones[i].Others, zone(node))
-		}
-	}
-	if shard, to, due = cluster.NextSpread(zones); due {
-		to = successors[shard][slices.IndexFunc(successors[shard], func(node string) bool { return zone(node) == to })]
-	}
-	return shard, to, due
 }
 
 // failures counts the failed switchovers that were to separate masters, since the last successful switchover.
@@ -225,14 +200,12 @@ func (c Cluster) owners() []health.Shard {
 	return slices.DeleteFunc(slices.Clone(c.Shards), func(s health.Shard) bool { return !Owns(s) })
 }
 
-// choices returns the candidate nodes for each master. Masters in kept get no alternatives.
-func (c Cluster) choices(kept map[int]string) (choices []cluster.Choice) {
+// choices returns the candidate nodes for each master. chosen is the result of operatorChoices.
+func (c Cluster) choices(chosen map[int]string) (choices []cluster.Choice) {
 	for _, s := range c.owners() {
-		choice := cluster.Choice{Shard: s.Number, Master: s.Master.Node}
+		choice := cluster.Choice{Shard: s.Number, Master: s.Master.Node, Chosen: chosen[s.Number] == s.Master.ID}
 		for _, i := range c.Successors(s) {
-			if kept[s.Number] != s.Master.ID {
-				choice.Others = append(choice.Others, i.Node)
-			}
+			choice.Others = append(choice.Others, i.Node)
 		}
 		choices = append(choices, choice)
 	}

@@ -1,6 +1,6 @@
 // Package shardfailover switches over the shards of a cluster one at a time, without losing writes.
-// The coordinator also starts it automatically, to spread masters across nodes and when systemd
-// stops a master.
+// The coordinator also starts it automatically, to spread masters across zones and nodes, and when
+// systemd stops a master.
 package shardfailover
 
 import (

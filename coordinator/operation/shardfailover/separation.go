@@ -12,16 +12,13 @@ import (
 // more. joining are the shards that are about to get their first slots: their masters count, but cannot be moved yet.
 // The switchover is due if the slots should wait for it, and possible if it can start now. The request has no id.
 func (c Cluster) Separation(joining []health.Shard) (op fleet.Operation, due, possible bool) {
-	choices := func(kept map[int]string) []cluster.Choice {
-		all := c.choices(kept)
-		for _, s := range joining {
-			all = append(all, cluster.Choice{Shard: s.Number, Master: s.Master.Node})
-		}
-		return all
-	}
 	chosen, waits := c.operatorChoices()
-	op, due = c.nextSpreading(choices(chosen), choices(nil))
-	if !due || !crowded(choices(nil)) {
+	choices := c.choices(chosen)
+	for _, s := range joining {
+		choices = append(choices, cluster.Choice{Shard: s.Number, Master: s.Master.Node})
+	}
+	op, due = c.nextSpreading(choices)
+	if !due || !crowded(choices) {
 		return op, false, false
 	}
 	s := c.shard(op.Cluster.Shards[0])

@@ -1,73 +1,134 @@
 package cluster
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// Choice lists the node of a shard's master and the nodes of its promotable replicas.
+// Choice lists the node of a shard's master and the nodes of its promotable replicas, best first.
 type Choice struct {
 	Shard  int
 	Master string
 	Others []string
+	// Chosen is set if an operator chose the master. It moves only if moving other masters achieves less.
+	Chosen bool
 }
 
-// NextSpread returns the next switchover that spreads masters more evenly, if any. It searches for a
-// chain of shards from one node to a node with at least two fewer masters. The last shard in the
-// chain moves first, so that no step worsens the balance.
-func NextSpread(choices []Choice) (shard int, to string, due bool) {
-	load := mastersOn(choices)
-	from := slices.Sorted(maps.Keys(load))
-	slices.SortStableFunc(from, func(a, b string) int { return load[b] - load[a] })
-	for _, full := range from {
-		reached := []string{full}
-		for i := 0; i < len(reached); i++ {
-			for _, c := range choices {
-				if c.Master != reached[i] {
-					continue
-				}
-				for _, node := range c.Others {
-					if load[node] < load[full]-1 {
-						return c.Shard, node, true
-					}
-					if !slices.Contains(reached, node) {
-						reached = append(reached, node)
-					}
-				}
-			}
+// Zones maps nodes to their zones. A node without a zone counts as a zone of its own.
+type Zones map[string]string
+
+// ZonesOf returns the zones of a cluster's nodes.
+func ZonesOf(g health.Group) Zones {
+	zones := Zones{}
+	for _, i := range g.Servers {
+		zones[i.Node] = i.Zone
+	}
+	return zones
+}
+
+func (z Zones) of(node string) string { return cmp.Or(z[node], "node "+node) }
+
+// NextSpread returns the next switchover towards the best placement of the masters, if any. In order of importance, no
+// node has half of the masters, the zones have equally many, and the nodes have equally many.
+//
+// Each switchover leaves one fewer to do until the nearest best placement, so none is ever undone. If the masters can
+// be placed with fewer than half on each node, no switchover on the way gives a node half of them.
+func NextSpread(choices []Choice, zones Zones) (shard int, to string, due bool) {
+	var masters []string
+	for _, c := range choices {
+		masters = append(masters, c.Master)
+	}
+	targets, most := bestMasters(choices, zones), mostMasters(len(choices))
+	now, best := loadOf(masters, zones), loadOf(targets, zones)
+	// Nodes that are merely uneven do not justify a step that adds a risk, even briefly.
+	onlyNodes := now.crowding == best.crowding && now.zoneCost == best.zoneCost
+	var lowest []int
+	for i, c := range choices {
+		from, target, zoneChange := c.Master, targets[i], 0
+		if zones.of(from) != zones.of(target) {
+			zoneChange = now.zones[zones.of(target)] + 1 - now.zones[zones.of(from)]
+		}
+		crowds, relieves := now.nodes[target] >= most, now.nodes[from] > most
+		if from == target || onlyNodes && (zoneChange > 0 || crowds && !relieves) {
+			continue
+		}
+		// The end of a chain of switchovers comes first, since it makes room for the others.
+		effect := []int{boolToInt(crowds), -boolToInt(relieves), zoneChange, now.zones[zones.of(target)], now.nodes[target]}
+		if lowest == nil || slices.Compare(effect, lowest) < 0 {
+			lowest, shard, to = effect, c.Shard, target
 		}
 	}
-	return 0, "", false
+	return shard, to, lowest != nil
 }
 
-func mastersOn(choices []Choice) map[string]int {
-	load := map[string]int{}
-	for _, c := range choices {
-		load[c.Master]++
+// load counts the masters by node and by zone. crowding and zoneCost are its costCrowding and costZones.
+type load struct {
+	nodes, zones       map[string]int
+	crowding, zoneCost int
+}
+
+// loadOf returns the load of masters on the given nodes.
+func loadOf(masters []string, zones Zones) load {
+	l := load{nodes: map[string]int{}, zones: map[string]int{}}
+	for _, node := range masters {
+		l.nodes[node]++
+		l.zones[zones.of(node)]++
+		l.crowding += boolToInt(l.nodes[node] > mostMasters(len(masters)))
+		l.zoneCost += l.zones[zones.of(node)]
 	}
-	return load
+	return l
 }
 
-// Spreads reports whether the remaining masters can be placed with fewer than half on any node.
-func Spreads(l *fleet.Layout) bool {
-	var choices []Choice
-	for _, s := range l.Shards {
+// layoutChoices returns the nodes of each shard's remaining members, whatever their state.
+func layoutChoices(shards []fleet.Shard) (choices []Choice) {
+	for _, s := range shards {
 		var nodes []string
 		for _, member := range staying(s) {
 			nodes = append(nodes, member.Node)
 		}
 		if len(nodes) > 0 {
-			choices = append(choices, Choice{Shard: len(choices), Master: nodes[0], Others: nodes})
+			choices = append(choices, Choice{Shard: s.Number, Master: nodes[0], Others: nodes[1:]})
 		}
 	}
-	for range len(choices) * len(choices) {
-		shard, to, due := NextSpread(choices)
-		if !due {
-			break
+	return choices
+}
+
+// spreadsOver reports whether the masters can be placed with fewer than half in any zone.
+func spreadsOver(choices []Choice, zones Zones) bool {
+	inZone := slices.Collect(maps.Values(loadOf(bestMasters(choices, zones), zones).zones))
+	return !slices.ContainsFunc(inZone, func(n int) bool { return 2*n >= len(choices) })
+}
+
+// Spreads reports whether the remaining masters can be placed with fewer than half on any node.
+func Spreads(l *fleet.Layout) bool { return spreadsOver(layoutChoices(l.Shards), nil) }
+
+// ZonesAtRisk returns the zones, as "zone a", whose loss the cluster would not survive now, although it would survive
+// the loss of any zone with all replicas in sync and its masters spread. It returns nil if the layout never could.
+func ZonesAtRisk(g health.Group) []string {
+	zones := ZonesOf(g)
+	var places []string
+	for _, zone := range slices.Compact(slices.Sorted(maps.Values(zones))) {
+		if zone != "" && !lost(g) && !survives(g, func(i *health.Instance) bool { return i.Zone == zone }) {
+			places = append(places, "zone "+zone)
 		}
-		choices[shard].Master = to
 	}
-	return !slices.ContainsFunc(slices.Collect(maps.Values(mastersOn(choices))), func(n int) bool { return 2*n >= len(choices) })
+	if len(places) == 0 {
+		return nil
+	}
+	var shards []fleet.Shard
+	for _, s := range voters(g) {
+		shards = append(shards, s.Shard)
+	}
+	choices := layoutChoices(shards)
+	inOneZone := func(c Choice) bool {
+		return !slices.ContainsFunc(c.Others, func(node string) bool { return zones.of(node) != zones.of(c.Master) })
+	}
+	if len(choices) == 0 || slices.ContainsFunc(choices, inOneZone) || !spreadsOver(choices, zones) {
+		return nil
+	}
+	return places
 }

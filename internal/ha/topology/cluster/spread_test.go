@@ -24,9 +24,9 @@ func TestApart(t *testing.T) {
 	} {
 		var choices []Choice
 		for i, word := range strings.Fields(shards) {
-			choices = append(choices, Choice{i + 1, word[:1], strings.Split(word[1:], "")})
+			choices = append(choices, Choice{Shard: i + 1, Master: word[:1], Others: strings.Split(word[1:], "")})
 		}
-		if shard, to, due := NextSpread(choices); due != (want != "") || due && fmt.Sprint(shard, " ", to) != want {
+		if shard, to, due := NextSpread(choices, nil); due != (want != "") || due && fmt.Sprint(shard, " ", to) != want {
 			t.Errorf("%s: %d to %q, want %q", shards, shard, to, want)
 		}
 	}
