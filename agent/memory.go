@@ -48,6 +48,7 @@ func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s 
 		}
 		if s.Cluster != nil {
 			m.Seat = m.Seat.Seen(g.Cluster, s.Facts.Cluster.View, s.Cluster)
+			m.FellBehind = s.Facts.Cluster.FellBehind
 		}
 		m.Retried = m.Retried && s.Info.Uptime < trustedAfter
 		if s.EmptyMark != "" {

@@ -71,7 +71,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	in := a.instances.of(g.ID)
 	failed, planned := in.failure.String(), message{plan.Reasons[g.ID], plan.Codes[g.ID]}
 	if plan.Rules[g.ID] == fence.RuleNoMajority {
-		planned.text += "; to override the rule " + fence.RuleNoMajority + ", see redfleet fence --help"
+		planned.text += "; to override the rule " + fence.RuleNoMajority + ", which can lose an unknown number of writes, see redfleet fence --help"
 	}
 	reason := cmp.Or(message{text: failed}, message{text: s.Facts.Problem}, notServingReason(g, s), planned)
 	r := fleet.InstanceReport{
@@ -89,6 +89,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	if s.Facts.Memory.Started && g.Synchronous == 0 && !r.AwaitsData() { // a new server has no copy to continue from
 		r.Wait = s.Facts.Copies.Wait()
 	}
+	r.FellBehind = strings.Fields(s.Facts.Memory.FellBehind)
 	r.Renumbers = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due()
 	r.Stranger = s.Facts.Stranger
 	r.ManualChanges, r.TLS = driftReport(g, s), tlsReport(g, s, failed)

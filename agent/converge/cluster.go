@@ -37,6 +37,8 @@ type Cluster struct {
 	View nodesconf.View
 	Keys bool
 	Meet []fleet.Addr
+	// FellBehind is the new value of Memory.FellBehind.
+	FellBehind string
 	// Down is the fence's input, BusOwner is PortOwner for the cluster bus, and Asked is the time
 	// of the last promotion request.
 	Down     *fence.Cluster

@@ -167,6 +167,8 @@ type Memory struct {
 	LoadedBy string `json:"loaded_by,omitempty"`
 	// Seat is set for a cluster instance.
 	Seat ClusterRole `json:"seat,omitzero"`
+	// FellBehind holds the IDs of fleet.InstanceReport.FellBehind, separated by spaces.
+	FellBehind string `json:"fell_behind,omitempty"`
 	// Site is set in a group with two sites.
 	Site site.Memory `json:"site,omitzero"`
 	// Moved is set once an adopted instance uses redfleet's unit and directory.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -79,6 +80,8 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, state *ins
 	report.Unelectable = s.Info.Role == fleet.RoleReplica && cluster.Unelectable(s.Info.LinkDownFor, timeout, g.Config)
 	s.Cluster = &report
 	s.Facts.Cluster = &converge.Cluster{View: v, Keys: s.Info.Keys > 0, Asked: state.terms.asked}
+	behind := state.behind.update(strings.Fields(s.Facts.Memory.FellBehind), &g.Cluster.Layout, v, s.Info, now)
+	s.Facts.Cluster.FellBehind = strings.Join(behind, " ")
 	s.Facts.Redis.RefusesWrites = s.Facts.Redis.RefusesWrites || !ok
 	if strangers := cluster.UnknownMembers(g.Cluster, v); len(strangers) > 0 && now.Sub(state.terms.met) >= meetEvery {
 		state.terms.met = now

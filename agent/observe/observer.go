@@ -61,6 +61,7 @@ type instanceState struct {
 	connection
 	downSince time.Time
 	terms     roleHistory
+	behind    behindWatch
 	bugs      seenBugs
 
 	memory     state.Reread[converge.Memory]

@@ -66,7 +66,7 @@ func (ro *round) keepFiles(ctx context.Context) {
 }
 
 // reportDiscarded keeps the held files and records an event, if the replica had or may have had writes that are not in its
-// new master's history.
+// new master's history. history is nil if it is unknown.
 func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 	note, held := ro.held()
 	was := note.Position
@@ -75,7 +75,10 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 	} else if !held {
 		return
 	}
-	loss := ro.record.Discarded(was, history)
+	loss := newest.Loss{Possible: true}
+	if history != nil {
+		loss = ro.record.Discarded(was, history)
+	}
 	if loss == (newest.Loss{}) || loss.Bytes == 0 && !held {
 		return
 	}

@@ -248,13 +248,22 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 	if continues {
 		from.Offset = servers[server].SecondOffset - 1
 	}
+	// A shard's former master can sync and be promoted again between two polls, or sync from a master whose agent is down.
+	uncompared := ro.goal.Cluster != nil && !ro.live && ro.record.Master
 	switch {
 	case info.Role == fleet.RoleMaster:
+		if uncompared && info.SecondOffset > 0 {
+			ro.reportDiscarded(ctx, nil)
+		}
 		if len(info.Replicas) == 0 {
 			span.Alone = time.Now().Add(-info.Uptime).Unix()
 		}
 		ro.record.Begin(span, from.Position, fleet.NodeAt(ro.goal.Servers, ro.master()), c)
 		ro.record.MarkEstimated(from)
+		was := ro.inherited
+		if ro.goal.Cluster != nil && was.Running && !was.Master && !was.Eligible && 2*len(c.Absent()) >= len(c.Servers) {
+			ro.record.MarkAbandoned()
+		}
 	case continues && info.Offset < from.Offset:
 		return false
 	case agent >= 0:
@@ -265,6 +274,9 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 	case !continues && time.Since(ro.unnamedAt) < silentAfter: // only the master's history shows what a full sync discarded
 		return false
 	default:
+		if uncompared {
+			ro.reportDiscarded(ctx, nil)
+		}
 		ro.record.Begin(span, from.Position, fleet.NodeAt(ro.goal.Servers, ro.master()), c)
 	}
 	ro.inherited = newest.Answer{}

@@ -109,6 +109,9 @@ type Tracker struct {
 	startedAt, readAt, seenAt       time.Time
 	// masterAt is when the group was last known to have a master.
 	masterAt time.Time
+	// absent lists the servers' nodes that have not answered since absentAt, while the group has had no master.
+	absent   []string
+	absentAt time.Time
 	failure  string
 }
 
@@ -211,6 +214,12 @@ func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	hasMaster := ro.current || slices.ContainsFunc(copies.Answers, func(a newest.Answer) bool { return a.Master && a.Running })
 	if hasMaster || t.masterAt.IsZero() {
 		t.masterAt = time.Now()
+	}
+	if absent := copies.Absent(); hasMaster || t.absentAt.IsZero() || !slices.Equal(absent, t.absent) {
+		t.absent, t.absentAt = absent, time.Now()
+	}
+	if in.Goal.Cluster != nil {
+		copies.AbsentFor = time.Since(t.absentAt)
 	}
 	copies.Forced = in.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, time.Now()) ||
 		in.Goal.StartEmpty != nil && copies.AllBlank() && len(copies.Absent()) > 0 ||

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/newest"
@@ -20,6 +21,8 @@ type Copies struct {
 	Members []fleet.Member
 	// NoAgent is set in a boot fence whose agent is not running yet.
 	NoAgent bool
+	// AbsentFor is how long a shard has had no master, while the same nodes have been absent.
+	AbsentFor time.Duration
 }
 
 // Own returns the local node's answer.
@@ -65,18 +68,32 @@ func (c Copies) Wait() *fleet.Wait {
 	if len(c.Voters) == 0 || c.Own().Unavailable || slices.ContainsFunc(c.Answers, recovers) || forced.Verdict().Outcome != newest.Leads {
 		return nil
 	}
-	w := &fleet.Wait{For: c.Verdict().Node}
+	own, _ := c.PositionOf(c.Node)
+	w := &fleet.Wait{For: c.Verdict().Node, Intact: own.Known() && c.Own().Counts && !c.Own().Skipped, Waited: roundWait(c.AbsentFor)}
 	if v := c.Verdict(); v.Outcome == newest.Unconfirmed {
-		w.For = strings.Join(c.Absent(), " or ")
+		w.For, w.Unconfirmed = strings.Join(c.Absent(), " or "), true
 	}
 	for _, node := range c.Servers {
 		p, answered := c.PositionOf(node)
-		w.Copies = append(w.Copies, fleet.CopyPosition{Node: node, Absent: !answered, Offset: p.Written, WrittenAt: p.At})
+		if !answered && !p.After(own) { // sightings lag by seconds, so this one says nothing about the node's last position
+			p = newest.Position{}
+		}
+		a, _ := c.Answer(node)
+		w.Copies = append(w.Copies, fleet.CopyPosition{Node: node, Absent: !answered, Offset: p.Written, WrittenAt: p.At,
+			Empty: answered && !a.Data})
 		if p.Known() && p.Written != newest.Unbounded {
 			w.Copies[len(w.Copies)-1].Term = p.Term.String()
 		}
 	}
 	return w
+}
+
+// roundWait rounds d down, because each change rewrites the node's report.
+func roundWait(d time.Duration) fleet.Duration {
+	if d > 10*time.Minute {
+		return fleet.Duration(d.Truncate(time.Minute))
+	}
+	return fleet.Duration(d.Truncate(5 * time.Second))
 }
 
 // AwaitNewest holds a former master unless its copy may lead. If too few nodes have answered, it waits only while patient

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/newest"
@@ -214,10 +215,17 @@ func TestWait(t *testing.T) {
 		"another copy may lead":      {copies(5, 6, -1), "<nil>"},
 		"another copy reports it":    {copies(5, -1, 6).with(remembersN2), "<nil>"},
 		"it cannot start":            {copies(5, -1, -1).with(func(c *Copies) { c.Answers[0].Unavailable = true }), "<nil>"},
-		"too few nodes have replied": {copies(5, -1, -1), "&{n2 or n3 [{n1 false 0.2 5 0} {n2 true  0 0} {n3 true  0 0}]}"},
-		"a later copy is remembered": {copies(5, -1, 4).with(remembersN2), "&{n2 [{n1 false 0.2 5 0} {n2 true 0.2 9 0} {n3 false 0.2 4 0}]}"},
+		"too few nodes have replied": {copies(5, -1, -1), "&{n2 or n3 [{n1 false 0.2 5 0 false} {n2 true  0 0 false} {n3 true  0 0 false}] true true 0s}"},
+		"a later copy is remembered": {copies(5, -1, 4).with(remembersN2), "&{n2 [{n1 false 0.2 5 0 false} {n2 true 0.2 9 0 false} {n3 false 0.2 4 0 false}] false true 0s}"},
+		"an earlier sighting is omitted": {copies(10, -1, -1).with(func(c *Copies) {
+			seen := c.Answers[0].Position
+			seen.Offset, seen.Written = 3, 3
+			c.Answers[0].Remembers, c.AbsentFor = []newest.Sighting{{Node: "n2", Position: seen}}, 14*time.Second
+		}), "&{n2 or n3 [{n1 false 0.2 10 0 false} {n2 true  0 0 false} {n3 true  0 0 false}] true true 10s}"},
+		"it is empty and has lost its records": {copies(5, -1, -1).with(func(c *Copies) { c.Answers[0] = newest.Answer{Node: "n1"} }),
+			"&{n2 or n3 [{n1 false  0 0 true} {n2 true  0 0 false} {n3 true  0 0 false}] true false 0s}"},
 		"a later copy cannot start": {copies(5, 6, 4).with(func(c *Copies) { c.Answers[1].Unavailable = true }),
-			"&{n2 [{n1 false 0.2 5 0} {n2 false 0.2 6 0} {n3 false 0.2 4 0}]}"},
+			"&{n2 [{n1 false 0.2 5 0 false} {n2 false 0.2 6 0 false} {n3 false 0.2 4 0 false}] false true 0s}"},
 	} {
 		if got := fmt.Sprint(tc.copies.Wait()); got != tc.want {
 			t.Errorf("%s: got %s, want %s", name, got, tc.want)

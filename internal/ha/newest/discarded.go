@@ -19,6 +19,13 @@ func (r *PositionRecord) MarkEstimated(files Answer) {
 	}
 }
 
+// MarkAbandoned records that the term before the current one ended without a majority of the copies.
+func (r *PositionRecord) MarkAbandoned() {
+	if n := len(r.History); n > 1 {
+		r.History[n-2].Abandoned = true
+	}
+}
+
 // Loss is what a copy loses in a full sync. The zero value means nothing.
 type Loss struct {
 	// Bytes is the approximate size of the writes that the master is known to lack.
@@ -40,7 +47,7 @@ func (r *PositionRecord) Discarded(p Position, history []Span) Loss {
 	}
 	beyond, end := p.Written-history[i].End, history[i].Estimate
 	if beyond <= 0 { // a lower bound does not show that, unless the term's own master has resumed with all its writes
-		return Loss{Possible: p.Stale || p.Inexact && !end.Complete}
+		return Loss{Possible: p.Stale || p.Inexact && !end.Complete || history[i].Abandoned}
 	}
 	if writes := beyond - end.Slack - r.unloggedSince(end.From) - p.unlogged(); writes > 0 && !end.Stale {
 		return Loss{Bytes: writes}

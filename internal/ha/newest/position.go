@@ -73,6 +73,8 @@ type Span struct {
 	End int64 `json:"end,omitempty"`
 	// Estimate is zero if End is exact.
 	Estimate Estimate `json:"estimate,omitzero"`
+	// Abandoned is set if a shard left this term although most of its copies were absent, so that they were never compared.
+	Abandoned bool `json:"abandoned,omitempty"`
 	// Alone is when the term began, in Unix seconds, if its master had no replica. Its snapshots then name no ID.
 	Alone int64 `json:"alone,omitempty"`
 }
