@@ -49,7 +49,7 @@ func (v *view) buildShards(l *fleet.Layout) {
 	for _, s := range v.shards {
 		s.now = s.health()
 		all := slices.DeleteFunc(slices.Clone(v.now.Servers), func(i *health.Instance) bool { return !s.Has(i.ID) })
-		one := health.Shard{Shard: s.Shard, Servers: all}
+		one := health.Shard{Shard: s.Shard, Servers: all, Advised: v.awaitsOperator(s) || s.awaitingData() != nil}
 		if s.master != nil {
 			one.Master = all[slices.Index(s.servers, s.master)]
 		}

@@ -349,6 +349,7 @@ func TestShardsInAnAssessment(t *testing.T) {
 		{Shard: 2, Replicas: []fleet.ReplicaStatus{of(2, 0, "down"), of(2, 1, "down")}},
 		{Shard: 3, Slots: fleet.Slots{{First: 10922, Last: 16383}}, Master: &fleet.MasterStatus{Node: "n3", Addr: at.Server("n3")}, Replicas: []fleet.ReplicaStatus{of(3, 1, "up")}, Leaves: true},
 	}
+	want[1].Replicas[0].LastMaster = true
 	a := assess.Group(state, at.Group)
 	if d := cmp.Diff(want, a.Shards); d != "" || a.Master != nil || len(a.Replicas) > 0 {
 		t.Errorf("master %v, replicas %v\n%s", a.Master, a.Replicas, d)

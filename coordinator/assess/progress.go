@@ -48,13 +48,3 @@ func WithProgress(state fleet.State, group, why string) string {
 func IsLoading(a fleet.Assessment) bool {
 	return slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Error == "LOADING" })
 }
-
-// loadingWith returns the servers of m's group or shard that are loading their data.
-func (v *view) loadingWith(m *member) []*member {
-	for _, s := range v.shards {
-		if s.Has(m.myid) {
-			return filter(s.servers, (*member).isLoading)
-		}
-	}
-	return filter(v.servers, (*member).isLoading)
-}

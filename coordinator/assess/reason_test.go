@@ -36,7 +36,7 @@ func TestReasonsInFull(t *testing.T) {
 		{"nothing to promote, and nothing is kept from it", fleet.Sentinel, func(state fleet.State) {
 			promoteNobody(state)
 		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data; " +
-			"if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply."},
+			"if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply. That loses whatever only the missing servers have (the amount is unknown)."},
 		{"equal copies wait for a node with newer data", fleet.Sentinel, func(state fleet.State) {
 			promoteNobody(state)
 			at.Redis(state, "n2").Wait, at.Redis(state, "n3").Wait = waitForN1(), waitForN1()
@@ -52,19 +52,19 @@ func TestReasonsInFull(t *testing.T) {
 		{"the last master by what its replicas follow", fleet.Replication, func(state fleet.State) {
 			at.Redis(state, "n2").State, at.Redis(state, "n2").Redis = fleet.Held, nil
 			at.Edit(state, "n1", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
-		}, "redis-main-6379 on n1, the last master, is missing from its agent's report; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
+		}, "redis-main-6379 on n1, the last master, is missing from its agent's report; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server, which loses the writes that it has not received (the amount is unknown)."},
 		{"the last master by its own last word", fleet.Replication, func(state fleet.State) {
 			for node := range state.Reports {
 				at.Redis(state, node).Redis.Master = fleet.Addr{}
 			}
 			at.Redis(state, "n1").State = fleet.Held
-		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
+		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server, which loses the writes that it has not received (the amount is unknown)."},
 		{"no server runs", fleet.Replication, func(state fleet.State) {
 			for node := range state.Reports {
 				at.Redis(state, node).State = fleet.Held
 			}
 		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back. If no server can start, " +
-			"recreate the group from its data: redfleet group remove, then apply."},
+			"recreate the group from its data: redfleet group remove, then apply. That loses whatever only the missing servers have (the amount is unknown)."},
 		{"its master moves, and no server is master", fleet.Sentinel, func(state fleet.State) {
 			r := at.Redis(state, "n1").Redis
 			r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n2"), "down", nil
@@ -80,7 +80,7 @@ func TestReasonsInFull(t *testing.T) {
 				r := at.Redis(state, node).Redis
 				r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n9"), "down", nil
 			}
-		}, "no server is master; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
+		}, "no server is master; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server, which loses the writes that it has not received (the amount is unknown)."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -266,6 +266,18 @@ func (m *member) loadProgress() string {
 	return cmp.Or(m.inst.Progress, &fleet.Progress{Stage: fleet.WorkLoading}).String()
 }
 
+// recreationLoss follows the advice to recreate a group.
+const recreationLoss = "That loses whatever only the missing servers have (the amount is unknown)"
+
+// emptyReplicaWarning names the running replicas that have no keys.
+func (v *view) emptyReplicaWarning() string {
+	empty := filter(live(v.servers), func(m *member) bool { return !m.hasKeys() })
+	if len(empty) == 0 {
+		return ""
+	}
+	return "; continuing from " + health.Either(nodesOf(empty)) + " loses every key, because that copy is empty"
+}
+
 func (v *view) recoveryAdvice() string {
 	if v.inSync != nil {
 		return cmp.Or(v.whyWritesWait(), "waiting for the agents to promote a member of the in-sync set, which needs a majority of the servers")
@@ -277,10 +289,11 @@ func (v *view) recoveryAdvice() string {
 	}
 	if !v.votes && len(live(v.servers)) == 0 {
 		return "this topology has no automatic failover: bring that server back. If no server can start, recreate the group from its " +
-			"data: redfleet group remove, then apply"
+			"data: redfleet group remove, then apply. " + recreationLoss
 	}
 	if !v.votes {
-		return "this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server"
+		return "this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE " +
+			"to another server, which loses the writes that it has not received (the amount is unknown)" + v.emptyReplicaWarning()
 	}
 	if q := v.quorum(); !q.OK {
 		return fmt.Sprintf("failover is not possible (%d of %d sentinels reachable, %d needed): %s",
@@ -289,7 +302,8 @@ func (v *view) recoveryAdvice() string {
 	if v.noPromotableReplica() {
 		advice := "no replica can be promoted: bring back the last master or a replica that has its data"
 		if v.explainWaits() == "" {
-			advice += "; if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply"
+			advice += "; if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply. " +
+				recreationLoss + v.emptyReplicaWarning()
 		}
 		return advice + v.undrainHint()
 	}

@@ -1,17 +1,23 @@
 package assess
 
 import (
+	"cmp"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // replicas returns the status of all servers except the master.
 func (v *view) replicas() []fleet.ReplicaStatus {
 	out := []fleet.ReplicaStatus{}
+	var last *member
+	if v.master == nil && !v.site.Dormant() {
+		last = cmp.Or(v.followedMaster(), v.lastMaster())
+	}
 	for _, m := range v.servers {
 		if m == v.master {
 			continue
 		}
-		r := fleet.ReplicaStatus{Node: m.node, Addr: m.addr, Link: "down", Error: m.reply.code}
+		r := fleet.ReplicaStatus{Node: m.node, Addr: m.addr, Link: "down", Error: m.reply.code, LastMaster: m == last && !m.up}
 		if m.up && m.inst.Redis.Role == fleet.RoleReplica {
 			r.LagBytes = v.lagBytes(m)
 			if m.inst.Redis.Link == "up" && (!v.site.Dormant() || m.site().Link) {

@@ -12,11 +12,15 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/roles"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelTakeover is the effect of a repair that promotes a replica without votes.
 const LabelTakeover effect.Label = "cluster.take-over"
+
+// labelElect is the effect of a repair that makes a replica stand for election.
+const labelElect effect.Label = "cluster.elect"
 
 const (
 	// repairRounds limits the examine-and-fix iterations.
@@ -165,6 +169,8 @@ func (m *migration) applyRepair(ctx context.Context, act repair.Act, result *rep
 		return m.forDuplicateKeys(ctx, act.Slots, act.From, act.To, func(_ int, keys []string) error { return m.drop(ctx, act.From, keys) })
 	case repair.Promote:
 		return m.takeOver(ctx, act.To, act.Slots)
+	case repair.Elect:
+		return m.elect(ctx, act.To)
 	case repair.Retire:
 		m.Layout.Retired = append(m.Layout.Retired, act.From)
 		result.Retire = append(result.Retire, act.From)
@@ -198,6 +204,19 @@ func (m *migration) assign(ctx context.Context, slots fleet.Slots, owner string)
 		}
 	}
 	return nil
+}
+
+// elect makes a replica request the masters' votes, however old its data is. Without a majority, nothing changes.
+func (m *migration) elect(ctx context.Context, id string) error {
+	stand := func(ctx context.Context) error { return m.movers[id].Promote(ctx, redis.Forced) }
+	if err := m.runEffect(ctx, labelElect, callTimeout, roles.Cluster.Guard(roles.ClusterRepair, stand)); err != nil {
+		return err
+	}
+	failure := m.name(id) + " has not received the votes of most masters; check its log"
+	return await(ctx, electionTimeout, failure, func(ctx context.Context) (bool, error) {
+		v, err := m.view(ctx, id)
+		return len(v.Self().Slots) > 0, err
+	})
 }
 
 func (m *migration) takeOver(ctx context.Context, id string, unknown fleet.Slots) error {

@@ -104,6 +104,11 @@ func (f finder) promote(out Finding, master string, slots fleet.Slots, successor
 			out.What += fmt.Sprintf("; %s cannot be promoted: it would claim slots %s, which have moved", f.name(id), moved.Brief())
 			continue
 		}
+		if id == f.choice.Elect && f.mayStand(id, slots.Without(expected.Slots)) {
+			out.Ways, out.Acts = nil, []Act{{Deed: Elect, To: id}}
+			out.Mend = f.name(id) + " was elected after promote_after, without any writes that only " + f.name(master) + " has"
+			return out
+		}
 		if slices.Contains(f.choice.Promote, id) {
 			out.Ways, out.Mend = nil, f.name(id)+" was promoted without an election"
 			out.Acts = []Act{{Deed: Promote, Slots: slots.Without(expected.Slots), To: id}}
@@ -120,6 +125,17 @@ func (f finder) promote(out Finding, master string, slots fleet.Slots, successor
 		out.Ways = append(out.Ways, LossyFix{"--promote " + f.name(id), loses})
 	}
 	return out
+}
+
+// mayStand repeats on the live servers the checks that let a replica take over after promote_after. unknown are its
+// master's slots that it has not heard of.
+func (f finder) mayStand(id string, unknown fleet.Slots) bool {
+	for _, v := range f.Views {
+		if len(v.Open()) > 0 {
+			return false
+		}
+	}
+	return f.Copies[id].Keys > 0 && len(unknown) == 0
 }
 
 // nonMembers finds reachable non-members, which the agents do not remove.

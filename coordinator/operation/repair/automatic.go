@@ -38,8 +38,17 @@ func startAutomatic(state fleet.State, o operation.Options) (operation.Step, boo
 		op := New("", fleet.ByAutoRepair, state.Now, g.Name, fleet.RepairChoice{})
 		op.Code = fleet.CodeAutoRepair
 		_, busy := o.Job(op)
-		slots, sign := faultFingerprint(assess.Cluster(state, g.Name), uncheckedMove(state, g.Name))
-		if o.Shown(g.Name, sign) < minFaultAge || sign == "" || busy || !backoffElapsed(state, g.Name) {
+		now := assess.Cluster(state, g.Name)
+		slots, sign := faultFingerprint(now, uncheckedMove(state, g.Name))
+		persists := o.Shown(g.Name, sign) >= minFaultAge && sign != ""
+		mayPromote := g.PromoteAfter > 0 && hasHeadlessShard(now)
+		if !persists && !mayPromote || busy || !backoffElapsed(state, g.Name) {
+			continue
+		}
+		if !persists {
+			if s, due := startPromotion(state, op, o); due {
+				return s, true
+			}
 			continue
 		}
 		var allowed bool
@@ -50,6 +59,35 @@ func startAutomatic(state fleet.State, o operation.Options) (operation.Step, boo
 		}
 	}
 	return operation.Step{}, false
+}
+
+// startPromotion makes op the election of a replica whose promote_after has passed. The event is written with the request,
+// so that a change of leader cannot lose it.
+func startPromotion(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
+	group := op.Groups[0]
+	due := assess.DuePromotions(state, group)
+	if len(due) == 0 {
+		return operation.Step{}, false
+	}
+	p := due[0]
+	op.ID, op.Cluster.Choice.Elect = o.ID(), p.Replica.ID
+	what := fmt.Sprintf("promoting %s in shard %d of cluster %s, because its master %s has not returned within promote_after",
+		p.Replica.Name(), p.Shard, group, p.Master.Name())
+	why := fmt.Sprintf("this discards %s; no record shows that the master outlived the replica, and its files are kept if it returns",
+		p.Discards)
+	return operation.Step{Requests: []fleet.Operation{op}, Events: []fleet.Event{operation.Event(state, group, op, what, why)}}, true
+}
+
+// promotionIsOff reports whether op is an election that is no longer due, as when the master has returned meanwhile.
+func promotionIsOff(state fleet.State, op fleet.Operation) bool {
+	id := op.Cluster.Choice.Elect
+	return id != "" && !slices.ContainsFunc(assess.DuePromotions(state, op.Groups[0]), func(p assess.Promotion) bool {
+		return p.Replica.ID == id
+	})
+}
+
+func hasHeadlessShard(g health.Group) bool {
+	return slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil })
 }
 
 // siteInactive reports whether the cluster's shards are stopped or starting because of its site. It reads every goal.
@@ -73,7 +111,7 @@ func faultFingerprint(g health.Group, unchecked bool) (slots faultySlots, sign s
 			seen[report.Map] = true
 		}
 	}
-	headless := slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil })
+	headless := hasHeadlessShard(g)
 	valid := len(rest)+len(open) == 0 && len(seen) < 2 && !slices.ContainsFunc(g.Shards, hasTwoOwners)
 	if len(rest) > 0 && headless || valid && (!unchecked || headless) {
 		return slots, ""

@@ -63,6 +63,8 @@ const (
 	Promote
 	// Retire makes all instances forget From.
 	Retire
+	// Elect makes To the master with the votes of the other masters.
+	Elect
 )
 
 // Act is one change on live servers.

@@ -63,6 +63,8 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 		return operation.Step{}, false
 	case busy:
 		return operation.Wait(op, "waiting for the current cluster job to finish")
+	case promotionIsOff(state, op):
+		return operation.Finish(state, op, false, "the promotion is no longer due; see redfleet status "+rec.Name)
 	}
 	s, due := operation.Advance(state, op, fleet.OperationRunning, "")
 	s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskRepair}

@@ -33,6 +33,8 @@ type Shard struct {
 	Servers []*Instance
 	// Master is nil if no master is running.
 	Master *Instance
+	// Advised is set if the shard waits for a node or its data, and the group's status names the command that ends the wait.
+	Advised bool
 }
 
 // Instance is a server or a sentinel of the group.

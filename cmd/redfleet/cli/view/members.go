@@ -25,10 +25,18 @@ func shards(a fleet.Assessment, s Style) table.Writer {
 			t.AppendRow(table.Row{number, "master", s.warn("none"), "", ""})
 		}
 		for _, r := range shard.Replicas {
-			t.AppendRow(table.Row{number, "replica", r.Node, r.Addr.String(), link(a, r, s)})
+			t.AppendRow(table.Row{number, roleOf(r), r.Node, r.Addr.String(), link(a, r, s)})
 		}
 	}
 	return t
+}
+
+// roleOf names the role of a server that is not the master.
+func roleOf(r fleet.ReplicaStatus) string {
+	if r.LastMaster {
+		return "last master"
+	}
+	return "replica"
 }
 
 func formatSlots(shard fleet.ShardStatus) string {

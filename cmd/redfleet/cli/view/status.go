@@ -165,7 +165,7 @@ func members(a fleet.Assessment, s Style) table.Writer {
 		t.AppendRow(table.Row{"master", s.warn("none"), "", ""})
 	}
 	for _, r := range a.Replicas {
-		t.AppendRow(table.Row{"replica", r.Node, r.Addr.String(), link(a, r, s)})
+		t.AppendRow(table.Row{roleOf(r), r.Node, r.Addr.String(), link(a, r, s)})
 	}
 	for _, status := range a.Sentinels {
 		t.AppendRow(table.Row{"sentinel", status.Node, status.Addr.String(), s.greenIf(status.OK, describeSentinel(a, status))})

@@ -67,7 +67,7 @@ func rowsOf(a fleet.Assessment) (rows [][]box) {
 			row = append(row, box{m.Node, fmt.Sprintf("%smaster :%d", of, m.Addr.Port), cmp.Or(detail, m.Addr.Host), true, true})
 		}
 		for _, r := range shard.Replicas {
-			row = append(row, box{r.Node, fmt.Sprintf("%sreplica :%d", of, r.Addr.Port), link(a, r, Style{}), false, r.Link == "up"})
+			row = append(row, box{r.Node, fmt.Sprintf("%s%s :%d", of, roleOf(r), r.Addr.Port), link(a, r, Style{}), false, r.Link == "up"})
 		}
 		rows = append(rows, row)
 	}

@@ -75,6 +75,8 @@ func whyLost(g health.Group) string {
 	}
 	way := "bring a node back, or run redfleet cluster repair " + g.Spec.Name + " for other options."
 	switch {
+	case slices.ContainsFunc(without, func(s health.Shard) bool { return s.Advised }):
+		return fmt.Sprintf("slots %s are not served: no master is %s in %s.", slots, state, numbers(without))
 	case len(dead) > 0:
 		return fmt.Sprintf("slots %s are not served: no server is %s in %s; %s", slots, state, numbers(dead), way)
 	case len(voters(g))+len(loading) <= len(without):
