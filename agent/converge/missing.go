@@ -45,7 +45,7 @@ func holdIfDataIsMissing(g *fleet.InstanceGoal, in Instance, d fence.Decision) f
 		return d
 	case g.StartEmpty == nil && g.Cluster != nil:
 		return fence.Hold(fence.RuleNoData, "its data is missing, and no other server of its shard is known to have a copy: "+
-			"mount its disk or bring that server back; to give up the shard, run redfleet cluster repair")
+			"mount its disk or bring that server back; to give up the shard and all of its keys, see redfleet status")
 	case g.StartEmpty == nil:
 		return fence.Hold(fence.RuleNoData, "its data is missing, and no other server is known to have a copy: "+
 			"mount its disk or bring that server back")

@@ -145,15 +145,15 @@ func TestMissingDataBlocksAStartThatWouldServe(t *testing.T) {
 	} {
 		s := newUnmountedScene(tc.topology)
 		got := holdIfDataIsMissing(s.goal, s.Instance, tc.decision)
-		switch advisesRepair := strings.Contains(got.Reason, "redfleet cluster repair"); {
+		switch mentionsShard := strings.Contains(got.Reason, "give up the shard and all of its keys"); {
 		case !tc.blocked:
 			if !got.Start || got.Rule != tc.decision.Rule {
 				t.Errorf("%s: got %+v, want the decision unchanged", name, got)
 			}
 		case got.Start || got.Rule != fence.RuleNoData:
 			t.Errorf("%s: got %+v, want it blocked by %s", name, got, fence.RuleNoData)
-		case advisesRepair != (tc.topology == fleet.Cluster):
-			t.Errorf("%s: got %q, want a cluster repair advised only in a cluster", name, got.Reason)
+		case mentionsShard != (tc.topology == fleet.Cluster):
+			t.Errorf("%s: got %q, want the shard mentioned only in a cluster", name, got.Reason)
 		}
 	}
 }

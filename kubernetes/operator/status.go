@@ -81,7 +81,8 @@ func (p *pass) eventType(c metav1.Condition) string {
 
 var (
 	// recreation matches the advice to recreate a group, which a resource's edit or the guide's commands replace.
-	recreation = regexp.MustCompile(`(; if they are permanently lost,| or, if no server runs,) recreate the group [^.;]*?apply`)
+	recreation = regexp.MustCompile(`(; if they are permanently lost,| or, if no server runs,) recreate the group [^.;]*?apply` +
+		`(\. That loses [^.;]*)?`)
 	// otherEngine matches the advice for an image with another engine.
 	otherEngine = regexp.MustCompile(`set the correct binary in agent.toml \(\w+\), or set engine = "(\w+)" in the spec`)
 )

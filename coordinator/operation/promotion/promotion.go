@@ -171,7 +171,7 @@ func (ru run) claim() (operation.Step, bool) {
 	case ru.op.Site.Whole:
 	case !ru.op.Site.Loss:
 		return operation.Wait(ru.op, "waiting for the other site's master to stop and its last writes to arrive; to continue without "+
-			"them: redfleet site promote "+ru.rec.Name+" --accept-loss")
+			"them, which loses every write that has not arrived: redfleet site promote "+ru.rec.Name+" --accept-loss")
 	case reached && ru.since < site.LastWritesTimeout:
 		return operation.Wait(ru.op, "waiting briefly for the other site's last writes")
 	}
@@ -221,12 +221,22 @@ func (ru run) furthest() (_ reportedInstance, waits string) {
 	best, least := site.Furthest(data), ru.least()
 	switch {
 	case least.ReplID == "" && len(data) < all: // see resumeLost
-		waits = "waiting for every server to report its data; to continue without the others, run redfleet site promote " + ru.rec.Name + " again"
+		waits = "waiting for every server to report its data; to continue without the others, run redfleet site promote " + ru.rec.Name + " again" +
+			describeLoss(ready[best].node, data[best])
 	case least.ReplID != "" && !data[best].Continues(least):
 		waits = fmt.Sprintf("no reporting server has the confirmed data (offset %d), and %s is the most up to date "+
-			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, ready[best].node, data[best].Offset, ru.rec.Name)
+			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, ready[best].node, data[best].Offset, ru.rec.Name) +
+			describeLoss(ready[best].node, data[best])
 	}
 	return ready[best], waits
+}
+
+// describeLoss follows the advice to promote a site with the data on node, although other servers have not reported.
+func describeLoss(node string, data fleet.SiteData) string {
+	if data.Keys == 0 {
+		return ", which loses every key, because the copy on " + node + " is empty"
+	}
+	return ", which loses any writes that only the missing servers have (the amount is unknown)"
 }
 
 // rank breaks ties between servers with equal data; lower wins.

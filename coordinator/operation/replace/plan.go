@@ -11,6 +11,7 @@
 package replace
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -215,7 +216,8 @@ func recreateAdvice(a fleet.Assessment) string {
 		return "wait until its servers have loaded their data"
 	}
 	return fmt.Sprintf("if the nodes are permanently lost, recreate the group from the remaining data: run redfleet group remove %s, "+
-		"then redfleet apply FILE with a spec that lists a node with the data and the new nodes", a.Name)
+		"then redfleet apply FILE with a spec that lists a node with the data and the new nodes. That loses whatever only the "+
+		"missing servers have (the amount is unknown)", a.Name)
 }
 
 // checkCopies refuses to remove the only in-sync replica while others are behind. Losing the master
@@ -281,8 +283,8 @@ func (p *Plan) checkSentinels(state fleet.State, a fleet.Assessment, c Change, r
 	case ok < need && works && ok == known-1:
 		refuse("it has %d sentinels, and removing one would leave no majority for a failover. First add more to sentinel.nodes and apply the spec", known)
 	case ok < need:
-		refuse("%d of its other sentinels can be reached, but a failover needs %d: bring their nodes back first; %s%s",
-			ok, need, heldSentinel(state, c.Before.Name), recreateAdvice(a))
+		refuse("%d of its other sentinels can be reached, but a failover needs %d: bring their nodes back first; %s",
+			ok, need, cmp.Or(heldSentinel(state, c.Before.Name), recreateAdvice(a)))
 	case after < 3:
 		p.warn("group %s: %d sentinels cannot tolerate the loss of one, and no node could then be replaced; use 3 (--replace-with NODE)", c.Before.Name, after)
 	case after%2 == 0:

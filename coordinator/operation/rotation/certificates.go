@@ -327,7 +327,8 @@ func awaitedIssuer(state fleet.State, op fleet.Operation, group string) string {
 		case isOnline(state, node):
 			return waitsFor(state, group, node)
 		case !slices.Contains(op.Rotation.Without, node):
-			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it: redfleet tls new-issuer %s --without %s", node, group, node)
+			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it, which loses no data: "+
+				"redfleet tls new-issuer %s --without %s", node, group, node)
 		case runs(assess.Group(state, group), node):
 			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
 				"the agent or stop the instances"

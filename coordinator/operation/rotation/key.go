@@ -91,7 +91,8 @@ func rekey(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 	}
 	if nodes := outside(nodesBehind(state, all), op.Rotation.Without); len(nodes) > 0 {
 		if at := slices.IndexFunc(nodes, func(node string) bool { return !isOnline(state, node) }); at >= 0 {
-			return operation.Wait(op, "waiting for "+nodes[at]+", whose agent is not reporting; start it, or run: redfleet key rotate --without "+nodes[at])
+			return operation.Wait(op, "waiting for "+nodes[at]+", whose agent is not reporting; start it, or skip it, which loses no data: "+
+				"redfleet key rotate --without "+nodes[at])
 		}
 		return operation.Wait(op, "waiting for "+listNames(nodes))
 	}

@@ -101,10 +101,11 @@ func awaited(state fleet.State, op fleet.Operation, group string) string {
 			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
 				"the agent or stop the instances"
 		case op.Kind == fleet.OperationUsers:
-			return "waiting for " + node + ", whose agent is not reporting; to continue without it, apply the spec with --without " + node
+			return "waiting for " + node + ", whose agent is not reporting; to continue without it, which loses no data, " +
+				"apply the spec with --without " + node
 		default:
-			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it: redfleet credentials finish %s "+
-				"--without %s --grace %s",
+			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it, which loses no data: "+
+				"redfleet credentials finish %s --without %s --grace %s",
 				node, op.Rotation.Args(group), node, op.Rotation.Grace)
 		}
 	}

@@ -68,7 +68,7 @@ func TestWhomItWaitsFor(t *testing.T) {
 			f.W.Requests["f"] = fleet.Operation{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
 		}
 	}
-	const notReporting = "not reporting; to continue without it: redfleet credentials finish main --without n3 --grace 1h"
+	const notReporting = "not reporting; to continue without it, which loses no data: redfleet credentials finish main --without n3 --grace 1h"
 	for name, c := range map[string]struct {
 		then    func(*fixture)
 		without []string

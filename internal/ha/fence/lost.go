@@ -43,7 +43,7 @@ func Unmounted(c Case) (Decision, bool) {
 		return Decision{}, false
 	}
 	return Hold(RuleNoData, "it is the group's only server, and its data directory is missing: mount its disk, or put a backup there as "+
-		"dump.rdb; to start empty, see redfleet status"), true
+		"dump.rdb; to start empty, without any of its keys, see redfleet status"), true
 }
 
 // Succeeded returns a server that was promoted while this instance was down. If the failover leader

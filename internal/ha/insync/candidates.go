@@ -126,11 +126,12 @@ func (f Facts) whyNoCandidate(voters []Server) string {
 	absent := slices.DeleteFunc(f.Stored.Members(), func(node string) bool { return includes(voters, node) })
 	if len(absent) == 0 && f.onlyOthersHaveData(voters) {
 		return "every member of the in-sync set has lost its data; mount their volumes, or lower the durability level " +
-			"to continue from an older copy"
+			"to continue from an older copy, which loses an unknown number of confirmed writes"
 	}
 	if len(absent) == 0 {
 		return "the members of the in-sync set are still loading their data or writing their AOF"
 	}
-	return fmt.Sprintf("no running server is known to have every confirmed write; start %s, with an empty disk if necessary",
+	return fmt.Sprintf("no running server is known to have every confirmed write; start %s, with an empty disk if necessary, "+
+		"which loses any writes that only it has",
 		strings.Join(absent, " or "))
 }

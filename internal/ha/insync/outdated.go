@@ -98,6 +98,9 @@ func (f Facts) whyOutdated(voters []Server, best Server) string {
 
 // Lacks describes the writes that are lost if the group continues from an outdated copy.
 func (c *Copy) Lacks() string {
+	if !c.Data {
+		return "every key, because this copy is empty"
+	}
 	if c.At == 0 {
 		return "all confirmed writes that this copy lacks"
 	}

@@ -89,7 +89,7 @@ func TestPowerFailureWhileAReplicaIsDown(t *testing.T) {
 		n2 stores version 6
 		n3 votes against n1
 		n2 votes against n1
-		writes wait: no running server is known to have every confirmed write; start n1, with an empty disk if necessary`)
+		writes wait: no running server is known to have every confirmed write; start n1, with an empty disk if necessary, which loses any writes that only it has`)
 	// n1 has lost its files. At most one disk is faulty, so n3's is intact.
 	g.restart(g.n1, 0)
 	g.then(`

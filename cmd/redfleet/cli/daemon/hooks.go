@@ -142,7 +142,7 @@ func (f *forcedStart) run(cmd *cobra.Command, o boot.Options) error {
 func forcedPlan(o boot.Override, rule string) string {
 	switch {
 	case rule == fence.RuleNoData:
-		return fmt.Sprintf("group %s starts without its missing data\n"+
+		return fmt.Sprintf("group %s starts without its missing data, so all keys in those files are lost\n"+
 			"warning: if a volume is only unmounted, mount it instead; the group then starts with its data", o.Instance.Group)
 	case o.Discards != "":
 		return fmt.Sprintf("%s becomes the master\nwarning: this discards %s", o.Instance.ID, o.Discards)

@@ -155,7 +155,7 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	if _, lost := fence.Unmounted(c); lost {
 		return fence.Hold(fence.RuleNoData, fmt.Sprintf("it is the only server of shard %d, and its data directory is missing: mount its disk, "+
-			"or put a backup there as dump.rdb; to continue without that data, run redfleet cluster repair", shard.Number))
+			"or put a backup there as dump.rdb; to continue without any of its keys, see redfleet status", shard.Number))
 	}
 	own, leaders := c.Copies.Own(), c.Copies.Leaders()
 	complete := own.Complete && !c.Self.Rebooted || (own.Unrecorded || len(c.Copies.Voters) == 0) && c.Self.HasData && !c.Self.Volatile && !c.Self.Rebooted
@@ -168,7 +168,7 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	}
 	if d, held := fence.AwaitAnswered(c); held {
 		if !c.Self.HasData {
-			d.Reason += fmt.Sprintf("; if no copy of shard %d is left, run redfleet cluster repair", shard.Number)
+			d.Reason += fmt.Sprintf("; if no copy of shard %d is left, its keys are lost: see redfleet status", shard.Number)
 		}
 		leaders, d.Promote = append(leaders, d.Promote), fleet.Addr{}
 		if len(c.Copies.Absent()) > 0 {

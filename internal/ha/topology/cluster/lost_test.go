@@ -44,7 +44,7 @@ func TestRepairIsSuggestedOnlyWithoutData(t *testing.T) {
 	for _, hasData := range []bool{false, true} {
 		c := downCase(memberGoal("a1"), asDeployed, answer(asDeployed, "a2"), positions([]int64{5, 6}))
 		c.Self.HasData = hasData
-		if d := (Topology{}).Return(c); d.Start || strings.Contains(d.Reason, "redfleet cluster repair") == hasData {
+		if d := (Topology{}).Return(c); d.Start || strings.Contains(d.Reason, "its keys are lost") == hasData {
 			t.Errorf("has data %t: %+v", hasData, d)
 		}
 	}

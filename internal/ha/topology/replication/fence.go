@@ -26,7 +26,7 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	}
 	if d, lost := fence.LostData(c); lost {
 		d.Reason += "; this group has no automatic failover: to use another server's data, send that server REPLICAOF NO ONE, and this " +
-			"server becomes its replica"
+			"server becomes its replica. The writes that it had not received stay lost"
 		return d
 	}
 	reason := "it was the master, and this topology has no failover"
@@ -66,12 +66,13 @@ func onlyMaster(c fence.Case) fence.Decision {
 	}
 	if !slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool { return s.Answered }) {
 		return fence.Hold("no-master", "its previous role is unknown, and no other server is responding: bring back a server that still "+
-			"has its configuration; if there is none, recreate the group from its data: redfleet group remove, then apply")
+			"has its configuration; if there is none, recreate the group from its data: redfleet group remove, then apply. "+
+			"That loses whatever only the missing servers have (the amount is unknown)")
 	}
 	return fence.Hold("no-master", fmt.Sprintf(
 		"its previous role is unknown, and %d of the other servers claim to be master: make the server with the newest data the only "+
 			"master (REPLICAOF NO ONE), and this server becomes its replica. If the others are permanently lost, run "+
-			"redfleet group remove, then apply a spec that lists this node", len(now)))
+			"redfleet group remove, then apply a spec that lists this node. That loses whatever only they have (the amount is unknown)", len(now)))
 }
 
 func masters(c fence.Case) (out []fleet.Addr) {

@@ -19,7 +19,8 @@ func (Topology) First(c fence.Case) fence.Decision {
 	case votes < need:
 		return noMajority(c, fmt.Sprintf(
 			"it is new on this node, and only %d of %d sentinels agree on a master (%d responded); if most nodes lost their "+
-				"directories, override this rule for one new sentinel or, if no server runs, recreate the group with redfleet group remove and apply", votes, len(c.Sentinels), answered))
+				"directories, override this rule for one new sentinel or, if no server runs, recreate the group with redfleet group remove and apply. "+
+				"That loses whatever only the missing servers have (the amount is unknown)", votes, len(c.Sentinels), answered))
 	case named != c.Self.Addr:
 		if d, held := fence.CameLate(c, named); held {
 			return d
