@@ -67,7 +67,7 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), rank[a.Serves]-rank[b.Serves], a.SentAt.Compare(b.SentAt))
 	})
 	out, replIDs := Map{Nodes: best.Nodes}, map[fleet.Addr]string{}
-	missing, failed := 0, 0
+	missing, failed := 0, []fleet.Addr{}
 	for _, n := range best.Nodes {
 		if n.Handshake || n.NoAddr {
 			continue
@@ -82,7 +82,7 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 			out.Why = cmp.Or(s.Error, "the master "+n.Addr.String()+" has failed")
 			out.Locked = s.Locked
 			if missing++; n.Failed {
-				failed++
+				failed = append(failed, n.Addr)
 			}
 		}
 		replIDs[n.Addr] = m.ReplIDs[n.Addr]
@@ -97,8 +97,8 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		out.Why = "no cluster master owns any slots"
 	}
 	if missing > 0 && best.Serves && len(out.Shards)-missing >= fleet.Majority(len(out.Shards)) {
-		if out.Outage = ShardUnreachable; failed == missing {
-			out.Outage = ShardLost
+		if out.Outage = ShardUnreachable; len(failed) == missing {
+			out.Outage, out.Why = ShardLost, "the master "+failed[0].String()+" has failed; the other shards are served"
 		}
 	}
 	replaced := func(a fleet.Addr) bool { return m.ReplIDs[a] != "" && m.ReplIDs[a] != replIDs[a] }
