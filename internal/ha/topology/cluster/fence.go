@@ -48,6 +48,7 @@ func shardHasRun(cl *fence.Cluster) bool {
 // wrong-address, port-in-use and the rule foreign-data of First:
 //
 //   - foreign-cluster blocks an instance whose nodes.conf belongs to another.
+//   - replaced blocks it if the cluster has forgotten it and has a newer member.
 //   - no-view blocks it until peers respond, if its previous role or slots cannot be determined.
 //   - follow starts it as a replica if another instance is the shard's master. data-wins blocks it instead if it has
 //     data, while that master is empty and has a different replication history.
@@ -70,6 +71,8 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	case cl.Foreign != "":
 		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf belongs to another instance (%s): move the files out of its "+
 			"directory, and it starts empty", cl.Foreign))
+	case wasReplaced(cl):
+		return fence.Hold("replaced", "the cluster has replaced it while this node was offline: waiting for the agent to get its new goal")
 	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil && !restartsEmpty(c):
 		return fence.Hold("no-view", "its previous role is unknown, and no other instance of the cluster is responding: bring one back")
 	}
