@@ -17,7 +17,7 @@ const (
 	// maxTries limits the search for a placement, which is exponential in the dead node's servers.
 	maxTries = 500
 	// maxReasons limits the nodes whose reasons a refusal shows.
-	maxReasons = 4
+	maxReasons = 2
 )
 
 // Rebuild lists the replicas that replace a dead node's servers. It is the Result of the scale operation, which
@@ -130,8 +130,10 @@ func (s *search) place(needs []need, ownZone bool) bool {
 		shard.SetMembers(before)
 		s.found.Replicas = s.found.Replicas[:len(s.found.Replicas)-1]
 	}
-	s.why = cmp.Or(s.why, fmt.Sprintf("no node can take shard %d (%s)", shard.Number,
-		strings.Join(unfit[:min(len(unfit), maxReasons)], "; ")))
+	if more := len(unfit) - maxReasons; more > 0 {
+		unfit = append(unfit[:maxReasons], fmt.Sprintf("and %d more", more))
+	}
+	s.why = cmp.Or(s.why, fmt.Sprintf("no node can take shard %d (%s)", shard.Number, strings.Join(unfit, "; ")))
 	return false
 }
 

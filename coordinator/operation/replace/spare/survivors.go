@@ -43,7 +43,8 @@ func (l Lost) withoutSpare(state fleet.State, skipped []string) (_ Replacement, 
 	case errors.Is(err, scaling.ErrUnmeasured):
 		return Replacement{}, why + "; " + err.Error()
 	case err != nil:
-		return Replacement{}, fmt.Sprintf("%s, and its servers cannot move to the other nodes: %s. %s", why, err, l.replaceAdvice())
+		return Replacement{}, fmt.Sprintf("%s, and its servers cannot move to the other nodes: %s. %s",
+			why, err, l.replaceAdvice())
 	}
 	r.Skipped = skipped
 	return r, ""
@@ -87,13 +88,14 @@ func (l Lost) ontoSurvivors(state fleet.State) (Replacement, error) {
 // can finish only if the next replacement takes it over.
 func (l Lost) supersedes(op fleet.Operation) bool {
 	running := operation.Begun(op) && !op.Halted && op.Paused == ""
-	return running && op.Code == fleet.CodeAutoReplace && op.Kind == fleet.OperationScale &&
-		slices.ContainsFunc(l.Groups, func(g fleet.GroupSpec) bool { return usesSurvivors(g) && slices.Contains(op.Groups, g.Name) })
+	scaled := func(g fleet.GroupSpec) bool { return usesSurvivors(g) && slices.Contains(op.Groups, g.Name) }
+	return running && op.Code == fleet.CodeAutoReplace && slices.ContainsFunc(l.Groups, scaled)
 }
 
 // replaceAdvice names the command that moves the node's instances to a new node.
 func (l Lost) replaceAdvice() string {
-	return "If it is permanently lost, add a node with redfleet join, and run: redfleet node remove " + l.Node + " --replace-with NODE"
+	return "If it is permanently lost, add a node with redfleet join, and run: " +
+		"redfleet node remove " + l.Node + " --replace-with NODE"
 }
 
 // removalAdvice names the command that restores the redundancy of the node's groups. It asks for a new node only if
@@ -104,7 +106,8 @@ func (l Lost) removalAdvice(state fleet.State) string {
 			return l.replaceAdvice()
 		}
 	}
-	return "If it is permanently lost and the other nodes have enough memory, rebuild its servers there: redfleet node remove " + l.Node
+	return "If it is permanently lost and the other nodes have enough memory, rebuild its servers there: " +
+		"redfleet node remove " + l.Node
 }
 
 // Advice names a command for each cluster node that is offline and has no countdown, or that has returned after its

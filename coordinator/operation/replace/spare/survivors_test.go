@@ -261,3 +261,24 @@ func TestAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestAPlacementKeepsTheMastersApart(t *testing.T) {
+	state := zoned(6)
+	for n, node := range []string{"n1", "n5", "n5"} { // the shards are on n1 and n2, n2 and n5, and n2 and n5
+		shard := assesstest.Layout(state).Shards[n]
+		shard.Members[0].Node, shard.Members[0].Port = node, 7000+n
+		shard.Members[1].Node, shard.Members[1].Port = "n2", 7000+n
+	}
+	assesstest.Relayout(state, assesstest.Layout(state))
+	for _, node := range []string{"n3", "n4", "n6"} {
+		edit(state, node, func(r *fleet.Report) { r.Memory = gib })
+	}
+	die(state, "n1")
+	if got := decision(state); !strings.Contains(got, "one node would have at least half of the masters") {
+		t.Errorf("with room only on n5: %s", got)
+	}
+	edit(state, "n6", func(r *fleet.Report) { r.Memory = 8 * gib })
+	if got := decision(state); !strings.Contains(got, "onto [n6]") {
+		t.Errorf("with room on an idle node: %s", got)
+	}
+}

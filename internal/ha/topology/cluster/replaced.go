@@ -21,8 +21,10 @@ func wasReplaced(cl *fence.Cluster) bool {
 		replaced = replaced || covered(peer) && slices.ContainsFunc(peer.Nodes, func(n nodesconf.Node) bool {
 			master, _ := peer.Node(cmp.Or(n.Follows, n.ID))
 			_, _, listed := cl.Goal.Member(n.ID)
-			return !listed && !n.Failing && !slices.Contains(cl.Goal.Retired, n.ID) && len(master.Slots.Common(was.Slots)) > 0
+			justMet := n.Replica && n.Follows == "" // its master is known only after the next ping
+			sameSlots := justMet || len(master.Slots.Common(was.Slots)) > 0
+			return !listed && !n.Failing && !slices.Contains(cl.Goal.Retired, n.ID) && sameSlots
 		})
 	}
-	return replaced
+	return replaced && len(was.Slots) > 0
 }

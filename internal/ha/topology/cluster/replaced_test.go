@@ -21,6 +21,7 @@ func TestAReplacedInstanceStaysDown(t *testing.T) {
 		"a former replica":         {downCase(a1, failedOver, answer(replaced, "a2", "b1")), true},
 		"both copies replaced":     {downCase(a1, asDeployed, answer("a3:5="+slotsA+" a4>a3"+others, "b1")), true},
 		"one peer lags in gossip":  {downCase(a1, failedOver, answer(forgotten+" a3", "b1"), answer(replaced, "a2")), true},
+		"a successor just met":     {downCase(a1, failedOver, answer(forgotten+" a3>", "a2")), true},
 		"not removed yet":          {downCase(a1, asDeployed, answer(failedOver+" a3>a2", "a2", "b1")), false},
 		"one peer still knows it":  {downCase(a1, asDeployed, answer(replaced, "a2"), answer(failedOver, "b1")), false},
 		"forgotten manually":       {downCase(a1, asDeployed, answer(forgotten, "a2", "b1")), false},
