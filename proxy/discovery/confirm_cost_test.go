@@ -15,10 +15,10 @@ import (
 	"github.com/redfleet/redfleet/proxy/routing"
 )
 
-// TestViewIsReadOnlyAfterAChange checks that a confirmation normally costs no CLUSTER NODES.
+// TestClusterViewIsReusedUntilItChanges checks that a confirmation normally costs no CLUSTER NODES.
 //
 //suite:engines
-func TestViewIsReadOnlyAfterAChange(t *testing.T) {
+func TestClusterViewIsReusedUntilItChanges(t *testing.T) {
 	t.Parallel()
 	server := proxytest.Start(t, "cluster-enabled yes", fmt.Sprint("cluster-port ", redistest.FreePort(t, proxytest.Host)))
 	w := New(Options{Dialer: new(net.Dialer), Timeout: waittest.Limit}, fleet.Route{})

@@ -42,10 +42,10 @@ func (c cluster) isolate(p *proxy) {
 	time.Sleep(routing.Lease)
 }
 
-// TestCutOffProxyHoldsWrites checks that every kind of write waits, and then runs once and in order on the new master.
+// TestClusterWritesWaitInCutOffProxy checks that each kind of write waits, and then runs once on the new master.
 //
 //suite:engines
-func TestCutOffProxyHoldsWrites(t *testing.T) {
+func TestClusterWritesWaitInCutOffProxy(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	old, successor := c.masters[0], c.replicas[0]
