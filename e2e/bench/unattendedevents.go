@@ -159,8 +159,8 @@ func (r *unattendedRun) coldStart(ctx context.Context) error {
 // staleColdStart is coldStart after the master's replica has been down for a minute. The shard must wait for several
 // times promote_after, status must say why, and the cluster must heal when the master's node returns.
 func (r *unattendedRun) staleColdStart(ctx context.Context) error {
-	master := r.initial[target].master
-	if _, err := r.powerOff(ctx, r.initial[target].replicas[0]); err != nil {
+	master, replica := r.initial[target].master, r.initial[target].replicas[0]
+	if _, err := r.powerOff(ctx, replica); err != nil {
 		return err
 	}
 	_ = ctxtime.Sleep(ctx, time.Minute)
@@ -169,7 +169,8 @@ func (r *unattendedRun) staleColdStart(ctx context.Context) error {
 		return err
 	}
 	r.requireThroughout(ctx, 5*promoteAfter, func() error { return r.checkShardWaits(ctx, fault) })
-	r.require(r.setup.checkStatus(ctx, fmt.Sprintf(`Shard %d is waiting for %s\b`, target+1, nodeName(master))))
+	const reason = `Shard %d is waiting for %s, [^.(]*replica on %s was down`
+	r.require(r.setup.checkStatus(ctx, fmt.Sprintf(reason, target+1, nodeName(master), nodeName(replica))))
 	if err := r.powerOn(ctx, master); err != nil {
 		return err
 	}
