@@ -39,6 +39,6 @@ func (v *view) zoneWarnings() []string {
 		remedy = fmt.Sprintf("If the coordinator does not spread the masters, run redfleet failover %s --shard %d --to %s",
 			v.g.Name, shard, to)
 	}
-	return []string{fmt.Sprintf("%s would not survive the loss of %s now, although its layout can survive the loss of any zone. %s",
-		v.g.Name, health.Either(places), remedy)}
+	return []string{fmt.Sprintf("%s would not survive the loss of %s now, although its layout can survive "+
+		"the loss of any zone. %s", v.g.Name, health.Either(places), remedy)}
 }

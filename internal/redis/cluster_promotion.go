@@ -89,8 +89,8 @@ func (s *Server) slotMapCorrections(ctx context.Context, own fleet.Slots) (comma
 		slots := atRisk.Common(n.Slots)
 		claimed, err := s.claimedBy(ctx, v, n, slots.Without(own))
 		if err != nil {
-			return nil, fmt.Errorf("%s was not promoted, because it would delete its keys in slots %s, which it assigns to %s: %w",
-				s.addr, slots.Brief(), n.Addr, err)
+			return nil, fmt.Errorf("%s was not promoted, because it would delete its keys in slots %s, "+
+				"which it assigns to %s: %w", s.addr, slots.Brief(), n.Addr, err)
 		}
 		for _, r := range slots.Without(claimed) {
 			commands = append(commands, command("CLUSTER", "DELSLOTSRANGE", r.First, r.Last))
@@ -107,7 +107,7 @@ func (s *Server) claimedBy(
 	if len(slots) == 0 {
 		return nil, nil
 	}
-	peer := s.origin.network.Server(master.Addr, s.origin.password)
+	peer := s.peers.server(master.Addr)
 	defer func() { _ = peer.Close() }()
 	theirs, _, err := peer.Cluster(ctx)
 	if err == nil && theirs.Myself != master.ID {

@@ -72,14 +72,12 @@ type conn struct {
 	// client logs in as it.
 	proxies digest
 	asProxy bool
-	// origin connects to other servers of the group with the same login.
-	origin *origin
+	peers   *peerDialer
 }
 
-type origin struct {
-	network  Network
-	password string
-}
+// peerDialer connects to other servers of the group with the same login. The closure keeps the password from being
+// printed with the client.
+type peerDialer struct{ server func(fleet.Addr) *Server }
 
 func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) conn {
 	masterUser, masterAuth := "", password
@@ -92,7 +90,7 @@ func (n Network) dial(addr fleet.Addr, password string, timeout time.Duration) c
 	user, shown := n.Login(password)
 	c := conn{
 		addr: addr, digest: digestOf(password), masterUser: masterUser, masterAuth: digestOf(masterAuth), proxies: proxies, asProxy: user == string(fleet.ForProxy),
-		origin: &origin{n, password},
+		peers: &peerDialer{func(peer fleet.Addr) *Server { return n.Server(peer, password) }},
 		client: goredis.NewClient(&goredis.Options{
 			Addr:                  addr.String(),
 			Username:              user,

@@ -79,8 +79,8 @@ func bestMasters(choices []Choice, zones Zones) []string {
 	return best
 }
 
-// reroute finds a cycle of negative cost with the Bellman-Ford algorithm, and moves one master along it. An edge that the
-// cycle follows backwards loses a master. It returns false if there is no such cycle: no placement then costs less.
+// reroute finds a cycle of negative cost with the Bellman-Ford algorithm, and moves one master along it. An edge that
+// the cycle follows backwards loses a master. It returns false if there is no such cycle: no placement then costs less.
 func reroute(edges []*edge, vertices int) bool {
 	type arrival struct {
 		cost       cost
