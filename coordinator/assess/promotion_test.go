@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 func TestPromoteAfter(t *testing.T) {
@@ -72,7 +73,8 @@ func TestPromoteAfter(t *testing.T) {
 	}
 }
 
-// TestStoppedCopiesOfAShard checks that status offers the current one of two servers that cannot see each other.
+// TestStoppedCopiesOfAShard checks that status offers the current one of two servers that cannot see each other,
+// with the override that starts it.
 func TestStoppedCopiesOfAShard(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(first, second *fleet.InstanceReport, id string){
@@ -84,8 +86,10 @@ func TestStoppedCopiesOfAShard(t *testing.T) {
 		at.StopMember(state, first)
 		at.StopMember(state, second)
 		at.At(state, first).Wait, at.At(state, second).Wait = &fleet.Wait{For: second.Node}, &fleet.Wait{For: first.Node}
+		at.At(state, second).Code = fence.CodeNoMajority
 		change(at.At(state, first), at.At(state, second), first.ID)
-		if reason := assess.Group(state, at.Group).Reason; !strings.Contains(reason, "To continue from "+second.Node) {
+		const want = "To continue from n4, run this there: redfleet fence redis-main-6379 --force no-majority."
+		if reason := assess.Group(state, at.Group).Reason; !strings.Contains(reason, want) {
 			t.Errorf("%s: %s", name, reason)
 		}
 	}

@@ -82,9 +82,14 @@ func (v *view) describeWait(subject string, m *member, witness string) string {
 	return fmt.Sprintf(" %s is waiting for %s, %s (%s).", subject, wait.For, why, strings.Join(copies, "; "))
 }
 
+// howToContinue names the command that makes m the master, and what it loses.
 func (m *member) howToContinue() string {
-	return fmt.Sprintf(" To continue from %s, run this there: redfleet fence %s --force %s. That discards %s.",
-		m.node, m.id, fence.RuleAwaitNewest, m.wait().Discards(m.node))
+	rule, warning := fence.RuleAwaitNewest, ""
+	if m.inst.Code == fence.CodeNoMajority { // that override also gives up the absent copies
+		rule, warning = fence.RuleNoMajority, " First make sure that the missing nodes are down, and not serving behind a partition."
+	}
+	return fmt.Sprintf(" To continue from %s, run this there: redfleet fence %s --force %s. That discards %s.%s",
+		m.node, m.id, rule, m.wait().Discards(m.node), warning)
 }
 
 // explainMissingData describes a group or shard whose files no online node has, and how to start it empty.

@@ -13,6 +13,9 @@ import (
 // RuleAwaitNewest keeps a copy from leading while a node that may have newer data has not answered.
 const RuleAwaitNewest = "await-newest"
 
+// CodeNoMajority is the code in the report of an instance that RuleNoMajority holds.
+const CodeNoMajority fleet.Code = RuleNoMajority
+
 // Copies is what one node knows about the copies of its group. The zero value knows nothing.
 type Copies struct {
 	newest.Case
