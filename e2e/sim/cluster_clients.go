@@ -16,7 +16,11 @@ const keysPerRound = 8
 // writeToCluster writes new keys until ctx is done, starting each round at a different instance.
 func (c *clients) writeToCluster(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
-		pause(ctx, c.w.random.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
+		interval := c.w.random.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n))
+		if c.w.schedule.unattended() { // these runs are long, and each poll of the ledger visits every write
+			interval *= 5
+		}
+		pause(ctx, interval)
 		members := c.w.clusterMembers()
 		if c.secret() == "" || len(members) == 0 || c.w.now() > c.w.schedule.end()+writeAfterFaults {
 			continue

@@ -33,8 +33,11 @@ var drawnInClusters = []Kind{
 func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), keeper.LabelFailover) }
 
 // NewClusterSchedule generates a seed's schedule for a cluster of three nodes with two instances
-// each, or six nodes with one.
+// each, or six nodes with one. One seed in eight plays the unattended events instead.
 func NewClusterSchedule(seed uint64) Schedule {
+	if seed%8 == 0 {
+		return newUnattendedSchedule(seed)
+	}
 	r := seededRand(seed).source("cluster")
 	s := Schedule{Seed: seed, Cluster: 3 + 3*r.IntN(2), Plain: r.IntN(4) == 0, Persist: r.IntN(5) != 0, Evidence: r.IntN(2) == 0}
 	s.Events = append(s.Events, Event{At: 500*time.Millisecond + random(r, time.Second), Kind: Apply, Target: "main"})
@@ -59,8 +62,29 @@ func NewClusterSchedule(seed uint64) Schedule {
 	s.addOutage()
 	s.addLargeDataset()
 	s.addRestarts()
+	s.addSelfHealing()
 	s.sort()
 	return s
+}
+
+// addSelfHealing gives some schedules zones, and a long absence of one node with short waiting times, so that a
+// promotion or a replacement meets the other faults. Schedules whose operator names fixed nodes get no replacements.
+func (s *Schedule) addSelfHealing() {
+	r := seededRand(s.Seed).source("self-healing")
+	if s.Zones = r.IntN(2) == 0; r.IntN(2) == 0 {
+		return
+	}
+	s.PromoteAfter = 10 * time.Second
+	if !slices.ContainsFunc([]Kind{Rollback, LoseConsul, ScaleCluster, DrainNode}, s.has) {
+		s.ReplaceAfter = 10 * time.Second
+	}
+	// n1 has the first master of shard 1. It stays off for about as long as a promotion and a replacement take.
+	at := 8*time.Second + random(r, 4*time.Second)
+	s.Events = append(s.Events, Event{At: at, Kind: PowerOff, Target: "n1", For: 12*time.Second + random(r, 20*time.Second)},
+		Event{At: at + random(r, 5*time.Second), Kind: ExpireAgent, Target: "n1"})
+	if r.IntN(2) == 0 { // the cluster does not elect a restarted replica
+		s.Events = append(s.Events, Event{At: at + random(r, time.Second), Kind: KillRedis, Target: aReplica, Other: "1"})
+	}
 }
 
 // addRepeatedFaults adds to some schedules two or three faults that hit one shard before it can recover.
@@ -108,6 +132,10 @@ func (s Schedule) clusterSpec() fleet.Spec {
 	if g.Cluster.NodeTimeout = fleet.Duration(2 * time.Second); s.Evidence {
 		g.Cluster.NodeTimeout = fleet.DefaultNodeTimeout
 	}
+	g.ReplaceAfter, g.ReplaceOntoSurvivors = fleet.Duration(s.ReplaceAfter), s.ReplaceAfter > 0
+	if g.PromoteAfter = fleet.Duration(s.PromoteAfter); s.has(LostShard) {
+		g.Config["cluster-require-full-coverage"] = []string{"no"}
+	}
 	spec := fleet.Spec{Groups: []fleet.GroupSpec{g}}
 	spec.Fleet.Name = fleetName
 	return spec.WithDefaults()
@@ -119,7 +147,8 @@ func (c *Coverage) MissingInClusters(seeds int) (out []string) {
 	if seeds < seedsForMost {
 		return nil
 	}
-	for _, k := range slices.Compact(slices.Sorted(slices.Values(slices.Concat([]Kind{ScaleCluster}, drawnInClusters, outageKinds())))) {
+	kinds := slices.Concat([]Kind{ScaleCluster}, drawnInClusters, outageKinds(), unattendedKinds())
+	for _, k := range slices.Compact(slices.Sorted(slices.Values(kinds))) {
 		if c.Faults[k] == 0 {
 			out = append(out, "fault "+string(k))
 		}

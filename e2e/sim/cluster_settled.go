@@ -39,6 +39,9 @@ func (w *World) settleCluster(ctx context.Context) {
 		w.keepOwners()
 	}
 	w.noteRequests()
+	if w.schedule.ReplaceAfter > 0 && len(w.formerMembers()) > 0 {
+		w.cover.rule("a cluster node that is replaced onto the survivors amid other faults")
+	}
 	switch {
 	case why != "" && w.checker.needsOperator():
 		w.cover.rule("a cluster that is not expected back: Consul lost what it was to be")
@@ -126,5 +129,5 @@ func (w *World) remainingWork() string {
 			return kinds.All().DescribeProgress(op)
 		}
 	}
-	return cmp.Or(w.whyNotScaled(), w.pendingSecurityChange(), w.verifyProblem())
+	return cmp.Or(w.whyZonesUnbalanced(), w.whyNotScaled(), w.pendingSecurityChange(), w.verifyProblem())
 }

@@ -14,6 +14,10 @@
 // therefore injects its faults at labels, fixes save times with a line such as "saves take=4s", and is
 // replayed with other timings until it gets there; see reach in sim_test.go.
 //
+// One cluster seed in eight plays three of the events of "make bench-unattended" in random order, with no
+// operator. Each event must meet its goal, and the masters must then be spread over the zones and stay
+// there. Half of the other cluster seeds have zones, and half have promote_after and replace_after.
+//
 // The overlap table interrupts running, paused and halted operations with another operation, a node
 // replacement, a Consul restore or "redfleet recover". Both must complete, or one must wait or be
 // refused with a reason. No acknowledged write may be lost, and no false down event may occur.
@@ -57,6 +61,7 @@
 //	minority.go      which sentinels still know the master
 //	excused.go       losses that exempt a run from checks
 //	cluster_*.go     cluster schedules, members, clients and checks
+//	unattended*.go   cluster failures without an operator, and their goals
 //	synchronous_*.go schedules, faults, clients and checks of synchronous groups
 //	proxy*.go        two proxies in some seeds, their clients and checks
 //	poller.go        relay polling on the modelled network; pipe.go connects clients
@@ -108,6 +113,7 @@
 //   - Cluster seeds omit the commands "recover" and "node remove", and the flags --promote and
 //     --give-up. After Consul loses data, they check only the servers. A shard that loses every
 //     copy is not expected to recover.
+//   - Unattended seeds have no spares and no memory limits, and do not check the readiness of proxies.
 //   - The overlap table omits site switches, which table tests and a test on real servers cover.
 //     Operations that need adopted instances to move are checked only for their refusal. A simple
 //     writer replaces restores and imports, an upgrade changes only the version that the models

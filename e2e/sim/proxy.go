@@ -60,6 +60,8 @@ type proxy struct {
 	name, host string
 	// known is the route stored on disk, or nil before the first arrives.
 	known atomic.Pointer[fleet.Route]
+	// onlyKey, unless 0, numbers the one key that its writers use, so that none of them waits for another shard.
+	onlyKey atomic.Int32
 }
 
 func (w *World) newProxies() (all []*proxy) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -42,7 +43,7 @@ func (wr *writer) run(ctx context.Context) {
 			if w.synchronous != nil {
 				err = wr.appendAndRead(conn, replies, r)
 			} else {
-				err = wr.write(conn, replies, 1+r.IntN(3), r.IntN(proxiedKeys))
+				err = wr.write(conn, replies, 1+r.IntN(3), cmp.Or(int(wr.x.onlyKey.Load()), r.IntN(proxiedKeys)))
 			}
 		}
 		if ctx.Err() == nil && w.proxyChecker != nil {

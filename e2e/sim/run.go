@@ -54,6 +54,8 @@ func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 	switch {
 	case s.Overlap != nil:
 		cell = w.playOverlap(ctx)
+	case s.unattended():
+		w.playUnattended(ctx)
 	case s.Cluster > 0:
 		w.play(ctx)
 		w.settleCluster(ctx)
@@ -213,7 +215,7 @@ func (w *World) play(ctx context.Context) {
 func (w *World) agentConfig(n *node) specfile.AgentConfig {
 	c := specfile.AgentConfig{
 		Fleet: fleetName, Node: n.name, Address: n.host, KeyFile: w.keyFile, DataDir: n.dataDir(), StateDir: n.stateDir(),
-		Supervisor: specfile.SupervisorSystemd, EnginesDir: w.enginesDir(),
+		Supervisor: specfile.SupervisorSystemd, EnginesDir: w.enginesDir(), Zone: w.zoneOf(n),
 	}
 	if own, err := user.Current(); err == nil { // only root could give the instances' files to another user
 		c.User = own.Username

@@ -100,6 +100,10 @@ type Schedule struct {
 	// Cluster is the number of cluster nodes, or 0 for Sentinel. Evidence selects the longer node
 	// timeout.
 	Cluster int
+	// Zones puts the nodes of a cluster into three zones.
+	Zones bool
+	// ReplaceAfter and PromoteAfter are a cluster's replace_after, with replace_onto_survivors, and promote_after.
+	ReplaceAfter, PromoteAfter time.Duration
 	// Synchronous is the number of servers if the group is synchronous, or becomes so with RaiseLevel.
 	Synchronous int
 	// Proxy places the first of two proxies on a node, or "apart" like the second. Empty means no
@@ -261,6 +265,9 @@ func (s Schedule) String() string {
 	if s.Cluster > 0 {
 		fmt.Fprintf(&b, "cluster nodes=%d\n", s.Cluster)
 	}
+	if s.Zones {
+		fmt.Fprintln(&b, "three zones")
+	}
 	if s.Synchronous > 0 {
 		fmt.Fprintf(&b, "synchronous servers=%d\n", s.Synchronous)
 	}
@@ -323,6 +330,10 @@ func ParseSchedule(text string) (Schedule, error) {
 			s.Durable = true
 			continue
 		}
+		if line == "three zones" {
+			s.Zones = true
+			continue
+		}
 		e, err := parseEvent(line)
 		if err != nil {
 			return s, fmt.Errorf("%q: %w", line, err)
@@ -342,6 +353,7 @@ func (s *Schedule) durations() []durationOption {
 	return []durationOption{
 		{"lost after", &s.LostAfter}, {"save every", &s.SaveEvery}, {"saves take", &s.SaveTime}, {"faults until", &s.Until},
 		{"latency", &s.Latency}, {"loads take", &s.LoadTime}, {"forks take", &s.ForkTime},
+		{"replace after", &s.ReplaceAfter}, {"promote after", &s.PromoteAfter},
 	}
 }
 

@@ -73,7 +73,7 @@ func (w *World) takesWrites() []string {
 // split lists the faults that can briefly leave two masters in any Sentinel deployment.
 var split = []Kind{
 	Cut, CutOneWay, Isolate, Slow, FreezeRedis, FreezeHost, ReadOnly, LoseData, LoseDisk, PowerOffAll, EndInSync, Duplicate, RemoveNode, ReplaceNode,
-	RollBackData, RollBackDisk, WipeData,
+	RollBackData, RollBackDisk, WipeData, Partition,
 }
 
 // oneMaster reports whether no scheduled fault can cause two masters. After a failed or aborted

@@ -117,6 +117,13 @@ func All() []Bug {
 		{"the replica with the newest copy is never made eligible", "resumable", "power-off target=first", []Edit{
 			{"agent/converge/eligibility.go", "case mayLead(g, in):", "case false && mayLead(g, in):"},
 		}},
+		{"promote_after promotes a replica that is known to be outdated", "unattended", InCluster, []Edit{
+			{"coordinator/assess/promotion.go", "func (v *view) witnessAgainst(r, master *member) string {",
+				"func (v *view) witnessAgainst(r, master *member) string {\n\tif r != nil {\n\t\treturn \"\"\n\t}"},
+		}},
+		{"a proxy writes to a cluster master that is not confirmed", "unattended", InCluster, []Edit{
+			{"proxy/relay/lease.go", "return r.is(writes|publishes) &&", "return false && r.is(writes|publishes) &&"},
+		}},
 		{"a master of a cluster starts again without a look at its data or its replicas", "no-empty-master", InCluster, []Edit{
 			{"internal/ha/topology/cluster/fence.go", "asOwner(c, v)", `fence.Start("as-it-was", fleet.Addr{}, "the fence is skipped")`},
 		}},
