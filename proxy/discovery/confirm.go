@@ -18,8 +18,8 @@ const (
 	viewAgePerNode = 100 * time.Millisecond
 )
 
-// witnessCache is a server's last view of its cluster. CLUSTER NODES grows with the cluster, so it is read again only if
-// the server's summary has changed, or at expiresAt.
+// witnessCache is a server's last view of its cluster. CLUSTER NODES grows with the cluster, so it is read again only
+// if the server's summary has changed, or at expiresAt.
 type witnessCache struct {
 	witness   routing.Witness
 	summary   string

@@ -6,7 +6,8 @@ import "time"
 const NotConfirmed = "the master is confirmed neither by most masters nor by all of its replicas; " +
 	"check the network between the proxy and the cluster"
 
-// mayWriteUndeclared reports whether a command that is flagged neither "write" nor "readonly" may change data or publish.
+// mayWriteUndeclared reports whether a command that is flagged neither "write" nor "readonly" may change data or
+// publish.
 func mayWriteUndeclared(name string) bool {
 	switch name {
 	case "eval", "evalsha", "fcall", "publish", "spublish":
@@ -27,8 +28,8 @@ func (r *Relay) applyLeases() {
 	}
 }
 
-// blockedWithoutLease reports whether the link's blocked command could consume data on a master that is not confirmed. It
-// waits for drainTimeout after noticing that, because a proxy that was stalled renews its leases immediately.
+// blockedWithoutLease reports whether the link's blocked command could consume data on a master that is not confirmed.
+// It waits for drainTimeout after noticing that, because a proxy that was stalled renews its leases immediately.
 func (l *link) blockedWithoutLease() bool {
 	if r := l.head; r == nil || !r.is(blocks) || r.session == nil || !r.session.awaitsLease(r, l.server) {
 		l.unleasedAt = time.Time{}

@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
-// TestExpiredLeaseHoldsOneShard checks what waits for a master's lease, and that a client that leaves takes its write along.
+// TestExpiredLeaseHoldsOneShard checks what waits for a master's lease, and that a client that leaves takes its write
+// along.
 func TestExpiredLeaseHoldsOneShard(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)

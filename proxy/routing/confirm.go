@@ -8,12 +8,13 @@ import (
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
-// A partitioned cluster master accepts writes until its node timeout, and they are lost when a replica replaces it. That
-// takes a replica and the votes of most masters. A proxy therefore writes to a master only for Lease after most masters,
-// or all of its replicas, have confirmed it. The replicas of other shards do not count, because they do not vote.
+// A partitioned cluster master accepts writes until its node timeout, and they are lost when a replica replaces it.
+// That takes a replica and the votes of most masters. A proxy therefore writes to a master only for Lease after most
+// masters, or all of its replicas, have confirmed it. The replicas of other shards do not count, because they do not
+// vote.
 //
-// If only the proxy is cut off from the others, nothing confirms a healthy master. A partitioned master reports the cluster
-// as down within two node timeouts, so one that still serves after that is used again.
+// If only the proxy is cut off from the others, nothing confirms a healthy master. A partitioned master reports the
+// cluster as down within two node timeouts, so one that still serves after that is used again.
 
 // maxWitnessGap exceeds the poll interval of an idle proxy.
 const maxWitnessGap = 3 * time.Second
@@ -54,7 +55,8 @@ func (w Witness) confirms(master *nodesconf.Node) bool {
 	return true
 }
 
-// Confirmation is what a proxy remembers of a cluster master. It is part of a handover, so fields must keep their names.
+// Confirmation is what a proxy remembers of a cluster master. It is part of a handover, so fields must keep their
+// names.
 type Confirmation struct {
 	// At is the time of the last confirmation, and Seen that of the master's own last answer.
 	At, Seen time.Time
@@ -113,8 +115,8 @@ func ClusterLeases(m Memory, f Facts, nodes []nodesconf.Node) (Memory, Leases) {
 	return m, out
 }
 
-// observe records an answer of the master. After a long gap the wait starts again, because a master that was frozen has
-// not had the time to notice a partition.
+// observe records an answer of the master. After a long gap the wait starts again, because a master that was frozen
+// has not had the time to notice a partition.
 func (c Confirmation) observe(sentAt time.Time, nodeTimeout time.Duration) Confirmation {
 	sentAt = latest(sentAt, c.Seen)
 	switch {
@@ -133,8 +135,8 @@ type voter struct {
 	Witness
 }
 
-// confirmedByVoters returns the oldest query time in the most recent majority that confirms a master, or zero. voters is
-// sorted from the most recent answer. As in Redis, the master counts toward its own majority.
+// confirmedByVoters returns the oldest query time in the most recent majority that confirms a master, or zero. voters
+// is sorted from the most recent answer. As in Redis, the master counts toward its own majority.
 func confirmedByVoters(master *nodesconf.Node, voters []voter) time.Time {
 	needed := fleet.Majority(len(voters))
 	if len(master.Slots) > 0 {
