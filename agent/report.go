@@ -71,7 +71,8 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	in := a.instances.of(g.ID)
 	failed, planned := in.failure.String(), message{plan.Reasons[g.ID], plan.Codes[g.ID]}
 	if plan.Rules[g.ID] == fence.RuleNoMajority {
-		planned.text += "; to override the rule " + fence.RuleNoMajority + ", which can lose an unknown number of writes, see redfleet fence --help"
+		planned.text += "; to override the rule " + fence.RuleNoMajority +
+			", which can lose an unknown number of writes, see redfleet fence --help"
 		planned.code = cmp.Or(planned.code, fence.CodeNoMajority)
 	}
 	reason := cmp.Or(message{text: failed}, message{text: s.Facts.Problem}, notServingReason(g, s), planned)

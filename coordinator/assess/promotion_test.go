@@ -58,6 +58,11 @@ func TestPromoteAfter(t *testing.T) {
 		"no majority":                 {func(s fleet.State) { at.StopMember(s, other(s)) }, "too few masters are running to elect it"},
 		"a voter reaches the master":  {func(s fleet.State) { at.ClusterReport(s, other(s)).Failing = nil }, "n2:6379 still reaches its master"},
 		"another slot map":            {func(s fleet.State) { at.ClusterReport(s, replica).Map = "old" }, "its slot map differs"},
+		"drained": {func(s fleet.State) {
+			goal := s.Goals[replica.Node]
+			goal.Drained, at.At(s, replica).Wait = new(fleet.Drain), nil
+			s.Goals[replica.Node] = goal
+		}, "because its node is drained"},
 		"the master's node is back":   {func(s fleet.State) { wrote(s, master.Node, 20*time.Second) }, "n1 is running"},
 		"the replica's agent is down": {func(s fleet.State) { agentGone(s, replica.Node) }, "because its agent is offline"},
 	} {
@@ -69,6 +74,18 @@ func TestPromoteAfter(t *testing.T) {
 		}
 		if n := strings.Count(reason, "redfleet fence") + strings.Count(reason, "redfleet cluster repair"); n != 1 {
 			t.Errorf("%s: %d commands: %s", name, n, reason)
+		}
+	}
+}
+
+func TestNoPromotionWhileAServerLoads(t *testing.T) {
+	t.Parallel()
+	for n := range 2 {
+		state, _, _ := at.ColdStart(time.Hour)
+		loading := at.At(state, at.ShardMember(state, 1, n))
+		loading.State, loading.ErrorReply, loading.Redis.Loading = fleet.Prepared, "LOADING", true
+		if reason := assess.Group(state, at.Group).Reason; len(assess.DuePromotions(state, at.Group)) > 0 || strings.Contains(reason, "redfleet") {
+			t.Errorf("server %d: %s", n, reason)
 		}
 	}
 }

@@ -176,7 +176,8 @@ func (p *Plan) missing(f Found) {
 	for _, node := range p.Missing {
 		if !slices.Contains(f.Without, node) {
 			p.refuse("%s has sent no recovery record%s: bring its agent back, or exclude it with --without %s, "+
-				"which deletes no data, but loses any change to the records that only that node has received", node, reasonSuffix(f.Reports[node]), node)
+				"which deletes no data, but loses any change to the records that only that node has received",
+				node, reasonSuffix(f.Reports[node]), node)
 		}
 	}
 	for _, node := range f.Without {

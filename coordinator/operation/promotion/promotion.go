@@ -221,12 +221,12 @@ func (ru run) furthest() (_ reportedInstance, waits string) {
 	best, least := site.Furthest(data), ru.least()
 	switch {
 	case least.ReplID == "" && len(data) < all: // see resumeLost
-		waits = "waiting for every server to report its data; to continue without the others, run redfleet site promote " + ru.rec.Name + " again" +
-			describeLoss(ready[best].node, data[best])
+		waits = "waiting for every server to report its data; to continue without the others, run redfleet site promote " +
+			ru.rec.Name + " again" + describeLoss(ready[best].node, data[best])
 	case least.ReplID != "" && !data[best].Continues(least):
 		waits = fmt.Sprintf("no reporting server has the confirmed data (offset %d), and %s is the most up to date "+
-			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, ready[best].node, data[best].Offset, ru.rec.Name) +
-			describeLoss(ready[best].node, data[best])
+			"(offset %d): bring the missing server back, or run redfleet site promote %s again",
+			least.Offset, ready[best].node, data[best].Offset, ru.rec.Name) + describeLoss(ready[best].node, data[best])
 	}
 	return ready[best], waits
 }

@@ -61,7 +61,8 @@ func heldSentinel(state fleet.State, group string) string {
 	for _, m := range ms.sentinels {
 		if state.Reports[m.Node].Alive && m.inst != nil && m.inst.State == fleet.Prepared {
 			return fmt.Sprintf("if they are permanently lost, force the waiting sentinel on %s to start: redfleet fence %s --force %s. "+
-				"If they are only partitioned and have another master, the writes to one of the two are lost", m.Node, m.inst.ID, fence.RuleNoMajority)
+				"If they are only partitioned and have another master, the writes to one of the two are lost",
+				m.Node, m.inst.ID, fence.RuleNoMajority)
 		}
 	}
 	return ""

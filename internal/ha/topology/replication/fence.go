@@ -72,7 +72,8 @@ func onlyMaster(c fence.Case) fence.Decision {
 	return fence.Hold("no-master", fmt.Sprintf(
 		"its previous role is unknown, and %d of the other servers claim to be master: make the server with the newest data the only "+
 			"master (REPLICAOF NO ONE), and this server becomes its replica. If the others are permanently lost, run "+
-			"redfleet group remove, then apply a spec that lists this node. That loses whatever only they have (the amount is unknown)", len(now)))
+			"redfleet group remove, then apply a spec that lists this node. "+
+			"That loses whatever only they have (the amount is unknown)", len(now)))
 }
 
 func masters(c fence.Case) (out []fleet.Addr) {

@@ -31,7 +31,8 @@ func noMajority(c fence.Case, reason string) fence.Decision {
 	}
 	for _, v := range c.Sentinels {
 		if v.Names != (fleet.Addr{}) && v.Names != c.Self.Addr {
-			return fence.Hold("newer-epoch", fmt.Sprintf("the sentinel on %s names %s as the master: start that server; if it is lost, stop that sentinel first", v.Node, v.Names))
+			return fence.Hold("newer-epoch", fmt.Sprintf("the sentinel on %s names %s as the master: start that server; if it is lost, "+
+				"stop that sentinel first, which gives up the writes that only that server has (the amount is unknown)", v.Node, v.Names))
 		}
 	}
 	if d, held := fence.AwaitAnswered(c); held {
