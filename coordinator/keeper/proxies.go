@@ -24,8 +24,8 @@ const LabelProxies effect.Label = "cluster.hold-proxies"
 func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.View, slots fleet.Slots, owner string,
 	change func() error,
 ) error {
-	registered := k.countProxies(ctx, slices.Collect(maps.Keys(views))) // a proxy leaves an instance that does not answer
-	live, proxies := slices.Collect(maps.Keys(registered)), sum(registered)
+	registered := k.countProxies(ctx, slices.Sorted(maps.Keys(views))) // a proxy leaves an instance that does not answer
+	live, proxies := slices.Sorted(maps.Keys(registered)), sum(registered)
 	if proxies == 0 {
 		return change()
 	}
@@ -40,8 +40,8 @@ func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.V
 			at := time.Now()
 			var direct sync.WaitGroup
 			defer direct.Wait()
-			for id, n := range registered {
-				if n > 0 {
+			for _, id := range live {
+				if registered[id] > 0 {
 					direct.Go(func() { _ = k.servers[id].HoldSlots(ctx, step, slots, at, holdFor) }) // it may have paused PUBLISH
 				}
 			}
@@ -137,7 +137,7 @@ func sum(counts map[string]int) (total int) {
 // subscribedSlots returns the source's slots whose move makes a proxy move subscribers: those of sharded channels,
 // slot 0, whose master has the other subscriptions, and the highest slot, with which the source may lose its last.
 func (p *pair) subscribedSlots(ctx context.Context) fleet.Slots {
-	if len(p.owned) == 0 || sum(p.countProxies(ctx, slices.Collect(maps.Keys(p.views)))) == 0 {
+	if len(p.owned) == 0 || sum(p.countProxies(ctx, slices.Sorted(maps.Keys(p.views)))) == 0 {
 		return nil
 	}
 	slots, err := withTimeout(ctx, p.source.SubscribedSlots)
