@@ -159,7 +159,7 @@ func differences(goals, given fleet.Spec) []string {
 		other.Prefer = g.Prefer
 		other.Backup = g.Backup
 		other.Certificates = g.Certificates
-		other = other.WithRecoveryPolicyOf(g)
+		other = other.WithPoliciesOf(g)
 		if !g.UsesTLS() && !other.UsesTLS() {
 			other.TLS = g.TLS
 		}

@@ -73,8 +73,14 @@ type GroupSpec struct {
 	// suitable. Cluster only. Default: `false`.
 	ReplaceOntoSurvivors bool `toml:"replace_onto_survivors,omitempty" json:"replace_onto_survivors,omitempty"`
 	// PromoteAfter is how long a replica waits for its master's node after a [cold
-	// start](docs/operations/disaster-recovery.md) before it takes over, at least 10s. Cluster only. Default: off.
+	// start](docs/operations/disaster-recovery.md#a-masters-node-does-not-return) before it takes over, at least 10s.
+	// Cluster only. Default: off.
 	PromoteAfter Duration `toml:"promote_after,omitzero" json:"promote_after,omitempty"`
+	// PreferredMaster says [where the master belongs](docs/reference/spec.md#grouppreferred_master).
+	PreferredMaster PreferredMasterSpec `toml:"preferred_master,omitempty" json:"preferred_master,omitzero"`
+	// AnnounceZone sets each server's `availability-zone` to the zone of its node, if the engine has that directive.
+	// Default: `false`.
+	AnnounceZone bool `toml:"announce_zone,omitempty" json:"announce_zone,omitempty"`
 	// Durability is the guarantee for acknowledged writes, one of `"fast"`, `"bounded"`, `"acknowledged"` or
 	// `"synchronous"`. All but the first need a replica, and the last needs three servers and a proxy. See
 	// [Guarantees](docs/operations/guarantees.md). Default: `"fast"`.

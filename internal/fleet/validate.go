@@ -48,6 +48,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.service(path+".service", fleet, g)
 	v.recoveryPolicy(path, g)
 	v.prefer(path+".prefer", g)
+	v.preferredMaster(path+".preferred_master", g)
 	v.onCrash(path+".on_crash", g)
 	v.faultResponses(path, g)
 	v.onDrift(path+".on_drift", g)

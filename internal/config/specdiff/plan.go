@@ -71,7 +71,7 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 		_, recorded := state.Groups[g.Name]
 		is, runs := deployed[g.Name]
 		if known {
-			g = p.onReplaceAfter(state, old, g)
+			g = p.onPolicies(state, old, g)
 		}
 		switch {
 		case len(fleet.OpenOperations(state, g.Name, fleet.OperationRemove)) > 0:
@@ -119,9 +119,9 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 }
 
 // deployedAs reports whether a deployed group matches g, ignoring what goals lack: the preferred
-// node, password source, backups, certificates, users and the recovery policy.
+// node, password source, backups, certificates, users and the leader's policies.
 func deployedAs(is, g fleet.GroupSpec) bool {
-	is = is.WithRecoveryPolicyOf(g)
+	is = is.WithPoliciesOf(g)
 	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
 }

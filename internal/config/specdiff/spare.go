@@ -8,10 +8,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// onReplaceAfter records a change of the recovery policy, which the coordinator reads from the spec, and returns next
+// onPolicies records a change of the keys that the coordinator reads from the spec, and returns next
 // without it. It refuses what every file from before an automatic replacement would do: swap a former spare for the
 // replaced node, or add a node whose servers were rebuilt on the others.
-func (p *Plan) onReplaceAfter(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
+func (p *Plan) onPolicies(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	added, removed := without(next.AllNodes(), old.AllNodes()), without(old.AllNodes(), next.AllNodes())
 	rec := state.Groups[old.Name]
 	dead, spare := slices.IndexFunc(added, rec.WasReplaced), slices.IndexFunc(removed, rec.TookOver)
@@ -28,9 +28,9 @@ func (p *Plan) onReplaceAfter(state fleet.State, old, next fleet.GroupSpec) flee
 			"redfleet cluster scale %s --nodes %s,%[1]s", added[rebuilt], old.Name, strings.Join(old.Nodes, ",")))
 		next = next.WithSizeOf(old)
 	}
-	for _, l := range Diff(fleet.GroupSpec{}.WithRecoveryPolicyOf(old), fleet.GroupSpec{}.WithRecoveryPolicyOf(next)) {
+	for _, l := range Diff(fleet.GroupSpec{}.WithPoliciesOf(old), fleet.GroupSpec{}.WithPoliciesOf(next)) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
 		p.policies, p.Restated = append(p.policies, l), true
 	}
-	return next.WithRecoveryPolicyOf(old)
+	return next.WithPoliciesOf(old)
 }

@@ -67,7 +67,7 @@ func TestRecoveryPolicyRaisesTheFormat(t *testing.T) {
 	} {
 		s, rec := newTestStore(t), manyGroups(2)
 		g := &rec.Spec.Groups[1]
-		*g = fleet.GroupSpec{Name: g.Name, Nodes: g.Nodes, Topology: fleet.Cluster}.WithRecoveryPolicyOf(c.policy)
+		*g = fleet.GroupSpec{Name: g.Name, Nodes: g.Nodes, Topology: fleet.Cluster}.WithPoliciesOf(c.policy)
 		rec.Spec = rec.Spec.WithDefaults()
 		s.write(rec, false)
 		s.has(rec, 0)

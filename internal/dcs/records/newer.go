@@ -33,6 +33,10 @@ func responseSetting(g fleet.GroupSpec) string {
 		return "replace_onto_survivors"
 	case g.PromoteAfter != 0:
 		return "promote_after"
+	case g.PreferredMaster.IsSet():
+		return "preferred_master"
+	case g.AnnounceZone:
+		return "announce_zone"
 	}
 	return g.FaultResponse()
 }
