@@ -163,6 +163,8 @@ type State struct {
 	// Problems maps the keys of unreadable records, except reports, to their errors. Those records
 	// are missing from the fields above.
 	Problems map[string]string
+	// Locations is nil except on Kubernetes.
+	Locations *Locations
 }
 
 // WhyUnresponsive returns why a node's agent is considered offline before its session expires, which takes

@@ -24,6 +24,8 @@ type GroupView struct {
 	Nodes    map[string]NodeView `json:"nodes,omitempty"`
 	Requests []Operation         `json:"requests,omitempty"`
 	Problems map[string]string   `json:"problems,omitempty"`
+	// Locations is nil except on Kubernetes.
+	Locations *Locations `json:"locations,omitempty"`
 }
 
 // NodeView is a node's goal and report with the instances of one group.
@@ -75,6 +77,9 @@ func (p Parts) GroupView(keys Keys, group, by string) GroupView {
 		v.Nodes[node], newest = n, max(newest, state.Goals[node].Epoch, state.Reports[node].Report.Epoch)
 	}
 	v.thinLayouts()
+	if state.Locations != nil {
+		v.Locations = new(state.Locations.visibleTo(p.nodes[group]))
+	}
 	if state.Control != nil {
 		v.Control = new(state.Control.visibleUpTo(newest))
 	}
@@ -178,7 +183,8 @@ func (v GroupView) WithoutHeartbeat() GroupView {
 // State converts v to a State. It is valid while the coordinator that wrote v is the leader.
 func (v GroupView) State(now time.Time) State {
 	state := State{Now: now, Spec: v.Spec, Control: v.Control, Leader: &v.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
-		Reports: map[string]ReportRecord{}, Requests: map[string]Operation{}, Silent: map[string]MissedCheck{}, Problems: v.Problems}
+		Reports: map[string]ReportRecord{}, Requests: map[string]Operation{}, Silent: map[string]MissedCheck{}, Problems: v.Problems,
+		Locations: v.Locations}
 	if v.Group != nil {
 		state.Groups[v.Name] = *v.Group
 	}

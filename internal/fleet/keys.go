@@ -19,6 +19,10 @@ func (k Keys) Spec() string { return k.prefix + "spec" }
 // SpecPart returns the key of one group's part of the spec; name is "<group>/<revision>".
 func (k Keys) SpecPart(name string) string { return k.prefix + "spec/" + name }
 
+// Locations returns the key of the Locations, written by the Kubernetes operator. It begins with Spec, so whatever
+// reads or watches the spec covers it.
+func (k Keys) Locations() string { return k.Spec() + ".locations" }
+
 // Control returns the control record's key, written by the leader and watched by all agents.
 func (k Keys) Control() string { return k.prefix + "control" }
 

@@ -31,9 +31,6 @@ func (p PreferredMasterSpec) Wait() time.Duration {
 	return cmp.Or(p.ReturnAfter, DefaultReturnAfter).Std()
 }
 
-// ZoneOf returns the zone that a node is in, or "". It decides what is near; Report.Zone decides what fails together.
-func (st State) ZoneOf(node string) string { return st.Reports[node].Report.Zone }
-
 // PreferredNodes returns the nodes of g on which its master belongs.
 func (st State) PreferredNodes(g GroupSpec) []string {
 	p := g.PreferredMaster

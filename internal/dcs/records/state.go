@@ -104,6 +104,9 @@ func (ca *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fle
 		switch {
 		case e.Key == keys.Spec():
 			state.Spec = ca.specOf(&state, keys, e, entries)
+		case e.Key == keys.Locations():
+			l, _ := Decode[fleet.Locations](e.Key, e.Value) // empty on failure, which must not stop the coordinator
+			state.Locations = &l
 		case e.Key == keys.Control():
 			if c, ok := decode[fleet.Control](&state, e); ok {
 				state.Control = &c
