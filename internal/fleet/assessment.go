@@ -59,6 +59,8 @@ type Assessment struct {
 	Site *SiteStatus `json:"site,omitempty"`
 	// InSync is the in-sync set of a synchronous group.
 	InSync *InSyncReport `json:"in_sync,omitempty"`
+	// Preference is set if the spec has `preferred_master`. It does not affect State.
+	Preference *Preference `json:"preferred_master,omitempty"`
 	// Progress lists the servers that are loading, syncing or saving.
 	Progress []ServerProgress `json:"progress,omitempty"`
 	// Proxies lists the group's proxies, if the token can read their reports.

@@ -65,6 +65,8 @@ type Group struct {
 	Backups *Backups `json:"backups,omitempty"`
 	// Countdown is set while a node of the group awaits automatic replacement.
 	Countdown Countdown `json:"countdown,omitzero"`
+	// Return is set if the spec has preferred_master.
+	Return MasterReturn `json:"return,omitzero"`
 	// Takeovers lists the automatic replacements, which an outdated spec file must not undo.
 	Takeovers []Takeover `json:"takeovers,omitempty"`
 	// Site is the result of the last promotion or demotion. State.Site returns the effective state.

@@ -110,6 +110,10 @@ type Operation struct {
 	With string `json:"with,omitempty"`
 	// To is a switchover's target node. Node may then be empty, meaning the current master.
 	To string `json:"to,omitempty"`
+	// Favored is the preferred node that a switchover without To promotes if it can.
+	Favored string `json:"favored,omitempty"`
+	// Release makes a switchover end an operator's choice of the master instead of moving it.
+	Release bool `json:"release,omitempty"`
 	// Into is the group that a restore or an import fills. It is not among Groups, because it does not change what the
 	// group runs. Renewals counts how often the command has confirmed that it still runs.
 	Into     string `json:"into,omitempty"`

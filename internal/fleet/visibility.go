@@ -51,7 +51,7 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 // visibleTo returns an operation as one of its groups may see it. all are the operations that it may be waiting for.
 func (op Operation) visibleTo(group string, all map[string]Operation) Operation {
 	o := Operation{Format: op.Format, ID: op.ID, Kind: op.Kind, By: op.By, At: op.At, Node: op.Node, With: op.With, To: op.To,
-		Code: op.Code, Parent: op.Parent,
+		Code: op.Code, Parent: op.Parent, Favored: op.Favored, Release: op.Release,
 		Agreed: op.Agreed, Force: op.Force, Within: op.Within, Ask: op.Ask, Rollout: op.Rollout, Windows: op.Windows, Part: op.Part,
 		Groups: []string{group}, Phase: op.Phase, Since: op.Since, Paused: op.Paused, Halted: op.Halted, Resumed: op.Resumed, Refused: op.Refused,
 		Aborted: op.Aborted, Extend: op.Extend,

@@ -90,7 +90,7 @@ func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 		"control":                  {view.Control, "FleetID Recipient"},
 		"goal":                     {view.Nodes["n1"].Goal, "FleetID Node Drained"},
 		"report":                   {view.Nodes["n1"].Report, "Node Agent Boot MachineID Address Hostname HTTP FleetID Problem Code Zone HTTPSIssuer Modules Labels Engines OtherEngines Keys DeletedBinary Beside"},
-		"request":                  {view.Requests[0], "ID Kind By Code Parent Node With To Agreed Force Ask Rotation Rollout Part Phase Paused"},
+		"request":                  {view.Requests[0], "ID Kind By Code Parent Node With To Favored Agreed Force Ask Rotation Rollout Part Phase Paused"},
 		"rotation":                 {view.Requests[0].Rotation, "Without Recipient Machines"},
 		"event of one group":       {visible("", "main", false), "Who Node What Why Code Move Marks"},
 		"event of an operation":    {visible("", "main", true), "Who Node What Code"},
