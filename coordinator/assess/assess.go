@@ -63,6 +63,14 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	}
 	a.Certificates = v.certificates()
 	a.Indispensable = v.indispensableZones()
+	for _, node := range g.AllNodes() {
+		if zone := state.ZoneOf(node); zone != "" {
+			if a.Zones == nil {
+				a.Zones = map[string]string{}
+			}
+			a.Zones[node] = zone
+		}
+	}
 	v.addShards(&a)
 	a.State, a.Reason = v.state(checks)
 	if phrases := v.unmentionedProgress(a.Reason); len(phrases) > 0 {

@@ -41,6 +41,8 @@ type Assessment struct {
 	// loss would leave cluster slots unserved, or a Sentinel group without failover or writes.
 	Shards        []ShardStatus `json:"shards,omitempty"`
 	Indispensable []string      `json:"would_not_survive,omitempty"`
+	// Zones maps each of the group's nodes to its zone, if it has one.
+	Zones map[string]string `json:"zones,omitempty"`
 	// Unheard lists the nodes whose instances neither an agent nor a peer reports on.
 	Unheard []string `json:"unheard,omitempty"`
 	// Drained lists the group's drained nodes.
