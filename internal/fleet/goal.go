@@ -85,6 +85,8 @@ type InstanceGoal struct {
 	Config Directives `json:"config,omitempty"`
 	// OnDrift is copied from the spec.
 	OnDrift string `json:"on_drift,omitempty"`
+	// Zone is the value for ZoneDirective. It is set for a server whose group has announce_zone.
+	Zone string `json:"zone,omitempty"`
 	// Seed is set only until the group first serves. After bootstrap, a goal assigns no role
 	// (promise sentinel-owns-master).
 	Seed *Seed `json:"seed,omitempty"`

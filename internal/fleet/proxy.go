@@ -71,6 +71,11 @@ type Route struct {
 	Synchronous bool `json:"synchronous,omitempty"`
 	// NodeTimeout is a cluster's node timeout. It is zero if the leader is of release 0.5.0 or earlier.
 	NodeTimeout Duration `json:"node_timeout,omitempty"`
+	// Zones maps the servers' nodes to their zones, or to "" if they have none. It lacks the nodes that have no report,
+	// and all nodes if the leader is of release 0.5.0 or earlier.
+	Zones map[string]string `json:"zones,omitempty"`
+	// Drained lists the servers' nodes that may go down at any time.
+	Drained []string `json:"drained,omitempty"`
 }
 
 // ProxyState is a proxy's lifecycle state.
@@ -114,6 +119,8 @@ type ProxyReport struct {
 	KnowsSynchronous bool `json:"knows_synchronous,omitempty"`
 	// KnowsSamples is set if the proxy answers `redfleet clients`.
 	KnowsSamples bool `json:"knows_samples,omitempty"`
+	// Zone is the zone that the proxy runs in, if it knows.
+	Zone string `json:"zone,omitempty"`
 
 	// Deprecated: Use Endpoints.
 	Reach Endpoints `json:"-"`
@@ -180,6 +187,8 @@ type ProxyGroup struct {
 	// Synchronous is set while it holds the group's replies. ConfirmationMS is their recent mean wait, roughly rounded.
 	Synchronous    bool    `json:"synchronous,omitempty"`
 	ConfirmationMS float64 `json:"confirmation_ms,omitempty"`
+	// NoLocalReads explains why prefer_local_reads is set but has no effect.
+	NoLocalReads string `json:"no_local_reads,omitempty"`
 }
 
 // KeylessProxies returns a message naming the running proxies that could not decrypt the selected
@@ -235,4 +244,7 @@ type ProxyStatus struct {
 	Version string `json:"version"`
 	// ConfirmationMS is roughly how long the proxy has recently held each reply of a synchronous group, in milliseconds.
 	ConfirmationMS float64 `json:"confirmation_ms,omitempty"`
+	// Zone is the proxy's zone. NoLocalReads explains why its `prefer_local_reads` is set but has no effect.
+	Zone         string `json:"zone,omitempty"`
+	NoLocalReads string `json:"no_local_reads,omitempty"`
 }

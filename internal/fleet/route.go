@@ -19,7 +19,7 @@ func (p Parts) Route(group string) (Route, bool) {
 		for _, s := range g.Cluster.Members() {
 			r.Servers = append(r.Servers, Member{Node: s.Node, Addr: s.Addr(), ID: s.ID, Alias: s.Hostname})
 		}
-		return r, true
+		return r.withZones(p.state), true
 	}
 	r.Port, r.Servers = g.Servers[0].Addr.Port, g.Servers
 	r.Sentinels = g.arrivedVoters()
@@ -28,7 +28,23 @@ func (p Parts) Route(group string) (Route, bool) {
 	} else if r.Topology == Sentinel { // the first sentinels are still joining
 		r.Topology = Replication
 	}
-	return r, true
+	return r.withZones(p.state), true
+}
+
+// withZones returns r with the zones of its servers' nodes, and those of the nodes that are drained.
+func (r Route) withZones(st State) Route {
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(NodesOf(r.Servers)))) {
+		if _, reported := st.Reports[node]; reported {
+			if r.Zones == nil {
+				r.Zones = map[string]string{}
+			}
+			r.Zones[node] = st.ZoneOf(node)
+		}
+		if st.Drained(node) {
+			r.Drained = append(r.Drained, node)
+		}
+	}
+	return r
 }
 
 // newestGoal returns the group's newest committed goal. It skips held instances, because removed

@@ -9,6 +9,9 @@ import (
 // directivePattern matches every directive name of Redis and Valkey.
 var directivePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
 
+// ZoneDirective is the directive with which Valkey tells clients its zone.
+const ZoneDirective = "availability-zone"
+
 // config runs the checks that need no engine: each directive must fit on one line and must not be
 // managed by redfleet.
 func (v *validator) config(path string, g GroupSpec) {
@@ -26,6 +29,9 @@ func (v *validator) config(path string, g GroupSpec) {
 		first[lower] = name
 		if _, ok := SocketSwitch(name, g.Config[name]); ok {
 			continue
+		}
+		if lower == ZoneDirective && g.AnnounceZone {
+			v.errorf(at, "announce_zone sets %s to the zone of each node; remove this line or announce_zone", name)
 		}
 		if instead, owned := OwnedDirective(name); owned {
 			v.errorf(at, "%s", OwnedMessage(name, instead))

@@ -83,7 +83,7 @@ type Host struct {
 	Roles []string `toml:"roles"`
 	// SSH is the destination, as `[USER@]HOST[:PORT]` or a name in the OpenSSH configuration. Default: `address`.
 	SSH string `toml:"ssh,omitempty"`
-	// Zone is the node's [`zone`](settings.md#agenttoml). Default: unchanged.
+	// Zone is the [`zone`](settings.md#agenttoml) of the node and of its proxy. Default: unchanged.
 	Zone string `toml:"zone,omitempty"`
 	// Labels is the table of the node's `labels`, such as `{ rack = "12" }`. Default: unchanged.
 	Labels map[string]string `toml:"labels,omitempty"`
@@ -188,8 +188,11 @@ func (ch *checks) host(path string, h *Host, earlier []Host) {
 		}
 		h.DataDir = filepath.Clean(h.DataDir)
 	}
-	if !h.Has(RoleNode) && (h.Zone != "" || h.Labels != nil || h.DataDir != "") {
-		ch.addf(path+".roles", "zone, labels and data_dir apply only to the role %q", RoleNode)
+	if !h.Has(RoleNode) && (h.Labels != nil || h.DataDir != "") {
+		ch.addf(path+".roles", "labels and data_dir apply only to the role %q", RoleNode)
+	}
+	if !h.Has(RoleNode) && !h.Has(RoleProxy) && h.Zone != "" {
+		ch.addf(path+".roles", "zone applies only to the roles %q and %q", RoleNode, RoleProxy)
 	}
 	for i, role := range h.Roles {
 		ch.oneOf(element(path+".roles", i), role, []string{RoleNode, RoleCoordinator, RoleProxy, RoleConsulServer})
@@ -221,8 +224,8 @@ func CommentedHosts(h Hosts) string {
 			{"consul.server_name", "", `"localhost"`},
 		}) + `
 # A host can also have ssh = "admin@n1.example.com:22", if SSH does not use its address,
-# and replaces = "NAME", to take the place of a dead host. A node can have zone = "a",
-# labels = { rack = "12" } and data_dir = "/srv/redis".`
+# and replaces = "NAME", to take the place of a dead host. A node or a proxy can have zone = "a",
+# and a node labels = { rack = "12" } and data_dir = "/srv/redis".`
 	for _, host := range h.Hosts {
 		text += fmt.Sprintf("\n[[host]]\nname = %s\naddress = %s\nroles = %s\n", quoted(host.Name), quoted(host.Address), literal(reflect.ValueOf(host.Roles)))
 	}

@@ -41,6 +41,14 @@ type ProxyConfig struct {
 	// Local serves only this host. The proxy is left out of the shared Consul service, and no
 	// clients are redirected to it. Default: `false`.
 	Local bool `toml:"local,omitempty"`
+	// Zone is the [zone](docs/guides/zones.md) that the proxy runs in, named as in `agent.toml`.
+	Zone string `toml:"zone,omitempty"`
+	// ZoneFile is a file that contains the zone, for a proxy that learns it after it has started. It
+	// is read every 2 s, and overrides `zone` unless it is missing or empty.
+	ZoneFile string `toml:"zone_file,omitempty"`
+	// PreferLocalReads makes the read ports use a replica in the proxy's zone, then a master in that
+	// zone, and only then other zones. Default: `false`.
+	PreferLocalReads bool `toml:"prefer_local_reads,omitempty"`
 	// HTTP is the listen address for `/ready` and `/metrics`. Default: `address`, port 6481.
 	HTTP string `toml:"http,omitempty"`
 	// HTTPS serves metrics only over TLS, using the fleet CA. Requires a TLS group. Default:
@@ -118,6 +126,8 @@ type ProxyGroupConfig struct {
 	TLS fleet.TLSStage `toml:"tls,omitempty"`
 	// InDoubt overrides `in_doubt` for this group. Default: the top-level value.
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
+	// PreferLocalReads overrides `prefer_local_reads` for this group. Default: the top-level value.
+	PreferLocalReads *bool `toml:"prefer_local_reads,omitempty"`
 }
 
 // InDoubt is how a proxy reports a command that may or may not have been executed.
@@ -133,6 +143,11 @@ const (
 // ClosesInDoubt reports whether a group's clients are disconnected instead of getting the INDOUBT reply.
 func (c ProxyConfig) ClosesInDoubt(group string) bool {
 	return cmp.Or(c.Group[group].InDoubt, c.InDoubt) == InDoubtClose
+}
+
+// PrefersLocalReads reports whether a group's read port prefers the proxy's zone.
+func (c ProxyConfig) PrefersLocalReads(group string) bool {
+	return *cmp.Or(c.Group[group].PreferLocalReads, &c.PreferLocalReads)
 }
 
 // TLSOf returns the effective TLS setting for a group's clients.

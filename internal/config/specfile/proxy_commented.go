@@ -40,6 +40,9 @@ func proxyNotes() []keyNote {
 		{"balancer_port", "", "9379"},
 		{"balancer_read_port", "", "9380"},
 		{"local", "Serve only this host. The proxy is left out of the shared Consul service, and no\nclients are redirected to it.", "false"},
+		{"zone", "Zone that the proxy runs in, named as in agent.toml, or a file that contains it.", `"rack-1"`},
+		{"zone_file", "", `"/etc/redfleet/zone"`},
+		{"prefer_local_reads", "Read from a replica in that zone, then from a master in it, and only then from other zones.", "true"},
 		{"http", "Listen address for /ready and /metrics. Default: port 6481 of address.", `"10.0.0.11:6481"`},
 		{"https", "Serve metrics only over TLS, using the fleet CA. Requires a group with TLS.", "true"},
 		{"groups", "Groups to serve. Default: all.", `["sessions"]`},
@@ -74,5 +77,6 @@ func proxyGroupNotes() []keyNote {
 			"and add this line under [Service]:\nLoadCredential=sessions.password:/etc/redfleet/sessions.password", `"/etc/redfleet/sessions.password"`},
 		{"tls", "Overrides tls for this group.", `"both"`},
 		{"in_doubt", "Overrides in_doubt for this group.", `"close"`},
+		{"prefer_local_reads", "Overrides prefer_local_reads for this group.", "true"},
 	}
 }
