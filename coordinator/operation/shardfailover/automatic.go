@@ -20,6 +20,9 @@ const (
 	backOff = 30 * time.Second
 	// maxAttempts bounds the automatic switchovers that may fail in a row, since each one pauses writes.
 	maxAttempts = 5
+	// returnGap is the least time between two returns of a master to a node on which it has failed in between. It doubles
+	// with each such return, up to maxReturnGap, and starts again after a return that has lasted.
+	returnGap, maxReturnGap = time.Minute, time.Hour
 )
 
 func startAutomatic(state fleet.State, o operation.Options) (operation.Step, bool) {
@@ -117,7 +120,27 @@ func (c Cluster) forSpreading() (fleet.Operation, bool) {
 		return fleet.Operation{}, false
 	}
 	op, due := c.nextSpreading(c.choices(chosen))
-	return op, due && c.canStart(op)
+	return op, due && !c.state.Now.Before(c.nextReturn(op.Cluster.Shards[0], op.To)) && c.canStart(op)
+}
+
+// nextReturn returns the earliest time for spreading a shard's master to node again. A server that crashes whenever it is
+// master would otherwise get the role back within seconds, and each crash can lose writes.
+func (c Cluster) nextReturn(shard int, node string) (at time.Time) {
+	gap := returnGap
+	for _, op := range c.pastSwitchovers() {
+		moved := slices.ContainsFunc(Moves(op), func(m Move) bool { return m.Shard == shard && m.Moved })
+		switch {
+		case !moved:
+		case op.ByCode() != fleet.CodeSpreadMasters: // a planned move explains why the master has left
+			at, gap = time.Time{}, returnGap
+		case op.To == node:
+			if lasted := op.Since.After(at.Add(returnGap)); lasted {
+				gap = returnGap
+			}
+			at, gap = op.Since.Add(gap), min(2*gap, maxReturnGap)
+		}
+	}
+	return at
 }
 
 // awaitsOldMaster reports whether a shard's previous master is about to be in sync again, as after a reboot of its

@@ -101,6 +101,39 @@ func TestApart(t *testing.T) {
 	}
 }
 
+func TestAMasterThatKeepsFailingReturnsEverLater(t *testing.T) {
+	type past struct {
+		by, to string
+		shard  int
+		ago    time.Duration
+	}
+	returned := func(ago time.Duration) past { return past{fleet.BySpreadMasters, "n1", 1, ago} }
+	for name, c := range map[string]struct {
+		history []past
+		due     bool
+	}{
+		"just returned":         {[]past{returned(time.Minute - 1)}, false},
+		"a minute ago":          {[]past{returned(time.Minute)}, true},
+		"the third time":        {[]past{returned(7 * time.Minute), returned(6 * time.Minute), returned(4*time.Minute - 1)}, false},
+		"after four minutes":    {[]past{returned(7 * time.Minute), returned(6 * time.Minute), returned(4 * time.Minute)}, true},
+		"one has lasted":        {[]past{returned(7 * time.Minute), returned(6 * time.Minute), returned(time.Minute)}, true},
+		"another shard or node": {[]past{{fleet.BySpreadMasters, "n1", 3, 0}, {fleet.BySpreadMasters, "n2", 1, 0}}, true},
+		"it left for a reboot":  {[]past{returned(time.Second), {fleet.BySystemd + "n1", "", 1, 0}}, true},
+	} {
+		f := newFixture(1)
+		f.move(1, 1)
+		for i, p := range c.history {
+			f.was(p.by, false, p.ago, Move{Shard: p.shard, Moved: true})
+			op := f.Requests[fmt.Sprintf("%02d", i)]
+			op.To = p.to
+			f.Requests[op.ID] = op
+		}
+		if got := f.own(); (got != "") != c.due {
+			t.Errorf("%s: the switchover is %q", name, got)
+		}
+	}
+}
+
 // A node that is offline may never return, so masters on the other nodes are separated without waiting for it.
 func TestOnlyAnOldMasterOnARunningNodeIsAwaited(t *testing.T) {
 	f := newFixture(1)
