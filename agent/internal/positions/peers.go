@@ -45,9 +45,6 @@ func connectBoards(via redis.Network, g *fleet.InstanceGoal, password secret.Pas
 
 // exchange leaves own on every board, and reads the other answers into r if read is set.
 func (b boards) exchange(ctx context.Context, r *Replies, own newest.Answer, read bool) {
-	if !own.Master {
-		own.History = nil
-	}
 	note, _ := json.Marshal(own) // cannot fail
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

@@ -112,8 +112,12 @@ func (ro *round) observeServer(ctx context.Context, info redis.Info) {
 		ro.last = ro.memory.Answer(ro.node, false)
 		ro.last.Position, ro.last.History = ro.sample(ctx, replID), ro.record.History
 	case ro.unnamed && !master: // a full sync has replaced the data, and a peer knows the term
+		history := ro.last.History
 		ro.last = ro.memory.Answer(ro.node, false)
 		ro.last.Position = newest.Position{ReplID: info.ReplID, Offset: info.Offset, Written: info.Offset}
+		if ro.goal.Cluster != nil && ro.record.Master && ro.record.RunID == info.RunID && !ro.paused {
+			ro.last.History = history // it was the master a moment ago, and its successor may need these terms
+		}
 	default:
 		ro.last = ro.atRest()
 	}
@@ -252,7 +256,11 @@ func (ro *round) beginTerm(ctx context.Context, c newest.Case, servers []fence.S
 	uncompared := ro.goal.Cluster != nil && !ro.live && ro.record.Master
 	switch {
 	case info.Role == fleet.RoleMaster:
-		if uncompared && info.SecondOffset > 0 {
+		if history := ro.continuedHistory(c, servers); history != nil {
+			ro.reportDiscarded(ctx, history)
+			ro.record.History = history
+			from = newest.Answer{Position: newest.Position{ReplID: info.ReplID2, Offset: info.SecondOffset - 1}}
+		} else if uncompared && info.SecondOffset > 0 {
 			ro.reportDiscarded(ctx, nil)
 		}
 		if len(info.Replicas) == 0 {

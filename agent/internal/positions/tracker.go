@@ -208,7 +208,7 @@ func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	}
 	t.last.Sent = time.Now().UnixMilli()
 	replies := l.Replies()
-	t.boards.exchange(ctx, replies, t.last, read)
+	t.boards.exchange(ctx, replies, ro.answerForPeers(), read)
 	queries.Wait()
 	copies := replies.Copies(t.last, servers)
 	hasMaster := ro.current || slices.ContainsFunc(copies.Answers, func(a newest.Answer) bool { return a.Master && a.Running })

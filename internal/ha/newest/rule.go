@@ -47,7 +47,7 @@ type Answer struct {
 	// Counts is false for a node that is new or has lost its records, and so may have forgotten a write.
 	Counts    bool       `json:"counts,omitempty"`
 	Remembers []Sighting `json:"remembers,omitempty"`
-	// History is that of the node's PositionRecord. Only a master sends it to its peers.
+	// History is that of the node's PositionRecord. Only masters and a cluster's synced replicas send it to their peers.
 	History []Span `json:"history,omitempty"`
 	// Partial is set for a node of an earlier release whose copy cannot be compared.
 	Partial bool `json:"-"`
