@@ -25,7 +25,8 @@ func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now ti
 
 func groupRecords(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.State, error) {
 	k := fleet.KeysOf(name)
-	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.SpecPart(group + "/"), k.Operations()})
+	optional := []string{k.SpecPart(group + "/"), k.Locations(), k.Operations()}
+	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, optional)
 	if err != nil {
 		return fleet.State{}, err
 	}

@@ -21,6 +21,7 @@ func TestLoadGroup(t *testing.T) {
 	all := []consul.Op{
 		consul.Set(k.Spec(), []byte(`{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"a","nodes":["n1"]},{"name":"b","nodes":["n10"]}]}}`)),
 		consul.Set(k.Control(), []byte(`{"format":1}`)), consul.Set(k.Group("a"), []byte(`{"format":1,"name":"a"}`)),
+		consul.Set(k.Locations(), []byte(`{"format":1,"zones":{"n1":"east"}}`)),
 	}
 	for _, node := range []string{"n1", "n10", "n2"} {
 		record := []byte(`{"format":1,"node":"` + node + `"}`)
@@ -40,6 +41,9 @@ func TestLoadGroup(t *testing.T) {
 		state, err := LoadGroup(t.Context(), client, "shop", "a", time.Now())
 		if got := strings.Join(slices.Sorted(maps.Keys(state.Reports)), " "); err != nil || got != step.want || state.Control == nil || state.Services == nil {
 			t.Errorf("the reports of %q, want %q; %v", got, step.want, err)
+		}
+		if got := state.ZoneOf("n1"); got != "east" {
+			t.Errorf("the zone of n1 is %q", got)
 		}
 	}
 }
