@@ -99,6 +99,9 @@ func (p *pass) takeOver(ctx context.Context, store *consul.Client) (err error) {
 			return err
 		}
 	}
+	if err := p.publishLocations(ctx, store); err != nil { // without them, the names of nodes would count as zones
+		return err
+	}
 	return endSession(ctx, store, fleet.KeysOf(p.g.Name).Lease()) // its coordinator can no longer write
 }
 

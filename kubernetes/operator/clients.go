@@ -27,7 +27,8 @@ func (g group) clientService() *corev1.Service {
 	selector[labelReachable] = "true"
 	return &corev1.Service{ObjectMeta: g.meta(g.Name, componentProxy), Spec: corev1.ServiceSpec{
 		Selector: selector, Ports: []corev1.ServicePort{port("redis", redisPort, 7379), port("read", readPort, 8379),
-			port("proxy", 7379, 7379), port("proxy-read", 8379, 8379)}}}
+			port("proxy", 7379, 7379), port("proxy-read", 8379, 8379)},
+		TrafficDistribution: g.Spec.TrafficDistribution}}
 }
 
 // proxyDeployment returns the proxies behind the Service with this address. They refuse plaintext if tlsOnly is set.
@@ -73,6 +74,9 @@ func (g group) proxySettings(service string, tlsOnly bool) map[string]string {
 		"REDFLEET_IN_DOUBT": "close", "REDFLEET_TLS_NAMES": strings.Join(append(g.serviceNames(), c.Names...), ",")}
 	if tlsOnly {
 		env["REDFLEET_TLS"] = "on"
+	}
+	if g.Spec.PreferLocalReads { // the route has each proxy's zone
+		env["REDFLEET_PREFER_LOCAL_READS"] = "true"
 	}
 	awaitsExternalPorts := g.selectsByPort() && g.Status.External == nil
 	if c.SecretName != "" && !awaitsExternalPorts {

@@ -6,10 +6,6 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
@@ -21,40 +17,16 @@ import (
 // switchoverInterval separates two attempts to move a master off a cordoned node.
 const switchoverInterval = 10 * time.Second
 
-// onlyCordon reduces a cached Node to what the operator reads.
-func onlyCordon(obj any) (any, error) {
-	if n, isNode := obj.(*corev1.Node); isNode {
-		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion},
-			Spec: corev1.NodeSpec{Unschedulable: n.Spec.Unschedulable}}, nil
-	}
-	return obj, nil
-}
-
-// groupsOnCordonedNode returns the resources with a member on a node, if it is cordoned.
-func (o *operator) groupsOnCordonedNode(ctx context.Context, node client.Object) (groups []reconcile.Request) {
-	var pods corev1.PodList
-	if node.(*corev1.Node).Spec.Unschedulable {
-		_ = o.cached.List(ctx, &pods, client.MatchingLabels{labelComponent: componentMember}, client.UnsafeDisableDeepCopy) // empty on failure
-	}
-	for i := range pods.Items {
-		if pod := &pods.Items[i]; pod.Spec.NodeName == node.GetName() {
-			groups = append(groups, reconcile.Request{NamespacedName: client.ObjectKey{Namespace: pod.Namespace, Name: pod.Labels[labelInstance]}})
-		}
-	}
-	return groups
-}
-
 // leaveCordonedNodes starts a switchover as soon as a master's node is cordoned, before a drain evicts anything.
 func (p *pass) leaveCordonedNodes(ctx context.Context) error {
 	var cordoned, staying []string
 	for _, pod := range p.listPods(ctx, p.g.labels(componentMember)) {
-		var node corev1.Node
-		switch err := p.cached.Get(ctx, client.ObjectKey{Name: pod.Spec.NodeName}, &node); {
-		case err != nil, !isReady(&pod): // a stopping master requests its own switchover
-		case node.Spec.Unschedulable:
-			cordoned = append(cordoned, pod.Labels[labelMember])
+		switch member := pod.Labels[labelMember]; {
+		case p.nodes.get(pod.Spec.NodeName) == nil, !isReady(&pod): // a stopping master requests its own switchover
+		case p.state.IsCordoned(member):
+			cordoned = append(cordoned, member)
 		default:
-			staying = append(staying, pod.Labels[labelMember])
+			staying = append(staying, member)
 		}
 	}
 	switching := func(op fleet.Operation) bool {
@@ -63,7 +35,8 @@ func (p *pass) leaveCordonedNodes(ctx context.Context) error {
 	if len(cordoned) == 0 || !p.serving() || p.isOpen(switching) {
 		return nil
 	}
-	from, to := chooseSwitchover(assess.Group(p.state, p.g.Name), cordoned, staying)
+	preferred := p.state.PreferredNodes(fleet.GroupSpec{Nodes: staying, PreferredMaster: p.g.preferredMaster()})
+	from, to := chooseSwitchover(assess.Group(p.state, p.g.Name), cordoned, slices.Concat(preferred, staying))
 	if from == "" {
 		return nil
 	}
@@ -74,7 +47,7 @@ func (p *pass) leaveCordonedNodes(ctx context.Context) error {
 	}
 	op := failover.For(p.state, fleet.Operation{}, ulid.Make().String(), p.g.Name, from, failover.ChecksIgnoredWhenStopping()...)
 	op.By = "operator, because the node of " + from + " is cordoned"
-	op.To = to
+	op.To, op.Code = to, fleet.CodeNodeCordoned
 	op.Within = failover.ShortRecoveryTimeout
 	value, err := records.Encode(op)
 	if err == nil {
@@ -86,15 +59,17 @@ func (p *pass) leaveCordonedNodes(ctx context.Context) error {
 }
 
 // chooseSwitchover returns a cordoned master that has a replica on another node. It names the successor only if
-// another replica is cordoned too, because steering takes time.
+// another replica is cordoned too, because steering takes time. The successor is the first of staying that is in sync.
 func chooseSwitchover(a fleet.Assessment, cordoned, staying []string) (from, to string) {
 	for _, s := range append(a.Shards, fleet.ShardStatus{Master: a.Master, Replicas: a.Replicas}) {
-		fit := slices.IndexFunc(s.Replicas, func(r fleet.ReplicaStatus) bool { return r.Link == "up" && slices.Contains(staying, r.Node) })
+		fit := slices.IndexFunc(staying, func(member string) bool {
+			return slices.ContainsFunc(s.Replicas, func(r fleet.ReplicaStatus) bool { return r.Link == "up" && r.Node == member })
+		})
 		if s.Master == nil || !slices.Contains(cordoned, s.Master.Node) || fit < 0 {
 			continue
 		}
 		if slices.ContainsFunc(s.Replicas, func(r fleet.ReplicaStatus) bool { return slices.Contains(cordoned, r.Node) }) {
-			to = s.Replicas[fit].Node
+			to = staying[fit]
 		}
 		return s.Master.Node, to
 	}

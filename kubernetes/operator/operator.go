@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/scheme"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/events"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -60,6 +61,7 @@ type operator struct {
 	cached, live client.Client
 	events       events.EventRecorder
 	fleets       *fleets
+	nodes        *nodes
 	secrets      secrets
 	ca           []byte
 }
@@ -96,8 +98,7 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 		Cache: cache.Options{
 			DefaultLabelSelector: labels.SelectorFromSet(labels.Set{labelManager: manager}), DefaultTransform: cache.TransformStripManagedFields(),
 			DefaultNamespaces: namespaces,
-			ByObject: map[client.Object]cache.ByObject{&v1alpha1.RedisGroup{}: all, &corev1.Secret{}: all,
-				&corev1.Node{}: {Label: labels.Everything(), Transform: onlyCordon}},
+			ByObject:          map[client.Object]cache.ByObject{&v1alpha1.RedisGroup{}: all, &corev1.Secret{}: all},
 		},
 	})
 	if err != nil {
@@ -108,6 +109,12 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 		return err
 	}
 	o.secrets.cached, o.secrets.live = o.cached, o.live
+	core, err := corev1client.NewForConfig(config)
+	if err != nil {
+		return err
+	}
+	o.nodes = newNodes(core.Nodes())
+	go o.nodes.informer.RunWithContext(ctx)
 	host, port, err := net.SplitHostPort(o.StoreAddress)
 	if err != nil {
 		return err
@@ -132,7 +139,7 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 		return store.NewGateway(o.live, o.fleets.storeOf).Serve(ctx, ":"+port, pair)
 	})
 	for _, err := range []error{o.watch(m, changes), m.Add(serve), m.Add(ctrl.RunnableFunc(o.watchProxies)),
-		m.Add(ctrl.RunnableFunc(o.labelLeader)),
+		m.Add(ctrl.RunnableFunc(o.labelLeader)), m.GetFieldIndexer().IndexField(ctx, &corev1.Pod{}, indexNode, nodeOfPod),
 		m.AddHealthzCheck("ping", healthz.Ping), m.AddMetricsServerExtraHandler(metricsPath, o.metrics())} {
 		if err != nil {
 			return err
@@ -141,11 +148,11 @@ func Run(ctx context.Context, config *rest.Config, options Options) error {
 	return m.Start(ctx)
 }
 
-// watch reconciles a resource when it, one of its objects or password Secrets, or its records change.
+// watch reconciles a resource when it, one of its objects, password Secrets or Nodes, or its records change.
 func (o *operator) watch(m ctrl.Manager, changes <-chan event.GenericEvent) error {
 	edited := predicate.Or[client.Object](predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{})
 	b := builder.ControllerManagedBy(m).For(&v1alpha1.RedisGroup{}, builder.WithPredicates(edited)).
-		Watches(&corev1.Node{}, handler.EnqueueRequestsFromMapFunc(o.groupsOnCordonedNode)).
+		WatchesRawSource(o.nodeChanges()).
 		WithOptions(controller.Options{MaxConcurrentReconciles: 8, ReconciliationTimeout: time.Minute}).
 		WatchesRawSource(source.Channel(changes, &handler.EnqueueRequestForObject{})).
 		WatchesMetadata(&corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(o.usersOfSecret))

@@ -105,6 +105,10 @@ func (p *pass) run(ctx context.Context) (err error) {
 		return err
 	}
 	p.fleet = f
+	// The coordinator has to know of a cordon before the switchover, or it could return the master to that node.
+	if err := p.publishLocations(ctx, f.target.Client); err != nil {
+		return err
+	}
 	ended := p.endJobs(ctx)
 	switch {
 	case p.shouldHibernate(ctx):
@@ -118,6 +122,7 @@ func (p *pass) run(ctx context.Context) (err error) {
 // maintain brings the group and its objects in line with a valid resource.
 func (p *pass) maintain(ctx context.Context) error {
 	p.members, p.current = p.g.wantedMembers(p.state), p.currentPasswords(ctx)
+	p.warnings = append(p.warnings, p.zoneWarnings(ctx)...)
 	for _, name := range []string{p.g.account() + backupSuffix, p.g.account()} {
 		account, err := ensure(ctx, p, &corev1.ServiceAccount{ObjectMeta: p.g.meta(name, "")})
 		if err != nil {

@@ -85,6 +85,7 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{},
 		Modules: s.Modules, MaxLag: duration(s.MaxLag), OnCrash: s.OnCrash,
 		OnReplicaError: s.OnReplicaError, OnSlowDisk: s.OnSlowDisk,
+		PreferredMaster: g.preferredMaster(), AnnounceZone: s.AnnounceZone,
 		Sentinel: fleet.SentinelSpec{LostAfter: duration(s.LostAfter)}}
 	if shards, copies := g.shape(); g.isCluster() {
 		out.Shards = shards
@@ -160,7 +161,9 @@ func inResourceTerms(problems []string) string {
 	fields := strings.NewReplacer("spec.user[", "spec.users[", "spec.sentinel.nodes", "spec.members", "spec.sentinel.", "spec.",
 		"spec.cluster.node_timeout", "spec.downAfter", ".password.file", ".passwordSecret", "spec.nodes", "spec.members",
 		"down_after", "downAfter", "lost_after", "lostAfter", "max_lag", "maxLag", "on_crash", "onCrash",
-		"on_replica_error", "onReplicaError", "on_slow_disk", "onSlowDisk")
+		"on_replica_error", "onReplicaError", "on_slow_disk", "onSlowDisk",
+		"preferred_master.nodes", "preferredMaster.members", "preferred_master", "preferredMaster",
+		"return_after", "returnAfter", "announce_zone", "announceZone")
 	var reworded []string
 	for _, p := range problems {
 		reworded = append(reworded, fields.Replace(specPosition.ReplaceAllString(p, "spec.")))
@@ -173,7 +176,7 @@ func (g group) validate() error {
 	_, specErr := g.fleetSpec(g.wantedMembers(fleet.State{}))
 	_, memberErr := g.statefulSet(g.member(0), "", 0)
 	_, proxyErr := g.proxyDeployment("", false)
-	return cmp.Or(specErr, memberErr, proxyErr, validateMetadata(g.Spec.InheritedMetadata))
+	return cmp.Or(g.validatePreferredMembers(), specErr, memberErr, proxyErr, validateMetadata(g.Spec.InheritedMetadata))
 }
 
 func validateMetadata(m *v1alpha1.Metadata) error {

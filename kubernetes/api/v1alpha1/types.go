@@ -49,6 +49,7 @@ type RedisGroupList struct {
 // +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || self.?durability.orValue('fast') == 'fast'",message="storage.ephemeral needs durability: fast, because the other levels rely on volumes"
 // +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || !self.?hibernate.orValue(false)",message="hibernate needs volumes; with storage.ephemeral it would lose all data"
 // +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.lostAfter) && !has(self.onCrash)",message="lostAfter and onCrash are not allowed in a cluster, whose masters vote on failovers"
+// +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.preferredMaster)",message="preferredMaster is not allowed in a cluster, whose masters are spread"
 type Spec struct {
 	// Image of the engine, such as redis:8.0. A change replaces the pods one at a time.
 	// +kubebuilder:validation:MinLength=1
@@ -86,6 +87,15 @@ type Spec struct {
 	Hibernate bool `json:"hibernate,omitempty"`
 	// Never schedules two members on one node. A change replaces the pods one at a time.
 	RequireSeparateNodes bool `json:"requireSeparateNodes,omitempty"`
+	// Where the master of a Sentinel group belongs. It returns there in a switchover.
+	PreferredMaster *PreferredMaster `json:"preferredMaster,omitempty"`
+	// Sets each server's availability-zone to the zone of its node, if the engine has that directive.
+	AnnounceZone bool `json:"announceZone,omitempty"`
+	// Makes the read port of each proxy prefer servers in the proxy's zone. A change replaces the proxies.
+	PreferLocalReads bool `json:"preferLocalReads,omitempty"`
+	// Makes the Services prefer proxies close to the client. PreferClose needs Kubernetes 1.31, and the others 1.34.
+	// +kubebuilder:validation:Enum=PreferClose;PreferSameZone;PreferSameNode
+	TrafficDistribution *string `json:"trafficDistribution,omitempty"`
 	// CPU and memory of each member. A change replaces the pods one at a time.
 	Resources corev1.ResourceRequirements `json:"resources,omitempty"`
 	// Security context of all pods, instead of the user and group 999. With {}, OpenShift assigns them. A change
@@ -161,6 +171,21 @@ type Spec struct {
 //
 // +kubebuilder:validation:Pattern=`^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$`
 type Duration string
+
+// PreferredMaster names the members or the zone where the master belongs.
+//
+// +kubebuilder:validation:XValidation:rule="has(self.members) != has(self.zone)",message="set either members or zone"
+type PreferredMaster struct {
+	// Members that should run the master, such as shop-0. Use either this or zone.
+	// +kubebuilder:validation:MinItems=1
+	// +listType=set
+	Members []string `json:"members,omitempty"`
+	// Zone whose members should run the master, as in the label topology.kubernetes.io/zone of their nodes.
+	// +kubebuilder:validation:MinLength=1
+	Zone string `json:"zone,omitempty"`
+	// Time for which a master stays elsewhere, 5m by default and at least 5s. Each return that does not last doubles it.
+	ReturnAfter Duration `json:"returnAfter,omitempty"`
+}
 
 // Metadata holds labels and annotations.
 type Metadata struct {

@@ -59,6 +59,10 @@ spec:
           spec:
             description: Spec is the desired state of the group.
             properties:
+              announceZone:
+                description: Sets each server's availability-zone to the zone of its
+                  node, if the engine has that directive.
+                type: boolean
               backup:
                 description: Scheduled backups.
                 properties:
@@ -444,6 +448,36 @@ spec:
                   the pods one at a time.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              preferLocalReads:
+                description: Makes the read port of each proxy prefer servers in the
+                  proxy's zone. A change replaces the proxies.
+                type: boolean
+              preferredMaster:
+                description: Where the master of a Sentinel group belongs. It returns
+                  there in a switchover.
+                properties:
+                  members:
+                    description: Members that should run the master, such as shop-0.
+                      Use either this or zone.
+                    items:
+                      type: string
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                  returnAfter:
+                    description: Time for which a master stays elsewhere, 5m by default
+                      and at least 5s. Each return that does not last doubles it.
+                    pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$
+                    type: string
+                  zone:
+                    description: Zone whose members should run the master, as in the
+                      label topology.kubernetes.io/zone of their nodes.
+                    minLength: 1
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: set either members or zone
+                  rule: has(self.members) != has(self.zone)
               proxies:
                 default: 2
                 description: Number of proxies behind the group's Service.
@@ -871,6 +905,14 @@ spec:
                 x-kubernetes-validations:
                 - message: topology cannot be changed; import into a new group
                   rule: self == oldSelf
+              trafficDistribution:
+                description: Makes the Services prefer proxies close to the client.
+                  PreferClose needs Kubernetes 1.31, and the others 1.34.
+                enum:
+                - PreferClose
+                - PreferSameZone
+                - PreferSameNode
+                type: string
               users:
                 description: ACL users of applications.
                 items:
@@ -944,6 +986,9 @@ spec:
             - message: lostAfter and onCrash are not allowed in a cluster, whose masters
                 vote on failovers
               rule: self.topology != 'cluster' || !has(self.lostAfter) && !has(self.onCrash)
+            - message: preferredMaster is not allowed in a cluster, whose masters
+                are spread
+              rule: self.topology != 'cluster' || !has(self.preferredMaster)
           status:
             description: Status is the observed state of the group.
             properties:
