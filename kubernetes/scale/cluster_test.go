@@ -48,6 +48,12 @@ type cluster struct {
 
 // startCluster starts the daemons. It calls abort if one of them exits.
 func startCluster(t *testing.T, abort func()) *cluster {
+	c := startAPIServer(t, abort)
+	c.startOperator(t, abort)
+	return c
+}
+
+func startAPIServer(t *testing.T, abort func()) *cluster {
 	c, token := &cluster{dir: t.TempDir()}, rand.Text()
 	key, err := keyutil.MakeEllipticPrivateKeyPEM()
 	errtest.Must(t, err)
@@ -75,12 +81,15 @@ func startCluster(t *testing.T, abort func()) *cluster {
 	config.QPS = -1
 	c.Client, err = client.New(config, client.Options{Scheme: types})
 	errtest.Must(t, err)
-	token, err = c.token(t.Context(), "redfleet", "redfleet", authenticationv1.TokenRequestSpec{})
+	return c
+}
+
+func (c *cluster) startOperator(t *testing.T, abort func()) {
+	token, err := c.token(t.Context(), "redfleet", "redfleet", authenticationv1.TokenRequestSpec{})
 	errtest.Must(t, err)
 	t.Setenv("GOGC", "")
 	c.operator = start(t, abort, "../../bin/image/"+runtime.GOARCH+"/redfleet-operator", "--image=redfleet", "--namespace=redfleet",
 		"--store-address="+storeAddress, "--kubeconfig="+c.kubeconfig(t, "operator", token))
-	return c
 }
 
 func (c *cluster) write(t *testing.T, name, text string) (path string) {
