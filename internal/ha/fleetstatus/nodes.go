@@ -15,7 +15,7 @@ type Nodes struct {
 
 // Node is a node that has a report or appears in the spec.
 type Node struct {
-	// Name, Address, Zone and Labels are from agent.toml.
+	// Name, Address, Zone and Labels are from agent.toml. On Kubernetes, Zone is that of the pod's node.
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	Zone    string `json:"zone"`
@@ -60,7 +60,7 @@ func NewNodes(name string, state fleet.State) Nodes {
 	for _, node := range slices.Compact(names) {
 		r := state.Reports[node]
 		n := Node{
-			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
+			Name: node, Address: r.Report.Address, Zone: state.ZoneOf(node), Labels: r.Report.Labels,
 			Problem: problemOf(state, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.WithAliases().OtherEngines...),
 			Instances: []Instance{},
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,16 +17,17 @@ import (
 
 // shards returns a table of a cluster's masters, slots and replicas.
 func shards(a fleet.Assessment, s Style) table.Writer {
-	t := newTable(s, "shard", "role", "node", "address", "state")
+	t := newTable(s, "shard", "role", "node", "address", "zone", "state")
+	showZones(t, len(a.Zones) > 0, s)
 	for _, shard := range a.Shards {
 		number := strconv.Itoa(shard.Shard)
 		if m := shard.Master; m != nil {
-			t.AppendRow(table.Row{number, "master", m.Node, m.Addr.String(), formatSlots(shard)})
+			t.AppendRow(table.Row{number, "master", m.Node, m.Addr.String(), orDash(a.Zones[m.Node]), formatSlots(shard)})
 		} else if a.Site == nil || !a.Site.State.Follows() {
-			t.AppendRow(table.Row{number, "master", s.warn("none"), "", ""})
+			t.AppendRow(table.Row{number, "master", s.warn("none"), "", "", ""})
 		}
 		for _, r := range shard.Replicas {
-			t.AppendRow(table.Row{number, roleOf(r), r.Node, r.Addr.String(), link(a, r, s)})
+			t.AppendRow(table.Row{number, roleOf(r), r.Node, r.Addr.String(), orDash(a.Zones[r.Node]), link(a, r, s)})
 		}
 	}
 	return t
@@ -54,7 +56,8 @@ func formatSlots(shard fleet.ShardStatus) string {
 
 // proxies returns a table of a group's proxies.
 func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
-	t := newTable(s, "proxy", "address", "read port", "state")
+	t := newTable(s, "proxy", "address", "read port", "zone", "state")
+	showZones(t, slices.ContainsFunc(all, func(p fleet.ProxyStatus) bool { return p.Zone != "" }), s)
 	for _, p := range all {
 		words := []string{s.greenIf(p.OK, fleet.RouteStatus(p.State).DisplayName())}
 		if p.State == string(fleet.RouteIdle) {
@@ -79,7 +82,7 @@ func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
 		if p.ReadAddress.Port != 0 {
 			reads = strconv.Itoa(p.ReadAddress.Port)
 		}
-		t.AppendRow(table.Row{p.Name, orDash(p.Address.String()), orDash(reads), strings.Join(words, "; ")})
+		t.AppendRow(table.Row{p.Name, orDash(p.Address.String()), orDash(reads), orDash(p.Zone), strings.Join(words, "; ")})
 	}
 	return t
 }

@@ -127,6 +127,7 @@ func details(w io.Writer, a fleet.Assessment, s Style) error {
 		members := s.greenIf(len(set.Members) > len(a.Replicas), cmp.Or(strings.Join(set.Members, ", "), "none yet"))
 		lines += "\n  " + s.dim("in-sync set: ") + members + "\n  " + s.dim(fleetstatus.SynchronousScope)
 	}
+	lines += preference(a.Preference, s)
 	for _, node := range a.Drained {
 		effect := "its servers are not promoted"
 		if a.Topology == fleet.Cluster || a.InSync != nil {
@@ -158,17 +159,19 @@ func details(w io.Writer, a fleet.Assessment, s Style) error {
 
 // members returns the member table of a non-cluster group.
 func members(a fleet.Assessment, s Style) table.Writer {
-	t := newTable(s, "role", "node", "address", "state")
+	t := newTable(s, "role", "node", "address", "zone", "state")
+	showZones(t, len(a.Zones) > 0, s)
 	if a.Master != nil {
-		t.AppendRow(table.Row{"master", a.Master.Node, a.Master.Addr.String(), ""})
+		t.AppendRow(table.Row{"master", a.Master.Node, a.Master.Addr.String(), orDash(a.Zones[a.Master.Node]), ""})
 	} else if a.Site == nil || !a.Site.State.Follows() {
-		t.AppendRow(table.Row{"master", s.warn("none"), "", ""})
+		t.AppendRow(table.Row{"master", s.warn("none"), "", "", ""})
 	}
 	for _, r := range a.Replicas {
-		t.AppendRow(table.Row{roleOf(r), r.Node, r.Addr.String(), link(a, r, s)})
+		t.AppendRow(table.Row{roleOf(r), r.Node, r.Addr.String(), orDash(a.Zones[r.Node]), link(a, r, s)})
 	}
 	for _, status := range a.Sentinels {
-		t.AppendRow(table.Row{"sentinel", status.Node, status.Addr.String(), s.greenIf(status.OK, describeSentinel(a, status))})
+		t.AppendRow(table.Row{"sentinel", status.Node, status.Addr.String(), orDash(a.Zones[status.Node]),
+			s.greenIf(status.OK, describeSentinel(a, status))})
 	}
 	return t
 }

@@ -3,6 +3,7 @@ import { failedChecks } from '../advice.js';
 import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
 import { address, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
+import { placeOf } from '../preference.js';
 import { replacement } from '../replacement.js';
 import { now, state } from '../state.js';
 import { fleetFigures } from '../stats/figures.js';
@@ -80,12 +81,13 @@ function groupRow(g, figures) {
   const lag = Math.max(0, ...replicas.map((r) => r.lag_bytes));
   const share = (well, all) => all > 0 && (well < all ? status(tone === 'busy' ? tone : 'warn', `${well} of ${all}`) : `${well} of ${all}`);
   const master = g.topology === 'cluster' ? [share(mastersOf(g).length, shardsOf(g).length), ' shards'] : links('node', mastersOf(g).map((m) => m.node));
+  const away = g.preferred_master?.away && [' ', h('span.tag', { 'data-away': true }, `away from ${placeOf(g.preferred_master)}`)];
   return {
     key: g.name, 'data-group': g.name, 'data-state': g.state, class: sick(tone) && tone,
     cells: [
       [link('group', g.name), tone !== 'good' && h('p.reason', g.reason)],
       status(tone, g.state),
-      g.master || g.topology === 'cluster' ? master : h('span.dim', g.state === 'degraded' ? 'unknown' : 'none'),
+      g.master || g.topology === 'cluster' ? [master, away] : h('span.dim', g.state === 'degraded' ? 'unknown' : 'none'),
       share(replicas.filter((r) => r.link === 'up').length, replicas.length),
       share(g.sentinels.filter((s) => s.ok).length, g.sentinels.length),
       ...figures,

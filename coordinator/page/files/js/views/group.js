@@ -4,6 +4,7 @@ import { failedChecks } from '../advice.js';
 import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
 import { address, ago, empty, facts, heading, paged, section, status } from '../parts.js';
+import { awayNote, placeOf } from '../preference.js';
 import { state } from '../state.js';
 import { aboutHealth, eventList, failoversOf, outages, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
@@ -26,6 +27,7 @@ export function groupView(name) {
     h('p.verdict', g.reason),
     g.interrupted && h('p.verdict', { 'data-interrupted': true }, status('warn', `The last ${g.interrupted.kind} was interrupted.`),
       ' The group may have only part of the data. To keep it and dismiss this warning, run ', h('code', `redfleet operations abort ${g.interrupted.id}`)),
+    awayNote(g),
     unavailable(buttons),
     stats.figures,
     h('div.columns',
@@ -45,9 +47,10 @@ export function groupView(name) {
   ];
 }
 
-function details({ site, adopted, tls, users, certificates: [next] = [], credentials_version: version }) {
+function details({ site, preferred_master: preference, adopted, tls, users, certificates: [next] = [], credentials_version: version }) {
   return [
     ['site', site && `${site.state} in epoch ${site.epoch}; ${site.other_servers_reached} of the other site's ${site.other_servers} servers are reachable`],
+    ['preferred master', preference && placeOf(preference)],
     ['adopted', adopted && `${adopted.moved} of ${adopted.of} instances run under redfleet's units`],
     ['credentials', version ? `version ${version}` : 'none yet'],
     ['users', users?.join(', ')],

@@ -65,9 +65,12 @@ function replica(g, shard, r) {
       makeMaster(g, shard, r)));
 }
 
+const zoneLine = (zone) => zone && h('p.dim.fine', `zone ${zone}`);
+
 function sentinel(g, s) {
   const [tone, word] = s.ok ? ['good', 'ok'] : missing(g, unheard(g, s.node) ? 'not reporting' : 'down');
-  return h('li.card', { key: s.addr, class: !s.ok && `absent ${tone}`, 'data-sentinel': s.node }, h('p', link('node', s.node)), status(tone, word), h('p.addr', s.addr));
+  return h('li.card', { key: s.addr, class: !s.ok && `absent ${tone}`, 'data-sentinel': s.node }, h('p', link('node', s.node)), status(tone, word), h('p.addr', s.addr),
+    zoneLine(state.nodes.get(s.node)?.zone));
 }
 
 const quorum = (q) => q && h('p.line',
@@ -77,7 +80,7 @@ function proxy(p) {
   const tone = p.ok ? (p.why ? 'warn' : 'good') : { stopped: 'idle', leaving: 'busy' }[p.state] ?? 'bad';
   return h('li.card', { key: p.name, class: tone === 'bad' && 'absent bad', 'data-proxy': p.name },
     h('p.name', p.name), status(tone, { leads: 'routing', astray: 'not routing', gone: 'offline' }[p.state] ?? p.state), h('p.addr', p.address), p.why && h('p.dim.fine', p.why),
-    p.confirmation_ms > 0 && h('p.dim.fine', `confirms in about ${p.confirmation_ms} ms`));
+    zoneLine(p.zone), p.confirmation_ms > 0 && h('p.dim.fine', `confirms in about ${p.confirmation_ms} ms`));
 }
 
 const shardTone = (s) => (!s.master ? 'bad' : (s.replicas ?? []).some((r) => r.link !== 'up') ? 'warn' : 'good');
