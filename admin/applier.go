@@ -156,7 +156,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 		return p, WithCode(ExitUsage, err)
 	}
 	for _, g := range next.Groups {
-		for _, text := range now.EngineWarnings(g) {
+		for _, text := range append(now.EngineWarnings(g), now.PreferenceWarnings(g)...) {
 			a.s.progressf("warning: group %s: %s", g.Name, text)
 		}
 	}

@@ -48,7 +48,9 @@ type FailoverRequest struct {
 	To     string `flag:"to" help:"move the master to <NODE>; does nothing if it is already there"`
 	Shards []int  `flag:"shard" help:"<NUMBER> of the cluster shard to switch over; repeatable"`
 	All    bool   `flag:"all" help:"switch over every shard of a cluster"`
-	Wait   bool   `flag:"wait" default:"true" help:"wait until the switchover completes"`
+	// Release ends an operator's choice of the master, and moves nothing itself.
+	Release bool `flag:"release" help:"let a master that was moved with --to return to the group's preferred_master"`
+	Wait    bool `flag:"wait" default:"true" help:"wait until the switchover completes"`
 	FaultOptions
 	Given param.Given
 }
@@ -72,6 +74,8 @@ func (c *Client) Failover(ctx context.Context, r FailoverRequest, ui UI) (_ *Fai
 	switch {
 	case r.To == "" && r.Given.Has("to"): // probably an unset shell variable
 		return nil, Usagef("--to is empty; specify a node or omit the flag")
+	case r.Release && (r.To != "" || r.From != "" || r.All || len(r.Shards) > 0):
+		return nil, Usagef("--release moves no master itself; omit --to, --from, --shard and --all")
 	case r.To != "" && r.From != "":
 		return nil, Usagef("use --from or --to, not both: --to moves the master from wherever it is")
 	}
@@ -85,15 +89,22 @@ func (c *Client) Failover(ctx context.Context, r FailoverRequest, ui UI) (_ *Fai
 		return nil, err
 	}
 	s.warnOfEngineBugs(f.state.World, r.Group)
+	switchGroup := f.switchWithKey
 	switch {
+	case r.Release:
+		return f.release(ctx)
 	case f.state.isCluster(r.Group):
 		return f.switchShards(ctx)
 	case r.All || len(r.Shards) > 0:
 		return nil, Usagef("group %s is not a cluster and has only one master; omit --shard and --all", r.Group)
 	case s.delegate() != nil:
-		return f.switchWithoutKey(ctx)
+		switchGroup = f.switchWithoutKey
 	}
-	return f.switchWithKey(ctx)
+	result, err := switchGroup(ctx)
+	if err == nil && result.Group != nil {
+		err = f.applyPreference(ctx, result.Group)
+	}
+	return result, err
 }
 
 // failoverRun is one run of Failover.

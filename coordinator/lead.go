@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/clerk"
 	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/replace/spare"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -91,7 +92,9 @@ type term struct {
 	refused map[string]string
 	// hasOpenOperations is set while an operation is open.
 	hasOpenOperations bool
-	decoded           records.Cache
+	// nextReturn is when the next wait of a master that is away from its preferred place ends, if any.
+	nextReturn time.Time
+	decoded    records.Cache
 	// silent holds the instances whose Consul checks get no response.
 	silent map[string]fleet.MissedCheck
 	// oversized are the groups whose records are too large for Consul.
@@ -197,6 +200,9 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.MissedCh
 				return err
 			}
 		}
+		if !t.nextReturn.IsZero() {
+			wait = min(wait, max(t.nextReturn.Sub(t.now()), retryDelay))
+		}
 		timer.Reset(t.timers.untilReplacement(wait))
 	}
 }
@@ -233,6 +239,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	t.clerk.Update(clerk.Records{World: state, Entries: entries})
 	t.updateBackupSchedule(ctx, entries, state)
 	t.hasOpenOperations = len(operation.Open(state)) > 0
+	t.nextReturn = failover.NextReturn(state)
 	t.timers.updateCountdowns(spare.Find(state))
 	t.waker.update(ctx, state)
 	if p.Halt == "" {

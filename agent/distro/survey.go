@@ -194,6 +194,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 	}
 	u.Version = info.Version
 	u.Redis = &fleet.UnmanagedRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
+	u.Redis.Priority = info.ReplicaPriority
 	u.Refused = append(u.Refused, refused...)
 	s.useAnnounced(u, hostAddresses(ctx), "replica-announce-ip", live["replica-announce-ip"])
 	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host && u.Addr.Host == s.Host {

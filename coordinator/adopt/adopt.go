@@ -118,6 +118,7 @@ func Find(state fleet.State, ask Ask) Finding {
 	s.checkAnnounced()
 	s.checkSentinels()
 	s.checkServers()
+	s.suggestPreferredMaster()
 	s.checkPasswords()
 	s.checkSentinelPasswords(state)
 	s.spec(state)

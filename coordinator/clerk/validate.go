@@ -59,6 +59,9 @@ func requestOf(state fleet.State, i fleet.Inbox, ask fleet.Submission, id string
 	switch kind := asked.Kind; {
 	case ask.Settings != nil && (!i.Admin || kind != fleet.OperationSettings && kind != fleet.OperationRollout):
 		return op, errors.New("changing settings needs the role admin")
+	case kind == fleet.OperationFailover && one && asked.Release:
+		op.Release = true
+		return op, nil
 	case kind == fleet.OperationFailover && one, kind == fleet.OperationShardFailover && one:
 		return failoverOf(state, op, asked)
 	case kind == fleet.OperationRollout && len(op.Groups) > 0:

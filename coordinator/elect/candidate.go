@@ -23,6 +23,8 @@ type Candidate struct {
 	Zone     string
 	// Masters is how many other groups have their initial master there.
 	Masters int
+	// Preferred is set if preferred_master includes the node.
+	Preferred bool
 	// RunsMaster is set if the node's server is running as master.
 	RunsMaster bool
 	// Dataset describes the node's data, in memory or on disk.

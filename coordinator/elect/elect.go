@@ -10,7 +10,7 @@
 //	running-master  runs as master, and the newest sentinel state names it
 //	sentinel-state  has data, and the newest sentinel state names it
 //	most-advanced   has data: highest offset, then newest file
-//	preferred       the spec's prefer key
+//	preferred       the spec's prefer key, or else its preferred_master
 //	priority        the lowest node priority
 //	zone            is in the zone with the most voters
 //	spread          has the fewest masters of other groups
@@ -185,6 +185,10 @@ func (e *election) preferred() (fleet.Decision, bool) {
 			return decide(c, RulePreferred, fmt.Sprintf(
 				"No node has data, and the spec prefers %s.", c.Node)), true
 		}
+	}
+	if preferred := filter(e.servers, func(c Candidate) bool { return c.Preferred }); len(preferred) > 0 {
+		c := leastLoaded(preferred)[0]
+		return decide(c, RulePreferred, fmt.Sprintf("No node has data, and preferred_master includes %s.", c.Node)), true
 	}
 	return fleet.Decision{}, false
 }

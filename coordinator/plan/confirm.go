@@ -35,7 +35,7 @@ func confirmElection(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *P
 		for i := range candidates {
 			candidates[i].GroupIDs = slices.DeleteFunc(candidates[i].GroupIDs, func(id string) bool { return id == rec.ID })
 		}
-		p.countMasters(state, g.Name, candidates)
+		p.rankCandidates(state, g, candidates)
 		d, err := elect.Initial(g, candidates, state.Spec.Override(g.Name))
 		switch {
 		case errors.Is(err, elect.ErrMissing):

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -17,7 +18,8 @@ func setFlags(goals map[string]*fleet.Goal, state fleet.State) {
 		switch op := state.Requests[id]; {
 		case op.Phase == fleet.OperationPending, op.Phase == fleet.OperationDone:
 		case op.Kind == fleet.OperationFailover:
-			preferred[op.To] = append(preferred[op.To], op.Groups...)
+			to := cmp.Or(op.To, op.Favored)
+			preferred[to] = append(preferred[to], op.Groups...)
 		case op.Kind == fleet.OperationResync:
 			resyncs[op.Resync.Replica] = op.ID
 		case op.Kind == fleet.OperationPurge:

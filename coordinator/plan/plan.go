@@ -132,7 +132,8 @@ func advance(state, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fle
 		return electGroup(state, g, mint, p)
 	}
 	if rec.Phase == fleet.PhaseServing {
-		return withEngineBugs(own, withWritten(own, withTLS(own, g, withMoved(own, rec, p), p), p), p), true
+		rec = withEngineBugs(own, withWritten(own, withTLS(own, g, withMoved(own, rec, p), p), p), p)
+		return withMasterReturn(own, g, rec, p), true
 	}
 	if own.Site(g.Name).Dormant() { // a dormant site has no master and must get no seed
 		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, state.Now, "", ""
@@ -184,7 +185,7 @@ func wroteSinceElection(state fleet.State, rec fleet.Group) bool {
 
 func electGroup(state fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Group, bool) {
 	candidates := elect.Candidates(g, elect.Reports(state, g))
-	p.countMasters(state, g.Name, candidates)
+	p.rankCandidates(state, g, candidates)
 	d, err := elect.Initial(g, candidates, state.Spec.Override(g.Name))
 	if err != nil {
 		return fleet.Group{}, false

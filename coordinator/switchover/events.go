@@ -75,7 +75,7 @@ func (r Runner) recordEvent(ctx context.Context, e fleet.Event) error {
 }
 
 func commandName(op fleet.Operation) string {
-	if op.Code == fleet.CodeSlowDisk {
+	if op.Code == fleet.CodeSlowDisk || op.Code == fleet.CodeMasterReturn {
 		return "automatic switchover"
 	}
 	if op.Drill == "" {

@@ -23,7 +23,7 @@ func Kind() operation.Kind {
 	return operation.Kind{
 		Name:      fleet.OperationFailover,
 		Phases:    []fleet.OperationPhase{fleet.OperationSteering, fleet.OperationRunning},
-		Next:      withDeprecatedMoves(next),
+		Next:      withDeprecatedMoves(nextWithRecord),
 		Brief:     true,
 		KeepsSpec: true,
 		Patience:  queueTimeout,
@@ -37,7 +37,10 @@ func startAutomatic(state fleet.State, o operation.Options) (operation.Step, boo
 	if step, due := switchoverForStoppingMaster(state, o); due {
 		return step, true
 	}
-	return switchoverForSlowDisk(state, o)
+	if step, due := switchoverForSlowDisk(state, o); due {
+		return step, true
+	}
+	return switchoverForReturn(state, o)
 }
 
 // New returns the request for a switchover of a group. The caller may set Node, To, Force and Within.
@@ -46,6 +49,9 @@ func New(id, by string, now time.Time, group string) fleet.Operation {
 }
 
 func describe(op fleet.Operation) string {
+	if op.Release {
+		return "release of the master of " + group(op)
+	}
 	if op.To != "" {
 		return "switchover of " + group(op) + " to " + op.To
 	}
@@ -75,6 +81,8 @@ type Result struct {
 func next(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
 	job, busy := o.Job(op)
 	switch {
+	case op.Release:
+		return release(state, op)
 	case job != nil && job.Running:
 		return operation.Wait(op, job.Message)
 	case job != nil:
@@ -84,10 +92,10 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 		return operation.Finish(state, op, true, "the window closed before the switchover could start; nothing was changed")
 	case op.To != "" && op.Phase != fleet.OperationRunning:
 		return steer(state, op, busy, o.Late)
+	case op.Phase != fleet.OperationRunning:
+		return favor(state, op, busy, o.Late)
 	case busy:
 		return operation.Wait(op, waitsForOther)
-	case op.Phase == fleet.OperationPending:
-		return begin(state, op)
 	}
 	return resumeInherited(state, op, o.Late || state.Missed(op))
 }

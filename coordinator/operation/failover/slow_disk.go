@@ -33,7 +33,8 @@ func switchoverForSlowDisk(state fleet.State, o operation.Options) (operation.St
 		op.Code, op.Node, op.Within = fleet.CodeSlowDisk, slow.Node, ShortRecoveryTimeout
 		op.Force = slices.Concat(ChecksIgnoredWhenStopping(), assess.ChecksOfSlowServer())
 		if len(targets) < len(a.InSync.Members)-1 { // another replica may be slow too
-			op.To = targets[0]
+			isPreferred := func(node string) bool { return slices.Contains(state.PreferredNodes(g), node) }
+			op.To = targets[max(0, slices.IndexFunc(targets, isPreferred))]
 		}
 		what := "moving the master off " + slow.Node + " because its disk is slow"
 		event := operation.Event(state, group, op, what, slow.String())

@@ -24,6 +24,11 @@ func steer(state fleet.State, op fleet.Operation, busy, late bool) (operation.St
 	if why := switchover.WhyNotTarget(state, a, op.To); why != "" {
 		return refuse(state, op, why)
 	}
+	if op.Code == fleet.CodeMasterReturn {
+		if why := whyReturnYields(state, a, op); why != "" {
+			return refuse(state, op, why)
+		}
+	}
 	if op.Phase == fleet.OperationPending {
 		op.Node = a.Master.Node
 		return operation.Advance(state, op, fleet.OperationSteering, "")
@@ -32,13 +37,17 @@ func steer(state fleet.State, op fleet.Operation, busy, late bool) (operation.St
 	case node != "" && state.Now.Sub(op.Since) >= steerTimeout:
 		return refuse(state, op, fmt.Sprintf("after %s, the sentinel on %s still does not prefer %s", steerTimeout, node, op.To))
 	case node != "":
-		return operation.Wait(op, "waiting up to 10 s for the sentinels to prefer "+op.To+"; writes continue")
+		return operation.Wait(op, waitsForSentinels(op.To))
 	case busy && late:
 		return refuse(state, op, "timed out waiting for another switchover")
 	case busy:
 		return operation.Wait(op, waitsForOther)
 	}
 	return begin(state, op)
+}
+
+func waitsForSentinels(to string) string {
+	return "waiting up to 10 s for the sentinels to prefer " + to + "; writes continue"
 }
 
 func refuse(state fleet.State, op fleet.Operation, why string) (operation.Step, bool) {

@@ -137,6 +137,10 @@ func substitute(g fleet.GroupSpec, node, with string) fleet.GroupSpec {
 	if g.Prefer == node {
 		g.Prefer = with
 	}
+	// The last name stays, because a preference without a place is invalid. Status warns of it.
+	if preferred := replaced(g.PreferredMaster.Nodes, node, with); len(preferred) > 0 {
+		g.PreferredMaster.Nodes = preferred
+	}
 	return g
 }
 

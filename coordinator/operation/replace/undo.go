@@ -19,6 +19,9 @@ func New(id, by string, now time.Time, p Plan) fleet.Operation {
 func undo(is, was fleet.GroupSpec) fleet.GroupSpec {
 	is.Nodes, is.Sentinel.Nodes = was.Nodes, was.Sentinel.Nodes
 	is.Sentinel.Quorum, is.Prefer = was.Sentinel.Quorum, was.Prefer
+	if len(is.PreferredMaster.Nodes) > 0 && len(was.PreferredMaster.Nodes) > 0 {
+		is.PreferredMaster.Nodes = was.PreferredMaster.Nodes
+	}
 	return is
 }
 
@@ -32,6 +35,7 @@ func NewSpec(rec fleet.SpecRecord, p Plan) fleet.SpecRecord {
 			}
 			g.Nodes, g.Sentinel.Nodes = c.After.Nodes, c.After.Sentinel.Nodes
 			g.Sentinel.Quorum, g.Prefer = c.After.Sentinel.Quorum, c.After.Prefer
+			g.PreferredMaster = c.After.PreferredMaster
 			rec.Spec.Groups[i] = g
 		}
 	}

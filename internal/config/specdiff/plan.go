@@ -70,6 +70,7 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 		old, known := now.Group(g.Name)
 		_, recorded := state.Groups[g.Name]
 		is, runs := deployed[g.Name]
+		p.refuseUnknownPreferred(state, old, g)
 		if known {
 			g = p.onPolicies(state, old, g)
 		}

@@ -35,10 +35,19 @@ type Result struct {
 	Degraded string `json:"degraded,omitempty"`
 	// Warnings lists problems that lost no writes.
 	Warnings []string `json:"warnings"`
+	// Notes describes the effect of `--release`, and when a master returns to its `preferred_master`.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Summary returns the result as human-readable lines.
 func (r Result) Summary() []string {
+	if r.MasterAfter == r.MasterBefore && r.HeldMS == 0 && len(r.Notes) > 0 {
+		return r.Notes
+	}
+	return append(r.describeMove(), r.Notes...)
+}
+
+func (r Result) describeMove() []string {
 	if r.MasterAfter == r.MasterBefore && r.HeldMS == 0 {
 		if !r.Whole && r.Why == "" { // it was refused before the pause, and its error says that nothing was changed
 			return []string{"the master is still on " + r.MasterBefore}

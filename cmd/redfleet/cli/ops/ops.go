@@ -58,6 +58,10 @@ Sentinel chooses the new master unless you pass --to NODE. That node's replica i
 continue for up to 10 s until the sentinels notice. NODE must have a replica that is in sync, and must not be drained.
 If it already has the master, nothing is done.
 
+If the group has a preferred_master, a preferred replica is chosen when possible, and a master that is elsewhere
+returns after a wait. A master that you move with --to stays until you run failover --release, or until it fails or is
+moved again. --from does not keep the master away from a node; use redfleet drain for that.
+
 In a synchronous group, the agents promote a replica of the in-sync set, and the sentinels only announce it.
 
 The coordinator does the work, even if this command exits. If no coordinator is leader, the command performs the
@@ -79,6 +83,7 @@ finish · 5 a drill or switchover is in progress · 6 not healthy in time, inter
 or Consul is unreachable.`,
 		Example: `  redfleet failover sessions
   redfleet failover sessions --to n2
+  redfleet failover sessions --release
   redfleet failover shop --shard 2
   redfleet failover sessions --from n1 --yes && ssh root@n1 systemctl reboot`,
 		ValidArgsFunction: cmdutil.CompleteGroups,
