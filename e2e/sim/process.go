@@ -132,6 +132,12 @@ func (p *process) jitter(what string, most time.Duration) time.Duration {
 	return p.w.random.between(0, most, p.name, strconv.Itoa(p.life), "jitter", what, n)
 }
 
+// errorDelay returns how late a connection that is dialed now reports a timeout. Simultaneous timers fire in random
+// order, which matters because go-redis keeps dialing after a query has timed out, and the next query waits for that.
+func (p *process) errorDelay(addr string) time.Duration {
+	return p.w.random.between(time.Microsecond, 20*time.Microsecond, "error", p.name, addr, p.w.now().String())
+}
+
 // DialContext connects over the modelled network.
 func (p *process) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err := p.gate(); err != nil {
@@ -141,7 +147,11 @@ func (p *process) DialContext(ctx context.Context, network, addr string) (net.Co
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
+	late := p.errorDelay(addr)
 	c, err := p.w.redis.DialContext(ctx, p.host, network, addr)
+	if errors.Is(err, context.DeadlineExceeded) {
+		pause(p.ctx, late)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -6,16 +6,15 @@ import (
 	"time"
 )
 
-// lateDialer slightly delays a watcher's errors. Its timeouts are multiples of its poll interval,
+// lateDialer slightly delays a watcher's read errors. Its timeouts are multiples of its poll interval,
 // and simultaneous timers fire in nondeterministic order.
 type lateDialer struct{ p *process }
 
 // DialContext dials through the process.
 func (d lateDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	late := d.p.w.random.between(time.Microsecond, 20*time.Microsecond, "error", d.p.name, addr, d.p.w.now().String())
+	late := d.p.errorDelay(addr)
 	c, err := d.p.DialContext(ctx, network, addr)
 	if err != nil {
-		time.Sleep(late)
 		return nil, err
 	}
 	return lateConn{c.(*processConn), late}, nil

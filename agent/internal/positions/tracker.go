@@ -255,6 +255,10 @@ func (t *Tracker) publish(r *Result, applies bool) {
 
 // queryServers returns the views of the other servers.
 func (t *Tracker) queryServers(ctx context.Context, g *fleet.InstanceGoal) []fence.ServerView {
+	if g.Cluster != nil {
+		// The servers are also the boards. Two dials of one server must not time out at the same instant; see pollDelay.
+		_ = ctxtime.Sleep(ctx, pollDelay)
+	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	views := make([]fence.ServerView, len(g.Servers))
