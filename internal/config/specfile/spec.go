@@ -108,7 +108,9 @@ func SpecText(s fleet.Spec) ([]byte, error) {
 	if err := enc.Encode(withEngineInName(s)); err != nil {
 		return nil, fmt.Errorf("writing a spec as TOML: %w", err)
 	}
-	return engineTables(b.Bytes()), nil
+	// The encoder never omits a table that has both a list and a number, and older releases reject this one.
+	emptyPreference := regexp.MustCompile(`(?m)^\[group\.preferred_master\]\n(\[|\n|\z)`)
+	return engineTables(emptyPreference.ReplaceAll(b.Bytes(), []byte("$1"))), nil
 }
 
 // maxPlaced limits place.count. It exceeds what one master can replicate to.
