@@ -86,7 +86,8 @@ func (p *proxy) startGroup(ctx context.Context, route fleet.Route) *group {
 	}
 	inherited, handshakes := p.inherited.claimGroup(route)
 	g.watcher = discovery.New(discovery.Options{Log: g.Log, Changed: p.wake, Inherited: inherited.Knew,
-		Timeout: p.Timeout}, route)
+		PreferLocalReads: c.PrefersLocalReads(g.name), Timeout: p.Timeout}, route)
+	g.watcher.SetZone(p.zone())
 	limits := relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20,
 		GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()}
 	g.relay = relay.New(relay.Options{Name: c.Name, Cluster: route.Topology == fleet.Cluster, Limits: limits,
@@ -154,6 +155,7 @@ func (g *group) reconcile(route fleet.Route) {
 		why := fmt.Sprintf("%v; set another port under [group.%s] in proxy.toml", err, g.name)
 		status, unreachable = discovery.Status{State: fleet.RouteWrong, Why: why}, true
 	}
+	noLocalReads := g.applyZone()
 	var confirmationMS float64
 	if synchronous {
 		total := g.relay.Stats().Confirmation
@@ -163,7 +165,7 @@ func (g *group) reconcile(route fleet.Route) {
 	defer g.mu.Unlock()
 	g.report.Synchronous, g.report.ConfirmationMS = synchronous, confirmationMS
 	g.report.Certificates = cmp.Or(route.Certificates, &fleet.Certificates{}).Changed
-	g.report.AvoidDefault = new(route.AvoidDefault)
+	g.report.AvoidDefault, g.report.NoLocalReads = new(route.AvoidDefault), noLocalReads
 	if unreachable && status.Why != g.report.Why {
 		g.Log.Error(status.Why)
 	}

@@ -92,6 +92,10 @@ func collectStats(out metrics.Samples, s relay.Stats) {
 	out.Counter("redfleet_proxy_clients_uncertified_total",
 		"Connections refused for a missing or invalid certificate, or for using plaintext.", float64(s.TLSRejected))
 	out.Counter("redfleet_proxy_commands_total", "Commands received from clients.", float64(s.Commands))
+	for locality, count := range s.Reads {
+		out.With("locality", relay.Locality(locality).String()).Counter("redfleet_proxy_reads_total",
+			"Commands of the read port, by whether their server is in the proxy's zone: local, remote or unknown.", float64(count))
+	}
 	out.Counter("redfleet_proxy_commands_resent_total", "Commands that were not executed and were sent again.",
 		float64(s.Resent))
 	out.Counter("redfleet_proxy_commands_unsent_total", "Commands that timed out waiting for a server.", float64(s.Unsent))

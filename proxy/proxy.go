@@ -72,6 +72,9 @@ type proxy struct {
 	key      secret.Key
 	keyErr   error
 	supplied suppliedCertificate
+	// fileZone is the content of zone_file, and zoneErr the error from the last read.
+	fileZone string
+	zoneErr  error
 	// signer issues the HTTPS certificate.
 	signer  atomic.Pointer[pki.Issuer]
 	started time.Time
@@ -125,6 +128,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	if err := p.serveHTTP(); err != nil {
 		return nil, err
 	}
+	p.loadZone()
 	p.routes, p.publisher = p.readRoutes(), newPublisher(p)
 	p.reconcile(serving)
 	p.publisher.addEvent("", "proxy "+o.Config.Name+" started, version "+o.Version, p.inherited.summary())
@@ -168,6 +172,7 @@ func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
 				g.reportMasterChange()
 			}
 			p.reloadCertificate()
+			p.loadZone()
 			p.notify.Alive()
 		case <-p.changed:
 		}

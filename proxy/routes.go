@@ -85,7 +85,7 @@ func (p *proxy) receiveRoutes(entries []consul.Entry) {
 const removeAfter = time.Minute
 
 // MergeRoute returns the route to use, given the cached one and the one in Consul. It keeps a later TLS stage from the
-// cache, and the certificates and logins that Consul lacks.
+// cache, and the certificates, logins and zones that Consul lacks.
 func MergeRoute(cached, route fleet.Route) fleet.Route {
 	switch {
 	case cached.GroupID != route.GroupID:
@@ -98,6 +98,7 @@ func MergeRoute(cached, route fleet.Route) fleet.Route {
 	if route.OwnUsers && route.Logins == nil { // as above
 		route.Logins = cached.Logins
 	}
+	route.Zones = mergeZones(cached, route)
 	return route
 }
 

@@ -74,6 +74,8 @@ type Route struct {
 	// Zones maps the servers' nodes to their zones, or to "" if they have none. It lacks the nodes that have no report,
 	// and all nodes if the leader is of release 0.5.0 or earlier.
 	Zones map[string]string `json:"zones,omitempty"`
+	// ProxyZones maps the proxies on Kubernetes to their zones.
+	ProxyZones map[string]string `json:"proxy_zones,omitempty"`
 	// Drained lists the servers' nodes that may go down at any time.
 	Drained []string `json:"drained,omitempty"`
 }

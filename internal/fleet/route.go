@@ -31,8 +31,11 @@ func (p Parts) Route(group string) (Route, bool) {
 	return r.withZones(p.state), true
 }
 
-// withZones returns r with the zones of its servers' nodes, and those of the nodes that are drained.
+// withZones returns r with the zones of its servers and proxies, and with its drained nodes.
 func (r Route) withZones(st State) Route {
+	if st.Locations != nil {
+		r.ProxyZones = st.Locations.ProxyZones
+	}
 	for _, node := range slices.Compact(slices.Sorted(slices.Values(NodesOf(r.Servers)))) {
 		if _, reported := st.Reports[node]; reported {
 			if r.Zones == nil {

@@ -52,6 +52,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 		locked = d.Locked
 		w.route.Until = cmp.Or(d.Until, before.Until, f.Now)
 	}
+	w.applyZone(f)
 	w.mu.Lock()
 	w.memory = memory
 	w.mu.Unlock()

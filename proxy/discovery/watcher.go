@@ -32,6 +32,8 @@ type Options struct {
 	Changed func()
 	// Inherited is the state handed over by the previous proxy.
 	Inherited State
+	// PreferLocalReads makes the read port prefer the servers in the proxy's zone.
+	PreferLocalReads bool
 	// Timeout, if set, replaces the timeouts of queries and of each step of a switchover. Tests use it to outlast a
 	// stall of the host. It does not extend the write lease.
 	Timeout time.Duration
@@ -69,12 +71,13 @@ type Watcher struct {
 	posted chan func()
 	tasks  sync.WaitGroup
 
-	// mu guards the four fields below. Run copies newGroup to group.
+	// mu guards the five fields below. Run copies newGroup to group.
 	mu        sync.Mutex
 	newGroup  fleet.Route
 	tlsConfig *tls.Config
 	status    Status
 	memory    routing.Memory
+	zone      string
 
 	// The remaining fields belong to Run's goroutine.
 	relay     *relay.Relay
@@ -88,6 +91,7 @@ type Watcher struct {
 	slotMap              slotMapSource
 	leases               routing.Leases
 	commands             commandFetch
+	lags                 map[fleet.Addr]routing.Lag
 	pollRate
 	switchover
 }

@@ -196,7 +196,7 @@ func (s *session) passToMany(c call, p policy) bool {
 // serverOf returns the server that gets the session's commands for a shard, or nil.
 func (s *session) serverOf(sh *shard) *server {
 	if s.Reads && len(sh.readers) > 0 {
-		return sh.readers[s.Home%len(sh.readers)]
+		return s.reader(sh)
 	}
 	return sh.master
 }

@@ -110,6 +110,8 @@ type Stats struct {
 	// Resent, Unsent and InDoubt count commands that were resent, never sent, or lost their reply.
 	Commands, Resent, Unsent, InDoubt int
 	Latency                           Latency
+	// Reads counts the commands of the read port by the Locality of the server to which they were sent.
+	Reads [localities]int
 	// HeldReplies counts the replies that wait for the in-sync set of a synchronous group, and Confirmation how long they waited.
 	HeldReplies  int
 	Confirmation Latency

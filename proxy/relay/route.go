@@ -26,6 +26,10 @@ type Route struct {
 	// Shards is sorted by first slot. A non-cluster group has one shard.
 	Shards []Shard
 	Gate   Gate
+	// Nearest is nil unless the read port prefers some servers. It then lists them for each of Shards.
+	Nearest [][]fleet.Addr
+	// Local is true for the servers in the proxy's zone, and lacks those for which that is unknown.
+	Local map[fleet.Addr]bool
 	// HeldSlots are the slots of a cluster that are about to change their master; see mustHold.
 	HeldSlots fleet.Slots
 	// Until is when the write lease expires; zero means never.
@@ -71,6 +75,7 @@ type server struct {
 	addr fleet.Addr
 	// master is set if the server was last routed to as a master, and read if it serves the read port.
 	master, read bool
+	locality     Locality
 	// leasedUntil is the server's entry in Route.Leases.
 	leasedUntil time.Time
 	// retryAt is when dialing may resume, and lastError is the last dial error.
@@ -85,8 +90,9 @@ type server struct {
 }
 
 type shard struct {
-	master  *server
-	readers []*server
+	master *server
+	// readers can serve the read port, and nearest, if there are any, are preferred. Those can be replicas or the master.
+	readers, nearest []*server
 	// slot is any slot that the shard owns.
 	slot int
 }
@@ -135,8 +141,12 @@ func (r *Relay) applyRoute(route Route) {
 	r.route, r.work.changed = route, true
 	r.synchronous = r.synchronous || route.Synchronous
 	r.updateClock()
-	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) {
+	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) ||
+		!reflect.DeepEqual(before.Nearest, route.Nearest) {
 		r.applyShards()
+	}
+	for addr, s := range r.servers {
+		s.locality = r.localityOf(addr)
 	}
 	r.applyLeases()
 	if reflect.ValueOf(before.Commands).Pointer() != reflect.ValueOf(route.Commands).Pointer() { // a table is never modified
@@ -167,7 +177,7 @@ func (r *Relay) before(until time.Time) bool {
 
 func (r *Relay) server(addr fleet.Addr) *server {
 	if r.servers[addr] == nil && addr != (fleet.Addr{}) {
-		r.servers[addr] = &server{addr: addr, leasedUntil: r.route.Leases[addr]}
+		r.servers[addr] = &server{addr: addr, leasedUntil: r.route.Leases[addr], locality: r.localityOf(addr)}
 	}
 	return r.servers[addr]
 }
@@ -181,11 +191,17 @@ func (r *Relay) applyShards() {
 		r.slots, r.migrating = new([fleet.SlotCount]*shard), map[int]bool{}
 	}
 	masters, read, complete := map[*server]bool{}, map[*server]bool{}, len(r.route.Shards) > 0
-	for _, given := range r.route.Shards {
+	for i, given := range r.route.Shards {
 		sh := r.addShard(given)
 		r.shards, masters[sh.master], complete = append(r.shards, sh), true, complete && sh.master != nil
 		for _, s := range sh.readers {
 			read[s] = true
+		}
+		if i < len(r.route.Nearest) {
+			for _, addr := range r.route.Nearest[i] {
+				sh.nearest = append(sh.nearest, r.server(addr))
+			}
+			read[sh.master] = true // its subscribers stay connected when reads move to a replica
 		}
 	}
 	for _, l := range r.links.all() {
@@ -264,7 +280,7 @@ func (s *session) target(slot int, listens bool) *server {
 	switch sh := r.shard(slot); {
 	case sh == nil:
 	case s.Reads && len(sh.readers) > 0:
-		return sh.readers[s.Home%len(sh.readers)] // same for a whole pool, since SCAN cursors are per server
+		return s.reader(sh)
 	case !s.Reads && r.leased && (r.route.Gate == Open || r.route.Gate == Listening && listens):
 		return sh.master
 	}

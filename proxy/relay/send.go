@@ -82,6 +82,9 @@ func (s *session) dispatch(r *request) bool {
 	if s.queue.inFlight == 0 {
 		s.generation = s.relay.generation
 	}
+	if s.Reads && !r.is(checksPassword) {
+		s.relay.stats.Reads[to.locality]++
+	}
 	s.lastLink = l
 	s.sendPrelude(r, l)
 	l.send(r)
@@ -98,6 +101,9 @@ func (s *session) serverFor(r *request) *server {
 		return cmp.Or(r.onlyMaster, r.fixedNode, r.ask)
 	}
 	to := s.target(r.slot, r.is(listens))
+	if r.is(mayWrite) && to != nil && to.master && s.Reads {
+		return s.replicaFor(r)
+	}
 	if r.refusal == demoted && to == r.link.server {
 		return nil
 	}

@@ -69,6 +69,8 @@ type session struct {
 	wait  serverWait
 	// muteReply suppresses the current command's reply. plain is set if that command needs no separator.
 	muteReply, plain bool
+	// needsReplica keeps a session on the read port away from a nearer master.
+	needsReplica bool
 	// buffered is the session's share of Stats.Buffered.
 	buffered int
 	// lastLink is the link used last, and generation that of the route when the requests in flight were sent.
@@ -192,6 +194,9 @@ func (s *session) endInput() {
 		s.wait.onlyTo = []*server{}
 		for _, sh := range s.relay.shards {
 			s.wait.onlyTo = append(s.wait.onlyTo, s.serverOf(sh))
+			if s.Reads && len(sh.nearest) > 0 { // see replicaFor
+				s.wait.onlyTo = append(s.wait.onlyTo, sh.readers...)
+			}
 		}
 	default:
 		s.gaveUp = true

@@ -42,9 +42,10 @@ type ProxyConfig struct {
 	// clients are redirected to it. Default: `false`.
 	Local bool `toml:"local,omitempty"`
 	// Zone is the [zone](docs/guides/zones.md) that the proxy runs in, named as in `agent.toml`.
+	// Default: the content of `zone_file`.
 	Zone string `toml:"zone,omitempty"`
-	// ZoneFile is a file that contains the zone, for a proxy that learns it after it has started. It
-	// is read every 2 s, and overrides `zone` unless it is missing or empty.
+	// ZoneFile is the file in which `join` and `deploy` store the host's zone. A change needs no
+	// reload. Default: `"/etc/redfleet/proxy.zone"`.
 	ZoneFile string `toml:"zone_file,omitempty"`
 	// PreferLocalReads makes the read ports use a replica in the proxy's zone, then a master in that
 	// zone, and only then other zones. Default: `false`.
@@ -107,6 +108,10 @@ type ProxyConfig struct {
 	// LogFormat is one of `"text"` or `"json"`. Default: `"text"`.
 	LogFormat string `toml:"log_format,omitempty"`
 }
+
+// ProxyZoneName is the name of the default zone_file. The host's zone is kept out of proxy.toml because release 0.5.0
+// would reject that key after a downgrade.
+const ProxyZoneName = "proxy.zone"
 
 // ProxyGroupConfig contains a proxy's settings for one group.
 type ProxyGroupConfig struct {
@@ -172,6 +177,7 @@ func (c ProxyConfig) WithDefaults() ProxyConfig {
 		setDefault(&c.HTTP, net.JoinHostPort(ListenHost(c.Address, c.Bind), strconv.Itoa(fleet.ProxyHTTPPort)))
 	}
 	setDefault(&c.KeyFile, "/etc/redfleet/proxy.key")
+	setDefault(&c.ZoneFile, "/etc/redfleet/"+ProxyZoneName)
 	setDefault(&c.StateDir, "/var/lib/redfleet-proxy")
 	setDefault(&c.LogLevel, defaultLogLevel)
 	setDefault(&c.LogFormat, defaultLogFormat)

@@ -42,9 +42,7 @@ func (c ProxyConfig) problems() checks {
 	if c.HTTP != "" && !isHostPort(c.HTTP) {
 		ch.addf("http", "%q is not host:port, as in \"10.0.0.11:%d\"", c.HTTP, fleet.ProxyHTTPPort)
 	}
-	if c.ZoneFile != "" {
-		ch.absolute("zone_file", c.ZoneFile)
-	}
+	ch.absolute("zone_file", c.ZoneFile)
 	ch.servedGroups(c)
 	ch.clients("tls", c.TLS)
 	ch.balancer(c)

@@ -29,6 +29,9 @@ func WithProxies(state fleet.State, groups []fleet.Assessment) []fleet.Assessmen
 			if at := slices.IndexFunc(rec.Report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == a.Name }); at >= 0 {
 				p, wrong := assessProxy(state, *a, name, rec.Report.Groups[at])
 				a.Proxies, faulty = append(a.Proxies, p), faulty || wrong
+				if p.NoLocalReads != "" {
+					a.Warnings = append(slices.Clip(a.Warnings), "prefer_local_reads has no effect on proxy "+name+": "+p.NoLocalReads)
+				}
 			}
 		}
 		if len(a.Proxies) > 0 && (a.Site == nil || a.Site.State.Serves()) { // a dormant site has no master to route to
@@ -94,7 +97,7 @@ func masters(a fleet.Assessment) (out []fleet.Addr) {
 func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
 	r := rec.Report.WithAliases()
 	p := fleet.ProxyStatus{Name: r.Name, State: printable(string(r.State)), Local: r.Local,
-		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
+		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version), Zone: printable(r.Zone)}
 	if host := printable(r.Address); g.Port != 0 { // 0 until the proxy learns the group's port
 		p.Address = fleet.Addr{Host: host, Port: g.Port}
 		p.ReadAddress = fleet.Addr{Host: host, Port: g.ReadPort}
@@ -107,7 +110,7 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 		return p, false
 	case r.State == fleet.ProxyServing:
 		p.State = printable(string(g.State))
-		p.Why = printable(g.Why)
+		p.Why, p.NoLocalReads = printable(g.Why), printable(g.NoLocalReads)
 		p.OK = g.State == fleet.RouteActive || g.State == fleet.RouteIdle
 	}
 	p.Masters = g.Masters
