@@ -161,6 +161,9 @@ func (r *run) join(ctx context.Context, h *host) error {
 	if agent, differs := agentSettings(h.Host, h.facts); differs {
 		all[join.Etc+"/agent.toml"] = file{[]byte(specfile.CommentedAgent(agent)), true}
 	}
+	if zone, differs := proxyZone(h.Host, h.facts); differs {
+		all[proxyZoneFile] = file{zone, true}
+	}
 	if h.plan.nodeKey {
 		all[fleetKeyFile] = input.files["key"]
 		if err := r.step(h.Name, changeNodeKey, func() error { return r.prepareNodeKey(ctx, h) }); err != nil {

@@ -23,6 +23,8 @@ import (
 // ViewerToken is the file in /etc/redfleet with which root can view the fleet on a node without a coordinator.
 const ViewerToken = "viewer.token"
 
+const proxyZoneFile = join.Etc + "/" + specfile.ProxyZoneName
+
 // joinInput is what a host needs to run `redfleet join`.
 type joinInput struct {
 	files files
@@ -101,6 +103,9 @@ func (d *directory) joinInput(h specfile.Host, f facts) (j joinInput, err error)
 // agentSettings returns the host's agent.toml with the settings from hosts.toml, and whether that changes it.
 func agentSettings(h specfile.Host, f facts) (c specfile.AgentConfig, differs bool) {
 	c = f.agent
+	if !h.Has(specfile.RoleNode) {
+		return c, false
+	}
 	c.Zone = cmp.Or(h.Zone, c.Zone)
 	if h.Labels != nil {
 		c.Labels = h.Labels
@@ -109,6 +114,13 @@ func agentSettings(h specfile.Host, f facts) (c specfile.AgentConfig, differs bo
 		c.DataDir = cmp.Or(h.DataDir, c.DataDir)
 	}
 	return c, c.Zone != f.agent.Zone || c.DataDir != f.agent.DataDir || !maps.Equal(c.Labels, f.agent.Labels)
+}
+
+// proxyZone returns the content of the host's proxyZoneFile, and whether that changes it. deploy writes the file itself,
+// because the join of release 0.5.0 has no --zone.
+func proxyZone(h specfile.Host, f facts) (content []byte, differs bool) {
+	zone := cmp.Or(h.Zone, f.agent.Zone)
+	return []byte(zone + "\n"), h.Has(specfile.RoleProxy) && zone != "" && f.text(proxyZoneFile) != strings.TrimSpace(zone)
 }
 
 // proxyGroups returns the groups to which a host's proxy is limited, if any.
@@ -168,7 +180,7 @@ func inheritedFiles(h *host, peers []*host) files {
 		}
 		if p := peer.facts.proxy; h.Has(specfile.RoleProxy) && h.facts.proxy.Fleet == "" && peer.facts.runs(join.ProxyUnit) && !p.Local && len(p.Groups) == 0 {
 			p.Name, p.Address, p.HTTP = h.Name, h.Address, moveAddress(p.HTTP, peer, h)
-			p.Hostname = ""
+			p.Hostname, p.Zone = "", ""
 			p.OutsideAddress = ""
 			p.OutsideHostname = ""
 			p.VirtualAddress = ""

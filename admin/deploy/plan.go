@@ -172,7 +172,8 @@ func (d *directory) planJoin(p *hostPlan, h specfile.Host, f facts) error {
 	}
 	p.nodeKey = hasKey && key.Node() == "" && h.Has(specfile.RoleNode) && !h.Has(specfile.RoleCoordinator)
 	_, differs := agentSettings(h, f)
-	p.join = p.consul || p.nodeKey || differs || f.text(joinSumFile) != input.sum() || !f.runsAll(h.Roles)
+	_, newZone := proxyZone(h, f)
+	p.join = p.consul || p.nodeKey || differs || newZone || f.text(joinSumFile) != input.sum() || !f.runsAll(h.Roles)
 	return nil
 }
 

@@ -64,11 +64,15 @@ func TestPlanHost(t *testing.T) {
 		}, changeConsulServers},
 		"no longer a coordinator": {func(_ *directory, h *host) { h.Roles = remove(h.Roles, specfile.RoleCoordinator) },
 			"stop the coordinator; " + changeNodeKey + "; update the settings for node, proxy and consul-server"},
-		"new gossip key": {func(d *directory, _ *host) { d.setSecret(gossipSecret, newGossipKey()) }, ""},
-		"new CA":         {func(d *directory, _ *host) { _ = d.addCA(d.secrets[caCertificate]) }, "update and restart Consul; " + rejoin},
-		"second key":     {func(d *directory, _ *host) { d.key = errtest.Value(d.key.Renewed()) }, rejoin},
-		"new zone":       {func(_ *directory, h *host) { h.Zone = "a" }, rejoin},
-		"secure":         {func(d *directory, _ *host) { d.hosts.Secure = true }, rejoin},
+		"new gossip key":              {func(d *directory, _ *host) { d.setSecret(gossipSecret, newGossipKey()) }, ""},
+		"new CA":                      {func(d *directory, _ *host) { _ = d.addCA(d.secrets[caCertificate]) }, "update and restart Consul; " + rejoin},
+		"second key":                  {func(d *directory, _ *host) { d.key = errtest.Value(d.key.Renewed()) }, rejoin},
+		"new zone":                    {func(_ *directory, h *host) { h.Zone = "a" }, rejoin},
+		"proxy lacks the node's zone": {func(_ *directory, h *host) { h.facts.agent.Zone = "a" }, rejoin},
+		"proxy has the node's zone": {func(_ *directory, h *host) {
+			h.Zone, h.facts.agent.Zone, h.facts.files[proxyZoneFile] = "a", "a", []byte("a\n")
+		}, ""},
+		"secure": {func(d *directory, _ *host) { d.hosts.Secure = true }, rejoin},
 		"joins itself, as in 0.3.0": {func(_ *directory, h *host) {
 			h.facts.files[consulServersFile] = jsonFile(object{"retry_join": []string{h.Address}}).content
 		}, changeConsulServers},
@@ -104,6 +108,14 @@ func TestPlanHost(t *testing.T) {
 				t.Errorf("got %q, %v; want %q", got, err, c.want)
 			}
 		})
+	}
+}
+
+func TestZoneOfAProxyHost(t *testing.T) {
+	h := specfile.Host{Name: "app1", Roles: []string{specfile.RoleProxy}, Zone: "b"}
+	zone, differs := proxyZone(h, facts{})
+	if _, writesAgent := agentSettings(h, facts{}); string(zone) != "b\n" || !differs || writesAgent {
+		t.Errorf("zone %q, differs %t, writes agent.toml %t", zone, differs, writesAgent)
 	}
 }
 

@@ -71,7 +71,8 @@ func (p *Plan) Installed(ctx context.Context, u Units) error {
 // files without restarting the daemons. Call it before Write.
 func (p *Plan) KeepCurrent(ctx context.Context, u Units, etc string) error {
 	modified, err := p.lastModified(etc)
-	if err != nil || len(p.Files) > 0 {
+	needsRestart := func(f File) bool { return filepath.Base(f.Path) != specfile.ProxyZoneName } // the proxy rereads that
+	if err != nil || slices.ContainsFunc(p.Files, needsRestart) {
 		return err
 	}
 	p.kept = map[string]int{}

@@ -65,6 +65,7 @@ func TestKeepCurrent(t *testing.T) {
 		"reloaded since": {newer: "keepalived.conf", want: all[:2],
 			edit: func(_ *Plan, d *systemd.Daemon) { d.Changed = time.Now() }},
 		"file to write": {want: all, edit: func(p *Plan, _ *systemd.Daemon) { p.Files = []File{{}} }},
+		"only a zone":   {newer: "proxy.zone", edit: func(p *Plan, _ *systemd.Daemon) { p.Files = []File{{Path: "/etc/proxy.zone"}} }},
 		"disabled":      {want: all, edit: func(_ *Plan, d *systemd.Daemon) { d.Enabled = false }},
 		"stopped":       {want: all, edit: func(_ *Plan, d *systemd.Daemon) { d.Active = "inactive" }},
 	} {

@@ -40,6 +40,8 @@ type Options struct {
 	CoordinatorToken string
 	// Proxy, if not nil, sets up a proxy.
 	Proxy *ProxyOptions
+	// Zone is the zone of the node and of its proxy. If it is empty, they keep that of agent.toml.
+	Zone string
 	// RequireTLS makes the proxy and the coordinator accept only TLS.
 	RequireTLS bool
 	// Environment holds the shell's Consul settings, which are passed on to the daemons.
@@ -161,6 +163,7 @@ func (p *planner) resolveNames() error {
 	}
 	a := &p.plan.Agent
 	*a = p.had
+	a.Zone = cmp.Or(p.o.Zone, a.Zone)
 	if a.Fleet, err = p.fleet(); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (p *planner) existingProxy() error {
 	}
 	agent.Consul.TokenFile = ""
 	p.had = specfile.AgentConfig{Fleet: cmp.Or(had.Fleet, agent.Fleet), Node: cmp.Or(had.Name, agent.Node),
-		Address: cmp.Or(had.Address, agent.Address), Bind: had.Bind, Consul: cmp.Or(had.Consul, agent.Consul)}
+		Address: cmp.Or(had.Address, agent.Address), Bind: had.Bind, Zone: agent.Zone, Consul: cmp.Or(had.Consul, agent.Consul)}
 	if had.Address == "" {
 		p.had.Bind = agent.Bind
 	}
@@ -207,6 +207,11 @@ func (p *planner) proxyFiles() error {
 	}
 	if err := p.proxyKeyFile(); err != nil {
 		return err
+	}
+	if zone := p.plan.Agent.Zone; zone != "" {
+		if err := p.planFile(filepath.Join(p.o.Etc, specfile.ProxyZoneName), []byte(zone+"\n"), 0o644, "", true); err != nil {
+			return err
+		}
 	}
 	same := func() bool { return p.hadProxyAny && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) }
 	if p.o.Force || !same() { // otherwise a drop-in may supply the secrets

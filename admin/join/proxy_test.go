@@ -58,6 +58,33 @@ func TestAProxyAlongsideAnAgent(t *testing.T) {
 	}
 }
 
+// TestAProxyGetsItsHostsZone checks that the zone stays out of proxy.toml, which an earlier release must still accept.
+func TestAProxyGetsItsHostsZone(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	zoneIs := func(m *machine, want string) {
+		t.Helper()
+		if got, _ := os.ReadFile(filepath.Join(m.o.Etc, "proxy.zone")); string(got) != want+"\n" || m.proxy().Zone != "" {
+			t.Errorf("proxy.zone has %q and proxy.toml %q, want %q and none", got, m.proxy().Zone, want)
+		}
+	}
+	alone := newMachine(t, acl).withProxy(true)
+	alone.join()
+	for _, alone.o.Zone = range []string{"a", "b"} {
+		alone.writes("proxy.zone")
+		zoneIs(alone, alone.o.Zone)
+	}
+	alone.o.Zone = ""
+	alone.writes()
+
+	node := newMachine(t, acl)
+	node.o.Zone = "c"
+	node.join()
+	node.o = Options{Etc: node.o.Etc, Proxy: &ProxyOptions{}, Loopback: true}
+	node.withProxy(false).join()
+	zoneIs(node, "c")
+}
+
 // TestOnlyANewProxyClosesInDoubt checks that the package's commented file counts as a new
 // installation, and a file with settings does not.
 func TestOnlyANewProxyClosesInDoubt(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -114,6 +115,7 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 	f.StringVar(&o.Node, "node", "", "`NAME` of this node (default: the host name)")
 	f.StringVar(&o.Address, "address", "", "`ADDRESS` at which the other nodes reach this one (default: the Consul agent's advertised address)")
 	f.StringVar(&o.Bind, "bind", "", "local `ADDRESS` to listen on, if --address belongs to a 1:1 NAT in front of this host")
+	f.StringVar(&o.Zone, "zone", "", "`NAME` of the zone of this node and its proxy (default: zone in agent.toml)")
 	f.BoolVar(&o.Coordinator, "coordinator", false, "also run a coordinator on this host")
 	f.StringVar(&o.CoordinatorToken, "coordinator-token-file", "", "`FILE` with the coordinator's Consul token (default: the agent's)")
 	f.BoolVar(&o.RequireTLS, "require-tls", false, "make the proxy and the coordinator's web UI, API and metrics accept only TLS")
@@ -133,6 +135,8 @@ func (j *joinFlags) checkFlags() error {
 	switch {
 	case j.options.KeyFile == "" && !j.proxy.wanted:
 		return admin.Usagef("no fleet to join; pass its key with --key FILE (redfleet init creates one)")
+	case strings.ContainsFunc(j.options.Zone, unicode.IsControl):
+		return admin.Usagef("--zone %q contains a control character; use a name such as eu-west-1a", j.options.Zone)
 	case j.engine != "" && !slices.Contains(fleet.Engines(), j.engine):
 		return admin.Usagef("unknown engine %q%s; valid values are %s", j.engine, admin.DidYouMean(j.engine, fleet.Engines()), strings.Join(fleet.Engines(), ", "))
 	}

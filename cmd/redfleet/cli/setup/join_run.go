@@ -68,7 +68,7 @@ func (r joinRun) run(ctx context.Context) error {
 		}
 	}
 	keepalived, err := r.keepalivedToInstall(plan)
-	r.doc.Changed = keepalived || len(plan.ToStart()) > 0 // writing a file restarts every daemon
+	r.doc.Changed = keepalived || len(plan.ToStart()) > 0 || len(plan.Files) > 0
 	if err == nil && !plan.Alone {
 		err = r.readyNode(ctx, plan, units)
 	}

@@ -3,6 +3,7 @@
 redfleet_nodes: "{{ groups['redfleet'] | default([]) }}"
 redfleet_coordinators: "{{ redfleet_nodes[:3] }}"
 redfleet_proxies: []
+redfleet_zone: ""
 
 redfleet_package: redfleet
 redfleet_package_file: ""

@@ -37,6 +37,11 @@ argument_specs:
       redfleet_address:
         description: IP address of the node. Set it in the inventory. The default is ansible_host.
         type: str
+      redfleet_zone:
+        description: Zone of the node and of its proxy. Set it in the inventory. To change it, add --force to
+          redfleet_join_args.
+        type: str
+        default: ""
       redfleet_consul_node:
         description: Name of the Consul agent on a proxy's host, for the proxy's token. The default is the proxy's name.
         type: str

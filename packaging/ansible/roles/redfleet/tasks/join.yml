@@ -25,6 +25,7 @@
           + ['--fleet', redfleet_fleet, '--node', redfleet_name, '--consul', redfleet_consul]
           + (['--address', redfleet_addresses[redfleet_name], '--engine', redfleet_engine] if redfleet_is_node else [])
           + (['--install-engine'] if redfleet_is_node and redfleet_install_engine | bool else [])
+          + (['--zone', redfleet_zone | string] if redfleet_zone else [])
           + (['--coordinator'] if redfleet_is_coordinator else [])
           + (['--proxy'] if redfleet_is_proxy else [])
           + redfleet_flags | map('regex_replace', '^', '--') | zip(redfleet_flags) | flatten
