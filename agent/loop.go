@@ -241,6 +241,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.checkCertificate(ctx, g, &s)
 		a.checkCorruption(ctx, g, &s)
 		a.tune(ctx, g, &s)
+		a.announceZone(ctx, g, &s)
 		a.checkSettings(ctx, g, &s, a.withoutOwnChanges(ctx, g, s, a.serverDrift(ctx, g, s, password)))
 		a.reportFailedWrite(ctx, g, s)
 		s.Vitals = a.measure(ctx, g, s)

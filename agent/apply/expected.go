@@ -97,6 +97,7 @@ func (a *Applier) addOtherDirectives(
 	known[noFailover] = t.Goal.ModulesChange
 	known[newest.StoredIn] = true
 	known[fleet.BusProtection] = true // follows the TLS stage
+	known[fleet.ZoneDirective] = known[fleet.ZoneDirective] || t.Goal.Zone != ""
 	config := fleet.Directives{}
 	for _, name := range rendered.Names() {
 		if _, owned := fleet.OwnedDirective(name); owned || known[name] {

@@ -128,6 +128,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, a.tlsSettings(t))
 		a.setBusProtection(ctx, t.Goal, f)
+		a.setZone(ctx, t.Goal, f)
 		a.siteConf(&t.Goal, s.Site.Memory, f)
 		withFreeze(f)
 		withModules(f)

@@ -190,6 +190,8 @@ type Memory struct {
 	Corrupt bool `json:"corrupt,omitempty"`
 	// Tuned has the last change to each setting that has a temporary value.
 	Tuned [3]Tuned `json:"tuned,omitzero"`
+	// AnnouncesZone is set while the server's availability-zone comes from announce_zone.
+	AnnouncesZone bool `json:"announces_zone,omitempty"`
 	// Override is set while redfleet fence --force waits for the start.
 	Override Override `json:"override,omitzero"`
 }

@@ -45,6 +45,7 @@ func addCluster(goals map[string]*fleet.Goal, state fleet.State, g fleet.GroupSp
 			inst.ID = member.Instance(g.Name)
 			inst.Cluster = &fleet.ClusterGoal{ID: member.ID, Layout: *l}
 			withSettings(&inst, state, g, rec, member.Node)
+			withZone(&inst, state, g, rec, member.Node)
 			withEngine(&inst, state, g, rec, member.Node)
 			if was := rec.Adopted.Member(member.ID); was != nil {
 				inst.Adopted = &was.From

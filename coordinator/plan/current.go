@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/topology"
@@ -52,6 +53,10 @@ func currentSpec(state fleet.State, g fleet.GroupSpec, rec fleet.Group) fleet.Gr
 	}
 	if g.Topology == "" { // not in the spec, which otherwise decides these
 		g.OnDrift = inst.OnDrift
+		g.AnnounceZone = slices.ContainsFunc(nodes(state.Goals), func(node string) bool {
+			server := Server(state, rec, node)
+			return server != nil && server.Zone != ""
+		})
 		if inst.Site != nil && len(inst.Site.Spec.Servers) > 0 {
 			g.Site = &inst.Site.Spec
 		}

@@ -53,6 +53,7 @@ func addGroup(goals map[string]*fleet.Goal, state fleet.State, g fleet.GroupSpec
 		inst.Addr = m.Addr
 		inst.ID = fleet.NewInstanceID(fleet.KindRedis, g.Name, m.Addr.Port)
 		withSettings(&inst, state, g, rec, m.Node)
+		withZone(&inst, state, g, rec, m.Node)
 		withEngine(&inst, state, g, rec, m.Node)
 		inst.Adopted = originOf(rec, m.Node, fleet.KindRedis)
 		add(goals, m.Node, inst)
