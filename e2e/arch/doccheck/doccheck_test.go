@@ -37,7 +37,7 @@ func TestDocsAreTrue(t *testing.T) {
 func TestNoHazardIsLeftOut(t *testing.T) {
 	b, err := os.ReadFile("../../../docs/internals/hazards.md")
 	errtest.Must(t, err)
-	for letter, most := range map[string]int{"S": 26, "D": 21, "C": 5, "R": 15, "E": 18, "M": 6, "K": 10} {
+	for letter, most := range map[string]int{"S": 27, "D": 21, "C": 5, "R": 15, "E": 20, "M": 6, "K": 10} {
 		for i := range most {
 			if row := fmt.Sprintf("\n| %s%d | ", letter, i+1); strings.Count(string(b), row) != 1 {
 				t.Errorf("docs/internals/hazards.md has %d rows for %s%d, want 1", strings.Count(string(b), row), letter, i+1)
