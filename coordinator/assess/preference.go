@@ -55,7 +55,7 @@ func describeReturn(p fleet.Preference, attempts int, now time.Time) string {
 		text = "it cannot return because " + p.Blocked
 	}
 	switch {
-	case !now.Before(p.ReturnAt):
+	case !now.Before(p.ReturnAt), len(p.Nodes) == 0:
 		return text
 	case p.Blocked != "":
 		text += ". Its wait ends " + when
