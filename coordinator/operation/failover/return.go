@@ -115,6 +115,7 @@ func whyReturnYields(state fleet.State, a fleet.Assessment, op fleet.Operation) 
 func withFailedReturn(step operation.Step, state fleet.State, rec fleet.Group, to, why string) operation.Step {
 	rec.Return.Since, rec.Return.Failure = state.Now, strings.Join(strings.Fields(why), " ")
 	step.Groups = []fleet.Group{rec}
-	step.Events = []fleet.Event{{At: state.Now, Group: rec.Name, Node: to, What: "the master did not return to " + to, Why: why}}
+	what := "the master did not return to " + to
+	step.Events = []fleet.Event{{At: state.Now, Group: rec.Name, Node: to, What: what, Why: why}}
 	return step
 }
