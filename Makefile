@@ -122,6 +122,10 @@ test-apps: ## job queues and socket.io through the proxy, during changes and cra
 test-workloads: ## commands generated from each engine's command table, through the proxy during a rolling restart
 	@$(FULL) -parallel 3 ./e2e/loopback/workloads
 
+.PHONY: test-zones
+test-zones: ## a group in three zones: the share of local reads, and the time until a crashed master is back
+	@$(FULL) ./e2e/loopback/zones
+
 # SEED and SEEDS have defaults for other targets.
 given = $(if $(filter command environment,$(origin $1)),$($1))
 
