@@ -36,6 +36,9 @@ type clients struct {
 func (c *clients) run(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		pause(ctx, c.w.random.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
+		if c.w.schedule.has(CrashAfterReturn) { // runs for an hour, and each poll of the ledger visits every write
+			pause(ctx, 30*time.Second)
+		}
 		if c.secret() == "" {
 			continue
 		}
@@ -213,7 +216,7 @@ func specOf(s Schedule, more bool) fleet.Spec {
 		return g
 	}
 	spec := fleet.Spec{Groups: []fleet.GroupSpec{group("main", 6379)}}
-	spec.Fleet.Name = fleetName
+	spec.Fleet.Name, spec.Groups[0].PreferredMaster = fleetName, s.preferredMaster()
 	if more {
 		spec.Groups = append(spec.Groups, group("more", 6380))
 	}

@@ -18,6 +18,9 @@
 // operator. Each event must meet its goal, and the masters must then be spread over the zones and stay
 // there. Half of the other cluster seeds have zones, and half have promote_after and replace_after.
 //
+// Some Sentinel and synchronous seeds have a preferred master with the shortest wait, and faults during
+// its return. Such a run ends only once the master is back.
+//
 // The overlap table interrupts running, paused and halted operations with another operation, a node
 // replacement, a Consul restore or "redfleet recover". Both must complete, or one must wait or be
 // refused with a reason. No acknowledged write may be lost, and no false down event may occur.
@@ -43,6 +46,7 @@
 //	unannounced.go   unannounced promotions
 //	announcement.go  faults and checks during a promotion announcement
 //	loss.go          faults and checks with lost_after
+//	preferred.go     schedules and checks with a preferred master
 //	outage.go        schedules in which one replica is away before the others go down
 //	shutdown.go      clean shutdowns with the stop hook
 //	faults_disk.go   wiped and rolled-back disks

@@ -22,6 +22,9 @@ func (w *World) execute(e Event, self *process) {
 	case slices.Contains(retriedKinds, e.Kind), e.Kind == LeaveMaster:
 		w.waits.Go(func() { w.operate(e) })
 		return
+	case e.Kind == CrashAfterReturn:
+		w.waits.Go(func() { w.crashAfterReturns(w.checker.ctx, e) })
+		return
 	case e.Kind == RollOut:
 		w.waits.Go(func() { w.retryUntilAccepted(e, w.rollOut()) })
 		return

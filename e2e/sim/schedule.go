@@ -104,6 +104,9 @@ type Schedule struct {
 	Zones bool
 	// ReplaceAfter and PromoteAfter are a cluster's replace_after, with replace_onto_survivors, and promote_after.
 	ReplaceAfter, PromoteAfter time.Duration
+	// Preferred is the node where the master of group main belongs, if any. ReturnAfter is its wait, or 0 for the default.
+	Preferred   string
+	ReturnAfter time.Duration
 	// Synchronous is the number of servers if the group is synchronous, or becomes so with RaiseLevel.
 	Synchronous int
 	// Proxy places the first of two proxies on a node, or "apart" like the second. Empty means no
@@ -151,6 +154,7 @@ func NewSchedule(seed uint64) Schedule {
 	s.addRestore()
 	s.addResync()
 	s.addSwitchovers()
+	s.addPreferredMaster()
 	s.addGroupCommands()
 	s.addMaintenance()
 	s.addSecurityChange()
@@ -271,6 +275,9 @@ func (s Schedule) String() string {
 	if s.Synchronous > 0 {
 		fmt.Fprintf(&b, "synchronous servers=%d\n", s.Synchronous)
 	}
+	if s.Preferred != "" {
+		fmt.Fprintf(&b, "preferred node=%s\n", s.Preferred)
+	}
 	if s.Proxy != "" {
 		fmt.Fprintf(&b, "proxies first=%s\n", s.Proxy)
 	}
@@ -320,6 +327,9 @@ func ParseSchedule(text string) (Schedule, error) {
 		if _, err := fmt.Sscanf(line, "synchronous servers=%d", &s.Synchronous); err == nil {
 			continue
 		}
+		if _, err := fmt.Sscanf(line, "preferred node=%s", &s.Preferred); err == nil {
+			continue
+		}
 		if _, err := fmt.Sscanf(line, "proxies first=%s", &s.Proxy); err == nil {
 			continue
 		}
@@ -353,7 +363,7 @@ func (s *Schedule) durations() []durationOption {
 	return []durationOption{
 		{"lost after", &s.LostAfter}, {"save every", &s.SaveEvery}, {"saves take", &s.SaveTime}, {"faults until", &s.Until},
 		{"latency", &s.Latency}, {"loads take", &s.LoadTime}, {"forks take", &s.ForkTime},
-		{"replace after", &s.ReplaceAfter}, {"promote after", &s.PromoteAfter},
+		{"replace after", &s.ReplaceAfter}, {"promote after", &s.PromoteAfter}, {"return after", &s.ReturnAfter},
 	}
 }
 

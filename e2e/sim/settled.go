@@ -51,6 +51,7 @@ func (w *World) settle(ctx context.Context) {
 		}
 		if verdict = w.verifyProblem(); verdict == "" && !excused {
 			verdict = cmp.Or(w.leftoverInstance(ctx), w.pendingGroupChange(ctx), w.finishMaintenance(ctx), w.pendingSecurityChange(), w.whyNotAdopted(), w.groupRecordMismatch())
+			verdict = cmp.Or(verdict, w.whyNotReturned())
 		}
 		w.undrainAsAdvised(ctx)
 		w.finishTLS()

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"time"
@@ -45,6 +46,11 @@ func (s *Schedule) addSwitchovers() {
 		next.At, next.Kind = first.At+random(r, 8*time.Second), MoveMaster
 		s.Events = append(s.Events, next)
 	}
+	s.addSwitchoverFaults(r)
+}
+
+// addSwitchoverFaults adds up to two faults at the steps of the first switchover.
+func (s *Schedule) addSwitchoverFaults(r *rand.Rand) {
 	kinds := []Kind{KillSelf, KillSelf, FreezeSelf, KillSentinel, KillRedis, FreezeRedis, PowerOff, ExpireLease}
 	for range r.IntN(3) {
 		all := switchover.Labels()

@@ -162,7 +162,7 @@ func (c *synchronousChecker) whyUnsettled(ctx context.Context) string {
 		return why
 	}
 	if w.schedule.awaitsVerify() {
-		if why := cmp.Or(w.verifyProblem(), w.finishMaintenance(ctx)); why != "" {
+		if why := cmp.Or(w.verifyProblem(), w.finishMaintenance(ctx), w.whyNotReturned()); why != "" {
 			return why
 		}
 	}
@@ -173,7 +173,7 @@ func (c *synchronousChecker) whyUnsettled(ctx context.Context) string {
 // run, because of a restored lease, TILT or the reset of the sentinels, so not all seeds do.
 func (s Schedule) awaitsVerify() bool {
 	slow := slices.ContainsFunc([]Kind{Rollback, FreezeHost, ReplaceNode}, s.has)
-	return !slow && (s.Seed%5 == 0 || slices.ContainsFunc(synchronousCommands(), s.has))
+	return s.Preferred != "" || !slow && (s.Seed%5 == 0 || slices.ContainsFunc(synchronousCommands(), s.has))
 }
 
 func (c *synchronousChecker) whyIncomplete() string {

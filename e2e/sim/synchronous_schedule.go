@@ -86,6 +86,7 @@ func NewSynchronousSchedule(seed uint64) Schedule {
 		s.addOverlappingFaults(r, 2+r.IntN(4))
 		s.addDataLoss(r)
 	}
+	s.addSynchronousPreferredMaster()
 	for _, e := range s.Events {
 		s.Until = max(s.Until, e.At+e.For+time.Millisecond)
 	}
