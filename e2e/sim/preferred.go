@@ -78,7 +78,7 @@ func (w *World) whyNotReturned() string {
 		return fmt.Sprintf("the master is on %v instead of %s", w.takesWrites(), w.schedule.Preferred)
 	}
 	for _, op := range w.requests() {
-		if op.Kind == fleet.OperationFailover && op.By != operatorName && op.Phase == fleet.OperationDone && !op.Refused {
+		if op.Code == fleet.CodeMasterReturn && op.Phase == fleet.OperationDone && !op.Refused {
 			w.cover.rule(masterReturned)
 			break
 		}

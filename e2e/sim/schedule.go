@@ -104,7 +104,7 @@ type Schedule struct {
 	Zones bool
 	// ReplaceAfter and PromoteAfter are a cluster's replace_after, with replace_onto_survivors, and promote_after.
 	ReplaceAfter, PromoteAfter time.Duration
-	// Preferred is the node where the master of group main belongs, if any. ReturnAfter is its wait, or 0 for the default.
+	// Preferred is the node where the master of group main belongs, if any. ReturnAfter is its return_after.
 	Preferred   string
 	ReturnAfter time.Duration
 	// Synchronous is the number of servers if the group is synchronous, or becomes so with RaiseLevel.
