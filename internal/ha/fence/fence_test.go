@@ -39,3 +39,13 @@ func TestSynchronous(t *testing.T) {
 		t.Errorf("with another group's files: got %+v, want a hold", d)
 	}
 }
+
+func TestAClusterReplicaMayStopBeforeItsFirstSync(t *testing.T) {
+	for offset, foreign := range map[int64]bool{0: false, 14: true} {
+		c := Case{Cluster: &Cluster{}, Servers: []ServerView{{Answered: true, Keys: 1, ReplID: "new", ReplID2: "old"}},
+			Self: Self{Ran: true, HasData: true, Lineage: "unseen", Offset: offset, ReplID: "old", Lineages: []string{"old"}}}
+		if d, held := holdIfUnrelated(c); held != foreign {
+			t.Errorf("an unknown replication ID at offset %d: got %+v", offset, d)
+		}
+	}
+}

@@ -22,6 +22,11 @@ func holdIfUnrelated(c Case) (Decision, bool) {
 	if c.Copies.HasTerm(s.Lineage) { // the server can follow a new master after its agent has stopped
 		return Decision{}, false
 	}
+	// A cluster's replica makes up an ID when it loads its AOF. If it stops before it has synced, its snapshot has that ID at
+	// offset 0, and the agent may never have seen it.
+	if c.Cluster != nil && s.Ran && s.Offset == 0 {
+		return Decision{}, false
+	}
 	var proof *ServerView
 	for i := range c.Servers {
 		v := &c.Servers[i]
