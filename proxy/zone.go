@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -40,7 +41,7 @@ func (p *proxy) zone() string {
 func (g *group) applyZone() (why string) {
 	zone := g.p.zone()
 	g.watcher.SetZone(zone)
-	if !g.watcher.PreferLocalReads {
+	if !g.watcher.PreferLocalReads || time.Since(g.p.started) < tickInterval { // a saved or inherited route may lack zones
 		return ""
 	}
 	if why = noLocalReads(g.route, zone); why != "" && why != g.report.NoLocalReads {
@@ -55,7 +56,7 @@ func noLocalReads(route fleet.Route, zone string) string {
 	case zone == "":
 		return "the proxy has no zone; set zone in proxy.toml or, on Kubernetes, label its node"
 	case len(zones) == 0:
-		return "the proxy has not received the servers' zones; upgrade the coordinators"
+		return "the proxy has not received the servers' zones; check Consul, and upgrade the coordinators"
 	case len(named) == 0:
 		return "the group's nodes have no zones; set zone in their agent.toml"
 	case !slices.Contains(named, zone):
