@@ -130,6 +130,9 @@ type InstanceGoal struct {
 	AwaitsModules int `json:"awaits_modules,omitempty"`
 	// Unset lists the directives that settings changes removed from Config.
 	Unset []string `json:"unset,omitempty"`
+	// Cutover and Inherited are copied from the group's record. Agents keep Inherited only for a recovery.
+	Cutover   Cutover            `json:"cutover,omitzero"`
+	Inherited []InheritedAddress `json:"inherited,omitempty"`
 }
 
 // Member is one instance as its peers know it.

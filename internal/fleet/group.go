@@ -71,6 +71,10 @@ type Group struct {
 	Takeovers []Takeover `json:"takeovers,omitempty"`
 	// Site is the result of the last promotion or demotion. State.Site returns the effective state.
 	Site Site `json:"site,omitzero"`
+	// Cutover is set once an import has begun to close the group.
+	Cutover Cutover `json:"cutover,omitzero"`
+	// Inherited lists the proxy addresses that the group has taken over in cutovers.
+	Inherited []InheritedAddress `json:"inherited,omitempty"`
 
 	// Deprecated: Use UserList.
 	Roster UserList `json:"-"`

@@ -144,6 +144,8 @@ type Operation struct {
 	Site SiteOperation `json:"site,omitzero"`
 	// Resync is set for an OperationResync.
 	Resync Resync `json:"resync,omitzero"`
+	// Cutover is set for an OperationCutover.
+	Cutover Cutover `json:"cutover,omitzero"`
 	// Certify holds the parameters of a certificate change.
 	Certify Certify `json:"certify,omitzero"`
 	// Rotation holds the parameters of a rotation.

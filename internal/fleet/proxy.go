@@ -78,6 +78,10 @@ type Route struct {
 	ProxyZones map[string]string `json:"proxy_zones,omitempty"`
 	// Drained lists the servers' nodes that may go down at any time.
 	Drained []string `json:"drained,omitempty"`
+	// Inherited lists the former groups whose addresses a proxy serves from this group, and no longer from their own
+	// routes. When an entry comes or goes, the proxy closes the connections to those addresses, and sends none of the
+	// commands that it holds.
+	Inherited []InheritedAddress `json:"inherited,omitempty"`
 }
 
 // ProxyState is a proxy's lifecycle state.
@@ -121,6 +125,8 @@ type ProxyReport struct {
 	KnowsSynchronous bool `json:"knows_synchronous,omitempty"`
 	// KnowsSamples is set if the proxy answers `redfleet clients`.
 	KnowsSamples bool `json:"knows_samples,omitempty"`
+	// KnowsCutover is set if the proxy supports Route.Inherited.
+	KnowsCutover bool `json:"knows_cutover,omitempty"`
 	// Zone is the zone that the proxy runs in, if it knows.
 	Zone string `json:"zone,omitempty"`
 
@@ -191,6 +197,9 @@ type ProxyGroup struct {
 	ConfirmationMS float64 `json:"confirmation_ms,omitempty"`
 	// NoLocalReads explains why prefer_local_reads is set but has no effect.
 	NoLocalReads string `json:"no_local_reads,omitempty"`
+	// Inherited lists the GroupID of each entry of Route.Inherited that the proxy has applied and stored. An ID is added
+	// once no connection to those addresses can reach the former group, and removed once none can reach this one.
+	Inherited []string `json:"inherited,omitempty"`
 }
 
 // KeylessProxies returns a message naming the running proxies that could not decrypt the selected

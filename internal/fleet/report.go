@@ -75,6 +75,8 @@ type Report struct {
 	KnowsSentinelAccess bool `json:"knows_sentinel_access,omitempty"`
 	// KnowsFaultResponses is set if the agent supports Monitor.OnReplicaError and Monitor.OnSlowDisk.
 	KnowsFaultResponses bool `json:"knows_fault_responses,omitempty"`
+	// KnowsCutover is set if the agent supports InstanceGoal.Cutover.
+	KnowsCutover bool `json:"knows_cutover,omitempty"`
 	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
 	Keys []string `json:"keys,omitempty"`
 	// OwnKey is set if the agent has only node keys derived from Keys.
@@ -132,6 +134,8 @@ type InstanceReport struct {
 	Shared *SentinelReport `json:"shared,omitempty"`
 	// Site is set if the goal has a Site.
 	Site *SiteReport `json:"site,omitempty"`
+	// Closure is the ID of the cutover whose closure the server has on disk and, unless it is the master, in effect.
+	Closure string `json:"closure,omitempty"`
 	// Former is set for a directory that an instance of a removed cluster has left.
 	Former *FormerInstance `json:"former,omitempty"`
 	// Retired is set if the node left the group and the unit is stopped. Only a later goal can

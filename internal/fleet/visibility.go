@@ -35,8 +35,8 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 	r = r.WithAliases()
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
 		KnowsSecureSite: r.KnowsSecureSite, KnowsSentinelAccess: r.KnowsSentinelAccess,
-		KnowsFaultResponses: r.KnowsFaultResponses,
-		Hostname:            r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
+		KnowsFaultResponses: r.KnowsFaultResponses, KnowsCutover: r.KnowsCutover,
+		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		KnowsStats: r.KnowsStats, HTTPSIssuer: r.HTTPSIssuer,
 		KnowsModules: r.KnowsModules, Modules: r.Modules,
