@@ -82,6 +82,8 @@ type Route struct {
 	// routes. When an entry comes or goes, the proxy closes the connections to those addresses, and sends none of the
 	// commands that it holds.
 	Inherited []InheritedAddress `json:"inherited,omitempty"`
+	// Cutover is copied from the group's record.
+	Cutover Cutover `json:"cutover,omitzero"`
 }
 
 // ProxyState is a proxy's lifecycle state.
@@ -127,6 +129,8 @@ type ProxyReport struct {
 	KnowsSamples bool `json:"knows_samples,omitempty"`
 	// KnowsCutover is set if the proxy supports Route.Inherited.
 	KnowsCutover bool `json:"knows_cutover,omitempty"`
+	// Former has an entry for each former group whose addresses the proxy serves from another group.
+	Former []ProxyGroup `json:"former,omitempty"`
 	// Zone is the zone that the proxy runs in, if it knows.
 	Zone string `json:"zone,omitempty"`
 
@@ -200,6 +204,8 @@ type ProxyGroup struct {
 	// Inherited lists the GroupID of each entry of Route.Inherited that the proxy has applied and stored. An ID is added
 	// once no connection to those addresses can reach the former group, and removed once none can reach this one.
 	Inherited []string `json:"inherited,omitempty"`
+	// CuttingOver is set while the proxy holds the commands that the group rejects because of a cutover.
+	CuttingOver bool `json:"cutting_over,omitempty"`
 }
 
 // KeylessProxies returns a message naming the running proxies that could not decrypt the selected

@@ -13,7 +13,8 @@ func (p Parts) Route(group string) (Route, bool) {
 	}
 	r := Route{Format: Format, Group: group, GroupID: g.GroupID, Topology: g.Topology, Service: g.Service, TLS: g.TLS,
 		OwnUsers: users.Own == OwnUsersUsed, NoOwnUsers: users.Own == NoOwnUsers && len(users.Users) > 0,
-		AvoidDefault: users.AvoidDefault, Inherited: p.state.Groups[group].ServedAddresses()}
+		AvoidDefault: users.AvoidDefault, Inherited: p.state.Groups[group].ServedAddresses(),
+		Cutover: p.state.Groups[group].Cutover}
 	if g.Cluster != nil {
 		r.Port, r.NodeTimeout = g.Cluster.Port, g.Cluster.Cluster.NodeTimeout
 		for _, s := range g.Cluster.Members() {
