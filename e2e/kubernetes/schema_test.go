@@ -53,6 +53,15 @@ func settingEdits() []edit {
 		"passwordSecret: {name: own, key: group}, passwordGrace: 1s",
 		map[string]string{"passwordSecret.name": encoded(groupPassword), "passwordSecret.key": encoded(groupPassword),
 			"passwordGrace": `"grace":"1s"`},
+	}, {
+		`preferredMaster: {zone: east, returnAfter: 17h}, announceZone: true, preferLocalReads: true,
+		trafficDistribution: PreferClose`,
+		map[string]string{"preferredMaster.zone": `"preferred_master":\{"zone":"east"`,
+			"preferredMaster.returnAfter": `"return_after":"17h`, "announceZone": `"announce_zone":true`,
+			"preferLocalReads": "REDFLEET_PREFER_LOCAL_READS", "trafficDistribution": `"trafficDistribution":"PreferClose"`},
+	}, {
+		"preferredMaster: {zone: null, members: [shop-1]}",
+		map[string]string{"preferredMaster.members": `"preferred_master":\{"nodes":\["shop-1"`},
 	}}
 }
 
