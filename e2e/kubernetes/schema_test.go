@@ -33,13 +33,16 @@ func refusedEdits() []edit {
 		{"storage: {ephemeral: true}", map[string]string{"storage.ephemeral": "ephemeral cannot be changed"}},
 		{"init: {import: {from: 'redis://old'}}", map[string]string{"init": "init cannot be added"}},
 		{"modules: [absent]", map[string]string{"modules": "has no executable absent.so"}},
+		{"onReplicaError: resync, onSlowDisk: stay",
+			map[string]string{"onReplicaError": "onReplicaError only applies", "onSlowDisk": "onSlowDisk only applies"}},
 	}
 }
 
 func settingEdits() []edit {
 	encoded := func(password string) string { return base64.StdEncoding.EncodeToString([]byte(password)) }
 	return []edit{{
-		`modules: null, config: {timeout: 301}, durability: bounded, maxLag: 13s, downAfter: 4s, lostAfter: 900ms,
+		`modules: null, onReplicaError: null, onSlowDisk: null,
+		config: {timeout: 301}, durability: bounded, maxLag: 13s, downAfter: 4s, lostAfter: 900ms,
 		onCrash: restart, users: [{name: reader, commands: [+strlen], keys: ['~cart:*'], channels: ['&news'],
 		passwordSecret: {name: own, key: user}}]`,
 		map[string]string{

@@ -73,7 +73,8 @@ func (p *pass) zoneWarnings(ctx context.Context) (warnings []string) {
 			"cordoned node; let its ServiceAccount list and watch nodes")
 	}
 	var unlabelled []string
-	for _, pod := range slices.Concat(p.listPods(ctx, p.g.labels(componentMember)), p.listPods(ctx, p.g.labels(componentProxy))) {
+	members, proxies := p.listPods(ctx, p.g.labels(componentMember)), p.listPods(ctx, p.g.labels(componentProxy))
+	for _, pod := range slices.Concat(members, proxies) {
 		if node := p.nodes.get(pod.Spec.NodeName); node != nil && zoneOf(node) == "" {
 			unlabelled = append(unlabelled, node.Name)
 		}

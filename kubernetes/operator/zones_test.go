@@ -39,7 +39,8 @@ func TestLocate(t *testing.T) {
 		"Nodes may not be read": {node: "unknown", forbidden: true, want: "map[] map[] []"},
 	} {
 		n.forbidden.Store(c.forbidden)
-		pods := []corev1.Pod{pod("m-0", componentMember, c.node), pod("p", componentProxy, c.node), pod("j", componentJob, "n1")}
+		pods := []corev1.Pod{pod("m-0", componentMember, c.node), pod("p", componentProxy, c.node),
+			pod("j", componentJob, "n1")}
 		l := n.locate(pods, []string{"m"}, before)
 		if got := fmt.Sprint(l.Zones, l.ProxyZones, l.Cordoned); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -49,12 +50,14 @@ func TestLocate(t *testing.T) {
 
 func TestZoneSettingsLeaveTheMembersUnchanged(t *testing.T) {
 	plain := parse(t, "")
-	zoned := parse(t, "preferredMaster: {zone: a}, announceZone: true, preferLocalReads: true, trafficDistribution: PreferClose")
+	zoned := parse(t, "preferredMaster: {zone: a}, announceZone: true, preferLocalReads: true, "+
+		"trafficDistribution: PreferClose")
 	want, _ := plain.statefulSet("shop-0", "192.0.2.5", 0)
 	if got, err := zoned.statefulSet("shop-0", "192.0.2.5", 0); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
-	if plain.clientService().Spec.TrafficDistribution != nil || zoned.memberService("shop-0").Spec.TrafficDistribution != nil {
+	if plain.clientService().Spec.TrafficDistribution != nil ||
+		zoned.memberService("shop-0").Spec.TrafficDistribution != nil {
 		t.Error("a Service has a trafficDistribution that the resource did not ask for")
 	}
 }

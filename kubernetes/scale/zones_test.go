@@ -73,7 +73,8 @@ func TestZonesFollowPodsAndNodes(t *testing.T) {
 	}
 	bind := func(name, node string) {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: g.Namespace, Name: name}}
-		errtest.Must(t, m.SubResource("binding").Create(ctx, pod, &corev1.Binding{Target: corev1.ObjectReference{Name: node}}))
+		binding := &corev1.Binding{Target: corev1.ObjectReference{Name: node}}
+		errtest.Must(t, m.SubResource("binding").Create(ctx, pod, binding))
 	}
 	patchNode := func(name, patch string) {
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
