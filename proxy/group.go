@@ -14,6 +14,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/traffic"
 	"github.com/redfleet/redfleet/internal/security/pki"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/proxy/discovery"
@@ -22,12 +23,11 @@ import (
 	"github.com/redfleet/redfleet/proxy/routing"
 )
 
-// group is the proxy's state for one group.
+// group is the proxy's state for one frontend.
 type group struct {
+	frontend
 	p       *proxy
 	Log     logrus.FieldLogger
-	name    string
-	route   fleet.Route
 	relay   *relay.Relay
 	watcher *discovery.Watcher
 	// stop cancels relay and watcher, and running waits for them.
@@ -65,9 +65,13 @@ type endpoint struct {
 }
 
 // startGroup starts serving a group. It returns nil if file descriptors are exhausted.
-func (p *proxy) startGroup(ctx context.Context, route fleet.Route) *group {
-	c, settings := p.Config, p.Config.Group[route.Group]
-	g := &group{p: p, Log: p.Log.WithField("group", route.Group), name: route.Group, route: route}
+func (p *proxy) startGroup(ctx context.Context, f frontend, b bequest) *group {
+	defer b.close()
+	c, settings, route, name := p.Config, p.Config.Group[f.name], f.route, p.Config.Name
+	g := &group{p: p, Log: p.Log.WithField("group", route.Group), frontend: f}
+	if f.inherited() {
+		g.Log, name = g.Log.WithField("address_of", f.name), traffic.FormerName(name, f.name)
+	}
 	poller, err := poll.NewEpoll()
 	if err != nil {
 		g.Log.WithError(err).Error("cannot serve the group")
@@ -76,21 +80,22 @@ func (p *proxy) startGroup(ctx context.Context, route fleet.Route) *group {
 	if route.Service == fleet.ProxyService(c.Fleet) {
 		g.Log.Warnf("the group and the proxies share the Consul service name %s, so it resolves to both; set another `service` in the spec", route.Service)
 	}
-	g.report = fleet.ProxyGroup{Group: g.name, Keys: p.keyOrigins(g.name),
-		Port:     cmp.Or(settings.Port, route.Port+fleet.ProxyOffset),
-		ReadPort: cmp.Or(settings.ReadPort, route.Port+fleet.ProxyReadOffset)}
+	g.report = fleet.ProxyGroup{Group: g.name, Keys: p.keyOrigins(route.Group),
+		Port:     cmp.Or(settings.Port, f.port+fleet.ProxyOffset),
+		ReadPort: cmp.Or(settings.ReadPort, f.port+fleet.ProxyReadOffset)}
 	g.endpoints = append(p.endpoints(g.report.Port, settings.Socket, false),
 		p.endpoints(g.report.ReadPort, settings.ReadSocket, true)...)
 	if b := p.balancer(); b.Host != "" {
 		g.endpoints = slices.Concat(g.endpoints, p.endpoints(b.Port, "", false), p.endpoints(b.ReadPort, "", true))
 	}
-	inherited, handshakes := p.inherited.claimGroup(route)
+	inherited, handshakes := p.inherited.claimGroup(f)
+	inherited.Knew.Passwords = append(inherited.Knew.Passwords, b.passwords...)
 	g.watcher = discovery.New(discovery.Options{Log: g.Log, Changed: p.wake, Inherited: inherited.Knew,
 		PreferLocalReads: c.PrefersLocalReads(g.name), Timeout: p.Timeout}, route)
 	g.watcher.SetZone(p.zone())
 	limits := relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20,
 		GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()}
-	g.relay = relay.New(relay.Options{Name: c.Name, Cluster: route.Topology == fleet.Cluster, Limits: limits,
+	g.relay = relay.New(relay.Options{Name: name, Cluster: route.Topology == fleet.Cluster, Limits: limits,
 		Clients: &p.clients, Poller: poller, Dial: new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log,
 		CloseInDoubt: c.ClosesInDoubt(g.name), Timeout: p.Timeout})
 	if settings.PasswordFile != "" {
@@ -111,6 +116,7 @@ func (p *proxy) startGroup(ctx context.Context, route fleet.Route) *group {
 	g.relay.ResumeHandshakes(handshakes)
 	g.running.Go(func() { g.watcher.Run(ctx, g.relay) })
 	g.running.Go(func() { g.watcher.PublishClients(ctx) })
+	g.adopt(b)
 	return g
 }
 
@@ -139,12 +145,13 @@ func (g *group) reconcile(route fleet.Route) {
 		g.watcher.SetGroup(route)
 		g.relay.SetGroup(route)
 	}
-	if peers := g.p.peers(g.name); !g.p.Config.Local && !reflect.DeepEqual(peers, g.peers) {
+	if peers := g.p.peers(g.frontend); !g.p.Config.Local && !reflect.DeepEqual(peers, g.peers) {
 		g.peers = peers
 		g.relay.SetPeers(g.self(), peers)
 	}
 	status, unreachable := g.watcher.Status(), false
 	synchronous := route.Synchronous || status.Synchronous
+	g.sharePasswords()
 	g.change.observe(status, time.Now())
 	lockout := g.updateLockout(status)
 	status.Why = cmp.Or(lockout, status.Why)
@@ -173,6 +180,7 @@ func (g *group) reconcile(route fleet.Route) {
 	g.report.Masters = status.Masters
 	g.report.Why = status.Why
 	g.unreachable, g.flaggedWithin = unreachable, status.FlaggedWithin
+	g.report.CuttingOver = relay.CuttingOver(route.Cutover)
 	g.report.LockedOut = lockout != ""
 	if status.State != fleet.RouteWrong || status.Outage == routing.ShardLost {
 		g.unroutedSince = time.Time{}
@@ -188,11 +196,15 @@ func (g *group) listen() (first error) {
 		}
 		l, err := g.p.listen(e.network, e.address)
 		if first = cmp.Or(first, err); err == nil {
-			e.listener = l
-			l.accept(g.Log, func(conn net.Conn) { g.relay.Accept(conn, e.reads) })
+			g.accept(e, l)
 		}
 	}
 	return first
+}
+
+func (g *group) accept(e *endpoint, l *listener) {
+	e.listener = l
+	l.accept(g.Log, func(conn net.Conn) { g.relay.Accept(conn, e.reads) })
 }
 
 func (g *group) unroutedFor() time.Duration {
@@ -221,7 +233,7 @@ func (g *group) reportErrors() {
 		return
 	}
 	g.reportedStats, g.reportedAt = now, time.Now()
-	g.p.publisher.addEvent(g.name, fmt.Sprintf("clients of proxy %s received errors", g.p.Config.Name),
+	g.p.publisher.addEvent(g.route.Group, fmt.Sprintf("clients of proxy %s received errors", g.p.Config.Name),
 		fmt.Sprintf("commands in doubt: %d, commands with no server available: %d, clients disconnected for memory use: %d",
 			inDoubt, unsent, evicted))
 }
@@ -239,7 +251,7 @@ func (g *group) close() {
 // applyLogins passes the passwords of the user redfleet-proxy to the watcher. If they cannot be
 // decrypted, it records why and the watcher keeps its current ones.
 func (g *group) applyLogins(route fleet.Route) {
-	key, keyErr := g.p.keyOf(g.name)
+	key, keyErr := g.p.keyOf(g.route.Group)
 	var passwords []string
 	for _, sealed := range route.Logins {
 		password, err := key.Decrypt(sealed, "")

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"encoding/gob"
 	"errors"
@@ -32,6 +33,8 @@ type groupState struct {
 	Route   fleet.Route
 	Knew    discovery.State
 	Clients relay.Frozen
+	// Name is that of the frontend. It is empty if the state comes from release 0.5.0 or earlier.
+	Name string
 }
 
 // handover is the handover state with its unclaimed sockets.
@@ -98,14 +101,14 @@ func (p *proxy) handOver(keepTLS bool) (*os.File, error) {
 				g.relay.KeepTLS()
 			}
 			clients := g.relay.Freeze(drainTimeout, func(s poll.Socket) uint64 { return keep(s.Detach(), poll.TLSState(s)) })
-			h.Groups[i] = groupState{g.route, g.watcher.State(), clients}
+			h.Groups[i] = groupState{g.route, g.watcher.State(), clients, g.name}
 			g.stop()
 		})
 	}
 	all.Wait()
 	for _, g := range h.Groups {
 		if pending := g.Clients.Handshakes(); len(pending) > 0 {
-			p.TLS.handshakes[g.Route.Group] = pending
+			p.TLS.handshakes[g.Name] = pending
 		}
 	}
 	var encoded bytes.Buffer
@@ -135,11 +138,11 @@ func receiveHandover(packed *os.File, log logrus.FieldLogger) *handover {
 	return h
 }
 
-func (h *handover) claimGroup(route fleet.Route) (groupState, relay.Handshakes) {
+func (h *handover) claimGroup(f frontend) (groupState, relay.Handshakes) {
 	for _, g := range h.Groups {
-		if g.Route.GroupID == route.GroupID && g.Route.Group == route.Group {
-			pending := h.handshakes[route.Group]
-			delete(h.handshakes, route.Group)
+		if g.Route.GroupID == f.route.GroupID && g.Route.Group == f.route.Group && cmp.Or(g.Name, g.Route.Group) == f.name {
+			pending := h.handshakes[f.name]
+			delete(h.handshakes, f.name)
 			h.claimed += len(g.Clients.Sessions) + len(pending)
 			return g, pending
 		}

@@ -53,7 +53,7 @@ func (g *group) reportMasterChange() {
 		For: fleet.Duration(i.Longest.Round(time.Millisecond))}
 	c.lostAt, c.resumedAt = time.Time{}, time.Time{}
 	if i != (relay.ClientImpact{}) || g.relay.HasClients() {
-		g.p.publisher.addTrace(fleet.Event{At: e.At, Group: g.name, Kind: fleet.EventTrace,
+		g.p.publisher.addTrace(fleet.Event{At: e.At, Group: g.route.Group, Kind: fleet.EventTrace,
 			What: "proxy " + e.Of + " routes to a new master", Why: replay.DescribeImpact(e), Marks: []fleet.TraceEvent{e}})
 	}
 }

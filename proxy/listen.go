@@ -25,6 +25,8 @@ type listener struct {
 	accepting sync.WaitGroup
 }
 
+func listenerName(network, address string) string { return network + " " + address }
+
 // listenHosts returns the listen addresses, adding the virtual address unless Bind covers it.
 func (p *proxy) listenHosts() []string {
 	c := p.Config
@@ -40,7 +42,7 @@ func (p *proxy) listenHosts() []string {
 
 // listen opens a listener, or reuses the inherited one along with its queued connections.
 func (p *proxy) listen(network, address string) (*listener, error) {
-	l := &listener{name: network + " " + address}
+	l := &listener{name: listenerName(network, address)}
 	l.Listener = p.inherited.claimListener(l.name)
 	if l.Listener != nil {
 		return l, nil

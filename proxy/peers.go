@@ -33,18 +33,20 @@ func (p *proxy) report() fleet.ProxyReport {
 	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state,
 		Started: p.started.UTC().Truncate(time.Millisecond), Machine: p.hostname, Endpoints: p.addresses(),
 		Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Balancer: p.balancer(), Groups: []fleet.ProxyGroup{}}
-	r.KnowsDefaultUser, r.KnowsSamples, r.Zone = true, true, p.zone()
+	r.KnowsDefaultUser, r.KnowsSamples, r.KnowsCutover, r.Zone = true, true, true, p.zone()
 	r.Keyless = len(p.Config.Groups) == 0 && p.keyOrigins("") == nil
 	r.DeletedBinary, r.KnowsSynchronous = systemd.RunsDeletedBinary(os.Getpid()), true
 	if virtual, err := netip.ParseAddr(r.Virtual); err == nil {
 		r.HoldsVirtual = new(netport.Assigned(virtual))
 	}
 	for _, g := range p.groups {
-		status, _ := g.status()
-		r.Groups = append(r.Groups, status)
+		if status, _ := g.status(); !g.inherited() {
+			r.Groups = append(r.Groups, status)
+		}
 	}
+	p.reportInherited(&r)
 	for _, name := range p.Config.Groups {
-		if _, known := p.routes[name]; !known {
+		if _, known := p.routes[name]; !known && !slices.ContainsFunc(p.groups, func(g *group) bool { return g.name == name }) {
 			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.RouteWrong,
 				Keys: p.keyOrigins(name), PasswordFile: p.Config.Group[name].PasswordFile != "",
 				Why: "no route for this group: the group has not served yet, or no coordinator with proxy support has been leader since"})
@@ -78,15 +80,19 @@ func (p *proxy) receiveReports(entries []consul.Entry) {
 	p.wake()
 }
 
-// peers returns the other proxies that serve group. Those without a master are omitted, unless none has one.
-func (p *proxy) peers(group string) (peers []relay.Peer) {
+// peers returns the other proxies that serve f. Those without a master are omitted, unless none has one.
+func (p *proxy) peers(f frontend) (peers []relay.Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var unrouted []relay.Peer
 	for _, r := range p.peerReports {
-		for _, g := range r.Groups {
+		groups := r.Groups
+		if f.inherited() {
+			groups = r.Former
+		}
+		for _, g := range groups {
 			switch peer := (relay.Peer{Name: r.Name, Endpoints: r.Endpoints, Port: g.Port, ReadPort: g.ReadPort}); {
-			case g.Group != group || g.Port == 0:
+			case g.Group != f.name || g.Port == 0:
 			case g.State == fleet.RouteWrong:
 				unrouted = append(unrouted, peer)
 			default:

@@ -88,10 +88,11 @@ type proxy struct {
 	web       *listener
 	state     fleet.ProxyState
 
-	// routes holds the routes cached on disk.
-	routes map[string]fleet.Route
-	mu     sync.Mutex
-	// groups is sorted by name.
+	// routes holds the routes cached on disk, unless unsaved is set.
+	routes  map[string]fleet.Route
+	unsaved bool
+	mu      sync.Mutex
+	// groups has the order of frontends.
 	groups []*group
 	// consulRoutes holds the routes in Consul, or nil before its first response. peerReports holds live peers' reports.
 	consulRoutes map[string]fleet.Route
@@ -202,7 +203,7 @@ func (p *proxy) shutDown(ctx context.Context) {
 	p.publisher.setReport(p.report())
 	var all sync.WaitGroup
 	for _, g := range p.groups {
-		all.Go(func() { g.relay.RedirectClients(p.reachablePeers(ctx, p.peers(g.route.Group)), p.Config.Notice.Std()) })
+		all.Go(func() { g.relay.RedirectClients(p.reachablePeers(ctx, p.peers(g.frontend)), p.Config.Notice.Std()) })
 	}
 	all.Wait()
 	p.state = fleet.ProxyStopped

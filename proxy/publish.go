@@ -212,7 +212,7 @@ func (p *proxy) services(r fleet.ProxyReport) map[string]consul.Service {
 	if r.Local || r.State != fleet.ProxyServing {
 		return all
 	}
-	for _, g := range r.Groups {
+	for _, g := range slices.Concat(r.Groups, r.Former) {
 		for tag, port := range map[string]int{g.Group: g.Port, g.Group + "-read": g.ReadPort} {
 			if id := name + "-" + r.Name + "-" + tag; port != 0 {
 				all[id] = consul.Service{ID: id, Name: name, Tags: []string{tag}, Addr: fleet.Addr{Host: r.Address, Port: port},

@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -59,9 +59,10 @@ func (p *proxy) saveRoutes() {
 	if err == nil {
 		err = errors.Join(os.MkdirAll(p.Config.StateDir, 0o700), renameio.WriteFile(p.routesFile(), data, 0o600))
 	}
-	if err != nil {
+	if err != nil && !p.unsaved {
 		p.Log.WithError(err).Warn("cannot save the routes, so the proxy will need Consul at its next start; check state_dir")
 	}
+	p.unsaved = err != nil
 }
 
 func (p *proxy) receiveRoutes(entries []consul.Entry) {
@@ -106,9 +107,13 @@ func MergeRoute(cached, route fleet.Route) fleet.Route {
 func (p *proxy) mergeRoutes(stored map[string]fleet.Route) {
 	known := maps.Clone(p.routes)
 	for name, route := range stored {
+		route.Inherited = mergeInherited(known[name], route, stored)
 		known[name] = MergeRoute(known[name], route)
 	}
 	for _, g := range p.groups {
+		if _, there := stored[g.name]; !there && g.inherited() { // the old group was removed
+			delete(known, g.name)
+		}
 		if _, there := stored[g.route.Group]; there {
 			continue
 		}
@@ -118,7 +123,7 @@ func (p *proxy) mergeRoutes(stored map[string]fleet.Route) {
 			delete(known, g.route.Group)
 		}
 	}
-	if !reflect.DeepEqual(known, p.routes) {
+	if !reflect.DeepEqual(known, p.routes) || p.unsaved {
 		p.routes = known
 		p.saveRoutes()
 	}
@@ -132,25 +137,29 @@ func (p *proxy) reconcile(ctx context.Context) {
 	if stored != nil {
 		p.mergeRoutes(stored)
 	}
-	running := map[string]*group{}
+	frontends, running, bequests := p.frontends(), map[string]*group{}, map[string]bequest{}
 	for _, g := range p.groups {
-		if route, ok := p.routes[g.route.Group]; ok && route.GroupID == g.route.GroupID &&
-			(route.Topology == fleet.Cluster) == g.relay.Cluster {
-			running[route.Group] = g
-		} else {
+		switch i := slices.IndexFunc(frontends, func(f frontend) bool { return f.name == g.name }); {
+		case i >= 0 && g.serves(frontends[i]):
+			running[g.name] = g
+		case i >= 0 && frontends[i].route.Group != g.route.Group:
+			to := frontends[i].route.Group
+			bequests[g.name] = g.vacate()
+			p.publisher.addEvent(to, fmt.Sprintf("proxy %s now serves the addresses of group %s from group %s", p.Config.Name, g.name, to),
+				"its clients were disconnected from group "+g.route.Group)
+		default:
 			g.Log.Info("the group was removed; disconnecting its clients")
 			g.close()
 		}
 	}
 	var groups []*group
-	for _, route := range slices.SortedFunc(maps.Values(p.routes),
-		func(a, b fleet.Route) int { return strings.Compare(a.Group, b.Group) }) {
-		g := running[route.Group]
-		if g == nil && (len(p.Config.Groups) == 0 || slices.Contains(p.Config.Groups, route.Group)) {
-			g = p.startGroup(ctx, route)
+	for _, f := range frontends {
+		g := running[f.name]
+		if g == nil {
+			g = p.startGroup(ctx, f, bequests[f.name])
 		}
 		if g != nil {
-			g.reconcile(route)
+			g.reconcile(f.route)
 			groups = append(groups, g)
 		}
 	}

@@ -36,7 +36,7 @@ func TestUndecryptableRouteStillRevokes(t *testing.T) {
 	later.Clients[0].Revoked = now
 	later.Issuer.Key = errtest.Value(ca.NewIssuer("main", errtest.Value(secret.GenerateKey()).Recipient(), now)).Key
 
-	g := &group{p: &proxy{key: key}, Log: log, name: "main", watcher: discovery.New(discovery.Options{Log: log, Changed: func() {}}, fleet.Route{})}
+	g := &group{p: &proxy{key: key}, Log: log, frontend: frontend{name: "main"}, watcher: discovery.New(discovery.Options{Log: log, Changed: func() {}}, fleet.Route{})}
 	g.relay = relay.New(relay.Options{Clients: &g.p.clients, Poller: errtest.Value(poll.NewEpoll()), Watcher: g.watcher, Log: log})
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup

@@ -59,8 +59,8 @@ type frozenLink struct {
 
 // handoverProgress is a relay's part in a handover, as the old process or the new one.
 type handoverProgress struct {
-	// frozen is set by Freeze, and keepsTLS by KeepTLS.
-	frozen, keepsTLS bool
+	// frozen is set by Freeze and Disconnect, keepsTLS by KeepTLS, and disconnecting by Disconnect.
+	frozen, keepsTLS, disconnecting bool
 	// interrupted is the previous process's Frozen.Interrupted, minus the restored subscriptions. PUBLISH waits for
 	// them until resubscribeBy.
 	interrupted   map[subscription]int

@@ -23,6 +23,8 @@ const (
 	redirected
 	// notReady means the server cannot serve the request yet, for example while it loads data.
 	notReady
+	// cutOver means the group has been closed to writes, and its clients are about to be moved to another.
+	cutOver
 )
 
 // classifyError classifies the errors that a server returns before executing a command. It matches the full
@@ -42,6 +44,8 @@ func (s *session) classifyError(r *request, reply []byte) refusal {
 		}
 	}
 	switch {
+	case s.relay.closedByCutover(text):
+		return cutOver
 	case code == "UNBLOCKED" && r.is(blocks) && r.link.cancel == cancelling:
 		return broken
 	case cluster && (code == "MOVED" || code == "ASK"):
@@ -165,7 +169,8 @@ func (s *session) handleLostRequest(r *request, written bool) {
 
 // requeueRefused requeues refused requests once none is in flight.
 func (s *session) requeueRefused() {
-	var replica *link
+	var rejecting *link
+	var why refusal
 	for r := s.queue.head; r != nil; r = r.next {
 		switch {
 		case r.state == refused && r.refusal == notReady && r.overtaken():
@@ -175,9 +180,9 @@ func (s *session) requeueRefused() {
 			s.fail(r, resp.Error("TRYAGAIN redfleet proxy: the command was not executed, because its slot moved and a later command overtook it"))
 			continue
 		case r.state == refused:
-		case r.state == answered && replica != nil && r.link == replica && !r.is(publishes):
-			// A replica answered, so the request changed nothing but missed the writes refused before it.
-			r.refusal = demoted
+		case r.state == answered && rejecting != nil && r.link == rejecting && !r.is(publishes):
+			// The server rejects writes, so the request changed nothing but missed the writes refused before it.
+			r.refusal = why
 			s.storeReply(r, nil)
 		default:
 			continue
@@ -185,7 +190,11 @@ func (s *session) requeueRefused() {
 		r.state = waiting
 		switch r.refusal {
 		case demoted:
-			replica = r.link
+			rejecting, why = r.link, demoted
+		case cutOver:
+			rejecting, why = r.link, cutOver
+			s.storeReply(r, nil)
+			s.wait.retryAt = s.relay.now.Add(retryInterval)
 		case notReady:
 			s.wait.retryAt = s.relay.now.Add(retryInterval)
 		case redirected:

@@ -117,6 +117,10 @@ type routeState struct {
 	noSharing bool
 	// keyEvents means that the servers publish keyspace events, according to the spec or because one has arrived.
 	keyEvents bool
+	// cuttingOver is set while the group is closed by a cutover that moves its clients. Its servers may stay closed until
+	// reopenedBy.
+	cuttingOver bool
+	reopenedBy  time.Time
 	// changed is the result of changedCommands for the route's table.
 	changed map[string]bool
 }
@@ -132,6 +136,7 @@ func (r *Relay) SetGroup(group fleet.Route) {
 	r.post(func() {
 		r.noSharing, r.keyEvents, r.auth.successors = group.LimitsClients, group.KeyEvents, group.Successors
 		r.synchronous, r.configured = r.synchronous || group.Synchronous, group.Synchronous
+		r.applyCutover(group.Cutover)
 		r.renewLogins()
 	})
 }

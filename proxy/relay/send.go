@@ -36,7 +36,7 @@ func (s *session) dispatch(r *request) bool {
 		r.state = answered
 		return true
 	}
-	if r.is(blocks) && s.relay.handover.frozen { // the next process sends it
+	if r.is(blocks) && s.relay.handover.frozen || s.relay.handover.disconnecting { // its successor or the client sends it
 		return false
 	}
 	if r.is(pinned) {
@@ -179,6 +179,9 @@ func (s *session) failIfOverdue(r *request, to *server) bool {
 
 // failUnsent fails a request that never ran, or disconnects the client as a stopped server would.
 func (s *session) failUnsent(r *request, why string) {
+	if r.refusal == cutOver {
+		why = "the group is being cut over to another one"
+	}
 	if len(r.reply) > 0 && r.state == waiting { // the server's error is more specific
 		r.state = answered
 	} else {
