@@ -58,17 +58,22 @@ func (c *Client) Clients(ctx context.Context, r ClientsRequest, ui UI) (_ *Clien
 	if err != nil {
 		return nil, err
 	}
-	s.progressf("sampling the traffic of group %s for %s", r.Group, traffic.ProxyWindow)
-	proxies := proxiesToSample(g.State, r.Group)
-	sm := &sampling{Servers: g.Servers, request: time.Now(), count: r.Count, proxies: proxies, answers: map[string]traffic.ProxySample{}}
+	return s.sampleClients(ctx, g, r.Count)
+}
+
+func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*ClientList, error) {
+	group := g.Record.Name
+	s.progressf("sampling the traffic of group %s for %s", group, traffic.ProxyWindow)
+	proxies := proxiesToSample(g.State, group)
+	sm := &sampling{Servers: g.Servers, request: time.Now(), count: count, proxies: proxies, answers: map[string]traffic.ProxySample{}}
 	servers, failures := sm.run(ctx)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	if len(failures) > 0 && !slices.Contains(failures, nil) && len(sm.answers) == 0 {
-		return nil, fmt.Errorf("no server of group %q returned its clients: %w; see: redfleet status %[1]s", r.Group, failures[0])
+		return nil, fmt.Errorf("no server of group %q returned its clients: %w; see: redfleet status %[1]s", group, failures[0])
 	}
-	list, silent := &ClientList{Fleet: s.name, Group: r.Group, At: sm.request}, map[string]string{}
+	list, silent := &ClientList{Fleet: s.name, Group: group, At: sm.request}, map[string]string{}
 	for _, p := range proxies {
 		if _, answered := sm.answers[p.name]; !answered {
 			list.Missing, silent[p.host] = append(list.Missing, MissingClients{Proxy: p.name, Problem: p.whySilent}), p.name
@@ -79,7 +84,7 @@ func (c *Client) Clients(ctx context.Context, r ClientsRequest, ui UI) (_ *Clien
 			list.Missing = append(list.Missing, MissingClients{Server: sm.Addrs[i], Problem: err.Error()})
 		}
 	}
-	list.Ranking = traffic.Merge(r.Count, sm.answers, silent, servers)
+	list.Ranking = traffic.Merge(count, sm.answers, silent, servers)
 	return list, nil
 }
 
@@ -102,6 +107,20 @@ func proxiesToSample(state State, group string) (proxies []sampledProxy) {
 			p.whySilent = "it is too old to report its clients; upgrade redfleet on its host"
 		default:
 			p.awaited, p.whySilent = true, "it did not answer; check that it runs and can reach the servers: redfleet status "+group
+		}
+		proxies = append(proxies, p)
+	}
+	return withFormerAddresses(proxies, state.World, group)
+}
+
+// withFormerAddresses adds the addresses that the group has inherited, whose clients each proxy reports separately.
+func withFormerAddresses(own []sampledProxy, st fleet.State, group string) (proxies []sampledProxy) {
+	for _, p := range own {
+		for _, former := range st.Proxies[p.name].Report.Former {
+			inherited := func(a fleet.InheritedAddress) bool { return a.Group == former.Group }
+			if p.awaited && former.State != fleet.RouteIdle && slices.ContainsFunc(st.Groups[group].Inherited, inherited) {
+				proxies = append(proxies, sampledProxy{traffic.FormerName(p.name, former.Group), p.host, p.whySilent, true})
+			}
 		}
 		proxies = append(proxies, p)
 	}

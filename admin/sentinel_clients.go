@@ -59,8 +59,8 @@ func (s *Session) sentinelClients(ctx context.Context, now fleet.State, group st
 	if goal == nil {
 		return nil, fmt.Errorf("group %s has no goals", group)
 	}
-	via := redis.Network{Dialer: s.dialer}
-	if goal.TLS.Certified() {
+	via, password, closed := redis.Network{Dialer: s.dialer}, "", goal.Monitor != nil && !goal.Monitor.Open
+	if goal.TLS.Certified() || closed {
 		key, err := s.sealingKey(ctx, now)
 		if err != nil {
 			return nil, err
@@ -69,10 +69,12 @@ func (s *Session) sentinelClients(ctx context.Context, now fleet.State, group st
 		if err != nil {
 			return nil, err
 		}
-		via = servers.Network
+		if via = servers.Network; closed {
+			password = servers.Password
+		}
 	}
 	for _, m := range goal.Sentinels {
-		sentinel := via.Sentinel(m.Addr, "")
+		sentinel := via.Sentinel(m.Addr, password)
 		some, failed := sentinel.ApplicationHosts(ctx)
 		_ = sentinel.Close()
 		if hosts = append(hosts, some...); failed != nil {

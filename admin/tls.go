@@ -177,6 +177,7 @@ type TLSIssueRequest struct {
 	Name  string `arg:"name"`
 	Out   string `flag:"out,local" help:"new or empty <DIR> for the files (default GROUP-NAME)"`
 	For   string `flag:"for" default:"90d" help:"certificate lifetime, such as 12h or 30d"`
+	From  string `flag:"from" help:"trust the certificate that this other <GROUP> has under the name or ID, instead of creating one"`
 	CertificateWaiting
 }
 
@@ -187,6 +188,11 @@ func (c *Client) TLSIssue(ctx context.Context, r TLSIssueRequest, ui UI) (_ *Rot
 	e, sec, err := s.editCertificates(ctx, r.validate(), r.Group, nil)
 	if err != nil {
 		return nil, err
+	}
+	if r.From != "" && r.Out != "" {
+		return nil, Usagef("--from writes no files; omit --out")
+	} else if r.From != "" {
+		return e.shareClient(ctx, r, sec)
 	}
 	valid, err := parseClientLifetime(r.Name, r.For)
 	if err != nil {

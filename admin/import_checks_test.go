@@ -1,0 +1,121 @@
+package admin
+
+import (
+	"context"
+	"crypto/rand"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
+)
+
+func wantBlocker(t *testing.T, name string, got []string, want string) {
+	t.Helper()
+	if text := strings.Join(got, "\n"); len(got) != min(len(want), 1) || !strings.Contains(text, want) {
+		t.Errorf("%s: got %q, want %q", name, text, want)
+	}
+}
+
+func TestProxyMoveBlockers(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*fleet.ProxyRecord)
+		want string
+	}{
+		"ready":       {func(*fleet.ProxyRecord) {}, ""},
+		"unconcerned": {func(p *fleet.ProxyRecord) { p.Alive, p.Report.Groups = false, nil }, ""},
+		"offline":     {func(p *fleet.ProxyRecord) { p.Alive = false }, "redfleet proxy forget p1"},
+		"outdated":    {func(p *fleet.ProxyRecord) { p.Report.KnowsCutover = false }, "upgrade"},
+		"not allowed": {func(p *fleet.ProxyRecord) { p.Report.Groups = p.Report.Groups[:1] }, "add it to groups"},
+		"no key":      {func(p *fleet.ProxyRecord) { p.Report.Groups[0].Keys = []string{"k"} }, "no key for group new"},
+		"not routing": {func(p *fleet.ProxyRecord) { p.Report.Groups[1].State = fleet.RouteWrong }, "cannot serve group new"},
+	} {
+		p := fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{State: fleet.ProxyServing, KnowsCutover: true,
+			Groups: []fleet.ProxyGroup{{Group: "old"}, {Group: "new"}}}}
+		c.edit(&p)
+		wantBlocker(t, name, proxyMoveBlockers(fleet.State{Proxies: map[string]fleet.ProxyRecord{"p1": p}}, "old", "new"), c.want)
+	}
+}
+
+func TestAccessBlockers(t *testing.T) {
+	key, err := secret.GenerateKey()
+	errtest.Must(t, err)
+	seal := func(p secret.Password) string {
+		sealed, err := secret.Encrypt(key.Recipient(), p)
+		errtest.Must(t, err)
+		return sealed
+	}
+	one, err := secret.GeneratePassword(rand.Reader)
+	errtest.Must(t, err)
+	two, err := secret.GeneratePassword(rand.Reader)
+	errtest.Must(t, err)
+	now, on := time.Now(), fleet.TLSMode{Stage: fleet.TLSOn}
+	build := func(group string) fleet.Secret {
+		return fleet.Secret{Group: group, Sealed: seal(one),
+			Users: &fleet.Users{All: []fleet.User{{UserSpec: fleet.UserSpec{Name: "app", Commands: []string{"+get"}}, Sealed: seal(two)}}},
+			TLS:   &fleet.Certificates{Clients: []fleet.ClientCertificate{{ID: "c1", Name: "web", Ends: now.Add(time.Hour)}}}}
+	}
+	for name, c := range map[string]struct {
+		edit func(from, to *fleet.Secret)
+		want string
+	}{
+		"the same":        {func(_, _ *fleet.Secret) {}, ""},
+		"an adopted hash": {func(from, _ *fleet.Secret) { from.Users.All[0].Sealed = seal(secret.Hashed(two.Hashes()...)) }, ""},
+		"password":        {func(_, to *fleet.Secret) { to.Sealed = seal(two) }, "credentials rotate new --password-file"},
+		"rotation":        {func(from, _ *fleet.Secret) { from.Former = seal(two) }, "credentials finish old"},
+		"user's password": {func(_, to *fleet.Secret) { to.Users.All[0].Sealed = seal(one) }, "rotate new --user app"},
+		"user's rules":    {func(_, to *fleet.Secret) { to.Users.All[0].Keys = []string{"~*"} }, "user app is missing or has other rules"},
+		"no users":        {func(_, to *fleet.Secret) { to.Users = nil }, "user app is missing"},
+		"another user":    {func(from, _ *fleet.Secret) { from.Users = nil }, "only group new has the user app"},
+		"default rules":   {func(from, _ *fleet.Secret) { from.Users.Default = fleet.DefaultRules{"+@all", "-keys"} }, "default_user"},
+		"certificate":     {func(_, to *fleet.Secret) { to.TLS.Clients[0].Revoked = now }, "tls issue new c1 --from old"},
+		"revoked":         {func(from, to *fleet.Secret) { from.TLS.Clients[0].Revoked, to.TLS.Clients = now, nil }, ""},
+		"adopted CA":      {func(from, to *fleet.Secret) { from.TLS.Clients[0].Name, to.TLS.Clients = fleet.AdoptedCA, nil }, "not copied"},
+	} {
+		from, to := build("old"), build("new")
+		c.edit(&from, &to)
+		got, err := loginBlockers(key, from, to)
+		errtest.Must(t, err)
+		wantBlocker(t, name, append(got, tlsBlockers(on, on, from, to, now)...), c.want)
+	}
+	wantBlocker(t, "TLS mode", tlsBlockers(fleet.TLSMode{}, on, build("old"), build("new"), now), `old has tls = "off", but group new has "on"`)
+}
+
+func TestDescribeMisfits(t *testing.T) {
+	t.Parallel()
+	server := proxytest.Start(t)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer func() { stop(); running.Wait() }()
+	running.Go(func() {
+		c := goredis.NewClient(&goredis.Options{Addr: server.Addr.String(), Password: proxytest.Password})
+		other := goredis.NewClient(&goredis.Options{Addr: server.Addr.String(), Password: proxytest.Password, DB: 2})
+		defer func() { _, _ = c.Close(), other.Close() }()
+		for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			c.Set(ctx, "a", "b", 0)
+			c.LMove(ctx, "{q}1", "{q}2", "LEFT", "RIGHT")
+			c.MGet(ctx, "a", "b")
+			c.Do(ctx, "ZUNIONSTORE", "z", 2, "{z}1", "y")
+			c.Eval(ctx, "return redis.call('get', 'b')", []string{"a"})
+			_, _ = c.TxPipelined(ctx, func(p goredis.Pipeliner) error { p.Incr(ctx, "m"); p.Incr(ctx, "n"); return nil })
+			other.Get(ctx, "a")
+		}
+	})
+	source := LiveGroup{Servers: shards.Servers{Addrs: []fleet.Addr{server.Addr}, Password: proxytest.Password}}
+	lines := describeMisfits(ctx, source, fleet.GroupSpec{})
+	text := strings.Join(lines, "\n")
+	t.Log("\n" + text)
+	for _, want := range []string{"atomically, MGET with", "refuse ZUNIONSTORE with keys in several slots, such as z and y",
+		"refuse EVAL with keys in several slots, such as a and b", "refuse transactions", "refuse commands in database 2"} {
+		if !strings.Contains(text, want) || len(lines) != 6 {
+			t.Errorf("want %q among 6 lines", want)
+		}
+	}
+}
