@@ -133,8 +133,11 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if err != nil {
 		return p, err
 	}
-	now := a.now
-	next, choices, err := placeGroups(next, now)
+	next, choices, err := placeGroups(next, a.now)
+	if err != nil {
+		return p, err
+	}
+	now, unlisted, err := a.withoutUnlisted(next)
 	if err != nil {
 		return p, err
 	}
@@ -202,6 +205,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 		if err := a.sealUsers(ctx, &p, key); err != nil {
 			return p, err
 		}
+		keepGroups(&p.record, a.now.Spec, unlisted)
 	}
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)

@@ -132,7 +132,7 @@ func (a *applier) execute(ctx context.Context, p specPlan) (*ApplyResult, error)
 	for _, op := range operations {
 		result.Operations = append(result.Operations, op.ID)
 	}
-	if !a.options.Wait {
+	if !a.options.Wait || len(result.Groups) == 0 { // a fleet without groups never passes the checks
 		return result, nil
 	}
 	err := a.s.awaitApplied(ctx, a.options.Timeout, result.Groups, operations...)

@@ -37,6 +37,8 @@ type Client struct {
 	Dialer redis.Dialer
 	// StartsProxies is set if the caller starts proxies for the groups that it applies, so that none has to be running yet.
 	StartsProxies bool
+	// KeepsAdopted is set if a spec may omit adopted groups, which are then neither checked nor changed.
+	KeepsAdopted bool
 }
 
 // Target provides access to a fleet. A command calls only the methods that it needs, after validating its request.
@@ -197,13 +199,14 @@ type Session struct {
 	audit            auditEntry
 
 	startsProxies bool
+	keepsAdopted  bool
 	enginePaths   engine.Paths
 }
 
 // Begin starts a run of the command, which is named as it is typed after "redfleet".
 func (c *Client) Begin(command string, ui UI) *Session {
 	s := &Session{target: c.Target, caller: c.Caller, files: c.Files, finder: c.FindEngine, dialer: c.Dialer, ui: ui, command: command}
-	s.startsProxies, s.enginePaths = c.StartsProxies, c.EnginePaths
+	s.startsProxies, s.keepsAdopted, s.enginePaths = c.StartsProxies, c.KeepsAdopted, c.EnginePaths
 	s.access, s.audit.entry = direct{s}, c.Caller.auditEntry(command)
 	return s
 }

@@ -110,6 +110,13 @@ func (r *run) requireRestarted(ctx context.Context, h *host, before fleet.State)
 
 // verify waits until all checks pass, and otherwise returns those that fail.
 func (s *session) verify(ctx context.Context, timeout time.Duration) error {
+	state, err := s.load(ctx)
+	if err != nil {
+		return err
+	}
+	if len(specOf(state).Groups) == 0 {
+		return poll(ctx, min(timeout, gateTimeout), func() error { return s.verifyWithoutGroups(ctx) })
+	}
 	return s.failedChecks(ctx, admin.Waiting{Wait: true, Timeout: timeout}, func(fleet.Check) bool { return false })
 }
 
@@ -150,13 +157,18 @@ func (r *run) join(ctx context.Context, h *host) error {
 		}
 	}
 	if !h.plan.join {
-		return nil
+		return r.reloadExemptions(ctx, h)
 	}
 	input, err := r.joinInput(h.Host, h.facts)
 	if err != nil {
 		return err
 	}
 	all := inheritedFiles(h, r.all)
+	exemptions, err := r.exemptionsAfter(h, all)
+	if err != nil {
+		return err
+	}
+	maps.Copy(all, exemptions)
 	maps.Copy(all, input.files)
 	if agent, differs := agentSettings(h.Host, h.facts); differs {
 		all[join.Etc+"/agent.toml"] = file{[]byte(specfile.CommentedAgent(agent)), true}
@@ -192,7 +204,7 @@ func (r *run) join(ctx context.Context, h *host) error {
 		if len(input.command) == 0 {
 			_, err = h.run(ctx, all.archive(), "refresh")
 		} else {
-			args := slices.Concat([]string{input.sum(), strings.Join(input.engines, " ")}, input.command)
+			args := slices.Concat([]string{input.sum(), strings.Join(r.withAdoptedEngines(h, input.engines), " ")}, input.command)
 			// join would try its peers' old addresses. checkPorts has tried the new ones.
 			if h.Has(specfile.RoleNode) && slices.ContainsFunc(r.all, (*host).moves) {
 				args = append(args, "--ignore", "reachable")

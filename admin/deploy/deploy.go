@@ -171,17 +171,7 @@ func (r *run) check(ctx context.Context) error {
 		for _, note := range r.hostNotes() {
 			r.ui.Progress("warning: " + note)
 		}
-		return admin.WithCode(admin.ExitCheckFailed, err)
-	}
-	return nil
-}
-
-// checkSecure keeps the proxies from requiring TLS for a group that cannot offer it yet.
-func (r *run) checkSecure() error {
-	for _, g := range specOf(r.state).Groups {
-		if r.hosts.Secure && g.TLS != fleet.TLSOn {
-			return fmt.Errorf("group %s does not use TLS yet; deploy tls = \"on\" first, and then secure = true", g.Name)
-		}
+		return &admin.Error{Code: admin.ExitCheckFailed, Err: err, Next: r.adoptAdvice()}
 	}
 	return nil
 }
@@ -243,6 +233,9 @@ func (r *run) confirm(ctx context.Context) error {
 		}
 		if r.hosts.Secure && h.facts.runs(join.ProxyUnit) && h.facts.proxy.TLS != fleet.TLSOn {
 			risks = append(risks, "The proxy on "+h.Name+" will refuse clients without TLS.")
+		}
+		for _, group := range r.endedExemptions(h.Host, h.facts) {
+			risks = append(risks, "The proxy on "+h.Name+" will no longer exempt group "+group+" from TLS.")
 		}
 	}
 	if len(risks) == 0 || r.request.Yes || r.ui.Confirm(ctx, admin.Question{Text: strings.Join(risks, "\n") + "\nContinue?"}) {
@@ -317,7 +310,7 @@ func (r *run) planSpec(ctx context.Context) error {
 		return nil
 	}
 	if r.state.Spec == nil {
-		r.result.Changed, r.result.Spec = true, []string{"create " + strings.Join(r.groupNames(), ", ")}
+		r.result.Changed, r.result.Spec = true, []string{"create " + cmp.Or(strings.Join(r.groupNames(), ", "), "a fleet without groups")}
 		return nil
 	}
 	if slices.ContainsFunc(r.all, func(h *host) bool { return h.Has(specfile.RoleNode) && !h.facts.serving() }) {

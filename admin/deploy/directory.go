@@ -136,8 +136,9 @@ func (d *directory) checkSpec() error {
 	}
 	nodes := d.hosts.With(specfile.RoleNode)
 	for _, g := range d.spec.Groups {
-		if d.hosts.Secure && g.TLS != fleet.TLSOn {
-			return fmt.Errorf("group %s needs tls = \"on\", because %s has secure = true", g.Name, setup.HostsFile)
+		if d.lacksTLS(g) {
+			return fmt.Errorf("group %s needs tls = \"on\", because %s has secure = true; %s",
+				g.Name, setup.HostsFile, d.exemptAdvice(g.Name))
 		}
 		for _, name := range membersOf(g) {
 			if i := slices.IndexFunc(nodes, func(h specfile.Host) bool { return h.Replaces == name }); i >= 0 {
@@ -164,7 +165,7 @@ func groupsOf(spec fleet.Spec, node string) (names []string) {
 	return names
 }
 
-// engines returns the engines that a host needs. A node without a group gets that of the first group.
+// engines returns the engines that a host needs. A node without a group gets that of the first group, if there is one.
 func (d *directory) engines(h specfile.Host) []string {
 	if !h.Has(specfile.RoleNode) {
 		return nil

@@ -307,6 +307,11 @@ step_allow_bootstrap() { echo "$1" >/var/lib/consul/acl-bootstrap-reset; } # IND
 # step_refresh installs files that take effect at a later start.
 step_refresh() { receive; }
 
+step_reload_proxy() {
+	receive
+	quietly systemctl reload redfleet-proxy.service
+}
+
 step_join() { # SUM ENGINES COMMAND…
 	receive
 	sum=$1 engines=$2

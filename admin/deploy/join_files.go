@@ -78,6 +78,9 @@ func (d *directory) joinInput(h specfile.Host, f facts) (j joinInput, err error)
 		pass("key", key.FileContent())
 		flags = append(flags, repeatFlag("--ignore", d.hosts.IgnoreChecks)...)
 	}
+	if h.Has(specfile.RoleNode) && len(j.engines) == 0 {
+		flags = append(flags, "--install-engine") // any engine that the host has will do
+	}
 	if h.Has(specfile.RoleCoordinator) {
 		flags = append(flags, "--coordinator")
 	}
@@ -188,7 +191,10 @@ func inheritedFiles(h *host, peers []*host) files {
 			if slices.Contains(h.JoinFlags, "--local") {
 				p.Address, p.HTTP = "", ""
 			}
-			inherited[join.Etc+"/proxy.toml"] = file{[]byte(specfile.CommentedProxy(p)), true}
+			inherited[proxyFile] = file{[]byte(specfile.CommentedProxy(p)), true}
+			if exempt := peer.facts.files[exemptFile]; exempt != nil {
+				inherited[exemptFile] = file{exempt, true}
+			}
 		}
 	}
 	return inherited

@@ -34,9 +34,13 @@ type hostPlan struct {
 	disable []string
 	// join runs redfleet join. nodeKey first replaces the fleet key with a node key, and dataDir creates the data directory.
 	join, nodeKey, dataDir bool
+	// exemptions makes the proxy follow plaintext_groups.
+	exemptions bool
 	// manual is set if the operator manages the host's key, and so must run join.
 	manual bool
-	notes  []string
+	// hasRedis is set if preflight found a Redis that redfleet does not manage, and redisInTheWay if that blocks the spec.
+	hasRedis, redisInTheWay bool
+	notes                   []string
 }
 
 // own returns the redfleet package that the plan installs, or the zero value.
@@ -173,6 +177,7 @@ func (d *directory) planJoin(p *hostPlan, h specfile.Host, f facts) error {
 	p.nodeKey = hasKey && key.Node() == "" && h.Has(specfile.RoleNode) && !h.Has(specfile.RoleCoordinator)
 	_, differs := agentSettings(h, f)
 	_, newZone := proxyZone(h, f)
+	p.exemptions = len(d.exemptionFiles(h, f)) > 0
 	p.join = p.consul || p.nodeKey || differs || newZone || f.text(joinSumFile) != input.sum() || !f.runsAll(h.Roles)
 	return nil
 }
@@ -180,6 +185,7 @@ func (d *directory) planJoin(p *hostPlan, h specfile.Host, f facts) error {
 // The descriptions of the changes, for the plan and for progress messages.
 const (
 	changeConsulServers = "update the settings for Consul's next start"
+	changeExemptions    = "update the proxy's plaintext groups"
 	changeNodeKey       = "replace the fleet key with a node key"
 )
 
@@ -235,6 +241,7 @@ func (h *host) changes() []string {
 	}
 	add(h.plan.nodeKey, changeNodeKey)
 	add(h.plan.join, h.changeJoin())
+	add(h.plan.exemptions && !h.plan.join, changeExemptions)
 	add(h.plan.logStore, changeLogStore)
 	return all
 }

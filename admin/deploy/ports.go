@@ -156,7 +156,7 @@ func (r *run) evaluatePorts(t *portTest, h *host, ports []port) (err error) {
 	for _, p := range ports {
 		name, blocks, failed := fmt.Sprintf("%d (%s)", p.number, p.purpose), false, map[string]bool{}
 		if t.local[h.at(p)] == "taken" && p.unit != "" && !h.facts.runs(p.unit) && !slices.Contains(r.hosts.IgnoreChecks, "ports") {
-			err = errors.Join(err, fmt.Errorf("ports: another process uses port %s; stop it", name))
+			err = errors.Join(err, fmt.Errorf("ports: another process uses port %s; ss -ltnp shows which", name))
 		}
 		for from, reason := range t.failed[h.at(p)] {
 			if reason != "refused" || t.local[h.at(p)] == "open" {

@@ -49,7 +49,7 @@ func (r *run) stage(ctx context.Context, h *host) error {
 		}
 		return err
 	})
-	for _, result := range findings {
+	for _, result := range h.noteRedis(findings) {
 		if strings.Contains(result.Do, "preflight --fix") {
 			result.Do = "redfleet deploy --fix-kernel sets it and persists it across reboots"
 			if r.request.FixKernel {
@@ -93,8 +93,12 @@ func (r *run) checkCache(h *host) error {
 }
 
 func (r *run) preflight(ctx context.Context, h *host, staged string) ([]preflight.Result, error) {
+	ignored := append(laterChecks(), r.hosts.IgnoreChecks...)
+	if r.hasAdopted(h) { // they may still run under their old units, which join recognizes from the node's goal
+		ignored = append(ignored, checkPorts, checkDistribution, checkOtherRedis)
+	}
 	args := slices.Concat([]string{staged, "--spec", setup.SpecFile, "--node", h.Name, "--address", h.Address},
-		repeatFlag("--ignore", append(laterChecks(), r.hosts.IgnoreChecks...)))
+		repeatFlag("--ignore", ignored))
 	out, err := h.run(ctx, files{setup.SpecFile: {content: r.specText}}.archive(), "preflight", args...)
 	var doc preflight.Document
 	if err == nil {

@@ -106,11 +106,7 @@ func (r *run) describe() *Result {
 		!slices.ContainsFunc(r.all, func(h *host) bool { return h.plan.manual }) {
 		result.Notes = append(result.Notes, "each coordinator gets its own token; afterwards, delete the shared one from Consul, and "+shared)
 	}
-	for _, g := range r.spec.Groups {
-		if g.TLS != fleet.TLSOn {
-			result.Notes = append(result.Notes, fmt.Sprintf("group %s sends its password and data in plaintext; set tls = \"on\" in the spec to prevent that", g.Name))
-		}
-	}
+	result.Notes = slices.Concat(result.Notes, r.adoptionNotes(), r.plaintextNotes())
 	return result
 }
 
@@ -188,7 +184,7 @@ func (r *run) describeGroups(ctx context.Context) error {
 			switch {
 			case i >= 0 && !report.Local:
 				group.Proxies = append(group.Proxies, fleet.Addr{Host: report.Address, Port: report.Groups[i].Port})
-			case i < 0 && len(proxyGroups(h.Host, h.facts)) == 0:
+			case i < 0 && len(proxyGroups(h.Host, h.facts)) == 0 && !g.OpensDefault(): // no proxy serves an open group
 				return fmt.Errorf("the proxy on %s does not serve group %s; see: redfleet status", h.Name, g.Name)
 			}
 		}

@@ -59,6 +59,7 @@ func valuesOf(hosts specfile.Hosts) map[string]string {
 	if hosts.Secure {
 		values["secure"] = "true"
 	}
+	values["plaintext_groups"] = strings.Join(slices.Sorted(slices.Values(hosts.PlaintextGroups)), ", ")
 	for _, h := range hosts.Hosts {
 		values["host "+h.Name] = h.Address
 		labels := strings.TrimSuffix(strings.TrimPrefix(fmt.Sprint(h.Labels), "map["), "]")

@@ -142,6 +142,9 @@ func (r *run) rotatePasswords(ctx context.Context) error {
 			}
 		}
 	}
+	for _, g := range admin.UnlistedGroups(r.state, r.spec) {
+		note("group %s is not in the spec file, so its passwords were not replaced; see redfleet credentials rotate", g.Name)
+	}
 	note("replace these yourself: people's Consul tokens, the fleet CA (redfleet tls use-ca), and the coordinators' backup and webhook credentials")
 	return ctx.Err()
 }

@@ -37,7 +37,8 @@ func (s *session) operatorConsul() (*consul.Client, error) {
 func (s *session) admin() (*admin.Client, error) {
 	client, err := s.operatorConsul()
 	return &admin.Client{Target: admin.Fleet{Name: s.Fleet, Client: client, KeyFile: s.KeyFile()}, Caller: s.caller, Dialer: s.entry.ssh,
-		StartsProxies: len(s.where(func(h *host) bool { return h.Has(specfile.RoleProxy) })) > 0}, err
+		StartsProxies: len(s.where(func(h *host) bool { return h.Has(specfile.RoleProxy) })) > 0,
+		KeepsAdopted:  true}, err
 }
 
 // policies returns a policy for each daemon, and those for people.

@@ -52,6 +52,8 @@ type Plan struct {
 	Dir string
 	// TLS enables TLS in the first group.
 	TLS bool
+	// NoGroup leaves the first group out of the spec.
+	NoGroup bool
 	// Deploy holds the settings of hosts.toml, to which Write adds the nodes.
 	Deploy specfile.Hosts
 }

@@ -28,6 +28,7 @@ func (p Plan) specText() (string, error) {
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
 		"Nodes": tomlArray(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
 		"SentinelNodes": tomlArray(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards, "TLS": p.TLS,
+		"NoGroup": p.NoGroup,
 	})
 	if err != nil {
 		return "", fmt.Errorf("generating fleet.toml: %w", err)

@@ -139,6 +139,8 @@ func blockedReason(g *fleet.InstanceGoal, in Instance) string {
 	return ""
 }
 
+const freePort = "give the group another port, or free this one; redfleet adopt can take over a running Redis"
+
 func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition) ([]Step, why) {
 	if g.Drained && row.Step == fleet.StepStart {
 		return nil, why{"drained", "new instances do not start on a drained node; run redfleet undrain to allow them"}
@@ -147,10 +149,10 @@ func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition)
 		return nil, why{"wrong-address", in.WrongAddress}
 	}
 	if in.PortOwner != "" {
-		return nil, why{"port-in-use", fmt.Sprintf("port %d is in use by %s; stop it or give the group another port", g.Addr.Port, in.PortOwner)}
+		return nil, why{"port-in-use", fmt.Sprintf("port %d is in use by %s; "+freePort, g.Addr.Port, in.PortOwner)}
 	}
 	if in.Cluster != nil && in.Cluster.BusOwner != "" {
-		return nil, why{"port-in-use", fmt.Sprintf("port %d, its cluster bus, is in use by %s; stop it or give the group another port", g.Addr.Port+fleet.BusOffset, in.Cluster.BusOwner)}
+		return nil, why{"port-in-use", fmt.Sprintf("port %d, its cluster bus, is in use by %s; "+freePort, g.Addr.Port+fleet.BusOffset, in.Cluster.BusOwner)}
 	}
 	start := startRedis
 	if g.Kind == fleet.KindSentinel {

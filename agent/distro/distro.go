@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/sys/effect"
@@ -127,14 +126,9 @@ func disableUnit(ctx context.Context, f Finding, effects effect.Runner, report f
 	return nil
 }
 
-// refuse returns f marked as in use, with advice for freeing the port.
+// refuse returns f marked as in use.
 func (f Finding) refuse(found string) Finding {
 	f.Verdict, f.Found = Refuse, found
-	name := strings.TrimSuffix(f.Unit, ".service")
-	f.Do = fmt.Sprintf("redfleet leaves it unchanged: save what you need and free the port (systemctl disable --now %s), or give the group another port", name)
-	if f.dir != "" {
-		f.Do = fmt.Sprintf("redfleet leaves it unchanged: save its data from %s and free the port (systemctl disable --now %s), or give "+
-			"the group another port", f.dir, name)
-	}
+	f.Do = "redfleet leaves it unchanged: take it over with redfleet adopt while it runs, or give a new group another port"
 	return f
 }

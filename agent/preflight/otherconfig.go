@@ -68,7 +68,7 @@ func checkOtherConfigs(_ *Input, facts []configFact) Finding {
 	}
 	switch {
 	case len(message) > 0:
-		return warn("if that group is no longer needed, disable its unit and move the file away; redfleet does not use it",
+		return warn("if that group is running, redfleet adopt can take it over; if it is gone, move the file away",
 			"%s", strings.Join(message, "; "))
 	case len(facts) > 0:
 		return ok("%d files in /etc/redis and /etc/valkey, as shipped by the packages; redfleet does not use them", len(facts))

@@ -66,7 +66,7 @@ func checkOtherServers(in *Input, facts []otherFact) Finding {
 		others = append(others, fmt.Sprintf("%s (pid %s, %s)", f.name, f.pid, where))
 	}
 	if len(others) > 0 {
-		return warn("identify it with systemctl status PID; if it is not needed, save its data, then stop and disable it",
+		return warn("identify it with systemctl status PID; redfleet adopt can take it over while it runs",
 			"%s", strings.Join(others, ", "))
 	}
 	if own > 0 {

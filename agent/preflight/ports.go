@@ -113,6 +113,7 @@ func checkPorts(in *Input, f portFacts) Finding {
 		return in.unplanned()
 	}
 	var away, taken, loose, own, going []string
+	do := "give the group another port, or free this one if nothing needs that process"
 	for _, p := range f.ports {
 		switch {
 		case p.away:
@@ -123,6 +124,9 @@ func checkPorts(in *Input, f portFacts) Finding {
 			going = append(going, fmt.Sprintf("%s listens on %s", p.goes, p.at))
 		case p.taken:
 			taken = append(taken, fmt.Sprintf("%s (for %s) is in use by %s", p.at, what(p), p.owner))
+			if slices.Contains(programs(), p.owner.Name) {
+				do = "take that server over with redfleet adopt while it runs, or give the group another port"
+			}
 		case p.of != "" && f.isEphemeral(int(p.at.Port())):
 			loose = append(loose, p.at.String())
 		}
@@ -132,7 +136,7 @@ func checkPorts(in *Input, f portFacts) Finding {
 		return fail("set address, bind and http in agent.toml to addresses of this host (ip address shows them); behind a NAT, only bind and http",
 			"this host does not have the address %s", strings.Join(slices.Compact(away), ", "))
 	case len(taken) > 0:
-		return fail("stop that process if it is not needed, or give the group another port", "%s", strings.Join(taken, "; "))
+		return fail(do, "%s", strings.Join(taken, "; "))
 	case len(loose) > 0:
 		return warn(fmt.Sprintf("use a port outside net.ipv4.ip_local_port_range (%d to %d), or list it in net.ipv4.ip_local_reserved_ports",
 			f.ephemeral[0], f.ephemeral[1]),

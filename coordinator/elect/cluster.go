@@ -86,7 +86,7 @@ func Unfit(state fleet.State, g fleet.GroupSpec, nodes []string) error {
 		case onBus >= 0:
 			stop.Found = fmt.Sprintf("on %s, %s uses port %d", node, r.Foreign[onBus].Unit, r.Foreign[onBus].Addr.Port)
 			stop.Why = "the cluster bus needs that port"
-			stop.Do = "give the group another port, or stop that unit"
+			stop.Do = "give the group another port"
 		default:
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 type Spec struct {
 	// Fleet identifies the fleet. Required.
 	Fleet FleetSpec `toml:"fleet" json:"fleet"`
-	// Groups lists the groups. Required.
+	// Groups lists the groups. A fleet that is about to adopt its groups has none.
 	Groups []GroupSpec `toml:"group,omitempty" json:"groups"`
 }
 

@@ -15,7 +15,7 @@ func (s Spec) Validate() (warnings, errs []Problem) {
 	v := &validator{}
 	v.name("fleet.name", "the fleet", s.Fleet.Name)
 	if len(s.Groups) == 0 {
-		v.errorf("group", "the spec has no group; add a [[group]] with name and nodes")
+		v.warnf("group", "the spec has no group; add a [[group]] with name and nodes, or run redfleet adopt")
 	}
 	for i, g := range s.Groups {
 		v.group(fmt.Sprintf("group[%d]", i), s.Fleet.Name, g)

@@ -18,7 +18,7 @@ func TestValidate(t *testing.T) {
 	}{
 		{name: "good", change: func(*Spec, *GroupSpec, *SentinelSpec) {}},
 		{name: "no fleet name", change: func(s *Spec, _ *GroupSpec, _ *SentinelSpec) { s.Fleet.Name = "" }, errs: []string{"fleet.name"}},
-		{name: "no group", change: func(s *Spec, _ *GroupSpec, _ *SentinelSpec) { s.Groups = nil }, errs: []string{"group"}},
+		{name: "no group", change: func(s *Spec, _ *GroupSpec, _ *SentinelSpec) { s.Groups = nil }, warns: []string{"group"}},
 		{name: "no nodes", change: func(_ *Spec, g *GroupSpec, _ *SentinelSpec) { g.Nodes = nil }, errs: []string{"group[0].nodes"}},
 		{name: "a name in capitals", change: func(_ *Spec, g *GroupSpec, _ *SentinelSpec) { g.Name = "Sessions" }, errs: []string{"group[0].name"}},
 		{name: "a node twice", change: func(_ *Spec, g *GroupSpec, _ *SentinelSpec) { g.Nodes[2] = "n1" },

@@ -51,7 +51,7 @@ func TestDistributionsUnits(t *testing.T) {
 	waittest.For(t, time.Minute, "the journal of "+used.Name+" shows what is in the way", func() bool {
 		output = machinetest.Run(ctx, t, used, "journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=redfleet-agent.service")
 		return strings.Contains(output, "distribution: "+server+": it holds 1 key") &&
-			strings.Contains(output, "systemctl disable --now redis-server") && !strings.Contains(output, "geheim")
+			strings.Contains(output, "redfleet adopt") && !strings.Contains(output, "geheim")
 	})
 	if after := machinetest.Unit(ctx, t, used, server); after != before {
 		t.Errorf("the used server was touched: it was %+v, is %+v", before, after)
@@ -63,7 +63,7 @@ func TestDistributionsUnits(t *testing.T) {
 		t.Errorf("an instance was installed alongside it")
 	}
 
-	// Follow the instructions: save, and free the port.
+	// The operator no longer needs that server, and frees the port.
 	machinetest.Run(ctx, t, used, "redis-cli", "SAVE")
 	machinetest.Run(ctx, t, used, "systemctl", "disable", "--quiet", "--now", server)
 	sum := machinetest.Run(ctx, t, used, "sha256sum", "/var/lib/redis/dump.rdb")

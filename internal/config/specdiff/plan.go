@@ -96,6 +96,9 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 	for _, old := range now.Groups {
 		switch _, stays := next.Group(old.Name); {
 		case stays:
+		case len(next.Groups) == 0: // more likely a truncated or outdated file than a request
+			p.refuse(old.Name, "the new spec has no groups; to remove this one, run redfleet group remove "+old.Name+
+				"; if your file is outdated, see redfleet spec show")
 		case neverServed(state, old.Name):
 			p.Drop = append(p.Drop, old.Name)
 			p.noteData(state, old.Name)

@@ -28,8 +28,12 @@ type Hosts struct {
 	Packages []string `toml:"packages,omitempty"`
 	// IgnoreChecks lists [preflight checks](checks.md#preflight-checks) that must not stop the deployment.
 	IgnoreChecks []string `toml:"ignore_checks,omitempty"`
-	// Secure makes the proxies and the web UI accept only TLS. Every group needs `tls = "on"`. Removing it changes nothing.
+	// Secure makes the proxies and the web UI accept only TLS. Every group needs `tls = "on"`, unless it is in
+	// `plaintext_groups`. Removing it changes nothing.
 	Secure bool `toml:"secure,omitempty"`
+	// PlaintextGroups lists the groups that `secure` does not apply to, such as adopted ones. The proxies accept their
+	// clients without TLS.
+	PlaintextGroups []string `toml:"plaintext_groups,omitempty"`
 	// SecretsDir is the directory with `fleet.key`, `tokens` and `consul`. Default: that of this file.
 	SecretsDir string `toml:"secrets_dir,omitempty"`
 	// SSH overrides the OpenSSH configuration.
@@ -133,6 +137,9 @@ func ReadHosts(path string) (h Hosts, _ error) {
 	ch.file("ssh.key_file", h.SSH.KeyFile)
 	ch.file("ssh.config", h.SSH.Config)
 	ch.hostsConsul(h)
+	for i, name := range h.PlaintextGroups {
+		ch.name(element("plaintext_groups", i), "the group", name)
+	}
 	for i := range h.Hosts {
 		ch.host(element("host", i), &h.Hosts[i], h.Hosts[:i])
 		if old := h.Hosts[i].Replaces; old != "" && slices.ContainsFunc(h.Hosts, func(o Host) bool { return o.Name == old }) {
@@ -211,6 +218,7 @@ func CommentedHosts(h Hosts) string {
 		commented(reflect.ValueOf(h), []keyNote{
 			{"packages", "The redfleet package, for each architecture. For hosts without internet access, also\nlist the engine's packages.", `["../dist/redfleet_*.deb"]`},
 			{"secure", "The proxies and the web UI accept only TLS.", "true"},
+			{"plaintext_groups", "Exceptions to secure: the proxies accept these groups' clients without TLS.", `["cache"]`},
 			{"secrets_dir", "Where fleet.key, tokens and consul are, if not in this directory.", `"~/secrets/shop"`},
 			{"ssh.user", "These override ~/.ssh/config. A user other than root needs sudo.", `"admin"`},
 			{"ssh.key_file", "", `"~/.ssh/id_ed25519"`},

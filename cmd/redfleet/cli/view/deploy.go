@@ -89,6 +89,9 @@ func connecting(b *strings.Builder, r deploy.Result) {
 	}
 	commands := [][2]string{{". " + filepath.Join(r.Dir, "env"), "point the next commands at this fleet"}, {"redfleet status", "the master and its replicas"},
 		{"redfleet credentials show " + group, "the password"}}
+	if len(r.Groups) == 0 {
+		commands = append(commands[:1], [2]string{"redfleet adopt --all --dry-run", "find the Redis that runs on the hosts"})
+	}
 	if slices.ContainsFunc(r.Groups, func(g deploy.GroupResult) bool { return g.TLS }) {
 		commands = append(commands, [2]string{"redfleet tls issue " + group + " app --wait", "a client certificate and the CA"})
 	}
