@@ -38,7 +38,7 @@ func (a *agent) serverDrift(
 		a.observer.ResetDrift(g.ID)
 		return nil
 	}
-	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
+	return withoutClosure(g, s, withoutSite(s, a.observer.Drift(ctx, g.ID, e.values)))
 }
 
 // expectation holds a server's expected CONFIG GET values. It is partial if the engine query

@@ -41,7 +41,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
 		Engines: a.engines.reports, KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true,
 	}
-	r.KnowsSentinelAccess = true
+	r.KnowsSentinelAccess, r.KnowsCutover = true, true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.OtherEngines, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Node() != ""
 	r.KnowsModules, r.Modules = true, a.engines.extra.modules
@@ -93,7 +93,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	}
 	r.FellBehind = strings.Fields(s.Facts.Memory.FellBehind)
 	r.Renumbers = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due()
-	r.Stranger = s.Facts.Stranger
+	r.Stranger, r.Closure = s.Facts.Stranger, s.Facts.Memory.ClosureID
 	r.ManualChanges, r.TLS = driftReport(g, s), tlsReport(g, s, failed)
 	r.Users, r.Failure = in.users.reported(), in.failure.reported()
 	if r.State == fleet.Running {

@@ -30,7 +30,9 @@ const (
 // groups and events go into one transaction, with check-and-set on each record. Events that do not
 // fit wait for the next pass.
 func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, state fleet.State) (_ bool, err error) {
-	if slices.ContainsFunc(operation.Open(state), func(op fleet.Operation) bool { return op.Kind == fleet.OperationUsers }) {
+	if slices.ContainsFunc(operation.Open(state), func(op fleet.Operation) bool {
+		return op.Kind == fleet.OperationUsers || op.Cutover.Phase == fleet.CutoverReopening
+	}) {
 		if state, err = records.WithProxies(ctx, t.client, t.fleet, state); err != nil {
 			return false, err
 		}

@@ -49,6 +49,7 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 	if err != nil {
 		return err
 	}
+	a.omitClosure(t.Goal, config, usual)
 	var refused []string
 	err = a.Effects.Do(ctx, LabelSettings, func(ctx context.Context) error {
 		refused = nil

@@ -131,6 +131,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		a.setZone(ctx, t.Goal, f)
 		a.siteConf(&t.Goal, s.Site.Memory, f)
 		withFreeze(f)
+		a.keepClosed(t.Goal, f)
 		withModules(f)
 	})
 	if err != nil {

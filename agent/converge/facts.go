@@ -192,6 +192,9 @@ type Memory struct {
 	Tuned [3]Tuned `json:"tuned,omitzero"`
 	// AnnouncesZone is set while the server's availability-zone comes from announce_zone.
 	AnnouncesZone bool `json:"announces_zone,omitempty"`
+	// Closure is the phase of the cutover that closes the server. ClosureID is its ID, once that phase is in effect.
+	Closure   fleet.CutoverPhase `json:"closure,omitempty"`
+	ClosureID string             `json:"closure_id,omitempty"`
 	// Override is set while redfleet fence --force waits for the start.
 	Override Override `json:"override,omitzero"`
 }

@@ -51,6 +51,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	a.Warnings = append(a.Warnings, v.slowDiskWarnings()...)
 	a.Warnings = append(a.Warnings, v.replicaErrorWarnings()...)
 	a.Warnings = append(a.Warnings, v.zoneWarnings()...)
+	a.Warnings = append(a.Warnings, cutoverWarnings(state.Groups[name].Cutover)...)
 	a.Warnings = append(a.Warnings, state.PreferenceWarnings(g)...)
 	if v.master != nil {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}

@@ -22,6 +22,10 @@ func (v *view) checkWritable(f *finding) {
 	if r := v.master.inst.Redis; r.MinReplicas > 0 {
 		f.seen = fmt.Sprintf("%s has %s responding, %d needed", v.master.node, health.Count(r.GoodReplicas, "replica"), r.MinReplicas)
 	}
+	if v.rec != nil && v.rec.Cutover.Phase.Closes() && v.rec.Cutover.Phase != fleet.CutoverClosing {
+		f.want, f.seen = "the master accepts writes, unless the group was cut over", "it was cut over to "+v.rec.Cutover.To
+		return
+	}
 	if refusal := v.writeRefusal(); refusal != "" {
 		f.fail(refusal)
 	}

@@ -40,6 +40,8 @@ const (
 const (
 	// roundInterval is the minimum interval between rounds, which batches frequent reports.
 	roundInterval = 500 * time.Millisecond
+	// cutoverInterval replaces it during a cutover, whose clients wait for the new routes.
+	cutoverInterval = 10 * time.Millisecond
 	// deniedRetryDelay is the retry interval after a permission error.
 	deniedRetryDelay = time.Minute
 )
@@ -125,6 +127,9 @@ func (c *Clerk) Run(ctx context.Context) error {
 		case <-c.wake:
 		}
 		err, wait := c.round(ctx), roundInterval
+		if err == nil && c.done != nil && movesProxies(c.done.World) {
+			wait = cutoverInterval
+		}
 		switch {
 		case errors.Is(err, consul.ErrDenied) && c.writes > 0:
 			return fmt.Errorf("%w: %w", ErrShutOut, err)
@@ -145,6 +150,15 @@ func (c *Clerk) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+func movesProxies(state fleet.State) bool {
+	for _, g := range state.Groups {
+		if g.Cutover.MoveProxies && g.Cutover.Phase == fleet.CutoverClosing {
+			return true
+		}
+	}
+	return false
 }
 
 // watch signals every write to the prefix, including the clerk's own, since Consul does not

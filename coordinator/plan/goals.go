@@ -24,6 +24,7 @@ func addGroup(goals map[string]*fleet.Goal, state fleet.State, g fleet.GroupSpec
 		base.Site = g.Site.Begins()
 	}
 	base.TLS = rec.TLS
+	base.Cutover, base.Inherited = rec.Cutover, rec.Inherited
 	if rec.TLS.Certified() && g.Topology == fleet.Sentinel {
 		base.TLS.SentinelPort = g.Sentinel.Port
 	}

@@ -35,6 +35,7 @@ func (p *Plan) group(f Found, state fleet.State, name string) {
 		rec.Decision.Reason = "the group was still forming, and its nodes' goals name this node as the elected master"
 	}
 	rec.Cluster, rec.TLS = layoutOf(newest), newest.TLS.Recorded()
+	rec.Cutover, rec.Inherited = newest.Cutover, newest.Inherited
 	rec.Settings = partialSettings(runningServers(name, p.Goals))
 	deployed := plan.DeployedSpec(state, fleet.GroupSpec{Name: name}, rec)
 	if deployed.IsSynchronous() {

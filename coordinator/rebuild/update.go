@@ -37,6 +37,7 @@ func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
 		u.takeSecurity(p.Groups[0], p.Spec.Groups[0], p.Secrets)
 		newest, _ := newestOf(p.Goals, rec.Name)
 		u.takeSharing(newest.Shared)
+		u.takeCutover(p.Groups[0], m.unchangedSinceSnapshot(rec, p))
 		if named && m.unchangedSinceSnapshot(rec, p) {
 			u.takePolicies(p.Spec.Groups[0])
 		}
@@ -55,6 +56,20 @@ func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
 		s.Spec = m.specWith(u.spec, u.secrets)
 	}
 	return m.withEvent(s, rec.Name, strings.Join(u.parts, ", "), strings.Join(unfinished(rec.Name, p.Goals), "; ")), true
+}
+
+// takeCutover keeps a restored snapshot from reopening a group, or from changing who serves its addresses.
+func (u *update) takeCutover(offered fleet.Group, newer bool) {
+	order := []fleet.CutoverPhase{fleet.CutoverClosing, fleet.CutoverClosed, fleet.CutoverReopening, fleet.CutoverReopened}
+	is, has := offered.Cutover, u.rec.Cutover
+	if cmp.Or(cmp.Compare(is.ID, has.ID), slices.Index(order, is.Phase)-slices.Index(order, has.Phase)) > 0 {
+		u.rec.Cutover = is
+		u.notePart("its cutover")
+	}
+	if newer && !slices.Equal(offered.Inherited, u.rec.Inherited) {
+		u.rec.Inherited = offered.Inherited
+		u.notePart("inherited proxy addresses")
+	}
 }
 
 func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fleet.Goal) {

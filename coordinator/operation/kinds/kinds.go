@@ -10,6 +10,7 @@ package kinds
 import (
 	"slices"
 
+	"github.com/redfleet/redfleet/coordinator/internal/cutover"
 	"github.com/redfleet/redfleet/coordinator/internal/resync"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
@@ -33,7 +34,7 @@ import (
 func All() operation.Kinds {
 	return slices.Concat(removal.Kinds(), drain.Kinds(), datacopy.Kinds(), scaling.Kinds(), rotation.Kinds(), rotation.CertificateKinds(), operation.Kinds{repair.Kind(), shardfailover.Kind(), ladder.Kind()},
 		operation.Kinds{removal.Purge(), failover.Kind(), settings.Kind(), rollout.Kind(), replace.Kind(), replace.Reshape(), adoption.Kind(), adoption.Unshare()},
-		operation.Kinds{promotion.Kind(), promotion.ClusterKind(), resync.Kind()})
+		operation.Kinds{promotion.Kind(), promotion.ClusterKind(), resync.Kind(), cutover.Kind()})
 }
 
 // ResyncRefusal returns why the replica that op names cannot be taken down for a full sync now, or "".

@@ -1,0 +1,53 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// enforceClosure keeps the server of a group that was cut over from accepting writes, until the group is reopened.
+func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	phase := apply.ClosurePhase(g, s.Facts.Memory)
+	closed := phase.Closes()
+	if !closed && s.Facts.Memory.Closure == "" || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running ||
+		s.Facts.Identity != g.GroupID && !s.Unmoved {
+		return
+	}
+	if closed { // first, so that a reopening undoes whatever follows
+		if a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Closure = phase }); s.Facts.Memory.Closure != phase {
+			return
+		}
+	}
+	server, _ := a.observer.Connections(g.ID)
+	running := server != nil && s.Info != nil
+	live := running && (phase != fleet.CutoverClosing || s.Info.Role != fleet.RoleMaster)
+	switch err := a.applier.StoreClosure(ctx, apply.Target{Goal: g, Redis: server}, closed, live); {
+	case err != nil:
+		a.warnOfDirective(g, "cannot apply the cutover phase "+string(phase), err.Error())
+	case running && !closed:
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Closure, m.ClosureID = "", "" })
+		a.observer.ResetDrift(g.ID)
+	case running && g.Cutover.ID != "":
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.ClosureID = g.Cutover.ID })
+	}
+	if running && strconv.Itoa(s.Info.MinReplicas) == redis.FrozenReplicas { // intended, so no check or alert sees it
+		info := *s.Info
+		info.MinReplicas, info.GoodReplicas = 0, 0
+		s.Info = &info
+	}
+}
+
+// withoutClosure removes a closure's directives from the drift, so that they are neither reported nor reverted.
+func withoutClosure(g fleet.InstanceGoal, s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
+	if !apply.ClosurePhase(g, s.Facts.Memory).Closes() {
+		return drift
+	}
+	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool { return apply.IsClosureDirective(d.Name) })
+}
