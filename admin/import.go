@@ -25,6 +25,8 @@ type ImportRequest struct {
 	CutOver    bool
 	How        importer.CutOver
 	PauseGiven bool
+	// MoveProxies makes the proxies serve the source's addresses from the group. Yes skips its confirmation.
+	MoveProxies, Yes bool
 	// Console and Environment apply if From is a file.
 	Console
 	Environment StoreEnvironment
@@ -40,6 +42,8 @@ func (r ImportRequest) validate() error {
 		return Usagef("--pause is %s; it must be a positive duration, such as 2s", r.How.Pause)
 	case !r.CutOver && (r.How.WritersStopped || r.PauseGiven):
 		return Usagef("--pause and --writers-stopped require --cut-over")
+	case r.MoveProxies && (r.From == "" || !r.CutOver || r.How.WritersStopped):
+		return Usagef("--move-proxies requires --from and --cut-over, and cannot be used with --writers-stopped")
 	}
 	return nil
 }
@@ -66,6 +70,9 @@ func (c *Client) Import(ctx context.Context, r ImportRequest, ui UI) (outcome Im
 	isFile, err := r.namesAFile(r.From)
 	if err != nil {
 		return outcome, err
+	}
+	if isFile && r.MoveProxies {
+		return outcome, Usagef("--move-proxies needs a running group as the source, not a file")
 	}
 	if isFile {
 		outcome.Restored, err = s.restore(ctx, RestoreRequest{BackupLocation: BackupLocation{Group: r.Group, Environment: r.Environment},
@@ -104,6 +111,21 @@ func (s *Session) importKeys(ctx context.Context, r ImportRequest, g LiveGroup, 
 	if r.CutOver {
 		o.CutOver = &r.How
 	}
+	source, err := s.closureOf(ctx, r, g, o)
+	switch {
+	case err != nil:
+		err = nothingChanged(err)
+	case source == nil:
+	case source.source.Record.Cutover.Phase.Closes():
+		return source.finishInterrupted(ctx, g, from)
+	case r.MoveProxies:
+		o.Closure, err = source, s.checkProxyMove(ctx, source.source, g, r.Yes)
+	default:
+		o.Closure = source
+	}
+	if err != nil {
+		return importer.Result{}, err
+	}
 	end, err := s.BeginCopy(ctx, fleet.OperationImport, group)
 	if err != nil {
 		return importer.Result{}, nothingChanged(err)
@@ -111,6 +133,8 @@ func (s *Session) importKeys(ctx context.Context, r ImportRequest, g LiveGroup, 
 	result, err := importer.Run(ctx, o)
 	end(err, begun)
 	switch {
+	case errors.Is(err, importer.ErrInDoubt):
+		return result, WithCode(ExitUnreachable, err)
 	case errors.Is(err, importer.ErrNotEmpty):
 		return result, fmt.Errorf("%w; nothing was changed; to remove them, add: --overwrite %s", err, group)
 	case err != nil && !begun:

@@ -133,6 +133,7 @@ func (s *site) queuedCases(own string) []commandCase {
 		{command: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "no server would be left"},
 		{command: "group remove", params: main, args: 1, before: fresh},
 		{command: "group purge", params: main, args: 1, refused: "main", before: fresh},
+		{command: "group reopen", params: main, args: 1, refused: "is not closed", before: fresh},
 		{command: "cluster scale", params: append(shards, "shards=4"), args: 1, refused: "has half", before: fresh},
 		{command: "cluster rebalance", params: shards, args: 1, before: fresh},
 		{command: "cluster move", params: append(shards, "slots=1", "to=2"), args: 1, before: fresh},

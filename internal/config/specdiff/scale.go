@@ -41,8 +41,9 @@ func recreateAdvice(g fleet.GroupSpec) string {
 // place, or "".
 func fixedInCluster(is, next fleet.GroupSpec) string {
 	if is.Topology != next.Topology {
-		return fmt.Sprintf("topology is %s, not %s: a cluster stores keys by slot and needs cluster-aware clients. Create a second "+
-			"group, copy the keys to it, and remove this one: redfleet group remove", is.Topology, next.Topology)
+		return fmt.Sprintf("topology is %s, not %s: a cluster stores keys by slot and needs cluster-aware clients or a proxy. "+
+			"Create a second group, move the keys and the proxies' clients to it with redfleet import NEW --from ADDRESS "+
+			"--cut-over --move-proxies, and then remove this one: redfleet group remove", is.Topology, next.Topology)
 	}
 	kept := is
 	kept.Port, kept.Service, kept.Cluster.Announce = next.Port, next.Service, next.Cluster.Announce

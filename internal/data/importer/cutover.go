@@ -33,6 +33,8 @@ func (a *attempt) cutOver(ctx context.Context, how CutOver) (err error) {
 	case err != nil:
 	case how.WritersStopped:
 		err = a.cutOverWithoutPause(ctx)
+	case a.Closure != nil:
+		err = a.cutOverGroup(ctx, how.Pause)
 	default:
 		err = a.cutOverWithPause(ctx, how.Pause)
 	}
@@ -48,13 +50,29 @@ func (a *attempt) cutOver(ctx context.Context, how CutOver) (err error) {
 }
 
 func (a *attempt) cutOverWithPause(ctx context.Context, pause time.Duration) error {
-	was := make([]map[string]string, len(a.sources))
+	was, err := a.checkFences(ctx)
+	if err == nil {
+		err = a.pauseAndResume(ctx, pause, was)
+	}
+	if err == nil {
+		a.fenceReplicas(ctx)
+	}
+	return err
+}
+
+// checkFences checks that the masters can be fenced, and returns the settings that fencing would replace on each.
+func (a *attempt) checkFences(ctx context.Context) (was []map[string]string, err error) {
+	was = make([]map[string]string, len(a.sources))
 	for i, s := range a.sources {
-		var err error
 		if was[i], err = s.checkFence(ctx); err != nil {
-			return err
+			return nil, err
 		}
 	}
+	return was, nil
+}
+
+// pauseAndResume calls pauseAndFence, and then ends the pause.
+func (a *attempt) pauseAndResume(ctx context.Context, pause time.Duration, was []map[string]string) error {
 	began := time.Now()
 	err := a.pauseAndFence(ctx, pause, was)
 	// Unpause even if ctx is canceled, because clients are waiting.
@@ -65,9 +83,6 @@ func (a *attempt) cutOverWithPause(ctx context.Context, pause time.Duration) err
 		return nil
 	})
 	a.result.PausedMS = time.Since(began).Milliseconds()
-	if err == nil {
-		a.fenceReplicas(ctx)
-	}
 	return err
 }
 
@@ -125,19 +140,26 @@ func (a *attempt) pauseAndFence(ctx context.Context, pause time.Duration, was []
 		if err == nil && time.Now().After(end) { // the pause expired, so a write may have been missed
 			err = late
 		}
-		for i, s := range a.sources {
-			if err == nil {
-				a.result.Fenced = append(a.result.Fenced, s.Master.String())
-				continue
-			}
-			for name, value := range was[i] {
-				if stays := s.server.ConfigSet(context.WithoutCancel(ctx), name, value); stays != nil {
-					a.Progress(fmt.Sprintf("warning: %s may refuse writes until you run CONFIG SET %s %s: %v", s.Master, name, value, stays))
-				}
+		if err != nil {
+			a.unfence(context.WithoutCancel(ctx), was)
+			return err
+		}
+		for _, s := range a.sources {
+			a.result.Fenced = append(a.result.Fenced, s.Master.String())
+		}
+		return nil
+	})
+}
+
+// unfence restores the masters' settings.
+func (a *attempt) unfence(ctx context.Context, was []map[string]string) {
+	for i, s := range a.sources {
+		for name, value := range was[i] {
+			if stays := s.server.ConfigSet(ctx, name, value); stays != nil {
+				a.Progress(fmt.Sprintf("warning: %s may refuse writes until you run CONFIG SET %s %s: %v", s.Master, name, value, stays))
 			}
 		}
-		return err
-	})
+	}
 }
 
 func refuseWrites(ctx context.Context, s redis.Source) error {

@@ -44,6 +44,8 @@ type Options struct {
 	// CutOver, if set, is performed as soon as the group is in sync. Otherwise the import waits for
 	// RequestCutOver.
 	CutOver *CutOver
+	// Closure is set if the source is a group of the same fleet. It is not used with WritersStopped.
+	Closure Closure
 	// Begun is called once, after all checks and before the first change. An error aborts the
 	// import.
 	Begun func(context.Context) error
@@ -73,6 +75,10 @@ type Result struct {
 	// Fenced lists the source servers that now reject writes.
 	Fenced   []string `json:"fenced"`
 	Warnings []string `json:"warnings"`
+	// ClosedGroup is the source, if it is a group of the same fleet. ProxiesMoved is true if its proxy addresses now
+	// lead to the target.
+	ClosedGroup  string `json:"closed_group,omitempty"`
+	ProxiesMoved bool   `json:"proxies_moved,omitempty"`
 }
 
 // ErrNotEmpty is returned if the group has keys and Overwrite is not set.
@@ -91,7 +97,7 @@ const (
 // group may hold some of the keys.
 func Run(ctx context.Context, o Options) (Result, error) {
 	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
-	i.mark = fmt.Sprintf("an import from %s, started at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
+	i.mark = fmt.Sprintf(markPrefix+"%s, started at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
 	for wellAt, reported := time.Now(), ""; ; {
 		a, err := i.open(ctx)
 		if err == nil {

@@ -45,6 +45,7 @@ func Verbs() []Verb {
 		{Name: "spec revert", Needs: Admin},
 		{Name: "operations abort", Needs: Admin},
 		{Name: "node remove", Needs: Admin},
+		{Name: "group reopen", Needs: Admin},
 		{Name: "group remove", Needs: Admin},
 		{Name: "group purge", Needs: Admin},
 		{Name: "cluster scale", Needs: Admin},

@@ -28,14 +28,20 @@ until the cutover. Do not connect applications to the group before then.
 --cut-over briefly pauses writes on the source, copies the last changes, and makes the source reject further writes.
 Without --from, it applies to the import in progress. With --from, the cutover starts as soon as the group is in sync.
 
+If the source is another group of this fleet, it stays closed until you run redfleet group reopen, and its clients are
+disconnected. With --move-proxies, the proxies then serve its ports, sockets and DNS names from GROUP, so their clients
+only reconnect. The command first checks both groups, reports what cannot follow, and prompts for confirmation. If it is
+interrupted, run it again: that finishes the cutover or undoes it.
+
 If the source blocks CLIENT or CONFIG, as managed services do, stop its writers and use --cut-over --writers-stopped.
 
 If --from is a file, this command does the same as redfleet restore --from FILE, and has its exit codes.
 
 Exit codes: 0 cutover completed · 1 refused or interrupted, and the source is unchanged · 5 another import or restore
-into the group is in progress.`,
+into the group is in progress · 2 not confirmed · 6 the outcome is not known yet; run the command again.`,
 		Example: `  redfleet import cart --from redis://10.0.9.1:26379/mymaster --password-file old.password
   redfleet import cart --cut-over
+  redfleet import big --from redis://10.0.0.11:26379/cart --password-file cart.password --cut-over --move-proxies
   redfleet import cart --from rediss://app@cache.example.com:6380 --password-file p --cut-over --writers-stopped
   redfleet import cart --from dump.rdb`,
 		Args:              cmdutil.ExactArgs("GROUP"),
@@ -65,6 +71,8 @@ into the group is in progress.`,
 	param.DurationVar(flags, &r.How.Pause, "pause", 2*time.Second, "maximum time to pause writes on the source during the cutover")
 	flags.BoolVar(&r.How.WritersStopped, "writers-stopped", false, "confirm that all writers are stopped, and cut over without pausing "+
 		"or reconfiguring the source")
+	flags.BoolVar(&r.MoveProxies, "move-proxies", false, "serve the proxy addresses of the source, a group of this fleet, from GROUP")
+	flags.BoolVar(&r.Yes, "yes", false, "skip the confirmation prompt of --move-proxies")
 	param.MarkLocal(flags, "ca-file", "client-cert", "client-key")
 	return cmd
 }
@@ -77,6 +85,13 @@ func printImported(w io.Writer, group string, r importer.Result) error {
 	}
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(&b, "\nwarning: %s", warning)
+	}
+	if r.ClosedGroup != "" {
+		fmt.Fprintf(&b, "\nGroup %s is closed. To undo that: redfleet group reopen %[1]s", r.ClosedGroup)
+	}
+	if r.ProxiesMoved {
+		_, err := fmt.Fprintf(w, "%s\nThe proxies now serve its addresses from %s.\n", b.String(), group)
+		return err
 	}
 	_, err := fmt.Fprintf(w, "%s\nPoint your applications at the group. To get its password: redfleet credentials show %s\n", b.String(), group)
 	return err

@@ -216,10 +216,28 @@ func printApplied(t *cmdutil.Terminal, r *admin.ApplyResult) error {
 func newGroup(app *cmdutil.App) *cobra.Command {
 	return cmdutil.Parent(&cobra.Command{
 		Use:   "group",
-		Short: "List groups, print a group's ACL policy, remove a group, or purge its data",
+		Short: "List groups, print a group's ACL policy, reopen or remove a group, or purge its data",
 		Example: `  redfleet group policy sessions
   redfleet group remove sessions`,
-	}, security.GroupPolicy(), newGroupRemove(app), newGroupPurge(app))
+	}, security.GroupPolicy(), newGroupReopen(app), newGroupRemove(app), newGroupPurge(app))
+}
+
+func newGroupReopen(app *cmdutil.App) *cobra.Command {
+	render := func(t *cmdutil.Terminal, r *admin.ReopenResult) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, (*admin.Client).GroupReopen, render, cmdutil.Options{}, &cobra.Command{
+		Use:   "reopen GROUP",
+		Short: "Make a group accept writes again after its cutover to another group",
+		Long: `Undoes redfleet import --cut-over between two groups of this fleet. The group has the data that it had at the cutover:
+writes made to the target since then are not copied back. The command prompts for confirmation.
+
+If the cutover moved the proxies, they first take the group's addresses back, and the group stays closed until all of
+them have. The target keeps its data and its own addresses.
+
+Exit codes: 0 reopened · 1 the group is not closed · 2 not confirmed · 6 Consul or the leader is unreachable, or a proxy
+or server has not confirmed yet; the coordinator continues.`,
+		Example:           `  redfleet group reopen sessions`,
+		ValidArgsFunction: cmdutil.CompleteGroups,
+	})
 }
 
 func newGroupRemove(app *cmdutil.App) *cobra.Command {

@@ -1,0 +1,276 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/data/importer"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+)
+
+const (
+	// cutoverStepTimeout limits each wait of a cutover for the leader, the agents or the proxies.
+	cutoverStepTimeout = 15 * time.Second
+	cutoverPoll        = 50 * time.Millisecond
+	// proxyDrainTimeout is how long proxies get to finish their commands in flight.
+	proxyDrainTimeout = 300 * time.Millisecond
+)
+
+// closure implements importer.Closure. Without MoveProxies, whatever keeps it from being stored is only a warning.
+type closure struct {
+	s      *Session
+	source LiveGroup
+	// cutover has an ID while the leader may have prepared it.
+	cutover fleet.Cutover
+	// unstored is why a server may lack the closure.
+	unstored error
+	heldAt   time.Time
+}
+
+// submitCutover asks the leader to move c to a phase. A cutover without an ID gets that of the operation.
+func (s *Session) submitCutover(
+	ctx context.Context, c fleet.Cutover, phase fleet.CutoverPhase, within time.Duration,
+) (fleet.Operation, error) {
+	op := s.newOperation(fleet.OperationCutover, nil)
+	if c.Phase = phase; c.ID == "" {
+		c.ID = op.ID
+	}
+	op.Cutover, op.Within = c, fleet.Duration(within)
+	ctx, cancel := context.WithTimeout(ctx, cutoverStepTimeout)
+	defer cancel()
+	_, err := s.submit(ctx, op)
+	return op, err
+}
+
+// awaitCutover waits silently until op is done or satisfies enough.
+func (s *Session) awaitCutover(ctx context.Context, op fleet.Operation, enough phaseTest) (fleet.Operation, error) {
+	ctx, cancel := context.WithTimeout(ctx, cutoverStepTimeout)
+	defer cancel()
+	return s.follow(ctx, op, cutoverStepTimeout, func(fleet.Operation) bool { return false }, enough)
+}
+
+// awaitRecords polls the fleet until pending returns nothing, and otherwise returns an error that lists its result.
+func (s *Session) awaitRecords(ctx context.Context, pending func(fleet.State) []string) error {
+	ctx, cancel := context.WithTimeout(ctx, cutoverStepTimeout)
+	defer cancel()
+	var last error
+	for {
+		state, err := records.LoadState(ctx, s.client, s.name, time.Now(), false)
+		if err == nil {
+			state, err = records.WithProxies(ctx, s.client, s.name, state)
+		}
+		if err == nil {
+			left := pending(state)
+			if len(left) == 0 {
+				return nil
+			}
+			last = fmt.Errorf("no confirmation from %s within %s", strings.Join(left, ", "), cutoverStepTimeout)
+		} else if last == nil {
+			last = err
+		}
+		if ctxtime.Sleep(ctx, cutoverPoll) != nil {
+			return last
+		}
+	}
+}
+
+// serversWhere names the group's servers that satisfy test. in is nil unless the server is known to be running.
+func serversWhere(state fleet.State, group string, test func(r fleet.Report, in *fleet.InstanceReport) bool) (names []string) {
+	for _, node := range slices.Sorted(maps.Keys(state.Goals)) {
+		for _, g := range state.Goals[node].Instances {
+			r := state.Reports[node]
+			in := r.Report.Instance(g.ID)
+			if in != nil && (!r.Alive || in.State != fleet.Running) {
+				in = nil
+			}
+			if g.Group == group && g.Kind == fleet.KindRedis && g.Assigned == fleet.Running && test(r.Report, in) {
+				names = append(names, "the server on "+node)
+			}
+		}
+	}
+	return slices.Compact(names)
+}
+
+// proxiesWhere names the live proxies that satisfy test.
+func proxiesWhere(state fleet.State, test func(*fleet.ProxyReport) bool) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(state.Proxies)) {
+		if p := state.Proxies[name]; p.Alive && test(&p.Report) {
+			names = append(names, "proxy "+name)
+		}
+	}
+	return names
+}
+
+// step reports the progress of a cutover that moves proxies.
+func (c *closure) step(format string, args ...any) {
+	if c.cutover.MoveProxies {
+		c.s.progressf(format, args...)
+	}
+}
+
+// Prepare implements importer.Closure.
+func (c *closure) Prepare(ctx context.Context, pause time.Duration) (stored bool, _ error) {
+	if c.unstored = c.prepare(ctx, pause); c.cutover.MoveProxies || ctx.Err() != nil {
+		return c.unstored == nil, c.unstored
+	}
+	return c.unstored == nil, nil
+}
+
+func (c *closure) prepare(ctx context.Context, pause time.Duration) error {
+	group := c.cutover.From
+	now, err := c.s.Load(ctx)
+	if err != nil {
+		return err
+	}
+	if leaderless(now.World) {
+		return errors.New("no coordinator is leader")
+	}
+	cannot := func(r fleet.Report, in *fleet.InstanceReport) bool { return in == nil || !r.KnowsCutover }
+	var unable error
+	if names := serversWhere(now.World, group, cannot); len(names) > 0 {
+		unable = fmt.Errorf("%s cannot store the closure: it is down, or its agent is offline or outdated",
+			strings.Join(names, ", "))
+	}
+	if c.cutover.MoveProxies {
+		if blockers := proxyMoveBlockers(now.World, group, c.cutover.To); len(blockers) > 0 {
+			return errors.New(strings.Join(blockers, "; "))
+		}
+		if unable != nil {
+			return unable
+		}
+	}
+	op, err := c.s.submitCutover(ctx, c.cutover, fleet.CutoverClosing, 2*(cutoverStepTimeout+pause))
+	if err == nil {
+		op, err = c.s.awaitCutover(ctx, op, isStarted)
+	}
+	if err != nil && (op.Refused || c.s.withdraw(ctx, op) == nil) {
+		return fmt.Errorf("the leader did not prepare the cutover: %w", err)
+	}
+	c.cutover.ID = op.Cutover.ID
+	c.step("storing the closure on the servers of %s", group)
+	return errors.Join(unable, c.s.awaitRecords(ctx, func(state fleet.State) []string {
+		servers := serversWhere(state, group, func(r fleet.Report, in *fleet.InstanceReport) bool {
+			return (unable == nil || !cannot(r, in)) && (in == nil || in.Closure != c.cutover.ID)
+		})
+		return append(servers, proxiesWhere(state, func(r *fleet.ProxyReport) bool {
+			return c.cutover.MoveProxies && slices.ContainsFunc(r.Groups, func(g fleet.ProxyGroup) bool {
+				return g.Group == group && !g.CuttingOver
+			})
+		})...)
+	}))
+}
+
+// HoldProxies implements importer.Closure. Safety does not depend on it, because the master refuses what is sent anyway.
+func (c *closure) HoldProxies(ctx context.Context, master fleet.Addr, d time.Duration) (release func()) {
+	if !c.cutover.MoveProxies {
+		return func() {}
+	}
+	c.step("pausing writes")
+	c.heldAt = time.Now()
+	server := c.source.Servers.Network.Server(master, c.source.Servers.Password)
+	defer server.Close()
+	writing, err := server.Proxies(ctx)
+	if err == nil && writing > 0 {
+		err = server.HoldProxies(ctx, d, writing)
+	}
+	for err == nil && writing > 0 && time.Since(c.heldAt) < proxyDrainTimeout && ctxtime.Sleep(ctx, time.Millisecond) == nil {
+		writing, err = server.Proxies(ctx)
+	}
+	return func() {
+		server := c.source.Servers.Network.Server(master, c.source.Servers.Password)
+		defer server.Close()
+		_ = server.ReleaseProxies(context.WithoutCancel(ctx)) // the hold expires anyway
+	}
+}
+
+// Commit implements importer.Closure.
+func (c *closure) Commit(ctx context.Context, result *importer.Result) error {
+	c.step("switching the proxies to %s", c.cutover.To)
+	prepared := c.cutover.ID != ""
+	op, err := c.s.submitCutover(ctx, c.cutover, fleet.CutoverClosed, 0)
+	submitted := err == nil
+	if submitted && prepared {
+		op, err = c.s.awaitCutover(ctx, op, isDone)
+	}
+	switch {
+	case op.Refused:
+		return err
+	case err != nil && prepared && (!submitted || c.cutover.MoveProxies): // a submitted commit precedes the expiry
+		return fmt.Errorf("%w (%v); group %s refuses writes until a leading coordinator has finished or undone it; "+ //nolint:errorlint // must not look transient
+			"run this command again", importer.ErrInDoubt, err, c.cutover.From)
+	case err != nil || c.unstored != nil:
+		result.Warnings = append(result.Warnings, fmt.Sprintf("the closure of group %s is not stored on all its servers (%v), "+
+			"so a restart, a settings change or a drift revert could make it writable again; remove the group soon",
+			c.cutover.From, cmp.Or(c.unstored, err)))
+	}
+	c.finish(ctx, result)
+	return nil
+}
+
+// finish waits for the proxies of a committed cutover, and disconnects the clients that are left.
+func (c *closure) finish(ctx context.Context, result *importer.Result) {
+	group := c.cutover.From
+	result.ClosedGroup, result.ProxiesMoved = group, c.cutover.MoveProxies
+	if c.cutover.MoveProxies {
+		err := c.s.awaitRecords(ctx, func(state fleet.State) []string {
+			return proxiesWhere(state, func(r *fleet.ProxyReport) bool {
+				serves := slices.ContainsFunc(slices.Concat(r.Groups, r.Former), func(g fleet.ProxyGroup) bool { return g.Group == group })
+				return serves && !r.Inherits(c.cutover.To, c.cutover.FromID)
+			})
+		})
+		if err != nil {
+			result.Warnings = append(result.Warnings, "some clients cannot write until their proxy has switched: "+err.Error())
+		}
+		if !c.heldAt.IsZero() {
+			result.PausedMS = time.Since(c.heldAt).Milliseconds()
+		}
+	}
+	c.step("disconnecting the remaining clients of %s", group)
+	for _, addr := range c.source.Servers.Addrs {
+		server := c.source.Servers.Network.Server(addr, c.source.Servers.Password)
+		if err := server.EndClients(ctx); err != nil {
+			result.Warnings = append(result.Warnings, fmt.Sprintf("cannot disconnect the clients of %s: %v", addr, err))
+		}
+		_ = server.Close()
+	}
+}
+
+// Undo implements importer.Closure.
+func (c *closure) Undo(ctx context.Context) {
+	if c.cutover.ID == "" {
+		return
+	}
+	if err := c.s.undoCutover(ctx, c.cutover); err != nil {
+		c.s.progressf("warning: group %s may refuse writes until the leader has undone the cutover: %v", c.cutover.From, err)
+	}
+	c.cutover.ID = ""
+}
+
+// undoCutover cancels a cutover unless it is committed.
+func (s *Session) undoCutover(ctx context.Context, c fleet.Cutover) error {
+	op, err := s.submitCutover(ctx, c, fleet.CutoverReopened, 0)
+	if err == nil {
+		_, err = s.awaitCutover(ctx, op, isDone)
+	}
+	if err != nil {
+		return err
+	}
+	return s.awaitReopened(ctx, c.From)
+}
+
+// awaitReopened waits until the running servers of a group that is not closed have removed their closure.
+func (s *Session) awaitReopened(ctx context.Context, group string) error {
+	return s.awaitRecords(ctx, func(state fleet.State) []string {
+		return serversWhere(state, group, func(_ fleet.Report, in *fleet.InstanceReport) bool {
+			return in != nil && in.Closure != "" && !state.Groups[group].Cutover.Phase.Closes()
+		})
+	})
+}
