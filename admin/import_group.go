@@ -91,6 +91,7 @@ func (c *closure) finishInterrupted(ctx context.Context, target LiveGroup, from 
 	if !marked && !c.cutover.MoveProxies {
 		return result, nothingChanged(closed)
 	}
+	c.s.progressf("the cutover from %s to %s is already committed, so no keys are copied", was.From, was.To)
 	c.cutover, result.Keys = was, keys
 	c.finish(ctx, &result)
 	if end, err := c.s.BeginCopy(ctx, fleet.OperationImport, was.To); err == nil {

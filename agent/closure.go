@@ -10,10 +10,11 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // enforceClosure keeps the server of a group that was cut over from accepting writes, until the group is reopened.
-func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *observe.Seen) {
 	phase := apply.ClosurePhase(g, s.Facts.Memory)
 	closed := phase.Closes()
 	if !closed && s.Facts.Memory.Closure == "" || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running ||
@@ -28,7 +29,7 @@ func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, s *obs
 	server, _ := a.observer.Connections(g.ID)
 	running := server != nil && s.Info != nil
 	live := running && (phase != fleet.CutoverClosing || s.Info.Role != fleet.RoleMaster)
-	switch err := a.applier.StoreClosure(ctx, apply.Target{Goal: g, Redis: server}, closed, live); {
+	switch err := a.applier.StoreClosure(ctx, apply.Target{Goal: g, Password: password, Redis: server}, closed, live); {
 	case err != nil:
 		a.warnOfDirective(g, "cannot apply the cutover phase "+string(phase), err.Error())
 	case running && !closed:

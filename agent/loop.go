@@ -231,7 +231,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		s := a.observer.Observe(ctx, g, password)
 		a.checkSyncLoop(ctx, g, &s)
 		a.checkDirectory(g, &s)
-		a.enforceClosure(ctx, g, &s)
+		a.enforceClosure(ctx, g, password, &s)
 		a.exported.usage.Record(a.now(), g, s.Info)
 		a.traceObservation(ctx, g, password, began, s)
 		a.persistObservation(ctx, g, &s)

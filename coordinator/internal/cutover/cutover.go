@@ -123,8 +123,11 @@ func reopen(state fleet.State, op fleet.Operation, old fleet.Group) (operation.S
 		return s, due
 	}
 	if late := proxiesServing(state, old); len(late) > 0 {
-		return operation.Wait(op, "waiting for these proxies to take the addresses back: "+strings.Join(late, ", ")+
-			"; to remove a decommissioned one, run: redfleet proxy forget NAME")
+		why := "waiting for these proxies to take the addresses back: " + strings.Join(late, ", ")
+		if i := slices.IndexFunc(late, func(name string) bool { return !state.Proxies[name].Alive }); i >= 0 {
+			why += "; " + late[i] + " is offline, so start it or run: redfleet proxy forget " + late[i]
+		}
+		return operation.Wait(op, why)
 	}
 	return open(state, op, old, "writes to "+old.Cutover.To+" since the cutover were not copied back")
 }
