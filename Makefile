@@ -110,6 +110,11 @@ test-adopt: IMAGES := bookworm
 test-adopt: images ## adopt and move 19 deployments under a writer, on machines; needs root
 	.ci/machines -v -run '^TestDeployments$$' ./e2e/machines/adopt
 
+.PHONY: test-grow
+test-grow: IMAGES := bookworm
+test-grow: images ## from a hand-made Sentinel group to a cluster at one proxy address, on machines; needs root
+	.ci/machines -v -run '^TestGrow$$' ./e2e/machines/deploy
+
 .PHONY: release-check
 release-check: ## all long campaigns, resumable; PARTS=REGEX selects some; needs root
 	@.ci/release-check '$(value PARTS)'
