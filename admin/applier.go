@@ -163,7 +163,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 			a.s.progressf("warning: group %s: %s", g.Name, text)
 		}
 	}
-	for _, text := range now.ProxyWarnings(next) {
+	for _, text := range append(now.ProxyWarnings(next), inheritedAddressWarnings(now, next)...) {
 		a.s.progressf("warning: %s", text)
 	}
 	if err := ctx.Err(); err != nil {

@@ -119,3 +119,21 @@ func TestDescribeMisfits(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritedAddressWarnings(t *testing.T) {
+	heir := fleet.Group{ID: "2", Inherited: []fleet.InheritedAddress{{Group: "old", GroupID: "1", Port: 6379}}}
+	for name, c := range map[string]struct {
+		group    fleet.GroupSpec
+		id, want string
+	}{
+		"the old group":       {fleet.GroupSpec{Name: "old"}, "1", ""},
+		"its name":            {fleet.GroupSpec{Name: "old", Port: 6500}, "", "choose another name"},
+		"its port":            {fleet.GroupSpec{Name: "other"}, "", "choose another port"},
+		"its proxy read port": {fleet.GroupSpec{Name: "other", Port: 7379}, "", "choose another port"},
+		"neither":             {fleet.GroupSpec{Name: "other", Port: 6500}, "", ""},
+	} {
+		st := fleet.State{Groups: map[string]fleet.Group{"new": heir, c.group.Name: {ID: c.id}}}
+		spec := fleet.Spec{Groups: []fleet.GroupSpec{{Name: "new", Port: 6400}, c.group}}
+		wantBlocker(t, name, inheritedAddressWarnings(st, spec), c.want)
+	}
+}
