@@ -35,6 +35,8 @@ type ClientList struct {
 	Group string    `json:"group"`
 	At    time.Time `json:"at"`
 	traffic.Ranking
+	// ReplicaWriters lists the clients that send writes to a replica, which rejects them.
+	ReplicaWriters []redis.ReplicaWriter `json:"replica_writers,omitempty"`
 	// Missing lists the proxies and servers whose clients are not included.
 	Missing []MissingClients `json:"missing,omitempty"`
 }
@@ -58,7 +60,11 @@ func (c *Client) Clients(ctx context.Context, r ClientsRequest, ui UI) (_ *Clien
 	if err != nil {
 		return nil, err
 	}
-	return s.sampleClients(ctx, g, r.Count)
+	list, err := s.sampleClients(ctx, g, r.Count)
+	if err == nil {
+		list.addReplicaWriters(ctx, g.Servers, r.Count)
+	}
+	return list, err
 }
 
 func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*ClientList, error) {

@@ -167,6 +167,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 		if i.LinkUp {
 			r.Link = "up"
 		}
+		r.RejectsWrites = s.RejectsWrites
 		r.LacksKeys, r.Skipped = s.LacksKeys, s.Facts.Redis != nil && s.Facts.Redis.Skipped
 	}
 	for _, rep := range i.Replicas {

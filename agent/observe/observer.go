@@ -84,6 +84,7 @@ type instanceState struct {
 	feed     streamTracker
 	syncs    syncWatch
 	skips    skipWatch
+	rejected rejectedWrites
 	joined   linkTracker
 	streams  streamSearch
 }
@@ -118,6 +119,8 @@ type Seen struct {
 	EmptyMark string
 	// LacksKeys is set if an in-sync replica has far fewer keys than its master.
 	LacksKeys bool
+	// RejectsWrites is set while clients keep writing to a replica.
+	RejectsWrites bool
 	// EngineBugs names the known engine bugs whose commands the server has run.
 	EngineBugs []string
 	// Skips is the new value of Memory.Skips for a responding server.

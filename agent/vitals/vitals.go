@@ -5,7 +5,9 @@ package vitals
 import (
 	"context"
 	"io/fs"
+	"maps"
 	"math/bits"
+	"regexp"
 	"slices"
 	"time"
 
@@ -41,6 +43,7 @@ type Meter struct {
 	// State of the current span.
 	began, sampled   time.Time
 	commands, errors int64
+	errorCounts      map[string]int64
 	pings, fsyncs    []time.Duration
 
 	disk prober
@@ -77,7 +80,7 @@ func (m *Meter) Sample(ctx context.Context, info *redis.Info, ping func(context.
 func (m *Meter) begin(now time.Time, info *redis.Info) {
 	m.began = now
 	m.commands = info.Commands
-	m.errors = info.Errors
+	m.errors, m.errorCounts = info.Errors, info.ErrorCounts
 	m.pings = nil
 	m.fsyncs = nil
 }
@@ -87,6 +90,9 @@ func (m *Meter) measurements(info *redis.Info) *fleet.Measurements {
 		Errors:  percent(info.Errors-m.errors, info.Commands-m.commands),
 		Latency: median(m.pings, fleet.QuickAnswer), Fsync: median(m.fsyncs, fleet.QuickFsync),
 	}}
+	if measured.Errors > 0 {
+		measured.CommonError = commonError(m.errorCounts, info.ErrorCounts)
+	}
 	memory, memoryErr := kernel.FreeMemory(m.Root, m.PID)
 	disk, diskErr := osdep.FreeDisk(m.Dir)
 	measured.FreeMemory, measured.FreeDisk = coarse(memory), coarse(disk)
@@ -97,6 +103,20 @@ func (m *Meter) measurements(info *redis.Info) *fleet.Measurements {
 		}
 	}
 	return measured
+}
+
+// errorCode matches the codes of engines and modules. A script can use any text as one, including data.
+var errorCode = regexp.MustCompile(`^[A-Z]{2,20}$`)
+
+// commonError returns the code whose count has risen most, or "" if that is not an ordinary code.
+func commonError(before, after map[string]int64) (common string) {
+	var most int64
+	for _, code := range slices.Sorted(maps.Keys(after)) {
+		if n := after[code] - before[code]; n > most {
+			common, most = code, n
+		}
+	}
+	return errorCode.FindString(common)
 }
 
 // percent returns the error rate. errors can exceed commands, which excludes rejected commands.

@@ -50,6 +50,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	}
 	a.Warnings = append(a.Warnings, v.slowDiskWarnings()...)
 	a.Warnings = append(a.Warnings, v.replicaErrorWarnings()...)
+	a.Warnings = append(a.Warnings, v.replicaWriteWarnings()...)
 	a.Warnings = append(a.Warnings, v.zoneWarnings()...)
 	a.Warnings = append(a.Warnings, cutoverWarnings(state.Groups[name].Cutover)...)
 	a.Warnings = append(a.Warnings, state.PreferenceWarnings(g)...)

@@ -36,6 +36,8 @@ type Measurements struct {
 	FreeMemory int64 `json:"free_memory"`
 	FreeDisk   int64 `json:"free_disk"`
 	Performance
+	// CommonError is the code of the most frequent error, such as READONLY, if Errors is not 0.
+	CommonError string `json:"common_error,omitempty"`
 	// Unknown maps each gate that could not be measured to the reason.
 	Unknown map[Gate]string `json:"unknown,omitempty"`
 

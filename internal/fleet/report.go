@@ -221,6 +221,8 @@ type RedisReport struct {
 	LacksKeys bool `json:"lacks_keys,omitempty"`
 	// Skipped is set if a replica could not run a write from its master, until it has synced in full.
 	Skipped bool `json:"skipped,omitempty"`
+	// RejectsWrites is set while clients keep sending writes to this replica, which answers READONLY.
+	RejectsWrites bool `json:"rejects_writes,omitempty"`
 	// EngineBugs names the known bugs of its engine whose commands the server has run since its agent started.
 	EngineBugs []string `json:"engine_bugs,omitempty"`
 	// Resync is set once the server has started for its goal's Resync.

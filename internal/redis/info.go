@@ -92,6 +92,8 @@ type Info struct {
 	Refuses  bool
 	// OOMs counts OOM errors since startup or CONFIG RESETSTAT.
 	OOMs int64
+	// ErrorCounts has the parts of Errors by their code, such as READONLY.
+	ErrorCounts map[string]int64
 	// SaveStops means a failed snapshot makes a master reject writes (MISCONF): save points are set
 	// and stop-writes-on-bgsave-error is on. A failed AOF write always does (server.c,
 	// writeCommandsDeniedByDiskError).

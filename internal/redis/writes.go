@@ -42,14 +42,20 @@ func (in *Info) parseMemory(key, value string) bool {
 				in.Errors -= number(v)
 			}
 		})
-	case "errorstat_OOM":
+	default:
+		code, isError := strings.CutPrefix(key, "errorstat_")
+		if !isError {
+			return false
+		}
+		if in.ErrorCounts == nil {
+			in.ErrorCounts = map[string]int64{}
+		}
 		eachField(value, func(k, v string) {
 			if k == "count" {
-				in.OOMs = number(v)
+				in.ErrorCounts[code] = number(v)
 			}
 		})
-	default:
-		return false
+		in.OOMs = in.ErrorCounts["OOM"]
 	}
 	return true
 }

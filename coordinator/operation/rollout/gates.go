@@ -106,6 +106,9 @@ func compareToBaseline(was fleet.Performance) faultFinder {
 		}
 		if m.Errors > 2*was.Errors+1 {
 			f[fleet.GateErrors] = fmt.Sprintf("has an error rate of %d%%, compared with %d%% before", m.Errors, was.Errors)
+			if m.CommonError != "" {
+				f[fleet.GateErrors] += "; the most frequent error is " + m.CommonError
+			}
 		}
 		if m.Latency.Std() > slowerBy*latency {
 			f[fleet.GateLatency] = fmt.Sprintf("has a response time of up to %s, compared with %s before", m.Latency, latency)

@@ -41,6 +41,13 @@ func BusiestClients(w io.Writer, list admin.ClientList, s Style) error {
 	} else {
 		text += "\n\n" + keys.Render()
 	}
+	if len(list.ReplicaWriters) > 0 {
+		writers := newTable(s, "address", "name", "user", "replica", "command")
+		for _, c := range list.ReplicaWriters {
+			writers.AppendRow(table.Row{c.Address, cmp.Or(c.Name, "-"), cmp.Or(c.User, "-"), c.Server, c.Command})
+		}
+		text += "\n\n" + s.warn("these clients write to a replica, and get READONLY errors:") + "\n" + writers.Render()
+	}
 	for i, m := range list.Missing {
 		source := "proxy " + m.Proxy
 		if m.Proxy == "" {
