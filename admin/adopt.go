@@ -29,6 +29,7 @@ type AdoptRequest struct {
 	Server        string   `flag:"server" help:"<ADDRESS:PORT> of one of the group's servers, if there are several clusters"`
 	PasswordFiles []string `flag:"password-file,file" help:"<FILE> with the group's current password; repeat for the sentinels' or, with --all, other groups'"`
 	NoPassword    bool     `flag:"allow-no-password" help:"adopt servers that have no password, and leave them open until you close them"`
+	DropLimits    []string `flag:"drop-unit-settings" help:"<NAMES> of the old units' settings that the move may drop, such as MemoryMax,IPAddressDeny"`
 	ClientCert    string   `flag:"client-cert,file" help:"<FILE> with a client certificate for redfleet, if the instances require one"`
 	ClientKey     string   `flag:"client-key,file" help:"<FILE> with its private key, unless the certificate file contains it"`
 	SentinelPort  int      `flag:"sentinel-port" help:"first <PORT> for the new sentinels of groups with shared ones (default: the next after the shared port)"`
@@ -154,7 +155,7 @@ func (a *adopter) readPasswords(ctx context.Context) (digests []string, err erro
 // find evaluates the requested groups and shows the findings.
 func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
 	ask := adopt.Ask{Fleet: a.s.name, Group: a.Group, MasterName: a.MasterName, SentinelPort: a.SentinelPort, Passwords: digests,
-		AllowNoPassword: a.NoPassword}
+		AllowNoPassword: a.NoPassword, DropLimits: strings.Split(strings.Join(a.DropLimits, ","), ",")}
 	if at, err := netip.ParseAddrPort(a.Server); err == nil {
 		ask.Server = fleet.Addr{Host: fleet.Host(at.Addr().String()), Port: int(at.Port())}
 	}

@@ -25,6 +25,8 @@ type Unit struct {
 	Untracked bool
 	// Argv is the ExecStart command line. It may contain a password and must not be printed.
 	Argv []string
+	// Limits names the settings of a running unit that restrict its peers or resources, such as IPAddressDeny.
+	Limits []string
 }
 
 // Units returns the installed or loaded units that match any pattern, excluding templates.
@@ -60,9 +62,16 @@ func Units(ctx context.Context, patterns ...string) ([]Unit, error) {
 		if err != nil {
 			return nil, fmt.Errorf("querying systemd for %s: %w", name, err)
 		}
-		if get[string](p, "LoadState") != "not-found" && get[string](p, "Id") == name { // skip aliases
-			units = append(units, unitOf(name, p))
+		if get[string](p, "LoadState") == "not-found" || get[string](p, "Id") != name { // skip aliases
+			continue
 		}
+		u := unitOf(name, p)
+		if u.Running {
+			if u.Limits, err = limitsOf(ctx, conn, p); err != nil {
+				return nil, err
+			}
+		}
+		units = append(units, u)
 	}
 	slices.SortFunc(units, func(a, b Unit) int { return strings.Compare(a.Name, b.Name) })
 	return units, nil

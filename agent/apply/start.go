@@ -275,7 +275,7 @@ func (a *Applier) node(t Target) (templates.Node, error) {
 	if !ok {
 		return templates.Node{}, fmt.Errorf("the goal requires %s, which is not installed here", t.Goal.EngineSpec())
 	}
-	n := templates.Node{Bind: a.bind(&t.Goal), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}
+	n := templates.Node{Bind: a.bind(t), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}
 	if a.UnitsFence { // the unit's RuntimeDirectory; the longest group name gives 100 of the 107 bytes allowed
 		n.Socket = fmt.Sprintf("/run/redfleet-redis/%s/redis.sock", strings.TrimPrefix(string(t.Goal.ID), "redis-"))
 	}

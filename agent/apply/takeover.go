@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -331,12 +330,4 @@ func (a *Applier) copyNodes(ctx context.Context, from, dir string) error {
 		return err
 	}
 	return a.Effects.Do(ctx, LabelNodes, func(context.Context) error { return safefile.Write(filepath.Join(dir, nodesconf.File), text, 0o600) })
-}
-
-// bind returns an instance's bind addresses, plus fleet.SocketHost if it keeps a Unix socket.
-func (a *Applier) bind(g *fleet.InstanceGoal) []string {
-	if g.Adopted == nil || g.Adopted.Socket.Path == "" || slices.Contains(a.Bind, "0.0.0.0") {
-		return a.Bind
-	}
-	return append(slices.Clone(a.Bind), fleet.SocketHost) // last: Redis 6.2 connects from the first
 }

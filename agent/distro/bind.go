@@ -6,10 +6,10 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -28,38 +28,44 @@ func addresses(host string, bind []string) []string {
 	return out
 }
 
-// missingAddresses returns the addresses in live that redfleet's instances would not listen on. all is true
-// if live has a wildcard and bind does not.
-func missingAddresses(live, host string, bind []string) (missing []string, all bool) {
-	ours := addresses(host, bind)
-	if slices.ContainsFunc(ours, func(a string) bool { return slices.Contains(wildcards(), a) }) {
-		return nil, false
+// keepBind records the addresses on which an instance listens, so that it keeps them after its move. live is its effective
+// bind value. An instance with a password that listens just where the node's instances do follows the node's setting.
+func (s Surveyor) keepBind(u *fleet.Unmanaged, live string, open bool) {
+	listens, nodes := addresses("*", strings.Fields(live)), addresses(s.Host, s.Bind)
+	if !open && slices.Equal(slices.Sorted(slices.Values(listens)), slices.Sorted(slices.Values(nodes))) {
+		return
 	}
-	for _, word := range strings.Fields(live) {
-		switch a := fleet.Host(strings.TrimPrefix(word, "-")); { // "-" marks an optional address
-		case slices.Contains(wildcards(), a):
-			all = true
-		case !slices.Contains(ours, a) && !slices.Contains(missing, a):
-			missing = append(missing, a)
+	if live == "" { // the default of Redis 6.2
+		listens = append(listens, "::*")
+	}
+	own := fleet.Host(specfile.ListenHost(s.Host, s.Bind))
+	var kept []string
+	hasOwn := false
+	for _, a := range listens {
+		_, err := netip.ParseAddr(a)
+		switch wildcard := slices.Contains(wildcards(), a); {
+		case a == own:
+			kept, hasOwn = slices.Insert(kept, 0, fleet.OwnAddress), true // first: Redis 6.2 connects from the first
+		case wildcard && strings.Contains(a, ":") == strings.Contains(own, ":"):
+			kept, hasOwn = slices.Insert(kept, 0, a), true
+			u.Warned = append(u.Warned, fleet.NarrowedByOlder)
+		case err != nil && !wildcard:
+			u.Refused = append(u.Refused, fmt.Sprintf("its bind has the name %s, which cannot be resolved; replace it with its address", a))
+		default: // optional, so that the instance still starts on a host that has lost the address
+			kept = append(kept, "-"+a)
+			if !wildcard && !slices.Contains(nodes, a) && !slices.Contains(u.Refused, fleet.NeedsUnitAdoption) {
+				u.Refused = append(u.Refused, fleet.NeedsUnitAdoption)
+			}
 		}
 	}
-	if all {
-		return nil, true
+	if !hasOwn && open {
+		u.Refused = append(u.Refused, fmt.Sprintf("it has no password, and would also listen on the node's address %s after its move: "+
+			"add that to its bind, or join the node with an address on which it listens", own))
 	}
-	return missing, false
-}
-
-// bindAdvice returns a clause that suggests a bind setting for agent.toml. That accepts only IP
-// addresses, so the result is "" if a name is unresolved.
-func bindAdvice(all []string) string {
-	quoted := make([]string, len(all))
-	for i, a := range all {
-		if _, err := netip.ParseAddr(a); err != nil {
-			return ""
-		}
-		quoted[i] = strconv.Quote(a)
+	if !hasOwn {
+		kept = slices.Insert(kept, 0, fleet.OwnAddress)
 	}
-	return fmt.Sprintf("set bind = [%s] in the node's agent.toml and restart redfleet-agent, or ", strings.Join(quoted, ", "))
+	u.Bind = strings.Join(kept, " ")
 }
 
 // localAddresses resolves bind values against the host's interfaces.

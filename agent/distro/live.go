@@ -3,15 +3,13 @@ package distro
 import (
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
-// refusedLive describes the live settings that prevent adoption on a node with the given host and
-// bind.
-func refusedLive(live map[string]string, host string, bind ...string) (why []string) {
+// refusedLive describes the live settings that prevent adoption.
+func refusedLive(live map[string]string) (why []string) {
 	refuse := func(is bool, reason string) {
 		if is {
 			why = append(why, reason)
@@ -27,34 +25,13 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 	priority := live["replica-priority"]
 	refuse(priority == "0", "it can never be promoted (replica-priority 0), but redfleet requires that all servers can; to allow it, "+
 		"run CONFIG SET replica-priority 100 and CONFIG REWRITE")
-	why = append(why, refusedBind(live["bind"], host, bind)...)
 	_, err := strconv.Atoi(live["port"])
 	refuse(err != nil, "it does not report its port")
 	return why
 }
 
-// refusedBind refuses adoption if the instance would lose an explicitly bound address.
-func refusedBind(live, host string, bind []string) []string {
-	missing, _ := missingAddresses(live, host, bind)
-	if len(missing) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("it also listens on %s (bind), but would not after its move: %sremove that from the instance's bind, "+
-		"which cuts off the clients that use it",
-		strings.Join(missing, " and "), bindAdvice(append(addresses(host, bind), missing...)))}
-}
-
-func warnedBind(live, host string, bind []string) []string {
-	if _, everywhere := missingAddresses(live, host, bind); !everywhere {
-		return nil
-	}
-	return []string{fmt.Sprintf("it listens on all addresses of the host, but only on %s after its move; add any others that clients "+
-		"use to bind in the node's agent.toml", strings.Join(addresses(host, bind), " and "))}
-}
-
 // warnedLive describes the live settings that the move drops, but that are not known to be needed.
-func warnedLive(live map[string]string, host string, bind []string) (why []string) {
-	why = warnedBind(live["bind"], host, bind)
+func warnedLive(live map[string]string) (why []string) {
 	if p := live["replica-priority"]; p != "" && p != "0" && p != strconv.Itoa(defaultPriority) {
 		why = append(why, fmt.Sprintf("its replica-priority is %s, but will be %d after its move as on all servers, so the sentinels "+
 			"will choose by replication offset only", p, defaultPriority))

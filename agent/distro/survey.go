@@ -139,6 +139,7 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []s
 		keepSocket(&unmanaged, set.lines)
 	}
 	unmanaged.Refused = append(unmanaged.Refused, refuseSymlinks(unmanaged.Conf)...)
+	reportLimits(ctx, &unmanaged, u.Limits)
 	if u.Untracked {
 		refuse("systemd tracks no process for its unit (Type=oneshot, or RemainAfterExit), so it cannot be moved; use Type=forking with " +
 			"a PIDFile, run systemctl daemon-reload, and " + restartSafely)
@@ -172,7 +173,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 		live["port"] = live["tls-port"]
 	}
 	if admin.NoPass {
-		u.Refused = append(u.Refused, refusedOpen(set, live, addresses(s.Host, s.Bind))...)
+		u.Refused = append(u.Refused, refusedOpen(set, live)...)
 	}
 	defaults, err := s.Defaults(ctx, u.Engine)
 	if err != nil {
@@ -200,11 +201,12 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host && u.Addr.Host == s.Host {
 		u.Redis.Alias, u.Redis.Master.Host = info.Master.Host, address
 	}
-	u.Refused = append(u.Refused, refusedLive(live, s.Host, s.Bind...)...)
+	u.Refused = append(u.Refused, refusedLive(live)...)
 	u.Refused = append(u.Refused, dataElsewhere(set.file, live)...)
 	keepSocket(u, []redisconf.Directive{{Name: "unixsocket", Args: []string{live["unixsocket"]}}})
 	u.Refused = append(u.Refused, unreproducible(own.WithModules(nil), live, verdict)...)
-	u.Warned = warnedLive(live, s.Host, s.Bind)
+	u.Warned = warnedLive(live)
+	s.keepBind(u, live["bind"], admin.NoPass)
 	if live["cluster-enabled"] == "yes" && !info.Loading {
 		view, serves, err := c.Cluster(ctx)
 		if err != nil {
@@ -254,9 +256,7 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, u *fleet.Unmanaged
 			u.Sentinel.Clients = []string{"unknown addresses"}
 		}
 	} else {
-		listens := hostAddresses(ctx).effectiveBind(bindOf(set.lines))
-		u.Refused = append(u.Refused, refusedBind(listens, s.Host, s.Bind)...)
-		u.Warned = warnedBind(listens, s.Host, s.Bind)
+		s.keepBind(u, hostAddresses(ctx).effectiveBind(bindOf(set.lines)), set.password.IsZero())
 	}
 	for _, name := range slices.Sorted(slices.Values(v.Report.Monitored)) {
 		m, err := c.Observe(ctx, name, false)
@@ -268,9 +268,9 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, u *fleet.Unmanaged
 	return nil
 }
 
-// bindOf returns the bind value in a sentinel's file, or "*". Sentinels lack CONFIG GET.
+// bindOf returns the bind value in a sentinel's file, or the default. Sentinels lack CONFIG GET.
 func bindOf(lines []redisconf.Directive) string {
-	bind := "*"
+	bind := "* -::*"
 	for _, d := range lines {
 		if d.Name == "bind" {
 			bind = strings.Join(d.Args, " ")

@@ -68,50 +68,21 @@ func TestRefusedSettings(t *testing.T) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
-	ipv6 := map[string]string{"requirepass": "x", "port": "6379", "bind": "FD00::0011"}
-	if got := refusedLive(ipv6, "fd00::11"); len(got) > 0 {
-		t.Errorf("another spelling of the node's address: %q", got)
-	}
 	good := map[string]string{"requirepass": "x", "port": "6379", "replica-read-only": "yes", "replica-announce-port": "0", "tls-port": "0"}
-	if got := refusedLive(good, "192.0.2.1"); len(got) > 0 {
+	if got := refusedLive(good); len(got) > 0 {
 		t.Errorf("a usual server: %q", got)
 	}
 	for name, want := range map[string]string{
 		"replica-announce-port=1": "a different port", "replica-read-only=no": "accept writes", "port=": "port",
-		"bind=192.0.2.1 127.0.0.1 -::1": `bind = ["192.0.2.1", "127.0.0.1", "::1"]`, "replica-priority=0": "replica-priority 0", "replica-announced=no": "replica-announced"} {
+		"replica-priority=0": "replica-priority 0", "replica-announced=no": "replica-announced"} {
 		live := map[string]string{}
 		for k, v := range good {
 			live[k] = v
 		}
 		k, v, _ := strings.Cut(name, "=")
 		live[k] = v
-		if got := refusedLive(live, "192.0.2.1"); !slices.ContainsFunc(got, func(s string) bool { return strings.Contains(s, want) }) {
+		if got := refusedLive(live); !slices.ContainsFunc(got, func(s string) bool { return strings.Contains(s, want) }) {
 			t.Errorf("%s: %q, want %q", name, got, want)
-		}
-	}
-}
-
-// TestBindAfterTheMove checks that bind addresses missing from agent.toml are reported.
-func TestBindAfterTheMove(t *testing.T) {
-	for name, tc := range map[string]struct {
-		live    string
-		bind    []string
-		refused string
-		warned  string
-	}{
-		"its address alone":         {live: "192.0.2.1", bind: []string{"192.0.2.1"}},
-		"local clients":             {live: "127.0.0.1 192.0.2.1", bind: []string{"192.0.2.1"}, refused: "127.0.0.1"},
-		"local clients of both":     {live: "127.0.0.1 192.0.2.1", bind: []string{"192.0.2.1", "127.0.0.1"}},
-		"another spelling":          {live: "FD00::0011 ::ffff:192.0.2.1", bind: []string{"192.0.2.1", "fd00::11"}},
-		"a name that is none now":   {live: "192.0.2.1 gone.example", bind: []string{"192.0.2.1"}, refused: "would not after its move: remove that from the instance's bind"},
-		"what agent.toml has stays": {live: "192.0.2.1 192.0.2.9", bind: []string{"192.0.2.1", "127.0.0.1"}, refused: `set bind = ["192.0.2.1", "127.0.0.1", "192.0.2.9"] in`},
-		"every address":             {live: "* -::*", bind: []string{"192.0.2.1"}, warned: "on all addresses"},
-		"every address, also after": {live: "0.0.0.0", bind: []string{"0.0.0.0"}},
-	} {
-		live := map[string]string{"requirepass": "x", "port": "6379", "bind": tc.live}
-		refused, warned := strings.Join(refusedLive(live, "192.0.2.1", tc.bind...), "; "), strings.Join(warnedLive(live, "192.0.2.1", tc.bind), "; ")
-		if !strings.Contains(refused, tc.refused) || tc.refused == "" && refused != "" || !strings.Contains(warned, tc.warned) || tc.warned == "" && warned != "" {
-			t.Errorf("%s: refused %q, warned %q", name, refused, warned)
 		}
 	}
 }
@@ -179,7 +150,7 @@ func TestAnEmptyPassword(t *testing.T) {
 
 // TestBindOfASentinel checks that the file's last bind line applies.
 func TestBindOfASentinel(t *testing.T) {
-	for lines, want := range map[string]string{"port 26379": "*", "bind 192.0.2.1 127.0.0.1": "192.0.2.1 127.0.0.1", "bind 192.0.2.1\nbind 127.0.0.1": "127.0.0.1"} {
+	for lines, want := range map[string]string{"port 26379": "* -::*", "bind 192.0.2.1 127.0.0.1": "192.0.2.1 127.0.0.1", "bind 192.0.2.1\nbind 127.0.0.1": "127.0.0.1"} {
 		if got := bindOf(parsed(t, lines)); got != want {
 			t.Errorf("%q: %q, want %q", lines, got, want)
 		}

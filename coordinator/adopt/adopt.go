@@ -28,6 +28,10 @@ type Ask struct {
 	AllowNoPassword bool
 	// SentinelPort is the first port to try if the group needs its own sentinels.
 	SentinelPort int
+	// DropLimits names the limits of the old units that the move may drop.
+	DropLimits []string
+	// confirmed is set once the operator has requested the adoption, with any such waivers.
+	confirmed bool
 }
 
 // Finding describes a discovered group and how it would be adopted.
@@ -140,7 +144,7 @@ func unmanagedInstances(state fleet.State) (out []nodeInstance) {
 	for _, rec := range state.Reports {
 		for _, u := range rec.Report.Foreign {
 			named := slices.Contains(u.Refused, fleet.NeedsHostnameAdoption)
-			u.Refused = u.Refusals()
+			u.Refused, u.Warned = u.Refusals(), u.Warnings()
 			out = append(out, nodeInstance{u, rec.Report.Node, rec.Alive, rec.Report.OwnKey, rec.Report.KnowsSecureAdoption, named})
 		}
 	}
@@ -259,6 +263,7 @@ func (s *search) instances(state fleet.State) {
 	add := func(instance nodeInstance) {
 		i := Instance{Node: instance.node, Kind: instance.Kind, Addr: instance.Addr, Unit: instance.Unit, Conf: instance.Conf, Dir: instance.Dir, Engine: instance.Engine, Version: instance.Version, Socket: instance.Socket.Path}
 		mark := fleet.AdoptedInstance{Node: instance.node, Kind: instance.Kind, Addr: instance.Addr, From: fleet.Origin{Unit: instance.Unit, Conf: instance.Conf, Dir: instance.Dir, Socket: instance.Socket}}
+		mark.From.Bind = instance.Bind
 		if instance.TLS != nil {
 			mark.From.Certificate = instance.TLS.Files
 		}
@@ -277,6 +282,7 @@ func (s *search) instances(state fleet.State) {
 		if !i.Shared {
 			s.out.Adoption.Instances = append(s.out.Adoption.Instances, mark)
 			s.checkBinary(instance, state.Reports[instance.node].Report.Engines)
+			s.checkLimits(instance)
 		}
 		for _, why := range instance.Refused {
 			s.refuse("%s on %s: %s", instance.Unit, instance.node, why)

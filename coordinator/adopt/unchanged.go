@@ -15,7 +15,10 @@ func Still(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption) (master f
 	}
 	for _, i := range marks.Instances {
 		at := slices.IndexFunc(f.Adoption.Instances, func(now fleet.AdoptedInstance) bool {
-			now.Alias = i.Alias // a failover clears the alias
+			now.Alias = i.Alias    // a failover clears the alias
+			if i.From.Bind == "" { // an older command or agent records none
+				now.From.Bind = ""
+			}
 			return now == i
 		})
 		if at < 0 {
@@ -31,7 +34,7 @@ func Still(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption) (master f
 // Again repeats Find for a group marked for adoption.
 func Again(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption) Finding {
 	state.Spec = nil // the spec now has the group, which Find would refuse
-	ask := Ask{Fleet: "any", Group: g.Name, MasterName: g.Sentinel.MasterName, AllowNoPassword: g.OpensDefault()}
+	ask := Ask{Fleet: "any", Group: g.Name, MasterName: g.Sentinel.MasterName, AllowNoPassword: g.OpensDefault(), confirmed: true}
 	if len(marks.Instances) > 0 {
 		ask.Server = marks.Instances[0].Addr
 	}

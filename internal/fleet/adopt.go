@@ -19,6 +19,11 @@ type Unmanaged struct {
 	Program string `json:"program,omitempty"`
 	// Socket is the Unix socket for local clients.
 	Socket Socket `json:"socket,omitzero"`
+	// Bind is the value for Origin.Bind.
+	Bind string `json:"bind,omitempty"`
+	// DroppedLimits names the limits of its unit, such as MemoryMax, that redfleet's unit lacks. It is keyed by the name
+	// of the group, because that unit's name depends on it. The key "" stands for all other names.
+	DroppedLimits map[string][]string `json:"dropped_limits,omitempty"`
 	// Refused lists the reasons why the instance cannot be adopted.
 	Refused []string `json:"refused,omitempty"`
 	// Warned lists what the instance would lose on adoption.
@@ -44,6 +49,9 @@ type Socket struct {
 // SocketHost is the address to which an adopted Unix socket is forwarded. The node's own address
 // can change, and another server may use the port on 127.0.0.1.
 const SocketHost = "127.0.63.79"
+
+// OwnAddress stands for the node's address in Origin.Bind, because that can change.
+const OwnAddress = "address"
 
 // UnmanagedRedis is the state of an unmanaged server.
 type UnmanagedRedis struct {
@@ -159,6 +167,9 @@ type Origin struct {
 	Nodes string `json:"nodes,omitempty"`
 	// Socket is kept for its clients after the move.
 	Socket Socket `json:"socket,omitzero"`
+	// Bind lists the addresses on which the instance keeps listening, as in its bind directive, with OwnAddress for that
+	// of the node. If it is empty, the node's bind setting applies.
+	Bind string `json:"bind,omitempty"`
 	// Certificate names the operator's files, which are still read after the move; see AdoptedTLS.
 	Certificate CertificateFiles `json:"certificate,omitzero"`
 	// Moved is set once the instance has run under redfleet's unit, so a replacement host with the
@@ -176,6 +187,11 @@ func (a *Adoption) Instance(node string, kind Kind) *AdoptedInstance {
 		return nil
 	}
 	return &a.Instances[i]
+}
+
+// KeepsAddresses reports whether an instance keeps listening on more than its node's address.
+func (a Adoption) KeepsAddresses() bool {
+	return slices.ContainsFunc(a.Instances, func(i AdoptedInstance) bool { return i.From.Bind != "" && i.From.Bind != OwnAddress })
 }
 
 // Sharing returns a.Shared, or nil if a is nil.

@@ -14,6 +14,9 @@ func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
 		if key := responseSetting(g); key != "" {
 			return responseFormat, "group " + g.Name + " has " + key
 		}
+		if rec.Adopt[g.Name].KeepsAddresses() {
+			return responseFormat, "group " + g.Name + " keeps the addresses that it was adopted with"
+		}
 	}
 	if setting := accessSetting(rec); setting != "" {
 		return accessFormat, setting
