@@ -107,7 +107,8 @@ test-deploy: images ## deploy, interrupt, change and uninstall fleets over SSH, 
 
 .PHONY: test-adopt
 test-adopt: IMAGES := bookworm
-test-adopt: images ## adopt and move 19 deployments under a writer, on machines; needs root
+test-adopt: images ## adopt and move 25 deployments under a writer, on machines; needs root
+	@command -v haproxy >/dev/null || .ci/install clients
 	.ci/machines -v -run '^TestDeployments$$' ./e2e/machines/adopt
 
 .PHONY: test-grow

@@ -4,6 +4,7 @@ package adopt
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/security/pki/pkitest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -26,6 +28,8 @@ type built struct {
 	deployment
 	*machinetest.Fleet
 	t *testing.T
+	// ca has issued the certificates of a deployment with TLS, including app.
+	ca, app pkitest.Pair
 }
 
 // instanceNames is the data of a deployment's templates.
@@ -60,10 +64,16 @@ func (b built) host(n *machine.Node) string {
 
 func build(ctx context.Context, t *testing.T, d deployment) built {
 	t.Helper()
-	b := built{d, machinetest.New(ctx, t, machinetest.Options{}), t}
+	b := built{deployment: d, Fleet: machinetest.New(ctx, t, machinetest.Options{}), t: t}
+	if d.mutualTLS {
+		b.ca = pkitest.Root(t)
+		b.app = b.ca.Leaf("app", "")
+	}
 	t.Cleanup(func() { logJournals(t, b.Fleet) })
 	for _, n := range b.Nodes {
 		b.prepare(ctx, n)
+	}
+	for _, n := range b.servers() {
 		for _, port := range b.ports() {
 			b.start(ctx, n, "server", port, b.serverConf(n))
 		}
@@ -72,20 +82,60 @@ func build(ctx context.Context, t *testing.T, d deployment) built {
 		b.createCluster(ctx)
 		return b
 	}
-	master := b.Connect(t, b.Nodes[0], 6379, b.password())
-	waittest.For(t, time.Minute, "the replicas are in sync", func() bool {
-		return strings.Count(master.Info(ctx, "replication").Val(), "state=online") == 2
-	})
+	b.awaitReplicas(ctx, b.Nodes[0])
 	for _, n := range b.Nodes {
 		b.start(ctx, n, "sentinel", 26379, b.monitorConf(n))
 	}
+	if b.balanced {
+		b.startHAProxy(ctx)
+	}
+	if b.neighbor {
+		b.startNeighbors(ctx)
+	}
 	return b
+}
+
+// servers returns the nodes that have a server.
+func (b built) servers() []*machine.Node {
+	if b.witness {
+		return b.Nodes[:len(b.Nodes)-1]
+	}
+	return b.Nodes
+}
+
+// instancesOn returns the number of the group's instances on a node.
+func (b built) instancesOn(n *machine.Node) int {
+	if slices.Contains(b.servers(), n) {
+		return 2
+	}
+	return 1
+}
+
+func (b built) awaitReplicas(ctx context.Context, master *machine.Node) {
+	o := &goredis.Options{Addr: master.Address.String() + ":6379", Password: b.password(), Dialer: b.dial}
+	if b.defaultOff {
+		o.Username, o.Password = "admin", adminPassword
+	}
+	c := goredis.NewClient(o)
+	defer func() { _ = c.Close() }()
+	waittest.For(b.t, time.Minute, "the replicas are in sync", func() bool {
+		return strings.Count(c.Info(ctx, "replication").Val(), "state=online") == len(b.servers())-1
+	})
 }
 
 func (b built) prepare(ctx context.Context, n *machine.Node) {
 	machinetest.Shell(ctx, b.t, n, "mkdir -p /etc/redis/conf.d /opt/redis /usr/lib/redis/modules")
 	for path, text := range b.files {
 		errtest.Must(b.t, n.PutFile(ctx, path, []byte(text), 0o755))
+	}
+	if b.mutualTLS {
+		own := b.ca.Leaf(hostname(n), n.Address.String())
+		write(ctx, b.t, n, "/etc/redis/node.crt", own.Chain)
+		write(ctx, b.t, n, "/etc/redis/node.key", own.Key)
+		write(ctx, b.t, n, "/etc/redis/ca.crt", b.ca.Chain)
+	}
+	if b.initScripts {
+		machinetest.Run(ctx, b.t, n, "cp", "/usr/bin/redis-server", "/usr/local/bin/redis-server")
 	}
 	if strings.Contains(b.conf, module) {
 		library, err := os.ReadFile(module)
@@ -141,13 +191,19 @@ func (b built) start(ctx context.Context, n *machine.Node, kind string, port int
 	case b.cluster:
 		names.Runtime, dir = fmt.Sprint("redis-", port), fmt.Sprint("/var/lib/redis/", port)
 		names.Unit, names.Conf = fmt.Sprint("redis-server@", port), "/etc/redis/"+names.Runtime+".conf"
+	case b.initScripts:
+		names.Unit, names.Conf = fmt.Sprint("redis_", port), fmt.Sprintf("/etc/redis/%d.conf", port)
+		dir = fmt.Sprint("/var/lib/redis/", port)
+		errtest.Must(b.t, n.PutFile(ctx, "/etc/init.d/"+names.Unit, []byte(b.render(initScript, names)), 0o755))
+		machinetest.Shell(ctx, b.t, n, "update-rc.d "+names.Unit+" defaults && systemctl daemon-reload")
 	case b.unit != "":
 		names.Unit = fmt.Sprintf("%s_%d", strings.Replace(kind, "server", "redis", 1), port)
 		names.Conf = "/etc/redis/" + names.Unit + ".conf"
 		write(ctx, b.t, n, "/etc/systemd/system/"+names.Unit+".service", b.render(b.unit, names))
 	}
 	write(ctx, b.t, n, names.Conf, b.render("port {{.Port}}\ndir "+dir+"\n"+conf, names))
-	machinetest.Shell(ctx, b.t, n, "mkdir -p "+dir+" && chown -R redis:redis /var/lib/redis /etc/redis && systemctl enable --quiet --now "+names.Unit)
+	machinetest.Shell(ctx, b.t, n, fmt.Sprintf("mkdir -p %s && chown -R redis:redis /var/lib/redis /etc/redis && "+
+		"systemctl enable --quiet %s && systemctl start %[2]s", dir, names.Unit)) // --now ignores an init script
 }
 
 func (b built) render(text string, names instanceNames) string {
@@ -186,10 +242,21 @@ func (b built) login() (user, secret string) {
 	return "", b.password()
 }
 
+func (b built) sentinelLogin() (user, secret string) {
+	if b.defaultOff {
+		return b.login()
+	}
+	return "", b.sentinelPassword
+}
+
 // application returns a client with the settings that it had before the adoption, and the library's default retries.
-func (b built) application() goredis.UniversalClient {
-	o := &goredis.UniversalOptions{MasterName: masterName, SentinelPassword: b.sentinelPassword, Dialer: b.dial}
+func (b built) application() goredis.UniversalClient { return b.clientWith(0) }
+
+// clientWith returns such a client with the given MaxRetries.
+func (b built) clientWith(retries int) goredis.UniversalClient {
+	o := &goredis.UniversalOptions{MasterName: masterName, Dialer: b.dial, MaxRetries: retries}
 	o.Username, o.Password = b.login()
+	o.SentinelUsername, o.SentinelPassword = b.sentinelLogin()
 	port := 26379
 	if b.cluster {
 		o.MasterName, port = "", b.ports()[0]
@@ -202,10 +269,16 @@ func (b built) application() goredis.UniversalClient {
 	return c
 }
 
-// dial resolves the deployment's host names.
+// dial resolves the deployment's host names, and uses its TLS settings.
 func (b built) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	for _, n := range b.Nodes {
 		addr = strings.Replace(addr, hostname(n), n.Address.String(), 1)
 	}
-	return b.Lab.Dial(ctx, network, addr)
+	conn, err := b.Lab.Dial(ctx, network, addr)
+	if err != nil || !b.mutualTLS {
+		return conn, err
+	}
+	config := b.ca.Config(b.app)
+	config.ServerName, _, _ = net.SplitHostPort(addr)
+	return tls.Client(conn, config), nil
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/e2e/harness/writetest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -61,28 +60,28 @@ func moveIn(t *testing.T, d deployment) (lost int) {
 	ctx := machinetest.Context(t, 12*time.Minute)
 	b := build(ctx, t, d)
 	b.checkProtections(ctx, "before the adoption")
-	c := b.application()
-	w := writetest.Start(t, writetest.Unique(), 20*time.Millisecond, writetest.Set(c))
-	w.WaitMoreWithin(t, time.Minute, 20)
-	w.ForgetFailures()
+	clients := b.startClients()
 	b.join(ctx)
 	if d.refusal != "" {
 		b.awaitDryRun(ctx, 1, d.refusal)
-		return 0
+		if d.fix == nil {
+			return 0
+		}
+		d.fix(b, ctx)
+		clients.forgetFailures(t)
 	}
 	b.adopt(ctx)
 	began := time.Now()
 	b.MustRedfleet(ctx, t, b.Nodes[0], "restart", machinetest.GroupName, "--yes", "--wait", "--soak", "1s", "--deadline", "2m", "--skip-gate", hostGates)
 	took := time.Since(began)
-	if a := b.WaitServing(ctx, t).Adopted; a.Moved != 6 {
+	if a := b.WaitServing(ctx, t).Adopted; a.Moved != len(b.servers())+len(b.Nodes) {
 		t.Errorf("after the restart, these instances have not moved: %v", a.Waiting)
 	}
-	w.WaitMore(t, 20)
-	result := w.Stop()
-	for _, f := range result.Failed {
-		t.Errorf("a write failed at %s: %v", f.At.Format(time.StampMilli), f.Err)
-	}
+	result := clients.stop(t)
 	b.checkProtections(ctx, "after the move")
+	if b.neighbor {
+		b.checkNeighbors(ctx)
+	}
 
 	b.replaceDisk(ctx)
 	b.checkProtections(ctx, "after a disk was replaced")
@@ -106,6 +105,10 @@ func (b built) adoptArgs(ctx context.Context) []string {
 	args := []string{"adopt", machinetest.GroupName}
 	if b.noPassword {
 		args = append(args, "--allow-no-password")
+	}
+	if b.mutualTLS {
+		errtest.Must(b.t, b.Nodes[0].PutFile(ctx, "/root/client.pem", []byte(b.app.Chain+b.app.Key), 0o600))
+		args = append(args, "--client-cert", "/root/client.pem")
 	}
 	for i, secret := range slices.DeleteFunc([]string{b.password(), b.sentinelPassword}, func(s string) bool { return s == "" }) {
 		file := fmt.Sprintf("/root/%d.password", i)
@@ -133,7 +136,8 @@ func (b built) adopt(ctx context.Context) {
 	checkApplyChangesNothing(ctx, b.t, b.Fleet, out)
 	for _, n := range b.Nodes {
 		waittest.NoError(b.t, time.Minute, func() error {
-			return machinetest.Try(ctx, n, "sh", "-c", `test "$(ls /etc/systemd/system/*.d/90-redfleet-adopted.conf | wc -l)" = 2`)
+			return machinetest.Try(ctx, n, "sh", "-c",
+				fmt.Sprint(`test "$(ls /etc/systemd/system/*.d/90-redfleet-adopted.conf | wc -l)" = `, b.instancesOn(n)))
 		})
 	}
 }
@@ -180,7 +184,7 @@ func (b built) checkProtections(ctx context.Context, when string) {
 			b.t.Errorf("%s, %s on %s gives %v, want %q", when, what, n.Name, err, refusals)
 		}
 	}
-	for _, n := range b.Nodes {
+	for _, n := range b.servers() {
 		for _, port := range b.ports() {
 			if !b.noPassword {
 				expect(n, "PING without a password", b.runAs(ctx, n, port, "", "", "PING"), "NOAUTH")
@@ -192,10 +196,16 @@ func (b built) checkProtections(ctx context.Context, when string) {
 				expect(n, command, b.run(ctx, n, port, command))
 			}
 		}
+	}
+	for _, n := range b.Nodes {
+		user, secret := b.sentinelLogin()
 		if !b.cluster {
-			expect(n, "a sentinel's query", b.runAs(ctx, n, 26379, "", b.sentinelPassword, "SENTINEL MASTERS"))
+			expect(n, "a sentinel's query", b.runAs(ctx, n, 26379, user, secret, "SENTINEL GET-MASTER-ADDR-BY-NAME "+masterName))
 		}
-		if b.sentinelPassword != "" {
+		if b.localCheck != "" {
+			expect(n, "the local check", machinetest.Try(ctx, n, "sh", "-c", b.localCheck))
+		}
+		if secret != "" {
 			expect(n, "a sentinel's query without a password", b.runAs(ctx, n, 26379, "", "", "SENTINEL MASTERS"), "NOAUTH")
 		}
 		if b.socket != "" {

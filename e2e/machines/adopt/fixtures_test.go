@@ -2,6 +2,8 @@
 
 package adopt
 
+import "context"
+
 // deployment describes a manually built group. In its texts, {{.IP}}, {{.Name}} and {{.Port}} are those of the instance.
 type deployment struct {
 	name string
@@ -25,9 +27,23 @@ type deployment struct {
 	socket string
 	// refusal is a part of the advice for a deployment that cannot be adopted as it is.
 	refusal string
+	// fix follows that advice, which restarts instances. Without it, the deployment is not adopted.
+	fix func(built, context.Context)
+	// mutualTLS makes all instances require client certificates.
+	mutualTLS bool
+	// witness leaves the last node without a server, and defaultOff disables the default user on all instances.
+	witness, defaultOff bool
+	// initScripts starts the instances with initScript.
+	initScripts bool
+	// balanced sends the application through HAProxy.
+	balanced bool
+	// localCheck is a command that must succeed on each node.
+	localCheck string
+	// neighbor adds another server with its own file in the same directory.
+	neighbor bool
 }
 
-const userPassword = "application-Secret.2"
+const userPassword, adminPassword = "application-Secret.2", "admin-Secret.4"
 
 const (
 	// simpleUnit runs the engine in the foreground, and stops it with redis-cli.
@@ -80,6 +96,51 @@ CONF="$1"
 ulimit -n 10000
 "${BIN}/redis-server" "$CONF" ${2:-} --daemonize no 2>&1
 `
+	// initScript has the layout that install_server.sh gives it.
+	initScript = `#!/bin/sh
+### BEGIN INIT INFO
+# Provides: {{.Unit}}
+# Required-Start: $network $local_fs
+# Required-Stop: $network $local_fs
+# Default-Start: 2 3 4 5
+# Default-Stop: 0 1 6
+### END INIT INFO
+EXEC=/usr/local/bin/redis-server
+PIDFILE=/run/{{.Unit}}.pid
+CONF="{{.Conf}}"
+case "$1" in
+start)
+	$EXEC $CONF {{.Mode}}
+	;;
+stop)
+	PID=$(cat $PIDFILE)
+	kill $PID
+	while [ -x /proc/$PID ]; do sleep 0.1; done
+	;;
+esac
+`
+	// haproxyConf lacks on-marked-down, so connections stay on a demoted master. The servers are appended.
+	haproxyConf = `defaults
+	mode tcp
+	timeout connect 4s
+	timeout server 30s
+	timeout client 30s
+listen redis
+	bind :6380
+	option tcp-check
+	tcp-check send AUTH\ ` + password + `\r\n
+	tcp-check expect string +OK
+	tcp-check send info\ replication\r\n
+	tcp-check expect string role:master
+`
+	tlsConf = "port 0\ntls-port {{.Port}}\ntls-replication yes\ntls-auth-clients yes\ntls-cert-file /etc/redis/node.crt\n" +
+		"tls-key-file /etc/redis/node.key\ntls-ca-cert-file /etc/redis/ca.crt\n"
+	adminUser      = "user default off\nuser admin on >" + adminPassword + " ~* &* +@all\n"
+	defaultOffConf = adminUser + "user app on >" + userPassword + " ~w:* &* +@all -@dangerous\nmasteruser admin\nmasterauth " +
+		adminPassword + "\n"
+	defaultOffSentinel = adminUser + "user app on >" + userPassword + " &* +@connection +subscribe +sentinel|get-master-addr-by-name " +
+		"+sentinel|sentinels\nsentinel auth-user mymaster admin\nsentinel auth-pass mymaster " + adminPassword + "\n" +
+		"sentinel sentinel-user admin\nsentinel sentinel-pass " + adminPassword + "\n"
 	puppetConf = "appendonly no\nsave 900 1\nsave 300 10\nslave-serve-stale-data yes\nhash-max-ziplist-entries 512\nmaxclients 9000\n" +
 		"unixsocket /run/{{.Runtime}}/redis.sock\nunixsocketperm 755\n"
 )
@@ -115,6 +176,15 @@ func deployments() []deployment {
 		{name: "wrapper", unit: wrapperUnit, files: map[string]string{"/opt/redis/start.sh": wrapperScript}},
 		{name: "no-password", noPassword: true, conf: "protected-mode no\n"},
 		{name: "sentinel-password", sentinelPassword: "sentinel-Secret.3"},
+		{name: "haproxy", balanced: true},
+		{name: "keepalived", unit: simpleUnit, localCheck: "redis-cli -a " + password + " info replication | grep -q role:"},
+		{name: "salt", noPassword: true, neighbor: true, conf: "protected-mode no\ndbfilename dump-{{.Port}}.rdb\nsave 900 1\n"},
+		{name: "linode", mutualTLS: true, conf: "bind {{.IP}} 127.0.0.1\n" + tlsConf, sentinelConf: "bind {{.IP}} 127.0.0.1\n" + tlsConf,
+			localCheck: "redis-cli -e --tls --cacert /etc/redis/ca.crt --cert /etc/redis/node.crt --key /etc/redis/node.key -a " + password + " ping"},
+		{name: "default-off", defaultOff: true, witness: true, user: "app", denied: []string{"FLUSHALL", "GET other"},
+			conf: defaultOffConf, sentinelConf: defaultOffSentinel, refusal: "default is disabled", fix: built.enableDefault},
+		{name: "from-source", initScripts: true, conf: "daemonize yes\npidfile /run/{{.Unit}}.pid\nsave 900 1\n",
+			sentinelConf: "daemonize yes\npidfile /run/{{.Unit}}.pid\n", refusal: "systemctl daemon-reload", fix: built.replaceInitScripts},
 	}
 }
 
