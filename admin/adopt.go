@@ -125,6 +125,9 @@ func (c *Client) Adopt(ctx context.Context, r AdoptRequest, ui UI) (_ *AdoptResu
 	}
 	found, err := a.find(digests)
 	refused := refusedAdoption(found, r.All)
+	if r.All && r.DryRun {
+		refused = refusedInSurvey(found)
+	}
 	found = slices.DeleteFunc(slices.Clone(found), func(f adopt.Finding) bool { return len(f.Refused) > 0 })
 	if err == nil && !r.DryRun && len(found) > 0 {
 		err = a.adopt(ctx, found)
@@ -249,6 +252,16 @@ func (a *adopter) requirePasswords(f *adopt.Finding) {
 	if !a.DryRun && len(a.PasswordFiles) == 0 && f.Password+f.SentinelPassword != "" {
 		f.Refused = append(f.Refused, "it has a password; pass it with --password-file")
 	}
+}
+
+// refusedInSurvey names the refused groups of a dry run, whose findings already give the reasons.
+func refusedInSurvey(found []adopt.Finding) error {
+	refused := names(found, func(f adopt.Finding) (string, bool) { return f.Group, len(f.Refused) > 0 })
+	if len(refused) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s cannot be adopted, for the reasons shown: %s",
+		health.Count(len(refused), "group"), health.List(refused))
 }
 
 func refusedAdoption(found []adopt.Finding, all bool) error {

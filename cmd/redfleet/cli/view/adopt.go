@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -35,19 +36,40 @@ func moved(a fleet.AdoptedStatus, s Style) string {
 
 // Adoption writes the instances of an unmanaged group and the effects of adopting it.
 func Adoption(w io.Writer, f adopt.Finding, s Style) error {
-	if err := finding(w, f, s); err != nil {
+	if err := instanceTable(w, groupHeading(f, s), f.Instances, s); err != nil {
+		return err
+	}
+	if err := writeRemarks(w, []adopt.Finding{f}, s); err != nil {
 		return err
 	}
 	return writeAdoptionEffects(w, []adopt.Finding{f})
 }
 
-// Survey is like Adoption, for all discovered groups.
+// Survey is like Adoption, for all discovered groups. What several groups have in common is written once.
 func Survey(w io.Writer, all adopt.Survey, s Style) error {
+	var shared []adopt.Instance
 	for _, f := range all.Groups {
-		if err := finding(w, f, s); err != nil {
+		var own []adopt.Instance
+		for _, i := range f.Instances {
+			if !i.Shared {
+				own = append(own, i)
+			} else if !slices.Contains(shared, i) {
+				shared = append(shared, i)
+			}
+		}
+		if err := instanceTable(w, groupHeading(f, s), own, s); err != nil {
 			return err
 		}
 		fmt.Fprintln(w)
+	}
+	if len(shared) > 0 {
+		if err := instanceTable(w, "shared sentinels", shared, s); err != nil {
+			return err
+		}
+		fmt.Fprintln(w)
+	}
+	if err := writeRemarks(w, all.Groups, s); err != nil {
+		return err
 	}
 	for _, text := range all.Others {
 		fmt.Fprintln(w, s.warn("skipped:"), text)
@@ -58,9 +80,16 @@ func Survey(w io.Writer, all adopt.Survey, s Style) error {
 	return writeAdoptionEffects(w, all.Groups)
 }
 
-func finding(w io.Writer, f adopt.Finding, s Style) error {
+func groupHeading(f adopt.Finding, s Style) string {
+	if f.Spec.Topology == fleet.Cluster {
+		return "group " + s.bold(f.Group) + ", a cluster"
+	}
+	return fmt.Sprintf("group %s, monitored by its sentinels as %q", s.bold(f.Group), f.MasterName)
+}
+
+func instanceTable(w io.Writer, heading string, instances []adopt.Instance, s Style) error {
 	t := newTable(s, "kind", "role", "node", "address", "unit", "configuration", "data", "engine")
-	for _, i := range f.Instances {
+	for _, i := range instances {
 		role := string(i.Role)
 		if i.Shared {
 			role = "shared"
@@ -70,41 +99,10 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 		}
 		t.AppendRow(table.Row{string(i.Kind), role, i.Node, i.Addr.String(), i.Unit, i.Conf, i.Dir, i.Engine + " " + i.Version})
 	}
-	what := fmt.Sprintf("monitored by its sentinels as %q", f.MasterName)
-	if f.Spec.Topology == fleet.Cluster {
-		what = "a cluster"
-	}
-	if _, err := fmt.Fprintf(w, "group %s, %s\n", s.bold(f.Group), what); err != nil {
+	if _, err := fmt.Fprintln(w, heading); err != nil {
 		return err
 	}
-	if err := write(w, "  ", t); err != nil {
-		return err
-	}
-	var lines strings.Builder
-	for _, i := range f.Instances {
-		if i.Socket != "" {
-			fmt.Fprintf(&lines, "the socket %s on %s is kept\n", i.Socket, i.Node)
-		}
-	}
-	for _, u := range f.Users {
-		if u.Sentinel != nil {
-			fmt.Fprintf(&lines, "user %s keeps its rules on the sentinels: %s\n", u.Name, strings.Join(u.Sentinel, " "))
-		}
-	}
-	if with := f.Adoption.TLS; with != nil {
-		fmt.Fprintf(&lines, "the instances keep their certificate files, their CA and tls-auth-clients %s\n", with.AuthClients)
-	}
-	if f.Adoption.Shared != nil && len(f.Refused) == 0 {
-		fmt.Fprintf(&lines, "the group gets dedicated sentinels on port %d, which all its nodes and clients must be able to reach\n", f.Spec.Sentinel.Port)
-	}
-	for _, text := range f.Warnings {
-		fmt.Fprintln(&lines, s.warn("warning:"), text)
-	}
-	for _, text := range f.Refused {
-		fmt.Fprintln(&lines, s.bad("refused:"), text)
-	}
-	_, err := io.WriteString(w, lines.String())
-	return err
+	return write(w, "  ", t)
 }
 
 // writeAdoptionEffects writes the effects of adoption and the spec entries of the accepted groups.
