@@ -179,6 +179,9 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.applier.Starter = a.units
 	a.applier.Adopter, _ = a.units.(apply.Adopter)
+	if a.outside.Units != nil {
+		a.applier.SharesAOF = a.outside.Units.SharesAOF
+	}
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.stopping.mark(a.units), a.now)
 	a.observer.OwnUsers = a.ownUsers
 	a.observer.Log = a.readLog

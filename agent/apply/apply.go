@@ -51,6 +51,8 @@ type Applier struct {
 	InContainer bool
 	// Adopter is nil without systemd.
 	Adopter Adopter
+	// SharesAOF, if set, reports whether another server in an adopted server's directory has that appendfilename.
+	SharesAOF func(ctx context.Context, of fleet.Origin, name string) (bool, error)
 	// UnitsFence is set if server units run the boot fence. Only the fence then writes redis.conf
 	// and records the start, because two writers of the role could race.
 	UnitsFence bool

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/redfleet/redfleet/internal/format/rdb"
@@ -76,6 +77,13 @@ func SameFiles(conf, dir string, names rdb.Names) error {
 	now := namesIn(f)
 	if !names.Valid() {
 		return fmt.Errorf("%s names a data file outside its directory", conf)
+	}
+	if names.AOF == noAOF {
+		if strings.EqualFold(lastValue(f, "appendonly"), "yes") {
+			return fmt.Errorf("%s now sets appendonly yes, but the AOF in %s may be another server's: save this server's "+
+				"data as its RDB file, and restore appendonly no", conf, dir)
+		}
+		now.AOF = noAOF
 	}
 	if other := lastValue(f, "dir"); other != dir && otherData(other, dir, now) {
 		return changedLine(conf, "dir", other, dir)

@@ -16,13 +16,14 @@ import (
 func TestTakeOverWithIncludesAndCustomNames(t *testing.T) {
 	a, target, data := manualSetup(t)
 	etc := filepath.Dir(target.Goal.Adopted.Conf)
+	moved := filepath.Join(Dir(a.DataDir, target.Goal.ID), "appendonlydir") // as an interruption leaves it
 	for path, text := range map[string]string{
-		target.Goal.Adopted.Conf:                              "maxmemory 1gb\ninclude " + etc + "/*.inc\nhz 20\n",
-		filepath.Join(etc, "names.inc"):                       "dbfilename a.rdb\nappendfilename a.aof\nappenddirname a\ntimeout 9",
-		filepath.Join(data, "a.rdb"):                          "snapshot",
-		filepath.Join(data, "a", "a.aof.manifest"):            "file a.aof.2.base.rdb seq 2 type b\nfile a.aof.3.incr.aof seq 3 type i\n",
-		filepath.Join(data, "a", "a.aof.3.incr.aof"):          "increment",
-		filepath.Join(data, "a", "appendonly.aof.2.base.rdb"): "base", // renamed before an interruption
+		target.Goal.Adopted.Conf:                          "maxmemory 1gb\ninclude " + etc + "/*.inc\nhz 20\n",
+		filepath.Join(etc, "names.inc"):                   "dbfilename a.rdb\nappendfilename a.aof\nappenddirname a\ntimeout 9",
+		filepath.Join(data, "a.rdb"):                      "snapshot",
+		filepath.Join(moved, "a.aof.manifest"):            "file a.aof.2.base.rdb seq 2 type b\nfile a.aof.3.incr.aof seq 3 type i\n",
+		filepath.Join(moved, "a.aof.3.incr.aof"):          "increment",
+		filepath.Join(moved, "appendonly.aof.2.base.rdb"): "base", // renamed before an interruption
 	} {
 		errtest.Must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 	}

@@ -75,6 +75,10 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 			if got, known := live[name]; known && asked && (got == want || got == normalized[name].Value || got != "" && got == normalized[name].Cut) {
 				continue
 			}
+			if err := a.checkLiveSetting(t, name, want); err != nil {
+				refused = append(refused, err.Error())
+				continue
+			}
 			err := t.Redis.ConfigSet(ctx, name, want)
 			if cut := normalized[name].Cut; asked && cut != "" && redis.Refused(err) { // use the value that a start would
 				err = t.Redis.ConfigSet(ctx, name, cut)
@@ -211,6 +215,9 @@ func (a *Applier) SetBack(ctx context.Context, d fleet.Drifted, t Target) (done 
 		}
 		live, err := t.Redis.ConfigGet(ctx, d.Name)
 		if err != nil || live[d.Name] != d.Is {
+			return err
+		}
+		if err := a.checkLiveSetting(t, d.Name, d.Want); err != nil {
 			return err
 		}
 		if err := t.Redis.ConfigSet(ctx, d.Name, d.Want); err != nil {

@@ -40,10 +40,13 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 		if err := a.install(ctx, t); err != nil {
 			return err
 		}
-		origin, _ := readOrigin(t.Goal.Adopted.Conf) // the move reports an unreadable file, and must not be bypassed
+		names, err := a.originNames(ctx, t.Goal)
+		if err != nil {
+			return err
+		}
 		// Mark it as started, so that its next start passes through the fence.
-		err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
-			if names := namesIn(origin); !m.Started && names != rdb.DefaultNames() {
+		err = a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
+			if !m.Started && names != rdb.DefaultNames() {
 				m.OriginNames = converge.DataNames(names)
 			}
 			m.Started = true
@@ -142,10 +145,14 @@ func dataNames() []string { return rdb.DefaultNames().Entries() }
 func (a *Applier) checkMovable(from, to string, names rdb.Names) error {
 	for i, name := range dataNames() {
 		is, will := filepath.Join(from, names.Entries()[i]), filepath.Join(to, name)
-		info, err := os.Lstat(is)
-		if errors.Is(err, fs.ErrNotExist) {
+		paths, err := pathsToMove(is, names.AOF)
+		if err != nil {
+			return err
+		}
+		if len(paths) == 0 {
 			continue
 		}
+		info, err := os.Lstat(is)
 		if err != nil {
 			return err
 		}
@@ -158,8 +165,10 @@ func (a *Applier) checkMovable(from, to string, names rdb.Names) error {
 		if target, err := os.Stat(to); err == nil && device(info) != device(target) {
 			return otherDisk(is, will)
 		}
-		if err := a.walkNotOwned(is, func(string) error { return nil }); err != nil {
-			return err
+		for _, path := range paths {
+			if err := a.walkNotOwned(path, func(string) error { return nil }); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -185,13 +194,14 @@ func bothSides(from, to string) error {
 func (a *Applier) moveData(ctx context.Context, from, to string, names rdb.Names) error {
 	for i, name := range dataNames() {
 		is, will := filepath.Join(from, names.Entries()[i]), filepath.Join(to, name)
-		err := a.Effects.Do(ctx, LabelData, func(context.Context) error {
-			err := errors.Join(rename(is, will), a.chownTree(will))
-			if err == nil && name == rdb.DefaultNames().AOFDir {
-				err = rdb.RenameAOF(will, names.AOF)
-			}
-			return err
-		})
+		var err error
+		if name == rdb.DefaultNames().AOFDir {
+			err = a.moveAOF(ctx, is, will, names.AOF)
+		} else {
+			err = a.Effects.Do(ctx, LabelData, func(context.Context) error {
+				return errors.Join(rename(is, will), a.chownTree(will))
+			})
+		}
 		if err != nil {
 			return err
 		}

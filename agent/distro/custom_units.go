@@ -79,30 +79,6 @@ func keepSocket(u *fleet.Unmanaged, lines []redisconf.Directive) {
 	u.Socket, u.Refused = socket, append(u.Refused, why...)
 }
 
-// refuseOverlaps refuses instances that share files, since moving one would take the other's
-// (promise data-wins). found includes adopted instances that have not moved, and files has the names of their data files.
-func refuseOverlaps(found []fleet.Unmanaged, files []rdb.Names) {
-	for i := range found {
-		u := &found[i]
-		for j, other := range found {
-			switch {
-			case i == j:
-			case u.Redis != nil && other.Kind == fleet.KindRedis && u.Dir == other.Dir && shareFiles(files[i], files[j]):
-				u.Refused = append(u.Refused, fmt.Sprintf("%s also stores its data in %s and would lose it in a move; give each "+
-					"instance its own directory: stop it as a replica, change dir in its file, and start it", other.Unit, u.Dir))
-			case u.Conf != "" && u.Conf == other.Conf:
-				u.Refused = append(u.Refused, fmt.Sprintf("%s also uses %s; give each instance its own file, and restart it as a replica",
-					other.Unit, u.Conf))
-			}
-		}
-	}
-}
-
-// shareFiles reports whether two servers in one directory can write the same file, or the same AOF directory.
-func shareFiles(a, b rdb.Names) bool {
-	return slices.ContainsFunc(a.OrDefault().Entries(), func(name string) bool { return slices.Contains(b.OrDefault().Entries(), name) })
-}
-
 // liveNames returns the names of a running server's data files.
 func liveNames(live map[string]string) rdb.Names {
 	return rdb.Names{RDB: live["dbfilename"], AOF: live["appendfilename"], AOFDir: live["appenddirname"]}.OrDefault()

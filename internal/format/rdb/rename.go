@@ -28,6 +28,31 @@ func (n Names) Valid() bool {
 	return !slices.ContainsFunc(n.Entries(), func(name string) bool { return name != filepath.Base(name) || name == "." || name == ".." })
 }
 
+// AOFFiles returns the entries of an AOF directory that belong to the appendfilename name, with the manifest last. It also
+// reports whether there are other entries, as when servers share the directory.
+func AOFFiles(aofDir, name string) (own []string, others bool, _ error) {
+	entries, err := os.ReadDir(aofDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, false, nil
+	}
+	manifest := name + ".manifest"
+	listed, _ := readManifest(filepath.Join(aofDir, manifest)) // without one, the names decide
+	var last []string
+	for _, e := range entries {
+		_, isPart := partOf(e.Name(), name)
+		switch {
+		case e.Name() == manifest:
+			last = []string{manifest}
+		case isPart, namedBy(listed, e.Name()),
+			slices.Contains([]string{name, "temp-" + manifest, "temp-" + name + ".incr"}, e.Name()):
+			own = append(own, e.Name())
+		default:
+			others = true
+		}
+	}
+	return append(own, last...), others, err
+}
+
 // RenameAOF gives the default names to the files in a stopped server's AOF directory that were written with the
 // appendfilename old. It can be repeated after an interruption, because the old manifest is deleted last.
 func RenameAOF(aofDir, old string) error {
