@@ -307,9 +307,12 @@ step_allow_bootstrap() { echo "$1" >/var/lib/consul/acl-bootstrap-reset; } # IND
 # step_refresh installs files that take effect at a later start.
 step_refresh() { receive; }
 
+# step_reload_proxy keeps the time of proxy.toml, because a later join would restart the daemons for a newer file.
 step_reload_proxy() {
+	modified=$(stat -c %y /etc/redfleet/proxy.toml)
 	receive
 	quietly systemctl reload redfleet-proxy.service
+	touch -d "$modified" /etc/redfleet/proxy.toml
 }
 
 step_join() { # SUM ENGINES COMMAND…

@@ -28,7 +28,7 @@ func (d *directory) lacksTLS(g fleet.GroupSpec) bool {
 }
 
 func (d *directory) exemptAdvice(groups ...string) string {
-	return fmt.Sprintf(`to allow plaintext instead, put plaintext_groups = ["%s"] at the top of %s`,
+	return fmt.Sprintf(`to allow plaintext, put plaintext_groups = ["%s"] at the top of %s`,
 		strings.Join(slices.Concat(d.hosts.PlaintextGroups, groups), `", "`), d.path(setup.HostsFile))
 }
 
@@ -43,8 +43,8 @@ func (r *run) checkSecure() error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf(`secure = true needs TLS, which these groups do not use yet: %s; deploy tls = "on" without secure `+
-		"first, or, %s", strings.Join(names, ", "), r.exemptAdvice(names...))
+	return fmt.Errorf("secure = true needs TLS, which these groups do not use yet: %s; %s, "+
+		`and keep it until they have tls = "on"`, strings.Join(names, ", "), r.exemptAdvice(names...))
 }
 
 // plaintextNotes names the groups whose clients need no TLS.

@@ -94,6 +94,9 @@ func (r *run) checkCache(h *host) error {
 
 func (r *run) preflight(ctx context.Context, h *host, staged string) ([]preflight.Result, error) {
 	ignored := append(laterChecks(), r.hosts.IgnoreChecks...)
+	if len(r.spec.Groups) == 0 {
+		ignored = append(ignored, "spec") // it warns of a node without instances
+	}
 	if r.hasAdopted(h) { // they may still run under their old units, which join recognizes from the node's goal
 		ignored = append(ignored, checkPorts, checkDistribution, checkOtherRedis)
 	}

@@ -16,6 +16,10 @@ import (
 
 const adoptedPassword = "in-use-since-long-ago"
 
+const installDebianRedis = `apt-get -qq update
+DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install redis-server redis-sentinel >/dev/null
+`
+
 // startSentinelGroup sets up a Sentinel group named cache with Debian's units.
 func (s *site) startSentinelGroup() {
 	master := s.hosts[0].Address
@@ -24,9 +28,7 @@ func (s *site) startSentinelGroup() {
 		if i > 0 {
 			follow = fmt.Sprintf("replicaof %s 6379", master)
 		}
-		s.on(n, fmt.Sprintf(`apt-get -qq update
-DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install redis-server redis-sentinel >/dev/null
-systemctl stop redis-server redis-sentinel
+		s.on(n, installDebianRedis+fmt.Sprintf(`systemctl stop redis-server redis-sentinel
 cat >/etc/redis/redis.conf <<END
 bind %[1]s
 dir /var/lib/redis
@@ -55,7 +57,8 @@ func TestDeployLeadsToAdopt(t *testing.T) {
 	before := runs()
 	noted := func(notes []string, want string) {
 		t.Helper()
-		if text := strings.Join(notes, "\n"); strings.Count(text, want) != 1 || strings.Contains(text, "disable") {
+		if text := strings.Join(notes, "\n"); strings.Count(text, want) != 1 || strings.Contains(text, "disable") ||
+			strings.Contains(text, "assigns nothing") {
 			t.Errorf("want one note with %q:\n%s", want, text)
 		}
 	}
@@ -81,6 +84,7 @@ func TestDeployLeadsToAdopt(t *testing.T) {
 	s.refused(". shop/env; redfleet apply shop/fleet.toml --yes", admin.ExitFailed, "the new spec has no groups")
 	s.refused("redfleet deploy shop", admin.ExitFailed, `plaintext_groups = ["cache"]`)
 
+	agents := machinetest.Units(s.ctx, t, s.hosts, "redfleet-agent.service")
 	s.must(`sed -i '1i plaintext_groups = ["cache"]' shop/hosts.toml; mv cache.password elsewhere`)
 	noted(s.deploy("").Notes, "redfleet pull shop")
 	for _, n := range s.hosts {
@@ -108,7 +112,6 @@ func TestDeployLeadsToAdopt(t *testing.T) {
 	s.checkIdle(s.hosts)
 
 	s.must(`sed -i '1s/"cache"/"cache", "other"/' shop/hosts.toml`)
-	agents := machinetest.Units(s.ctx, t, s.hosts, "redfleet-agent.service")
 	conn := s.Connect(t, s.hosts[0], proxyPort, adoptedPassword).Conn()
 	errtest.Must(t, conn.Incr(s.ctx, "visits").Err())
 	s.deploy("")
