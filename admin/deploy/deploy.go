@@ -310,7 +310,8 @@ func (r *run) planSpec(ctx context.Context) error {
 		return nil
 	}
 	if r.state.Spec == nil {
-		r.result.Changed, r.result.Spec = true, []string{"create " + cmp.Or(strings.Join(r.groupNames(), ", "), "a fleet without groups")}
+		groups := cmp.Or(strings.Join(r.groupNames(), ", "), "a fleet without groups")
+		r.result.Changed, r.result.Spec = true, []string{"create " + groups}
 		return nil
 	}
 	if slices.ContainsFunc(r.all, func(h *host) bool { return h.Has(specfile.RoleNode) && !h.facts.serving() }) {

@@ -98,7 +98,7 @@ func (d *directory) exemptionFiles(h specfile.Host, f facts) files {
 	return changed
 }
 
-// reloadExemptions updates the proxy of a host that needs no join. Unlike a restart, a reload keeps plaintext connections.
+// reloadExemptions updates the proxy of a host that needs no join. A reload keeps plaintext connections.
 func (r *run) reloadExemptions(ctx context.Context, h *host) error {
 	if !h.plan.exemptions {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
-// noAOF replaces the appendfilename of an adopted server that has no AOF, if another server in its directory has the same
-// appendfilename. No file has this name, so that server's AOF is neither read nor moved.
+// noAOF replaces the appendfilename of an adopted server that has no AOF, if another server in its directory has
+// the same one. No file has this name, so that server's AOF is neither read nor moved.
 const noAOF = "redfleet-no-aof"
 
 // originNames returns the names of the files that belong to an adopted instance in its original directory.
@@ -45,7 +45,7 @@ func (a *Applier) checkLiveSetting(t Target, name, value string) error {
 		t.Goal.Adopted.Dir, fleet.MoveAdvice(t.Goal.Group))
 }
 
-// pathsToMove returns what a move takes from an entry of a data directory: all of it, unless it is a shared AOF directory.
+// pathsToMove returns what a move takes from a directory entry: all of it, unless it is a shared AOF directory.
 func pathsToMove(entry, aof string) (paths []string, _ error) {
 	if info, err := os.Lstat(entry); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
