@@ -69,7 +69,10 @@ func isMajority(shard []*copyState, counts func(*copyState) bool) bool {
 // evaluate decides whether master may take over without a write.
 func (l *ledger) evaluate(e *entry, master *copyState, shard []*copyState) verdict {
 	holds := func(c *copyState) bool { return e.holders[c.name] }
-	requested := func(c *copyState) bool { return holds(c) && l.recent(l.requests[c.addr.Host], answerTime) }
+	requested := func(c *copyState) bool {
+		ownShard := l.w.schedule.Cluster == 0 || c.failed > 0 // a host's request is for a master that has exited there
+		return holds(c) && ownShard && l.recent(l.requests[c.addr.Host], answerTime)
+	}
 	answers := func(c *copyState) bool {
 		ordinary := c != master && c.failed > 0 && c.term == e.term && c.failed-e.arrived < answerTime
 		return holds(c) && !ordinary && (c == master || requested(c) || !l.recent(c.lastSilent, answerTime))

@@ -60,9 +60,14 @@ func (w *World) copyViews() (all []copyView) {
 	for _, m := range members {
 		v, _ := w.viewOf(m.node, m.instance)
 		v.addr, v.member, v.shard, v.keys, v.linked, v.open = m.addr, true, m.shard, m.state.Keys, m.state.Linked, open
-		// A restarted master has not taken over until it serves. After that, it remains the master while it has slots.
-		v.master = len(m.state.Slots) > 0 && (m.state.Serves || w.ledger.isMaster(v))
-		if m.state.Serves {
+		// A restarted master has not taken over until it serves, or a replica has synced from it. After that, it remains
+		// the master while it has slots.
+		wasMaster, takesOver := w.ledger.isMaster(v), m.state.Serves
+		for _, other := range members {
+			takesOver = takesOver || !wasMaster && other.state.Linked && other.state.Follows == m.state.ID
+		}
+		v.master = len(m.state.Slots) > 0 && (takesOver || wasMaster)
+		if takesOver {
 			v.slots = m.state.Slots.Without(open)
 		}
 		all = append(all, v)
