@@ -83,7 +83,9 @@ func (s *Session) awaitRecords(ctx context.Context, pending func(fleet.State) []
 }
 
 // serversWhere names the group's servers that satisfy test. in is nil unless the server is known to be running.
-func serversWhere(state fleet.State, group string, test func(r fleet.Report, in *fleet.InstanceReport) bool) (names []string) {
+func serversWhere(
+	state fleet.State, group string, test func(r fleet.Report, in *fleet.InstanceReport) bool,
+) (names []string) {
 	for _, node := range slices.Sorted(maps.Keys(state.Goals)) {
 		for _, g := range state.Goals[node].Instances {
 			r := state.Reports[node]
@@ -168,7 +170,7 @@ func (c *closure) prepare(ctx context.Context, pause time.Duration) error {
 	}))
 }
 
-// HoldProxies implements importer.Closure. Safety does not depend on it, because the master refuses what is sent anyway.
+// HoldProxies implements importer.Closure. Safety does not depend on it: the master refuses what is sent anyway.
 func (c *closure) HoldProxies(ctx context.Context, master fleet.Addr, d time.Duration) (release func()) {
 	if !c.cutover.MoveProxies {
 		return func() {}
@@ -181,7 +183,8 @@ func (c *closure) HoldProxies(ctx context.Context, master fleet.Addr, d time.Dur
 	if err == nil && writing > 0 {
 		err = server.HoldProxies(ctx, d, writing)
 	}
-	for err == nil && writing > 0 && time.Since(c.heldAt) < proxyDrainTimeout && ctxtime.Sleep(ctx, time.Millisecond) == nil {
+	for err == nil && writing > 0 && time.Since(c.heldAt) < proxyDrainTimeout {
+		time.Sleep(time.Millisecond)
 		writing, err = server.Proxies(ctx)
 	}
 	return func() {
@@ -204,11 +207,12 @@ func (c *closure) Commit(ctx context.Context, result *importer.Result) error {
 	case op.Refused:
 		return err
 	case err != nil && prepared && (!submitted || c.cutover.MoveProxies): // a submitted commit precedes the expiry
-		return fmt.Errorf("%w (%v); group %s refuses writes until a leading coordinator has finished or undone it; "+ //nolint:errorlint // must not look transient
-			"run this command again", importer.ErrInDoubt, err, c.cutover.From)
+		// err is not wrapped, because the import would restart after a transient error.
+		return fmt.Errorf("%w (%s); group %s refuses writes until a leading coordinator has finished or undone it; "+
+			"run this command again", importer.ErrInDoubt, err.Error(), c.cutover.From)
 	case err != nil || c.unstored != nil:
-		result.Warnings = append(result.Warnings, fmt.Sprintf("the closure of group %s is not stored on all its servers (%v), "+
-			"so a restart, a settings change or a drift revert could make it writable again; remove the group soon",
+		result.Warnings = append(result.Warnings, fmt.Sprintf("the closure of group %s is not stored on all its servers "+
+			"(%v), so a restart, a settings change or a drift revert could make it writable again; remove the group soon",
 			c.cutover.From, cmp.Or(c.unstored, err)))
 	}
 	c.finish(ctx, result)
@@ -222,7 +226,8 @@ func (c *closure) finish(ctx context.Context, result *importer.Result) {
 	if c.cutover.MoveProxies {
 		err := c.s.awaitRecords(ctx, func(state fleet.State) []string {
 			return proxiesWhere(state, func(r *fleet.ProxyReport) bool {
-				serves := slices.ContainsFunc(slices.Concat(r.Groups, r.Former), func(g fleet.ProxyGroup) bool { return g.Group == group })
+				isOld := func(g fleet.ProxyGroup) bool { return g.Group == group }
+				serves := slices.ContainsFunc(r.Groups, isOld) || slices.ContainsFunc(r.Former, isOld)
 				return serves && !r.Inherits(c.cutover.To, c.cutover.FromID)
 			})
 		})

@@ -27,7 +27,9 @@ func groupOfMaster(state fleet.State, m importer.Master) string {
 
 // closureOf returns the closure of an import's source, or nil if that is not another group of the fleet. It first
 // settles a cutover that was interrupted.
-func (s *Session) closureOf(ctx context.Context, r ImportRequest, target LiveGroup, o importer.Options) (*closure, error) {
+func (s *Session) closureOf(
+	ctx context.Context, r ImportRequest, target LiveGroup, o importer.Options,
+) (*closure, error) {
 	if target.Record.Cutover.Phase.Closes() {
 		return nil, fmt.Errorf("group %s is closed by its cutover to %s; first run: redfleet group reopen %[1]s",
 			r.Group, target.Record.Cutover.To)
@@ -76,11 +78,13 @@ func (s *Session) settleCutover(ctx context.Context, state fleet.State, group, t
 
 // finishInterrupted completes the import of a source that is already closed. It refuses if nothing is left to do,
 // unless the request is the one that moved the proxies.
-func (c *closure) finishInterrupted(ctx context.Context, target LiveGroup, from importer.From) (importer.Result, error) {
+func (c *closure) finishInterrupted(
+	ctx context.Context, target LiveGroup, from importer.From,
+) (importer.Result, error) {
 	was := c.source.Record.Cutover
 	result := importer.Result{From: from.String(), Fenced: []string{}, Warnings: []string{}}
-	closed := fmt.Errorf("group %s was already cut over to %s, so its keys may be outdated; to import them anyway, first run: "+
-		"redfleet group reopen %[1]s", was.From, was.To)
+	closed := fmt.Errorf("group %s was already cut over to %s, so its keys may be outdated; to import them anyway, "+
+		"first run: redfleet group reopen %[1]s", was.From, was.To)
 	if was.Phase != fleet.CutoverClosed || was.ToID != target.Record.ID || c.cutover.MoveProxies && !was.MoveProxies {
 		return result, nothingChanged(closed)
 	}
@@ -129,10 +133,11 @@ func (c *Client) GroupReopen(ctx context.Context, r GroupReopenRequest, ui UI) (
 	if err := requireLeader(now); err != nil {
 		return nil, err
 	}
-	text := fmt.Sprintf("Group %s will accept writes again, with the data that it had at the cutover. The writes made to %s "+
-		"since then are not copied back, so its clients lose them.", r.Group, cutover.To)
+	text := fmt.Sprintf("Group %s will accept writes again, with the data that it had at the cutover. "+
+		"The writes made to %s since then are not copied back, so its clients lose them.", r.Group, cutover.To)
 	if cutover.MoveProxies {
-		text += fmt.Sprintf(" The proxies first take its addresses back from %s, which disconnects their clients.", cutover.To)
+		text += fmt.Sprintf(" The proxies first take its addresses back from %s, which disconnects their clients.",
+			cutover.To)
 	}
 	s.ui.Progress(text)
 	if s.confirm(ctx, r.Yes, "Reopen the group?") != nil {
@@ -147,7 +152,8 @@ func (c *Client) GroupReopen(ctx context.Context, r GroupReopenRequest, ui UI) (
 		return nil, err
 	}
 	if err := s.awaitReopened(ctx, r.Group); err != nil {
-		return nil, WithCode(ExitUnreachable, fmt.Errorf("group %s is reopened, but may still refuse writes: %w", r.Group, err))
+		err = fmt.Errorf("group %s is reopened, but may still refuse writes: %w", r.Group, err)
+		return nil, WithCode(ExitUnreachable, err)
 	}
 	return &ReopenResult{Group: r.Group, Target: cutover.To, Outcome: op.Outcome}, nil
 }

@@ -37,13 +37,16 @@ func recreateAdvice(g fleet.GroupSpec) string {
 	return recreateGroup
 }
 
+// importAdvice is the way to change a group's topology.
+const importAdvice = "Create a second group, move the keys and the proxies' clients to it with " +
+	"redfleet import NEW --from ADDRESS --cut-over --move-proxies"
+
 // fixedInCluster returns why a change to, from or within the cluster topology is impossible in
 // place, or "".
 func fixedInCluster(is, next fleet.GroupSpec) string {
 	if is.Topology != next.Topology {
 		return fmt.Sprintf("topology is %s, not %s: a cluster stores keys by slot and needs cluster-aware clients or a proxy. "+
-			"Create a second group, move the keys and the proxies' clients to it with redfleet import NEW --from ADDRESS "+
-			"--cut-over --move-proxies, and then remove this one: redfleet group remove", is.Topology, next.Topology)
+			"%s, and then remove this one: redfleet group remove", is.Topology, next.Topology, importAdvice)
 	}
 	kept := is
 	kept.Port, kept.Service, kept.Cluster.Announce = next.Port, next.Service, next.Cluster.Announce

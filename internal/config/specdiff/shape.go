@@ -39,7 +39,8 @@ func fixedInGroup(is, next fleet.GroupSpec) string {
 	case is.Topology != fleet.Sentinel:
 		add(b.Announce == fleet.AnnounceHostname, "sentinel.announce", fleet.AnnounceAddress, b.Announce, names)
 	case next.Topology != fleet.Sentinel:
-		add(true, "topology", is.Topology, next.Topology, "sentinels can be added in place but not removed, because clients use them to find the master")
+		add(true, "topology", is.Topology, next.Topology,
+			"sentinels can be added in place but not removed, because clients use them to find the master. "+importAdvice)
 	default:
 		add(a.Port != b.Port, "sentinel.port", a.Port, b.Port, "clients connect to the sentinels on this port")
 		add(a.MasterName != b.MasterName, "sentinel.master_name", a.MasterName, b.MasterName, "clients look up the master by this name, and Sentinel cannot rename it")

@@ -53,6 +53,7 @@ func TestShapes(t *testing.T) {
 		"a node remove waits":    {is: usual, old: shaped("n1 n2", three), next: more, request: open(fleet.OperationReplace, fleet.OperationPending), refused: "redfleet operations abort r"},
 		"one is at work":         {is: usual, old: usual, next: more, request: open(fleet.OperationReplace, fleet.OperationSettling), lines: []string{"n4 add a replica (moves data)"}},
 		"the wrong way":          {is: usual, old: usual, next: shaped(three, ""), refused: "topology is sentinel, not replication"},
+		"the way by import":      {is: usual, old: usual, next: shaped(three, ""), refused: "--move-proxies"},
 		"the sentinels' port":    {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Port = 1 }), refused: "sentinel.port is 26379, not 1"},
 		"names":                  {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
 		"names, as it grows":     {is: shaped(three, ""), old: shaped(three, ""), next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
