@@ -13,6 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/data/importer"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
@@ -240,12 +242,29 @@ func (c *closure) finish(ctx context.Context, result *importer.Result) {
 	}
 	c.step("disconnecting the remaining clients of %s", group)
 	for _, addr := range c.source.Servers.Addrs {
-		server := c.source.Servers.Network.Server(addr, c.source.Servers.Password)
-		if err := server.EndClients(ctx); err != nil {
+		if err := disconnectClients(ctx, c.source.Servers, addr); err != nil {
 			result.Warnings = append(result.Warnings, fmt.Sprintf("cannot disconnect the clients of %s: %v", addr, err))
 		}
-		_ = server.Close()
 	}
+}
+
+// disconnectClients closes a server's connections, except those for replication and of sentinels, whose loss would
+// fail the group's checks.
+func disconnectClients(ctx context.Context, group shards.Servers, addr fleet.Addr) error {
+	server := group.Network.Server(addr, group.Password)
+	defer server.Close()
+	own, err := server.ConnectionID(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := server.Connections(ctx)
+	if err != nil {
+		return err
+	}
+	return server.End(ctx, slices.DeleteFunc(all, func(c redis.Connection) bool {
+		toMaster := slices.ContainsFunc(group.Addrs, func(a fleet.Addr) bool { return a.Port == c.From.Port })
+		return c.ID == own || c.Replica || c.Sentinel || c.Site || toMaster
+	})...)
 }
 
 // Undo implements importer.Closure.
