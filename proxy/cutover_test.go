@@ -81,7 +81,7 @@ func (c *cutover) logIn() *proxytest.Client { return proxytest.LogIn(c.t, addres
 func TestCutoverClosesClientsBetweenCommands(t *testing.T) {
 	t.Parallel()
 	c := newCutover(t)
-	idle, blocked, subscriber, slow := c.logIn(), c.logIn(), c.logIn(), c.logIn()
+	idle, blocked, subscriber := c.logIn(), c.logIn(), c.logIn()
 	idle.Want("INCR n", ":1")
 	blocked.Send("BLPOP jobs 0")
 	subscriber.Want("SUBSCRIBE news", "[subscribe news :1]")
@@ -96,10 +96,6 @@ func TestCutoverClosesClientsBetweenCommands(t *testing.T) {
 	held[0].Waits()
 	held[1].Waits()
 
-	// The reply to this command arrives only after the proxy has begun to switch.
-	c.old.Do("CLIENT", "PAUSE", 700, "ALL")
-	slow.Send("GET n")
-	slow.Waits()
 	var refused atomic.Int64
 	var dialing sync.WaitGroup
 	done := make(chan struct{})
@@ -122,7 +118,6 @@ func TestCutoverClosesClientsBetweenCommands(t *testing.T) {
 	if dialing.Wait(); refused.Load() > 0 {
 		t.Errorf("%d connections were refused", refused.Load())
 	}
-	slow.Gets("1", "closed")
 	for i, client := range append(held, idle, blocked, subscriber) {
 		got := client.Next()
 		for got == "+OK" || got == "+QUEUED" {
@@ -141,6 +136,26 @@ func TestCutoverClosesClientsBetweenCommands(t *testing.T) {
 	if slots := c.logIn().Do("CLUSTER SLOTS"); !strings.Contains(slots, fmt.Sprint(":", c.config.Group["main"].Port)) {
 		t.Errorf("cluster clients are sent to another port: %s", slots)
 	}
+}
+
+func TestCutoverDeliversOutstandingReplies(t *testing.T) {
+	t.Parallel()
+	c := newCutover(t)
+	awaitBlocked := func(n string) {
+		waittest.For(t, waittest.Limit, n+" clients wait", func() bool { return c.old.Info("blocked_clients") == n })
+	}
+	blocked, slow := c.logIn(), c.logIn()
+	slow.Want("SELECT 1", "+OK") // its link is not the one that cancels BLPOP
+	blocked.Send("BLPOP jobs 0")
+	awaitBlocked("1")
+	c.old.Do("CLIENT", "PAUSE", waittest.Limit.Milliseconds(), "WRITE")
+	slow.Send("INCR n")
+	awaitBlocked("2")
+	c.publish(fleet.CutoverClosed, true)
+	awaitBlocked("1") // the proxy has begun to disconnect its clients
+	c.old.Do("CLIENT", "UNPAUSE")
+	slow.Gets(":1", "closed")
+	blocked.Gets("closed")
 }
 
 func TestInheritedAddressesLast(t *testing.T) {
