@@ -71,7 +71,8 @@ func (a *Applier) moveAOF(ctx context.Context, from, to, name string) error {
 	}
 	staging := to + ".moving"
 	if others && len(own) > 0 {
-		if err := os.Mkdir(staging, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		err := a.Effects.Do(ctx, LabelData, func(context.Context) error { return os.Mkdir(staging, 0o700) })
+		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
