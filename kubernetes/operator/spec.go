@@ -42,7 +42,7 @@ func (g group) wantedMembers(state fleet.State) (members []string) {
 	if layout := state.Groups[g.Name].Cluster; layout != nil {
 		spec := state.Spec.Spec.WithDefaults()
 		if stored, _ := spec.Group(g.Name); stored.Shards == shards && stored.Copies() == copies {
-			return stored.Nodes
+			return slices.Clone(stored.Nodes)
 		}
 		for _, s := range layout.Shards[:min(shards, len(layout.Shards))] {
 			for _, m := range s.Members[:min(copies, len(s.Members))] {
