@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/proxy/poll"
+	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 // frontend is the set of addresses at which clients know a group, and the route that serves them. After a cutover, that
@@ -120,6 +121,7 @@ func (g *group) vacate() bequest {
 		e.close()
 		e.listener = nil
 	}
+	g.relay.FinishPipelines(max(relay.PipelineTimeout, g.p.Timeout))
 	g.relay.Disconnect(max(drainTimeout, g.p.Timeout))
 	g.close()
 	return b

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -156,6 +157,40 @@ func TestCutoverDeliversOutstandingReplies(t *testing.T) {
 	c.old.Do("CLIENT", "UNPAUSE")
 	slow.Gets(":1", "closed")
 	blocked.Gets("closed")
+}
+
+// TestCutoverLetsAPipelineFinish covers both ways in which a cutover stops sending: a hold, and the switch itself.
+func TestCutoverLetsAPipelineFinish(t *testing.T) {
+	t.Parallel()
+	for name, stopSending := range map[string]func(*cutover){
+		"switch": func(c *cutover) { c.publish(fleet.CutoverClosed, true) },
+		"hold": func(c *cutover) {
+			c.publish(fleet.CutoverClosing, false)
+			c.awaitReport("the proxy knows of the cutover", func(r fleet.ProxyReport) bool { return r.Groups[0].CuttingOver })
+			master := redis.Network{Timeout: waittest.Limit}.Server(c.old.Addr, proxytest.Password)
+			defer master.Close()
+			waittest.For(c.t, waittest.Limit, "the proxy is registered", func() bool {
+				n, _ := master.Proxies(c.t.Context())
+				return n == 1
+			})
+			errtest.Must(c.t, master.HoldProxies(c.t.Context(), waittest.Limit, 1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCutover(t)
+			client, other := c.logIn(), c.logIn()
+			errtest.Value(client.Write([]byte("INCR n\r\nINCR")))
+			client.Gets(":1")
+			stopSending(c)
+			waittest.For(t, waittest.Limit, "new commands wait", func() bool {
+				other.Send("GET n")
+				return other.Within(500*time.Millisecond) != "1"
+			})
+			errtest.Value(client.Write([]byte(" n\r\n")))
+			client.Gets(":2")
+		})
+	}
 }
 
 func TestInheritedAddressesLast(t *testing.T) {

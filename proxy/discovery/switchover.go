@@ -174,6 +174,10 @@ func (w *Watcher) handleNotice(ctx context.Context, hold redis.Hold, err error) 
 	case hold.For > 0:
 		w.holdUntil = now.Add(min(hold.For, w.timeout(maxHold)))
 		w.proxies = hold.Proxies
+		if relay.CuttingOver(w.group.Cutover) { // the clients will be disconnected
+			resume := w.relay.FinishPipelines(w.timeout(relay.PipelineTimeout))
+			defer resume()
+		}
 		w.route.Gate = relay.Closed
 		w.relay.SetRoute(w.route)
 		if w.relay.AwaitDrained(w.timeout(drainTimeout)) {

@@ -27,6 +27,26 @@ func (r *Relay) closedByCutover(text string) bool {
 	return (r.cuttingOver || r.now.Before(r.reopenedBy)) && strings.HasPrefix(text, noReplicas)
 }
 
+// PipelineTimeout is the usual limit for FinishPipelines. A client that multiplexes its connection may never pause.
+const PipelineTimeout = 50 * time.Millisecond
+
+// FinishPipelines waits until every pipeline that has begun is sent completely, and holds new ones until resume is
+// called. Libraries repeat a whole pipeline after a disconnect, so a part that was already sent would run twice.
+func (r *Relay) FinishPipelines(limit time.Duration) (resume func()) {
+	r.post(func() { r.holdsPipelines = true })
+	r.await(limit, func() bool {
+		return !slices.ContainsFunc(r.allSessions(), func(s *session) bool {
+			return s.inPipeline() && (s.queue.unsent != nil || !s.in.empty())
+		})
+	})
+	return func() { r.post(func() { r.holdsPipelines = false }) }
+}
+
+// inPipeline reports whether a server has received some of the commands that the client is waiting for.
+func (s *session) inPipeline() bool {
+	return (s.queue.partlyAnswered || s.queue.inFlight > 0) && (s.queue.head == nil || !s.blocked())
+}
+
 // Disconnect closes every client between two commands, and stops the relay. Commands that were sent get their replies,
 // for which it waits up to limit. The others never run, so clients can safely repeat them on a new connection.
 func (r *Relay) Disconnect(limit time.Duration) {

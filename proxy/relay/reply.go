@@ -128,7 +128,7 @@ func (s *session) finishAttempt(r *request) {
 	s.queue.inFlight--
 	s.markDirty()
 	if r.state == sent {
-		r.state, s.wait.since = answered, time.Time{}
+		r.state, s.wait.since, s.queue.partlyAnswered = answered, time.Time{}, true
 		s.deliver()
 		return
 	}

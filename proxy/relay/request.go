@@ -52,6 +52,8 @@ type requestQueue struct {
 	length, inFlight, refused int
 	// bytes is the size of the requests and their stored replies. replySize is a decaying maximum of reply sizes.
 	bytes, replySize int
+	// partlyAnswered means that a server has answered a request since the session last had nothing to do.
+	partlyAnswered bool
 }
 
 const (

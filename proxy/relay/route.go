@@ -121,6 +121,8 @@ type routeState struct {
 	// reopenedBy.
 	cuttingOver bool
 	reopenedBy  time.Time
+	// holdsPipelines lets only the sessions continue that have begun a pipeline.
+	holdsPipelines bool
 	// changed is the result of changedCommands for the route's table.
 	changed map[string]bool
 }

@@ -25,7 +25,7 @@ func (s *session) sendQueued() bool {
 	}
 	s.deliver()
 	if s.queue.head == nil && s.in.empty() {
-		s.wait.since = time.Time{}
+		s.wait.since, s.queue.partlyAnswered = time.Time{}, false
 	}
 	return !s.closed
 }
@@ -37,6 +37,10 @@ func (s *session) dispatch(r *request) bool {
 		return true
 	}
 	if r.is(blocks) && s.relay.handover.frozen || s.relay.handover.disconnecting { // its successor or the client sends it
+		return false
+	}
+	if s.relay.holdsPipelines && !s.inPipeline() {
+		s.scheduleRetry()
 		return false
 	}
 	if r.is(pinned) {
