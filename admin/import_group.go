@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/redfleet/redfleet/internal/data/importer"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -104,6 +106,27 @@ func (c *closure) finishInterrupted(
 	return result, nil
 }
 
+// reportedCutover reconstructs the cutover that a group's servers have stored. A leader of version 0.5.0 drops it from
+// the group's record.
+func reportedCutover(state fleet.State, group string) (c fleet.Cutover) {
+	id := state.Groups[group].ID
+	for _, r := range state.Reports {
+		for _, in := range r.Report.Instances {
+			if in.GroupID == id && in.Closure != "" {
+				c = fleet.Cutover{ID: in.Closure, Phase: fleet.CutoverClosed, From: group, FromID: id, To: "its successor"}
+			}
+		}
+	}
+	for _, p := range state.Proxies {
+		for _, g := range p.Report.Groups {
+			if slices.Contains(g.Inherited, id) {
+				c.To, c.MoveProxies = g.Group, true
+			}
+		}
+	}
+	return c
+}
+
 // GroupReopenRequest is the request of [Client.GroupReopen].
 type GroupReopenRequest struct {
 	Group string `arg:"group"`
@@ -126,7 +149,7 @@ func (c *Client) GroupReopen(ctx context.Context, r GroupReopenRequest, ui UI) (
 	if err != nil {
 		return nil, err
 	}
-	cutover := now.World.Groups[r.Group].Cutover
+	cutover := cmp.Or(now.World.Groups[r.Group].Cutover, reportedCutover(now.World, r.Group))
 	if !cutover.Phase.Closes() {
 		return nil, fmt.Errorf("group %s is not closed by a cutover; nothing was changed", r.Group)
 	}

@@ -118,6 +118,13 @@ func TestReopenWaitsForEveryProxy(t *testing.T) {
 	l.expect("a", fleet.CutoverReopened, "")
 }
 
+func TestReopenAfterAnOlderLeaderDroppedTheCutover(t *testing.T) {
+	l := newLeader(t)
+	l.submit("1", "a", "b", fleet.CutoverReopening)
+	l.run()
+	l.expect("a", fleet.CutoverReopened, "")
+}
+
 func TestAddressesFollowASecondCutover(t *testing.T) {
 	l := newLeader(t)
 	l.move("1", "a", "b")
