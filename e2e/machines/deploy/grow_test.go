@@ -75,16 +75,17 @@ func (s *site) servesCluster(proxy *machine.Node) bool {
 
 // checkGrown prints and checks what the clients saw of an uninterrupted cutover.
 func (s *site) checkGrown(writers []writer) {
-	reconnects, pause, rate := 0, time.Duration(0), 0.0
+	reconnects, pause, backoff, rate := 0, time.Duration(0), time.Duration(0), 0.0
 	for _, w := range writers {
+		backoff = max(backoff, w.Backoff)
 		reconnects, pause, rate = reconnects+w.Connections-1, max(pause, w.Pause), rate+float64(w.Sent)/w.Seconds
 		if w.Connections != 2 || len(w.Failed) > 0 {
 			s.t.Errorf("%s connected %d times, and saw the errors %v", w.Name, w.Connections, w.Failed)
 		}
 	}
 	lost, duplicated := s.audit(writers)
-	fmt.Printf("grow lost=%d duplicated=%d reconnects=%d pause_ms=%d connections=%d writes_per_s=%.0f\n",
-		lost, duplicated, reconnects, pause.Milliseconds(), len(writers), rate)
+	fmt.Printf("grow lost=%d duplicated=%d reconnects=%d pause_ms=%d redis_py_backoff_ms=%d connections=%d writes_per_s=%.0f\n",
+		lost, duplicated, reconnects, pause.Milliseconds(), backoff.Milliseconds(), len(writers), rate)
 	if lost+duplicated > 0 || pause >= time.Second || rate < 0.95*(goWriters+pythonWriters)*writesPerSecond {
 		s.t.Error("want no lost or duplicated write, and a pause of under 1,000 ms at 5,000 writes a second")
 	}

@@ -30,9 +30,10 @@ type writer struct {
 	Name              string
 	Sent, Connections int
 	// Failed has the errors that the application saw, by sequence number.
-	Failed  map[int]string
-	Pause   time.Duration
-	Seconds float64
+	Failed map[int]string
+	// Pause is the longest wait for a write. It excludes Backoff, for which redis-py sleeps whatever the server does.
+	Pause, Backoff time.Duration
+	Seconds        float64
 }
 
 func (w *writer) list(n int) string { return fmt.Sprint(w.Name, ":", n/perList) }
