@@ -15,7 +15,7 @@ import (
 // nodes returns the current state of the nodes in want.
 func (v view) nodes(want fleet.GroupSpec) (out []cluster.Node) {
 	for _, node := range want.Nodes {
-		m, has := cluster.Node{Name: node, Zone: v.state.Reports[node].Report.Zone, Taken: v.usedPorts(node)}, 0
+		m, has := cluster.Node{Name: node, Zone: v.state.Reports[node].Report.Zone, Area: v.state.ZoneOf(node), Taken: v.usedPorts(node)}, 0
 		for _, s := range v.now.Shards {
 			for _, i := range s.Servers {
 				if i.Node != node {

@@ -15,6 +15,9 @@ import (
 // Node describes a node for placement.
 type Node struct {
 	Name, Zone string
+	// Area is the failure domain that contains Zone, if there is one. On Kubernetes, Zone is the node that runs the pod,
+	// and Area is that node's zone.
+	Area string
 	// MaxInstances is the node's limit on instances of this cluster.
 	MaxInstances int
 	// Taken lists the ports used for other purposes.
@@ -165,7 +168,8 @@ func (p *placing) bestMove() (move func()) {
 				}
 				// Worsen the shard's zone spread only if the node is over capacity.
 				worse := to.Zone != from.Zone && p.inZone(*s, to.Zone) >= p.inZone(*s, from.Zone)
-				cost := []int{boolToInt(worse), boolToInt(member.ID != "" && on(s.Members, to.Name) < 0), -has, gets, boolToInt(slices.Contains(from.Masters, member.Port)), -slices.Index(s.Members, member)}
+				worseArea := to.Area != from.Area && p.inArea(*s, to.Area) >= p.inArea(*s, from.Area)
+				cost := []int{boolToInt(worse), boolToInt(worseArea), boolToInt(member.ID != "" && on(s.Members, to.Name) < 0), -has, gets, boolToInt(slices.Contains(from.Masters, member.Port)), -slices.Index(s.Members, member)}
 				if (!worse || has > from.MaxInstances) && (best == nil || slices.Compare(cost, best) < 0) {
 					best, move = cost, func() { shift(s, member, to.Name) }
 				}
@@ -218,9 +222,10 @@ func (p *placing) fill() {
 func (p *placing) rank(s fleet.Shard, m Node) []int {
 	own, members := staying(s), p.membersOn(m.Name)
 	if len(own) == 0 {
-		return []int{boolToInt(members >= m.MaxInstances), p.firstInstancesOn(func(o Node) bool { return o.Name == m.Name }), p.firstInstancesOn(func(o Node) bool { return o.Zone == m.Zone }), members}
+		return []int{boolToInt(members >= m.MaxInstances), p.firstInstancesOn(func(o Node) bool { return o.Name == m.Name }),
+			p.firstInstancesOn(func(o Node) bool { return o.Zone == m.Zone }), p.firstInstancesOn(func(o Node) bool { return o.Area == m.Area }), members}
 	}
-	return []int{p.inZone(s, m.Zone), members, (p.index(m.Name) - p.index(own[0].Node) + len(p.nodes)) % len(p.nodes)}
+	return []int{p.inZone(s, m.Zone), p.inArea(s, m.Area), members, (p.index(m.Name) - p.index(own[0].Node) + len(p.nodes)) % len(p.nodes)}
 }
 
 func (p *placing) index(node string) int {
@@ -251,9 +256,17 @@ func (p *placing) membersOn(node string) (n int) {
 	return n
 }
 
-func (p *placing) inZone(s fleet.Shard, zone string) (n int) {
+func (p *placing) inZone(s fleet.Shard, zone string) int {
+	return p.copiesOn(s, func(m Node) bool { return m.Zone == zone })
+}
+
+func (p *placing) inArea(s fleet.Shard, area string) int {
+	return p.copiesOn(s, func(m Node) bool { return m.Area == area })
+}
+
+func (p *placing) copiesOn(s fleet.Shard, such func(Node) bool) (n int) {
 	for _, member := range staying(s) {
-		if p.node(member.Node).Zone == zone {
+		if such(p.node(member.Node)) {
 			n++
 		}
 	}

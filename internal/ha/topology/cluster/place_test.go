@@ -96,6 +96,31 @@ func TestLay(t *testing.T) {
 	}
 }
 
+// Six pods on six Kubernetes nodes in three zones, in every order.
+func TestCopiesAreInDifferentAreas(t *testing.T) {
+	for n := range 3 * 3 * 3 * 3 * 3 * 3 {
+		g, machines := placeSite(6, 3, 1, "abcdef")
+		var areas string
+		for i := range machines {
+			machines[i].Area, n = "xyz"[n%3:n%3+1], n/3
+			areas += machines[i].Area
+		}
+		if strings.Count(areas, "x") != 2 || strings.Count(areas, "y") != 2 {
+			continue
+		}
+		l, err := cluster.Place("id", g, machines)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range l.Shards {
+			areaOf := func(copy int) byte { return areas[slices.Index(g.Nodes, s.Members[copy].Node)] }
+			if areaOf(0) == areaOf(1) {
+				t.Errorf("areas %s: shard %d is on %v", areas, s.Number, s.Members)
+			}
+		}
+	}
+}
+
 func TestRelay(t *testing.T) {
 	const six, three = "1: n1 n4, 2: n2 n5, 3: n3 n6", "1: n1 n2:1, 2: n2 n3:1, 3: n3 n1:1"
 	type machines = []cluster.Node
