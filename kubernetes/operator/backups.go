@@ -163,7 +163,7 @@ func (p *pass) jobsCondition(ctx context.Context, schedule *batchv1.CronJob, ope
 		} else if why == "" {
 			continue
 		}
-		p.waits = append(p.waits, "the last backup failed; see kubectl logs job/"+job.Name)
+		p.background = append(p.background, "the last backup failed; see kubectl logs job/"+job.Name)
 		if was := meta.FindStatusCondition(p.g.Status.Conditions, v1alpha1.BackupHealthy); was != nil &&
 			jobFailure(&job).Reason == batchv1.JobReasonDeadlineExceeded && strings.HasPrefix(was.Message, stuck) {
 			return *was // the cause was deleted with the pod

@@ -62,6 +62,11 @@ func (p *pass) changeGroup(ctx context.Context) error {
 		return invalid(fmt.Sprintf("spec.modules: the image of %s has no executable %s.so; "+
 			"add it to /opt/redfleet/modules, or use another image", member, module))
 	}
+	if outdated && !p.rolling() {
+		if err := p.refuseToStop("not replacing the pods", p.lastCopies()); err != nil {
+			return err
+		}
+	}
 	if outdated && len(p.neededMembers()) == 1 {
 		_, err = p.ensureMembers(ctx, true)
 		return err

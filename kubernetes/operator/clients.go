@@ -47,7 +47,7 @@ func (g group) proxyDeployment(service string, tlsOnly bool) (*appsv1.Deployment
 		// New connections arrive until every node has removed the pod from the Service.
 		Lifecycle: &corev1.Lifecycle{PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: 3}}},
 	}, g.proxySettings(service, tlsOnly))
-	spread(&t)
+	spread(&t, fullWeight)
 	t.Labels[labelReachable] = "true"
 	route := secretFiles(g.routeSecret(), corev1.KeyToPath{Key: g.routeFile(), Path: "routes/" + g.Name})
 	route.Optional = new(true)

@@ -35,25 +35,47 @@ func (g group) hibernating() bool {
 	return g.Spec.Hibernate && (g.Status.Health == healthHibernating || g.Status.Health == healthHibernated)
 }
 
-// hibernationCondition returns the conditions Ready and Available while the group is hibernating.
-func (g group) hibernationCondition() metav1.Condition {
-	return metav1.Condition{Status: metav1.ConditionFalse, Reason: "Hibernation",
+// hibernationConditions returns the conditions Ready and Available while the group is hibernating. A hibernated group
+// has no condition Ready, because deployment tools would wait for it to become true.
+func (g group) hibernationConditions() (ready, available metav1.Condition) {
+	available = metav1.Condition{Status: metav1.ConditionFalse, Reason: "Hibernation",
 		Message: "the group is " + g.Status.Health + "; set spec.hibernate to false to wake it and apply other changes"}
+	if g.Status.Health == healthHibernated {
+		return metav1.Condition{}, available
+	}
+	return available, available
 }
 
-// shouldHibernate reports whether the spec asks for hibernation, and nothing that needs the pods has to finish first.
-func (p *pass) shouldHibernate(ctx context.Context) bool {
-	if !p.g.Spec.Hibernate || p.g.hibernating() || len(p.listPods(ctx, p.g.labels(componentMember))) == 0 {
-		return p.g.Spec.Hibernate
+// shouldHibernate reports whether the spec asks for hibernation, every member can stop safely, and nothing that needs
+// the pods has to finish first.
+func (p *pass) shouldHibernate(ctx context.Context) (_ bool, refused error) {
+	members := p.listPods(ctx, p.g.labels(componentMember))
+	if !p.g.Spec.Hibernate || len(members) == 0 {
+		return p.g.Spec.Hibernate, nil
+	}
+	if err := p.checkHibernation(); err != nil {
+		return false, err
+	}
+	if i := slices.IndexFunc(members, p.isUnreachable); i >= 0 {
+		p.waitFor(fmt.Sprintf("pod %s to be reachable before hibernating; check its node %s", members[i].Name, members[i].Spec.NodeName))
+		return false, nil
 	}
 	running := func(op fleet.Operation) bool {
 		return !op.Halted && op.Paused == "" && op.Phase != fleet.OperationGrace
 	}
-	if p.isOpen(running) || p.g.Spec.Init != nil && !p.g.Status.Initialized && p.serving() {
+	if !p.g.hibernating() && (p.isOpen(running) || p.g.Spec.Init != nil && !p.g.Status.Initialized && p.serving()) {
 		p.waitFor("the current change to finish before hibernating")
-		return false
+		return false, nil
 	}
-	return true
+	return true, nil
+}
+
+// isUnreachable reports whether a member's node is lost, so that the member could neither save nor stop. Its agent falls
+// silent most of a minute before Kubernetes notices, and its kubelet's last report stays.
+func (p *pass) isUnreachable(pod corev1.Pod) bool {
+	member := pod.Labels[labelMember]
+	silent := p.state.WhyUnresponsive(member) != "" || !p.state.Reports[member].Alive && !p.g.hibernating()
+	return p.nodes.isLost(pod.Spec.NodeName) || silent && pod.DeletionTimestamp == nil && commandStatus(&pod).Ready
 }
 
 // hibernate stops the proxies and backups, and then the members. An ordinary pass creates everything again.
@@ -65,7 +87,8 @@ func (p *pass) hibernate(ctx context.Context) error {
 		p.prune(ctx, &policyv1.PodDisruptionBudgetList{}, ""))
 	for _, component := range []string{componentProxy, componentLog} { // the log archives the last writes
 		err = errors.Join(err, p.prune(ctx, &appsv1.DeploymentList{}, component))
-		if pods := p.listPods(ctx, p.g.labels(component)); len(pods) > 0 {
+		onLostNode := func(pod corev1.Pod) bool { return p.nodes.isLost(pod.Spec.NodeName) }
+		if pods := slices.DeleteFunc(p.listPods(ctx, p.g.labels(component)), onLostNode); len(pods) > 0 {
 			p.waitFor("pod " + pods[0].Name + " to stop")
 			return err
 		}

@@ -172,6 +172,10 @@ func (p *pass) updatePod(ctx context.Context, m *member) error {
 	}
 	if pod.Labels[appsv1.ControllerRevisionHashLabelKey] != m.set.Status.UpdateRevision &&
 		(!sameTurn(pod.Annotations, template.Annotations) || variable(pod.Spec, "REDFLEET_ADDRESS") != m.address || whyStuck(pod) != "") {
+		if last := p.lastCopies(); slices.Contains(last, m.name) {
+			p.waitFor("another copy before replacing pod " + pod.Name + ", because " + p.describeDeletedClaims(last))
+			return nil
+		}
 		p.started("ReplacePod", "the replacement of pod "+pod.Name)
 		return p.remove(ctx, pod)
 	}

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
@@ -53,6 +54,8 @@ type group struct {
 	accountUID types.UID
 	// maxmemory is the derived value in bytes, or 0.
 	maxmemory int64
+	// layout has the shards of a cluster, once they are placed.
+	layout *fleet.Layout
 }
 
 func (g group) member(n int) string { return fmt.Sprintf("%s-%d", g.Name, n) }

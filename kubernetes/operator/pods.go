@@ -113,7 +113,11 @@ func (g group) statefulSet(member, address string, restart int) (*appsv1.Statefu
 		"REDFLEET_NODE": member, "REDFLEET_ADDRESS": address, "REDFLEET_BIND": anyAddress(address), "REDFLEET_HTTP": fmt.Sprint(pod, ":", agentPort),
 		"REDFLEET_DATA_DIR": "/data/redfleet", "REDFLEET_RESTART_LIMIT": strconv.Itoa(restart), "REDFLEET_POD": podOf(member),
 	})
-	spread(&t)
+	if g.isCluster() {
+		spread(&t, shardWeight)
+	} else {
+		spread(&t, fullWeight)
+	}
 	t.Labels[labelMember] = member
 	t.Annotations = map[string]string{annotationRevision: g.revision(), annotationRestart: strconv.Itoa(restart),
 		"kubectl.kubernetes.io/default-container": "redis"}
@@ -122,6 +126,7 @@ func (g group) statefulSet(member, address string, restart int) (*appsv1.Statefu
 		t.Spec.Volumes = append(t.Spec.Volumes, emptyDir("data"))
 	}
 	err := merge(&t, g.Spec.PodTemplate, "spec.podTemplate")
+	g.separateCopies(&t.Spec, member)
 	if g.Spec.RequireSeparateNodes {
 		requireSeparateNodes(&t.Spec, g.labels(componentMember))
 	}
@@ -152,25 +157,6 @@ func anyAddress(service string) string {
 		return "::"
 	}
 	return "0.0.0.0"
-}
-
-// spread prefers different nodes and zones for pods with the template's labels. It is no requirement, so that a group
-// also runs on a cluster of one node.
-func spread(t *corev1.PodTemplateSpec) {
-	peers := &metav1.LabelSelector{MatchLabels: maps.Clone(t.Labels)}
-	t.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{
-		{Weight: 100, PodAffinityTerm: corev1.PodAffinityTerm{LabelSelector: peers, TopologyKey: corev1.LabelHostname}}}}}
-	t.Spec.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{
-		{MaxSkew: 1, TopologyKey: corev1.LabelTopologyZone, WhenUnsatisfiable: corev1.ScheduleAnyway, LabelSelector: peers}}
-}
-
-// requireSeparateNodes keeps a pod off the nodes of pods with these labels, in addition to its other rules.
-func requireSeparateNodes(pod *corev1.PodSpec, labels map[string]string) {
-	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
-	pod.Affinity.PodAntiAffinity = cmp.Or(pod.Affinity.PodAntiAffinity, &corev1.PodAntiAffinity{})
-	required := &pod.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution
-	*required = append(*required, corev1.PodAffinityTerm{
-		LabelSelector: &metav1.LabelSelector{MatchLabels: labels}, TopologyKey: corev1.LabelHostname})
 }
 
 // merge applies a user's strategic merge patch to t. Unknown fields are errors.

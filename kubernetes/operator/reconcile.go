@@ -39,8 +39,13 @@ type pass struct {
 	passwords, current map[string]string
 	// poll is set if the pass depends on something that is not watched, such as Events.
 	poll bool
-	// waits lists what keeps the group from matching the spec.
-	waits []string
+	// waits lists what keeps the group from matching the spec. So does background, but no deployment should wait for that.
+	waits, background []string
+	// startedChange means that state lacks an operation that the pass has started.
+	startedChange bool
+	// lacksPassword means that a password's Secret is missing or unusable. Another controller may be about to write it.
+	lacksPassword bool
+	claims        claimStates
 	// warnings lists what is accepted in the spec, but risky or without effect.
 	warnings []string
 	// spread is the condition Spread, if it is known.
@@ -88,6 +93,7 @@ func (p *pass) run(ctx context.Context) (err error) {
 	problem := p.g.validate()
 	if problem == nil {
 		p.passwords, problem = p.readPasswords(ctx)
+		p.lacksPassword = problem != nil
 	}
 	if problem != nil && p.g.Status.Health == "" {
 		return problem
@@ -104,19 +110,26 @@ func (p *pass) run(ctx context.Context) (err error) {
 	if p.state, err = records.LoadState(ctx, f.target.Client, p.g.Name, time.Now(), true); err != nil {
 		return err
 	}
-	p.fleet = f
+	p.fleet, p.g.layout = f, p.state.Groups[p.g.Name].Cluster
+	if p.claims, err = p.readClaimStates(ctx); err != nil {
+		return err
+	}
 	// The coordinator has to know of a cordon before the switchover, or it could return the master to that node.
 	if err := p.publishLocations(ctx, f.target.Client); err != nil {
 		return err
 	}
 	ended := p.endJobs(ctx)
-	switch {
-	case p.shouldHibernate(ctx):
+	hibernates, refused := p.shouldHibernate(ctx)
+	if hibernates {
 		return errors.Join(ended, problem, p.hibernate(ctx))
-	case problem != nil:
+	}
+	if p.g.hibernating() { // it cannot finish, so the group serves again
+		p.g.Status.Health = string(fleet.GroupDown)
+	}
+	if problem != nil {
 		return errors.Join(ended, problem, p.leaveCordonedNodes(ctx), p.checkExistingBackups(ctx))
 	}
-	return errors.Join(ended, p.maintain(ctx))
+	return errors.Join(ended, refused, p.maintain(ctx))
 }
 
 // maintain brings the group and its objects in line with a valid resource.
@@ -202,5 +215,6 @@ func (p *pass) waitFor(what string) { p.waits = append(p.waits, "waiting for "+w
 // started records an Event for a change that has begun.
 func (p *pass) started(action, what string) {
 	p.events.Eventf(p.g.RedisGroup, nil, corev1.EventTypeNormal, action, action, "Started %s", what)
+	p.startedChange = true
 	p.waitFor(what)
 }

@@ -128,6 +128,10 @@ func memoryLimit(pod corev1.PodSpec) int64 {
 // checkResources returns the condition ResourcesSufficient.
 func (p *pass) checkResources(ctx context.Context) metav1.Condition {
 	c := metav1.Condition{Type: v1alpha1.ResourcesSufficient, Status: metav1.ConditionFalse}
+	if len(p.claims.deleted) > 0 {
+		c.Reason, c.Message = "ClaimDeleted", p.describeDeletedClaims(p.claims.deleted)
+		return c
+	}
 	for _, pod := range p.listPods(ctx, p.g.labels(componentMember)) {
 		if why := whyKilled(&pod, stoppedServer(p.state.Reports[pod.Labels[labelMember]])); why != "" {
 			c.Reason, c.Message = "OOMKilled", "pod "+pod.Name+": "+why
@@ -169,11 +173,12 @@ func (g group) checkMaxmemory(limit int64) (reason, message string) {
 }
 
 // checkLimit refuses a lower memory limit, or a newly derived maxmemory, if the data would not fit even after eviction.
-// It accepts anything for a group that is down, since the edit may be the repair.
+// It accepts anything for a group that is down or waking, since the edit may be the repair.
 func (p *pass) checkLimit(ctx context.Context) error {
 	applied := p.appliedMaxmemory()
 	lowers := p.g.maxmemory > 0 && (applied == 0 || p.g.maxmemory>>20 < applied>>20) || p.lowersMemoryLimit(ctx)
-	if !lowers || !p.serving() || assess.Group(p.state, p.g.Name).State == fleet.GroupDown {
+	runs := slices.ContainsFunc(p.listPods(ctx, p.g.labels(componentMember)), func(pod corev1.Pod) bool { return isReady(&pod) })
+	if !lowers || !runs || !p.serving() || assess.Group(p.state, p.g.Name).State == fleet.GroupDown {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, retryDelay)

@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -15,8 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
@@ -24,19 +21,36 @@ import (
 
 // report writes the status if it differs from that of before, and records an Event for each changed condition.
 func (p *pass) report(ctx context.Context, before *v1alpha1.RedisGroup, failure error) error {
+	status := &p.g.Status
+	status.ObservedGeneration = p.g.Generation
+	for _, c := range p.conditions(ctx, failure) {
+		if c.Status == "" {
+			meta.RemoveStatusCondition(&status.Conditions, c.Type)
+			continue
+		}
+		c.ObservedGeneration, c.Message = p.g.Generation, fmt.Sprintf("%.900s", p.g.reword(c.Message))
+		meta.SetStatusCondition(&status.Conditions, c)
+		if deservesEvent(meta.FindStatusCondition(before.Status.Conditions, c.Type), c) {
+			p.events.Eventf(before, nil, p.eventType(c), c.Reason, c.Type, "%s", c.Message)
+		}
+	}
+	if equality.Semantic.DeepEqual(before.Status, *status) {
+		return nil
+	}
+	return p.live.Status().Update(ctx, p.g.RedisGroup)
+}
+
+// conditions returns the conditions that the pass has determined. Those without a status are to be removed.
+func (p *pass) conditions(ctx context.Context, failure error) []metav1.Condition {
 	ready := metav1.Condition{Status: metav1.ConditionUnknown, Reason: "NoRecords", Message: "see the condition " + v1alpha1.Progressing}
 	available := ready
 	if p.g.hibernating() {
-		ready = p.g.hibernationCondition()
-		available = ready
+		ready, available = p.g.hibernationConditions()
 	} else if p.fleet != nil {
 		ready, available = p.observe(ctx)
 	}
-	progress := progressOf(p.state, p.waits, failure)
-	if progress.Status == metav1.ConditionFalse && len(p.warnings) > 0 {
-		progress.Message = "the spec is applied, with warnings: " + inResourceTerms(p.warnings)
-	}
-	ready.Type, available.Type, progress.Type = v1alpha1.Ready, v1alpha1.Available, v1alpha1.Progressing
+	ready.Type, available.Type = v1alpha1.Ready, v1alpha1.Available
+	progress, abnormal := p.progress(failure)
 	conditions := []metav1.Condition{ready, progress, available}
 	if p.members != nil { // the spec is valid
 		conditions = append(conditions, p.checkResources(ctx), warningsOf(p.warnings))
@@ -44,23 +58,20 @@ func (p *pass) report(ctx context.Context, before *v1alpha1.RedisGroup, failure 
 	if p.spread.Type != "" {
 		conditions = append(conditions, p.spread)
 	}
-	for _, c := range conditions {
-		c.ObservedGeneration, c.Message = p.g.Generation, fmt.Sprintf("%.900s", p.g.reword(c.Message))
-		meta.SetStatusCondition(&p.g.Status.Conditions, c)
-		if deservesEvent(meta.FindStatusCondition(before.Status.Conditions, c.Type), c) {
-			p.events.Eventf(before, nil, p.eventType(c), c.Reason, c.Type, "%s", c.Message)
+	for _, name := range []string{v1alpha1.Reconciling, v1alpha1.Stalled} {
+		c := metav1.Condition{Type: name}
+		if name == abnormal {
+			c.Status, c.Reason, c.Message = metav1.ConditionTrue, progress.Reason, progress.Message
 		}
+		conditions = append(conditions, c)
 	}
-	if equality.Semantic.DeepEqual(before.Status, p.g.Status) {
-		return nil
-	}
-	return p.live.Status().Update(ctx, p.g.RedisGroup)
+	return conditions
 }
 
 // deservesEvent reports whether a condition's change from was, which may be nil, is worth an Event.
 func deservesEvent(was *metav1.Condition, c metav1.Condition) bool {
 	switch c.Type {
-	case v1alpha1.Available: // it would repeat Ready
+	case v1alpha1.Available, v1alpha1.Reconciling, v1alpha1.Stalled: // it would repeat Ready or Progressing
 		return false
 	case v1alpha1.Spread, v1alpha1.SpecWarnings:
 		return (c.Reason == reasonSharedNode || c.Reason == reasonWarned) && (was == nil || was.Message != c.Message)
@@ -71,7 +82,7 @@ func deservesEvent(was *metav1.Condition, c metav1.Condition) bool {
 // eventType returns Warning for a condition that needs attention. A change degrades the group as planned.
 func (p *pass) eventType(c metav1.Condition) string {
 	planned := p.isOpen(func(op fleet.Operation) bool { return !op.Halted && !op.Rotates() })
-	if slices.Contains([]string{"Down", "Invalid", "Failed", "Halted", reasonSharedNode, reasonWarned}, c.Reason) ||
+	if slices.Contains([]string{"Down", "Invalid", "Refused", "Failed", "Halted", reasonSharedNode, reasonWarned}, c.Reason) ||
 		c.Reason == "Degraded" && !planned ||
 		c.Type == v1alpha1.ResourcesSufficient && c.Status == metav1.ConditionFalse {
 		return corev1.EventTypeWarning
@@ -85,11 +96,14 @@ var (
 		`(\. That loses [^.;]*)?`)
 	// otherEngine matches the advice for an image with another engine.
 	otherEngine = regexp.MustCompile(`set the correct binary in agent.toml \(\w+\), or set engine = "(\w+)" in the spec`)
+	// commandOnNode matches the advice to run a command on a node.
+	commandOnNode = regexp.MustCompile(`run this on (\S+): redfleet `)
 )
 
 // reword puts a message of the coordinator or an agent in terms of Kubernetes.
 func (g group) reword(message string) string {
 	message = otherEngine.ReplaceAllString(recreation.ReplaceAllString(message, ""), "set spec.engine to $1, or use another image")
+	message = commandOnNode.ReplaceAllString(message, "run: kubectl redfleet -n "+g.Namespace+" --member $1 "+g.Name+" ")
 	secret := "Secret " + g.Name + "-state"
 	return strings.NewReplacer("Consul's check", "the operator's check", "Consul health check", "health check", "Consul's data", secret,
 		"Consul's records", "the records in "+secret, "reach Consul", "reach the operator", "reaches Consul", "reaches the operator",
@@ -124,7 +138,7 @@ func (p *pass) observe(ctx context.Context) (ready, available metav1.Condition) 
 	}
 	ready, available = c, metav1.Condition{Status: metav1.ConditionTrue, Reason: "Serving", Message: "a proxy and a master serve clients"}
 	if a.State == fleet.GroupServing { // a missing member says nothing about the placement
-		p.spread = spreadOf(a, p.state)
+		p.spread = p.checkSpread(ctx, a)
 	} else if why := assess.WhyNoWrites(p.state, p.g.Name); why != "" {
 		available = metav1.Condition{Status: metav1.ConditionFalse, Reason: "NoWrites", Message: why}
 	}
@@ -138,27 +152,4 @@ func (p *pass) observe(ctx context.Context) (ready, available metav1.Condition) 
 		}
 	}
 	return ready, available
-}
-
-// progressOf returns the condition Progressing.
-func progressOf(state fleet.State, waits []string, failure error) metav1.Condition {
-	c := metav1.Condition{Status: metav1.ConditionTrue, Reason: "Waiting"}
-	for _, op := range operation.Open(state) {
-		if op.Halted {
-			c.Reason = "Halted"
-		}
-		if op.Phase != fleet.OperationGrace {
-			waits = append(waits, kinds.All().Describe(op)+": "+cmp.Or(op.Waits, "in progress"))
-		}
-	}
-	c.Message = strings.Join(waits, "; ")
-	switch problem := invalid(""); {
-	case errors.As(failure, &problem):
-		c.Reason, c.Message = "Invalid", problem.Error()
-	case failure != nil:
-		c.Reason, c.Message = "Failed", strings.Join(append(waits, failure.Error()), "; ")
-	case len(waits) == 0:
-		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "UpToDate", "the group matches the spec"
-	}
-	return c
 }

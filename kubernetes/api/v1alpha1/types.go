@@ -16,6 +16,7 @@ import (
 // +kubebuilder:printcolumn:name=Master,type=string,JSONPath=`.status.master`
 // +kubebuilder:printcolumn:name=Members,type=integer,JSONPath=`.status.members`
 // +kubebuilder:printcolumn:name=Health,type=string,JSONPath=`.status.health`
+// +kubebuilder:printcolumn:name=Spec,type=string,JSONPath=`.status.conditions[?(@.type=="Progressing")].reason`
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name=Progress,type=string,priority=1,JSONPath=`.status.conditions[?(@.type=="Progressing")].message`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,28}[a-z0-9])?$')",message="metadata.name must be 1 to 30 lower-case letters, digits and hyphens, and start with a letter"
@@ -25,7 +26,8 @@ type RedisGroup struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	Spec   Spec   `json:"spec"`
+	Spec Spec `json:"spec"`
+	// +kubebuilder:default={"observedGeneration":-1}
 	Status Status `json:"status,omitempty"`
 }
 
@@ -236,11 +238,12 @@ type User struct {
 
 // Condition types.
 const (
-	// Ready is true while the group passes verification and a proxy serves it.
+	// Ready is true while the group passes verification and a proxy serves it. A hibernated group lacks it.
 	Ready = "Ready"
 	// Available is true while clients can write through a proxy, also during a rollout or without a replica.
 	Available = "Available"
-	// ResourcesSufficient is false if the data can outgrow the memory limit or the volume, or has done so.
+	// ResourcesSufficient is false if the data can outgrow the memory limit or the volume, or has done so, or if a
+	// claim is being deleted.
 	ResourcesSufficient = "ResourcesSufficient"
 	// Spread is false if a node has so many members that its loss would stop the group.
 	Spread = "Spread"
@@ -248,10 +251,16 @@ const (
 	SpecWarnings = "SpecWarnings"
 	// Progressing is true while the group differs from the spec. Its message says what it waits for.
 	Progressing = "Progressing"
+	// Reconciling exists while the operator is applying the spec. It and Stalled follow the conventions of kstatus.
+	Reconciling = "Reconciling"
+	// Stalled exists while the spec cannot be applied without a correction.
+	Stalled = "Stalled"
 )
 
 // Status is the observed state of the group.
 type Status struct {
+	// Generation of the resource that this status describes, or -1 before the operator has seen it.
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// Member that is the master or, in a cluster, all masters.
 	Master string `json:"master,omitempty"`
 	// Address for clients outside the cluster.

@@ -27,6 +27,9 @@ spec:
     - jsonPath: .status.health
       name: Health
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Progressing")].reason
+      name: Spec
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -990,6 +993,8 @@ spec:
                 are spread
               rule: self.topology != 'cluster' || !has(self.preferredMaster)
           status:
+            default:
+              observedGeneration: -1
             description: Status is the observed state of the group.
             properties:
               backup:
@@ -1098,6 +1103,11 @@ spec:
                 type: string
               members:
                 description: Number of members whose server runs.
+                type: integer
+              observedGeneration:
+                description: Generation of the resource that this status describes,
+                  or -1 before the operator has seen it.
+                format: int64
                 type: integer
               revision:
                 description: Hash of the image, resources and pod template for which
