@@ -45,7 +45,7 @@ func TestBothCopiesOfAShardDrained(t *testing.T) {
 	g := newGroup(t)
 	g.setShards(3)
 	w := g.startWriter(workload{sharded: true})
-	copies := strings.Fields(g.kubectl("get pdb/shop-shard-1 --output=jsonpath={.spec.selector.matchExpressions[0].values[*]}"))
+	copies := g.copiesOf(1)
 	g.drainBoth(copies[0], copies[1])
 	g.awaitShards(3)
 	w.finish("shard-drained", 0)

@@ -3,6 +3,8 @@
 package kubernetes
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -72,4 +74,45 @@ func (g *group) awaitHibernated() {
 		g.t.Errorf("a hibernated group has %s", left)
 	}
 	g.kubectl("wait redisgroup/shop --for=condition=Progressing=false --timeout=%s", timeout)
+}
+
+// Kubernetes deletes a claim only once its pod has stopped.
+func TestDeletedClaims(t *testing.T) {
+	const spec = redis8 + ", proxies: 1, soak: 1s"
+	const podIDs = "get pods --output=jsonpath={.items[*].metadata.uid}{..deletionTimestamp}"
+	g := startGroup(t, spec)
+	w, pods := g.startWriter(workload{}), g.kubectl(podIDs)
+	g.kubectl("delete persistentvolumeclaims --all --wait=false")
+	g.awaitCondition("ResourcesSufficient", "False", "data-shop-0-0")
+	errtest.Must(t, g.apply(spec+", hibernate: true"))
+	g.awaitCondition("Stalled", "True", "not hibernating")
+	errtest.Must(t, g.apply(spec+", resources: {requests: {cpu: 1m}}"))
+	g.awaitCondition("Stalled", "True", "not replacing")
+	if now := g.kubectl(podIDs); now != pods {
+		t.Fatalf("the pods changed from %s to %s", pods, now)
+	}
+
+	advice := g.resource().condition("Stalled").Message
+	g.kubectl("%s", regexp.MustCompile(`delete -n \S+ pod/\S+-0`).FindString(advice))
+	g.awaitSettled(3) // the rollout replaces the other claims
+	g.awaitOutput("", "get persistentvolumeclaims --output=jsonpath={..deletionTimestamp}")
+	w.finish("deleted-claims", 0, fmt.Sprintf("message=%q", advice))
+}
+
+func TestHibernateWithADeadNode(t *testing.T) {
+	const spec = redis8 + ", proxies: 3"
+	g := startGroup(t, spec)
+	w := g.startWriter(workload{mayFail: true, replicated: true})
+	member := g.master()
+	boot := powerOff(t, g.nodeOf(member))
+	errtest.Must(t, g.apply(spec+", hibernate: true"))
+	g.awaitMessage("Progressing", "pod "+member+"-0 to be reachable")
+	w.awaitWrites()
+	w.Stop()
+	boot()
+	g.awaitHibernated()
+	errtest.Must(t, g.apply(spec))
+	g.awaitSettled(3)
+	g.awaitService()
+	w.report("hibernate-dead-node", 0)
 }

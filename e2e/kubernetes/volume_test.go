@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,7 +75,9 @@ func TestAllVolumesLost(t *testing.T) {
 	}
 	t.Logf("kube case=all-volumes-lost message=%q", ready.Message)
 
-	_, err := g.plugin("shop group remove shop --yes") // to start again without data
+	g.awaitMessage("Ready", "--force no-data")
+	_, advice, _ := strings.Cut(g.resource().condition("Ready").Message, "kubectl redfleet ")
+	_, err := g.plugin("%s --yes", strings.TrimSuffix(advice, "."))
 	errtest.Must(t, err)
 	g.awaitSettled(3)
 	g.startWriter(workload{}).finish("started-empty", 0)
