@@ -98,7 +98,7 @@ test-kubernetes-short: # the short set on Kubernetes
 test-kubernetes: ## up to 200 resources, then the image, the chart and the operator on three kubelets; needs root
 	.ci/kubernetes --build
 	$(OPERATOR_TESTS) -v
-	.ci/kubernetes
+	CLUSTERS=$(or $(CLUSTERS),2) .ci/kubernetes
 
 .PHONY: test-deploy
 test-deploy: IMAGES := bookworm/none trixie/none

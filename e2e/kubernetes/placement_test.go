@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -45,7 +46,8 @@ func (g *group) watchAvailable() (check func()) {
 		"--output=jsonpath="+available)
 	errtest.Must(g.t, err)
 	var seen bytes.Buffer
-	watch.Stdout = &seen
+	watch.Stdout, watch.SysProcAttr = &seen, &syscall.SysProcAttr{Setpgid: true}
+	watch.Cancel = func() error { return syscall.Kill(-watch.Process.Pid, syscall.SIGKILL) } // kubectl is a child of nsenter
 	errtest.Must(g.t, watch.Start())
 	return undo(g.t, func() {
 		cancel()

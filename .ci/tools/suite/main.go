@@ -43,10 +43,14 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 	race := flags.Bool("race", false, "use the race detector")
 	parallel := flags.String("parallel", "4", "the `number` of parallel tests in a package")
 	timeout := flags.String("timeout", "15m", "the `limit` for each package")
+	share := flags.String("share", "1/1", "with `N/M`, only every Mth test of each package, beginning with the Nth")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	tests, err := s.find(flags.Args())
+	if err == nil {
+		err = keepShare(tests, *share)
+	}
 	if err != nil {
 		return err
 	}
@@ -62,7 +66,7 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 	r := newReport(out, strings.TrimSpace(string(module)), tests)
 	r.verbose, r.progress = *verbose, s.tag != ""
 	common := []string{"test", "-json", "-count=1", "-vet=off", fmt.Sprint("-race=", *race), "-tags=" + s.tag, "-parallel=" + *parallel, "-timeout=" + *timeout}
-	if s == (selection{skip: s.skip}) {
+	if s == (selection{skip: s.skip}) && *share == "1/1" {
 		goTest(ctx, r, slices.Concat(common, []string{"-skip=" + s.skip}, dirs))
 		return r.finish()
 	}
@@ -74,6 +78,21 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 		goTest(ctx, r, slices.Concat(common, []string{"-run=" + s.pattern(tests[dir]), dir}))
 	}
 	return r.finish()
+}
+
+// keepShare removes the tests that belong to other shares.
+func keepShare(tests map[string][]string, share string) error {
+	var first, step int
+	if _, err := fmt.Sscanf(share, "%d/%d", &first, &step); err != nil || first < 1 || first > step {
+		return fmt.Errorf("-share is %q; want a value such as 2/3", share)
+	}
+	for dir, names := range tests {
+		delete(tests, dir)
+		for i := first - 1; i < len(names); i += step {
+			tests[dir] = append(tests[dir], names[i])
+		}
+	}
+	return nil
 }
 
 // goTest runs the go command to its end. Ctrl-C reaches the tests directly, and they need time to clean up.

@@ -27,6 +27,8 @@ func TestSuite(t *testing.T) {
 		"a package without tests": {head + good, "./p ./q", "", "no test in ./q"},
 		"an unknown tag":          {"//go:build slow\n\n" + head + good, "", "", "no suite runs"},
 		"a mark":                  {long + "//suite:ci\n" + good + bad, "-tag=long -marked=ci", "1 passed, 0 failed", "<nil>"},
+		"the first share":         {head + good + bad, "-share=1/2", "1 passed, 0 failed", "<nil>"},
+		"the second share":        {head + good + bad, "-share=2/2", "0 passed, 1 failed", "failed: ./p TestBad"},
 		"tests left out":          {head + good + bad, "-skip=Bad", "1 passed, 0 failed", "<nil>"},
 		"patterns and logs":       {head + good + bad, "-v -run=Good|Bad -skip=Bad p/", "figure=1", "<nil>"},
 	} {
