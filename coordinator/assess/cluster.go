@@ -90,7 +90,7 @@ func (v *view) unreportedMaster() (why string) {
 		silent := filter(s.servers, func(m *member) bool { return !m.up })
 		switch {
 		case s.master != nil || s.Leaves:
-		case slices.ContainsFunc(live(s.servers), s.justDemoted):
+		case slices.ContainsFunc(live(s.servers), s.justDemoted), len(live(s.servers)) > 0 && slices.ContainsFunc(silent, s.justLeft):
 			why = fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", s.Number)
 		case len(silent) > 0 && len(filter(silent, v.isSlow)) == len(silent):
 			why = fmt.Sprintf("the master of shard %d is slow or blocked: it is not responding to its agent, but no other server considers it failed.", s.Number)
@@ -106,6 +106,19 @@ func (v *view) justDemoted(m *member) bool {
 	return v.fleetState.Now.Sub(m.at) < linkLossGrace && slices.ContainsFunc(live(v.servers), func(o *member) bool {
 		return cluster.ReportOf(m.health()).Follows == o.myid && cluster.ReportOf(o.health()).Follows == m.myid
 	})
+}
+
+// justLeft reports whether a switchover has just moved the masters off m's node. In a drain, m can stop before its
+// successor reports.
+func (v *view) justLeft(m *member) bool {
+	for _, op := range v.fleetState.Requests {
+		moved := op.Phase == fleet.OperationRunning || op.Phase == fleet.OperationDone && !op.Refused
+		if op.Kind == fleet.OperationShardFailover && op.Node == m.node && slices.Contains(op.Groups, v.g.Name) && moved &&
+			v.fleetState.Now.Sub(op.Since) < roleChangeGrace {
+			return true
+		}
+	}
+	return false
 }
 
 // busVote returns o's vote on m according to the cluster bus.
