@@ -26,8 +26,10 @@ func ofOwnLab(path string) bool {
 	return strings.HasPrefix(labInPath.FindString(path), "/"+runPrefix())
 }
 
-// ofOtherLab reports whether path contains the ID of another run's lab.
-func ofOtherLab(path string) bool { return labInPath.MatchString(path) && !ofOwnLab(path) }
+// ofOtherLab reports whether path contains the ID of another run's lab, or of a Kubernetes cluster of package kube.
+func ofOtherLab(path string) bool {
+	return labInPath.MatchString(path) && !ofOwnLab(path) || strings.Contains(path, "/redfleet-kube-")
+}
 
 // isOwn reports whether pid is this process, or belongs to one of this run's labs. A daemon can clear its environment,
 // but stays in its cgroup.
