@@ -2,12 +2,16 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
@@ -45,7 +49,8 @@ func (a *agent) wakeOnStop(ctx context.Context) error {
 }
 
 // holdMovedContainer returns the reasons of a container whose goal is for another address. Its volume may be a copy, so
-// it must not even query the servers in that goal, which would be those of the original.
+// it must not even query the servers in that goal, which would be those of the original. A goal from before a change of
+// the key is held too, because a copy can get its own address again while its peers get others.
 func (a *agent) holdMovedContainer() (held converge.Outcome) {
 	if a.cfg.Supervisor != specfile.SupervisorContainer {
 		return held
@@ -55,9 +60,41 @@ func (a *agent) holdMovedContainer() (held converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		if g.Assigned == fleet.Running && !slices.Contains(own, g.Addr.Host) {
 			held.Reasons[g.ID] = "its container is at " + a.cfg.Address + ", but its goal is for " + g.Addr.Host + ": waiting for a new goal"
+		} else if err := a.lacksKeyOf(g); err != nil {
+			held.Reasons[g.ID] = err.Error() + "; waiting for a new goal"
 		}
 	}
 	return held
+}
+
+// noteCopiedVolume makes the instances of a moved container start as after a power failure. A snapshot lacks later writes
+// even if it is mounted on the same host, whose boot ID would otherwise vouch for a master's files.
+func (a *agent) noteCopiedVolume(ctx context.Context) error {
+	if a.goal == nil {
+		return nil
+	}
+	for id := range a.holdMovedContainer().Reasons {
+		err := a.effects.Do(ctx, LabelMemory, func(context.Context) error {
+			_, err := state.UpdateInstance(a.store, id, func(m *converge.Memory) { m.Boot = positions.UnknownBoot })
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lacksKeyOf returns an error if the secret that g asks for is on the disk, but encrypted for another key.
+func (a *agent) lacksKeyOf(g fleet.InstanceGoal) error {
+	if g.Assigned != fleet.Running || a.passwords[g.GroupID].Version > 0 {
+		return nil
+	}
+	stored, _, _ := a.store.Secret(g.Group) // password reports a damaged file
+	if _, err := a.store.Passwords(a.key, g); errors.Is(err, secret.ErrWrongKey) && stored.Version >= g.SecretVersion {
+		return err
+	}
+	return nil
 }
 
 // withholdSteps removes the steps that belong to the next container: all starts and restarts once this one is

@@ -156,6 +156,9 @@ func (a *agent) rejectGoal(reason string) {
 
 // acceptGoal persists the goal and its epoch, and then makes it current.
 func (a *agent) acceptGoal(ctx context.Context, goal fleet.Goal) error {
+	if err := a.noteCopiedVolume(ctx); err != nil {
+		return err
+	}
 	if err := a.applier.NoteAddresses(ctx, a.goal, goal); err != nil {
 		return err
 	}

@@ -23,6 +23,9 @@ import (
 // recordFile holds the newest.PositionRecord in an instance's directory.
 const recordFile = "position.json"
 
+// UnknownBoot is the boot ID in the state of an instance whose files may be a snapshot, until its server has run again.
+const UnknownBoot = "unknown"
+
 // Applies reports whether an instance's group has copies to choose between.
 func Applies(g *fleet.InstanceGoal, in converge.Instance) bool {
 	return len(g.Servers) > 1 && (g.Monitor != nil || g.Cluster != nil) && g.Assigned == fleet.Running && !in.Detached() &&
@@ -63,6 +66,9 @@ func (l *Local) AtRest(in converge.Instance) newest.Answer {
 	master := !in.Disk.NoRole && in.Disk.Follows == fleet.Addr{}
 	if l.goal.Cluster != nil {
 		master = in.Memory.Seat.Slots != "" && in.Memory.Seat.Follows == ""
+	}
+	if in.Memory.Boot == UnknownBoot {
+		in.Boot = UnknownBoot
 	}
 	files := in.Disk.Files
 	// A synchronous group always starts from its AOFs, which have every confirmed write.
