@@ -76,7 +76,8 @@ func (p *pass) generateKey(ctx context.Context) (secret.Key, error) {
 	}
 	if i := p.g.Spec.Init; err == nil || p.g.Status.Initialized || i != nil && i.Restore != nil && cmp.Or(i.Restore.Of, p.g.Name) == p.g.Name {
 		return secret.Key{}, fmt.Errorf("Secret %s is missing, and the group's records and backups cannot be decrypted without it; "+
-			"restore it with: kubectl create secret generic %[1]s --from-file=%s", p.g.keySecret(), fleetKeyFile)
+			"restore it with: kubectl create secret generic %[1]s --from-file=%s. If it is lost, see \"Start from volumes "+
+			"alone\" in the Kubernetes guide", p.g.keySecret(), fleetKeyFile)
 	}
 	key, err := secret.GenerateKey()
 	return key.ForFleet(p.g.Name), err
@@ -129,7 +130,7 @@ func (p *pass) rotatePasswords(ctx context.Context) error {
 			continue
 		}
 		if p.isOpen(func(op fleet.Operation) bool { return op.Rotates() && op.Rotation.User == user }) {
-			p.waitFor("the rotation of a password")
+			p.background = append(p.background, "waiting for the previous rotation of a password to finish")
 			continue
 		}
 		r := param.Defaults[admin.CredentialsRotateRequest]()
