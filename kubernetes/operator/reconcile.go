@@ -146,6 +146,9 @@ func (p *pass) maintain(ctx context.Context) error {
 	if err := p.deriveMaxmemory(ctx); err != nil {
 		return err
 	}
+	if needed, err := p.takeOverVolumes(ctx); needed || err != nil {
+		return err
+	}
 	if p.g.Status.Initialized && p.removed() { // the records may be lost, and the other objects depend on them
 		return p.changeGroup(ctx)
 	}
