@@ -45,7 +45,8 @@ func TestBackupGuide(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(home) })
 	run := func(g *group, script string) string {
 		t.Helper()
-		setup := `cd; umask 022; PATH=$HOME:$PATH; kubectl() { command kubectl -n ` + g.namespace + ` "$@"; }; `
+		setup := `PATH=$HOME:$PWD/../../bin:$PATH; cd; umask 022; cp "$KUBECONFIG" config; KUBECONFIG=$HOME/config
+			kubectl config set-context --current --namespace=` + g.namespace + ` >/dev/null; `
 		cmd, err := cluster.Command(t.Context(), "env", "HOME="+home, "bash", "-eo", "pipefail", "-c", setup+script)
 		errtest.Must(t, err)
 		out, err := cmd.CombinedOutput()
@@ -94,7 +95,7 @@ func TestBackupGuide(t *testing.T) {
 		t.Errorf("the value that was restored by its pattern is %q", got)
 	}
 	g.backUp()
-	if out := run(g, strings.Replace(list, "list", "analyze", 1)); !strings.Contains(out, "order") {
+	if out := run(g, example("backup analyze")); !strings.Contains(out, "order") {
 		t.Errorf("the analysis lacks the key:\n%s", out)
 	}
 	for _, e := range unused {

@@ -137,7 +137,7 @@ func TestClientExamples(t *testing.T) {
 	g.startPlainPod("app", `shop-client: "true"`, idle+pageExample(t, clientsGuide, "REDIS_URL"))
 	g.checkReach("app", map[string]bool{"shop:6379": true, "shop:6380": true, "shop-0:6379": false})
 	g.runExample(`
-		kubectl redfleet shop failover shop --yes --wait
+		kubectl redfleet shop failover --yes --wait
 		kubectl exec app -- sh -c 'redis-cli -u "$REDIS_URL" GET cart'`, "imported")
 	g.runExample(`
 		kubectl exec app -- sh -c 'redis-cli -u "$REDIS_URL" FLUSHALL'

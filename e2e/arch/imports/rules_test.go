@@ -19,7 +19,8 @@ func rules() []rule {
 		{"imports run downward only", downward},
 		{"a test's helper is in no shipped package", noTestHelpers},
 		{"a library has its own package", librariesHaveOwners},
-		{"the kubectl plugin rests on the standard library alone", standardOnly("kubernetes/cmd/kubectl-redfleet")},
+		{"the kubectl plugin rests on the standard library alone",
+			standardOnly("kubernetes/cmd/kubectl-redfleet", "internal/security/redact", "internal/fleet")},
 		{"internal/fleet rests on the standard library alone", standardOnly("internal/fleet")},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},
@@ -144,14 +145,19 @@ func librariesHaveOwners(m module) (broken []string) {
 	return broken
 }
 
-// standardOnly returns a check that a package imports only the standard library.
-func standardOnly(dir string) func(module) []string {
+// standardOnly returns a check that a package imports only the standard library, and those of the packages in
+// also that do the same.
+func standardOnly(dir string, also ...string) func(module) []string {
 	return func(m module) (broken []string) {
 		p := m[dir]
 		if p == nil {
 			return []string{dir + ": there is no such package"}
 		}
 		for target, at := range p.own {
+			if slices.Contains(also, target) {
+				broken = append(broken, standardOnly(target, also...)(m)...)
+				continue
+			}
 			broken = append(broken, fmt.Sprintf("%s: %s imports %s", at, dir, target))
 		}
 		for target, at := range p.others {

@@ -67,6 +67,11 @@ var (
 	commandRule     = regexp.MustCompile(`^([+-]@?[\w.|-]+|(all|no)commands)$`)
 )
 
+// IsPlainDirective reports whether a bug report may contain this value of a directive.
+func IsPlainDirective(name, value string) bool {
+	return plainValue.MatchString(value) && !secretDirective.MatchString(name)
+}
+
 // Spec removes key and channel patterns, the arguments of modules and the free text of directives, in place.
 func Spec(spec *fleet.Spec) {
 	keepOnly := func(values []string, keep func(string) bool) {
@@ -79,7 +84,7 @@ func Spec(spec *fleet.Spec) {
 	wildcard := func(rule string) bool { return rule == "~*" || rule == "&*" }
 	for _, g := range spec.Groups {
 		for name, values := range g.Config {
-			keepOnly(values, func(value string) bool { return plainValue.MatchString(value) && !secretDirective.MatchString(name) })
+			keepOnly(values, func(value string) bool { return IsPlainDirective(name, value) })
 		}
 		for i, module := range g.Modules {
 			if words := strings.Fields(module); len(words) > 1 {

@@ -1,4 +1,4 @@
-// Command kubectl-redfleet is a kubectl plugin that runs a redfleet command in a member of a RedisGroup. It calls the
+// Command kubectl-redfleet is a kubectl plugin that runs a redfleet command for a RedisGroup. It calls the
 // user's kubectl, so it needs no Kubernetes library and no credentials of its own.
 package main
 
@@ -15,17 +15,19 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 )
 
-const usage = `Run a redfleet command in a member of a RedisGroup.
+const usage = `Run a redfleet command for a RedisGroup. You can omit the command's GROUP argument.
 
 Usage:
   kubectl redfleet [FLAGS] NAME COMMAND [ARGUMENTS]
 
 Examples:
   kubectl redfleet shop status
-  kubectl redfleet -n prod shop failover shop
+  kubectl redfleet -n prod shop failover
+  kubectl redfleet shop backup analyze
+  kubectl redfleet shop restore --match 'cart:*'
+  kubectl redfleet shop report [FILE]     # write an archive for a bug report on this computer
   kubectl redfleet shop ui [--port PORT]  # serve the web UI on this computer, until interrupted
   kubectl redfleet shop help              # list the commands
   kubectl redfleet --member shop-1 shop fence redis-shop-6379 --force no-majority
@@ -36,8 +38,11 @@ Flags, which must come before COMMAND:
       --kubeconfig FILE   kubeconfig file to use
       --member MEMBER     member to run the command in, such as shop-1; by default a ready one
 
-You need permission to list pods and to create pods/exec. File names refer to the member's container.
-The exit code is that of the command.
+Commands run in a member, and file names refer to its container. You need permission to list pods and to create
+pods/exec. The exit code is that of the command.
+
+backup and restore use the bucket in spec.backup, and run in a temporary Job unless you pass --member. For that you
+also need to get cronjobs, and to create and delete jobs.
 `
 
 const (
@@ -58,6 +63,11 @@ type invocation struct {
 	port uint
 }
 
+// usageError is a mistake in the command line.
+type usageError string
+
+func (e usageError) Error() string { return string(e) }
+
 type streams struct {
 	in          io.Reader
 	out, errOut io.Writer
@@ -66,7 +76,11 @@ type streams struct {
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	code := run(ctx, os.Args[1:], streams{os.Stdin, os.Stdout, os.Stderr, isTerminal(os.Stdin) && isTerminal(os.Stdout)})
 	stop()
 	os.Exit(code)
@@ -89,11 +103,17 @@ func run(ctx context.Context, args []string, s streams) int {
 		fmt.Fprintf(s.errOut, "error: %v; see kubectl redfleet --help\n", err)
 		return exitUsage
 	}
-	var pod string
-	if i.command[0] == uiCommand {
+	switch c := parseCommand(i.command).withGroup(i.group); {
+	case c.name == uiCommand:
 		err = i.serveUI(ctx, s)
-	} else if pod, err = i.findPod(ctx, s); err == nil {
-		err = i.exec(ctx, s, pod, i.command...)
+	case c.has("-h", "--help"):
+		err = i.runInMember(ctx, s, c)
+	case c.name == "report":
+		err = i.report(ctx, s, c)
+	case c.storeFlag() != "" && i.member == "":
+		err = i.runWithBucket(ctx, s, c)
+	default:
+		err = i.runInMember(ctx, s, c)
 	}
 	var exit *exec.ExitError
 	switch {
@@ -101,8 +121,13 @@ func run(ctx context.Context, args []string, s streams) int {
 		return 0
 	case errors.As(err, &exit) && exit.ExitCode() > 0: // kubectl or the command has printed the reason
 		return exit.ExitCode()
+	case ctx.Err() != nil:
+		err = errors.New("interrupted")
 	}
 	fmt.Fprintln(s.errOut, "error:", err)
+	if errors.As(err, new(usageError)) {
+		return exitUsage
+	}
 	return exitFailed
 }
 
@@ -143,16 +168,11 @@ func parse(args []string) (i invocation, err error) {
 	return i, err
 }
 
-// exec runs a redfleet command in a pod.
-func (i invocation) exec(ctx context.Context, s streams, pod string, command ...string) error {
-	flags := []string{"exec", "--stdin", fmt.Sprint("--tty=", s.terminal), "--container=" + container, pod, "--", binary}
-	return i.kubectl(ctx, s, slices.Concat(flags, command)...)
-}
-
-func (i invocation) kubectl(ctx context.Context, s streams, args ...string) error {
-	cmd := exec.CommandContext(ctx, "kubectl", slices.Concat(i.global, args)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, s.out, s.errOut
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets kubectl restore the terminal
-	cmd.WaitDelay = 5 * time.Second
-	return cmd.Run()
+// runInMember runs a command in the best member, or in the chosen one.
+func (i invocation) runInMember(ctx context.Context, s streams, c commandLine) error {
+	pod, err := i.findPod(ctx, s)
+	if err != nil {
+		return err
+	}
+	return i.exec(ctx, s, pod, slices.Concat([]string{binary}, c.words)...)
 }

@@ -11,15 +11,24 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// fakeKubectl answers get with $PODS, and otherwise prints its arguments and input. Both calls read the input.
+// fakeKubectl answers get with $PODS or $CRONJOB, and prints the arguments and input of exec. Every call reads the input.
 const fakeKubectl = `#!/bin/sh
 read -r input
 case " $* " in
 *" --context=down "*) echo "connection refused" >&2; exit 1 ;;
+*" get cronjob/"*) printf %s "$CRONJOB" ;;
+*" get redisgroup/shop "*) echo '{"metadata": {"namespace": "prod"}}' ;;
+*" get redisgroup/"*) echo "not found" >&2; exit 1 ;;
+*" get events "*) echo '{"items": [{"involvedObject": {"name": "other"}, "reason": "NotOurs"}]}' ;;
+*" create "*) echo "created $input" >&2 ;;
+*" delete "*) echo "called $*" >&2 ;;
 *" get pods "*) echo "called $*" >&2; echo "{\"items\": [$PODS]}" ;;
 *) printf '[%s]' "$@"; echo " input=$input"; exit "${EXIT:-0}" ;;
 esac
 `
+
+const schedule = `{"spec": {"jobTemplate": {"spec": {"template": {"spec": {"containers": [
+	{"name": "redis", "command": ["backup", "s3://b/prod"]}]}}}}}}`
 
 // podsOf returns the JSON of the pods of the members shop-0, shop-1 and so on.
 func podsOf(states ...suitability) string {
@@ -47,9 +56,9 @@ func TestPlugin(t *testing.T) {
 	errtest.Must(t, os.WriteFile(filepath.Join(dir, "kubectl"), []byte(fakeKubectl), 0o700))
 	mixed := podsOf(notRunning, terminating, running, ready)
 	for name, c := range map[string]struct {
-		args, pods, exit, path, want string
-		terminal                     bool
-		code                         int
+		args, pods, cronJob, exit, path, want string
+		terminal                              bool
+		code                                  int
 	}{
 		"a ready member": {args: "shop status --json -n", pods: mixed,
 			want: "[exec][--stdin][--tty=false][--container=redis][shop-3-0][--][/redfleet/redfleet][status][--json][-n] input=yes"},
@@ -76,10 +85,37 @@ func TestPlugin(t *testing.T) {
 		"no command":           {args: "shop", code: 64, want: "specify a command"},
 		"an invalid name":      {args: "shop,a=b status", code: 64, want: "is not the name of a RedisGroup"},
 		"an unknown flag":      {args: "--json shop status", code: 64, want: "not defined: -json"},
+
+		"the group is added": {args: "shop failover --yes", pods: mixed, want: "[failover][shop][--yes]"},
+		"a Job": {args: "shop backup analyze --new 1", pods: podsOf(ready), cronJob: schedule,
+			want: "[/redfleet/redfleet][backup][analyze][--from=s3://b/prod][shop][--new][1] input=yes"},
+		"taking a backup": {args: "shop backup", pods: podsOf(ready), cronJob: schedule, want: "[backup][--to=s3://b/prod][shop]"},
+		"another bucket": {args: "shop restore --from s3://c", pods: podsOf(ready), cronJob: schedule,
+			want: `"$@"][/redfleet/redfleet][restore][shop][--from][s3://c]`},
+		"a failed Job is deleted": {args: "shop backup verify", pods: podsOf(ready), cronJob: schedule, exit: "3", code: 3,
+			want: "called delete job/shop-command-"},
+		"a killed Job": {args: "shop backup verify", pods: podsOf(ready), cronJob: schedule, exit: "137", code: 137, want: "memory limit"},
+		"a Job that cannot start": {args: "shop backup list", pods: `{"status": {"phase": "Failed"}}`, cronJob: schedule, code: 1,
+			want: "did not start"},
+		"files stay in a member": {args: "shop restore shop --from -", pods: podsOf(ready), cronJob: schedule,
+			want: "[--][/redfleet/redfleet][restore][shop][--from][-] input=yes"},
+		"no Job with --member": {args: "--member shop-0 shop backup list", pods: podsOf(ready), cronJob: schedule,
+			want: "[--][/redfleet/redfleet][backup][list][shop]"},
+		"no Job for help":          {args: "shop restore -h", pods: podsOf(ready), cronJob: schedule, want: "[--][/redfleet/redfleet][restore]"},
+		"no backups":               {args: "shop backup list", pods: mixed, code: 1, want: "spec.backup"},
+		"a bucket without backups": {args: "shop backup --to=s3://c", pods: mixed, want: "[--][/redfleet/redfleet][backup][shop][--to=s3://c]"},
+		"expire without retention": {args: "shop backup expire --yes", pods: podsOf(ready), cronJob: schedule, code: 64, want: "specify --keep"},
+		"export":                   {args: "shop backup export --out d", pods: podsOf(ready), cronJob: schedule, code: 64, want: "on this computer"},
+		"report without a member":  {args: "shop report -", want: "not included: a member's report: no member has a pod"},
+		"report of no group":       {args: "shpo report -", code: 1, want: "not found; check the name"},
+		"report with a wrong flag": {args: "shop report - --x", pods: mixed, exit: "64", code: 64, want: "error:"},
+		"report replaces no file":  {args: "shop report main.go", code: 1, want: "main.go already exists"},
+		"report in another format": {args: "shop report -ojson -", want: `"archive": "-"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("PATH", cmp.Or(c.path, dir))
 			t.Setenv("PODS", c.pods)
+			t.Setenv("CRONJOB", c.cronJob)
 			t.Setenv("EXIT", c.exit)
 			var out, errOut strings.Builder
 			code := run(t.Context(), strings.Fields(c.args), streams{strings.NewReader("yes\n"), &out, &errOut, c.terminal})

@@ -1,22 +1,27 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 )
 
-// pod holds the fields of a Pod that decide where a command runs.
+// pod holds the fields of a Pod that the plugin reads.
 type pod struct {
-	Metadata struct{ Name, DeletionTimestamp string }
-	Status   struct {
+	Metadata struct{ Name, Namespace, DeletionTimestamp string }
+	Spec     struct {
+		Containers []struct {
+			Env []struct{ Name, Value string }
+		}
+	}
+	Status struct {
+		Phase             string
 		Conditions        []struct{ Type, Status string }
 		ContainerStatuses []struct {
-			Name  string
-			State struct{ Running *struct{} }
+			Name         string
+			RestartCount int
+			State        struct{ Running *struct{} }
 		}
 	}
 }
@@ -50,22 +55,40 @@ func (p pod) suitability() suitability {
 	return running
 }
 
+func (p pod) restarted() bool {
+	for _, c := range p.Status.ContainerStatuses {
+		if c.Name == "operator" && c.RestartCount > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// operatorNamespace returns the namespace in the address at which a member reaches the operator, or "".
+func (p pod) operatorNamespace() string {
+	for _, c := range p.Spec.Containers {
+		for _, v := range c.Env {
+			if labels := strings.Split(v.Value, "."); v.Name == "REDFLEET_CONSUL_ADDRESS" && len(labels) > 2 {
+				return labels[1]
+			}
+		}
+	}
+	return ""
+}
+
+func (i invocation) memberPods(ctx context.Context, s streams) ([]pod, error) {
+	var list struct{ Items []pod }
+	err := i.get(ctx, s, &list, "pods", "--selector=app.kubernetes.io/component=member,app.kubernetes.io/instance="+i.group)
+	return list.Items, err
+}
+
 // findPod returns the name of the pod in which to run the command.
 func (i invocation) findPod(ctx context.Context, s streams) (string, error) {
-	var out bytes.Buffer
-	s.out = &out
-	if !s.terminal { // a credential plugin may prompt, but piped input belongs to the command
-		s.in = nil
+	pods, err := i.memberPods(ctx, s)
+	if err != nil {
+		return "", err
 	}
-	selector := "--selector=app.kubernetes.io/component=member,app.kubernetes.io/instance=" + i.group
-	if err := i.kubectl(ctx, s, "get", "pods", selector, "--output=json"); err != nil {
-		return "", fmt.Errorf("listing the pods of %s: %w", i.group, err)
-	}
-	var list struct{ Items []pod }
-	if err := json.Unmarshal(out.Bytes(), &list); err != nil {
-		return "", fmt.Errorf("reading the output of kubectl get pods: %w", err)
-	}
-	return i.choose(list.Items)
+	return i.choose(pods)
 }
 
 func (i invocation) choose(pods []pod) (string, error) {
@@ -87,8 +110,8 @@ func (i invocation) choose(pods []pod) (string, error) {
 	case !found:
 		return "", fmt.Errorf("found no pod of member %q; these members have one: %s", i.member, strings.Join(members, ", "))
 	case best.suitability() == notRunning:
-		return "", fmt.Errorf("no container of %s is running; check with: kubectl %s", cmp.Or(i.member, i.group),
-			strings.Join(append(i.global, "describe", "redisgroup", i.group), " "))
+		return "", fmt.Errorf("no container of %s is running; check with: %s", cmp.Or(i.member, i.group),
+			i.advise("describe", "redisgroup", i.group))
 	}
 	return best.Metadata.Name, nil
 }

@@ -78,7 +78,7 @@ func (i invocation) dialUI(ctx context.Context, errOut io.Writer) (net.Conn, err
 	running, stop := context.WithCancel(ctx)
 	go func() { _, _ = io.Copy(requests, far); _ = requests.Close(); stop() }()
 	go func() {
-		_ = i.exec(running, streams{in: in, out: far, errOut: errOut}, pod, "serve-ui") // kubectl prints the reason
+		_ = i.exec(running, streams{in: in, out: far, errOut: errOut}, pod, binary, "serve-ui") // kubectl prints the reason
 		_, _ = far.Close(), in.Close()
 	}()
 	return near, nil

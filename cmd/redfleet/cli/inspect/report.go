@@ -33,7 +33,7 @@ Passwords, tokens, key names, values and client names are removed, and a server'
 Addresses, paths and the names of nodes, groups, users and operators remain.`,
 		Example: `  sudo redfleet report
   docker compose logs | docker compose exec -T n1 /shared/redfleet report --log - - > report.tar.gz
-  kubectl logs shop-0-0 -c redis | kubectl redfleet --member shop-0 shop report --log - - > report.tar.gz`,
+  kubectl logs shop-0-0 -c redis | kubectl redfleet --member shop-0 shop report --log -`,
 		Args: cmdutil.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := admin.ReportRequest{File: textfile.Path(strings.Join(args, "")), Logs: logs,
