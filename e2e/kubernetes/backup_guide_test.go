@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -57,7 +58,7 @@ func TestBackupGuide(t *testing.T) {
 	}
 	g.awaitReady()
 	run(g, `mkdir .aws; kubectl get secret s3 -o jsonpath={.data.credentials} | base64 -d >.aws/credentials
-		kubectl delete secret s3; kubectl exec shop-0-0 -- cat /redfleet/redfleet >redfleet; chmod +x redfleet`)
+		kubectl delete secret s3; cp "$OLDPWD/../../bin/image/`+runtime.GOARCH+`/redfleet" .`)
 
 	run(g, example("generic s3"))
 	create(g, "shop", "members: 2\n"+example("schedule:")+example("jobs:"))

@@ -89,7 +89,7 @@ func (p *pass) zoneWarnings(ctx context.Context) (warnings []string) {
 // olderMemberWarnings names the members whose redfleet cannot read a spec with zone settings, and so cannot run the
 // plugin's commands. Their agents do not read the spec.
 func (g group) olderMemberWarnings(state fleet.State) []string {
-	older := slices.DeleteFunc(slices.Clone(g.wantedMembers(state)), func(member string) bool {
+	older := slices.DeleteFunc(g.wantedMembers(state), func(member string) bool {
 		r := state.Reports[member]
 		return !r.Alive || r.Report.KnowsFaultResponses // it came with the same spec format
 	})
