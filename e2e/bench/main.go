@@ -55,7 +55,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench analyze [--keys 10000000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench compare [--keys 2000000] [--load 5000] [--window 10s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
-       bench synchronous [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench synchronous [--rounds 5] [--window 1s] [--conns 50,1] [--delays 0,1ms,5ms] [--net 127.0.0] [--redfleet bin/redfleet]
        bench size [--gb 0.4] [--events crash,hung…] [--levels plain,fast,synchronous] [--limit 5m] [--net 127.0.0] [--redfleet bin/redfleet]
        bench unattended [--events cold-start,partition…] [--setups redfleet,plain] [--parallel 12] [--limit 90s] [--logs dist/unattended] [--net 127.0.0] [--redfleet bin/redfleet]
        bench tls [--rounds 5] [--window 1s] [--net 127.0.0] [--redfleet bin/redfleet]

@@ -21,22 +21,47 @@ func benchSynchronous(ctx context.Context, flags *flag.FlagSet, args []string, b
 	rounds := flags.Int("rounds", 5, "measurements of each level")
 	window := flags.Duration("window", time.Second, "how long to measure each load")
 	network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
+	connections := flags.String("conns", "50,1", "comma-separated numbers of connections")
+	var delays []zoneDelay
+	flags.Func("delays", "comma-separated round-trip times to add between zones, such as 0,1ms,5ms", func(list string) (err error) {
+		delays, err = parseZoneDelays(list)
+		return err
+	})
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	cases := speedBench{pipelines: []int{1}, conns: []int{50, 1}, sizes: []int{64}}.cases()
+	conns, err := parseSizes("--conns", *connections, 1, 1000)
+	if err != nil {
+		return err
+	}
+	relayed := len(delays) > 0
+	if !relayed {
+		delays = []zoneDelay{{}}
+	}
+	cases := speedBench{pipelines: []int{1}, conns: conns, sizes: []int{64}}.cases()
 	levels := []fleet.Durability{fleet.Acknowledged, fleet.Synchronous}
-	results := [][]endpointResult{make([]endpointResult, len(cases)), make([]endpointResult, len(cases))}
-	err := withMachine(ctx, *binary, func(m *machine) (err error) {
+	results := make([][2][]endpointResult, len(delays)) // by delay, level and case
+	for i := range results {
+		results[i] = [2][]endpointResult{make([]endpointResult, len(cases)), make([]endpointResult, len(cases))}
+	}
+	ctx, stopRelay := context.WithCancel(ctx)
+	defer stopRelay()
+	err = withMachine(ctx, *binary, func(m *machine) (err error) {
 		m.net = *network
 		proxy := fleet.Addr{Host: m.host(1), Port: fleet.DefaultPort + fleet.ProxyOffset}
 		l, _, err := m.labUp(ctx, failoverNodes, m.consul.addr, "--proxy")
 		defer func() { err = errors.Join(err, l.down()) }()
+		var relay zoneRelay
+		if err == nil && relayed {
+			err = relay.interpose(ctx, l)
+		}
 		for i := 0; i < 2*max(1, *rounds) && err == nil; i++ {
 			side := (i + 1) / 2 % 2 // each level goes first in every other round
 			progress("synchronous round %d: %s", i/2+1, levels[side])
-			if err = l.setDurability(ctx, levels[side]); err == nil {
-				err = l.measureProxy(ctx, proxy, cases, results[side], *window)
+			err = l.setDurability(ctx, levels[side])
+			for d := 0; d < len(delays) && err == nil; d++ {
+				relay.delay.Store(&delays[d])
+				err = l.measureProxy(ctx, proxy, cases, results[d][side], *window)
 			}
 		}
 		return err
@@ -44,14 +69,24 @@ func benchSynchronous(ctx context.Context, flags *flag.FlagSet, args []string, b
 	if err != nil {
 		return err
 	}
-	ms := func(times []time.Duration) float64 { return median(times).Seconds() * 1000 }
-	for i, c := range cases {
-		base, r := &results[0][i], &results[1][i]
-		fmt.Printf("synchronous conns=%d ratio=%.2f p99_ms=%.2f op=%s rps=%.0f p50_ms=%.2f ",
-			c.conns, r.ratioTo(base), ms(r.p99), c.op, r.rate(), ms(r.p50))
-		fmt.Printf("acknowledged_rps=%.0f acknowledged_p50_ms=%.2f acknowledged_p99_ms=%.2f\n", base.rate(), ms(base.p50), ms(base.p99))
+	for d, delay := range delays {
+		for i, c := range cases {
+			line := synchronousLine(c, &results[d][0][i], &results[d][1][i])
+			if relayed {
+				line += " " + delay.String()
+			}
+			fmt.Println(line)
+		}
 	}
 	return nil
+}
+
+// synchronousLine formats the result r of one case, and its baseline.
+func synchronousLine(c speedCase, base, r *endpointResult) string {
+	ms := func(times []time.Duration) float64 { return median(times).Seconds() * 1000 }
+	return fmt.Sprintf("synchronous conns=%d ratio=%.2f p99_ms=%.2f op=%s rps=%.0f p50_ms=%.2f "+
+		"acknowledged_rps=%.0f acknowledged_p50_ms=%.2f acknowledged_p99_ms=%.2f",
+		c.conns, r.ratioTo(base), ms(r.p99), c.op, r.rate(), ms(r.p50), base.rate(), ms(base.p50), ms(base.p99))
 }
 
 // setDurability changes the level of the lab's group, and waits until it is in effect.
