@@ -162,7 +162,7 @@ func newUndrain(app *cmdutil.App) *cobra.Command {
 		Short: "Return a drained node to service",
 		Long: `Makes the servers of a drained node eligible for promotion again, and waits until they are in sync and its sentinels
 are reachable. You can then drain the next node. Masters are not moved back; use redfleet failover GROUP --to NODE
-for that. In a cluster, the coordinator rebalances the masters automatically.
+for that. In a cluster, or a group with a preferred_master, the coordinator moves them automatically.
 
 Exit codes: 0 the node is back in service (with --wait=false, only submitted) · 6 not back within --deadline, no
 coordinator is leader, or Consul is unreachable.`,
