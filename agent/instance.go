@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/internal/flushes"
 	"github.com/redfleet/redfleet/agent/internal/tuning"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -19,6 +20,7 @@ type instanceState struct {
 	users       usersCheck
 	logins      failedLogins
 	tuning      tuning.State
+	flushes     flushes.Watch
 	// meter measures the server during a rollout.
 	meter meter
 	work  workState

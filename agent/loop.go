@@ -245,6 +245,9 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.announceZone(ctx, g, &s)
 		a.checkSettings(ctx, g, &s, a.withoutOwnChanges(ctx, g, s, a.serverDrift(ctx, g, s, password)))
 		a.reportFailedWrite(ctx, g, s)
+		if e, due := a.instances.of(g.ID).flushes.Observe(a.now(), &g, a.cfg.Node, s.Info); due {
+			a.pub.RecordEvent(e)
+		}
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}

@@ -39,6 +39,8 @@ const (
 	CodeNodeOnline Code = "node-online"
 	// CodeGroupHealth is the Event.What of a change in a group's health, which follows from another event.
 	CodeGroupHealth Code = "group-health"
+	// CodeFlushed is the Event.What of a FLUSHALL or FLUSHDB.
+	CodeFlushed Code = "flushed"
 )
 
 // The codes of Operation.By, for operations that no operator requested.

@@ -19,6 +19,8 @@ type Info struct {
 	RunID   string
 	Uptime  time.Duration
 	Clients int
+	// Time is the server's clock, read before all other fields.
+	Time time.Time
 
 	Role   fleet.Role
 	ReplID string
@@ -68,6 +70,7 @@ type Info struct {
 	Snapshot bool
 	// Commands and Errors count commands and error replies since startup or CONFIG RESETSTAT.
 	Commands, Errors int64
+	Flushes          Flushes
 	// Hits and Misses count the key lookups that did and did not find their key.
 	Hits, Misses int64
 	// MinReplicas is the effective min-replicas-to-write. GoodReplicas counts the replicas within
@@ -146,6 +149,7 @@ const (
 	infoMemory
 	infoStats
 	infoErrors
+	infoCommands
 	configReadOnly
 	configPriority
 	configMinReplicas
@@ -167,6 +171,7 @@ func observeCommands() [][]any {
 		infoMemory:        {"INFO", "memory"},
 		infoStats:         {"INFO", "stats"},
 		infoErrors:        {"INFO", "errorstats"},
+		infoCommands:      {"INFO", "commandstats"},
 		configReadOnly:    {"CONFIG", "GET", "replica-read-only"},
 		configPriority:    {"CONFIG", "GET", "replica-priority"},
 		configMinReplicas: {"CONFIG", "GET", "min-replicas-to-write"},
@@ -200,6 +205,8 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 		section, _ := replies[at].Text()
 		eachInfoLine(section, in.parseField)
 	}
+	calls, _ := replies[infoCommands].Text()
+	in.Flushes = parseFlushes(calls)
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[configMinReplicas]))
 	in.finishParsing()
 	in.ReplicaReadOnly = directive(replies[configReadOnly]) == "yes"

@@ -22,6 +22,8 @@ func (in *Info) parseField(key, value string) {
 		in.RunID = value
 	case "uptime_in_seconds":
 		in.Uptime = seconds(value)
+	case "server_time_usec":
+		in.Time = time.UnixMicro(number(value))
 	case "connected_clients":
 		in.Clients = int(number(value))
 	case "loading":

@@ -50,7 +50,8 @@ func TestObserveMasterAndReplica(t *testing.T) {
 		t.Errorf("master: %+v", master)
 	}
 	ignore := cmpopts.IgnoreFields(redis.Info{}, "RunID", "Uptime", "Clients", "UsedMemory", "Uncounted", "Backlog", "Policy", "SaveStops", "FullSyncs",
-		"Snapshot", "Commands", "Errors", "ErrorCounts", "LinkIdle", "AOFSize", "Changes", "LastSave", "BacklogSize", "BacklogStart", "excusable")
+		"Snapshot", "Commands", "Errors", "ErrorCounts", "LinkIdle", "AOFSize", "Changes", "LastSave", "BacklogSize", "BacklogStart",
+		"Time", "excusable")
 	zeros, installed := strings.Repeat("0", 40), enginetest.Installed(t)
 	want := redis.Info{
 		Engine: installed.Name, Version: installed.Version.String(), Role: fleet.RoleMaster,

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // markKey exists while a side is being filled. As a key, it stays consistent with the data across
@@ -37,7 +39,7 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 // memory is freed.
 func (s *Side) Clear(ctx context.Context, mark string) error {
 	err := s.each(ctx, func(ctx context.Context, sh *shard) error {
-		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH", "SYNC"}} // hazard E12
+		commands := []command{{"FLUSHALL", "ASYNC"}, {redis.OwnFlushMarker}, {"FUNCTION", "FLUSH", "SYNC"}} // hazard E12
 		if sh == s.shardOf(markKey) && mark != "" {
 			commands = append(commands, command{"SET", markKey, mark})
 		}
@@ -46,7 +48,8 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 			return err
 		}
 		for i, r := range replies {
-			if err := r.Err(); err != nil && (i == 0 || !isUnknownCommand(err) && !isOOM(err)) {
+			err := r.Err()
+			if err != nil && commands[i][0] != redis.OwnFlushMarker && (i == 0 || !isUnknownCommand(err) && !isOOM(err)) {
 				return sh.wrapError(ctx, commands[i][0], err)
 			}
 		}
