@@ -70,6 +70,8 @@ func handlerOf(name []byte) (h handler, inTurn bool) {
 		return (*session).handleScan, false
 	case "publish", "spublish":
 		return (*session).handlePublish, false
+	case "flushall", "flushdb":
+		return (*session).handleFlush, false
 	case "sync", "psync", "replconf":
 		return (*session).refuseDirectOnly, false
 	case "post", "host:":

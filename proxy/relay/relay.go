@@ -24,6 +24,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/ha/traffic"
 	"github.com/redfleet/redfleet/proxy/poll"
 )
 
@@ -95,6 +96,7 @@ type Relay struct {
 	stats             Stats
 	impact            ClientImpact
 	samples           []*sample
+	flushes           []traffic.Flush
 	closedLog, tlsLog logThrottle
 	scratch           scratch
 	pool              pool

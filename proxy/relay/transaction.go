@@ -31,6 +31,8 @@ type transaction struct {
 	Unknown, SetsState bool
 	// NonWrites counts the commands that lack the request flag writes. Earlier releases hand over 0.
 	NonWrites int
+	// Flush is the name of its last FLUSHALL or FLUSHDB.
+	Flush string
 }
 
 const (
@@ -86,6 +88,8 @@ func (s *session) handleInTransaction(c call) bool {
 		if !slices.Contains(allowed, c.sub()) {
 			errText = "ERR Command not allowed inside a transaction"
 		}
+	case "flushall", "flushdb":
+		t.Flush = c.name
 	case "set":
 		if answeredTwice(c) {
 			errText = badDigest
@@ -197,7 +201,9 @@ func (s *session) endTransaction(c call) bool {
 	case t.Crosses:
 		s.refuse(crossSlot)
 	default:
-		s.sendTransaction(t)
+		if s.sendTransaction(t); t.Flush != "" {
+			s.recordFlush(s.queue.tail, t.Flush)
+		}
 		return true
 	}
 	s.clearWatch()
