@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/usage"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -18,7 +20,12 @@ import (
 const (
 	maxClients = 1000
 	// sampleTimeout bounds the whole sample, and samplePoll is the time between two checks for the proxies' answers.
-	sampleTimeout, samplePoll = 4 * time.Second, 100 * time.Millisecond
+	sampleTimeout, samplePoll = 5 * time.Second, 100 * time.Millisecond
+	// requestInterval is the time between two repeats of a request, which reach the proxies that register late. Only
+	// maxRepeaters servers of a cluster repeat it, because the bus carries each one to all servers.
+	requestInterval, maxRepeaters = 500 * time.Millisecond, 3
+	// minSampled is the least number of clients that a proxy returns, because a client may add up across proxies.
+	minSampled = 100
 	// maxMonitored is shared by a group's servers, but each gets minMonitored. They limit the commands read from MONITOR.
 	maxMonitored, minMonitored = 120_000, 2000
 )
@@ -46,10 +53,20 @@ type MissingClients struct {
 	Proxy   string     `json:"proxy,omitempty"`
 	Server  fleet.Addr `json:"server,omitzero"`
 	Problem string     `json:"problem"`
+	// ConnectionsOnly is true if the server's agent has listed its connections. Their traffic is still missing.
+	ConnectionsOnly bool `json:"connections_only,omitempty"`
 }
 
-// Clients samples the traffic of a group's proxies and servers, and returns the busiest clients and keys. It fails only
-// if none of them responds.
+// Source names the proxy or server.
+func (m MissingClients) Source() string {
+	if m.Proxy != "" {
+		return "proxy " + m.Proxy
+	}
+	return "server " + m.Server.String()
+}
+
+// Clients samples the traffic of a group's proxies and servers, and returns the busiest clients and keys. It fails if a
+// master cannot be sampled and no client was seen elsewhere.
 func (c *Client) Clients(ctx context.Context, r ClientsRequest, ui UI) (_ *ClientList, err error) {
 	s := c.Begin("clients", ui)
 	defer s.end(&err)
@@ -71,27 +88,73 @@ func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*C
 	group := g.Record.Name
 	s.progressf("sampling the traffic of group %s for %s", group, traffic.ProxyWindow)
 	proxies := proxiesToSample(g.State, group)
-	sm := &sampling{Servers: g.Servers, request: time.Now(), count: count, proxies: proxies, answers: map[string]traffic.ProxySample{}}
+	sm := &sampling{Servers: g.Servers, request: time.Now(), count: max(count, minSampled), proxies: proxies,
+		answers: map[string]traffic.ProxySample{}}
 	servers, failures := sm.run(ctx)
+	list, silent := &ClientList{Fleet: s.name, Group: group, At: sm.request}, map[string]string{}
+	list.Missing = s.listThroughAgents(ctx, g, servers, failures)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if len(failures) > 0 && !slices.Contains(failures, nil) && len(sm.answers) == 0 {
-		return nil, fmt.Errorf("no server of group %q returned its clients: %w; see: redfleet status %[1]s", group, failures[0])
+	clusterShards := g.only(group).Groups[0].Shards
+	masters := len(slices.DeleteFunc(slices.Clone(servers), func(s traffic.ServerSample) bool { return !s.Master }))
+	masterMissing := len(list.Missing) > 0 && masters < max(1, len(clusterShards))
+	if masterMissing && masters == 0 { // replicas do not know the times of most commands
+		for i := range servers {
+			servers[i].Total, servers[i].Recent = nil, nil
+		}
 	}
-	list, silent := &ClientList{Fleet: s.name, Group: group, At: sm.request}, map[string]string{}
 	for _, p := range proxies {
 		if _, answered := sm.answers[p.name]; !answered {
 			list.Missing, silent[p.host] = append(list.Missing, MissingClients{Proxy: p.name, Problem: p.whySilent}), p.name
 		}
 	}
-	for i, err := range failures {
-		if err != nil {
-			list.Missing = append(list.Missing, MissingClients{Server: sm.Addrs[i], Problem: err.Error()})
+	list.Ranking = traffic.Merge(count, sm.answers, silent, servers)
+	if masterMissing && len(list.Clients) == 0 {
+		var problems []string
+		for _, m := range list.Missing {
+			problems = append(problems, m.Source()+": "+m.Problem)
+		}
+		return nil, fmt.Errorf("no client of group %q could be sampled:\n  - %s\nsee: redfleet status %[1]s", group,
+			strings.Join(problems, "\n  - "))
+	}
+	for i, k := range list.Keys {
+		slot, known := k.Slot()
+		if at := slices.IndexFunc(clusterShards, func(s fleet.ShardStatus) bool { return s.Slots.Has(slot) }); known && at >= 0 {
+			list.Keys[i].Shard = new(clusterShards[at].Shard)
 		}
 	}
-	list.Ranking = traffic.Merge(count, sm.answers, silent, servers)
 	return list, nil
+}
+
+// listThroughAgents describes the servers that failed, and replaces their samples with their agents' lists of
+// connections if possible. With TLS, a server at maxclients gives no reason, so it tries this after any failure.
+func (s *Session) listThroughAgents(ctx context.Context, g LiveGroup, samples []traffic.ServerSample, failures []error) []MissingClients {
+	ctx, cancel := context.WithTimeout(ctx, topTimeout)
+	defer cancel()
+	members, _ := serversOf(g.only(g.Record.Name))
+	missing := make([]MissingClients, len(failures))
+	var all sync.WaitGroup
+	for i, failure := range failures {
+		if failure == nil {
+			continue
+		}
+		m := &missing[i]
+		m.Server, m.Problem = g.Servers.Addrs[i], failure.Error()
+		for _, member := range members[g.Record.Name] {
+			if agent := g.World.Reports[member.Node]; member.Addr == m.Server && agent.Alive {
+				all.Go(func() {
+					var err error
+					samples[i], err = usage.FetchConnections(ctx, s.dialer, agent.Report, m.Server, g.Servers.Password)
+					if m.ConnectionsOnly = err == nil; err != nil && strings.Contains(m.Problem, "max number of clients") {
+						m.Problem += "; its agent cannot list the connections either: " + err.Error()
+					}
+				})
+			}
+		}
+	}
+	all.Wait()
+	return slices.DeleteFunc(missing, func(m MissingClients) bool { return m.Problem == "" })
 }
 
 // sampledProxy is a proxy that may have clients. awaited is false if it is not expected to answer.
@@ -152,7 +215,7 @@ func (sm *sampling) run(ctx context.Context) ([]traffic.ServerSample, []error) {
 	samples, failures := make([]traffic.ServerSample, len(sm.Addrs)), make([]error, len(sm.Addrs))
 	var all sync.WaitGroup
 	for i, addr := range sm.Addrs {
-		all.Go(func() { sm.queryProxies(ctx, addr) })
+		all.Go(func() { sm.queryProxies(ctx, addr, !sm.Cluster || i < maxRepeaters) })
 		all.Go(func() {
 			_ = ctxtime.Sleep(ctx, traffic.ServerDelay) // SampleServer reports a cancellation
 			samples[i], failures[i] = sm.Network.SampleServer(ctx, addr, sm.Password, redis.SampleOptions{
@@ -165,13 +228,16 @@ func (sm *sampling) run(ctx context.Context) ([]traffic.ServerSample, []error) {
 
 // queryProxies requests samples through one server, and collects the answers there.
 // After an error, its proxies count as silent.
-func (sm *sampling) queryProxies(ctx context.Context, addr fleet.Addr) {
+func (sm *sampling) queryProxies(ctx context.Context, addr fleet.Addr, repeat bool) {
 	server := sm.Network.Server(addr, sm.Password)
 	defer server.Close()
-	if server.RequestSamples(ctx, sm.Password, sm.request, sm.count) != nil {
-		return
+	for i := range traffic.ProxyWindow / requestInterval {
+		if (i == 0 || repeat) && server.RequestSamples(ctx, sm.Password, sm.request, sm.count) != nil {
+			return
+		}
+		_ = ctxtime.Sleep(ctx, requestInterval) // a cancellation ends the loop below
 	}
-	for wait := traffic.ProxyWindow + samplePoll; ctxtime.Sleep(ctx, wait) == nil; wait = samplePoll {
+	for ctxtime.Sleep(ctx, samplePoll) == nil {
 		if answers, err := server.ProxySamples(ctx, sm.Password, sm.request); sm.add(answers) || err != nil {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -65,6 +66,7 @@ func (c *Client) SlowLog(ctx context.Context, r SlowLogRequest, ui UI) (_ *SlowL
 		return nil, fmt.Errorf("no server of group %q returned its slow log: %w", r.Group, err)
 	}
 	log := &SlowLog{Fleet: s.name, Group: r.Group, Entries: append([]stats.SlowEntry{}, stats.Newest(slices.Concat(entries...), r.Count)...)}
+	markProxyHosts(log.Entries, proxiesToSample(g.State, r.Group))
 	for i, err := range failures {
 		if err != nil {
 			log.Unanswered = append(log.Unanswered, servers[i].Addr)
@@ -72,6 +74,29 @@ func (c *Client) SlowLog(ctx context.Context, r SlowLogRequest, ui UI) (_ *SlowL
 		}
 	}
 	return log, nil
+}
+
+// markProxyHosts sets MaybeProxy. A proxy's dedicated connections carry the names of its clients, so only the host
+// reveals them.
+func markProxyHosts(entries []stats.SlowEntry, proxies []sampledProxy) {
+	hostOf := func(e stats.SlowEntry) string {
+		host, _, _ := net.SplitHostPort(e.Client)
+		return host
+	}
+	proxyAt := map[string]string{}
+	for _, p := range proxies {
+		proxyAt[p.host] = p.name
+	}
+	for _, e := range entries {
+		if e.Proxy != "" {
+			proxyAt[hostOf(e)] = e.Proxy
+		}
+	}
+	for i, e := range entries {
+		if e.Proxy == "" && hostOf(e) != "" {
+			entries[i].MaybeProxy = proxyAt[hostOf(e)]
+		}
+	}
 }
 
 // openForData is OpenGroup for a command that shows keys or values. Its errors name the missing role or key.

@@ -105,6 +105,8 @@ func Run(ctx context.Context, o Options) error {
 	a.handleProbes(server.mux)
 	server.mux.Handle(wakeRoute, &wakeHandler{updates: a.updates, restart: a.client.RestartWatches, now: a.now, log: a.log})
 	server.mux.Handle("GET "+usage.Path, httpd.RequireTLS(a.exported.usage.Handler(a.now, a.exported.instances.SlowLog)))
+	server.mux.Handle("GET "+usage.ConnectionsPath,
+		httpd.RequireTLS(usage.ConnectionsHandler(a.now, &a.exported.masters, &a.exported.mastersInUse)))
 	server.mux.Handle("POST /directives/", directives.HandlerAt(a.key, a.cfg.EnginePaths()))
 	server.listener = httpd.DetectTLS(server.listener, a.httpsConfig())
 	group, ctx := errgroup.WithContext(ctx)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"runtime"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ type metricsState struct {
 	usage     usage.Recorder
 	// masters holds the connections for usage to the master of each server.
 	masters export.Exporter
+	// mastersInUse makes their users take turns, because a master at maxclients accepts no second connection.
+	mastersInUse sync.Mutex
 	// consulUp is true while the goal watch works.
 	consulUp atomic.Bool
 	// polledAt is when the last poll finished, in Unix milliseconds.
@@ -69,7 +72,9 @@ func (a *agent) updateExporter(seen map[fleet.InstanceID]observe.Seen) {
 // sampleMasters measures the master of each server for the statistics, until ctx is done.
 func (a *agent) sampleMasters(ctx context.Context) error {
 	for !a.outside.NoSampling && ctxtime.Sleep(ctx, time.Second) == nil {
+		a.exported.mastersInUse.Lock()
 		a.exported.masters.Each(func(t export.Target, master *redis.StatsClient) { a.exported.usage.Sample(ctx, a.now, t.ID, master) })
+		a.exported.mastersInUse.Unlock()
 	}
 	return nil
 }

@@ -116,6 +116,7 @@ func (p *proxy) startGroup(ctx context.Context, f frontend, b bequest) *group {
 	g.relay.ResumeHandshakes(handshakes)
 	g.running.Go(func() { g.watcher.Run(ctx, g.relay) })
 	g.running.Go(func() { g.watcher.PublishClients(ctx) })
+	g.running.Go(func() { g.watcher.ListenAtReplica(ctx) })
 	g.adopt(b)
 	return g
 }

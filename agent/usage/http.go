@@ -28,7 +28,7 @@ const (
 	// slowLogTimeout keeps a busy server from delaying the other figures.
 	slowLogTimeout = 500 * time.Millisecond
 	writeTimeout   = 10 * time.Second
-	maxResponse    = 16 << 20
+	maxResponse    = 64 << 20
 )
 
 // SlowLogReader returns a server's newest slow log entries. It must omit the arguments, because the agent's port
@@ -49,10 +49,14 @@ func (r *Recorder) Handler(now func() time.Time, slowLog SlowLogReader) http.Han
 			}
 		}
 		asking.Wait()
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(readings) // the caller reports an incomplete response
+		writeJSON(w, readings)
 	})
+}
+
+func writeJSON(w http.ResponseWriter, response any) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(response) // the caller reports an incomplete response
 }
 
 // Fetch queries the agent that wrote a report. See [Path] for group.
@@ -66,7 +70,8 @@ func FetchVia(ctx context.Context, via redis.Dialer, agent fleet.Report, group s
 		return nil, errors.New("the agent is too old to keep statistics; upgrade redfleet on this node")
 	}
 	host, _, _ := net.SplitHostPort(agent.HTTPAddress())
-	readings, err := fetchFrom(ctx, via, agent.HTTPAddress(), agent, group)
+	var readings []stats.Reading
+	err := fetchFrom(ctx, via, agent, Path, url.Values{"group": {group}}, &readings)
 	own := func(r stats.Reading) bool { return r.Addr.Host == agent.Address || r.Addr.Host == agent.Hostname }
 	if isLoopback(host) && !isLoopback(agent.Address) && !slices.ContainsFunc(readings, own) { // this is another host
 		return nil, errors.New("the agent listens only on loopback; change http in its agent.toml")
@@ -79,8 +84,8 @@ func isLoopback(host string) bool {
 	return host == "localhost" || ip.IsLoopback()
 }
 
-func fetchFrom(ctx context.Context, via redis.Dialer, address string, agent fleet.Report, group string) (readings []stats.Reading, _ error) {
-	to := url.URL{Scheme: "http", Host: address, Path: Path, RawQuery: url.Values{"group": {group}}.Encode()}
+func fetchFrom(ctx context.Context, via redis.Dialer, agent fleet.Report, path string, query url.Values, response any) error {
+	to := url.URL{Scheme: "http", Host: agent.HTTPAddress(), Path: path, RawQuery: query.Encode()}
 	// A bare transport uses no HTTP proxy and follows no redirect.
 	transport := &http.Transport{DisableKeepAlives: true}
 	if via != nil {
@@ -92,24 +97,28 @@ func fetchFrom(ctx context.Context, via redis.Dialer, address string, agent flee
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, to.String(), nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, explain(ctx, to.Host, err)
+		return explain(ctx, to.Host, err)
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusBadRequest:
-		return nil, errors.New("the agent has https = true, but no certificate, because no group on its node uses TLS")
+		return errors.New("the agent has https = true, but no certificate, because no group on its node uses TLS")
+	case http.StatusNotFound:
+		return fmt.Errorf("the agent at %s is too old for this request; upgrade redfleet on its node", to.Host)
+	case http.StatusForbidden:
+		return fmt.Errorf("the agent at %s has no connection to this server with the group's password", to.Host)
 	default:
-		return nil, fmt.Errorf("the agent at %s responded with status %d", to.Host, resp.StatusCode)
+		return fmt.Errorf("the agent at %s responded with status %d", to.Host, resp.StatusCode)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&readings); err != nil {
-		return nil, explain(ctx, to.Host, err)
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(response); err != nil {
+		return explain(ctx, to.Host, err)
 	}
-	return readings, nil
+	return nil
 }
 
 func explain(ctx context.Context, address string, err error) error {

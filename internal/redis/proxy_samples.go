@@ -19,6 +19,10 @@ import (
 // sampleNoticeFormat holds the number of clients and keys, and a timestamp that identifies the request.
 const sampleNoticeFormat = "sample %d %d"
 
+// sampleRequestChannel repeats the requests for proxies that listen at a replica. They cannot use noticeChannel there,
+// whose subscribers would count as registered after a promotion.
+const sampleRequestChannel = clientsChannel + "requests"
+
 func sampleChannel(request time.Time) string {
 	return fmt.Sprintf("%ssample:%d:", clientsChannel, request.UnixMicro())
 }
@@ -34,8 +38,15 @@ func SamplePassword(password string) string {
 // RequestSamples makes the proxies sample their n busiest clients and keys. They ignore a repeated request.
 func (s *Server) RequestSamples(ctx context.Context, password string, request time.Time, n int) error {
 	notice := fmt.Sprintf(sampleNoticeFormat, n, request.UnixMicro())
-	_, err := s.do(ctx, "PUBLISH", noticeChannel, notice+" "+sign(digestOf(SamplePassword(password)), notice))
+	notice += " " + sign(digestOf(SamplePassword(password)), notice)
+	_, err := s.pipelineAll(ctx, "PUBLISH",
+		[][]any{command("PUBLISH", noticeChannel, notice), command("PUBLISH", sampleRequestChannel, notice)})
 	return err
+}
+
+// AttendSamples subscribes to the requests of RequestSamples, without registering the proxy.
+func (n Network) AttendSamples(ctx context.Context, at fleet.Addr, password string) (*Presence, error) {
+	return n.attend(ctx, at, password, sampleRequestChannel)
 }
 
 // LeaveSample leaves a proxy's answer on a server until withdraw is called, which is safe also after an error.

@@ -28,12 +28,11 @@ type SampleOptions struct {
 func (n Network) SampleServer(ctx context.Context, addr fleet.Addr, password string, o SampleOptions) (sample traffic.ServerSample, _ error) {
 	server := n.Server(addr, password)
 	defer server.Close()
-	replies, err := server.pipelineAll(ctx, "CLIENT LIST", [][]any{command("INFO", "server"), command("COMMAND"), command("CLIENT", "LIST")})
+	replies, err := server.pipelineAll(ctx, "CLIENT LIST", [][]any{command("INFO", "ALL"), command("COMMAND"), command("CLIENT", "LIST")})
 	if err != nil {
 		return sample, err
 	}
-	info, table, all, listedAt := Fields{}, map[string]Command{}, sampledConnections{}, time.Now()
-	eachInfoLine(text(replies[0].Val()), info.set)
+	before, table, all, listedAt := parseSampleInfo(replies[0].Val()), map[string]Command{}, sampledConnections{}, time.Now()
 	parseCommands(table, replies[1].Val())
 	for line := range strings.Lines(text(replies[2].Val())) {
 		of := clientFields(line)
@@ -46,29 +45,88 @@ func (n Network) SampleServer(ctx context.Context, addr fleet.Addr, password str
 		for i, arg := range m.args {
 			args[i] = []byte(arg)
 		}
-		all.at(m.address).count(m, o.KeyOf(table, args))
+		all.at(m.address).count(m, CommandName(table, args), o.KeyOf(table, args))
 	})
 	if err != nil {
 		return sample, err
 	}
-	list, err := server.do(ctx, "CLIENT", "LIST")
-	for line := range strings.Lines(text(list)) {
+	if replies, err = server.pipelineAll(ctx, "CLIENT LIST", [][]any{command("INFO", "ALL"), command("CLIENT", "LIST")}); err != nil {
+		return sample, err
+	}
+	sample = parseSampleInfo(replies[0].Val())
+	for name, now := range sample.Total {
+		if was := before.Total[name]; now.Calls > was.Calls && now.Micros >= was.Micros { // unless the statistics were reset
+			sample.Recent[name] = traffic.Cost{Calls: now.Calls - was.Calls, Micros: now.Micros - was.Micros}
+		}
+	}
+	for line := range strings.Lines(text(replies[1].Val())) {
 		of := clientFields(line)
 		if c := all[listedAddress(of)]; c != nil {
 			c.Connections++
+			c.Buffered += int64(parseFloat(of["omem"]))
 			if c.identify(of); of["tot-net-out"] != "" {
 				c.BytesOut = new(*cmp.Or(c.BytesOut, new(float64)) + parseFloat(of["tot-net-out"]))
 			}
 		}
 	}
 	delete(all, "lua") // the commands of scripts
-	sample.RunID = info["run_id"]
 	for _, c := range all {
 		if !c.internal && (c.Connections > 0 || c.Commands > 0) {
 			sample.Connections = append(sample.Connections, c.rates(seconds, time.Since(listedAt).Seconds()))
 		}
 	}
-	return sample, err
+	return sample, nil
+}
+
+// ListConnections is like SampleServer, but needs no further connection, and measures no traffic.
+func (c *StatsClient) ListConnections(ctx context.Context) (traffic.ServerSample, error) {
+	replies, err := c.pipelineAll(ctx, "CLIENT LIST", [][]any{command("INFO", "ALL"), command("CLIENT", "LIST")})
+	if err != nil {
+		return traffic.ServerSample{}, err
+	}
+	sample := parseSampleInfo(replies[0].Val())
+	for line := range strings.Lines(text(replies[1].Val())) {
+		of := clientFields(line)
+		one := sampledConnection{Client: traffic.Client{Address: listedAddress(of), Connections: 1, Unmeasured: true,
+			Buffered: int64(parseFloat(of["omem"]))}}
+		if one.identify(of); !one.internal {
+			sample.Connections = append(sample.Connections, traffic.Connection{Client: one.Client})
+		}
+	}
+	return sample, nil
+}
+
+// parseSampleInfo returns the part of a sample that is in INFO ALL.
+func parseSampleInfo(reply any) traffic.ServerSample {
+	info := Fields{}
+	eachInfoLine(text(reply), info.set)
+	sample := traffic.ServerSample{RunID: info["run_id"], Master: info["role"] == "master", Total: traffic.Costs{}, Recent: traffic.Costs{}}
+	for field, value := range info {
+		if name, ok := strings.CutPrefix(field, "cmdstat_"); ok {
+			of := FieldsOf(value)
+			sample.Total[strings.ToLower(name)] = traffic.Cost{Calls: parseFloat(of["calls"]), Micros: parseFloat(of["usec"])}
+		}
+	}
+	return sample
+}
+
+// CommandName returns a command's name in INFO commandstats. It names only what is in the table, because a mistyped
+// command or subcommand could be a password.
+func CommandName(table map[string]Command, args [][]byte) string {
+	const longest = 64
+	word := func(i int) string { return strings.ToLower(string(args[i][:min(len(args[i]), longest)])) }
+	name := word(0)
+	c, known := table[name]
+	if !known {
+		return "(unknown)"
+	}
+	if c.Container && len(args) > 1 {
+		full := name + "|" + word(1)
+		if _, known := table[full]; known {
+			return full
+		}
+	}
+	return name
 }
 
 func parseFloat(text string) float64 {
@@ -88,7 +146,8 @@ type sampledConnections map[string]*sampledConnection
 
 func (all sampledConnections) at(address string) *sampledConnection {
 	if all[address] == nil {
-		all[address] = &sampledConnection{Client: traffic.Client{Address: address}, keys: map[traffic.Key]int{}}
+		all[address] = &sampledConnection{Client: traffic.Client{Address: address}, keys: map[traffic.Key]int{},
+			calls: map[string]int{}}
 	}
 	return all[address]
 }
@@ -97,6 +156,7 @@ func (all sampledConnections) at(address string) *sampledConnection {
 type sampledConnection struct {
 	traffic.Client
 	keys       map[traffic.Key]int
+	calls      map[string]int
 	sentBefore float64
 	// internal marks redfleet, Sentinel and other servers, but not a proxy's connections for its clients.
 	internal bool
@@ -112,8 +172,9 @@ func (c *sampledConnection) identify(of map[string]string) {
 }
 
 // count records a command. The commands are all that is known of a connection that closes before it is listed.
-func (c *sampledConnection) count(m monitored, key []byte) {
+func (c *sampledConnection) count(m monitored, name string, key []byte) {
 	c.Commands++
+	c.calls[name]++
 	c.BytesIn += float64(len("*\r\n") + len(strconv.Itoa(len(m.args))))
 	for _, arg := range m.args {
 		c.BytesIn += float64(len("$\r\n\r\n") + len(strconv.Itoa(len(arg))) + len(arg))
@@ -121,10 +182,10 @@ func (c *sampledConnection) count(m monitored, key []byte) {
 	if key != nil {
 		c.keys[traffic.Key{Name: traffic.Shorten(key), DB: m.db}]++
 	}
-	switch name, n := strings.ToLower(m.args[0]), len(m.args); {
-	case name == "restore-asking": // slot migration
+	switch word, n := strings.ToLower(m.args[0]), len(m.args); {
+	case word == "restore-asking": // slot migration
 		c.internal = true
-	case (name == "hello" || name == "client") && n > 2 && strings.EqualFold(m.args[n-2], "setname"):
+	case (word == "hello" || word == "client") && n > 2 && strings.EqualFold(m.args[n-2], "setname"):
 		c.identify(map[string]string{"name": m.args[n-1], "user": c.User})
 	}
 }
@@ -133,6 +194,7 @@ func (c *sampledConnection) count(m monitored, key []byte) {
 func (c *sampledConnection) rates(monitored, listed float64) traffic.Connection {
 	out := traffic.Connection{Client: c.Client}
 	out.Connections, out.Commands, out.BytesIn = max(c.Connections, 1), c.Commands/monitored, c.BytesIn/monitored
+	out.Main = traffic.Rates(c.calls, monitored)
 	if c.BytesOut != nil {
 		out.BytesOut = new(max(*c.BytesOut-c.sentBefore, 0) / listed)
 	}

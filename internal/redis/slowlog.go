@@ -73,6 +73,11 @@ func parseSlowLog(reply any, withArguments bool) (entries []stats.SlowEntry) {
 				e.Arguments = append(e.Arguments, text(word))
 			}
 			e.Arguments, e.Client = withoutPasswords(e.Command, e.Arguments), text(fields[4])
+			if proxy, shared := strings.CutPrefix(text(fields[5]), traffic.LinkPrefix); shared {
+				e.Proxy = proxy
+			} else {
+				e.ClientName = traffic.Shorten(text(fields[5]))
+			}
 		}
 		entries = append(entries, e)
 	}

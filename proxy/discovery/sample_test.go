@@ -136,3 +136,55 @@ func TestServerSampleOnEachEngine(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+// TestSampleWhileTheMasterIsInTrouble requests a sample at the replica only. It also checks the commands and unread
+// replies of the clients.
+func TestSampleWhileTheMasterIsInTrouble(t *testing.T) {
+	t.Parallel()
+	for name, trouble := range map[string]func(*testing.T, proxytest.Server){
+		"maxclients": func(_ *testing.T, master proxytest.Server) { master.Do("CONFIG", "SET", "maxclients", "1") },
+		"blocked":    func(t *testing.T, master proxytest.Server) { t.Cleanup(master.Freeze()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newGroup(t)
+			p := start(t, g.route)
+			var listening sync.WaitGroup
+			listening.Go(func() { p.ListenAtReplica(t.Context()) })
+			t.Cleanup(listening.Wait)
+			p.await(t, fleet.RouteIdle)
+			deaf, cron := namedClient(t, p.Writes, "deaf"), namedClient(t, p.Writes, "cron")
+			g.master.Do("SET", "large", strings.Repeat("x", 1<<20))
+			deaf.Send(slices.Repeat([]string{"GET large"}, 16)...)
+			waittest.For(t, waittest.Limit, "the proxy holds unread replies, and listens at the replica", func() bool {
+				return p.Relay.Stats().Buffered > 2<<20 && strings.Contains(fmt.Sprint(g.replica.Do("PUBSUB", "CHANNELS")), ":requests")
+			})
+			want := "deaf has unread replies"
+			if name == "maxclients" {
+				keepSending(t, cron, "OBJECT ENCODING large")
+				keepSending(t, namedClient(t, p.Writes, "typo"), "a-password")
+				want = "cron object|encoding, " + want + ", typo (unknown)"
+			}
+			trouble(t, g.master)
+
+			replica, request := dial(t, g.replica), time.Now()
+			errtest.Must(t, replica.RequestSamples(t.Context(), proxytest.Password, request, 10))
+			var answers []traffic.ProxySample
+			waittest.For(t, waittest.Limit, "the proxy answers", func() bool {
+				answers, _ = replica.ProxySamples(t.Context(), proxytest.Password, request)
+				return len(answers) > 0
+			})
+			var got []string
+			for _, c := range answers[0].Clients {
+				if c.Buffered > 1<<20 {
+					got = append(got, c.Name+" has unread replies")
+				} else if len(c.Main) > 0 {
+					got = append(got, c.Name+" "+c.Main[0].Command)
+				}
+			}
+			if slices.Sort(got); strings.Join(got, ", ") != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}

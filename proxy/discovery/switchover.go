@@ -157,7 +157,7 @@ func (w *Watcher) unregister() {
 func (w *Watcher) handleNotice(ctx context.Context, hold redis.Hold, err error) {
 	now := time.Now()
 	if err == nil && hold.Sample > 0 {
-		w.answerSampleRequest(ctx, hold)
+		w.answerSampleRequest(ctx, hold, w.registeredAt)
 		return
 	}
 	if passwords, _ := w.keys.all(); err == nil && !w.verifyNotice(hold, now, passwords) {

@@ -30,7 +30,11 @@ type sample struct {
 	links   map[string][]string
 }
 
-type usage struct{ commands, bytesIn, bytesOut int }
+type usage struct {
+	commands, bytesIn, bytesOut int
+	// calls counts the commands by name.
+	calls map[string]int
+}
 
 // Sample counts the traffic for a while, and returns the n busiest clients and keys. It returns false if too many
 // samples are running, or if ctx or the relay ends first.
@@ -59,19 +63,21 @@ func (r *Relay) Sample(ctx context.Context, window time.Duration, n int) (_ traf
 		return traffic.ProxySample{}, false
 	}
 	seconds := ended.Sub(began).Seconds()
-	result := traffic.ProxySample{Proxy: r.Name, Keys: sm.keys.Hottest(n, seconds), Links: sm.links}
-	result.Clients, result.Omitted = sm.clients.Busiest(n)
-	for i := range result.Clients {
-		c := &result.Clients[i]
+	for _, c := range sm.clients {
 		c.Commands, c.BytesIn, *c.BytesOut = c.Commands/seconds, c.BytesIn/seconds, *c.BytesOut/seconds
+		for i := range c.Main {
+			c.Main[i].Rate /= seconds
+		}
 	}
+	result := sm.clients.Summarize(n)
+	result.Proxy, result.Keys, result.Links = r.Name, sm.keys.Hottest(n, seconds), sm.links
 	return result, true
 }
 
 func (sm *sample) usageOf(s *session) *usage {
 	u := sm.usage[s]
 	if u == nil {
-		u = &usage{}
+		u = &usage{calls: map[string]int{}}
 		sm.usage[s] = u
 	}
 	return u
@@ -81,6 +87,8 @@ func (sm *sample) countCommand(s *session, raw []byte) {
 	u := sm.usageOf(s)
 	u.commands++
 	u.bytesIn += len(raw)
+	var words [2][]byte
+	u.calls[redis.CommandName(s.relay.route.Commands, resp.Args(words[:0], raw, len(words)))]++
 	if s.Login.In && sm.keys.Pick() {
 		sm.keys.Count(s.Login.DB, KeyOf(s.relay.route.Commands, resp.Args(nil, raw, maxKeyIndex)))
 	}
@@ -104,11 +112,12 @@ func KeyOf(table map[string]redis.Command, args [][]byte) []byte {
 // addSession moves a session's usage to its client. It skips a closed session that did nothing.
 func (sm *sample) addSession(s *session) {
 	u := *cmp.Or(sm.usage[s], &usage{})
-	if delete(sm.usage, s); s.closed && u == (usage{}) {
+	if delete(sm.usage, s); s.closed && u.commands == 0 && u.bytesOut == 0 {
 		return
 	}
 	c := traffic.Client{Address: traffic.UnixSocket, Name: traffic.Shorten(s.Name), Connections: 1,
-		Commands: float64(u.commands), BytesIn: float64(u.bytesIn), BytesOut: new(float64(u.bytesOut))}
+		Commands: float64(u.commands), BytesIn: float64(u.bytesIn), BytesOut: new(float64(u.bytesOut)),
+		Main: traffic.Rates(u.calls, 1), Buffered: int64(s.out.size)}
 	if !s.Socket {
 		c.Address = s.remote.String()
 	}

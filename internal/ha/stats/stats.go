@@ -94,6 +94,12 @@ type SlowEntry struct {
 	// Arguments and Client are set only by `slowlog`. Redis truncates long argument lists and values.
 	Arguments []string `json:"arguments,omitempty"`
 	Client    string   `json:"client,omitempty"`
+	// ClientName is from `CLIENT SETNAME`. It and the two fields below are set only by `slowlog`.
+	ClientName string `json:"client_name,omitempty"`
+	// Proxy names the proxy through whose shared connection the command came. The client is then the proxy's address.
+	Proxy string `json:"proxy,omitempty"`
+	// MaybeProxy names a proxy on the client's host. The command may have come through one of its dedicated connections.
+	MaybeProxy string `json:"maybe_proxy,omitempty"`
 }
 
 // SlowEntries is the number of slow log entries that an agent serves per server, and that a Group holds.

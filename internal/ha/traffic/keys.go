@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Key is a key with its load.
@@ -13,6 +17,18 @@ type Key struct {
 	DB   int    `json:"db"`
 	// Commands estimates the commands that have it as their first key.
 	Commands float64 `json:"commands_per_s"`
+	// Shard is set in a cluster, unless the name is cut and what remains has no hash tag.
+	Shard *int `json:"shard,omitempty"`
+}
+
+// Slot returns the key's slot. ok is false if too much of the name has been cut.
+func (k Key) Slot() (slot int, ok bool) {
+	name := k.Name
+	if raw, err := strconv.Unquote(name); err == nil && cmp.Or(display(raw), `""`) == name {
+		name = raw
+	}
+	_, rest, _ := strings.Cut(name, "{")
+	return fleet.SlotOf(name), len(name) <= maxText || strings.Index(rest, "}") > 0
 }
 
 type keyID struct {
@@ -27,7 +43,7 @@ func hottest(keys []Key, n int) []Key {
 		sums[keyID{cmp.Or(display(k.Name), `""`), k.DB}] += k.Commands
 	}
 	for id, sum := range sums {
-		all = append(all, Key{id.name, id.db, sum})
+		all = append(all, Key{Name: id.name, DB: id.db, Commands: sum})
 	}
 	slices.SortFunc(all, func(a, b Key) int {
 		return cmp.Or(cmp.Compare(b.Commands, a.Commands), cmp.Compare(a.Name, b.Name), cmp.Compare(a.DB, b.DB))
@@ -70,7 +86,7 @@ func (s *KeySampler) Hottest(n int, seconds float64) []Key {
 	var keys []Key
 	for id, c := range s.counts {
 		if c.picks >= minPicks || s.picks <= halveAfter {
-			keys = append(keys, Key{id.name, id.db, float64(c.commands) / seconds})
+			keys = append(keys, Key{Name: id.name, DB: id.db, Commands: float64(c.commands) / seconds})
 		}
 	}
 	return hottest(keys, n)

@@ -13,7 +13,10 @@ type ProxySample struct {
 	Proxy   string
 	Clients []Client
 	Omitted int
-	Keys    []Key
+	// OmittedCommands has the commands of the omitted clients. Here and in Clients, all commands are listed, with their
+	// names in INFO commandstats.
+	OmittedCommands []CommandRate
+	Keys            []Key
 	// Links has the local addresses of the proxy's connections, by the run ID of their server.
 	Links map[string][]string
 }
@@ -22,6 +25,9 @@ type ProxySample struct {
 type ServerSample struct {
 	RunID       string
 	Connections []Connection
+	Master      bool
+	// Total has the costs since the server started, and Recent those during the sample.
+	Total, Recent Costs
 }
 
 // Connection is one connection to a server.
@@ -32,7 +38,8 @@ type Connection struct {
 
 // Ranking has the busiest clients and hottest keys of a group.
 type Ranking struct {
-	// Clients is sorted by load, in which 10 KiB count as one command.
+	// Clients is sorted by load, in which 10 KiB count as one command. It includes the top client by each measure, and so
+	// can be longer than `--count`.
 	Clients []Client `json:"clients"`
 	// Omitted is the number of further clients.
 	Omitted int `json:"omitted"`
@@ -46,12 +53,14 @@ func Merge(n int, proxies map[string]ProxySample, silent map[string]string, serv
 	type link struct{ runID, address string }
 	clients, links, omitted := Clients{}, map[link]bool{}, 0
 	var keys []Key
+	var omittedCommands []CommandRate
 	for name, p := range proxies {
 		for _, c := range p.Clients {
 			c.Proxy, c.MaybeProxy = name, ""
 			clients.Add(c)
 		}
 		keys, omitted = append(keys, p.Keys...), omitted+p.Omitted
+		omittedCommands = addRates(omittedCommands, p.OmittedCommands)
 		for runID, addresses := range p.Links {
 			for _, address := range addresses {
 				links[link{runID, address}] = true
@@ -80,6 +89,7 @@ func Merge(n int, proxies map[string]ProxySample, silent map[string]string, serv
 		clients.Add(c.Client)
 		keys = append(keys, c.Keys...)
 	}
-	busiest, more := clients.Busiest(n)
+	clients.estimateTimes(meanTimes(servers), omittedCommands)
+	busiest, more := clients.busiest(n)
 	return Ranking{Clients: busiest, Omitted: omitted + more, Keys: hottest(keys, n)}
 }

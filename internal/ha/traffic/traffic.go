@@ -3,7 +3,6 @@ package traffic
 
 import (
 	"cmp"
-	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -41,13 +40,19 @@ type Client struct {
 	BytesIn     float64 `json:"bytes_in_per_s"`
 	// BytesOut is null for a direct client if the engine does not count it.
 	BytesOut *float64 `json:"bytes_out_per_s"`
-}
-
-// bytesPerCommand is how much traffic ranks like one command, so that few commands with large values rank high too.
-const bytesPerCommand = 10 << 10
-
-func (c Client) load() float64 {
-	return c.Commands + (c.BytesIn+*cmp.Or(c.BytesOut, new(float64)))/bytesPerCommand
+	// Time estimates the servers' time from the client's commands and their mean times in `INFO commandstats`. It is null
+	// for the clients of an older proxy, and if no master could be queried.
+	Time *float64 `json:"time_ms_per_s"`
+	// TimeShare is the client's part of the time of all clients, from 0 to 1, or null.
+	TimeShare *float64 `json:"time_share"`
+	// Main has the three commands that take the most time.
+	Main []CommandRate `json:"main_commands,omitempty"`
+	// Buffered is the size of the replies that the server or proxy holds because the client has not read them.
+	Buffered int64 `json:"buffered_bytes"`
+	// TopBy lists the measures by which this client is at the top: `time`, `commands`, `bytes`, `connections`, `buffered`.
+	TopBy []string `json:"top_by,omitempty"`
+	// Unmeasured is true if only the connections and the buffered bytes are known.
+	Unmeasured bool `json:"unmeasured,omitempty"`
 }
 
 type identity struct{ host, name, user, proxy string }
@@ -61,6 +66,7 @@ func (all Clients) Add(c Client) {
 	id := identity{hostOf(c.Address), c.Name, c.User, c.Proxy}
 	sum := all[id]
 	if sum == nil {
+		c.Main, c.TopBy = slices.Clone(c.Main), nil
 		all[id] = new(c)
 		return
 	}
@@ -68,22 +74,11 @@ func (all Clients) Add(c Client) {
 	sum.Connections += c.Connections
 	sum.Commands += c.Commands
 	sum.BytesIn += c.BytesIn
+	sum.Buffered += c.Buffered
+	sum.Main, sum.Unmeasured = addRates(sum.Main, c.Main), sum.Unmeasured && c.Unmeasured
 	if c.BytesOut != nil {
 		sum.BytesOut = new(*c.BytesOut + *cmp.Or(sum.BytesOut, new(float64)))
 	}
-}
-
-// Busiest returns the n busiest clients, and the number of the others.
-func (all Clients) Busiest(n int) (busiest []Client, omitted int) {
-	sorted := slices.SortedFunc(maps.Values(all), func(a, b *Client) int {
-		return cmp.Or(cmp.Compare(b.load(), a.load()), cmp.Compare(b.Connections, a.Connections),
-			cmp.Compare(a.Address, b.Address), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Proxy, b.Proxy))
-	})
-	busiest = make([]Client, min(n, len(sorted)))
-	for i := range busiest {
-		busiest[i] = *sorted[i]
-	}
-	return busiest, len(sorted) - len(busiest)
 }
 
 func hostOf(address string) string {

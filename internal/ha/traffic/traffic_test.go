@@ -33,7 +33,11 @@ func describe(r Ranking) string {
 	for _, c := range r.Clients {
 		lines = append(lines, fmt.Sprintf("%s %s proxy=%s maybe=%s %dx %g", c.Address, c.Name, c.Proxy, c.MaybeProxy, c.Connections, c.Commands))
 	}
-	return fmt.Sprintf("%s; %d more; %v", strings.Join(lines, ", "), r.Omitted, r.Keys)
+	var keys []string
+	for _, k := range r.Keys {
+		keys = append(keys, fmt.Sprintf("{%s %d %g}", k.Name, k.DB, k.Commands))
+	}
+	return fmt.Sprintf("%s; %d more; %v", strings.Join(lines, ", "), r.Omitted, keys)
 }
 
 func connection(address, name string, commands float64) Connection {
@@ -51,21 +55,21 @@ func TestMerge(t *testing.T) {
 		servers []ServerSample
 		want    string
 	}{
-		"links are not counted again": {proxies: answer, servers: []ServerSample{{"a", links}},
+		"links are not counted again": {proxies: answer, servers: []ServerSample{{RunID: "a", Connections: links}},
 			want: "app:1 worker proxy=p1 maybe= 1x 30; 0 more; [{k 0 30}]"},
-		"a link's port is used for another server": {proxies: answer, servers: []ServerSample{{"b", links[1:]}},
+		"a link's port is used for another server": {proxies: answer, servers: []ServerSample{{RunID: "b", Connections: links[1:]}},
 			want: "app:1 worker proxy=p1 maybe= 1x 30, p:2 worker proxy= maybe= 1x 10; 0 more; [{k 0 40}]"},
-		"a silent proxy": {servers: []ServerSample{{"a", links}},
+		"a silent proxy": {servers: []ServerSample{{RunID: "a", Connections: links}},
 			want: "p:1 redfleet-proxy-p1 proxy=p1 maybe= 1x 20, p:2 worker proxy= maybe=p1 1x 10; 0 more; [{k 0 30}]"},
-		"a silent proxy without shared links": {silent: map[string]string{"p": "p1"}, servers: []ServerSample{{"a", links[1:]}},
+		"a silent proxy without shared links": {silent: map[string]string{"p": "p1"}, servers: []ServerSample{{RunID: "a", Connections: links[1:]}},
 			want: "p:2 worker proxy= maybe=p1 1x 10; 0 more; [{k 0 10}]"},
 		"a pool is one client": {servers: []ServerSample{
-			{"a", []Connection{connection("[::1]:1", "pool", 2), connection("x:1", "", 3), connection("y:1", "", 1)}},
-			{"b", []Connection{connection("[::1]:2", "pool", 2)}}},
+			{RunID: "a", Connections: []Connection{connection("[::1]:1", "pool", 2), connection("x:1", "", 3), connection("y:1", "", 1)}},
+			{RunID: "b", Connections: []Connection{connection("[::1]:2", "pool", 2)}}},
 			want: "::1 pool proxy= maybe= 2x 4, x:1  proxy= maybe= 1x 3; 1 more; [{k 0 8}]"},
-		"large values rank high": {servers: []ServerSample{{"a", []Connection{app, large}}},
+		"large values rank high": {servers: []ServerSample{{RunID: "a", Connections: []Connection{app, large}}},
 			want: "d:1  proxy= maybe= 1x 1, app:1 worker proxy= maybe= 1x 30; 0 more; [{k 0 30}]"},
-		"names stay text": {servers: []ServerSample{{"a", []Connection{{Client{Address: "x:1", Name: LinkPrefix + "\x1b[2J"}, []Key{{Name: "\xff\u202e"}, {}}}}}},
+		"names stay text": {servers: []ServerSample{{RunID: "a", Connections: []Connection{{Client{Address: "x:1", Name: LinkPrefix + "\x1b[2J"}, []Key{{Name: "\xff\u202e"}, {}}}}}},
 			want: `x:1 "redfleet-proxy-\x1b[2J" proxy="\x1b[2J" maybe= 0x 0; 0 more; [{"" 0 0} {"\xff\u202e" 0 0}]`},
 	} {
 		if got := describe(Merge(2, c.proxies, c.silent, c.servers)); got != c.want {

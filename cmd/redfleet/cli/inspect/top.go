@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/ha/stats"
 )
 
 func newTop(app *cmdutil.App) *cobra.Command {
@@ -56,7 +58,11 @@ func printTop(t *cmdutil.Terminal, top *admin.Top) error {
 
 func newSlowLog(app *cmdutil.App) *cobra.Command {
 	render := func(t *cmdutil.Terminal, log *admin.SlowLog) error {
-		return view.SlowLog(t.Out, log.Entries, time.Local, t.Style())
+		err := view.SlowLog(t.Out, log.Entries, time.Local, t.Style())
+		if err != nil || !slices.ContainsFunc(log.Entries, func(e stats.SlowEntry) bool { return e.Proxy+e.MaybeProxy != "" }) {
+			return err
+		}
+		return t.Printf("\na proxy hides the addresses of its clients; to see who sends these commands, run: redfleet clients %s\n", log.Group)
 	}
 	return cmdutil.Define(app, (*admin.Client).SlowLog, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "slowlog GROUP",
@@ -66,7 +72,9 @@ the admin role, and either the fleet key or --api. Other roles see the entries w
 This command is read-only.
 
 Redis logs commands that take longer than slowlog-log-slower-than, 10 ms by default. The arguments of commands that can
-carry a password are redacted. The commands with which redfleet and Sentinel monitor and configure a server are omitted.`,
+carry a password are redacted. The commands with which redfleet and Sentinel monitor and configure a server are omitted.
+
+An entry that came through a proxy is marked, and has the proxy's address. To find the application, use redfleet clients.`,
 		Example: `  redfleet slowlog sessions
   redfleet slowlog sessions --count 100 -o json`,
 		ValidArgsFunction: cmdutil.CompleteGroups,

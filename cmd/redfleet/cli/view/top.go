@@ -192,11 +192,25 @@ func SlowLog(w io.Writer, entries []stats.SlowEntry, zone *time.Location, s Styl
 		row := table.Row{e.At.In(zone).Format("Jan _2 15:04:05"), fmt.Sprintf("%s:%d", e.Node, e.Addr.Port),
 			fmt.Sprintf("%.1f ms", float64(e.Micros)/1000)}
 		if withClients {
-			row = append(row, e.Client)
+			row = append(row, slowClient(e))
 		}
 		t.AppendRow(append(row, strings.Join(words, " ")))
 	}
 	return write(w, "", t)
+}
+
+func slowClient(e stats.SlowEntry) string {
+	client := e.Client
+	if e.ClientName != "" {
+		client += " " + printable(e.ClientName)
+	}
+	switch {
+	case e.Proxy != "":
+		return client + " (proxy " + printable(e.Proxy) + ")"
+	case e.MaybeProxy != "":
+		return client + " (direct or proxy " + printable(e.MaybeProxy) + ")"
+	}
+	return client
 }
 
 // printable quotes a word that is empty or has spaces, quotes or control characters. Any client can choose it.
