@@ -71,6 +71,7 @@ func (r *Relay) Sample(ctx context.Context, window time.Duration, n int) (_ traf
 	}
 	result := sm.clients.Summarize(n)
 	result.Proxy, result.Keys, result.Links = r.Name, sm.keys.Hottest(n, seconds), sm.links
+	result.Flushes = r.Flushes()
 	return result, true
 }
 

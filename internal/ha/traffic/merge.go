@@ -19,6 +19,8 @@ type ProxySample struct {
 	Keys            []Key
 	// Links has the local addresses of the proxy's connections, by the run ID of their server.
 	Links map[string][]string
+	// Flushes covers the time since the proxy started.
+	Flushes []Flush
 }
 
 // ServerSample has the connections of a server, including those of proxies, but none of redfleet's others.
@@ -45,6 +47,8 @@ type Ranking struct {
 	Omitted int `json:"omitted"`
 	// Keys is sorted by commands.
 	Keys []Key `json:"keys"`
+	// Flushes lists the clients that have flushed data through a proxy since it started, newest first.
+	Flushes []Flush `json:"flushes,omitempty"`
 }
 
 // Merge ranks the n busiest clients and keys, and counts each command once. silent maps the hosts of the proxies that
@@ -54,6 +58,7 @@ func Merge(n int, proxies map[string]ProxySample, silent map[string]string, serv
 	clients, links, omitted := Clients{}, map[link]bool{}, 0
 	var keys []Key
 	var omittedCommands []CommandRate
+	var flushes []Flush
 	for name, p := range proxies {
 		for _, c := range p.Clients {
 			c.Proxy, c.MaybeProxy = name, ""
@@ -61,6 +66,7 @@ func Merge(n int, proxies map[string]ProxySample, silent map[string]string, serv
 		}
 		keys, omitted = append(keys, p.Keys...), omitted+p.Omitted
 		omittedCommands = addRates(omittedCommands, p.OmittedCommands)
+		flushes = mergeFlushes(flushes, name, p.Flushes, n)
 		for runID, addresses := range p.Links {
 			for _, address := range addresses {
 				links[link{runID, address}] = true
@@ -91,5 +97,5 @@ func Merge(n int, proxies map[string]ProxySample, silent map[string]string, serv
 	}
 	clients.estimateTimes(meanTimes(servers), omittedCommands)
 	busiest, more := clients.busiest(n)
-	return Ranking{Clients: busiest, Omitted: omitted + more, Keys: hottest(keys, n)}
+	return Ranking{Clients: busiest, Omitted: omitted + more, Keys: hottest(keys, n), Flushes: flushes}
 }

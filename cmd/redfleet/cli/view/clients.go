@@ -26,7 +26,7 @@ func BusiestClients(w io.Writer, list admin.ClientList, s Style) error {
 	if text != "" {
 		text += "\n"
 	}
-	text += clientTables(list.Ranking, s) + "\n\n" + hotKeys(list.Keys, s)
+	text += clientTables(list.Ranking, s) + "\n\n" + hotKeys(list.Keys, s) + flushingClients(list.Flushes, s)
 	if len(list.ReplicaWriters) > 0 {
 		writers := newTable(s, "address", "name", "user", "replica", "command")
 		for _, c := range list.ReplicaWriters {
