@@ -85,6 +85,10 @@ func TestSampleNamesEachClientOnce(t *testing.T) {
 		if c.Commands > 0 && c.BytesIn > 0 && c.Name != "" {
 			got = append(got, c.Name+" "+c.User+" "+c.Proxy+c.MaybeProxy)
 		}
+		if want, ok := map[string]string{"typo": "(UNKNOWN)", "direct": "GET", "shared": "INCR"}[c.Name]; ok &&
+			(len(c.Main) != 1 || c.Main[0].Command != want || c.Time == nil) {
+			t.Errorf("%s should send only %s, and have a time: %+v", c.Name, want, c)
+		}
 		if c.Name == "shared" && (c.Address != shared.LocalAddr().String() || *c.BytesOut == 0) {
 			t.Errorf("the client at %s is %+v", shared.LocalAddr(), c)
 		}
@@ -162,8 +166,7 @@ func TestSampleWhileTheMasterIsInTrouble(t *testing.T) {
 			want := "deaf has unread replies"
 			if name == "maxclients" {
 				keepSending(t, cron, "OBJECT ENCODING large")
-				keepSending(t, namedClient(t, p.Writes, "typo"), "a-password")
-				want = "cron object|encoding, " + want + ", typo (unknown)"
+				want = "cron object|encoding, " + want
 			}
 			trouble(t, g.master)
 
