@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,12 +18,13 @@ import (
 // maxAnalysisRows limits the size of the result, which can have 64 KiB per key name.
 const maxAnalysisRows = 1000
 
-// BackupAnalyzeRequest is the request of [Client.BackupAnalyze].
+// BackupAnalyzeRequest is the request of [Client.BackupAnalyze]. From can also be an RDB file, which needs no Group.
 type BackupAnalyzeRequest struct {
 	BackupLocation
 	// ID is the backup's ID or a prefix of it. The default is the newest.
 	ID string
 	// Since is the backup to compare with: an ID or a prefix of it, a time, or "none". The default is the previous one.
+	// An RDB file is compared only with another file.
 	Since string
 	analysis.Options
 }
@@ -30,11 +32,12 @@ type BackupAnalyzeRequest struct {
 // BackupAnalysis is the memory usage in a backup of the fleet.
 type BackupAnalysis struct {
 	Report analysis.Report
-	Fleet  string
+	// Fleet is empty for an RDB file.
+	Fleet string
 }
 
 // BackupAnalyze reports which keys use the memory in a backup. Key names are data, so it needs the fleet key, which
-// also unlocks the slow log's arguments.
+// also unlocks the slow log's arguments. At an unknown type, it returns both a partial result and an error.
 func (c *Client) BackupAnalyze(ctx context.Context, r BackupAnalyzeRequest, ui UI) (_ *BackupAnalysis, err error) {
 	s := c.Begin("backup analyze", ui)
 	defer s.end(&err)
@@ -45,6 +48,9 @@ func (c *Client) BackupAnalyze(ctx context.Context, r BackupAnalyzeRequest, ui U
 		return nil, Usagef("--depth is %d; use 1 or more", r.Depth)
 	case r.Separator == "":
 		return nil, Usagef("--separator is empty; give the text between the parts of a key name, such as : or /")
+	}
+	if stat, err := os.Stat(r.From); r.Group == "" || err == nil && !stat.IsDir() {
+		return s.analyzeFile(ctx, r)
 	}
 	b, err := s.openBackups(ctx, r.BackupLocation)
 	if err != nil {
@@ -63,30 +69,81 @@ func (c *Client) BackupAnalyze(ctx context.Context, r BackupAnalyzeRequest, ui U
 	if err != nil {
 		return nil, err
 	}
+	progress := s.throttledProgress()
+	reader := func(m *backup.Manifest) tallyReader {
+		if m == nil {
+			return nil
+		}
+		return func(ctx context.Context) (*analysis.Tally, error) {
+			return analysis.Read(ctx, b.Repo, m, r.Options, progress)
+		}
+	}
+	return s.analyze(ctx, b.fleet, reader(&found.Manifest), reader(since), r.Since != "")
+}
+
+// analyzeFile analyzes the RDB file in r.From.
+func (s *Session) analyzeFile(ctx context.Context, r BackupAnalyzeRequest) (*BackupAnalysis, error) {
+	if strings.EqualFold(r.Since, "none") {
+		r.Since = ""
+	}
+	switch stat, err := os.Stat(r.From); {
+	case err != nil || stat.IsDir():
+		return nil, Usagef("--from %q is not a file; pass an RDB file, or name the GROUP to analyze in a backup store", r.From)
+	case r.ID != "":
+		return nil, Usagef("--backup applies only to a backup store, and %s is a file", r.From)
+	case r.Since != "" && !pathExists(r.Since):
+		return nil, Usagef("--since %q is not a file; an RDB file can be compared only with an earlier RDB file", r.Since)
+	}
+	progress := s.throttledProgress()
+	reader := func(path string) tallyReader {
+		if path == "" {
+			return nil
+		}
+		return func(ctx context.Context) (*analysis.Tally, error) {
+			return analysis.ReadFile(ctx, path, r.Options, progress)
+		}
+	}
+	result, err := s.analyze(ctx, "", reader(r.From), reader(r.Since), true)
+	if err == nil && r.Since != "" && result.Report.Since.At.After(result.Report.At) {
+		return nil, Usagef("%s is newer than %s; pass the earlier file with --since, and the later one with --from", r.Since, r.From)
+	}
+	return result, err
+}
+
+// tallyReader counts the keys of a backup or file.
+type tallyReader func(context.Context) (*analysis.Tally, error)
+
+// analyze compares what read counts with what since counts, if that is set. Unless required, since may fail.
+func (s *Session) analyze(ctx context.Context, fleet string, read, since tallyReader, required bool) (*BackupAnalysis, error) {
 	// Each backup keeps one CPU busy, so both are read at once.
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	progress := s.throttledProgress()
 	var earlier *analysis.Tally
 	var earlierErr error
 	var background sync.WaitGroup
 	if since != nil {
-		background.Go(func() { earlier, earlierErr = analysis.Read(reading, b.Repo, since, r.Options, progress) })
+		background.Go(func() { earlier, earlierErr = since(reading) })
 	}
-	tally, err := analysis.Read(reading, b.Repo, &found.Manifest, r.Options, progress)
+	tally, err := read(reading)
 	if err != nil {
 		stop()
 	}
 	background.Wait()
 	switch {
-	case err != nil:
+	case tally == nil:
 		return nil, err
-	case earlierErr != nil && (r.Since != "" || ctx.Err() != nil):
-		return nil, earlierErr
+	case err != nil: // the keys that were not counted would appear as deleted
+		earlier = nil
+	case earlierErr != nil && (required || ctx.Err() != nil):
+		if earlier == nil {
+			return nil, earlierErr
+		}
+		earlier, err = nil, earlierErr
 	case earlierErr != nil:
+		earlier = nil
 		s.warn(fmt.Sprintf("growth is not shown: %v; select another backup with --since", earlierErr))
 	}
-	return &BackupAnalysis{tally.Report(earlier), b.fleet}, nil
+	return &BackupAnalysis{tally.Report(earlier), fleet}, err
 }
 
 // earlierBackup returns the backup that since selects for a comparison with m, or nil for none.

@@ -29,7 +29,7 @@ func benchAnalyze(ctx context.Context, flags *flag.FlagSet, args []string, binar
 	return withoutConsul(*binary, func(m *machine) error {
 		m.net = *network
 		b, keyFile, store := restoreBench{m, *keys, filepath.Join(m.temp, "plain")}, filepath.Join(m.temp, "fleet.key"), m.temp
-		// The names have one prefix, or one each with --depth 2.
+		// The names have one pattern, or one prefix each with --depth 2.
 		if err := b.withServer(ctx, 1, func(c *goredis.Client) error { return b.fill(ctx, c, "key:%d:v") }); err != nil {
 			return err
 		}
@@ -43,14 +43,17 @@ func benchAnalyze(ctx context.Context, flags *flag.FlagSet, args []string, binar
 		var slow error
 		for _, c := range []struct {
 			prefixes, backups int
-			depth, since      string
-		}{{1, 1, "1", "none"}, {1, 2, "1", ""}, {*keys, 1, "2", "none"}, {*keys, 2, "2", ""}} {
+			flags             []string
+		}{
+			{1, 1, []string{"--since", "none"}}, {1, 2, nil},
+			{*keys, 1, []string{"--depth", "2", "--since", "none"}}, {*keys, 2, []string{"--depth", "2"}},
+		} {
 			var report analysis.Report
 			var took time.Duration
 			ended, began := make(chan error, 1), time.Now()
 			go func() {
-				out, err := command(ctx, m.redfleet, "backup", "analyze", masterName, "--from", store, "--fleet", "bench", "--key", keyFile,
-					"--depth", c.depth, "--since", c.since, "-o", "json")
+				out, err := command(ctx, m.redfleet, append([]string{"backup", "analyze", masterName, "--from", store, "--fleet", "bench",
+					"--key", keyFile, "-o", "json"}, c.flags...)...)
 				took = time.Since(began)
 				ended <- errors.Join(err, json.Unmarshal([]byte(out), &report))
 			}()

@@ -19,15 +19,50 @@ type Report struct {
 	// Since is the earlier backup. Growth lists the prefixes that use more memory than in Since.
 	Since  *Summary `json:"since,omitempty"`
 	Growth []Growth `json:"growth"`
+	// Patterns lists the families of keys. With --depth or --separator, they are the prefixes.
+	Patterns []Pattern `json:"patterns"`
+	// OtherPatterns is the total of the patterns that are not listed.
+	OtherPatterns Usage `json:"other_patterns"`
+	// PatternUndercount is the most memory that a pattern may lack because there were too many.
+	PatternUndercount int64 `json:"pattern_undercount"`
+	// PatternChanges lists the patterns that grew and shrank the most, from the largest gain to the largest loss.
+	PatternChanges []PatternChange `json:"pattern_changes"`
+}
+
+// Family names the keys of a database that have a pattern.
+type Family struct {
+	DB int `json:"db"`
+	// Pattern has a star for each part that varies. A key counts only for the narrowest pattern that is reported.
+	Pattern Name `json:"pattern"`
+	// Example is the name of the largest key, up to 256 bytes.
+	Example Name `json:"example"`
+}
+
+// Pattern counts the keys with a pattern.
+type Pattern struct {
+	Family
+	Usage
+	Types []Type `json:"types"`
+}
+
+// PatternChange is the change of a pattern between two backups. The additions are negative if it shrank.
+type PatternChange struct {
+	Family
+	AddedKeys   int64 `json:"added_keys"`
+	AddedBytes  int64 `json:"added_bytes"`
+	BytesBefore int64 `json:"bytes_before"`
 }
 
 // Summary describes all keys of a backup.
 type Summary struct {
+	// Backup is the ID of the backup, or the path of an RDB file.
 	Backup string    `json:"backup"`
 	At     time.Time `json:"at"`
 	Usage
 	// Undercount is the most memory that a prefix may lack because there were too many.
 	Undercount int64 `json:"undercount"`
+	// Partial is set if a type is unknown. The keys that follow it in its shard are not counted.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Usage counts keys and their memory.
@@ -62,9 +97,6 @@ type Prefix struct {
 	Scope
 	Usage
 	Types []Type `json:"types"`
-
-	// missed is the most memory that was counted for this prefix and then dropped.
-	missed int64
 }
 
 // Key is a single key.

@@ -2,19 +2,14 @@ package analysis
 
 import (
 	"cmp"
-	"hash/maphash"
 	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
-const (
-	// maxPrefixes is how many prefixes a Tally counts at a time.
-	maxPrefixes = 1 << 13
-	// maxPrefixLength is how much of a name is searched for separators.
-	maxPrefixLength = 256
-)
+// maxNameLength is how much of a name is used for its prefix and pattern, and as an example.
+const maxNameLength = 256
 
 // Options selects what a report shows.
 type Options struct {
@@ -23,6 +18,8 @@ type Options struct {
 	Depth     int
 	// Count is the length of the lists of prefixes, keys and growth. It must be positive.
 	Count int
+	// Patterns finds the patterns from the IDs in the names. Otherwise they are the prefixes.
+	Patterns bool
 }
 
 // Tally counts keys in bounded memory.
@@ -31,36 +28,23 @@ type Tally struct {
 	options Options
 	types   []Type
 	largest []Key
-	// index locates prefixes by a 64-bit hash, which is much faster than by Scope if each key has a new prefix.
-	prefixes []Prefix
-	index    map[uint64]int
-	seed     maphash.Seed
+	// patterns is nil without Options.Patterns.
+	prefixes, patterns *table
+	// key and name are buffers of addKey.
+	key  row
+	name []byte
 }
 
 func newTally(o Options) *Tally {
-	return &Tally{options: o, types: []Type{}, largest: []Key{},
-		prefixes: make([]Prefix, 0, maxPrefixes), index: map[uint64]int{}, seed: maphash.MakeSeed()}
-}
-
-func (t *Tally) hash(s Scope) uint64 { return maphash.String(t.seed, string(s.Prefix)) + uint64(s.DB) }
-
-// prefix returns the counters of a prefix, and adds them if it is new.
-func (t *Tally) prefix(s Scope) *Prefix {
-	hash := t.hash(s)
-	at, known := t.index[hash]
-	if !known {
-		if len(t.prefixes) == maxPrefixes {
-			t.dropSmallPrefixes()
-		}
-		at, s.Prefix = len(t.prefixes), Name(strings.Clone(string(s.Prefix)))
-		t.index[hash], t.prefixes = at, t.prefixes[:at+1]
-		t.prefixes[at] = Prefix{Scope: s, Types: t.prefixes[at].Types[:0], missed: t.Undercount}
+	t := &Tally{options: o, types: []Type{}, largest: []Key{}, prefixes: newTable(maxPrefixes, nil)}
+	if o.Patterns {
+		t.patterns = newTable(maxPatterns, newTable(maxPatterns, newTable(maxPatterns, nil)))
 	}
-	return &t.prefixes[at]
+	return t
 }
 
 func (o Options) prefixOf(name string) string {
-	name, end := name[:min(len(name), maxPrefixLength)], 0
+	name, end := name[:min(len(name), maxNameLength)], 0
 	for range o.Depth {
 		at := strings.Index(name[end:], o.Separator)
 		if at < 0 {
@@ -76,45 +60,26 @@ func (t *Tally) addKey(key rdb.Usage) {
 	if !key.Expires {
 		u.NoExpiryKeys, u.NoExpiryBytes = 1, key.Bytes
 	}
-	p := t.prefix(Scope{key.DB, Name(t.options.prefixOf(key.Name))})
 	t.add(u, 1)
-	p.add(u, 1)
-	t.types, p.Types = addToType(t.types, key.Type, u), addToType(p.Types, key.Type, u)
+	t.types = addToType(t.types, key.Type, u)
+
+	name, k := key.Name[:min(len(key.Name), maxNameLength)], &t.key
+	k.db, k.Usage, k.types = key.DB, u, append(k.types[:0], Type{key.Type, u})
+	k.example, k.exampleBytes = append(k.example[:0], name...), key.Bytes
+	t.prefixes.count(k.example[:len(t.options.prefixOf(name))], k)
+	t.Undercount = t.prefixes.undercount
+	if t.patterns != nil {
+		if t.name = appendPattern(t.name[:0], name); len(name) < len(key.Name) && t.name[len(t.name)-1] != '*' {
+			t.name = append(t.name, '*')
+		}
+		t.patterns.count(t.name, k)
+	}
 
 	if n := len(t.largest); n < t.options.Count || key.Bytes > t.largest[n-1].Bytes {
 		at, _ := slices.BinarySearchFunc(t.largest, key.Bytes, func(k Key, bytes int64) int { return cmp.Compare(bytes, k.Bytes) })
 		t.largest = slices.Insert(t.largest, at, Key{key.DB, Name(strings.Clone(key.Name)), key.Type, key.Bytes, key.Expires})
 		t.largest = t.largest[:min(n+1, t.options.Count)]
 	}
-}
-
-func addToType(types []Type, name string, u Usage) []Type {
-	at := slices.IndexFunc(types, func(t Type) bool { return t.Type == name })
-	if at < 0 {
-		return append(types, Type{name, u})
-	}
-	types[at].add(u, 1)
-	return types
-}
-
-// dropSmallPrefixes forgets the smaller half of the prefixes. As in lossy counting, each is ranked by the most that it
-// can have, so a large prefix is kept even if its keys are small and come late. Undercount stays below the total
-// memory divided by maxPrefixes/2.
-func (t *Tally) dropSmallPrefixes() {
-	sizes := make([]int64, 0, len(t.prefixes))
-	for _, p := range t.prefixes {
-		sizes = append(sizes, p.Bytes+p.missed)
-	}
-	slices.Sort(sizes)
-	t.Undercount = sizes[len(sizes)/2]
-	clear(t.index)
-	for i := range t.prefixes {
-		if p, kept := &t.prefixes[i], len(t.index); p.Bytes+p.missed > t.Undercount {
-			t.index[t.hash(p.Scope)] = kept
-			t.prefixes[kept], *p = *p, t.prefixes[kept] // a dropped one keeps its slice of types, for reuse
-		}
-	}
-	t.prefixes = t.prefixes[:len(t.index)]
 }
 
 // Report returns the results, with the growth since earlier unless that is nil. It omits prefixes and changes that are
@@ -124,23 +89,24 @@ func (t *Tally) Report(earlier *Tally) Report {
 	if earlier != nil {
 		r.Since = &earlier.Summary
 	}
-	for _, p := range slices.SortedFunc(slices.Values(t.prefixes), func(a, b Prefix) int {
-		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.DB, b.DB), cmp.Compare(a.Prefix, b.Prefix))
+	t.reportPatterns(&r, earlier)
+	for _, p := range slices.SortedFunc(slices.Values(t.prefixes.rows), func(a, b row) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.db, b.db), slices.Compare(a.name, b.name))
 	}) {
+		scope := Scope{p.db, Name(p.name)}
 		if len(r.Prefixes) < t.options.Count && p.Bytes > p.missed {
-			sortTypes(p.Types)
-			r.Prefixes = append(r.Prefixes, p)
+			r.Prefixes = append(r.Prefixes, Prefix{scope, p.Usage, sortTypes(p.types)})
 			r.Other.add(p.Usage, -1)
 		}
 		if earlier == nil {
 			continue
 		}
-		before := Prefix{missed: earlier.Undercount}
-		if at, known := earlier.index[earlier.hash(p.Scope)]; known {
-			before = earlier.prefixes[at]
+		before := row{missed: earlier.Undercount}
+		if at := *earlier.prefixes.entry(earlier.prefixes.hash(p.db, p.name)); at != 0 {
+			before = earlier.prefixes.rows[at-1]
 		}
 		if added := p.Bytes - before.Bytes; added > p.missed+before.missed {
-			r.Growth = append(r.Growth, Growth{p.Scope, p.Keys - before.Keys, added, before.Bytes})
+			r.Growth = append(r.Growth, Growth{scope, p.Keys - before.Keys, added, before.Bytes})
 		}
 	}
 	slices.SortStableFunc(r.Growth, func(a, b Growth) int { return cmp.Compare(b.AddedBytes, a.AddedBytes) })

@@ -44,7 +44,7 @@ func TestReport(t *testing.T) {
 	for _, c := range [][2]any{
 		{r.Usage, "{5 1155 3 1005}"},
 		{r.Types, "[{hash {1 700 1 700}} {string {3 450 1 300}} {set {1 5 1 5}}]"},
-		{r.Prefixes, "[{{0 a:} {2 800 1 700} [{hash {1 700 1 700}} {string {1 100 0 0}}] 0} {{0 b:} {1 300 1 300} [{string {1 300 1 300}}] 0}]"},
+		{r.Prefixes, "[{{0 a:} {2 800 1 700} [{hash {1 700 1 700}} {string {1 100 0 0}}]} {{0 b:} {1 300 1 300} [{string {1 300 1 300}}]}]"},
 		{r.Other, "{2 55 1 5}"},
 		{r.Largest, "[{0 a:2 hash 700 false} {0 b:1 string 300 false}]"},
 		{r.Growth, "[{{3 a:} 1 50 0} {{0 a:} 1 10 790}]"},
@@ -68,7 +68,7 @@ func TestLargePrefixAmongUniqueOnes(t *testing.T) {
 			if tally.addKey(rdb.Usage{Name: strconv.Itoa(offset+i) + ":", Bytes: 60}); i%100 == 0 {
 				tally.addKey(rdb.Usage{Name: "late:" + strconv.Itoa(i), Bytes: int64(size)})
 			}
-			if len(tally.prefixes) > maxPrefixes {
+			if len(tally.prefixes.rows) > maxPrefixes {
 				t.Fatal("the table is not bounded")
 			}
 		}

@@ -1,7 +1,9 @@
 package rdb
 
 import (
+	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -16,6 +18,8 @@ type Usage struct {
 	// Type is the reply of TYPE, or "module" for all types of modules.
 	Type    string
 	Expires bool
+	// ExpiresAt is in Unix milliseconds.
+	ExpiresAt int64
 	// Bytes estimates the reply of MEMORY USAGE with SAMPLES 0. For a module's type, it is based on the saved fields.
 	Bytes int64
 }
@@ -23,7 +27,27 @@ type Usage struct {
 // Measure calls visit for each key of an RDB file that a server with this engine and list-compress-depth has written.
 // Unlike Scan, it also reads the types that only one engine has, and does not verify the checksum.
 func Measure(in io.Reader, engine fleet.EngineReport, listCompressDepth int, visit func(Usage)) error {
-	s, l := &scanner{in: in, visit: func(*Record) error { return nil }}, layoutOf(engine)
+	return (&scanner{in: in}).measureKeys(engine, listCompressDepth, visit)
+}
+
+// MeasureFile is Measure for a file of unknown origin. It takes the engine from the header, which it returns, and
+// verifies the checksum unless the file was written without one.
+func MeasureFile(in io.Reader, visit func(Usage)) (Aux, error) {
+	buffered := bufio.NewReader(in)
+	begin, err := buffered.Peek(buffered.Size())
+	if err != nil && !errors.Is(err, io.EOF) {
+		return Aux{}, err
+	}
+	head, err := Head(begin)
+	if err != nil {
+		return head, err
+	}
+	return head, (&scanner{in: buffered, table: NewCRCTable()}).measureKeys(parseEngine(head.Writer()), 0, visit)
+}
+
+func (s *scanner) measureKeys(engine fleet.EngineReport, listCompressDepth int, visit func(Usage)) error {
+	l := layoutOf(engine)
+	s.visit = func(*Record) error { return nil }
 	s.shape, l.plainListNodes = &shape{}, 2*int64(listCompressDepth)
 	valkey := engine.Name == fleet.EngineValkey
 	s.measure = func(r *Record, kind byte) {
@@ -41,7 +65,7 @@ func Measure(in io.Reader, engine fleet.EngineReport, listCompressDepth int, vis
 		}
 		*s.shape = shape{}
 		if s.readShape(kind); s.err == nil {
-			u := Usage{DB: r.DB, Name: name, Expires: r.Expires != 0}
+			u := Usage{DB: r.DB, Name: name, Expires: r.Expires != 0, ExpiresAt: r.Expires}
 			u.Type, u.Bytes = l.key(nameLength, u.Expires, kind, s.shape)
 			visit(u)
 		}

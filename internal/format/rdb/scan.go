@@ -134,14 +134,14 @@ func (s *scanner) extend(n uint64) (uint64, error) {
 
 // finish verifies that the rest of the file is the checksum, and passes on the last record.
 func (s *scanner) finish() error {
-	s.take(trailer - 1)
+	optional := s.littleEndian(trailer-1) == 0 && s.measure != nil // written with rdbchecksum no
 	more, err := io.ReadAll(io.LimitReader(s.in, 1))
 	switch {
 	case s.err != nil || err != nil:
 		return cmp.Or(s.err, err)
 	case s.at < len(s.data) || len(more) > 0:
 		return errors.New("more data follows the snapshot")
-	case s.sum != 0: // data followed by its CRC has the CRC 0
+	case s.sum != 0 && !optional: // data followed by its CRC has the CRC 0
 		return errors.New("the snapshot's checksum is missing or wrong")
 	}
 	return s.visit(&Record{Raw: "\xff" + strings.Repeat("\x00", trailer-1)})

@@ -135,7 +135,7 @@ func keepGroupNamed(cmd *cobra.Command, common *commonFlags, to *string, own ...
 		switch {
 		case len(args) > 0 && (cmd.Flags().Changed("rate") || cmd.Flags().Changed("spool")):
 			return admin.Usagef("--rate and --spool are for taking a backup; %s unpacks in $TMPDIR", cmd.Name())
-		case len(args) > 0:
+		case len(args) > 0, slices.ContainsFunc(own, cmd.Flags().Changed):
 			return run(cmd, args)
 		}
 		take.commonFlags, take.to = *common, *to

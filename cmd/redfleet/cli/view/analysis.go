@@ -11,27 +11,34 @@ import (
 	"github.com/redfleet/redfleet/internal/data/analysis"
 )
 
-// Analysis writes the memory usage in a backup.
-func Analysis(w io.Writer, group string, r analysis.Report, now time.Time, s Style) error {
-	heading := fmt.Sprintf("backup %s of %s, %s old: %s", r.Backup, s.bold(group), Age(now.Sub(r.At)), keys(r.Keys))
+// Analysis writes the memory usage in a backup of a group or, if fleetName is empty, in an RDB file.
+func Analysis(w io.Writer, fleetName, group string, r analysis.Report, now time.Time, s Style) error {
+	source, kind := s.bold(printable(r.Backup)), ""
+	if fleetName != "" {
+		source, kind = fmt.Sprintf("backup %s of %s", r.Backup, s.bold(fleetName+"/"+group)), "backup "
+	}
+	heading := fmt.Sprintf("%s, %s old: %s", source, Age(now.Sub(r.At)), keys(r.Keys))
+	if r.Partial {
+		heading = s.warn("partial result") + ": the keys that follow an unknown type are not counted\n" + heading
+	}
 	if r.Keys == 0 {
 		return writeLines(w, "", heading)
 	}
 	row := func(name string, u analysis.Usage) table.Row {
 		return table.Row{name, fmt.Sprint(u.Keys), size(float64(u.Bytes)), shareOf(u.Bytes, r.Bytes), shareOf(u.NoExpiryBytes, u.Bytes)}
 	}
-	prefixes := newTable(s, "prefix", "keys", "memory", "share", "no expiry", "types")
-	for _, p := range r.Prefixes {
+	patterns := newTable(s, "pattern", "keys", "memory", "share", "no expiry", "types", "example")
+	for _, p := range r.Patterns {
 		var types []string
 		for _, t := range p.Types {
 			if types = append(types, t.Type); len(p.Types) > 1 {
 				types[len(types)-1] += " " + shareOf(t.Bytes, p.Bytes)
 			}
 		}
-		prefixes.AppendRow(append(row(keyName(p.DB, p.Prefix, "*"), p.Usage), strings.Join(types, ", ")))
+		patterns.AppendRow(append(row(patternName(p.Family), p.Usage), strings.Join(types, ", "), keyName(0, p.Example)))
 	}
-	if r.Other.Keys > 0 {
-		prefixes.AppendRow(row("(other prefixes)", r.Other))
+	if r.OtherPatterns.Keys > 0 {
+		patterns.AppendRow(row("(other patterns)", r.OtherPatterns))
 	}
 	types := newTable(s, "type", "keys", "memory", "share", "no expiry")
 	for _, t := range r.Types {
@@ -39,49 +46,60 @@ func Analysis(w io.Writer, group string, r analysis.Report, now time.Time, s Sty
 	}
 	largest := newTable(s, "largest keys", "type", "memory", "expires")
 	for _, k := range r.Largest {
-		largest.AppendRow(table.Row{keyName(k.DB, k.Name, ""), k.Type, size(float64(k.Bytes)),
+		largest.AppendRow(table.Row{keyName(k.DB, k.Name), k.Type, size(float64(k.Bytes)),
 			map[bool]string{true: "yes", false: "no"}[k.Expires]})
 	}
 	heading += fmt.Sprintf(" in about %s\nwithout an expiry: %s, %s of the memory",
 		size(float64(r.Bytes)), keys(r.NoExpiryKeys), shareOf(r.NoExpiryBytes, r.Bytes))
-	if r.Undercount > 0 {
-		heading += fmt.Sprintf("\nthere are too many prefixes to count all, so each may lack up to %s; try another --depth or --separator",
-			size(float64(r.Undercount)))
+	if r.PatternUndercount > 0 {
+		heading += fmt.Sprintf("\nthere are too many patterns to count all, so each may lack up to %s", size(float64(r.PatternUndercount)))
 	}
-	parts := []string{heading, prefixes.Render(), types.Render(), largest.Render()}
+	parts := []string{heading, patterns.Render(), types.Render(), largest.Render()}
 	if r.Since != nil {
-		parts = append(parts, growth(r, s))
+		parts = append(parts, patternChanges(r, kind, s))
 	}
 	return writeLines(w, "", strings.Join(parts, "\n\n"))
 }
 
-func growth(r analysis.Report, s Style) string {
-	heading := fmt.Sprintf("since backup %s, %s earlier: from %s to %s", r.Since.Backup, Age(r.At.Sub(r.Since.At)),
+func patternChanges(r analysis.Report, kind string, s Style) string {
+	heading := fmt.Sprintf("since %s%s, %s earlier: from %s to %s", kind, printable(r.Since.Backup), Age(r.At.Sub(r.Since.At)),
 		size(float64(r.Since.Bytes)), size(float64(r.Bytes)))
-	if len(r.Growth) == 0 {
-		return heading + "; no prefix grew measurably"
+	if len(r.PatternChanges) == 0 {
+		return heading + "; no pattern grew or shrank measurably"
 	}
-	t := newTable(s, "prefix", "keys", "memory", "was")
-	for _, g := range r.Growth {
-		t.AppendRow(table.Row{keyName(g.DB, g.Prefix, "*"), fmt.Sprintf("%+d", g.AddedKeys),
-			"+" + size(float64(g.AddedBytes)), size(float64(g.BytesBefore))})
+	t := newTable(s, "pattern", "keys", "memory", "was", "example")
+	for _, c := range r.PatternChanges {
+		added := "+" + size(float64(c.AddedBytes))
+		if c.AddedBytes < 0 {
+			added = "-" + size(float64(-c.AddedBytes))
+		}
+		t.AppendRow(table.Row{patternName(c.Family), fmt.Sprintf("%+d", c.AddedKeys), added, size(float64(c.BytesBefore)),
+			keyName(0, c.Example)})
 	}
 	return heading + "\n" + t.Render()
 }
 
-// keyName returns a key name or, with the suffix "*", a prefix. It shortens long ones.
-func keyName(db int, name analysis.Name, suffix string) string {
+func patternName(f analysis.Family) string {
+	if f.Pattern == "*" {
+		return "(no common prefix)" + dbSuffix(f.DB)
+	}
+	return keyName(f.DB, f.Pattern)
+}
+
+// keyName returns a key name or a pattern. It shortens long ones.
+func keyName(db int, name analysis.Name) string {
 	const most = 80
-	text := printable(string(name) + suffix)
 	if len(name) > most {
-		text = printable(string(name[:most])) + "…"
-	} else if name == "" && suffix != "" {
-		text = "(no prefix)"
+		return printable(string(name[:most])) + "…" + dbSuffix(db)
 	}
-	if db != 0 {
-		text += fmt.Sprintf(" (db %d)", db)
+	return printable(string(name)) + dbSuffix(db)
+}
+
+func dbSuffix(db int) string {
+	if db == 0 {
+		return ""
 	}
-	return text
+	return fmt.Sprintf(" (db %d)", db)
 }
 
 // shareOf formats a percentage, which is 0% or 100% only if that is exact.
