@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
@@ -32,6 +33,9 @@ type RestoreRequest struct {
 	// Replace lets them replace existing keys.
 	Match   *string
 	Replace bool
+	// DB, if set, limits Match to a database. AddPrefix, if set, is put before the name of each key that it restores.
+	DB        *int
+	AddPrefix *string
 	// Nodes are the nodes on which the group is created if the spec lacks it.
 	Nodes  []string
 	DryRun bool
@@ -104,7 +108,10 @@ func (s *Session) restore(ctx context.Context, request RestoreRequest) (*Restore
 	o.Modules, o.Config = g.Spec.Modules, g.Spec.Config
 	o.DownAfter = downAfter(g.Spec)
 	if r.Match != nil {
-		o.Match, o.Replace = *r.Match, r.Replace
+		o.Match, o.Replace, o.DB = *r.Match, r.Replace, r.DB
+	}
+	if r.AddPrefix != nil {
+		o.Prefix = *r.AddPrefix
 	}
 	prepared, err := restore.Prepare(ctx, source.Source, g.Servers, o)
 	if err != nil {
@@ -114,6 +121,9 @@ func (s *Session) restore(ctx context.Context, request RestoreRequest) (*Restore
 		return nil, nothingChanged(err)
 	}
 	defer prepared.Close()
+	if m := prepared.Match; m != nil && m.Missing.Keys == 0 && source.earlier != nil {
+		m.EarlierBackup = source.earlier()
+	}
 	result := &RestoreResult{Group: r.Group, Plan: prepared.Plan}
 	if err := s.ui.Show(RestorePreview{r.Group, prepared.Plan, source.zone}); err != nil {
 		return result, err
@@ -146,6 +156,10 @@ func (r *restoreRun) validate() error {
 	switch {
 	case r.Match == nil && r.Replace:
 		return Usagef("--replace requires --match; to replace all of the group's data, use --overwrite %s", r.Group)
+	case r.Match == nil && (r.DB != nil || r.AddPrefix != nil):
+		return Usagef("--db and --add-prefix require --match; to select every key, use --match '*'")
+	case r.DB != nil && *r.DB < 0:
+		return Usagef("--db is %d; pass the number of a database, 0 or more", *r.DB)
 	case r.Match != nil && *r.Match == "":
 		return Usagef("--match is empty; pass a pattern as for SCAN, such as --match 'sessions:*'")
 	case r.Match != nil && r.Overwrite != "":
@@ -153,6 +167,24 @@ func (r *restoreRun) validate() error {
 			"to replace the matching keys, use --replace")
 	case r.Overwrite != "" && r.Overwrite != r.Group:
 		return Usagef("--overwrite %q does not match the target group %q", r.Overwrite, r.Group)
+	case r.AddPrefix != nil:
+		return checkKeyPrefix(*r.AddPrefix)
+	}
+	return nil
+}
+
+// checkKeyPrefix validates --add-prefix. Its errors omit the prefix, which can be a key name.
+func checkKeyPrefix(prefix string) error {
+	const maxLength = 256
+	_, afterBrace, opens := strings.Cut(prefix, "{")
+	switch {
+	case prefix == "" || len(prefix) > maxLength:
+		return Usagef("--add-prefix must have 1 to %d bytes, such as --add-prefix restored:", maxLength)
+	case strings.HasPrefix(prefix, "redfleet:"):
+		return Usagef("--add-prefix cannot begin with redfleet:, which is reserved; use another, such as restored:")
+	case opens && strings.Index(afterBrace, "}") < 1:
+		return Usagef("--add-prefix has an empty or unclosed hash tag, which would separate keys that share a slot; " +
+			"remove the brace, or use a whole tag such as {restored}:")
 	}
 	return nil
 }
@@ -164,6 +196,9 @@ func refuseMatch(p restore.Plan) error {
 	case p.Unfinished != "": // a completed restore would remove the warning about that one from the status
 		return errors.New("the group has an unfinished restore or import; run that again first, or accept its partial " +
 			"data by deleting the key redfleet:copy:unfinished")
+	case p.Match.Keys() == 0 && p.Match.Expired.Keys > 0:
+		return fmt.Errorf("no unexpired key matches, and %s expired; if they were renewed later, choose a time just before "+
+			"the deletion with --to, or a later backup with --backup", health.Count(int(p.Match.Expired.Keys), "matching key"))
 	case p.Match.Keys() == 0:
 		return errors.New("no unexpired key matches. The pattern must match the whole name, such as 'user:*'; " +
 			"if the keys were already deleted at that time, choose an earlier one with --to or --backup")

@@ -27,6 +27,8 @@ type restoreSource struct {
 	// zone is the time zone of --to.
 	zone  *time.Location
 	close func()
+	// earlier returns the ID of the previous backup, or "". It is nil for data files.
+	earlier func() string
 }
 
 func (r *restoreRun) source(ctx context.Context) (restoreSource, error) {
@@ -85,7 +87,17 @@ func (r *restoreRun) storedSource(ctx context.Context, group string, to time.Tim
 	if r.ID == "" && to.IsZero() {
 		found.Warnings = append(found.Warnings, laterWritesWarning(ctx, b, found)...)
 	}
-	return restoreSource{restore.OfBackup(b.Repo, found), found.Manifest.Spec, s.zone, func() { _ = b.store.Close() }}, nil
+	s.Source, s.spec, s.close = restore.OfBackup(b.Repo, found), found.Manifest.Spec, func() { _ = b.store.Close() }
+	s.earlier = func() string {
+		if found.Logged { // the backup itself precedes the point in time
+			return found.Manifest.ID
+		}
+		if m, _ := earlierBackup(ctx, b.Repo, &found.Manifest, ""); m != nil { // it is only a hint
+			return m.ID
+		}
+		return ""
+	}
+	return s, nil
 }
 
 // explainMissing adds hints to a backup.ErrNone error.

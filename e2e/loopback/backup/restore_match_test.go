@@ -40,6 +40,9 @@ func TestRestoreMatchLong(t *testing.T) {
 	r.wantExit(64, "--replace requires --match", command("--replace")...)
 	r.wantExit(64, "--match is empty", command("--match", "")...)
 	r.wantExit(64, "one pattern", command("--match", "a", "--match", "b")...)
+	r.wantExit(64, "require --match", command("--db", "0")...)
+	r.wantExit(64, "unclosed hash tag", command("--match", "*", "--add-prefix", "{old:")...)
+	r.wantExit(0, "nothing is missing", command("--match", "other:2", "--dry-run")...)
 	r.wantExit(1, "no unexpired key matches", command("--match", "sessions:")...)
 	r.wantExit(0, `1 in group three would be replaced, such as "sessions:2"`, command("--match", "sessions:*", "--replace", "--dry-run")...)
 	client.Set(ctx, "redfleet:copy:unfinished", "an import", 0)
@@ -57,6 +60,12 @@ func TestRestoreMatchLong(t *testing.T) {
 	countDifferences(t, want, r.contents("three"))
 	r.wantExit(0, "restored 300 keys", command("--match", "sessions:*", "--replace")...)
 	maps.Copy(want, sessions)
+	countDifferences(t, want, r.contents("three"))
+	// The prefix gives most keys a slot on another shard.
+	r.wantExit(0, "restored 300 keys", command("--match", "sessions:*", "--db", "0", "--add-prefix", "old-sessions:")...)
+	for name, content := range sessions {
+		want["old-sessions:"+name] = content
+	}
 	countDifferences(t, want, r.contents("three"))
 	if logs := r.Run("events", "three") + r.Run("audit", "three"); strings.Contains(logs, "sessions") ||
 		!strings.Contains(logs, "restore completed: 299 keys") || !strings.Contains(logs, "--match") {

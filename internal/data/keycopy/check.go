@@ -56,7 +56,7 @@ func check(ctx context.Context, from, to *Side, convert bool) (*sizeCheck, error
 			return nil, err
 		}
 		err = to.each(ctx, func(ctx context.Context, target *shard) error {
-			if from.pattern == "" { // a Survey checks only the databases that have selected keys
+			if from.selection.Pattern == "" { // a Survey checks only the databases that have selected keys
 				if err := target.hasDatabases(ctx, now.count()); err != nil {
 					return err
 				}

@@ -56,7 +56,7 @@ func (t *transfer) copyKeys(ctx context.Context, from *Side) error {
 	if err := runBatches(ctx, from.walkAll, t.copyBatch); err != nil {
 		return err
 	}
-	return from.runSnapshot(ctx, t.write)
+	return from.runSnapshot(ctx, nil, t.write)
 }
 
 // CopyKeys copies the given keys. Keys absent from the source are deleted at the target.
@@ -74,6 +74,8 @@ type transfer struct {
 	keep bool
 	// inUse is set if clients depend on the target's other keys and its free memory.
 	inUse bool
+	// prefix is added to each name, if inUse is set.
+	prefix string
 
 	mu   sync.Mutex
 	done Done
@@ -85,7 +87,7 @@ func (t *transfer) copyBatch(ctx context.Context, b batch) error {
 
 func (t *transfer) write(ctx context.Context, l loaded) error {
 	if t.inUse {
-		l = l.withoutExpiring(time.Now())
+		l = l.withoutExpiring(time.Now()).withPrefix(t.prefix)
 	}
 	parts := l.byShard(t.to)
 	if lost := parts[nil]; lost != nil {
@@ -183,6 +185,7 @@ func (sh *shard) write(ctx context.Context, l loaded, t *transfer) error {
 		case refusedAsNewer(err) && !sh.converts[l.from]:
 			return newerFormatError(l.from, sh)
 		case refusedAsUnreadable(err):
+			key.Name = key.Name[len(t.prefix):]
 			return sh.rejectedKey(ctx, l.from, key, l.values[c.key].dumped().payload)
 		default:
 			return sh.wrapError(ctx, fmt.Sprint(c.command, " of ", key), err)

@@ -41,7 +41,7 @@ func (sh *shard) functions(ctx context.Context) (map[string]string, error) {
 // sourceFunctions is Functions, but fails if the masters have different versions of a library. After Select, it
 // returns none.
 func (s *Side) sourceFunctions(ctx context.Context) (map[string]string, error) {
-	if s.pattern != "" {
+	if s.selection.Pattern != "" {
 		return nil, nil
 	}
 	all, foundOn := map[string]string{}, map[string]*shard{}

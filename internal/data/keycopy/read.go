@@ -40,14 +40,17 @@ func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 			return err
 		}
 		for _, db := range now.databases() {
+			if s.selection.skipsDB(db) {
+				continue
+			}
 			var selected []string
 			for cursor := ""; cursor != "0"; {
 				var names []string
 				if names, cursor, err = sh.scan(ctx, db, cmp.Or(cursor, "0"), batchKeys, ""); err != nil {
 					return err
 				}
-				if s.pattern != "" { // a page may have few matches, so collect a full batch
-					selected = append(selected, slices.DeleteFunc(names, s.skips)...)
+				if s.selection.Pattern != "" { // a page may have few matches, so collect a full batch
+					selected = append(selected, slices.DeleteFunc(names, s.selection.skipsName)...)
 					if len(selected) == 0 || len(selected) < batchKeys && cursor != "0" {
 						continue
 					}

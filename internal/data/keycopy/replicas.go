@@ -44,6 +44,14 @@ func (s *Side) AwaitReplicas(ctx context.Context) error {
 	})
 }
 
+// Servers counts the masters, and the replicas that AwaitReplicas waits for.
+func (s *Side) Servers() (masters, replicas int) {
+	for _, sh := range s.shards {
+		replicas += len(sh.replicas)
+	}
+	return len(s.shards), replicas
+}
+
 // checkUnchanged fails if the master has changed or evicted keys. The replication ID also reveals a
 // restart, or a failover and failback.
 func (sh *shard) checkUnchanged(ctx context.Context) (info, error) {

@@ -5,16 +5,43 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
-// Select limits the checks and copies of a source to the keys that match a pattern of SCAN, in all databases, and
-// leaves out its functions. Count still includes every key. An empty pattern selects everything.
-func (s *Side) Select(pattern string) { s.pattern = pattern }
+// Selection is a part of a source's keys. The zero value selects everything.
+type Selection struct {
+	// Pattern is the argument of --match.
+	Pattern string `json:"pattern"`
+	// DB is the only database to restore, if --db is given.
+	DB *int `json:"db,omitempty"`
+	// Prefix is put before each name in the group.
+	Prefix string `json:"add_prefix,omitempty"`
+}
 
-func (s *Side) skips(name string) bool { return s.pattern != "" && !matches(s.pattern, name) }
+// Has reports whether a key of the source is selected.
+func (s Selection) Has(db int, name string) bool { return !s.skipsDB(db) && !s.skipsName(name) }
+
+func (s Selection) skipsDB(db int) bool { return s.DB != nil && *s.DB != db }
+
+func (s Selection) skipsName(name string) bool { return s.Pattern != "" && !matches(s.Pattern, name) }
+
+// Select limits the checks and copies of a source to the selected keys, and leaves out its functions if there is a
+// pattern. Count still includes every key.
+func (s *Side) Select(keys Selection) { s.selection = keys }
+
+// withPrefix returns the keys under their names in the target, which decide their slots.
+func (l loaded) withPrefix(prefix string) loaded {
+	if prefix != "" {
+		l.names = slices.Clone(l.names)
+		for i, name := range l.names {
+			l.names[i] = prefix + name
+		}
+	}
+	return l
+}
 
 // KeyList summarizes a set of keys.
 type KeyList struct {
@@ -23,7 +50,8 @@ type KeyList struct {
 	Examples []Key `json:"examples,omitempty"`
 }
 
-func (l *KeyList) add(db int, name string) {
+// Add counts a key.
+func (l *KeyList) Add(db int, name string) {
 	if l.Keys++; len(l.Examples) < 3 {
 		l.Examples = append(l.Examples, Key{db, strings.Clone(name)})
 	}
@@ -37,6 +65,8 @@ type Survey struct {
 	Missing KeyList `json:"missing"`
 	// Existing lists the matching keys that the group has, with any value.
 	Existing KeyList `json:"existing"`
+	// Expired lists the matching keys that are not restored, because their expiry time in the source has passed.
+	Expired KeyList `json:"expired"`
 
 	growth map[*shard]growth
 }
@@ -46,7 +76,7 @@ type Survey struct {
 type growth struct{ keys, written, bytes int64 }
 
 // Add looks up the selected keys of a source in the target. It includes the checks of CheckSnapshot. progress is never
-// called concurrently.
+// called concurrently. It sees the expired keys of a snapshot, but not those of a server, which hides them.
 func (v *Survey) Add(ctx context.Context, from, to *Side, progress func()) error {
 	if v.growth == nil {
 		v.growth = map[*shard]growth{}
@@ -54,7 +84,7 @@ func (v *Survey) Add(ctx context.Context, from, to *Side, progress func()) error
 	if err := from.checkSnapshotVersion(ctx, to); err != nil {
 		return err
 	}
-	s := &surveyor{Survey: v, to: to, progress: progress}
+	s := &surveyor{Survey: v, to: to, prefix: from.selection.Prefix, progress: progress}
 	longest := to.sizeCheck(ctx).longest()
 	err := runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error {
 		return s.lookUp(ctx, loaded{b, make([]value, len(b.names))}, func(l loaded) (int64, error) {
@@ -65,7 +95,7 @@ func (v *Survey) Add(ctx context.Context, from, to *Side, progress func()) error
 	if err != nil {
 		return err
 	}
-	return from.runSnapshot(ctx, func(ctx context.Context, l loaded) error {
+	return from.runSnapshot(ctx, &v.Expired, func(ctx context.Context, l loaded) error {
 		return s.lookUp(ctx, l, func(l loaded) (int64, error) { return from.snapshot.measure(ctx, l, longest) })
 	})
 }
@@ -74,13 +104,14 @@ func (v *Survey) Add(ctx context.Context, from, to *Side, progress func()) error
 type surveyor struct {
 	*Survey
 	to       *Side
+	prefix   string
 	progress func()
 	mu       sync.Mutex
 }
 
 // lookUp adds a batch to the survey. measure estimates the memory of the keys that would be written.
 func (s *surveyor) lookUp(ctx context.Context, l loaded, measure func(loaded) (int64, error)) error {
-	for sh, own := range l.byShard(s.to) {
+	for sh, own := range l.withPrefix(s.prefix).byShard(s.to) {
 		if err := sh.hasDatabases(ctx, Count{Databases: map[int]int64{l.db: int64(len(l.names))}}); err != nil {
 			return err
 		}
@@ -92,16 +123,17 @@ func (s *surveyor) lookUp(ctx context.Context, l loaded, measure func(loaded) (i
 		s.mu.Lock()
 		for i, name := range own.names {
 			if !exists[i] {
-				s.Missing.add(l.db, name)
-			} else if s.Existing.add(l.db, name); s.Replace {
+				s.Missing.Add(l.db, name)
+			} else if s.Existing.Add(l.db, name); s.Replace {
 				replaced.names = append(replaced.names, name)
 			} else {
 				continue
 			}
-			written.add(name, own.values[i])
+			written.add(name[len(s.prefix):], own.values[i])
 		}
 		s.mu.Unlock()
 		size, err := measure(written)
+		size += int64(len(written.names) * len(s.prefix))
 		freed, failed := replaced.totalSize(ctx)
 		if err = errors.Join(err, failed); err != nil {
 			return err
@@ -171,7 +203,7 @@ func (sh *shard) checkHeadroom(now info, need int64) error {
 // CopySelected copies the selected keys into a target that is in use. It deletes no key and changes no function. Without
 // replace, the server itself rejects each key that exists by then. It stops if a master runs short of memory.
 func CopySelected(ctx context.Context, from, to *Side, replace bool, progress func(Done)) (Done, error) {
-	t := &transfer{to: to, progress: progress, keep: !replace, inUse: true}
+	t := &transfer{to: to, progress: progress, keep: !replace, inUse: true, prefix: from.selection.Prefix}
 	err := t.copyKeys(ctx, from)
 	return t.done, err
 }

@@ -93,8 +93,8 @@ type Side struct {
 	stop   func() bool
 	// snapshot has further keys of a source, or is nil.
 	snapshot *Snapshot
-	// pattern is set by Select.
-	pattern string
+	// selection is set by Select.
+	selection Selection
 }
 
 type shard struct {

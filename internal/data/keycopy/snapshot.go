@@ -54,6 +54,9 @@ func SplitSnapshot(ctx context.Context, file io.ReaderAt, exclude func(name stri
 	})
 }
 
+// Expiring counts the keys that have an expiry.
+func (s *Snapshot) Expiring() int64 { return s.count.Expiring }
+
 func (s *Snapshot) scan(ctx context.Context, visit func(*rdb.Record) error) error {
 	return rdb.Scan(io.NewSectionReader(s.file, 0, math.MaxInt64), func(r *rdb.Record) error {
 		if ctx.Err() != nil {
@@ -76,7 +79,8 @@ func (s *Side) Attach(ctx context.Context, snapshot *Snapshot) error {
 
 // walkSnapshot calls take with batches of the snapshot's unexpired keys, and their sizes on a server. The payloads
 // have no checksums yet. Short strings and their names share the scanner's memory, so skipped records count as size too.
-func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64) error) error {
+// expired, if not nil, receives the selected keys that have expired.
+func (s *Side) walkSnapshot(ctx context.Context, expired *KeyList, take func(l loaded, size int64) error) error {
 	if s.snapshot == nil {
 		return nil
 	}
@@ -84,7 +88,7 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 	var size, keys, now int64
 	end := string(binary.LittleEndian.AppendUint16(nil, s.snapshot.version)) + noChecksum
 	err := s.snapshot.scan(ctx, func(r *rdb.Record) error {
-		if !r.IsKey || s.skips(r.Name) || s.snapshot.excluded(r) {
+		if !r.IsKey || !s.selection.Has(r.DB, r.Name) || s.snapshot.excluded(r) {
 			size += int64(len(r.Raw) * min(len(l.names), 1))
 			return nil
 		}
@@ -108,6 +112,8 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 				name, text = strings.Clone(name), string([]byte{r.Type})+r.Value+end
 			}
 			l.add(name, value{text, r.Expires, short})
+		} else if expired != nil {
+			expired.Add(r.DB, r.Name)
 		}
 		size += r.Size * int64(min(len(l.names), 1))
 		return nil
@@ -119,11 +125,11 @@ func (s *Side) walkSnapshot(ctx context.Context, take func(l loaded, size int64)
 }
 
 // runSnapshot processes the batches of the snapshot concurrently, within the same limits as runBatches.
-func (s *Side) runSnapshot(ctx context.Context, work func(context.Context, loaded) error) error {
+func (s *Side) runSnapshot(ctx context.Context, expired *KeyList, work func(context.Context, loaded) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(1 + workers)
 	g.Go(func() error {
-		return s.walkSnapshot(ctx, func(l loaded, size int64) error {
+		return s.walkSnapshot(ctx, expired, func(l loaded, size int64) error {
 			release, err := l.from.reserve(ctx, 2*size) // each payload is copied again to add its checksum
 			if err == nil {
 				g.Go(func() error {
@@ -154,7 +160,7 @@ func CheckSnapshot(ctx context.Context, from, to *Side, progress func(keys int64
 	}
 	var mu sync.Mutex
 	var keys int64
-	return needs, from.runSnapshot(ctx, func(ctx context.Context, l loaded) error {
+	return needs, from.runSnapshot(ctx, nil, func(ctx context.Context, l loaded) error {
 		for sh, own := range l.byShard(to) {
 			need, err := from.snapshot.measure(ctx, *own, longest)
 			if err != nil {
@@ -244,7 +250,7 @@ func (s *Snapshot) contents(l loaded) contentReader {
 
 // compareSnapshot passes the snapshot's keys to compare, with the shard of other that serves them.
 func (s *Side) compareSnapshot(ctx context.Context, other *Side, compare func(context.Context, loaded, *shard) error) error {
-	return s.runSnapshot(ctx, func(ctx context.Context, l loaded) error {
+	return s.runSnapshot(ctx, nil, func(ctx context.Context, l loaded) error {
 		for sh, own := range l.byShard(other) {
 			if sh == nil {
 				continue
@@ -267,7 +273,7 @@ func (s *Side) withoutSnapshot(ctx context.Context, in Subset, use func(Subset) 
 		return err
 	}
 	defer seen.free()
-	err = s.walkSnapshot(ctx, func(l loaded, _ int64) error {
+	err = s.walkSnapshot(ctx, nil, func(l loaded, _ int64) error {
 		for _, name := range l.names {
 			seen.add(Key{l.db, name})
 		}

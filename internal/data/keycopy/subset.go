@@ -20,7 +20,7 @@ func (s *Side) EachKey(ctx context.Context, visit func(Key) error) error {
 		}
 		return nil
 	}
-	if err := s.walkSnapshot(ctx, func(l loaded, _ int64) error { return take(l.batch) }); err != nil {
+	if err := s.walkSnapshot(ctx, nil, func(l loaded, _ int64) error { return take(l.batch) }); err != nil {
 		return err
 	}
 	return s.walkAll(ctx, take)

@@ -4,16 +4,20 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // Match is what a restore of the keys that match a pattern would do.
 type Match struct {
-	// Pattern is the argument of --match.
-	Pattern string `json:"pattern"`
+	keycopy.Selection
 	keycopy.Survey
+	// EarlierBackup is the ID of the previous backup. It is set if the group lacks none of the keys.
+	EarlierBackup string `json:"earlier_backup,omitempty"`
 }
 
 // Keys counts the source's unexpired keys that match.
@@ -31,12 +35,15 @@ type Matched struct {
 
 // checkMatching is checkParts for a restore with a pattern. It does not scan the group, which is in use.
 func (r *Restore) checkMatching(ctx context.Context) error {
-	match := &Match{r.o.Match, keycopy.Survey{Replace: r.o.Replace}}
+	match := &Match{Selection: r.o.selection(), Survey: keycopy.Survey{Replace: r.o.Replace}}
 	p := Plan{Source: r.Source, At: r.At, Warnings: r.source.Warnings, Match: match}
 	for i := range r.parts {
 		l, err := r.part(ctx, i)
 		if err != nil {
 			return err
+		}
+		if err := l.addExpired(ctx, match); err != nil {
+			p.Warnings = append(slices.Clone(p.Warnings), "more matching keys may have expired than are reported: "+err.Error())
 		}
 		found := func() { r.o.report(fmt.Sprintf("looking up the matching keys: %d so far", match.Keys()), 0) }
 		if err := match.Add(ctx, l.Side, r.target, found); err != nil {
@@ -59,6 +66,26 @@ func (r *Restore) checkMatching(ctx context.Context) error {
 	r.Plan = p
 	r.bytes, err = match.CheckMemory(ctx, r.target)
 	return cmp.Or(r.checkUnchanged(), err, r.checkDisk())
+}
+
+// addExpired adds the selected keys that have expired in the scratch server. It keeps them, but only a snapshot shows them.
+func (l *loadedPart) addExpired(ctx context.Context, match *Match) error {
+	expiring := l.count.Expiring
+	if l.dir.Snapshot != nil {
+		expiring -= l.dir.Snapshot.Expiring()
+	}
+	if expiring == 0 {
+		return nil
+	}
+	return l.server.ReadSnapshot(ctx, func(in io.Reader) error {
+		now := time.Now().UnixMilli()
+		_, err := rdb.MeasureFile(in, func(key rdb.Usage) {
+			if key.Expires && key.ExpiresAt < now && match.Has(key.DB, key.Name) {
+				match.Expired.Add(key.DB, key.Name)
+			}
+		})
+		return err
+	})
 }
 
 // runMatching is Run for a restore with a pattern. It writes no key but the matching ones, not even the marker.
@@ -88,8 +115,9 @@ func (r *Restore) runMatching(ctx context.Context) (done Result, _ error) {
 		}
 		r.o.report("waiting for the replicas", 0)
 		all, err := r.target.Count(ctx)
-		done = Result{Keys: all.Keys, Expired: max(0, r.Match.Keys()-matched.Restored-matched.Kept), Matched: matched}
-		return cmp.Or(err, r.target.AwaitReplicas(ctx))
+		done = Result{Keys: all.Keys, Matched: matched}
+		done.Expired = r.Match.Expired.Keys + max(0, r.Match.Keys()-matched.Restored-matched.Kept)
+		return cmp.Or(err, r.awaitReplicas(ctx, &done))
 	})
 	if err != nil && attempts > 0 {
 		err = fmt.Errorf("%w: %w", ErrInterrupted, err)

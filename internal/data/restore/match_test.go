@@ -6,10 +6,12 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -82,6 +84,62 @@ func TestMatchChangesOnlyMatchingKeys(t *testing.T) {
 					t.Errorf("got %+v, want %+v", done.Matched, want)
 				}
 			})
+		}
+	}
+}
+
+// TestMatchReportsExpiredKeys covers the snapshot, and the scratch server, whose SCAN hides expired keys.
+//
+//suite:engines
+func TestMatchReportsExpiredKeys(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"PING", "SWAPDB 3 4"} { // the second loads everything into the scratch server
+		r := newSnapshotRig(t)
+		r.match = "k*"
+		r.source.Do("SET", "klive", "v", "EX", 9000)
+		r.source.Do("EVAL", "for _, k in ipairs(ARGV) do redis.call('SET', k, 'v', 'PX', 1500) end return 1", 0, "k1", "k2", "other")
+		r.source.Do("SAVE")
+		r.log("SET klogged v PXAT 1000", "SET logged v PXAT 1000", command)
+		waittest.For(t, waittest.Limit, "the keys have expired", func() bool { return r.source.Do("EXISTS", "k2", "other") == int64(0) })
+		plan, done, err := r.restoreMatching()
+		errtest.Must(t, err)
+		if plan.Match.Expired.Keys != 3 || done.Expired != 3 || done.Matched.Restored != 1 || len(plan.Warnings) > 0 {
+			t.Errorf("%s: %+v, %+v, %q", command, plan.Match, done, plan.Warnings)
+		}
+	}
+}
+
+func TestMatchOneDatabaseUnderPrefix(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t)
+	r.match, r.prefix, r.db, r.replace = "q*", "old:", new(0), true
+	r.source.Do("MSET", "qmoved", 1, "qloggedmoved", 1, "qtext", "old")
+	r.source.Do("MOVE", "qmoved", 2)
+	r.source.Do("RPUSH", "queue", "a", "b")
+	r.source.Do("SAVE")
+	r.log("RPUSH qlogged c", "MOVE qloggedmoved 2")
+	r.group.Do("RPUSH", "queue", "successor")
+	r.group.Do("SET", "old:qtext", "replaced")
+	plan, done, err := r.restoreMatching()
+	errtest.Must(t, err)
+	got := fmt.Sprintln(r.group.Do("LRANGE", "queue", 0, -1), r.group.Do("LRANGE", "old:queue", 0, -1),
+		r.group.Do("LRANGE", "old:qlogged", 0, -1), r.group.Do("GET", "old:qtext"), done.Keys, plan.Match.Existing.Examples)
+	if want := "[successor] [a b] [c] old 4 [\"old:qtext\"]\n"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestDeadReplicaIsNotConfirmed(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t)
+	r.source.Do("SET", "k", 1)
+	r.source.Do("SAVE")
+	replica, addr := redistest.Serve(t, t.TempDir(), "")
+	replica.Stop(syscall.SIGKILL)
+	r.at = append(r.at, addr)
+	for _, r.match = range []string{"", "k"} {
+		if _, done, err := r.restoreMatching(); err != nil || done.Replicas != 0 || done.Unconfirmed != 1 {
+			t.Errorf("--match %q: %+v, %v", r.match, done, err)
 		}
 	}
 }

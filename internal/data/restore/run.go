@@ -38,6 +38,17 @@ type Result struct {
 	Compared keycopy.Diff `json:"compared"`
 	// Matched is set with --match, which compares no keys, because clients keep writing them.
 	Matched *Matched `json:"matched,omitempty"`
+	// Replicas counts the replicas that are in sync. Unconfirmed counts the other servers that should be running, but
+	// did not answer or replicate.
+	Replicas    int `json:"replicas"`
+	Unconfirmed int `json:"unconfirmed"`
+}
+
+// awaitReplicas waits for the replicas that were reachable at the start, and counts them and the others in done.
+func (r *Restore) awaitReplicas(ctx context.Context, done *Result) error {
+	masters, replicas := r.target.Servers()
+	done.Replicas, done.Unconfirmed = replicas, max(len(r.servers.Addrs)-masters-replicas, 0)
+	return r.target.AwaitReplicas(ctx)
 }
 
 // Run copies the source into the group. Unless overwrite is set, it fails if data would be lost, and
@@ -86,7 +97,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 			if err == nil && done.Keys != done.Compared.Equal { // this takes a scan of all keys
 				done.Keys, err = r.target.UserKeys(ctx)
 			}
-			return errors.Join(err, r.target.AwaitReplicas(ctx))
+			return errors.Join(err, r.awaitReplicas(ctx, &done))
 		})
 	})
 	if err != nil && began {

@@ -34,11 +34,13 @@ import (
 type snapshotRig struct {
 	t             *testing.T
 	source, group *redistest.Proc
-	at            fleet.Addr
-	files         tempserver.Files
+	// at lists the servers of the group.
+	at    []fleet.Addr
+	files tempserver.Files
 	// afterCopy runs between the copy and the comparison.
 	beforeCopy, afterCopy func()
-	match                 string
+	match, prefix         string
+	db                    *int
 	replace               bool
 }
 
@@ -46,7 +48,8 @@ func newSnapshotRig(t *testing.T, groupConfig ...string) *snapshotRig {
 	dir := t.TempDir()
 	r := &snapshotRig{t: t, files: tempserver.Files{Base: filepath.Join(dir, "dump.rdb")}, afterCopy: func() {}}
 	r.source, _ = redistest.Serve(t, dir, "")
-	r.group, r.at = redistest.Serve(t, t.TempDir(), "", groupConfig...)
+	r.at = make([]fleet.Addr, 1)
+	r.group, r.at[0] = redistest.Serve(t, t.TempDir(), "", groupConfig...)
 	return r
 }
 
@@ -80,6 +83,7 @@ func (r *snapshotRig) prepare() (*Restore, error) {
 		return !strings.Contains(fmt.Sprint(r.group.Do("CLIENT", "LIST")), "name=redfleet")
 	})
 	o := Options{Temp: r.t.TempDir(), Engines: []engine.Engine{enginetest.Installed(r.t)}, Match: r.match, Replace: r.replace}
+	o.DB, o.Prefix = r.db, r.prefix
 	o.Effects = effect.New(func(_ context.Context, label effect.Label, at effect.Point) error {
 		if label == LabelCopy && at == effect.After {
 			r.afterCopy()
@@ -90,7 +94,7 @@ func (r *snapshotRig) prepare() (*Restore, error) {
 		return nil
 	})
 	source := OfFiles("files", &tempserver.Input{Shards: []tempserver.Files{r.files}}, time.Time{})
-	return Prepare(r.t.Context(), source, shards.Servers{Network: redis.Network{Timeout: waittest.Limit}, Addrs: []fleet.Addr{r.at}}, o)
+	return Prepare(r.t.Context(), source, shards.Servers{Network: redis.Network{Timeout: waittest.Limit}, Addrs: r.at}, o)
 }
 
 // restore overwrites the group, and checks how many keys the scratch server had to load. -1 stands for all.

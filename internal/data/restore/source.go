@@ -48,6 +48,13 @@ type Options struct {
 	// Replace lets them replace existing keys.
 	Match   string
 	Replace bool
+	// DB, if set, limits Match to a database. Prefix is put before the name of each key that it restores.
+	DB     *int
+	Prefix string
+}
+
+func (o Options) selection() keycopy.Selection {
+	return keycopy.Selection{Pattern: o.Match, DB: o.DB, Prefix: o.Prefix}
 }
 
 func (o Options) report(what string, share float64) {

@@ -310,6 +310,14 @@ func (s *Server) Save(ctx context.Context, to io.Writer) error {
 	})
 }
 
+// ReadSnapshot passes a snapshot of the server's data to read, if the disk has space for it.
+func (s *Server) ReadSnapshot(ctx context.Context, read func(io.Reader) error) error {
+	if err := s.dir.Fits(s.Memory); err != nil {
+		return err
+	}
+	return s.withSnapshot(ctx, func(path string) error { return withFile(path, read) })
+}
+
 // SplitInto puts a snapshot of the server's data into an empty directory, and calls Split on that.
 func (s *Server) SplitInto(ctx context.Context, d *Dir) error {
 	if err := s.dir.Fits(s.Memory); err != nil {

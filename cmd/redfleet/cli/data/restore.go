@@ -24,6 +24,7 @@ type restoreFlags struct {
 	locationFlags
 	request admin.RestoreRequest
 	to      string
+	db      int
 }
 
 func (f *restoreFlags) command() *cobra.Command {
@@ -44,14 +45,17 @@ replaced only with --overwrite.
 
 To finish an interrupted restore, run it again. The last step compares every key.
 
---match restores only the keys that match a pattern, in all databases, while the clients keep running. It leaves other
-keys and functions alone, replaces existing keys only with --replace, and is refused if it would cause evictions.
+--match restores only the keys that match a pattern, in all databases or in --db, while the clients keep running. It
+leaves other keys and functions alone, replaces existing keys only with --replace, and is refused if it would cause
+evictions. It reports the keys that have expired, and does not restore them. With --add-prefix, the keys return under
+other names, alongside those that have taken their place.
 
 Exit codes: 0 restored, or --dry-run completed · 1 refused or interrupted · 2 overwrite not confirmed · 3 restored, but
 keys differ from the backup · 5 another restore or import into the group is in progress · 6 cannot reach Consul.`,
 		Example: `  redfleet restore copy --of main --to 12:03:17 --nodes n1,n2,n3   # into a new group configured like main
   redfleet restore main --to "2026-12-26 12:03:17" --dry-run        # show what would be lost
   redfleet restore main --match 'sessions:*' --to "15m ago"         # bring back deleted keys
+  redfleet restore main --match queue:mail --add-prefix restored:   # as restored:queue:mail
   redfleet restore main --backup 20261226T0300 --overwrite main
   redfleet restore main --from s3://backups/redis --of shop/main --old-key shop.key
   redfleet restore main --from dump.rdb.gz
@@ -82,7 +86,9 @@ keys differ from the backup · 5 another restore or import into the group is in 
 	flags.StringVar(&f.to, "to", "", "point-in-time recovery: restore all writes before `TIME`, such as 12:03:17 or \"2026-12-26 "+
 		"12:03:17 UTC\" (default: the time of the backup)")
 	flags.StringVar(&f.request.Overwrite, "overwrite", "", "repeat the `GROUP` name to confirm deleting its data")
-	flags.Var(patternFlag{&f.request}, "match", "restore only the keys that match `PATTERN`, as in SCAN, and keep all other data")
+	flags.Var(keyFlag{&f.request.Match, "pattern"}, "match", "restore only the keys that match `PATTERN`, as in SCAN, and keep all other data")
+	flags.IntVar(&f.db, "db", 0, "with --match, restore only the keys of database `N` (default: all databases)")
+	flags.Var(keyFlag{&f.request.AddPrefix, "prefix"}, "add-prefix", "with --match, put `TEXT` before the name of each restored key")
 	flags.BoolVar(&f.request.Replace, "replace", false, "with --match, also replace the matching keys that exist")
 	flags.StringSliceVar(&f.request.Nodes, "nodes", nil, "if the group is not in the spec, create it on these `NODES` with the configuration from the backup")
 	flags.BoolVar(&f.request.Yes, "yes", false, "create the group without prompting; does not confirm data loss")
@@ -90,26 +96,29 @@ keys differ from the backup · 5 another restore or import into the group is in 
 	return cmd
 }
 
-// patternFlag is the value of --match.
-type patternFlag struct{ request *admin.RestoreRequest }
+// keyFlag is the value of a flag that can contain a key name.
+type keyFlag struct {
+	value **string
+	what  string
+}
 
-func (f patternFlag) Set(pattern string) error {
-	if f.request.Match != nil {
-		return errors.New("a restore takes one pattern; run the command once for each")
+func (f keyFlag) Set(text string) error {
+	if *f.value != nil {
+		return fmt.Errorf("a restore takes one %s; run the command once for each", f.what)
 	}
-	f.request.Match = &pattern
+	*f.value = &text
 	return nil
 }
 
-// String hides the pattern from the audit log, whose readers may not see key names.
-func (f patternFlag) String() string {
-	if f.request.Match == nil {
+// String hides the value from the audit log, whose readers may not see key names.
+func (f keyFlag) String() string {
+	if *f.value == nil {
 		return ""
 	}
 	return "(hidden)"
 }
 
-func (patternFlag) Type() string { return "string" }
+func (keyFlag) Type() string { return "string" }
 
 // withoutPaths removes the paths that the shell made of a wildcard after --from. The group is the first argument or
 // the last.
@@ -134,6 +143,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group []string) error {
 	defer cmdutil.CatchSIGPIPE()()
 	began, r := time.Now(), f.request
 	r.BackupLocation, r.To, r.Console = f.locate(group[0]), given(cmd, "to", &f.to), f.console(cmd)
+	r.DB = given(cmd, "db", &f.db)
 	result, err := f.conn.Client(group).Restore(cmd.Context(), r, f.terminal(cmd))
 	return errors.Join(f.printRestore(cmd, result, r.DryRun, began), err)
 }

@@ -184,13 +184,26 @@ func Restored(w io.Writer, group string, r restore.Result, took time.Duration) {
 		matchResult(w, group, r, took)
 		return
 	}
-	fmt.Fprintf(w, "restored in %s: group %s has %s, and its replicas are in sync\n  compared: %s\n", Age(took), group, keys(r.Keys), r.Compared)
+	fmt.Fprintf(w, "restored in %s: group %s has %s, and %s\n  compared: %s\n",
+		Age(took), group, keys(r.Keys), restoredReplicas(r), r.Compared)
 	if r.Compared.Uncompared > 0 {
 		fmt.Fprintln(w, "  the keys that were not compared were copied, and exist with the same type and expiry")
 	}
 	if r.Expired > 0 {
 		fmt.Fprintf(w, "  %s had already expired\n", keys(r.Expired))
 	}
+}
+
+// restoredReplicas describes which replicas have the restored data.
+func restoredReplicas(r restore.Result) string {
+	switch {
+	case r.Unconfirmed > 0:
+		return fmt.Sprintf("the data has reached %d of %s\n  warning: %s did not answer or replicate; see redfleet status",
+			r.Replicas, health.Count(r.Replicas+r.Unconfirmed, "replica"), health.Count(r.Unconfirmed, "server"))
+	case r.Replicas == 0:
+		return "no running replica"
+	}
+	return "its replicas are in sync"
 }
 
 func keys(n int64) string {
