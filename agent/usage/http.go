@@ -109,7 +109,7 @@ func fetchFrom(ctx context.Context, via redis.Dialer, agent fleet.Report, path s
 	case http.StatusBadRequest:
 		return errors.New("the agent has https = true, but no certificate, because no group on its node uses TLS")
 	case http.StatusNotFound:
-		return fmt.Errorf("the agent at %s is too old for this request; upgrade redfleet on its node", to.Host)
+		return fmt.Errorf("the agent at %s responded with status 404; it may need an upgrade of redfleet", to.Host)
 	case http.StatusForbidden:
 		return fmt.Errorf("the agent at %s has no connection to this server with the group's password", to.Host)
 	default:
