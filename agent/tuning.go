@@ -55,6 +55,9 @@ func (a *agent) freeMemoryShare(pid int) int64 {
 // withoutOwnChanges removes the temporary settings from a server's drift, and applies the defaults that it predates.
 func (a *agent) withoutOwnChanges(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
 	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool {
+		if d.Name == "appendonly" {
+			return s.Facts.Memory.LoadedAOF || s.Facts.Memory.LoadedRDB
+		}
 		names := tuning.Names()
 		if i := slices.Index(names[:], d.Name); i >= 0 {
 			return s.Facts.Memory.Tuned[i].Has(d.Is)

@@ -40,9 +40,6 @@ func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
 	}
 	var out []fleet.Drifted
 	for _, d := range in.Drift.Settings {
-		if d.Name == "appendonly" && (in.Memory.LoadedAOF || in.Memory.LoadedRDB) {
-			continue // set by redfleet to load the data
-		}
 		if g.OnDrift == fleet.OnDriftRevert {
 			d.Left = unrevertedReason(in, d)
 		}

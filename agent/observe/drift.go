@@ -13,12 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/insync"
 )
 
-// driftInterval is the interval between drift checks. driftRecheck applies while settings differ, since
-// a change may be in progress.
-const (
-	driftInterval = 5 * time.Second
-	driftRecheck  = time.Second
-)
+// driftInterval is the interval between drift checks while no setting differs.
+const driftInterval = 5 * time.Second
 
 // sameHosts reports whether two address settings are equal after normalization, which older
 // releases did not apply.
@@ -80,20 +76,16 @@ type driftCheck struct {
 }
 
 // Drift returns the directives whose live values differ from expected, which must be normalized by
-// the engine. Results are cached for a few seconds.
+// the engine. A difference is read again by every call, because the agent itself may have just removed it.
 func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[string]string) []fleet.Drifted {
 	s := o.instances[id]
 	if s == nil || s.server == nil {
 		return nil
 	}
-	every := driftInterval
-	if len(s.drift.found) > 0 {
-		every = driftRecheck
+	if len(s.drift.found) == 0 && o.Now().Sub(s.drift.at) < driftInterval {
+		return nil
 	}
 	outdated := slices.ContainsFunc(s.drift.found, func(d fleet.Drifted) bool { return d.Want != expected[d.Name] })
-	if o.Now().Sub(s.drift.at) < every && !outdated {
-		return s.drift.found
-	}
 	live, err := s.server.ConfigGet(ctx, "*")
 	if err != nil && outdated {
 		return nil

@@ -67,6 +67,21 @@ func TestAnySettingChangedManually(t *testing.T) {
 	}
 }
 
+// TestDriftEndsWithTheDifference checks that the AOF, which the agent enables after a restart, is not reported as off.
+func TestDriftEndsWithTheDifference(t *testing.T) {
+	a, target, _ := node(t, enginetest.Installed(t), nil)
+	p, server := started(t, a, target)
+	now := time.Now()
+	o := New(a.DataDir, a.Store, nil, func() time.Time { return now })
+	o.instances[target.Goal.ID] = &instanceState{connection: connection{server: server}}
+	for _, value := range []string{"no", "yes"} {
+		p.Do("CONFIG", "SET", "appendonly", value)
+		if got := o.Drift(t.Context(), target.Goal.ID, map[string]string{"appendonly": "yes"}); (len(got) > 0) != (value == "no") {
+			t.Errorf("with appendonly %s, the drift is %v", value, got)
+		}
+	}
+}
+
 // TestMaxclientsThatTheServerCuts checks that it is not drift if the server lowers maxclients to
 // fit its open-file limit.
 func TestMaxclientsThatTheServerCuts(t *testing.T) {

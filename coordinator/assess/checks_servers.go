@@ -286,13 +286,17 @@ func (v *view) checkWritePath(f *finding) {
 func (v *view) checkDrift(f *finding) {
 	f.want = "servers and sentinels run with the configured settings"
 	f.seen = "none"
-	late := v.serversWithOldSettings()
+	late, pending := v.serversWithOldSettings(), "received the latest settings yet"
+	restarts := func(op fleet.Operation) bool { return op.Rollout.Again }
+	if slices.ContainsFunc(fleet.OpenOperations(v.fleetState, v.g.Name, fleet.OperationRollout), restarts) {
+		pending = "been restarted yet"
+	}
 	switch len(late) {
 	case 0:
 	case 1:
-		f.fail(late[0].node, "has not received the latest settings yet")
+		f.fail(late[0].node, "has not", pending)
 	default:
-		f.fail(health.List(nodesOf(late)), "have not received the latest settings yet")
+		f.fail(health.List(nodesOf(late)), "have not", pending)
 	}
 	for _, m := range live(v.servers) {
 		f.relyOn(m)

@@ -293,6 +293,12 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			has(state, 2, "n1", "n2", "n3")
 			ask(state, fleet.OperationPending, fleet.OperationSettings, at.Group)
 		}, "n1, n2 and n3 have not received" + yet},
+		"a restart without a change": {func(state fleet.State) {
+			changed(state, "n2")
+			has(state, 2, "n2")
+			state.Requests["r"] = fleet.Operation{ID: "r", Kind: fleet.OperationRollout, Phase: fleet.OperationWaves,
+				Groups: []string{at.Group}, Rollout: fleet.Rollout{Again: true}}
+		}, "n1 and n3 have not been restarted yet"},
 		"for another group":          {func(state fleet.State) { ask(state, fleet.OperationPending, fleet.OperationSettings, "other") }, "none"},
 		"something else is asked":    {func(state fleet.State) { ask(state, fleet.OperationPending, fleet.OperationReplace, at.Group) }, "none"},
 		"refused by the coordinator": {func(state fleet.State) { ask(state, fleet.OperationDone, fleet.OperationSettings, at.Group) }, "none"},
