@@ -37,7 +37,7 @@ type Options struct {
 	// default path.
 	ConfigFile string
 	Log        logrus.FieldLogger
-	// Version is the redfleet version shown in metrics.
+	// Version is the redfleet version shown in metrics and reports.
 	Version string
 	// Hook lets tests interrupt the agent at each labelled effect. It is nil in production.
 	Hook    effect.Hook

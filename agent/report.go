@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/systemd"
 )
 
 // minLag is the lag in bytes below which a replica counts as in sync.
@@ -39,7 +40,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
-		Engines: a.engines.reports, KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true,
+		Engines: a.engines.reports, KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.exported.version,
 	}
 	r.KnowsSentinelAccess, r.KnowsCutover = true, true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
@@ -88,7 +89,8 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 		r.Under, r.Movable = g.Adopted.Unit, true
 	}
 	r.Certificate = s.Facts.Certificate
-	if s.Facts.Memory.Started && g.Synchronous == 0 && !r.AwaitsData() { // a new server has no copy to continue from
+	r.DeletedBinary = a.outside.Supervisor == nil && systemd.RunsDeletedBinary(r.Unit.PID) // a simulated PID is not of this host
+	if s.Facts.Memory.Started && g.Synchronous == 0 && !r.AwaitsData() {                   // a new server has no copy to continue from
 		r.Wait = s.Facts.Copies.Wait()
 	}
 	r.FellBehind = strings.Fields(s.Facts.Memory.FellBehind)

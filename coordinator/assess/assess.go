@@ -48,6 +48,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	if state.Groups[name].Users().Open == fleet.DefaultOpen {
 		a.Warnings = append(a.Warnings, fleet.OpenWarning)
 	}
+	a.Warnings = append(a.Warnings, v.updatedEngineWarnings()...)
 	a.Warnings = append(a.Warnings, v.slowDiskWarnings()...)
 	a.Warnings = append(a.Warnings, v.replicaErrorWarnings()...)
 	a.Warnings = append(a.Warnings, v.replicaWriteWarnings()...)

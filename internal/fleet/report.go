@@ -12,6 +12,8 @@ import (
 type Report struct {
 	Format int    `json:"format"`
 	Node   string `json:"node"`
+	// Version is the agent's redfleet version. Agents up to 0.5.0 omit it.
+	Version string `json:"version,omitempty"`
 	// Agent is generated at first start and kept in the state directory. Boot is generated at every
 	// start. Together they detect two agents with one name (hazard M4).
 	Agent     string `json:"agent"`
@@ -110,6 +112,8 @@ type InstanceReport struct {
 	Reason string     `json:"reason,omitempty"`
 	Code   Code       `json:"reason_code,omitempty"`
 	Unit   UnitStatus `json:"unit"`
+	// DeletedBinary is set if the process's binary was deleted or replaced after it started.
+	DeletedBinary bool `json:"deleted_binary,omitempty"`
 	// ErrorReply is the error with which the running process answers its agent, as returned by redis.ErrorReply.
 	ErrorReply string `json:"error_reply,omitempty"`
 	// TLS is set once the group has used TLS.
