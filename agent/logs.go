@@ -49,6 +49,9 @@ var warning = regexp.MustCompile(`(?m)^\d+:[A-Z] .*? # (.+)$`)
 // routineWarning matches routine startup warnings.
 var routineWarning = regexp.MustCompile(`^(WARNING|Server initialized|Configuration loaded|oO0|\w+ version=)`)
 
+// unknownDirective matches the warning in which Redis 8 quotes a directive that it does not know, with its value.
+var unknownDirective = regexp.MustCompile(`^(>>> '\S+) .*`)
+
 // exitCause returns the directive that the engine rejected, or else the last three warnings in log.
 // It omits lines that could contain a setting's value (promise secrets-stay-secret).
 func exitCause(log []byte, password string) string {
@@ -70,7 +73,7 @@ func warnings(log []byte, password string) (found []string) {
 		if m == nil || routineWarning.Match(m[1]) || password != "" && bytes.Contains(m[1], []byte(password)) {
 			continue
 		}
-		text := strings.TrimRight(string(m[1]), ".")
+		text := unknownDirective.ReplaceAllString(strings.TrimRight(string(m[1]), "."), "$1 …'")
 		found = append(found, strings.ToValidUTF8(text[:min(len(text), 200)], "?"))
 	}
 	return found

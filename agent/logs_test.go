@@ -23,3 +23,11 @@ func TestLastWords(t *testing.T) {
 		}
 	}
 }
+
+func TestExitCauseOmitsTheValueOfAnUnknownDirective(t *testing.T) {
+	t.Parallel()
+	const log = "7:M 05 Jan 2027 04:46:11.157 # >>> 'requirepas secret'\n"
+	if got := exitCause([]byte(log), ""); got != ">>> 'requirepas …'" {
+		t.Errorf("the cause is %q", got)
+	}
+}
