@@ -20,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/security/redact"
 )
 
-// The limits of a bug report. reportTimeout applies to the records and again to the logs.
+// The limits of a bug report. reportTimeout applies to the records and servers, and again to the logs.
 const (
 	reportTimeout  = 10 * time.Second
 	maxReportBytes = 64 << 20
@@ -90,10 +90,14 @@ func (c *Client) Report(ctx context.Context, r ReportRequest, ui UI) (_ *ReportR
 	compressed := gzip.NewWriter(w)
 	out.archive = tar.NewWriter(compressed)
 	ui.Progress("reading the fleet's records")
-	state := out.addRecords(ctx, s, r.Version)
+	records, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	state := out.addRecords(records, s, r.Version)
+	servers := out.queryServers(records, s, state)
 	ui.Progress("reading the logs")
 	out.addLogs(ctx, r, state)
-	out.bytes = 0 // the list of what is missing always fits
+	out.addServers(servers) // after the logs, which those of a large fleet would displace
+	out.bytes = 0           // the list of what is missing always fits
 	out.addJSON("contents.json", out.ReportResult)
 	if err := cmp.Or(ctx.Err(), out.err, out.archive.Close(), compressed.Close()); err != nil {
 		return nil, fmt.Errorf("cannot write the archive: %w", err)
@@ -104,8 +108,6 @@ func (c *Client) Report(ctx context.Context, r ReportRequest, ui UI) (_ *ReportR
 
 // addRecords adds the versions and what Consul knows. It returns the state, which is empty if Consul cannot be read.
 func (r *report) addRecords(ctx context.Context, s *Session, version string) State {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
 	const advice = "run redfleet report on a node that reaches Consul, with a token that can view the whole fleet"
 	versions := map[string]string{"redfleet": version}
 	defer r.addJSON("versions.json", versions)
@@ -136,6 +138,7 @@ func (r *report) addRecords(ctx context.Context, s *Session, version string) Sta
 		versions["consul"] = self.Version
 	}
 	for name, node := range state.World.Reports {
+		versions["agent "+name] = cmp.Or(node.Report.Version, "not reported; probably 0.5.0 or older")
 		for _, engine := range node.Report.Engines {
 			versions[engine.Name+" on "+name] = engine.Version
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/internal/version"
 )
 
 // report returns the lab's archive, which must not contain the group's password or the fleet key either.
@@ -26,7 +27,8 @@ func (l *labSite) report(password string) reportFiles {
 	l.t.Helper()
 	key, err := os.ReadFile(l.keyFile())
 	errtest.Must(l.t, err)
-	env := []string{"REDFLEET_FLEET=lab", "REDFLEET_LAB_DIR=" + l.dir, "CONSUL_HTTP_ADDR=" + l.net + ".10:8500", "CONSUL_HTTP_TOKEN=" + private + "-token"}
+	env := []string{"REDFLEET_FLEET=lab", "REDFLEET_LAB_DIR=" + l.dir, "CONSUL_HTTP_ADDR=" + l.net + ".10:8500", "CONSUL_HTTP_TOKEN=" + private + "-token",
+		"REDFLEET_KEY_FILE=" + l.keyFile()}
 	words := strings.Fields(string(key))
 	return runReport(l.t, reportCommand(l.t, env), password, words[len(words)-1])
 }
@@ -82,6 +84,8 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 	defer store.Close()
 	credentials := file(t, "s3", "[default]\naws_access_key_id = "+private+"id\naws_secret_access_key = "+private+"secret\n")
 	l.appendTo("coordinator1.toml", fmt.Sprintf("\n[backup]\ns3_credentials_file = %q\n", credentials))
+	l.appendTo("coordinator1.toml", fmt.Sprintf("\n[[notify]]\nname = 'page'\ncommand = ['sh', '-c', %q]\n",
+		"echo 404 Client Error for url: https://chat.invalid/"+private+" with token "+private+" >&2; exit 75"))
 	errtest.Must(t, syscall.Kill(l.processes()["n1/coordinator-n1"].PID, syscall.SIGTERM))
 	waittest.For(t, time.Minute, "the coordinator exits", func() bool { return l.processes()["n1/coordinator-n1"].State != fleet.UnitActive })
 	l.run("start", "n1").want(t, exitGood, "", "")
@@ -98,7 +102,16 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 	errtest.Must(t, master("ACL", "SETUSER", "app", "~"+private+"-rule"))
 	l.prints(private+"-rule", "verify", "-o", "json")
 	l.prints(private+"-drift", "verify", "-o", "json")
-	l.report(password).want(t, "verify.json", "proc-title-template is [removed]", "user app was changed to [removed]")
+	errtest.Must(t, master("CONFIG", "SET", "slowlog-log-slower-than", "0"))
+	errtest.Must(t, master("APPEND", key+":slow", value))
+	if master("EVAL", "return redis.error_reply(ARGV[1])", 0, private+" error") == nil { // INFO counts it by its first word
+		t.Error("the script did not fail")
+	}
+	errtest.Must(t, master("CONFIG", "SET", "slowlog-log-slower-than", "20000"))
+	l.prints(`\"20000\"`, "verify", "-o", "json")
+	files := l.report(password)
+	files.want(t, "verify.json", "proc-title-template is [removed]", "user app was changed to [removed]", `slower-than is \"20000\"`)
+	files.want(t, "servers/main.json", `"role": "master"`, `"cmdstat_append"`, `"maxmemory-policy": "noeviction"`, `"command": "APPEND"`)
 
 	// A replica that cannot run a command logs the preceding ones.
 	errtest.Must(t, replica("CONFIG", "SET", "replica-read-only", "no"))
@@ -109,10 +122,10 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 
 	// A server that cannot start has its warnings quoted in the status.
 	broken := group.Replicas[1].Node
-	l.appendTo(broken+"/data/redis-main-6379/redis.conf", "\n"+private+"-directive "+private+"-secret\n")
+	l.appendTo(broken+"/data/redis-main-6379/redis.conf", "\nmaxmemroy "+private+"-secret\n")
 	l.run("kill", broken, "--only", "redis").want(t, exitGood, "", "")
 	l.logs(serverLogs, private+"-secret")
-	l.prints("last log output: it rejects "+private, "verify", "-o", "json")
+	l.prints("last log output: ", "verify", "-o", "json")
 
 	// A script logs data, imitates other lines, and is running when the master crashes.
 	script := `redis.log(redis.LOG_WARNING, KEYS[1]) redis.log(redis.LOG_WARNING, 'Connection with replica ' .. ARGV[1] .. ' lost.')
@@ -123,14 +136,18 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 	errtest.Must(t, syscall.Kill(pid, syscall.SIGSEGV))
 	<-crashed
 	l.logs(serverLogs, "name="+private+"-client")
+	l.logs("n1/log/coordinator.log", "with token "+private)
 
-	files := l.report(password)
+	files = l.report(password)
+	files.want(t, "logs/n1/log/coordinator.log", "exit status 75: [removed] 404 Client Error")
+	files.want(t, "logs/"+serverLogs, ">>> 'maxmemroy [removed]'")
+	files.want(t, "contents.json", "details of the server of main on "+broken)
 	files.want(t, "logs/"+serverLogs, "crashed by signal: 11", "== CRITICAL == This replica", "FATAL CONFIG FILE ERROR", "Finished with success")
 	files.want(t, "logs/*/data/*/sentinel.log", "+monitor master main")
 	for _, daemon := range []string{"agent", "coordinator", "proxy"} {
 		files.want(t, "logs/n1/log/"+daemon+".log", "level=info")
 	}
-	files.want(t, "versions.json", "redis on n2", "proxy n1")
+	files.want(t, "versions.json", "redis on n2", "proxy n1", `"agent n3": "`+version.Latest)
 	files.want(t, "spec.json", `"app"`, "s3://backups/x")
 	files.want(t, "events.json", "group main")
 	files.want(t, "operations.json", "change-settings")

@@ -13,6 +13,8 @@ var (
 	daemonName = regexp.MustCompile(`^(agent|coordinator|proxy|devconsul|address|handover)\b`)
 	// daemonLine matches the text and JSON formats of the daemons' logs.
 	daemonLine = regexp.MustCompile(`^(time="[^"]+" level=\w+ |\{.*"level":"\w+".*"msg":".*"time":".*\}$)`)
+	// exitLine matches the error with which a daemon exits.
+	exitLine = regexp.MustCompile(`^redfleet( [a-z]+)?: `)
 	// containerPrefix matches what docker compose and kubectl put before a line, and then the instance that wrote it.
 	containerPrefix = regexp.MustCompile(`^(?:[\w.-]+ +\| |\[pod/\S+\] )?(?:\d{4}-[\d-]+T[\d:.+Z-]+ )?(?:((?:redis|sentinel)-[\w-]+-\d+): )?`)
 	// engineHeader matches the process ID, role, time and level of an engine's log line.
@@ -33,7 +35,8 @@ func Log(name, text string) string {
 		if mixed {
 			found := containerPrefix.FindStringSubmatch(line)
 			source, line = found[1], line[len(found[0]):]
-			if source == "" && daemonLine.MatchString(line) && !strings.Contains(line, "\r") { // CR could join other lines to it
+			own := daemonLine.MatchString(line) || exitLine.MatchString(line)
+			if source == "" && own && !strings.Contains(line, "\r") { // CR could join other lines to it
 				source = "agent"
 			}
 			if source != "" {
@@ -85,14 +88,13 @@ var (
 	plainField = regexp.MustCompile(`^(\(?(-?[\d.]+(:\d+)?|\[?[0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*\]?(:\d+)?|[0-9a-f]{40}|0x[0-9a-f]+|\w+\.c:\d+|` +
 		`(temp-)?(appendonly\.aof|rewriteaof-bg-|dump)[\d.]*(base\.|incr\.?)?(aof|rdb|manifest)?|master|primary|replicas?|sockets|disk|tcp|tls|` +
 		`standalone|sentinel|cluster|ok|fail|)\)?( |$))*$`)
-	// systemError matches the common errors of the C library at the end of a message.
-	systemError = regexp.MustCompile(`(No space left on device|Disk quota exceeded|Read-only file system|Input/output error|Permission denied|` +
-		`Operation not permitted|No such file or directory|File too large|Too many open files|Cannot allocate memory|Address already in use|` +
-		`Cannot assign requested address|Connection (refused|reset by peer|timed out)|Broken pipe|No route to host|Network is unreachable)\)?$`)
 )
 
-// engineMessage returns the longest known beginning of a message, with its plain fields, and a system error at its end.
+// engineMessage returns the longest known beginning of a message, with its plain fields, and a known cause in the rest.
 func engineMessage(message string) string {
+	if text := rejection(message); text != "" {
+		return text
+	}
 	kept, rest := "", message
 	for _, format := range formats() {
 		if text, after, ok := fill(format, message); ok && (len(after) < len(rest) || after == rest && len(text) > len(kept)) {
@@ -102,7 +104,7 @@ func engineMessage(message string) string {
 	if strings.Trim(rest, ".!') ") == "" {
 		return kept + rest
 	}
-	return kept + Removed + systemError.FindString(rest)
+	return kept + causeOf(rest)
 }
 
 // fill matches the beginning of message against format, and returns it with only its plain fields.

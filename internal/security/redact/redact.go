@@ -1,7 +1,8 @@
 // Package redact removes secrets and user data from the documents and logs of a bug report.
 //
-// redfleet quotes every key name, value and ACL rule in its own messages, so those lose their quoted parts. An engine's
-// log can contain anything that a script writes, so it keeps only the messages in messages.txt.
+// redfleet quotes every key name, value and ACL rule in its own messages, so those lose their quoted parts, unless
+// these are known to be harmless. An engine's log can contain anything that a script writes, so it keeps only the messages
+// in messages.txt. Of the output of other programs, only a known cause remains.
 package redact
 
 import (
@@ -26,8 +27,10 @@ var (
 	quoted = regexp.MustCompile(`(?s)"(?:(?:\\.|[^"\\])*(?:\\.|[^"\\ (]))?"|".*|\B['` + "`].*")
 	// urlSecret matches the user and password of a URL, or its query.
 	urlSecret = regexp.MustCompile(`(://)\S*(@)|(\?)\S*=\S*`)
-	control   = regexp.MustCompile(`[^\P{Cc}\t\n]`)
-	literal   = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
+	// webURL matches an HTTP URL, without the punctuation after it.
+	webURL  = regexp.MustCompile(`(?i)(https?://[^\s"/?#]*)([^\s"]*[^\s":;,.)])?`)
+	control = regexp.MustCompile(`[^\P{Cc}\t\n]`)
+	literal = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
 )
 
 // Text redacts a message of redfleet.
@@ -39,12 +42,44 @@ func Text(text string) string {
 		}
 		text = text[:at[1]]
 	}
-	text = urlSecret.ReplaceAllString(quoted.ReplaceAllString(text, Removed), "$1$3"+Removed+"$2")
+	text = withoutQuotes(quotedArgument.ReplaceAllString(text, "$1 $2"))
+	text = urlSecret.ReplaceAllString(webURL.ReplaceAllStringFunc(text, origin), "$1$3"+Removed+"$2")
 	return control.ReplaceAllString(text, "?") + strings.Join(slices.Compact(warnings), "; ")
+}
+
+func withoutQuotes(text string) string {
+	var out strings.Builder
+	end := 0
+	for _, at := range quoted.FindAllStringIndex(text, -1) {
+		quote := text[at[0]:at[1]]
+		if !strings.HasSuffix(quote, `"`) { // the rest of the text
+			quote = causeOf(quote)
+		} else if !keepsQuote(text[:at[0]], quote) {
+			quote = Removed
+		}
+		out.WriteString(text[end:at[0]] + quote)
+		end = at[1]
+	}
+	return out.String() + text[end:]
+}
+
+// origin reduces an HTTP URL to its scheme and host, because the path of a webhook is its secret.
+func origin(url string) string {
+	switch parts := webURL.FindStringSubmatch(url); {
+	case strings.Contains(url, "@"): // a password can contain a slash
+		return url[:strings.Index(url, "//")+2] + Removed
+	case len(parts[2]) > 1:
+		return parts[1] + "/" + Removed
+	}
+	return url
 }
 
 // Strings applies Text to each string in a JSON document or a structured log line.
 func Strings(document string) string {
+	redact := Text
+	if receiverField.MatchString(document) {
+		redact = withoutOutput
+	}
 	return literal.ReplaceAllStringFunc(document, func(token string) string {
 		text, err := strconv.Unquote(token)
 		if err != nil {
@@ -53,9 +88,24 @@ func Strings(document string) string {
 		var out strings.Builder
 		encoder := json.NewEncoder(&out)
 		encoder.SetEscapeHTML(false)
-		_ = encoder.Encode(Text(text)) // a string always has an encoding
+		_ = encoder.Encode(redact(text)) // a string always has an encoding
 		return strings.TrimSuffix(out.String(), "\n")
 	})
+}
+
+var (
+	// receiverField matches the field of a coordinator's log lines about notifications.
+	receiverField = regexp.MustCompile(` receiver=|"receiver":"`)
+	// commandOutput matches the words before the standard error of a notification command.
+	commandOutput = regexp.MustCompile(`(exit status \d+|signal: [^:]+|was killed): `)
+)
+
+// withoutOutput is Text for the error of a notification command, which can print its URL or token in any form.
+func withoutOutput(text string) string {
+	if at := commandOutput.FindStringIndex(text); at != nil {
+		return Text(text[:at[1]]) + causeOf(text[at[1]:])
+	}
+	return Text(text)
 }
 
 var (

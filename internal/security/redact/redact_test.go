@@ -1,8 +1,10 @@
 package redact_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -23,12 +25,53 @@ func TestText(t *testing.T) {
 		"redis 7.0.15 reported: RDB has duplicated key '17' in DB 0":               "redis 7.0.15 reported: RDB has duplicated key[removed]",
 		"3 of their commands failed in redis 7.0.15: -ERR secret":                  "3 of their commands failed in redis 7.0.15: [removed]",
 		"the server rejected the request (Malformed: Credential=AKIA); check":      "the server rejected the request (Malformed: [removed]",
-		`Get "http://consul/v1/kv?recurse=": timeout`:                              "Get [removed]: timeout",
+		`Get "http://consul/v1/kv?recurse=": timeout`:                              `Get "http://consul/[removed]": timeout`,
 		"n1\x1b[2J": "n1?[2J",
 	} {
 		if got := redact.Text(text); got != want {
 			t.Errorf("%q becomes\n%q, want\n%q", text, got, want)
 		}
+	}
+}
+
+func TestTextKeepsCausesAndDropsSecrets(t *testing.T) {
+	for _, c := range []struct{ text, want string }{
+		{`group "main" of fleet "shop" has tls = "on"`, ""},
+		{`maxmemory is "5", not "6"; reverted appendfsync from "no" to "always"`, ""},
+		{`n1 keeps save "", which is not reverted to "900 1"`, ""},
+		{`its value is "4111", not "4222"; requirepass is "4711"`, "its value is [removed], not [removed]; requirepass is [removed]"},
+		{`cannot save "17"; timeout is "secret"`, "cannot save [removed]; timeout is [removed]"},
+		{fmt.Sprintf("key %q", `a group "secret" b`), "key [removed]"},
+		{`key "https://shop.example/secret"`, "key [removed]"},
+		{"see HTTPS://hooks.example/T0/secret, or http://h:80/ or http://h?secret", "see HTTPS://hooks.example/[removed], or http://h:80/ or http://h/[removed]"},
+		{"https://hooks.example/a@secret/b and https://id:se/cret@host", "https://[removed] and https://[removed]"},
+		{`Put "https://consul:8501/v1/txn": tls: failed to verify certificate`, `Put "https://consul:8501/[removed]": tls: failed to verify certificate`},
+		{"ERR CONFIG SET failed (possibly related to argument 'tls-cert-file') - Unable to update TLS configuration.",
+			"ERR CONFIG SET failed (possibly related to argument tls-cert-file) - Unable to update TLS configuration."},
+		{"NOPERM User a has no permissions to run the 'config|get' command", "NOPERM User a has no permissions to run the config|get command"},
+		{"NOPERM User a has no permissions to access the 'secret' key", "NOPERM User a has no permissions to access the [removed]"},
+		{"cannot open 'secret': Permission denied", "cannot open [removed] Permission denied"},
+		{"last log output: it rejects maxmemroy in its configuration: Bad directive or wrong number of arguments", ""},
+		{"last log output: it rejects xK3secret in its configuration: secret", "last log output: it rejects [removed] in its configuration: [removed]"},
+		{"redis-server --version failed: exit status 127: error while loading shared libraries", ""},
+	} {
+		if got, want := redact.Text(c.text), cmp.Or(c.want, c.text); got != want {
+			t.Errorf("%q becomes\n%q, want\n%q", c.text, got, want)
+		}
+	}
+}
+
+func TestInfoAndSlowCommands(t *testing.T) {
+	kept := map[string]string{"used_memory_human": "1.5M", "role": "master", "errorstat_OOM": "count=2", "slave0": "ip=n2,state=online",
+		"cmdstat_config|get": "calls=1,usec_per_call=0.50"}
+	info := map[string]string{"errorstat_SECRET": "count=1", "future_hot_key": "secret"}
+	maps.Copy(info, kept)
+	redact.Info(info)
+	if kept["future_hot_key"] = redact.Removed; !maps.Equal(info, kept) {
+		t.Errorf("INFO becomes %v", info)
+	}
+	if known, renamed := redact.Command("CONFIG", info), redact.Command("SECRET", info); known != "CONFIG" || renamed != redact.Removed {
+		t.Errorf("the commands become %s and %s", known, renamed)
 	}
 }
 
@@ -44,10 +87,22 @@ func TestLog(t *testing.T) {
 		{"redis.log", server + "Connection with replica secret lost.", server + "Connection with replica [removed] lost."},
 		{"redis.log", server + "DB saved on disk for secret", server + "DB saved on disk[removed]"},
 		{"redis.log", server + "4111111111111111\nsecret\n17", server + "[removed]\n[removed]"},
-		{"redis.log", server + "Failed opening the temp RDB file x: Permission denied", server + "Failed opening the temp RDB file[removed]Permission denied"},
+		{"redis.log", server + "Failed opening the temp RDB file x: Permission denied", server + "Failed opening the temp RDB file[removed] Permission denied"},
 		{"redis.log", server + "==> db.c:12 'secret' is not true", server + "==> db.c:12"},
 		{"redis.log", "redis-server secret(debugCommand+0x1d)[0x55aa]", "(debugCommand+0x1d)[0x55aa]"},
 		{"redis.log", sentinel + "+sdown secret\n" + daemon + "secret", sentinel + "[removed]\n[removed]"},
+		{"redis.log", server + "Error accepting a client connection: error:0A000086:SSL routines::certificate verify failed (name=secret)",
+			server + "Error accepting a client connection[removed] error:0A000086:SSL routines::certificate verify failed"},
+		{"redis.log", server + "Unable to AUTH to MASTER: -WRONGPASS secret", server + "Unable to AUTH to MASTER[removed] WRONGPASS"},
+		{"redis.log", ">>> 'requirepas secret'\n>>> 'secret'\n>>> 'S3cret a'", ">>> 'requirepas [removed]'\n[removed]"},
+		{"coordinator.log", daemon + `failed error="/my page: exit status 22: T0/secret returned error: 404" receiver=page`,
+			daemon + `failed error="/my page: exit status 22: [removed] returned error: 404" receiver=page`},
+		{"coordinator.log", daemon + `failed error="page: signal: aborted (core dumped): secret" receiver=page`,
+			daemon + `failed error="page: signal: aborted (core dumped): [removed]" receiver=page`},
+		{"added", `{"error":"page did not exit within 1s and was killed: secret","level":"warning","msg":"x","receiver":"page","time":"now"}`,
+			`{"error":"page did not exit within 1s and was killed: [removed]","level":"warning","msg":"x","receiver":"page","time":"now"}`},
+		{"added", `n1-1  | redfleet run: key "secret": x509: certificate is valid for a, not b`,
+			"n1-1  | redfleet run: key [removed]: x509: certificate is valid for a, not b"},
 		{"sentinel.log", sentinel + "+switch-master main a.example 6379 b.example 6379", ""},
 		{"sentinel.log", sentinel + "+set master main 10.0.0.1 6379 auth-pass secret", sentinel + "+set master main 10.0.0.1 6379 auth-pass"},
 		{"agent.log", daemon + `"key \"secret\" is large" agent=n1`, daemon + `"key [removed] is large" agent=n1`},

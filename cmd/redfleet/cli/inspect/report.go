@@ -27,9 +27,10 @@ func newReport() *cobra.Command {
 		Short: "Write an archive to attach to a bug report",
 		Long: `Writes the versions, spec, status, checks, events, operations and recent logs to FILE, a new .tar.gz archive that only
 you can read. The default is redfleet-report-TIME.tar.gz, and - is stdout. The logs are those of this host's journal and
-instances, or of the lab. The command lists what it could not read within 20 seconds, and still succeeds.
+instances, or of the lab. With the fleet key, it adds each server's INFO, main directives and slow log, without arguments
+or clients. The command lists what it could not read within 20 seconds, and still succeeds.
 
-Passwords, tokens, key names, values and client names are removed, and a server's log keeps only known messages.
+Passwords, tokens, webhook URLs, key names, values and client names are removed, and a server's log keeps only known messages.
 Addresses, paths and the names of nodes, groups, users and operators remain.`,
 		Example: `  sudo redfleet report
   docker compose logs | docker compose exec -T n1 /shared/redfleet report --log - - > report.tar.gz
