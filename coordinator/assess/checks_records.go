@@ -88,7 +88,7 @@ func (v *view) checkInstances(f *finding) {
 		case m.inst.Unit.Stopping:
 			f.fail(fmt.Sprintf("%s on %s is stopping but has not exited%s", m.id, m.node, reasonSuffix(m.whyNotStopped())))
 		case m.inst.Reason != "":
-			f.fail(fmt.Sprintf("%s on %s is running, but its agent is not managing it%s", m.id, m.node, reasonSuffix(m.inst.Reason)))
+			f.fail(fmt.Sprintf("%s on %s is not managed by its agent%s", m.id, m.node, reasonSuffix(m.inst.Reason)))
 		}
 	}
 }
@@ -111,8 +111,10 @@ func (m *member) whyNotStopped() string {
 // whyDown returns a phrase such as "is not reported" for an instance that is not up.
 func (m *member) whyDown() string {
 	switch {
+	case m.reply.code == "LOADING":
+		return "is " + m.loadProgress()
 	case m.reply.code != "":
-		return "is running but answers " + m.reply.code + reasonSuffix(m.reply.why)
+		return "answers " + m.reply.code + reasonSuffix(m.reply.why)
 	case m.unknown && m.rec.Alive:
 		return "is in an unknown state (" + m.gone + ")"
 	case m.gone != "":
@@ -120,7 +122,7 @@ func (m *member) whyDown() string {
 	case m.inst == nil:
 		return "is missing from its agent's report"
 	case m.inst.State == fleet.Running:
-		return "is running but not responding" + reasonSuffix(m.inst.Reason)
+		return "is not responding" + reasonSuffix(m.inst.Reason)
 	}
 	return "is " + string(m.inst.State) + reasonSuffix(m.inst.Reason)
 }

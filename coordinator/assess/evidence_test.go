@@ -228,7 +228,7 @@ func TestVerdicts(t *testing.T) {
 		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is held (it is loading its data)"},
 		{"instance runs but shows nothing", fleet.Sentinel, 3, func(state fleet.State) {
 			at.Redis(state, "n2").Redis = nil
-		}, fleet.GroupDegraded, "n1", "is running but not responding"},
+		}, fleet.GroupDegraded, "n1", "is not responding"},
 		{"unreadable report", fleet.Sentinel, 3, func(state fleet.State) {
 			state.Reports["n2"] = fleet.ReportRecord{Alive: true, Problem: "unexpected end of JSON input"}
 		}, fleet.GroupDegraded, "n1", "n2: its report cannot be read: unexpected end"},

@@ -56,7 +56,7 @@ func (v *view) errorReplyOf(m *member) errorReply {
 	case code != "":
 		return errorReply{code, m.inst.Reason}
 	case m.inst.IsLoading():
-		return errorReply{"LOADING", "it is " + m.loadProgress()}
+		return errorReply{code: "LOADING"}
 	case r == nil:
 	case v.noPeerConnects(m): // whatever its report says, it has died or is partitioned
 	case diskReply(r).code != "":

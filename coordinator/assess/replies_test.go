@@ -41,10 +41,33 @@ func TestErrorReplies(t *testing.T) {
 			failed := slices.ContainsFunc(a.Checks, func(k fleet.Check) bool {
 				return k.Name == c.check && !k.OK && strings.Contains(k.Seen, "n1")
 			})
-			if !failed || a.Replicas[0].Error != c.code || strings.Count(a.Reason, "is running but answers "+c.code) != 1 {
+			if !failed || a.Replicas[0].Error != c.code || strings.Count(a.Reason, " answers "+c.code) != 1 {
 				t.Errorf("%s: %s fails: %t; %+v; %s", c.code, c.check, failed, a.Replicas[0], a.Reason)
 			}
 			at.Promote(state, "n2", "n1")
+		}
+	}
+}
+
+// TestHeadlineIsOnePlainSentence checks that a headline has one "but", and describes a load as work instead of an error.
+func TestHeadlineIsOnePlainSentence(t *testing.T) {
+	t.Parallel()
+	loading := &fleet.Progress{Stage: fleet.WorkLoading, Percent: new(40), LeftS: 90}
+	const on = "redis-main-6379 on n3 "
+	for want, edit := range map[string]func(*fleet.InstanceReport){
+		"n1 is master, but " + on + "is loading its data: 40%, about 1m30s left in this stage.": func(i *fleet.InstanceReport) {
+			i.State, i.Redis.Loading, i.Progress = fleet.Prepared, true, loading
+		},
+		"n1 is master, but " + on + "is loading its data.": func(i *fleet.InstanceReport) {
+			i.Redis, i.ErrorReply = nil, "LOADING"
+		},
+		"n1 is master, but " + on + "is not managed by its agent (why).": func(i *fleet.InstanceReport) { i.Reason = "why" },
+		"n1 is master; " + on + "is stopping but has not exited.":        func(i *fleet.InstanceReport) { i.Unit.Stopping = true },
+	} {
+		state := at.Healthy(fleet.Sentinel, 3)
+		edit(at.Redis(state, "n3"))
+		if got := assess.Group(state, at.Group).Reason; got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
 }
@@ -69,7 +92,7 @@ func TestErrorReplyInACluster(t *testing.T) {
 	i := at.At(state, at.ShardMember(state, 1, 0))
 	i.State, i.Redis, i.ErrorReply = fleet.Held, nil, "BUSY"
 	if a := assess.Group(state, at.Group); !strings.Contains(a.Reason, "no master is serving in shard 1") ||
-		!strings.Contains(a.Reason, "on n1 is running but answers BUSY") {
+		!strings.Contains(a.Reason, "on n1 answers BUSY") {
 		t.Error(a.Reason)
 	}
 }
@@ -81,7 +104,7 @@ func TestDemotedServerWithAFullDisk(t *testing.T) {
 	r := at.Redis(state, "n2").Redis
 	r.AOFError, r.RewriteError = true, "no space"
 	if a := assess.Group(state, at.Group); a.Replicas[0].Error != "MISCONF" ||
-		!strings.Contains(a.Reason, "on n2 is running but answers MISCONF") {
+		!strings.Contains(a.Reason, "on n2 answers MISCONF") {
 		t.Errorf("%+v: %s", a.Replicas[0], a.Reason)
 	}
 }

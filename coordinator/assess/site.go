@@ -141,7 +141,7 @@ func (v *view) dormantState(checks []fleet.Check) (fleet.GroupState, string) {
 		return fleet.GroupDown, why + "."
 	}
 	if missing := failing(checks, isAdvisory); len(missing) > 0 {
-		return fleet.GroupDegraded, "this site is the standby, but " + health.Summary(v.instancesCheckFirst(missing))
+		return fleet.GroupDegraded, health.Contrast("this site is the standby", health.Summary(v.instancesCheckFirst(missing)))
 	}
 	lag := "less than 64 KiB"
 	if s := v.siteStatus(); s.LagBytes > 0 {

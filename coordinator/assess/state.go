@@ -200,7 +200,7 @@ func (v *view) stateWithMaster(checks []fleet.Check) (fleet.GroupState, string) 
 		return fleet.GroupVerifying, "the agents are creating the in-sync set."
 	}
 	if len(missing) > 0 {
-		return fleet.GroupDegraded, v.master.node + " is master, but " + health.Summary(v.instancesCheckFirst(missing))
+		return fleet.GroupDegraded, health.Contrast(v.master.node+" is master", health.Summary(v.instancesCheckFirst(missing)))
 	}
 	reason := fmt.Sprintf("%s is master with %s", v.master.node, health.Count(len(v.servers)-1, "replica"))
 	if v.votes {

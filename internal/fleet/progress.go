@@ -20,9 +20,13 @@ const (
 	WorkAOF         WorkStage = "writing-aof"
 )
 
-// Progress is how far a server's current stage has come.
+// WorkMoveSlots is the stage of an operation that migrates slots.
+const WorkMoveSlots WorkStage = "moving-slots"
+
+// Progress is how far the current stage has come.
 type Progress struct {
-	// Stage is `saving`, `loading`, `sync-waiting`, `sync-receiving`, `sync-loading` or `writing-aof`.
+	// Stage is `saving`, `loading`, `sync-waiting`, `sync-receiving`, `sync-loading` or `writing-aof` for a server, and
+	// `moving-slots` for an operation.
 	Stage WorkStage `json:"stage"`
 	// Percent is the completed share, if known. Bytes is the completed amount, if known. LeftS is the estimated
 	// number of seconds left in this stage.
@@ -31,7 +35,7 @@ type Progress struct {
 	LeftS   int   `json:"left_s,omitempty"`
 }
 
-// String returns a phrase such as "loading its data: 40%, about 1m30s left".
+// String returns a phrase such as "loading its data: 40%, about 1m30s left in this stage".
 func (p Progress) String() string {
 	text := cmp.Or(map[WorkStage]string{
 		WorkSaving: "saving its data", WorkLoading: "loading its data", WorkAOF: "writing its append-only file",
@@ -44,7 +48,7 @@ func (p Progress) String() string {
 		text += fmt.Sprintf(": %.1f MiB so far", float64(p.Bytes)/(1<<20))
 	}
 	if p.LeftS > 0 {
-		text += fmt.Sprintf(", about %s left", Duration(time.Duration(p.LeftS)*time.Second))
+		text += fmt.Sprintf(", about %s left in this stage", Duration(time.Duration(p.LeftS)*time.Second))
 	}
 	return text
 }

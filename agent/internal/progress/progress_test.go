@@ -38,7 +38,7 @@ func TestReportsAreRare(t *testing.T) {
 		t.Errorf("brief work is reported: %+v", brief)
 	}
 	long.load(38)
-	if got := long.Shown.String(); got != "loading its data: 38%, about 1m2s left" || long.reports != 8 {
+	if got := long.Shown.String(); got != "loading its data: 38%, about 1m2s left in this stage" || long.reports != 8 {
 		t.Errorf("%d reports, the last with %q", long.reports, got)
 	}
 	if long.repeat(30, Sample{Silent: true}); long.Shown == nil {

@@ -43,6 +43,14 @@ func Summary(failing []fleet.Check) string {
 	return text + "."
 }
 
+// Contrast joins what works and what does not into one sentence, with at most one "but".
+func Contrast(good, bad string) string {
+	if strings.Contains(bad, " but ") {
+		return good + "; " + bad
+	}
+	return good + ", but " + bad
+}
+
 // Bytes formats a size in the largest binary unit that fits.
 func Bytes(n int64) string {
 	const unit = 1024

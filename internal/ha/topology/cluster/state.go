@@ -21,7 +21,7 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 			"reach the other masters.", s.Master.Name(), s.Number)
 	}
 	if len(failing) > 0 {
-		return fleet.GroupDegraded, "every slot is served, but " + health.Summary(failing) + risks(g)
+		return fleet.GroupDegraded, health.Contrast("every slot is served", health.Summary(failing)) + risks(g)
 	}
 	return fleet.GroupServing, fmt.Sprintf("%s serving with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), risks(g))
 }
