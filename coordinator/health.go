@@ -19,10 +19,11 @@ type healthTracker struct {
 	// offline holds the nodes that are known to be lost.
 	offline map[string]bool
 	masters masterTracker
+	outages outageTracker
 }
 
 func newHealthTracker() healthTracker {
-	return healthTracker{groups: map[string]fleet.Assessment{}, offline: map[string]bool{},
+	return healthTracker{groups: map[string]fleet.Assessment{}, offline: map[string]bool{}, outages: outageTracker{},
 		masters: masterTracker{master: map[string]string{}, unrecorded: map[string]fleet.Event{}}}
 }
 
@@ -36,8 +37,8 @@ func (h *healthTracker) update(state fleet.State, now time.Time) []fleet.Event {
 		h.masters.observeGroup(a, recorded && rec.Phase != fleet.PhaseServing, now)
 	}
 	events := h.nodeEvents(state, now)
-	if len(previous) == 0 {
-		return nil // the previous leader has reported these
+	if len(previous) == 0 { // the previous leader has reported these, unless it was lost with the node
+		return slices.DeleteFunc(h.outages.mark(state, all, events, now), func(e fleet.Event) bool { return e.Outage == "" })
 	}
 	headlines := events
 	for _, a := range all {
@@ -60,7 +61,7 @@ func (h *healthTracker) update(state fleet.State, now time.Time) []fleet.Event {
 		}
 		events = append(events, e)
 	}
-	return events
+	return h.outages.mark(state, all, events, now)
 }
 
 // nodeEvents reports the nodes that were lost or have returned. A node counts as lost once its agent is offline and a

@@ -27,7 +27,8 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 			"main@n1 node n1 is offline [node-offline]", "main@ group main: state is down, was serving [group-health]"}},
 		"only a server": {[]func(fleet.State){healthy, stopped}, []string{
 			"main@ group main: state is degraded, was serving [group-health]"}},
-		"lost before the term": {[]func(fleet.State){lost("n3"), lost("n3")}, nil},
+		"lost with the last leader": {[]func(fleet.State){lost("n3"), lost("n3")}, []string{
+			"main@n3 node n3 is offline [node-offline]"}},
 	} {
 		h := newHealthTracker()
 		var got []string

@@ -309,6 +309,9 @@ func (t *term) setHalted(reason string) {
 // healthEvents returns the events for changes in health since the last pass.
 func (t *term) healthEvents(entries []consul.Entry, state fleet.State) (events []fleet.Event) {
 	if !t.awaitsReports(state) {
+		if len(t.health.groups) == 0 {
+			t.health.outages.recall(records.Events(t.keys, "", entries))
+		}
 		events = t.health.update(state, t.now())
 	}
 	return append(events, t.health.masters.dueEvents(t.keys, entries, t.now())...)

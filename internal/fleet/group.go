@@ -150,6 +150,9 @@ type Event struct {
 	Why   string `json:"why,omitempty"`
 	// Code identifies the message independently of its wording. Most events have none.
 	Code Code `json:"code,omitempty"`
+	// Outage is `degraded` or `down` if an unplanned outage of the group begins or changes with this event, and `over` if
+	// it ends. A node's event does not change an outage that has already begun.
+	Outage OutageStage `json:"outage,omitempty"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
 	SharedWhy bool `json:"shared_why,omitempty"`
 	// Kind is `failover`, `sentinel` or `trace`. Most events have none.
@@ -160,6 +163,16 @@ type Event struct {
 	// Audit is set for the additional kind EventAudit.
 	Audit *Audit `json:"audit,omitempty"`
 }
+
+// OutageStage is the state of a group during or after an outage.
+type OutageStage string
+
+// The stages of an outage.
+const (
+	OutageDegraded OutageStage = "degraded"
+	OutageDown     OutageStage = "down"
+	OutageOver     OutageStage = "over"
+)
 
 // EventKind classifies an event.
 type EventKind string

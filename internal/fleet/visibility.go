@@ -99,7 +99,7 @@ func (e Event) VisibleTo(group string) (Event, bool) {
 	if !slices.Contains([]EventKind{"", EventFailover, EventSentinel, EventTrace}, e.Kind) {
 		return Event{}, false
 	}
-	v := Event{At: e.At, Who: e.Who, Node: e.Node, Group: group, Kind: e.Kind}
+	v := Event{At: e.At, Who: e.Who, Node: e.Node, Group: group, Kind: e.Kind, Outage: e.Outage}
 	switch {
 	case len(groups) > 1:
 		v.What = actionOf(e.What, slices.DeleteFunc(groups, func(name string) bool { return name == group })) + withheld

@@ -1,0 +1,91 @@
+package coordinator
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/trouble"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// outageTracker holds the stage of each current outage, by group. An outage begins when a group is degraded or down for
+// a reason that no operation or drain explains, and lasts until the group is healthy.
+type outageTracker map[string]fleet.OutageStage
+
+// recall continues the outages that earlier leaders recorded. events is keyed by ID.
+func (o outageTracker) recall(events map[string]fleet.Event) {
+	for _, id := range slices.Sorted(maps.Keys(events)) {
+		o.apply(events[id])
+	}
+}
+
+func (o outageTracker) apply(e fleet.Event) {
+	for _, group := range e.Groups() {
+		switch {
+		case e.Outage == fleet.OutageOver:
+			delete(o, group)
+		case e.Outage != "" && (e.Node == "" || o[group] == ""):
+			o[group] = e.Outage
+		}
+	}
+}
+
+// mark sets Outage in those of a pass's health events with which an outage begins, changes or ends. It adds an event
+// if none fits, as when a group stays degraded after an operation.
+func (o outageTracker) mark(state fleet.State, all []fleet.Assessment, events []fleet.Event, now time.Time) []fleet.Event {
+	failing := unexplained(state, slices.DeleteFunc(slices.Clone(all), func(a fleet.Assessment) bool {
+		return o[a.Name] != "" || outageStage(a) == fleet.OutageOver
+	}))
+	for _, a := range all {
+		stage := outageStage(a)
+		if stage == o[a.Name] || o[a.Name] == "" && !failing[a.Name] {
+			continue
+		}
+		i := slices.IndexFunc(events, func(e fleet.Event) bool { return e.Code == fleet.CodeGroupHealth && e.Group == a.Name })
+		if i < 0 && o[a.Name] == "" && stage == fleet.OutageDegraded {
+			i = slices.IndexFunc(events, func(e fleet.Event) bool {
+				return e.Code == fleet.CodeNodeOffline && slices.Contains(e.Groups(), a.Name)
+			})
+		}
+		if i < 0 {
+			i, events = len(events), append(events, fleet.Event{At: now, Group: a.Name, Code: fleet.CodeGroupHealth,
+				What: "group " + a.Name + ": state is " + string(a.State), Why: a.Reason})
+		}
+		events[i].Outage = stage
+		o.apply(events[i])
+	}
+	return events
+}
+
+func outageStage(a fleet.Assessment) fleet.OutageStage {
+	switch a.State {
+	case fleet.GroupDown:
+		return fleet.OutageDown
+	case fleet.GroupDegraded:
+		return fleet.OutageDegraded
+	default:
+		return fleet.OutageOver
+	}
+}
+
+// unexplained returns those of the unhealthy groups that have a fault, as opposed to planned work.
+func unexplained(state fleet.State, unhealthy []fleet.Assessment) map[string]bool {
+	if len(unhealthy) == 0 {
+		return nil
+	}
+	harmless := []trouble.Kind{trouble.NotFormed, trouble.OperationHalted, trouble.Drift, trouble.MastersTogether,
+		trouble.ZoneRedundancyLost, trouble.BackupFailing, trouble.BackupLate, trouble.CertificateEnds}
+	out := map[string]bool{}
+	for _, t := range trouble.Find(state, unhealthy) {
+		switchovers := fleet.OpenOperations(state, t.Group, fleet.OperationFailover, fleet.OperationShardFailover)
+		switching := slices.ContainsFunc(switchovers, func(op fleet.Operation) bool {
+			return operation.Begun(op) && op.Paused == "" && !op.Halted
+		})
+		if !slices.Contains(harmless, t.Kind) && (!switching || t.Kind == trouble.NodeGone) {
+			out[t.Group] = true
+		}
+	}
+	return out
+}
