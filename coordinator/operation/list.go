@@ -2,6 +2,7 @@ package operation
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -36,6 +37,8 @@ type Entry struct {
 	Waits  string `json:"waits"`
 	// Halted is set if the failure in Waits has stopped the operation until it is resumed.
 	Halted bool `json:"halted"`
+	// Progress is set while the operation moves slots.
+	Progress *fleet.Progress `json:"progress,omitempty"`
 	// Windows lists the announced switchover windows of `--masters-together`.
 	Windows []fleet.Window `json:"windows,omitempty"`
 	// Outcome is the final result or, if Refused is set, the reason for the refusal.
@@ -62,6 +65,12 @@ func (k Kinds) Entry(op fleet.Operation) Entry {
 		Outcome: op.OutcomeText(), Refused: op.Refused}
 	if op.Into != "" {
 		e.Groups = []string{op.Into}
+	}
+	if p := op.Cluster.Progress; op.Phase == fleet.OperationMoving && p.Of > 0 {
+		e.Progress = &fleet.Progress{Stage: fleet.WorkMoveSlots, Percent: new(100 * p.Slots / p.Of), Bytes: p.Bytes}
+		if op.Paused == "" && !op.Halted {
+			e.Progress.LeftS = int(math.Ceil(p.Left.Std().Seconds()))
+		}
 	}
 	if e.Since.IsZero() {
 		e.Since = op.At

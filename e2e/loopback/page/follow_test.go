@@ -56,6 +56,8 @@ func TestFollowsALostNodeLong(t *testing.T) {
 		t.Fatalf("the failover ended with %d:\n%s", exit, text)
 	}
 
+	s.checkNoOutage()
+
 	failedOver := s.Expect(pagetest.Has(`[data-master]:not([data-master="n3"])`))
 	s.checkUpdate("lost-node", pagetest.Has(`.pill:not([data-state="serving"])`),
 		func() { s.Run("lab", "kill", "n3") },
@@ -68,7 +70,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(`document.querySelectorAll('[data-link="up"]').length === 2 && document.querySelectorAll('[data-proxy] .status.good').length === 2`)
 	s.Await(pagetest.HasText(`[data-proxy="n3"].absent`, "offline"))
 	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
-	s.Await(pagetest.Has(`[data-code="node-offline"]`))
+	s.Await(pagetest.HasText(`[data-outage="ongoing"]`, "n3 went offline"))
 	checkCondition(t, s.Page, "the dead master is no replica", pagetest.HasText(`[data-replica="n3"] .role`, "FORMER MASTER"))
 	s.Await(pagetest.Has(pagetest.Disabled("failover", "n3 is not in sync")) + "&&" + pagetest.HasText(".unavailable", "all checks"))
 	s.screenshot("group")
@@ -96,20 +98,24 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.showsRecovery()
 }
 
-// showsRecovery checks that the group page shows the loss of n3 together with the recovery that followed it.
+// showsRecovery checks that the loss of n3 is one outage, and that the start and the switchover before it are none.
 func (s *site) showsRecovery() {
 	s.Go("#/group/main")
-	const outages = `[aria-label="Outages and recoveries"] `
-	s.Await(pagetest.HasText(outages+"ul", "state is serving, was degraded") + "&&" + pagetest.Has(outages+`[data-code="node-online"]`))
-	saveForReview(s.t, s.Page, "recovery", 1280, 800, "light")
-	offline := pagetest.Has(outages + `[data-code="node-offline"]`)
-	onFirstPage := pagetest.Eval[bool](s.Page, offline) // depends on how many states the group went through
-	s.Click(outages + ".pager button:last-child")
-	s.Await(pagetest.HasText(outages+".pager", "6–"))
-	if !onFirstPage {
-		checkCondition(s.t, s.Page, "the outage is still listed", offline)
-	}
+	const over = `[data-outage="over"]:only-child`
+	s.Await("!" + pagetest.Has(`[data-outage="ongoing"]`))
+	checkCondition(s.t, s.Page, "one outage, with its cause",
+		pagetest.HasText(over, "n3 went offline")+"&&"+pagetest.HasText(over, "back after ")+"&&"+pagetest.Has(over+" a.replay"))
+	s.Go("#/group/sessions")
+	checkCondition(s.t, s.Page, "a group that started normally had no outage", "!"+pagetest.Has("[data-outage]"))
 	checkPhoneWidth(s.t, s.Page, "#/group/main")
+}
+
+// checkNoOutage checks that the group main has had no outage.
+func (s *site) checkNoOutage() {
+	s.t.Helper()
+	s.Go("#/group/main")
+	s.Await(pagetest.Has(`.pill[data-state="serving"]`))
+	checkCondition(s.t, s.Page, "planned work is no outage", "!"+pagetest.Has("[data-outage]"))
 }
 
 // showsAdvice opens the advice for a failing check, in which the manual's example group has become this one.
@@ -176,6 +182,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 	if events := s.Run("events", "main"); strings.Contains(events, "6379 is down") || !strings.Contains(events, "is restarting as planned") {
 		t.Errorf("the events do not describe a planned restart:\n%s", events)
 	}
+	s.checkNoOutage()
 }
 
 // TestShardsLong checks that the UI shows a cluster's slots and can switch over one shard, and runs the
@@ -193,6 +200,7 @@ func TestShardsLong(t *testing.T) {
 	if exit, text := s.WaitExit(); exit != 0 || *s.group("main").Shards[0].Master != *before[0].Master {
 		t.Errorf("exit code %d, or another shard's master has moved:\n%s", exit, text)
 	}
+	s.checkNoOutage()
 	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
 	s.Await(pagetest.HasText(`[aria-label="Backups"]`, "recording"))
 	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // last verified backup

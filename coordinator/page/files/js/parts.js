@@ -39,10 +39,10 @@ export const empty = (text) => h('p.empty', text);
 export const failure = (error) => h('p.note.bad', { role: 'alert' }, mark('bad'), h('span', sentence(error.message), ' ', sentence(error.advice)));
 
 /** table takes its columns as 'Title' or 'Title.class'. On a phone its rows fold, and each cell says its title. */
-export function table(columns, rows) {
+export function table(columns, rows, header = (title) => title) {
   const parsed = columns.map((c) => c.split('.'));
   return h('table.panel',
-    h('thead', h('tr', parsed.map(([title, kind]) => h('th', { scope: 'col', class: kind }, title)))),
+    h('thead', h('tr', parsed.map(([title, kind]) => h('th', { scope: 'col', class: kind }, header(title))))),
     h('tbody', rows.map(({ cells, ...props }) => h('tr', props,
       cells.map((cell, i) => h('td', { class: parsed[i][1], 'data-title': parsed[i][0] }, cell))))));
 }

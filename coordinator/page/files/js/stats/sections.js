@@ -14,7 +14,8 @@ import { microseconds, orDash, percent, quantity, size } from './format.js';
  * @typedef {import('./figures.js').Figures} Figures
  * @typedef {Record<Field, (number | null)[]> & {start: string, step_s: number, masters: number[], marks: import('./chart.js').Mark[]}} History
  * @typedef {import('./figures.js').Server} Server
- * @typedef {{at: string, node: string, addr: string, duration_us: number, command: string, arguments?: string[], client?: string}} SlowEntry
+ * @typedef {{at: string, node: string, addr: string, duration_us: number, command: string, arguments?: string[], client?: string,
+ *   client_name?: string, proxy?: string, maybe_proxy?: string}} SlowEntry
  * @typedef {{name: string, total: Figures | null, servers: Server[], history: History, slow?: SlowEntry[]}} Group
  * @typedef {{field: Field, title: string, column: string, format: (n: number) => string, ceiling: (highest: number) => number}} Metric
  */
@@ -60,8 +61,7 @@ export function statistics(name) {
   const figures = metrics.map((m) => h('div', { key: m.field }, h('dt', m.title), h('dd', figure(total, m, group?.servers))));
   const sections = [
     section('Statistics', h('span.chart-key.dim', h('span.failover', 'failover'), h('span.operation', 'operation')), charts),
-    group && section('Servers', may('clients', name) && h('a.button.small', { id: 'clients', href: address('clients', name) }, 'Busiest clients'),
-      paged('servers', group.servers, serverTable, 'No server is running.', 20)),
+    group && section('Servers', null, paged('servers', group.servers, serverTable, 'No server is running.', 20)),
     group && slowLog(group),
   ];
   return { figures, sections };
@@ -121,7 +121,7 @@ function slowLog({ name, slow = [] }) {
   const beside = may('slowlog', name)
     ? h('button.small', { type: 'button', id: 'slow-arguments', onclick }, view.argumentsAt ? 'Hide arguments' : 'Show arguments')
     : h('span.dim', 'Arguments need the admin role');
-  const show = (/** @type {SlowEntry[]} */ entries) => paged('slow', entries, slowTable, 'The slow log is empty.', 5);
+  const show = (/** @type {SlowEntry[]} */ entries) => paged('slow', entries, (/** @type {SlowEntry[]} */ some) => slowTable(some, name), 'The slow log is empty.', 5);
   const stamp = `${view.argumentsAt} ${JSON.stringify(slow[0])}`;
   return section('Slow log', slow.length > 0 && beside, view.argumentsAt && slow.length
     ? fetched('slowlog', stamp, reader('slowlog', name), (/** @type {{entries: SlowEntry[]}} */ log) => show(log.entries))
@@ -131,11 +131,25 @@ function slowLog({ name, slow = [] }) {
 /** @param {string} word */
 const quoted = (word) => (/^[!#-~]+$/.test(word) ? word : JSON.stringify(word));
 
-/** @param {SlowEntry[]} entries */
-function slowTable(entries) {
+/**
+ * origin names an entry's client. A server sees only the proxy, so the clients view has to name the application.
+ * @param {SlowEntry} e
+ * @param {string} group
+ */
+function origin({ client, client_name: name, proxy, maybe_proxy: maybe }, group) {
+  const clients = h('a', { href: address('clients', group) }, 'busiest clients');
+  if (proxy) return [`through proxy ${proxy}; see the `, clients];
+  return [`from ${client}`, name && ` (${name})`, maybe && [`, or through proxy ${maybe}; see the `, clients]];
+}
+
+/**
+ * @param {SlowEntry[]} entries
+ * @param {string} group
+ */
+function slowTable(entries, group) {
   return table(['Command.lead', 'Server.tight', 'Time.tight', 'Duration.end'], entries.map((e) => ({
     'data-slow': e.command,
-    cells: [[h('code', [e.command, ...e.arguments ?? []].map(quoted).join(' ')), e.client && h('p.reason', `from ${e.client}`)],
+    cells: [[h('code', [e.command, ...e.arguments ?? []].map(quoted).join(' ')), e.client && h('p.reason', origin(e, group))],
       serverName(e), time(e.at), `${(e.duration_us / 1000).toFixed(1)} ms`],
   })));
 }

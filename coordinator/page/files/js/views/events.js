@@ -10,8 +10,6 @@ const sighting = (e) => e.kind === 'sentinel' || e.kind === 'trace';
 // This event keeps its old text in Consul, because older agents match on it.
 const what = (e) => (e.code === 'switchover-requested' ? 'switchover requested' : e.what);
 
-export const aboutHealth = (e) => ['node-offline', 'node-online', 'group-health'].includes(e.code);
-
 let withSentinels = true;
 
 /** eventsView shows those of all groups, or of one. */
@@ -35,12 +33,6 @@ export function recentEvents(about, group) {
   const events = all.filter((e) => !older.has(e)).slice(0, 6);
   return section('Recent events', h('a', { href: group ? address('events', group) : address('events') }, 'All events'),
     events.length ? eventList(events, group) : empty('No recent events.'));
-}
-
-/** outages lists a group's changes of health apart from other events, of which a recovery causes many. */
-export function outages(group) {
-  const events = state.events.all().filter((e) => aboutHealth(e) && groupsOf(e).includes(group));
-  return events.length > 0 && section('Outages and recoveries', null, paged('outages', events, (some) => eventList(some, group), '', 5));
 }
 
 /** eventList leaves out the name of the group whose view it is in. */

@@ -4,6 +4,7 @@ import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
 import { address, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
 import { placeOf } from '../preference.js';
+import { serverBars } from '../progress.js';
 import { replacement } from '../replacement.js';
 import { now, state } from '../state.js';
 import { fleetFigures } from '../stats/figures.js';
@@ -85,7 +86,7 @@ function groupRow(g, figures) {
   return {
     key: g.name, 'data-group': g.name, 'data-state': g.state, class: sick(tone) && tone,
     cells: [
-      [link('group', g.name), tone !== 'good' && h('p.reason', g.reason)],
+      [link('group', g.name), tone !== 'good' && h('p.reason', g.reason), g.progress && h('div.reason', serverBars(g, 1))],
       status(tone, g.state),
       g.master || g.topology === 'cluster' ? [master, away] : h('span.dim', g.state === 'degraded' ? 'unknown' : 'none'),
       share(replicas.filter((r) => r.link === 'up').length, replicas.length),

@@ -5,10 +5,12 @@ import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
 import { address, ago, empty, facts, heading, paged, section, status } from '../parts.js';
 import { awayNote, placeOf } from '../preference.js';
-import { state } from '../state.js';
-import { aboutHealth, eventList, failoversOf, outages, recentEvents } from './events.js';
+import { serverBars } from '../progress.js';
+import { may, state } from '../state.js';
+import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
 import { operationList } from './operations.js';
+import { outages } from './outages.js';
 import { statistics } from './stats.js';
 import { topology } from './topology.js';
 
@@ -23,12 +25,14 @@ export function groupView(name) {
   const stats = statistics(name);
   return [
     heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)),
-      h('div.actions', h('a.button', { href: address('connect', name) }, 'Connect'), buttons)),
+      h('div.actions', may('clients', name) && h('a.button', { id: 'clients', href: address('clients', name) }, 'Busiest clients'),
+        h('a.button', { href: address('connect', name) }, 'Connect'), buttons)),
     h('p.verdict', g.reason),
     g.interrupted && h('p.verdict', { 'data-interrupted': true }, status('warn', `The last ${g.interrupted.kind} was interrupted.`),
       ' The group may have only part of the data. To keep it and dismiss this warning, run ', h('code', `redfleet operations abort ${g.interrupted.id}`)),
     awayNote(g),
     unavailable(buttons),
+    g.progress && h('div.work.panel', serverBars(g, 6)),
     stats.figures,
     h('div.columns',
       h('div',
@@ -39,11 +43,11 @@ export function groupView(name) {
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',
         running.length > 0 && section('In progress', null, operationList(running)),
+        outages(name),
         section('Details', null, facts(details(g))),
         g.backup && section('Backups', [g.backup.late && status('bad', 'late'), h('a', { href: address('backups', name) }, 'All backups')], facts(backups(g.backup))),
         failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
-        outages(name),
-        recentEvents((e) => about(e) && e.kind !== 'failover' && !aboutHealth(e), name))),
+        recentEvents((e) => about(e) && e.kind !== 'failover' && e.code !== 'group-health', name))),
   ];
 }
 

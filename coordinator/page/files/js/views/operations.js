@@ -3,6 +3,7 @@ import { hold } from '../actions.js';
 import { h } from '../dom.js';
 import { operationHealth, underWay } from '../health.js';
 import { ago, filter, filtered, heading, links, paged, section, status, table, time } from '../parts.js';
+import { bar, serverBars } from '../progress.js';
 import { now, state } from '../state.js';
 import { capital, sentence, span } from '../words.js';
 
@@ -10,18 +11,19 @@ export function operationsView() {
   const all = filtered(state.operations.all(), (o) => [o.id, o.kind, o.what, o.by, o.groups, o.outcome, operationHealth(o).word]);
   return [
     heading('Operations', filter('operations')),
-    section('In progress', null, paged('running', all.filter(underWay), operationList, 'No operations in progress.', 20)),
+    section('In progress', null, paged('running', all.filter(underWay), (some) => operationList(some, true), 'No operations in progress.', 20)),
     section('Finished', null, paged('ended', all.filter((o) => !underWay(o)), ended, 'No finished operations yet.')),
   ];
 }
 
-export const operationList = (operations) => h('ul.list.panel', operations.map(running));
+/** operationList includes the progress of the groups' servers on request, for a view that does not show it elsewhere. */
+export const operationList = (operations, withServers) => h('ul.list.panel', operations.map((o) => running(o, withServers)));
 
 const marked = (o) => ({ key: o.id, 'data-operation': o.id, 'data-kind': o.kind, 'data-phase': o.phase, 'data-state': operationHealth(o).word });
 
 const phaseNames = { made: 'pending', begun: 'running', judging: 'validating', setting: 'applying', parting: 'removing' };
 
-function running(o) {
+function running(o, withServers) {
   const { tone, word } = operationHealth(o);
   const phases = ['made', ...o.phases];
   const reached = phases.indexOf(o.phase);
@@ -31,6 +33,8 @@ function running(o) {
     h('p.name', capital(o.what)),
     h('ol.phases', { class: tone }, phases.map((phase, i) => h('li', { class: i < reached && 'past', 'aria-current': i === reached && 'step' },
       phaseNames[phase] ?? phase, i === reached && h('span.dim', ` ${span(now() - Date.parse(o.since))}`)))),
+    o.progress && bar(o.progress),
+    withServers && o.phase !== 'made' && o.groups.map((name) => state.groups.get(name)).filter((g) => g?.progress).slice(0, 3).map((g) => serverBars(g, 2)),
     o.waits && !o.paused && h('p', sentence(o.waits)),
     window && h('p', 'Masters switch between ', time(window.opens), ' and ', time(window.closes), '.'),
     h('p.dim.fine', links('group', o.groups), o.groups.length > 0 && ' · ', `by ${o.by}, `, ago(o.at)));

@@ -60,8 +60,7 @@ function replica(g, shard, r) {
   return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
     h('span.wire', { class: tone }, status(tone, word)),
     h('div.card', { class: !up && `absent ${tone}` },
-      h('div', h('p.line', link('node', r.node), h('span.role', up ? 'replica' : lastRole(g, shard, r)), tags(g, r.node)), h('p.addr', r.addr),
-        work && h('p.dim.fine', { 'data-progress': work.stage }, work.text)),
+      h('div', h('p.line', link('node', r.node), h('span.role', up ? 'replica' : lastRole(g, shard, r)), tags(g, r.node)), h('p.addr', r.addr)),
       makeMaster(g, shard, r)));
 }
 
