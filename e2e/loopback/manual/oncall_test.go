@@ -12,6 +12,9 @@ import (
 // measured matches rates, sizes, ports, times and IDs.
 var measured = regexp.MustCompile(`\b\d[\w.]*( ([KM]i)?B\b)?`)
 
+// estimated matches sizes, shares and the IDs in example keys.
+var estimated = regexp.MustCompile(`[\d.]+ ([KM]i)?B\b|\d+%|:\d+|[-0-9a-f]{36}`)
+
 // TestOnCallLong creates each situation of the page, and compares the answers.
 //
 //suite:ci
@@ -41,13 +44,23 @@ until [ -n "$(redfleet cli main GET hits)" ]; do sleep 0.1; done
 	s.run("redfleet cli main DEL hits")
 
 	repeat("1", "5000", `'SET', 'sessions:' .. i, string.rep('s', 200), 'EX', 3600`)
+	repeat("1", "400", `'HSET', 'bull:mail:' .. i, 'data', string.rep('j', 40)`)
+	s.run("redfleet cli main RPUSH queue:mail job")
+	s.run("redis-cli -h " + s.network + "11 --rdb yesterday.rdb")
 	s.run("redfleet backup main --to " + store)
-	repeat("1", "2000", `'HSET', 'carts:' .. i, 'items', string.rep('c', 500)`)
+	const uuid = `redis.sha1hex(i):sub(1, 8) .. '-170b-49f3-9dca-87569460a525'`
+	repeat("1", "4000", `'SET', 'celery-task-meta-' .. `+uuid+`, string.rep('r', 300)`)
+	repeat("101", "400", `'DEL', 'bull:mail:' .. i`)
 	s.run("redfleet backup main --to " + store)
-	answer("Memory doubled. Which keys?")
+	s.run("redis-cli -h " + s.network + "11 --rdb dump.rdb")
+	answer("Memory doubled. Which keys?", estimated)
 
 	repeat("3", "5000", `'DEL', 'sessions:' .. i`)
 	answer("Someone deleted keys. How do I get them back?")
+
+	s.run(`(echo CLIENT SETNAME deploy-script; echo FLUSHALL) | redis-cli -h ` + s.network + `11 -p 7379`)
+	s.open(page, "Who flushed the data, and when?")
+	s.waitForOutput("redfleet events", measured)
 
 	s.run("redfleet failover main --to n2 --yes --wait")
 	s.open(page, "Why did the master change?")
