@@ -79,13 +79,29 @@ func unexplained(state fleet.State, unhealthy []fleet.Assessment) map[string]boo
 		trouble.ZoneRedundancyLost, trouble.BackupFailing, trouble.BackupLate, trouble.CertificateEnds}
 	out := map[string]bool{}
 	for _, t := range trouble.Find(state, unhealthy) {
-		switchovers := fleet.OpenOperations(state, t.Group, fleet.OperationFailover, fleet.OperationShardFailover)
-		switching := slices.ContainsFunc(switchovers, func(op fleet.Operation) bool {
-			return operation.Begun(op) && op.Paused == "" && !op.Halted
-		})
-		if !slices.Contains(harmless, t.Kind) && (!switching || t.Kind == trouble.NodeGone) {
+		if !slices.Contains(harmless, t.Kind) && !switchoverExplains(state, t) {
 			out[t.Group] = true
 		}
 	}
 	return out
+}
+
+// gossipTime is how long a cluster's servers may disagree after a switchover has completed.
+const gossipTime = 15 * time.Second
+
+// switchoverExplains reports whether t is expected during a switchover of its group, or shortly after one of a shard.
+func switchoverExplains(state fleet.State, t trouble.Trouble) bool {
+	disagree := t.Kind == trouble.SlotsOpen || t.Kind == trouble.CheckFails || t.Kind == trouble.ReplicaLinkDown
+	for _, op := range state.Requests {
+		ofShard := op.Kind == fleet.OperationShardFailover
+		if !ofShard && op.Kind != fleet.OperationFailover || !slices.Contains(op.Groups, t.Group) {
+			continue
+		}
+		running := operation.Begun(op) && op.Paused == "" && !op.Halted
+		settling := ofShard && op.Phase == fleet.OperationDone && state.Now.Sub(op.Since) < gossipTime
+		if running && t.Kind != trouble.NodeGone || settling && disagree {
+			return true
+		}
+	}
+	return false
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -66,6 +67,20 @@ func TestOutages(t *testing.T) {
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
+
+func TestClusterSettlesAfterASwitchover(t *testing.T) {
+	t.Parallel()
+	for ago, want := range map[time.Duration]fleet.OutageStage{time.Second: "", gossipTime: fleet.OutageDegraded} {
+		h, state := newHealthTracker(), at.HealthyCluster(3, 3, 1)
+		h.update(state, state.Now)
+		at.At(state, at.ShardMember(state, 1, 1)).Redis.Link = "down"
+		state.Requests = map[string]fleet.Operation{"1": {Kind: fleet.OperationShardFailover, Groups: []string{at.Group},
+			Phase: fleet.OperationDone, Since: state.Now.Add(-ago)}}
+		if events := h.update(state, state.Now); len(events) != 1 || events[0].Outage != want {
+			t.Errorf("after %s: %+v, want the stage %q", ago, events, want)
 		}
 	}
 }
