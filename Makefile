@@ -128,6 +128,10 @@ test-apps: ## job queues and socket.io through the proxy, during changes and cra
 test-workloads: ## commands generated from each engine's command table, through the proxy during a rolling restart
 	@$(FULL) -parallel 3 ./e2e/loopback/workloads
 
+.PHONY: test-oncall
+test-oncall: ## seven planted culprits, each found with one command, and a flush undone with the time in its event
+	@$(FULL) ./e2e/loopback/oncall
+
 .PHONY: test-zones
 test-zones: ## a group in three zones: the share of local reads, and the time until a crashed master is back
 	@$(FULL) ./e2e/loopback/zones
