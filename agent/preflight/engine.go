@@ -87,18 +87,14 @@ func (in *Input) otherVersions(facts []engineFact) string {
 	for _, node := range in.peerNodes() {
 		for _, e := range in.World.Reports[node].Report.Engines {
 			for _, f := range facts {
-				if f.name == e.Name && f.version == "" && e.Problem == "" && minor(e.Version) != minor(f.found.Version.String()) {
+				if f.name == e.Name && f.version == "" && e.Problem == "" &&
+					fleet.SeriesNumber(e.Version) != fleet.SeriesNumber(f.found.Version.String()) {
 					other = append(other, fmt.Sprintf("%s has %s %s", node, e.Name, e.Version))
 				}
 			}
 		}
 	}
 	return strings.Join(other, ", ")
-}
-
-func minor(version string) string {
-	parts := strings.SplitN(version, ".", 3)
-	return strings.Join(parts[:min(2, len(parts))], ".")
 }
 
 // peerNodes returns the sorted names of the plan's peers.

@@ -65,7 +65,7 @@ func (s *search) checkBinary(instance nodeInstance, engines []fleet.EngineReport
 		return
 	}
 	i := slices.IndexFunc(engines, func(e fleet.EngineReport) bool { return e.Name == instance.Engine && e.Problem == "" })
-	if i < 0 || slices.Compare(releaseSeries(engines[i].Version), releaseSeries(instance.Version)) < 0 {
+	if i < 0 || fleet.SeriesNumber(engines[i].Version) < fleet.SeriesNumber(instance.Version) {
 		s.refuse("%s on %s runs %s %s, but the agent has no engine of that version or newer: set %s_server = %q in its agent.toml, "+
 			"and restart redfleet-agent",
 			instance.Unit, instance.node, instance.Engine, instance.Version, instance.Engine, instance.Program)
@@ -73,13 +73,6 @@ func (s *search) checkBinary(instance nodeInstance, engines []fleet.EngineReport
 		s.warn("%s on %s runs %s %s, but will run %s under redfleet's unit; to keep the current version, set %s_server = %q in the node's agent.toml",
 			instance.Unit, instance.node, instance.Engine, instance.Version, engines[i].Version, instance.Engine, instance.Program)
 	}
-}
-
-// releaseSeries returns the major and minor version, which determine the data format.
-func releaseSeries(version string) []int {
-	var major, minor int
-	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
-	return []int{major, minor}
 }
 
 // Clients describes the clients of each shared sentinel that still monitors a group. Which master

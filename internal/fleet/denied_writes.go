@@ -121,7 +121,7 @@ func (undone UndoneWrites) Warning() string {
 // LoadsAOFAsDefault reports whether g has an AOF, which that version of its engine loads with the permissions of the
 // default user. An unknown version is assumed to do so.
 func (g GroupSpec) LoadsAOFAsDefault(version string) bool {
-	return g.WithDurability().Persistent() && (g.Engine == EngineValkey || seriesNumber(version) < 808)
+	return g.WithDurability().Persistent() && (g.Engine == EngineValkey || SeriesNumber(version) < 808)
 }
 
 // UndoneWrites returns those of g if any of its nodes runs an affected engine, or would after a restart.

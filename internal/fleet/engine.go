@@ -165,7 +165,7 @@ func dataFormats(name string) [][2]int {
 // DataFormat returns the RDB version that an engine writes, which is also the newest it reads. A
 // series newer than the table gets a distinct number above all known ones.
 func DataFormat(name, version string) int {
-	series := seriesNumber(version)
+	series := SeriesNumber(version)
 	for _, upTo := range dataFormats(name) {
 		if series <= upTo[0] {
 			return upTo[1]
@@ -182,8 +182,9 @@ func FileFormat(writer EngineReport, rdbVersion int) int {
 	return max(rdbVersion, DataFormat(writer.Name, writer.Version))
 }
 
-// seriesNumber returns 810 for "8.10.2". An invalid version counts as the oldest.
-func seriesNumber(version string) int {
+// SeriesNumber orders versions by their major and minor number: it returns 810 for "8.10.2", and 0 for a text that is not
+// a version.
+func SeriesNumber(version string) int {
 	var major, minor int
 	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor)
 	return 100*major + minor
@@ -212,7 +213,7 @@ func (v *validator) engine(path string, e EngineSpec) {
 	case e.Version == "":
 	case !engineVersion.MatchString(e.Version):
 		v.errorf(path+".version", `%q is not a version with two or three components, such as "8.0" or "8.0.2"; the first two determine the data format`, e.Version)
-	case seriesNumber(e.Version) < 602:
+	case SeriesNumber(e.Version) < 602:
 		v.errorf(path+".version", "%s is too old; the minimum is 6.2", e.Version)
 	}
 	if e.Install != "" {

@@ -52,7 +52,7 @@ func EngineBugs() []EngineBug {
 
 // Affects reports whether e has the bug.
 func (b EngineBug) Affects(e EngineReport) bool {
-	return e.Name == b.Engine && seriesNumber(e.Version) >= seriesNumber(b.Since)
+	return e.Name == b.Engine && SeriesNumber(e.Version) >= SeriesNumber(b.Since)
 }
 
 // String describes the bug in a group that has run its commands.

@@ -11,7 +11,7 @@ const BusProtection = "cluster-bus-port-protected-mode"
 
 // ProtectsBus reports whether e's version is known to turn BusProtection on by default.
 func (e EngineReport) ProtectsBus() bool {
-	return e.Name == EngineRedis && seriesNumber(e.Version) > 810
+	return e.Name == EngineRedis && SeriesNumber(e.Version) > 810
 }
 
 // HasOpenBus reports whether g is a cluster whose bus accepts any peer.
@@ -29,7 +29,7 @@ func NewestTested(name string) string {
 // for a new group, and for an engine whose protection the agents turn off.
 func (st State) EngineWarnings(g GroupSpec) (warnings []string) {
 	newest := st.newestEngine(g)
-	if tested := NewestTested(g.Engine); seriesNumber(newest.Version) > seriesNumber(tested) {
+	if tested := NewestTested(g.Engine); SeriesNumber(newest.Version) > SeriesNumber(tested) {
 		warnings = append(warnings, fmt.Sprintf("%s is newer than any version tested with this redfleet (up to %s); "+
 			"upgrade redfleet, or try a failover and a restore before you rely on it", newest, tested))
 	}
@@ -55,6 +55,6 @@ func (st State) newestEngine(g GroupSpec) EngineReport {
 		installed, _ := report.Engine(g.EngineSpec())
 		versions = append(versions, installed)
 	}
-	bySeries := func(a, b string) int { return seriesNumber(a) - seriesNumber(b) }
+	bySeries := func(a, b string) int { return SeriesNumber(a) - SeriesNumber(b) }
 	return EngineReport{Name: g.Engine, Version: slices.MaxFunc(append(versions, g.EngineVersion), bySeries)}
 }

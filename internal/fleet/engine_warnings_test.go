@@ -15,9 +15,9 @@ func TestNewestTestedIsWhatCIRuns(t *testing.T) {
 	for _, name := range Engines() {
 		newest := 0
 		for _, found := range regexp.MustCompile(name+`-([\d.]+)`).FindAllStringSubmatch(string(script), -1) {
-			newest = max(newest, seriesNumber(found[1]))
+			newest = max(newest, SeriesNumber(found[1]))
 		}
-		if newest != seriesNumber(NewestTested(name)) {
+		if newest != SeriesNumber(NewestTested(name)) {
 			t.Errorf("NewestTested(%s) is %s, but .ci/engines tests series %d", name, NewestTested(name), newest)
 		}
 	}

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -66,13 +65,11 @@ func (s *Server) Owns(ctx context.Context, p Point) (slots fleet.Slots, moving b
 	if err != nil || len(view.Open()) > 0 {
 		return view.Self().Slots, true, err
 	}
-	major, rest, _ := strings.Cut(p.Version, ".")
-	minor, _, _ := strings.Cut(rest, ".")
 	method, question := BySource, command("CLUSTER", "GETSLOTMIGRATIONS")
 	if p.Engine == fleet.EngineRedis {
 		method, question = ByTarget, command("CLUSTER", "MIGRATION", "STATUS", "ALL")
 	}
-	if number(major) >= 9 || method == ByTarget && number(major) == 8 && number(minor) >= 4 {
+	if series := fleet.SeriesNumber(p.Version); series >= 900 || method == ByTarget && series >= 804 {
 		var reply any
 		reply, err = s.do(ctx, question...)
 		moving = anyTaskRunning(method, items(reply))

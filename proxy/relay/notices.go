@@ -3,10 +3,10 @@ package relay
 import (
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
@@ -56,13 +56,8 @@ func (s *session) canRedirect() bool {
 	if s.Endpoint == "" {
 		return false
 	}
-	rest, isV9 := strings.CutPrefix(s.LibVersion, "9.")
-	if !isV9 || !strings.HasPrefix(s.Library, "go-redis") {
-		return true
-	}
-	digits, _, _ := strings.Cut(rest, ".")
-	minor, _ := strconv.Atoi(digits)
-	return minor >= 24
+	series := fleet.SeriesNumber(s.LibVersion)
+	return !strings.HasPrefix(s.Library, "go-redis") || series < 900 || series >= 924
 }
 
 // noticeHeader starts a push with its name and sequence number. more is the count of further values.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Self describes a Consul agent.
@@ -62,17 +64,8 @@ const (
 
 // Require returns an error if the agent is older than minimum. An agent whose version is unknown passes.
 func (s Self) Require(minimum string) error {
-	if has := releaseNumber(s.Version); has > 0 && has < releaseNumber(minimum) {
+	if has := fleet.SeriesNumber(s.Version); has > 0 && has < fleet.SeriesNumber(minimum) {
 		return fmt.Errorf("the Consul agent %s has version %s, and redfleet needs %s or newer; upgrade Consul", s.Node, s.Version, minimum)
 	}
 	return nil
-}
-
-// releaseNumber orders versions by their major and minor number. It returns 0 for a text that is not a version.
-func releaseNumber(version string) int {
-	var major, minor int
-	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
-		return 0
-	}
-	return major*1000 + minor
 }

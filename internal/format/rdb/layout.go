@@ -1,7 +1,6 @@
 package rdb
 
 import (
-	"fmt"
 	"math/bits"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -34,9 +33,7 @@ type layout struct {
 }
 
 func layoutOf(engine fleet.EngineReport) layout {
-	var major, minor int
-	_, _ = fmt.Sscanf(engine.Version, "%d.%d", &major, &minor) // an unknown version gets the oldest layout
-	series := 100*major + minor
+	series := fleet.SeriesNumber(engine.Version) // an unknown version gets the oldest layout
 	l := layout{entry: 40, dict: 72, skiplist: 680, member: 24, field: 24, scored: 72, stream: 80, treeNode: 250, pending: 50}
 	switch valkey := engine.Name == fleet.EngineValkey; {
 	case valkey && series >= 801:

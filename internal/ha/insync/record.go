@@ -11,7 +11,6 @@ package insync
 import (
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -107,9 +106,8 @@ type Engine [3]int
 
 // EngineOf returns the rank of an engine such as "redis", "7.4.7".
 func EngineOf(name, version string) Engine {
-	e := Engine{fleet.DataFormat(name, version)}
-	_, _ = fmt.Sscanf(version, "%d.%d", &e[1], &e[2]) // an unknown version ranks by its format
-	return e
+	series := fleet.SeriesNumber(version) // an unknown version ranks by its format
+	return Engine{fleet.DataFormat(name, version), series / 100, series % 100}
 }
 
 const notePrefix = "redfleet-in-sync:"
