@@ -151,6 +151,3 @@ func bytesOf(d fleet.Directives, name string) int64 {
 	n, _ := redisconf.Size(d.Value(name))
 	return n
 }
-
-// mib formats n bytes as MiB.
-func mib(n int64) string { return strconv.FormatInt(n>>20, 10) + " MiB" }

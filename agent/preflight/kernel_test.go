@@ -70,8 +70,8 @@ func TestMemory(t *testing.T) {
 	runCases(t, "memory", map[string]fileCase{
 		"half":          {files: eight, plan: server("maxmemory 4gb"), want: OK},
 		"fork":          {files: eight, plan: server("maxmemory 5gb"), want: Warning, seen: "copy on write"},
-		"too much":      {files: eight, plan: server("maxmemory 9gb"), want: Error, seen: "totals 9216 MiB"},
-		"together":      {files: eight, plan: two, want: Error, seen: "redis-b-6380 4096 MiB"},
+		"too much":      {files: eight, plan: server("maxmemory 9gb"), want: Error, seen: "totals 9.0 GiB"},
+		"together":      {files: eight, plan: two, want: Error, seen: "redis-b-6380 4.0 GiB"},
 		"without bound": {files: eight, plan: server(), want: Warning, seen: "no maxmemory"},
 		"nothing here":  {files: eight, want: NotApplicable},
 		"no MemTotal":   {files: map[string]string{"/proc/meminfo": "MemFree: 1 kB"}, plan: server(), want: Warning, seen: "MemTotal"},

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // gatherMemory returns MemTotal from /proc/meminfo in bytes.
@@ -38,10 +40,10 @@ func checkMemory(in *Input, total int64) Finding {
 			continue
 		}
 		sum += n
-		parts = append(parts, fmt.Sprintf("%s %s", i.ID, mib(n)))
+		parts = append(parts, fmt.Sprintf("%s %s", i.ID, health.Bytes(n)))
 	}
-	have := fmt.Sprintf("the node has %s", mib(total))
-	asked := fmt.Sprintf("maxmemory totals %s (%s)", mib(sum), strings.Join(parts, ", "))
+	have := fmt.Sprintf("the node has %s", health.Bytes(total))
+	asked := fmt.Sprintf("maxmemory totals %s (%s)", health.Bytes(sum), strings.Join(parts, ", "))
 	const lower = "lower maxmemory in [group.config], or add memory to the node"
 	switch {
 	case sum > total:

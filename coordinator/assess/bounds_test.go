@@ -38,7 +38,7 @@ func TestBoundsOfChecks(t *testing.T) {
 			"at most 2 MiB behind"},
 		{"one MiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1 << 20}), "at most 1 MiB behind"},
 		{"less than a MiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1<<20 - 1}), "at most 1023 KiB behind"},
-		{"one GiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1 << 30}), "n3 is 1 GiB behind"},
+		{"one GiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1 << 30}), "n3 is 1.0 GiB behind"},
 		{"less than a GiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1<<30 - 1}), "n3 is 1023 MiB behind"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

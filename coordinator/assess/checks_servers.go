@@ -75,10 +75,10 @@ func (v *view) checkOffsets(f *finding) {
 		behind := v.lagBytes(m)
 		most = max(most, behind)
 		if behind > MaxLag {
-			f.fail(m.node, "is", bytesText(behind), "behind")
+			f.fail(m.node, "is", health.Bytes(behind), "behind")
 		}
 	}
-	f.seen = "at most " + bytesText(most) + " behind"
+	f.seen = "at most " + health.Bytes(most) + " behind"
 	if most == 0 {
 		f.seen = "less than 64 KiB behind"
 	}
@@ -114,16 +114,6 @@ func (v *view) lagBytes(m *member) int64 {
 		return m.site().Behind
 	}
 	return v.master.inst.Redis.Behind[m.addr.String()]
-}
-
-func bytesText(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%d GiB", n>>30)
-	case n >= 1<<20:
-		return fmt.Sprintf("%d MiB", n>>20)
-	}
-	return fmt.Sprintf("%d KiB", n>>10)
 }
 
 // checkLineage checks that all servers share a replication ID.

@@ -81,7 +81,7 @@ func (v *view) writeRefusal() string {
 
 // explainOOM explains an OOM error and how to fix it.
 func explainOOM(m fleet.FullMemory) string {
-	text := "its memory is full (maxmemory " + bytesText(m.Limit) + ")"
+	text := "its memory is full (maxmemory " + health.Bytes(m.Limit) + ")"
 	switch {
 	case m.Policy == "noeviction":
 		text += " and maxmemory-policy is noeviction"
@@ -92,7 +92,7 @@ func explainOOM(m fleet.FullMemory) string {
 	}
 	if m.Backlog > m.Limit/2 {
 		return fmt.Sprintf("%s; the replication backlog uses %s: on each server, run CONFIG SET repl-backlog-size %d, then CONFIG REWRITE",
-			text, bytesText(m.Backlog), max(m.Limit/16, 1<<20))
+			text, health.Bytes(m.Backlog), max(m.Limit/16, 1<<20))
 	}
 	return text + "; raise maxmemory in the spec, or delete keys"
 }

@@ -115,7 +115,7 @@ func (v *view) checkSiteServers(f *health.Finding) {
 			f.Fail(m.node, "has skipped a write that it could not run (see its log); give this site the engine and modules of "+
 				"the other and, if it has no AOF, move its snapshot out of its directory and send it SHUTDOWN NOSAVE")
 		case r.Behind > MaxLag:
-			f.Fail(m.node, "is", bytesText(r.Behind), "behind the other site")
+			f.Fail(m.node, "is", health.Bytes(r.Behind), "behind the other site")
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (v *view) dormantState(checks []fleet.Check) (fleet.GroupState, string) {
 	}
 	lag := "less than 64 KiB"
 	if s := v.siteStatus(); s.LagBytes > 0 {
-		lag = bytesText(s.LagBytes)
+		lag = health.Bytes(s.LagBytes)
 	}
 	return fleet.GroupStandby, fmt.Sprintf("replicating from the other site on %s, %s behind; this site accepts no writes.", health.Count(len(v.servers), "server"), lag)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 const (
@@ -56,10 +57,10 @@ func forkMemory(used, size int64) int64 {
 func resourceFaults(m fleet.Measurements, nodeMemory int64) faults {
 	f := saveFaults(m)
 	if m.FreeDisk < m.Used {
-		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", mib(m.FreeDisk), mib(m.Used))
+		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", health.Bytes(m.FreeDisk), health.Bytes(m.Used))
 	}
 	if fork := forkMemory(m.Used, nodeMemory); m.FreeMemory < fork {
-		f[fleet.GateMemory] = fmt.Sprintf("has %s of free memory, but needs %s for a fork", mib(m.FreeMemory), mib(fork))
+		f[fleet.GateMemory] = fmt.Sprintf("has %s of free memory, but needs %s for a fork", health.Bytes(m.FreeMemory), health.Bytes(fork))
 	}
 	if m.Fsync.Std() > slowFsync {
 		f[fleet.GateFsync] = fmt.Sprintf("has an fsync latency of up to %s; the limit is %s", m.Fsync, slowFsync)
@@ -73,8 +74,6 @@ func saveFaults(m fleet.Measurements) faults {
 	}
 	return faults{}
 }
-
-func mib(bytes int64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
 // gateAfterRestart returns the first gate at which the node's restarted servers or the masters, which serve
 // the clients, are worse than their baseline. A master may have moved, so its disk is not compared.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
@@ -111,7 +112,7 @@ func (d *Dir) Fits(bytes int64) error {
 	reserve := reserveOf(int64(disk.Blocks) * osdep.BlockSize(&disk))
 	if free := int64(disk.Bavail) * osdep.BlockSize(&disk); bytes > free-reserve {
 		return fmt.Errorf("%w: the files need %s, and %s has %s free, of which %s is reserved; set TMPDIR to a directory on a larger disk",
-			ErrNoSpace, mib(bytes), filepath.Dir(d.Path), mib(free), mib(reserve))
+			ErrNoSpace, health.Bytes(bytes), filepath.Dir(d.Path), health.Bytes(max(free, 0)), health.Bytes(reserve))
 	}
 	return nil
 }
@@ -132,5 +133,3 @@ func freeMemory(root fs.FS) int64 {
 	}
 	return free - reserve
 }
-
-func mib(bytes int64) string { return fmt.Sprintf("%d MiB", (max(bytes, 0)+1<<20-1)>>20) }

@@ -119,7 +119,7 @@ func TestDeadReplica(t *testing.T) {
 		}, "n9 cannot take over: group main: the group has TLS"},
 		"no engine":         {spare(func(r *fleet.Report) { r.Engines = nil }), "has no usable redis"},
 		"another series":    {spare(func(r *fleet.Report) { r.Engines[0].Version = "7.2.4" }), "it has redis 7.2.4, and n3 has 7.0.15"},
-		"less memory":       {func(state fleet.State) { edit(state, "n3", func(r *fleet.Report) { r.Memory = 16 << 30 }) }, "it has 8192 MiB of memory"},
+		"less memory":       {func(state fleet.State) { edit(state, "n3", func(r *fleet.Report) { r.Memory = 16 << 30 }) }, "it has 8.0 GiB of memory"},
 		"a packaged server": {spare(func(r *fleet.Report) { r.Foreign = []fleet.Unmanaged{foreign} }), replaced},
 		"a port in use": {spare(func(r *fleet.Report) { r.Foreign = []fleet.Unmanaged{{Unit: "cache.service", Addr: foreign.Addr}} }),
 			"cache.service uses port 6379"},
