@@ -21,7 +21,7 @@ func (a *agent) checkUnmovedUsers(ctx context.Context, g fleet.InstanceGoal, s *
 		return
 	}
 	if live, err := a.liveUsers(ctx, g); err == nil { // the next poll reports an unresponsive instance
-		found := apply.Target{Goal: g, Rotated: a.credentials(g)}.ChangedSinceAdoption(live)
+		found := apply.Target{Goal: g, Rotated: a.secrets.Credentials(g)}.ChangedSinceAdoption(live)
 		u.ManualChanges, u.comparedAt = found[:min(len(found), maxDrifted)], a.now()
 	}
 }

@@ -40,6 +40,7 @@ import (
 // agent is the daemon's state. The main loop owns all fields not documented as shared.
 type agent struct {
 	environment
+	duties
 
 	applier    *apply.Applier
 	observer   *observe.Observer
@@ -57,11 +58,9 @@ type agent struct {
 	// spareResults is fleet.Report.SpareChecks.
 	spareResults map[string]string
 
-	node    state.Node
-	goal    *fleet.Goal
-	problem message
-	// passwords holds the secrets by group ID.
-	passwords map[string]groupSecret
+	node      state.Node
+	goal      *fleet.Goal
+	problem   message
 	instances instanceStates
 	// owners holds each instance's roles.Owner, as of the last pass. It is shared.
 	owners  sync.Map
@@ -133,7 +132,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping,
 		},
 		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{},
-		subscriber: newSentinelSubscriber(o.Config.Node), passwords: map[string]groupSecret{},
+		subscriber: newSentinelSubscriber(o.Config.Node),
 	}
 	a.claims, a.exported.version = newClaims(a.updates.wakeUp), o.Version
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
@@ -185,19 +184,20 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 		a.applier.SharesAOF = a.outside.Units.SharesAOF
 	}
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.stopping.mark(a.units), a.now)
-	a.observer.OwnUsers = a.ownUsers
+	a.observer.OwnUsers = a.secrets.OwnUsers
 	a.observer.Log = a.readLog
 	a.observer.Address = a.cfg.Address
 	a.observer.Hostname = a.cfg.AnnounceHostname
 	a.observer.Bind = a.cfg.Bind
 	a.observer.Network = a.outside.Network
 	a.observer.StrandedFor = cmp.Or(o.StrandedFor, observe.StrandedFor)
-	a.observer.Issuer = func(g fleet.InstanceGoal) *pki.Issuer { return a.passwords[g.GroupID].Issuer }
+	a.observer.Issuer = func(g fleet.InstanceGoal) *pki.Issuer { return a.secrets.Of(g).Issuer }
 	a.pub = publish.New(publish.Options{
 		Client: a.client, Keys: a.keys, Fleet: a.cfg.Fleet, Node: a.cfg.Node, Address: a.cfg.Address, Boot: a.boot,
 		Session: session, Keep: a.store.SaveSession, Effects: a.effects, Log: a.log, Now: a.now,
 		Random: a.outside.Random, Jitter: a.outside.Jitter,
 	})
+	a.setUpDuties()
 	return a, nil
 }
 

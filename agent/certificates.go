@@ -44,14 +44,14 @@ type certificateKey struct {
 // checkCertificate renews the instance's certificate files, reloads them on a server, and adds the
 // presented certificate to s. No progress is stored, so it is safe to interrupt.
 func (a *agent) checkCertificate(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	c, issuer := &a.instances.of(g.ID).certificate, a.passwords[g.GroupID].Issuer
+	c, issuer := &a.instances.of(g.ID).certificate, a.secrets.Of(g).Issuer
 	if issuer == nil || !g.TLS.Certified() || g.Assigned != fleet.Running || s.Facts.Identity != g.GroupID || s.Unmoved {
 		*c = certificateCheck{}
 		return
 	}
 	now := certificateKey{issuer.Trust(), s.Facts.Unit.Invocation, g.Addr, g.TLS.Step, s.Info != nil || s.Sentinel != nil}
 	if c.key != now || !a.now().Before(c.until) {
-		*c = a.renewCertificate(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s, *c)
+		*c = a.renewCertificate(ctx, apply.Target{Goal: g, Password: a.secrets.Of(g).Shown, Issuer: issuer}, *s, *c)
 		c.key = now
 	}
 	s.Facts.Certificate = c.report

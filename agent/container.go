@@ -87,7 +87,7 @@ func (a *agent) noteCopiedVolume(ctx context.Context) error {
 
 // lacksKeyOf returns an error if the secret that g asks for is on the disk, but encrypted for another key.
 func (a *agent) lacksKeyOf(g fleet.InstanceGoal) error {
-	if g.Assigned != fleet.Running || a.passwords[g.GroupID].Version > 0 {
+	if g.Assigned != fleet.Running || a.secrets.Of(g).Version > 0 {
 		return nil
 	}
 	stored, _, _ := a.store.Secret(g.Group) // password reports a damaged file

@@ -50,7 +50,7 @@ func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *
 		*w = rulesRewrite{of: of}
 	}
 	s.Facts.Passwords.LoadsDeniedWrites, w.running = info.Loading, w.running && info.AOFRewrite
-	hasRules := m.Passwords == a.passwords[g.GroupID].Changed && m.PasswordsOf == s.Facts.Unit.Invocation
+	hasRules := m.Passwords == a.secrets.Of(g).Changed && m.PasswordsOf == s.Facts.Unit.Invocation
 	if info.Loading || info.AOFRewrite || !hasRules {
 		return
 	}
@@ -92,7 +92,7 @@ func (a *agent) receivesNoDeniedWrites(
 	if info.LinkUp && w.replID != info.ReplID {
 		ctx, cancel := context.WithTimeout(ctx, masterRulesTimeout)
 		defer cancel()
-		master := a.observer.Via(g).Server(info.Master, a.passwords[g.GroupID].Shown.Reveal())
+		master := a.observer.Via(g).Server(info.Master, a.secrets.Of(g).Shown.Reveal())
 		defer master.Close()
 		live, _ := master.Users(ctx) // after an error it denies nothing, and the next poll repeats the query
 		its := fleet.UserList{Default: redis.ParseUser("default", live["default"]).Commands}

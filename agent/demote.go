@@ -40,7 +40,7 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			s.Unmoved || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
 			continue
 		}
-		password, err := a.password(ctx, g)
+		password, err := a.secrets.Password(ctx, g)
 		if err != nil {
 			continue
 		}

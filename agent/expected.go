@@ -21,7 +21,7 @@ func (a *agent) serverDrift(
 	e := &a.instances.of(g.ID).expected
 	if e.values == nil || e.partial && a.now().Sub(e.at) > e.wait && a.now().Sub(a.expectedAt) > expectationBackoff {
 		a.expectedAt = a.now()
-		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.credentials(g), Password: password})
+		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.secrets.Credentials(g), Password: password})
 		if values == nil {
 			return nil
 		}
@@ -32,7 +32,7 @@ func (a *agent) serverDrift(
 		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectationBackoff, 2*e.wait)}
 	}
 	if e.values["tls-auth-clients"] != "" { // it comes from the secret, which can arrive after the goal
-		e.values["tls-auth-clients"] = a.passwords[g.GroupID].Issuer.AuthClients()
+		e.values["tls-auth-clients"] = a.secrets.Of(g).Issuer.AuthClients()
 	}
 	if s.Facts.Memory.NoElections { // the agent itself has set cluster-replica-no-failover
 		a.observer.ResetDrift(g.ID)

@@ -59,7 +59,7 @@ type failoverAttempt struct {
 // attemptFailover implements "Failover on evidence" in docs/internals/failover.md. On any error, it leaves
 // the failover to the sentinels.
 func (a *agent) attemptFailover(ctx context.Context, g fleet.InstanceGoal, t masterTerm, s observe.Seen) {
-	password, err := a.password(ctx, g)
+	password, err := a.secrets.Password(ctx, g)
 	if err != nil {
 		return
 	}

@@ -32,7 +32,7 @@ func (a *agent) httpsIssuer() string {
 // exportIssuer shares the first available group issuer with the HTTPS server.
 func (a *agent) exportIssuer() {
 	for _, g := range a.goal.Instances {
-		if issuer := a.passwords[g.GroupID].Issuer; issuer != nil {
+		if issuer := a.secrets.Of(g).Issuer; issuer != nil {
 			a.exported.issuer.Store(issuer)
 			return
 		}

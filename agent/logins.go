@@ -29,7 +29,7 @@ func (l failedLogins) reported() []string { return l.hosts[:min(len(l.hosts), ma
 // watchLogins records one event per host that fails to log in after a rotation.
 func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
 	l := &a.instances.of(g.ID).logins
-	secret, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
+	secret, m, now := a.secrets.Of(g), s.Facts.Memory, a.now()
 	rotated := secret.Changed != 0 && (secret.Users == nil || secret.Users.Change != secret.Changed)
 	if !rotated || secret.Second() != "" || m.Passwords != secret.Changed ||
 		now.Sub(time.Unix(m.PasswordsAt, 0)) > loginWatchPeriod {

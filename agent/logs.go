@@ -27,7 +27,7 @@ func (a *agent) addLogExcerpts(ctx context.Context, facts converge.Facts, out co
 		}
 		last, try := &a.instances.of(g.ID).lastOutput, facts.Instances[g.ID].Memory.Tries.N
 		if last.attempt != try {
-			*last = logExcerpt{try, exitCause(a.logTail(ctx, g), a.passwords[g.GroupID].Shown.Reveal())}
+			*last = logExcerpt{try, exitCause(a.logTail(ctx, g), a.secrets.Of(g).Shown.Reveal())}
 		}
 		if last.text != "" {
 			out.Reasons[g.ID] += "; last log output: " + last.text

@@ -221,7 +221,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 	facts := converge.Facts{Now: a.now(), Instances: map[fleet.InstanceID]converge.Instance{}}
 	for _, g := range a.goal.Instances {
 		a.notify.Alive() // each observation has its own deadlines
-		password, err := a.password(ctx, g)
+		password, err := a.secrets.Password(ctx, g)
 		if err != nil && !g.Removed { // a removed instance is only stopped, and its secret may be deleted
 			s := observe.Seen{Facts: converge.Instance{Problem: err.Error()}, Err: err, Answer: err.Error()}
 			seen[g.ID], facts.Instances[g.ID] = s, s.Facts
@@ -281,7 +281,7 @@ func (a *agent) replanStart(ctx context.Context, s converge.Step) converge.Step 
 	goal := *a.goal
 	goal.Instances = slices.DeleteFunc(slices.Clone(goal.Instances), func(g fleet.InstanceGoal) bool { return g.ID != s.Instance })
 	for _, g := range goal.Instances {
-		password, err := a.password(ctx, g)
+		password, err := a.secrets.Password(ctx, g)
 		if err != nil {
 			return s
 		}

@@ -52,7 +52,7 @@ func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]obse
 		if !wanted {
 			continue
 		}
-		access := &groupAccess{g: g, via: a.observer.Via(g), password: a.passwords[g.GroupID].Shown}
+		access := &groupAccess{g: g, via: a.observer.Via(g), password: a.secrets.Of(g).Shown}
 		if in.loss != nil {
 			in.loss.access.Store(access)
 			continue

@@ -52,8 +52,8 @@ func (a *agent) updateExporter(seen map[fleet.InstanceID]observe.Seen) {
 		if s := seen[g.ID]; g.Assigned != fleet.Running || s.Facts.Identity == "" && s.Facts.Problem == "" && !s.Unmoved {
 			continue
 		}
-		t := export.Target{ID: g.ID, Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: a.passwords[g.GroupID].Shown, Way: g.TLS,
-			Network: a.observer.Via(g).For(fleet.ForMetrics, a.ownUsers(g))}
+		t := export.Target{ID: g.ID, Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: a.secrets.Of(g).Shown, Way: g.TLS,
+			Network: a.observer.Via(g).For(fleet.ForMetrics, a.secrets.OwnUsers(g))}
 		if g.Cluster != nil {
 			_, shard := g.Cluster.Own()
 			t.Shard = strconv.Itoa(shard.Number)

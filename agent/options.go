@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/internal/positions"
+	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -60,7 +61,7 @@ var ErrAddressTaken = errors.New("cannot listen on the agent's address")
 const (
 	LabelNode   effect.Label = "agent: keep who it is"
 	LabelGoal   effect.Label = "agent: keep the goal"
-	LabelSecret effect.Label = "agent: keep the sealed secret"
+	LabelSecret effect.Label = secrets.LabelSave
 	LabelMemory effect.Label = "agent: keep what was seen of an instance"
 )
 

@@ -63,7 +63,7 @@ func (a *agent) trackPositions(ctx context.Context, seen map[fleet.InstanceID]ob
 func (a *agent) trackerInput(id fleet.InstanceID, seen map[fleet.InstanceID]observe.Seen, out converge.Outcome) (positions.Input, bool) {
 	g, assigned := a.instanceGoal(id)
 	_, hasServer := g.Server(a.cfg.Node)
-	facts, secret := seen[id].Facts, a.passwords[g.GroupID]
+	facts, secret := seen[id].Facts, a.secrets.Of(g)
 	if a.outside.NoTracking || !assigned || secret.Version == 0 || !positions.Applies(&g, facts) || g.Kind == fleet.KindSentinel && hasServer {
 		return positions.Input{}, false
 	}

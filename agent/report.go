@@ -52,7 +52,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.KnowsSpareChecks, r.SpareChecks = true, a.spareResults
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
-		r.Newer = a.newerSecret()
+		r.Newer = a.secrets.Newer(a.goal)
 		for _, g := range a.goal.Instances {
 			assigned[g.ID] = true
 			r.Instances = append(r.Instances, a.instanceReport(g, seen[g.ID], plan))
@@ -79,7 +79,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	reason := cmp.Or(message{text: failed}, message{text: s.Facts.Problem}, notServingReason(g, s), planned)
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
-		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s),
+		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secrets.AppliedVersion(g, s.Facts),
 		FailedLogins: in.logins.reported(), Reason: reason.text, Code: reason.code,
 		Retired: converge.Retired(&g, s.Facts), ErrorReply: redis.ErrorReply(s.Err),
 	}

@@ -74,7 +74,7 @@ func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from f
 		a.pub.RecordEvent(e)
 		return
 	}
-	password, err := a.password(ctx, g)
+	password, err := a.secrets.Password(ctx, g)
 	assumeDown := countedOut || err != nil // the old master cannot be queried without the password
 	via := a.observer.Via(g)
 	a.claims.work.Go(func() {

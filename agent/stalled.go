@@ -40,7 +40,7 @@ func (a *agent) watchStalledFailovers(ctx context.Context, seen map[fleet.Instan
 			!a.owner(g.ID).Allows(roles.FailoverRepair) || !needsStallWatch(s.Sentinel.Master) {
 			continue
 		}
-		password, err := a.password(ctx, g)
+		password, err := a.secrets.Password(ctx, g)
 		if err != nil || running.Swap(true) {
 			continue
 		}

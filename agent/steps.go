@@ -17,11 +17,11 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	if !ok {
 		return nil
 	}
-	password, err := a.password(ctx, g)
+	password, err := a.secrets.Password(ctx, g)
 	if err != nil && !g.Removed {
 		return err
 	}
-	t := apply.Target{Goal: g, Password: password, Rotated: a.credentials(g), Issuer: a.passwords[g.GroupID].Issuer}
+	t := apply.Target{Goal: g, Password: password, Rotated: a.secrets.Credentials(g), Issuer: a.secrets.Of(g).Issuer}
 	if s.Kind == converge.StartRedis && s.Fenced && a.aboveRestartLimit(g) {
 		t.Goal.Restart = *a.cfg.RestartLimit // a start after a crash does not count as the replacement
 	}

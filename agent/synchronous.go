@@ -30,7 +30,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 	for _, id := range slices.Sorted(maps.Keys(a.instances)) {
 		in, s := a.instances[id], seen[id]
 		g, assigned := a.instanceGoal(id)
-		secret := a.passwords[g.GroupID]
+		secret := a.secrets.Of(g)
 		if !assigned || secret.Version == 0 || !a.needsMember(&g, in) {
 			if in.member != nil {
 				in.member.stop()

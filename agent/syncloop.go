@@ -28,7 +28,7 @@ func (a *agent) checkSyncLoop(ctx context.Context, g fleet.InstanceGoal, s *obse
 		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.SyncLoop = converge.SyncLoop{} })
 	}
 	if s.ManySyncs && s.Facts.Redis != nil {
-		s.Facts.Redis.SyncLoop = syncLoopReason(a.logTail(ctx, g), s.Facts.Unit.PID, a.passwords[g.GroupID].Shown.Reveal())
+		s.Facts.Redis.SyncLoop = syncLoopReason(a.logTail(ctx, g), s.Facts.Unit.PID, a.secrets.Of(g).Shown.Reveal())
 		if r := s.Facts.Redis; r.SyncLoop != "" && s.Overflow != "" {
 			r.SyncLoop = s.Overflow + "; " + r.SyncLoop
 		}

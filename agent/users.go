@@ -2,12 +2,14 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -27,7 +29,7 @@ type usersCheck struct {
 
 // checkUsers detects manual ACL changes and validates proposed users with the engine.
 func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	u, all := &a.instances.of(g.ID).users, a.passwords[g.GroupID].Users
+	u, all := &a.instances.of(g.ID).users, a.secrets.Of(g).Users
 	if all == nil || g.Assigned != fleet.Running {
 		*u = usersCheck{}
 		return
@@ -56,7 +58,7 @@ func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe
 		}
 	}
 	of := fmt.Sprint(m.Passwords, m.PasswordsOf)
-	switch settled := m.Passwords == a.passwords[g.GroupID].Changed && m.PasswordsOf == s.Facts.Unit.Invocation; {
+	switch settled := m.Passwords == a.secrets.Of(g).Changed && m.PasswordsOf == s.Facts.Unit.Invocation; {
 	case !settled || !all.UserList().Any() || s.Info == nil && s.Sentinel == nil:
 		u.ManualChanges, u.key = nil, ""
 	case u.key != of || a.now().Sub(u.comparedAt) >= usersCheckInterval:
@@ -123,6 +125,13 @@ func (a *agent) reportRevertedUsers(g fleet.InstanceGoal, why string) {
 	u.key = ""
 }
 
-func (a *agent) ownUsers(g fleet.InstanceGoal) fleet.OwnUsers {
-	return a.passwords[g.GroupID].OwnUsers()
+// checkPasswords adds the password rotation facts to s.
+func (a *agent) checkPasswords(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	s.Facts.Passwords = converge.Passwords{
+		Changed: a.secrets.Of(g).Changed, Refused: errors.Is(s.Err, redis.ErrAuth),
+		FailsOver: s.Sentinel != nil && s.Sentinel.Master.Has("failover_in_progress"),
+		Separate:  a.secrets.Of(g).Sentinel != "",
+	}
+	a.watchLogins(ctx, g, *s)
+	a.checkUsers(ctx, g, s)
 }

@@ -55,7 +55,7 @@ func All() []Bug {
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
 		}},
 		{"an agent logs the password", "secrets-stay-secret", "", []Edit{
-			{"agent/passwords.go", "\tif (s.Version < g.SecretVersion ||", "\tif a.passwords[g.GroupID].Version == 0 {\n\t\ta.log.Info(\"opened \" + s.Shown.Reveal())\n\t}\n\tif (s.Version < g.SecretVersion ||"},
+			{"agent/internal/secrets/secrets.go", "\tif (s.Version < g.SecretVersion ||", "\tif c.Of(g).Version == 0 {\n\t\tc.Log.Info(\"opened \" + s.Shown.Reveal())\n\t}\n\tif (s.Version < g.SecretVersion ||"},
 		}},
 		{"a plan does not go above the epochs in the reports", "resumable", "consul-rollback", []Edit{
 			{"coordinator/plan/goals.go", "highest = max(highest, r.Report.Epoch)", "_ = r.Report.Epoch"},

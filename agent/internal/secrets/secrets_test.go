@@ -1,4 +1,4 @@
-package agent
+package secrets
 
 import (
 	"io"
@@ -32,24 +32,24 @@ func TestSecretsAlongsideAnOlderRelease(t *testing.T) {
 	withTLS.TLS = &fleet.Certificates{Authority: ca.Record, Issuer: errtest.Value(ca.NewIssuer("main", key.Recipient(), now))}
 	withUsers.Users = &fleet.Users{Change: 2}
 	for stage, whole := range map[fleet.TLSStage]fleet.Secret{fleet.TLSOn: withTLS, fleet.TLSOff: withUsers} {
-		a := &agent{updates: newGoalUpdates(), passwords: map[string]groupSecret{}, environment: environment{
-			log: log, key: key, keys: keys, client: client, store: errtest.Value(state.Open(t.TempDir())), effects: effect.New(nil),
-			now: func() time.Time { now = now.Add(time.Minute); return now },
-		}}
-		a.updates.set(func(o *goalUpdate) { o.goal.present = stage == fleet.TLSOff })
+		c := &Cache{
+			Log: log, Key: key, Keys: keys, Consul: client, Store: errtest.Value(state.Open(t.TempDir())), Effects: effect.New(nil),
+			Now:           func() time.Time { now = now.Add(time.Minute); return now },
+			ConsulAnswers: func() bool { return stage == fleet.TLSOff },
+		}
 		follows := func(sec fleet.Secret, version, keeps int, offers bool) {
 			t.Helper()
 			sec.Version = version
 			errtest.Value(client.Txn(t.Context(), consul.Set(keys.Secret("main"), errtest.Value(records.Encode(sec)))))
 			g := fleet.InstanceGoal{Group: "main", GroupID: "M", Assigned: fleet.Running, SecretVersion: version, TLS: fleet.TLSMode{Stage: stage}}
-			a.goal = &fleet.Goal{Instances: []fleet.InstanceGoal{g}}
-			errtest.Value(a.password(t.Context(), g))
-			kept, _, err := a.store.Secret("main")
-			if err != nil || kept.Version != keeps || kept.Lacks(whole) || a.passwords["M"].Lacks(whole) || (a.newerSecret() != nil) != offers {
-				t.Errorf("tls %s, version %d: it keeps %+v (%v), and offers %v", stage, version, kept, err, a.newerSecret())
+			goal := &fleet.Goal{Instances: []fleet.InstanceGoal{g}}
+			errtest.Value(c.Password(t.Context(), g))
+			kept, _, err := c.Store.Secret("main")
+			if err != nil || kept.Version != keeps || kept.Lacks(whole) || c.Of(g).Lacks(whole) || (c.Newer(goal) != nil) != offers {
+				t.Errorf("tls %s, version %d: it keeps %+v (%v), and offers %v", stage, version, kept, err, c.Newer(goal))
 			}
 		}
-		errtest.Value(0, a.store.SaveSecret(bare))
+		errtest.Value(0, c.Store.SaveSecret(bare))
 		follows(whole, 2, 2, false)
 		follows(bare, 3, 2, true)
 		follows(whole, 4, 4, false)
