@@ -63,8 +63,7 @@ type agent struct {
 	problem   message
 	instances instanceStates
 	// owners holds each instance's roles.Owner, as of the last pass. It is shared.
-	owners  sync.Map
-	engines engineInventory
+	owners sync.Map
 	// purged lists the purge operations already executed.
 	purged []string
 	// lastStepAt is when a step was last executed, and expectedAt when expected settings were last computed.
@@ -168,10 +167,8 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 		return nil, fmt.Errorf("preflight_ignore in agent.toml: %w", err)
 	}
 	a.gate = a.newGate()
-	engines := a.findEngines(ctx, nil, true)
-	a.engines.searchedAt = a.now()
 	a.applier = &apply.Applier{
-		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
+		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
 		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
 		InContainer: a.cfg.Supervisor == specfile.SupervisorContainer, ModulesDir: a.cfg.ModulesDir,
 	}
@@ -198,6 +195,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 		Random: a.outside.Random, Jitter: a.outside.Jitter,
 	})
 	a.setUpDuties()
+	a.engines.Detect(ctx)
 	return a, nil
 }
 

@@ -1,10 +1,14 @@
 package agent
 
-import "github.com/redfleet/redfleet/agent/internal/secrets"
+import (
+	"github.com/redfleet/redfleet/agent/internal/engines"
+	"github.com/redfleet/redfleet/agent/internal/secrets"
+)
 
 // duties holds the parts of the agent that change no role. Each owns its state, and can use only what setUpDuties gives it.
 type duties struct {
 	secrets secrets.Cache
+	engines engines.Inventory
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -12,5 +16,9 @@ func (a *agent) setUpDuties() {
 	a.secrets = secrets.Cache{
 		Key: a.key, Store: a.store, Consul: a.client, Keys: a.keys, Effects: a.effects, Log: a.log, Now: a.now,
 		ConsulAnswers: func() bool { return a.updates.get().goal.present },
+	}
+	a.engines = engines.Inventory{
+		Config: a.cfg, Applier: a.applier, Find: a.outside.FindEngine, Download: a.platform.DownloadEngine, Effects: a.effects,
+		Log: a.log, Now: a.now, Report: a.pub.RecordEvent, Alive: a.notify.Alive, Changed: a.instances.resetExpected, Wake: a.updates.wakeUp,
 	}
 }

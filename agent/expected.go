@@ -15,7 +15,7 @@ import (
 func (a *agent) serverDrift(
 	ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password,
 ) []fleet.Drifted {
-	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
+	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.engines.IsInstalled(ctx, g, s.Info.Version) {
 		return nil
 	}
 	e := &a.instances.of(g.ID).expected

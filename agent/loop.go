@@ -115,11 +115,7 @@ func (a *agent) drainWakeUps() {
 // stops the agent, and is reserved for interruptions by tests.
 func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.reviewGoal(ctx)
-	if len(a.applier.Engines) < len(fleet.Engines()) {
-		a.refreshEngines(ctx, false)
-	}
-	a.scanExtraEngines(ctx)
-	a.fetchEngines(ctx)
+	a.engines.Update(ctx, a.goal)
 	if a.goal == nil {
 		a.publish(nil, converge.Outcome{})
 		return pollIdle, nil

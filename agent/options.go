@@ -13,6 +13,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/agent/publish"
@@ -64,6 +65,9 @@ const (
 	LabelSecret effect.Label = secrets.LabelSave
 	LabelMemory effect.Label = "agent: keep what was seen of an instance"
 )
+
+// LabelFetch labels an engine download, which occurs only if the spec requests it.
+const LabelFetch effect.Label = engines.LabelFetch
 
 // Labels returns the agent's effect labels, including those of packages apply and publish.
 func Labels() []effect.Label {

@@ -40,12 +40,13 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
-		Engines: a.engines.reports, KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.exported.version,
+		KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.exported.version,
 	}
 	r.KnowsSentinelAccess, r.KnowsCutover = true, true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
-	r.OtherEngines, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Node() != ""
-	r.KnowsModules, r.Modules = true, a.engines.extra.modules
+	r.Keys, r.OwnKey = a.key.Origins(), a.key.Node() != ""
+	r.KnowsModules = true
+	a.engines.AddTo(&r)
 	r.DeletedBinary, r.KnowsSecureSite = a.binaries.units(), true
 	r.KnowsStats, r.HTTPSIssuer = true, a.httpsIssuer()
 	r.KnowsSynchronous, r.KnowsFaultResponses = true, true

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
@@ -40,8 +39,7 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a unit's fence detects the engine itself
-		a.engines.versionsCheckedAt = time.Time{} // the engine determines which files are readable
-		a.refreshEngines(ctx, true)
+		a.engines.Recheck(ctx) // the engine determines which files are readable
 	}
 	began := a.now()
 	err = explainReadOnly(a.applier.Do(ctx, s, t), a.cfg.DataDir)

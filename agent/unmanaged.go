@@ -85,7 +85,7 @@ func (a *agent) survey(ctx context.Context) error {
 	if a.outside.Units == nil {
 		return nil
 	}
-	engines := &engineCache{find: a.findEngine, defaults: map[string]map[string]string{},
+	engines := &engineCache{find: a.engines.FindByName, defaults: map[string]map[string]string{},
 		verdicts: map[string]engine.Verdict{}}
 	surveyor := distro.Surveyor{
 		Units: a.outside.Units, Network: redis.Network{Dialer: a.outside.Network},

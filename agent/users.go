@@ -90,7 +90,7 @@ func (a *agent) validateUsers(
 		return "", nil
 	}
 	if s.Info != nil {
-		a.sameEngine(ctx, g, s.Info.Version) // redetects the engines on a mismatch
+		a.engines.IsInstalled(ctx, g, s.Info.Version) // redetects the engines on a mismatch
 	}
 	e, found := a.applier.Engine(g)
 	switch {

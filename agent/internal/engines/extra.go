@@ -1,4 +1,4 @@
-package agent
+package engines
 
 import (
 	"cmp"
@@ -46,44 +46,44 @@ type failedFetch struct {
 
 // scanExtraEngines scans the directories of engines and modules. It runs the binaries only if they changed or were
 // unusable.
-func (a *agent) scanExtraEngines(ctx context.Context) {
-	b := &a.engines.extra
-	if a.now().Sub(b.scannedAt) < engineScanInterval {
+func (inv *Inventory) scanExtraEngines(ctx context.Context) {
+	b := &inv.extra
+	if inv.Now().Sub(b.scannedAt) < engineScanInterval {
 		return
 	}
-	b.scannedAt, b.modules = a.now(), engine.InstalledModules(a.cfg.ModulesDir)
-	programs := engine.Programs(a.cfg.EnginesDir)
-	if slices.Equal(programs, b.binaries) && (len(b.unusable) == 0 || a.now().Sub(b.probedAt) < engineSearchInterval) {
+	b.scannedAt, b.modules = inv.Now(), engine.InstalledModules(inv.Config.ModulesDir)
+	programs := engine.Programs(inv.Config.EnginesDir)
+	if slices.Equal(programs, b.binaries) && (len(b.unusable) == 0 || inv.Now().Sub(b.probedAt) < engineSearchInterval) {
 		return
 	}
 	found, unusable := engine.Installed(ctx, func(ctx context.Context, name, path string) (engine.Engine, error) {
-		a.notify.Alive()
-		return a.outside.FindEngine(ctx, name, path)
+		inv.Alive()
+		return inv.Find(ctx, name, path)
 	}, programs)
-	b.binaries, b.unusable, b.probedAt = programs, unusable, a.now()
-	if !slices.EqualFunc(found, a.applier.Beside, sameBinary) {
-		a.applier.Upgraded(a.applier.Engines, found)
-		a.instances.resetExpected()
+	b.binaries, b.unusable, b.probedAt = programs, unusable, inv.Now()
+	if !slices.EqualFunc(found, inv.Applier.Beside, sameBinary) {
+		inv.Applier.Upgraded(inv.Applier.Engines, found)
+		inv.Changed()
 	}
 }
 
 func sameBinary(x, y engine.Engine) bool { return x.Server == y.Server && x.Version.Equal(y.Version) }
 
 // fetchEngines downloads the goal's missing engines with apt, one at a time, in the background.
-func (a *agent) fetchEngines(ctx context.Context) {
-	b := &a.engines.extra
+func (inv *Inventory) fetchEngines(ctx context.Context, goal *fleet.Goal) {
+	b := &inv.extra
 	if b.fetched != nil {
 		select {
 		case err := <-b.fetched:
-			a.afterFetch(ctx, err)
+			inv.afterFetch(ctx, goal, err)
 		default:
 			return
 		}
 	}
-	lacking := a.missingEngines()
+	lacking := inv.missingEngines(goal)
 	maps.DeleteFunc(b.failed, func(e fleet.EngineSpec, _ failedFetch) bool { return !slices.Contains(lacking, e) })
 	i := slices.IndexFunc(lacking, func(e fleet.EngineSpec) bool {
-		return a.now().Sub(b.failed[e].at) >= b.failed[e].backoff
+		return inv.Now().Sub(b.failed[e].at) >= b.failed[e].backoff
 	})
 	if i < 0 {
 		return
@@ -91,40 +91,40 @@ func (a *agent) fetchEngines(ctx context.Context) {
 	want, done := lacking[i], make(chan error, 1)
 	b.fetching, b.fetched = want, done
 	go func() {
-		done <- a.effects.Do(ctx, LabelFetch, func(ctx context.Context) error { return a.fetchEngine(ctx, want) })
-		a.updates.wakeUp()
+		done <- inv.Effects.Do(ctx, LabelFetch, func(ctx context.Context) error { return inv.fetchEngine(ctx, want) })
+		inv.Wake()
 	}()
 }
 
-func (a *agent) missingEngines() (engines []fleet.EngineSpec) {
-	if a.goal == nil {
+func (inv *Inventory) missingEngines(goal *fleet.Goal) (engines []fleet.EngineSpec) {
+	if goal == nil {
 		return nil
 	}
-	for _, g := range a.goal.Instances {
+	for _, g := range goal.Instances {
 		if g.Fetch.Install != fleet.InstallApt || g.Assigned != fleet.Running {
 			continue
 		}
-		if _, there := a.applier.Engine(fleet.InstanceGoal{Engine: g.Fetch.Name, EngineVersion: g.Fetch.Version}); !there {
+		if _, there := inv.Applier.Engine(fleet.InstanceGoal{Engine: g.Fetch.Name, EngineVersion: g.Fetch.Version}); !there {
 			engines = append(engines, g.Fetch)
 		}
 	}
 	return engines
 }
 
-func (a *agent) fetchEngine(ctx context.Context, e fleet.EngineSpec) error {
+func (inv *Inventory) fetchEngine(ctx context.Context, e fleet.EngineSpec) error {
 	if !e.Valid() { // e is used in paths that root writes to
 		return errors.New("invalid engine name or version")
 	}
-	return a.platform.DownloadEngine(ctx, e, a.log)
+	return inv.Download(ctx, e, inv.Log)
 }
 
 // afterFetch records the result of a download. A failure produces one event per reason.
-func (a *agent) afterFetch(ctx context.Context, err error) {
-	b := &a.engines.extra
+func (inv *Inventory) afterFetch(ctx context.Context, goal *fleet.Goal, err error) {
+	b := &inv.extra
 	b.fetched, b.scannedAt = nil, time.Time{}
-	a.scanExtraEngines(ctx)
-	if err == nil && !slices.Contains(a.missingEngines(), b.fetching) {
-		a.pub.RecordEvent(fleet.Event{What: a.cfg.Node + " installed " + b.fetching.String(), Why: "downloaded with apt, as requested by the spec"})
+	inv.scanExtraEngines(ctx)
+	if err == nil && !slices.Contains(inv.missingEngines(goal), b.fetching) {
+		inv.Report(fleet.Event{What: inv.Config.Node + " installed " + b.fetching.String(), Why: "downloaded with apt, as requested by the spec"})
 		return
 	}
 	why := "apt downloaded an unusable binary"
@@ -133,25 +133,25 @@ func (a *agent) afterFetch(ctx context.Context, err error) {
 	}
 	was := b.failed[b.fetching]
 	if was.reason != why {
-		a.pub.RecordEvent(fleet.Event{What: a.cfg.Node + " could not download " + b.fetching.String(), Why: why})
+		inv.Report(fleet.Event{What: inv.Config.Node + " could not download " + b.fetching.String(), Why: why})
 	}
 	if b.failed == nil {
 		b.failed = map[fleet.EngineSpec]failedFetch{}
 	}
-	b.failed[b.fetching] = failedFetch{reason: why, at: a.now(),
+	b.failed[b.fetching] = failedFetch{reason: why, at: inv.Now(),
 		backoff: min(max(fetchBackoffMin, 2*was.backoff), fetchBackoffMax)}
 }
 
 // extraEnginesReport lists the usable engines, newest first, followed by the others and their errors.
-func (a *agent) extraEnginesReport() (out []fleet.EngineReport) {
-	for _, e := range a.applier.Beside {
+func (inv *Inventory) extraEnginesReport() (out []fleet.EngineReport) {
+	for _, e := range inv.Applier.Beside {
 		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version.String()})
 	}
-	out = append(out, a.engines.extra.unusable...)
-	for _, e := range slices.SortedFunc(maps.Keys(a.engines.extra.failed), func(x, y fleet.EngineSpec) int {
+	out = append(out, inv.extra.unusable...)
+	for _, e := range slices.SortedFunc(maps.Keys(inv.extra.failed), func(x, y fleet.EngineSpec) int {
 		return strings.Compare(x.String(), y.String())
 	}) {
-		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version, Problem: a.engines.extra.failed[e].reason})
+		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version, Problem: inv.extra.failed[e].reason})
 	}
 	return out
 }

@@ -1,4 +1,4 @@
-package agent
+package engines
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 // keeps an engine whose probe times out.
 func TestEnginesThatCome(t *testing.T) {
 	versions, slow, now := map[string]string{}, false, time.Now()
-	a := &agent{applier: &apply.Applier{}, environment: environment{now: func() time.Time { return now }}}
-	a.outside.FindEngine = func(_ context.Context, name, _ string) (engine.Engine, error) {
+	inv := &Inventory{Applier: &apply.Applier{}, Now: func() time.Time { return now }, Changed: func() {}}
+	inv.Find = func(_ context.Context, name, _ string) (engine.Engine, error) {
 		switch version, installed := versions[name]; {
 		case slow:
 			return engine.Engine{}, errors.New("no answer in time")
@@ -28,7 +28,7 @@ func TestEnginesThatCome(t *testing.T) {
 			return engine.Engine{Name: name, Version: semver.MustParse(version)}, nil
 		}
 	}
-	a.applier.Engines, a.engines.searchedAt = a.findEngines(t.Context(), nil, true), now
+	inv.Detect(t.Context())
 	for _, step := range []struct {
 		name string
 		does func()
@@ -46,16 +46,16 @@ func TestEnginesThatCome(t *testing.T) {
 	} {
 		step.does()
 		now = now.Add(step.passes)
-		a.refreshEngines(t.Context(), false)
+		inv.refreshEngines(t.Context(), false)
 		if step.runs != "" {
-			same := a.sameEngine(t.Context(), fleet.InstanceGoal{Engine: fleet.EngineRedis}, step.runs)
+			same := inv.IsInstalled(t.Context(), fleet.InstanceGoal{Engine: fleet.EngineRedis}, step.runs)
 			if same != (step.runs == step.reported) {
 				t.Errorf("%s: the server's engine is the installed one: %t", step.name, same)
 			}
 		}
-		e, found := a.applier.Engines[fleet.EngineRedis]
-		if found != (step.reported != "") || found && e.Version.String() != step.reported || a.engines.reports[0].Version != step.reported {
-			t.Errorf("%s: %v, reported %+v, want %q", step.name, e, a.engines.reports, step.reported)
+		e, found := inv.Applier.Engines[fleet.EngineRedis]
+		if found != (step.reported != "") || found && e.Version.String() != step.reported || inv.reports[0].Version != step.reported {
+			t.Errorf("%s: %v, reported %+v, want %q", step.name, e, inv.reports, step.reported)
 		}
 	}
 }
