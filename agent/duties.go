@@ -1,14 +1,19 @@
 package agent
 
 import (
+	"context"
+
 	"github.com/redfleet/redfleet/agent/internal/engines"
+	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // duties holds the parts of the agent that change no role. Each owns its state, and can use only what setUpDuties gives it.
 type duties struct {
 	secrets secrets.Cache
 	engines engines.Inventory
+	logs    logs.Reader
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -21,4 +26,12 @@ func (a *agent) setUpDuties() {
 		Config: a.cfg, Applier: a.applier, Find: a.outside.FindEngine, Download: a.platform.DownloadEngine, Effects: a.effects,
 		Log: a.log, Now: a.now, Report: a.pub.RecordEvent, Alive: a.notify.Alive, Changed: a.instances.resetExpected, Wake: a.updates.wakeUp,
 	}
+	a.logs = logs.Reader{
+		Node: a.cfg.Node, Read: a.readLog, Secrets: &a.secrets, UpdateMemory: a.updateMemory, Now: a.now, Report: a.pub.RecordEvent,
+	}
+}
+
+// readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.
+func (a *agent) readLog(ctx context.Context, g fleet.InstanceGoal, extra int64) []byte {
+	return a.platform.LogTail(ctx, g.ID, a.applier.LogFile(g), extra)
 }

@@ -58,11 +58,6 @@ type instanceState struct {
 	firstStart bool
 	// crashLooping is set while the instance is reported as crash-looping.
 	crashLooping bool
-	lastOutput   logExcerpt
-	// logReadAt is when the log was last checked for damaged data files.
-	logReadAt time.Time
-	// lastPID is the last observed process of a server in a synchronous group.
-	lastPID int
 	// heldRestart is the last restart that was reported as above restart_limit.
 	heldRestart int
 }

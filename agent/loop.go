@@ -141,7 +141,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.reportRoleChanges(ctx, seen)
 	a.watchForLoss(ctx, seen)
 	a.reportProblems(seen)
-	a.addLogExcerpts(ctx, facts, outcome)
+	a.logs.AddExcerpts(ctx, a.goal, facts, outcome)
 	a.reportBlocked(seen, outcome)
 	acted, err := a.executeSteps(ctx, outcome.Steps)
 	if err != nil {
@@ -225,7 +225,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		}
 		began := a.now()
 		s := a.observer.Observe(ctx, g, password)
-		a.checkSyncLoop(ctx, g, &s)
+		a.logs.CheckSyncLoop(ctx, g, &s)
 		a.checkDirectory(g, &s)
 		a.enforceClosure(ctx, g, password, &s)
 		a.exported.usage.Record(a.now(), g, s.Info)
@@ -236,11 +236,11 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.persistTLSStage(ctx, g, &s)
 		a.checkPasswords(ctx, g, &s)
 		a.checkCertificate(ctx, g, &s)
-		a.checkCorruption(ctx, g, &s)
+		a.logs.CheckCorruption(ctx, g, &s)
 		a.tune(ctx, g, &s)
 		a.announceZone(ctx, g, &s)
 		a.checkSettings(ctx, g, &s, a.withoutOwnChanges(ctx, g, s, a.serverDrift(ctx, g, s, password)))
-		a.reportFailedWrite(ctx, g, s)
+		a.logs.ReportFailedWrite(ctx, g, s)
 		if e, due := a.instances.of(g.ID).flushes.Observe(a.now(), &g, a.cfg.Node, s.Info); due {
 			a.pub.RecordEvent(e)
 		}

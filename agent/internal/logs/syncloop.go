@@ -1,4 +1,4 @@
-package agent
+package logs
 
 import (
 	"bytes"
@@ -22,15 +22,15 @@ var (
 	syncFailed  = regexp.MustCompile(`# (Failed trying to (load|rename)|I/O error trying to sync|Write error or short write|Opening the temp file|Timeout receiving bulk data)`)
 )
 
-// checkSyncLoop checks in a replica's own log whether its master's many full syncs are this replica's.
-func (a *agent) checkSyncLoop(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+// CheckSyncLoop checks in a replica's own log whether its master's many full syncs are this replica's.
+func (r *Reader) CheckSyncLoop(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if s.LinkStable {
-		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.SyncLoop = converge.SyncLoop{} })
+		r.UpdateMemory(ctx, g, s, func(m *converge.Memory) { m.SyncLoop = converge.SyncLoop{} })
 	}
 	if s.ManySyncs && s.Facts.Redis != nil {
-		s.Facts.Redis.SyncLoop = syncLoopReason(a.logTail(ctx, g), s.Facts.Unit.PID, a.secrets.Of(g).Shown.Reveal())
-		if r := s.Facts.Redis; r.SyncLoop != "" && s.Overflow != "" {
-			r.SyncLoop = s.Overflow + "; " + r.SyncLoop
+		s.Facts.Redis.SyncLoop = syncLoopReason(r.logTail(ctx, g), s.Facts.Unit.PID, r.Secrets.Of(g).Shown.Reveal())
+		if facts := s.Facts.Redis; facts.SyncLoop != "" && s.Overflow != "" {
+			facts.SyncLoop = s.Overflow + "; " + facts.SyncLoop
 		}
 	}
 }

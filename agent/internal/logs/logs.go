@@ -1,4 +1,6 @@
-package agent
+// Package logs finds in an instance's log what no query reveals: why it exits, that its files are damaged, and that its
+// full syncs keep failing.
+package logs
 
 import (
 	"bytes"
@@ -6,11 +8,35 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/instance"
+	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
+
+// Reader inspects the logs. Only the agent's main loop may use it.
+type Reader struct {
+	Node string
+	// Read returns the end of an instance's log, or nil. A file is read extra bytes further back than usual.
+	Read         func(ctx context.Context, g fleet.InstanceGoal, extra int64) []byte
+	Secrets      *secrets.Cache
+	UpdateMemory instance.UpdateMemory
+	Now          func() time.Time
+	Report       func(fleet.Event)
+
+	instances instance.Map[logState]
+}
+
+type logState struct {
+	lastOutput logExcerpt
+	// logReadAt is when the log was last checked for damaged data files.
+	logReadAt time.Time
+	// lastPID is the last observed process of a server in a synchronous group.
+	lastPID int
+}
 
 // logExcerpt is an instance's last log output from start attempt number try.
 type logExcerpt struct {
@@ -18,16 +44,16 @@ type logExcerpt struct {
 	text    string
 }
 
-// addLogExcerpts appends the engine's last warnings to the reason of each crash-looping instance,
+// AddExcerpts appends the engine's last warnings to the reason of each crash-looping instance,
 // because only its log shows the cause.
-func (a *agent) addLogExcerpts(ctx context.Context, facts converge.Facts, out converge.Outcome) {
-	for _, g := range a.goal.Instances {
+func (r *Reader) AddExcerpts(ctx context.Context, goal *fleet.Goal, facts converge.Facts, out converge.Outcome) {
+	for _, g := range goal.Instances {
 		if out.Rules[g.ID] != converge.RuleEndsAtStart {
 			continue
 		}
-		last, try := &a.instances.of(g.ID).lastOutput, facts.Instances[g.ID].Memory.Tries.N
+		last, try := &r.instances.Of(g.ID).lastOutput, facts.Instances[g.ID].Memory.Tries.N
 		if last.attempt != try {
-			*last = logExcerpt{try, exitCause(a.logTail(ctx, g), a.secrets.Of(g).Shown.Reveal())}
+			*last = logExcerpt{try, exitCause(r.logTail(ctx, g), r.Secrets.Of(g).Shown.Reveal())}
 		}
 		if last.text != "" {
 			out.Reasons[g.ID] += "; last log output: " + last.text
@@ -36,9 +62,9 @@ func (a *agent) addLogExcerpts(ctx context.Context, facts converge.Facts, out co
 }
 
 // logTail returns the tail of an instance's log, or nil if unavailable.
-func (a *agent) logTail(ctx context.Context, g fleet.InstanceGoal) []byte {
+func (r *Reader) logTail(ctx context.Context, g fleet.InstanceGoal) []byte {
 	const maxBytes = 8 << 10
-	log := a.readLog(ctx, g, 0)
+	log := r.Read(ctx, g, 0)
 	return log[max(0, len(log)-maxBytes):]
 }
 

@@ -1,4 +1,4 @@
-package agent
+package logs
 
 import (
 	"context"
@@ -20,17 +20,17 @@ var (
 	engineStarts = regexp.MustCompile(`oO0OoO0OoO0Oo \w+ is starting`)
 )
 
-// checkCorruption records that a server has exited because its data files are damaged, which only loading them reveals.
-func (a *agent) checkCorruption(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	in, m, unit := a.instances.of(g.ID), s.Facts.Memory, s.Facts.Unit
+// CheckCorruption records that a server has exited because its data files are damaged, which only loading them reveals.
+func (r *Reader) CheckCorruption(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	in, m, unit := r.instances.Of(g.ID), s.Facts.Memory, s.Facts.Unit
 	failedToStart := g.Kind == fleet.KindRedis && m.Tries.N > 0 && unit.State != fleet.UnitActive && unit.Exit == "exit status 1"
-	if !failedToStart || m.Corrupt || len(g.Servers) == 1 || a.now().Sub(in.logReadAt) < time.Second {
+	if !failedToStart || m.Corrupt || len(g.Servers) == 1 || r.Now().Sub(in.logReadAt) < time.Second {
 		return
 	}
-	in.logReadAt = a.now()
-	if cause := corruptionIn(string(a.logTail(ctx, g))); cause != "" {
-		a.updateMemory(ctx, g, s, func(now *converge.Memory) { now.Corrupt = true })
-		a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s cannot load its data files (%s)", g.ID, a.cfg.Node, cause),
+	in.logReadAt = r.Now()
+	if cause := corruptionIn(string(r.logTail(ctx, g))); cause != "" {
+		r.UpdateMemory(ctx, g, s, func(now *converge.Memory) { now.Corrupt = true })
+		r.Report(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s cannot load its data files (%s)", g.ID, r.Node, cause),
 			Why: "once it can start as a replica of a master with data, they are renamed to *.removed-N and it syncs in full"})
 	}
 }
