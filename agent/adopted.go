@@ -11,21 +11,6 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// checkUnmovedUsers detects ACL changes on an instance under its old unit, which its move would undo.
-func (a *agent) checkUnmovedUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	if s.Info != nil { // it may still replicate as one of the users, which the adoption checked
-		s.Info.MasterAuthOK = true
-	}
-	u := &a.instances.of(g.ID).users
-	if s.Info == nil && s.Sentinel == nil || a.now().Sub(u.comparedAt) < usersCheckInterval {
-		return
-	}
-	if live, err := a.liveUsers(ctx, g); err == nil { // the next poll reports an unresponsive instance
-		found := apply.Target{Goal: g, Rotated: a.secrets.Credentials(g)}.ChangedSinceAdoption(live)
-		u.ManualChanges, u.comparedAt = found[:min(len(found), maxDrifted)], a.now()
-	}
-}
-
 // loadedVersion returns the version of the secret whose TLS files the process has loaded, in a group with supplied
 // certificates. A new process has loaded what is on disk, so this must run before the files are updated.
 func (a *agent) loadedVersion(ctx context.Context, t apply.Target, s *observe.Seen) int {

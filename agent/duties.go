@@ -6,6 +6,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
+	"github.com/redfleet/redfleet/agent/internal/users"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -14,6 +15,7 @@ type duties struct {
 	secrets secrets.Cache
 	engines engines.Inventory
 	logs    logs.Reader
+	users   users.Checker
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -28,6 +30,10 @@ func (a *agent) setUpDuties() {
 	}
 	a.logs = logs.Reader{
 		Node: a.cfg.Node, Read: a.readLog, Secrets: &a.secrets, UpdateMemory: a.updateMemory, Now: a.now, Report: a.pub.RecordEvent,
+	}
+	a.users = users.Checker{
+		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Engines: &a.engines, Secrets: &a.secrets,
+		UpdateMemory: a.updateMemory, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
 	}
 }
 

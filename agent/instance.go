@@ -17,8 +17,6 @@ type instanceState struct {
 	expected    expectation
 	drift       driftState
 	certificate certificateCheck
-	users       usersCheck
-	logins      failedLogins
 	tuning      tuning.State
 	flushes     flushes.Watch
 	// meter measures the server during a rollout.

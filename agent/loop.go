@@ -234,7 +234,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.trackProgress(ctx, g, password, &s)
 		a.persistSite(ctx, g, &s)
 		a.persistTLSStage(ctx, g, &s)
-		a.checkPasswords(ctx, g, &s)
+		a.users.Check(ctx, g, &s)
 		a.checkCertificate(ctx, g, &s)
 		a.logs.CheckCorruption(ctx, g, &s)
 		a.tune(ctx, g, &s)

@@ -81,7 +81,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
 		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secrets.AppliedVersion(g, s.Facts),
-		FailedLogins: in.logins.reported(), Reason: reason.text, Code: reason.code,
+		Reason: reason.text, Code: reason.code,
 		Retired: converge.Retired(&g, s.Facts), ErrorReply: redis.ErrorReply(s.Err),
 	}
 	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, planned.text))
@@ -98,7 +98,8 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	r.Renumbers = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due()
 	r.Stranger, r.Closure = s.Facts.Stranger, s.Facts.Memory.ClosureID
 	r.ManualChanges, r.TLS = driftReport(g, s), tlsReport(g, s, failed)
-	r.Users, r.Failure = in.users.reported(), in.failure.reported()
+	r.Failure = in.failure.reported()
+	a.users.AddTo(&r)
 	if r.State == fleet.Running {
 		r.Reason, r.Code = s.Facts.Problem, "" // an unreadable file would block the next start
 		if r.Reason == "" && planned.code == fleet.CodeAwaitsReplacement {

@@ -49,7 +49,7 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	}
 	a.recordMemberEvent(g, s, err)
 	if err == nil && s.Kind == converge.SetPasswords && s.Again {
-		a.reportRevertedUsers(g, s.Reason)
+		a.users.ReportReverted(g, s.Reason)
 	}
 	if err == nil && s.Kind == converge.ForSite {
 		s.Site.Reason = s.Reason

@@ -1,4 +1,4 @@
-package agent
+package users
 
 import (
 	"context"
@@ -33,10 +33,10 @@ type rulesRewrite struct {
 
 // checkDeniedWrites has a server's AOF rewritten once the default user is denied a write that the AOF may hold, because
 // a load would skip it (hazard D18). Until Memory.AOFLacks records that rewrite, a start loads with that write allowed.
-func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen, users fleet.UserList) {
-	w, info, denied := &a.instances.of(g.ID).users.rewrite, s.Info, users.DeniedWrites()
+func (c *Checker) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen, users fleet.UserList) {
+	w, info, denied := &c.users.Of(g.ID).rewrite, s.Info, users.DeniedWrites()
 	record := func(lacks []string) {
-		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.AOFLacks = strings.Join(lacks, " ") })
+		c.UpdateMemory(ctx, g, s, func(m *converge.Memory) { m.AOFLacks = strings.Join(lacks, " ") })
 	}
 	// A write that is allowed again is forgotten before the server gets the new rules.
 	allowed := func(name string) bool { return !slices.Contains(denied, name) }
@@ -50,7 +50,7 @@ func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *
 		*w = rulesRewrite{of: of}
 	}
 	s.Facts.Passwords.LoadsDeniedWrites, w.running = info.Loading, w.running && info.AOFRewrite
-	hasRules := m.Passwords == a.secrets.Of(g).Changed && m.PasswordsOf == s.Facts.Unit.Invocation
+	hasRules := m.Passwords == c.Secrets.Of(g).Changed && m.PasswordsOf == s.Facts.Unit.Invocation
 	if info.Loading || info.AOFRewrite || !hasRules {
 		return
 	}
@@ -60,21 +60,21 @@ func (a *agent) checkDeniedWrites(ctx context.Context, g fleet.InstanceGoal, s *
 		}
 		return
 	}
-	files, err := rdb.Inspect(apply.Dir(a.cfg.DataDir, g.ID), rdb.DefaultNames())
+	files, err := rdb.Inspect(apply.Dir(c.DataDir, g.ID), rdb.DefaultNames())
 	switch _, base, _ := files.AOFExtent(); {
 	case err != nil:
 	case !w.requestedAt.IsZero() && base != w.base:
 		record(denied)
-	case a.now().Sub(w.requestedAt) < rulesRewriteInterval, a.rewritesForRules():
-	case a.receivesNoDeniedWrites(ctx, g, info, w, users):
-		w.base, w.requestedAt, w.running, s.Facts.Passwords.RewriteDue = base, a.now(), true, true
+	case c.Now().Sub(w.requestedAt) < rulesRewriteInterval, c.rewritesForRules():
+	case c.receivesNoDeniedWrites(ctx, g, info, w, users):
+		w.base, w.requestedAt, w.running, s.Facts.Passwords.RewriteDue = base, c.Now(), true, true
 	}
 }
 
 // rewritesForRules reports whether another server of this node has forked for that rewrite.
-func (a *agent) rewritesForRules() bool {
-	for _, in := range a.instances {
-		if in.users.rewrite.running {
+func (c *Checker) rewritesForRules() bool {
+	for _, u := range c.users {
+		if u.rewrite.running {
 			return true
 		}
 	}
@@ -83,7 +83,7 @@ func (a *agent) rewritesForRules() bool {
 
 // receivesNoDeniedWrites reports whether the server is a master, or has received all that its master ran
 // without the rules. The master of another site has rules of its own.
-func (a *agent) receivesNoDeniedWrites(
+func (c *Checker) receivesNoDeniedWrites(
 	ctx context.Context, g fleet.InstanceGoal, info *redis.Info, w *rulesRewrite, users fleet.UserList,
 ) bool {
 	if !slices.ContainsFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == info.Master }) {
@@ -92,7 +92,7 @@ func (a *agent) receivesNoDeniedWrites(
 	if info.LinkUp && w.replID != info.ReplID {
 		ctx, cancel := context.WithTimeout(ctx, masterRulesTimeout)
 		defer cancel()
-		master := a.observer.Via(g).Server(info.Master, a.secrets.Of(g).Shown.Reveal())
+		master := c.Observer.Via(g).Server(info.Master, c.Secrets.Of(g).Shown.Reveal())
 		defer master.Close()
 		live, _ := master.Users(ctx) // after an error it denies nothing, and the next poll repeats the query
 		its := fleet.UserList{Default: redis.ParseUser("default", live["default"]).Commands}

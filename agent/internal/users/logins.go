@@ -1,4 +1,4 @@
-package agent
+package users
 
 import (
 	"context"
@@ -24,12 +24,10 @@ type failedLogins struct {
 	checkedAt time.Time
 }
 
-func (l failedLogins) reported() []string { return l.hosts[:min(len(l.hosts), maxLoginsReported)] }
-
 // watchLogins records one event per host that fails to log in after a rotation.
-func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
-	l := &a.instances.of(g.ID).logins
-	secret, m, now := a.secrets.Of(g), s.Facts.Memory, a.now()
+func (c *Checker) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
+	l := c.logins.Of(g.ID)
+	secret, m, now := c.Secrets.Of(g), s.Facts.Memory, c.Now()
 	rotated := secret.Changed != 0 && (secret.Users == nil || secret.Users.Change != secret.Changed)
 	if !rotated || secret.Second() != "" || m.Passwords != secret.Changed ||
 		now.Sub(time.Unix(m.PasswordsAt, 0)) > loginWatchPeriod {
@@ -41,7 +39,7 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 		return
 	}
 	var hosts []string
-	switch server, sentinel := a.observer.Connections(g.ID); {
+	switch server, sentinel := c.Observer.Connections(g.ID); {
 	case len(l.hosts) >= maxLoginEvents:
 	case s.Info != nil:
 		hosts, _ = server.FailedLogins(ctx, now.Sub(l.checkedAt)) // the next poll reports an unresponsive server
@@ -51,7 +49,7 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 	for _, host := range hosts {
 		if !slices.Contains(l.hosts, host) {
 			l.hosts = append(l.hosts, host)
-			a.pub.RecordEvent(fleet.Event{Group: g.Group, What: fmt.Sprintf("a login from %s to %s on %s failed", host, g.ID, a.cfg.Node),
+			c.Report(fleet.Event{Group: g.Group, What: fmt.Sprintf("a login from %s to %s on %s failed", host, g.ID, c.Node),
 				Why: "a password of the group was rotated, and a client on that host may still use the old one"})
 		}
 	}
