@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 
+	"github.com/redfleet/redfleet/agent/internal/certificates"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
@@ -12,10 +13,11 @@ import (
 
 // duties holds the parts of the agent that change no role. Each owns its state, and can use only what setUpDuties gives it.
 type duties struct {
-	secrets secrets.Cache
-	engines engines.Inventory
-	logs    logs.Reader
-	users   users.Checker
+	secrets      secrets.Cache
+	engines      engines.Inventory
+	logs         logs.Reader
+	users        users.Checker
+	certificates certificates.Renewer
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -34,6 +36,10 @@ func (a *agent) setUpDuties() {
 	a.users = users.Checker{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Engines: &a.engines, Secrets: &a.secrets,
 		UpdateMemory: a.updateMemory, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
+	}
+	a.certificates = certificates.Renewer{
+		DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Network: a.applier.Network, Secrets: &a.secrets,
+		UpdateMemory: a.updateMemory, Log: a.log, Now: a.now,
 	}
 }
 

@@ -14,11 +14,10 @@ import (
 type instanceState struct {
 	failure failure
 	// expected caches the server's expected CONFIG GET values for the current goal and engines.
-	expected    expectation
-	drift       driftState
-	certificate certificateCheck
-	tuning      tuning.State
-	flushes     flushes.Watch
+	expected expectation
+	drift    driftState
+	tuning   tuning.State
+	flushes  flushes.Watch
 	// meter measures the server during a rollout.
 	meter meter
 	work  workState

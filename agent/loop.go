@@ -235,7 +235,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.persistSite(ctx, g, &s)
 		a.persistTLSStage(ctx, g, &s)
 		a.users.Check(ctx, g, &s)
-		a.checkCertificate(ctx, g, &s)
+		a.certificates.Check(ctx, g, &s)
 		a.logs.CheckCorruption(ctx, g, &s)
 		a.tune(ctx, g, &s)
 		a.announceZone(ctx, g, &s)

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/templates"
 )
@@ -190,4 +191,17 @@ func (e *engineCache) Judge(ctx context.Context, name string, config fleet.Direc
 	}
 	e.verdicts[key] = v[0]
 	return v[0], nil
+}
+
+// stableSealer returns a function that encrypts for key, and repeats its earlier results so that an unchanged survey
+// gives an unchanged report.
+func stableSealer(key secret.Key) func(secret.Password) (string, error) {
+	known := map[string]string{}
+	return func(p secret.Password) (_ string, err error) {
+		digest := key.Digest(p)
+		if known[digest] == "" {
+			known[digest], err = secret.Encrypt(key.Recipient(), p)
+		}
+		return known[digest], err
+	}
 }
