@@ -66,8 +66,8 @@ type agent struct {
 	owners sync.Map
 	// purged lists the purge operations already executed.
 	purged []string
-	// lastStepAt is when a step was last executed, and expectedAt when expected settings were last computed.
-	lastStepAt, expectedAt time.Time
+	// lastStepAt is when a step was last executed.
+	lastStepAt time.Time
 }
 
 // environment holds the agent's settings and dependencies. newAgent sets them, and all goroutines share them.

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"strconv"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -31,7 +30,7 @@ func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, passwo
 	live := running && (phase != fleet.CutoverClosing || s.Info.Role != fleet.RoleMaster)
 	switch err := a.applier.StoreClosure(ctx, apply.Target{Goal: g, Password: password, Redis: server}, closed, live); {
 	case err != nil:
-		a.warnOfDirective(g, "cannot apply the cutover phase "+string(phase), err.Error())
+		a.settings.Warn(g, "cannot apply the cutover phase "+string(phase), err.Error())
 	case running && !closed:
 		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Closure, m.ClosureID = "", "" })
 		a.observer.ResetDrift(g.ID)
@@ -43,12 +42,4 @@ func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, passwo
 		info.MinReplicas, info.GoodReplicas = 0, 0
 		s.Info = &info
 	}
-}
-
-// withoutClosure removes a closure's directives from the drift, so that they are neither reported nor reverted.
-func withoutClosure(g fleet.InstanceGoal, s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
-	if !apply.ClosurePhase(g, s.Facts.Memory).Closes() {
-		return drift
-	}
-	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool { return apply.IsClosureDirective(d.Name) })
 }

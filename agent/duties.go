@@ -2,13 +2,17 @@ package agent
 
 import (
 	"context"
+	"os"
+	"slices"
 
 	"github.com/redfleet/redfleet/agent/internal/certificates"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
+	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/internal/users"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
 
 // duties holds the parts of the agent that change no role. Each owns its state, and can use only what setUpDuties gives it.
@@ -18,6 +22,7 @@ type duties struct {
 	logs         logs.Reader
 	users        users.Checker
 	certificates certificates.Renewer
+	settings     settings.Keeper
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -28,7 +33,7 @@ func (a *agent) setUpDuties() {
 	}
 	a.engines = engines.Inventory{
 		Config: a.cfg, Applier: a.applier, Find: a.outside.FindEngine, Download: a.platform.DownloadEngine, Effects: a.effects,
-		Log: a.log, Now: a.now, Report: a.pub.RecordEvent, Alive: a.notify.Alive, Changed: a.instances.resetExpected, Wake: a.updates.wakeUp,
+		Log: a.log, Now: a.now, Report: a.pub.RecordEvent, Alive: a.notify.Alive, Changed: a.settings.ResetExpected, Wake: a.updates.wakeUp,
 	}
 	a.logs = logs.Reader{
 		Node: a.cfg.Node, Read: a.readLog, Secrets: &a.secrets, UpdateMemory: a.updateMemory, Now: a.now, Report: a.pub.RecordEvent,
@@ -41,9 +46,24 @@ func (a *agent) setUpDuties() {
 		DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Network: a.applier.Network, Secrets: &a.secrets,
 		UpdateMemory: a.updateMemory, Log: a.log, Now: a.now,
 	}
+	a.settings = settings.Keeper{
+		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Engines: &a.engines, Secrets: &a.secrets,
+		FreeMemory: a.freeMemoryShare, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
+	}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.
 func (a *agent) readLog(ctx context.Context, g fleet.InstanceGoal, extra int64) []byte {
 	return a.platform.LogTail(ctx, g.ID, a.applier.LogFile(g), extra)
+}
+
+// freeMemoryShare divides the memory that is available to a process among the node's servers. It returns 0 if that is unknown.
+func (a *agent) freeMemoryShare(pid int) int64 {
+	free := a.outside.Size.Memory
+	if a.outside.Supervisor == nil { // the process is on this host
+		available, _ := kernel.FreeMemory(os.DirFS("/"), pid)
+		free = min(free, available)
+	}
+	sentinel := func(g fleet.InstanceGoal) bool { return g.Kind != fleet.KindRedis }
+	return free / int64(len(slices.DeleteFunc(slices.Clone(a.goal.Instances), sentinel)))
 }

@@ -173,7 +173,7 @@ func (a *agent) acceptGoal(ctx context.Context, goal fleet.Goal) error {
 	}
 	a.forgetRoles(goal)
 	a.goal = &goal
-	a.instances.resetExpected()
+	a.settings.ResetExpected()
 	a.log.WithField("epoch", goal.Epoch).Info("accepted a new goal")
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/internal/flushes"
-	"github.com/redfleet/redfleet/agent/internal/tuning"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -13,11 +12,7 @@ import (
 // instance's removal from the goal: each field is reset by the code that maintains it, and zero means not known.
 type instanceState struct {
 	failure failure
-	// expected caches the server's expected CONFIG GET values for the current goal and engines.
-	expected expectation
-	drift    driftState
-	tuning   tuning.State
-	flushes  flushes.Watch
+	flushes flushes.Watch
 	// meter measures the server during a rollout.
 	meter meter
 	work  workState
@@ -71,11 +66,4 @@ func (s *instanceStates) of(id fleet.InstanceID) *instanceState {
 		(*s)[id] = &instanceState{problems: map[string]serverProblem{}}
 	}
 	return (*s)[id]
-}
-
-// resetExpected discards the expected settings, which depend on the goal and the engines.
-func (s *instanceStates) resetExpected() {
-	for _, in := range *s {
-		in.expected = expectation{}
-	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/roles"
@@ -182,7 +183,7 @@ func (a *agent) nextPollDelay(
 		return pollBootstrap
 	case forming: // back off: a node may be offline for hours
 		return min(max(pollBootstrap, a.now().Sub(a.lastStepAt)/bootstrapBackoffDivisor), pollWaiting)
-	case len(outcome.Reasons) > 0 || replicaRejoining(seen) || clusterUnsettled(seen) || awaitingTLSSwitch(seen) || delaysSync(seen):
+	case len(outcome.Reasons) > 0 || replicaRejoining(seen) || clusterUnsettled(seen) || awaitingTLSSwitch(seen) || settings.DelaysSync(seen):
 		return pollWaiting
 	default:
 		return pollIdle
@@ -237,9 +238,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.users.Check(ctx, g, &s)
 		a.certificates.Check(ctx, g, &s)
 		a.logs.CheckCorruption(ctx, g, &s)
-		a.tune(ctx, g, &s)
-		a.announceZone(ctx, g, &s)
-		a.checkSettings(ctx, g, &s, a.withoutOwnChanges(ctx, g, s, a.serverDrift(ctx, g, s, password)))
+		a.settings.Check(ctx, g, password, &s)
 		a.logs.ReportFailedWrite(ctx, g, s)
 		if e, due := a.instances.of(g.ID).flushes.Observe(a.now(), &g, a.cfg.Node, s.Info); due {
 			a.pub.RecordEvent(e)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
@@ -97,7 +98,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	r.FellBehind = strings.Fields(s.Facts.Memory.FellBehind)
 	r.Renumbers = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due()
 	r.Stranger, r.Closure = s.Facts.Stranger, s.Facts.Memory.ClosureID
-	r.ManualChanges, r.TLS = driftReport(g, s), tlsReport(g, s, failed)
+	r.ManualChanges, r.TLS = settings.DriftReport(g, s), tlsReport(g, s, failed)
 	r.Failure = in.failure.reported()
 	a.users.AddTo(&r)
 	if r.State == fleet.Running {
@@ -117,7 +118,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 		r.Dataset = &fleet.Dataset{Present: keyCount(s) > 0, ReplID: s.Info.ReplID}
 	case s.Sentinel != nil:
 		rep := s.Sentinel.Report
-		rep.Forgot, rep.Drift = s.Facts.Memory.Forgot, sentinelDrift(g.Monitor, s.Sentinel.Master)
+		rep.Forgot, rep.Drift = s.Facts.Memory.Forgot, settings.SentinelDriftReport(g.Monitor, s.Sentinel.Master)
 		rep.Change, rep.DownAfter = s.Facts.Memory.Change, fleet.Duration(s.Sentinel.Master.DownAfter)
 		rep.Passive = converge.IsPassive(s.Facts)
 		r.Sentinel = &rep

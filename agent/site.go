@@ -9,7 +9,6 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
@@ -23,19 +22,6 @@ func (a *agent) persistSite(ctx context.Context, g fleet.InstanceGoal, s *observ
 			}
 		})
 	}
-}
-
-// withoutSite removes from drift the settings that the agent changes on a detached server.
-func withoutSite(s observe.Seen, drift []fleet.Drifted) []fleet.Drifted {
-	if s.Facts.Site != nil && s.Facts.Site.Self.Frozen {
-		return nil
-	}
-	if !s.Facts.Detached() {
-		return drift
-	}
-	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool {
-		return slices.Contains([]string{"replica-announce-ip", "masteruser", "cluster-enabled"}, redisconf.Canonical(d.Name))
-	})
 }
 
 func siteReport(s observe.Seen, waits string) *fleet.SiteReport {

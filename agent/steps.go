@@ -27,7 +27,7 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
 	t.Network = a.observer.Via(g)
 	if s.Kind == converge.SetBack {
-		return a.revertDrift(ctx, s, t)
+		return a.settings.Revert(ctx, s, t)
 	}
 	switch s.Kind {
 	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Elect, converge.Prefer,

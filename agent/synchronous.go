@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/internal/member"
+	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
@@ -46,7 +47,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 			Goal: g, Owner: a.owner(id), Via: a.observer.Via(g), Password: secret.Shown,
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
-			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || replicaHasAOFGap(s),
+			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || settings.ReplicaHasAOFGap(s),
 			Forced:    s.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, a.now()),
 		}
 		if simulated := a.outside.Supervisor != nil; !simulated {

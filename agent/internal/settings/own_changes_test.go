@@ -1,4 +1,4 @@
-package agent
+package settings
 
 import (
 	"testing"
@@ -13,7 +13,7 @@ func TestAOFThatIsSetForAStartIsNoDrift(t *testing.T) {
 	for want, memories := range [][]converge.Memory{{{LoadedRDB: true}, {LoadedAOF: true}}, {{}}} {
 		for _, m := range memories {
 			seen := observe.Seen{Facts: converge.Instance{Memory: m}}
-			got := new(agent).withoutOwnChanges(t.Context(), fleet.InstanceGoal{}, seen, []fleet.Drifted{{Name: "appendonly"}})
+			got := new(Keeper).withoutOwnChanges(t.Context(), fleet.InstanceGoal{}, seen, []fleet.Drifted{{Name: "appendonly"}})
 			if len(got) != want {
 				t.Errorf("LoadedRDB %t, LoadedAOF %t: the drift is %v", m.LoadedRDB, m.LoadedAOF, got)
 			}

@@ -1,4 +1,4 @@
-package agent
+package settings
 
 import (
 	"context"
@@ -41,7 +41,7 @@ type driftState struct {
 }
 
 // checkDrift adds drift to the facts, and records one event per setting that cannot be reverted.
-func (a *agent) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.Drifted) {
+func (k *Keeper) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.Drifted) {
 	if s.Info != nil && !s.Info.Loading {
 		server = slices.Concat(converge.PasswordDrift(&g, s.Facts, s.Info.PasswordOK, s.Info.MasterAuthOK), server)
 	}
@@ -57,11 +57,11 @@ func (a *agent) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet
 		d.Limit = s.Info.MaxMemory
 		d.Replicas = len(s.Info.Replicas)
 	}
-	h := &a.instances.of(g.ID).drift
+	h := k.drift.Of(g.ID)
 	if len(d.Settings) == 0 && h.unreverted == nil {
 		return
 	}
-	h.attempts = slices.DeleteFunc(h.attempts, func(t revertAttempt) bool { return a.now().Sub(t.at) > time.Hour })
+	h.attempts = slices.DeleteFunc(h.attempts, func(t revertAttempt) bool { return k.Now().Sub(t.at) > time.Hour })
 	d.Times, d.Refused = map[string]int{}, map[string]string{}
 	for _, t := range h.attempts {
 		d.Times[t.name]++
@@ -79,8 +79,8 @@ func (a *agent) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet
 		}
 		h.unreverted[one.Name] = one.Left
 		if reported[one.Name] != one.Left {
-			a.pub.RecordEvent(fleet.Event{Group: g.Group, Why: one.Left,
-				What: fmt.Sprintf("%s on %s keeps %s %q, which is not reverted to %q", g.ID, a.cfg.Node, one.Name, one.Is, one.Want)})
+			k.Report(fleet.Event{Group: g.Group, Why: one.Left,
+				What: fmt.Sprintf("%s on %s keeps %s %q, which is not reverted to %q", g.ID, k.Node, one.Name, one.Is, one.Want)})
 		}
 	}
 }
@@ -107,9 +107,9 @@ func sentinelDrifted(want *fleet.Monitor, is redis.Instance) (drift []fleet.Drif
 	return drift
 }
 
-// sentinelDrift formats a sentinel's drift for the report. It omits the quorum, which has its own
+// SentinelDriftReport formats a sentinel's drift for the report. It omits the quorum, which has its own
 // check.
-func sentinelDrift(want *fleet.Monitor, is redis.Instance) (drift []string) {
+func SentinelDriftReport(want *fleet.Monitor, is redis.Instance) (drift []string) {
 	for _, d := range sentinelDrifted(want, is) {
 		if d.Name != "quorum" {
 			drift = append(drift, d.Name+" "+d.Want)
@@ -118,8 +118,8 @@ func sentinelDrift(want *fleet.Monitor, is redis.Instance) (drift []string) {
 	return drift
 }
 
-// driftReport returns the drifted settings, truncated to the report limits.
-func driftReport(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
+// DriftReport returns the drifted settings, truncated to the report limits.
+func DriftReport(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
 	short := func(value string) string {
 		if len(value) > maxValueBytes {
 			return strings.ToValidUTF8(value[:maxValueBytes], "") + "…"
@@ -134,27 +134,27 @@ func driftReport(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
 	return all
 }
 
-// revertDrift reverts drifted settings. It reverts maxmemory first, so that a reverted policy does not
+// Revert reverts drifted settings. It reverts maxmemory first, so that a reverted policy does not
 // evict keys to meet the drifted limit.
-func (a *agent) revertDrift(ctx context.Context, s converge.Step, t apply.Target) error {
-	defer a.observer.ResetDrift(s.Instance)
+func (k *Keeper) Revert(ctx context.Context, s converge.Step, t apply.Target) error {
+	defer k.Observer.ResetDrift(s.Instance)
 	if i := slices.IndexFunc(s.Drift, func(d fleet.Drifted) bool { return d.Name == "maxmemory" }); i >= 0 {
 		s.Drift = s.Drift[i : i+1]
 	}
 	for _, d := range s.Drift {
-		done, err := a.applier.SetBack(ctx, d, t)
-		try := revertAttempt{name: d.Name, at: a.now()}
+		done, err := k.Applier.SetBack(ctx, d, t)
+		try := revertAttempt{name: d.Name, at: k.Now()}
 		switch {
 		case done:
-			what := fmt.Sprintf("%s on %s: reverted %s from %q to %q", s.Instance, a.cfg.Node, d.Name, d.Is, d.Want)
-			a.log.Warn(what)
-			a.pub.RecordEvent(fleet.Event{Group: t.Goal.Group, What: what, Why: s.Reason})
+			what := fmt.Sprintf("%s on %s: reverted %s from %q to %q", s.Instance, k.Node, d.Name, d.Is, d.Want)
+			k.Log.Warn(what)
+			k.Report(fleet.Event{Group: t.Goal.Group, What: what, Why: s.Reason})
 		case redis.Refused(err):
 			try.refused, err = "it rejects the change at runtime", nil
 		default:
 			return err
 		}
-		h := &a.instances.of(s.Instance).drift
+		h := k.drift.Of(s.Instance)
 		h.attempts = append(h.attempts, try)
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
-package agent
+package settings
 
 import (
 	"time"
@@ -22,8 +22,8 @@ type aofGap struct {
 
 // checkAOFGap adds a gap to the facts until a rewrite has replaced the base. It does not depend on the directive, which
 // may have been turned off since the sync.
-func (a *agent) checkAOFGap(g fleet.InstanceGoal, s *observe.Seen) {
-	gap, info := &a.instances.of(g.ID).drift.aofGap, s.Info
+func (k *Keeper) checkAOFGap(g fleet.InstanceGoal, s *observe.Seen) {
+	gap, info := &k.drift.Of(g.ID).aofGap, s.Info
 	if gap.runID != info.RunID {
 		promoted := info.Role == fleet.RoleMaster && info.SecondOffset > 0 // and no longer shows how it synced
 		*gap = aofGap{runID: info.RunID, suspected: promoted}
@@ -31,18 +31,18 @@ func (a *agent) checkAOFGap(g fleet.InstanceGoal, s *observe.Seen) {
 	if gap.suspected = info.AOF && (gap.suspected || info.BufferedSync); !gap.suspected {
 		return
 	}
-	reused, err := rdb.BaseIsSnapshot(apply.Dir(a.cfg.DataDir, g.ID), rdb.DefaultNames())
+	reused, err := rdb.BaseIsSnapshot(apply.Dir(k.DataDir, g.ID), rdb.DefaultNames())
 	if err != nil { // a rewrite is replacing the files, or aofIsGone will have them recreated
 		return
 	}
 	gap.suspected, s.Facts.Drift.AOFGap = reused, reused
-	if reused && !info.AOFRewrite && !info.SyncInProgress && a.now().Sub(gap.rewrittenAt) >= gapRewriteInterval {
-		gap.rewrittenAt, s.Facts.Drift.RewriteDue = a.now(), true
-		a.warnOfDirective(g, "rewriting the AOF", "it may lack the writes made during a dual-channel sync")
+	if reused && !info.AOFRewrite && !info.SyncInProgress && k.Now().Sub(gap.rewrittenAt) >= gapRewriteInterval {
+		gap.rewrittenAt, s.Facts.Drift.RewriteDue = k.Now(), true
+		k.Warn(g, "rewriting the AOF", "it may lack the writes made during a dual-channel sync")
 	}
 }
 
-// replicaHasAOFGap reports whether a replica's files may lack writes that it has acknowledged.
-func replicaHasAOFGap(s observe.Seen) bool {
+// ReplicaHasAOFGap reports whether a replica's files may lack writes that it has acknowledged.
+func ReplicaHasAOFGap(s observe.Seen) bool {
 	return s.Facts.Drift.AOFGap && s.Info != nil && s.Info.Role == fleet.RoleReplica
 }

@@ -1,4 +1,4 @@
-package agent
+package settings
 
 import (
 	"context"
@@ -11,18 +11,18 @@ import (
 )
 
 // announceZone keeps a server's availability-zone equal to the zone in its goal.
-func (a *agent) announceZone(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	server, _ := a.observer.Connections(g.ID)
+func (k *Keeper) announceZone(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+	server, _ := k.Observer.Connections(g.ID)
 	if g.Zone == "" && !s.Facts.Memory.AnnouncesZone || server == nil || s.Info == nil || s.Unmoved || s.Facts.Identity != g.GroupID {
 		return
 	}
-	changed, err := a.applier.AnnounceZone(ctx, apply.Target{Goal: g, Redis: server}, &s.Facts.Memory)
+	changed, err := k.Applier.AnnounceZone(ctx, apply.Target{Goal: g, Redis: server}, &s.Facts.Memory)
 	if changed {
-		a.observer.ResetDrift(g.ID)
+		k.Observer.ResetDrift(g.ID)
 	}
 	if errors.Is(err, apply.ErrZoneName) || redis.Refused(err) && !redis.Busy(err) && !s.Info.Loading {
-		a.warnOfDirective(g, "cannot set "+fleet.ZoneDirective, err.Error())
+		k.Warn(g, "cannot set "+fleet.ZoneDirective, err.Error())
 	} else if err != nil {
-		a.log.WithError(err).WithField("instance", g.ID).Debug("cannot set the server's zone; retrying")
+		k.Log.WithError(err).WithField("instance", g.ID).Debug("cannot set the server's zone; retrying")
 	}
 }
