@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/internal/report"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -64,7 +65,7 @@ func (a *agent) whyUnready(seen map[fleet.InstanceID]observe.Seen) string {
 			return string(g.ID) + " is loading its data"
 		case s.Info.Role != fleet.RoleMaster && !s.Info.LinkUp:
 			return string(g.ID) + " is not in sync with its master"
-		case aofIncomplete(g, s):
+		case report.AOFIncomplete(g, s):
 			return string(g.ID) + " is still writing its append-only file"
 		case s.Info.Role != fleet.RoleMaster && g.Synchronous > 0 && !a.inSyncSetHas(g.ID): // or a drain could evict another member
 			return string(g.ID) + " is not in the in-sync set"

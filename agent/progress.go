@@ -119,10 +119,3 @@ func (a *agent) addProgress(r *fleet.InstanceReport, s observe.Seen) {
 		r.Reason = "it is " + r.Progress.String()
 	}
 }
-
-// aofIncomplete reports whether a replica has yet to write the AOF that follows a full sync or a start from a snapshot.
-// An AOF that was turned off manually is drift instead.
-func aofIncomplete(g fleet.InstanceGoal, s observe.Seen) bool {
-	m := s.Facts.Memory
-	return s.Info.Role == fleet.RoleReplica && g.Config.Persistent() && m.AOFWasOff && (s.Info.AOF || m.RaisePriority || m.Resumed)
-}

@@ -3,14 +3,12 @@ package agent
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"math/bits"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/report"
 	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -19,15 +17,9 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// minLag is the lag in bytes below which a replica counts as in sync.
-const minLag = 64 << 10
-
 // rejoinedAfter is the uptime at which a sentinel's restart counts as complete. Peers reconnect
 // after a second and their agents poll once a second, so earlier reports may predate the restart.
 const rejoinedAfter = 3 * time.Second
-
-// maxRulesBytes limits the ACL rules in a report, in bytes.
-const maxRulesBytes = 200
 
 // message is a text for a report, and its code if it has one.
 type message struct {
@@ -60,8 +52,8 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 			r.Instances = append(r.Instances, a.instanceReport(g, seen[g.ID], plan))
 		}
 	}
-	a.notify.Status(statusLine(r, len(assigned)))
-	r.Instances = append(r.Instances, a.leftovers(assigned)...)
+	a.notify.Status(report.StatusLine(r, len(assigned)))
+	r.Instances = append(r.Instances, report.Leftovers(a.cfg.DataDir, a.cfg.Address, assigned)...)
 	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.notAdopted(a.goal), true
 	r.KnowsDefaultUser = true
 	a.updateExporter(seen)
@@ -85,7 +77,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 		Reason: reason.text, Code: reason.code,
 		Retired: converge.Retired(&g, s.Facts), ErrorReply: redis.ErrorReply(s.Err),
 	}
-	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, planned.text))
+	r.Shared, r.Site = s.Facts.Shared, report.Site(s, cmp.Or(failed, planned.text))
 	r.Moved = g.Adopted != nil && s.Facts.Memory.Moved
 	if s.Unmoved {
 		r.Under, r.Movable = g.Adopted.Unit, true
@@ -98,7 +90,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	r.FellBehind = strings.Fields(s.Facts.Memory.FellBehind)
 	r.Renumbers = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due()
 	r.Stranger, r.Closure = s.Facts.Stranger, s.Facts.Memory.ClosureID
-	r.ManualChanges, r.TLS = settings.DriftReport(g, s), tlsReport(g, s, failed)
+	r.ManualChanges, r.TLS = settings.DriftReport(g, s), report.TLS(g, s, failed)
 	r.Failure = in.failure.reported()
 	a.users.AddTo(&r)
 	if r.State == fleet.Running {
@@ -110,8 +102,8 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 	a.addProgress(&r, s)
 	switch {
 	case s.Info != nil:
-		r.Redis = redisReport(s)
-		r.Redis.AOFIncomplete = aofIncomplete(g, s)
+		r.Redis = report.Redis(s)
+		r.Redis.AOFIncomplete = report.AOFIncomplete(g, s)
 		if in.member != nil {
 			r.Redis.InSync = in.member.Status().Report
 		}
@@ -145,77 +137,4 @@ func notServingReason(g fleet.InstanceGoal, s observe.Seen) message {
 		return message{s.Answer, fleet.CodeTimeout}
 	}
 	return message{text: s.Answer}
-}
-
-func redisReport(s observe.Seen) *fleet.RedisReport {
-	i := s.Info
-	r := &fleet.RedisReport{
-		Version: i.Version, Role: i.Role, ReplID: i.ReplID, Master: i.Master, ReplicaPriority: i.ReplicaPriority,
-		ReadOnly: i.ReplicaReadOnly, Loading: i.Loading, Ending: i.Ending, RewriteError: s.RewriteError, PasswordOK: i.PasswordOK,
-		MasterAuthOK: i.MasterAuthOK, Peers: s.Probes, ProbeSeen: s.ProbeSeen, WriteRefused: s.WriteRefused, Drift: s.Drift,
-	}
-	r.Settings, r.SettingsError = s.Facts.Memory.Settings, s.Facts.Memory.SettingsError
-	r.Resync = s.Facts.Memory.Resync
-	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
-	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
-	r.Measurements, r.Cluster, r.NoClients = s.Vitals, s.Cluster, i.Refuses
-	r.EngineBugs = s.EngineBugs
-	if facts := s.Facts.Redis; facts != nil {
-		r.AwaitsModules = facts.AwaitsModules && facts.Priority == 0 && !facts.Electable
-	}
-	if i.Role == fleet.RoleMaster {
-		r.MinReplicas, r.GoodReplicas = i.MinReplicas, i.GoodReplicas
-		r.Barred = strings.ToValidUTF8(i.Barred[:min(len(i.Barred), maxRulesBytes)], "")
-	}
-	if i.Role == fleet.RoleReplica {
-		r.Link = "down"
-		if i.LinkUp {
-			r.Link = "up"
-		}
-		r.RejectsWrites = s.RejectsWrites
-		r.LacksKeys, r.Skipped = s.LacksKeys, s.Facts.Redis != nil && s.Facts.Redis.Skipped
-	}
-	for _, rep := range i.Replicas {
-		if rep.State != "online" {
-			continue
-		}
-		r.Replicas = append(r.Replicas, rep.Addr)
-		if lag := roundLag(rep.LagBytes); lag > 0 {
-			if r.Behind == nil {
-				r.Behind = map[string]int64{}
-			}
-			r.Behind[rep.Addr.String()] = lag
-		}
-	}
-	slices.SortFunc(r.Replicas, func(a, b fleet.Addr) int { return strings.Compare(a.String(), b.String()) })
-	return r
-}
-
-// roundLag rounds up to a power of two, and to 0 below minLag.
-func roundLag(n int64) int64 {
-	if n < minLag {
-		return 0
-	}
-	return 1 << bits.Len64(uint64(n-1))
-}
-
-// statusLine summarizes a report for `systemctl status redfleet-agent`.
-func statusLine(r fleet.Report, assigned int) string {
-	var down []string
-	running := 0
-	for _, i := range r.Instances[:assigned] {
-		if i.State == fleet.Running {
-			running++
-			continue
-		}
-		down = append(down, fmt.Sprintf("%s is %s: %s", i.ID, i.State, i.Reason))
-	}
-	line := fmt.Sprintf("node %s, plan %d, %d of %d instances running", r.Node, r.Epoch, running, assigned)
-	if assigned == 0 {
-		line = fmt.Sprintf("node %s, no instances assigned", r.Node)
-	}
-	if r.Problem != "" {
-		down = append(down, r.Problem)
-	}
-	return strings.Join(append([]string{line}, down...), "; ")
 }

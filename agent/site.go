@@ -24,15 +24,6 @@ func (a *agent) persistSite(ctx context.Context, g fleet.InstanceGoal, s *observ
 	}
 }
 
-func siteReport(s observe.Seen, waits string) *fleet.SiteReport {
-	if s.Facts.Site == nil {
-		return nil
-	}
-	r := site.Report(*s.Facts.Site)
-	r.Behind, r.Waits = roundLag(r.Behind), waits
-	return &r
-}
-
 // reportSiteStep logs a site step, and records an event if it matters to operators.
 func (a *agent) reportSiteStep(g fleet.InstanceGoal, s site.Step) {
 	a.observer.ResetDrift(g.ID)

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -15,20 +14,6 @@ func (a *agent) persistTLSStage(ctx context.Context, g fleet.InstanceGoal, s *ob
 	if s.AtStage && s.Facts.Problem == "" {
 		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.TLS, m.TLSOf = g.TLS, g.GroupID })
 	}
-}
-
-func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSReport {
-	r := fleet.TLSReport{ClearClients: s.Facts.TLS.Clients}
-	if s.Facts.Memory.TLSOf == s.Facts.Identity {
-		r.TLSMode = s.Facts.Memory.TLS
-	}
-	if g.TLS.Step > 0 && !s.AtStage {
-		r.Waits = cmp.Or(failed, s.Answer)
-		if s.Facts.TLS.MasterBehind {
-			r.Waits, r.Code = fleet.WaitsForMaster, fleet.CodeWaitsForMaster
-		}
-	}
-	return r
 }
 
 // awaitingTLSSwitch reports whether an instance is waiting for its master to switch protocols.

@@ -1,4 +1,4 @@
-package agent
+package report
 
 import (
 	"bytes"
@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
-// leftovers returns reports for unassigned instance directories. An election must know of their
+// Leftovers returns reports for unassigned instance directories. An election must know of their
 // data before any goal assigns them (promise data-wins).
-func (a *agent) leftovers(assigned map[fleet.InstanceID]bool) []fleet.InstanceReport {
-	entries, err := os.ReadDir(a.cfg.DataDir)
+func Leftovers(dataDir, host string, assigned map[fleet.InstanceID]bool) []fleet.InstanceReport {
+	entries, err := os.ReadDir(dataDir)
 	if err != nil {
 		return nil
 	}
@@ -31,13 +31,13 @@ func (a *agent) leftovers(assigned map[fleet.InstanceID]bool) []fleet.InstanceRe
 			continue
 		}
 		r := fleet.InstanceReport{ID: id, Group: group, Kind: kind, State: fleet.Held,
-			Addr: fleet.Addr{Host: a.cfg.Address, Port: port}}
-		r.GroupID, _ = apply.Identity(a.cfg.DataDir, id)
+			Addr: fleet.Addr{Host: host, Port: port}}
+		r.GroupID, _ = apply.Identity(dataDir, id)
 		if kind == fleet.KindSentinel {
-			r.Sentinel = sentinelOnDisk(filepath.Join(a.cfg.DataDir, e.Name(), "sentinel.conf"), group)
-		} else if data, err := rdb.Dataset(filepath.Join(a.cfg.DataDir, e.Name())); true {
+			r.Sentinel = sentinelOnDisk(filepath.Join(dataDir, e.Name(), "sentinel.conf"), group)
+		} else if data, err := rdb.Dataset(filepath.Join(dataDir, e.Name())); true {
 			data.Present = data.Present || err != nil // unreadable files count as data
-			r.Dataset, r.Former = &data, formerInstance(filepath.Join(a.cfg.DataDir, e.Name()))
+			r.Dataset, r.Former = &data, formerInstance(filepath.Join(dataDir, e.Name()))
 		}
 		out = append(out, r)
 	}
