@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/certificates"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/logs"
+	"github.com/redfleet/redfleet/agent/internal/progress"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/internal/users"
@@ -23,6 +24,7 @@ type duties struct {
 	users        users.Checker
 	certificates certificates.Renewer
 	settings     settings.Keeper
+	progress     progress.Watcher
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -50,6 +52,7 @@ func (a *agent) setUpDuties() {
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Engines: &a.engines, Secrets: &a.secrets,
 		FreeMemory: a.freeMemoryShare, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
 	}
+	a.progress = progress.Watcher{DataDir: a.cfg.DataDir, Observer: a.observer, Now: a.now}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

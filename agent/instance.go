@@ -15,7 +15,6 @@ type instanceState struct {
 	flushes flushes.Watch
 	// meter measures the server during a rollout.
 	meter meter
-	work  workState
 
 	// lastRole is the last reported role, and lastMaster the last master that it was seen to replicate.
 	lastRole   fleet.Role

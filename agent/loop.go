@@ -232,7 +232,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.exported.usage.Record(a.now(), g, s.Info)
 		a.traceObservation(ctx, g, password, began, s)
 		a.persistObservation(ctx, g, &s)
-		a.trackProgress(ctx, g, password, &s)
+		a.progress.Track(ctx, g, password, &s)
 		a.persistSite(ctx, g, &s)
 		a.persistTLSStage(ctx, g, &s)
 		a.users.Check(ctx, g, &s)

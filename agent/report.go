@@ -99,7 +99,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 			r.Code = planned.code
 		}
 	}
-	a.addProgress(&r, s)
+	a.progress.AddTo(&r, s)
 	switch {
 	case s.Info != nil:
 		r.Redis = report.Redis(s)

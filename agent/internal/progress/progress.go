@@ -1,4 +1,4 @@
-// Package progress turns observations of a server's load, sync or save into what its agent reports. It performs no I/O.
+// Package progress turns observations of a server's load, sync or save into what its agent reports.
 package progress
 
 import (

@@ -1,4 +1,4 @@
-package agent
+package progress
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/agent/internal/progress"
+	"github.com/redfleet/redfleet/agent/internal/instance"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -14,9 +14,21 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
+// queryTimeout limits the query of a replica's master, which blocks the main loop.
+const queryTimeout = 500 * time.Millisecond
+
+// Watcher follows the work of the node's servers. Only the agent's main loop may use it.
+type Watcher struct {
+	DataDir  string
+	Observer *observe.Observer
+	Now      func() time.Time
+
+	servers instance.Map[workState]
+}
+
 // workState follows a server's loads, syncs and saves.
 type workState struct {
-	progress.Tracker
+	Tracker
 	// restart is the goal's Restart. The work of a new rollout is not another attempt at earlier work.
 	restart int
 	source  syncSource
@@ -30,24 +42,24 @@ type syncSource struct {
 	forked    redis.Portion
 }
 
-// trackProgress updates a server's progress, and clears s.Lingers while its stop advances.
-func (a *agent) trackProgress(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *observe.Seen) {
+// Track updates a server's progress, and clears s.Lingers while its stop advances.
+func (w *Watcher) Track(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *observe.Seen) {
 	if g.Kind != fleet.KindRedis {
 		return
 	}
-	work := &a.instances.of(g.ID).work
+	work := w.servers.Of(g.ID)
 	if work.restart != g.Restart {
 		work.restart = g.Restart
 		work.Forget()
 	}
 	if s.Info != nil {
-		work.source = a.querySyncSource(ctx, g, password, s.Info, work.source)
+		work.source = w.querySyncSource(ctx, g, password, s.Info, work.source)
 	}
-	work.Observe(a.now(), sampleWork(apply.Dir(a.cfg.DataDir, g.ID), *s, work.source))
-	s.Lingers = s.Lingers && !work.Moving(a.now())
+	work.Observe(w.Now(), sampleWork(apply.Dir(w.DataDir, g.ID), *s, work.source))
+	s.Lingers = s.Lingers && !work.Moving(w.Now())
 }
 
-func (a *agent) querySyncSource(
+func (w *Watcher) querySyncSource(
 	ctx context.Context, g fleet.InstanceGoal, password secret.Password, i *redis.Info, last syncSource,
 ) syncSource {
 	followsMember := slices.ContainsFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == i.Master })
@@ -55,40 +67,40 @@ func (a *agent) querySyncSource(
 	case i.LinkUp || !followsMember || i.Loaded.Total > 1:
 		return syncSource{}
 	case last.nextQuery.IsZero():
-		return syncSource{nextQuery: a.now().Add(progress.ShownAfter)}
-	case a.now().Before(last.nextQuery):
+		return syncSource{nextQuery: w.Now().Add(ShownAfter)}
+	case w.Now().Before(last.nextQuery):
 		return last
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	master := a.observer.Via(g).Server(i.Master, password.Reveal())
+	master := w.Observer.Via(g).Server(i.Master, password.Reveal())
 	defer master.Close()
 	info, err := master.Observe(ctx)
 	if err != nil { // a silent master must not slow down every pass
-		return syncSource{nextQuery: a.now().Add(progress.Interval), forked: last.forked}
+		return syncSource{nextQuery: w.Now().Add(Interval), forked: last.forked}
 	}
 	waits := func(r redis.Replica) bool {
 		return fleet.Unalias(g.Servers, r.Addr) == g.Addr && r.State != redis.Online
 	}
-	return syncSource{a.now().Add(progress.ShownAfter), slices.ContainsFunc(info.Replicas, waits), info.Forked}
+	return syncSource{w.Now().Add(ShownAfter), slices.ContainsFunc(info.Replicas, waits), info.Forked}
 }
 
 // sampleWork returns what the server in dir is doing.
-func sampleWork(dir string, s observe.Seen, source syncSource) progress.Sample {
-	sample := func(stage fleet.WorkStage, own, otherwise redis.Portion) progress.Sample {
+func sampleWork(dir string, s observe.Seen, source syncSource) Sample {
+	sample := func(stage fleet.WorkStage, own, otherwise redis.Portion) Sample {
 		if own.Total > 1 { // an unknown size is shown as -1, 0 or 1
 			otherwise = own
 		}
-		return progress.Sample{Stage: stage, Bytes: own.Done, Done: otherwise.Done, Total: otherwise.Total}
+		return Sample{Stage: stage, Bytes: own.Done, Done: otherwise.Done, Total: otherwise.Total}
 	}
 	switch i := s.Info; {
 	case s.Facts.Unit.State != fleet.UnitActive:
-		return progress.Sample{}
+		return Sample{}
 	case i == nil:
 		if bytes := saving.Snapshot(dir, s.Facts.Unit.PID); bytes > 0 {
-			return progress.Sample{Stage: fleet.WorkSaving, Bytes: bytes}
+			return Sample{Stage: fleet.WorkSaving, Bytes: bytes}
 		}
-		return progress.Sample{Silent: true}
+		return Sample{Silent: true}
 	case i.SyncInProgress && (i.Loading || i.Loaded.Done > 0): // with swapdb, it serves its old data meanwhile
 		return sample(fleet.WorkSyncLoad, i.Loaded, source.forked)
 	case i.Loading:
@@ -100,15 +112,15 @@ func sampleWork(dir string, s observe.Seen, source syncSource) progress.Sample {
 	case i.AOFRewrite && s.Facts.Memory.AOFWasOff:
 		return sample(fleet.WorkAOF, redis.Portion{Done: saving.Rewrite(dir)}, i.Forked)
 	default:
-		return progress.Sample{Healthy: !s.Facts.Unit.Stopping && (i.Role == fleet.RoleMaster || i.LinkUp)}
+		return Sample{Healthy: !s.Facts.Unit.Stopping && (i.Role == fleet.RoleMaster || i.LinkUp)}
 	}
 }
 
-// addProgress adds a server's progress to its report.
-func (a *agent) addProgress(r *fleet.InstanceReport, s observe.Seen) {
-	in := a.instances.of(r.ID)
-	r.Progress, r.AdvancedAt = in.work.Shown, in.work.AdvancedAt
-	if r.Progress == nil || !in.work.Moving(a.now()) {
+// AddTo adds a server's progress to its report.
+func (w *Watcher) AddTo(r *fleet.InstanceReport, s observe.Seen) {
+	work := w.servers.Of(r.ID)
+	r.Progress, r.AdvancedAt = work.Shown, work.AdvancedAt
+	if r.Progress == nil || !work.Moving(w.Now()) {
 		return
 	}
 	stops := r.Unit.Stopping || r.Progress.Stage == fleet.WorkSaving
