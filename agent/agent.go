@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/agent/internal/instance"
 	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/preflight"
@@ -61,7 +62,7 @@ type agent struct {
 	node      state.Node
 	goal      *fleet.Goal
 	problem   message
-	instances instanceStates
+	instances instance.Map[instanceState]
 	// owners holds each instance's roles.Owner, as of the last pass. It is shared.
 	owners sync.Map
 	// purged lists the purge operations already executed.

@@ -137,7 +137,7 @@ func (a *agent) handleClaims(ctx context.Context, seen map[fleet.InstanceID]obse
 			a.handleClaim(g, s, claim)
 		}
 		if s.Info != nil && s.Info.Role == fleet.RoleReplica && (g.Synchronous == 0 || s.Info.Master != fleet.Addr{}) {
-			a.instances.of(g.ID).lastMaster = s.Info.Master
+			a.instances.Of(g.ID).lastMaster = s.Info.Master
 		}
 		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() &&
 			(claimObsolete(g, s) || s.Info != nil && a.now().Sub(claim.At) > fastPollFor) {
@@ -148,7 +148,7 @@ func (a *agent) handleClaims(ctx context.Context, seen map[fleet.InstanceID]obse
 
 // handleClaim starts fast polling for a new claim, and records the server's promotion under it.
 func (a *agent) handleClaim(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
-	in := a.instances.of(g.ID)
+	in := a.instances.Of(g.ID)
 	state := &in.claim
 	if state.id != claim.ID {
 		*state = claimState{id: claim.ID, fastPollUntil: a.now().Add(fastPollFor), master: claim.Master}
@@ -178,7 +178,7 @@ func claimObsolete(g fleet.InstanceGoal, s observe.Seen) bool {
 func (a *agent) releaseClaim(ctx context.Context, g fleet.InstanceGoal, e consul.Entry) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	s := &a.instances.of(g.ID).claim
+	s := &a.instances.Of(g.ID).claim
 	if a.now().Before(s.releaseAt) {
 		return
 	}
@@ -190,14 +190,14 @@ func (a *agent) releaseClaim(ctx context.Context, g fleet.InstanceGoal, e consul
 
 // claimExplains reports whether a claim explains why the local sentinel still names the old master.
 func (a *agent) claimExplains(g fleet.InstanceGoal, named fleet.Addr) bool {
-	s := a.instances.of(g.ID).claim
+	s := a.instances.Of(g.ID).claim
 	return s.oldMaster != (fleet.Addr{}) && s.oldMaster == named && a.now().Before(s.trustedUntil)
 }
 
 // promotionImminent reports whether a local replica may be about to be promoted.
 func (a *agent) promotionImminent(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, g := range a.goal.Instances {
-		s := a.instances.of(g.ID).claim
+		s := a.instances.Of(g.ID).claim
 		info := seen[g.ID].Info
 		if a.now().Before(s.fastPollUntil) && info != nil && info.Role == fleet.RoleReplica && info.Master == s.master {
 			return true

@@ -113,7 +113,7 @@ func (a *agent) withholdSteps(out *converge.Outcome) {
 			return false
 		}
 		out.Codes[g.ID] = fleet.CodeAwaitsReplacement
-		if in := a.instances.of(g.ID); in.heldRestart != g.Restart {
+		if in := a.instances.Of(g.ID); in.heldRestart != g.Restart {
 			in.heldRestart = g.Restart
 			what := string(g.ID) + " on " + a.cfg.Node + " is waiting for its container to be replaced"
 			a.log.Infof("%s; the new one needs restart_limit = %d", what, g.Restart)

@@ -58,7 +58,7 @@ func isUnused(i *redis.Info) bool {
 
 // foundItsVolume reports whether a server of a synchronous group may be restarted from the data in its directory.
 func (a *agent) foundItsVolume(g *fleet.InstanceGoal, in converge.Instance) bool {
-	if m := a.instances.of(g.ID).member; m == nil || !m.Status().MaySwitchDirectory {
+	if m := a.instances.Of(g.ID).member; m == nil || !m.Status().MaySwitchDirectory {
 		return false
 	}
 	local := positions.Load(a.cfg.DataDir, a.store, g, in.Memory)

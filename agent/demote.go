@@ -58,7 +58,7 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			})); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
-				a.instances.of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +
+				a.instances.Of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +
 					", so its agent made it a replica of that server"
 			} else {
 				a.pub.RecordEvent(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it with the server on " + by.Node})
@@ -80,7 +80,7 @@ func (a *agent) shouldCheckMasters(g fleet.InstanceGoal, seen map[fleet.Instance
 			return false
 		}
 	}
-	last := &a.instances.of(g.ID).masterCheck
+	last := &a.instances.Of(g.ID).masterCheck
 	next := masterCheck{at: a.now(), gap: masterCheckMin, replicas: len(seen[g.ID].Info.Replicas)}
 	if next.replicas >= len(g.Servers)-1 {
 		return false

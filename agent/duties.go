@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/internal/certificates"
 	"github.com/redfleet/redfleet/agent/internal/engines"
+	"github.com/redfleet/redfleet/agent/internal/events"
 	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/progress"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
@@ -25,6 +26,7 @@ type duties struct {
 	certificates certificates.Renewer
 	settings     settings.Keeper
 	progress     progress.Watcher
+	events       events.Recorder
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -53,6 +55,7 @@ func (a *agent) setUpDuties() {
 		FreeMemory: a.freeMemoryShare, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
 	}
 	a.progress = progress.Watcher{DataDir: a.cfg.DataDir, Observer: a.observer, Now: a.now}
+	a.events = events.Recorder{Node: a.cfg.Node, DataDir: a.cfg.DataDir, UnitsFence: a.applier.UnitsFence, Now: a.now, Report: a.pub.RecordEvent}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

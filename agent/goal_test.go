@@ -28,7 +28,7 @@ func TestForgetRoles(t *testing.T) {
 		kept bool
 	}{"the same group": {first, true}, "made again": {goal("g2"), false}, "removed": {fleet.Goal{}, false}} {
 		a := &agent{goal: &first}
-		in := a.instances.of("redis-main-6379")
+		in := a.instances.Of("redis-main-6379")
 		in.lastRole, in.lastMaster = fleet.RoleReplica, fleet.Addr{Host: "10.0.0.1", Port: 6379}
 		a.forgetRoles(c.next)
 		if (in.lastRole != "") != c.kept || (in.lastMaster != fleet.Addr{}) != c.kept {

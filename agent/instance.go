@@ -2,7 +2,6 @@ package agent
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/redfleet/redfleet/agent/internal/flushes"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -37,32 +36,6 @@ type instanceState struct {
 	// demotionReason is the reason for a demotion by this agent, until the new role is reported.
 	demotionReason string
 
-	// problems holds the server's problems that were reported and are unresolved, by name.
-	problems map[string]serverProblem
-	// blockedReason is the last reported reason why the instance stays down.
-	blockedReason string
-	// stoppedForRestart is when the agent stopped the instance for a planned restart, until it runs again.
-	stoppedForRestart time.Time
-	// invocation identifies the last process that was seen running.
-	invocation string
-	// firstStart is set until the first start of the instance has succeeded or failed.
-	firstStart bool
-	// crashLooping is set while the instance is reported as crash-looping.
-	crashLooping bool
 	// heldRestart is the last restart that was reported as above restart_limit.
 	heldRestart int
-}
-
-// instanceStates holds the state of every instance that the agent has seen. The zero value is ready to use.
-type instanceStates map[fleet.InstanceID]*instanceState
-
-// of returns an instance's state, creating it on first use.
-func (s *instanceStates) of(id fleet.InstanceID) *instanceState {
-	if *s == nil {
-		*s = instanceStates{}
-	}
-	if (*s)[id] == nil {
-		(*s)[id] = &instanceState{problems: map[string]serverProblem{}}
-	}
-	return (*s)[id]
 }

@@ -141,9 +141,9 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.restartCovered(ctx, seen, &outcome)
 	a.reportRoleChanges(ctx, seen)
 	a.watchForLoss(ctx, seen)
-	a.reportProblems(seen)
+	a.events.ReportProblems(a.goal, seen)
 	a.logs.AddExcerpts(ctx, a.goal, facts, outcome)
-	a.reportBlocked(seen, outcome)
+	a.events.ReportBlocked(a.goal, seen, outcome)
 	acted, err := a.executeSteps(ctx, outcome.Steps)
 	if err != nil {
 		return 0, err
@@ -240,7 +240,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.logs.CheckCorruption(ctx, g, &s)
 		a.settings.Check(ctx, g, password, &s)
 		a.logs.ReportFailedWrite(ctx, g, s)
-		if e, due := a.instances.of(g.ID).flushes.Observe(a.now(), &g, a.cfg.Node, s.Info); due {
+		if e, due := a.instances.Of(g.ID).flushes.Observe(a.now(), &g, a.cfg.Node, s.Info); due {
 			a.pub.RecordEvent(e)
 		}
 		s.Vitals = a.measure(ctx, g, s)
@@ -298,10 +298,10 @@ func (a *agent) executeSteps(ctx context.Context, steps []converge.Step) (acted 
 	a.dropExpiredFailures(steps)
 	before := map[fleet.InstanceID]failure{}
 	for _, s := range steps {
-		before[s.Instance] = a.instances.of(s.Instance).failure
+		before[s.Instance] = a.instances.Of(s.Instance).failure
 	}
 	for _, s := range steps {
-		in := a.instances.of(s.Instance)
+		in := a.instances.Of(s.Instance)
 		if a.now().Before(in.failure.until) {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/instance"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 )
@@ -14,7 +15,7 @@ import (
 // planned.
 func TestForgetFailed(t *testing.T) {
 	now := time.Unix(1000, 0)
-	a := &agent{environment: environment{now: func() time.Time { return now }}, instances: instanceStates{
+	a := &agent{environment: environment{now: func() time.Time { return now }}, instances: instance.Map[instanceState]{
 		"just-now":   {failure: failure{until: now.Add(time.Second)}},
 		"to-be-done": {failure: failure{until: now}},
 		"done-with":  {failure: failure{until: now}},

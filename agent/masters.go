@@ -47,7 +47,7 @@ func (a *agent) watchMasters(ctx context.Context, seen map[fleet.InstanceID]obse
 // updateMasterTerm updates and returns a master's last observed state. ended is true if the master has just
 // exited or begun to shut down, and any restart will pass through the fence.
 func (a *agent) updateMasterTerm(g fleet.InstanceGoal, s observe.Seen) (_ masterTerm, ended bool) {
-	in := a.instances.of(g.ID)
+	in := a.instances.Of(g.ID)
 	switch {
 	case s.Info != nil && s.Info.Role == fleet.RoleMaster && !s.Info.Loading:
 		t := masterTerm{last: lastMasterState(s.Info), starts: s.Facts.Memory.Starts, shuttingDown: s.Info.Ending}

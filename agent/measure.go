@@ -13,7 +13,7 @@ import (
 // measure returns a server's measurements if its goal requests them. They reset when the server
 // restarts or misses a poll.
 func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) *fleet.Measurements {
-	m := &a.instances.of(g.ID).meter
+	m := &a.instances.Of(g.ID).meter
 	if !g.Measure || s.Info == nil || s.Info.Loading {
 		*m = meter{}
 		return nil

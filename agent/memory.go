@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/events"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -32,7 +33,7 @@ func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s 
 	if s.Info.Loading {
 		return
 	}
-	e, short := keyLossEvent(g, a.cfg.Node, *s)
+	e, short := events.KeyLoss(g, a.cfg.Node, *s)
 	a.updateMemory(ctx, g, s, func(m *converge.Memory) {
 		m.HadData = keyCount(*s) > 0
 		m.ReplID = s.Info.ReplID

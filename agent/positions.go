@@ -25,7 +25,7 @@ type tracker struct {
 // received anything.
 func (a *agent) addCopies(seen map[fleet.InstanceID]observe.Seen, facts converge.Facts) {
 	for id, s := range seen {
-		t := a.instances.of(id).tracker
+		t := a.instances.Of(id).tracker
 		if t == nil || s.Info == nil {
 			continue
 		}
@@ -68,7 +68,7 @@ func (a *agent) trackerInput(id fleet.InstanceID, seen map[fleet.InstanceID]obse
 		return positions.Input{}, false
 	}
 	in := positions.Input{Goal: g, Via: a.observer.Via(g), Password: secret.Shown, Facts: facts}
-	in.Blocked = facts.Problem != "" || a.instances.of(id).failure.kind == converge.StartRedis || converge.CannotStart(out.Rules[id])
+	in.Blocked = facts.Problem != "" || a.instances.Of(id).failure.kind == converge.StartRedis || converge.CannotStart(out.Rules[id])
 	s := a.localSentinel(g, seen)
 	in.Named, in.Epoch, in.Disputed = s.Report.Master, s.Report.ConfigEpoch, s.Master.Down()
 	return in, true

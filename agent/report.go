@@ -63,7 +63,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 }
 
 func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan converge.Outcome) fleet.InstanceReport {
-	in := a.instances.of(g.ID)
+	in := a.instances.Of(g.ID)
 	failed, planned := in.failure.String(), message{plan.Reasons[g.ID], plan.Codes[g.ID]}
 	if plan.Rules[g.ID] == fence.RuleNoMajority {
 		planned.text += "; to override the rule " + fence.RuleNoMajority +

@@ -30,7 +30,7 @@ const (
 // first, even without a coordinator. Only the new master's agent records the failover itself.
 func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
-		in, info := a.instances.of(g.ID), seen[g.ID].Info
+		in, info := a.instances.Of(g.ID), seen[g.ID].Info
 		if info == nil || info.Role == in.lastRole {
 			continue
 		}

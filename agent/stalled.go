@@ -35,7 +35,7 @@ const (
 // lowered failover-timeout.
 func (a *agent) watchStalledFailovers(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
-		s, running := seen[g.ID], &a.instances.of(g.ID).watchingStall
+		s, running := seen[g.ID], &a.instances.Of(g.ID).watchingStall
 		if s.Sentinel == nil || s.Unmoved || g.Assigned != fleet.Running ||
 			!a.owner(g.ID).Allows(roles.FailoverRepair) || !needsStallWatch(s.Sentinel.Master) {
 			continue

@@ -2,12 +2,10 @@ package agent
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/witness"
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // executeStep executes a step, and passes the results that apply to the running process to the observer.
@@ -43,22 +41,15 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	}
 	began := a.now()
 	err = explainReadOnly(a.applier.Do(ctx, s, t), a.cfg.DataDir)
-	// reportBlocked reports starts by systemd
-	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.instances.of(g.ID).crashLooping {
-		a.pub.RecordEvent(fleet.Event{Group: g.Group, What: restartedText(g, s), Why: s.Reason})
+	if err == nil {
+		a.events.ReportStep(g, s)
 	}
-	a.recordMemberEvent(g, s, err)
 	if err == nil && s.Kind == converge.SetPasswords && s.Again {
 		a.users.ReportReverted(g, s.Reason)
 	}
 	if err == nil && s.Kind == converge.ForSite {
-		s.Site.Reason = s.Reason
-		a.reportSiteStep(g, s.Site)
-	}
-	if err == nil && s.Kind == converge.MaskOrigin {
-		a.pub.RecordEvent(fleet.Event{Group: g.Group,
-			What: fmt.Sprintf("%s on %s moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
-			Why:  "it was restarted after the adoption; " + g.Adopted.Unit + " is disabled"})
+		a.observer.ResetDrift(g.ID)
+		a.log.WithField("instance", g.ID).Infof("site: %s: %s", s.Site.Do, s.Reason)
 	}
 	switch s.Kind {
 	case converge.TryRewrite:

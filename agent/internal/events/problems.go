@@ -1,4 +1,4 @@
-package agent
+package events
 
 import (
 	"cmp"
@@ -63,29 +63,32 @@ func awaitsSwitchover(s observe.Seen) bool {
 	return i != nil && i.Role == fleet.RoleMaster && i.SaveOK && (!i.AOF || i.AOFOK)
 }
 
-// reportProblems records an event when a running server's problem begins or ends. No other state
+// ReportProblems records an event when a running server's problem begins or ends. No other state
 // change reveals these problems.
-func (a *agent) reportProblems(seen map[fleet.InstanceID]observe.Seen) {
-	for _, g := range a.goal.Instances {
+func (r *Recorder) ReportProblems(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) {
+	for _, g := range goal.Instances {
 		s := seen[g.ID]
 		if g.Kind != fleet.KindRedis || s.Info == nil && !s.Lingers {
 			continue
 		}
-		reported := a.instances.of(g.ID).problems
+		in := r.instances.Of(g.ID)
+		if in.problems == nil {
+			in.problems = map[string]serverProblem{}
+		}
 		for name, now := range problemsOf(s) {
-			before := reported[name]
+			before := in.problems[name]
 			// A synchronous master has no replica right after each promotion. A lasting wait is in its in-sync report.
 			if before == now || name == "replicas" && g.Config.Synchronous() && now.what != "" {
 				continue
 			}
-			reported[name] = now
-			e := fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, now.what), Why: now.why}
+			in.problems[name] = now
+			e := fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, r.Node, now.what), Why: now.why}
 			if now == (serverProblem{}) {
-				e.What = fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, before.resolved)
+				e.What = fmt.Sprintf("%s on %s %s", g.ID, r.Node, before.resolved)
 				e.Why = "the agent's latest check passed"
 			}
 			if now.what != "" || before.resolved != "" {
-				a.pub.RecordEvent(e)
+				r.Report(e)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package events
 
 import (
 	"strconv"
@@ -29,7 +29,7 @@ func TestCameShort(t *testing.T) {
 	} {
 		s := observe.Seen{Info: &redis.Info{Role: c.role, Keys: c.has}}
 		s.Facts.Memory.Beside.Keys = c.had
-		if e, short := keyLossEvent(fleet.InstanceGoal{ID: "redis-main-6379"}, "n1", s); short != c.want || short && !strings.Contains(e.What, strconv.FormatInt(c.had, 10)) {
+		if e, short := KeyLoss(fleet.InstanceGoal{ID: "redis-main-6379"}, "n1", s); short != c.want || short && !strings.Contains(e.What, strconv.FormatInt(c.had, 10)) {
 			t.Errorf("%s: %t, %+v", name, short, e)
 		}
 	}

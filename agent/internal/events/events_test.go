@@ -1,13 +1,11 @@
-package agent
+package events
 
 import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
-	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -27,13 +25,12 @@ func TestFirstStartIsNotDown(t *testing.T) {
 		"failed first start": {[]converge.Instance{never, unit(fleet.UnitStatus{State: fleet.UnitActivating, Exit: "exit status 1"})}, true},
 		"restart":            {[]converge.Instance{never, starting, active, starting}, true},
 	} {
-		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{{ID: id}}}, applier: &apply.Applier{},
-			pub: publish.New(publish.Options{Now: time.Now})}
+		r, goal := &Recorder{Now: time.Now, Report: func(fleet.Event) {}}, &fleet.Goal{Instances: []fleet.InstanceGoal{{ID: id}}}
 		for _, facts := range c.passes {
-			a.reportBlocked(map[fleet.InstanceID]observe.Seen{id: {Facts: facts}},
+			r.ReportBlocked(goal, map[fleet.InstanceID]observe.Seen{id: {Facts: facts}},
 				converge.Outcome{Reasons: map[fleet.InstanceID]string{id: "systemd is starting it"}})
 		}
-		if down := a.instances.of(id).blockedReason != ""; down != c.down {
+		if down := r.instances.Of(id).blockedReason != ""; down != c.down {
 			t.Errorf("%s: reported as down: %t", name, down)
 		}
 	}
@@ -43,16 +40,15 @@ func TestFirstStartIsNotDown(t *testing.T) {
 func TestPlannedRestartExplainsOneExit(t *testing.T) {
 	g := fleet.InstanceGoal{ID: "redis-main-6379"}
 	for invocation, planned := range map[string]bool{"first": true, "second": false} {
-		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{g}}, applier: &apply.Applier{}, pub: publish.New(publish.Options{Now: time.Now})}
-		a.now = time.Now
+		r, goal := &Recorder{Now: time.Now, Report: func(fleet.Event) {}}, &fleet.Goal{Instances: []fleet.InstanceGoal{g}}
 		running := func(invocation string) {
 			facts := converge.Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive, Invocation: invocation}}
-			a.reportBlocked(map[fleet.InstanceID]observe.Seen{g.ID: {Facts: facts}}, converge.Outcome{})
+			r.ReportBlocked(goal, map[fleet.InstanceID]observe.Seen{g.ID: {Facts: facts}}, converge.Outcome{})
 		}
 		running("first")
-		a.recordMemberEvent(g, converge.Step{Kind: converge.Restart}, nil)
+		r.ReportStep(g, converge.Step{Kind: converge.Restart})
 		running(invocation)
-		if got := !a.instances.of(g.ID).stoppedForRestart.IsZero(); got != planned {
+		if got := !r.instances.Of(g.ID).stoppedForRestart.IsZero(); got != planned {
 			t.Errorf("an exit of the %s process counts as planned: %t", invocation, got)
 		}
 	}
