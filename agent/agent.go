@@ -23,7 +23,6 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/agent/state"
-	"github.com/redfleet/redfleet/agent/usage"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -33,7 +32,6 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/httpd"
-	"github.com/redfleet/redfleet/internal/sys/metrics"
 	"github.com/redfleet/redfleet/systemd"
 	"github.com/redfleet/redfleet/templates"
 )
@@ -52,7 +50,6 @@ type agent struct {
 	unmanaged  *unmanagedInstances
 	subscriber *sentinelSubscriber
 	claims     *claims
-	exported   metricsState
 	binaries   deletedBinaries
 	probes     probes
 
@@ -85,6 +82,7 @@ type environment struct {
 	effects  effect.Runner
 	now      func() time.Time
 	boot     string
+	version  string
 	outside  Outside
 	stopping stopSignal
 }
@@ -97,24 +95,24 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, httpd.RequireTLS(metrics.Handler(a.collectMetrics)))
+	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP)
 	if err != nil {
 		return err
 	}
 	a.handleProbes(server.mux)
 	server.mux.Handle(wakeRoute, &wakeHandler{updates: a.updates, restart: a.client.RestartWatches, now: a.now, log: a.log})
-	server.mux.Handle("GET "+usage.Path, httpd.RequireTLS(a.exported.usage.Handler(a.now, a.exported.instances.SlowLog)))
-	server.mux.Handle("GET "+usage.ConnectionsPath,
-		httpd.RequireTLS(usage.ConnectionsHandler(a.now, &a.exported.masters, &a.exported.mastersInUse)))
+	a.monitoring.Handle(server.mux)
 	server.mux.Handle("POST /directives/", directives.HandlerAt(a.key, a.cfg.EnginePaths()))
-	server.listener = httpd.DetectTLS(server.listener, a.httpsConfig())
+	server.listener = httpd.DetectTLS(server.listener, a.monitoring.HTTPSConfig())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.serve(ctx) })
 	group.Go(func() error { return a.pub.Run(ctx) })
 	group.Go(func() error { return a.watchGoal(ctx) })
 	group.Go(func() error { return a.loop(ctx) })
 	group.Go(func() error { return a.survey(ctx) })
-	group.Go(func() error { return a.sampleMasters(ctx) })
+	if !a.outside.NoSampling {
+		group.Go(func() error { return a.monitoring.SampleMasters(ctx) })
+	}
 	group.Go(func() error { return a.binaries.watch(ctx, a.units) })
 	group.Go(func() error { return a.wakeOnStop(ctx) })
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
@@ -129,12 +127,12 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	a := &agent{
 		environment: environment{
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
-			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping,
+			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping, version: o.Version,
 		},
 		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{},
 		subscriber: newSentinelSubscriber(o.Config.Node),
 	}
-	a.claims, a.exported.version = newClaims(a.updates.wakeUp), o.Version
+	a.claims = newClaims(a.updates.wakeUp)
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -252,7 +250,7 @@ func (a *agent) loadState(ctx context.Context) error {
 // session, because Consul drops a failed Consul server together with its sessions (hazard K5).
 func (a *agent) handleConsulError(what string, err error) {
 	if strings.HasSuffix(what, a.keys.Goal(a.cfg.Node)) { // the only permanent watch
-		a.exported.consulUp.Store(err == nil)
+		a.monitoring.SetConsulUp(err == nil)
 	}
 	if err == nil {
 		a.log.Infof("%s is working again", what)
@@ -268,8 +266,7 @@ func (a *agent) close() {
 	a.claims.close()
 	a.subscriber.work.Wait()
 	a.observer.Close()
-	a.exported.instances.Set(nil)
-	a.exported.masters.Set(nil)
+	a.monitoring.Disconnect()
 	if err := a.units.Close(); err != nil {
 		a.log.WithError(err).Warn("the supervisor did not close cleanly")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/events"
 	"github.com/redfleet/redfleet/agent/internal/logs"
+	"github.com/redfleet/redfleet/agent/internal/monitoring"
 	"github.com/redfleet/redfleet/agent/internal/progress"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/agent/internal/settings"
@@ -27,6 +28,7 @@ type duties struct {
 	settings     settings.Keeper
 	progress     progress.Watcher
 	events       events.Recorder
+	monitoring   monitoring.Exporter
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -56,6 +58,7 @@ func (a *agent) setUpDuties() {
 	}
 	a.progress = progress.Watcher{DataDir: a.cfg.DataDir, Observer: a.observer, Now: a.now}
 	a.events = events.Recorder{Node: a.cfg.Node, DataDir: a.cfg.DataDir, UnitsFence: a.applier.UnitsFence, Now: a.now, Report: a.pub.RecordEvent}
+	a.monitoring = monitoring.Exporter{Config: a.cfg, Version: a.version, Observer: a.observer, Secrets: &a.secrets, Now: a.now}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

@@ -67,7 +67,7 @@ func (a *agent) watchGoal(ctx context.Context) error {
 	done, changed := make(chan error, 2), make(chan struct{}, 1)
 	go func() {
 		done <- a.client.WatchKey(ctx, a.keys.Goal(a.cfg.Node), func(e consul.Entry, found bool) {
-			a.exported.consulUp.Store(true)
+			a.monitoring.SetConsulUp(true)
 			if !found {
 				a.pub.Recheck() // Consul may have lost its state, including the session (K5)
 			}

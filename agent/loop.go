@@ -229,7 +229,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.logs.CheckSyncLoop(ctx, g, &s)
 		a.checkDirectory(g, &s)
 		a.enforceClosure(ctx, g, password, &s)
-		a.exported.usage.Record(a.now(), g, s.Info)
+		a.monitoring.Record(g, s.Info)
 		a.traceObservation(ctx, g, password, began, s)
 		a.persistObservation(ctx, g, &s)
 		a.progress.Track(ctx, g, password, &s)

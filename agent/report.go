@@ -33,7 +33,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
-		KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.exported.version,
+		KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.version,
 	}
 	r.KnowsSentinelAccess, r.KnowsCutover = true, true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
@@ -41,7 +41,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.KnowsModules = true
 	a.engines.AddTo(&r)
 	r.DeletedBinary, r.KnowsSecureSite = a.binaries.units(), true
-	r.KnowsStats, r.HTTPSIssuer = true, a.httpsIssuer()
+	r.KnowsStats, r.HTTPSIssuer = true, a.monitoring.HTTPSIssuer()
 	r.KnowsSynchronous, r.KnowsFaultResponses = true, true
 	r.KnowsSpareChecks, r.SpareChecks = true, a.spareResults
 	assigned := map[fleet.InstanceID]bool{}
@@ -56,7 +56,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.Instances = append(r.Instances, report.Leftovers(a.cfg.DataDir, a.cfg.Address, assigned)...)
 	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.notAdopted(a.goal), true
 	r.KnowsDefaultUser = true
-	a.updateExporter(seen)
+	a.monitoring.Update(a.goal, seen)
 	a.updateProbes(seen)
 	a.pub.Offer(a.recovery())
 	a.pub.Publish(r, a.services(seen, plan.Reasons))

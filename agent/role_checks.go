@@ -59,14 +59,13 @@ type roleServer struct {
 }
 
 // listen binds the agent's HTTP address, which also prevents a second agent on this host.
-func (r *roleChecks) listen(ctx context.Context, via Network, addr string, metrics http.Handler) (*roleServer, error) {
+func (r *roleChecks) listen(ctx context.Context, via Network, addr string) (*roleServer, error) {
 	l, err := listenWithRetry(ctx, via, addr)
 	if err != nil {
 		return nil, explainListenError(addr, err)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /role/{instance}", r)
-	mux.Handle("GET /metrics", metrics)
 	mux.HandleFunc("GET "+preflight.ClockPath, serveClock)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
 	return &roleServer{listener: l, mux: mux, server: server}, nil

@@ -77,7 +77,7 @@ func (a *agent) replacedAsMaster(g fleet.InstanceGoal, seen map[fleet.InstanceID
 func (a *agent) service(g fleet.InstanceGoal, tag string, serves bool) consul.Service {
 	s := consul.Service{
 		ID: fleet.ServiceID(a.cfg.Fleet, a.cfg.Node, g.ID), Name: g.Service, Addr: g.Addr,
-		Meta: map[string]string{"fleet": a.cfg.Fleet, "group": g.Group, "node": a.cfg.Node, "kind": string(g.Kind), "metrics": a.metricsURL()},
+		Meta: map[string]string{"fleet": a.cfg.Fleet, "group": g.Group, "node": a.cfg.Node, "kind": string(g.Kind), "metrics": a.monitoring.MetricsURL()},
 		Check: &consul.Check{
 			HTTP:     fmt.Sprintf("http://%s/role/%s?tag=%s", a.cfg.HTTP, g.ID, tag),
 			Interval: checkInterval, Timeout: checkTimeout, FailuresBeforeCritical: checkFailures, Status: "critical",
