@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/instance"
 	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -31,7 +32,6 @@ import (
 	"github.com/redfleet/redfleet/internal/security/pki"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/effect"
-	"github.com/redfleet/redfleet/internal/sys/httpd"
 	"github.com/redfleet/redfleet/systemd"
 	"github.com/redfleet/redfleet/templates"
 )
@@ -45,13 +45,11 @@ type agent struct {
 	observer   *observe.Observer
 	pub        *publish.Publisher
 	updates    *goalUpdates
-	roles      *roleChecks
 	gate       *preflightGate
 	unmanaged  *unmanagedInstances
 	subscriber *sentinelSubscriber
 	claims     *claims
 	binaries   deletedBinaries
-	probes     probes
 
 	// spareResults is fleet.Report.SpareChecks.
 	spareResults map[string]string
@@ -95,17 +93,16 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP)
+	server, err := endpoints.Listen(ctx, a.outside.Network, a.cfg.HTTP, a.monitoring.HTTPSConfig(), &a.roleChecks)
 	if err != nil {
 		return err
 	}
-	a.handleProbes(server.mux)
-	server.mux.Handle(wakeRoute, &wakeHandler{updates: a.updates, restart: a.client.RestartWatches, now: a.now, log: a.log})
-	a.monitoring.Handle(server.mux)
-	server.mux.Handle("POST /directives/", directives.HandlerAt(a.key, a.cfg.EnginePaths()))
-	server.listener = httpd.DetectTLS(server.listener, a.monitoring.HTTPSConfig())
+	a.probes.Handle(server.Mux)
+	server.Mux.Handle(wakeRoute, &wakeHandler{updates: a.updates, restart: a.client.RestartWatches, now: a.now, log: a.log})
+	a.monitoring.Handle(server.Mux)
+	server.Mux.Handle("POST /directives/", directives.HandlerAt(a.key, a.cfg.EnginePaths()))
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return server.serve(ctx) })
+	group.Go(func() error { return server.Serve(ctx) })
 	group.Go(func() error { return a.pub.Run(ctx) })
 	group.Go(func() error { return a.watchGoal(ctx) })
 	group.Go(func() error { return a.loop(ctx) })
@@ -129,7 +126,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping, version: o.Version,
 		},
-		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{},
+		updates: newGoalUpdates(), unmanaged: &unmanagedInstances{},
 		subscriber: newSentinelSubscriber(o.Config.Node),
 	}
 	a.claims = newClaims(a.updates.wakeUp)

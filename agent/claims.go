@@ -205,3 +205,9 @@ func (a *agent) promotionImminent(seen map[fleet.InstanceID]observe.Seen) bool {
 	}
 	return false
 }
+
+// replacedAsMaster reports whether the local sentinel names another master, and no claim explains why.
+func (a *agent) replacedAsMaster(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
+	named := a.localSentinel(g, seen).Report.Master
+	return named != fleet.Addr{} && named != g.Addr && !a.claimExplains(g, named)
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/internal/certificates"
+	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/events"
 	"github.com/redfleet/redfleet/agent/internal/logs"
@@ -29,6 +30,8 @@ type duties struct {
 	progress     progress.Watcher
 	events       events.Recorder
 	monitoring   monitoring.Exporter
+	roleChecks   endpoints.RoleChecks
+	probes       endpoints.Probes
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -59,6 +62,8 @@ func (a *agent) setUpDuties() {
 	a.progress = progress.Watcher{DataDir: a.cfg.DataDir, Observer: a.observer, Now: a.now}
 	a.events = events.Recorder{Node: a.cfg.Node, DataDir: a.cfg.DataDir, UnitsFence: a.applier.UnitsFence, Now: a.now, Report: a.pub.RecordEvent}
 	a.monitoring = monitoring.Exporter{Config: a.cfg, Version: a.version, Observer: a.observer, Secrets: &a.secrets, Now: a.now}
+	a.roleChecks = endpoints.RoleChecks{Config: a.cfg, MetricsURL: a.monitoring.MetricsURL(), Replaced: a.replacedAsMaster}
+	a.probes = endpoints.Probes{InSyncSetHas: a.inSyncSetHas, Now: a.now}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

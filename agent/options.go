@@ -7,12 +7,12 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
@@ -56,7 +56,7 @@ type Options struct {
 var ErrNameTaken = publish.ErrNameTaken
 
 // ErrAddressTaken is returned if the agent's HTTP address is in use, most likely by a second agent.
-var ErrAddressTaken = errors.New("cannot listen on the agent's address")
+var ErrAddressTaken = endpoints.ErrAddressTaken
 
 // The labels of the agent's own effects.
 const (

@@ -57,9 +57,9 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.notAdopted(a.goal), true
 	r.KnowsDefaultUser = true
 	a.monitoring.Update(a.goal, seen)
-	a.updateProbes(seen)
+	a.probes.Update(a.goal, seen)
 	a.pub.Offer(a.recovery())
-	a.pub.Publish(r, a.services(seen, plan.Reasons))
+	a.pub.Publish(r, a.roleChecks.Services(a.goal, seen, plan.Reasons))
 }
 
 func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan converge.Outcome) fleet.InstanceReport {

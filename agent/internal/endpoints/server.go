@@ -1,74 +1,51 @@
-package agent
+// Package endpoints serves the agent's HTTP port. It answers Consul's role checks, which it also defines, and the probes of
+// Kubernetes.
+package endpoints
 
 import (
-	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/preflight"
-	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/httpd"
 	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
-// roleChecks serves Consul's HTTP role checks. It responds 200 only while an instance's registered tag
-// is correct, and describes the actual state in the body.
-type roleChecks struct {
-	mu      sync.Mutex
-	tags    map[fleet.InstanceID]string
-	reasons map[fleet.InstanceID]string
+// ErrAddressTaken is returned if the agent's HTTP address is in use.
+var ErrAddressTaken = errors.New("cannot listen on the agent's address")
+
+// Network opens listeners.
+type Network interface {
+	Listen(ctx context.Context, network, addr string) (net.Listener, error)
 }
 
-// set replaces the tags (possibly empty) of serving instances and the explanations for all others.
-func (r *roleChecks) set(tags, message map[fleet.InstanceID]string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.tags, r.reasons = tags, message
-}
+// Server serves all of the agent's routes on one address.
+type Server struct {
+	// Mux takes further routes until Serve is called.
+	Mux *http.ServeMux
 
-func (r *roleChecks) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	id := fleet.InstanceID(req.PathValue("instance"))
-	r.mu.Lock()
-	tag, serves := r.tags[id]
-	message := r.reasons[id]
-	r.mu.Unlock()
-	want := req.URL.Query().Get("tag")
-	switch {
-	case serves && (want == "" || want == tag):
-		fmt.Fprintf(w, "%s is %s\n", id, cmp.Or(tag, "up, but not available to clients"))
-	case serves:
-		http.Error(w, fmt.Sprintf("%s is %s, not %s", id, tag, want), http.StatusServiceUnavailable)
-	case message != "":
-		http.Error(w, fmt.Sprintf("%s: %s", id, message), http.StatusServiceUnavailable)
-	default:
-		http.Error(w, fmt.Sprintf("%s is not an instance of this node", id), http.StatusNotFound)
-	}
-}
-
-// roleServer serves the role checks and the metrics on one address.
-type roleServer struct {
 	listener net.Listener
-	mux      *http.ServeMux
 	server   *http.Server
 }
 
-// listen binds the agent's HTTP address, which also prevents a second agent on this host.
-func (r *roleChecks) listen(ctx context.Context, via Network, addr string) (*roleServer, error) {
+// Listen binds the agent's HTTP address, which also prevents a second agent on this host. https may be nil.
+func Listen(ctx context.Context, via Network, addr string, https *tls.Config, roles *RoleChecks) (*Server, error) {
 	l, err := listenWithRetry(ctx, via, addr)
 	if err != nil {
 		return nil, explainListenError(addr, err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /role/{instance}", r)
+	mux.Handle("GET /role/{instance}", roles)
 	mux.HandleFunc("GET "+preflight.ClockPath, serveClock)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
-	return &roleServer{listener: l, mux: mux, server: server}, nil
+	return &Server{Mux: mux, listener: httpd.DetectTLS(l, https), server: server}, nil
 }
 
 // serveClock serves this host's time for other nodes' preflight checks.
@@ -105,8 +82,8 @@ func explainListenError(addr string, err error) error {
 		ErrAddressTaken, addr, who)
 }
 
-// serve handles requests until ctx is canceled.
-func (s *roleServer) serve(ctx context.Context) error {
+// Serve handles requests until ctx is canceled.
+func (s *Server) Serve(ctx context.Context) error {
 	done := make(chan error, 1)
 	go func() { done <- s.server.Serve(s.listener) }()
 	select {

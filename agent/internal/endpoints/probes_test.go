@@ -1,4 +1,4 @@
-package agent
+package endpoints
 
 import (
 	"net/http"
@@ -35,9 +35,9 @@ func TestProbes(t *testing.T) {
 		"stuck":      {goal: goal, info: &redis.Info{Role: fleet.RoleMaster}, age: 2 * stuckAfter},
 	} {
 		now, mux := time.Now(), http.NewServeMux()
-		a := &agent{goal: tt.goal, environment: environment{now: func() time.Time { return now }}}
-		a.handleProbes(mux)
-		a.updateProbes(map[fleet.InstanceID]observe.Seen{"server": {Info: tt.info}, "sentinel": {Sentinel: &redis.View{}}})
+		p := &Probes{Now: func() time.Time { return now }, InSyncSetHas: func(fleet.InstanceID) bool { return false }}
+		p.Handle(mux)
+		p.Update(tt.goal, map[fleet.InstanceID]observe.Seen{"server": {Info: tt.info}, "sentinel": {Sentinel: &redis.View{}}})
 		now = now.Add(tt.age)
 		for path, want := range map[string]bool{"/live": tt.live, "/ready": tt.ready} {
 			w := httptest.NewRecorder()

@@ -1,4 +1,4 @@
-package agent
+package endpoints
 
 import (
 	"fmt"
@@ -14,8 +14,14 @@ import (
 // stuckAfter is how long a pass may take before the agent counts as stuck. A pass never waits for a load or a sync.
 const stuckAfter = time.Minute
 
-// probes holds the result of the last pass for /live and /ready. It is shared with the HTTP server.
-type probes struct{ last atomic.Pointer[probeResult] }
+// Probes holds the result of the last pass for /live and /ready. It is shared with the HTTP server.
+type Probes struct {
+	// InSyncSetHas reports whether a local replica is in its group's in-sync set.
+	InSyncSetHas func(fleet.InstanceID) bool
+	Now          func() time.Time
+
+	last atomic.Pointer[probeResult]
+}
 
 type probeResult struct {
 	at time.Time
@@ -23,13 +29,13 @@ type probeResult struct {
 	unready string
 }
 
-// handleProbes serves /live, which passes while the main loop runs, and /ready, which also needs serving instances.
-func (a *agent) handleProbes(mux *http.ServeMux) {
-	a.probes.last.Store(&probeResult{a.now(), "the agent is starting"})
+// Handle serves /live, which passes while the main loop runs, and /ready, which also needs serving instances.
+func (p *Probes) Handle(mux *http.ServeMux) {
+	p.last.Store(&probeResult{p.Now(), "the agent is starting"})
 	probe := func(readiness bool) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
-			last := a.probes.last.Load()
-			switch age := a.now().Sub(last.at); {
+			last := p.last.Load()
+			switch age := p.Now().Sub(last.at); {
 			case age > stuckAfter:
 				http.Error(w, fmt.Sprintf("the agent has been stuck for %s", age.Round(time.Second)), http.StatusServiceUnavailable)
 			case readiness && last.unready != "":
@@ -43,18 +49,19 @@ func (a *agent) handleProbes(mux *http.ServeMux) {
 	mux.Handle("GET /ready", probe(true))
 }
 
-func (a *agent) updateProbes(seen map[fleet.InstanceID]observe.Seen) {
-	a.probes.last.Store(&probeResult{a.now(), a.whyUnready(seen)})
+// Update records the result of a pass.
+func (p *Probes) Update(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) {
+	p.last.Store(&probeResult{p.Now(), p.whyUnready(goal, seen)})
 }
 
 // whyUnready returns "" if every assigned server is a master or a replica in sync, and the reason otherwise. A node
 // without servers is ready when its sentinels respond.
-func (a *agent) whyUnready(seen map[fleet.InstanceID]observe.Seen) string {
-	if a.goal == nil {
+func (p *Probes) whyUnready(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) string {
+	if goal == nil {
 		return "the node has no goal yet"
 	}
 	reason := "no instance is running"
-	for _, g := range a.goal.Instances {
+	for _, g := range goal.Instances {
 		switch s := seen[g.ID]; {
 		case g.Assigned != fleet.Running, g.Kind == fleet.KindSentinel && s.Sentinel == nil:
 			continue
@@ -67,7 +74,7 @@ func (a *agent) whyUnready(seen map[fleet.InstanceID]observe.Seen) string {
 			return string(g.ID) + " is not in sync with its master"
 		case report.AOFIncomplete(g, s):
 			return string(g.ID) + " is still writing its append-only file"
-		case s.Info.Role != fleet.RoleMaster && g.Synchronous > 0 && !a.inSyncSetHas(g.ID): // or a drain could evict another member
+		case s.Info.Role != fleet.RoleMaster && g.Synchronous > 0 && !p.InSyncSetHas(g.ID): // or a drain could evict another member
 			return string(g.ID) + " is not in the in-sync set"
 		}
 		reason = ""
