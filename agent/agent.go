@@ -45,7 +45,6 @@ type agent struct {
 	observer   *observe.Observer
 	pub        *publish.Publisher
 	updates    *goalUpdates
-	gate       *preflightGate
 	unmanaged  *unmanagedInstances
 	subscriber *sentinelSubscriber
 	claims     *claims
@@ -162,7 +161,6 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 	if err := preflight.CheckNames(a.cfg.PreflightIgnore); err != nil {
 		return nil, fmt.Errorf("preflight_ignore in agent.toml: %w", err)
 	}
-	a.gate = a.newGate()
 	a.applier = &apply.Applier{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
 		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
@@ -259,7 +257,7 @@ func (a *agent) handleConsulError(what string, err error) {
 }
 
 func (a *agent) close() {
-	a.gate.close()
+	a.gate.Close()
 	a.claims.close()
 	a.subscriber.work.Wait()
 	a.observer.Close()

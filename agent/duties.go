@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/events"
+	"github.com/redfleet/redfleet/agent/internal/gate"
 	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/monitoring"
 	"github.com/redfleet/redfleet/agent/internal/progress"
@@ -32,6 +33,7 @@ type duties struct {
 	monitoring   monitoring.Exporter
 	roleChecks   endpoints.RoleChecks
 	probes       endpoints.Probes
+	gate         *gate.Gate
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -64,6 +66,7 @@ func (a *agent) setUpDuties() {
 	a.monitoring = monitoring.Exporter{Config: a.cfg, Version: a.version, Observer: a.observer, Secrets: &a.secrets, Now: a.now}
 	a.roleChecks = endpoints.RoleChecks{Config: a.cfg, MetricsURL: a.monitoring.MetricsURL(), Replaced: a.replacedAsMaster}
 	a.probes = endpoints.Probes{InSyncSetHas: a.inSyncSetHas, Now: a.now}
+	a.gate = a.newGate()
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

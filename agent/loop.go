@@ -158,16 +158,6 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	return a.nextPollDelay(acted, seen, outcome), nil
 }
 
-// applyPreflightGate blocks new instances until the node passes preflight, and runs the checks of a spare.
-func (a *agent) applyPreflightGate(ctx context.Context, facts converge.Facts, out *converge.Outcome) {
-	a.spareResults = a.gate.checkAsSpare(ctx, *a.goal)
-	reason, changed := a.gate.blockNew(ctx, *a.goal, facts, out)
-	if changed {
-		a.log.Error(reason)
-		a.pub.RecordEvent(fleet.Event{What: a.cfg.Node + " is blocked from installing new instances", Why: reason})
-	}
-}
-
 func (a *agent) nextPollDelay(
 	acted bool, seen map[fleet.InstanceID]observe.Seen, outcome converge.Outcome,
 ) time.Duration {

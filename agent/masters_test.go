@@ -29,7 +29,7 @@ func TestReignOf(t *testing.T) {
 	unmoved := func(o *converge.Origin) observe.Seen {
 		return down(func(s *observe.Seen) { s.Unmoved, s.Facts.Origin = true, o })
 	}
-	serves, forms := fleet.InstanceGoal{ID: oldOne}, fleet.InstanceGoal{ID: oldOne, Seed: &fleet.Seed{}}
+	serves, forms := fleet.InstanceGoal{ID: "redis-main-6379"}, fleet.InstanceGoal{ID: "redis-main-6379", Seed: &fleet.Seed{}}
 	for name, tt := range map[string]struct {
 		goal  fleet.InstanceGoal
 		polls []observe.Seen

@@ -67,19 +67,6 @@ func (i *unmanagedInstances) isShared(addr fleet.Addr) bool {
 	return slices.Contains(i.shared, addr)
 }
 
-// adoptedUnits returns the distribution's units that goal has adopted.
-func adoptedUnits(goal *fleet.Goal) (units []string) {
-	if goal == nil {
-		return nil
-	}
-	for _, g := range goal.Instances {
-		if g.Adopted != nil {
-			units = append(units, g.Adopted.Unit)
-		}
-	}
-	return units
-}
-
 // survey inspects the distribution's units periodically until ctx is canceled. It does nothing
 // without systemd.
 func (a *agent) survey(ctx context.Context) error {

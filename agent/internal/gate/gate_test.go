@@ -1,4 +1,4 @@
-package agent
+package gate
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const (
 
 // gateRig wraps a gate whose check blocks until the test supplies a result.
 type gateRig struct {
-	gate  *preflightGate
+	gate  *Gate
 	ends  chan preflight.Document
 	woken chan struct{}
 	now   time.Time
@@ -28,9 +28,9 @@ type gateRig struct {
 
 func newGateRig(t *testing.T) *gateRig {
 	r := &gateRig{ends: make(chan preflight.Document), woken: make(chan struct{}, 1), now: time.Unix(1e9, 0)}
-	r.gate = &preflightGate{
-		now: func() time.Time { return r.now }, wake: func() { r.woken <- struct{}{} },
-		check: func(ctx context.Context, _ fleet.Goal) preflight.Document {
+	r.gate = &Gate{
+		Now: func() time.Time { return r.now }, Wake: func() { r.woken <- struct{}{} },
+		Check: func(ctx context.Context, _ fleet.Goal) preflight.Document {
 			select {
 			case d := <-r.ends:
 				return d
@@ -39,7 +39,7 @@ func newGateRig(t *testing.T) *gateRig {
 			}
 		},
 	}
-	t.Cleanup(r.gate.close)
+	t.Cleanup(r.gate.Close)
 	return r
 }
 
@@ -51,7 +51,7 @@ func (r *gateRig) pass(ctx context.Context, epoch uint64) (through, reason strin
 	out := converge.Outcome{Reasons: map[fleet.InstanceID]string{}, Codes: map[fleet.InstanceID]fleet.Code{}, Steps: []converge.Step{
 		{Kind: converge.Install, Instance: newOne}, {Kind: converge.StartRedis, Instance: oldOne},
 	}}
-	_, report = r.gate.blockNew(ctx, fleet.Goal{Epoch: epoch}, facts, &out)
+	_, report = r.gate.BlockNew(ctx, fleet.Goal{Epoch: epoch}, facts, &out)
 	r.code = out.Codes[newOne]
 	for _, s := range out.Steps {
 		through += " " + string(s.Instance)
@@ -106,12 +106,12 @@ func TestGate(t *testing.T) {
 
 // TestNoGate checks that a nil gate, used without systemd, blocks nothing.
 func TestNoGate(t *testing.T) {
-	var none *preflightGate
+	var none *Gate
 	out := converge.Outcome{Steps: []converge.Step{{Kind: converge.Install, Instance: newOne}}}
-	if _, report := none.blockNew(t.Context(), fleet.Goal{}, converge.Facts{}, &out); report || len(out.Steps) != 1 {
+	if _, report := none.BlockNew(t.Context(), fleet.Goal{}, converge.Facts{}, &out); report || len(out.Steps) != 1 {
 		t.Errorf("%d steps are left, tell %v", len(out.Steps), report)
 	}
-	none.close()
+	none.Close()
 }
 
 func TestOnlyAFailedPreflightHasACode(t *testing.T) {

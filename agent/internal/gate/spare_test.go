@@ -1,4 +1,4 @@
-package agent
+package gate
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ func TestCheckAsSpare(t *testing.T) {
 	r, goal := newGateRig(t), fleet.Goal{SpareChecks: []fleet.SpareCheck{{Node: "n3"}}}
 	expect := func(when string, goal fleet.Goal, want string) {
 		t.Helper()
-		if got := fmt.Sprint(r.gate.checkAsSpare(t.Context(), goal)); got != want {
+		if got := fmt.Sprint(r.gate.CheckAsSpare(t.Context(), goal)); got != want {
 			t.Errorf("%s: got %s, want %s", when, got, want)
 		}
 	}

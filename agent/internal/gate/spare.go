@@ -1,4 +1,4 @@
-package agent
+package gate
 
 import (
 	"context"
@@ -21,9 +21,9 @@ type spareChecks struct {
 	running chan map[string]string
 }
 
-// checkAsSpare runs the gate's check for the instances of dead nodes in the background, and returns the latest results.
+// CheckAsSpare runs the gate's check for the instances of dead nodes in the background, and returns the latest results.
 // Without a gate, all instances pass.
-func (g *preflightGate) checkAsSpare(ctx context.Context, goal fleet.Goal) (results map[string]string) {
+func (g *Gate) CheckAsSpare(ctx context.Context, goal fleet.Goal) (results map[string]string) {
 	var nodes []string
 	for _, c := range goal.SpareChecks {
 		nodes = append(nodes, c.Node)
@@ -37,18 +37,18 @@ func (g *preflightGate) checkAsSpare(ctx context.Context, goal fleet.Goal) (resu
 	}
 	select {
 	case s.results = <-s.running:
-		s.running, s.dueAt = nil, g.now().Add(spareCheckInterval)
+		s.running, s.dueAt = nil, g.Now().Add(spareCheckInterval)
 	default:
 	}
-	if len(nodes) > 0 && s.running == nil && !g.now().Before(s.dueAt) {
+	if len(nodes) > 0 && s.running == nil && !g.Now().Before(s.dueAt) {
 		done := make(chan map[string]string, 1)
 		s.running = done
 		g.work.Go(func() {
 			done <- resultsOf(goal.SpareChecks, func(c fleet.SpareCheck) string {
-				failed, _ := preflightErrors(g.check(ctx, fleet.Goal{Node: c.Node, Epoch: goal.Epoch, Instances: c.Instances}))
+				failed, _ := preflightErrors(g.Check(ctx, fleet.Goal{Node: c.Node, Epoch: goal.Epoch, Instances: c.Instances}))
 				return failed
 			})
-			g.wake()
+			g.Wake()
 		})
 	}
 	return s.results

@@ -1,4 +1,5 @@
-package agent
+// Package gate runs the preflight checks in the background: before a new instance is installed, and on a spare node.
+package gate
 
 import (
 	"context"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -18,13 +18,14 @@ import (
 // automatically.
 const preflightRetry = 5 * time.Second
 
-// preflightGate blocks new instances until preflight passes, once per goal that adds any. It never blocks a
+// Gate blocks new instances until preflight passes, once per goal that adds any. It never blocks a
 // previously started instance (promise fail-static). The main loop owns it; only the check runs in
-// the background.
-type preflightGate struct {
-	check func(ctx context.Context, goal fleet.Goal) preflight.Document
-	wake  func()
-	now   func() time.Time
+// the background. A nil Gate blocks nothing.
+type Gate struct {
+	Check func(ctx context.Context, goal fleet.Goal) preflight.Document
+	// Wake is called when a check has ended.
+	Wake func()
+	Now  func() time.Time
 
 	// epoch identifies the goal that passed refers to.
 	epoch  uint64
@@ -45,41 +46,10 @@ type preflightResult struct {
 	document preflight.Document
 }
 
-// newGate returns the agent's gate, or nil if the platform requires no preflight.
-func (a *agent) newGate() *preflightGate {
-	if !a.platform.RequiresPreflight() {
-		return nil
-	}
-	g := &preflightGate{now: a.now, wake: a.updates.wakeUp, check: a.outside.Preflight}
-	if g.check == nil {
-		g.check = a.preflight
-	}
-	return g
-}
-
-func (a *agent) preflight(ctx context.Context, goal fleet.Goal) preflight.Document {
-	a.unmanaged.probing.Lock()
-	defer a.unmanaged.probing.Unlock()
-	a.clearDistro(ctx, goal)
-	return preflight.Run(ctx, preflight.ForAgent(ctx, a.cfg, goal, a.client), a.cfg.PreflightIgnore)
-}
-
-// clearDistro takes the distribution's unused units out of service (hazard E2). Preflight reports
-// those in use.
-func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
-	err := distro.Clear(ctx, a.effects, adoptedUnits(&goal), func(what string) {
-		a.log.Warn(what)
-		a.pub.RecordEvent(fleet.Event{What: "on " + a.cfg.Node + " " + what, Why: "at its next start it would take a port that a redfleet instance needs"})
-	})
-	if err != nil {
-		a.log.WithError(err).Warn("cannot check or disable the distribution's Redis")
-	}
-}
-
-// blockNew removes the steps of new instances from out until preflight passes, and returns the reason.
+// BlockNew removes the steps of new instances from out until preflight passes, and returns the reason.
 // To limit events, changed is true only if the set of failed checks changed; their details may differ
 // on every run.
-func (g *preflightGate) blockNew(
+func (g *Gate) BlockNew(
 	ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome,
 ) (reason string, changed bool) {
 	if g == nil {
@@ -125,33 +95,33 @@ func newInstances(facts converge.Facts, steps []converge.Step) map[fleet.Instanc
 }
 
 // collectResult collects the result of a finished check, if any.
-func (g *preflightGate) collectResult() {
+func (g *Gate) collectResult() {
 	select {
 	case v := <-g.running:
 		g.running = nil
 		g.reason, g.names = preflightFailure(v.document)
 		if v.epoch == g.epoch {
-			g.passed, g.retryAt = v.document.OK, g.now().Add(preflightRetry)
+			g.passed, g.retryAt = v.document.OK, g.Now().Add(preflightRetry)
 		}
 	default:
 	}
 }
 
 // start starts a check if one is due and none is running.
-func (g *preflightGate) start(ctx context.Context, goal fleet.Goal) {
-	if g.running != nil || g.now().Before(g.retryAt) {
+func (g *Gate) start(ctx context.Context, goal fleet.Goal) {
+	if g.running != nil || g.Now().Before(g.retryAt) {
 		return
 	}
 	done := make(chan preflightResult, 1)
 	g.running = done
 	g.work.Go(func() {
-		done <- preflightResult{goal.Epoch, g.check(ctx, goal)}
-		g.wake()
+		done <- preflightResult{goal.Epoch, g.Check(ctx, goal)}
+		g.Wake()
 	})
 }
 
-// close waits for a running check, whose context must be canceled.
-func (g *preflightGate) close() {
+// Close waits for a running check, whose context must be canceled.
+func (g *Gate) Close() {
 	if g != nil {
 		g.work.Wait()
 	}
