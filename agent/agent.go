@@ -45,7 +45,6 @@ type agent struct {
 	observer   *observe.Observer
 	pub        *publish.Publisher
 	updates    *goalUpdates
-	unmanaged  *unmanagedInstances
 	subscriber *sentinelSubscriber
 	claims     *claims
 	binaries   deletedBinaries
@@ -105,7 +104,7 @@ func Run(ctx context.Context, o Options) error {
 	group.Go(func() error { return a.pub.Run(ctx) })
 	group.Go(func() error { return a.watchGoal(ctx) })
 	group.Go(func() error { return a.loop(ctx) })
-	group.Go(func() error { return a.survey(ctx) })
+	group.Go(func() error { return a.unmanaged.Run(ctx) })
 	if !a.outside.NoSampling {
 		group.Go(func() error { return a.monitoring.SampleMasters(ctx) })
 	}
@@ -125,7 +124,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping, version: o.Version,
 		},
-		updates: newGoalUpdates(), unmanaged: &unmanagedInstances{},
+		updates:    newGoalUpdates(),
 		subscriber: newSentinelSubscriber(o.Config.Node),
 	}
 	a.claims = newClaims(a.updates.wakeUp)

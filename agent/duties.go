@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/progress"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/agent/internal/settings"
+	"github.com/redfleet/redfleet/agent/internal/unmanaged"
 	"github.com/redfleet/redfleet/agent/internal/users"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
@@ -34,6 +35,7 @@ type duties struct {
 	roleChecks   endpoints.RoleChecks
 	probes       endpoints.Probes
 	gate         *gate.Gate
+	unmanaged    unmanaged.Survey
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -67,6 +69,10 @@ func (a *agent) setUpDuties() {
 	a.roleChecks = endpoints.RoleChecks{Config: a.cfg, MetricsURL: a.monitoring.MetricsURL(), Replaced: a.replacedAsMaster}
 	a.probes = endpoints.Probes{InSyncSetHas: a.inSyncSetHas, Now: a.now}
 	a.gate = a.newGate()
+	a.unmanaged = unmanaged.Survey{
+		Config: a.cfg, Key: a.key, Units: a.outside.Units, Network: a.applier.Network, FindEngine: a.engines.FindByName,
+		Log: a.log, Wake: a.updates.wakeUp,
+	}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

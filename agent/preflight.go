@@ -23,8 +23,8 @@ func (a *agent) newGate() *gate.Gate {
 }
 
 func (a *agent) preflight(ctx context.Context, goal fleet.Goal) preflight.Document {
-	a.unmanaged.probing.Lock()
-	defer a.unmanaged.probing.Unlock()
+	resume := a.unmanaged.Pause()
+	defer resume()
 	a.clearDistro(ctx, goal)
 	return preflight.Run(ctx, preflight.ForAgent(ctx, a.cfg, goal, a.client), a.cfg.PreflightIgnore)
 }

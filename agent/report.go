@@ -54,7 +54,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	}
 	a.notify.Status(report.StatusLine(r, len(assigned)))
 	r.Instances = append(r.Instances, report.Leftovers(a.cfg.DataDir, a.cfg.Address, assigned)...)
-	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.notAdopted(a.goal), true
+	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.NotAdopted(a.goal), true
 	r.KnowsDefaultUser = true
 	a.monitoring.Update(a.goal, seen)
 	a.probes.Update(a.goal, seen)
