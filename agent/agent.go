@@ -41,13 +41,12 @@ type agent struct {
 	environment
 	duties
 
-	applier    *apply.Applier
-	observer   *observe.Observer
-	pub        *publish.Publisher
-	updates    *goalUpdates
-	subscriber *sentinelSubscriber
-	claims     *claims
-	binaries   deletedBinaries
+	applier  *apply.Applier
+	observer *observe.Observer
+	pub      *publish.Publisher
+	updates  *goalUpdates
+	claims   *claims
+	binaries deletedBinaries
 
 	// spareResults is fleet.Report.SpareChecks.
 	spareResults map[string]string
@@ -124,8 +123,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping, version: o.Version,
 		},
-		updates:    newGoalUpdates(),
-		subscriber: newSentinelSubscriber(o.Config.Node),
+		updates: newGoalUpdates(),
 	}
 	a.claims = newClaims(a.updates.wakeUp)
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
@@ -258,7 +256,7 @@ func (a *agent) handleConsulError(what string, err error) {
 func (a *agent) close() {
 	a.gate.Close()
 	a.claims.close()
-	a.subscriber.work.Wait()
+	a.trace.Wait()
 	a.observer.Close()
 	a.monitoring.Disconnect()
 	if err := a.units.Close(); err != nil {

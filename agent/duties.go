@@ -15,8 +15,10 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/progress"
 	"github.com/redfleet/redfleet/agent/internal/secrets"
 	"github.com/redfleet/redfleet/agent/internal/settings"
+	"github.com/redfleet/redfleet/agent/internal/trace"
 	"github.com/redfleet/redfleet/agent/internal/unmanaged"
 	"github.com/redfleet/redfleet/agent/internal/users"
+	"github.com/redfleet/redfleet/agent/witness"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
@@ -36,6 +38,7 @@ type duties struct {
 	probes       endpoints.Probes
 	gate         *gate.Gate
 	unmanaged    unmanaged.Survey
+	trace        trace.Recorder
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -72,6 +75,9 @@ func (a *agent) setUpDuties() {
 	a.unmanaged = unmanaged.Survey{
 		Config: a.cfg, Key: a.key, Units: a.outside.Units, Network: a.applier.Network, FindEngine: a.engines.FindByName,
 		Log: a.log, Wake: a.updates.wakeUp,
+	}
+	a.trace = trace.Recorder{
+		Observer: a.observer, Log: a.log, Now: a.now, Publish: a.pub.RecordTrace, Wake: a.updates.wakeUp, Buffer: witness.New(a.cfg.Node),
 	}
 }
 

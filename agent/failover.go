@@ -250,7 +250,7 @@ func (a *failoverAttempt) sendFailover(ctx context.Context, d evidence.Decision)
 	case redis.Refused(err), errors.Is(err, roles.ErrRefused):
 		return &declinedError{"refused", err.Error()}
 	}
-	a.a.traceAction(a.g, asked)
+	a.a.trace.Action(a.g, asked)
 	why := d.Reason
 	if err != nil {
 		why += "; its reply was lost: " + err.Error()

@@ -149,7 +149,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	a.handleClaims(ctx, seen)
-	a.publishTrace()
+	a.trace.Flush(a.goal)
 	a.publish(seen, outcome)
 	a.demoteReplacedMasters(ctx, seen) // queries the whole group, which must not delay the Consul tag
 	if a.promotionImminent(seen) {
@@ -220,7 +220,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		a.checkDirectory(g, &s)
 		a.enforceClosure(ctx, g, password, &s)
 		a.monitoring.Record(g, s.Info)
-		a.traceObservation(ctx, g, password, began, s)
+		a.trace.Observe(ctx, g, password, began, s)
 		a.persistObservation(ctx, g, &s)
 		a.progress.Track(ctx, g, password, &s)
 		a.persistSite(ctx, g, &s)

@@ -49,7 +49,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 		case before == "", g.Cluster != nil && seen[g.ID].Facts.Detached(): // a site switch is not a failover
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			member, shard := g.Cluster.Own()
-			e := fleet.Move{From: a.tracedMaster(g), To: member.Name(), Shard: shard.Number, ReplID: info.ReplID}.Event(g.Group,
+			e := fleet.Move{From: a.trace.LastMaster(g), To: member.Name(), Shard: shard.Number, ReplID: info.ReplID}.Event(g.Group,
 				"Redis Cluster promoted a replica")
 			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil

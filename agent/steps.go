@@ -58,7 +58,7 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	case converge.Promote:
 		a.observer.RecordTakeoverRequest(s.Instance)
 		if err == nil && !s.Again && g.Cluster != nil {
-			a.traceAction(g, witness.TakeoverRequested(&g, s.Master, began))
+			a.trace.Action(g, witness.TakeoverRequested(&g, s.Master, began))
 		}
 	case converge.Elect:
 		a.observer.RecordTakeoverRequest(s.Instance)
