@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/agent/internal/binaries"
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/instance"
 	"github.com/redfleet/redfleet/agent/internal/platform"
@@ -46,7 +47,6 @@ type agent struct {
 	pub      *publish.Publisher
 	updates  *goalUpdates
 	claims   *claims
-	binaries deletedBinaries
 
 	// spareResults is fleet.Report.SpareChecks.
 	spareResults map[string]string
@@ -107,7 +107,9 @@ func Run(ctx context.Context, o Options) error {
 	if !a.outside.NoSampling {
 		group.Go(func() error { return a.monitoring.SampleMasters(ctx) })
 	}
-	group.Go(func() error { return a.binaries.watch(ctx, a.units) })
+	if daemons, ok := a.units.(binaries.Inspector); ok {
+		group.Go(func() error { return a.binaries.Watch(ctx, daemons) })
+	}
 	group.Go(func() error { return a.wakeOnStop(ctx) })
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/redfleet/redfleet/agent/internal/binaries"
 	"github.com/redfleet/redfleet/agent/internal/certificates"
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/engines"
@@ -39,6 +40,7 @@ type duties struct {
 	gate         *gate.Gate
 	unmanaged    unmanaged.Survey
 	trace        trace.Recorder
+	binaries     binaries.Deleted
 }
 
 // setUpDuties connects the duties with their dependencies.

@@ -40,7 +40,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	r.Keys, r.OwnKey = a.key.Origins(), a.key.Node() != ""
 	r.KnowsModules = true
 	a.engines.AddTo(&r)
-	r.DeletedBinary, r.KnowsSecureSite = a.binaries.units(), true
+	r.DeletedBinary, r.KnowsSecureSite = a.binaries.Units(), true
 	r.KnowsStats, r.HTTPSIssuer = true, a.monitoring.HTTPSIssuer()
 	r.KnowsSynchronous, r.KnowsFaultResponses = true, true
 	r.KnowsSpareChecks, r.SpareChecks = true, a.spareResults
