@@ -46,7 +46,6 @@ type agent struct {
 	observer *observe.Observer
 	pub      *publish.Publisher
 	updates  *goalUpdates
-	claims   *claims
 
 	// spareResults is fleet.Report.SpareChecks.
 	spareResults map[string]string
@@ -57,6 +56,8 @@ type agent struct {
 	instances instance.Map[instanceState]
 	// owners holds each instance's roles.Owner, as of the last pass. It is shared.
 	owners sync.Map
+	// background counts the tasks that run beside the main loop. It is shared.
+	background sync.WaitGroup
 	// purged lists the purge operations already executed.
 	purged []string
 	// lastStepAt is when a step was last executed.
@@ -127,7 +128,6 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 		},
 		updates: newGoalUpdates(),
 	}
-	a.claims = newClaims(a.updates.wakeUp)
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -257,7 +257,8 @@ func (a *agent) handleConsulError(what string, err error) {
 
 func (a *agent) close() {
 	a.gate.Close()
-	a.claims.close()
+	a.claims.Close()
+	a.background.Wait()
 	a.trace.Wait()
 	a.observer.Close()
 	a.monitoring.Disconnect()

@@ -47,7 +47,7 @@ func (a *failoverAttempt) announcePromotion(ctx context.Context) {
 		return
 	}
 	asked := switchover.Asked{Old: a.g.Addr, Of: of, Relay: a.lost != ""}
-	a.a.claims.work.Go(func() {
+	a.a.background.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()
 		g := openGroup(a.via, a.g, a.password)

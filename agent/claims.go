@@ -2,14 +2,11 @@ package agent
 
 import (
 	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
@@ -25,88 +22,6 @@ const (
 	// yet. The sentinel running the failover sees the promotion within a second.
 	claimTrustFor = 10 * time.Second
 )
-
-// claims caches the groups' failover claims from Consul. It is safe for concurrent use.
-type claims struct {
-	wake func()
-
-	mu   sync.Mutex
-	seen map[string]consul.Entry
-	// stop cancels each group's watch.
-	stop map[string]context.CancelFunc
-	work sync.WaitGroup
-}
-
-func newClaims(wake func()) *claims {
-	return &claims{wake: wake, seen: map[string]consul.Entry{}, stop: map[string]context.CancelFunc{}}
-}
-
-// watchGroups watches the claims of groups and stops all other watches.
-func (c *claims) watchGroups(ctx context.Context, client *consul.Client, keys fleet.Keys, groups []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for group, stop := range c.stop {
-		if !slices.Contains(groups, group) {
-			stop()
-			delete(c.stop, group)
-			delete(c.seen, group)
-		}
-	}
-	for _, group := range groups {
-		if c.stop[group] != nil {
-			continue
-		}
-		ctx, cancel := context.WithCancel(ctx)
-		c.stop[group] = cancel
-		c.work.Go(func() {
-			_ = client.WatchKey(ctx, keys.Claim(group), func(e consul.Entry, _ bool) { c.set(group, e) })
-		})
-	}
-}
-
-func (c *claims) set(group string, e consul.Entry) {
-	c.mu.Lock()
-	if c.stop[group] != nil {
-		c.seen[group] = e
-	}
-	c.mu.Unlock()
-	if e.Session != "" {
-		c.wake()
-	}
-}
-
-// active returns the group's claim and its entry, and whether a session holds it.
-func (c *claims) active(g fleet.InstanceGoal) (fleet.Claim, consul.Entry, bool) {
-	c.mu.Lock()
-	e := c.seen[g.Group]
-	c.mu.Unlock()
-	if e.Session == "" {
-		return fleet.Claim{}, e, false
-	}
-	claim, err := records.Decode[fleet.Claim](e.Key, e.Value)
-	return claim, e, err == nil && claim.GroupID == g.GroupID
-}
-
-// close stops the watches.
-func (c *claims) close() {
-	c.mu.Lock()
-	for _, stop := range c.stop {
-		stop()
-	}
-	c.mu.Unlock()
-	c.work.Wait()
-}
-
-// watchedGroups returns the groups whose claims the node watches: Sentinel groups past bootstrap.
-func watchedGroups(goal fleet.Goal) []string {
-	var groups []string
-	for _, g := range goal.Instances {
-		if g.Monitor != nil && g.Seed == nil && !slices.Contains(groups, g.Group) {
-			groups = append(groups, g.Group)
-		}
-	}
-	return groups
-}
 
 // claimState tracks how a failover claim affects a local server.
 type claimState struct {
@@ -126,13 +41,13 @@ type claimState struct {
 // handleClaims handles other agents' claims on the node's groups, and releases this agent's claims
 // once they are obsolete.
 func (a *agent) handleClaims(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
-	a.claims.watchGroups(ctx, a.client, a.keys, watchedGroups(*a.goal))
+	a.claims.Watch(ctx, *a.goal)
 	for _, g := range a.goal.Instances {
 		if g.Kind != fleet.KindRedis || g.Monitor == nil {
 			continue
 		}
 		s := seen[g.ID]
-		claim, entry, held := a.claims.active(g)
+		claim, entry, held := a.claims.Active(g)
 		if held && claim.Node != a.cfg.Node {
 			a.handleClaim(g, s, claim)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/internal/binaries"
 	"github.com/redfleet/redfleet/agent/internal/certificates"
+	"github.com/redfleet/redfleet/agent/internal/claims"
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/events"
@@ -41,6 +42,7 @@ type duties struct {
 	unmanaged    unmanaged.Survey
 	trace        trace.Recorder
 	binaries     binaries.Deleted
+	claims       claims.Cache
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -81,6 +83,7 @@ func (a *agent) setUpDuties() {
 	a.trace = trace.Recorder{
 		Observer: a.observer, Log: a.log, Now: a.now, Publish: a.pub.RecordTrace, Wake: a.updates.wakeUp, Buffer: witness.New(a.cfg.Node),
 	}
+	a.claims = claims.Cache{Consul: a.client, Keys: a.keys, Wake: a.updates.wakeUp}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

@@ -97,8 +97,8 @@ func (a *failoverAttempt) run(ctx context.Context, seen evidence.Case) error {
 		return errors.Join(err, a.clearMarker(ctx))
 	}
 	if a.term.shuttingDown {
-		a.a.claims.work.Go(func() { _ = a.acquireClaim(ctx) }) // only to notify the other agents
-		a.a.claims.work.Go(func() { a.keepWritesPaused(ctx) })
+		a.a.background.Go(func() { _ = a.acquireClaim(ctx) }) // only to notify the other agents
+		a.a.background.Go(func() { a.keepWritesPaused(ctx) })
 	}
 	a.announcePromotion(ctx)
 	return nil

@@ -31,7 +31,7 @@ type heartbeatReply struct {
 func (w *lossWatch) sendHeartbeats(ctx context.Context) {
 	lapsed := make(chan time.Time, 1)
 	defer close(lapsed)
-	w.a.claims.work.Go(func() { // a busy server must not delay the heartbeats
+	w.a.background.Go(func() { // a busy server must not delay the heartbeats
 		failed := time.Time{}
 		for limit := range lapsed {
 			if err := w.pauseWrites(ctx, limit, lapsed); err != nil && ctx.Err() == nil && !limit.Equal(failed) {

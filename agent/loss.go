@@ -63,9 +63,9 @@ func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]obse
 		w.access.Store(access)
 		in.loss = w
 		if g.Kind == fleet.KindRedis {
-			a.claims.work.Go(func() { w.sendHeartbeats(ctx) })
+			a.background.Go(func() { w.sendHeartbeats(ctx) })
 		} else {
-			a.claims.work.Go(func() { w.watchHeartbeats(ctx) })
+			a.background.Go(func() { w.watchHeartbeats(ctx) })
 		}
 	}
 }

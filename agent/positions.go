@@ -51,7 +51,7 @@ func (a *agent) trackPositions(ctx context.Context, seen map[fleet.InstanceID]ob
 			ctx, stop := context.WithCancel(ctx)
 			in.tracker = &tracker{t, stop}
 			t.Update(input)
-			a.claims.work.Go(func() { t.Run(ctx) })
+			a.background.Go(func() { t.Run(ctx) })
 		case in.tracker != nil:
 			in.tracker.stop()
 			in.tracker = nil

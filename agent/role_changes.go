@@ -68,7 +68,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, info *redis.Info, countedOut bool) {
 	e, uptime := fleet.Move{From: from.Node, To: a.cfg.Node, ReplID: info.ReplID}.Event(g.Group, ""), info.Uptime
 	e.At = a.now()
-	claim, _, held := a.claims.active(g)
+	claim, _, held := a.claims.Active(g)
 	if held && claim.Master == from.Addr {
 		e.Why = fmt.Sprintf("%s on %s exited, and its agent requested a failover from the sentinel on %s", g.ID, from.Node, claim.Sentinel)
 		a.pub.RecordEvent(e)
@@ -77,7 +77,7 @@ func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from f
 	password, err := a.secrets.Password(ctx, g)
 	assumeDown := countedOut || err != nil // the old master cannot be queried without the password
 	via := a.observer.Via(g)
-	a.claims.work.Go(func() {
+	a.background.Go(func() {
 		switch command, pending := a.awaitSwitchover(ctx, e); {
 		case command != "":
 			e.Why = command

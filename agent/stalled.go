@@ -45,7 +45,7 @@ func (a *agent) watchStalledFailovers(ctx context.Context, seen map[fleet.Instan
 			continue
 		}
 		via := a.observer.Via(g)
-		a.claims.work.Go(func() {
+		a.background.Go(func() {
 			defer running.Store(false)
 			w := stallWatch{a: a, g: g, group: openGroup(via, g, password), own: via.Sentinel(g.Addr, g.SentinelPassword(password.Reveal()))}
 			defer w.group.Close()

@@ -104,6 +104,6 @@ func (a *agent) startMember(ctx context.Context, input member.Input) *inSyncMemb
 	}
 	m.Update(input)
 	ctx, stop := context.WithCancel(ctx)
-	a.claims.work.Go(func() { m.Run(ctx) })
+	a.background.Go(func() { m.Run(ctx) })
 	return &inSyncMember{Member: m, stop: stop}
 }
