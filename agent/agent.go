@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/agent/directives"
 	"github.com/redfleet/redfleet/agent/internal/binaries"
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
+	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/agent/internal/instance"
 	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -45,7 +46,6 @@ type agent struct {
 	applier  *apply.Applier
 	observer *observe.Observer
 	pub      *publish.Publisher
-	updates  *goalUpdates
 
 	// spareResults is fleet.Report.SpareChecks.
 	spareResults map[string]string
@@ -56,6 +56,8 @@ type agent struct {
 	instances instance.Map[instanceState]
 	// owners holds each instance's roles.Owner, as of the last pass. It is shared.
 	owners sync.Map
+	// wake triggers a pass. It is shared.
+	wake chan struct{}
 	// background counts the tasks that run beside the main loop. It is shared.
 	background sync.WaitGroup
 	// purged lists the purge operations already executed.
@@ -96,13 +98,13 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	a.probes.Handle(server.Mux)
-	server.Mux.Handle(wakeRoute, &wakeHandler{updates: a.updates, restart: a.client.RestartWatches, now: a.now, log: a.log})
+	server.Mux.Handle(goals.WakeRoute, &goals.WakeHandler{Latest: a.goals.Latest, Restart: a.client.RestartWatches, Now: a.now, Log: a.log})
 	a.monitoring.Handle(server.Mux)
 	server.Mux.Handle("POST /directives/", directives.HandlerAt(a.key, a.cfg.EnginePaths()))
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.Serve(ctx) })
 	group.Go(func() error { return a.pub.Run(ctx) })
-	group.Go(func() error { return a.watchGoal(ctx) })
+	group.Go(func() error { return a.goals.Run(ctx) })
 	group.Go(func() error { return a.loop(ctx) })
 	group.Go(func() error { return a.unmanaged.Run(ctx) })
 	if !a.outside.NoSampling {
@@ -126,7 +128,7 @@ func newAgent(ctx context.Context, o Options) (*agent, error) {
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 			platform: host, outside: o.Outside.withDefaults(host), stopping: o.Stopping, version: o.Version,
 		},
-		updates: newGoalUpdates(),
+		wake: make(chan struct{}, 1),
 	}
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
@@ -238,6 +240,14 @@ func (a *agent) loadState(ctx context.Context) error {
 		a.goal = &goal
 	}
 	return nil
+}
+
+// handleGoalAnswer records that Consul has answered the goal watch.
+func (a *agent) handleGoalAnswer(found bool) {
+	a.monitoring.SetConsulUp(true)
+	if !found {
+		a.pub.Recheck() // Consul may have lost its state, including the session (K5)
+	}
 }
 
 // handleConsulError logs the failure or recovery of a watch. After a recovery it rechecks the node's

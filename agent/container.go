@@ -42,7 +42,7 @@ func (u stoppingUnits) Status(ctx context.Context, name fleet.InstanceID) (fleet
 func (a *agent) wakeOnStop(ctx context.Context) error {
 	select {
 	case <-a.stopping:
-		a.updates.wakeUp()
+		a.wakeUp()
 	case <-ctx.Done():
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/events"
 	"github.com/redfleet/redfleet/agent/internal/gate"
+	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/agent/internal/logs"
 	"github.com/redfleet/redfleet/agent/internal/monitoring"
 	"github.com/redfleet/redfleet/agent/internal/progress"
@@ -43,17 +44,18 @@ type duties struct {
 	trace        trace.Recorder
 	binaries     binaries.Deleted
 	claims       claims.Cache
+	goals        goals.Watch
 }
 
 // setUpDuties connects the duties with their dependencies.
 func (a *agent) setUpDuties() {
 	a.secrets = secrets.Cache{
 		Key: a.key, Store: a.store, Consul: a.client, Keys: a.keys, Effects: a.effects, Log: a.log, Now: a.now,
-		ConsulAnswers: func() bool { return a.updates.get().goal.present },
+		ConsulAnswers: func() bool { return a.goals.Latest().Goal.Present },
 	}
 	a.engines = engines.Inventory{
 		Config: a.cfg, Applier: a.applier, Find: a.outside.FindEngine, Download: a.platform.DownloadEngine, Effects: a.effects,
-		Log: a.log, Now: a.now, Report: a.pub.RecordEvent, Alive: a.notify.Alive, Changed: a.settings.ResetExpected, Wake: a.updates.wakeUp,
+		Log: a.log, Now: a.now, Report: a.pub.RecordEvent, Alive: a.notify.Alive, Changed: a.settings.ResetExpected, Wake: a.wakeUp,
 	}
 	a.logs = logs.Reader{
 		Node: a.cfg.Node, Read: a.readLog, Secrets: &a.secrets, UpdateMemory: a.updateMemory, Now: a.now, Report: a.pub.RecordEvent,
@@ -78,12 +80,13 @@ func (a *agent) setUpDuties() {
 	a.gate = a.newGate()
 	a.unmanaged = unmanaged.Survey{
 		Config: a.cfg, Key: a.key, Units: a.outside.Units, Network: a.applier.Network, FindEngine: a.engines.FindByName,
-		Log: a.log, Wake: a.updates.wakeUp,
+		Log: a.log, Wake: a.wakeUp,
 	}
 	a.trace = trace.Recorder{
-		Observer: a.observer, Log: a.log, Now: a.now, Publish: a.pub.RecordTrace, Wake: a.updates.wakeUp, Buffer: witness.New(a.cfg.Node),
+		Observer: a.observer, Log: a.log, Now: a.now, Publish: a.pub.RecordTrace, Wake: a.wakeUp, Buffer: witness.New(a.cfg.Node),
 	}
-	a.claims = claims.Cache{Consul: a.client, Keys: a.keys, Wake: a.updates.wakeUp}
+	a.claims = claims.Cache{Consul: a.client, Keys: a.keys, Wake: a.wakeUp}
+	a.goals = goals.Watch{Node: a.cfg.Node, Consul: a.client, Keys: a.keys, Answered: a.handleGoalAnswer, Wake: a.wakeUp}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

@@ -2,105 +2,24 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"sync"
 
+	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/agent/state"
-	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
-
-// goalUpdate is the latest state of the goal and control watches.
-type goalUpdate struct {
-	goal    watchedRecord[fleet.Goal]
-	control watchedRecord[fleet.Control]
-	// controlGone is set only if Consul confirmed that the control record is missing, never for
-	// lack of a response (hazard K5).
-	controlGone bool
-	// goalRead is set once Consul has answered the goal query, even with no goal.
-	goalRead bool
-}
-
-// watchedRecord is a watched record, decoded once rather than on every pass.
-type watchedRecord[T any] struct {
-	// present is set if the key has a value. Watched keys are created empty.
-	present bool
-	record  T
-	index   uint64
-	err     error
-}
-
-func decodeWatched[T any](e consul.Entry) (t watchedRecord[T]) {
-	t.index = e.Index
-	t.present = len(e.Value) > 0
-	if t.present {
-		t.record, t.err = records.Decode[T](e.Key, e.Value)
-	}
-	return t
-}
-
-// committed reports whether the goal's plan is committed, so that the control record is irrelevant
-// until the next goal.
-func (u goalUpdate) committed() bool {
-	if u.control.err != nil || u.controlGone || u.control.record.FleetID == "" {
-		return false
-	}
-	return !u.goal.present || u.goal.err == nil && u.goal.record.FleetID == u.control.record.FleetID &&
-		u.goal.record.Epoch <= u.control.record.Committed
-}
-
-// goalMayBeLost reports whether the control record commits the goal although it was written neither with nor after
-// it. Consul was then restored in between, and the goal's watch waits for an index that no longer exists (hazard K4).
-func (u goalUpdate) goalMayBeLost() bool {
-	together := u.control.index == u.goal.index && u.control.record.Committed == u.goal.record.Epoch
-	return u.goal.present && u.committed() && u.control.index <= u.goal.index && !together
-}
-
-// watchGoal feeds a.offers from blocking queries on the goal and the control record. The latter
-// changes with every plan for any node, so it is watched only until the goal is committed.
-func (a *agent) watchGoal(ctx context.Context) error {
-	done, changed := make(chan error, 2), make(chan struct{}, 1)
-	go func() {
-		done <- a.client.WatchKey(ctx, a.keys.Goal(a.cfg.Node), func(e consul.Entry, found bool) {
-			a.monitoring.SetConsulUp(true)
-			if !found {
-				a.pub.Recheck() // Consul may have lost its state, including the session (K5)
-			}
-			a.updates.set(func(o *goalUpdate) { o.goal, o.goalRead = decodeWatched[fleet.Goal](e), true })
-			wakeup.Send(changed)
-		})
-	}()
-	go func() {
-		var rechecked uint64 // a goal that was imported manually keeps looking lost
-		done <- a.client.FollowKey(ctx, a.keys.Control(), changed, func(e consul.Entry, found bool) (more bool) {
-			a.updates.set(func(o *goalUpdate) { o.control, o.controlGone = decodeWatched[fleet.Control](e), !found })
-			o := a.updates.get()
-			if o.goalMayBeLost() && rechecked != o.goal.index {
-				rechecked = o.goal.index
-				a.client.RestartWatches()
-			}
-			return !o.committed()
-		})
-	}()
-	err := <-done
-	return errors.Join(err, <-done)
-}
 
 // reviewGoal accepts the goal in Consul if it is valid and committed. Otherwise the previous goal
 // stays in effect, and the report explains any refusal.
-func (a *agent) reviewGoal(ctx context.Context) {
-	o := a.updates.get()
+func (a *agent) reviewGoal(ctx context.Context, o goals.Update) {
 	if a.diverged(o) {
 		a.rejectGoal(fleet.GoalDiverged)
 		a.problem.code = fleet.CodeGoalDiverged
 		return
 	}
-	if !o.goal.present || !o.control.present {
+	if !o.Goal.Present || !o.Control.Present {
 		// An emptied Consul looks like a restored one until the control record is found missing too.
 		if a.problem.code == fleet.CodeGoalDiverged {
 			a.problem = message{}
@@ -108,15 +27,15 @@ func (a *agent) reviewGoal(ctx context.Context) {
 		return // not written yet, or Consul is empty: keep the last goal (K5)
 	}
 	switch {
-	case o.goal.err != nil:
-		a.rejectGoal(fmt.Sprintf("rejected the goal in Consul and kept the previous one: %v", o.goal.err))
+	case o.Goal.Err != nil:
+		a.rejectGoal(fmt.Sprintf("rejected the goal in Consul and kept the previous one: %v", o.Goal.Err))
 		return
-	case o.control.err != nil:
-		a.rejectGoal(fmt.Sprintf("rejected the control record in Consul: %v", o.control.err))
+	case o.Control.Err != nil:
+		a.rejectGoal(fmt.Sprintf("rejected the control record in Consul: %v", o.Control.Err))
 		return
 	}
-	goal := o.goal.record
-	verdict, reason := state.CheckGoal(a.cfg.Node, a.node, o.control.record, goal)
+	goal := o.Goal.Record
+	verdict, reason := state.CheckGoal(a.cfg.Node, a.node, o.Control.Record, goal)
 	if verdict == state.Take && a.losesSite(goal) {
 		verdict, reason = state.Refuse, "the goal lacks a group's site settings because the leading coordinator runs an older release; "+
 			"upgrade it; nothing was changed on this node"
@@ -208,29 +127,4 @@ func (a *agent) instanceGoal(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
 		}
 	}
 	return fleet.InstanceGoal{}, false
-}
-
-// goalUpdates holds the latest watch results and wakes the loop.
-type goalUpdates struct {
-	mu     sync.Mutex
-	latest goalUpdate
-	wake   chan struct{}
-}
-
-func newGoalUpdates() *goalUpdates { return &goalUpdates{wake: make(chan struct{}, 1)} }
-
-func (u *goalUpdates) set(change func(*goalUpdate)) {
-	u.mu.Lock()
-	change(&u.latest)
-	u.mu.Unlock()
-	u.wakeUp()
-}
-
-// wakeUp triggers a pass without blocking.
-func (u *goalUpdates) wakeUp() { wakeup.Send(u.wake) }
-
-func (u *goalUpdates) get() goalUpdate {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.latest
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/sirupsen/logrus"
 
+	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -53,7 +54,7 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	}
 	kept, want := goal(false, 0), goal(true, 1)
 	written := 0
-	a := &agent{updates: newGoalUpdates(), goal: &kept, node: state.Node{FleetID: "f", Epoch: 7}, environment: environment{
+	a := &agent{goal: &kept, node: state.Node{FleetID: "f", Epoch: 7}, environment: environment{
 		cfg: specfile.AgentConfig{Node: "n1"}, log: log, store: store,
 		effects: effect.New(func(context.Context, effect.Label, effect.Point) error { written++; return nil }),
 	}}
@@ -61,11 +62,10 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	errtest.Must(t, err)
 	control, err := records.Encode(fleet.Control{Format: fleet.Format, FleetID: "f", Committed: 7})
 	errtest.Must(t, err)
-	a.updates.set(func(o *goalUpdate) {
-		o.goal = decodeWatched[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
-		o.control = decodeWatched[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
-	})
-	a.reviewGoal(t.Context())
+	var o goals.Update
+	o.Goal = goals.Decode[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
+	o.Control = goals.Decode[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
+	a.reviewGoal(t.Context(), o)
 	onDisk, _, err := store.Goal()
 	if err != nil || a.problem != (message{}) {
 		t.Fatalf("%v, %s", err, a.problem)
@@ -76,7 +76,7 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 		}
 	}
 	written = 0
-	a.reviewGoal(t.Context())
+	a.reviewGoal(t.Context(), o)
 	if written > 0 {
 		t.Error("a goal that it follows is taken once more")
 	}

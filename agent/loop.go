@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/roles"
+	"github.com/redfleet/redfleet/internal/sys/wakeup"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -80,7 +81,7 @@ func (a *agent) loop(ctx context.Context) error {
 			a.notify.Stopping()
 			return nil
 		case <-timer.C:
-		case <-a.updates.wake:
+		case <-a.wake:
 		case <-a.units.Exits():
 		}
 		a.drainWakeUps() // one pass covers all pending wake-ups
@@ -97,11 +98,14 @@ func (a *agent) loop(ctx context.Context) error {
 	}
 }
 
+// wakeUp triggers a pass without blocking. It is safe for concurrent use.
+func (a *agent) wakeUp() { wakeup.Send(a.wake) }
+
 // drainWakeUps drains pending wake-ups.
 func (a *agent) drainWakeUps() {
 	for {
 		select {
-		case <-a.updates.wake:
+		case <-a.wake:
 		case _, open := <-a.units.Exits():
 			if !open {
 				return
@@ -115,7 +119,7 @@ func (a *agent) drainWakeUps() {
 // reconcile observes, plans, acts and reports once, and returns the delay until the next pass. An error
 // stops the agent, and is reserved for interruptions by tests.
 func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
-	a.reviewGoal(ctx)
+	a.reviewGoal(ctx, a.goals.Latest())
 	a.engines.Update(ctx, a.goal)
 	if a.goal == nil {
 		a.publish(nil, converge.Outcome{})

@@ -46,7 +46,7 @@ func (a *agent) trackPositions(ctx context.Context, seen map[fleet.InstanceID]ob
 			in.tracker.Update(input)
 		case wanted:
 			t := &positions.Tracker{DataDir: a.cfg.DataDir, Store: a.store, Effects: a.effects, Log: a.log.WithField("instance", id),
-				Disk: a.observer.Disk, Bar: a.bar, Demote: a.demote, Report: a.pub.RecordEvent, Changed: a.updates.wakeUp,
+				Disk: a.observer.Disk, Bar: a.bar, Demote: a.demote, Report: a.pub.RecordEvent, Changed: a.wakeUp,
 				Covered: a.isCovered}
 			ctx, stop := context.WithCancel(ctx)
 			in.tracker = &tracker{t, stop}
@@ -76,7 +76,7 @@ func (a *agent) trackerInput(id fleet.InstanceID, seen map[fleet.InstanceID]obse
 
 // bar makes a running replica ineligible for promotion. Trackers call it outside the main loop.
 func (a *agent) bar(ctx context.Context, g fleet.InstanceGoal, server *redis.Server) error {
-	defer a.updates.wakeUp()
+	defer a.wakeUp()
 	applier := apply.Applier{Store: a.store, Effects: a.effects}
 	step := converge.Step{Kind: converge.LowerPriority, Instance: g.ID, Elections: g.Cluster != nil}
 	return applier.Do(ctx, step, apply.Target{Goal: g, Redis: server})

@@ -15,7 +15,7 @@ func (a *agent) newGate() *gate.Gate {
 	if !a.platform.RequiresPreflight() {
 		return nil
 	}
-	g := &gate.Gate{Now: a.now, Wake: a.updates.wakeUp, Check: a.outside.Preflight}
+	g := &gate.Gate{Now: a.now, Wake: a.wakeUp, Check: a.outside.Preflight}
 	if g.Check == nil {
 		g.Check = a.preflight
 	}

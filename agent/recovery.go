@@ -3,24 +3,25 @@ package agent
 import (
 	"slices"
 
+	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // diverged reports whether Consul has this fleet's records, but no goal that descends from the node's.
-func (a *agent) diverged(o goalUpdate) bool {
-	if a.goal == nil || !o.goalRead || o.goal.err != nil || o.control.record.FleetID != a.goal.FleetID {
+func (a *agent) diverged(o goals.Update) bool {
+	if a.goal == nil || !o.GoalRead || o.Goal.Err != nil || o.Control.Record.FleetID != a.goal.FleetID {
 		return false
 	}
-	return o.goal.record.Omits(*a.goal)
+	return o.Goal.Record.Omits(*a.goal)
 }
 
 // recovery returns what the agent offers to a Consul that lacks the control record or the node's goal. It is nil
 // otherwise, also while Consul does not answer (hazard K5). A secret that cannot be read
 // from the disk is left out: another node of its group may have it.
 func (a *agent) recovery() *fleet.Recovery {
-	o := a.updates.get()
+	o := a.goals.Latest()
 	diverged := a.diverged(o)
-	if a.goal == nil || a.node.FleetID == "" || !o.controlGone && !diverged {
+	if a.goal == nil || a.node.FleetID == "" || !o.ControlGone && !diverged {
 		return nil
 	}
 	r := &fleet.Recovery{

@@ -100,7 +100,7 @@ func (a *agent) startMember(ctx context.Context, input member.Input) *inSyncMemb
 	g := &input.Goal
 	m := &member.Member{
 		Node: a.cfg.Node, Dir: apply.Dir(a.cfg.DataDir, g.ID), Key: a.keys.InSync(g.Group), Consul: a.client,
-		Effects: a.effects, Log: a.log.WithField("instance", g.ID), Report: a.pub.RecordEvent, Changed: a.updates.wakeUp,
+		Effects: a.effects, Log: a.log.WithField("instance", g.ID), Report: a.pub.RecordEvent, Changed: a.wakeUp,
 	}
 	m.Update(input)
 	ctx, stop := context.WithCancel(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -17,10 +18,11 @@ func TestWakeRestartsWatchesThatAreBehind(t *testing.T) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	var restarts, elapsed atomic.Int64
-	h := &wakeHandler{updates: newGoalUpdates(), restart: func() { restarts.Add(1) }, log: log,
-		now: func() time.Time { return time.Unix(0, elapsed.Load()) }}
+	var latest atomic.Pointer[goals.Update]
+	h := &goals.WakeHandler{Latest: func() goals.Update { return *latest.Load() }, Restart: func() { restarts.Add(1) }, Log: log,
+		Now: func() time.Time { return time.Unix(0, elapsed.Load()) }}
 	mux := http.NewServeMux()
-	mux.Handle(wakeRoute, h)
+	mux.Handle(goals.WakeRoute, h)
 	server := httptest.NewServer(mux)
 	defer server.Close()
 
@@ -33,14 +35,14 @@ func TestWakeRestartsWatchesThatAreBehind(t *testing.T) {
 		{"the goal has arrived", 0, 4, 4, 4, 0},
 		{"a later goal has arrived", 0, 5, 5, 4, 0},
 		{"the goal is missing", 0, 3, 3, 4, 1},
-		{"a repeated request", wakeInterval - 1, 3, 3, 4, 0},
+		{"a repeated request", goals.WakeInterval - 1, 3, 3, 4, 0},
 		{"the commit is missing", 1, 4, 3, 4, 1},
 	} {
 		elapsed.Add(int64(step.after))
-		h.updates.set(func(o *goalUpdate) {
-			o.goal.present, o.goal.record = true, fleet.Goal{FleetID: "f", Epoch: step.goal}
-			o.control.present, o.control.record = true, fleet.Control{FleetID: "f", Committed: step.committed}
-		})
+		var o goals.Update
+		o.Goal.Present, o.Goal.Record = true, fleet.Goal{FleetID: "f", Epoch: step.goal}
+		o.Control.Present, o.Control.Record = true, fleet.Control{FleetID: "f", Committed: step.committed}
+		latest.Store(&o)
 		err := Wake(t.Context(), fleet.Report{HTTP: server.Listener.Addr().String()}, step.epoch)
 		if got := restarts.Swap(0); err != nil || got != step.restarts {
 			t.Errorf("%s: %d restarts, want %d; error: %v", step.name, got, step.restarts, err)

@@ -38,7 +38,7 @@ const InSynchronous = "synchronous"
 // All returns every bug.
 func All() []Bug {
 	// Agents that check a goal's ancestry refuse a restored goal and have their own merged, whatever the epochs are.
-	noAncestry := Edit{"agent/recovery.go", "return o.goal.record.Omits(*a.goal)", "return false"}
+	noAncestry := Edit{"agent/recovery.go", "return o.Goal.Record.Omits(*a.goal)", "return false"}
 	return append([]Bug{
 		{"the lease is not checked in the transaction", "fenced-leader", "", []Edit{
 			{"internal/dcs/consul/held.go", "append([]Op{guard}, ops...)...)", "append([]Op{}, ops...)...)\n\t_ = guard"},
