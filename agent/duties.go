@@ -27,6 +27,7 @@ import (
 )
 
 // duties holds the parts of the agent that change no role. Each owns its state, and can use only what setUpDuties gives it.
+// Only the main loop may call them, unless their type says otherwise.
 type duties struct {
 	secrets      secrets.Cache
 	engines      engines.Inventory

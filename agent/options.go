@@ -3,6 +3,23 @@
 //
 // Instances outlive the agent, and restarting it does not affect them. Losing Consul changes
 // nothing on the node (promise fail-static).
+//
+// This package has the wiring, the main loop, and the code that changes roles:
+//
+//	agent.go, duties.go        create the agent and connect its parts
+//	loop.go, steps.go          one pass: observe, plan, act, report
+//	goal.go, recovery.go       accept a goal, or offer the last one to a Consul that has lost it
+//	memory.go, report.go       persist and publish what was observed
+//	masters.go, failover.go    request a failover when the local master exits
+//	shutdown.go, claims.go     the same during a shutdown, and on the other nodes
+//	loss.go, heartbeat*.go     detect the loss of the master's node
+//	announce.go, stalled.go    speed up Sentinel's failover, and repair one that has stalled
+//	demote.go                  demote a master that has been replaced
+//	positions.go               run a tracker for each copy, so that the newest one leads
+//	synchronous.go             run a member for each server of a synchronous group
+//
+// Each duty that changes no role is a package under agent/internal, which owns its state. Its main type declares what it
+// needs, and setUpDuties supplies that. docs/internals/architecture.md lists the duties.
 package agent
 
 import (
