@@ -20,7 +20,7 @@ var metricSections = map[string]struct{ name, commonLabels string }{
 	"coordinator/metrics/group.go": {"groups", "fleet coordinator group"},
 	"coordinator/notify":           {"notifications", "fleet coordinator"},
 	"proxy":                        {"proxy", "fleet proxy node group"},
-	"agent":                        {"agent", "fleet node"},
+	"agent/internal/monitoring":    {"agent", "fleet node"},
 	"agent/export":                 {"instances", "fleet node group instance kind shard"},
 	"agent/export/sentinel.go":     {"sentinel", "fleet node group instance kind"},
 }
@@ -31,7 +31,7 @@ var metricTypes = map[string]string{"Gauge": "gauge", "Flag": "gauge", "Counter"
 // TestReferenceMetrics generates the tables in metrics.md from the calls that emit metrics.
 func TestReferenceMetrics(t *testing.T) {
 	rows := map[string][]string{}
-	for _, file := range parse(t, "agent/*.go", "agent/*/*.go", "coordinator/*.go", "coordinator/*/*.go", "proxy/*.go", "proxy/*/*.go") {
+	for _, file := range parse(t, "agent/*.go", "agent/*/*.go", "agent/internal/*/*.go", "coordinator/*.go", "coordinator/*/*.go", "proxy/*.go", "proxy/*/*.go") {
 		section := cmp.Or(metricSections[file.path], metricSections[path.Dir(file.path)])
 		emit := func(name, kind, help string, labels []string) {
 			if strings.HasPrefix(help, "INFO field ") {
