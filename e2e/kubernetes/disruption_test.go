@@ -107,6 +107,7 @@ func TestAllPodsDeleted(t *testing.T) {
 	w.finish("all-deleted", 10*time.Second)
 }
 
+//suite:kubernetes
 func TestAllPodsDeletedWithoutOperator(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true})

@@ -78,6 +78,7 @@ func (g *group) checkClientsAndReport() {
 	}
 }
 
+//suite:kubernetes
 func TestCommandsAndModules(t *testing.T) {
 	g := startGroup(t, withModule+", proxies: 1, config: {maxmemory: 64mb, counter.limit: 7, "+
 		"slowlog-log-slower-than: 0, slowlog-max-len: 10000}")

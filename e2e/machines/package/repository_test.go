@@ -65,6 +65,8 @@ func (h host) refuses(message string, argv ...string) {
 
 // TestAptRepository checks that a fresh node installs and upgrades from the signed repository, and that apt refuses it
 // when it is unsigned, signed with another key or modified.
+//
+//suite:ci
 func TestAptRepository(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	h := host{machinetest.New(ctx, t, machinetest.Options{Nodes: 1, NoConsul: true}).Nodes[0], ctx, t}
