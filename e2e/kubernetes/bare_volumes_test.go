@@ -252,7 +252,7 @@ func (g *group) replicaOf(master string) string {
 // slotOwners returns the sorted node IDs of each range of slots.
 func (g *group) slotOwners() map[[2]int]string {
 	g.t.Helper()
-	ranges, err := g.connect(g.options("shop-0")).ClusterSlots(g.t.Context()).Result()
+	ranges, err := g.connect(g.options("shop-0")).ClusterSlots(g.t.Context()).Result() //nolint:staticcheck // it omits failed nodes
 	errtest.Must(g.t, err)
 	owners := map[[2]int]string{}
 	for _, r := range ranges {
