@@ -9,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
@@ -85,10 +87,7 @@ func (e Engine) withProbeServer(ctx context.Context, lines []string, query func(
 	if err := awaitSocket(ctx, server, socket, output, len(e.Modules) > 0); err != nil {
 		return err
 	}
-	// With a small tcp-backlog, the connection from awaitSocket can still fill the queue, so retry dialing.
-	client := NewClient(&redis.Options{
-		Network: "unix", Addr: socket, DialerRetries: 20, DialerRetryTimeout: pollInterval, ContextTimeoutEnabled: true,
-	})
+	client := NewClient(&redis.Options{Network: "unix", Addr: socket, Dialer: dialSocket, DialerRetries: 1, ContextTimeoutEnabled: true})
 	defer client.Close()
 	if query != nil {
 		err = query(ctx, client)
@@ -96,6 +95,17 @@ func (e Engine) withProbeServer(ctx context.Context, lines []string, query func(
 	// SHUTDOWN closes the connection without a reply, so ignore the error.
 	_ = client.ShutdownNoSave(ctx).Err()
 	return err
+}
+
+// dialSocket waits while the socket's queue is full. With a small tcp-backlog, the connection from awaitSocket fills it.
+func dialSocket(ctx context.Context, network, path string) (net.Conn, error) {
+	var dialer net.Dialer
+	for {
+		conn, err := dialer.DialContext(ctx, network, path)
+		if !errors.Is(err, syscall.EAGAIN) || ctxtime.Sleep(ctx, pollInterval) != nil {
+			return conn, err
+		}
+	}
 }
 
 // awaitSocket waits until the server's socket accepts connections. A server can open it before it loads its modules,
