@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"bytes"
 	"compress/gzip"
 	"encoding/json"
 	"fmt"
@@ -62,8 +63,11 @@ func (g *group) checkClientsAndReport() {
 	if out := g.redfleet("clients shop"); !regexp.MustCompile(`nightly-batch +default +proxy `).MatchString(out) {
 		g.t.Errorf("the proxy's client is missing:\n%s", out)
 	}
-	g.redfleet("--member shop-0 report /tmp/report.tar.gz")
-	archive, err := gzip.NewReader(strings.NewReader(g.kubectl("exec shop-0-0 -- cat /tmp/report.tar.gz")))
+	plugin, err := cluster.Command(g.t.Context(), "../../bin/kubectl-redfleet", "--namespace="+g.namespace, "shop", "report", "-")
+	errtest.Must(g.t, err)
+	compressed, err := plugin.Output()
+	errtest.Must(g.t, err)
+	archive, err := gzip.NewReader(bytes.NewReader(compressed))
 	errtest.Must(g.t, err)
 	files, err := io.ReadAll(archive)
 	errtest.Must(g.t, err)
