@@ -17,7 +17,8 @@ type target struct {
 
 // decidesMaster reports whether the package elects, promotes, fences, routes to or confirms a master.
 func (t *target) decidesMaster() bool {
-	deciding := []string{"agent/converge", "agent/evidence", "coordinator/elect", "coordinator/plan", "coordinator/operation/failover",
+	deciding := []string{"agent/converge", "agent/evidence", "agent/internal/member", "agent/internal/positions",
+		"coordinator/elect", "coordinator/plan", "coordinator/operation/failover",
 		"coordinator/operation/shardfailover", "internal/dcs/consul", "internal/fleet", "proxy/routing", "proxy/relay"}
 	return slices.Contains(deciding, t.dir) || strings.HasPrefix(t.dir, "internal/ha/")
 }
@@ -80,6 +81,8 @@ func targets() []target {
 	}
 	barrier := []depth{{name: "unit", dir: "proxy/relay", run: "^TestStep"}}
 	return append(out,
+		target{dir: "agent/internal/member", depths: []depth{unit("agent/internal/member")}},
+		target{dir: "agent/internal/positions", depths: []depth{unit("agent/internal/positions")}},
 		target{dir: "internal/ha/insync", depths: []depth{unit("internal/ha/insync"), simulated()}},
 		target{dir: "proxy/relay", files: []string{"barrier.go", "held.go"}, depths: barrier},
 		target{dir: "internal/ha/newest", depths: []depth{unit("internal/ha/newest"), unit("internal/ha/fence"), simulated()}},
