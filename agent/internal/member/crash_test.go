@@ -19,6 +19,7 @@ import (
 // An exit takes seconds only with gigabytes of memory. A stopped server stands in for the open sockets, and a zombie for the
 // process without memory.
 func TestAnExitingMasterIsNotBusy(t *testing.T) {
+	t.Parallel()
 	master, masterAddr := redistest.Serve(t, t.TempDir(), "")
 	_, replicaAddr := redistest.Serve(t, t.TempDir(), "", fmt.Sprint("replicaof ", masterAddr.Host, " ", masterAddr.Port))
 	sentinel := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
