@@ -65,7 +65,8 @@ func TestLocalReads(t *testing.T) {
 	t.Parallel()
 	s, master := newSite(t), proxytest.Start(t)
 	local, remote := proxytest.Start(t).Follow(t, master), proxytest.Start(t).Follow(t, master)
-	route := zonedRoute(fleet.Sentinel, "aab", []proxytest.Server{master, local, remote}, []proxytest.Server{proxytest.Sentinel(t, master)})
+	sentinel := proxytest.Sentinel(t, master)
+	route := zonedRoute(fleet.Sentinel, "aab", []proxytest.Server{master, local, remote}, []proxytest.Server{sentinel})
 	s.publish(route)
 	config := s.localConfig("a")
 	_, replace := s.run(config, nil)
@@ -100,8 +101,11 @@ func TestLocalReads(t *testing.T) {
 	awaitReadsFrom(t, c, "k", local, "the local replica under an earlier leader")
 
 	config.Consul.Address = proxytest.Host + ":1"
-	s.run(config, replace())
+	inherited := replace()
+	resume := sentinel.Freeze() // so that the first route has no master
+	s.run(config, inherited)
 	awaitReadsFrom(t, c, "k", local, "the local replica after a reload without Consul")
+	resume()
 	local.Do("CLIENT", "PAUSE", waittest.Limit.Milliseconds(), "WRITE") // it stops applying the master's writes
 	master.Do("SET", "other", "1")
 	awaitReadsFrom(t, c, "k", master, "the master while the replica lags")

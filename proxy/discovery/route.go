@@ -15,15 +15,14 @@ import (
 	"github.com/redfleet/redfleet/proxy/routing"
 )
 
-// firstPollTimeout is how long the first route waits for all servers. A partial route would close
-// links inherited in a handover.
+// firstPollTimeout is how long the first route waits for all servers and sentinels.
 const firstPollTimeout = 100 * time.Millisecond
 
 // updateRoute updates the relay's route from the latest poll results.
 func (w *Watcher) updateRoute(ctx context.Context) {
 	f, views := w.facts()
-	if f.Now.Sub(w.startedAt) < firstPollTimeout &&
-		slices.ContainsFunc(f.Servers, func(s routing.Server) bool { return s.SentAt.IsZero() }) {
+	w.route.Partial = slices.ContainsFunc(w.pollers, func(p *poller) bool { return p.latest.SentAt.IsZero() })
+	if w.route.Partial && f.Now.Sub(w.startedAt) < firstPollTimeout {
 		w.speedUp(f.Now)
 		return
 	}

@@ -26,6 +26,8 @@ type Route struct {
 	// Shards is sorted by first slot. A non-cluster group has one shard.
 	Shards []Shard
 	Gate   Gate
+	// Partial is set while the first poll of a server or sentinel is still open, so Shards may lack a healthy server.
+	Partial bool
 	// Nearest is nil unless the read port prefers some servers. It then lists them for each of Shards.
 	Nearest [][]fleet.Addr
 	// Local is true for the servers in the proxy's zone, and lacks those for which that is unknown.
@@ -149,7 +151,7 @@ func (r *Relay) applyRoute(route Route) {
 	r.synchronous = r.synchronous || route.Synchronous
 	r.updateClock()
 	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) ||
-		!reflect.DeepEqual(before.Nearest, route.Nearest) {
+		!reflect.DeepEqual(before.Nearest, route.Nearest) || before.Partial != route.Partial {
 		r.applyShards()
 	}
 	for addr, s := range r.servers {
@@ -209,6 +211,11 @@ func (r *Relay) applyShards() {
 				sh.nearest = append(sh.nearest, r.server(addr))
 			}
 			read[sh.master] = true // its subscribers stay connected when reads move to a replica
+		}
+	}
+	if r.route.Partial { // closing a link that was inherited in a handover would disconnect its subscriber
+		for _, s := range r.servers {
+			read[s] = read[s] || s.read
 		}
 	}
 	for _, l := range r.links.all() {
