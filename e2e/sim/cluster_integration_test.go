@@ -142,6 +142,7 @@ func TestClusterSchedules(t *testing.T) {
 			at 16.484030365s: kill-and-restart-redis target=master other=1 for=50ms`},
 		"a master crashes before its AOF is complete, while the cluster forms": {shows: "but the copy on n1 is newer", schedule: `seed 700357 plain=false persist=true evidence=false
 			cluster nodes=3
+			saves take=5s
 			at 981.781146ms: apply target=main other= for=0s
 			at 1.235995322s: power-off target=replica other=1 for=10.697112855s
 			at 15.872404384s: kill-and-restart-redis target=replica other=1 for=2ms
