@@ -192,7 +192,7 @@ func TestRunPollsAtItsIntervalOrAfterAChange(t *testing.T) {
 		synctest.Wait()
 		return r.published().Written
 	}, cases[int64]{
-		"after the interval":       {when{ledBy("n2"), running, write, sleep(pollInterval)}, 110},
+		"after the interval":       {when{ledBy("n2"), running, write, update(true), sleep(pollInterval)}, 110},
 		"not after the same input": {when{ledBy("n2"), running, write, update(true)}, 100},
 		"after a changed input":    {when{ledBy("n2"), running, write, update(false)}, 110},
 	})
