@@ -28,9 +28,14 @@ func (s Selection) skipsDB(db int) bool { return s.DB != nil && *s.DB != db }
 
 func (s Selection) skipsName(name string) bool { return s.Pattern != "" && !matches(s.Pattern, name) }
 
-// Select limits the checks and copies of a source to the selected keys, and leaves out its functions if there is a
+// Limit limits the checks and copies of a source to the selected keys, and leaves out its functions if there is a
 // pattern. Count still includes every key.
-func (s *Side) Select(keys Selection) { s.selection = keys }
+func (s *Side) Limit(keys Selection) { s.selection = keys }
+
+// Select selects the keys that match a pattern, in all databases.
+//
+// Deprecated: Use Limit.
+func (s *Side) Select(pattern string) { s.Limit(Selection{Pattern: pattern}) }
 
 // withPrefix returns the keys under their names in the target, which decide their slots.
 func (l loaded) withPrefix(prefix string) loaded {

@@ -223,7 +223,7 @@ const minResaved = 20_000
 // them and saves a snapshot that does: reading that is several times faster than asking the server for each key.
 func (r *Restore) load(ctx context.Context, i int) (*loadedPart, error) {
 	fits := func(l *loadedPart) error {
-		l.Select(r.o.selection())
+		l.Limit(r.o.selection())
 		if err := keycopy.Check(ctx, l.Side, r.target); !errors.Is(err, keycopy.ErrTooLarge) {
 			return err
 		}

@@ -77,19 +77,21 @@ func (all Clients) estimateTimes(means map[string]float64, omitted []CommandRate
 	}
 	total := timeOf(omitted...)
 	for _, c := range all {
-		total += timeOf(c.Main...)
+		total += timeOf(Items(c.Main)...)
 	}
 	for _, c := range all {
-		if known := len(c.Main) > 0 || c.Commands == 0; known && !c.Unmeasured && len(means) > 0 { // older proxies name no commands
-			c.Time = new(timeOf(c.Main...))
+		rates := Items(c.Main)
+		if known := len(rates) > 0 || c.Commands == 0; known && !c.Unmeasured && len(means) > 0 { // older proxies name no commands
+			c.Time = new(timeOf(rates...))
 			c.TimeShare = new(*c.Time / cmp.Or(total, 1))
 		}
-		slices.SortFunc(c.Main, func(a, b CommandRate) int {
+		slices.SortFunc(rates, func(a, b CommandRate) int {
 			return cmp.Or(cmp.Compare(timeOf(b), timeOf(a)), cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Command, b.Command))
 		})
-		c.Main = c.Main[:min(mainCommands, len(c.Main))]
-		for i, r := range c.Main {
-			c.Main[i].Command = display(strings.ToUpper(strings.ReplaceAll(r.Command, "|", " ")))
+		rates = rates[:min(mainCommands, len(rates))]
+		for i, r := range rates {
+			rates[i].Command = display(strings.ToUpper(strings.ReplaceAll(r.Command, "|", " ")))
 		}
+		c.Main = ListOf(rates)
 	}
 }

@@ -52,8 +52,12 @@ file, which needs neither GROUP nor a key. At a type that it does not know, it p
 			if result == nil {
 				return err
 			}
+			group := ""
+			if result.Fleet != "" {
+				group = result.Fleet + "/" + r.Group
+			}
 			return errors.Join(f.out.Print(cmd, result.Report, func(w io.Writer) error {
-				return view.Analysis(w, result.Fleet, r.Group, result.Report, time.Now(), cmdutil.Style(w))
+				return view.Analysis(w, group, result.Report, time.Now(), cmdutil.Style(w))
 			}), err)
 		},
 	}

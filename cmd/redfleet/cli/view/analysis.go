@@ -11,11 +11,11 @@ import (
 	"github.com/redfleet/redfleet/internal/data/analysis"
 )
 
-// Analysis writes the memory usage in a backup of a group or, if fleetName is empty, in an RDB file.
-func Analysis(w io.Writer, fleetName, group string, r analysis.Report, now time.Time, s Style) error {
+// Analysis writes the memory usage in a backup of a group or, if group is empty, in an RDB file.
+func Analysis(w io.Writer, group string, r analysis.Report, now time.Time, s Style) error {
 	source, kind := s.bold(printable(r.Backup)), ""
-	if fleetName != "" {
-		source, kind = fmt.Sprintf("backup %s of %s", r.Backup, s.bold(fleetName+"/"+group)), "backup "
+	if group != "" {
+		source, kind = fmt.Sprintf("backup %s of %s", r.Backup, s.bold(group)), "backup "
 	}
 	heading := fmt.Sprintf("%s, %s old: %s", source, Age(now.Sub(r.At)), keys(r.Keys))
 	if r.Partial {
