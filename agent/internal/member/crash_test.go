@@ -2,8 +2,10 @@ package member
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -60,5 +62,76 @@ func TestAnExitingMasterIsNotBusy(t *testing.T) {
 	errtest.Must(t, process.Process.Kill())
 	waittest.For(t, waittest.Limit, "the other agent learns of the crash", func() bool {
 		return !seen().Reachable && groups[1].peers[0].client.Reachable()
+	})
+}
+
+// zombie returns a process that exists but has no memory.
+func zombie(t *testing.T) int {
+	process := exec.CommandContext(t.Context(), "true")
+	errtest.Must(t, process.Start())
+	t.Cleanup(func() { _ = process.Wait() })
+	waittest.For(t, waittest.Limit, "the process has exited", func() bool {
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", process.Process.Pid))
+		return strings.Contains(string(status), "(zombie)")
+	})
+	return process.Process.Pid
+}
+
+func TestOnlyAnExitingSilentMasterIsReportedAsCrashed(t *testing.T) {
+	const noSuchProcess = 1 << 30
+	exiting := zombie(t)
+	type testCase struct {
+		pid              int
+		replica, replies bool
+		want             []string
+	}
+	eachCase(t, map[string]testCase{
+		"an exiting master":      {pid: exiting, want: []string{"CLIENT SETNAME " + crashPrefix + "run-n1"}},
+		"a busy master":          {pid: os.Getpid()},
+		"a process that is gone": {pid: noSuchProcess},
+		"a master that replies":  {pid: exiting, replies: true},
+		"an exiting replica":     {pid: exiting, replica: true},
+	}, func(r *rig, tc testCase) {
+		if r.in.PID = tc.pid; tc.replica {
+			r.beginWith(r.n2)
+		}
+		if r.run(0); !tc.replies {
+			r.n1.delay = time.Minute
+		}
+		r.run(announceInterval)
+		r.expectLines("commands", r.sentinel.commands, tc.want...)
+	})
+}
+
+func TestCrashNoteAppliesOnlyToItsSilentMaster(t *testing.T) {
+	type testCase struct {
+		runID            string
+		replica, replies bool
+		want             bool
+	}
+	eachCase(t, map[string]testCase{
+		"the crashed master":    {runID: "run-n2", want: true},
+		"another process":       {runID: "run-earlier"},
+		"a master that replies": {runID: "run-n2", replies: true},
+		"a replica":             {runID: "run-n2", replica: true},
+	}, func(r *rig, tc testCase) {
+		r.in.PID, r.sentinel.clients = os.Getpid(), "user=default name="+crashPrefix+tc.runID+"\n"
+		if !tc.replica {
+			r.beginWith(r.n2)
+		}
+		if r.run(0); !tc.replies {
+			r.n2.delay = time.Minute
+		}
+		r.run(announceInterval)
+		r.expect("n2 counts as crashed", r.member.group.peers[0].final.Load() != nil, tc.want)
+	})
+}
+
+func TestReplyIsOverdueAfterTwoIntervals(t *testing.T) {
+	withRig(t, func(r *rig) {
+		last := &insync.Server{Master: true, AskedAt: time.Now().Add(-2 * maxInterval)}
+		r.expect("at two intervals", isSilentMaster(last), false)
+		time.Sleep(time.Nanosecond)
+		r.expect("after them", isSilentMaster(last), true)
 	})
 }
