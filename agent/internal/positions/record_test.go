@@ -108,7 +108,9 @@ func TestMasterBeginsATerm(t *testing.T) {
 
 func TestReplicaEntersItsMastersTerm(t *testing.T) {
 	noAgent := agentStops("n3")
+	masterFirst := func(r *rig) { slices.Reverse(r.in.Goal.Servers) }
 	check(t, history, cases[string]{
+		"the master is the first server":  {when{masterFirst, replica, failover(110), partialSync, poll}, "1.2 a"},
 		"after a partial sync":            {when{replica, failover(100), partialSync, poll}, "1.2 a..100, 2.5 b"},
 		"not before the term's start":     {when{replica, failover(110), partialSync, poll}, "1.2 a"},
 		"when it reaches that":            {when{replica, failover(110), partialSync, poll, write, poll}, "1.2 a..110, 2.5 b"},

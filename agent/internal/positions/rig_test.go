@@ -121,6 +121,7 @@ func newRig(t *testing.T) *rig {
 	r.writeFile("appendonly.aof", strings.Repeat("*1\r\n$4\r\nPING\r\n", 10)) // 140 bytes
 	var log *logrus.Logger
 	log, r.logged = logtest.NewNullLogger()
+	log.SetLevel(logrus.DebugLevel)
 	command := func(call string) error { r.calls = append(r.calls, call); return r.commandErr }
 	r.Tracker = Tracker{DataDir: dataDir, Store: errtest.Value(state.Open(dataDir)), Log: log, startedAt: time.Now(),
 		Effects: effect.New(func(_ context.Context, l effect.Label, at effect.Point) error {

@@ -44,6 +44,9 @@ func TestPlannedStopGivesAnExactPosition(t *testing.T) {
 func TestStartFromTheSnapshotKeepsThePosition(t *testing.T) {
 	l, in := stoppedWithoutAgent(t)
 	before := l.AtRest(in).Position
+	if before.Growth == (newest.Growth{}) {
+		t.Fatalf("the position %+v lacks the growth of the AOF", before)
+	}
 	note, _ := json.Marshal(before)
 	errtest.Must(t, kept.Hold(l.dir, note))
 	in.Memory.Final, in.Disk.Files.AOF = converge.FinalState{}, newest.AOF{Created: 60, Seq: 3, Size: 300}

@@ -59,6 +59,7 @@ func TestPausedReplicaIsBarredWithoutItsMaster(t *testing.T) {
 
 func TestReplacedMasterIsDemotedIfItsSuccessorIsDown(t *testing.T) {
 	const demoted = "demote to n3, the sentinels had replaced it, and the copy on n3 is newer"
+	keepsID := func(r *rig) { r.own().Role = fleet.RoleMaster } // a promotion without a new replication ID
 	n2SawSuccessor := func(r *rig) {
 		r.nodes["n2"].answer.Remembers = []newest.Sighting{{Node: "n3", Position: r.nodes["n3"].answer.Position}}
 	}
@@ -78,7 +79,7 @@ func TestReplacedMasterIsDemotedIfItsSuccessorIsDown(t *testing.T) {
 		"it has just been promoted":      {when{replica, failover(100), crashes("n3"), promoted, poll}, ""},
 		"it has stopped":                 {when{master, failover(100), crashes("n3"), stops("n1"), poll}, ""},
 		"the in-sync set owns the roles": {when{synchronous, master, failover(100), crashes("n3"), poll}, ""},
-		"it was named only as a replica": {when{replica, sentinelNames("n1"), poll, failover(100), crashes("n3"), func(r *rig) { r.own().Role = fleet.RoleMaster }, poll}, ""},
+		"it was named only as a replica": {when{replica, sentinelNames("n1"), poll, failover(100), crashes("n2"), crashes("n3"), keepsID, poll}, ""},
 	})
 }
 
