@@ -29,8 +29,8 @@ func RecordedLossRates(topology string) LossRates {
 	return map[string]LossRates{
 		"sentinel": {300, map[loss]seedCounts{inMinority: {9, 0}, destroyed: {59, 9}, onReplacedMaster: {4, 0}, withClone: {2, 1}}},
 		"cluster":  {40, map[loss]seedCounts{destroyed: {8, 6}}},
-		"proxies":  {10, nil},
-		"store":    {14, nil},
+		"proxies":  {300, map[loss]seedCounts{inMinority: {8, 0}, onReplacedMaster: {53, 0}}},
+		"store":    {300, map[loss]seedCounts{inMinority: {1, 0}, destroyed: {4, 0}}},
 	}[topology]
 }
 
