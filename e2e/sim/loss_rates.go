@@ -28,7 +28,7 @@ type seedCounts struct{ some, many int }
 func RecordedLossRates(topology string) LossRates {
 	return map[string]LossRates{
 		"sentinel": {300, map[loss]seedCounts{inMinority: {9, 0}, destroyed: {59, 9}, onReplacedMaster: {4, 0}, withClone: {2, 1}}},
-		"cluster":  {40, map[loss]seedCounts{destroyed: {8, 6}}},
+		"cluster":  {300, map[loss]seedCounts{inMinority: {3, 3}, destroyed: {89, 49}}},
 		"proxies":  {300, map[loss]seedCounts{inMinority: {8, 0}, onReplacedMaster: {53, 0}}},
 		"store":    {300, map[loss]seedCounts{inMinority: {1, 0}, destroyed: {4, 0}}},
 	}[topology]
