@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -71,11 +73,13 @@ func (w *World) whyNotReturned() string {
 		return ""
 	}
 	g, _ := now.Spec.Spec.Group("main")
-	if len(now.PreferredNodes(g)) == 0 { // the node or the setting is gone
+	preferred := now.PreferredNodes(g) // a replacement takes the place of the schedule's node
+	if len(preferred) == 0 {           // the node or the setting is gone
 		return ""
 	}
-	if !w.preferredIsMaster() {
-		return fmt.Sprintf("the master is on %v instead of %s", w.takesWrites(), w.schedule.Preferred)
+	if !slices.Equal(w.takesWrites(), preferred) {
+		why := cmp.Or(assess.Group(now, "main").Preference, &fleet.Preference{}).Blocked
+		return fmt.Sprintf("the master is on %v instead of %v; the return is blocked by: %q", w.takesWrites(), preferred, why)
 	}
 	for _, op := range w.requests() {
 		if op.Code == fleet.CodeMasterReturn && op.Phase == fleet.OperationDone && !op.Refused {
