@@ -62,7 +62,8 @@ func TestAgeAfterARestart(t *testing.T) {
 		for _, s := range []*server{r.n2, r.n3} {
 			if tc.othersBehind {
 				s.restart()
-				s.Note = insync.Note{RunID: s.RunID, Record: record(7, "n2"), Local: insync.Local{Age: insync.Behind, Copy: &insync.Copy{Data: true}}}
+				s.Note = insync.Note{RunID: s.RunID, Record: record(7, "n2"),
+					Local: insync.Local{Age: insync.Behind, Copy: &insync.Copy{Data: true}}}
 			}
 		}
 		r.run(moment)

@@ -39,10 +39,11 @@ func TestPollOfAPeer(t *testing.T) {
 		want    seen
 	}
 	eachCase(t, map[string]testCase{
-		"a prompt reply is awaited":        {delay: short, want: seen{Offset: 200, Reachable: true, Waits: [2]time.Duration{short, short}}},
-		"a busy peer delays only one poll": {delay: time.Minute, want: seen{Offset: 100, Reachable: true, Waits: [2]time.Duration{peerWait}}},
-		"so does a peer that fails":        {delay: short, refusal: "ERR refused", want: seen{Offset: 100, Waits: [2]time.Duration{short}}},
-		"a closed port voids its reply":    {exited: true, want: seen{Exited: true}},
+		"a prompt reply is awaited": {delay: short, want: seen{Offset: 200, Reachable: true, Waits: [2]time.Duration{short, short}}},
+		"a busy peer delays only one poll": {delay: time.Minute,
+			want: seen{Offset: 100, Reachable: true, Waits: [2]time.Duration{peerWait}}},
+		"so does a peer that fails":     {delay: short, refusal: "ERR refused", want: seen{Offset: 100, Waits: [2]time.Duration{short}}},
+		"a closed port voids its reply": {exited: true, want: seen{Exited: true}},
 	}, func(r *rig, tc testCase) {
 		var work sync.WaitGroup
 		r.Cleanup(work.Wait)

@@ -220,12 +220,13 @@ func TestLeavingTheLevel(t *testing.T) {
 		left     bool
 	}
 	eachCase(t, map[string]testCase{
-		"the master keeps its role":                   {func(*rig) {}, []string{deleteNote}, true},
-		"a replica keeps its master":                  {func(r *rig) { r.beginWith(r.n2) }, []string{deleteNote}, true},
-		"a detached replica follows the last master":  {detach, []string{deleteNote, "REPLICAOF n2 6379"}, true},
-		"it stays detached if that server is removed": {func(r *rig) { detach(r); r.writeFile(record(7, "n4")) }, []string{deleteNote}, true},
-		"it stays detached on a standby site":         {func(r *rig) { detach(r); r.in.Owner = roles.Standby }, []string{deleteNote}, true},
-		"a server that is down keeps its record":      {func(r *rig) { r.n1.Exited = true }, nil, false},
+		"the master keeps its role":                  {func(*rig) {}, []string{deleteNote}, true},
+		"a replica keeps its master":                 {func(r *rig) { r.beginWith(r.n2) }, []string{deleteNote}, true},
+		"a detached replica follows the last master": {detach, []string{deleteNote, "REPLICAOF n2 6379"}, true},
+		"it stays detached if that server is removed": {func(r *rig) { detach(r); r.writeFile(record(7, "n4")) },
+			[]string{deleteNote}, true},
+		"it stays detached on a standby site":    {func(r *rig) { detach(r); r.in.Owner = roles.Standby }, []string{deleteNote}, true},
+		"a server that is down keeps its record": {func(r *rig) { r.n1.Exited = true }, nil, false},
 	}, func(r *rig, tc testCase) {
 		r.in.Owner = roles.Sentinel
 		tc.setUp(r)

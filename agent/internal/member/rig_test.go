@@ -103,8 +103,9 @@ func newRig(t *testing.T) *rig {
 	r.sentinel = &server{Server: insync.Server{Addr: fleet.Addr{Host: "n1", Port: 26379}}, flags: "master", failoverTimeout: "60000"}
 	r.in = Input{Owner: roles.InSyncSet, Via: redis.Network{Dialer: r}, Password: errtest.Value(secret.NewPassword("the-first-password")),
 		Goal: fleet.InstanceGoal{Group: "main", GroupID: "group", Synchronous: 2, Addr: fleet.Addr{Host: "n1", Port: 6379},
-			Sentinels: []fleet.Member{{Node: "n1", Addr: r.sentinel.Addr, ID: "s1"}, {Node: "n2", Addr: fleet.Addr{Host: "n2", Port: 26379}, ID: "s2"}},
-			Monitor:   &fleet.Monitor{MasterName: "main", FailoverTimeout: fleet.Duration(time.Minute)}}}
+			Sentinels: []fleet.Member{{Node: "n1", Addr: r.sentinel.Addr, ID: "s1"},
+				{Node: "n2", Addr: fleet.Addr{Host: "n2", Port: 26379}, ID: "s2"}},
+			Monitor: &fleet.Monitor{MasterName: "main", FailoverTimeout: fleet.Duration(time.Minute)}}}
 	add := func(node string) *server {
 		addr := fleet.Addr{Host: fleet.Host(node), Port: 6379}
 		r.in.Goal.Servers = append(r.in.Goal.Servers, fleet.Member{Node: node, Addr: addr})

@@ -32,7 +32,8 @@ func TestReplacedMasterInAScriptIsStopped(t *testing.T) {
 		r.run(2 * moment)
 		var commands, events []string
 		if tc.stopped {
-			commands, events = []string{"SHUTDOWN NOSAVE NOW"}, []string{"stopped the replaced master on n1: it was still running a script after the server on n2"}
+			commands, events = []string{"SHUTDOWN NOSAVE NOW"},
+				[]string{"stopped the replaced master on n1: it was still running a script after the server on n2"}
 		}
 		r.expectLines("commands", r.n1.commands, commands...)
 		r.expectLines("events", r.events, events...)

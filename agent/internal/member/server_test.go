@@ -109,12 +109,14 @@ func (r *rig) reply(s *server, args []string) []byte {
 	case is("INFO"):
 		return resp.AppendBulk(nil, r.info(s))
 	case is("CONFIG GET"):
-		values := map[string]string{"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no", insync.LatencyMonitor: s.threshold}
+		values := map[string]string{"appendonly": "yes", "appendfsync": "always", "no-appendfsync-on-rewrite": "no",
+			insync.LatencyMonitor: s.threshold}
 		return resp.Command(last, values[last])
 	case is("CONFIG SET"):
 		s.threshold = last
 	case is("LATENCY LATEST") && s.fsync > 0:
-		return append([]byte("*1\r\n"), resp.Command("aof-fsync-always", fmt.Sprint(time.Now().Unix()), fmt.Sprint(s.fsync.Milliseconds()))...)
+		return append([]byte("*1\r\n"), resp.Command("aof-fsync-always", fmt.Sprint(time.Now().Unix()),
+			fmt.Sprint(s.fsync.Milliseconds()))...)
 	case is("ACL USERS") && s.Note.RunID != "":
 		return resp.Command("default", s.Note.User())
 	case is("ACL USERS"):
@@ -161,7 +163,8 @@ func (r *rig) info(s *server) string {
 	add(s.Rewrite > 0, "aof_rewrite_in_progress:1\naof_rewrites:%d\n", s.Rewrite)
 	add(s.Rewrite < 0, "aof_rewrite_scheduled:1\n")
 	for i, replica := range r.servers() {
-		add(replica.LinkUp && replica.Follows == s.Addr && !replica.Exited, "slave%d:ip=%s,port=6379,state=online,offset=%d\n", i, replica.Node, replica.Offset)
+		add(replica.LinkUp && replica.Follows == s.Addr && !replica.Exited, "slave%d:ip=%s,port=6379,state=online,offset=%d\n", i,
+			replica.Node, replica.Offset)
 	}
 	return string(text)
 }

@@ -62,7 +62,8 @@ func TestReplicaReportsTheMastersSlowDisk(t *testing.T) {
 		r.beginWith(r.n2)
 		r.n2.threshold, r.n2.fsync, r.n2.delay = insync.LatencyThreshold, 820*time.Millisecond, 820*time.Millisecond
 		r.run(25 * time.Second)
-		r.expect("the finding", r.report().SlowDisk, &fleet.SlowDisk{Node: "n2", Fsync: fleet.Duration(800 * time.Millisecond), Faster: []string{"n1"}})
+		r.expect("the finding", r.report().SlowDisk,
+			&fleet.SlowDisk{Node: "n2", Fsync: fleet.Duration(800 * time.Millisecond), Faster: []string{"n1"}})
 		r.n2.fsync = 0
 		r.run(3 * time.Second)
 		r.expect("the finding once only its commands are slow", r.report().SlowDisk, (*fleet.SlowDisk)(nil))

@@ -57,8 +57,9 @@ func TestAnswerAtRest(t *testing.T) {
 		a := r.last
 		return namesOfSet(map[string]bool{"master": a.Master, "complete": a.Complete, "blank": a.Blank, "stale": a.Stale})
 	}, cases[string]{
-		"a master with its whole AOF":     {when{aofSize(140), master, logs(140, 0)}, "complete master"},
-		"files that may be a disk's copy": {when{aofSize(140), master, logs(140, 0), func(r *rig) { r.in.Facts.Memory.Boot = UnknownBoot }}, "master"},
+		"a master with its whole AOF": {when{aofSize(140), master, logs(140, 0)}, "complete master"},
+		"files that may be a disk's copy": {when{aofSize(140), master, logs(140, 0),
+			func(r *rig) { r.in.Facts.Memory.Boot = UnknownBoot }}, "master"},
 		"a shard's master":                {when{cluster, seat("0-99", "")}, "master"},
 		"a shard's replica":               {when{cluster, seat("0-99", "id")}, ""},
 		"neither keys nor a record":       {when{ledBy("n2"), wiped}, "blank"},

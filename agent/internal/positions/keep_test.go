@@ -64,11 +64,13 @@ func TestDiscardedWritesAreReportedAndKept(t *testing.T) {
 		"an unrelated master":                {when{replica, atRisk, failover(100), unrelated, fullSync, poll}, "does not share, kept"},
 		"an inexact comparison":              {when{replica, atRisk, failover(100), inexact, fullSync, poll}, "precaution, kept"},
 		"the same without files":             {when{replica, failover(100), inexact, fullSync, poll}, ""},
-		"a shard's master, no agent answers": {when{cluster, master, atRisk, failover(80), noAgent, fullSync, poll, after(silentAfter)}, "precaution, kept"},
-		"the same, and it is promoted again": {when{cluster, master, atRisk, failover(80), noAgent, fullSync, promoted, poll}, "precaution, kept"},
-		"the same, but an agent answers":     {when{cluster, master, atRisk, failover(80), fullSync, promoted, poll}, "20 bytes, kept"},
-		"a shard's master only restarts":     {when{cluster, master, atRisk, restarts, poll}, ""},
-		"a shard's replica is promoted":      {when{cluster, replica, atRisk, promoted, poll}, ""},
+		"a shard's master, no agent answers": {when{cluster, master, atRisk, failover(80), noAgent, fullSync, poll,
+			after(silentAfter)}, "precaution, kept"},
+		"the same, and it is promoted again": {when{cluster, master, atRisk, failover(80), noAgent, fullSync, promoted, poll},
+			"precaution, kept"},
+		"the same, but an agent answers": {when{cluster, master, atRisk, failover(80), fullSync, promoted, poll}, "20 bytes, kept"},
+		"a shard's master only restarts": {when{cluster, master, atRisk, restarts, poll}, ""},
+		"a shard's replica is promoted":  {when{cluster, replica, atRisk, promoted, poll}, ""},
 	})
 }
 

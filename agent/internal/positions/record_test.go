@@ -18,16 +18,17 @@ func aofSize(size int64) step { return func(r *rig) { r.own().AOF, r.own().AOFSi
 func TestRecordedPosition(t *testing.T) {
 	epoch := func(r *rig) { r.in.Epoch = 7 }
 	check(t, func(r *rig) string { return describe(r.stored().record.Last()) }, cases[string]{
-		"a write":                          {when{replica, write, poll}, "1.2 a@110"},
-		"a write that the AOF lacks":       {when{aofSize(140), replica, write, func(r *rig) { r.own().AOFOK = false }, poll}, "1.2 a@100"},
-		"a write while files are covered":  {when{replica, covered, write, poll}, "1.2 a@100"},
-		"the epoch of its sentinel":        {when{replica, epoch, poll}, "7.2 a@100"},
-		"the same on a master":             {when{master, epoch, poll}, "7.2 a@100"},
-		"not the epoch of another master":  {when{master, epoch, sentinelNames("n3"), poll}, "1.2 a@100"},
-		"nor without a link":               {when{replica, epoch, losesLink, poll}, "1.2 a@100"},
-		"nor for the term before":          {when{replica, epoch, promoted, sentinelNames("n1"), poll}, "1.2 a@100"},
-		"the epoch of its shard":           {when{cluster, replica, func(r *rig) { r.in.Facts.Memory.Seat.Epoch = 7 }, poll}, "7.2 a@100"},
-		"nor without a link in a shard":    {when{cluster, replica, func(r *rig) { r.in.Facts.Memory.Seat.Epoch = 7 }, losesLink, poll}, "1.2 a@100"},
+		"a write":                         {when{replica, write, poll}, "1.2 a@110"},
+		"a write that the AOF lacks":      {when{aofSize(140), replica, write, func(r *rig) { r.own().AOFOK = false }, poll}, "1.2 a@100"},
+		"a write while files are covered": {when{replica, covered, write, poll}, "1.2 a@100"},
+		"the epoch of its sentinel":       {when{replica, epoch, poll}, "7.2 a@100"},
+		"the same on a master":            {when{master, epoch, poll}, "7.2 a@100"},
+		"not the epoch of another master": {when{master, epoch, sentinelNames("n3"), poll}, "1.2 a@100"},
+		"nor without a link":              {when{replica, epoch, losesLink, poll}, "1.2 a@100"},
+		"nor for the term before":         {when{replica, epoch, promoted, sentinelNames("n1"), poll}, "1.2 a@100"},
+		"the epoch of its shard":          {when{cluster, replica, func(r *rig) { r.in.Facts.Memory.Seat.Epoch = 7 }, poll}, "7.2 a@100"},
+		"nor without a link in a shard": {when{cluster, replica, func(r *rig) { r.in.Facts.Memory.Seat.Epoch = 7 }, losesLink,
+			poll}, "1.2 a@100"},
 		"a record from another site epoch": {when{replica, func(r *rig) { r.in.Facts.Memory.Site.Epoch++ }}, "none"},
 		"a record that cannot be parsed":   {when{replica, func(r *rig) { r.writeFile(recordFile, "{") }}, "none"},
 	})
@@ -73,11 +74,12 @@ func TestSampleOfTheAOF(t *testing.T) {
 		}
 		return fmt.Sprint("size ", s.AOF.Size, ", slack ", s.Slack)
 	}, cases[string]{
-		"it grew after the reply":   {when{aofSize(100), replica}, "size 140, slack 40"},
-		"writes are postponed":      {when{aofSize(200), replica}, "size 200, slack 0"},
-		"it is being rewritten":     {when{aofSize(100), func(r *rig) { r.own().AOFRewrite = true }, replica}, "size 140, slack 0"},
-		"it is off":                 {when{replica}, "unused, slack 0"},
-		"an adopted server's files": {when{adopted, func(r *rig) { r.writeFile("origin/appendonly.aof", "*1\r\n$4\r\nPING\r\n") }, aofSize(14), replica}, "size 14, slack 0"},
+		"it grew after the reply": {when{aofSize(100), replica}, "size 140, slack 40"},
+		"writes are postponed":    {when{aofSize(200), replica}, "size 200, slack 0"},
+		"it is being rewritten":   {when{aofSize(100), func(r *rig) { r.own().AOFRewrite = true }, replica}, "size 140, slack 0"},
+		"it is off":               {when{replica}, "unused, slack 0"},
+		"an adopted server's files": {when{adopted, func(r *rig) { r.writeFile("origin/appendonly.aof", "*1\r\n$4\r\nPING\r\n") },
+			aofSize(14), replica}, "size 14, slack 0"},
 	})
 }
 
@@ -95,14 +97,15 @@ func TestMasterBeginsATerm(t *testing.T) {
 	filesGrow := func(r *rig) { r.files.Offset = 70 }
 	twoCopies := func(r *rig) { r.in.Goal.Servers = r.in.Goal.Servers[:2] }
 	check(t, history, cases[string]{
-		"at the offset of its promotion":    {when{replica, promoted, write, poll}, "1.2 a..100, 1.3 c"},
-		"without a replica":                 {when{replica, promoted, noReplicas, poll}, "1.2 a..100, 1.3 c alone"},
-		"at its files after a restart":      {when{master, restarts, poll}, "1.2 a..50, 1.3 c"},
-		"as they were before it":            {when{master, stops("n1"), poll, restarts, filesGrow, poll}, "1.2 a..50, 1.3 c"},
-		"a barred replica without its peer": {when{cluster, twoCopies, barred, replica, masterFails, promoted, poll}, "1.2 a..100 abandoned, 1.3 c"},
-		"with a majority":                   {when{cluster, barred, replica, masterFails, promoted, poll}, "1.2 a..100, 1.3 c"},
-		"an eligible replica":               {when{cluster, twoCopies, replica, masterFails, promoted, poll}, "1.2 a..100, 1.3 c"},
-		"in a Sentinel group":               {when{twoCopies, barred, replica, masterFails, promoted, poll}, "1.2 a..100, 1.3 c"},
+		"at the offset of its promotion": {when{replica, promoted, write, poll}, "1.2 a..100, 1.3 c"},
+		"without a replica":              {when{replica, promoted, noReplicas, poll}, "1.2 a..100, 1.3 c alone"},
+		"at its files after a restart":   {when{master, restarts, poll}, "1.2 a..50, 1.3 c"},
+		"as they were before it":         {when{master, stops("n1"), poll, restarts, filesGrow, poll}, "1.2 a..50, 1.3 c"},
+		"a barred replica without its peer": {when{cluster, twoCopies, barred, replica, masterFails, promoted, poll},
+			"1.2 a..100 abandoned, 1.3 c"},
+		"with a majority":     {when{cluster, barred, replica, masterFails, promoted, poll}, "1.2 a..100, 1.3 c"},
+		"an eligible replica": {when{cluster, twoCopies, replica, masterFails, promoted, poll}, "1.2 a..100, 1.3 c"},
+		"in a Sentinel group": {when{twoCopies, barred, replica, masterFails, promoted, poll}, "1.2 a..100, 1.3 c"},
 	})
 }
 
@@ -117,8 +120,10 @@ func TestReplicaEntersItsMastersTerm(t *testing.T) {
 		"after a full sync":               {when{replica, failover(80), fullSync, poll}, "1.2 a..80, 2.5 b"},
 		"a partial sync needs no agent":   {when{replica, failover(110), noAgent, partialSync, write, write, poll}, "1.2 a..110, 1.3 b"},
 		"a full sync waits for the agent": {when{replica, failover(80), noAgent, fullSync, after(time.Second, silentAfter-1)}, "1.2 a"},
-		"but only for 2 s":                {when{replica, failover(80), noAgent, fullSync, after(time.Second, silentAfter)}, "1.2 a, 1.3 b"},
-		"a master without a history":      {when{replica, failover(80), func(r *rig) { r.nodes["n3"].answer.History = nil }, fullSync, poll}, "1.2 a"},
+		"but only for 2 s": {when{replica, failover(80), noAgent, fullSync, after(time.Second, silentAfter)},
+			"1.2 a, 1.3 b"},
+		"a master without a history": {when{replica, failover(80), func(r *rig) { r.nodes["n3"].answer.History = nil },
+			fullSync, poll}, "1.2 a"},
 	})
 }
 
@@ -143,7 +148,8 @@ func TestShardMasterContinuesAnUnrecordedTerm(t *testing.T) {
 		"that server has been demoted": {when{cluster, master, failover(100), alone, newID, demoted, poll}, continued},
 		"its master had a replica":     {when{cluster, master, failover(100), newID, poll}, "1.2 a..50, 1.6 c"},
 		"no server has the ID":         {when{cluster, master, failover(100), alone, newID, stops("n3"), poll}, "1.2 a..50, 1.6 c"},
-		"a master without a history":   {when{cluster, master, failover(100), func(r *rig) { r.nodes["n3"].answer.History = nil }, unseen}, "1.2 a..50, 1.6 c"},
-		"not in a Sentinel group":      {when{master, failover(100), unseen}, "1.2 a..50, 1.6 c"},
+		"a master without a history": {when{cluster, master, failover(100), func(r *rig) { r.nodes["n3"].answer.History = nil },
+			unseen}, "1.2 a..50, 1.6 c"},
+		"not in a Sentinel group": {when{master, failover(100), unseen}, "1.2 a..50, 1.6 c"},
 	})
 }

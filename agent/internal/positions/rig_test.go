@@ -261,7 +261,8 @@ func formatInfo(i *redis.Info) (text string) {
 		"master_link_down_since_seconds": i.LinkDownFor.Seconds(), "master_sync_in_progress": word(i.SyncInProgress, "1", "0"),
 	}
 	for n, r := range i.Replicas {
-		fields[fmt.Sprint("slave", n)] = fmt.Sprintf("ip=%s,port=6379,state=%s,offset=%d,lag=%v", r.Addr.Host, r.State, r.Offset, r.Silence.Seconds())
+		fields[fmt.Sprint("slave", n)] = fmt.Sprintf("ip=%s,port=6379,state=%s,offset=%d,lag=%v", r.Addr.Host, r.State, r.Offset,
+			r.Silence.Seconds())
 	}
 	for key, value := range fields {
 		text += fmt.Sprintf("%s:%v\r\n", key, value)

@@ -19,7 +19,8 @@ func stoppedWithoutAgent(t *testing.T) (*Local, converge.Instance) {
 		Samples: []newest.Sample{{Position: sampled, AOF: newest.AOF{Created: 5, Seq: 2, Size: 500}}}, Taken: 10,
 	}}
 	var in converge.Instance
-	in.Disk.Files = newest.Files{Data: true, AOF: newest.AOF{Created: 5, Seq: 2, Size: 600}, Logged: 60, ReplID: "id", Offset: 9000, Saved: 60}
+	in.Disk.Files = newest.Files{Data: true, AOF: newest.AOF{Created: 5, Seq: 2, Size: 600}, Logged: 60, ReplID: "id",
+		Offset: 9000, Saved: 60}
 	in.Memory.Final = converge.FinalState{ReplID: "id", Offset: 9000, AOFSize: 600, AOFCreated: 5}
 	return l, in
 }

@@ -72,14 +72,16 @@ func TestReplacedMasterIsDemotedIfItsSuccessorIsDown(t *testing.T) {
 	}, cases[string]{
 		"the successor has crashed":      {when{master, failover(100), crashes("n3"), poll}, demoted},
 		"a peer remembers the successor": {when{master, failover(100), n2SawSuccessor, nodeFails("n3"), poll}, demoted},
-		"a failure is retried":           {when{master, failover(100), crashes("n3"), commandFails, poll, poll}, "demote to n3, demote to n3"},
+		"a failure is retried": {when{master, failover(100), crashes("n3"), commandFails, poll, poll},
+			"demote to n3, demote to n3"},
 		"the successor is running":       {when{master, failover(100), poll}, ""},
 		"no copy is newer":               {when{master, sentinelNames("n3"), crashes("n3"), poll}, ""},
 		"the sentinel has not switched":  {when{master, failover(100), crashes("n3"), sentinelNames("n1"), poll}, ""},
 		"it has just been promoted":      {when{replica, failover(100), crashes("n3"), promoted, poll}, ""},
 		"it has stopped":                 {when{master, failover(100), crashes("n3"), stops("n1"), poll}, ""},
 		"the in-sync set owns the roles": {when{synchronous, master, failover(100), crashes("n3"), poll}, ""},
-		"it was named only as a replica": {when{replica, sentinelNames("n1"), poll, failover(100), crashes("n2"), crashes("n3"), keepsID, poll}, ""},
+		"it was named only as a replica": {when{replica, sentinelNames("n1"), poll, failover(100), crashes("n2"), crashes("n3"),
+			keepsID, poll}, ""},
 	})
 }
 
@@ -157,8 +159,9 @@ func TestAbsentCopiesAreGivenUp(t *testing.T) {
 
 func TestHowLongAShardHasWaited(t *testing.T) {
 	check(t, func(r *rig) time.Duration { return r.Result().Copies.AbsentFor.Truncate(time.Minute) }, cases[time.Duration]{
-		"since its master failed":   {when{cluster, replica, after(time.Hour), masterFails, after(time.Minute)}, time.Minute},
-		"since another node failed": {when{cluster, replica, masterFails, after(time.Hour), nodeFails("n3"), poll, after(time.Minute)}, time.Minute},
+		"since its master failed": {when{cluster, replica, after(time.Hour), masterFails, after(time.Minute)}, time.Minute},
+		"since another node failed": {when{cluster, replica, masterFails, after(time.Hour), nodeFails("n3"), poll,
+			after(time.Minute)}, time.Minute},
 		"since the agent started":   {when{cluster, stops("n1"), poll, after(time.Minute)}, time.Minute},
 		"not while it has a master": {when{cluster, replica, stops("n1"), nodeFails("n3"), poll, after(time.Minute)}, 0},
 		"never in a Sentinel group": {when{replica, masterFails, after(time.Minute)}, 0},
