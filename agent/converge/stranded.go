@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/roles"
 )
 
-// Replicates reports whether the instance is a replica in a serving Sentinel group, the
+// Replicates reports whether the instance is a replica in a Sentinel group, the
 // precondition for checking Stranded.
 func Replicates(g *fleet.InstanceGoal, r *Redis) bool {
 	return g.Assigned == fleet.Running && roles.OwnerOf(g, false).Allows(roles.Realignment) &&

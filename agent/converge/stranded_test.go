@@ -78,7 +78,7 @@ func TestReplicates(t *testing.T) {
 		"a replica":                {nil, replica(nil), true},
 		"a master":                 {nil, replica(func(r *Redis) { r.Role = fleet.RoleMaster }), false},
 		"one that loads":           {nil, replica(func(r *Redis) { r.Loading = true }), false},
-		"while the group forms":    {seeded("n2", true), replica(nil), false},
+		"while the group forms":    {seeded("n2", true), replica(nil), true},
 		"without Sentinel":         {func(g *fleet.InstanceGoal) { g.Monitor = nil }, replica(nil), false},
 		"one that is to stay down": {func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, replica(nil), false},
 	} {

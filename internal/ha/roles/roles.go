@@ -51,7 +51,7 @@ const (
 	Evidence         = Mechanism(Sentinel)
 	LostNode         = Mechanism(Sentinel)
 	FailoverRepair   = Mechanism(Election | Sentinel)
-	Realignment      = Mechanism(Sentinel)
+	Realignment      = Mechanism(Election | Sentinel)
 	Switchover       = Mechanism(Election | Sentinel | InSyncSet | Cluster)
 	Takeover         = Mechanism(InSyncSet)
 	Handback         = Mechanism(Election | Sentinel)
