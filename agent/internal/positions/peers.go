@@ -116,6 +116,9 @@ func nodesOf(members []fleet.Member) []string {
 // Copies combines the node's own answer with those of its peers, and with what their servers report.
 func (r *Replies) Copies(own newest.Answer, servers []fence.ServerView) fence.Copies {
 	l := r.local
+	if seed := l.goal.Seed; seed != nil && !seed.Fresh { // the elected node can fail before any agent has seen its data
+		own.Remembers = append(slices.Clone(own.Remembers), newest.Elected(fleet.NodeAt(l.goal.Servers, seed.Master)))
+	}
 	c := fence.Copies{Node: l.node, Members: l.goal.Servers, Case: newest.Case{
 		Voters: l.voters(), Servers: nodesOf(l.goal.Servers), Answers: append([]newest.Answer{own}, r.others()...),
 	}}

@@ -60,6 +60,11 @@ type Sighting struct {
 	Unlinked []string `json:"unlinked,omitempty"`
 }
 
+// Elected returns a sighting of the node whose data begins a group's first term. It is later than every copy without a term.
+func Elected(node string) Sighting {
+	return Sighting{Node: node, Position: Position{Term: Term{Count: firstCount}}}
+}
+
 // Case is the input of Decide.
 type Case struct {
 	// Voters lists the nodes with a server or a sentinel of the group, and Servers those with a server.
