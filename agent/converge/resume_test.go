@@ -84,6 +84,26 @@ func TestCorruptFilesNeedAMasterWithData(t *testing.T) {
 	}
 }
 
+func TestOnlyACacheGivesUpItsOwnSnapshotForAnEmptyMaster(t *testing.T) {
+	cache := fleet.Directives{"appendonly": {"no"}, "save": {""}}
+	for name, tc := range map[string]struct {
+		config  fleet.Directives
+		lineage string
+		starts  bool
+	}{
+		"left by a sync":         {cache, "own", true},
+		"a copied backup":        {cache, "", false},
+		"a group with snapshots": {fleet.Directives{"appendonly": {"no"}}, "own", false},
+	} {
+		g, in := goal(fleet.KindRedis, nil), stoppedAsPlanned()
+		g.Instances[0].Config, in.Memory.Final, in.Memory.ReplID = tc.config, FinalState{}, "own"
+		in.Disk.Dataset, in.Servers[1].Keys = fleet.Dataset{Present: true, ReplID: tc.lineage}, 0
+		if out, _, _ := planOne(g, in, time.Time{}); (len(out.Steps) > 0) != tc.starts {
+			t.Errorf("%s: the steps are %+v, and the rules %v", name, out.Steps, out.Rules)
+		}
+	}
+}
+
 func TestOnlyACacheGivesUpAbsentCopies(t *testing.T) {
 	off, none := []string{"no"}, []string{""}
 	for name, tc := range map[string]struct {

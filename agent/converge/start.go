@@ -54,7 +54,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	}
 	serving, _ := runningMaster(g, in, d)
 	s.Resume, s.Discard = resume && !in.NoAgent, in.Memory.Corrupt && serving.Keys > 0
-	if own := in.Copies.Own(); d.Follow != (fleet.Addr{}) && own.Data && (own.Known() || g.Seed == nil) {
+	if own := in.Copies.Own(); d.Follow != (fleet.Addr{}) && own.Data && (own.Known() || own.Offset > 0 || g.Seed == nil) {
 		s.Hold = &own.Position
 	}
 	if own := c.Copies.Own(); d.Follow != (fleet.Addr{}) && own.Node != "" {
@@ -141,7 +141,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 			HasData: in.Disk.Dataset.Present, ReplID: in.Memory.ReplID,
 			HadData: hadData(g, in) || neverObserved(in) || lostFiles(g, in),
 			Ran:     in.Memory.ReplID != "", Volatile: !g.Config.Persistent() || in.Disk.Behind || in.Disk.PassedOver || in.Memory.AOFWasOff, Lineages: in.Memory.Lineages.List(),
-			Behind: in.Disk.Behind, Outlived: in.Disk.Outlived && !in.Disk.PassedOver, Restored: in.Disk.Restored,
+			Behind: in.Disk.Behind, Outlived: in.Disk.Outlived && !in.Disk.PassedOver || leftBySync(g, in), Restored: in.Disk.Restored,
 			Placed:  in.Disk.PassedOver && (in.Disk.AOFIsEmpty && !in.Memory.AOFWasOff || !in.Memory.Knows(in.Disk.Dataset.ReplID)),
 			Lineage: in.Disk.Dataset.ReplID, Offset: in.Disk.Dataset.Offset,
 			DataBytes: in.Disk.Bytes, Retried: in.Memory.Retried,

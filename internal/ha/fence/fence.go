@@ -171,8 +171,8 @@ type Self struct {
 	// Placed is set if the data is a snapshot with a replication ID that the instance never had,
 	// such as a copied backup.
 	Placed bool
-	// Outlived is set if the data is a snapshot from before all keys were deleted. Restored is set
-	// if an operator then replaced the AOF with a snapshot.
+	// Outlived is set if the data is a snapshot from before all keys were deleted, or one that a sync has left in a cache.
+	// Restored is set if an operator replaced the AOF with a snapshot after such a deletion.
 	Outlived, Restored bool
 	// ReplID is the last observed replication ID; empty if unknown.
 	ReplID string

@@ -99,6 +99,26 @@ func TestAtRest(t *testing.T) {
 			func(c *stoppedCopy) { c.record, c.Master = PositionRecord{}, false },
 			Answer{Unrecorded: true, Counts: true, Remembers: sawN2},
 		},
+		"a replica that synced while its agent was stopped": {
+			func(c *stoppedCopy) {
+				c.record, c.Master, c.ReplID = PositionRecord{}, false, "seen"
+				c.Files.ReplID, c.Files.Offset, c.Files.Appended = "synced", 100, 30
+			},
+			Answer{Position: Position{ReplID: "synced", Offset: 130, Written: 130, Inexact: true}, Unrecorded: true, Counts: true, Remembers: sawN2},
+		},
+		"its snapshot says nothing about an AOF that is older": {
+			func(c *stoppedCopy) {
+				c.record, c.Master, c.ReplID = PositionRecord{}, false, "seen"
+				c.Files.ReplID, c.Files.Offset = "synced", 100
+			},
+			Answer{Position: Position{ReplID: "seen"}, Unrecorded: true, Counts: true, Remembers: sawN2},
+		},
+		"or if it names no replication ID": {
+			func(c *stoppedCopy) {
+				c.record, c.Master, c.ReplID, c.Files.Appended = PositionRecord{}, false, "seen", 30
+			},
+			Answer{Position: Position{ReplID: "seen"}, Unrecorded: true, Counts: true, Remembers: sawN2},
+		},
 		"a new node": {
 			func(c *stoppedCopy) { c.record, c.Files = PositionRecord{}, Files{} },
 			Answer{Unrecorded: true, Remembers: sawN2},
