@@ -2,15 +2,7 @@
 // applied with go build -overlay, so the product contains no switches for them.
 package bugs
 
-import (
-	"encoding/json"
-	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
-)
-
-// Edit replaces a text that must occur exactly once in a file.
+// Edit replaces a text that must occur exactly once in a file. It may change only the body of a function.
 type Edit struct {
 	// File is relative to the module's root.
 	File, Old, New string
@@ -148,38 +140,4 @@ func All() []Bug {
 			{"proxy/relay/reply.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsentError(""))`},
 		}},
 	}, inSynchronous()...)
-}
-
-// Overlay writes the edited files and a go build overlay to dir and returns the overlay's path.
-func (b Bug) Overlay(root, dir string) (string, error) {
-	texts := map[string]string{}
-	for _, e := range b.Edits {
-		path := filepath.Join(root, e.File)
-		text, known := texts[path]
-		if !known {
-			raw, err := os.ReadFile(path)
-			if err != nil {
-				return "", err
-			}
-			text = string(raw)
-		}
-		if n := strings.Count(text, e.Old); n != 1 {
-			return "", fmt.Errorf("bug %q: the text %q is %d times in %s, want once: rewrite the edit for the code as it is", b.Name, e.Old, n, e.File)
-		}
-		texts[path] = strings.Replace(text, e.Old, e.New, 1)
-	}
-	overlay := struct{ Replace map[string]string }{map[string]string{}}
-	for path, text := range texts {
-		to := filepath.Join(dir, fmt.Sprintf("%d.go", len(overlay.Replace)))
-		if err := os.WriteFile(to, []byte(text), 0o600); err != nil {
-			return "", err
-		}
-		overlay.Replace[path] = to
-	}
-	raw, err := json.Marshal(overlay)
-	if err != nil {
-		return "", err
-	}
-	at := filepath.Join(dir, "overlay.json")
-	return at, os.WriteFile(at, raw, 0o600)
 }

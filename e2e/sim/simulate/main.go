@@ -86,7 +86,7 @@ func replay(topology string, seed uint64, schedule string) error {
 // build compiles the test binary with an optional overlay.
 func build(dir, overlay string) (string, error) {
 	program := filepath.Join(dir, "sim.test")
-	args := []string{"test", "-c", "-o", program}
+	args := []string{"test", "-c", "-vet=off", "-o", program}
 	if overlay != "" {
 		args = append(args, "-overlay="+overlay)
 	}
@@ -113,6 +113,8 @@ type search struct {
 	seeds    int
 	// with selects the seeds that schedule a fault with this name prefix.
 	with string
+	// bug is the name of the planted bug to activate.
+	bug string
 	// each, if set, is called after each seed with the running total.
 	each func(t *total, r sim.SeedReport)
 	// enough, if set, reports whether a failing seed ends the search.
@@ -179,7 +181,7 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	} else {
 		cmd.Args = append(cmd.Args, "-sim.repeat=1")
 	}
-	cmd.Env = repeatableEnv()
+	cmd.Env = append(repeatableEnv(), bugs.Variable+"="+s.bug)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -317,7 +319,7 @@ func (t *total) failures(topology string, seeds int, known []string) error {
 	return errors.Join(errs...)
 }
 
-// findBugs plants each bug in turn and searches for a seed that fails with it and passes without
+// findBugs activates each bug in turn and searches for a seed that fails with it and passes without
 // it.
 func findBugs(ctx context.Context, only string, first uint64, seeds int) error {
 	root, err := os.Getwd()
@@ -329,14 +331,18 @@ func findBugs(ctx context.Context, only string, first uint64, seeds int) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	asItIs, err := build(dir, "")
+	overlay, err := bugs.Overlay(root, dir, bugs.All())
+	if err != nil {
+		return err
+	}
+	program, err := build(dir, overlay)
 	if err != nil {
 		return err
 	}
 	found, all := 0, slices.DeleteFunc(bugs.All(), func(b bugs.Bug) bool { return !strings.Contains(b.Name, only) })
 	for _, b := range all {
 		began := time.Now()
-		r, tried, err := findBug(ctx, b, root, asItIs, first, seeds)
+		r, tried, err := findBug(ctx, b, program, first, seeds)
 		took := time.Since(began).Round(time.Second)
 		switch {
 		case ctx.Err() != nil:
@@ -358,30 +364,19 @@ func findBugs(ctx context.Context, only string, first uint64, seeds int) error {
 	return nil
 }
 
-func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64, seeds int) (*sim.SeedReport, int, error) {
-	dir, err := os.MkdirTemp("", "redfleet-sim-bug-")
-	if err != nil {
-		return nil, 0, err
-	}
-	defer os.RemoveAll(dir)
-	overlay, err := b.Overlay(root, dir)
-	if err != nil {
-		return nil, 0, err
-	}
-	program, err := build(dir, overlay)
-	if err != nil {
-		return nil, 0, fmt.Errorf("%s: %w", b.Name, err)
-	}
+func findBug(ctx context.Context, b bugs.Bug, program string, first uint64, seeds int) (*sim.SeedReport, int, error) {
 	var errs error
 	topology, with := string(fleet.Sentinel), b.With
 	if with == bugs.InCluster || with == bugs.InProxies || with == bugs.InSynchronous {
 		topology, with = with, ""
 	}
-	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, enough: func(r sim.SeedReport) bool {
-		without, err := runSeeds(ctx, asItIs, search{topology: topology, first: r.Seed, seeds: 1, enough: func(sim.SeedReport) bool { return true }})
+	passesWithout := func(r sim.SeedReport) bool {
+		again := search{topology: topology, first: r.Seed, seeds: 1, enough: func(sim.SeedReport) bool { return true }}
+		without, err := runSeeds(ctx, program, again)
 		errs = errors.Join(errs, err)
 		return err == nil && without.seeds > 0 && len(without.bad) == 0
-	}})
+	}
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, bug: b.Name, enough: passesWithout})
 	if err = errors.Join(errs, err); err != nil || len(t.bad) == 0 {
 		return nil, t.seeds, err
 	}
