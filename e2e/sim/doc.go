@@ -85,7 +85,9 @@
 //     3 s of a failed master's own writes are exempt.
 //
 // The last two are excused if the promoted server had just resumed, if its own agent was stopped, or
-// if a holder's agent was stopped while its server was down and no other holder could report the write.
+// if no holder could report the write: its agent was stopped while its server was down, or from before
+// the write until its server stopped, and the promoted server had stopped just after a sync. A group
+// without persistence may give up all holders that have been unreachable for 10 s.
 //
 // The summary counts the other lost writes by their cause; see ledger_verdict.go. A campaign fails if
 // significantly more of its seeds lose writes for one cause than loss_rates.go records.

@@ -53,6 +53,8 @@ type entry struct {
 	onMajority time.Duration
 	// everywhere is set once all servers have the write. A roll back, or an exit before it is on disk, clears it.
 	everywhere bool
+	// afterElection is set for a key in an RDB file that arrived too late to decide the first master.
+	afterElection bool
 	// verdict is set while the latest master lacks the write, or no copy is left.
 	verdict verdict
 }
@@ -71,6 +73,18 @@ type copyState struct {
 	lastPaused, lastSilent time.Duration
 	// lastDown is when the server itself was last seen stopped, paused or unreachable, whatever its agent did.
 	lastDown time.Duration
+	// lastReachable is when its node last answered, lastWatched when its agent last ran, and lastUnlinked when it was last
+	// not in sync with a master.
+	lastReachable, lastWatched, lastUnlinked time.Duration
+	exit                                     exit
+}
+
+// exit describes the last time that a server stopped.
+type exit struct {
+	// at is when that was, and watched when its agent had last run.
+	at, watched time.Duration
+	// afterSync is set if it had only just synced, so that its AOF has too few writes to be compared with another.
+	afterSync bool
 }
 
 func newLedger(w *World) *ledger {
@@ -99,11 +113,13 @@ func (l *ledger) end(key string, acknowledged bool) {
 }
 
 // place records keys that an operator copied to a stopped server. They must survive as long as that copy does.
-func (l *ledger) place(n *node, id fleet.InstanceID, keys []string) {
+func (l *ledger) place(name string, keys []string, afterElection bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, key := range keys {
-		l.writes[key] = &entry{arrived: l.w.now(), acknowledged: true, everywhere: true, holders: map[string]bool{copyName(n, id): true}}
+		l.writes[key] = &entry{
+			arrived: l.w.now(), acknowledged: true, everywhere: true, afterElection: afterElection, holders: map[string]bool{name: true},
+		}
 	}
 }
 
@@ -213,6 +229,7 @@ func (l *ledger) updateCopy(v copyView) *copyState {
 	}
 	if c.pid != 0 && c.pid != v.pid {
 		l.destroy(c.name, c.onDisk(), l.w.schedule.hasDisk())
+		c.exit = exit{at: now, watched: c.lastWatched, afterSync: c.linked && now-c.lastUnlinked < tailTime}
 		if c.master {
 			c.failed = now
 		}
@@ -230,8 +247,16 @@ func (l *ledger) updateCopy(v copyView) *copyState {
 	if v.pid == 0 || v.pid != c.pid || v.paused || v.partitioned {
 		c.lastDown = now
 	}
+	if v.hostRuns && !v.paused && !v.partitioned {
+		c.lastReachable = now
+	}
+	if v.agentRuns {
+		c.lastWatched = now
+	}
 	if v.linked {
 		l.dropped.Delete(v.addr.String())
+	} else {
+		c.lastUnlinked = now
 	}
 	c.copyView, l.opened = v, l.opened.With(v.open)
 	return c
@@ -310,7 +335,7 @@ func (l *ledger) destroy(name string, kept map[string]bool, silently bool) {
 		}
 		delete(e.holders, name)
 		e.everywhere = e.everywhere && !silently
-		if len(e.holders) == 0 && e.verdict.kind == "" {
+		if len(e.holders) == 0 && (e.verdict.kind == "" || e.afterElection) {
 			e.verdict = verdict{kind: destroyed}
 		}
 	}

@@ -102,6 +102,35 @@ func (h *history) resume(d time.Duration) {
 	h.wait(d)
 }
 
+// unsampled writes to server 1 while its agent is down, after server 2 has been in sync for a time. All then lose power, and
+// server 1 returns with its agent.
+func (h *history) unsampled(inSync time.Duration) {
+	h.views[1].agentRuns, h.views[2].linked = false, true
+	h.wait(inSync)
+	h.write(time.Second, 0, 1)
+	h.off(0, 1, 2)
+	h.views[1].hostRuns, h.views[1].agentRuns = true, true
+	h.wait(5 * time.Second)
+}
+
+// cacheAway leaves server 1 of a group without persistence as the only holder, and pauses it for a time.
+func (h *history) cacheAway(d time.Duration) {
+	h.l.w.schedule.Persist = false
+	h.write(time.Second, 0, 1, 2)
+	h.views[1].paused = true
+	h.off(0, 2)
+	h.wipe(0, 2)
+	h.wait(d)
+}
+
+// placeAndWipe copies a backup to the stopped server 1, whose disk is lost while server 0 serves without it.
+func (h *history) placeAndWipe(afterElection bool) {
+	h.kill(1)
+	h.l.place(h.views[1].name, []string{"k"}, afterElection)
+	h.wait(time.Second)
+	h.wipe(1)
+}
+
 // TestLedger checks how the loss of a write is classified.
 func TestLedger(t *testing.T) {
 	const long, brief = 5 * time.Second, 300 * time.Millisecond
@@ -168,6 +197,16 @@ func TestLedger(t *testing.T) {
 			h.freezeAgent(1)
 			h.kill(0, 1)
 		}, lostAnswering},
+		"no agent sampled it, and the promoted server had just synced": {func(h *history) { h.unsampled(brief) }, withoutAgent},
+		"no agent sampled it, and the AOFs can be compared":            {func(h *history) { h.unsampled(long) }, lostAnswering},
+		"a cache's last holder is away briefly":                        {func(h *history) { h.cacheAway(long) }, lostEverywhere},
+		"a cache's last holder is away for long":                       {func(h *history) { h.cacheAway(2 * long) }, inMinority},
+		"the last holder of a group with an AOF is away for long": {func(h *history) {
+			h.cacheAway(2 * long)
+			h.l.w.schedule.Persist = true
+		}, lostEverywhere},
+		"a fault destroys a backup that came after the election": {func(h *history) { h.placeAndWipe(true) }, destroyed},
+		"a fault destroys a backup that the election ignored":    {func(h *history) { h.placeAndWipe(false) }, lostEverywhere},
 		"an agent was frozen earlier": {func(h *history) {
 			h.l.recordAgentFault(nodeHost(2), time.Second)
 			h.write(long, 0, 1)

@@ -54,6 +54,10 @@ const (
 	answerTime = 3 * time.Second
 	// raceTime is how long a resumed server may keep its priority. Sentinel uses the old one for another second.
 	raceTime = 2 * time.Second
+	// cacheTime is how long a group without persistence waits for an absent node, less the interval of the polls.
+	cacheTime = 10*time.Second - 2*ledgerPollInterval
+	// tailTime is how long a replica takes after a full sync to have the five writes on disk by which AOFs are compared.
+	tailTime = 4 * time.Second
 )
 
 func isMajority(shard []*copyState, counts func(*copyState) bool) bool {
@@ -83,7 +87,10 @@ func (l *ledger) evaluate(e *entry, master *copyState, shard []*copyState) verdi
 	}
 	v := verdict{detail: fmt.Sprintf("%s took over at %v without the copies on %v",
 		master.name, l.w.now().Round(time.Millisecond), slices.Sorted(maps.Keys(e.holders)))}
+	awaited := func(c *copyState) bool { return holds(c) && l.recent(c.lastReachable, cacheTime) }
 	switch {
+	case !l.w.schedule.hasDisk() && master.tookOver > e.arrived && slices.ContainsFunc(shard, holds) && !slices.ContainsFunc(shard, awaited):
+		v.kind = inMinority
 	case e.everywhere:
 		v.kind = lostEverywhere
 	case master.tookOver < e.arrived && (!master.resumed || e.onMajority < majorityTime),
@@ -108,9 +115,15 @@ func (l *ledger) evaluate(e *entry, master *copyState, shard []*copyState) verdi
 
 // lackedAgent reports whether a stopped agent explains why master took over without a write. Only its own agent can bar a
 // server, and only after a holder has reported its copy. A running server does that itself, and a stopped one needs its agent.
+// Writes that no agent has sampled are found only by comparing the ends of two AOFs.
 func (l *ledger) lackedAgent(e *entry, master *copyState, shard []*copyState, answers func(*copyState) bool) bool {
 	stopped := func(c *copyState) bool { return c.hostRuns && l.recent(l.agentFaults[c.addr.Host], answerTime) }
-	hidden := func(c *copyState) bool { return e.holders[c.name] && stopped(c) && l.recent(c.lastDown, answerTime) }
+	unsampled := func(c *copyState) bool {
+		return c.exit.watched < e.arrived && e.arrived < c.exit.at && master.exit.afterSync
+	}
+	hidden := func(c *copyState) bool {
+		return e.holders[c.name] && (stopped(c) && l.recent(c.lastDown, answerTime) || unsampled(c))
+	}
 	reported := func(c *copyState) bool { return e.holders[c.name] && !hidden(c) && (stopped(c) || answers(c)) }
 	return stopped(master) || slices.ContainsFunc(shard, hidden) && !slices.ContainsFunc(shard, reported)
 }

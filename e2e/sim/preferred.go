@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -77,7 +78,9 @@ func (w *World) whyNotReturned() string {
 	if len(preferred) == 0 {           // the node or the setting is gone
 		return ""
 	}
-	if !slices.Equal(w.takesWrites(), preferred) {
+	// If the switchover of "node remove --failover" fails, the removal stays open until an operator repeats it.
+	removes := func(op fleet.Operation) bool { return op.Kind == fleet.OperationReplace }
+	if !slices.Equal(w.takesWrites(), preferred) && !slices.ContainsFunc(operation.Open(now), removes) {
 		why := cmp.Or(assess.Group(now, "main").Preference, &fleet.Preference{}).Blocked
 		return fmt.Sprintf("the master is on %v instead of %v; the return is blocked by: %q", w.takesWrites(), preferred, why)
 	}

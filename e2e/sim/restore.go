@@ -56,7 +56,7 @@ func (w *World) restore(n *node) bool {
 	s := w.systemd[n.host]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.units[id] != nil || !w.copyDump(n) {
+	if s.units[id] != nil || !w.copyDump(n, decided) {
 		return false
 	}
 	if decided {
@@ -66,7 +66,7 @@ func (w *World) restore(n *node) bool {
 }
 
 // copyDump writes the RDB file into a stopped server's data directory.
-func (w *World) copyDump(n *node) bool {
+func (w *World) copyDump(n *node, afterElection bool) bool {
 	data := map[string]string{}
 	for _, key := range restoredKeys() {
 		data[key] = "v"
@@ -81,7 +81,7 @@ func (w *World) copyDump(n *node) bool {
 		w.fail("simulation", "%v", err)
 		return false
 	}
-	w.ledger.place(n, mainServer, restoredKeys())
+	w.ledger.place(copyName(n, mainServer), restoredKeys(), afterElection)
 	return true
 }
 
@@ -121,7 +121,7 @@ func (w *World) removeRestoredFile(n *node) {
 func (w *World) restoreAgain(n *node) {
 	w.handledRestoredFile = true
 	w.trace(operatorName, "copies the snapshot to %s again, whose disk lost it", n.name)
-	if w.copyDump(n) {
+	if w.copyDump(n, false) {
 		w.cover.rule("held without the snapshot that it was elected for, which an operator copied again")
 	}
 }

@@ -63,6 +63,42 @@ func TestSentinelSchedules(t *testing.T) {
 			at 4.513532251s: lose-disk target=n3 other=n1 for=5.536198799s
 			at 4.841867756s: kill-agent target=n1 other=n2 for=0s
 			at 14.024216162s: freeze-host target=n1 other=n3 for=3.735s`},
+		"the master of a forming group is replaced in a partition": {shows: "demoting the server on n1", schedule: `seed 10069 plain=false persist=true evidence=false
+			on "agent: keep what was seen of an instance" after 1: consul-loss target=self
+			at 823.913855ms: apply target=main
+			at 14.097120367s: isolate target=master for=2.974s
+			at 19.186889017s: cut target=n1 other=n3 for=3.936s
+			at 19.658856911s: read-only target=n2 for=3.145s`},
+		"the node that was elected for its data fails before the first sync": {shows: "starts with 3 keys", schedule: `seed 10696 plain=true persist=true evidence=true
+			faults until=30s
+			on "agent: remember what an instance is" after 1: kill-self target=self
+			on "agent: record the position of a copy" after 1: power-off target=self for=5.908421108s
+			at 1.077129109s: restore-dump target=n1
+			at 1.468174351s: apply target=main`},
+		"a replica without a position record has the last write": {shows: "10.0.0.2:6379  master mode enabled", schedule: `seed 10716 plain=false persist=true evidence=false
+			on "agent: keep who it is" after 3: kill-self target=self
+			on "coordinator: hold the lease" after 1: power-off target=self for=6.261138685s
+			on "agent: start an instance" after 3: freeze-self target=self for=21.598922313s
+			at 643.307958ms: apply target=main
+			at 8.521362198s: end-in-sync target=n3 for=11.839811245s
+			at 15.246726732s: consul-requests-lost target=n4 other=n1 for=7.5s`},
+		"a replica without a position record cannot be compared": {shows: "kept the old files of redis-main-6379 on n2", schedule: `seed 10534 plain=true persist=true evidence=true
+			on "agent: try a write on a replica" before 1: freeze-self target=self for=11.220600656s
+			at 997.577244ms: apply target=main
+			at 9.396731424s: end-in-sync target=n3 for=11.098676181s`},
+		"an idle cache has continued without a replica that returns": {shows: "that redis-more-6380 on n3 had", schedule: `seed 10179 plain=false persist=false evidence=true
+			preferred node=n1
+			faults until=1m25.095034396s
+			loads take=1.096416977s
+			forks take=214.729071ms
+			return after=5s
+			socket buffer=100
+			at 795.507846ms: apply target=main
+			at 7.510076277s: stop-redis target=n1 for=1s
+			at 15.124107496s: remake-group for=5s
+			at 41.770803622s: shut-down target=first-replica for=12.033s
+			at 45.038665301s: shut-down target=first-master for=11.591s
+			at 47.257092909s: shut-down target=first-other for=37.836941487s`},
 		"the only eligible replica and then the master lose power": {shows: "by the rule no-replica", schedule: `seed 113 plain=false persist=true evidence=false
 			saves take=3s
 			at 1s: apply target=main
