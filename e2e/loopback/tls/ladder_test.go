@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -93,8 +94,22 @@ func (r *rig) failOver(app *application) bool {
 	}
 	r.Agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
 	r.WaitFor(waitLimit, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
+	if r.topology == fleet.Cluster {
+		r.returnMaster(node)
+		return true
+	}
 	now, _ := r.master()
-	return now != old || r.topology == fleet.Cluster // a cluster spreads its masters again
+	return now != old
+}
+
+// returnMaster moves the first shard's master back to a node. Automatic balancing would wait twice as long after each crash there.
+func (r *rig) returnMaster(node int) {
+	r.t.Helper()
+	r.WaitFor(waitLimit, "healthy apart from the balance", func(a fleet.Assessment) bool {
+		return !slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return !c.OK && c.Name != cluster.CheckMasters })
+	})
+	r.Run("failover", "main", "--shard", "1", "--to", fmt.Sprint("n", node), "--yes")
+	r.WaitServing(waitLimit)
 }
 
 // waitsFor waits until the newest TLS operation's wait reason contains text.
