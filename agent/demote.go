@@ -36,7 +36,7 @@ type masterCheck struct {
 func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
 		s, owner := seen[g.ID], a.owner(g.ID)
-		if g.Kind != fleet.KindRedis || !owner.Allows(roles.Realignment) || g.Assigned != fleet.Running ||
+		if g.Kind != fleet.KindRedis || g.Monitor == nil || !owner.Allows(roles.Realignment) || g.Assigned != fleet.Running ||
 			s.Unmoved || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
@@ -49,5 +50,18 @@ func TestDoubt(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
+	}
+}
+
+// TestFormingGroupWithoutSentinelIsNotQueried has a master whose replicas have yet to connect.
+func TestFormingGroupWithoutSentinelIsNotQueried(t *testing.T) {
+	t.Parallel()
+	g := fleet.InstanceGoal{ID: "redis-main-6379", Kind: fleet.KindRedis, Assigned: fleet.Running, Seed: &fleet.Seed{},
+		Servers: make([]fleet.Member, 3)}
+	a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{g}}, environment: environment{now: time.Now}}
+	a.owners.Store(g.ID, roles.Election)
+	a.demoteReplacedMasters(t.Context(), map[fleet.InstanceID]observe.Seen{g.ID: {Info: &redis.Info{Role: fleet.RoleMaster}}})
+	if check := a.instances.Of(g.ID).masterCheck; !check.at.IsZero() {
+		t.Errorf("the group was queried: %+v", check)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // Replicates reports whether the instance is a replica in a Sentinel group, the
 // precondition for checking Stranded.
 func Replicates(g *fleet.InstanceGoal, r *Redis) bool {
-	return g.Assigned == fleet.Running && roles.OwnerOf(g, false).Allows(roles.Realignment) &&
+	return g.Assigned == fleet.Running && g.Monitor != nil && roles.OwnerOf(g, false).Allows(roles.Realignment) &&
 		r.Role == fleet.RoleReplica && !r.Loading
 }
 

@@ -80,6 +80,7 @@ func TestReplicates(t *testing.T) {
 		"one that loads":           {nil, replica(func(r *Redis) { r.Loading = true }), false},
 		"while the group forms":    {seeded("n2", true), replica(nil), true},
 		"without Sentinel":         {func(g *fleet.InstanceGoal) { g.Monitor = nil }, replica(nil), false},
+		"forming without Sentinel": {func(g *fleet.InstanceGoal) { g.Monitor, g.Seed = nil, &fleet.Seed{} }, replica(nil), false},
 		"one that is to stay down": {func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, replica(nil), false},
 	} {
 		t.Run(name, func(t *testing.T) {
