@@ -73,10 +73,11 @@ type copyState struct {
 	lastPaused, lastSilent time.Duration
 	// lastDown is when the server itself was last seen stopped, paused or unreachable, whatever its agent did.
 	lastDown time.Duration
-	// lastReachable is when its node last answered, lastWatched when its agent last ran, and lastUnlinked when it was last
-	// not in sync with a master.
-	lastReachable, lastWatched, lastUnlinked time.Duration
-	exit                                     exit
+	// lastAway is when its node was last off, paused or unreachable, and lastReachable when it had last been back for answerTime.
+	lastAway, lastReachable time.Duration
+	// lastWatched is when its agent last ran, and lastUnlinked when it was last not in sync with a master.
+	lastWatched, lastUnlinked time.Duration
+	exit                      exit
 }
 
 // exit describes the last time that a server stopped.
@@ -247,7 +248,9 @@ func (l *ledger) updateCopy(v copyView) *copyState {
 	if v.pid == 0 || v.pid != c.pid || v.paused || v.partitioned {
 		c.lastDown = now
 	}
-	if v.hostRuns && !v.paused && !v.partitioned {
+	if !v.hostRuns || v.paused || v.partitioned {
+		c.lastAway = now
+	} else if !l.recent(c.lastAway, answerTime) {
 		c.lastReachable = now
 	}
 	if v.agentRuns {
