@@ -99,6 +99,13 @@ func TestSentinelSchedules(t *testing.T) {
 			at 41.770803622s: shut-down target=first-replica for=12.033s
 			at 45.038665301s: shut-down target=first-master for=11.591s
 			at 47.257092909s: shut-down target=first-other for=37.836941487s`},
+		"the target of a switchover restarts while Sentinel chooses": {shows: "has not noticed", schedule: `seed 10643 plain=false persist=true evidence=true
+			preferred node=n3
+			faults until=51s
+			return after=5s
+			on "switchover: ask one sentinel for a failover" before 1: kill-redis target=n3
+			at 710.827267ms: apply target=main
+			at 7.088506896s: kill-redis target=n3 for=1s`},
 		"the only eligible replica and then the master lose power": {shows: "by the rule no-replica", schedule: `seed 113 plain=false persist=true evidence=false
 			saves take=3s
 			at 1s: apply target=main

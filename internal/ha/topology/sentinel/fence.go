@@ -118,6 +118,10 @@ func decideFollow(c fence.Case, named fleet.Addr) fence.Decision {
 			return fence.Hold("failover-under-way", fmt.Sprintf(
 				"%s is the new master, but the sentinel on %s still sends clients to this node: waiting for it to switch", named, v.Node))
 		}
+		if mayChooseInSwitchover(c, v) && c.DownFor < c.DownAfter+listedMargin {
+			return fence.Hold("failover-under-way", fmt.Sprintf(
+				"the sentinel on %s is switching the master over, and has not noticed this server's exit: waiting for that to end", v.Node))
+		}
 	}
 	return fence.Follow(c, "follow", named, fmt.Sprintf("a majority of the sentinels names %s as master", named))
 }

@@ -19,6 +19,15 @@ func chosen(c fence.Case) (fence.Decision, bool) {
 		"waiting for that promotion to be abandoned", c.Sentinels[i].Node)), true
 }
 
+// mayChooseInSwitchover reports whether a sentinel is replacing a running master, and could promote this replica by the priority
+// and offset that it had before it exited. Nothing would show that the restarted server has all writes, so the old master would
+// not be demoted until Sentinel does so.
+func mayChooseInSwitchover(c fence.Case, v fence.SentinelView) bool {
+	masterRuns := slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool { return s.Answered && s.Addr == v.Names })
+	choosing := (v.FailoverState == "wait_start" || v.FailoverState == "select_slave") && v.Knows[c.Self.Addr].Priority > 0
+	return masterRuns && (choosing || v.FailoverState == "send_slaveof_noone" && v.Chose)
+}
+
 // untilRestarted adds advice to d for a possible deadlock: a sentinel waits for the server that it
 // promoted (SentinelView.Awaits), while that server waits for a replica with data to be promoted.
 // The other sentinels resolve this only if they form a majority and know a replica. Restarting the

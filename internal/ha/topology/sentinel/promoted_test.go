@@ -141,3 +141,35 @@ func TestChosen(t *testing.T) {
 		})
 	}
 }
+
+func TestReplicaStaysDownWhileASwitchoverChooses(t *testing.T) {
+	me, master := addr("n2"), addr("n1")
+	state := func(s string, chose bool) func(*fence.Case) {
+		return func(c *fence.Case) { c.Sentinels[0].FailoverState, c.Sentinels[0].Chose = s, chose }
+	}
+	for name, tc := range map[string]struct {
+		edit func(*fence.Case)
+		held bool
+	}{
+		"the request has arrived":    {func(*fence.Case) {}, true},
+		"the sentinel is selecting":  {state("select_slave", false), true},
+		"it has selected this one":   {state("send_slaveof_noone", true), true},
+		"it has selected another":    {state("send_slaveof_noone", false), false},
+		"it has promoted this one":   {state("wait_promotion", true), false},
+		"there is no failover":       {state("", false), false},
+		"it knows it as ineligible":  {func(c *fence.Case) { c.Sentinels[0].Knows = nil }, false},
+		"the master is down":         {func(c *fence.Case) { c.Servers[0].Answered = false }, false},
+		"only another replica is up": {func(c *fence.Case) { c.Servers[0].Addr = addr("n3") }, false},
+		"it has waited long enough":  {func(c *fence.Case) { c.DownFor = c.DownAfter + listedMargin }, false},
+	} {
+		c := fence.Case{
+			DownAfter: 5 * time.Second, Self: fence.Self{Addr: me, Follows: master, HasData: true, Ran: true},
+			Servers: []fence.ServerView{{Addr: master, Answered: true, Role: fleet.RoleMaster, Keys: 5}}, Sentinels: names(master, 3, nil),
+		}
+		c.Sentinels[0].FailoverState, c.Sentinels[0].Knows = "wait_start", map[fleet.Addr]fence.Known{me: {Priority: 1}}
+		tc.edit(&c)
+		if d := fence.Return(Topology{}, c); d.Start == tc.held {
+			t.Errorf("%s: %s: %s", name, d.Rule, d.Reason)
+		}
+	}
+}
