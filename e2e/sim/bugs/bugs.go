@@ -76,7 +76,7 @@ func All() []Bug {
 			{"internal/ha/topology/sentinel/fence.go", "return gaveUp(c, decide(c))", "return decide(c)"},
 			{"internal/ha/topology/sentinel/fence.go", "\tif v, ok := switching(c.Sentinels); ok {\n\t\treturn fence.Hold(", "\tif v, ok := switching(c.Sentinels); ok && false {\n\t\treturn fence.Hold("},
 			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && false {"},
-			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure", "if other, ok := replicaAnswers(c); ok && false"},
+			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure", "if other, ok := replicaAnswers(c); ok && false && unsure"},
 		}},
 		{"an empty server is not held while others hold data", "no-empty-master", "kill-and-restart-redis", []Edit{
 			{"internal/ha/fence/lost.go", "func LostData(c Case) (Decision, bool) {\n", "func LostData(c Case) (Decision, bool) {\n\tif true {\n\t\treturn Decision{}, false\n\t}\n"},
