@@ -158,6 +158,9 @@ func TestChangeDriftLong(t *testing.T) {
 		if s.name == "crash-memcheck-enabled" { // servers of version 0.1.0 have another value
 			continue
 		}
+		if s.name == "lazyfree-lazy-user-flush" || s.name == "replica-lazy-flush" { // the agent turns them off by itself (hazard E12)
+			continue
+		}
 		if was[s.name] = is[s.name]; server.ConfigSet(t.Context(), s.name, s.given) != nil {
 			t.Fatal(s)
 		}
