@@ -27,10 +27,12 @@ type seedCounts struct{ some, many int }
 // give tighter ceilings. Record higher rates only for a change to the schedules or to the guarantees.
 func RecordedLossRates(topology string) LossRates {
 	return map[string]LossRates{
-		"sentinel": {300, map[loss]seedCounts{inMinority: {9, 0}, destroyed: {59, 9}, onReplacedMaster: {4, 0}, withClone: {2, 1}}},
-		"cluster":  {300, map[loss]seedCounts{inMinority: {3, 3}, destroyed: {89, 49}}},
-		"proxies":  {300, map[loss]seedCounts{inMinority: {8, 0}, onReplacedMaster: {53, 0}}},
-		"store":    {300, map[loss]seedCounts{inMinority: {1, 0}, destroyed: {4, 0}}},
+		"sentinel": {1000, map[loss]seedCounts{
+			inMinority: {13, 1}, inRace: {2, 1}, destroyed: {173, 30}, onReplacedMaster: {10, 0}, withClone: {1, 0},
+		}},
+		"cluster": {300, map[loss]seedCounts{inMinority: {3, 3}, destroyed: {89, 49}}},
+		"proxies": {300, map[loss]seedCounts{inMinority: {8, 0}, onReplacedMaster: {53, 0}}},
+		"store":   {300, map[loss]seedCounts{inMinority: {1, 0}, destroyed: {4, 0}}},
 	}[topology]
 }
 
