@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -79,8 +80,10 @@ func (w *World) whyNotReturned() string {
 		return ""
 	}
 	// If the switchover of "node remove --failover" fails, the removal stays open until an operator repeats it.
-	removes := func(op fleet.Operation) bool { return op.Kind == fleet.OperationReplace }
-	if !slices.Equal(w.takesWrites(), preferred) && !slices.ContainsFunc(operation.Open(now), removes) {
+	asksForSwitchover := func(op fleet.Operation) bool {
+		return op.Kind == fleet.OperationReplace && strings.Contains(op.Waits, "continues after: redfleet failover")
+	}
+	if !slices.Equal(w.takesWrites(), preferred) && !slices.ContainsFunc(operation.Open(now), asksForSwitchover) {
 		why := cmp.Or(assess.Group(now, "main").Preference, &fleet.Preference{}).Blocked
 		return fmt.Sprintf("the master is on %v instead of %v; the return is blocked by: %q", w.takesWrites(), preferred, why)
 	}
