@@ -30,6 +30,8 @@ func (c *checker) checkFilesAtLabel(p *process, l effect.Label, at effect.Point)
 		c.checkEpoch(n)
 	case l == labelStore && at == effect.After:
 		c.w.synchronous.readRecord(n)
+	case l == labelRole && at == effect.After: // a server's own disk must be complete before its master fills any gap
+		c.w.synchronous.checkDisks()
 	case l == agent.LabelSecret && at == effect.After:
 		c.keepsSecret(n)
 	}

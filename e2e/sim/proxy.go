@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -36,8 +37,11 @@ func (s *Schedule) addProxies() {
 }
 
 // NewProxySchedule generates a partition of the initial master in a group with proxies, which is
-// rare in ordinary schedules.
+// rare in ordinary schedules. One seed in three cuts off a proxy instead.
 func NewProxySchedule(seed uint64) Schedule {
+	if r := seededRand(seed).source("cut-off proxy"); r.IntN(3) == 0 {
+		return newCutOffProxySchedule(seed, r)
+	}
 	r := seededRand(seed).source("proxies")
 	s := Schedule{Seed: seed, Persist: true, Proxy: []string{ownHost, "n1", "n2"}[r.IntN(3)]}
 	cut := Event{At: 8*time.Second + random(r, 2*time.Second), Kind: Isolate, Target: "n1", Other: "n2", For: 2*time.Second + random(r, 6*time.Second)}
@@ -51,6 +55,20 @@ func NewProxySchedule(seed uint64) Schedule {
 		cut.For += 5 * time.Second
 	}
 	s.Events = []Event{{At: time.Second, Kind: Apply, Target: "main"}, cut}
+	return s
+}
+
+// newCutOffProxySchedule replaces a master that no sentinel doubts, while one proxy cannot hear of that. Its lease is then
+// still valid, so only the fence keeps the other proxy from the new master.
+func newCutOffProxySchedule(seed uint64, r *rand.Rand) Schedule {
+	s := Schedule{Seed: seed, Persist: true, Evidence: true, Proxy: spare}
+	at := 11*time.Second + random(r, 2*time.Second)
+	s.add(time.Second, Apply, "main", 0)
+	s.add(at, StopAbort, "n1", oneOf(r, 20*time.Millisecond, 50*time.Millisecond, 300*time.Millisecond))
+	for _, other := range []string{"n2", "n3"} {
+		s.Events = append(s.Events, Event{At: at + random(r, 100*time.Millisecond), Kind: Cut, Target: spare, Other: other, For: 3 * time.Second})
+	}
+	s.sort()
 	return s
 }
 

@@ -19,12 +19,15 @@ const synchronousBegin = 3 * time.Second
 // shortestRollback is how far a disk must go back for sampled positions to show it (docs/reference/limits.md).
 const shortestRollback = 4 * time.Second
 
-// labelStore and inSyncLabels repeat the labels of agent/internal/member. The coverage check notices a changed one.
-const labelStore effect.Label = "agent: store the in-sync record"
+// These and inSyncLabels repeat the labels of agent/internal/member. The coverage check notices a changed one.
+const (
+	labelStore effect.Label = "agent: store the in-sync record"
+	labelRole  effect.Label = "agent: apply the role from the in-sync record"
+)
 
 func inSyncLabels() []effect.Label {
 	return []effect.Label{
-		labelStore, "agent: change the in-sync record", "agent: apply the role from the in-sync record",
+		labelStore, "agent: change the in-sync record", labelRole,
 		"agent: publish the in-sync note", "agent: announce the master to a passive sentinel",
 	}
 }
@@ -79,6 +82,8 @@ func NewSynchronousSchedule(seed uint64) Schedule {
 	case shape < 13:
 		s.addCommand(r)
 		s.addOverlappingFaults(r, 1+r.IntN(2))
+	case shape == 14:
+		s.addLostRecord(r)
 	default:
 		if shape == 13 {
 			s.Synchronous = 5
@@ -150,12 +155,13 @@ func (s *Schedule) addCommand(r *rand.Rand) {
 }
 
 // addPlannedRestart restarts a server. If another one is down, it cannot leave the set, and stays in the barrier.
+// It then stops about 3 s late, and fails again around the time of its first new writes.
 func (s *Schedule) addPlannedRestart(r *rand.Rand) {
 	roles, order, at := outageTargets(), r.Perm(nodeCount), synchronousBegin+random(r, time.Second)
 	if r.IntN(2) == 0 {
-		s.add(at, PowerOff, roles[order[1]], 9*time.Second)
+		s.add(at, PowerOff, roles[order[1]], 11*time.Second)
 		at += 1500 * time.Millisecond
-		s.add(at+4*time.Second+random(r, 2*time.Second), oneOf(r, KillRedis, PowerOff), roles[order[0]], 200*time.Millisecond)
+		s.add(at+4*time.Second+random(r, 4*time.Second), oneOf(r, KillRedis, PowerOff), roles[order[0]], 200*time.Millisecond)
 	}
 	s.addInterruptedRestart(r, at, roles[order[0]])
 }
@@ -201,6 +207,17 @@ func (s *Schedule) addPowerCut(r *rand.Rand) {
 	} else if r.IntN(2) == 0 {
 		s.add(begin, Rollback, "", span+200*time.Millisecond)
 	}
+}
+
+// addLostRecord lets one server leave the set, and then leaves it alone with an empty one and a Consul from before that.
+func (s *Schedule) addLostRecord(r *rand.Rand) {
+	roles, order := outageTargets(), r.Perm(nodeCount)
+	span := 3*time.Second + random(r, 2*time.Second)
+	cut := synchronousBegin + span
+	s.add(synchronousBegin, Rollback, "", span+200*time.Millisecond)
+	s.add(synchronousBegin+random(r, time.Second), PowerOff, roles[order[0]], span)
+	s.add(cut, PowerOff, roles[order[1]], 5*time.Second+random(r, 3*time.Second))
+	s.add(cut+random(r, 10*time.Millisecond), LoseDisk, roles[order[2]], 300*time.Millisecond+random(r, 700*time.Millisecond))
 }
 
 // addRestoreBelowLevel restores Consul to before the group became synchronous, restarts the proxies, and then cuts the

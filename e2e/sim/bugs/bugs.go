@@ -78,9 +78,10 @@ func All() []Bug {
 			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && false {"},
 			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure", "if other, ok := replicaAnswers(c); ok && false && unsure"},
 		}},
-		{"an empty server is not held while others hold data", "no-empty-master", "kill-and-restart-redis", []Edit{
+		{"an empty server is not held while others hold data", "no-empty-master", "lose-data", []Edit{
 			{"internal/ha/fence/lost.go", "func LostData(c Case) (Decision, bool) {\n", "func LostData(c Case) (Decision, bool) {\n\tif true {\n\t\treturn Decision{}, false\n\t}\n"},
-			// These rules would also hold an empty master while a replica can be promoted.
+			// These rules would also hold an empty master while a replica has a position or can be promoted.
+			{"internal/ha/fence/newest.go", "\town, v := ", "\tif !c.Self.HasData {\n\t\treturn Decision{}, false\n\t}\n\town, v := "},
 			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && c.Self.HasData {"},
 			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure", "if other, ok := replicaAnswers(c); ok && c.Self.HasData && unsure"},
 		}},
