@@ -102,9 +102,14 @@ func (r *rig) failOver(app *application) bool {
 	return now != old
 }
 
-// returnMaster moves the first shard's master back to a node. Automatic balancing would wait twice as long after each crash there.
+// returnMaster moves the first shard's master back to a node. Automatic balancing does so after the first crash, in the middle
+// of the TLS change. It would wait twice as long after each further crash there.
 func (r *rig) returnMaster(node int) {
 	r.t.Helper()
+	if r.crashes++; r.crashes == 1 {
+		r.WaitServing(waitLimit) // only with one master on each node
+		return
+	}
 	r.WaitFor(waitLimit, "healthy apart from the balance", func(a fleet.Assessment) bool {
 		return !slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return !c.OK && c.Name != cluster.CheckMasters })
 	})

@@ -40,6 +40,8 @@ type rig struct {
 	// stepwise pauses TLS operations after each stage.
 	stepwise atomic.Bool
 	step     atomic.Int64
+	// crashes counts the failovers of a cluster.
+	crashes int
 }
 
 // newRig starts the daemons without a spec. engine names an engine from .ci/engines, or is empty
