@@ -201,8 +201,16 @@ func TestLedger(t *testing.T) {
 		"no agent sampled it, and the AOFs can be compared":            {func(h *history) { h.unsampled(long) }, lostAnswering},
 		"a cache's last holder is away briefly":                        {func(h *history) { h.cacheAway(long) }, lostEverywhere},
 		"a cache's last holder is away for long":                       {func(h *history) { h.cacheAway(2 * long) }, inMinority},
-		"it has only just returned":                                    {func(h *history) { h.cacheAway(2 * long); h.views[1].paused = false; h.wait(brief) }, inMinority},
-		"it has returned in time":                                      {func(h *history) { h.cacheAway(2 * long); h.views[1].paused = false; h.wait(long) }, lostEverywhere},
+		"it has only just returned": {func(h *history) {
+			h.cacheAway(2 * long)
+			h.views[1].paused = false
+			h.wait(brief)
+		}, inMinority},
+		"it has returned in time": {func(h *history) {
+			h.cacheAway(2 * long)
+			h.views[1].paused = false
+			h.wait(long)
+		}, lostEverywhere},
 		"the last holder of a group with an AOF is away for long": {func(h *history) {
 			h.cacheAway(2 * long)
 			h.l.w.schedule.Persist = true

@@ -32,6 +32,7 @@ func TestLatestAnswerOfANodeCounts(t *testing.T) {
 func TestReplicaAwaitsTheNodeThatWasElectedForItsData(t *testing.T) {
 	elected := fleet.Addr{Host: "10.0.0.1"}
 	servers := []fleet.Member{{Node: "n1", Addr: elected}, {Node: "n2"}, {Node: "n3"}}
+	synced := newest.Answer{Data: true, Position: newest.Elected("").Position}
 	for name, tc := range map[string]struct {
 		seed *fleet.Seed
 		own  newest.Answer
@@ -39,7 +40,7 @@ func TestReplicaAwaitsTheNodeThatWasElectedForItsData(t *testing.T) {
 	}{
 		"it is empty":          {&fleet.Seed{Master: elected}, newest.Answer{}, newest.Awaits},
 		"it has other data":    {&fleet.Seed{Master: elected}, newest.Answer{Data: true}, newest.Awaits},
-		"it has synced":        {&fleet.Seed{Master: elected}, newest.Answer{Data: true, Position: newest.Elected("").Position}, newest.Leads},
+		"it has synced":        {&fleet.Seed{Master: elected}, synced, newest.Leads},
 		"no node had data":     {&fleet.Seed{Master: elected, Fresh: true}, newest.Answer{}, newest.Leads},
 		"the group has formed": {nil, newest.Answer{}, newest.Leads},
 	} {

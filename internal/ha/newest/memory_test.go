@@ -104,7 +104,8 @@ func TestAtRest(t *testing.T) {
 				c.record, c.Master, c.ReplID = PositionRecord{}, false, "seen"
 				c.Files.ReplID, c.Files.Offset, c.Files.Appended = "synced", 100, 30
 			},
-			Answer{Position: Position{ReplID: "synced", Offset: 130, Written: 130, Inexact: true}, Unrecorded: true, Counts: true, Remembers: sawN2},
+			Answer{Position: Position{ReplID: "synced", Offset: 130, Written: 130, Inexact: true},
+				Unrecorded: true, Counts: true, Remembers: sawN2},
 		},
 		"its snapshot says nothing about an AOF that is older": {
 			func(c *stoppedCopy) {
