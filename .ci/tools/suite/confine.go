@@ -31,11 +31,15 @@ func runConfined(cmd *exec.Cmd) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, killChildren(), os.RemoveAll(temp)) }()
+	inMemory, err := os.MkdirTemp("/dev/shm", "t") // for tests with more nodes than one disk can serve
+	defer func() { err = errors.Join(err, killChildren(), os.RemoveAll(temp), os.RemoveAll(inMemory)) }()
+	if err != nil {
+		return err
+	}
 	if err := os.Chmod(temp, os.ModeSticky|os.ModePerm); err != nil { // some tests start processes as another user
 		return err
 	}
-	cmd.Env = append(os.Environ(), "TMPDIR="+temp)
+	cmd.Env = append(os.Environ(), "TMPDIR="+temp, "REDFLEET_TMPFS="+inMemory)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -3,10 +3,12 @@
 package fleettest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -32,6 +34,8 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		t.Parallel()
 	} else {
 		groups, nodes, maximum, limit = 50, 30, 10, 12*time.Minute
+		// Real nodes each have a disk. On a shared one, the fsyncs of 30 agents stall this process, and so its switchovers.
+		t.Setenv("TMPDIR", cmp.Or(os.Getenv("REDFLEET_TMPFS"), os.TempDir())) // .ci/suite provides it
 	}
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})
