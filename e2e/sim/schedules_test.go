@@ -82,10 +82,6 @@ func TestSentinelSchedules(t *testing.T) {
 			at 643.307958ms: apply target=main
 			at 8.521362198s: end-in-sync target=n3 for=11.839811245s
 			at 15.246726732s: consul-requests-lost target=n4 other=n1 for=7.5s`},
-		"a replica without a position record cannot be compared": {shows: "kept the old files of redis-main-6379 on n2", schedule: `seed 10534 plain=true persist=true evidence=true
-			on "agent: try a write on a replica" before 1: freeze-self target=self for=11.220600656s
-			at 997.577244ms: apply target=main
-			at 9.396731424s: end-in-sync target=n3 for=11.098676181s`},
 		"an idle cache has continued without a replica that returns": {shows: "that redis-more-6380 on n3 had", schedule: `seed 10179 plain=false persist=false evidence=true
 			preferred node=n1
 			faults until=1m25.095034396s
@@ -119,4 +115,20 @@ func TestSentinelSchedules(t *testing.T) {
 			reach(t, s, func(r Result) bool { return traced(r, c.shows) })
 		})
 	}
+}
+
+// TestUncomparableCopyIsKept replays a loss that the checker allows, because the replica's agent was stopped.
+func TestUncomparableCopyIsKept(t *testing.T) {
+	s, err := ParseSchedule(`seed 10534 plain=true persist=true evidence=true
+		on "agent: try a write on a replica" before 1: freeze-self target=self for=11.220600656s
+		at 997.577244ms: apply target=main
+		at 9.396731424s: end-in-sync target=n3 for=11.098676181s`)
+	errtest.Must(t, err)
+	reach(t, s, func(r Result) bool {
+		lost := r.Coverage.Lost[withoutAgent] > 0
+		if lost && !traced(r, "kept the old files of redis-main-6379 on n2") {
+			t.Error("the replica's writes are lost, and its files were not kept")
+		}
+		return lost
+	})
 }
