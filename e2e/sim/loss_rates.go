@@ -31,7 +31,7 @@ func RecordedLossRates(topology string) LossRates {
 			inMinority: {13, 1}, inRace: {2, 1}, destroyed: {173, 30}, onReplacedMaster: {10, 0}, withClone: {1, 0},
 		}},
 		"cluster": {300, map[loss]seedCounts{inMinority: {3, 3}, destroyed: {89, 49}}},
-		"proxies": {300, map[loss]seedCounts{inMinority: {8, 0}, onReplacedMaster: {53, 0}}},
+		"proxies": {300, map[loss]seedCounts{inMinority: {5, 0}, onReplacedMaster: {35, 0}}},
 		"store":   {300, map[loss]seedCounts{inMinority: {1, 0}, destroyed: {4, 0}}},
 	}[topology]
 }
