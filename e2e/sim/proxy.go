@@ -66,7 +66,8 @@ func newCutOffProxySchedule(seed uint64, r *rand.Rand) Schedule {
 	s.add(time.Second, Apply, "main", 0)
 	s.add(at, StopAbort, "n1", oneOf(r, 20*time.Millisecond, 50*time.Millisecond, 300*time.Millisecond))
 	for _, other := range []string{"n2", "n3"} {
-		s.Events = append(s.Events, Event{At: at + random(r, 100*time.Millisecond), Kind: Cut, Target: spare, Other: other, For: 3 * time.Second})
+		cut := Event{At: at + random(r, 100*time.Millisecond), Kind: Cut, Target: spare, Other: other, For: 3 * time.Second}
+		s.Events = append(s.Events, cut)
 	}
 	s.sort()
 	return s
