@@ -7,7 +7,7 @@ import (
 )
 
 // Latest is the newest release. Raise it in the commit that is tagged. packaging/version.sh reads this line.
-const Latest = "0.5.0"
+const Latest = "0.6.0"
 
 // pseudoVersion matches the version that Go gives to a commit without a tag, and captures its time and hash.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+dirty)?$`)
