@@ -191,7 +191,7 @@ lint: ## the checks for a change in Go: golangci-lint, import rules and generate
 	@.ci/check go
 
 .PHONY: check
-check: ## also the linters of other languages, API compatibility and the tests of the other modules
+check: ## also the linters of other languages, and the tests of the other modules
 	@.ci/install check
 	.ci/check
 
