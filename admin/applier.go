@@ -236,7 +236,7 @@ func checkAgentVersions(p specdiff.Plan, now fleet.State) error {
 		why := now.CannotDetectLoss(g)
 		for _, node := range g.Nodes {
 			if r, reports := now.Reports[node]; reports && r.Problem == "" {
-				why = cmp.Or(why, g.CannotRespondToFaults(r.Report))
+				why = cmp.Or(why, g.CannotRespondToFaults(r.Report), g.WhyTooOld(r.Report))
 			}
 		}
 		if why != "" {

@@ -33,7 +33,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
-		KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.version,
+		KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.version, Protocol: fleet.Protocol,
 	}
 	r.KnowsSentinelAccess, r.KnowsCutover = true, true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // consulMode is the failure mode of a host's connection to Consul.
@@ -54,7 +54,7 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	// Derive latencies from the request and the time, so that they do not depend on goroutine
 	// order. A lock's flags are left out, so that a new spec format does not change every run.
 	at := strconv.FormatInt(time.Now().UnixNano(), 10)
-	query := strings.Replace(req.URL.RawQuery, "&flags="+strconv.Itoa(consul.HolderFlags), "", 1)
+	query := strings.Replace(req.URL.RawQuery, "&flags="+strconv.Itoa(fleet.Protocol), "", 1)
 	names := []string{p.name, strconv.Itoa(p.life), req.Method, req.URL.Path, query, at, requestKey(req, body)}
 	mode, _ := p.w.consulPath(p.host)
 	switch mode {

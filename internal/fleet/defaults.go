@@ -48,6 +48,9 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	if g.OnSlowDisk == OnSlowDiskFailover {
 		g.OnSlowDisk = ""
 	}
+	if g.OnIsolation == OnIsolationPause {
+		g.OnIsolation = ""
+	}
 	if g.TLS == TLSOff {
 		g.TLS = ""
 	}

@@ -158,6 +158,8 @@ type Monitor struct {
 	Change int `json:"change,omitempty"`
 	// OnCrash is empty for OnCrashFailover.
 	OnCrash string `json:"on_crash,omitempty"`
+	// OnIsolation is empty for OnIsolationPause.
+	OnIsolation string `json:"on_isolation,omitempty"`
 	// OnReplicaError and OnSlowDisk are those of the spec, and empty by default.
 	OnReplicaError string `json:"on_replica_error,omitempty"`
 	OnSlowDisk     string `json:"on_slow_disk,omitempty"`

@@ -103,6 +103,8 @@ type ProxyReport struct {
 	Name    string     `json:"name"`
 	Version string     `json:"version"`
 	State   ProxyState `json:"state"`
+	// Protocol is the proxy's Protocol, or 0 up to version 0.6.0.
+	Protocol int `json:"protocol,omitempty"`
 	// Started is the process start time.
 	Started time.Time `json:"started"`
 	// Machine is the host name, which distinguishes proxies on 127.0.0.1.

@@ -14,6 +14,8 @@ type Report struct {
 	Node   string `json:"node"`
 	// Version is the agent's redfleet version. Agents up to 0.5.0 omit it.
 	Version string `json:"version,omitempty"`
+	// Protocol is the agent's Protocol, or 0 up to version 0.6.0.
+	Protocol int `json:"protocol,omitempty"`
 	// Agent is generated at first start and kept in the state directory. Boot is generated at every
 	// start. Together they detect two agents with one name (hazard M4).
 	Agent     string `json:"agent"`

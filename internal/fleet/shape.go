@@ -9,7 +9,7 @@ import (
 // name.
 func (g GroupSpec) WithShapeOf(other GroupSpec) GroupSpec {
 	g.Topology, g.Nodes, g.Prefer, g.Service = other.Topology, other.Nodes, other.Prefer, other.Service
-	g.Sentinel, g.OnCrash = other.Sentinel, other.OnCrash
+	g.Sentinel, g.OnCrash, g.OnIsolation = other.Sentinel, other.OnCrash, other.OnIsolation
 	g.OnReplicaError, g.OnSlowDisk = other.OnReplicaError, other.OnSlowDisk
 	return g
 }
@@ -31,7 +31,7 @@ func (g GroupSpec) Monitor() Monitor {
 	s := g.Sentinel
 	m := Monitor{MasterName: s.MasterName, Quorum: s.Quorum, DownAfter: s.DownAfter, FailoverTimeout: s.FailoverTimeout,
 		ParallelSyncs: s.ParallelSyncs, Announce: s.Announce, Open: s.Open, Closing: s.Closing, LostAfter: s.LostAfter,
-		OnReplicaError: g.OnReplicaError, OnSlowDisk: g.OnSlowDisk}
+		OnReplicaError: g.OnReplicaError, OnSlowDisk: g.OnSlowDisk, OnIsolation: g.OnIsolation}
 	if g.OnCrash != OnCrashFailover {
 		m.OnCrash = g.OnCrash
 	}
@@ -48,7 +48,7 @@ func (g GroupSpec) WithMonitor(m Monitor) GroupSpec {
 	s.ParallelSyncs, s.Announce, s.Open, s.LostAfter = m.ParallelSyncs, m.Announce, m.Open, m.LostAfter
 	s.Closing = m.Closing
 	g.OnCrash = cmp.Or(m.OnCrash, OnCrashFailover)
-	g.OnReplicaError, g.OnSlowDisk = m.OnReplicaError, m.OnSlowDisk
+	g.OnReplicaError, g.OnSlowDisk, g.OnIsolation = m.OnReplicaError, m.OnSlowDisk, m.OnIsolation
 	return g
 }
 

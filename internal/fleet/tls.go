@@ -208,6 +208,8 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return "the group has rules for the default user, and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case spec.CannotRespondToFaults(r) != "":
 		return spec.CannotRespondToFaults(r)
+	case spec.WhyTooOld(r) != "":
+		return spec.WhyTooOld(r)
 	case spec.SecuresSite() && !r.KnowsSecureSite:
 		return NoSecureSite(r.Node)
 	case spec.IsSynchronous() && !r.KnowsSynchronous:

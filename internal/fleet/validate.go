@@ -50,6 +50,7 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 	v.prefer(path+".prefer", g)
 	v.preferredMaster(path+".preferred_master", g)
 	v.onCrash(path+".on_crash", g)
+	v.onIsolation(path+".on_isolation", g)
 	v.faultResponses(path, g)
 	v.onDrift(path+".on_drift", g)
 	v.sentinel(path+".sentinel", g)

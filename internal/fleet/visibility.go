@@ -34,7 +34,7 @@ func (g Goal) visibleTo(group string) Goal {
 func (r Report) visibleTo(group string, adopted Adoption) Report {
 	r = r.WithAliases()
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
-		KnowsSecureSite: r.KnowsSecureSite, KnowsSentinelAccess: r.KnowsSentinelAccess,
+		Protocol: r.Protocol, KnowsSecureSite: r.KnowsSecureSite, KnowsSentinelAccess: r.KnowsSentinelAccess,
 		KnowsFaultResponses: r.KnowsFaultResponses, KnowsCutover: r.KnowsCutover,
 		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
 		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,

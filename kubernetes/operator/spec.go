@@ -84,7 +84,7 @@ func (g group) fleetSpec(members []string) (fleet.Spec, error) {
 	out := fleet.GroupSpec{Name: g.Name, Topology: fleet.Topology(s.Topology), Engine: s.Engine, Nodes: members, Password: password(""),
 		Service: g.Name + "-redis", TLS: fleet.TLSStage(s.TLS), Durability: fleet.Durability(s.Durability), Config: fleet.Directives{},
 		Modules: s.Modules, MaxLag: duration(s.MaxLag), OnCrash: s.OnCrash,
-		OnReplicaError: s.OnReplicaError, OnSlowDisk: s.OnSlowDisk,
+		OnReplicaError: s.OnReplicaError, OnSlowDisk: s.OnSlowDisk, OnIsolation: s.OnIsolation,
 		PreferredMaster: g.preferredMaster(), AnnounceZone: s.AnnounceZone,
 		Sentinel: fleet.SentinelSpec{LostAfter: duration(s.LostAfter)}}
 	if shards, copies := g.shape(); g.isCluster() {
@@ -161,7 +161,7 @@ func inResourceTerms(problems []string) string {
 	fields := strings.NewReplacer("spec.user[", "spec.users[", "spec.sentinel.nodes", "spec.members", "spec.sentinel.", "spec.",
 		"spec.cluster.node_timeout", "spec.downAfter", ".password.file", ".passwordSecret", "spec.nodes", "spec.members",
 		"down_after", "downAfter", "lost_after", "lostAfter", "max_lag", "maxLag", "on_crash", "onCrash",
-		"on_replica_error", "onReplicaError", "on_slow_disk", "onSlowDisk",
+		"on_replica_error", "onReplicaError", "on_slow_disk", "onSlowDisk", "on_isolation", "onIsolation",
 		"preferred_master.nodes", "preferredMaster.members", "preferred_master", "preferredMaster",
 		"return_after", "returnAfter", "announce_zone", "announceZone")
 	var reworded []string

@@ -104,6 +104,7 @@ func (sh shape) applyMonitorSettings() *decision {
 	}
 	s, want := &next.Sentinel, sh.want.Sentinel
 	next.OnCrash, next.OnReplicaError, next.OnSlowDisk = sh.want.OnCrash, sh.want.OnReplicaError, sh.want.OnSlowDisk
+	next.OnIsolation = sh.want.OnIsolation
 	s.DownAfter = want.DownAfter
 	s.FailoverTimeout = want.FailoverTimeout
 	s.ParallelSyncs = want.ParallelSyncs
@@ -238,7 +239,7 @@ func (sh shape) addSentinels() *decision {
 		}
 		next.Topology = sh.want.Topology
 		next.Sentinel = sh.want.Sentinel
-		next.OnCrash = sh.want.OnCrash
+		next.OnCrash, next.OnIsolation = sh.want.OnCrash, sh.want.OnIsolation
 		joining.Await = true
 	}
 	next.Sentinel.Nodes = slices.Concat(sh.is.Sentinel.Nodes, more)

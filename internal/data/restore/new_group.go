@@ -18,7 +18,7 @@ func GroupLike(was fleet.GroupSpec, name string, nodes []string, in fleet.Spec) 
 		Name: name, Nodes: nodes, Topology: was.Topology, Port: was.Port, TLS: was.TLS,
 		Engine: was.Engine, EngineVersion: was.EngineVersion, EngineInstall: was.EngineInstall,
 		OnCrash: was.OnCrash, OnDrift: was.OnDrift, Durability: was.Durability, MaxLag: was.MaxLag, Config: was.Config,
-		OnReplicaError: was.OnReplicaError, OnSlowDisk: was.OnSlowDisk,
+		OnReplicaError: was.OnReplicaError, OnSlowDisk: was.OnSlowDisk, OnIsolation: was.OnIsolation,
 		Shards: was.Shards, Replicas: was.Replicas, Instances: was.Instances, Cluster: was.Cluster,
 		Users: slices.Clone(was.Users), OwnUsers: was.OwnUsers, DefaultUser: was.DefaultRules().Spec(), Modules: was.Modules,
 		Certificates: fleet.CertificatesSpec{Life: was.Certificates.Life},

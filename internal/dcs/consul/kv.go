@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Entry is one key of the KV store.
@@ -20,12 +22,9 @@ type Entry struct {
 	CreateIndex uint64
 	// Session is the lock holder, if any.
 	Session string
-	// Flags is HolderFlags if this version acquired the lock, 3 to 5 for versions 0.3.0 to 0.5.0, and 0 for older ones.
+	// Flags is the fleet.Protocol of the daemon that acquired the lock: 3 to 6 for versions 0.3.0 to 0.6.0, and 0 before.
 	Flags uint64
 }
-
-// HolderFlags tells others what the holder of a lock supports: it is the newest spec format that this version reads.
-const HolderFlags = 6
 
 // Newest returns the highest index among the entries under prefix, or 0.
 func Newest(entries []Entry, prefix string) (index uint64) {
@@ -125,7 +124,7 @@ func (c *Client) Acquire(ctx context.Context, key string, val []byte, session st
 	var got bool
 	err := c.call(ctx, "acquiring "+key, func(ctx context.Context) error {
 		var err error
-		pair := &api.KVPair{Key: key, Value: val, Session: session, Flags: HolderFlags}
+		pair := &api.KVPair{Key: key, Value: val, Session: session, Flags: fleet.Protocol}
 		got, _, err = c.api.KV().Acquire(pair, writeOptions(ctx))
 		return err
 	})

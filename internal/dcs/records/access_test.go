@@ -34,7 +34,7 @@ func TestAccessSettingsRaiseTheFormat(t *testing.T) {
 			rec.Spec = rec.Spec.WithDefaults()
 			s.write(rec, byGroup)
 			s.has(rec, 0)
-			for flags, older := range map[uint64]bool{synchronousFormat: true, consul.HolderFlags: false} {
+			for flags, older := range map[uint64]bool{synchronousFormat: true, fleet.Protocol: false} {
 				stored, err := SpecOf("shop", s.ledBy(flags))
 				errtest.Must(t, err)
 				_, err = stored.Change(lower, "r")
@@ -77,6 +77,23 @@ func TestRecoveryPolicyRaisesTheFormat(t *testing.T) {
 	}
 }
 
+// TestOnIsolationRaisesTheFormat checks that 0.6.0 can neither drop the key, nor is locked out by its default.
+func TestOnIsolationRaisesTheFormat(t *testing.T) {
+	t.Parallel()
+	for value, refused := range map[string]bool{fleet.OnIsolationPause: false, fleet.OnIsolationContinue: true} {
+		s, rec := newTestStore(t), manyGroups(2)
+		rec.Spec.Groups[1].OnIsolation = value
+		rec.Spec = rec.Spec.WithDefaults()
+		s.write(rec, false)
+		s.has(rec, 0)
+		stored, err := SpecOf("shop", s.ledBy(responseFormat))
+		errtest.Must(t, err)
+		if _, err := stored.Change(rec, "next"); (err != nil) != refused {
+			t.Errorf("%s under a leader of 0.6.0: %v", value, err)
+		}
+	}
+}
+
 // TestFaultResponsesRaiseTheFormat checks that 0.5.0 can neither drop these keys, nor is locked out by their defaults.
 func TestFaultResponsesRaiseTheFormat(t *testing.T) {
 	t.Parallel()
@@ -97,7 +114,7 @@ func TestFaultResponsesRaiseTheFormat(t *testing.T) {
 		if got := s.storedFormat(); got != c.format {
 			t.Errorf("%+v: the format is %d", c, got)
 		}
-		for flags, refuses := range map[uint64]bool{accessFormat: c.format == responseFormat, consul.HolderFlags: false} {
+		for flags, refuses := range map[uint64]bool{accessFormat: c.format == responseFormat, fleet.Protocol: false} {
 			stored, err := SpecOf("shop", s.ledBy(flags))
 			errtest.Must(t, err)
 			if _, err = stored.Change(rec, "r"); (err != nil) != refuses {
@@ -112,7 +129,7 @@ func TestOlderLeaderCannotCloseSentinels(t *testing.T) {
 	s, open := newTestStore(t), manyGroups(2)
 	open.Spec.Groups[0].Sentinel.Open = true
 	s.write(open, false)
-	for flags, older := range map[uint64]bool{synchronousFormat: true, consul.HolderFlags: false} {
+	for flags, older := range map[uint64]bool{synchronousFormat: true, fleet.Protocol: false} {
 		stored, err := SpecOf("shop", s.ledBy(flags))
 		errtest.Must(t, err)
 		for _, allowed := range []fleet.SpecRecord{open, manyGroups(1)} {

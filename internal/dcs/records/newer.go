@@ -11,6 +11,11 @@ import (
 // there is none.
 func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
 	for _, g := range rec.Spec.Groups {
+		if key := g.Protocol7Setting(); key != "" {
+			return safeguardFormat, "group " + g.Name + " has " + key
+		}
+	}
+	for _, g := range rec.Spec.Groups {
 		if key := responseSetting(g); key != "" {
 			return responseFormat, "group " + g.Name + " has " + key
 		}

@@ -65,7 +65,7 @@ func TestOlderLeader(t *testing.T) {
 		older bool
 	}{
 		"0.2.0":        {consul.Entry{Key: key, Value: []byte("c1"), Session: "s"}, true},
-		"this version": {consul.Entry{Key: key, Value: []byte("c1"), Session: "s", Flags: consul.HolderFlags}, false},
+		"this version": {consul.Entry{Key: key, Value: []byte("c1"), Session: "s", Flags: fleet.Protocol}, false},
 		"no leader":    {consul.Entry{Key: key, Value: []byte("c1")}, false},
 	} {
 		entries := append(s.entries(), tc.lease)

@@ -26,6 +26,8 @@ const (
 	accessFormat = 5
 	// responseFormat is like extendedFormat, for a spec with a responseSetting. Versions up to 0.5.0 reject it.
 	responseFormat = 6
+	// safeguardFormat is like extendedFormat, for a spec with a Protocol7Setting. Versions up to 0.6.0 reject it.
+	safeguardFormat = 7
 )
 
 // specIndex is the value of `spec` in the formats above. Each part is an immutable
@@ -47,7 +49,7 @@ func (ca *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Ent
 		return rec, nil, err
 	}
 	index, unread := ca.index.read(e)
-	if unread != nil || index.Version > responseFormat {
+	if unread != nil || index.Version > fleet.Protocol {
 		return rec, nil, err
 	}
 	if index.Version >= extendedFormat && index.Parts == nil {

@@ -20,7 +20,7 @@ func TestSynchronousRaisesTheFormat(t *testing.T) {
 		rec.Spec = rec.Spec.WithDefaults()
 		s.write(rec, byGroup)
 		s.has(rec, 0)
-		for flags, older := range map[uint64]bool{extendedFormat: true, consul.HolderFlags: false} {
+		for flags, older := range map[uint64]bool{extendedFormat: true, fleet.Protocol: false} {
 			key := fleet.KeysOf("shop").Lease()
 			entries := append(s.entries(), consul.Entry{Key: key, Value: []byte("c1"), Session: "s", Flags: flags})
 			stored, err := SpecOf("shop", entries)

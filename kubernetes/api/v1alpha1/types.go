@@ -135,6 +135,9 @@ type Spec struct {
 	// Response to a crash of the master's process, failover by default.
 	// +kubebuilder:validation:Enum=failover;restart
 	OnCrash string `json:"onCrash,omitempty"`
+	// Response of a master that is cut off from its group, pause by default. Caches never pause.
+	// +kubebuilder:validation:Enum=pause;continue
+	OnIsolation string `json:"onIsolation,omitempty"`
 	// Response of a synchronous group's replica to a write that it cannot run, exit by default.
 	// +kubebuilder:validation:Enum=exit;resync
 	OnReplicaError string `json:"onReplicaError,omitempty"`

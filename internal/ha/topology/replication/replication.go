@@ -27,7 +27,7 @@ func (Topology) Goal(*fleet.InstanceGoal, fleet.GroupSpec, fleet.Group) {}
 
 // AsDeployed clears the settings of other topologies.
 func (Topology) AsDeployed(g fleet.GroupSpec, _ fleet.InstanceGoal) fleet.GroupSpec {
-	g.Sentinel, g.OnCrash = fleet.SentinelSpec{}, ""
+	g.Sentinel, g.OnCrash, g.OnIsolation = fleet.SentinelSpec{}, "", ""
 	return g
 }
 
