@@ -35,6 +35,8 @@ type applier struct {
 	unseen bool
 	// restored is Planner.Restored.
 	restored string
+	// chosen has the levels of the new groups whose spec names none.
+	chosen []fleet.LevelChoice
 	// newFleetWarning is reported if the spec creates the fleet.
 	newFleetWarning string
 	// editor is set once the fleet is read; failed is the read error.
@@ -77,6 +79,9 @@ func (a *applier) checkSpec(ctx context.Context, source string, text []byte) (fl
 	a.where.Fallback = func(ctx context.Context, name, _ string) (engine.Engine, error) {
 		spec, _, _ := specfile.ParseSpec(source, text) // an engine is only needed for a valid spec
 		return a.findOnNodes(ctx, spec.Fleet.Name, name)
+	}
+	a.where.Levels = func(spec fleet.Spec, unnamed []string) (map[string]speccheck.Level, error) {
+		return a.findLevels(ctx, spec, unnamed)
 	}
 	r, err := speccheck.Text(ctx, source, text, a.where)
 	if err != nil {
@@ -210,7 +215,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)
 	p.saved = specdiff.Save(a.s.name, p.Plan, now, p.initial, a.asked, changes)
-	p.saved.Placement = choices
+	p.saved.Placement, p.saved.Levels = choices, a.chosen
 	if len(p.saved.Lines) > 0 && !a.unseen {
 		p.saved.Undoes = a.warnOfOutdatedFile(ctx, next)
 	}
@@ -375,6 +380,9 @@ func (a *applier) checkGroupAdminFirst(ctx context.Context, source string, text 
 	a.s.group = spec.Groups[0].Name
 	if err := a.open(ctx, spec.Fleet.Name); err != nil {
 		return err
+	}
+	if a.now.Spec != nil {
+		spec = spec.WithKeptLevels(a.now.Spec.Spec, specfile.OmittingDurability(text))
 	}
 	return checkGroupAdminChange(specdiff.InUse(spec, a.now, specfile.NamingSentinels(text)).Groups[0], a.now)
 }

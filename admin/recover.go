@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/recovery"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // recoverTimeout bounds the writes in case Consul stops responding.
@@ -90,6 +91,11 @@ func (r RecoverRequest) options(ctx context.Context, target Target) (recovery.Op
 		if err != nil {
 			return o, err
 		}
+		text, err := textfile.Read(r.Spec)
+		if err != nil {
+			return o, err
+		}
+		o.UnnamedLevels = specfile.OmittingDurability(text)
 		if spec.Fleet.Name != o.Fleet {
 			return o, Usagef("%s is the spec of fleet %q, not of %q", r.Spec, spec.Fleet.Name, o.Fleet)
 		}

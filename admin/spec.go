@@ -278,7 +278,7 @@ func (c *Client) SpecRevert(ctx context.Context, r SpecRevertRequest, ui UI) (_ 
 	if err != nil {
 		return nil, err
 	}
-	text, err := specfile.SpecText(found.Spec)
+	text, err := specfile.SpecText(found.Spec.WithDefaults())
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -312,11 +313,11 @@ func (r *run) planSpec(ctx context.Context) error {
 	if r.state.Spec == nil {
 		groups := cmp.Or(strings.Join(r.groupNames(), ", "), "a fleet without groups")
 		r.result.Changed, r.result.Spec = true, []string{"create " + groups}
-		return nil
+		return r.chooseLevels()
 	}
 	if slices.ContainsFunc(r.all, func(h *host) bool { return h.Has(specfile.RoleNode) && !h.facts.serving() }) {
 		r.result.Spec = []string{"not compared, because some nodes have not joined yet"}
-		return nil
+		return r.chooseLevels()
 	}
 	client, err := r.admin()
 	if err != nil {
@@ -326,9 +327,28 @@ func (r *run) planSpec(ctx context.Context) error {
 	request.File = r.path(setup.SpecFile)
 	plan, err := client.Plan(ctx, request, r.ui)
 	if plan != nil {
-		r.result.addSpec(plan.Changes, plan.Lines)
+		r.result.addSpec(plan.Changes, plan.Lines, plan.Levels)
 	}
 	return err
+}
+
+// chooseLevels adds the levels of new groups to the result of a dry run that cannot plan the spec.
+func (r *run) chooseLevels() error {
+	var choices []fleet.LevelChoice
+	stored := specOf(r.state)
+	for _, name := range specfile.OmittingDurability(r.specText) {
+		if _, exists := stored.Group(name); exists {
+			continue
+		}
+		g, _ := r.spec.Group(name)
+		choice, err := speccheck.ChooseLevel(r.state, r.Fleet, g, r.startsProxies())
+		if err != nil {
+			return err
+		}
+		choices = append(choices, choice)
+	}
+	r.result.addSpec(false, nil, choices)
+	return nil
 }
 
 // applySpec applies the spec, and waits until the groups, the proxies and Consul are healthy.
@@ -344,7 +364,7 @@ func (r *run) applySpec(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.result.addSpec(applied.Changed, applied.Lines)
+	r.result.addSpec(applied.Changed, applied.Lines, applied.Levels)
 	if err := r.saveRevisions(ctx, r.record.Revision); err != nil {
 		return err
 	}

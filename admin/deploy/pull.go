@@ -209,7 +209,9 @@ func (p *puller) pullFromConsul(ctx context.Context, deployed record) error {
 		return err
 	}
 	own, _ := os.ReadFile(p.path(setup.SpecFile))
-	if spec, _, err := specfile.ParseSpec(setup.SpecFile, own); err != nil || len(specdiff.DiffSpecs(spec, state.Spec.Spec)) > 0 {
+	spec, _, err := specfile.ParseSpec(setup.SpecFile, own)
+	spec = spec.WithKeptLevels(state.Spec.Spec, specfile.OmittingDurability(own))
+	if err != nil || len(specdiff.DiffSpecs(spec, state.Spec.Spec)) > 0 {
 		text, err := specfile.SpecText(state.Spec.Spec)
 		if err == nil {
 			err = p.replace(p.path(setup.SpecFile), text)

@@ -152,8 +152,9 @@ func (r *run) describeAccess(result *Result) {
 	}
 }
 
-func (r *Result) addSpec(changed bool, lines []specdiff.Line) {
+func (r *Result) addSpec(changed bool, lines []specdiff.Line, levels []fleet.LevelChoice) {
 	r.Changed = r.Changed || changed
+	r.Notes = append(r.Notes, fleet.DescribeLevels(levels)...)
 	for _, l := range lines {
 		r.Spec = append(r.Spec, "group "+l.Group+": "+l.Change())
 	}

@@ -161,7 +161,9 @@ func (r *run) checkRevisions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, line := range revisions.Reverted(history, seenSpec, specdiff.InUse(r.givenSpec, r.state, specfile.NamingSentinels(r.specText))) {
+		next := r.givenSpec.WithKeptLevels(r.state.Spec.Spec, specfile.OmittingDurability(r.specText))
+		next = specdiff.InUse(next, r.state, specfile.NamingSentinels(r.specText))
+		for _, line := range revisions.Reverted(history, seenSpec, next) {
 			lines = append(lines, setup.SpecFile+": "+line)
 		}
 	}

@@ -37,8 +37,16 @@ func (s *session) operatorConsul() (*consul.Client, error) {
 func (s *session) admin() (*admin.Client, error) {
 	client, err := s.operatorConsul()
 	return &admin.Client{Target: admin.Fleet{Name: s.Fleet, Client: client, KeyFile: s.KeyFile()}, Caller: s.caller, Dialer: s.entry.ssh,
-		StartsProxies: len(s.where(func(h *host) bool { return h.Has(specfile.RoleProxy) })) > 0,
-		KeepsAdopted:  true}, err
+		StartsProxies: s.startsProxies(), KeepsAdopted: true}, err
+}
+
+// startsProxies reports whether a host runs a proxy for all groups. One that join_flags limits to some groups has
+// registered by the time the spec is applied.
+func (s *session) startsProxies() bool {
+	limitsGroups := func(flag string) bool { return flag == "--group" || strings.HasPrefix(flag, "--group=") }
+	return slices.ContainsFunc(s.all, func(h *host) bool {
+		return h.Has(specfile.RoleProxy) && !slices.ContainsFunc(h.JoinFlags, limitsGroups)
+	})
 }
 
 // policies returns a policy for each daemon, and those for people.

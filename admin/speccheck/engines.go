@@ -28,6 +28,8 @@ type Options struct {
 	Fallback engine.Finder
 	// Files reads the password files that the spec names.
 	Files secret.Files
+	// Levels, if set, supplies the durability levels that the file does not name.
+	Levels Levels
 	// Exhaustive keeps asking the engines after maxErrors errors.
 	Exhaustive bool
 }

@@ -63,7 +63,7 @@ func File(ctx context.Context, file string, o Options) (Result, error) {
 
 // Text is like File, but takes the spec's content.
 func Text(ctx context.Context, name string, text []byte, o Options) (Result, error) {
-	spec, warnings, err := specfile.ParseSpec(name, text)
+	spec, warnings, err := o.parse(name, text)
 	r := Result{Spec: spec, Warnings: warnings, sources: map[fleet.Problem]source{}, versions: map[string]string{}}
 	var invalid *specfile.Error
 	switch {

@@ -31,6 +31,8 @@ type Options struct {
 	Key    secret.Key
 	// Spec is the operator's spec, which must match the goals. It is optional.
 	Spec *fleet.Spec
+	// UnnamedLevels lists the groups whose file names no durability. They keep the level of their goals.
+	UnnamedLevels []string
 	// Without lists permanently lost nodes.
 	Without []string
 	// Who names the operator in the event and lock.

@@ -103,6 +103,13 @@ func sameGroup(e consul.Entry, g fleet.Group) bool {
 // one from the goals. The current encrypted password replaces a password file's content.
 func (f *Finding) spec(o Options, state fleet.State) {
 	given := o.Spec
+	if given != nil {
+		existing := f.Plan.Spec
+		if state.Spec != nil {
+			existing = state.Spec.Spec
+		}
+		given = new(given.WithKeptLevels(existing, o.UnnamedLevels))
+	}
 	if state.Spec != nil {
 		if given != nil && len(differences(*given, state.Spec.Spec)) > 0 {
 			f.refuse("Consul already has a spec that differs from the given spec: %v", differences(*given, state.Spec.Spec))

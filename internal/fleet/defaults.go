@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -35,11 +36,8 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	setDefault(&g.Engine, EngineRedis)
 	setDefault(&g.Port, DefaultPort)
 	setDefault(&g.Service, fleet+"-"+g.Name)
-	setDefault(&g.Durability, Fast)
-	if len(g.durable()) > 0 {
-		setDefault(&g.MaxLag, DefaultMaxLag)
-	}
-	if g.OnDrift == OnDriftLeave { // so that it equals a spec of version 0.1.0
+	g = g.WithLevel(cmp.Or(g.Durability, Fast)) // a stored spec names any other level
+	if g.OnDrift == OnDriftLeave {              // so that it equals a spec of version 0.1.0
 		g.OnDrift = ""
 	}
 	if g.OnReplicaError == OnReplicaErrorExit {

@@ -115,6 +115,8 @@ type ProxyReport struct {
 	// Virtual is the address that it shares with other proxies.
 	Virtual string       `json:"virtual,omitempty"`
 	Groups  []ProxyGroup `json:"groups"`
+	// Only lists the groups of a proxy that does not serve all. Proxies below protocol 7 omit it.
+	Only []string `json:"only,omitempty"`
 	// Keyless is set if it serves all groups, and has no key for those that are created later.
 	Keyless bool `json:"keyless,omitempty"`
 	// KnowsDefaultUser is set if it supports Route.AvoidDefault.

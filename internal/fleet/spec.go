@@ -89,7 +89,8 @@ type GroupSpec struct {
 	AnnounceZone bool `toml:"announce_zone,omitempty" json:"announce_zone,omitempty"`
 	// Durability is the guarantee for acknowledged writes, one of `"fast"`, `"bounded"`, `"acknowledged"` or
 	// `"synchronous"`. All but the first need a replica, and the last needs three servers and a proxy. See
-	// [Guarantees](docs/operations/guarantees.md). Default: `"fast"`.
+	// [Guarantees](docs/operations/guarantees.md). Without this key, an existing group keeps its level. Default:
+	// `"synchronous"` for a [new group that can have it](docs/guides/synchronous.md#the-default-level), otherwise `"fast"`.
 	Durability Durability `toml:"durability,omitempty" json:"durability,omitempty"`
 	// MaxLag limits the writes to an isolated master, which stops accepting writes within this time
 	// plus one second. Whole seconds from 3s to 1h. Not allowed with `"fast"`. Default: `"10s"`.

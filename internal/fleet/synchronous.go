@@ -103,8 +103,10 @@ func (v *validator) synchronous(path string, g GroupSpec) {
 		v.errorf(path+".durability", level+"needs at least %d servers, so that a majority survives the loss of one; add nodes",
 			minSynchronousServers)
 	case g.Site != nil:
-		v.errorf(path+".durability", level+"cannot be combined with a second site, whose promotion can lose writes; remove one of them")
+		v.errorf(path+".durability", level+"cannot be combined with a second site, whose promotion can lose writes; "+
+			"remove [group.site], or set durability = %q or %q", Acknowledged, Fast)
 	case policy != "" && !strings.EqualFold(policy, "noeviction"):
-		v.errorf(path+".config.maxmemory-policy", level+`keeps every write, but %s deletes keys; remove this line, or use "noeviction"`, policy)
+		v.errorf(path+".config.maxmemory-policy", level+"keeps every write, but %s deletes keys; remove this line, "+
+			"or set durability = %q to make the group a cache", policy, Fast)
 	}
 }

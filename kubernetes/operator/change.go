@@ -148,6 +148,9 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 		for _, text := range warnings.ofChange {
 			p.events.Eventf(p.g.RedisGroup, nil, corev1.EventTypeWarning, "ApplyWarning", "Apply", "%.900s", text)
 		}
+		for _, text := range fleet.DescribeLevels(result.Levels) {
+			p.events.Eventf(p.g.RedisGroup, nil, corev1.EventTypeNormal, "DurabilityChosen", "Apply", "%.900s", inResourceTerms([]string{text}))
+		}
 		p.started("Apply", "the change of the spec") // the state of this pass is now outdated
 		return false, nil
 	}

@@ -23,6 +23,10 @@ import (
 func (p *pass) report(ctx context.Context, before *v1alpha1.RedisGroup, failure error) error {
 	status := &p.g.Status
 	status.ObservedGeneration = p.g.Generation
+	if p.state.Spec != nil {
+		applied, _ := p.state.Spec.Spec.Group(p.g.Name)
+		status.Durability = string(applied.Durability)
+	}
 	for _, c := range p.conditions(ctx, failure) {
 		if c.Status == "" {
 			meta.RemoveStatusCondition(&status.Conditions, c.Type)

@@ -91,19 +91,39 @@ func unmetOnNode(state fleet.State, g fleet.GroupSpec, node string) string {
 	return ""
 }
 
+// ProxiesFor returns the names of the registered proxies that serve a group, or would serve a new one of that name.
+func ProxiesFor(state fleet.State, group string) (running, down []string) {
+	for _, name := range slices.Sorted(maps.Keys(state.Proxies)) {
+		switch r := state.Proxies[name]; {
+		case !mayServe(state, r, group):
+		case r.Alive:
+			running = append(running, name)
+		default:
+			down = append(down, name)
+		}
+	}
+	return running, down
+}
+
+// mayServe reports whether a proxy's settings include a group, as far as its report shows.
+func mayServe(state fleet.State, r fleet.ProxyRecord, group string) bool {
+	if r.Report.Protocol >= 7 {
+		return len(r.Report.Only) == 0 || slices.Contains(r.Report.Only, group)
+	}
+	serves := func(group string) bool {
+		return slices.ContainsFunc(r.Report.Groups, func(p fleet.ProxyGroup) bool { return p.Group == group })
+	}
+	servesAll := true // and so presumably a new group too
+	for name, rec := range state.Groups {
+		servesAll = servesAll && (rec.Phase != fleet.PhaseServing || serves(name))
+	}
+	return servesAll || serves(group) || !r.Alive // one that is down does not list the groups that were created since
+}
+
 // LacksProxy returns why no running proxy would hold the replies of a synchronous group, or "".
 func LacksProxy(state fleet.State, g fleet.GroupSpec) string {
-	for _, r := range state.Proxies {
-		serves := func(group string) bool {
-			return slices.ContainsFunc(r.Report.Groups, func(p fleet.ProxyGroup) bool { return p.Group == group })
-		}
-		servesAll := true // and so presumably a new group too
-		for name, rec := range state.Groups {
-			servesAll = servesAll && (rec.Phase != fleet.PhaseServing || serves(name))
-		}
-		if r.Alive && (servesAll || serves(g.Name)) {
-			return ""
-		}
+	if running, _ := ProxiesFor(state, g.Name); len(running) > 0 {
+		return ""
 	}
 	return synchronousNeeds + "a proxy, which holds each reply until the replicas have the data, but none is running for this group: " +
 		"start one first"

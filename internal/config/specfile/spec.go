@@ -2,6 +2,7 @@ package specfile
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"regexp"
 
@@ -26,8 +27,14 @@ func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 }
 
 // ParseSpec is like ReadSpec, but parses text and uses name in messages. It also accepts groups
-// placed by label, which get placeholder nodes.
+// placed by label, which get placeholder nodes. The level of a group that names no durability depends on the fleet;
+// here it is "fast", unless the group is only valid as a synchronous one.
 func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
+	return ParseSpecWithLevels(name, text, nil)
+}
+
+// ParseSpecWithLevels is like ParseSpec, but takes the levels of the groups that name no durability.
+func ParseSpecWithLevels(name string, text []byte, levels map[string]fleet.Durability) (fleet.Spec, []fleet.Problem, error) {
 	var s fleet.Spec
 	f, err := parse(name, text, &s)
 	if err != nil {
@@ -36,6 +43,12 @@ func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	errs, unnamed := f.refusedGenerate(s), f.unnamedPassword(s)
 	errs = append(errs, addPlaceholderNodes(&s)...)
 	normalizeProve(s)
+	for i, g := range s.Groups {
+		s.Groups[i].Durability = cmp.Or(g.Durability, levels[g.Name])
+		if s.Groups[i].Durability == "" && onlyValidAsSynchronous(s.Fleet, g) {
+			s.Groups[i].Durability = fleet.Synchronous
+		}
+	}
 	s = s.WithDefaults()
 	warnings, invalid := s.Validate()
 	warnings = append(warnings, unnamed...)
@@ -45,6 +58,16 @@ func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 		return fleet.Spec{}, warnings, err
 	}
 	return s, warnings, nil
+}
+
+// onlyValidAsSynchronous reports whether g has keys, such as on_slow_disk, that need the default level of a new group.
+func onlyValidAsSynchronous(in fleet.FleetSpec, g fleet.GroupSpec) bool {
+	valid := func(level fleet.Durability) bool {
+		_, errs := fleet.Spec{Fleet: in, Groups: []fleet.GroupSpec{g.WithLevel(level)}}.Validate()
+		return len(errs) == 0
+	}
+	hasSuchKeys := g.MaxLag != 0 || g.FaultResponse() != ""
+	return hasSuchKeys && !valid(fleet.Fast) && valid(fleet.Synchronous)
 }
 
 // plainInterval matches the spellings of backup.prove that every release parses.
@@ -60,13 +83,23 @@ func normalizeProve(s fleet.Spec) {
 }
 
 // NamingSentinels returns the groups whose sentinel nodes are set explicitly in text.
-func NamingSentinels(text []byte) (groups []string) {
+func NamingSentinels(text []byte) []string {
+	return groupsWhere(text, func(g fleet.GroupSpec) bool { return g.Sentinel.Nodes != nil })
+}
+
+// OmittingDurability returns the groups for which text names no durability level.
+func OmittingDurability(text []byte) []string {
+	return groupsWhere(text, func(g fleet.GroupSpec) bool { return g.Durability == "" })
+}
+
+// groupsWhere returns the names of the groups in text that match before defaults are applied.
+func groupsWhere(text []byte, matches func(fleet.GroupSpec) bool) (groups []string) {
 	var s fleet.Spec
 	if _, err := parse("", text, &s); err != nil {
 		return nil
 	}
 	for _, g := range s.Groups {
-		if g.Sentinel.Nodes != nil {
+		if matches(g) {
 			groups = append(groups, g.Name)
 		}
 	}

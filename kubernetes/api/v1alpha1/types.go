@@ -123,7 +123,8 @@ type Spec struct {
 	// Modules in the image, such as rejson, each optionally followed by its arguments. A change replaces the pods one
 	// at a time.
 	Modules []string `json:"modules,omitempty"`
-	// Guarantee for acknowledged writes, fast by default.
+	// Guarantee for acknowledged writes. Without it, an existing group keeps its level, and a new one is synchronous if
+	// its other fields allow that, and otherwise fast.
 	// +kubebuilder:validation:Enum=fast;bounded;acknowledged;synchronous
 	Durability string `json:"durability,omitempty"`
 	// Time after which an unresponsive master is replaced, 5s by default.
@@ -272,6 +273,8 @@ type Status struct {
 	Members int `json:"members,omitempty"`
 	// State of the group, as in redfleet status.
 	Health string `json:"health,omitempty"`
+	// Durability level of the group, also if the spec names none.
+	Durability string `json:"durability,omitempty"`
 	// Hash of the image, resources and pod template for which a rollout was last started.
 	Revision string `json:"revision,omitempty"`
 	// Whether the group has served and has its initial data.

@@ -109,6 +109,8 @@ func applySpec(ctx context.Context, cfg specfile.CoordinatorConfig, file string,
 	fleet := admin.Client{
 		Target: admin.Fleet{Name: cfg.Fleet, Client: client, KeyFile: cfg.KeyFile},
 		Caller: admin.Caller{Name: cfg.Name, Via: "redfleet run", Args: []string{file}},
+		// The proxies start with the coordinator, so none may have registered yet.
+		StartsProxies: true,
 	}
 	request := param.Defaults[admin.ApplyRequest]()
 	request.File, request.Yes = file, true

@@ -47,7 +47,20 @@ func changeLines(w io.Writer, p specdiff.Saved, s Style) error {
 	if err := Placement(w, p.Placement, s); err != nil {
 		return err
 	}
+	if err := levels(w, p.Levels); err != nil {
+		return err
+	}
 	return waitingFor(w, p.WaitsFor, s)
+}
+
+// levels writes the durability levels that were chosen for new groups.
+func levels(w io.Writer, choices []fleet.LevelChoice) error {
+	for _, text := range fleet.DescribeLevels(choices) {
+		if _, err := fmt.Fprintln(w, text); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func effect(e specdiff.Effect, s Style) string {

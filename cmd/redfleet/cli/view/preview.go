@@ -27,7 +27,7 @@ func Preview(w io.Writer, preview admin.Preview, s Style) (err error) {
 		}
 	case admin.ApplyPreview:
 		if p.Changes {
-			return errors.Join(Plan(w, p.Fleet, p.Plan, p.InitialMasters, s), Placement(w, p.Placement, s))
+			return errors.Join(Plan(w, p.Fleet, p.Plan, p.InitialMasters, s), Placement(w, p.Placement, s), levels(w, p.Levels))
 		}
 		_, err = fmt.Fprintf(w, "fleet %s already has this spec; nothing to change\n", p.Fleet)
 	case admin.NodeRemovalPreview:
