@@ -22,7 +22,7 @@ import (
 // ApplyOptions are the parameters of the commands that write a spec.
 type ApplyOptions struct {
 	PlanOptions
-	Confirmation `yes.help:"skip the confirmation prompt for changes that can evict keys, restart servers, or change members or TLS"`
+	Confirmation `yes.help:"skip the confirmation prompt for changes that remove protection, evict keys, restart servers, or change members or TLS"`
 	Waiting      `timeout.default:"5m" wait.help:"wait until all checks pass, and show those still failing"`
 	Remake       []string `flag:"remake" help:"recreate or remove a <GROUP> that has never served, even though it has data"`
 }
@@ -44,6 +44,7 @@ type ApplyPreview struct {
 	Plan           specdiff.Plan
 	InitialMasters map[string]string
 	Placement      []fleet.Choice
+	Levels         []fleet.LevelChoice
 }
 
 // ApplyResult is the JSON of `apply` and `spec revert`.
@@ -55,6 +56,8 @@ type ApplyResult struct {
 	// Operations lists the IDs of the operations that carry them out. Groups lists the groups of the spec.
 	Operations []string `json:"operations"`
 	Groups     []string `json:"groups"`
+	// Levels has the durability levels that were chosen for new groups.
+	Levels []fleet.LevelChoice `json:"levels,omitempty"`
 	// Verified is true if `--wait` saw all checks pass.
 	Verified bool `json:"verified"`
 }
@@ -102,6 +105,7 @@ func (a *applier) applySaved(ctx context.Context, source string, text []byte, gi
 	if moved := saved.Outdated(a.now, p.saved.Lines); len(moved) > 0 {
 		return nil, WithCode(ExitLocked, fmt.Errorf("fleet %s has changed since %s was saved; nothing was changed; run redfleet plan again:\n  %s", a.s.name, source, strings.Join(moved, "\n  ")))
 	}
+	p.saved.Levels = saved.Levels // its spec names them
 	return a.execute(ctx, p)
 }
 
@@ -110,7 +114,7 @@ func (a *applier) execute(ctx context.Context, p specPlan) (*ApplyResult, error)
 	if err := refusal(p.Refused); err != nil {
 		return nil, err
 	}
-	if err := a.s.ui.Show(ApplyPreview{a.s.name, p.saved.Changes, p.Plan, p.initial, p.saved.Placement}); err != nil {
+	if err := a.s.ui.Show(ApplyPreview{a.s.name, p.saved.Changes, p.Plan, p.initial, p.saved.Placement, p.saved.Levels}); err != nil {
 		return nil, err
 	}
 	operations := pendingChanges(a.now)
@@ -128,7 +132,7 @@ func (a *applier) execute(ctx context.Context, p specPlan) (*ApplyResult, error)
 		}
 	}
 	result := &ApplyResult{Fleet: a.s.name, Changed: p.saved.Changes, Lines: append([]specdiff.Line{}, p.saved.Lines...),
-		Operations: []string{}, Groups: append([]string{}, groupNames(p.record.Spec)...)}
+		Operations: []string{}, Groups: append([]string{}, groupNames(p.record.Spec)...), Levels: p.saved.Levels}
 	for _, op := range operations {
 		result.Operations = append(result.Operations, op.ID)
 	}
@@ -168,9 +172,10 @@ func (a *applier) confirmPlan(ctx context.Context, p specdiff.Plan) error {
 	return a.s.confirm(ctx, a.options.Yes || len(risks) == 0 && !a.unseen, "Apply these changes?")
 }
 
-// describeRisks lists how a plan can remove keys, backups or a user, restart servers, move slots, or change members, TLS
-// or a service.
+// describeRisks lists how a plan can remove protection, keys, backups or a user, restart servers, move slots, or change
+// members, TLS or a service.
 func describeRisks(p specdiff.Plan) (risks []string) {
+	risks = p.LostProtection()
 	add := func(format string, args ...any) { risks = append(risks, fmt.Sprintf(format, args...)) }
 	if rolled := ChangedGroups(p, true); len(rolled) > 0 {
 		add("This needs a rolling restart of %s. Each master is switched over before it restarts, "+
@@ -295,7 +300,9 @@ func (s *Session) EnsureGroup(ctx context.Context, g NewGroup) error {
 	case g.Refusal != nil:
 		return g.Refusal
 	default:
-		if err := a.addGroup(ctx, spec, restore.GroupLike(g.Like, g.Name, g.Nodes, spec)); err != nil {
+		created := restore.GroupLike(g.Like, g.Name, g.Nodes, spec)
+		created.Durability = g.Like.Durability // data files have no level to keep, so one is chosen
+		if err := a.addGroup(ctx, spec, created); err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,8 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 			got := ""
 			for _, l := range p.Lines(state, nil) {
 				got += fmt.Sprintf("%s %s: %s\n", l.Change(), l.Effect, l.Reason)
-				if l.Destructive != strings.HasPrefix(l.Reason, removesBackups) {
+				ends := next.To == "" && l.Key == "backup.to"
+				if l.Destructive != (ends || strings.HasPrefix(l.Reason, removesBackups)) {
 					t.Errorf("%s, %+v: Destructive is %v for %s", phase, next, l.Destructive, got)
 				}
 			}

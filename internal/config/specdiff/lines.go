@@ -40,7 +40,7 @@ type Line struct {
 	To     string `json:"to"`
 	Effect Effect `json:"effect"`
 	Reason string `json:"reason"`
-	// Destructive marks a line that deletes backups or a user, for which apply needs confirmation.
+	// Destructive marks a line that ends or deletes backups, or deletes a user, for which apply needs confirmation.
 	Destructive bool `json:"-"`
 }
 

@@ -3,12 +3,15 @@ package specdiff
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // removesBackups is the reason of a line that enables or tightens retention.
 const removesBackups = "backups not covered by keep and keep_for are deleted immediately"
+
+const endsSchedule = "scheduled backups stop; existing backups stay in the store"
 
 // onBackup records backup changes and returns next without them. They need no operation, since the
 // coordinator reads them from the spec.
@@ -17,7 +20,11 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
 		switch {
 		case next.Backup.To == "":
-			l.Reason = "scheduled backups stop; existing backups stay in the store"
+			l.Reason, l.Destructive = endsSchedule, l.Key == "backup.to" && old.Backup.Interval() > 0
+		case next.Backup.Interval() == 0 && (l.Key == "backup.every" || l.Key == "backup.at"):
+			l.Reason, l.Destructive = endsSchedule, true
+		case l.Key == "backup.log" && !next.Backup.Log:
+			l.Reason, l.Destructive = "writes are no longer archived, so a restore loses those since the last backup", true
 		case tightensRetention(l.Key, old.Backup, next.Backup):
 			l.Reason, l.Destructive = removesBackups, true
 		}
@@ -52,6 +59,9 @@ func tightensRetention(key string, old, next fleet.BackupSpec) bool {
 	}
 	count, age := old.Retention()
 	nextCount, nextAge := next.Retention()
+	if key == "backup.every" { // the same number of backups then covers less time
+		return max(time.Duration(nextCount)*next.Interval(), nextAge) < max(time.Duration(count)*old.Interval(), age)
+	}
 	return strings.HasPrefix(key, "backup.keep") && (nextCount < count || nextAge < age)
 }
 
