@@ -52,6 +52,8 @@ type Plan struct {
 	Dir string
 	// TLS enables TLS in the first group.
 	TLS bool
+	// Cache makes the first group a fast one that evicts keys.
+	Cache bool
 	// NoGroup leaves the first group out of the spec.
 	NoGroup bool
 	// Deploy holds the settings of hosts.toml, to which Write adds the nodes.

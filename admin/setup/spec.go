@@ -6,6 +6,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/topology"
 )
@@ -28,12 +29,24 @@ func (p Plan) specText() (string, error) {
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
 		"Nodes": tomlArray(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
 		"SentinelNodes": tomlArray(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards, "TLS": p.TLS,
-		"NoGroup": p.NoGroup,
+		"NoGroup": p.NoGroup, "Durability": p.level(), "Cache": p.Cache,
 	})
 	if err != nil {
 		return "", fmt.Errorf("generating fleet.toml: %w", err)
 	}
 	return b.String(), nil
+}
+
+// level returns the durability to write into the spec. It is "" if that depends on whether proxies are set up manually.
+func (p Plan) level() fleet.Durability {
+	if p.Cache {
+		return fleet.Fast
+	}
+	if !p.ForDeploy() {
+		return ""
+	}
+	choice, _ := speccheck.ChooseLevel(fleet.State{}, p.Fleet, p.spec().Groups[0], true) // fails only without proxies
+	return choice.Durability
 }
 
 // tomlArray formats names as a TOML array. It does not escape them.

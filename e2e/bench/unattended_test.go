@@ -40,10 +40,10 @@ func TestOnlyWritesJustBeforeAPowerCutAreExcused(t *testing.T) {
 	}
 }
 
-func TestAdjustSpecTurnsNoWaitOn(t *testing.T) {
+func TestAdjustSpecSetsBothWaits(t *testing.T) {
 	event := unattendedEvent{replaceAfter: quickReplacement}
-	got := event.adjustSpec("replace_after = \"30m\"\n# promote_after = \"5m\"\n")
-	if !strings.HasPrefix(got, "replace_after = \"20s\"\n# promote_after = \"5m\"") {
+	got := event.adjustSpec("replace_after = \"30m\"\n")
+	if !strings.HasPrefix(got, "replace_after = \"20s\"\npromote_after = \"15s\"\n") {
 		t.Errorf("got %q", got)
 	}
 }

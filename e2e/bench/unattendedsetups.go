@@ -101,11 +101,10 @@ func (c *managedCluster) writeSpec(ctx context.Context, event unattendedEvent) (
 	return path, errors.Join(err, os.WriteFile(path, []byte(event.adjustSpec(string(generated))), 0o600))
 }
 
-// adjustSpec shortens the waiting times that a spec sets. It turns none on.
+// adjustSpec shortens replace_after, and adds promote_after, without which a cold start waits for every master.
 func (e unattendedEvent) adjustSpec(spec string) string {
-	for key, wait := range map[string]time.Duration{"replace_after": e.replaceAfter, "promote_after": promoteAfter} {
-		spec = regexp.MustCompile(`(?m)^`+key+` *=.*`).ReplaceAllLiteralString(spec, fmt.Sprintf("%s = %q", key, wait))
-	}
+	waits := fmt.Sprintf("replace_after = %q\npromote_after = %q", e.replaceAfter, promoteAfter)
+	spec = regexp.MustCompile(`(?m)^replace_after *=.*`).ReplaceAllLiteralString(spec, waits)
 	if e.partialCoverage {
 		spec = strings.Replace(spec, "\n[group.config]\n", "\n[group.config]\ncluster-require-full-coverage = \"no\"\n", 1)
 	}

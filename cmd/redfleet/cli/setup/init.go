@@ -46,9 +46,10 @@ func newInit() *cobra.Command {
 		Long: `Creates a directory with the files for a new fleet: the fleet key, a commented fleet.toml (the spec), and hosts.toml
 with the hosts and their roles.
 
-With --package, that is all that redfleet deploy needs, and the first group uses TLS. deploy sets up a new Consul,
-unless --consul gives the address of an existing one on each host. If the hosts already run Redis, add --no-group,
-and run redfleet adopt after deploy.
+With --package, that is all that redfleet deploy needs. The first group then uses TLS and, on three or more nodes,
+synchronous durability, unless it is a cluster or a --cache. deploy sets up a new Consul, unless --consul gives the
+address of an existing one on each host. If the hosts already run Redis, add --no-group, and run redfleet adopt after
+deploy.
 
 Without --package, it also writes the files for joining the nodes manually: agent.toml, coordinator.toml, and
 least-privilege Consul ACL policies for each agent, the coordinators, operators, viewers and redfleet recover. With
@@ -81,6 +82,9 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 			if plan.Deploy.Secure && !plan.TLS && !plan.NoGroup {
 				return admin.Usagef("--secure needs TLS in the first group; omit --tls=false")
 			}
+			if plan.Cache && plan.NoGroup {
+				return admin.Usagef("--cache describes the first group, and --no-group leaves it out; omit one of them")
+			}
 			doc := &initDocument{Fleet: plan.Fleet, Dir: plan.Dir}
 			if err := initFleet(cmd.Context(), plan, &conn, out.Text(cmd), cmd.ErrOrStderr(), doc); err != nil {
 				return err
@@ -99,6 +103,7 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	f.StringVar(&plan.Deploy.Consul.Binary, "consul-binary", "", "Consul binary `FILE` for redfleet deploy to install (default: HashiCorp's package)")
 	f.StringVar(&plan.Deploy.SSH.User, "ssh-user", "", "`USER` that redfleet deploy logs in as (default: from your OpenSSH configuration)")
 	f.BoolVar(&plan.TLS, "tls", false, "make the first group use TLS (default: true with --package)")
+	f.BoolVar(&plan.Cache, "cache", false, "make the first group a cache: it evicts keys when it is full, and has durability fast")
 	f.BoolVar(&plan.NoGroup, "no-group", false, "write a spec without groups, for hosts whose Redis you will adopt")
 	f.BoolVar(&plan.Deploy.Secure, "secure", false, "make redfleet deploy require TLS on the proxies and the web UI too")
 	cmdutil.Choices(cmd, "engine", fleet.Engines())
