@@ -3,11 +3,14 @@ package backup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // Keep is a retention policy: the newest Count good backups, and all younger than For. The zero
@@ -16,6 +19,10 @@ type Keep struct {
 	Count int
 	For   time.Duration
 }
+
+// coversLosses reports whether the policy also keeps the last backups from before a loss of keys. The default does,
+// so only a policy that asks for fewer backups does not.
+func (k Keep) coversLosses() bool { return k.Count >= fleet.DefaultKeep }
 
 const (
 	// abandonedAfter is how long an upload may be idle before it is deleted. A live run re-uploads
@@ -56,11 +63,14 @@ type Expired struct {
 	Size       int64    `json:"size"`
 	// Kept is how many backups stay.
 	Kept int `json:"kept"`
-	// Warnings lists the backups that stay because they are not proven to be this fleet's.
+	// Warnings lists the backups that stay because they are not proven to be this fleet's, and those that are deleted
+	// although the default retention would keep them.
 	Warnings []string `json:"warnings,omitempty"`
 
 	// Manifests are deleted first, so that no partial backup is visible.
 	manifests, others []string
+	// newLosses are the backups whose loss must be stored before anything is deleted.
+	newLosses []Entry
 }
 
 // Empty reports whether there is nothing to remove.
@@ -76,10 +86,17 @@ func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, er
 	if warning := r.SharedWarning(backups); warning != "" {
 		ex.Warnings = append(ex.Warnings, warning)
 	}
-	var kept []Entry
+	markLosses(backups, now)
+	var withLog []Entry
 	var oldest time.Time
 	for i, expired := range k.expires(backups, now) {
 		e, own := backups[i], false
+		if k.coversLosses() && e.Loss != nil && e.storedLoss == nil {
+			ex.newLosses = append(ex.newLosses, e)
+		}
+		if expired && k.coversLosses() && e.precedesLoss(now) {
+			continue // it stays without its log, which has no bound on its size
+		}
 		if !expired {
 			oldest = cmp.Or(oldest, e.At)
 		} else if own, err = r.owns(ctx, e); err != nil {
@@ -91,10 +108,14 @@ func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, er
 			ex.Backups = append(ex.Backups, e.ID)
 			ex.add(e)
 		} else {
-			kept = append(kept, e)
+			withLog = append(withLog, e)
+		}
+		if own && e.Loss != nil {
+			ex.Warnings = append(ex.Warnings, fmt.Sprintf("deleting backup %s, the last from before %s; "+
+				"it is kept only if keep is %d or more", e.ID, e.Loss, fleet.DefaultKeep))
 		}
 	}
-	ex.Kept = len(kept)
+	ex.Kept = len(backups) - len(ex.Backups)
 	// A backup in progress needs the log too.
 	oldest = cmp.Or(oldest, now.Add(-abandonedAfter))
 	for _, e := range unfinished {
@@ -109,7 +130,7 @@ func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, er
 			ex.add(e)
 		}
 	}
-	err = r.expiringLog(ctx, &ex, kept, oldest.Add(-logMargin))
+	err = r.expiringLog(ctx, &ex, withLog, oldest.Add(-logMargin))
 	return ex, err
 }
 
@@ -167,6 +188,12 @@ func (r *Repo) expiringLog(ctx context.Context, ex *Expired, kept []Entry, befor
 
 // Remove deletes the objects in ex.
 func (r *Repo) Remove(ctx context.Context, ex Expired) error {
+	if ex.Empty() {
+		return nil
+	}
+	if err := r.storeLosses(ctx, ex.newLosses); err != nil {
+		return err
+	}
 	for _, names := range [][]string{ex.manifests, ex.others} {
 		all, ctx := errgroup.WithContext(ctx)
 		all.SetLimit(readers)

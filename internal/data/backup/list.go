@@ -30,6 +30,12 @@ type Entry struct {
 	ProofProblem string `json:"proof_problem,omitempty"`
 	// Foreign is set if it was made with another key, or may be from another fleet that has the same key.
 	Foreign bool `json:"foreign,omitempty"`
+	// Loss is set if the group lost most of its keys after this backup, so that the default retention keeps it longer.
+	Loss *KeyLoss `json:"key_loss,omitempty"`
+
+	// storedLoss is the content of its lossFile, unless lossUnreadable is set.
+	storedLoss     *KeyLoss
+	lossUnreadable bool
 
 	problem error
 	files   map[string]storage.Object
@@ -63,6 +69,7 @@ func (r *Repo) List(ctx context.Context) (l Listing, err error) {
 	if l.Backups, err = r.Backups(ctx); err != nil {
 		return l, err
 	}
+	markLosses(l.Backups, time.Now())
 	c, err := r.chain(ctx)
 	if err != nil {
 		return l, err
@@ -156,8 +163,8 @@ func (r *Repo) read(ctx context.Context, e *Entry) error {
 		}
 		e.Problem, e.Unreadable = e.problem.Error(), errors.Is(e.problem, storage.ErrUnreadable)
 	}
-	if !e.has(proofFile) {
-		return nil
+	if err := r.readLoss(ctx, e); err != nil || !e.has(proofFile) {
+		return err
 	}
 	var p Proof
 	switch err := r.getSigned(ctx, r.name(backupsDir, e.ID, proofFile), &p); {

@@ -37,6 +37,7 @@ const (
 	LabelClear    effect.Label = "backup: clear the local disk"
 	LabelLog      effect.Label = "backup: send a part of the log"
 	LabelProof    effect.Label = "backup: file a proof"
+	LabelLoss     effect.Label = "backup: mark it as the last before a loss"
 	LabelRemove   effect.Label = "backup: remove from the store"
 )
 
@@ -65,6 +66,7 @@ const (
 	logDir       = "log"
 	manifestFile = "manifest.json"
 	proofFile    = "proof.json"
+	lossFile     = "loss.json"
 )
 
 // name returns an object's name in the store.

@@ -46,6 +46,9 @@ func newBackupExpire() *cobra.Command {
 set, the retention in the spec applies. The last good backup, the last verified backup and the point-in-time recovery
 log since the oldest backup are always kept. Files left by an interrupted backup are deleted after 24 hours.
 
+If --keep is 7, the default, or more, the last backup from before the group lost most of its keys is kept for 30 days,
+without its log.
+
 Only this fleet's backups and log are deleted. To include those from before a key rotation, pass --old-key.
 
 Exit codes: 0 deleted, or nothing to delete · 1 failed · 2 not confirmed.`,

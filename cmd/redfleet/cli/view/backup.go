@@ -33,7 +33,7 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 		return writeLines(w, "", store+" has no backup of "+group+"; create one with redfleet backup")
 	}
 	t := newTable(s, "backup", "time", "age", "keys", "shards", "size", "engine", "state")
-	var problems []string
+	var problems, losses []string
 	for _, e := range l.Backups {
 		row := table.Row{e.ID, e.At.Format(time.RFC3339), Age(now.Sub(e.At)), "", "", Bytes(e.Size), "", "not verified"}
 		if m := e.Manifest; m != nil {
@@ -49,8 +49,14 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 		case e.Proof != nil:
 			row[7], problems = s.bad("verification failed"), append(problems, e.ID+": "+e.Proof.Problem)
 		}
+		if e.Loss != nil {
+			row[7] = fmt.Sprint(row[7], ", ", s.warn("before a loss"))
+			losses = append(losses, fmt.Sprintf("%s is the last backup from before %s; it is kept until %s if keep is %d or more",
+				e.ID, e.Loss, e.Loss.KeptUntil.UTC().Format(time.DateOnly), fleet.DefaultKeep))
+		}
 		t.AppendRow(row)
 	}
+	problems = append(problems, losses...)
 	if l.LogProblem != "" {
 		problems = append(problems, l.LogProblem)
 	}

@@ -19,6 +19,7 @@ import { bytes, number, sentence, span } from '../words.js';
  * @property {{ok: boolean, problem?: string}} [proof]
  * @property {string} [problem]
  * @property {string} [proof_problem]
+ * @property {{keys_before: number, keys_after: number, kept_until: string}} [key_loss]
  */
 
 /** @typedef {{backups: Backup[] | null, windows: {from: string, to: string}[] | null, log_problem?: string}} Listing */
@@ -80,10 +81,12 @@ function storedBackups(group) {
  */
 const backupTable = (backups) => table(['Backup.lead', 'State.state', 'Time.tight', 'Keys.end', 'Size.end'], backups.map((b) => {
   const problem = b.problem || b.proof?.problem;
+  const loss = b.key_loss && `the last backup before a fall from ${b.key_loss.keys_before} to ${b.key_loss.keys_after} keys; `
+    + `the default retention keeps it until ${b.key_loss.kept_until.slice(0, 10)}`;
   const [tone, word] = problem ? ['bad', 'unusable'] : b.proof?.ok ? ['good', 'verified'] : ['idle', 'not verified'];
   return {
     key: b.id, 'data-backup': b.id, 'data-state': word, class: sick(tone) && tone,
-    cells: [[h('code', b.id), h('p.reason', sentence(problem || b.proof_problem))], status(tone, word), time(b.at),
+    cells: [[h('code', b.id), h('p.reason', sentence(problem || b.proof_problem || loss))], status(tone, word), time(b.at),
       b.manifest && number(b.manifest.shards.reduce((all, s) => all + s.keys, 0)), bytes(b.size)],
   };
 }));
