@@ -20,7 +20,7 @@ func (a *Applier) holdFiles(ctx context.Context, dir string, at *newest.Position
 	return a.Effects.Do(ctx, LabelHold, func(context.Context) error {
 		var was newest.Position
 		if note, held := kept.Pending(dir); held && json.Unmarshal(note, &was) == nil && was.ReplID != at.ReplID && at.ReplID != "" {
-			_, _ = kept.Keep(dir, time.Now())
+			_, _ = kept.KeepAsPrecaution(dir, time.Now())
 		}
 		note, _ := json.Marshal(at)
 		_ = kept.Discard(dir)

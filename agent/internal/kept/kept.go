@@ -31,6 +31,9 @@ const (
 	pending    = "pending"
 	noteFile   = "note"
 	nameLayout = "20060102T150405Z"
+	// precautionFile marks a set that is not known to have lost writes. If the disk is too full for it, the set is
+	// only kept longer.
+	precautionFile = "precaution"
 	// tempPrefix marks a set that is being created or removed.
 	tempPrefix = ".temp-"
 	// holdAttempts covers a rewrite, which replaces the manifest up to three times.
@@ -144,6 +147,16 @@ func Keep(dir string, now time.Time) (path string, err error) {
 		}
 		return err
 	})
+	return path, err
+}
+
+// KeepAsPrecaution is like Keep, for files that are not known to have lost writes. Prune deletes such a set first.
+func KeepAsPrecaution(dir string, now time.Time) (path string, err error) {
+	if path, err = Keep(dir, now); path != "" {
+		_ = withSets(dir, func(root *os.Root) error {
+			return write(root, filepath.Join(keptDir, filepath.Base(path), precautionFile), nil)
+		})
+	}
 	return path, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unicode"
 
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -194,20 +195,37 @@ func TestPruneCountsOnlyReplacedFiles(t *testing.T) {
 
 func TestSurplus(t *testing.T) {
 	const mb, gb = 1 << 20, 1 << 30
-	sets := func(a, b, p int64) []set { return []set{{"a", noon(), a}, {"b", noon(), b}, {pending, time.Time{}, p}} }
+	sets := func(a, b, p int64) []set {
+		return []set{{"a", noon(), a, false}, {"b", noon(), b, false}, {pending, time.Time{}, p, false}}
+	}
+	// In named, an upper-case letter is a set with lost writes.
+	named := func(letters string) (all []set) {
+		for _, name := range letters {
+			all = append(all, set{string(name), noon(), gb, unicode.IsUpper(name)})
+		}
+		return all
+	}
+	plenty := space{100 * gb, 50 * gb, gb}
 	for name, c := range map[string]struct {
 		sets  []set
 		space space
 		want  []string
 	}{
-		"enough space":           {sets(gb, gb, gb), space{100 * gb, 2 * gb, gb}, nil},
-		"oldest first":           {sets(gb, gb, gb), space{100 * gb, gb, gb}, []string{"a"}},
-		"pending last":           {sets(gb, gb, gb), space{100 * gb, gb, 2 * gb}, []string{"a", "b", pending}},
-		"live files":             {sets(0, gb, 0), space{100 * gb, 0, gb}, []string{"b"}},
-		"large, nearly full":     {sets(gb, gb, gb), space{1000 * gb, 20 * gb, gb}, nil},
-		"too small to help":      {sets(mb, gb, mb), space{100 * gb, gb, 10 * gb}, []string{"b"}},
-		"tenth of a small disk":  {sets(50*mb, 50*mb, 0), space{gb, 60 * mb, mb}, []string{"a"}},
-		"expiry has made enough": {[]set{{"a", noon().Add(-2 * maxAge), gb}, {"b", noon(), gb}}, space{100 * gb, gb, gb}, []string{"a"}},
+		"enough space":          {sets(gb, gb, gb), space{100 * gb, 2 * gb, gb}, nil},
+		"oldest first":          {sets(gb, gb, gb), space{100 * gb, gb, gb}, []string{"a"}},
+		"pending last":          {sets(gb, gb, gb), space{100 * gb, gb, 2 * gb}, []string{"a", "b", pending}},
+		"live files":            {sets(0, gb, 0), space{100 * gb, 0, gb}, []string{"b"}},
+		"large, nearly full":    {sets(gb, gb, gb), space{1000 * gb, 20 * gb, gb}, nil},
+		"too small to help":     {sets(mb, gb, mb), space{100 * gb, gb, 10 * gb}, []string{"b"}},
+		"tenth of a small disk": {sets(50*mb, 50*mb, 0), space{gb, 60 * mb, mb}, []string{"a"}},
+		"expiry has made enough": {[]set{{"a", noon().Add(-2 * maxAge), gb, true}, {"b", noon(), gb, false}},
+			space{100 * gb, gb, gb}, []string{"a"}},
+		"precautions displace each other": {named("Abcde"), plenty, []string{"b"}},
+		"losses displace all":             {named("aBCDE"), plenty, []string{"a", "B"}},
+		"a precaution after three losses": {named("ABCd"), plenty, nil},
+		"precautions make room first":     {named("Abc"), space{100 * gb, gb, gb}, []string{"b"}},
+		"losses make room last": {append(named("Ab"), set{name: pending, frees: gb}), space{100 * gb, gb, 2 * gb},
+			[]string{"b", pending, "A"}},
 	} {
 		if got := surplus(c.sets, c.space, noon()); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)

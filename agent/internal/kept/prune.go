@@ -30,6 +30,8 @@ type set struct {
 	at time.Time
 	// frees is the size of the files that the server no longer uses.
 	frees int64
+	// lost is set if the set has writes that a sync is known to have discarded.
+	lost bool
 }
 
 // space has the sizes of the file system, its free space and the server's data files, in bytes.
@@ -37,18 +39,21 @@ type space struct{ total, free, live int64 }
 
 // surplus returns the names of the sets to delete. The sets are ordered oldest first, with the
 // pending one last. The server needs room for a snapshot and an AOF rewrite. A set that would add
-// at most 1% to the free space is not deleted for space.
+// at most 1% to the free space is not deleted for space. Only other sets with lost writes displace one that has them.
 func surplus(sets []set, s space, now time.Time) (names []string) {
-	var rest []set
+	var precautions, withLosses []set
 	for i, c := range sets {
-		newer := slices.DeleteFunc(slices.Clone(sets[i+1:]), func(c set) bool { return c.name == pending })
-		if c.name != pending && (len(newer) >= maxSets || now.Sub(c.at) > maxAge) {
+		newer := slices.DeleteFunc(slices.Clone(sets[i+1:]), func(n set) bool { return n.name == pending || c.lost && !n.lost })
+		switch {
+		case c.name != pending && (len(newer) >= maxSets || now.Sub(c.at) > maxAge):
 			names, s.free = append(names, c.name), s.free+c.frees
-		} else {
-			rest = append(rest, c)
+		case c.lost:
+			withLosses = append(withLosses, c)
+		default:
+			precautions = append(precautions, c)
 		}
 	}
-	for _, c := range rest {
+	for _, c := range slices.Concat(precautions, withLosses) {
 		if s.free < max(2*s.live, min(s.total/10, maxReserve)) && c.frees > s.free/100 {
 			names, s.free = append(names, c.name), s.free+c.frees
 		}
@@ -76,7 +81,9 @@ func Prune(dir string, now time.Time) (removed []string, err error) {
 			path := filepath.Join(keptDir, e.Name())
 			if at, bad := time.Parse(nameLayout, e.Name()); e.IsDir() && (bad == nil || e.Name() == pending) {
 				files, errSet := dataFiles(root, path)
-				sets, err = append(sets, set{e.Name(), at, sizeWithout(files, live)}), errors.Join(err, errSet)
+				_, noMark := root.Lstat(filepath.Join(path, precautionFile))
+				lost := e.Name() != pending && noMark != nil
+				sets, err = append(sets, set{e.Name(), at, sizeWithout(files, live), lost}), errors.Join(err, errSet)
 			} else if info, _ := root.Lstat(path); strings.HasPrefix(e.Name(), tempPrefix) && info != nil &&
 				now.Sub(info.ModTime()).Abs() > abandonedAfter {
 				err = errors.Join(err, root.RemoveAll(path))

@@ -82,9 +82,12 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 	if loss == (newest.Loss{}) || loss.Bytes == 0 && !held {
 		return
 	}
-	path := ""
+	path, keep := "", kept.Keep
+	if loss.Possible {
+		keep = kept.KeepAsPrecaution
+	}
 	ro.do(ctx, LabelKeep, func(context.Context) (err error) {
-		path, err = kept.Keep(ro.dir, time.Now())
+		path, err = keep(ro.dir, time.Now())
 		return err
 	})
 	e := fleet.Event{Group: ro.goal.Group, Why: "the sync had replaced its files before they could be kept, or it had none"}

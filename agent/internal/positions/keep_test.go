@@ -74,6 +74,23 @@ func TestDiscardedWritesAreReportedAndKept(t *testing.T) {
 	})
 }
 
+func TestPrecautionsDoNotDisplaceLostWrites(t *testing.T) {
+	inexact := func(r *rig) { r.nodes["n3"].answer.History[0].Abandoned = true }
+	precautions := func(r *rig) {
+		for range 4 {
+			errtest.Must(r.t, kept.Hold(r.dir, nil))
+			errtest.Value(kept.KeepAsPrecaution(r.dir, time.Now()))
+		}
+	}
+	check(t, func(r *rig) bool {
+		first := errtest.Value(filepath.Glob(filepath.Join(r.dir, "kept", "2*")))[0]
+		return r.events[0].Why == kept.Advice(first)
+	}, cases[bool]{
+		"lost writes":  {when{replica, disputed, poll, failover(80), fullSync, poll, precautions, poll}, true},
+		"a precaution": {when{replica, disputed, poll, failover(100), inexact, fullSync, poll, precautions, poll}, false},
+	})
+}
+
 func TestOldKeptFilesAreDeleted(t *testing.T) {
 	discarded := func(r *rig) { r.run(replica, disputed, poll, failover(80), fullSync, poll) }
 	check(t, func(r *rig) int { return len(errtest.Value(filepath.Glob(filepath.Join(r.dir, "kept", "2*")))) }, cases[int]{
