@@ -37,12 +37,15 @@ type Keeper struct {
 	expectedAt time.Time
 	drift      instance.Map[driftState]
 	tuning     instance.Map[tuning.State]
+	repairs    instance.Map[aofRepair]
 }
 
-// Check applies a running instance's temporary settings and zone, and adds its drift and unsafe settings to s.
+// Check applies a running instance's temporary settings and zone, repairs its AOF after a disk error, and adds its
+// drift and unsafe settings to s.
 func (k *Keeper) Check(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *observe.Seen) {
 	k.tune(ctx, g, s)
 	k.announceZone(ctx, g, s)
+	k.repairAOF(ctx, g, s)
 	k.checkSettings(ctx, g, s, k.withoutOwnChanges(ctx, g, *s, k.serverDrift(ctx, g, *s, password)))
 }
 

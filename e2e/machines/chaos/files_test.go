@@ -50,9 +50,9 @@ func diskKinds() []kind {
 func unwritable(g group) history.Claim { return stalled(g) }
 
 // fullDisk returns a fault that fills n's disk. Replicas and servers with appendfsync always exit,
-// and systemd restarts them. Healing rewrites every AOF, as the manual advises: a Redis 7.0 that
-// has synced since it started truncates its AOF at the wrong offset after a short write, and would
-// not start again (hazard D2).
+// and systemd restarts them. A Redis 7.0 that has synced since it started damages its AOF after a
+// short write (hazard D2). Its agent repairs that at most once a minute, and the next fault can come
+// sooner, so healing rewrites every AOF.
 func (r *run) fullDisk(n *machine.Node) *fault {
 	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(r.serversOn(n)),
 		start: func(ctx context.Context) error { return n.FillDisk(ctx, dataDir) },
