@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -90,13 +91,21 @@ func (c *Client) BackupVerify(ctx context.Context, r BackupVerifyRequest, ui UI)
 type BackupSelection struct {
 	// ID is the backup's ID or a prefix of it. The default is the newest that fits.
 	ID string
-	// To is the point in time, as it was typed. An empty variable in a script must not mean the newest backup.
+	// To is the point in time, as it was typed, or "latest" for the end of the log. An empty variable in a script must
+	// not mean the newest backup.
 	To *string
 }
 
-// time returns the point in time, or zero.
+func (b BackupSelection) toLogEnd() bool {
+	return b.To != nil && strings.EqualFold(strings.TrimSpace(*b.To), backup.Latest)
+}
+
+// isDefault reports whether neither a backup nor a point in time was selected.
+func (b BackupSelection) isDefault() bool { return b.ID == "" && b.To == nil }
+
+// time returns the point in time, or zero if there is none or it is the end of the log.
 func (b BackupSelection) time() (time.Time, error) {
-	if b.To == nil {
+	if b.To == nil || b.toLogEnd() {
 		return time.Time{}, nil
 	}
 	to, err := restore.ParseTime(*b.To, time.Now())
@@ -138,7 +147,12 @@ func (c *Client) BackupExport(ctx context.Context, r BackupExportRequest, ui UI)
 		return nil, err
 	}
 	defer b.store.Close()
-	found, err := b.Find(ctx, r.ID, to)
+	var found backup.Found
+	if r.toLogEnd() {
+		found, err = b.FindLogEnd(ctx, r.ID)
+	} else {
+		found, err = b.Find(ctx, r.ID, to)
+	}
 	if errors.Is(err, backup.ErrNone) {
 		if all := storedGroups(ctx, b.store); !slices.Contains(all, b.fleet+"/"+r.Group) {
 			err = withStoredGroups(err, all)
@@ -153,8 +167,8 @@ func (c *Client) BackupExport(ctx context.Context, r BackupExportRequest, ui UI)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was exported: %w", withLastResort(err))
 	}
-	if r.ID == "" && to.IsZero() {
-		exported.Warnings = append(exported.Warnings, laterWritesWarning(ctx, b, found)...)
+	if r.isDefault() {
+		exported.Warnings = append(exported.Warnings, laterWritesWarning(ctx, b)...)
 	}
 	s.warn(exported.Warnings...)
 	if exported.Partial != "" {
@@ -163,15 +177,15 @@ func (c *Client) BackupExport(ctx context.Context, r BackupExportRequest, ui UI)
 	return &BackupExport{exported, b.fleet}, nil
 }
 
-// laterWritesWarning returns a warning if the store has writes from after the backup.
-func laterWritesWarning(ctx context.Context, b groupBackups, found backup.Found) []string {
-	listing, err := b.List(ctx)
+// laterWritesWarning returns a warning if the store has writes from after the newest backup.
+func laterWritesWarning(ctx context.Context, b groupBackups) []string {
+	end, err := b.FindLogEnd(ctx, backup.Latest)
 	if err != nil {
 		return []string{"cannot check whether the log has later writes: " + err.Error()}
 	}
-	if n := len(listing.Windows); n > 0 && listing.Windows[n-1].To.After(found.At) {
-		return []string{fmt.Sprintf("the log continues after this backup; to include those writes, add --to %s",
-			listing.Windows[n-1].To.Format(time.RFC3339))}
+	if end.Logged {
+		return []string{fmt.Sprintf("the log continues after this backup until %s; to include those writes, add --to latest",
+			end.At.Format(time.RFC3339))}
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // restoreSource is the backup or data files that a request selects.
@@ -37,7 +38,7 @@ func (r *restoreRun) source(ctx context.Context) (restoreSource, error) {
 	if err != nil {
 		return s, err
 	}
-	if r.To != nil {
+	if !to.IsZero() {
 		s.zone = to.Location()
 	}
 	group := cmp.Or(r.Of, r.Group)
@@ -79,13 +80,10 @@ func (r *restoreRun) storedSource(ctx context.Context, group string, to time.Tim
 	if err != nil {
 		return s, err
 	}
-	found, err := b.Find(ctx, r.ID, to)
+	found, err := r.find(ctx, b, to)
 	if err != nil {
 		defer b.store.Close()
 		return s, withLastResort(explainMissing(ctx, b, group, to, err))
-	}
-	if r.ID == "" && to.IsZero() {
-		found.Warnings = append(found.Warnings, laterWritesWarning(ctx, b, found)...)
 	}
 	s.Source, s.spec, s.close = restore.OfBackup(b.Repo, found), found.Manifest.Spec, func() { _ = b.store.Close() }
 	s.earlier = func() string {
@@ -98,6 +96,24 @@ func (r *restoreRun) storedSource(ctx context.Context, group string, to time.Tim
 		return ""
 	}
 	return s, nil
+}
+
+// find selects the backup and its log. If the log continues after the backup, there is no safe default: the backup
+// alone lacks the later writes, and the log's end includes the mistake that the restore may be meant to undo.
+func (r *restoreRun) find(ctx context.Context, b groupBackups, to time.Time) (backup.Found, error) {
+	if !r.toLogEnd() && !r.isDefault() {
+		return b.Find(ctx, r.ID, to)
+	}
+	found, err := b.FindLogEnd(ctx, r.ID)
+	if err != nil || !found.Logged || r.toLogEnd() {
+		return found, err
+	}
+	m := found.Manifest
+	return backup.Found{}, Usagef("the backup log continues after backup %s; choose what to restore:\n"+
+		"  --to latest    every logged write, until %s\n"+
+		"  --to TIME      the writes before that time, to undo a mistake\n"+
+		"  --backup %[1]s    only the backup: %[3]s as of %[4]s",
+		m.ID, found.At.Format(time.RFC3339), health.Count(int(m.Keys()), "key"), m.At.UTC().Format(time.RFC3339))
 }
 
 // explainMissing adds hints to a backup.ErrNone error.

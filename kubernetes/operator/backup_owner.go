@@ -78,6 +78,8 @@ func (g group) restoreFlags(o backupOwner) []string {
 	}
 	if r.Time != "" {
 		flags = append(flags, "--to="+r.Time)
+	} else if r.Backup == "" {
+		flags = append(flags, "--to=latest")
 	}
 	return flags
 }

@@ -56,10 +56,11 @@ func TestRestoreReadsOnlyTheChosenNamespace(t *testing.T) {
 		recorded backupOwner
 		want     string
 	}{
-		{"", backupOwner{}, "--from=s3://b/apps --or-from=s3://b"},
-		{"", backupOwner{Namespace: "apps", Flat: true}, "--from=s3://b"},
-		{"", backupOwner{Namespace: "prod", Flat: true}, "--from=s3://b/apps"},
-		{", namespace: prod", backupOwner{Namespace: "prod"}, "--from=s3://b/prod --or-from=s3://b"},
+		{"", backupOwner{}, "--from=s3://b/apps --or-from=s3://b --to=latest"},
+		{", backup: '2026'", backupOwner{}, "--from=s3://b/apps --or-from=s3://b --backup=2026"},
+		{"", backupOwner{Namespace: "apps", Flat: true}, "--from=s3://b --to=latest"},
+		{"", backupOwner{Namespace: "prod", Flat: true}, "--from=s3://b/apps --to=latest"},
+		{", namespace: prod", backupOwner{Namespace: "prod"}, "--from=s3://b/prod --or-from=s3://b --to=latest"},
 		{", of: cart, backup: '2026', time: 2026-12-26T12:03:17Z", backupOwner{Namespace: "apps", Flat: true},
 			"--from=s3://b/apps --or-from=s3://b --backup=2026 --to=2026-12-26T12:03:17Z"},
 	} {

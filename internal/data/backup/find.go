@@ -16,7 +16,7 @@ type Found struct {
 	// Logged is set if the log is used, so the manifest's key counts do not apply.
 	Logged bool
 	// Slack is the uncertainty of At: all writes acknowledged before At are included, and none sent
-	// after At+Slack. It is the masters' response time, about 1 ms and at most MaxSlack.
+	// after At+Slack. It is the masters' response time, about 1 ms and at most MaxSlack. FindLogEnd does not set it.
 	Slack time.Duration
 	// Warnings name other backups that the user may have meant.
 	Warnings []string
@@ -32,38 +32,54 @@ const Latest = "latest"
 // the log up to the start of that second, from the named backup or the newest good one that reaches
 // it. id may be a prefix.
 func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error) {
-	backups, unfinished, err := r.listAll(ctx)
+	backups, unfinished, err := r.candidates(ctx, id)
 	if err != nil {
 		return Found{}, err
+	}
+	var found Found
+	if to.IsZero() {
+		found, err = r.findNewest(ctx, id, backups, unfinished)
+	} else {
+		found, err = r.findByTime(ctx, backups, to.Truncate(time.Second).UTC())
+	}
+	found.addWarnings(backups)
+	return found, err
+}
+
+// candidates returns the backup that id names, or else all. At least one of them is restorable.
+func (r *Repo) candidates(ctx context.Context, id string) (backups, unfinished []Entry, _ error) {
+	backups, unfinished, err := r.listAll(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	if id != "" && id != Latest {
 		e, err := r.findByID(backups, unfinished, id)
 		if err != nil {
-			return Found{}, err
+			return nil, nil, err
 		}
 		e.Proof = nil // naming a backup overrides a failed verification
 		backups = []Entry{e}
 	}
 	if len(backups) == 0 {
-		return Found{}, fmt.Errorf("%w of %s/%s found in %s", ErrNone, r.fleet, r.group, r.store)
+		return nil, nil, fmt.Errorf("%w of %s/%s found in %s", ErrNone, r.fleet, r.group, r.store)
 	}
+	if !slices.ContainsFunc(backups, Entry.Restorable) {
+		return nil, nil, backups[len(backups)-1].refusal()
+	}
+	return backups, unfinished, nil
+}
+
+// findNewest selects the newest of the candidates, without the log.
+func (r *Repo) findNewest(ctx context.Context, id string, backups, unfinished []Entry) (_ Found, err error) {
 	newest := backups[len(backups)-1]
-	good := slices.DeleteFunc(slices.Clone(backups), func(e Entry) bool { return !e.Restorable() })
-	switch {
-	case len(good) == 0:
-		return Found{}, newest.refusal()
-	case !to.IsZero():
-		found, err := r.findByTime(ctx, backups, to.Truncate(time.Second).UTC())
-		found.addWarnings(backups)
-		return found, err
-	case !newest.Restorable():
+	if !newest.Restorable() {
+		good := slices.DeleteFunc(slices.Clone(backups), func(e Entry) bool { return !e.Restorable() })
 		return Found{}, fmt.Errorf("%w; the newest good backup is %s: use --backup %[2]s", newest.refusal(), good[len(good)-1].ID)
 	}
 	found := Found{Manifest: *newest.Manifest, At: newest.At}
 	if id == "" {
 		found.Warnings, err = r.checkNewest(ctx, backups, unfinished)
 	}
-	found.addWarnings(backups)
 	return found, err
 }
 
@@ -194,7 +210,7 @@ func nearest(backups []Entry, windows []Window, to time.Time) string {
 		}
 	}
 	if len(both) == 0 {
-		return "omit --to"
+		return "use --to latest"
 	}
 	return strings.Join(both, ", and ") + "; pass a time with --to, or a backup with --backup"
 }

@@ -58,7 +58,7 @@ type Jobs struct {
 //
 // +kubebuilder:validation:XValidation:rule="has(self.restore) != has(self.__import__)",message="set either restore or import"
 type Init struct {
-	// Restores a backup, by default the newest.
+	// Restores a backup, by default the newest with all of its log.
 	Restore *Restore `json:"restore,omitempty"`
 	// Copies a running Redis, which then rejects writes.
 	Import *Import `json:"import,omitempty"`

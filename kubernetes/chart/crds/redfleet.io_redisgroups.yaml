@@ -268,7 +268,8 @@ spec:
                     - from
                     type: object
                   restore:
-                    description: Restores a backup, by default the newest.
+                    description: Restores a backup, by default the newest with all
+                      of its log.
                     properties:
                       backup:
                         description: ID of the backup, or a prefix of it. Quote the

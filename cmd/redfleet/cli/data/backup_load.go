@@ -83,7 +83,8 @@ Exit codes: 0 all files were written · 1 failed, and no files were written.`,
 	flags := cmd.Flags()
 	flags.StringVar(&r.Dir, "out", "", "`DIR` for the files; it is created if it does not exist")
 	flags.StringVar(&r.ID, "backup", "", "`ID` of the backup, or a prefix of it (default: the newest)")
-	flags.StringVar(&to, "to", "", "`TIME` before which all writes are included (default: the backup's own)")
+	flags.StringVar(&to, "to", "", "`TIME` before which all writes are included, or latest for the end of the log "+
+		"(default: the backup's own)")
 	keepGroupNamed(cmd, &f.commonFlags, &to, "out", "from", "old-key", "backup", "redis-server", "valkey-server")
 	return cmd
 }

@@ -32,7 +32,8 @@ func (f *restoreFlags) command() *cobra.Command {
 		Use:   "restore GROUP",
 		Short: "Restore a group from a backup or RDB/AOF files, with optional point-in-time recovery",
 		Long: `Copies the keys to the group's masters, from the snapshot or a temporary server on this host, so a backup can be
-restored to any topology and number of shards. Use --to for point-in-time recovery (PITR).
+restored to any topology and number of shards. Use --to for point-in-time recovery (PITR). If a backup log continues
+after the newest backup, you must choose: --to TIME, --to latest for the end of the log, or --backup for a backup alone.
 
 --from is a backup store or data files: an RDB file, an AOF file or directory, or a server's data directory. Files can
 be compressed (gzip, zstd, bzip2), archived (tar, zip) or piped in (--from -). For a sharded data set, pass a directory
@@ -56,6 +57,7 @@ keys differ from the backup · 5 another restore or import into the group is in 
   redfleet restore main --to "2026-12-26 12:03:17" --dry-run        # show what would be lost
   redfleet restore main --match 'sessions:*' --to "15m ago"         # bring back deleted keys
   redfleet restore main --match queue:mail --add-prefix restored:   # as restored:queue:mail
+  redfleet restore main --to latest                                 # the newest backup and all of its log
   redfleet restore main --backup 20261226T0300 --overwrite main
   redfleet restore main --from s3://backups/redis --of shop/main --old-key shop.key
   redfleet restore main --from dump.rdb.gz
@@ -82,9 +84,9 @@ keys differ from the backup · 5 another restore or import into the group is in 
 	flags.Lookup("or-from").Hidden = true
 	flags.Lookup("old-key").Usage = "`FILE` with the key that encrypted the backup, if it is an earlier key or another fleet's; repeatable"
 	flags.StringVar(&f.request.Of, "of", "", "`[FLEET/]GROUP` that was backed up (default: the target group)")
-	flags.StringVar(&f.request.ID, "backup", "", "`ID` or ID prefix of the backup (default: the latest suitable backup)")
+	flags.StringVar(&f.request.ID, "backup", "", "`ID` or ID prefix of the backup, or latest (default: the latest suitable backup)")
 	flags.StringVar(&f.to, "to", "", "point-in-time recovery: restore all writes before `TIME`, such as 12:03:17 or \"2026-12-26 "+
-		"12:03:17 UTC\" (default: the time of the backup)")
+		"12:03:17 UTC\", or latest for the end of the log")
 	flags.StringVar(&f.request.Overwrite, "overwrite", "", "repeat the `GROUP` name to confirm deleting its data")
 	flags.Var(keyFlag{&f.request.Match, "pattern"}, "match", "restore only the keys that match `PATTERN`, as in SCAN, and keep all other data")
 	flags.IntVar(&f.db, "db", 0, "with --match, restore only the keys of database `N` (default: all databases)")
