@@ -110,9 +110,9 @@ func (r *restoreRun) find(ctx context.Context, b groupBackups, to time.Time) (ba
 	}
 	m := found.Manifest
 	return backup.Found{}, Usagef("the backup log continues after backup %s; choose what to restore:\n"+
-		"  --to latest    every logged write, until %s\n"+
-		"  --to TIME      the writes before that time, to undo a mistake\n"+
-		"  --backup %[1]s    only the backup: %[3]s as of %[4]s",
+		"  --to latest      every logged write, until %s\n"+
+		"  --to TIME        the writes before that time, to undo a mistake\n"+
+		"  --backup latest  only the backup: %s as of %s",
 		m.ID, found.At.Format(time.RFC3339), health.Count(int(m.Keys()), "key"), m.At.UTC().Format(time.RFC3339))
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -58,10 +59,6 @@ func newRigOnSmallDisk(t *testing.T, engines ...string) *rig {
 	disk := r.AgentConfig(1).DataDir
 	errtest.Must(t, os.MkdirAll(disk, 0o755))
 	errtest.Must(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=64m,mode=0755"))
-	t.Cleanup(func() {
-		r.PowerOff(1)
-		_ = syscall.Unmount(disk, syscall.MNT_DETACH)
-	})
 	r.StartCoordinator(1, nil)
 	r.StartAgents(1, engines...)
 	engine := strconv.Quote(enginetest.Installed(t).Name)
@@ -73,6 +70,12 @@ func newRigOnSmallDisk(t *testing.T, engines ...string) *rig {
 	r.Run("apply", spec, "--yes", "--wait", "--timeout", "3m")
 	r.master = fleet.Addr{Host: r.Host(1), Port: fleet.DefaultPort}
 	return r
+}
+
+// unmount stops the server and removes its disk. It needs the test's context, so it cannot be a cleanup function.
+func (r *rig) unmount() {
+	r.PowerOff(1)
+	errtest.Must(r.t, syscall.Unmount(r.AgentConfig(1).DataDir, syscall.MNT_DETACH))
 }
 
 // fillDisk fills the disk until the server fails in the middle of a write, and returns the file that takes the space.
@@ -126,6 +129,7 @@ func TestAOFIsRewrittenAfterAFullDiskLong(t *testing.T) {
 	}
 	onEachEngine(t, func(t *testing.T, engines ...string) {
 		r := newRigOnSmallDisk(t, engines...)
+		defer r.unmount()
 		filler := r.fillDisk()
 		errtest.Must(t, os.Truncate(filler, errtest.Value(os.Stat(filler)).Size()-(1<<20)))
 		r.waitEvent("the rewrite starts when the disk has")
@@ -142,6 +146,7 @@ func TestAOFIsRewrittenAfterAnUnseenFullDiskLong(t *testing.T) {
 	}
 	onEachEngine(t, func(t *testing.T, engines ...string) {
 		r := newRigOnSmallDisk(t, engines...)
+		defer r.unmount()
 		errtest.Must(t, r.Agents[1].Stop())
 		errtest.Must(t, os.Remove(r.fillDisk()))
 		r.waitInfo(r.master, "aof_last_write_status:ok")
@@ -155,7 +160,11 @@ func TestFalseDiskErrorCostsOneRewriteLong(t *testing.T) {
 	t.Parallel()
 	onEachEngine(t, func(t *testing.T, engines ...string) {
 		const started = "Background append only file rewriting started"
-		r := newRig(t, "durability = \"synchronous\"\n", engines...)
+		level := "synchronous"
+		if slices.Contains(engines, "redis-6.2.6") { // it does not support that level
+			level = "fast"
+		}
+		r := newRig(t, fmt.Sprintf("durability = %q\n", level), engines...)
 		for _, addr := range r.servers() {
 			r.waitInfo(addr, "aof_enabled:1", "aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0")
 		}

@@ -2,9 +2,12 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // FindLogEnd selects all the data that the store has: a backup and its log up to the end. If no log continues after
@@ -33,11 +36,20 @@ func (r *Repo) FindLogEnd(ctx context.Context, id string) (Found, error) {
 		return Found{}, err
 	}
 	found.addWarnings(backups)
-	if n := len(c.parts); n > 0 && c.parts[n-1].end > found.At.Unix() {
-		found.Warnings = append(found.Warnings, fmt.Sprintf("the store has a log until %s, but it does not continue "+
-			"from this point, so its later writes are not included", time.Unix(c.parts[n-1].end, 0).UTC().Format(time.RFC3339)))
+	if len(c.parts) == 0 || c.parts[len(c.parts)-1].end <= found.At.Unix() {
+		return found, nil
 	}
+	if c.problem != nil && !errors.Is(c.problem, secret.ErrWrongKey) { // with another key, it may be another fleet's log
+		return Found{}, c.unreadableEnd()
+	}
+	end := time.Unix(c.parts[len(c.parts)-1].end, 0).UTC()
+	found.Warnings = append(found.Warnings, fmt.Sprintf("the store has a log until %s, but it has a gap or needs "+
+		"another key, so its later writes are not included", end.Format(time.RFC3339)))
 	return found, nil
+}
+
+func (c *chain) unreadableEnd() error {
+	return fmt.Errorf("cannot read the log to its end: %w; select a backup with --backup, or a time with --to", c.problem)
 }
 
 // findEnd returns the last point of the log that follows the newest backup, or the zero value. An earlier backup is
@@ -77,7 +89,7 @@ func (c *chain) endAfter(ctx context.Context, m *Manifest) (Found, error) {
 		if err != nil {
 			return Found{}, err
 		} else if h == nil {
-			return Found{}, fmt.Errorf("cannot read the end of the log: %w", c.problem)
+			return Found{}, c.unreadableEnd()
 		}
 		var end checkpoint
 		for _, s := range h.To.Shards {

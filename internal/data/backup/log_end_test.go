@@ -42,8 +42,10 @@ func TestFindLogEnd(t *testing.T) {
 	parts := errtest.Value(filepath.Glob(filepath.Join(r.directory, r.name(logDir, "*"))))
 	undo = edit(t, parts[len(parts)-1], func([]byte) []byte { return []byte("damaged") })
 	_, err := r.FindLogEnd(t.Context(), "")
-	refused(t, err, "cannot read the end of the log")
+	refused(t, err, "cannot read the log to its end")
 	undo()
+	_, err = r.refusing("/"+logDir+"/", true).FindLogEnd(t.Context(), "")
+	refused(t, err, "cannot read the log to its end")
 	for _, part := range parts[:len(parts)-1] {
 		edit(t, part, gone)
 	}
