@@ -1,3 +1,18 @@
 // Package deploy tests `redfleet deploy` and `redfleet uninstall` on machines that have only sshd. The commands run on
 // a further machine, which stands for the operator's laptop.
+//
+// "make test-defaults" deploys three hosts with the README's two commands, and edits no file. A go-redis client with
+// default options writes through each proxy while the master crashes, its node loses power, all nodes lose power, its
+// node is partitioned, and it is stopped with SIGSTOP. The test then adds a fast group, and partitions its master for a
+// minute together with a direct client. It prints:
+//
+//	defaults events=6 lost=0 direct_lost_s=2.0 hung_s=6.5
+//
+// lost counts the writes that a proxy acknowledged and the default group no longer has. It must be 0.
+//
+// direct_lost_s is the time from the first to the last acknowledged write that the direct client lost. It must be at
+// most 3.
+//
+// hung_s is the longest time without an acknowledged write around the SIGSTOP. The goal is 8, but the test fails only
+// above 20, because the host may be busy.
 package deploy
