@@ -8,24 +8,26 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 )
 
-// The groups and their proxy ports. The lab creates the first, and a new group's master is on its first node.
+// The groups and their proxy ports. The lab creates the first, which asks for durability = "fast". A new group's master
+// is on its first node.
 const (
-	fastGroup, fastPort               = "main", 7379
-	synchronousGroup, synchronousPort = "safe", 7380
-	masterNode                        = "n1"
+	fastGroup, fastPort       = "main", 7379
+	defaultGroup, defaultPort = "jobs", 7380
+	masterNode                = "n1"
 )
 
-const synchronousSpec = `
+// defaultSpec names no durability, so redfleet chooses the level.
+const defaultSpec = `
 [[group]]
-name       = "safe"
-nodes      = ["n1", "n2", "n3"]
-port       = 6380
-durability = "synchronous"
+name  = "jobs"
+nodes = ["n1", "n2", "n3"]
+port  = 6380
 
 [group.sentinel]
 port = 26380
@@ -69,11 +71,42 @@ func (l *lab) start(ctx context.Context) error {
 		return err
 	}
 	file := filepath.Join(l.dir, "fleet.toml")
-	if err := os.WriteFile(file, []byte(spec+"\n"+synchronousSpec), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(spec+"\n"+defaultSpec), 0o600); err != nil {
 		return err
 	}
-	_, err = l.redfleet(ctx, "apply", file, "--initial-master", synchronousGroup+"="+masterNode, "--yes", "--wait")
-	return err
+	_, err = l.redfleet(ctx, "apply", file, "--initial-master", defaultGroup+"="+masterNode, "--yes", "--wait")
+	if err != nil {
+		return err
+	}
+	return l.checkLevels(ctx)
+}
+
+// checkLevels fails unless redfleet has made the default group synchronous, and only that group.
+func (l *lab) checkLevels(ctx context.Context) error {
+	out, err := l.redfleet(ctx, "status", "-o", "json")
+	if err != nil {
+		return err
+	}
+	var status struct {
+		Groups []struct {
+			Name   string
+			InSync *struct{} `json:"in_sync"`
+		}
+	}
+	if err := json.Unmarshal([]byte(out), &status); err != nil {
+		return err
+	}
+	var synchronous []string
+	for _, g := range status.Groups {
+		if g.InSync != nil {
+			synchronous = append(synchronous, g.Name)
+		}
+	}
+	if !slices.Equal(synchronous, []string{defaultGroup}) {
+		return fmt.Errorf("the synchronous groups are %q, but should be only the default group %q; please report this",
+			synchronous, defaultGroup)
+	}
+	return nil
 }
 
 // pauseReplicas stops the servers that are not on the master's node. resume must be called even after an error.

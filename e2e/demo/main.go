@@ -1,6 +1,6 @@
-// Command demo shows what synchronous durability is for. It starts a lab with a fast and a synchronous group on the same
+// Command demo shows what the default durability is for. It starts a lab with a default group and a fast one on the same
 // three nodes, and gives both the same fault under a writer: the replicas stall, and then the master's node is lost.
-// It prints how many acknowledged writes each group lost, and fails if the synchronous one lost any.
+// It prints how many acknowledged writes each group lost, and fails if the default one lost any.
 package main
 
 import (
@@ -38,7 +38,7 @@ func main() {
 }
 
 func run(ctx context.Context, binary, network string) (err error) {
-	fmt.Println("Starting three nodes with two groups, one fast and one synchronous")
+	fmt.Println("Starting three nodes with two groups: a default one, and one that asks for fast")
 	l, err := newLab(binary, network)
 	if err != nil {
 		return err
@@ -47,31 +47,32 @@ func run(ctx context.Context, binary, network string) (err error) {
 	if err := l.start(ctx); err != nil {
 		return err
 	}
+	fmt.Println("redfleet has made the default group synchronous")
 	fast, err := l.write(ctx, fastGroup, fastPort)
 	if err != nil {
 		return err
 	}
 	defer fast.close()
-	synchronous, err := l.write(ctx, synchronousGroup, synchronousPort)
+	byDefault, err := l.write(ctx, defaultGroup, defaultPort)
 	if err != nil {
 		return err
 	}
-	defer synchronous.close()
+	defer byDefault.close()
 
-	if err := injectFault(ctx, l, fast, synchronous); err != nil {
+	if err := injectFault(ctx, l, fast, byDefault); err != nil {
 		return err
 	}
 	fastLost, err := report(ctx, "fast", fast)
 	if err != nil {
 		return err
 	}
-	synchronousLost, err := report(ctx, "synchronous", synchronous)
+	defaultLost, err := report(ctx, "default", byDefault)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("demo fast_lost=%d synchronous_lost=%d\n", fastLost, synchronousLost)
-	if synchronousLost > 0 {
-		return errors.New("the synchronous group lost acknowledged writes; please report this")
+	fmt.Printf("demo fast_lost=%d default_lost=%d\n", fastLost, defaultLost)
+	if defaultLost > 0 {
+		return errors.New("the default group lost acknowledged writes; please report this")
 	}
 	return nil
 }
@@ -96,11 +97,11 @@ func injectFault(ctx context.Context, l *lab, writers ...*writer) error {
 	return awaitWrites(ctx, writers)
 }
 
-func report(ctx context.Context, level string, w *writer) (lost int, err error) {
+func report(ctx context.Context, name string, w *writer) (lost int, err error) {
 	acknowledged, lost, err := w.check(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("reading the writes of the %s group: %w", level, err)
+		return 0, fmt.Errorf("reading the writes of the %s group: %w", name, err)
 	}
-	fmt.Printf("  %-12s %6d writes acknowledged, %6d lost\n", level, acknowledged, lost)
+	fmt.Printf("  %-8s %6d writes acknowledged, %6d lost\n", name, acknowledged, lost)
 	return lost, nil
 }

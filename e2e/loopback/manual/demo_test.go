@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// TestDemoLong runs the quickstart's demo, whose fault must be one that the default durability does not survive.
+// TestDemoLong runs the quickstart's demo, whose fault must be one in which a fast group loses writes.
 //
 //suite:ci
 func TestDemoLong(t *testing.T) {
@@ -25,7 +25,7 @@ func TestDemoLong(t *testing.T) {
 	s.substitute("make demo", "TMPDIR="+temp+" make --assume-old=deps --assume-old=build --assume-old=bin/demo demo FLAGS='--net "+
 		strings.TrimSuffix(network, ".")+"'")
 	output := s.runRest()
-	counts := regexp.MustCompile(`fast \d+ writes acknowledged, \d+|synchronous \d+|fast_lost=\d+`)
+	counts := regexp.MustCompile(`fast \d+ writes acknowledged, \d+|default \d+|fast_lost=\d+`)
 	errtest.Must(t, s.section.compare(output, counts))
 	if strings.Contains(output, "fast_lost=0") {
 		t.Error("the fast group lost nothing, so the demo shows no difference")
