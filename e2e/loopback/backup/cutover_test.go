@@ -76,6 +76,7 @@ func TestCutoverKeepsTheOldGroupClosed(t *testing.T) {
 			keys := fmt.Sprintf("durability = %q\non_drift = \"revert\"\n", durability)
 			r := newCutoverRig(t, "")
 			r.StartProxy(r.KeyFile(), func(*specfile.ProxyConfig) {}) // a synchronous group needs one
+			r.WaitProxies("p1")
 			waittest.NoError(t, waittest.Limit, func() error { return r.connect(9, 7379).Ping(t.Context()).Err() })
 			r.apply(r.groups(keys)...)
 			master := r.connect(r.accepting()[0], 6379)

@@ -39,7 +39,7 @@ func newRig(t *testing.T, settings string) rig {
 	r.StartAgents(3)
 	if strings.Contains(settings, "synchronous") {
 		r.StartProxy(r.KeyFile(), func(*specfile.ProxyConfig) {})
-		r.WaitState("the proxy reports", func(s fleet.State) bool { return s.Proxies["p1"].Alive })
+		r.WaitProxies("p1")
 	}
 	r.apply(settings)
 	return r

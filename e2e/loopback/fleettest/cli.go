@@ -249,6 +249,14 @@ func (r *Rig) WaitState(what string, ok func(fleet.State) bool) {
 	waittest.For(r.t, 90*time.Second, what, func() bool { return ok(r.State()) })
 }
 
+// WaitProxies waits until the proxies have registered. Until then, apply does not count them.
+func (r *Rig) WaitProxies(names ...string) {
+	r.t.Helper()
+	for _, name := range names {
+		r.WaitState("proxy "+name+" reports", func(s fleet.State) bool { return s.Proxies[name].Alive })
+	}
+}
+
 // Servers returns a group's addresses and password.
 func (r *Rig) Servers(group string) shards.Servers {
 	r.t.Helper()

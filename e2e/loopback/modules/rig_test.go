@@ -72,6 +72,7 @@ func newRig(t *testing.T, nodes, withModule int, engines ...string) *rig {
 		r.StartAgent(i, func(o *agent.Options) { o.Config.ModulesDir = r.modulesDir(i) })
 	}
 	r.StartProxy(r.KeyFile(), func(c *specfile.ProxyConfig) { c.Notice = fleet.Duration(time.Millisecond) })
+	r.WaitProxies("p1")
 	return r
 }
 

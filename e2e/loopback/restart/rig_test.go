@@ -56,7 +56,7 @@ func newRig(t *testing.T, spec string, engines ...string) *rig {
 		key := filepath.Join(r.Dir, "proxy.key")
 		r.Run("key", "proxy", key)
 		r.StartProxy(key, func(*specfile.ProxyConfig) {})
-		r.WaitState("the proxy reports", func(s fleet.State) bool { return s.Proxies["p1"].Alive })
+		r.WaitProxies("p1")
 	}
 	path := r.WriteSpec("[[group]]\nname = \"main\"\nengine = %s\nnodes = [\"n1\", \"n2\", \"n3\"]\n%s", engine, spec)
 	r.Run("apply", path, "--yes", "--wait", "--timeout", "3m")

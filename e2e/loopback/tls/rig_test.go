@@ -55,6 +55,7 @@ func newRig(t *testing.T, topology fleet.Topology, engine string) *rig {
 	r.coordinator = r.StartCoordinator(1, r.pause)
 	r.StartAgents(3, strings.Fields(engine)...)
 	r.StartProxy(r.KeyFile(), func(c *specfile.ProxyConfig) { c.HTTPS = true })
+	r.WaitProxies("p1")
 	return r
 }
 

@@ -47,6 +47,7 @@ func newRig(t *testing.T, durability fleet.Durability) rig {
 			state_dir = %q
 			consul.address = %q`, zone, r.proxyHost(zone), zoneName(zone), t.TempDir(), r.Consul))
 	}
+	r.WaitProxies("p1", "p2", "p3")
 	r.Run("apply", "--yes", "--wait", r.WriteSpec(`[[group]]
 		name = "main"
 		nodes = ["n1", "n2", "n3"]
