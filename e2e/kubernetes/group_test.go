@@ -81,8 +81,17 @@ func startGroup(t *testing.T, spec string) *group {
 	return g
 }
 
-// apply applies the resource. spec is the inside of a YAML flow mapping.
+// apply applies the resource. spec is the inside of a YAML flow mapping. Most tests are about Sentinel's behaviour, so the
+// group is fast unless spec names a level.
 func (g *group) apply(spec string) error {
+	if !strings.Contains(spec, "durability:") {
+		spec = "durability: fast, " + spec
+	}
+	return g.applyUnchanged(spec)
+}
+
+// applyUnchanged is like apply, but leaves the choice of the level to the operator.
+func (g *group) applyUnchanged(spec string) error {
 	manifest := "apiVersion: redfleet.io/v1alpha1\nkind: RedisGroup\nmetadata: {name: shop}\nspec: {" + spec + "}"
 	return cluster.Apply(g.t.Context(), manifest, "--namespace="+g.namespace)
 }

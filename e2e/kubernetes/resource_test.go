@@ -23,12 +23,15 @@ func TestAppliedResourceBecomesReady(t *testing.T) {
 		t.Run(engine, func(t *testing.T) {
 			g := newGroup(t)
 			began := time.Now()
-			errtest.Must(t, g.apply(spec))
+			errtest.Must(t, g.applyUnchanged(spec))
 			g.kubectl("wait redisgroup/shop --for=condition=Ready --timeout=%s", timeout-time.Second)
 			ready := took("ready", began, 15*time.Second)
 			w := g.startWriter(workload{})
 			g.awaitSettled(3)
 			w.finish("ready-"+engine, 0, ready)
+			if checks, err := g.plugin("shop verify"); !strings.Contains(checks, "in-sync") {
+				t.Errorf("a resource without a durability is not synchronous: %v\n%s", err, checks)
+			}
 
 			var nodes []string
 			for _, member := range g.members() {

@@ -61,6 +61,7 @@ type pod struct {
 
 // create creates the resource, runs its pods until ctx is done, and waits until it is ready.
 func (m *model) create(ctx context.Context, g *group) error {
+	g.Spec.Durability = string(fleet.Fast) // the modelled proxies cannot serve a synchronous group
 	if err := m.Create(ctx, &g.RedisGroup); err != nil {
 		return err
 	}

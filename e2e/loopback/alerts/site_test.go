@@ -41,7 +41,8 @@ type group struct {
 }
 
 func (g *group) toml() string {
-	text := fmt.Sprintf("[[group]]\nname = %q\ntopology = %q\nport = %d\nnodes = [\"%s\"]\n%s\n", g.name, g.topology, g.port, strings.Join(names(g.nodes), `", "`), g.more)
+	text := fmt.Sprintf("[[group]]\nname = %q\ntopology = %q\nport = %d\nnodes = [\"%s\"]\n%s\n", g.name, g.topology, g.port, strings.Join(names(g.nodes), `", "`),
+		fleettest.FastUnlessSet(g.more))
 	if g.topology == fleet.Sentinel {
 		text += fmt.Sprintf("sentinel = { port = %d }\n", 20000+g.port)
 	}

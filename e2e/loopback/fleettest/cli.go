@@ -235,6 +235,15 @@ func (r *Rig) WriteSpec(format string, args ...any) string {
 	return r.WriteFile("spec.toml", fmt.Sprintf("[fleet]\nname = %q\n%s\n", r.Name, fmt.Sprintf(format, args...)))
 }
 
+// FastUnlessSet returns a group's keys, preceded by durability = "fast" unless they name a level. Without the key, a new
+// group of a fleet with a proxy is synchronous, and an existing group keeps its level.
+func FastUnlessSet(keys string) string {
+	if strings.Contains(keys, "durability") {
+		return keys
+	}
+	return "durability = \"fast\"\n" + keys
+}
+
 // State reads the fleet's records.
 func (r *Rig) State() fleet.State {
 	r.t.Helper()

@@ -88,7 +88,8 @@ func (r *rig) withoutLocalModules(do func()) {
 // group returns the spec of a Sentinel group, with more keys and tables.
 func group(name string, port int, more string) string {
 	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\n"+
-		"sentinel = { port = %d, down_after = \"10s\", failover_timeout = \"6s\" }\n%s\n", name, port, port+20000, more)
+		"sentinel = { port = %d, down_after = \"10s\", failover_timeout = \"6s\" }\n%s\n",
+		name, port, port+20000, fleettest.FastUnlessSet(more))
 }
 
 // cluster returns the spec of the cluster main on four nodes, with more keys and tables.

@@ -18,6 +18,7 @@ const moreGroups = `
 name = "sessions"
 nodes = ["n1", "n2", "n4"]
 port = 6380
+durability = "fast"
 sentinel = { port = 26380 }
 
 [[group]]

@@ -66,7 +66,7 @@ func (r *rig) spec(more string) string {
 	r.t.Helper()
 	times := map[fleet.Topology]string{fleet.Sentinel: `sentinel = { down_after = "3s", failover_timeout = "6s" }`, fleet.Cluster: `cluster = { node_timeout = "2s" }` + "\ninstances = 2"}
 	return r.WriteSpec("[[group]]\nname = \"main\"\ntopology = %q\nengine = %s\nnodes = [\"n1\", \"n2\", \"n3\"]\n%s\n%s\n",
-		r.topology, r.engine, times[r.topology], more)
+		r.topology, r.engine, times[r.topology], fleettest.FastUnlessSet(more))
 }
 
 // apply applies a spec with tls set to stage.

@@ -45,8 +45,9 @@ func TestUpgradeFrom030Long(t *testing.T) {
 func (f *releasedFleet) useSynchronous() {
 	f.t.Helper()
 	patient := strings.Replace(f.read("fleet.toml"), `down_after = "30s"`, `down_after = "30s", lost_after = "7s"`, 1)
-	f.write("lower.toml", patient)
-	f.write("synchronous.toml", strings.Replace(patient, "[[group]]\n", "[[group]]\ndurability = \"synchronous\"\n", 1))
+	for file, level := range map[string]string{"lower.toml": "fast", "synchronous.toml": "synchronous"} {
+		f.write(file, strings.Replace(patient, "[[group]]\n", "[[group]]\ndurability = \""+level+"\"\n", 1))
+	}
 	f.run(f.present, "apply", "lower.toml", "--yes", "--wait").Must(f.t)
 	f.refuses(f.present, "proxy n1 is too old", "apply", "synchronous.toml", "--yes")
 	f.stop("proxy n1", syscall.SIGTERM)

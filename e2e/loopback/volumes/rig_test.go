@@ -47,7 +47,7 @@ func newRig(t *testing.T, spec string) *rig {
 	r.Run("key", "proxy", key)
 	r.StartProxy(key, func(*specfile.ProxyConfig) {})
 	r.WaitState("the daemons report", func(s fleet.State) bool { return len(s.Reports) == 3 && s.Proxies["p1"].Alive })
-	file := r.WriteSpec("[[group]]\nname = \"main\"\nengine = %q\n%s", enginetest.Installed(t).Name, spec)
+	file := r.WriteSpec("[[group]]\nname = \"main\"\nengine = %q\n%s", enginetest.Installed(t).Name, fleettest.FastUnlessSet(spec))
 	r.Run("apply", file, "--yes", "--wait", "--timeout", "3m")
 	return r
 }

@@ -50,7 +50,6 @@ func TestDeployAllAddresses(t *testing.T) {
 	s := newSite(t, 3, machinetest.Options{})
 	hosts := s.hosts
 	s.initFleet(hosts, ownConsul)
-	s.must(`sed -i 's/^# durability = .*/durability = "synchronous"/' shop/fleet.toml`)
 	s.deploy("")
 	s.writeKey(hosts[0])
 	s.runCase("all-new-addresses", func() {

@@ -25,7 +25,6 @@ func TestDeployMaintainsConsul(t *testing.T) {
 	s := newSite(t, 3, machinetest.Options{})
 	s.onAllHosts(`mkdir /etc/consul.d; echo 'raft_logstore { backend = "wal" }' >/etc/consul.d/wal.hcl`)
 	s.initFleet(s.hosts, ownConsul)
-	s.must(`sed -i 's/^# durability = "fast"/durability = "synchronous"/' shop/fleet.toml`)
 	s.deploy("")
 	s.onAllHosts(`cd /etc/consul.d; rm wal.hcl redfleet-rejoin.json
 echo '{"bootstrap_expect": 3}' >redfleet-bootstrap.json`)
