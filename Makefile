@@ -35,7 +35,7 @@ lab-down: ## stop the lab and delete its files
 	bin/redfleet lab down --dir $(LAB_DIR)
 
 .PHONY: demo bin/demo
-demo: deps build bin/demo ## give a fast and a synchronous group the same fault, and count the lost writes
+demo: deps build bin/demo ## give a default group and a fast one the same fault, and count the lost writes
 	@bin/demo $(FLAGS)
 
 bin/demo:
@@ -104,6 +104,11 @@ test-kubernetes: ## up to 200 resources, then the image, the chart and the opera
 test-deploy: IMAGES := bookworm/none trixie/none
 test-deploy: images ## deploy, interrupt, change and uninstall fleets over SSH, and print the times; needs root
 	.ci/machines -v -parallel 1 ./e2e/machines/deploy
+
+.PHONY: test-defaults
+test-defaults: IMAGES := bookworm/none
+test-defaults: images ## deploy with the README's two commands, and count the writes lost in six faults; needs root
+	.ci/machines -v -run '^TestDefaults$$' ./e2e/machines/deploy
 
 .PHONY: test-adopt
 test-adopt: IMAGES := bookworm
