@@ -63,8 +63,9 @@ func settingEdits() []edit {
 			"preferredMaster.returnAfter": `"return_after":"17h`, "announceZone": `"announce_zone":true`,
 			"preferLocalReads": "REDFLEET_PREFER_LOCAL_READS", "trafficDistribution": `"trafficDistribution":"PreferClose"`},
 	}, {
-		"preferredMaster: {zone: null, members: [shop-1]}",
-		map[string]string{"preferredMaster.members": `"preferred_master":\{"nodes":\["shop-1"`},
+		"preferredMaster: {zone: null, members: [shop-1]}, onIsolation: continue",
+		map[string]string{"preferredMaster.members": `"preferred_master":\{"nodes":\["shop-1"`,
+			"onIsolation": `"on_isolation":"continue"`},
 	}}
 }
 
