@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/internal/binaries"
+	"github.com/redfleet/redfleet/agent/internal/blocked"
 	"github.com/redfleet/redfleet/agent/internal/certificates"
 	"github.com/redfleet/redfleet/agent/internal/claims"
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
@@ -46,6 +47,7 @@ type duties struct {
 	binaries     binaries.Deleted
 	claims       claims.Cache
 	goals        goals.Watch
+	blocked      blocked.Killer
 }
 
 // setUpDuties connects the duties with their dependencies.
@@ -88,6 +90,10 @@ func (a *agent) setUpDuties() {
 	}
 	a.claims = claims.Cache{Consul: a.client, Keys: a.keys, Wake: a.wakeUp}
 	a.goals = goals.Watch{Node: a.cfg.Node, Consul: a.client, Keys: a.keys, Answered: a.handleGoalAnswer, Wake: a.wakeUp}
+	a.blocked = blocked.Killer{
+		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Units: a.units, Observer: a.observer, Secrets: &a.secrets,
+		Owner: a.owner, Background: &a.background, Effects: a.effects, Log: a.log, Report: a.pub.RecordEvent,
+	}
 }
 
 // readLog returns the end of an instance's log, or nil. See Platform.LogTail for extra.

@@ -136,6 +136,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	}
 	a.speedUpShutdowns(ctx, seen)
 	a.watchStalledFailovers(ctx, seen)
+	a.blocked.Check(ctx, a.goal, seen)
 	a.addCopies(seen, facts)
 	outcome := converge.Plan(*a.goal, facts)
 	a.trackPositions(ctx, seen, outcome)

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/ha/roles"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
 
 // inSyncMember is a running member.Member.
@@ -44,14 +46,11 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 		}
 		restarts := func(step converge.Step) bool { return step.Instance == id && step.Kind == converge.Restart }
 		input := member.Input{
-			Goal: g, Owner: a.owner(id), Via: a.observer.Via(g), Password: secret.Shown,
+			Goal: g, Owner: a.owner(id), Via: a.observer.Via(g), Password: secret.Shown, PID: s.Facts.Unit.PID,
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
 			Skipped:   s.Facts.Redis != nil && s.Facts.Redis.Skipped || settings.ReplicaHasAOFGap(s),
 			Forced:    s.Facts.Memory.Override.Allows(fence.RuleAwaitNewest, a.now()),
-		}
-		if simulated := a.outside.Supervisor != nil; !simulated {
-			input.PID = s.Facts.Unit.PID
 		}
 		if a.isCovered(&g, &s.Facts) { // it is no stored copy, and as master it must be replaced
 			input.Skipped, input.SaveStops = true, true
@@ -101,9 +100,21 @@ func (a *agent) startMember(ctx context.Context, input member.Input) *inSyncMemb
 	m := &member.Member{
 		Node: a.cfg.Node, Dir: apply.Dir(a.cfg.DataDir, g.ID), Key: a.keys.InSync(g.Group), Consul: a.client,
 		Effects: a.effects, Log: a.log.WithField("instance", g.ID), Report: a.pub.RecordEvent, Changed: a.wakeUp,
+		Inspect: a.inspectProcess,
 	}
 	m.Update(input)
 	ctx, stop := context.WithCancel(ctx)
 	a.background.Go(func() { m.Run(ctx) })
 	return &inSyncMember{Member: m, stop: stop}
+}
+
+// inspectProcess samples a server's process. The PIDs of a simulated supervisor are not of this host.
+func (a *agent) inspectProcess(pid int) kernel.Activity {
+	switch simulated := a.outside.Supervisor.(type) {
+	case nil:
+		return kernel.Inspect(os.DirFS("/"), pid)
+	case interface{ Inspect(pid int) kernel.Activity }:
+		return simulated.Inspect(pid)
+	}
+	return kernel.Activity{}
 }

@@ -3,7 +3,10 @@ package systemd
 import (
 	"context"
 	"fmt"
+	"syscall"
 	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -41,6 +44,30 @@ func (s *Supervisor) Retire(ctx context.Context, name fleet.InstanceID) error {
 		return fmt.Errorf("retire %s: %w", name, err)
 	}
 	return s.Stop(ctx, name)
+}
+
+// Kill has systemd send SIGKILL to the unit's main process, which then restarts as after a crash. The agent's own unit
+// lacks the capability to signal another user's process.
+func (s *Supervisor) Kill(ctx context.Context, name fleet.InstanceID) error {
+	unit, err := UnitName(name)
+	if err != nil {
+		return err
+	}
+	return s.KillUnit(ctx, unit)
+}
+
+// KillUnit is like Kill for any unit, such as the original one of an adopted instance.
+func (s *Supervisor) KillUnit(ctx context.Context, unit string) error {
+	conn, err := s.connection()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := conn.KillUnitWithTarget(ctx, unit, dbus.Main, int32(syscall.SIGKILL)); err != nil {
+		return fmt.Errorf("systemd refuses to kill %s: %w", unit, err)
+	}
+	return nil
 }
 
 func (s *Supervisor) disable(unit string) error {

@@ -41,12 +41,3 @@ func (s *Server) ReadDisk(ctx context.Context) (insync.DiskReading, error) {
 	}
 	return r, nil
 }
-
-// Abandon makes the server exit immediately, even during a script. It neither saves nor waits for replicas. It needs
-// the default user, and Redis 7.0 or Valkey.
-func (s *Server) Abandon(ctx context.Context) error {
-	if err := s.client.Do(ctx, "SHUTDOWN", "NOSAVE", "NOW").Err(); !closedByPeer(err) {
-		return s.wrapError("SHUTDOWN", err)
-	}
-	return nil
-}

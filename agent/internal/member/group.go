@@ -37,8 +37,8 @@ type group struct {
 	peers      []*peer
 	// last is the local server's last reply.
 	last atomic.Pointer[insync.Server]
-	// inScript is set if it has refused the last query because of a slow script.
-	inScript bool
+	// dead is the run ID of the local master while it is exiting or hung. A change wakes the announcers.
+	dead atomic.Pointer[string]
 	// leads is set while the local server is to be announced. A change wakes the announcers.
 	leads      atomic.Bool
 	announcers []chan struct{}
@@ -49,7 +49,7 @@ type peer struct {
 	fleet.Member
 	client *redis.Patient
 	last   atomic.Pointer[insync.Server]
-	// final is a reply after which the server is known to have crashed.
+	// final is a reply after which the server is known to have crashed or hung.
 	final atomic.Pointer[insync.Server]
 	// busy is set while a query is open, and failed if the last one had no reply.
 	busy, failed atomic.Bool
@@ -86,6 +86,7 @@ func (g *group) reconnect(ctx context.Context, m *Member, in *Input, work *sync.
 		g.announcers = append(g.announcers, wake)
 		work.Go(func() { g.keepAnnounced(ctx, m, in, sentinel, wake) })
 	}
+	work.Go(func() { g.watchProcess(ctx, m) })
 	return g
 }
 
@@ -108,7 +109,6 @@ func (g *group) poll(ctx context.Context) (self insync.Server, peers []insync.Se
 		g.last.Store(&reply)
 	}
 	g.disks.noteReply(self)
-	g.inScript = redis.Busy(err)
 	var replies []chan struct{}
 	for _, p := range g.peers {
 		if p.busy.Swap(true) {
@@ -160,9 +160,12 @@ func query(
 
 // announce starts or stops announcing the local server as master.
 func (g *group) announce(leads bool) {
-	if g.leads.Swap(leads) == leads {
-		return
+	if g.leads.Swap(leads) != leads {
+		g.wakeAnnouncers()
 	}
+}
+
+func (g *group) wakeAnnouncers() {
 	for _, wake := range g.announcers {
 		wakeup.Send(wake)
 	}
@@ -175,6 +178,7 @@ func (g *group) keepAnnounced(ctx context.Context, m *Member, in *Input, sentine
 	client := in.Via.Sentinel(sentinel.Addr, goal.SentinelPassword(in.Password.Reveal()))
 	defer func() { _ = client.Close() }()
 	sender := goal.Sentinels[(slices.Index(goal.Sentinels, sentinel)+1)%len(goal.Sentinels)]
+	noted := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -182,7 +186,8 @@ func (g *group) keepAnnounced(ctx context.Context, m *Member, in *Input, sentine
 		case <-wake:
 		case <-time.After(announceInterval):
 		}
-		g.shareCrash(ctx, client, m.input.Load().PID)
+		noted = g.reportDeath(ctx, client, noted)
+		g.learnOfDeath(ctx, client)
 		if !g.leads.Load() {
 			continue
 		}

@@ -29,6 +29,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
@@ -40,7 +41,6 @@ const (
 	LabelNote     effect.Label = "agent: publish the in-sync note"
 	LabelAnnounce effect.Label = "agent: announce the master to a passive sentinel"
 	LabelMeasure  effect.Label = "agent: turn the latency monitor on or off"
-	LabelEnd      effect.Label = "agent: stop a replaced master that is in a script"
 )
 
 const (
@@ -88,6 +88,8 @@ type Member struct {
 	Consul         *consul.Client
 	Effects        effect.Runner
 	Log            logrus.FieldLogger
+	// Inspect samples a process on this node.
+	Inspect func(pid int) kernel.Activity
 	// Report records an event, and Changed is called when the status or the server's role changes.
 	Report  func(fleet.Event)
 	Changed func()
@@ -161,7 +163,7 @@ func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 	if m.silent = !running; m.silent { // the main loop reports why
 		m.group.announce(false)
 		m.workingAt = time.Now()
-		return false, m.endScriptIfReplaced(ctx, in, peers)
+		return false, nil
 	}
 	if initial := insync.Initial(&in.Goal); self.RunID != m.runID || !m.stored.Related(initial) {
 		m.runID, m.stored, m.workingAt = self.RunID, Stored(m.Dir), time.Now()

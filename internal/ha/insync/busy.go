@@ -22,7 +22,7 @@ type busyMasters struct {
 	replacedAt time.Time
 }
 
-// busy reports whether s is the master and silent, but not dead: it runs a slow command, forks, or was stopped by a signal.
+// busy reports whether s is the master and silent, but not dead or hung: it runs a slow command, forks, or waits for its disk.
 func (f Facts) busy(s Server) bool { return f.lost(s) && s.Reachable && f.leads(s) && !s.Ending }
 
 func (b *busyMasters) update(f Facts) {

@@ -14,7 +14,7 @@ type Server struct {
 	Addr fleet.Addr
 	// AskedAt is when the query was sent, or when polling began if there has been no reply.
 	AskedAt time.Time
-	// Reachable is set if the process still exists and its node can be reached, however old the reply is.
+	// Reachable is set if the process exists, is not known to be hung, and its node can be reached, however old the reply is.
 	Reachable bool
 	// Exited is set if the port is closed. RunID and the fields after it are then empty, as before the first reply.
 	Exited bool

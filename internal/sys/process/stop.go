@@ -21,7 +21,7 @@ func (s *Supervisor) Retire(ctx context.Context, name fleet.InstanceID) error {
 	return s.Stop(ctx, name)
 }
 
-// Kill sends SIGKILL and waits for the exit. Only the lab and tests use it, to simulate a crash.
+// Kill sends SIGKILL and waits for the exit. If ctx is done first, it returns ErrStillRunning.
 func (s *Supervisor) Kill(ctx context.Context, name fleet.InstanceID) error {
 	return s.signalAndWait(ctx, name, unix.SIGKILL)
 }
