@@ -29,6 +29,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/internal/blocked"
 	"github.com/redfleet/redfleet/agent/internal/endpoints"
 	"github.com/redfleet/redfleet/agent/internal/engines"
 	"github.com/redfleet/redfleet/agent/internal/positions"
@@ -85,6 +86,9 @@ const (
 
 // LabelFetch labels an engine download, which occurs only if the spec requests it.
 const LabelFetch effect.Label = engines.LabelFetch
+
+// LabelKill labels the kill of a replaced master that is still blocked.
+const LabelKill effect.Label = blocked.LabelKill
 
 // Labels returns the agent's effect labels, including those of packages apply and publish.
 func Labels() []effect.Label {

@@ -110,13 +110,16 @@ func (r *sizeRound) crash(ctx context.Context) error {
 	return r.restartServer(ctx, r.master, syscall.SIGKILL)
 }
 
-// hang stops the master, and kills it only after another server has accepted a write.
+// hang stops the master. Once another server has taken over, its agent kills it; without redfleet, the benchmark does.
 func (r *sizeRound) hang(ctx context.Context) error {
 	if err := syscall.Kill(r.watch.pid(r.master), syscall.SIGSTOP); err != nil {
 		return err
 	}
 	_, err := r.group.waitOtherMaster(ctx, r.master)
-	return errors.Join(err, r.writer.awaitWrite(ctx), r.crash(ctx))
+	if err = errors.Join(err, r.writer.awaitWrite(ctx)); r.level != plainLevel {
+		return err
+	}
+	return errors.Join(err, r.crash(ctx))
 }
 
 // coldStart kills everything but Consul. The files stay in the page cache as far as they fit.

@@ -84,7 +84,7 @@ func (w *World) inject(e Event, self *process) (undo func(), happened bool) {
 	switch e.Kind {
 	case KillSelf, FreezeSelf, KillAgent, FreezeAgent, KillCoordinator, FreezeLeader:
 		return w.hitDaemon(e, self)
-	case KillRedis, KillSentinel, StopRedis, StopAbort, FreezeRedis:
+	case KillRedis, KillSentinel, StopRedis, StopAbort, FreezeRedis, BlockRedis:
 		return w.hitInstance(e, self)
 	case FreezeHost, PowerOff, PowerOffAll, Cut, CutOneWay, Isolate, Slow:
 		return w.hitMachine(e, self)
@@ -186,7 +186,10 @@ func (w *World) hitInstance(e Event, self *process) (func(), bool) {
 		return p.AbortShutdown, true
 	case FreezeRedis:
 		p.Signal(syscall.SIGSTOP)
-		return func() { p.Signal(syscall.SIGCONT) }, true
+		check := w.watchHang(n, p)
+		return func() { check(); p.Signal(syscall.SIGCONT) }, true
+	case BlockRedis:
+		return p.Block(), true
 	default:
 		p.Signal(syscall.SIGKILL)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// longestStall is well below the time after which a busy master is replaced.
+// longestStall is too short for a stopped master to count as hung.
 const longestStall = 5 * time.Second
 
 // addLargeDataset makes loads, final saves and forks slow in some schedules.
@@ -45,6 +45,8 @@ func (s *Schedule) addStalls(r *rand.Rand) {
 // onlyStalls reports whether nothing in the schedule justifies a failover in a synchronous group.
 func (s Schedule) onlyStalls() bool {
 	return s.LostAfter == 0 && !slices.ContainsFunc(s.Events, func(e Event) bool {
-		return e.Kind != Apply && !slices.Contains(stalls(), e.Kind) || e.For > longestStall
+		brief := slices.Contains(stalls(), e.Kind) && e.For <= longestStall
+		working := e.Kind == BlockRedis && e.For <= longestBlock
+		return e.Kind != Apply && !brief && !working
 	})
 }

@@ -77,7 +77,7 @@ func TestBusyMasterIsKept(t *testing.T) {
 
 func TestHungMasterIsReplaced(t *testing.T) {
 	for _, events := range []string{
-		"faults until=39s\nat 4s: freeze-redis target=master for=35s",
+		"faults until=13s\nat 4s: freeze-redis target=master for=7s",
 		"lost after=1s\nat 4s: freeze-redis target=master for=3s",
 	} {
 		frozen, _, _ := strings.Cut(traceFromFault(t, largeSynchronous+events, FreezeRedis), " healed ")

@@ -69,6 +69,8 @@ func NewSynchronousSchedule(seed uint64) Schedule {
 	}
 	s.addLargeDataset()
 	switch shape := r.IntN(25); {
+	case shape == 19:
+		s.addHangOrSlowCommand(r)
 	case shape == 20:
 		s.addStalls(r)
 	case shape > 20:

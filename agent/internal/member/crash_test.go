@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,8 +16,11 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
+
+func inspectHost(pid int) kernel.Activity { return kernel.Inspect(os.DirFS("/"), pid) }
 
 // An exit takes seconds only with gigabytes of memory. A stopped server stands in for the open sockets, and a zombie for the
 // process without memory.
@@ -36,9 +40,9 @@ func TestAnExitingMasterIsNotBusy(t *testing.T) {
 	var groups []*group
 	servers := []fleet.Member{{Node: "n1", Addr: masterAddr}, {Node: "n2", Addr: replicaAddr}}
 	for _, server := range servers {
-		m := &Member{Node: server.Node}
+		m := &Member{Node: server.Node, Inspect: inspectHost}
 		m.Update(Input{PID: process.Process.Pid, Goal: fleet.InstanceGoal{Addr: server.Addr, Servers: servers,
-			Sentinels: []fleet.Member{{Node: "n3", Addr: sentinel}}, Monitor: &fleet.Monitor{}}})
+			Sentinels: []fleet.Member{{Node: "n3", Addr: sentinel}}, Monitor: &fleet.Monitor{DownAfter: fleet.Duration(time.Hour)}}})
 		groups = append(groups, (*group)(nil).reconnect(t.Context(), m, m.input.Load(), &work))
 	}
 	defer groups[0].close()
@@ -99,7 +103,7 @@ func TestOnlyAnExitingSilentMasterIsReportedAsCrashed(t *testing.T) {
 			r.n1.delay = time.Minute
 		}
 		r.run(announceInterval)
-		r.expectLines("commands", r.sentinel.commands, tc.want...)
+		r.expectLines("commands", slices.Compact(r.sentinel.commands), tc.want...)
 	})
 }
 

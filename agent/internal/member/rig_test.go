@@ -89,7 +89,7 @@ func newRig(t *testing.T) *rig {
 		r.consul.Handler().ServeHTTP(w, request)
 	})
 	log, hook := test.NewNullLogger()
-	r.log, r.member = hook, &Member{Node: "n1", Dir: t.TempDir(), Key: "in-sync", Log: log,
+	r.log, r.member = hook, &Member{Node: "n1", Dir: t.TempDir(), Key: "in-sync", Log: log, Inspect: inspectHost,
 		Consul:  devconsultest.Client(t, consul.Options{Address: "consul", Transport: devconsul.Direct{Handler: counting}}),
 		Report:  func(e fleet.Event) { locked(func() { r.events = append(r.events, e.What+": "+e.Why) }) },
 		Changed: func() { locked(func() { r.changes++ }) },
@@ -105,7 +105,8 @@ func newRig(t *testing.T) *rig {
 		Goal: fleet.InstanceGoal{Group: "main", GroupID: "group", Synchronous: 2, Addr: fleet.Addr{Host: "n1", Port: 6379},
 			Sentinels: []fleet.Member{{Node: "n1", Addr: r.sentinel.Addr, ID: "s1"},
 				{Node: "n2", Addr: fleet.Addr{Host: "n2", Port: 26379}, ID: "s2"}},
-			Monitor: &fleet.Monitor{MasterName: "main", FailoverTimeout: fleet.Duration(time.Minute)}}}
+			Monitor: &fleet.Monitor{MasterName: "main", FailoverTimeout: fleet.Duration(time.Minute),
+				DownAfter: fleet.DefaultDownAfter}}}
 	add := func(node string) *server {
 		addr := fleet.Addr{Host: fleet.Host(node), Port: 6379}
 		r.in.Goal.Servers = append(r.in.Goal.Servers, fleet.Member{Node: node, Addr: addr})

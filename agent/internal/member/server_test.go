@@ -97,7 +97,7 @@ func (r *rig) reply(s *server, args []string) []byte {
 	case is("HELLO"):
 		s.logins = append(s.logins, args[4])
 		return resp.Command[string]()
-	case is("REPLICAOF"), is("SHUTDOWN"), is("CLIENT KILL"), is("CLIENT UNPAUSE"), is("CLIENT SETNAME"), is("CONFIG SET"),
+	case is("REPLICAOF"), is("CLIENT KILL"), is("CLIENT UNPAUSE"), is("CLIENT SETNAME"), is("CONFIG SET"),
 		is("PUBLISH"), is("SENTINEL SET"):
 		s.commands = append(s.commands, line)
 	case is("ACL USERS"):
@@ -132,8 +132,6 @@ func (r *rig) reply(s *server, args []string) []byte {
 		if s.Master || s.Follows == site.Nowhere() {
 			s.Follows = fleet.Addr{}
 		}
-	case is("SHUTDOWN"):
-		s.Exited = true
 	case is("CLIENT LIST"):
 		return resp.AppendBulk(nil, s.clients)
 	case is("SENTINEL MASTER"):

@@ -105,8 +105,7 @@ func TestClusterReplayLong(t *testing.T) {
 	if want := fmt.Sprintf("the cluster in epoch %d", v.Self().Epoch); err != nil || r.Shard != shard.Number || servers[r.From] != shard.Master.Addr || !strings.Contains(repeatedEvents(r), want) {
 		t.Errorf("want shard %d from %s, %s (%v); the replay has %+v", shard.Number, shard.Master.Addr, want, err, r.Move)
 	}
-	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
-	waitReplay(t, f, shard.Master.Node+" "+fleet.MarkFollows)
+	waitReplay(t, f, shard.Master.Node+" "+fleet.MarkFollows) // its agent has killed and restarted it
 	f.WaitFor(failoverTimeout, "the cluster is healthy", clusterHealthy)
 	submit(t, f, shardfailover.New(ulid.Make().String(), "Ann", time.Now(), "main", shard.Number))
 	if back := waitReplay(t, f, fleet.MarkPlanned, fleet.MarkPromoted); back.To != r.From || !strings.HasSuffix(back.Summary[0].Text, "by Ann") || back.Clients.HeldMS == nil {

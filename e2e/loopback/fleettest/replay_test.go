@@ -177,6 +177,5 @@ func TestReplayOfAFrozenMaster(t *testing.T) {
 	if r.Decided.Asked || len(r.Decided.Votes) < 2 {
 		t.Errorf("decided: %+v", r.Decided)
 	}
-	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
-	waitReplay(t, f, r.From+" "+fleet.MarkDemoted)
+	waitReplay(t, f, r.From+" "+fleet.MarkFollows) // its agent has killed and restarted it
 }

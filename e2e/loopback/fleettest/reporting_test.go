@@ -85,7 +85,7 @@ func TestTwoMastersAreReported(t *testing.T) {
 	f.StartCoordinator(1, nil)
 	var reported atomic.Bool
 	blockDemotion := func(_ context.Context, l effect.Label, _ effect.Point) error {
-		if l == agent.LabelDepose && !reported.Load() {
+		if l == agent.LabelKill || l == agent.LabelDepose && !reported.Load() {
 			return errors.New("blocked by the test")
 		}
 		return nil

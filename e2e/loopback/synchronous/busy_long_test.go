@@ -38,7 +38,6 @@ func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
 	t.Parallel()
 	r := newDefaultRig(t)
 	master, _ := r.roles()
-	pid := r.pid(master)
 	r.keepsRoles(func() {
 		r.planned("slow-command", func() {
 			for range 2 {
@@ -46,8 +45,12 @@ func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
 			}
 		})
 		r.fault("full-accept-queue", func() {
-			errtest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
-			defer syscall.Kill(pid, syscall.SIGCONT)
+			server := r.direct(master, fleet.DefaultPort)
+			errtest.Must(t, server.ConfigSet(t.Context(), "lua-time-limit", "60000").Err()) // or it would accept connections
+			defer server.ConfigSet(t.Context(), "lua-time-limit", "5000")
+			script := make(chan error, 1)
+			go func() { script <- spin(t.Context(), server, 15*time.Second) }() // longer than down_after
+			time.Sleep(time.Second)
 			for range 100 {
 				conn, err := net.DialTimeout("tcp", fleet.Addr{Host: r.Host(master), Port: fleet.DefaultPort}.String(), time.Second)
 				if err != nil {
@@ -56,16 +59,15 @@ func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
 				t.Cleanup(func() { _ = conn.Close() })
 			}
 			waittest.For(t, waitLimit, "status shows a busy master", func() bool { return r.Try("status", "main").Contains("is busy") })
-			time.Sleep(8 * time.Second) // longer than down_after
+			errtest.Must(t, <-script)
 		})
 	})
 	r.planned("switchover", r.switchover)
 	master, replicas := r.roles()
-	pid = r.pid(master)
-	r.fault("hung", func() {
-		errtest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
-		defer syscall.Kill(pid, syscall.SIGCONT)
+	r.fault("endless-script", func() {
+		go r.client().Eval(t.Context(), "while true do end", nil)
 		r.waitMaster(replicas...)
+		r.waitInSync(append(replicas, master)...)
 	})
 }
 

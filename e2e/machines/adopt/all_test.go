@@ -175,8 +175,8 @@ func allAre(list []string, want string) bool {
 }
 
 // failsWhileShared checks that a client of the shared sentinels loses no write in a switchover. It
-// then freezes the new master and checks that the six sentinels promote exactly one server. Once
-// killed, the frozen master returns as a replica under redfleet's unit.
+// then freezes the new master and checks that the six sentinels promote exactly one server. Its
+// agent kills the frozen master, which returns as a replica under redfleet's unit.
 func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 	t.Helper()
 	m := f.queue
@@ -192,7 +192,6 @@ func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 
 	machinetest.Run(ctx, t, old, "systemctl", "kill", "--signal=SIGSTOP", m.unit())
 	f.successor(ctx, t, m, old)
-	machinetest.Run(ctx, t, old, "systemctl", "kill", "--signal=SIGKILL", m.unit())
 	f.waitVerified(ctx, t)
 	if twice := f.promotions(ctx, t); once == 0 || twice != 2*once {
 		t.Errorf("the journals have %d lines of promotions after one failover, and %d after two", once, twice)

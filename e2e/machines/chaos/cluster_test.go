@@ -58,7 +58,7 @@ func clusterKinds() []kind {
 		}},
 		kind{"freeze one master", always, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.oneMasterUnit(ctx)
-			return frozen(places, minorityWriteLimit+2*time.Second, stalled), err
+			return frozenMasters(places, minorityWriteLimit+2*time.Second), err
 		}},
 		kind{"restart one master in order", sometimes, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.oneMasterUnit(ctx)

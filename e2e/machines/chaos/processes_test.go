@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // unitRef is a systemd unit on a node.
@@ -56,6 +57,16 @@ func frozen(places []unitRef, hold time.Duration, claim func(group) history.Clai
 	return &fault{target: namesOf(places), hold: hold, claim: claim,
 		start: func(ctx context.Context) error { return signalAll(ctx, places, "STOP") },
 		heal:  func(ctx context.Context) error { return signalAll(ctx, places, "CONT") }}
+}
+
+// frozenMasters is like frozen. An agent kills a master that is replaced meanwhile, so it may have no process to resume.
+func frozenMasters(places []unitRef, hold time.Duration) *fault {
+	f := frozen(places, hold, stalled)
+	resume := f.heal
+	f.touches, f.heal = touchesOf(places), func(ctx context.Context) error {
+		return waittest.Poll(ctx, time.Minute, func() error { return resume(ctx) })
+	}
+	return f
 }
 
 func (r *run) masterUnits(ctx context.Context) (places []unitRef, err error) {
@@ -128,7 +139,7 @@ func processKinds() []kind {
 		}},
 		{"freeze master", always, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.masterUnits(ctx)
-			return frozen(places, frozenFor, stalled), err
+			return frozenMasters(places, frozenFor), err
 		}},
 		{"freeze replica", sometimes, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.replicaUnits(ctx)

@@ -155,8 +155,7 @@ func (f *fault) freeze(ctx context.Context, n *machine.Node) {
 func (f *fault) freezeMasterProcess(ctx context.Context) {
 	f.labelLostAfter()
 	f.signal(ctx, "STOP", machinetest.RedisUnit(), f.master)
-	defer f.signal(ctx, "CONT", machinetest.RedisUnit(), f.master)
-	f.waitServingWithout(ctx, f.master)
+	f.waitServingWithout(ctx, f.master) // its agent then kills it, or the group would not become healthy
 }
 
 // labelLostAfter gives a fault separate rows for an explicit lost_after and for the default.

@@ -39,5 +39,14 @@ func inSynchronous() []Bug {
 		{"a busy master counts as dead", "busy-master", InSynchronous, []Edit{
 			{insync + "busy.go", "s.Reachable", "false"},
 		}},
+		{"a working master counts as hung", "busy-master", InSynchronous, []Edit{
+			{"agent/internal/member/hang.go", "case kernel.Sleeping:", "case kernel.Sleeping, kernel.Working:"},
+		}},
+		{"a hung master counts as busy", "hung-master", InSynchronous, []Edit{
+			{"agent/internal/member/hang.go", "h.stillFor < limit", "h.stillFor < 10*limit"},
+		}},
+		{"a replaced master stays blocked", "hung-master", InSynchronous, []Edit{
+			{"agent/internal/blocked/watch.go", "!w.wasMaster()", "true"},
+		}},
 	}
 }

@@ -51,6 +51,8 @@ type Process struct {
 	done             chan struct{}
 	// blocked counts the forks and saves that keep the process from handling events.
 	blocked int
+	// wakeUps counts how often it has been able to run again.
+	wakeUps int64
 	// waiting queues events while the process is frozen or blocked.
 	waiting []func()
 	// awaits is the only connection served during a blocking command. awaited queues its events
@@ -194,6 +196,9 @@ func (p *Process) whenUnblocked(f func()) {
 }
 
 func (p *Process) resume() {
+	if !p.frozen() {
+		p.wakeUps++
+	}
 	for len(p.awaited) > 0 && p.running && !p.frozen() {
 		f := p.awaited[0]
 		p.awaited = p.awaited[1:]

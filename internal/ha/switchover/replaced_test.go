@@ -52,3 +52,38 @@ func TestReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedWhileBlocked(t *testing.T) {
+	t.Parallel()
+	failsOver := func(state string) func(*announcementCase) {
+		return func(c *announcementCase) {
+			c.sentinels[1].Flags, c.sentinels[1].FailoverState = "master,failover_in_progress", state
+		}
+	}
+	namesOld := func(c *announcementCase) { c.sentinels[1].Names, c.sentinels[2].Names = c.a.Old, c.a.Old }
+	for name, tt := range map[string]struct {
+		edit func(*announcementCase)
+		want bool
+	}{
+		"most name the successor":              {func(*announcementCase) {}, true},
+		"its failover still syncs replicas":    {failsOver("reconf_slaves"), true},
+		"the blocked one may just be promoted": {failsOver("wait_promotion"), false},
+		"no majority":                          {func(c *announcementCase) { c.sentinels[1].Error = "silent" }, false},
+		"one names the blocked one later":      {func(c *announcementCase) { c.sentinels[0].Epoch = 9 }, false},
+		"they name the blocked one":            {namesOld, false},
+		"the successor is silent":              {func(c *announcementCase) { c.servers[1].Error = "silent" }, false},
+		"the successor is a replica":           {func(c *announcementCase) { c.servers[1].Role = fleet.RoleReplica }, false},
+		"the successor is loading":             {func(c *announcementCase) { c.servers[1].Loading = true }, false},
+		"the successor is shutting down":       {func(c *announcementCase) { c.servers[1].Ending = true }, false},
+	} {
+		c := promotion()
+		c.receives(1)
+		c.receives(2)
+		c.sentinels[2].Flags = "master"
+		tt.edit(&c)
+		by, yes := ReplacedWhileBlocked(c.a.Old, c.servers[1:], c.sentinels)
+		if yes != tt.want || yes != (by == c.servers[1].Member()) {
+			t.Errorf("%s: %v, %+v", name, yes, by)
+		}
+	}
+}

@@ -17,8 +17,19 @@ import (
 // SlowDisk delays each fsync of a server's main thread, until restore is called or the test ends. It needs strace.
 func SlowDisk(t testing.TB, pid int, delay time.Duration) (restore func()) {
 	t.Helper()
-	cmd := exec.Command("strace", "-qq", "-o", os.DevNull, "-e", "trace=fdatasync",
-		"-e", fmt.Sprintf("inject=fdatasync:delay_enter=%d", delay.Microseconds()), "-p", strconv.Itoa(pid))
+	return delayCalls(t, pid, "fdatasync", delay)
+}
+
+// SlowFork is like SlowDisk for each fork.
+func SlowFork(t testing.TB, pid int, delay time.Duration) (restore func()) {
+	t.Helper()
+	return delayCalls(t, pid, "clone", delay)
+}
+
+func delayCalls(t testing.TB, pid int, call string, delay time.Duration) (restore func()) {
+	t.Helper()
+	cmd := exec.Command("strace", "-qq", "-o", os.DevNull, "-e", "trace="+call,
+		"-e", fmt.Sprintf("inject=%s:delay_enter=%d", call, delay.Microseconds()), "-p", strconv.Itoa(pid))
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // State is what a process's main thread is doing.
@@ -16,10 +15,8 @@ type State int
 const (
 	// Unknown means that the process is gone, or that /proc does not show enough.
 	Unknown State = iota
-	// Working means that it runs or waits for a CPU, or waits for a child or another thread that is working.
+	// Working means that it runs, or waits for a CPU, a disk, a child, or another thread that is working.
 	Working
-	// AwaitsDisk means that it waits for a file system, or for a page of its memory.
-	AwaitsDisk
 	// Exiting means that the process is dumping core or has given up its memory.
 	Exiting
 	// Stopped means that a signal or a debugger has stopped it.
@@ -82,14 +79,13 @@ func (p procDir) state(letter string) State {
 	case p.frozen(): // such a thread shows D with cgroup v1, and S with v2
 		return Frozen
 	case letter == "D":
-		return AwaitsDisk
+		return Working
 	}
 	var call int
 	_, err := fmt.Sscan(p.read("syscall"), &call)
-	writesFile := call == syscall.SYS_FDATASYNC || call == syscall.SYS_FSYNC || call == syscall.SYS_WRITE
 	switch {
-	case err == nil && writesFile: // some file systems sleep interruptibly, and a tracer can delay the call
-		return AwaitsDisk
+	case err == nil && writesOrForks(call): // some file systems sleep interruptibly, and a tracer can delay the call
+		return Working
 	case letter == "t" && err == nil:
 		return Stopped
 	case letter == "S":
@@ -103,10 +99,7 @@ func (p procDir) sleepState() State {
 	const fuseRequest, childExit, hidden = "request_wait_answer", "do_wait", "0"
 	function, _, _ := strings.Cut(p.read("wchan"), ".") // without a compiler's suffix
 	mayAwaitThread := strings.Contains(function, "futex") || function == hidden || function == ""
-	switch {
-	case function == fuseRequest:
-		return AwaitsDisk
-	case function == childExit, mayAwaitThread && p.hasActiveThread():
+	if function == fuseRequest || function == childExit || mayAwaitThread && p.hasActiveThread() {
 		return Working
 	}
 	return Sleeping

@@ -1,0 +1,3 @@
+package kernel
+
+func writesOrForks(int) bool { return false }
