@@ -31,7 +31,9 @@ type Instance struct {
 	Memory  Memory
 	// Boot is the host's current boot ID.
 	Boot string
-	Disk Disk
+	// SinceBoot is the time on the host's monotonic clock.
+	SinceBoot time.Duration
+	Disk      Disk
 	// Origin is set only for an adopted instance.
 	Origin *Origin
 	// Shared is the local shared sentinel's view of the group, or nil if none responds.
@@ -116,6 +118,10 @@ type Memory struct {
 	NoElections bool `json:"no_elections,omitempty"`
 	// PriorityBefore is the replica-priority to restore on a switchover target.
 	PriorityBefore int `json:"priority_before,omitempty"`
+	// Preference is set while the goal has Preferred.
+	Preference Preference `json:"preference,omitzero"`
+	// AwaitsData is set while the agent makes a replica refuse reads, because it lacks its group's data.
+	AwaitsData bool `json:"awaits_data,omitempty"`
 	// LoadedAOF is set if AOF was enabled only to load the data, and the spec disables it.
 	LoadedAOF bool `json:"loaded_aof,omitempty"`
 	// LoadedRDB is set if AOF is temporarily disabled, as to load a snapshot, and the spec enables
@@ -279,6 +285,8 @@ type Redis struct {
 	LinkUp bool
 	// LinkDownFor is negative if the link has not been up since the server started or was demoted.
 	LinkDownFor time.Duration
+	// Empty is set if the server has no keys.
+	Empty bool
 	// CaughtUp is set if the replica has its master's replication ID and nearly its offset. It is
 	// checked only while RaisePriority is pending.
 	CaughtUp bool

@@ -43,6 +43,7 @@ type Keeper struct {
 func (k *Keeper) Check(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *observe.Seen) {
 	k.tune(ctx, g, s)
 	k.announceZone(ctx, g, s)
+	k.guardReads(ctx, g, s)
 	k.checkSettings(ctx, g, s, k.withoutOwnChanges(ctx, g, *s, k.serverDrift(ctx, g, *s, password)))
 }
 
