@@ -23,6 +23,8 @@ func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s 
 	if s.Info == nil || s.Facts.Problem != "" {
 		return
 	}
+	preference := converge.NextPreference(&g, s.Facts)
+	a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Preference = preference })
 	if g.Seed == nil && !s.Unmoved && s.Info.Role == fleet.RoleReplica && s.Info.SyncInProgress {
 		// The replica's files are stale until the sync has loaded (hazard D3).
 		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.RaisePriority = true })

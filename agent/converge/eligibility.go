@@ -84,7 +84,7 @@ func isBehind(in Instance) bool {
 // barsPromotion reports whether a replica's position keeps it from being promoted. For the target of a switchover, an
 // in-sync set decides that, whatever the positions that were sampled while the master stepped down.
 func barsPromotion(g *fleet.InstanceGoal, in Instance) bool {
-	return isBehind(in) && (!g.Preferred || in.owner(g) != roles.InSyncSet)
+	return isBehind(in) && (!preferred(g, in) || in.owner(g) != roles.InSyncSet)
 }
 
 // mustBar reports whether a promotable replica is behind, or has not caught up and may not lead either. While a group

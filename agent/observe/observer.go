@@ -250,6 +250,9 @@ func (o *Observer) files(g fleet.InstanceGoal, state *instanceState) Seen {
 	if err == nil {
 		s.Facts.Boot, err = o.Store.Boot()
 	}
+	if err == nil {
+		s.Facts.SinceBoot, err = o.Store.SinceBoot()
+	}
 	if err != nil {
 		s.Facts.Problem = err.Error()
 	}

@@ -132,6 +132,12 @@ func (s *Store) Boot() (string, error) {
 	return now.Boot, err
 }
 
+// SinceBoot returns the time on the host's monotonic clock.
+func (s *Store) SinceBoot() (time.Duration, error) {
+	now, err := s.clock()
+	return now.Since, err
+}
+
 // ClearDown deletes the record made by NoteDown before the instance starts.
 func (s *Store) ClearDown(id fleet.InstanceID) error {
 	err := os.Remove(filepath.Join(s.dir, downFile(id)))

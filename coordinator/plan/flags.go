@@ -2,7 +2,9 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -13,13 +15,15 @@ func setFlags(goals map[string]*fleet.Goal, state fleet.State) {
 	for node, goal := range goals {
 		goal.Drained = state.Goals[node].Drained
 	}
-	preferred, resyncs := map[string][]string{}, map[fleet.Addr]string{}
+	type server struct{ node, group string }
+	rounds, resyncs := map[server]string{}, map[fleet.Addr]string{}
 	for _, id := range nodes(state.Requests) {
 		switch op := state.Requests[id]; {
 		case op.Phase == fleet.OperationPending, op.Phase == fleet.OperationDone:
 		case op.Kind == fleet.OperationFailover:
-			to := cmp.Or(op.To, op.Favored)
-			preferred[to] = append(preferred[to], op.Groups...)
+			for _, group := range op.Groups {
+				rounds[server{cmp.Or(op.To, op.Favored), group}] = preferenceRound(op, state.Now)
+			}
 		case op.Kind == fleet.OperationResync:
 			resyncs[op.Resync.Replica] = op.ID
 		case op.Kind == fleet.OperationPurge:
@@ -34,9 +38,16 @@ func setFlags(goals map[string]*fleet.Goal, state fleet.State) {
 		for i := range goal.Instances {
 			g := &goal.Instances[i]
 			g.Drained, g.Resync = goal.Drained != nil, resyncs[g.Addr]
-			g.Preferred = g.Kind == fleet.KindRedis && slices.Contains(preferred[node], g.Group)
+			if g.Kind == fleet.KindRedis {
+				g.PreferredRound, g.Preferred = rounds[server{node, g.Group}]
+			}
 		}
 	}
+}
+
+// preferenceRound returns a value that changes every fleet.PreferenceRenewal. Agents only compare it with the last one.
+func preferenceRound(op fleet.Operation, now time.Time) string {
+	return fmt.Sprintf("%s/%d", op.ID, int64(now.Sub(op.Since)/fleet.PreferenceRenewal))
 }
 
 // purge adds a purge request to the goals of nodes with data of a removed group.

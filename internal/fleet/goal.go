@@ -94,8 +94,9 @@ type InstanceGoal struct {
 	StartEmpty *EmptyStart `json:"start_empty,omitempty"`
 	// Drained is set on a drained node. It prevents promotion and first starts.
 	Drained bool `json:"drained,omitempty"`
-	// Preferred marks the target of a switchover.
-	Preferred bool `json:"preferred,omitempty"`
+	// Preferred marks the target of a switchover. It expires once PreferredRound has not changed for PreferenceTimeout.
+	Preferred      bool   `json:"preferred,omitempty"`
+	PreferredRound string `json:"preferred_round,omitempty"`
 	// Change is the number of the last membership change, or 0. The quorum is applied to a running
 	// sentinel once per change.
 	Change int `json:"change,omitempty"`
