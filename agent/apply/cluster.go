@@ -94,6 +94,9 @@ func (a *Applier) repairCluster(ctx context.Context, s converge.Step, t Target) 
 			if err := t.Redis.ForceFullSync(ctx); err != nil {
 				return err
 			}
+			if _, err := a.RefuseReads(ctx, t); err != nil { // any keys that it has are those of another master
+				return err
+			}
 			return t.Redis.Replicate(ctx, s.Peer.ID)
 		default:
 			return t.resetReplica(ctx)

@@ -50,6 +50,9 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 		return err
 	}
 	a.omitClosure(t.Goal, config, usual)
+	if a.awaitsData(t.Goal.ID) && !converge.SpecSetsStaleReads(&t.Goal) {
+		delete(usual, redis.ServeStale)
+	}
 	var refused []string
 	err = a.Effects.Do(ctx, LabelSettings, func(ctx context.Context) error {
 		refused = nil

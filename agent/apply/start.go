@@ -109,6 +109,10 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if t, err = a.forLoading(t); err != nil {
 		return err
 	}
+	withRefusal, err := a.prepareRefusal(ctx, s, &t.Goal, rendered)
+	if err != nil {
+		return err
+	}
 	_, errConf := os.Stat(conf)
 	err = a.writeConf(ctx, LabelRedis, conf, rendered, owned, func(f *redisconf.File) {
 		// This is the only place that writes a role. It comes from the seed, or from the sentinels
@@ -133,6 +137,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		withFreeze(f)
 		a.keepClosed(t.Goal, f)
 		withModules(f)
+		withRefusal(f)
 	})
 	if err != nil {
 		return err

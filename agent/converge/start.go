@@ -45,6 +45,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 		Fenced: row.Step == fleet.StepReturn, Quick: d.Rule == fence.RuleQuickRestart, GaveUp: in.Memory.GaveUp, Priority: defaultPriority,
 		AOFWasOff: in.Memory.AOFWasOff, AOFIsEmpty: in.Disk.AOFIsEmpty, AOFIsVoid: in.Disk.AOFIsVoid, SnapshotFirst: in.Disk.PassedOver, AOFFirst: in.Disk.OnlyWithAOF && !g.Config.Persistent(),
 		Empty: row.Step == fleet.StepStart && !in.Disk.Dataset.Present && in.Disk.Bytes == 0}
+	s.LacksData = lacksGroupData(g, in)
 	if in.Copies.Own().FromSnapshot {
 		s.SnapshotFirst, s.AOFWasOff = true, true
 	}

@@ -113,6 +113,8 @@ type Step struct {
 	Asked time.Time
 	// Empty is set for a first start planned with no data files at all, not even a stale AOF.
 	Empty bool
+	// LacksData is set if the files of a starting server are not a copy of its group's data.
+	LacksData bool
 	// Prepared is set if the role is already written and the start recorded.
 	Prepared bool
 	// Nodes is the nodes.conf to start with. Takeover makes Promote and Elect skip the vote. Again marks a

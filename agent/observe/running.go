@@ -57,8 +57,8 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, state *inst
 	s.Facts.Redis = &converge.Redis{
 		Role: info.Role, LinkUp: info.LinkUp, LinkDownFor: info.LinkDownFor, Priority: info.ReplicaPriority,
 		AOF: info.AOF, Loading: info.Loading, ProbeSeen: s.ProbeSeen, WriteTried: state.writeRefused,
-		RefusesWrites: info.RefusesWrites(),
-		Master:        info.Master, DiskError: info.AOF && !info.AOFOK || !info.SaveOK,
+		RefusesWrites: info.RefusesWrites(), Empty: info.Keys == 0,
+		Master: info.Master, DiskError: info.AOF && !info.AOFOK || !info.SaveOK,
 		RewriteDue: state.rewrite.at.IsZero() || o.Now().Sub(state.rewrite.at) >= rewriteInterval ||
 			state.rewrite.file != o.fingerprintConf(g.ID),
 	}

@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -133,10 +134,12 @@ func (c conn) Addr() fleet.Addr { return c.addr }
 // Close closes the connections.
 func (c conn) Close() error { return c.client.Close() }
 
-// Ping sends PING on an authenticated connection.
+// Ping sends PING on an authenticated connection. Like Sentinel, it accepts the reply of a replica that refuses reads.
 func (c conn) Ping(ctx context.Context) error {
-	_, err := c.do(ctx, "PING")
-	return err
+	if _, err := c.do(ctx, "PING"); !errors.Is(err, ErrLinkDown) {
+		return err
+	}
+	return nil
 }
 
 // OtherClients returns the names of all other client connections, with "" for unnamed ones. It

@@ -22,6 +22,8 @@ var (
 	ErrAuth = errors.New("password refused")
 	// ErrLoading means the dataset is still loading.
 	ErrLoading = errors.New("loading its dataset")
+	// ErrLinkDown means a replica refuses commands until it is linked to its master; see ServeStale.
+	ErrLinkDown = errors.New("not linked to its master")
 	// ErrReadOnly means a replica rejected a write.
 	ErrReadOnly = errors.New("read-only replica")
 	// ErrMoved means another cluster node serves the key.
@@ -53,6 +55,7 @@ var replyErrors = []struct {
 	{"ERR invalid password", ErrAuth},
 	{"ERR AUTH <password> called without any password", ErrAuth},
 	{"LOADING", ErrLoading},
+	{"MASTERDOWN Link with MASTER is down", ErrLinkDown},
 	{"READONLY", ErrReadOnly},
 	{"MOVED", ErrMoved},
 	{"ERR No such master", ErrNoMaster},

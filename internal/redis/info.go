@@ -48,6 +48,8 @@ type Info struct {
 
 	// Loading means the dataset is loading, so only some commands work.
 	Loading bool
+	// RefusesReads means a replica answers PING with MASTERDOWN, which Redis 6.2 never does. Only ObserveRole sets it.
+	RefusesReads bool
 	// Ending means the server is shutting down, with writes paused while replicas catch up
 	// (shutdown-timeout, Redis 7.0 and later).
 	Ending bool

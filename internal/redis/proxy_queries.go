@@ -30,7 +30,8 @@ func (s *Server) ObserveRole(ctx context.Context) (in Info, masterAuth string, e
 		return in, "", s.wrapError("INFO", err)
 	}
 	in.GoodReplicas = notCounted
-	in.Loading = errors.Is(s.wrapError("PING", replies[1].Err()), ErrLoading)
+	ping := s.wrapError("PING", replies[1].Err())
+	in.Loading, in.RefusesReads = errors.Is(ping, ErrLoading), errors.Is(ping, ErrLinkDown)
 	server, _ := replies[2].Text() // it fails only together with the first
 	eachInfoLine(server+section, in.parseField)
 	if s.asProxy {

@@ -192,7 +192,7 @@ func (s *Server) ClientID(ctx context.Context) (string, error) {
 
 // RewriteAOF starts a background AOF rewrite, unless one is running.
 func (s *Server) RewriteAOF(ctx context.Context) error {
-	_, err := s.do(ctx, "BGREWRITEAOF")
+	err := s.doDespiteLink(ctx, "BGREWRITEAOF")
 	if err != nil && strings.Contains(err.Error(), "already in progress") {
 		return nil
 	}

@@ -156,8 +156,7 @@ func (s *Server) AdmitOnly(ctx context.Context, passwords ...string) error {
 
 // BeginSave sends BGSAVE, which fails while another child process runs.
 func (s *Server) BeginSave(ctx context.Context) error {
-	_, err := s.do(ctx, "BGSAVE")
-	return err
+	return s.doDespiteLink(ctx, "BGSAVE")
 }
 
 // EndMasterLink closes a replica's connection to its master. The replica then reconnects.

@@ -22,6 +22,9 @@ const (
 	tagSentinel = "sentinel"
 )
 
+// untagged describes a running server that clients should not use.
+const untagged = "up, but not available to clients"
+
 const (
 	checkInterval = 2 * time.Second
 	checkTimeout  = time.Second
@@ -36,6 +39,9 @@ type RoleChecks struct {
 	MetricsURL string
 	// Replaced reports whether a local master has been replaced, and must lose its tag.
 	Replaced func(fleet.InstanceGoal, map[fleet.InstanceID]observe.Seen) bool
+
+	// contacts has each server's last contact with its group, on the monotonic clock. Only the main loop uses it.
+	contacts map[fleet.InstanceID]time.Duration
 
 	mu      sync.Mutex
 	tags    map[fleet.InstanceID]string
@@ -59,9 +65,9 @@ func (r *RoleChecks) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	want := req.URL.Query().Get("tag")
 	switch {
 	case serves && (want == "" || want == tag):
-		fmt.Fprintf(w, "%s is %s\n", id, cmp.Or(tag, "up, but not available to clients"))
+		fmt.Fprintf(w, "%s is %s\n", id, cmp.Or(tag, untagged))
 	case serves:
-		http.Error(w, fmt.Sprintf("%s is %s, not %s", id, tag, want), http.StatusServiceUnavailable)
+		http.Error(w, fmt.Sprintf("%s is %s, not %s", id, cmp.Or(tag, untagged), want), http.StatusServiceUnavailable)
 	case message != "":
 		http.Error(w, fmt.Sprintf("%s: %s", id, message), http.StatusServiceUnavailable)
 	default:
@@ -75,6 +81,9 @@ func (r *RoleChecks) Services(goal *fleet.Goal, seen map[fleet.InstanceID]observ
 		return nil
 	}
 	tags, message := map[fleet.InstanceID]string{}, map[fleet.InstanceID]string{}
+	if r.contacts == nil {
+		r.contacts = map[fleet.InstanceID]time.Duration{}
+	}
 	var out []publish.Service
 	for _, g := range goal.Instances {
 		s := seen[g.ID]
@@ -100,11 +109,12 @@ func (r *RoleChecks) tagOf(g fleet.InstanceGoal, s observe.Seen, seen map[fleet.
 		return tagSentinel, s.Sentinel != nil
 	case s.Info == nil || s.Info.Loading:
 		return "", false
-	case s.Info.Role == fleet.RoleReplica:
+	case s.Info.Role == fleet.RoleReplica && r.attractsReads(g, s, seen):
 		return tagReplica, true
-	case r.Replaced(g, seen), s.Facts.Asleep():
+	case s.Info.Role == fleet.RoleReplica, r.Replaced(g, seen), s.Facts.Asleep():
 		return "", true // no tag attracts no clients, and the check keeps passing
 	default:
+		r.contacts[g.ID] = s.Facts.SinceBoot
 		return tagMaster, true
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
@@ -83,6 +84,9 @@ func (k *Keeper) withoutOwnChanges(ctx context.Context, g fleet.InstanceGoal, s 
 	return slices.DeleteFunc(slices.Clone(drift), func(d fleet.Drifted) bool {
 		if d.Name == "appendonly" {
 			return s.Facts.Memory.LoadedAOF || s.Facts.Memory.LoadedRDB
+		}
+		if d.Name == redis.ServeStale {
+			return s.Facts.Memory.AwaitsData
 		}
 		names := tuning.Names()
 		if i := slices.Index(names[:], d.Name); i >= 0 {
