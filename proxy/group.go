@@ -91,7 +91,8 @@ func (p *proxy) startGroup(ctx context.Context, f frontend, b bequest) *group {
 	inherited, handshakes := p.inherited.claimGroup(f)
 	inherited.Knew.Passwords = append(inherited.Knew.Passwords, b.passwords...)
 	g.watcher = discovery.New(discovery.Options{Log: g.Log, Changed: p.wake, Inherited: inherited.Knew,
-		PreferLocalReads: c.PrefersLocalReads(g.name), Timeout: p.Timeout}, route)
+		PreferLocalReads: c.PrefersLocalReads(g.name), ServeStaleReads: c.ServesStaleReads(g.name),
+		Timeout: p.Timeout}, route)
 	g.watcher.SetZone(p.zone())
 	limits := relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20,
 		GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()}

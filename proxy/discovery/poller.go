@@ -33,6 +33,7 @@ type poller struct {
 	refusedAt time.Time
 	previous  pollResult
 	cache     witnessCache
+	site      siteCache
 }
 
 type pollerKey struct {
@@ -40,6 +41,7 @@ type pollerKey struct {
 	addr fleet.Addr
 	// masterName is set in a group with sentinels. open means that they require no password.
 	masterName string
+	group      string
 	open       bool
 	cluster    bool
 }
@@ -173,6 +175,8 @@ func (po *poller) query(ctx context.Context) pollResult {
 			r.Server, r.note = po.previous.Server, po.previous.note
 		} else if po.key.masterName != "" && in.Role == fleet.RoleMaster {
 			r.AllLapseAt = po.allLapseAt(ctx, sentAt)
+		} else if po.key.masterName != "" {
+			r.Standby = po.atStandbySite(ctx, in)
 		}
 		if po.key.cluster && in.RunID != "" {
 			po.readWitness(ctx)
@@ -202,6 +206,7 @@ func (po *poller) allLapseAt(ctx context.Context, sentAt time.Time) time.Time {
 
 func serverOf(in redis.Info) routing.Server {
 	return routing.Server{Role: in.Role, Loading: in.Loading, Follows: in.Master, LinkUp: in.LinkUp,
+		LinkIdle: in.LinkIdle, LinkDownFor: in.LinkDownFor, RefusesReads: in.RefusesReads,
 		HasReplicas: len(in.Replicas) > 0, TooFewReplicas: in.RefusesWrites(),
 		ReplID: in.ReplID, ReplID2: in.ReplID2, Offset: in.Offset, SecondOffset: in.SecondOffset}
 }

@@ -34,6 +34,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 		var m routing.Map
 		memory, m = routing.Cluster(w.memory, f, views)
 		w.applySlotMap(m, views)
+		w.logSilent(m.Silent)
 		var leases routing.Leases
 		memory, leases = routing.ClusterLeases(memory, f, w.slotMap.nodes)
 		w.applyLeases(leases)
@@ -48,6 +49,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 		w.route.Shards = []relay.Shard{{Master: d.Master, Replicas: d.Replicas}}
 		w.route.Why = d.Why
 		w.applyNote(d.Master)
+		w.logSilent(d.Silent)
 		locked = d.Locked
 		w.route.Until = cmp.Or(d.Until, before.Until, f.Now)
 	}
@@ -92,7 +94,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 
 func (w *Watcher) facts() (f routing.Facts, views []routing.View) {
 	f.Now, f.DrainedMaster, f.Synchronous = time.Now(), w.drainedMaster, w.group.Synchronous
-	f.Witnesses, f.NodeTimeout = map[fleet.Addr]routing.Witness{}, w.nodeTimeout()
+	f.Witnesses, f.NodeTimeout, f.ServeStale = map[fleet.Addr]routing.Witness{}, w.nodeTimeout(), w.ServeStaleReads
 	for _, po := range w.pollers {
 		switch r := po.latest; po.key.kind {
 		case queryMaster:

@@ -34,6 +34,8 @@ type Options struct {
 	Inherited State
 	// PreferLocalReads makes the read port prefer the servers in the proxy's zone.
 	PreferLocalReads bool
+	// ServeStaleReads makes the read port keep the replicas that have lost contact with their group.
+	ServeStaleReads bool
 	// Timeout, if set, replaces the timeouts of queries and of each step of a switchover. Tests use it to outlast a
 	// stall of the host. It does not extend the write lease.
 	Timeout time.Duration
@@ -88,6 +90,7 @@ type Watcher struct {
 	// password is the last accepted password, and masterAuth the master's masterauth setting.
 	password, masterAuth string
 	loggedMasters        []fleet.Addr
+	loggedSilent         []fleet.Addr
 	slotMap              slotMapSource
 	leases               routing.Leases
 	commands             commandFetch
@@ -249,7 +252,8 @@ func (w *Watcher) wantedPollers() (keys []pollerKey) {
 		return known[addr]
 	})
 	for _, addr := range servers {
-		keys = append(keys, pollerKey{kind: queryRole, addr: addr, masterName: w.group.MasterName, cluster: w.isCluster()})
+		keys = append(keys, pollerKey{kind: queryRole, addr: addr, masterName: w.group.MasterName, group: w.group.Group,
+			cluster: w.isCluster()})
 	}
 	for i := range min(slotMapPollers, len(servers)) {
 		if w.isCluster() {

@@ -29,6 +29,8 @@ type Map struct {
 	// Shards is sorted by first slot. Members includes instances without slots.
 	Shards  []Shard
 	Members []fleet.Addr
+	// Silent is as in Decision.
+	Silent []fleet.Addr
 	// Nodes is the view from which the map was computed.
 	Nodes  []nodesconf.Node
 	Why    string
@@ -68,6 +70,7 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	})
 	out, replIDs := Map{Nodes: best.Nodes}, map[fleet.Addr]string{}
 	missing, failed := 0, []fleet.Addr{}
+	quorate, heard := mostMastersRespond(best, f), contacts{}
 	for _, n := range best.Nodes {
 		if n.Handshake || n.NoAddr {
 			continue
@@ -89,8 +92,9 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		if s.isMaster() {
 			replIDs[n.Addr] = s.ReplID
 		}
-		sh.Replicas = replicasOf(best, n, f, sh.Master == fleet.Addr{})
-		out.Shards = append(out.Shards, sh)
+		var silent []fleet.Addr
+		sh.Replicas, silent = shardReplicas(best, n, f, sh.Master == fleet.Addr{}, quorate, m.Contacts, heard)
+		out.Shards, out.Silent = append(out.Shards, sh), append(out.Silent, silent...)
 	}
 	slices.SortFunc(out.Shards, func(a, b Shard) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
 	if len(out.Shards) == 0 {
@@ -105,21 +109,8 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	if m.Lineage == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(m.ReplIDs)), replaced) {
 		m.Lineage++
 	}
-	m.ReplIDs = replIDs
+	m.ReplIDs, m.Contacts = replIDs, heard
 	return m, out
-}
-
-func replicasOf(v View, master nodesconf.Node, f Facts, headless bool) (replicas []fleet.Addr) {
-	for _, n := range v.Nodes {
-		if n.Follows != master.ID {
-			continue
-		}
-		if s := f.server(n.Addr); readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && s.Offset > 1) {
-			replicas = append(replicas, n.Addr)
-		}
-	}
-	slices.SortFunc(replicas, func(a, b fleet.Addr) int { return cmp.Compare(a.String(), b.String()) })
-	return replicas
 }
 
 // epoch returns the highest config epoch. It grows on failover, and when a slot moves to a master with a lower epoch.

@@ -67,6 +67,10 @@ type Server struct {
 	// if it refuses writes for lack of replicas.
 	Follows                             fleet.Addr
 	LinkUp, HasReplicas, TooFewReplicas bool
+	// LinkIdle is the time since a link that is up carried anything. LinkDownFor is negative if it was never up.
+	LinkIdle, LinkDownFor time.Duration
+	// RefusesReads is set if a replica answers MASTERDOWN, and Standby if it is at a standby site.
+	RefusesReads, Standby bool
 	// ReplID2 is the replication ID before promotion, valid below SecondOffset.
 	ReplID, ReplID2      string
 	Offset, SecondOffset int64
@@ -87,6 +91,8 @@ type Facts struct {
 	DrainedMaster Server
 	// Synchronous is set if a replaced master cannot confirm writes, so that no lease on it has to expire first.
 	Synchronous bool
+	// ServeStale is set if the proxy reads from replicas however long they have been cut off.
+	ServeStale bool
 	// Witnesses holds the views of a cluster's servers, and NodeTimeout is its node timeout.
 	Witnesses   map[fleet.Addr]Witness
 	NodeTimeout time.Duration
@@ -122,6 +128,8 @@ type Memory struct {
 	ReplIDs map[fleet.Addr]string
 	// Confirmations has an entry for each master of a cluster that has replicas.
 	Confirmations map[fleet.Addr]Confirmation
+	// Contacts holds each server's last contact with its group, or zero if that is unknown; see reads.go.
+	Contacts map[fleet.Addr]time.Time
 }
 
 // Decision is a routing decision.
@@ -134,8 +142,9 @@ type Decision struct {
 	// Pending is true if a new master is named but not yet usable.
 	Pending bool
 	// Locked is true if a required instance rejects all known passwords.
-	Locked   bool
-	Replicas []fleet.Addr
+	Locked bool
+	// Replicas may serve reads. Silent lists those that may not, because they have lost contact with the group.
+	Replicas, Silent []fleet.Addr
 }
 
 // Next computes the routes for a group with one master.
@@ -149,16 +158,8 @@ func Next(m Memory, f Facts) (Memory, Decision) {
 			m, d = decideWrites(m, f, f.server(named), sentAt)
 		}
 	}
-	for _, s := range f.Servers {
-		// Without a master, keep reading from replicas that have synced before.
-		if readable(s) && (s.LinkUp && s.Follows == named || d.Why != "" && s.Offset > 1) {
-			d.Replicas = append(d.Replicas, s.Addr)
-		}
-	}
-	return m, d
+	return decideReads(m, f, named, d)
 }
-
-func readable(s Server) bool { return s.ok() && s.Role == fleet.RoleReplica && !s.Loading }
 
 // sentinelMajority returns the master named by a majority of sentinels, and the oldest query time within the
 // most recent majority.

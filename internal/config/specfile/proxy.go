@@ -50,6 +50,9 @@ type ProxyConfig struct {
 	// PreferLocalReads makes the read ports use a replica in the proxy's zone, then a master in that
 	// zone, and only then other zones. Default: `false`.
 	PreferLocalReads bool `toml:"prefer_local_reads,omitempty"`
+	// ServeStaleReads makes the read ports keep using a replica that has had
+	// [no contact with its group](docs/guides/proxy.md#stale-reads) for 30 s. Default: `false`.
+	ServeStaleReads bool `toml:"serve_stale_reads,omitempty"`
 	// HTTP is the listen address for `/ready` and `/metrics`. Default: `address`, port 6481.
 	HTTP string `toml:"http,omitempty"`
 	// HTTPS serves metrics only over TLS, using the fleet CA. Requires a TLS group. Default:
@@ -133,6 +136,8 @@ type ProxyGroupConfig struct {
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
 	// PreferLocalReads overrides `prefer_local_reads` for this group. Default: the top-level value.
 	PreferLocalReads *bool `toml:"prefer_local_reads,omitempty"`
+	// ServeStaleReads overrides `serve_stale_reads` for this group. Default: the top-level value.
+	ServeStaleReads *bool `toml:"serve_stale_reads,omitempty"`
 }
 
 // InDoubt is how a proxy reports a command that may or may not have been executed.
@@ -153,6 +158,11 @@ func (c ProxyConfig) ClosesInDoubt(group string) bool {
 // PrefersLocalReads reports whether a group's read port prefers the proxy's zone.
 func (c ProxyConfig) PrefersLocalReads(group string) bool {
 	return *cmp.Or(c.Group[group].PreferLocalReads, &c.PreferLocalReads)
+}
+
+// ServesStaleReads reports whether a group's read port keeps the replicas that are cut off.
+func (c ProxyConfig) ServesStaleReads(group string) bool {
+	return *cmp.Or(c.Group[group].ServeStaleReads, &c.ServeStaleReads)
 }
 
 // TLSOf returns the effective TLS setting for a group's clients.
