@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/newest"
@@ -95,6 +96,41 @@ func TestWhichRuleBlocksAStart(t *testing.T) {
 		out := Plan(g, Facts{Instances: map[fleet.InstanceID]Instance{id: {Identity: group, WrongAddress: "it is a clone", PortOwner: "pid 7"}}})
 		if len(out.Steps) > 0 || out.Rules[id] != want {
 			t.Errorf("%+v, want the rule %s", out, want)
+		}
+	}
+}
+
+// TestPreferenceExpires plays the polls of a switchover's target. Only its Memory lasts from one to the next, as across
+// a restart of the agent.
+func TestPreferenceExpires(t *testing.T) {
+	type poll struct {
+		boot    string
+		seconds time.Duration
+		// round is the goal's, or "-" if it does not prefer the server. A coordinator of release 0.6.0 sends none.
+		round    string
+		priority int
+	}
+	for name, polls := range map[string][]poll{
+		"Consul is down":     {{"a", 100, "op/0", 1}, {"a", 139, "op/0", 1}, {"a", 140, "op/0", 100}, {"a", 900, "op/0", 100}},
+		"it is renewed":      {{"a", 100, "op/0", 1}, {"a", 130, "op/2", 1}, {"a", 169, "op/2", 1}, {"a", 170, "op/2", 100}},
+		"Consul returns":     {{"a", 100, "op/0", 1}, {"a", 140, "op/0", 100}, {"a", 150, "op/3", 1}, {"a", 151, "-", 100}},
+		"the node reboots":   {{"a", 100, "op/0", 1}, {"b", 110, "op/0", 100}},
+		"without any rounds": {{"a", 100, "", 1}, {"a", 140, "", 100}, {"a", 141, "-", 100}, {"a", 142, "", 1}},
+	} {
+		in := Instance{Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, Priority: 100}}
+		for _, p := range polls {
+			g := &fleet.InstanceGoal{Preferred: p.round != "-", PreferredRound: p.round}
+			in.Boot, in.SinceBoot = p.boot, p.seconds*time.Second
+			in.Memory.Preference = NextPreference(g, in)
+			for _, s := range prefer(g, in) {
+				in.Redis.Priority, in.Memory.PriorityBefore = s.Priority, 0
+				if s.Kind == Prefer {
+					in.Redis.Priority, in.Memory.PriorityBefore = fleet.PreferredPriority, s.Priority
+				}
+			}
+			if in.Redis.Priority != p.priority {
+				t.Errorf("%s: the priority is %d at %+v", name, in.Redis.Priority, p)
+			}
 		}
 	}
 }

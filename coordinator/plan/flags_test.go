@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
@@ -93,5 +94,22 @@ func TestPurgeIsAskedFor(t *testing.T) {
 		if len(got) != tc.want || len(state.Goals["n1"].Purge) > 0 || tc.want > 0 && got[0] != (fleet.Purge{Group: "old", Request: "r", Until: state.Now.Add(fleet.PurgeTimeout)}) {
 			t.Errorf("%s: n2 is to purge %v", name, got)
 		}
+	}
+}
+
+// TestPreferenceIsRenewed checks that the goal of a switchover's target changes well before the preference expires, and
+// not with every plan.
+func TestPreferenceIsRenewed(t *testing.T) {
+	state := assesstest.Healthy(fleet.Sentinel, 3)
+	op := fleet.Operation{ID: "r", Kind: fleet.OperationFailover, Phase: fleet.OperationSteering, Favored: "n3",
+		Groups: []string{assesstest.Group}, Since: state.Now}
+	roundAfter := func(d time.Duration) string {
+		state.Now = op.Since.Add(d)
+		marksAfter(state, op)
+		return state.InstanceGoal("n3", assesstest.Group, fleet.KindRedis).PreferredRound
+	}
+	first, soon, later := roundAfter(0), roundAfter(time.Second), roundAfter(fleet.PreferenceTimeout/2)
+	if first == "" || soon != first || later == first {
+		t.Errorf("the rounds are %q, %q and %q", first, soon, later)
 	}
 }

@@ -102,10 +102,12 @@ func decideReads(m Memory, f Facts, named fleet.Addr, d Decision) (Memory, Decis
 // confirmsNoMaster reports whether the master that most sentinels name is silent to them, or cannot take writes.
 func (f Facts) confirmsNoMaster(named fleet.Addr) bool {
 	s := f.server(named)
-	if s.ConnRefused || s.ok() && (s.Loading || s.Role != fleet.RoleMaster) {
+	if s.ok() && (s.Loading || s.Role != fleet.RoleMaster) {
 		return true
 	}
-	return !f.majoritySince(named, func(s Sentinel) bool { return s.Silence > minSilence }).IsZero()
+	// A firewall can refuse connections too, so that counts only if a sentinel's own view cannot be read.
+	missesIt := func(v Sentinel) bool { return v.Silence > minSilence || v.DownAfter == 0 && s.ConnRefused }
+	return !f.majoritySince(named, missesIt).IsZero()
 }
 
 // minorityMaster returns a master that is on the proxy's side of a partition, if enough sentinels and a server are on
@@ -145,7 +147,7 @@ func shardReplicas(
 	v View, master nodesconf.Node, f Facts, headless, quorate bool, before, next contacts,
 ) (replicas, silent []fleet.Addr) {
 	mv := masterView{master: f.server(master.Addr)}
-	mv.absent = quorate && (master.Failed || mv.master.ConnRefused || mv.master.ok() && mv.master.Loading)
+	mv.absent = quorate && (master.Failed || mv.master.ok() && mv.master.Loading)
 	servers, candidates := []Server{mv.master}, []Server{}
 	for _, n := range v.Nodes {
 		if n.Follows != master.ID {

@@ -32,7 +32,7 @@ var commandFlags = map[string]int{
 	"MULTI":    whenLoading | atOnce, "EXEC": whenLoading | atOnce, "DISCARD": whenLoading | atOnce,
 	"REPLICAOF": whenStale, "SLAVEOF": whenStale, "REPLCONF": whenLoading, "PSYNC": 0, "WAIT": 0,
 	"SHUTDOWN": whenLoading, "SAVE": 0, "BGSAVE": 0, "BGREWRITEAOF": 0,
-	"CLUSTER": 0, "ASKING": 0, "READONLY": whenLoading, "READWRITE": whenLoading, "MIGRATE": writes, restoreAsking: writes,
+	"CLUSTER": whenStale, "ASKING": 0, "READONLY": whenLoading, "READWRITE": whenLoading, "MIGRATE": writes, restoreAsking: writes,
 }
 
 // command runs or defers a client's command.

@@ -43,6 +43,7 @@ func proxyNotes() []keyNote {
 		{"zone", "Zone that the proxy runs in, named as in agent.toml. Default: the content of\nzone_file, which redfleet join and deploy write.", `"rack-1"`},
 		{"zone_file", "", `"/etc/redfleet/proxy.zone"`},
 		{"prefer_local_reads", "Read from a replica in that zone, then from a master in it, and only then from other zones.", "true"},
+		{"serve_stale_reads", "Keep reading from a replica that has had no contact with its group for 30 s.", "true"},
 		{"http", "Listen address for /ready and /metrics. Default: port 6481 of address.", `"10.0.0.11:6481"`},
 		{"https", "Serve metrics only over TLS, using the fleet CA. Requires a group with TLS.", "true"},
 		{"groups", "Groups to serve. Default: all.", `["sessions"]`},
@@ -78,5 +79,6 @@ func proxyGroupNotes() []keyNote {
 		{"tls", "Overrides tls for this group.", `"both"`},
 		{"in_doubt", "Overrides in_doubt for this group.", `"close"`},
 		{"prefer_local_reads", "Overrides prefer_local_reads for this group.", "true"},
+		{"serve_stale_reads", "Overrides serve_stale_reads for this group.", "true"},
 	}
 }
