@@ -46,6 +46,7 @@ func (k *Keeper) Check(ctx context.Context, g fleet.InstanceGoal, password secre
 	k.tune(ctx, g, s)
 	k.announceZone(ctx, g, s)
 	k.repairAOF(ctx, g, s)
+	k.guardReads(ctx, g, s)
 	k.checkSettings(ctx, g, s, k.withoutOwnChanges(ctx, g, *s, k.serverDrift(ctx, g, *s, password)))
 }
 
