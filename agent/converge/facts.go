@@ -189,7 +189,7 @@ type Memory struct {
 	// Corrupt is set if the engine has refused to load the data files.
 	Corrupt bool `json:"corrupt,omitempty"`
 	// Tuned has the last change to each setting that has a temporary value.
-	Tuned [3]Tuned `json:"tuned,omitzero"`
+	Tuned [4]Tuned `json:"tuned,omitzero"`
 	// AnnouncesZone is set while the server's availability-zone comes from announce_zone.
 	AnnouncesZone bool `json:"announces_zone,omitempty"`
 	// Closure is the phase of the cutover that closes the server. ClosureID is its ID, once that phase is in effect.
