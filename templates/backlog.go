@@ -23,7 +23,7 @@ const (
 
 // BacklogSize returns a new server's default replication backlog size in bytes.
 func BacklogSize(config fleet.Directives) int64 {
-	limit := maxMemory(config)
+	limit := MaxMemory(config)
 	if limit == 0 {
 		return maxBacklog
 	}
@@ -35,7 +35,7 @@ func BacklogSize(config fleet.Directives) int64 {
 // if there is neither an old nor a new limit.
 func WithBacklog(config fleet.Directives, had bool) fleet.Directives {
 	own := func(name string) bool { return redisconf.Canonical(name) == "repl-backlog-size" }
-	if maxMemory(config) == 0 && !had || slices.ContainsFunc(config.Names(), own) {
+	if MaxMemory(config) == 0 && !had || slices.ContainsFunc(config.Names(), own) {
 		return config
 	}
 	if config = maps.Clone(config); config == nil {
@@ -56,9 +56,9 @@ func backlogValue(config fleet.Directives) string {
 	return strconv.FormatInt(size, 10)
 }
 
-// maxMemory returns maxmemory in bytes, or 0 if it is unset or invalid. The engine reports invalid
+// MaxMemory returns maxmemory in bytes, or 0 if it is unset or invalid. The engine reports invalid
 // values.
-func maxMemory(config fleet.Directives) int64 {
+func MaxMemory(config fleet.Directives) int64 {
 	for name, values := range config {
 		if redisconf.Canonical(name) != "maxmemory" || len(values) == 0 {
 			continue

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/internal/tuning"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/templates"
 )
@@ -21,19 +22,32 @@ const LabelTune effect.Label = "agent: adjust a default setting"
 func (a *Applier) Tune(ctx context.Context, t Target, m *converge.Memory, wanted tuning.Values) error {
 	names, usual := tuning.Names(), tuning.Usual(t.Goal.Config)
 	live, err := t.Redis.ConfigGet(ctx, names[:]...)
-	for i := 0; i < len(names) && err == nil; i++ {
+	if err != nil {
+		return err
+	}
+	isOurs := func(i int) bool {
+		is := live[names[i]]
+		return usual[i] != "" && is != "" && (is == usual[i] || m.Tuned[i].Has(is))
+	}
+	if wanted[tuning.MaxMemoryAt] != "" && (!isOurs(tuning.BacklogAt) || !isOurs(tuning.MaxMemoryAt)) {
+		wanted[tuning.BacklogAt], wanted[tuning.MaxMemoryAt] = "", "" // one never changes without the other
+	}
+	for _, i := range tuningOrder(live[tuning.MaxMemory], wanted, t.Goal.Settings > m.Settings) {
 		name, is, to := names[i], live[names[i]], cmp.Or(wanted[i], usual[i])
 		record := func(values converge.Tuned) error {
 			m.Tuned[i] = values
 			return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Tuned[i] = values })
 		}
-		ours := usual[i] != "" && is != "" && (is == usual[i] || m.Tuned[i].Has(is))
+		ours := isOurs(i)
 		if ours && is != to {
 			if err = record(converge.Tuned{From: is, To: to}); err == nil {
 				err = a.Effects.Do(ctx, LabelTune, func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, name, to) })
 			}
 		}
-		if err != nil || m.Tuned[i] == (converge.Tuned{}) || ours && wanted[i] != "" {
+		if err != nil {
+			return err
+		}
+		if m.Tuned[i] == (converge.Tuned{}) || ours && wanted[i] != "" {
 			continue
 		}
 		if ours {
@@ -42,8 +56,28 @@ func (a *Applier) Tune(ctx context.Context, t Target, m *converge.Memory, wanted
 		if err == nil {
 			err = record(converge.Tuned{})
 		}
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
+}
+
+// tuningOrder returns the positions of the values to set. maxmemory rises before the backlog and falls after it, so that
+// the data never has less room. Both are left to a pending change of settings, which orders them with the eviction policy.
+func tuningOrder(liveLimit string, wanted tuning.Values, pending bool) (order []int) {
+	for i := range wanted {
+		if i != tuning.BacklogAt && i != tuning.MaxMemoryAt {
+			order = append(order, i)
+		}
+	}
+	switch {
+	case pending:
+		return order
+	case redisconf.LessMemory(wanted[tuning.MaxMemoryAt], liveLimit) && wanted[tuning.MaxMemoryAt] != "":
+		return append(order, tuning.MaxMemoryAt, tuning.BacklogAt)
+	}
+	return append(order, tuning.BacklogAt, tuning.MaxMemoryAt)
 }
 
 // IsNewDefault reports whether a setting differs only because the server's redis.conf predates its default.

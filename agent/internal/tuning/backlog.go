@@ -20,6 +20,8 @@ const (
 	minGrowthLimit = 1 << 30
 	// growthSteps divides the usual size into the steps by which it changes.
 	growthSteps = 4
+	// blockShare covers the headers of the backlog's blocks, which count against maxmemory too.
+	blockShare = 128
 )
 
 // replica is a replica as its master last saw it keep up.
@@ -30,26 +32,34 @@ type replica struct {
 
 // backlog returns a larger size while an absent replica could still continue from the backlog, and until it has caught up.
 // A master cannot tell a reboot from a failure, so this applies to any absence.
-func (s *State) backlog(g *fleet.InstanceGoal, in *redis.Info, host Host, now time.Time) string {
+//
+// The backlog counts against maxmemory, and a burst of writes can fill it between two polls. So the limit rises by the
+// same amount, which leaves the data exactly the room that it usually has.
+func (s *State) backlog(g *fleet.InstanceGoal, in *redis.Info, host Host, now time.Time) (size, limit string) {
 	keepsContent := !strings.HasPrefix(in.Version, "6.") // Redis 6.2 empties a backlog that it resizes
 	if in.Role != fleet.RoleMaster || !keepsContent || !g.Config.Persistent() && !g.Config.Saves() {
 		s.replicas = nil
-		return ""
+		return "", ""
 	}
 	usual := templates.BacklogSize(g.Config)
 	if !s.awaitsReplica(g, in, usual, now) {
-		return ""
+		return "", ""
 	}
 	data := in.UsedMemory - in.Uncounted - in.Backlog
 	headroom := host.FreeMemory() + in.Backlog - usual
-	if in.MaxMemory > 0 {
-		headroom = min(headroom, in.MaxMemory-data-usual)
+	usualLimit := templates.MaxMemory(g.Config)
+	if in.MaxMemory > 0 { // there is no headroom under a limit that was only set manually
+		headroom = min(headroom, usualLimit-data-usual)
 	}
 	step := usual / growthSteps
-	if growth := min(headroom/2, max(data, minGrowthLimit)) / step * step; growth > 0 {
-		return strconv.FormatInt(usual+growth, 10)
+	growth := min(headroom/2, max(data, minGrowthLimit)) / step * step
+	if growth <= 0 {
+		return "", ""
 	}
-	return ""
+	if in.MaxMemory > 0 {
+		limit = strconv.FormatInt(usualLimit+growth+growth/blockShare, 10)
+	}
+	return strconv.FormatInt(usual+growth, 10), limit
 }
 
 // awaitsReplica updates the replicas, and reports whether one of them needs more than the usual backlog or soon may.

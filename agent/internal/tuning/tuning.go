@@ -16,21 +16,32 @@ const (
 	Backlog     = "repl-backlog-size"
 	Compression = "rdbcompression"
 	SyncDelay   = "repl-diskless-sync-delay"
+	MaxMemory   = "maxmemory"
 )
 
 // Names returns those directives.
-func Names() [3]string { return [3]string{Backlog, Compression, SyncDelay} }
+func Names() [4]string { return [4]string{Backlog, Compression, SyncDelay, MaxMemory} }
 
 // Values has a value for each of Names, or "" for its usual one.
-type Values [3]string
+type Values [4]string
+
+// The positions in Values of the two directives that change together.
+const (
+	BacklogAt   = 0
+	MaxMemoryAt = 3
+)
 
 // Usual returns the values of a new server, or "" for those that the spec sets. Only a usual value is ever replaced.
+// That of maxmemory is the group's limit, or "" if it has none.
 func Usual(config fleet.Directives) Values {
 	usual := Values{strconv.FormatInt(templates.BacklogSize(config), 10), "yes", "0"}
 	for i, name := range Names() {
 		if config.Value(name) != "" {
 			usual[i] = ""
 		}
+	}
+	if limit := templates.MaxMemory(config); limit > 0 {
+		usual[MaxMemoryAt] = strconv.FormatInt(limit, 10)
 	}
 	return usual
 }
@@ -98,7 +109,8 @@ func (s *State) Next(g *fleet.InstanceGoal, in *redis.Info, hasAOF bool, host Ho
 		}
 		delay = s.syncDelay(in, host)
 	}
-	return Values{s.backlog(g, in, host, now), compression, delay}
+	backlog, limit := s.backlog(g, in, host, now)
+	return Values{backlog, compression, delay, limit}
 }
 
 // syncDelay makes the replicas share one fork after a cold start. They finish loading at different times, so the master

@@ -28,7 +28,7 @@ func newServer() *server {
 		s.goal.Servers = append(s.goal.Servers, fleet.Member{Addr: fleet.Addr{Host: host}})
 		s.Replicas = append(s.Replicas, redis.Replica{Addr: fleet.Addr{Host: host}, State: redis.Online, Offset: 100})
 	}
-	s.Replicas = s.Replicas[1:]
+	s.Replicas, s.goal.Config = s.Replicas[1:], fleet.Directives{MaxMemory: {"2gb"}}
 	return s
 }
 
@@ -49,6 +49,8 @@ func TestBacklogForAnAbsentReplica(t *testing.T) {
 		"the data grows":            {func(s *server) { s.UsedMemory = 1920 * mib }, 96},
 		"the memory is full":        {func(s *server) { s.UsedMemory = 2048 * mib }, 0},
 		"no maxmemory":              {func(s *server) { s.MaxMemory = 0 }, 1088},
+		"a manual maxmemory":        {func(s *server) { s.goal.Config = nil }, 0},
+		"maxmemory has risen":       {func(s *server) { s.MaxMemory += 484 * mib }, 544},
 		"the node has less memory":  {func(s *server) { s.free = 192 * mib }, 128},
 		"it is saving":              {func(s *server) { s.Replicas = s.Replicas[:2]; s.Replicas[1].Silence = silentAfter }, 544},
 		"it is catching up":         {func(s *server) { s.Replicas, s.Offset = s.Replicas[:2], 100*mib }, 544},
@@ -65,8 +67,14 @@ func TestBacklogForAnAbsentReplica(t *testing.T) {
 		}
 		s.Replicas, s.BacklogSize = s.Replicas[:1], 544*mib
 		tc.then(s)
-		if got, _ := strconv.ParseInt(s.poll()[0], 10, 64); got != tc.want*mib {
-			t.Errorf("%s: got %d MiB, want %d", name, got/mib, tc.want)
+		values := s.poll()
+		size, _ := strconv.ParseInt(values[BacklogAt], 10, 64)
+		if size != tc.want*mib {
+			t.Errorf("%s: got %d MiB, want %d", name, size/mib, tc.want)
+		}
+		limit, _ := strconv.ParseInt(values[MaxMemoryAt], 10, 64)
+		if rises := size > 0 && s.MaxMemory > 0; rises != (limit > 0) || rises && limit-size <= (2048-64)*mib {
+			t.Errorf("%s: maxmemory is %d MiB with a backlog of %d", name, limit/mib, size/mib)
 		}
 	}
 }

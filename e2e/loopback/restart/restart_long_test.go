@@ -134,8 +134,31 @@ func TestBacklogGrowsForAnAbsentReplicaLong(t *testing.T) {
 	waittest.For(t, limit, "redis.conf has the usual size", func() bool {
 		return strings.Contains(fleettest.ReadFile(t, filepath.Join(r.dir(r.master), "redis.conf")), "repl-backlog-size 4mb")
 	})
+	r.waitConfig(r.master, "maxmemory", fmt.Sprint(64<<20))
+	waittest.For(t, limit, "redis.conf has the usual limit", func() bool {
+		return strings.Contains(fleettest.ReadFile(t, filepath.Join(r.dir(r.master), "redis.conf")), "maxmemory 64mb")
+	})
 	if r.fullSyncs() != before {
 		t.Error("the replica needed a full sync")
+	}
+}
+
+// A stopped agent cannot shrink the backlog in time, just as in a burst of writes between two of its polls.
+func TestEnlargedBacklogEvictsNothingLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, sentinel+`config = { maxmemory = "64mb", maxmemory-policy = "allkeys-lru" }`)
+	r.prepareStop(r.replicas[0])
+	r.terminate(r.replicas[0])
+	waittest.For(t, limit, "the backlog has grown", func() bool {
+		in, err := r.At(r.master).Observe(t.Context())
+		return err == nil && in.BacklogSize > 24<<20
+	})
+	errtest.Must(t, r.Agents[r.node(r.master)].Stop())
+	for i := range 3000 { // 48 MB
+		r.do(r.master, "SET", fmt.Sprint("large", i), strings.Repeat("x", 16000))
+	}
+	if in, err := r.At(r.master).Observe(t.Context()); err != nil || in.Evicted > 0 {
+		t.Errorf("%d keys were evicted (%v)", in.Evicted, err)
 	}
 }
 
