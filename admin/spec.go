@@ -82,10 +82,15 @@ func (c *Client) Plan(ctx context.Context, r PlanRequest, ui UI) (_ *specdiff.Sa
 	if specdiff.IsSaved(text) {
 		return nil, fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", source)
 	}
-	p, err := s.newApplier(ApplyOptions{PlanOptions: r.PlanOptions}).plan(ctx, source, text)
-	switch {
-	case err != nil:
+	a := s.newApplier(ApplyOptions{PlanOptions: r.PlanOptions})
+	p, err := a.plan(ctx, source, text)
+	if err != nil {
 		return nil, err
+	}
+	for _, note := range p.MemoryNotes(a.now, p.record.Spec) {
+		s.progressf("note: %s", note)
+	}
+	switch {
 	case len(p.Refused) > 0:
 		err = fmt.Errorf("the spec cannot be applied: %s", health.Count(len(p.Refused), "refusal"))
 	case r.Out != "":

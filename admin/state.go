@@ -133,6 +133,7 @@ func (s *Session) OpenGroup(ctx context.Context, group string) (g LiveGroup, err
 	spec := state.Spec.Spec.WithDefaults()
 	g.Spec, _ = spec.Group(group)
 	g.Servers, err = s.servers(ctx, state, g.Key, group)
+	g.Servers.ChosenLimit = s.chosenLimit(state, g.Spec)
 	return g, err
 }
 

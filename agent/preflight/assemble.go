@@ -165,6 +165,11 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 		in.Plan = OfSpec(source, *spec, in.Config.Node, in.addresses())
 		if in.World != nil {
 			in.Plan.Hostname = hostnameIn(in.World.Goals[in.Config.Node])
+			for n, i := range in.Plan.Instances {
+				if rec, exists := in.World.Groups[i.Group]; exists && in.World.ChosenMemory(rec) == 0 {
+					in.Plan.Instances[n].GetsLimit = false
+				}
+			}
 		}
 		return
 	}

@@ -158,7 +158,7 @@ func checkDisk(in *Input, facts []diskFact) Finding {
 func (in *Input) diskNeed() (need int64, asked string) {
 	var parts []string
 	for _, i := range in.Plan.servers() {
-		n := bytesOf(i.Config, "maxmemory")
+		n := bytesOf(i.Config.WithoutChosenMemory(), "maxmemory")
 		if n == 0 {
 			continue
 		}

@@ -67,7 +67,11 @@ func TestMemory(t *testing.T) {
 	eight := map[string]string{"/proc/meminfo": "MemTotal:        8388608 kB\nMemFree: 1 kB\n"}
 	two := server("maxmemory 5gb")
 	two.Instances = append(two.Instances, Instance{ID: "redis-b-6380", Kind: fleet.KindRedis, Config: map[string][]string{"maxmemory": {"4gb"}}})
+	omitted := server()
+	omitted.Instances[0].GetsLimit = true
 	runCases(t, "memory", map[string]fileCase{
+		"chosen":        {files: eight, plan: server("maxmemory 9663676416b"), want: Warning, seen: "copy on write"},
+		"to be chosen":  {files: eight, plan: omitted, want: OK, seen: "chosen by redfleet"},
 		"half":          {files: eight, plan: server("maxmemory 4gb"), want: OK},
 		"fork":          {files: eight, plan: server("maxmemory 5gb"), want: Warning, seen: "copy on write"},
 		"too much":      {files: eight, plan: server("maxmemory 9gb"), want: Error, seen: "totals 9.0 GiB"},

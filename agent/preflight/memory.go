@@ -25,28 +25,35 @@ func gatherMemory(_ context.Context, in *Input) (int64, error) {
 }
 
 // checkMemory compares maxmemory with total rather than free memory, because the sum includes
-// running instances.
+// running instances. A chosen limit reserves nothing, so it can only cause a warning.
 func checkMemory(in *Input, total int64) Finding {
 	servers := in.Plan.servers()
 	if len(servers) == 0 {
 		return in.unplanned()
 	}
-	var sum int64
+	var sum, chosen int64
 	var parts, unbound []string
 	for _, i := range servers {
 		n := bytesOf(i.Config, "maxmemory")
+		if i.GetsLimit {
+			parts = append(parts, string(i.ID)+" chosen by redfleet")
+			continue
+		}
 		if n == 0 {
 			unbound = append(unbound, string(i.ID))
 			continue
 		}
-		sum += n
+		sum, chosen = sum+n, chosen+i.Config.ChosenMemory()
 		parts = append(parts, fmt.Sprintf("%s %s", i.ID, health.Bytes(n)))
 	}
 	have := fmt.Sprintf("the node has %s", health.Bytes(total))
 	asked := fmt.Sprintf("maxmemory totals %s (%s)", health.Bytes(sum), strings.Join(parts, ", "))
+	if sum == 0 {
+		asked = "maxmemory is chosen by redfleet"
+	}
 	const lower = "lower maxmemory in [group.config], or add memory to the node"
 	switch {
-	case sum > total:
+	case sum-chosen > total:
 		return fail(lower, "%s, %s", asked, have)
 	case len(unbound) > 0:
 		return warn("set maxmemory in [group.config] to less than half of the node's memory",

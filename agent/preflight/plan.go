@@ -35,6 +35,8 @@ type Instance struct {
 	// Ports lists the main port, then the cluster bus port and the additional TLS port if used.
 	Ports  []int
 	Config fleet.Directives
+	// GetsLimit is set if the spec leaves maxmemory to redfleet.
+	GetsLimit bool
 }
 
 // Peer is an instance on another node.
@@ -80,7 +82,7 @@ func (p *Plan) addGroup(g fleet.GroupSpec, node string, addresses map[string]str
 			}
 			i := Instance{ID: fleet.NewInstanceID(part.Kind, g.Name, part.Port), Kind: part.Kind, Group: g.Name, Engine: g.Engine, Version: g.EngineVersion, Ports: ports}
 			if part.Kind == fleet.KindRedis {
-				i.Config = g.Config
+				i.Config, i.GetsLimit = g.Config, !g.Config.SetsMemory()
 			}
 			p.Instances = append(p.Instances, i)
 		}

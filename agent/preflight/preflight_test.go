@@ -70,7 +70,7 @@ func TestPlans(t *testing.T) {
 	got := OfSpec("s", spec, "n1", map[string]string{"n2": "10.0.0.2"})
 	want := Plan{Source: "s", Names: true,
 		Instances: []Instance{
-			{ID: "redis-main-6379", Kind: fleet.KindRedis, Group: "main", Engine: "redis", Ports: []int{6379}},
+			{ID: "redis-main-6379", Kind: fleet.KindRedis, Group: "main", Engine: "redis", Ports: []int{6379}, GetsLimit: true},
 			{ID: "sentinel-main-26379", Kind: fleet.KindSentinel, Group: "main", Engine: "redis", Ports: []int{26379}},
 		},
 		Peers: []Peer{

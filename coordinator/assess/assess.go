@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Group assesses one group. A group that the spec does not name is assessed as
@@ -55,6 +56,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	a.Warnings = append(a.Warnings, v.zoneWarnings()...)
 	a.Warnings = append(a.Warnings, cutoverWarnings(state.Groups[name].Cutover)...)
 	a.Warnings = append(a.Warnings, state.PreferenceWarnings(g)...)
+	a.Warnings = append(a.Warnings, health.MemoryWarnings(state, g)...)
 	if v.master != nil {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}
 	}
@@ -64,6 +66,9 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	}
 	if !v.site.Dormant() { // the active site takes the backups
 		a.Backup = g.Backup.Status(state.Groups[name], state.Now)
+	}
+	if limit := health.MemoryLimit(state, g); limit.Bytes > 0 {
+		a.MaxMemory = &limit
 	}
 	a.Certificates = v.certificates()
 	a.Indispensable = v.indispensableZones()

@@ -18,6 +18,7 @@ func placeGroup(state fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet
 	}
 	rec := fleet.Group{Format: fleet.Format, ID: id, Name: g.Name, Topology: g.Topology, Decision: elect.Placed(state, g, l),
 		Phase: fleet.PhaseStarting, Since: state.Now, CredentialsVersion: 1, Probe: mint(), Fresh: !elect.HasData(state, g), Cluster: l, TLS: g.InitialTLSMode()}
+	rec.MemoryLimit = chooseMemory(state, g, l)
 	p.Create = append(p.Create, rec)
 	p.Events = append(p.Events, fleet.Event{At: state.Now, Group: g.Name, What: fmt.Sprintf("created the cluster layout with %d shards", g.Shards), Why: rec.Decision.Reason})
 	return rec, true

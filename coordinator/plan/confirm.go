@@ -49,7 +49,7 @@ func confirmElection(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *P
 			p.Events = append(p.Events, fleet.Event{At: state.Now, Group: g.Name, Node: d.Node,
 				What: fmt.Sprintf("initial master is %s (%s), not %s (%s)", d.Node, d.Master, rec.Decision.Node, rec.Decision.Master), Why: d.Reason + "; no instance had started"})
 		}
-		next.Fresh = noData(candidates)
+		next.Fresh, next.MemoryLimit = noData(candidates), chooseMemory(state, g, nil)
 	}
 	if reflect.DeepEqual(next, rec) {
 		return rec, false

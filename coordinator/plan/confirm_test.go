@@ -15,7 +15,10 @@ import (
 func polled(t *testing.T) fleet.State {
 	t.Helper()
 	state := assesstest.Fresh(fleet.Sentinel, 3)
-	state = carryOut(state, plan.Next(state, counter()))
+	return recheckDisks(carryOut(state, plan.Next(state, counter())))
+}
+
+func recheckDisks(state fleet.State) fleet.State {
 	for node, r := range state.Reports {
 		r.Report.Epoch, r.Report.FleetID, r.Report.Instances = state.Goals[node].Epoch, state.Control.FleetID, nil
 		for _, g := range state.Goals[node].Instances {

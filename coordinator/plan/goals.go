@@ -19,6 +19,7 @@ func addGroup(goals map[string]*fleet.Goal, state fleet.State, g fleet.GroupSpec
 		Group: g.Name, GroupID: rec.ID, Topology: g.Topology, Engine: g.Engine, Service: g.Service,
 		Assigned: fleet.Running, SecretVersion: rec.CredentialsVersion, Seed: seedOf(state, rec), Servers: []fleet.Member{},
 	}
+	g.Config = g.Config.WithChosenMemory(state.ChosenMemory(rec))
 	base.OnDrift, base.Site = g.OnDrift, state.Site(g.Name)
 	if base.Site == nil && g.Site != nil { // this plan creates the group's record
 		base.Site = g.Site.Begins()

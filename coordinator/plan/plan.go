@@ -193,7 +193,7 @@ func electGroup(state fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology,
 		Decision: d, Phase: fleet.PhaseStarting, Since: state.Now, CredentialsVersion: 1, Probe: mint(),
-		Fresh: noData(candidates), Looking: recheckReason, TLS: g.InitialTLSMode(),
+		Fresh: noData(candidates), Looking: recheckReason, TLS: g.InitialTLSMode(), MemoryLimit: chooseMemory(state, g, nil),
 	}
 	p.Create = append(p.Create, rec)
 	e := fleet.Event{At: state.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}

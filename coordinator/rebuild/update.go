@@ -218,6 +218,7 @@ func settingsRange(servers []fleet.InstanceGoal) (oldest, newest fleet.InstanceG
 // withConfig returns a spec that yields the directives. It keeps its durability if they include what that sets.
 // Synchronous durability is recognized from the directives alone.
 func withConfig(g fleet.GroupSpec, all fleet.Directives) fleet.GroupSpec {
+	all = all.WithoutChosenMemory()
 	if all.Synchronous() {
 		seconds, _ := strconv.Atoi(all.Value("min-replicas-max-lag")) // one less than max_lag; verified below
 		g.Durability, g.MaxLag = fleet.Synchronous, fleet.Duration(time.Duration(seconds+1)*time.Second)

@@ -35,6 +35,8 @@ type Assessment struct {
 	Quorum    *QuorumStatus    `json:"quorum"`
 	// CredentialsVersion is 0 until the group has a password. Each step of a rotation adds 1.
 	CredentialsVersion int `json:"credentials_version"`
+	// MaxMemory is the memory limit of each server. It is omitted if there is none.
+	MaxMemory *MemoryLimit `json:"maxmemory,omitempty"`
 	// Users lists the names of the application users.
 	Users []string `json:"users,omitempty"`
 	// Shards replaces Master and Replicas for a cluster. Indispensable lists the nodes and zones (as `zone a`) whose
@@ -148,6 +150,8 @@ type State struct {
 	Control *Control
 	// Leader is the coordinator that holds the lease: empty if none, nil if unknown.
 	Leader *string
+	// OldLeader is set if the leader is known to have a lower Protocol.
+	OldLeader bool
 	// Highest is the highest committed epoch that the reader has seen, or 0 if unknown. It exceeds
 	// Control's epoch after Consul is restored from an older snapshot.
 	Highest uint64

@@ -59,6 +59,8 @@ type Group struct {
 	Adopted *Adoption `json:"adopted,omitempty"`
 	// Settings is set once `redfleet apply` has changed the directives.
 	Settings *Settings `json:"settings,omitempty"`
+	// MemoryLimit is the maxmemory that applies if the spec has none. Read it with State.ChosenMemory.
+	MemoryLimit int64 `json:"memory_limit,omitempty"`
 	// TLS is the group's stage between plaintext and TLS.
 	TLS TLSMode `json:"tls,omitzero"`
 	// Backups is the leader's last view of the backup store.

@@ -65,9 +65,9 @@ func (d Directives) WithModules(modules []string) Directives {
 }
 
 // WithDirectives returns g with the config and modules of a record. That config includes the directives of any
-// durability level.
+// durability level, but no chosen memory limit.
 func (g GroupSpec) WithDirectives(all Directives) GroupSpec {
-	g.Config, g.Modules, g.Durability, g.MaxLag = all.WithModules(nil), all.Modules(), Fast, 0
+	g.Config, g.Modules, g.Durability, g.MaxLag = all.WithModules(nil).WithoutChosenMemory(), all.Modules(), Fast, 0
 	return g
 }
 

@@ -146,6 +146,8 @@ type Operation struct {
 	Resync Resync `json:"resync,omitzero"`
 	// Cutover is set for an OperationCutover.
 	Cutover Cutover `json:"cutover,omitzero"`
+	// MemoryLimit makes an OperationSettings raise the group's chosen memory limit, for a restore or an import.
+	MemoryLimit int64 `json:"memory_limit,omitempty"`
 	// Certify holds the parameters of a certificate change.
 	Certify Certify `json:"certify,omitzero"`
 	// Rotation holds the parameters of a rotation.

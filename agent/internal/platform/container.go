@@ -37,29 +37,25 @@ func (containerPlatform) DownloadEngine(_ context.Context, e fleet.EngineSpec, _
 
 // Size returns the limits of the cgroup (v2 or v1) where they are below the host's capacity.
 func (p containerPlatform) Size() (cores int, memory int64) {
-	cores, memory = p.host.Size()
+	cores, _ = p.host.Size()
 	// A container sees the host's tree of v2 if it shares the cgroup namespace, but only its own cgroup of v1.
-	for _, dir := range kernel.Cgroups(p.root, os.Getpid()) {
-		for _, file := range []string{"/memory.max", "/memory/memory.limit_in_bytes"} {
-			if limit, _ := p.numbers(dir + file); limit > 0 {
-				memory = min(memory, limit)
-			}
-		}
-		quota, period := p.numbers(dir + "/cpu.max")
+	cgroups := kernel.Cgroups(p.root, os.Getpid())
+	for _, dir := range cgroups {
+		quota, period := numbers(p.root, dir+"/cpu.max")
 		if period == 0 {
-			quota, _ = p.numbers(dir + "/cpu/cpu.cfs_quota_us")
-			period, _ = p.numbers(dir + "/cpu/cpu.cfs_period_us")
+			quota, _ = numbers(p.root, dir+"/cpu/cpu.cfs_quota_us")
+			period, _ = numbers(p.root, dir+"/cpu/cpu.cfs_period_us")
 		}
 		if quota > 0 && period > 0 {
 			cores = min(cores, int((quota+period-1)/period))
 		}
 	}
-	return cores, memory
+	return cores, memoryWithin(p.root, cgroups...)
 }
 
 // numbers returns the first two numbers in a cgroup file. They are 0 if the file is missing or says "max".
-func (p containerPlatform) numbers(file string) (first, second int64) {
-	text, _ := fs.ReadFile(p.root, file)
+func numbers(root fs.FS, file string) (first, second int64) {
+	text, _ := fs.ReadFile(root, file)
 	_, _ = fmt.Sscan(string(text), &first, &second)
 	return first, second
 }

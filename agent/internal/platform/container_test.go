@@ -3,13 +3,16 @@ package platform
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"testing"
 	"testing/fstest"
+
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 func TestContainerSize(t *testing.T) {
 	t.Parallel()
-	allCores, allMemory := host{}.Size()
+	allCores, allMemory := runtime.NumCPU(), osdep.TotalMemory()
 	const memoryV1, quotaV1, periodV1 = "memory/memory.limit_in_bytes", "cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"
 	for name, tt := range map[string]struct {
 		files  map[string]string

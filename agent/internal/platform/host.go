@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"runtime"
 	"strings"
@@ -16,8 +17,22 @@ import (
 // host implements the part of Platform that is common to nodes that have a whole machine.
 type host struct{}
 
+// Size returns the machine's capacity. A machine that is itself a container has its memory limit in the top cgroup.
 func (host) Size() (cores int, memory int64) {
-	return runtime.NumCPU(), osdep.TotalMemory()
+	return runtime.NumCPU(), memoryWithin(os.DirFS("/"), "sys/fs/cgroup")
+}
+
+// memoryWithin returns the host's memory, or the lowest limit of the given cgroups (v2 or v1) in root.
+func memoryWithin(root fs.FS, cgroups ...string) int64 {
+	memory := osdep.TotalMemory()
+	for _, dir := range cgroups {
+		for _, file := range []string{"/memory.max", "/memory/memory.limit_in_bytes"} {
+			if limit, _ := numbers(root, dir+file); limit > 0 {
+				memory = min(memory, limit)
+			}
+		}
+	}
+	return memory
 }
 
 func (host) MachineID() string {

@@ -51,8 +51,8 @@ func withNewDirectives(state fleet.State, op fleet.Operation, name string) fleet
 	spec = fleet.Spec{Groups: []fleet.GroupSpec{spec}}.WithDefaults().Groups[0]
 	rolling := &fleet.Rolling{Again: op.Rollout.Again, AtOnce: true, Since: state.Now,
 		Modules: was.changesModules(spec.Modules)}
-	rec := was.rec.WithNodeTimeout(spec)
-	rec.Settings = &fleet.Settings{Change: plan.NextSettings(state, rec), Request: op.ID, Config: spec.WithDurability(), Rolling: rolling}
+	rec := plan.NewSettings(state, was.rec.WithNodeTimeout(spec), spec, op)
+	rec.Settings.Rolling = rolling
 	for _, c := range assess.Group(state, name).Checks {
 		if !c.OK {
 			rolling.Failed = append(rolling.Failed, c.Name)

@@ -56,8 +56,9 @@ func (v view) capacity(want fleet.GroupSpec, node string, has int) int {
 	return min(max(cores, has, 1), fleet.MaxInstancesPerNode)
 }
 
+// maxmemory returns the memory that a server reserves. A chosen limit reserves none.
 func maxmemory(config fleet.Directives) int64 {
-	size, _ := redisconf.Size(config.Value("maxmemory")) // 0 if unset
+	size, _ := redisconf.Size(config.WithoutChosenMemory().Value("maxmemory")) // 0 if unset
 	return size
 }
 

@@ -76,14 +76,13 @@ func beginChange(state fleet.State, op fleet.Operation, groups []string) (operat
 	for _, name := range groups {
 		g, _ := spec.Group(name)
 		rec := state.Groups[name].WithNodeTimeout(g)
-		next := g.WithDurability()
 		deployed := plan.DeployedSpec(state, g, rec)
-		was := deployed.Config
+		was := deployed.Config.WithChosenMemory(state.ChosenMemory(rec))
 		if g.OnReplicaError != "" && deployed.OnReplicaError == "" && deployed.Topology == fleet.Sentinel {
 			rec.Members = withOnReplicaError(rec.Members, deployed, g.OnReplicaError)
 		}
-		rec.Settings = &fleet.Settings{Change: plan.NextSettings(state, rec), Request: op.ID, Config: next,
-			MasterFirst: redisconf.LessMemory(was.Value("maxmemory"), next.Value("maxmemory"))}
+		rec = plan.NewSettings(state, rec, g, op)
+		rec.Settings.MasterFirst = redisconf.LessMemory(was.Value("maxmemory"), rec.Settings.Config.Value("maxmemory"))
 		s.Groups = append(s.Groups, rec)
 		s.Events = append(s.Events, operation.Event(state, name, op, "applying new settings to group "+name, "requested by an operator: operation "+op.ID))
 	}

@@ -107,6 +107,7 @@ func (r *rig) await(addr fleet.Addr, text string, command ...any) {
 // skip makes replicas refuse the write of skippedKey, and waits until that is reported.
 func (r *rig) skip(replicas ...fleet.Addr) {
 	r.t.Helper()
+	usual := r.State().Groups["main"].MemoryLimit
 	for _, addr := range replicas {
 		r.await(addr, "{b}first", "KEYS", "*")
 		r.do(addr, "CONFIG", "SET", "replica-ignore-maxmemory", "no")
@@ -115,7 +116,7 @@ func (r *rig) skip(replicas ...fleet.Addr) {
 	r.do(r.master, "SET", skippedKey, 1)
 	for _, addr := range replicas {
 		r.await(addr, "unexpected_error_replies:1", "INFO", "stats")
-		r.do(addr, "CONFIG", "SET", "maxmemory", 0)
+		r.do(addr, "CONFIG", "SET", "maxmemory", usual)
 		r.do(addr, "CONFIG", "SET", "replica-ignore-maxmemory", "yes")
 		r.awaitOutput("verify", "has skipped a write that it could not run")
 		r.await(addr, "slave_priority:0", "INFO", "replication")

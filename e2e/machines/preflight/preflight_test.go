@@ -65,7 +65,7 @@ func testBefore(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	} {
 		p.Expect(t, name, preflight.OK, found)
 	}
-	p.Expect(t, "memory", preflight.Warning, "no maxmemory")
+	p.Expect(t, "memory", preflight.OK, "chosen by redfleet")
 	for _, name := range []string{"rights", "clock", "names", "needrestart"} {
 		p.Expect(t, name, preflight.NotApplicable, "")
 	}

@@ -33,14 +33,18 @@ func versionAt(path string) string {
 func (p *Process) Version() string { return versionAt(p.prog.Path) }
 
 // asWritten accepts every directive and only unquotes it, so values must already be in the engine's
-// canonical form.
+// canonical form. The exception is maxmemory, which the coordinator chooses.
 func asWritten(config fleet.Directives) engine.Verdict {
 	v := engine.Verdict{Settings: map[string]engine.Setting{}}
 	for name, values := range config {
 		if words, err := fleet.SplitArgs(strings.Join(values, " ")); err == nil {
 			values = words
 		}
-		v.Settings[name] = engine.Setting{Name: name, Value: strings.Join(values, " "), Live: true}
+		value := strings.Join(values, " ")
+		if name == "maxmemory" {
+			value = normal(value)
+		}
+		v.Settings[name] = engine.Setting{Name: name, Value: value, Live: true}
 	}
 	return v
 }

@@ -42,7 +42,7 @@ func CannotRestart(state fleet.State, g fleet.GroupSpec) string {
 	node, rep := unmovedServer(state, g, func(i fleet.InstanceReport) bool { return why != "" || !i.Movable })
 	switch {
 	case rep == nil:
-		return why
+		return cmp.Or(why, CannotKeepMemory(state, g))
 	case why != "":
 		return why + "; to move the adopted instances without a switchover, which interrupts clients, restart their units one at a " +
 			"time, such as " + rep.Under + " on " + node

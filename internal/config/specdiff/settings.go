@@ -101,6 +101,7 @@ func onlySettings(old, next fleet.GroupSpec) bool {
 func (p *Plan) ValidateSettings(ctx context.Context, state fleet.State, validator Validator, usual EngineDefaults) {
 	for i := range p.Set {
 		s := &p.Set[i]
+		s.withChosenMemory(state)
 		s.was, s.Upgrade = redisconf.WithoutAliases(s.was), upgradeOf(state, s.Group)
 	}
 	parts, results := state.Parts(), validateSets(ctx, validator, p.Set)
@@ -129,12 +130,12 @@ func (p *Plan) ValidateSettings(ctx context.Context, state fleet.State, validato
 		if s.Rolls {
 			refused = slices.Concat(refused, s.cannotRoll(state, own), s.cannotUpgrade(state))
 		}
-		switch {
-		case len(refused) > 0:
-			p.refuse(s.Group.Name, strings.Join(refused, "; "))
-			continue
-		case len(s.Changes) == 0 && !s.Rolls && !slices.Contains(p.Again, s.Group.Name):
+		switch why := cmp.Or(strings.Join(refused, "; "), whyTooLarge(state, s.was, s.Group), CannotKeepMemory(own, s.Group)); {
+		case len(refused) == 0 && len(s.Changes) == 0 && !s.Rolls && !slices.Contains(p.Again, s.Group.Name):
 			p.Keep = append(p.Keep, s.Group)
+			continue
+		case why != "":
+			p.refuse(s.Group.Name, why)
 			continue
 		}
 		s.Evicts = cmp.Or(evicts(own, s.Group.Name, valueOf(verdicts[0], "maxmemory"), valueOf(verdicts[1], "maxmemory")),
@@ -142,6 +143,7 @@ func (p *Plan) ValidateSettings(ctx context.Context, state fleet.State, validato
 		p.validated = append(p.validated, s)
 	}
 	p.Set, p.validated = p.validated, nil
+	p.refuseNewBeyondMemory(state)
 }
 
 // validation holds the verdicts on a group's directives before and after a change.

@@ -186,7 +186,11 @@ func (a *attempt) begin(ctx context.Context) error {
 	if err := a.mayClear(ctx); err != nil {
 		return err
 	}
+	a.to.SetChosenLimit(a.To.ChosenLimit)
 	streams, err := keycopy.CheckLive(ctx, a.from, a.to)
+	if err == nil {
+		err = a.to.RaiseLimit(ctx)
+	}
 	if err != nil {
 		return err
 	}

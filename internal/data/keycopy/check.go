@@ -116,7 +116,7 @@ func checkMemory(ctx context.Context, from, to *Side) error {
 	if err != nil {
 		return err
 	}
-	if to.CheckCapacity(ctx, slices.Repeat([]int64{total}, len(to.shards))) == nil {
+	if to.CheckCapacity(ctx, slices.Repeat([]int64{total}, len(to.shards))) == nil && to.raiseTo == 0 {
 		return nil // it fits however the keys are distributed
 	}
 	shares, err := Shares(ctx, from, to)
@@ -144,14 +144,17 @@ func (i info) dataBytes() int64 {
 
 // checkFreeMemory fails if a master has less free memory than it needs plus 5%. The margin covers
 // differences in memory use between servers.
-func checkFreeMemory(rooms []Capacity, needs []int64) error {
-	for i, capacity := range rooms {
+func (s *Side) checkFreeMemory(needs []int64) error {
+	s.raiseTo = 0
+	for i, capacity := range s.Capacities() {
 		need := needs[i] + needs[i]/20
-		if need <= capacity.Bytes {
+		if need <= capacity.Bytes || s.mayRaise(s.shards[i].began, need-capacity.Bytes) {
 			continue
 		}
 		limit, advice := "host memory", "use larger nodes or more shards"
-		if capacity.Limited {
+		if s.chosen != nil { // it could be raised to the node's memory
+			capacity.Bytes += s.chosen.Most - s.shards[i].began.number("maxmemory")
+		} else if capacity.Limited {
 			limit = "maxmemory"
 			advice = "raise it in the spec, even for a cache, where you can lower it again afterwards"
 		}

@@ -162,5 +162,5 @@ func (s *Side) CheckCapacity(ctx context.Context, needs []int64) error {
 	if needs = slices.Clone(needs); c.payload > batchBytes { // its server buffers it twice
 		needs[slices.Index(s.shards, s.shardOf(c.key.Name))] += c.payload
 	}
-	return errors.Join(checkFreeMemory(s.Capacities(), needs), c.result())
+	return errors.Join(s.checkFreeMemory(needs), c.result())
 }

@@ -174,7 +174,8 @@ func (v *Survey) CheckMemory(ctx context.Context, to *Side) (written int64, _ er
 		backlog := min(g.written, max(now.number("repl_backlog_size")-now.number("repl_backlog_histlen"), 0))
 		keys := now.count()
 		tables := tableGrowth(keys.Keys, g.keys) + tableGrowth(keys.Expiring, g.keys)
-		if err := sh.checkHeadroom(now, g.bytes+buffers+backlog+tables); err != nil {
+		need := g.bytes + buffers + backlog + tables
+		if err := sh.checkHeadroom(now, need); err != nil && !to.mayRaise(now, now.counted()+need-now.number("maxmemory")) {
 			return 0, errors.Join(err, sizes.result())
 		}
 		written += g.written
@@ -191,13 +192,16 @@ func tableGrowth(keys, more int64) int64 {
 	return 0
 }
 
+// counted returns the memory that counts against maxmemory.
+func (i info) counted() int64 { return i.number("used_memory") - i.number("mem_not_counted_for_evict") }
+
 // checkHeadroom fails if the master cannot take need more bytes alongside its data.
 func (sh *shard) checkHeadroom(now info, need int64) error {
 	limit, name, advice := now.number("maxmemory"), "maxmemory", "raise maxmemory in the spec"
 	if limit == 0 {
 		limit, name, advice = now.number("total_system_memory"), "host's memory", "delete other keys"
 	}
-	free := max(limit-now.number("used_memory")+now.number("mem_not_counted_for_evict"), 0)
+	free := max(limit-now.counted(), 0)
 	if need <= free {
 		return nil
 	}

@@ -95,6 +95,9 @@ type Side struct {
 	snapshot *Snapshot
 	// selection is set by Select.
 	selection Selection
+	// chosen is set by SetChosenLimit. raiseTo is the limit that the last memory check relied on, or 0.
+	chosen  *shards.ChosenLimit
+	raiseTo int64
 }
 
 type shard struct {

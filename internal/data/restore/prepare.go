@@ -185,6 +185,7 @@ func (r *Restore) open(ctx context.Context) (err error) {
 			return err
 		}
 		r.target.SetDownAfter(r.o.DownAfter)
+		r.target.SetChosenLimit(r.servers.ChosenLimit)
 		if err := r.target.Claim(ctx, r.id); err != nil {
 			return err
 		}

@@ -55,6 +55,11 @@ func (r *Restore) awaitReplicas(ctx context.Context, done *Result) error {
 // keeps the keys that clients create meanwhile. An interrupted run leaves a marker in the group; run it
 // again to finish. With Options.Match, overwrite has no effect.
 func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
+	if r.target != nil { // a failed run has closed it
+		if err := r.target.RaiseLimit(ctx); err != nil {
+			return done, err
+		}
+	}
 	if r.o.Match != "" {
 		return r.runMatching(ctx)
 	}

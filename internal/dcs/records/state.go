@@ -116,7 +116,7 @@ func (ca *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fle
 			if e.Session != "" {
 				leader = string(e.Value)
 			}
-			state.Leader = &leader
+			state.Leader, state.OldLeader = &leader, isOlderLeader(e, fleet.Protocol)
 		case strings.HasPrefix(e.Key, keys.Groups()):
 			if g, err := ca.groups.read(e); err == nil {
 				state.Groups[g.Name] = g

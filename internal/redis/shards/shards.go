@@ -31,6 +31,14 @@ type Servers struct {
 	Cluster  bool
 	// Own indicates whether the group has dedicated ACL users for redfleet.
 	Own fleet.OwnUsers
+	// ChosenLimit is set if a copy into the group may raise its maxmemory.
+	ChosenLimit *ChosenLimit
+}
+
+// ChosenLimit is a maxmemory that redfleet chose, and that can be raised up to Most bytes.
+type ChosenLimit struct {
+	Most  int64
+	Raise func(ctx context.Context, limit int64) error
 }
 
 // String returns the addresses and omits the password.

@@ -151,6 +151,7 @@ func details(w io.Writer, a fleet.Assessment, s Style) error {
 	if a.Backup != nil {
 		lines += "\n  " + strings.ReplaceAll(backupStatus(*a.Backup, s), "\n", "\n  ")
 	}
+	lines += memoryLimit(a.MaxMemory, s)
 	if _, err := fmt.Fprintln(w, lines); err != nil || len(a.Proxies) == 0 {
 		return err
 	}
