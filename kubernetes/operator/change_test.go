@@ -23,6 +23,19 @@ func TestApplyWarnings(t *testing.T) {
 	}
 }
 
+// The pods must get a higher memory limit before the fleet accepts a maxmemory that needs it.
+func TestRefusalOfSmallPodsIsRecognized(t *testing.T) {
+	state := assesstest.Healthy(fleet.Sentinel, 3)
+	assesstest.Edit(state, "n2", func(r *fleet.ReportRecord) { r.Report.Memory = 512 << 20 })
+	g := state.Spec.Spec.Groups[0]
+	for maxmemory, want := range map[string]bool{"256mb": false, "2gb": true} {
+		g.Config = fleet.Directives{"maxmemory": {maxmemory}}
+		if got, _ := errors.AsType[unsupportedError](classifyRefusal(state, g, errors.New("refused"))); got.tooSmall != want {
+			t.Errorf("%s: got tooSmall=%t", maxmemory, got.tooSmall)
+		}
+	}
+}
+
 func TestRefusalsOfOldPodsAreRecognized(t *testing.T) {
 	refused := errors.New("refused")
 	problem := func(text string) error { return &admin.InvalidSpecError{Problems: []string{"resource:3: " + text}} }

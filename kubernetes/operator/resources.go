@@ -63,11 +63,19 @@ func (p *pass) deriveMaxmemory(ctx context.Context) error {
 		want, has := p.memoryLimits(ctx)
 		applied := p.appliedMaxmemory()
 		p.g.maxmemory = nextMaxmemory(want, has, applied)
+		if node := p.smallestMember(); node > 0 && p.g.maxmemory > max(applied, node) { // the limit exceeds a Kubernetes node
+			p.g.maxmemory = max(applied, maxmemoryFor(node))
+		}
 		if applied > 0 && p.rolling() && (want == 0 || applied < p.g.maxmemory) {
 			p.g.maxmemory = applied // a new spec would start the rollout again
 		}
 	}
 	return err
+}
+
+// smallestMember returns the least memory that a member reports, or 0.
+func (p *pass) smallestMember() int64 {
+	return p.state.SmallestNode(fleet.GroupSpec{Nodes: p.members}, nil).Bytes
 }
 
 // nextMaxmemory returns the maxmemory while the pods' limit changes from has to want. The old limit only delays a rise,
@@ -138,7 +146,8 @@ func (p *pass) checkResources(ctx context.Context) metav1.Condition {
 			return c
 		}
 	}
-	c.Reason, c.Message = p.g.checkMaxmemory(cmp.Or(p.memoryLimits(ctx))) // a LimitRange can add a limit
+	chosen := p.state.ChosenMemory(p.state.Groups[p.g.Name])
+	c.Reason, c.Message = p.g.checkMaxmemory(cmp.Or(p.memoryLimits(ctx)), chosen) // a LimitRange can add a limit
 	if p.refusedClaim != nil {
 		c.Reason, c.Message = "VolumeNotExpanded", "spec.storage.size: "+p.refusedClaim.Error()
 	}
@@ -150,9 +159,13 @@ func (p *pass) checkResources(ctx context.Context) metav1.Condition {
 	return c
 }
 
-// checkMaxmemory returns the reason and the message of a warning, if any.
-func (g group) checkMaxmemory(limit int64) (reason, message string) {
+// checkMaxmemory returns the reason and the message of a warning, if any. chosen is the coordinator's limit for a
+// group that has neither maxmemory nor a memory limit.
+func (g group) checkMaxmemory(limit, chosen int64) (reason, message string) {
 	maxmemory := g.wantedMaxmemory()
+	if _, given := g.directive("maxmemory"); !given {
+		maxmemory = cmp.Or(maxmemory, chosen)
+	}
 	aof, _ := g.directive("appendonly")
 	save, hasSave := g.directive("save")
 	persistent := aof != "no" || !hasSave || save != ""
@@ -167,7 +180,7 @@ func (g group) checkMaxmemory(limit int64) (reason, message string) {
 	case g.Spec.Storage.Ephemeral:
 	case maxmemory > volume.Value() || persistent && maxmemory > volume.Value()/2:
 		return "MaxmemoryAboveVolume", fmt.Sprintf("maxmemory is %s, and a volume of %s cannot hold that data while its files are rewritten; "+
-			"raise spec.storage.size to %s", size(maxmemory), volume, size(2*maxmemory))
+			"raise spec.storage.size to %s, or set a lower spec.config.maxmemory", size(maxmemory), volume, size(2*maxmemory))
 	}
 	return "", ""
 }

@@ -29,13 +29,21 @@ func TestCheckMaxmemory(t *testing.T) {
 		"config: {maxmemory: 900mb, appendonly: no, save: ''}":             "",
 	} {
 		g := parse(t, spec)
-		if got, message := g.checkMaxmemory(g.memoryLimit()); got != want {
+		if got, message := g.checkMaxmemory(g.memoryLimit(), 0); got != want {
 			t.Errorf("%s: got %q (%s), want %q", spec, got, message, want)
 		}
 	}
 	for limit, want := range map[int64]int64{0: 0, 64: 16, 128: 64, 160: 96, 1000: 600} {
 		if got := maxmemoryFor(limit<<20) >> 20; got != want {
 			t.Errorf("a limit of %d MiB gives %d, want %d", limit, got, want)
+		}
+	}
+}
+
+func TestChosenMaxmemoryIsChecked(t *testing.T) {
+	for spec, want := range map[string]string{"": "", "config: {maxmemory: 0}": "NoMaxmemory"} {
+		if got, message := parse(t, spec).checkMaxmemory(0, 256<<20); got != want {
+			t.Errorf("%q: got %q (%s), want %q", spec, got, message, want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
@@ -41,15 +42,15 @@ func (p *pass) configureRollout(ctx context.Context, o *admin.RolloutOptions) {
 	}
 }
 
-// unsupportedError is the refusal of a spec that needs a newer agent, or else a newer engine.
+// unsupportedError is the refusal of a spec that needs more memory, a newer agent, or else a newer engine.
 type unsupportedError struct {
 	error
-	oldAgent bool
+	oldAgent, tooSmall bool
 }
 
 func (e unsupportedError) Unwrap() error { return e.error }
 
-// classifyRefusal returns the error of applying g, as an unsupportedError if the members are too old for g.
+// classifyRefusal returns the error of applying g, as an unsupportedError if the members are too old or too small for g.
 func classifyRefusal(state fleet.State, g fleet.GroupSpec, err error) error {
 	if spec, is := errors.AsType[*admin.InvalidSpecError](err); is {
 		err = invalidSpec(spec.Problems)
@@ -66,8 +67,8 @@ func classifyRefusal(state fleet.State, g fleet.GroupSpec, err error) error {
 		report.Engines, report.OtherEngines = nil, nil // leaves the reasons that concern the agent
 		oldAgent = oldAgent || rec.CannotJoin(g, report) != ""
 	}
-	if err != nil && (oldAgent || oldEngine) {
-		return unsupportedError{err, oldAgent}
+	if tooSmall := specdiff.ExceedsMemory(state, g); err != nil && (oldAgent || oldEngine || tooSmall) {
+		return unsupportedError{err, oldAgent, tooSmall}
 	}
 	return err
 }
@@ -80,5 +81,6 @@ func (p *pass) newPodsMayAccept(ctx context.Context, refusal error) bool {
 		return !slices.ContainsFunc(pod.Spec.Containers, hasImage)
 	})
 	unsupported, is := errors.AsType[unsupportedError](refusal)
-	return is && p.serving() && !p.lowersMemoryLimit(ctx) && (unsupported.oldAgent || newImage)
+	moreMemory := unsupported.tooSmall && (p.raisesMemoryLimit(ctx) || p.rolling())
+	return is && p.serving() && !p.lowersMemoryLimit(ctx) && (unsupported.oldAgent || newImage || moreMemory)
 }
