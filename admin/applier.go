@@ -180,6 +180,9 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 		return p, err
 	}
 	p.RefuseSynchronous(now, next, a.lacksProxy)
+	for _, text := range p.MemoryWarnings(now, next) {
+		a.s.progressf("warning: %s", text)
+	}
 	for _, scale := range p.Scale {
 		if scale.Does.Slots > 0 {
 			for _, text := range a.s.indexWarnings(ctx, now, scale.Group) {
