@@ -2,10 +2,8 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
@@ -153,11 +151,7 @@ func (w *lossWatch) probeKernel(ctx context.Context, alive func()) {
 	for ok := true; ok; ok = ctxtime.Sleep(ctx, evidence.RetryInterval) == nil {
 		for _, m := range targets {
 			all.Go(func() {
-				conn, err := w.a.outside.Network.DialContext(ctx, "tcp", m.Addr.String())
-				if err == nil {
-					_ = conn.Close()
-				}
-				if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+				if kernelResponds(ctx, w.a.outside.Network, m.Addr) {
 					alive()
 				}
 			})

@@ -20,6 +20,9 @@ type instanceState struct {
 	lastMaster fleet.Addr
 	// masterTerm is set while the server was last seen as a master.
 	masterTerm *masterTerm
+	// pause is set for a master that can be replaced, and isolation while the other nodes must confirm it.
+	pause     *writePause
+	isolation *isolationWatch
 	// loss is set while the instance takes part in detecting a lost node.
 	loss *lossWatch
 	// tracker is set while the instance's position is recorded, or that of its group's servers remembered.

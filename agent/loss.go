@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -21,6 +22,8 @@ type lossWatch struct {
 	a         *agent
 	witnesses evidence.Witnesses
 	stop      context.CancelFunc
+	// pause is that of the local master, or nil for a deputy.
+	pause *writePause
 	// agentExits distinguishes the agent's exit from stop.
 	agentExits func() bool
 	// access is replaced by the main loop, as passwords and TLS change.
@@ -34,13 +37,24 @@ type groupAccess struct {
 	password secret.Password
 }
 
-func (w *lossWatch) sentinel(addr fleet.Addr) *redis.SentinelClient {
-	c := w.access.Load()
+func (a *agent) accessTo(g fleet.InstanceGoal) *groupAccess {
+	return &groupAccess{g: g, via: a.observer.Via(g), password: a.secrets.Of(g).Shown}
+}
+
+// login returns a text that changes when open connections must be replaced.
+func (c *groupAccess) login() string {
+	return fmt.Sprint(c.g.Addr, c.g.TLS, c.g.SecretVersion, c.g.Monitor.Open, c.via.As, c.via.Admin, c.password.Reveal())
+}
+
+func (c *groupAccess) sentinel(addr fleet.Addr) *redis.SentinelClient {
 	return c.via.Sentinel(addr, c.g.SentinelPassword(c.password.Reveal()))
 }
 
-// watchForLoss starts, updates and stops the instances' loss watches.
+func (w *lossWatch) sentinel(addr fleet.Addr) *redis.SentinelClient { return w.access.Load().sentinel(addr) }
+
+// watchForLoss starts, updates and stops the instances' loss watches, and the write pauses that they use.
 func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
+	a.guardMasters(ctx, seen)
 	for _, id := range slices.Sorted(maps.Keys(a.instances)) {
 		in := a.instances[id]
 		g, _ := a.instanceGoal(id)
@@ -52,14 +66,14 @@ func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]obse
 		if !wanted {
 			continue
 		}
-		access := &groupAccess{g: g, via: a.observer.Via(g), password: a.secrets.Of(g).Shown}
+		access := a.accessTo(g)
 		if in.loss != nil {
 			in.loss.access.Store(access)
 			continue
 		}
 		agentExits := func() bool { return ctx.Err() != nil }
 		ctx, stop := context.WithCancel(ctx)
-		w := &lossWatch{a: a, witnesses: witnesses, stop: stop, agentExits: agentExits}
+		w := &lossWatch{a: a, witnesses: witnesses, stop: stop, pause: in.pause, agentExits: agentExits}
 		w.access.Store(access)
 		in.loss = w
 		if g.Kind == fleet.KindRedis {
@@ -75,7 +89,7 @@ func (a *agent) lossWitnesses(g *fleet.InstanceGoal, in *instanceState, s observ
 	var master fleet.Addr
 	switch {
 	case s.Unmoved, !a.owner(g.ID).Allows(roles.LostNode):
-	case g.Kind == fleet.KindRedis && in.masterTerm != nil:
+	case g.Kind == fleet.KindRedis && in.pause != nil:
 		return evidence.WitnessesOf(g, g.Addr)
 	case s.Sentinel != nil:
 		master = s.Sentinel.Report.Master

@@ -98,6 +98,9 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, plan conver
 		if r.Reason == "" && planned.code == fleet.CodeAwaitsReplacement {
 			r.Code = planned.code
 		}
+		if in.isolated() {
+			r.Code = fence.CodeIsolated
+		}
 	}
 	a.progress.AddTo(&r, s)
 	switch {

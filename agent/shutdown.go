@@ -22,7 +22,7 @@ import (
 // and may then save its data. A replica can take over meanwhile, but the master may also resume,
 // after SHUTDOWN ABORT or a failed save.
 
-// LabelHold labels pausing writes on a master that is shutting down, or whose lease has lapsed.
+// LabelHold labels pausing writes on a master that is shutting down, or that may have been replaced.
 const LabelHold effect.Label = "agent: hold the writes of a master that is ending"
 
 // masterIsBack reports whether the master may accept writes again, because it restarted or aborted its

@@ -25,6 +25,8 @@ type Override struct {
 	// is already running as a replica, and is promoted instead of started.
 	Discards string
 	Running  bool
+	// Paused is set if the server is a cut-off master, which accepts writes again instead of being started.
+	Paused bool
 
 	via      redis.Network
 	password secret.Password
@@ -60,6 +62,10 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 		if err := n.planContinuation(observer, in, &plan); err != nil || plan.Running {
 			return plan, err
 		}
+	}
+	if rule == fence.RuleNoMajority && in.Unit.State == fleet.UnitActive && in.Memory.Isolation == converge.IsolationPaused {
+		plan.Paused, plan.Start.Reason = true, "an operator chose to accept writes without confirmation by the other nodes"
+		return plan, nil
 	}
 	if in.PortOwner != "" {
 		return Override{}, fmt.Errorf("%s is running, or its port is in use (%s); nothing was changed", id, in.PortOwner)
@@ -132,13 +138,34 @@ func (o Override) promoted(ctx context.Context) bool {
 	return role.Role == fleet.RoleMaster
 }
 
+// startsAlone reports whether the server starts as master without a majority, in which case it must not be paused.
+func (o Override) startsAlone() bool {
+	return o.rule == fence.RuleNoMajority && !o.Paused && o.Instance.Kind == fleet.KindRedis && o.Start.Follow == fleet.Addr{}
+}
+
+// done reports whether the override has taken effect.
+func (o Override) done(ctx context.Context, before, now converge.Memory) bool {
+	switch {
+	case o.Paused:
+		return now.Isolation != converge.IsolationPaused
+	case o.Running:
+		return o.promoted(ctx)
+	}
+	return now.Tries != before.Tries
+}
+
 // Apply lets the agent or the boot fence start the instance once, and waits for that start. They
 // reevaluate the rules with fresh observations. The override is removed when Apply returns.
 func (o Override) Apply(ctx context.Context) (err error) {
 	id := o.Instance.ID
 	set := func(override converge.Override) (stored converge.Memory, _ error) {
 		err := o.effects.Do(context.WithoutCancel(ctx), labelOverride, func(context.Context) (err error) {
-			stored, err = state.UpdateInstance(o.store, id, func(m *converge.Memory) { m.Override = override })
+			stored, err = state.UpdateInstance(o.store, id, func(m *converge.Memory) {
+				m.Override = override
+				if override.Rule != "" && o.startsAlone() {
+					m.Isolation = converge.IsolationOverridden
+				}
+			})
 			return err
 		})
 		return stored, err
@@ -154,14 +181,14 @@ func (o Override) Apply(ctx context.Context) (err error) {
 	expired := time.After(converge.OverrideFor)
 	for {
 		var now converge.Memory
-		if _, err := o.store.Instance(id, &now); err != nil || o.Running && o.promoted(ctx) || !o.Running && now.Tries != before.Tries {
+		if _, err := o.store.Instance(id, &now); err != nil || o.done(ctx, before, now) {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-expired:
-			return &Held{Instance: id, Rule: notReady, Reason: fmt.Sprintf("it has not started or been promoted within %s, and the override has expired; "+
+			return &Held{Instance: id, Rule: notReady, Reason: fmt.Sprintf("nothing has changed within %s, and the override has expired; "+
 				"check that redfleet-agent is running this release, and see the instance's journal for the rule that blocks it", converge.OverrideFor)}
 		case <-time.After(pollInterval):
 		}

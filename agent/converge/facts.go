@@ -197,7 +197,18 @@ type Memory struct {
 	ClosureID string             `json:"closure_id,omitempty"`
 	// Override is set while redfleet fence --force waits for the start.
 	Override Override `json:"override,omitzero"`
+	// Isolation is set while the server is a master that the other nodes do not confirm.
+	Isolation Isolation `json:"isolation,omitempty"`
 }
+
+// Isolation is the state of a master that is cut off from its group.
+type Isolation string
+
+// The states of a cut-off master. Its writes are paused, unless an operator has overridden the rule no-majority.
+const (
+	IsolationPaused     Isolation = "paused"
+	IsolationOverridden Isolation = "overridden"
+)
 
 // Tuned is a temporary change to a setting, which may have been interrupted.
 type Tuned struct {

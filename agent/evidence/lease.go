@@ -36,7 +36,8 @@ const (
 	Held
 	// Lapsed means that writes must be paused.
 	Lapsed
-	// Abandoned means that the pause has reached its limit. The agent starts over with a new lease.
+	// Abandoned means that no deputy can act any more. Isolation alone then decides whether writes stay paused, and the
+	// agent starts over with a new lease.
 	Abandoned
 )
 
@@ -44,12 +45,12 @@ const (
 // that enough witnesses confirmed (docs/internals/failover.md, "A lost node"). A witness that is still completing the
 // previous failover counts as silent.
 //
-// Without a lease, writes are paused. The pause ends:
+// Without a lease, writes are paused. Unless the master is isolated, which has no time limit, the pause ends:
 //   - at the demotion;
 //   - with a new lease, once the deputy's sentinel shows no failover 0.3 s later (the deadline for a request), or no
 //     witness does after 1.5 s;
-//   - after down-after plus 5 s, or 15 s if a witness shows a failover. Sentinel's own failover would lose later
-//     writes too.
+//   - after down-after plus 5 s, or 15 s if a witness shows a failover. The master's replicas then confirm it, or its
+//     group has chosen to continue in isolation.
 type Lease struct {
 	monitor fleet.Monitor
 	needed  int
@@ -109,7 +110,7 @@ func (l *Lease) State(now time.Time) LeaseState {
 		l.state, l.pausedAt = Lapsed, now
 	case l.state == Lapsed && valid && l.noFailover(now):
 		l.state = Held
-	case l.state == Lapsed && now.After(l.PauseEnd()):
+	case l.state == Lapsed && now.After(l.abandonAt()):
 		l.state = Abandoned
 	}
 	return l.state
@@ -127,8 +128,8 @@ func (l *Lease) contested() bool {
 	return slices.ContainsFunc(l.witnesses, func(w witness) bool { return w.answered.After(w.confirmed) })
 }
 
-// PauseEnd returns until when the current pause may last, so that a master whose peers are down does not stay paused.
-func (l *Lease) PauseEnd() time.Time {
+// abandonAt returns when a lapsed lease is abandoned.
+func (l *Lease) abandonAt() time.Time {
 	if l.contested() { // the partition has healed, and the demotion is near
 		return l.pausedAt.Add(l.monitor.DownAfter.Std() + 3*pauseMargin)
 	}

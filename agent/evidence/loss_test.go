@@ -242,7 +242,7 @@ func TestARenewalJustBeforeThePauseEnds(t *testing.T) {
 	if got := l.State(start.Add(time.Second)); got != Lapsed {
 		t.Fatalf("the state without replies is %d", got)
 	}
-	end := l.PauseEnd()
+	end := l.abandonAt()
 	for _, at := range []time.Time{end.Add(-RequestWindow - 2*ms), end.Add(-ms)} {
 		l.Record(at, 0, at, true)
 	}

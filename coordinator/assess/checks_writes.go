@@ -73,6 +73,8 @@ func (v *view) writeRefusal() string {
 		return v.master.node + " refuses writes (MISCONF): it cannot write its snapshot; " + saveAdvice
 	case r.GoodReplicas < r.MinReplicas:
 		return v.explainNoReplicas()
+	case v.master.isIsolated():
+		return v.master.node + " has paused writes, because it is cut off from the other nodes"
 	case r.NoClients:
 		return v.master.node + " refuses writes from new clients (max number of clients reached): " + maxClientsAdvice
 	}

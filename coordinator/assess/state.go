@@ -38,7 +38,7 @@ func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 		if why := v.whyWritesWait(); !strings.Contains(reason, why) {
 			reason = strings.TrimSuffix(reason, ".") + "; " + why + "."
 		}
-		return state, v.withErrorReplies(reason)
+		return state, v.withErrorReplies(reason) + v.explainIsolation()
 	}
 	state, reason := v.startingState(checks)
 	if waits := v.explainWaits(); waits != "" && v.master == nil { // the master failed before the group served

@@ -49,6 +49,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
 
   no-majority   too few members respond to identify the master. Use it only if the unreachable nodes are down: if they
                 have promoted another master, the writes to one of the two are lost. It works for a new sentinel too.
+                It also resumes a running master whose writes are paused because it is cut off from the other nodes.
   sync-loop     a replica was stopped for repeated full syncs. This retries now.
   await-newest  a node that may have newer data is down. This continues from the copy on this node, also if its server
                 is running as a replica, and discards the newer writes. redfleet status names the node to run it on.
@@ -122,7 +123,10 @@ func (f *forcedStart) run(cmd *cobra.Command, o boot.Options) error {
 	}
 	f.conn.Progress(forcedPlan(override, f.rule))
 	action, done := "Start", "started"
-	if override.Running {
+	switch {
+	case override.Paused:
+		action, done = "Resume", "resumed"
+	case override.Running:
 		action, done = "Promote", "promoted"
 	}
 	if !f.yes && !cmdutil.Confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), fmt.Sprintf("%s %s on %s?", action, o.Instance, o.Config.Node)) {
@@ -144,6 +148,9 @@ func forcedPlan(o boot.Override, rule string) string {
 	case rule == fence.RuleNoData:
 		return fmt.Sprintf("group %s starts without its missing data, so all keys in those files are lost\n"+
 			"warning: if a volume is only unmounted, mount it instead; the group then starts with its data", o.Instance.Group)
+	case o.Paused:
+		return fmt.Sprintf("%s accepts writes from direct clients, although the other nodes do not confirm it as master\n"+
+			"warning: if they have promoted another master, these writes are lost when they reconnect", o.Instance.ID)
 	case o.Discards != "":
 		return fmt.Sprintf("%s becomes the master\nwarning: this discards %s", o.Instance.ID, o.Discards)
 	case o.Instance.Kind == fleet.KindSentinel:
