@@ -49,7 +49,7 @@ func (a *agent) guardMasters(ctx context.Context, seen map[fleet.InstanceID]obse
 
 func (a *agent) guardMaster(ctx context.Context, g fleet.InstanceGoal, in *instanceState, s observe.Seen) {
 	access := a.accessTo(g)
-	wasIsolated := s.Facts.Memory.Isolation == converge.IsolationPaused // under the previous agent
+	wasIsolated := in.isolated() || s.Facts.Memory.Isolation == converge.IsolationPaused // or under the previous agent
 	if in.pause == nil {
 		in.pause = a.startWritePause(ctx, access)
 		in.pause.overridden.Store(s.Facts.Memory.Isolation == converge.IsolationOverridden)

@@ -50,7 +50,9 @@ func (c *groupAccess) sentinel(addr fleet.Addr) *redis.SentinelClient {
 	return c.via.Sentinel(addr, c.g.SentinelPassword(c.password.Reveal()))
 }
 
-func (w *lossWatch) sentinel(addr fleet.Addr) *redis.SentinelClient { return w.access.Load().sentinel(addr) }
+func (w *lossWatch) sentinel(addr fleet.Addr) *redis.SentinelClient {
+	return w.access.Load().sentinel(addr)
+}
 
 // watchForLoss starts, updates and stops the instances' loss watches, and the write pauses that they use.
 func (a *agent) watchForLoss(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {

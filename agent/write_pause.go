@@ -139,7 +139,7 @@ func (r *pauseReport) ended() {
 		return
 	}
 	a, g := r.p.a, &r.p.access.Load().g
-	why := "the other nodes confirm it as master again"
+	why := "the other nodes confirm it as master again, or can no longer replace it"
 	switch {
 	case r.p.overridden.Load():
 		why = "an operator overrode the rule " + fence.RuleNoMajority
