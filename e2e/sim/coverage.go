@@ -123,7 +123,9 @@ func (c *Coverage) zero() []string {
 			out = append(out, row(t))
 		}
 	}
-	for _, rule := range []string{lostNodeReplaced, proxiesMoved, proxiesLead, "through a proxy: INDOUBT", "through a proxy: MASTERDOWN"} {
+	for _, rule := range []string{
+		lostNodeReplaced, cutOffMasterPaused, proxiesMoved, proxiesLead, "through a proxy: INDOUBT", "through a proxy: MASTERDOWN",
+	} {
 		if c.Rules[rule] == 0 {
 			out = append(out, rule)
 		}

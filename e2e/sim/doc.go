@@ -46,6 +46,7 @@
 //	unannounced.go   unannounced promotions
 //	announcement.go  faults and checks during a promotion announcement
 //	loss.go          faults and checks with lost_after
+//	isolation.go     checks that a cut-off master pauses, and no other
 //	preferred.go     schedules and checks with a preferred master
 //	outage.go        schedules in which one replica is away before the others go down
 //	shutdown.go      clean shutdowns with the stop hook

@@ -175,6 +175,9 @@ func (w *World) start(ctx context.Context) {
 		w.watchMembers(ctx)
 		w.watchMasters(ctx)
 	}
+	if w.schedule.Cluster == 0 {
+		w.waits.Go(func() { w.watchIsolation(ctx) })
+	}
 	begin := func(name, at string, run func(ctx context.Context, p *process) error) {
 		w.waits.Go(func() {
 			pause(ctx, w.random.between(0, 700*time.Millisecond, "begin", name))
@@ -317,5 +320,6 @@ func (h logHook) Fire(e *logrus.Entry) error {
 	}
 	h.w.checker.checkNoSecrets("the log of "+h.p.name, []byte(line))
 	h.w.note(h.p.name, line)
+	h.w.checkPauseIsNeeded(h.p, line)
 	return nil
 }

@@ -71,7 +71,9 @@ type World struct {
 	unannounced unannounced
 	promotions  promotions
 	successors  successors
-	roles       firstRoles
+	// unconfirmable has, by host, when a master there last lacked a replica or a responsive agent.
+	unconfirmable sync.Map
+	roles         firstRoles
 	// recoveredAsAdvised is set once the operator has rebuilt the records, as status advised.
 	recoveredAsAdvised bool
 	// restarted is set once the operator has restarted a sentinel stuck awaiting a promotion.

@@ -125,6 +125,12 @@ func All() []Bug {
 			{"coordinator/write.go", "ops = append(ops, consul.Create(t.keys.Control(), b))", "ops = append(ops, consul.Set(t.keys.Control(), b))"},
 			{"coordinator/lead.go", "t.writeInDoubt, wait = true, retryDelay", "wait = retryDelay"},
 		}},
+		{"a cut-off master keeps acknowledging writes", "cut-off-master", "isolate", []Edit{
+			{"agent/evidence/isolation.go", "overdue := s.armed &&", "overdue := false && s.armed &&"},
+		}},
+		{"a master is paused while it awaits a confirmation", "needless-pause", "", []Edit{
+			{"agent/evidence/isolation.go", "isolated := overdue && s.rounds >= minRounds", "isolated := overdue || s.rounds > 0"},
+		}},
 		{"a proxy opens a new master without the wait for the fence", "proxy-fence", InProxies, []Edit{
 			{"proxy/routing/routing.go", "!harmless && waited < Fence", "!harmless && waited < 0"},
 		}},

@@ -122,6 +122,13 @@ func (p *Process) TakesWrites() bool {
 	return isServer && p.running && !p.frozen() && s.shutdown == nil && s.master.Host == "" && !s.loading() && !now.Before(s.pausedUntil)
 }
 
+// Responds reports whether p is running, and neither frozen nor blocked.
+func (p *Process) Responds() bool {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	return p.running && !p.frozen()
+}
+
 // Ending reports whether p is a server whose shutdown is waiting for replicas.
 func (p *Process) Ending() bool {
 	p.w.mu.Lock()
