@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/roles"
@@ -32,12 +33,15 @@ type masterCheck struct {
 
 // demoteReplacedMasters demotes a master that Sentinel has replaced. Sentinel does the same about ten seconds
 // later, and writes accepted until then are lost. The agents of both masters do this, because either agent may
-// be down.
+// be down. Sentinel cannot demote a master that is paused as isolated, so that one's agent must, even if it is adopted.
 func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
-		s, owner := seen[g.ID], a.owner(g.ID)
+		s, owner, in := seen[g.ID], a.owner(g.ID), a.instances.Of(g.ID)
+		if !in.isolated() {
+			in.outvoted = evidence.Outvoted{}
+		}
 		if g.Kind != fleet.KindRedis || g.Monitor == nil || !owner.Allows(roles.Realignment) || g.Assigned != fleet.Running ||
-			s.Unmoved || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
+			s.Unmoved && !in.isolated() || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
 			continue
 		}
 		password, err := a.secrets.Password(ctx, g)
@@ -48,6 +52,9 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 		servers, sentinels := group.Poll(ctx)
 		for _, old := range servers {
 			by, yes := switchover.Replaced(old.Addr, servers, sentinels)
+			if !yes && old.Addr == g.Addr && in.isolated() {
+				by, yes = in.outvoted.Observe(a.now(), g.Addr, servers, sentinels)
+			}
 			if !yes || old.Addr != g.Addr && g.Adopted != nil { // an adopted peer may still run under its original unit
 				continue
 			}
@@ -58,7 +65,7 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 			})); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
-				a.instances.Of(g.ID).demotionReason = "most sentinels had replaced it with the server on " + by.Node +
+				in.demotionReason = "most sentinels had replaced it with the server on " + by.Node +
 					", so its agent made it a replica of that server"
 			} else {
 				a.pub.RecordEvent(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it with the server on " + by.Node})

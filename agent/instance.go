@@ -3,6 +3,7 @@ package agent
 import (
 	"sync/atomic"
 
+	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/agent/internal/flushes"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -23,6 +24,8 @@ type instanceState struct {
 	// pause is set for a master that can be replaced, and isolation while the other nodes must confirm it.
 	pause     *writePause
 	isolation *isolationWatch
+	// outvoted tracks the successor of an isolated master.
+	outvoted evidence.Outvoted
 	// loss is set while the instance takes part in detecting a lost node.
 	loss *lossWatch
 	// tracker is set while the instance's position is recorded, or that of its group's servers remembered.

@@ -40,8 +40,8 @@ port = 27000
 // TestDrillIsolate runs the drill from an operator's host that reaches all nodes. Another server
 // must become master, the partition must clean up after itself long after the command that created
 // it has exited, and the group must recover. With durability "fast", the report must show that the
-// isolated master accepted and lost writes. With "bounded", it stops accepting them and clients see
-// a gap.
+// isolated master lost the writes of at most 3 s, and accepted none once it had a successor. With
+// "bounded", it stops within max_lag, and clients see a gap.
 func TestDrillIsolate(t *testing.T) {
 	ctx := machinetest.Context(t, 6*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) { o.NetAdmin = true }})
@@ -49,8 +49,11 @@ func TestDrillIsolate(t *testing.T) {
 	o := newOperator(ctx, t, f)
 
 	fast := o.isolate(ctx, t, machinetest.GroupName)
-	if fast.Lost == 0 || fast.DualMS == 0 {
+	if fast.Lost == 0 {
 		t.Errorf("an isolated master that clients reach took no writes, or kept them: %+v", fast)
+	}
+	if fast.AfterCutMS > 3000 || fast.DualMS > 0 {
+		t.Errorf("the isolated master was not paused in time: %+v", fast)
 	}
 	tight := o.isolate(ctx, t, "bounded")
 	// Allow 100 ms for a busy host, since the server counts its replicas on a timer.
