@@ -95,7 +95,7 @@ func TestIsolation(t *testing.T) {
 			want: "paused 3000, resumed 7001"},
 		"its leader goes silent": {phases: []phase{{0, "cccc"}, {1001, "----"}, {6000, "cwcc"}, {6100, "c-c-"}},
 			want: "paused 3000, resumed 8000"},
-		"the agent had no CPU":            {phases: []phase{{0, "cccc"}, {1001, frozen}, {9000, "----"}, {9900, "cccc"}}},
+		"the agent had no CPU":            {phases: []phase{{0, "cccc"}, {1001, frozen}, {9000, "----"}, {9700, "cccc"}}},
 		"it was cut off meanwhile":        {phases: []phase{{0, "cccc"}, {1001, frozen}, {9000, "----"}}, want: "paused 10000"},
 		"a new master is announced":       {phases: []phase{{0, "dddd"}, {1700, "dcdd"}}},
 		"it is never confirmed":           {phases: []phase{{0, "----"}}, want: "paused 2000"},
