@@ -340,8 +340,8 @@ bench-proxy-crash: deps build # the worst of 100 master crashes, through a proxy
 	go run ./e2e/bench proxy-crash
 
 .PHONY: bench-synchronous
-bench-synchronous: deps build # a synchronous group compared with an acknowledged one without WAIT, through a proxy
-	go run ./e2e/bench synchronous
+bench-synchronous: deps build # a synchronous group compared with an acknowledged one without WAIT, through a proxy; or FLAGS="--baseline fast"
+	go run ./e2e/bench synchronous $(FLAGS)
 
 .PHONY: bench-size
 bench-size: deps $(if $(REDFLEET_BINARY),,build) ## restarts, stalls and crashes with data: GB=0.4 EVENTS=crash,hung LEVELS=plain,fast,synchronous

@@ -22,6 +22,7 @@ func benchSynchronous(ctx context.Context, flags *flag.FlagSet, args []string, b
 	window := flags.Duration("window", time.Second, "how long to measure each load")
 	network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 	connections := flags.String("conns", "50,1", "comma-separated numbers of connections")
+	baseline := flags.String("baseline", string(fleet.Acknowledged), "the level to compare with, such as fast")
 	var delays []zoneDelay
 	flags.Func("delays", "comma-separated round-trip times to add between zones, such as 0,1ms,5ms", func(list string) (err error) {
 		delays, err = parseZoneDelays(list)
@@ -39,7 +40,7 @@ func benchSynchronous(ctx context.Context, flags *flag.FlagSet, args []string, b
 		delays = []zoneDelay{{}}
 	}
 	cases := speedBench{pipelines: []int{1}, conns: conns, sizes: []int{64}}.cases()
-	levels := []fleet.Durability{fleet.Acknowledged, fleet.Synchronous}
+	levels := []fleet.Durability{fleet.Durability(*baseline), fleet.Synchronous}
 	results := make([][2][]endpointResult, len(delays)) // by delay, level and case
 	for i := range results {
 		results[i] = [2][]endpointResult{make([]endpointResult, len(cases)), make([]endpointResult, len(cases))}
@@ -71,7 +72,7 @@ func benchSynchronous(ctx context.Context, flags *flag.FlagSet, args []string, b
 	}
 	for d, delay := range delays {
 		for i, c := range cases {
-			line := synchronousLine(c, &results[d][0][i], &results[d][1][i])
+			line := synchronousLine(c, *baseline, &results[d][0][i], &results[d][1][i])
 			if relayed {
 				line += " " + delay.String()
 			}
@@ -82,11 +83,11 @@ func benchSynchronous(ctx context.Context, flags *flag.FlagSet, args []string, b
 }
 
 // synchronousLine formats the result r of one case, and its baseline.
-func synchronousLine(c speedCase, base, r *endpointResult) string {
+func synchronousLine(c speedCase, level string, base, r *endpointResult) string {
 	ms := func(times []time.Duration) float64 { return median(times).Seconds() * 1000 }
 	return fmt.Sprintf("synchronous conns=%d ratio=%.2f p99_ms=%.2f op=%s rps=%.0f p50_ms=%.2f "+
-		"acknowledged_rps=%.0f acknowledged_p50_ms=%.2f acknowledged_p99_ms=%.2f",
-		c.conns, r.ratioTo(base), ms(r.p99), c.op, r.rate(), ms(r.p50), base.rate(), ms(base.p50), ms(base.p99))
+		"%[7]s_rps=%.0[8]f %[7]s_p50_ms=%.2[9]f %[7]s_p99_ms=%.2[10]f",
+		c.conns, r.ratioTo(base), ms(r.p99), c.op, r.rate(), ms(r.p50), level, base.rate(), ms(base.p50), ms(base.p99))
 }
 
 // setDurability changes the level of the lab's group, and waits until it is in effect.
