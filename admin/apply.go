@@ -56,7 +56,7 @@ type ApplyResult struct {
 	// Operations lists the IDs of the operations that carry them out. Groups lists the groups of the spec.
 	Operations []string `json:"operations"`
 	Groups     []string `json:"groups"`
-	// Levels has the durability levels that were chosen for new groups.
+	// Levels lists the durability levels that were chosen for new groups.
 	Levels []fleet.LevelChoice `json:"levels,omitempty"`
 	// Verified is true if `--wait` saw all checks pass.
 	Verified bool `json:"verified"`

@@ -37,7 +37,7 @@ func TestTheSpecDecidesTheLevel(t *testing.T) {
 		"no AOF":                     {config + `appendonly = "no"`, "config.appendonly"},
 		"another appendfsync":        {config + `appendfsync = "everysec"`, "config.appendfsync"},
 		"its own number of replicas": {config + "min-replicas-to-write = 2", "config.min-replicas-to-write"},
-		"an overridden directive":    {config + `replica-read-only = "no"`, "config.replica-read-only"},
+		"an overridden directive":    {config + `aof-use-rdb-preamble = "no"`, "config.aof-use-rdb-preamble"},
 		"a short lost_after":         {"[group.sentinel]\nlost_after = \"1s\"", "sentinel.lost_after"},
 		"Redis 6.2":                  {`engine = { name = "redis", version = "6.2" }`, "Redis 7.0"},
 	} {
@@ -50,7 +50,6 @@ func TestTheSpecDecidesTheLevel(t *testing.T) {
 		if choice.Durability != want || !strings.Contains(choice.Reason, c.fastBecause) || choice.Otherwise == "" {
 			t.Errorf("%s: got %+v", name, choice)
 		}
-		t.Log(fleet.DescribeLevels([]fleet.LevelChoice{choice}))
 	}
 }
 

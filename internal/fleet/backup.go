@@ -22,8 +22,8 @@ type BackupSpec struct {
 	// At is the time of day, as `"03:00"` (UTC) or `"03:00+02:00"`. `every` must then be a multiple
 	// or a divisor of one day.
 	At string `toml:"at,omitempty" json:"at,omitempty"`
-	// Keep is the number of most recent backups to retain. Default: `7`, or `1` if `keep_for` is
-	// set.
+	// Keep is the number of most recent backups to retain. With 7 or more, the last one from before a
+	// [loss of keys](docs/guides/backup.md#after-a-loss-of-keys) stays for 30 days. Default: `7`, or `1` if `keep_for` is set.
 	Keep int `toml:"keep,omitzero" json:"keep,omitempty"`
 	// KeepFor also retains every backup younger than this duration.
 	KeepFor Period `toml:"keep_for,omitzero" json:"keep_for,omitempty"`

@@ -68,7 +68,7 @@ type LevelChoice struct {
 	Group string `json:"group"`
 	// Durability is `synchronous` or `fast`.
 	Durability Durability `json:"durability"`
-	// Reason says why the group gets this level, and Otherwise how to choose the other. The wording can change.
+	// Reason is why the group gets this level. Otherwise is how to choose the other. The wording of both can change.
 	Reason    string `json:"reason"`
 	Otherwise string `json:"otherwise"`
 }

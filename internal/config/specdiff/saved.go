@@ -39,7 +39,7 @@ type Saved struct {
 	Asked Asked `json:"asked"`
 	// Placement lists the nodes of groups placed by label.
 	Placement []fleet.Choice `json:"placement,omitempty"`
-	// Levels has the durability levels that were chosen for new groups.
+	// Levels lists the durability levels that were chosen for new groups.
 	Levels []fleet.LevelChoice `json:"levels,omitempty"`
 	// State holds the facts that the plan assumes, keyed by description. For use by `apply` only.
 	State map[string]string `json:"state"`
