@@ -206,7 +206,7 @@ func TestSpecWithoutAPart(t *testing.T) {
 	for want, harm := range map[string]func(part string) consul.Op{
 		"is missing, or hidden":     consul.Delete,
 		"is not the spec of group":  func(part string) consul.Op { return consul.Set(part, []byte(`{"format":1}`)) },
-		"written by a newer redfle": func(string) consul.Op { return consul.Set(fleet.KeysOf("shop").Spec(), []byte(`{"format":7}`)) },
+		"written by a newer redfle": func(string) consul.Op { return consul.Set(fleet.KeysOf("shop").Spec(), []byte(`{"format":99}`)) },
 		"neither a spec nor":        func(string) consul.Op { return consul.Set(fleet.KeysOf("shop").Spec(), []byte(`{"format":3}`)) },
 	} {
 		s := newTestStore(t)

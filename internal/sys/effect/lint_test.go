@@ -24,7 +24,7 @@ func effects() map[string]string {
 		"renameio.WriteFile": "file", "renameio.Symlink": "file", "safefile.Write": "file",
 		// agent state
 		"SaveNode": "state", "SaveGoal": "state", "SaveSecret": "state", "UpdateInstance": "state", "ClearDown": "state", "NoteDown": "state", "systemd.TakeOut": "process", "systemd.PutBack": "process", "SaveSession": "state", "Keep": "state", "ForgetInstance": "state",
-		"SaveCopies": "state", "kept.Hold": "file", "kept.Discard": "file", "TrimPadding": "file", "ResetLinkDowntime": "redis", "applyRemedy": "redis",
+		"SaveCopies": "state", "kept.Hold": "file", "KeepAsPrecaution": "file", "kept.Discard": "file", "TrimPadding": "file", "ResetLinkDowntime": "redis", "applyRemedy": "redis",
 		// compound helpers in agent/apply
 		"a.rewrite": "redis", "a.lastKeys": "redis", "putAside": "file", "removeFile": "file", "a.inherit": "file",
 		"allowPlaintextBus": "redis",
@@ -45,7 +45,7 @@ func effects() map[string]string {
 // inside returns the functions that implement an effect. Their callers are checked instead.
 func inside() map[string]bool {
 	return map[string]bool{
-		"txn": true, "Acquire": true, "tryWrite": true, "runTool": true, "applyRemedy": true,
+		"txn": true, "Acquire": true, "tryWrite": true, "runTool": true, "applyRemedy": true, "KeepAsPrecaution": true,
 		"rewrite": true, "lastKeys": true, "putAside": true, "removeFile": true, "inherit": true, "allowPlaintextBus": true,
 	}
 }
