@@ -38,6 +38,8 @@ type driftState struct {
 	// warnedAt has the time of each warning about an unsafe or unknown directive.
 	warnedAt map[string]time.Time
 	aofGap   aofGap
+	// chosenFor is the ID of the group whose chosen memory limit the last goal had, or "".
+	chosenFor string
 }
 
 // checkDrift adds drift to the facts, and records one event per setting that cannot be reverted.
@@ -57,6 +59,7 @@ func (k *Keeper) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []flee
 		d.Limit = s.Info.MaxMemory
 		d.Replicas = len(s.Info.Replicas)
 	}
+	k.warnOfDroppedLimit(g)
 	h := k.drift.Of(g.ID)
 	if len(d.Settings) == 0 && h.unreverted == nil {
 		return
@@ -82,6 +85,19 @@ func (k *Keeper) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []flee
 			k.Report(fleet.Event{Group: g.Group, Why: one.Left,
 				What: fmt.Sprintf("%s on %s keeps %s %q, which is not reverted to %q", g.ID, k.Node, one.Name, one.Is, one.Want)})
 		}
+	}
+}
+
+// warnOfDroppedLimit reports a goal that has lost its chosen memory limit. Only a leader of 0.6.0 writes one.
+func (k *Keeper) warnOfDroppedLimit(g fleet.InstanceGoal) {
+	h := k.drift.Of(g.ID)
+	if h.chosenFor != "" && h.chosenFor == g.GroupID && g.Seed == nil && !g.Config.SetsMemory() {
+		k.Warn(g, "an older coordinator has removed the chosen memory limit",
+			"the server can now grow until the kernel kills it; set maxmemory in [group.config]")
+	}
+	h.chosenFor = ""
+	if g.Config.ChosenMemory() > 0 {
+		h.chosenFor = g.GroupID
 	}
 }
 

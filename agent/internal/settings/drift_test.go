@@ -5,9 +5,31 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sirupsen/logrus/hooks/test"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 )
+
+func TestDroppedLimitIsReported(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		next   fleet.InstanceGoal
+		events int
+	}{
+		"dropped":           {fleet.InstanceGoal{GroupID: "g"}, 1},
+		"set in the spec":   {fleet.InstanceGoal{GroupID: "g", Config: fleet.Directives{"maxmemory": {"0"}}}, 0},
+		"a recreated group": {fleet.InstanceGoal{GroupID: "other"}, 0},
+	} {
+		log, _ := test.NewNullLogger()
+		events := 0
+		k := &Keeper{Log: log, Now: time.Now, Report: func(fleet.Event) { events++ }}
+		k.warnOfDroppedLimit(fleet.InstanceGoal{GroupID: "g", Config: fleet.Directives{}.WithChosenMemory(1 << 30)})
+		if k.warnOfDroppedLimit(tc.next); events != tc.events {
+			t.Errorf("%s: %d events", name, events)
+		}
+	}
+}
 
 // TestSentinelDrift checks that a manual SENTINEL SET is reported with the spec's value.
 func TestSentinelDrift(t *testing.T) {
