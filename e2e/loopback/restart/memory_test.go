@@ -4,7 +4,6 @@ package restart
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -50,7 +49,7 @@ func TestChosenMemoryLimit(t *testing.T) {
 	for i := range 100 {
 		r.do(r.master, "SETRANGE", fmt.Sprint("large", i), 500<<10, "x")
 	}
-	store := filepath.Join(r.Dir, "store")
+	store := t.TempDir()
 	r.Run("backup", "main", "--to", store)
 	r.do(r.master, "FLUSHALL", "SYNC")
 	r.Run("apply", spec("hz = 20"), "--yes", "--wait")
@@ -65,9 +64,7 @@ func TestChosenMemoryLimit(t *testing.T) {
 	}
 	r.Run("plan", spec("hz = 20"), "--detailed-exitcode")
 	r.Run("verify", "--wait")
-	if _, err := r.try(r.master, "EVAL", `redis.call("SETRANGE", "more", 64e6, "x")`, 0); err != nil {
-		t.Fatal(err)
-	}
+	r.do(r.master, "SETRANGE", "more", 64*mib, "x")
 	if _, err := r.try(r.master, "SET", "refused", 1); err == nil || !strings.Contains(err.Error(), "OOM") {
 		t.Errorf("a write beyond the limit: %v", err)
 	}

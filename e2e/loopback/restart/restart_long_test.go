@@ -154,8 +154,8 @@ func TestEnlargedBacklogEvictsNothingLong(t *testing.T) {
 		return err == nil && in.BacklogSize > 24<<20
 	})
 	errtest.Must(t, r.Agents[r.node(r.master)].Stop())
-	for i := range 3000 { // 48 MB
-		r.do(r.master, "SET", fmt.Sprint("large", i), strings.Repeat("x", 16000))
+	for i := range 300 { // 48 MB
+		r.do(r.master, "SET", fmt.Sprint("large", i), strings.Repeat("x", 160000))
 	}
 	if in, err := r.At(r.master).Observe(t.Context()); err != nil || in.Evicted > 0 {
 		t.Errorf("%d keys were evicted (%v)", in.Evicted, err)
