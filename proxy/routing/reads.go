@@ -36,7 +36,8 @@ func (mv masterView) lastContact(s Server, before time.Time) time.Time {
 	if s.LinkUp {
 		before = latest(before, s.SentAt.Add(-s.LinkIdle))
 	}
-	if mv.master.isMaster() && s.ReplID == mv.master.ReplID && s.Offset >= mv.master.Offset { // the master is idle or busy
+	// A master that is idle or busy may send nothing.
+	if mv.master.isMaster() && s.ReplID == mv.master.ReplID && s.Offset >= mv.master.Offset {
 		before = latest(before, mv.master.SentAt)
 	}
 	return before
@@ -46,7 +47,8 @@ func (mv masterView) lastContact(s Server, before time.Time) time.Time {
 // makes its contact older, so a pause of the proxy drops none.
 func (mv masterView) recent(f Facts, candidates []Server, next contacts) (recent, silent []fleet.Addr) {
 	for _, s := range candidates {
-		if !f.ServeStale && !s.Standby && s.SentAt.Sub(next[s.Addr]) >= fleet.MaxReplicaSilence {
+		exempt := f.ServeStale || s.Standby || mv.absent && next[s.Addr].IsZero()
+		if !exempt && s.SentAt.Sub(next[s.Addr]) >= fleet.MaxReplicaSilence {
 			silent = append(silent, s.Addr)
 			continue
 		}
