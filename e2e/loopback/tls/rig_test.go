@@ -55,6 +55,7 @@ func newRig(t *testing.T, topology fleet.Topology, engine string) *rig {
 	r.coordinator = r.StartCoordinator(1, r.pause)
 	r.StartAgents(3, strings.Fields(engine)...)
 	r.StartProxy(r.KeyFile(), func(c *specfile.ProxyConfig) { c.HTTPS = true })
+	r.WaitProxies("p1")
 	return r
 }
 
@@ -65,7 +66,7 @@ func (r *rig) spec(more string) string {
 	r.t.Helper()
 	times := map[fleet.Topology]string{fleet.Sentinel: `sentinel = { down_after = "3s", failover_timeout = "6s" }`, fleet.Cluster: `cluster = { node_timeout = "2s" }` + "\ninstances = 2"}
 	return r.WriteSpec("[[group]]\nname = \"main\"\ntopology = %q\nengine = %s\nnodes = [\"n1\", \"n2\", \"n3\"]\n%s\n%s\n",
-		r.topology, r.engine, times[r.topology], more)
+		r.topology, r.engine, times[r.topology], fleettest.FastUnlessSet(more))
 }
 
 // apply applies a spec with tls set to stage.
