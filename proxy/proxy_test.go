@@ -33,6 +33,8 @@ type site struct {
 	keys    fleet.Keys
 	// tls is passed to every run.
 	tls *proxy.TLSHandover
+	// realTimeouts makes the proxy give up on a frozen process as soon as it does in production.
+	realTimeouts bool
 }
 
 func newSite(t *testing.T) site {
@@ -68,7 +70,7 @@ func (s site) run(c specfile.ProxyConfig, inherited *os.File) (stop, replace fun
 	ctx, cancel := context.WithCancel(context.Background())
 	replaced, left := make(chan struct{}), make(chan *os.File, 1)
 	timeout := waittest.Limit
-	if c.Consul.Address != s.address { // shutdown would wait that long for an unreachable Consul
+	if s.realTimeouts || c.Consul.Address != s.address { // shutdown would wait that long for an unreachable Consul
 		timeout = 0
 	}
 	go func() {

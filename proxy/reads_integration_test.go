@@ -29,7 +29,8 @@ func TestReadPortDropsSilentReplica(t *testing.T) {
 		}
 		s.publish(proxytest.RouteOf(topology, []proxytest.Server{master, server}, sentinels))
 		config := s.config("p1")
-		config.Wait, config.ServeStaleReads = fleet.Duration(3*time.Second), serveStale
+		config.Wait, config.ServeStaleReads = fleet.Duration(5*time.Second), serveStale
+		s.realTimeouts = true
 		s.run(config, nil)
 		c := s.reader(config)
 		awaitReadsFrom(t, c, "missing", server, "the replica")
