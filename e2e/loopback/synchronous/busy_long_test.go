@@ -65,7 +65,7 @@ func TestBusyMasterKeepsItsRoleLong(t *testing.T) {
 	r.planned("switchover", r.switchover)
 	master, replicas := r.roles()
 	r.fault("endless-script", func() {
-		go r.client().Eval(t.Context(), "while true do end", nil)
+		go r.client().Eval(t.Context(), `redis.call("SET", "partial", 1) while true do end`, nil)
 		r.waitMaster(replicas...)
 		r.waitInSync(append(replicas, master)...)
 	})

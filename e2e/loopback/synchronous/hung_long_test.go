@@ -28,9 +28,10 @@ const (
 	pastDownAfter = 8 * time.Second
 )
 
-// spin runs a script that works for d.
+// spin runs a script that works for d. It writes first, because the sentinels would otherwise kill it.
 func spin(ctx context.Context, c *goredis.Client, d time.Duration) error {
-	const script = `local last = redis.call('TIME')[1] + ARGV[1] while redis.call('TIME')[1] + 0 <= last do end return 1`
+	const script = `redis.call('SET', 'spin', 1) local last = redis.call('TIME')[1] + ARGV[1]
+		while redis.call('TIME')[1] + 0 <= last do end return 1`
 	return c.Eval(ctx, script, nil, d.Seconds()).Err()
 }
 
