@@ -134,8 +134,9 @@ func TestWorkingMasterIsNotHungLong(t *testing.T) {
 		})
 	}
 	r.spares("consul-outage", func(master int) {
+		server := r.direct(master, fleet.DefaultPort) // this reads the password from Consul
 		r.consul.SetError(http.StatusInternalServerError)
 		defer r.consul.SetError(0)
-		errtest.Must(t, spin(ctx, r.direct(master, fleet.DefaultPort), pastDownAfter))
+		errtest.Must(t, spin(ctx, server, pastDownAfter))
 	})
 }
