@@ -52,6 +52,7 @@ func TestClusterSchedules(t *testing.T) {
 			cluster nodes=3
 			saves take=100ms
 			on "slots.import" after 19: freeze-redis target=target other= for=12s
+			on "agent: kill a replaced master that is blocked" before 1: freeze-self target=self other= for=10s
 			at 765.039075ms: apply target=main other= for=0s
 			at 8.3364177s: scale-cluster target=4 other=0 for=7.5s`},
 		"a proxy has commands in flight when all nodes lose power": {shows: "INDOUBT", schedule: `seed 570768 plain=false persist=true evidence=true
@@ -136,6 +137,7 @@ func TestClusterSchedules(t *testing.T) {
 			on "recover: write spec and control" before 1: consul-answers-lost target=self other= for=6.554824898s
 			on "agent: have a replica take over from a master that is down" before 2: kill-self target=self other= for=0s
 			on "slots.take" before 12: freeze-redis target=target other= for=11.291898728s
+			on "agent: kill a replaced master that is blocked" before 1: freeze-self target=self other= for=10s
 			at 1.490180958s: apply target=main other= for=0s
 			at 10.39453902s: lose-nodes-conf target=master other=1 for=0s
 			at 14.22184141s: scale-cluster target=4 other=0 for=15s
