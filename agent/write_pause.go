@@ -103,8 +103,9 @@ func (p *writePause) hold(ctx, agentCtx context.Context) {
 
 // pauseReport reports each stage of one pause once.
 type pauseReport struct {
-	p                       *writePause
-	began, advised, failure bool
+	p              *writePause
+	began, advised bool
+	failures       int
 }
 
 func (r *pauseReport) paused() {
@@ -127,11 +128,10 @@ func (r *pauseReport) paused() {
 }
 
 func (r *pauseReport) failed(err error) {
-	if !r.failure {
+	if r.failures++; r.failures == 2 { // a demotion closes the connection, which is no failure
 		r.p.a.log.WithField("instance", r.p.access.Load().g.ID).WithError(err).
 			Warn("cannot pause the master, so it may accept writes after it is replaced; retrying")
 	}
-	r.failure = true
 }
 
 func (r *pauseReport) ended() {

@@ -63,7 +63,7 @@ func PlanOverride(ctx context.Context, o Options, rule string) (Override, error)
 			return plan, err
 		}
 	}
-	if rule == fence.RuleNoMajority && in.Unit.State == fleet.UnitActive && in.Memory.Isolation == converge.IsolationPaused {
+	if rule == fence.RuleNoMajority && in.PortOwner != "" && in.Memory.Isolation == converge.IsolationPaused {
 		plan.Paused, plan.Start.Reason = true, "an operator chose to accept writes without confirmation by the other nodes"
 		return plan, nil
 	}

@@ -26,10 +26,10 @@ func TestIsolation(t *testing.T) {
 		"partition":              {fast, partition, true},
 		"partition, no Consul":   {fast, "at 9s: consul-out-for-all for=15s\n" + partition, true},
 		"partition, a new agent": {fast, partition + "\nat 14s: kill-agent target=n1", true},
-		"partition, synchronous": {synchronous, partition, true},
+		"partition, synchronous": {synchronous, "at 10s: isolate target=n1 for=14s", true},
 		"partition, a cache":     {cache, partition, false},
-		"partition, and all others restart": {fast, "faults until=45s\n" + strings.ReplaceAll(partition, "14s", "30s") +
-			"\nat 20s: power-off target=n2 for=1s\nat 20s: power-off target=n3 for=1s", true},
+		"partition, and all others restart": {fast, partition +
+			"\nat 19s: power-off target=n2 for=1s\nat 19s: power-off target=n3 for=1s", true},
 		"alone":                   {fast, alone, true},
 		"alone, lost_after":       {lostAfter, alone, true},
 		"short partition":         {fast, "at 10s: isolate target=n1 for=1s", false},
