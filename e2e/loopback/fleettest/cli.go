@@ -235,6 +235,15 @@ func (r *Rig) WriteSpec(format string, args ...any) string {
 	return r.WriteFile("spec.toml", fmt.Sprintf("[fleet]\nname = %q\n%s\n", r.Name, fmt.Sprintf(format, args...)))
 }
 
+// FastUnlessSet returns a group's keys, preceded by durability = "fast" unless they name a level. Without the key, a new
+// group of a fleet with a proxy is synchronous, and an existing group keeps its level.
+func FastUnlessSet(keys string) string {
+	if strings.Contains(keys, "durability") {
+		return keys
+	}
+	return "durability = \"fast\"\n" + keys
+}
+
 // State reads the fleet's records.
 func (r *Rig) State() fleet.State {
 	r.t.Helper()
@@ -247,6 +256,14 @@ func (r *Rig) State() fleet.State {
 func (r *Rig) WaitState(what string, ok func(fleet.State) bool) {
 	r.t.Helper()
 	waittest.For(r.t, 90*time.Second, what, func() bool { return ok(r.State()) })
+}
+
+// WaitProxies waits until the proxies have registered. Until then, apply does not count them.
+func (r *Rig) WaitProxies(names ...string) {
+	r.t.Helper()
+	for _, name := range names {
+		r.WaitState("proxy "+name+" reports", func(s fleet.State) bool { return s.Proxies[name].Alive })
+	}
 }
 
 // Servers returns a group's addresses and password.

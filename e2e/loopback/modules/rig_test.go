@@ -72,6 +72,7 @@ func newRig(t *testing.T, nodes, withModule int, engines ...string) *rig {
 		r.StartAgent(i, func(o *agent.Options) { o.Config.ModulesDir = r.modulesDir(i) })
 	}
 	r.StartProxy(r.KeyFile(), func(c *specfile.ProxyConfig) { c.Notice = fleet.Duration(time.Millisecond) })
+	r.WaitProxies("p1")
 	return r
 }
 
@@ -87,7 +88,8 @@ func (r *rig) withoutLocalModules(do func()) {
 // group returns the spec of a Sentinel group, with more keys and tables.
 func group(name string, port int, more string) string {
 	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\n"+
-		"sentinel = { port = %d, down_after = \"10s\", failover_timeout = \"6s\" }\n%s\n", name, port, port+20000, more)
+		"sentinel = { port = %d, down_after = \"10s\", failover_timeout = \"6s\" }\n%s\n",
+		name, port, port+20000, fleettest.FastUnlessSet(more))
 }
 
 // cluster returns the spec of the cluster main on four nodes, with more keys and tables.
