@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
@@ -121,8 +122,11 @@ func (r *pauseReport) paused() {
 		a.pub.RecordEvent(fleet.Event{Group: g.Group, What: "paused writes to the master on " + a.cfg.Node, Why: why})
 	}
 	if isolated && !r.advised {
-		log.Warn("writes stay paused until the other nodes confirm or replace this master. " +
-			fence.HowToWriteAlone(a.cfg.Node, g.ID))
+		text := "writes stay paused until the other nodes confirm or replace this master. "
+		if converge.ReplicasNeeded(g) > 0 {
+			text += "Its durability level also requires a replica, which no override changes. "
+		}
+		log.Warn(text + fence.HowToWriteAlone(a.cfg.Node, g.ID))
 	}
 	r.began, r.advised = true, r.advised || isolated
 }

@@ -16,6 +16,9 @@ func (v *view) explainIsolation() string {
 		return ""
 	}
 	m := v.servers[i]
-	return " Writes to " + m.node + " are paused until the other nodes confirm it as master. " +
-		fence.HowToWriteAlone(m.node, m.id)
+	text := " The master on " + m.node + " stays paused until the other nodes confirm it. "
+	if r := m.inst.Redis; r != nil && r.MinReplicas > 0 {
+		text += "Its durability level also requires a replica, which no override changes. "
+	}
+	return text + fence.HowToWriteAlone(m.node, m.id)
 }

@@ -3,15 +3,15 @@
 package synchronous
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -24,11 +24,18 @@ func newIsolationRig(t *testing.T, level fleet.Durability, engines ...string) *r
 	return r
 }
 
-// writeDirectly sends one write to the server on node n<i>.
+// writeDirectly sends one write to the server on node n<i>. A synchronous master without replicas refuses SET, so it gets
+// a message instead, which only a pause delays.
 func (r *rig) writeDirectly(i int, timeout time.Duration) error {
-	c := redis.DialTimeout(fleet.Addr{Host: r.Host(i), Port: fleet.DefaultPort}, r.password, timeout)
+	addr := fleet.Addr{Host: r.Host(i), Port: fleet.DefaultPort}
+	c := goredis.NewClient(&goredis.Options{
+		Addr: addr.String(), Password: r.password, Protocol: 2, ReadTimeout: timeout, MaxRetries: -1,
+	})
 	defer func() { _ = c.Close() }()
-	return c.Set(context.Background(), "direct", "x")
+	if strings.Contains(r.spec["durability"], string(fleet.Synchronous)) {
+		return c.Publish(r.t.Context(), "direct", "x").Err()
+	}
+	return c.Set(r.t.Context(), "direct", "x", 0).Err()
 }
 
 func (r *rig) pauses() int { return strings.Count(r.Log.String(), "pausing writes") }
