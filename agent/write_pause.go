@@ -111,7 +111,8 @@ type pauseReport struct {
 
 func (r *pauseReport) paused() {
 	a, g := r.p.a, &r.p.access.Load().g
-	log, isolated := a.log.WithField("instance", g.ID), r.p.isolated.Load()
+	log := a.log.WithField("instance", g.ID)
+	isolated := r.p.isolated.Load() || g.Synchronous > 0 || !g.Monitor.DetectsLoss() // the flag may just have been cleared
 	if !r.began {
 		why := "too few sentinels on other nodes confirm its heartbeats, so it may be replaced (lost_after)"
 		if isolated {

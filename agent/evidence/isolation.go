@@ -17,8 +17,8 @@ const (
 	// confirmRetry is their interval while a confirmation is overdue, for at most quickRounds rounds.
 	confirmRetry = 250 * time.Millisecond
 	quickRounds  = 60
-	// minRounds is how many rounds must begin without a confirmation before a pause. An agent that had no CPU for a while
-	// therefore queries the group for a second first.
+	// minRounds is how many rounds in a row must begin without a confirmation before a pause. An agent that had no CPU
+	// for a while therefore queries the group for a second first.
 	minRounds = 5
 	// settleTime is how long after a pause the reply of any voter can restore it.
 	settleTime = time.Second
@@ -185,6 +185,9 @@ func (s *Isolation) settling(now time.Time) bool { return now.Sub(s.isolatedAt) 
 // that are needed.
 func (s *Isolation) Due(now time.Time) (members []int, next time.Time) {
 	if !now.Before(s.nextRound()) {
+		if stalled := now.Sub(s.nextRound()) > confirmInterval; stalled { // the agent may have missed the answers
+			s.rounds = 0
+		}
 		members = s.bestVoters()
 		atRest := !s.lastRound.IsZero() && !s.oldest(members).Before(s.lastRound) && !s.settling(now)
 		if !atRest {

@@ -132,9 +132,8 @@ func TestTLSChangeCausesNoPauseLong(t *testing.T) {
 	r := newIsolationRig(t, fleet.Fast)
 	r.create()
 	for _, mode := range []string{`"both"`, `"on"`, `"off"`} {
-		r.set("tls", mode)
-	}
-	if r.pauses() > 0 {
-		t.Error("the master was paused")
+		if r.set("tls", mode); r.pauses() > 0 {
+			t.Fatalf("the master was paused on the way to tls = %s", mode)
+		}
 	}
 }
