@@ -138,6 +138,11 @@ func (w *isolationWatch) run(ctx context.Context, state *evidence.Isolation, que
 		if isolated || state.Confirmed(now) { // until then, the verdict of an earlier watch stands
 			w.pause.set(&w.pause.isolated, isolated)
 		}
+		for i, c := range idle { // an unused connection would keep its protocol, and block a change of TLS
+			if len(due) > 0 && !slices.Contains(due, i) {
+				c.close()
+			}
+		}
 		for _, i := range due {
 			r := confirmation{member: i, sent: now, by: idle[i]}
 			if idle[i] = nil; r.by == nil {
