@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
@@ -103,13 +104,15 @@ func (p *writePause) hold(ctx, agentCtx context.Context) {
 
 // pauseReport reports each stage of one pause once.
 type pauseReport struct {
-	p                       *writePause
-	began, advised, failure bool
+	p              *writePause
+	began, advised bool
+	failures       int
 }
 
 func (r *pauseReport) paused() {
 	a, g := r.p.a, &r.p.access.Load().g
-	log, isolated := a.log.WithField("instance", g.ID), r.p.isolated.Load()
+	log := a.log.WithField("instance", g.ID)
+	isolated := r.p.isolated.Load() || g.Synchronous > 0 || !g.Monitor.DetectsLoss() // the flag may just have been cleared
 	if !r.began {
 		why := "too few sentinels on other nodes confirm its heartbeats, so it may be replaced (lost_after)"
 		if isolated {
@@ -120,18 +123,20 @@ func (r *pauseReport) paused() {
 		a.pub.RecordEvent(fleet.Event{Group: g.Group, What: "paused writes to the master on " + a.cfg.Node, Why: why})
 	}
 	if isolated && !r.advised {
-		log.Warn("writes stay paused until the other nodes confirm or replace this master. " +
-			fence.HowToWriteAlone(a.cfg.Node, g.ID))
+		text := "writes stay paused until the other nodes confirm or replace this master. "
+		if converge.ReplicasNeeded(g) > 0 {
+			text += "Its durability level also requires a replica, which no override changes. "
+		}
+		log.Warn(text + fence.HowToWriteAlone(a.cfg.Node, g.ID))
 	}
 	r.began, r.advised = true, r.advised || isolated
 }
 
 func (r *pauseReport) failed(err error) {
-	if !r.failure {
+	if r.failures++; r.failures == 2 { // a demotion closes the connection, which is no failure
 		r.p.a.log.WithField("instance", r.p.access.Load().g.ID).WithError(err).
 			Warn("cannot pause the master, so it may accept writes after it is replaced; retrying")
 	}
-	r.failure = true
 }
 
 func (r *pauseReport) ended() {
