@@ -71,7 +71,7 @@ func evaluateCrash(r, plain sizeResult) evaluation {
 func evaluateHang(r, plain sizeResult) evaluation {
 	v := evaluation{ratio: timeRatio(r.outage, plain.outage), goal: noGoal}
 	if r.level == fleet.Synchronous {
-		v.goal = metIf(r.outage <= 35*time.Second)
+		v.goal = metIf(r.outage <= 8*time.Second)
 	}
 	return v
 }

@@ -63,7 +63,7 @@ type GroupSpec struct {
 	// least 3s and a replica is in sync. `"restart"` tries to restart the master in place, which
 	// needs a `down_after` of at least 5s to succeed reliably. Default: `"failover"`.
 	OnCrash string `toml:"on_crash,omitempty" json:"on_crash,omitempty"`
-	// OnIsolation is what a master does if it is [cut off from its group](docs/operations/guarantees.md), one of
+	// OnIsolation is what a master does if it is [cut off from its group](docs/operations/guarantees.md#two-masters), one of
 	// `"pause"` or `"continue"`. With `"continue"`, it acknowledges writes that are lost when the partition heals.
 	// Sentinel groups only. Caches never pause. Default: `"pause"`.
 	//

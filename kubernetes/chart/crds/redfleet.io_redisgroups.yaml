@@ -155,7 +155,9 @@ spec:
                 pattern: ^([0-9]{1,5}(\.[0-9]+)?(ms|s|m|h)|[0-9]{1,4}(\.[0-9]+)?d){1,4}$
                 type: string
               durability:
-                description: Guarantee for acknowledged writes, fast by default.
+                description: |-
+                  Guarantee for acknowledged writes. Without it, an existing group keeps its level, and a new one is synchronous if
+                  its other fields allow that, and otherwise fast.
                 enum:
                 - fast
                 - bounded
@@ -412,6 +414,13 @@ spec:
                 enum:
                 - failover
                 - restart
+                type: string
+              onIsolation:
+                description: Response of a master that is cut off from its group,
+                  pause by default. Caches never pause.
+                enum:
+                - pause
+                - continue
                 type: string
               onReplicaError:
                 description: Response of a synchronous group's replica to a write
@@ -1074,6 +1083,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              durability:
+                description: Durability level of the group, also if the spec names
+                  none.
+                type: string
               external:
                 description: Address for clients outside the cluster.
                 properties:
