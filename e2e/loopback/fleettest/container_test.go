@@ -23,6 +23,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
+const composeGroup = "[[group]]\nname = 'main'\nnodes = ['n1', 'n2', 'n3']\n"
+
 // containers is the fleet of packaging/compose.yaml, with a `redfleet run` process in place of each container.
 type containers struct {
 	*Rig
@@ -34,7 +36,7 @@ type containers struct {
 func startContainers(t *testing.T) *containers {
 	var nets Nets
 	c := &containers{Rig: RigOf(New(t, &nets, nets.Take(t)+"10:8500")), t: t}
-	c.WriteSpec("[[group]]\nname = 'main'\nnodes = ['n1', 'n2', 'n3']")
+	c.WriteSpec(composeGroup)
 	errtest.Must(t, os.Remove(c.KeyFile()))
 	c.startCoordinator()
 	waittest.NoError(t, servingTimeout, func() (err error) {
@@ -183,7 +185,14 @@ func TestContainers(t *testing.T) {
 	}
 	c.WaitState("the rollout is done", func(state fleet.State) bool { return len(operation.Open(state)) == 0 })
 
-	t.Log("all members stop and return together, without the store")
+	t.Log("the group is synchronous by default, although its proxy started after the spec was applied")
+	if level := c.State().Spec.Spec.Groups[0].Durability; level != fleet.Synchronous {
+		t.Errorf("the durability is %s", level)
+	}
+
+	t.Log("all members of a fast group stop and return together, without the store")
+	c.WriteSpec(composeGroup + "durability = 'fast'")
+	c.Run("apply", "spec.toml", "--yes", "--wait")
 	c.stop(c.coordinator)
 	c.stop(c.members[1:]...)
 	for i := 1; i <= 3; i++ {

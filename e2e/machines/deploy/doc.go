@@ -6,7 +6,7 @@
 // node is partitioned, and it is stopped with SIGSTOP. The test then adds a fast group, and partitions its master for a
 // minute together with a direct client. It prints:
 //
-//	defaults events=6 lost=0 direct_lost_s=2.0 hung_s=6.5
+//	defaults events=6 lost=0 direct_lost_s=… hung_s=…
 //
 // lost counts the writes that a proxy acknowledged and the default group no longer has. It must be 0.
 //
