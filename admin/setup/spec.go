@@ -24,12 +24,14 @@ func (p Plan) specText() (string, error) {
 		return "", fmt.Errorf("parsing the fleet.toml template: %w", err)
 	}
 	spec := p.spec().Groups[0]
+	app := fleet.ApplicationUser()
 	var b strings.Builder
 	err = t.Execute(&b, map[string]any{
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
 		"Nodes": tomlArray(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
 		"SentinelNodes": tomlArray(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards, "TLS": p.TLS,
-		"NoGroup": p.NoGroup, "Durability": p.level(), "Cache": p.Cache,
+		"NoGroup": p.NoGroup, "Durability": p.level(), "Cache": p.Cache, "HasUsers": p.hasUsers(), "User": app.Name,
+		"Commands": tomlArray(app.Commands), "Keys": tomlArray(app.Keys), "Channels": tomlArray(app.Channels),
 	})
 	if err != nil {
 		return "", fmt.Errorf("generating fleet.toml: %w", err)
@@ -47,6 +49,12 @@ func (p Plan) level() fleet.Durability {
 	}
 	choice, _ := speccheck.ChooseLevel(fleet.State{}, p.Fleet, p.spec().Groups[0], true) // fails only without proxies
 	return choice.Durability
+}
+
+// hasUsers reports whether the first group's engine is certain to support named users. Redis 6.2 does not, and it
+// supports neither TLS nor synchronous durability.
+func (p Plan) hasUsers() bool {
+	return p.TLS || p.Engine == fleet.EngineValkey || p.level() == fleet.Synchronous
 }
 
 // tomlArray formats names as a TOML array. It does not escape them.

@@ -25,6 +25,9 @@ func (t Target) users() (users []redis.User, gone []string) {
 	all := t.Rotated.Users.Copy()
 	for _, u := range all.All {
 		hashes, rights := t.accessOf(u)
+		if t.Goal.Kind != fleet.KindSentinel {
+			rights = append(rights, u.SentinelChannelGuard()...)
+		}
 		users = append(users, redis.NewUser(u.Name, nil, append(hashes, rights...)))
 	}
 	own, unused := t.ownUsers()

@@ -132,6 +132,7 @@ func initSpec(t *testing.T, topology string, shards int) string {
 	err := template.Must(template.ParseFiles(root+"admin/setup/fleet.toml.tmpl")).Execute(&out, object{
 		"Fleet": "shop", "Group": "main", "Engine": "redis", "Topology": topology, "Shards": shards,
 		"Sentinel": shards == 0, "Nodes": `["n1"]`, "SentinelNodes": `["n1"]`, "First": "n1", "Quorum": 1,
+		"User": "app", "Commands": `["+@all"]`, "Keys": `["~*"]`, "Channels": `["&*"]`,
 	})
 	errtest.Must(t, err)
 	text := strings.Replace(out.String(), "# password = ", "## ", 1) // the first of two alternatives

@@ -20,20 +20,25 @@ import (
 
 // configuration is one lab, and the users that the applications log in as.
 type configuration struct {
-	topology                string
-	tls                     bool
-	defaultUser, namedUsers bool
+	topology string
+	tls      bool
+	// Each application runs once as a user of its own if namedUsers is set, and once as each of sharedUsers.
+	namedUsers  bool
+	sharedUsers []string
 }
+
+// The users that all applications can share. `redfleet init` writes initUser.
+const defaultUser, initUser = "", "app"
 
 func configurations() []configuration {
 	if !fleettest.Full() {
 		return []configuration{{topology: "sentinel", tls: true, namedUsers: true}}
 	}
 	return []configuration{
-		{"sentinel", false, true, true},
-		{"sentinel", true, true, true},
-		{"cluster", false, true, true},
-		{"cluster", true, true, true},
+		{"sentinel", false, true, []string{defaultUser}},
+		{"sentinel", true, true, []string{initUser}},
+		{"cluster", false, true, []string{defaultUser}},
+		{"cluster", true, true, []string{initUser}},
 	}
 }
 
@@ -145,13 +150,16 @@ func deployAll(l *lab, apps []application) workload {
 		}
 		l.addUsers(slices.Compact(users))
 	}
+	if slices.Contains(l.sharedUsers, initUser) {
+		l.Run("apply", l.AppendFile("spec.toml", l.ApplicationUser()), "--yes", "--wait", "--timeout", "2m")
+	}
 	w := workload{t: l.t}
 	for _, app := range apps {
 		if l.namedUsers {
 			w.deployments = append(w.deployments, deploy(l.t, app, l.endpoint(app.user.name)))
 		}
-		if l.defaultUser {
-			w.deployments = append(w.deployments, deploy(l.t, app, l.endpoint("")))
+		for _, user := range l.sharedUsers {
+			w.deployments = append(w.deployments, deploy(l.t, app, l.endpoint(user)))
 		}
 	}
 	return w

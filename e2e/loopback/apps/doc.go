@@ -1,6 +1,7 @@
 // Package apps runs unmodified job queues and socket.io through the proxy during switchovers, crashes, rollouts,
 // proxy reloads and password rotations, and compares the crashes with those of a plain server. Its tests have the build
-// tag long and run a subset; `make test-apps` runs every configuration.
+// tag long and run a subset; `make test-apps` runs every configuration. The applications log in with the group
+// password, as the user that `redfleet init` writes, and as users with the rules in docs/guides/clients.md.
 //
 // After a crash, a lost job must be "unreplicated" or "in_flight" (already fetched by a worker, or published while the
 // subscriber was disconnected). A repeated job must be "unacknowledged". Errors and worker exits must not exceed those

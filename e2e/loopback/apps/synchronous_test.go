@@ -26,7 +26,8 @@ import (
 // checks for stalled jobs, 30 s apart, must see it.
 const stalledJobLimit = 2 * time.Minute
 
-// TestSynchronousJobsLong runs BullMQ, Celery and Sidekiq against one synchronous group through a series of faults.
+// TestSynchronousJobsLong runs BullMQ, Celery and Sidekiq against one synchronous group through a series of faults, as
+// the user that `redfleet init` writes.
 //
 // Loopback nodes share a source address, so they cannot be partitioned. SIGSTOP takes the place of a partition: the node is
 // silent with its connections open, and later continues with outdated state.
@@ -76,7 +77,7 @@ type synchronousLab struct {
 }
 
 func startSynchronous(t *testing.T) synchronousLab {
-	l := startLab(t, new(fleettest.Nets).Take(t), configuration{topology: "sentinel", defaultUser: true})
+	l := startLab(t, new(fleettest.Nets).Take(t), configuration{topology: "sentinel", sharedUsers: []string{initUser}})
 	spec := fleettest.ReadFile(t, filepath.Join(l.WorkDir, "spec.toml"))
 	// By default, a frozen master would count as busy for 30 s.
 	spec = strings.Replace(spec, "[group.sentinel]", "[group.sentinel]\nlost_after = \"1s\"", 1)

@@ -90,6 +90,11 @@ func (e Engine) validateUser(ctx context.Context, client *redis.Client, at strin
 			}
 		}
 	}
+	if guard := u.SentinelChannelGuard(); guard != nil {
+		if err := client.ACLSetUser(ctx, u.Name, guard...).Err(); err != nil {
+			return err
+		}
+	}
 	may := func(args ...any) bool {
 		return client.Do(ctx, append([]any{"ACL", "DRYRUN", u.Name}, args...)...).Val() == "OK"
 	}

@@ -50,3 +50,16 @@ func TestValidateUsers(t *testing.T) {
 		}
 	}
 }
+
+func TestTheApplicationUserGetsNoWarning(t *testing.T) {
+	t.Parallel()
+	users := []fleet.UserSpec{fleet.ApplicationUser()}
+	verdicts, err := enginetest.Installed(t).ValidateUsers(t.Context(),
+		fleet.GroupSpec{Topology: fleet.Sentinel, Users: users}, fleet.GroupSpec{Topology: fleet.Cluster, Users: users})
+	errtest.Must(t, err)
+	for _, v := range verdicts {
+		if len(v.Problems)+len(v.Warnings) > 0 {
+			t.Errorf("got %+v", v)
+		}
+	}
+}
