@@ -82,7 +82,7 @@ func (g *group) issueCertificate(ca pkitest.Pair) {
 
 func TestOutsideClients(t *testing.T) {
 	const spec = redis8 + ", tls: both, proxyResources: {limits: {memory: 256Mi}}, " +
-		"external: {type: NodePort, host: " + outsideHost + ", annotations: {example.test/scheme: internal}}"
+		"external: {type: NodePort, allowPlaintext: true, host: " + outsideHost + ", annotations: {example.test/scheme: internal}}"
 	g := startGroup(t, spec)
 	for query, want := range map[string]string{
 		`service/shop-external --output=jsonpath={.metadata.annotations.example\.test/scheme}`:                "internal",

@@ -168,6 +168,23 @@ func TestClientExamples(t *testing.T) {
 	})
 }
 
+// The quickstart's resource refuses plaintext, and the client guide's pod connects to it with only the CA.
+func TestQuickstartExample(t *testing.T) {
+	g := newGroup(t)
+	_, manifest, _ := strings.Cut(pageExample(t, "kubernetes.md", "kind: RedisGroup"), "<<END")
+	manifest, _, _ = strings.Cut(manifest, "\nEND")
+	manifest = regexp.MustCompile(`\n  modules:.*`).ReplaceAllString(manifest, "") // the test's image lacks them
+	errtest.Must(t, cluster.Apply(t.Context(), manifest, "--namespace="+g.namespace))
+	g.kubectl("wait redisgroup/shop --for=condition=Ready --timeout=%s", timeout)
+	g.startPlainPod("app", "", "command: [sleep, infinity]"+pageExample(t, clientsGuide, "REDIS_URL"))
+	g.runExample(`
+		kubectl exec app -- sh -c 'echo "$REDIS_CA" >/tmp/ca.crt; redis-cli -u "$REDIS_URL" --cacert /tmp/ca.crt PING'`, "PONG")
+	g.runExample("\nkubectl redfleet shop cli -- PING", "PONG")
+	if g.connect(g.options("shop")).Ping(t.Context()).Err() == nil {
+		t.Error("a client without TLS was served")
+	}
+}
+
 // checkCertificateExample connects as ioredis does, which sends no server name but verifies the host.
 func (g *group) checkCertificateExample() {
 	ca := pkitest.Root(g.t)

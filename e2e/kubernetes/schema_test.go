@@ -32,6 +32,7 @@ func refusedEdits() []edit {
 		{"replicas: 2", map[string]string{"replicas": "need topology: cluster"}},
 		{"storage: {ephemeral: true}", map[string]string{"storage.ephemeral": "ephemeral cannot be changed"}},
 		{"init: {import: {from: 'redis://old'}}", map[string]string{"init": "init cannot be added"}},
+		{"external: {allowPlaintext: false}", map[string]string{"external.allowPlaintext": "in plaintext from anywhere"}},
 		{"modules: [absent]", map[string]string{"modules": "has no executable absent.so"}},
 		{"onReplicaError: resync, onSlowDisk: stay",
 			map[string]string{"onReplicaError": "onReplicaError only applies", "onSlowDisk": "onSlowDisk only applies"}},
@@ -91,7 +92,7 @@ func objectEdits() []edit {
 			"jobs.deadline": `"activeDeadlineSeconds":777`, "jobs.resources": `"cpu":"12m"`,
 		},
 	}, {
-		`external: {type: NodePort, sourceRanges: null, loadBalancerClass: null},
+		`external: {type: NodePort, allowPlaintext: true, sourceRanges: null, loadBalancerClass: null},
 		backup: {role: true, credentialsSecret: null, log: false}, tls: both,
 		certificates: {names: [extra.example.com], secretName: public, selectBy: Port, clientAuth: Optional}`,
 		map[string]string{

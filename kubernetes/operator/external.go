@@ -5,10 +5,14 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
@@ -54,13 +58,36 @@ func (g group) externalAddress(s *corev1.Service) *v1alpha1.ExternalStatus {
 	return &a
 }
 
-// expose maintains the Service for outside clients, and records its address in the status.
+// exposesPlaintext reports whether the Service would accept plaintext from any address, without the resource allowing that.
+func (g group) exposesPlaintext(tlsOnly bool) bool {
+	e := g.Spec.External
+	unrestricted := len(e.SourceRanges) == 0 ||
+		slices.ContainsFunc(e.SourceRanges, func(r string) bool { return strings.HasSuffix(strings.TrimSpace(r), "/0") })
+	return unrestricted && !tlsOnly && !e.AllowPlaintext
+}
+
+// expose maintains the Service for outside clients, and records its address in the status. The CRD's rule sees only the
+// resource, whose tls takes a while to apply, and Helm does not upgrade a CRD.
 func (p *pass) expose(ctx context.Context) error {
 	if p.g.Spec.External == nil {
 		p.g.Status.External = nil
 		return p.prune(ctx, &corev1.ServiceList{}, componentExternal)
 	}
-	s, err := ensure(ctx, p, p.g.externalService())
+	want := p.g.externalService()
+	if p.g.exposesPlaintext(p.tlsOnly()) && p.g.Status.External == nil { // a Service that exists may have clients
+		switch err := p.live.Get(ctx, client.ObjectKeyFromObject(want), &corev1.Service{}); {
+		case client.IgnoreNotFound(err) != nil:
+			return err
+		case err == nil:
+		case p.g.Spec.TLS == string(fleet.TLSOn):
+			p.waitFor("the proxies to refuse plaintext before the Service " + want.Name + " is created")
+			return nil
+		default:
+			return invalid(`spec.external: the Service would accept passwords and data in plaintext from anywhere; ` +
+				`set tls to "on", restrict external.sourceRanges, or set external.allowPlaintext to true`)
+		}
+	}
+	s, err := ensure(ctx, p, want)
 	if err != nil { // the previous address remains valid
 		return fmt.Errorf("spec.external: %w", err)
 	}

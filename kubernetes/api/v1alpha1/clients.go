@@ -18,6 +18,8 @@ type External struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 	// Networks, in CIDR notation, from which the load balancer accepts clients.
 	SourceRanges []string `json:"sourceRanges,omitempty"`
+	// Allows the Service although tls is not on and no sourceRanges restrict it.
+	AllowPlaintext bool `json:"allowPlaintext,omitempty"`
 	// Implementation of the load balancer, instead of the default one. To change it, delete the Service.
 	LoadBalancerClass *string `json:"loadBalancerClass,omitempty"`
 	// Node port for the master, instead of a random one.

@@ -52,6 +52,8 @@ type RedisGroupList struct {
 // +kubebuilder:validation:XValidation:rule="!self.storage.?ephemeral.orValue(false) || !self.?hibernate.orValue(false)",message="hibernate needs volumes; with storage.ephemeral it would lose all data"
 // +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.lostAfter) && !has(self.onCrash)",message="lostAfter and onCrash are not allowed in a cluster, whose masters vote on failovers"
 // +kubebuilder:validation:XValidation:rule="self.topology != 'cluster' || !has(self.preferredMaster)",message="preferredMaster is not allowed in a cluster, whose masters are spread"
+// +kubebuilder:validation:XValidation:rule="oldSelf.hasValue() || !has(self.external) || self.?tls.orValue('off') == 'on' || self.external.?allowPlaintext.orValue(false) || has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0 && !('0.0.0.0/0' in self.external.sourceRanges) && !('::/0' in self.external.sourceRanges)",optionalOldSelf=true,message="external would accept passwords and data in plaintext from anywhere; set tls to 'on', restrict external.sourceRanges, or set external.allowPlaintext to true"
+// +kubebuilder:validation:XValidation:rule="!has(self.external) || self.?tls.orValue('off') == 'on' || self.external.?allowPlaintext.orValue(false) || has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0 && !('0.0.0.0/0' in self.external.sourceRanges) && !('::/0' in self.external.sourceRanges) || !(!has(oldSelf.external) || oldSelf.?tls.orValue('off') == 'on' || oldSelf.external.?allowPlaintext.orValue(false) || has(oldSelf.external.sourceRanges) && size(oldSelf.external.sourceRanges) > 0 && !('0.0.0.0/0' in oldSelf.external.sourceRanges) && !('::/0' in oldSelf.external.sourceRanges))",message="external would accept passwords and data in plaintext from anywhere; set tls to 'on', restrict external.sourceRanges, or set external.allowPlaintext to true"
 type Spec struct {
 	// Image of the engine, such as redis:8.0. A change replaces the pods one at a time.
 	// +kubebuilder:validation:MinLength=1
@@ -114,7 +116,8 @@ type Spec struct {
 	ProxyTemplate *runtime.RawExtension `json:"proxyTemplate,omitempty"`
 	// CPU and memory of each proxy, by default requests of 10m and 32Mi.
 	ProxyResources *corev1.ResourceRequirements `json:"proxyResources,omitempty"`
-	// Service NAME-external, for clients outside the cluster. A new address replaces the proxies.
+	// Service NAME-external, for clients outside the cluster. It needs tls on, sourceRanges or allowPlaintext. A new
+	// address replaces the proxies.
 	External *External `json:"external,omitempty"`
 	// Certificates of the proxies and their clients. Requires tls. A change replaces the proxies.
 	Certificates *Certificates `json:"certificates,omitempty"`
