@@ -31,7 +31,7 @@ const (
 // fit wait for the next pass.
 func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, state fleet.State) (_ bool, err error) {
 	if slices.ContainsFunc(operation.Open(state), func(op fleet.Operation) bool {
-		return op.Kind == fleet.OperationUsers || op.Cutover.Phase == fleet.CutoverReopening
+		return op.Kind == fleet.OperationUsers || op.Kind == fleet.OperationTLS || op.Cutover.Phase == fleet.CutoverReopening
 	}) {
 		if state, err = records.WithProxies(ctx, t.client, t.fleet, state); err != nil {
 			return false, err

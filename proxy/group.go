@@ -164,7 +164,7 @@ func (g *group) reconcile(route fleet.Route) {
 		why := fmt.Sprintf("%v; set another port under [group.%s] in proxy.toml", err, g.name)
 		status, unreachable = discovery.Status{State: fleet.RouteWrong, Why: why}, true
 	}
-	noLocalReads := g.applyZone()
+	noLocalReads, plaintextClients := g.applyZone(), g.plaintextClients(route)
 	var confirmationMS float64
 	if synchronous {
 		total := g.relay.Stats().Confirmation
@@ -183,7 +183,7 @@ func (g *group) reconcile(route fleet.Route) {
 	g.report.Why = status.Why
 	g.unreachable, g.flaggedWithin = unreachable, status.FlaggedWithin
 	g.report.CuttingOver = relay.CuttingOver(route.Cutover)
-	g.report.LockedOut = lockout != ""
+	g.report.LockedOut, g.report.PlaintextClients = lockout != "", plaintextClients
 	if status.State != fleet.RouteWrong || status.Outage == routing.ShardLost {
 		g.unroutedSince = time.Time{}
 	} else if g.unroutedSince.IsZero() {

@@ -33,7 +33,7 @@ func (p *proxy) report() fleet.ProxyReport {
 	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state,
 		Started: p.started.UTC().Truncate(time.Millisecond), Machine: p.hostname, Endpoints: p.addresses(),
 		Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Balancer: p.balancer(), Groups: []fleet.ProxyGroup{}}
-	r.Protocol, r.Only = fleet.Protocol, p.Config.Groups
+	r.Protocol, r.Only, r.OptionalClientCerts = fleet.Protocol, p.Config.Groups, p.Config.OptionalClientCerts
 	r.KnowsDefaultUser, r.KnowsSamples, r.KnowsCutover, r.Zone = true, true, true, p.zone()
 	r.Keyless = len(p.Config.Groups) == 0 && p.keyOrigins("") == nil
 	r.DeletedBinary, r.KnowsSynchronous = systemd.RunsDeletedBinary(os.Getpid()), true

@@ -91,7 +91,10 @@ type proxy struct {
 	// routes holds the routes cached on disk, unless unsaved is set.
 	routes  map[string]fleet.Route
 	unsaved bool
-	mu      sync.Mutex
+	// keepsPlaintext is set at start; see the function of that name.
+	keepsPlaintext bool
+
+	mu sync.Mutex
 	// groups has the order of frontends.
 	groups []*group
 	// consulRoutes holds the routes in Consul, or nil before its first response. peerReports holds live peers' reports.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/renameio/v2"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -25,9 +26,26 @@ type routeCache struct {
 	Format int                    `json:"format"`
 	Fleet  string                 `json:"fleet"`
 	Routes map[string]fleet.Route `json:"routes"`
+	// Protocol is that of the proxy that wrote the file, or 0 up to version 0.6.0.
+	Protocol int `json:"protocol,omitempty"`
+	// KeepsPlaintext is the field of the proxy; see keepsPlaintext.
+	KeepsPlaintext bool `json:"keeps_plaintext,omitempty"`
 }
 
-func (p *proxy) routesFile() string { return filepath.Join(p.Config.StateDir, "routes.json") }
+func routesFile(c specfile.ProxyConfig) string { return filepath.Join(c.StateDir, "routes.json") }
+
+// readCache returns the saved routes, or the zero value if they are those of another fleet.
+func readCache(c specfile.ProxyConfig) (routeCache, error) {
+	data, err := os.ReadFile(routesFile(c))
+	if err != nil {
+		return routeCache{}, err
+	}
+	cache, err := records.Decode[routeCache](routesFile(c), data)
+	if cache.Fleet != c.Fleet {
+		return routeCache{}, err
+	}
+	return cache, err
+}
 
 func (p *proxy) readRoutes() map[string]fleet.Route {
 	routes := map[string]fleet.Route{}
@@ -38,13 +56,13 @@ func (p *proxy) readRoutes() map[string]fleet.Route {
 			p.Log.WithError(err).Warn("ignoring an unreadable route")
 		}
 	}
-	data, err := os.ReadFile(p.routesFile())
-	if err == nil {
-		var s routeCache
-		if s, err = records.Decode[routeCache](p.routesFile(), data); s.Fleet == p.Config.Fleet {
-			maps.Copy(routes, s.Routes)
-		}
+	cache, err := readCache(p.Config)
+	maps.Copy(routes, cache.Routes)
+	if p.keepsPlaintext = keepsPlaintext(p.Config, cache); p.keepsPlaintext {
+		p.Log.Warn(`this proxy accepts plaintext even for groups with tls = "on", as it did before its upgrade; ` +
+			`once all clients use TLS, set tls = "on" in its settings`)
 	}
+	p.unsaved = cache.Fleet != "" && (cache.Protocol != fleet.Protocol || cache.KeepsPlaintext != p.keepsPlaintext)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.Log.WithError(err).Warn("cannot read the saved routes; waiting for Consul")
 	}
@@ -55,9 +73,9 @@ func (p *proxy) readRoutes() map[string]fleet.Route {
 }
 
 func (p *proxy) saveRoutes() {
-	data, err := json.Marshal(routeCache{fleet.Format, p.Config.Fleet, p.routes})
+	data, err := json.Marshal(routeCache{fleet.Format, p.Config.Fleet, p.routes, fleet.Protocol, p.keepsPlaintext})
 	if err == nil {
-		err = errors.Join(os.MkdirAll(p.Config.StateDir, 0o700), renameio.WriteFile(p.routesFile(), data, 0o600))
+		err = errors.Join(os.MkdirAll(p.Config.StateDir, 0o700), renameio.WriteFile(routesFile(p.Config), data, 0o600))
 	}
 	if err != nil && !p.unsaved {
 		p.Log.WithError(err).Warn("cannot save the routes, so the proxy will need Consul at its next start; check state_dir")

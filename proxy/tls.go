@@ -32,7 +32,7 @@ func (g *group) applyTLS(route fleet.Route) {
 			}
 		}
 	}
-	t := relay.TLS{Mode: route.TLS, ToServers: g.issuer.ClientConfig(), Required: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
+	t := relay.TLS{Mode: route.TLS, ToServers: g.issuer.ClientConfig(), Required: g.requiresTLS(route)}
 	if g.issuer != nil {
 		t.ToClients = g.issuer.ServerConfig(g.p.certificateNames()...)
 		if g.p.Config.OptionalClientCerts {
@@ -45,6 +45,24 @@ func (g *group) applyTLS(route fleet.Route) {
 	}
 	g.relay.SetTLS(t)
 	g.watcher.SetTLS(t.ToServers)
+}
+
+// followsGroup reports whether the group's own mode decides if the proxy accepts plaintext.
+func (g *group) followsGroup() bool { return g.p.Config.TLSOf(g.name) == "" && !g.p.keepsPlaintext }
+
+func (g *group) requiresTLS(route fleet.Route) bool {
+	return g.p.Config.TLSOf(g.name) == fleet.TLSOn || g.followsGroup() && route.TLS.Stage == fleet.TLSOn
+}
+
+// plaintextClients returns some hosts that the change to tls = "on" has to wait for. They are reported from the stage
+// before the one that waits, so that the leader does not overlook them.
+func (g *group) plaintextClients(route fleet.Route) []string {
+	const most = 3
+	if !g.followsGroup() || !route.TLS.Secure() || route.TLS.Switched() {
+		return nil
+	}
+	hosts := g.relay.PlaintextClients()
+	return hosts[:min(len(hosts), most)]
 }
 
 func (p *proxy) issuerOf(route fleet.Route) (*pki.Issuer, error) {

@@ -117,6 +117,8 @@ type ProxyReport struct {
 	Groups  []ProxyGroup `json:"groups"`
 	// Only lists the groups of a proxy that does not serve all. Proxies below protocol 7 omit it.
 	Only []string `json:"only,omitempty"`
+	// OptionalClientCerts is set if it accepts TLS clients with only a password.
+	OptionalClientCerts bool `json:"optional_client_certs,omitempty"`
 	// Keyless is set if it serves all groups, and has no key for those that are created later.
 	Keyless bool `json:"keyless,omitempty"`
 	// KnowsDefaultUser is set if it supports Route.AvoidDefault.
@@ -196,6 +198,8 @@ type ProxyGroup struct {
 	Certificates int `json:"certificates,omitempty"`
 	// AvoidDefault is the Route.AvoidDefault of its route. It is nil in the reports of 0.4.0 and earlier.
 	AvoidDefault *bool `json:"avoid_default,omitempty"`
+	// PlaintextClients lists some hosts whose connections the proxy would close when the group gets tls = "on".
+	PlaintextClients []string `json:"plaintext_clients,omitempty"`
 	// PasswordFile is set if it has the group password from a file.
 	PasswordFile bool `json:"password_file,omitempty"`
 	// LockedOut is set while it cannot serve named users for lack of a login. Why has the reason.

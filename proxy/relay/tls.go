@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -34,7 +36,8 @@ type tlsState struct {
 	secure bool
 }
 
-// SetTLS applies t to new connections. Links in the other mode close once idle.
+// SetTLS applies t to new connections. Links in the other mode close once idle, and so do plaintext clients when TLS
+// becomes required.
 func (r *Relay) SetTLS(t TLS) {
 	for _, config := range []**tls.Config{&t.ToServers, &t.ToClients} {
 		if *config != nil {
@@ -42,7 +45,37 @@ func (r *Relay) SetTLS(t TLS) {
 			(*config).DynamicRecordSizingDisabled = true // see poll.Wire
 		}
 	}
-	r.call(func() { r.tls = tlsState{t, t.Mode.Secure()} })
+	r.call(func() {
+		if t.Required && !r.tls.Required {
+			for _, s := range r.plaintextSessions() {
+				s.closing, s.in.data = true, nil
+				s.markDirty()
+			}
+		}
+		r.tls = tlsState{t, t.Mode.Secure()}
+	})
+}
+
+// plaintextSessions returns the sessions that have sent commands over the network without TLS.
+func (r *Relay) plaintextSessions() []*session {
+	return slices.DeleteFunc(r.allSessions(), func(s *session) bool {
+		return !s.Spoke || s.Socket || s.socket == nil || poll.TLSState(s.socket) != nil
+	})
+}
+
+// PlaintextClients returns the sorted hosts of the clients that use no TLS.
+func (r *Relay) PlaintextClients() []string {
+	hosts := map[netip.Addr]bool{}
+	r.call(func() {
+		for _, s := range r.plaintextSessions() {
+			hosts[s.remote.Addr().Unmap()] = true
+		}
+	})
+	var names []string
+	for _, host := range slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare) {
+		names = append(names, host.String())
+	}
+	return names
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)

@@ -136,7 +136,7 @@ func whyHeld(state fleet.State, op fleet.Operation, rec fleet.Group, to fleet.TL
 	if to.From(fleet.TLSSwitched) == rec.TLS.Switched() || turnsBack(all, rec) {
 		return ""
 	}
-	if why := plaintextClients(all); why != "" && !slices.Contains(op.Force, fleet.ForcePlaintextClients) {
+	if why := plaintextClients(state, rec, all); why != "" && !slices.Contains(op.Force, fleet.ForcePlaintextClients) {
 		return why
 	}
 	if a := assess.Group(state, rec.Name); a.State != fleet.GroupServing {
@@ -204,8 +204,17 @@ func whyUncertified(all []instance, rec fleet.Group) string {
 	return ""
 }
 
-func plaintextClients(all []instance) string {
+// plaintextClients returns a reason to wait while an instance or a proxy has clients without TLS, or "".
+func plaintextClients(state fleet.State, rec fleet.Group, all []instance) string {
 	var found []string
+	for _, name := range slices.Sorted(maps.Keys(state.Proxies)) {
+		p := state.Proxies[name]
+		for _, g := range p.Report.Groups {
+			if p.Alive && g.Group == rec.Name && len(g.PlaintextClients) > 0 && !rec.TLS.Switched() {
+				found = append(found, "proxy "+name+" from "+strings.Join(g.PlaintextClients, ", "))
+			}
+		}
+	}
 	for _, i := range all {
 		if hosts := i.report.TLS.ClearClients; len(hosts) > 0 {
 			found = append(found, i.name+" from "+strings.Join(hosts, ", "))
@@ -215,7 +224,7 @@ func plaintextClients(all []instance) string {
 		return ""
 	}
 	return "plaintext clients would be locked out: connected to " + strings.Join(found[:min(len(found), 3)], "; to ") +
-		". Move them to TLS or to a proxy, or apply the spec with --end-clear-clients"
+		". Move them to TLS at a proxy, or apply the spec with --end-clear-clients"
 }
 
 // whyBusy returns a reason to wait if another operation is active in the group. Others never wait for

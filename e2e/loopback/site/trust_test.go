@@ -105,7 +105,7 @@ func TestSitesReplaceSecretsLong(t *testing.T) {
 	home, away := p.home, p.away
 	both := []*location{home, away}
 	away.apply()
-	away.StartProxy(away.KeyFile(), func(*specfile.ProxyConfig) {})
+	away.StartProxy(away.KeyFile(), func(c *specfile.ProxyConfig) { c.TLS = fleet.TLSBoth })
 	for _, l := range both {
 		l.Run("tls", "new-issuer", "main", "--grace", "0", "--yes")
 	}

@@ -3,6 +3,7 @@
 package tls
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -54,7 +55,10 @@ type kind struct{ proxied, secure bool }
 
 // kindsAt returns the client kinds that a group serves at stage.
 func kindsAt(stage fleet.TLSStage) []kind {
-	all := []kind{{proxied: true}, {secure: stage.From(fleet.TLSSwitched)}}
+	all := []kind{{secure: stage.From(fleet.TLSSwitched)}}
+	if !stage.From(fleet.TLSSwitched) {
+		all = append(all, kind{proxied: true})
+	}
 	if stage.From(fleet.TLSPrepared) {
 		all = append(all, kind{proxied: true, secure: true})
 	}
@@ -176,8 +180,9 @@ func (a *application) lost() (n int) {
 	safe := func(w writetest.Write) bool {
 		return !slices.ContainsFunc(a.crashes, func(c [2]time.Time) bool { return w.At.After(c[0]) && w.At.Before(c[1]) })
 	}
+	reader := cmp.Or(a.writers[kind{proxied: true}], a.writers[kind{proxied: true, secure: true}])
 	for _, w := range a.all {
-		missing, err := w.Acknowledged().Where(safe).Missing(a.t.Context(), a.writers[kind{proxied: true}].client)
+		missing, err := w.Acknowledged().Where(safe).Missing(a.t.Context(), reader.client)
 		errtest.Must(a.t, err)
 		n += len(missing)
 	}

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/boot"
@@ -170,6 +172,37 @@ func (r *rig) plaintextEnds() {
 	}
 	if r.topology != fleet.Replication {
 		r.Run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
+	}
+}
+
+// TestProxyFollowsGroupLong checks that a plaintext client of the proxy alone holds up the change to TLS, and that the
+// proxy refuses plaintext exactly while the group has tls = "on".
+//
+//suite:ci
+func TestProxyFollowsGroupLong(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, fleet.Sentinel, "")
+	r.apply(fleet.TLSBoth, "--wait")
+	app := r.application(fleet.TLSBoth)
+	app.only(kind{proxied: true, secure: true})
+	client := app.client(kind{proxied: true})
+	defer client.Close()
+	idle := client.(*goredis.Client).Conn() // never reconnects
+	errtest.Must(t, idle.Ping(t.Context()).Err())
+
+	r.apply(fleet.TLSOn)
+	r.waitsFor("connected to proxy p1 from 127.")
+	errtest.Must(t, idle.Ping(t.Context()).Err())
+	r.apply(fleet.TLSOn, "--end-clear-clients", "--wait")
+	waittest.For(t, waitLimit, "the proxy closes the plaintext connection", func() bool { return idle.Ping(t.Context()).Err() != nil })
+	if client.Ping(t.Context()).Err() == nil {
+		t.Error("the proxy accepts a new plaintext client")
+	}
+
+	r.apply(fleet.TLSBoth, "--wait")
+	app.use(kindsAt(fleet.TLSBoth)...)
+	if errs, lost := app.takeErrors(), app.lost(); len(errs)+lost > 0 {
+		t.Errorf("%d writes lost, errors: %v", lost, errs)
 	}
 }
 

@@ -18,6 +18,7 @@ const (
 	release030 = "a07ad70f"
 	release040 = "202a2934"
 	release050 = "95632d2c"
+	release060 = "750db84f"
 )
 
 // program is one version's redfleet binary.

@@ -46,7 +46,7 @@ func tlsImpact(is fleet.TLSStage, g fleet.GroupSpec) string {
 	}
 	switch {
 	case g.TLS == fleet.TLSOn:
-		return fmt.Sprintf("port %d becomes TLS-only once no plaintext clients are connected; proxy clients are unaffected%s", g.Port, restarts)
+		return fmt.Sprintf("port %d and the proxies become TLS-only once no plaintext clients are connected%s", g.Port, restarts)
 	case is.From(fleet.TLSSwitched):
 		return fmt.Sprintf("port %d switches to plaintext, and its TLS clients cannot reconnect; proxy clients are unaffected%s", g.Port, restarts)
 	case g.TLS == fleet.TLSBoth:
@@ -132,6 +132,6 @@ func (p *Plan) EndPlaintextClients(state fleet.State, next fleet.Spec) {
 		}
 		p.TLS = append(slices.DeleteFunc(p.TLS, func(l Line) bool { return l.Group == g.Name }), Line{Group: g.Name, Nodes: nodesOf(g), Key: "tls",
 			From: string(cmp.Or(rec.TLS.Stage, fleet.TLSOff)), To: string(g.TLS), Effect: Live,
-			Reason: fmt.Sprintf("port %d becomes TLS-only, and its plaintext clients are locked out", g.Port)})
+			Reason: fmt.Sprintf("port %d and the proxies become TLS-only, and their plaintext clients are locked out", g.Port)})
 	}
 }

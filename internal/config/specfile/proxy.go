@@ -63,7 +63,8 @@ type ProxyConfig struct {
 	// Group overrides settings [per group](docs/reference/settings.md#groupname).
 	Group map[string]ProxyGroupConfig `toml:"group,omitempty"`
 	// TLS is the TLS mode. `"both"` accepts plaintext and, for TLS groups, TLS on the same port.
-	// `"on"` requires TLS except on Unix sockets. Default: `"both"`.
+	// `"on"` requires TLS except on Unix sockets. Default: `"on"` for a group with `tls = "on"`, and `"both"` for other
+	// groups and with `local`.
 	TLS fleet.TLSStage `toml:"tls,omitempty"`
 	// TLSNames is the list of additional names and IP addresses in the certificates that this proxy
 	// issues. Unlike a group's `names`, they do not apply to servers and sentinels.
@@ -165,9 +166,12 @@ func (c ProxyConfig) ServesStaleReads(group string) bool {
 	return *cmp.Or(c.Group[group].ServeStaleReads, &c.ServeStaleReads)
 }
 
-// TLSOf returns the effective TLS setting for a group's clients.
+// TLSOf returns the TLS setting for a group's clients, or "" if the proxy follows the group's own mode.
 func (c ProxyConfig) TLSOf(group string) fleet.TLSStage {
-	return cmp.Or(c.Group[group].TLS, c.TLS, fleet.TLSBoth)
+	if set := cmp.Or(c.Group[group].TLS, c.TLS); set != "" || !c.Local {
+		return set
+	}
+	return fleet.TLSBoth
 }
 
 // WithDefaults returns c with unset fields set to their defaults.

@@ -47,7 +47,8 @@ func proxyNotes() []keyNote {
 		{"http", "Listen address for /ready and /metrics. Default: port 6481 of address.", `"10.0.0.11:6481"`},
 		{"https", "Serve metrics only over TLS, using the fleet CA. Requires a group with TLS.", "true"},
 		{"groups", "Groups to serve. Default: all.", `["sessions"]`},
-		{"tls", "\"both\" accepts plaintext and, for groups with TLS, TLS on the same ports.\n\"on\" requires TLS except on Unix sockets.", `"both"`},
+		{"tls", "\"both\" accepts plaintext and, for groups with TLS, TLS on the same ports.\n\"on\" requires TLS except on Unix sockets.\n" +
+			"Default: \"on\" for a group with tls = \"on\", and \"both\" for other groups and with local.", `"both"`},
 		{"tls_names", "Additional names and addresses in the certificates that this proxy issues.", `["cache.example.com"]`},
 		{"tls_cert_file", "Your own certificate for clients, and its key. A renewal needs no reload.", `"/etc/redfleet/tls.crt"`},
 		{"tls_key_file", "", `"/etc/redfleet/tls.key"`},

@@ -27,7 +27,7 @@ import (
 
 func newProxy(app *cmdutil.App) *cobra.Command {
 	var config string
-	var check, ready bool
+	var check, ready, upgrade bool
 	cmd := &cobra.Command{
 		Use:   "proxy --config FILE",
 		Short: "Run a proxy: one address that always routes to a group's master",
@@ -43,6 +43,9 @@ On SIGTERM, it first redirects clients that support maintenance notifications to
   redfleet proxy --ready`,
 		Args: cmdutil.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if upgrade {
+				return upgradeProxySettings(cmd, config)
+			}
 			cfg, err := specfile.ReadProxy(config, os.Getenv("CREDENTIALS_DIRECTORY"))
 			switch {
 			case err != nil:
@@ -58,8 +61,17 @@ On SIGTERM, it first redirects clients that support maintenance notifications to
 	cmdutil.ConfigFlag(cmd, &config, "/etc/redfleet/proxy.toml")
 	cmd.Flags().BoolVar(&check, "check", false, "validate the configuration file and exit")
 	cmd.Flags().BoolVar(&ready, "ready", false, "check whether the running proxy is ready for clients; exit code 3 if it is not")
+	cmd.Flags().BoolVar(&upgrade, "upgrade-settings", false, "write out the defaults that an upgrade has changed; the package runs this")
 	cmd.AddCommand(security.ProxyPolicy(), newProxyForget(app))
 	return cmd
+}
+
+func upgradeProxySettings(cmd *cobra.Command, path string) error {
+	changed, err := proxy.UpgradeSettings(path)
+	if changed && err == nil {
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "added tls = \"both\" to %s, so that the proxy's plaintext clients keep working\n", path)
+	}
+	return err
 }
 
 // inheritedVariable holds the file descriptor that a proxy passes across exec.
