@@ -108,7 +108,7 @@ test-deploy: images ## deploy, interrupt, change and uninstall fleets over SSH, 
 .PHONY: test-defaults
 test-defaults: IMAGES := bookworm/none
 test-defaults: images ## deploy with the README's two commands, and count the writes lost in six faults; needs root
-	.ci/machines -v -run '^TestDefaults$$' ./e2e/machines/deploy
+	.ci/machines -v -run '^TestDefaults' ./e2e/machines/deploy
 
 .PHONY: test-adopt
 test-adopt: IMAGES := bookworm

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -68,8 +69,8 @@ func (d *directory) endedExemptions(h specfile.Host, f facts) []string {
 	})
 }
 
-// exemptionFiles returns the files that must change for a host's proxy to follow plaintext_groups. deploy writes them
-// itself, so that the installed redfleet may be an older release.
+// exemptionFiles returns the files that must change for a host's proxy to follow plaintext_groups and
+// optional_client_certs. deploy writes them itself, so that the installed redfleet may be an older release.
 func (d *directory) exemptionFiles(h specfile.Host, f facts) files {
 	if !h.Has(specfile.RoleProxy) {
 		return nil
@@ -77,7 +78,8 @@ func (d *directory) exemptionFiles(h specfile.Host, f facts) files {
 	c := join.ProxyBase(f.proxy, !reflect.ValueOf(f.proxy).IsZero())
 	c.Group = map[string]specfile.ProxyGroupConfig{}
 	maps.Copy(c.Group, f.proxy.Group)
-	changed, differs := files{}, false
+	c.OptionalClientCerts = *cmp.Or(d.hosts.OptionalClientCerts, &c.OptionalClientCerts)
+	changed, differs := files{}, c.OptionalClientCerts != f.proxy.OptionalClientCerts
 	set := func(groups []string, to fleet.TLSStage) {
 		for _, name := range groups {
 			g := c.Group[name]

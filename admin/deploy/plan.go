@@ -34,7 +34,7 @@ type hostPlan struct {
 	disable []string
 	// join runs redfleet join. nodeKey first replaces the fleet key with a node key, and dataDir creates the data directory.
 	join, nodeKey, dataDir bool
-	// exemptions makes the proxy follow plaintext_groups.
+	// exemptions makes the proxy follow plaintext_groups and optional_client_certs.
 	exemptions bool
 	// manual is set if the operator manages the host's key, and so must run join.
 	manual bool
@@ -185,7 +185,7 @@ func (d *directory) planJoin(p *hostPlan, h specfile.Host, f facts) error {
 // The descriptions of the changes, for the plan and for progress messages.
 const (
 	changeConsulServers = "update the settings for Consul's next start"
-	changeExemptions    = "update the proxy's plaintext groups"
+	changeExemptions    = "update the proxy's TLS settings"
 	changeNodeKey       = "replace the fleet key with a node key"
 )
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -58,6 +59,9 @@ func valuesOf(hosts specfile.Hosts) map[string]string {
 	values := map[string]string{}
 	if hosts.Secure {
 		values["secure"] = "true"
+	}
+	if optional := hosts.OptionalClientCerts; optional != nil {
+		values["optional_client_certs"] = strconv.FormatBool(*optional)
 	}
 	values["plaintext_groups"] = strings.Join(slices.Sorted(slices.Values(hosts.PlaintextGroups)), ", ")
 	for _, h := range hosts.Hosts {

@@ -35,6 +35,8 @@ type ProxyOptions struct {
 	Groups           []string
 	Outside, Virtual string
 	Local            bool
+	// OptionalClientCerts overrides that setting unless it is nil.
+	OptionalClientCerts *bool
 }
 
 // existingProxy reads proxy.toml. In a proxy-only join, that file supplies the host's identity,
@@ -150,6 +152,7 @@ func (p *planner) proxySettings(context.Context) error {
 	if p.o.RequireTLS {
 		c.TLS = fleet.TLSOn
 	}
+	c.OptionalClientCerts = *cmp.Or(o.OptionalClientCerts, &c.OptionalClientCerts)
 	c.Consul = a.Consul
 	c.Consul.TokenFile = p.hadProxy.Consul.TokenFile
 	if o.TokenFile != "" {

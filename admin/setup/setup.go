@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // The files of a fleet directory that the operator edits.
@@ -173,7 +174,8 @@ func (p Plan) Write(policies []policy.Policy) ([]Outcome, error) {
 	texts := [][2]string{{SpecFile, spec}, {HostsFile, p.hostsText()}}
 	if !p.ForDeploy() {
 		texts = append(texts, [2]string{"agent.toml", p.agentText()},
-			[2]string{"coordinator.toml", specfile.CommentedCoordinator(specfile.CoordinatorConfig{Fleet: p.Fleet, Name: p.Nodes[0].Name, Consul: p.Consul})})
+			[2]string{"coordinator.toml", specfile.CommentedCoordinator(specfile.CoordinatorConfig{Fleet: p.Fleet, Name: p.Nodes[0].Name, Consul: p.Consul,
+				HTTPS: p.Deploy.Secure})})
 	}
 	for _, t := range texts {
 		o, err := writeNew(filepath.Join(p.Dir, t[0]), []byte(t[1]), 0o644)
@@ -225,6 +227,14 @@ func (p Plan) writeKey() ([]Outcome, error) {
 		return nil, err
 	}
 	return []Outcome{{Path: p.KeyFile(), New: true}}, nil
+}
+
+// HasPlaintextSpec reports whether the directory already has a spec with a group without TLS. Files that are added to
+// such a fleet must not lock out its clients.
+func (p Plan) HasPlaintextSpec() bool {
+	text, _ := textfile.Read(filepath.Join(p.Dir, SpecFile))
+	spec, _, _ := specfile.ParseSpec(SpecFile, text) // empty if it is missing or invalid
+	return slices.ContainsFunc(spec.Groups, func(g fleet.GroupSpec) bool { return g.TLS != fleet.TLSOn })
 }
 
 // ForDeploy reports whether the fleet is meant for `redfleet deploy`, which needs no files for joining manually.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,6 +49,38 @@ func TestInitMakesWhatAFleetBeginsWith(t *testing.T) {
 				t.Error("a second run changed something")
 			}
 		})
+	}
+}
+
+// TestInitRequiresTLS checks what each flag requires of the group, the proxies and the web UI.
+func TestInitRequiresTLS(t *testing.T) {
+	t.Parallel()
+	type closed struct{ group, hosts, webUI, printedJoin, certificates bool }
+	initialize := func(t *testing.T, dir string, flags ...string) closed {
+		out := redfleet(t, append([]string{"init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes}, flags...)...)
+		out.want(t, exitGood, "created", "")
+		has := func(file, line string) bool {
+			return strings.Contains(string(errtest.Value(os.ReadFile(filepath.Join(dir, file)))), "\n"+line)
+		}
+		secure := has("hosts.toml", "secure = true")
+		return closed{has("fleet.toml", `tls = "on"`), secure, has("coordinator.toml", "https = true"),
+			strings.Contains(out.stdout, "--require-tls"), secure && !has("hosts.toml", "optional_client_certs = true")}
+	}
+	for flags, want := range map[string]closed{
+		"":            {true, true, true, true, false},
+		"--secure":    {true, true, true, true, true},
+		"--tls=false": {},
+	} {
+		if got := initialize(t, t.TempDir(), strings.Fields(flags)...); got != want {
+			t.Errorf("init %s requires %+v, want %+v", flags, got, want)
+		}
+	}
+
+	dir := t.TempDir()
+	initialize(t, dir, "--tls=false")
+	errtest.Must(t, errors.Join(os.Remove(filepath.Join(dir, "hosts.toml")), os.Remove(filepath.Join(dir, "coordinator.toml"))))
+	if got := initialize(t, dir); got != (closed{}) {
+		t.Errorf("the files that init adds to a plaintext fleet require %+v", got)
 	}
 }
 

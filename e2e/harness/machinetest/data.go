@@ -2,8 +2,11 @@ package machinetest
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"math"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +34,30 @@ func (f *Fleet) Connect(t testing.TB, n *machine.Node, port int, password string
 	c := goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, port), Password: password, Dialer: f.Lab.Dial, MaxRetries: -1})
 	t.Cleanup(func() { _ = c.Close() })
 	return c
+}
+
+// ConnectTLS is like Connect, for a client that trusts the CA in PEM format and has no certificate of its own.
+func (f *Fleet) ConnectTLS(t testing.TB, n *machine.Node, port int, password, ca string) *goredis.Client {
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM([]byte(ca))
+	c := goredis.NewClient(&goredis.Options{
+		Addr: fmt.Sprintf("%s:%d", n.Address, port), Password: password, Dialer: f.Dialer(config), MaxRetries: -1,
+	})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// Dialer does what go-redis does with a TLSConfig, which may be nil, but in the machines' network.
+func (f *Fleet) Dialer(config *tls.Config) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := f.Lab.Dial(ctx, network, address)
+		if err != nil || config == nil {
+			return conn, err
+		}
+		named := config.Clone()
+		named.ServerName, _, _ = net.SplitHostPort(address)
+		return tls.Client(conn, named), nil
+	}
 }
 
 // WaitReplicated queries the servers directly and waits until there is one master, with all others connected

@@ -68,8 +68,8 @@ func (s *site) firewall() {
 	s.unchanged(empty, s.hosts)
 	undo()
 	defer s.filter(s.hosts[2], "input", "tcp dport 7379 reject")()
-	if notes := fmt.Sprint(s.deploy("").Notes); !strings.Contains(notes, "7379 (the proxy)") || !strings.Contains(notes, "tokens over HTTP") {
-		s.t.Errorf("the notes should name the proxy's port, and what accepts plaintext: %s", notes)
+	if notes := fmt.Sprint(s.deploy("").Notes); !strings.Contains(notes, "7379 (the proxy)") {
+		s.t.Errorf("the notes should name the proxy's port: %s", notes)
 	}
 }
 
@@ -186,6 +186,8 @@ func (s *site) bootWithoutNetwork(hosts []*machine.Node) {
 func TestDeploySecures(t *testing.T) {
 	s := newSite(t, 3, machinetest.Options{})
 	s.initFleet(s.hosts, ownConsul)
+	// The group has TLS, but the proxies and the web UI do not require it.
+	s.must(`sed -i 's/^secure = true/# &/; /^optional_client_certs/d; 1i plaintext_groups = ["main"]' shop/hosts.toml`)
 	s.runCase("jump-host", func() {
 		defer s.filter(s.laptop, "output", fmt.Sprintf("ip daddr %s tcp dport 22 accept; oif != lo tcp flags == syn drop", s.hosts[0].Address))()
 		s.must(fmt.Sprintf(`printf 'Host * !jump\n  ProxyCommand ssh -o StrictHostKeyChecking=accept-new -W %%%%h:%%%%p jump\nHost jump\n  HostName %s\n  User admin\n' >.ssh/config`,
@@ -219,14 +221,18 @@ func (s *site) secure() {
 	openWebUI := func(url string) {
 		s.must(fmt.Sprintf(`. shop/env; redfleet status; curl -fsS --cacert ca.pem -H "X-Consul-Token: %s" %sv1/status`, token, url))
 	}
-	url, stop := s.deploy("").WebUI[0], s.capture()
+	before := s.deploy("")
+	if notes := fmt.Sprint(before.Notes); !strings.Contains(notes, "tokens over HTTP") || !strings.Contains(notes, "accept plaintext") {
+		s.t.Errorf("the notes should say what accepts plaintext: %s", notes)
+	}
+	url, stop := before.WebUI[0], s.capture()
 	errtest.Must(s.t, s.Connect(s.t, proxy, proxyPort, password).Set(s.ctx, "key", "value", 0).Err())
 	openWebUI(url)
 	if packets := string(stop()); !strings.Contains(packets, token) || !strings.Contains(packets, password) {
 		s.t.Fatal("the capture does not show the secrets of a plaintext session")
 	}
 
-	s.must("sed -i 's/^# secure = true/secure = true/' shop/hosts.toml")
+	s.must("sed -i 's/^# secure = true/secure = true/; /^plaintext_groups/d' shop/hosts.toml")
 	s.refused("redfleet deploy shop", admin.ExitPending, "will refuse clients without TLS")
 	result := s.deploy("--yes")
 	if s.Connect(s.t, proxy, proxyPort, password).Ping(s.ctx).Err() == nil || strings.Contains(fmt.Sprint(result.Notes), "plaintext") {

@@ -115,12 +115,12 @@ func (s *site) editAddress(n *machine.Node, address netip.Addr) {
 }
 
 func (s *site) writeKey(proxy *machine.Node) {
-	errtest.Must(s.t, s.Connect(s.t, proxy, proxyPort, s.password()).Set(s.ctx, "key", "value", 0).Err())
+	errtest.Must(s.t, s.proxyClient(proxy).Set(s.ctx, "key", "value", 0).Err())
 }
 
 func (s *site) checkKey(proxy *machine.Node) {
 	s.t.Helper()
-	if value, err := s.Connect(s.t, proxy, proxyPort, s.password()).Get(s.ctx, "key").Result(); value != "value" {
+	if value, err := s.proxyClient(proxy).Get(s.ctx, "key").Result(); value != "value" {
 		s.t.Errorf("the proxy at %s returns %q, %v", proxy.Address, value, err)
 	}
 }

@@ -3,11 +3,9 @@
 package deploy
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -29,34 +27,39 @@ const (
 	writePause, servingWrites = 5 * time.Millisecond, 100
 )
 
-// application uses a group that has TLS, and a server and a proxy on each host. Its clients have go-redis's default
-// timeouts and retries.
+// application uses a group that has a server and a proxy on each host. Its clients have go-redis's default timeouts and
+// retries.
 type application struct {
 	*site
 	group            string
 	proxies, servers map[*machine.Node]*goredis.Client
 }
 
-// newApplication gets the password and a certificate with the commands that deploy prints.
+// newApplication gives the proxies' clients what deploy tells the operator to: a user, its password and the CA. The
+// servers' clients have the group's password and a certificate.
 func (s *site) newApplication(deployed deploy.Result, group string) *application {
 	s.t.Helper()
 	i := slices.IndexFunc(deployed.Groups, func(g deploy.GroupResult) bool { return g.Name == group })
-	if i < 0 || !deployed.Groups[i].TLS || len(deployed.Groups[i].Proxies) != len(s.hosts) {
-		s.t.Fatalf("want group %s with TLS and a proxy on each host, got %+v", group, deployed.Groups)
+	if i < 0 || deployed.Groups[i].ClientCertificate || len(deployed.Groups[i].Proxies) != len(s.hosts) {
+		s.t.Fatalf("want group %s with a proxy on each host that needs no certificate, got %+v", group, deployed.Groups)
 	}
-	password := strings.TrimSpace(s.must(". shop/env; redfleet credentials show " + group))
-	config := s.issueCertificate(group)
-	connect := func(addresses []fleet.Addr) map[*machine.Node]*goredis.Client {
-		clients := map[*machine.Node]*goredis.Client{}
+	g := deployed.Groups[i]
+	var withCertificate, withCA *tls.Config
+	if g.TLS {
+		withCertificate = s.issueCertificate(group)
+		withCA = &tls.Config{RootCAs: withCertificate.RootCAs}
+	}
+	connect := func(addresses []fleet.Addr, user string, config *tls.Config) map[*machine.Node]*goredis.Client {
+		clients, password := map[*machine.Node]*goredis.Client{}, s.userPassword(group, user)
 		for _, a := range addresses {
-			c := goredis.NewClient(&goredis.Options{Addr: a.String(), Password: password, Dialer: s.dialTLS(config, a.Host)})
+			c := goredis.NewClient(&goredis.Options{Addr: a.String(), Username: user, Password: password, Dialer: s.Dialer(config)})
 			s.t.Cleanup(func() { _ = c.Close() })
 			host := slices.IndexFunc(s.hosts, func(n *machine.Node) bool { return n.Address.String() == a.Host })
 			clients[s.hosts[host]] = c
 		}
 		return clients
 	}
-	return &application{s, group, connect(deployed.Groups[i].Proxies), connect(deployed.Groups[i].Servers)}
+	return &application{s, group, connect(g.Proxies, g.User, withCA), connect(g.Servers, "", withCertificate)}
 }
 
 func (s *site) issueCertificate(group string) *tls.Config {
@@ -68,19 +71,6 @@ func (s *site) issueCertificate(group string) *tls.Config {
 	config := &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool()}
 	config.RootCAs.AppendCertsFromPEM(read("ca.pem"))
 	return config
-}
-
-// dialTLS does what go-redis does with a TLSConfig, but in the machines' network.
-func (s *site) dialTLS(config *tls.Config, host string) func(context.Context, string, string) (net.Conn, error) {
-	config = config.Clone()
-	config.ServerName = host
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := s.Lab.Dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return tls.Client(conn, config), nil
-	}
 }
 
 // waitMaster waits until the server on one of the hosts is a master whose INFO replication contains text.

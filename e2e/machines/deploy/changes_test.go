@@ -27,7 +27,7 @@ import (
 // had confirmed is missing, and returns the number of errors.
 func (s *site) write(proxy *machine.Node) (check func() (failed int)) {
 	s.t.Helper()
-	client, set := s.Connect(s.t, proxy, proxyPort, s.password()), "written:"+time.Now().String()
+	client, set := s.proxyClient(proxy), "written:"+time.Now().String()
 	ctx, stop := context.WithCancel(s.ctx)
 	var confirmed []any
 	var count atomic.Int64

@@ -3,13 +3,17 @@
 package deploy
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/admin/deploy"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/e2e/harness/writetest"
@@ -36,8 +40,10 @@ durability = "fast"
 
 // TestDefaults, which `make test-defaults` runs, is described in the package comment.
 func TestDefaults(t *testing.T) {
-	s := deployAsInReadme(t)
-	app := s.newApplication(s.deploy(""), machinetest.GroupName)
+	s := deployAsInReadme(t, "")
+	deployed := s.deploy("")
+	app := s.newApplication(deployed, machinetest.GroupName)
+	exposed := app.exposedSecrets(deployed)
 	faults := []struct {
 		name   string
 		inject func(load, *machine.Node)
@@ -61,8 +67,11 @@ func TestDefaults(t *testing.T) {
 	directLoss := s.newApplication(s.deploy(""), "fast").partitionDirectClient()
 
 	lost := app.lost(all) // a fault may also lose the writes of an earlier one
-	fmt.Printf("defaults events=%d lost=%d direct_lost_s=%.1f hung_s=%.1f\n",
-		len(faults)+1, len(lost), directLoss.Seconds(), gaps["hang"].Seconds())
+	fmt.Printf("defaults events=%d lost=%d direct_lost_s=%.1f hung_s=%.1f plaintext=%d\n",
+		len(faults)+1, len(lost), directLoss.Seconds(), gaps["hang"].Seconds(), len(exposed))
+	if len(exposed) > 0 {
+		t.Errorf("the network carries in plaintext: %q", exposed)
+	}
 	if len(lost) > 0 {
 		t.Errorf("the default group lost %d of %d acknowledged writes: %.200s", len(lost), len(all), fmt.Sprint(lost))
 	}
@@ -74,9 +83,55 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// deployAsInReadme types the README's two commands. It changes only the addresses, and supplies Consul because the
-// hosts have no internet access. The data of Redis and Consul is on disks that lose unsynced writes in a power cut.
-func deployAsInReadme(t *testing.T) *site {
+// TestDefaultsWithoutTLS shows that the search of TestDefaults finds what a fleet without TLS exposes.
+func TestDefaultsWithoutTLS(t *testing.T) {
+	s := deployAsInReadme(t, " --tls=false")
+	deployed := s.deploy("")
+	exposed := s.newApplication(deployed, machinetest.GroupName).exposedSecrets(deployed)
+	t.Logf("without TLS, the network carries: %q", exposed)
+	for _, want := range []string{"the application's password", "the group's password", "the operator's token", "a key name", "a value"} {
+		if !slices.Contains(exposed, want) {
+			t.Errorf("the search does not find %s, only %q", want, exposed)
+		}
+	}
+}
+
+// exposedSecrets captures the traffic of an application's first connections, a failover and a sign-in to the web UI. It
+// returns the names of the secrets that the capture contains.
+func (a *application) exposedSecrets(deployed deploy.Result) (exposed []string) {
+	a.t.Helper()
+	const key, value = "card:of:a:customer", "4111-1111-1111-1111"
+	secrets := map[string]string{"a key name": key, "a value": value}
+	for i, secret := range a.secrets() {
+		secrets[fmt.Sprint("secret number ", i, " of the directory")] = secret
+	}
+	secrets["the group's password"], secrets["the application's password"] = a.password(), a.userPassword(a.group, "app")
+	secrets["the operator's token"] = strings.TrimSpace(a.must("cat " + deployed.TokenFile))
+	write := func() {
+		for _, proxy := range a.proxies {
+			errtest.Must(a.t, proxy.Set(a.ctx, key, value, 0).Err())
+		}
+	}
+
+	stop := a.capture()
+	write()
+	a.must(". shop/env; redfleet failover " + a.group + " --yes")
+	write()
+	a.must(fmt.Sprintf(`. shop/env; redfleet tls ca >ca.pem
+curl -fsS --cacert ca.pem -H "X-Consul-Token: $(cat %s)" %s{,v1/status}`, deployed.TokenFile, deployed.WebUI[0]))
+	packets := stop()
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		if bytes.Contains(packets, []byte(secrets[name])) {
+			exposed = append(exposed, name)
+		}
+	}
+	return exposed
+}
+
+// deployAsInReadme types the README's two commands, with more flags for init. It changes the addresses, and supplies
+// Consul because the hosts have no internet access. The data of Redis and Consul is on disks that lose unsynced writes
+// in a power cut.
+func deployAsInReadme(t *testing.T, flags string) *site {
 	t.Helper()
 	readme, err := os.ReadFile("../../../README.md")
 	errtest.Must(t, err)
@@ -89,7 +144,7 @@ func deployAsInReadme(t *testing.T) *site {
 		o.BlockDisks = map[string]int64{"/var/lib/redfleet": 1 << 30, "/var/lib/private/consul": 256 << 20}
 	}})
 	s.must(`ln -s /usr/bin bin; printf 'User admin\nStrictHostKeyChecking accept-new\n' >.ssh/config`)
-	t.Log(s.must(strings.Replace(commands, exampleNodes, nodesFlag(s.hosts)+" "+ownConsul, 1)))
+	t.Log(s.must(strings.Replace(commands, exampleNodes, nodesFlag(s.hosts)+" "+ownConsul+flags, 1)))
 	return s
 }
 

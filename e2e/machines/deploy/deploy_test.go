@@ -52,11 +52,14 @@ END`, s.laptop.Address))
 		t.Errorf("other users can read:\n%s", open)
 	}
 	s.checkConsulIsClosed(s.hosts[0])
-	errtest.Must(t, s.Connect(t, s.hosts[2], proxyPort, s.password()).Set(s.ctx, "key", "value", 0).Err())
+	errtest.Must(t, s.proxyClient(s.hosts[2]).Set(s.ctx, "key", "value", 0).Err())
+	if s.Connect(t, s.hosts[2], proxyPort, s.password()).Ping(s.ctx).Err() == nil {
+		t.Error("the proxy accepts plaintext")
+	}
 	_, printed, _ := strings.Cut(out.Stdout, "\nNext:\n")
 	printed, _, _ = strings.Cut(printed, "\n\n")
-	if shown := s.must(printed); !strings.Contains(shown, secrets[len(secrets)-1]) {
-		t.Errorf("the printed commands do not show the password:\n%s", printed)
+	if shown := s.must(printed); !strings.Contains(shown, s.userPassword("main", "app")) || strings.Contains(shown, s.password()) {
+		t.Errorf("the printed commands should show the password for applications, and not the group's:\n%s", printed)
 	}
 	s.checkIdle(s.hosts)
 }

@@ -6,7 +6,7 @@
 // node is partitioned, and it is stopped with SIGSTOP. The test then adds a fast group, and partitions its master for a
 // minute together with a direct client. It prints:
 //
-//	defaults events=6 lost=0 direct_lost_s=… hung_s=…
+//	defaults events=6 lost=0 direct_lost_s=… hung_s=… plaintext=0
 //
 // lost counts the writes that a proxy acknowledged and the default group no longer has. It must be 0.
 //
@@ -15,4 +15,8 @@
 //
 // hung_s is the longest time without an acknowledged write around the SIGSTOP. The goal is 8, but the test fails only
 // above 20, because the host may be busy.
+//
+// plaintext counts the secrets in a capture of the network's traffic while the clients connect and write, the group
+// fails over, and the operator signs in to the web UI. It searches for the passwords, the tokens, the fleet key and
+// Consul's keys, a key name and its value. It must be 0. A second test deploys with --tls=false, and must find them.
 package deploy

@@ -29,7 +29,7 @@ password = { file = "/root/cache.password" }
 func TestGrow(t *testing.T) {
 	s := newSite(t, 3, machinetest.Options{})
 	s.startSentinelGroup()
-	s.initFleet(s.hosts, ownConsul+" --no-group")
+	s.initFleet(s.hosts, ownConsul+" --no-group --tls=false")
 	s.deploy("")
 	s.must("(umask 077; echo " + adoptedPassword + " >cache.password)")
 	s.eventually(". shop/env; redfleet adopt --all --dry-run")

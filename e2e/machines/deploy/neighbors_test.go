@@ -35,7 +35,7 @@ chown redis:redis ./*; systemctl enable --quiet --now redis-server@%[6]s redis-s
 	for k, g := range groups {
 		errtest.Must(t, s.Connect(t, s.hosts[0], 6380+k, adoptedPassword).Set(s.ctx, g.name, 1, 0).Err())
 	}
-	s.initFleet(s.hosts, ownConsul+" --no-group")
+	s.initFleet(s.hosts, ownConsul+" --no-group --tls=false")
 	s.deploy("")
 	s.must("(umask 077; echo " + adoptedPassword + " >redis.password)")
 	waittest.For(t, 2*time.Minute, "the groups can be adopted", func() bool {

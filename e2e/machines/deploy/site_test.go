@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/admin/deploy"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
@@ -136,7 +138,22 @@ func (s *site) dropHost(n *machine.Node) {
 
 func (s *site) password() string {
 	s.t.Helper()
-	return strings.TrimSpace(s.must(". shop/env; redfleet credentials show main"))
+	return s.userPassword("main", "")
+}
+
+// userPassword returns the password of a named user or, if user is empty, of the group.
+func (s *site) userPassword(group, user string) string {
+	s.t.Helper()
+	if user != "" {
+		group += " --user " + user
+	}
+	return strings.TrimSpace(s.must(". shop/env; redfleet credentials show " + group))
+}
+
+// proxyClient returns a client of group main that has TLS and the group's password, and no certificate.
+func (s *site) proxyClient(proxy *machine.Node) *goredis.Client {
+	s.t.Helper()
+	return s.ConnectTLS(s.t, proxy, proxyPort, s.password(), s.must(". shop/env; redfleet tls ca"))
 }
 
 // snapshot describes what deploy could change on the hosts: packages, processes of services, and files.

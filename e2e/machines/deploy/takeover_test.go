@@ -88,7 +88,7 @@ done`)
 	if proxies := s.deploy("").Groups[0].Proxies; len(proxies) != 4 {
 		t.Errorf("the cluster has the proxies %v, want four", proxies)
 	}
-	errtest.Must(t, s.Connect(t, s.hosts[3], proxyPort, s.password()).Set(s.ctx, "key", "value", 0).Err())
+	errtest.Must(t, s.proxyClient(s.hosts[3]).Set(s.ctx, "key", "value", 0).Err())
 	if !machinetest.Masked(s.ctx, s.hosts[0], "redis-server.service") {
 		t.Error("the distribution's redis-server is not masked")
 	}

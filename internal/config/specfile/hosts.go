@@ -31,6 +31,9 @@ type Hosts struct {
 	// Secure makes the proxies and the web UI accept only TLS. Every group needs `tls = "on"`, unless it is in
 	// `plaintext_groups`. Removing it changes nothing.
 	Secure bool `toml:"secure,omitempty"`
+	// OptionalClientCerts makes the proxies accept TLS clients that have only a password. With `false`, they also need a
+	// [client certificate](docs/security/tls.md#issue-a-client-certificate). Default: unchanged, and `false` on a new proxy.
+	OptionalClientCerts *bool `toml:"optional_client_certs,omitempty"`
 	// PlaintextGroups lists the groups that `secure` does not apply to, such as adopted ones. The proxies accept their
 	// clients without TLS.
 	PlaintextGroups []string `toml:"plaintext_groups,omitempty"`
@@ -218,6 +221,7 @@ func CommentedHosts(h Hosts) string {
 		commented(reflect.ValueOf(h), []keyNote{
 			{"packages", "The redfleet package, for each architecture. For hosts without internet access, also\nlist the engine's packages.", `["../dist/redfleet_*.deb"]`},
 			{"secure", "The proxies and the web UI accept only TLS.", "true"},
+			{"optional_client_certs", "The proxies' clients need TLS and a password. With false, they also need a certificate\nfrom redfleet tls issue, which you must renew.", "true"},
 			{"plaintext_groups", "Exceptions to secure: the proxies accept these groups' clients without TLS.", `["cache"]`},
 			{"secrets_dir", "Where fleet.key, tokens and consul are, if not in this directory.", `"~/secrets/shop"`},
 			{"ssh.user", "These override ~/.ssh/config. A user other than root needs sudo.", `"admin"`},

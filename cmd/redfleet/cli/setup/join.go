@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -182,6 +183,11 @@ func (p *joinProxyFlags) bind(cmd *cobra.Command) {
 	f.StringVar(&o.Outside, "outside-address", "", "`ADDRESS` at which clients behind a NAT reach the proxy")
 	f.StringVar(&o.Virtual, "virtual-address", "", "unused `ADDRESS` on this network that keepalived assigns to one proxy at a time (virtual IP)")
 	f.BoolVar(&o.Local, "local", false, "make the proxy serve only this host, at 127.0.0.1")
+	f.BoolFunc("optional-client-certs", "make the proxy accept TLS clients that have only a password", func(text string) error {
+		optional, err := strconv.ParseBool(text)
+		o.OptionalClientCerts = &optional
+		return err
+	})
 	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived with apt or dnf if --virtual-address needs it")
 }
 
@@ -194,7 +200,8 @@ func (j *joinFlags) checkProxyFlags(cmd *cobra.Command) error {
 		return ""
 	}
 	if !j.proxy.wanted {
-		if flag := given("proxy-token-file", "proxy-key", "group", "outside-address", "virtual-address", "local", "install-keepalived"); flag != "" {
+		if flag := given("proxy-token-file", "proxy-key", "group", "outside-address", "virtual-address", "local", "install-keepalived",
+			"optional-client-certs"); flag != "" {
 			return admin.Usagef("%s applies only to a proxy; add --proxy", flag)
 		}
 		return nil
