@@ -20,7 +20,8 @@ func rules() []rule {
 		{"a test's helper is in no shipped package", noTestHelpers},
 		{"a library has its own package", librariesHaveOwners},
 		{"the kubectl plugin rests on the standard library alone",
-			standardOnly("kubernetes/cmd/kubectl-redfleet", "internal/security/redact", "internal/fleet")},
+			standardOnly("kubernetes/cmd/kubectl-redfleet", "internal/security/redact", "internal/fleet",
+				"internal/escape")},
 		{"internal/fleet rests on the standard library alone", standardOnly("internal/fleet")},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},
@@ -32,7 +33,7 @@ func rules() []rule {
 // other area of its layer.
 func layers() [][]string {
 	return [][]string{
-		{"internal/fleet", "internal/version", "docs"},
+		{"internal/fleet", "internal/escape", "internal/version", "docs"},
 		{"internal/sys"},
 		{"internal/format", "internal/security"},
 		{"internal/ha"},
