@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
@@ -41,7 +42,17 @@ func (r *Result) add(i int, found []finding) {
 
 // checkGroupNeeds finds values that the engine accepts but the group cannot work with.
 func checkGroupNeeds(g fleet.GroupSpec) []finding {
-	return slices.Concat(checkWrites(g), checkClients(g), checkClientMemory(g), checkOutputBuffers(g), checkReplTimeout(g), checkSyncDelay(g))
+	return slices.Concat(checkWrites(g), checkClients(g), checkClientMemory(g), checkOutputBuffers(g),
+		checkReplTimeout(g), checkSyncDelay(g), checkZone(g))
+}
+
+func checkZone(g fleet.GroupSpec) []finding {
+	zone := g.Config.Value(fleet.ZoneDirective)
+	if g.Topology != fleet.Cluster || nodesconf.ValidZone(zone) {
+		return nil
+	}
+	return []finding{{directives: []string{fleet.ZoneDirective}, message: fmt.Sprintf(
+		"Valkey cannot store %q in nodes.conf, so the servers could not restart; %s", zone, nodesconf.ZoneRule)}}
 }
 
 func checkWrites(g fleet.GroupSpec) []finding {

@@ -37,6 +37,9 @@ func TestNeeds(t *testing.T) {
 		{name: "pings that come too late", topology: fleet.Replication, directive: "repl-ping-slave-period", value: "3600", message: "pings every 3600 s"},
 		{name: "a sync that begins after an hour", directive: "repl-diskless-sync-delay", value: "3600", message: "waits 3600 s", harmless: true},
 		{name: "a sync that waits for a second replica", directive: "repl-diskless-sync-delay", value: "30"},
+		{name: "a zone with a space", directive: "availability-zone", value: "'rack 1'"},
+		{name: "the same in a cluster", topology: fleet.Cluster, directive: "availability-zone", value: "'rack 1'", message: "nodes.conf"},
+		{name: "a quoted zone in a cluster", topology: fleet.Cluster, directive: "availability-zone", value: "'rack-1'"},
 		{name: "a timeout after some pings", topology: fleet.Replication, directive: "repl-timeout", value: "30"},
 	} {
 		found := checkGroupNeeds(group(c.topology, fleet.Directives{c.directive: {c.value}}, "n1", "n2", "n3"))

@@ -7,6 +7,7 @@
 //   - numbers that overflow, lists of which only the last item applies, and duplicate aliases or buffer classes;
 //   - a maxmemory, maxclients or maxmemory-clients too small for the group's own needs;
 //   - a min-replicas-to-write above the number of replicas;
+//   - an availability-zone that a cluster cannot store;
 //   - a repl-timeout that does not exceed repl-ping-replica-period.
 //
 // Unchanged values that an earlier release accepted cause only a warning, except for duplicate aliases.

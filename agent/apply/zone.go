@@ -3,21 +3,28 @@ package apply
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"unicode"
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// ErrZoneName is returned for a zone that Valkey would accept, and then print unescaped in INFO.
-var ErrZoneName = errors.New("the node's zone contains a line break or another control character; correct zone in agent.toml")
+// ErrZoneName is returned for a zone that Valkey would accept, and then write unescaped to INFO or nodes.conf.
+var ErrZoneName = errors.New("the node's zone is not announced")
 
 // announcedZone returns the value for the directive, which is empty if the goal has no usable zone.
 func announcedZone(g fleet.InstanceGoal) (string, error) {
-	if strings.ContainsFunc(g.Zone, unicode.IsControl) {
-		return "", ErrZoneName
+	switch {
+	case strings.ContainsFunc(g.Zone, unicode.IsControl):
+		return "", fmt.Errorf("%w: it contains a line break or another control character; correct zone in agent.toml",
+			ErrZoneName)
+	case g.Cluster != nil && !nodesconf.ValidZone(g.Zone):
+		return "", fmt.Errorf("%w: Valkey cannot store %q in nodes.conf; for zone in agent.toml, %s",
+			ErrZoneName, g.Zone, nodesconf.ZoneRule)
 	}
 	return g.Zone, nil
 }
@@ -27,10 +34,10 @@ func announcedZone(g fleet.InstanceGoal) (string, error) {
 func specSetsZone(g fleet.InstanceGoal) bool { return g.Config.Value(fleet.ZoneDirective) != "" }
 
 // setZone makes a server announce its zone from the start, because clients read it only when they connect. It removes
-// the directive, which any CONFIG REWRITE saves, if the engine might reject it. The binary is queried without a cache,
-// because a package upgrade can replace it at any time.
+// the directive, which any CONFIG REWRITE saves, if the engine might reject it or the zone is unusable. The binary is
+// queried without a cache, because a package upgrade can replace it at any time.
 func (a *Applier) setZone(ctx context.Context, g fleet.InstanceGoal, f *redisconf.File) {
-	zone, _ := announcedZone(g)
+	zone, unusable := announcedZone(g)
 	if specSetsZone(g) || zone == "" && len(f.Get(fleet.ZoneDirective)) == 0 {
 		return
 	}
@@ -38,7 +45,7 @@ func (a *Applier) setZone(ctx context.Context, g fleet.InstanceGoal, f *rediscon
 	if eng, _ := a.Engine(g); g.Engine == fleet.EngineValkey {
 		defaults, _ = eng.Defaults(ctx) // after an error, AnnounceZone sets it live
 	}
-	if _, known := defaults[fleet.ZoneDirective]; !known {
+	if _, known := defaults[fleet.ZoneDirective]; !known || unusable != nil {
 		f.Remove(fleet.ZoneDirective)
 	} else if zone != "" {
 		f.Set(fleet.ZoneDirective, zone)
@@ -69,12 +76,12 @@ func (a *Applier) AnnounceZone(ctx context.Context, t Target, m *converge.Memory
 	if changed = is != zone; changed {
 		err = a.Effects.Do(ctx, LabelSettings, func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, fleet.ZoneDirective, zone) })
 	}
-	if err != nil || t.Goal.Zone != "" {
+	if err != nil || zone != "" || unusable != nil && !changed {
 		return changed, errors.Join(err, unusable)
 	}
 	// The next start would otherwise load the old zone from redis.conf.
 	if err = a.Effects.Do(ctx, LabelSettings, func(ctx context.Context) error { return a.rewrite(ctx, t, fleet.ZoneDirective) }); err != nil {
 		return changed, err
 	}
-	return changed, record(false)
+	return changed, errors.Join(record(unusable != nil), unusable)
 }
