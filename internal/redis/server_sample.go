@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
 )
@@ -180,7 +181,7 @@ func (c *sampledConnection) count(m monitored, name string, key []byte) {
 		c.BytesIn += float64(len("$\r\n\r\n") + len(strconv.Itoa(len(arg))) + len(arg))
 	}
 	if key != nil {
-		c.keys[traffic.Key{Name: traffic.Shorten(key), DB: m.db}]++
+		c.keys[traffic.Key{Name: escape.KeyName(traffic.Shorten(key)), DB: m.db}]++
 	}
 	switch word, n := strings.ToLower(m.args[0]), len(m.args); {
 	case word == "restore-asking": // slot migration

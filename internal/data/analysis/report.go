@@ -5,7 +5,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
+
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 // Report is the JSON of `backup analyze`. Memory is in bytes, and lists are sorted largest first.
@@ -121,8 +122,8 @@ type Name string
 
 // MarshalText quotes and escapes a name that is not printable, since JSON would replace or pass on such bytes.
 func (n Name) MarshalText() ([]byte, error) {
-	if text := string(n); !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+	if text := string(n); strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.AppendQuote(nil, text), nil
 	}
-	return []byte(n), nil
+	return []byte(escape.KeyName(string(n))), nil
 }

@@ -8,6 +8,7 @@ package keycopy
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc64"
@@ -20,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -70,6 +72,13 @@ type Shard struct {
 type Key struct {
 	DB   int    `json:"db"`
 	Name string `json:"name"`
+}
+
+// MarshalJSON keeps the bytes of a name that is not UTF-8.
+func (k Key) MarshalJSON() ([]byte, error) {
+	type fields Key
+	k.Name = escape.KeyName(k.Name)
+	return json.Marshal(fields(k))
 }
 
 // String returns the key quoted and truncated for display.

@@ -3,12 +3,14 @@ package restore
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
@@ -18,6 +20,13 @@ type Match struct {
 	keycopy.Survey
 	// EarlierBackup is the ID of the previous backup. It is set if the group lacks none of the keys.
 	EarlierBackup string `json:"earlier_backup,omitempty"`
+}
+
+// MarshalJSON keeps the bytes of a pattern or prefix that is not UTF-8.
+func (m Match) MarshalJSON() ([]byte, error) {
+	type fields Match
+	m.Pattern, m.Prefix = escape.KeyName(m.Pattern), escape.KeyName(m.Prefix)
+	return json.Marshal(fields(m))
 }
 
 // Keys counts the source's unexpired keys that match.

@@ -4,9 +4,11 @@ package stats
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -100,6 +102,16 @@ type SlowEntry struct {
 	Proxy string `json:"proxy,omitempty"`
 	// MaybeProxy names a proxy on the client's host. The command may have come through one of its dedicated connections.
 	MaybeProxy string `json:"maybe_proxy,omitempty"`
+}
+
+// MarshalJSON keeps the bytes of arguments that are not UTF-8.
+func (e SlowEntry) MarshalJSON() ([]byte, error) {
+	type fields SlowEntry
+	e.Arguments = slices.Clone(e.Arguments)
+	for i, argument := range e.Arguments {
+		e.Arguments[i] = escape.KeyName(argument)
+	}
+	return json.Marshal(fields(e))
 }
 
 // SlowEntries is the number of slow log entries that an agent serves per server, and that a Group holds.

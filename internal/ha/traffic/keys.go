@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -24,7 +25,7 @@ type Key struct {
 // Slot returns the key's slot. ok is false if too much of the name has been cut.
 func (k Key) Slot() (slot int, ok bool) {
 	name := k.Name
-	if raw, err := strconv.Unquote(name); err == nil && cmp.Or(display(raw), `""`) == name {
+	if raw, err := strconv.Unquote(name); err == nil && cmp.Or(display(escape.KeyName(raw)), `""`) == name {
 		name = raw
 	}
 	_, rest, _ := strings.Cut(name, "{")
@@ -86,7 +87,7 @@ func (s *KeySampler) Hottest(n int, seconds float64) []Key {
 	var keys []Key
 	for id, c := range s.counts {
 		if c.picks >= minPicks || s.picks <= halveAfter {
-			keys = append(keys, Key{Name: id.name, DB: id.db, Commands: float64(c.commands) / seconds})
+			keys = append(keys, Key{Name: escape.KeyName(id.name), DB: id.db, Commands: float64(c.commands) / seconds})
 		}
 	}
 	return hottest(keys, n)

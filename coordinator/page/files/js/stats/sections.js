@@ -128,8 +128,11 @@ function slowLog({ name, slow = [] }) {
     : show(slow));
 }
 
-/** @param {string} word */
-const quoted = (word) => (/^[!#-~]+$/.test(word) ? word : JSON.stringify(word));
+/**
+ * quoted quotes a word with spaces or unusual characters. The API has already quoted a word that is not UTF-8.
+ * @param {string} word
+ */
+const quoted = (word) => (/^[!#-~]+$|^".*\\x.*"$/.test(word) ? word : JSON.stringify(word));
 
 /**
  * origin names an entry's client. A server sees only the proxy, so the clients view has to name the application.
