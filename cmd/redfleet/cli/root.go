@@ -28,14 +28,16 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/setup"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/spec"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Run executes args and returns the exit code. Data goes to stdout, everything else to stderr. release is the version,
-// if the linker has set one.
+// Run executes args and returns the exit code. Data goes to stdout, everything else to stderr. Control characters
+// are escaped on both. release is the version, if the linker has set one.
 func Run(ctx context.Context, release string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stdout, stderr = escape.NewWriter(stdout), escape.NewWriter(stderr)
 	root := treeFor(args, release, stdout, stderr)
 	root.SetIn(stdin)
 	root.SetArgs(args)

@@ -27,7 +27,7 @@ func backupsCheck(group string, b fleet.BackupStatus) fleet.Check {
 	c := fleet.Check{Name: CheckBackups, Group: group, Want: "backups are written to " + b.To + " on schedule"}
 	switch {
 	case b.Error != "":
-		c.Seen = printable(b.Error)
+		c.Seen = b.Error
 	case b.Late:
 		c.Seen = "backups are late; see redfleet status " + group
 	case b.Last != nil:

@@ -21,14 +21,14 @@ func (v Verdict) WithBinaries(state fleet.State, groups ...string) Verdict {
 		concerned := len(groups) == 0 || slices.ContainsFunc(r.Report.Instances, func(i fleet.InstanceReport) bool { return slices.Contains(groups, i.Group) })
 		for _, unit := range r.Report.DeletedBinary {
 			if r.Alive && concerned {
-				daemons = append(daemons, printable(unit+" on "+node))
+				daemons = append(daemons, unit+" on "+node)
 			}
 		}
 	}
 	for name, p := range state.Proxies {
 		concerned := len(groups) == 0 || slices.ContainsFunc(p.Report.Groups, func(g fleet.ProxyGroup) bool { return slices.Contains(groups, g.Group) })
 		if p.Alive && p.Report.DeletedBinary && concerned {
-			daemons = append(daemons, printable("redfleet-proxy on "+name))
+			daemons = append(daemons, "redfleet-proxy on "+name)
 		}
 	}
 	if len(daemons) == 0 {

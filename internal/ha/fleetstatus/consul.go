@@ -43,7 +43,7 @@ func failedServers(h fleet.ConsulHealth) (lines []string) {
 		if s.Alive {
 			problem = "is running but not in sync; check its disk space and its log"
 		}
-		lines = append(lines, "the Consul server "+printable(s.Name)+" "+problem)
+		lines = append(lines, "the Consul server "+s.Name+" "+problem)
 	}
 	return lines
 }

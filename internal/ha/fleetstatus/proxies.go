@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -66,7 +65,7 @@ func proxyFault(state fleet.State, a fleet.Assessment, r fleet.ProxyReport, g fl
 	case a.InSync != nil && !g.Synchronous && g.Port != 0:
 		return unsafe + "its route is out of date; check its connection to Consul"
 	case lockout != "":
-		return "cannot serve named users: " + printable(lockout)
+		return "cannot serve named users: " + lockout
 	}
 	return ""
 }
@@ -96,9 +95,9 @@ func masters(a fleet.Assessment) (out []fleet.Addr) {
 
 func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
 	r := rec.Report.WithAliases()
-	p := fleet.ProxyStatus{Name: r.Name, State: printable(string(r.State)), Local: r.Local,
-		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version), Zone: printable(r.Zone)}
-	if host := printable(r.Address); g.Port != 0 { // 0 until the proxy learns the group's port
+	p := fleet.ProxyStatus{Name: r.Name, State: string(r.State), Local: r.Local,
+		Virtual: r.Virtual, Outside: r.Outside, Version: r.Version, Zone: r.Zone}
+	if host := r.Address; g.Port != 0 { // 0 until the proxy learns the group's port
 		p.Address = fleet.Addr{Host: host, Port: g.Port}
 		p.ReadAddress = fleet.Addr{Host: host, Port: g.ReadPort}
 	}
@@ -109,28 +108,18 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 		p.State, p.Why = string(fleet.ProxyGone), "its Consul session has ended"
 		return p, false
 	case r.State == fleet.ProxyServing:
-		p.State = printable(string(g.State))
-		p.Why, p.NoLocalReads = printable(g.Why), printable(g.NoLocalReads)
+		p.State = string(g.State)
+		p.Why, p.NoLocalReads = g.Why, g.NoLocalReads
 		p.OK = g.State == fleet.RouteActive || g.State == fleet.RouteIdle
 	}
 	p.Masters = g.Masters
 	for _, m := range g.Masters {
 		if g.State == fleet.RouteActive && len(masters) > 0 && !slices.Contains(masters, m) {
-			p.OK, p.Why = false, printable(fmt.Sprintf("its target %s is not a known master", m))
+			p.OK, p.Why = false, fmt.Sprintf("its target %s is not a known master", m)
 			return p, true
 		}
 	}
 	return p, false
-}
-
-// printable sanitizes text for the terminal, since proxy reports come from application hosts.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text)
 }
 
 // proxiesCheck passes if one proxy is OK, unless another is faulty: it routes to the wrong server or has a proxyFault.

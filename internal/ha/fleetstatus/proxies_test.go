@@ -28,7 +28,7 @@ func TestProxies(t *testing.T) {
 		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.RouteIdle, ""), true, "a is routing, b is idle"},
 		{main, fleet.ProxyRecord{Alive: true, Problem: "garbage"}, proxy(true, fleet.ProxyServing, fleet.RouteIdle, ""), true, "b is idle"},
 		{main, leads(one), proxy(false, fleet.ProxyServing, fleet.RouteActive, "", two), true, "a is routing, b is gone (its Consul session has ended)"},
-		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.RouteWrong, "no\x1bmaster"), true, "a is routing, b is not routing (no master)"},
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.RouteWrong, "no master"), true, "a is routing, b is not routing (no master)"},
 		{main, leads(one), leads(two), false, "a is routing, b is routing (its target 10.0.0.2:6379 is not a known master)"},
 		{main, proxy(true, fleet.ProxyLeaving, fleet.RouteActive, "", one), proxy(false, fleet.ProxyStopped, fleet.RouteActive, "", one), false, "a is leaving, b is stopped"},
 		{cluster, leads(two, one), leads(one), true, "a is routing, b is routing"},

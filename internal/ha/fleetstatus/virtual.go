@@ -35,11 +35,11 @@ func virtualAddressCheck(state fleet.State, group, address string, proxies []fle
 		switch r := p.Report; {
 		case !p.Alive || r.State == fleet.ProxyStopped:
 		case r.HoldsVirtual == nil:
-			unknown = append(unknown, printable(r.Name))
+			unknown = append(unknown, r.Name)
 		case *r.HoldsVirtual && onOfflineNode(state, r.Name):
-			holders = append(holders, printable(r.Name)+" ("+lastReported+")")
+			holders = append(holders, r.Name+" ("+lastReported+")")
 		case *r.HoldsVirtual:
-			holders = append(holders, printable(r.Name))
+			holders = append(holders, r.Name)
 		}
 	}
 	c := fleet.Check{Name: CheckVirtualAddress, Group: group, Want: "exactly one running proxy that has " + address}

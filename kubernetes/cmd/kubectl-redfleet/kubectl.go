@@ -8,14 +8,16 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 func (i invocation) kubectl(ctx context.Context, s streams, args ...string) error {
 	cmd := exec.CommandContext(ctx, "kubectl", slices.Concat(i.global, args)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, s.out, s.errOut
+	// kubectl needs the terminal itself, and redfleet in the pod escapes its own output.
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, escape.Raw(s.out), escape.Raw(s.errOut)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets kubectl restore the terminal
 	cmd.WaitDelay = 5 * time.Second
 	err := cmd.Run()
@@ -53,7 +55,7 @@ func (i invocation) get(ctx context.Context, s streams, into any, args ...string
 
 // advise returns a command line of kubectl for the user.
 func (i invocation) advise(args ...string) string {
-	return strings.Join(slices.Concat([]string{"kubectl"}, i.global, args), " ")
+	return escape.Shell(slices.Concat([]string{"kubectl"}, i.global, args)...)
 }
 
 // field returns the object at a path in decoded JSON, or nil.

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 const usage = `Run a redfleet command for a RedisGroup. You can omit the command's GROUP argument.
@@ -94,6 +96,7 @@ func isTerminal(f *os.File) bool {
 
 // run returns the exit code.
 func run(ctx context.Context, args []string, s streams) int {
+	s.out, s.errOut = escape.NewWriter(s.out), escape.NewWriter(s.errOut)
 	i, err := parse(args)
 	if errors.Is(err, flag.ErrHelp) {
 		fmt.Fprint(s.out, usage)

@@ -86,6 +86,9 @@ func TestPlugin(t *testing.T) {
 		"an invalid name":      {args: "shop,a=b status", code: 64, want: "is not the name of a RedisGroup"},
 		"an unknown flag":      {args: "--json shop status", code: 64, want: "not defined: -json"},
 
+		"advice is quoted":   {args: "--context arn(1) shop status", pods: podsOf(notRunning), code: 1, want: "kubectl '--context=arn(1)' describe"},
+		"errors are escaped": {args: "--\x1b[2J shop status", code: 64, want: `not defined: -\x1b[2J`},
+
 		"the group is added": {args: "shop failover --yes", pods: mixed, want: "[failover][shop][--yes]"},
 		"a Job": {args: "shop backup analyze --new 1", pods: podsOf(ready), cronJob: schedule,
 			want: "[/redfleet/redfleet][backup][analyze][--from=s3://b/prod][shop][--new][1] input=yes"},

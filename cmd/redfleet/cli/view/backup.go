@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/data/restore"
@@ -116,7 +115,7 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 	}
 	lines := head + strings.Join(summary, ", ") + s.dim("; "+schedule+", to "+b.To)
 	if b.Error != "" {
-		for line := range strings.Lines(text.WrapSoft(s.warn("failing")+" for "+Age(b.Now.Sub(b.Failing))+": "+b.Error, s.remainingWidth(4))) {
+		for line := range strings.Lines(paragraph(s.warn("failing")+" for "+Age(b.Now.Sub(b.Failing))+": "+b.Error, s.remainingWidth(4))) {
 			lines += "\n  " + strings.TrimSpace(line)
 		}
 	}

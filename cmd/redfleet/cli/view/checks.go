@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/docs"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -127,7 +128,7 @@ func Fix(w io.Writer, f preflight.Fix, s Style) error {
 	}
 	b.WriteString(s.bold("would run") + "\n")
 	for _, argv := range f.Commands {
-		b.WriteString("  " + strings.Join(argv, " ") + "\n")
+		b.WriteString("  " + escape.Shell(argv...) + "\n")
 	}
 	return writeLines(w, "", strings.TrimRight(b.String(), "\n"))
 }

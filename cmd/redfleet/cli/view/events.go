@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/replay"
 )
@@ -47,6 +47,7 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 // wrapNextTo wraps summary next to head, or below it if space is short. Piped output is not wrapped.
 func wrapNextTo(head, summary string, s Style) string {
 	const least, below = 40, 4
+	head, summary = escape.Line(head), escape.Line(summary)
 	if s.Width <= 0 {
 		return head + summary
 	}
@@ -69,20 +70,21 @@ func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) err
 	}
 	t, reported := newTable(s, "when", "who", "from", "via", "what"), false
 	for _, a := range entries {
-		what, via := s.bold(plainText(a.Command())), plainText(a.Via)
-		if a.Plan != "" {
-			what += "\nplan " + plainText(a.Plan)
-		}
-		for _, line := range a.Changes {
-			what += "\n  " + plainText(line)
-		}
-		if len(a.Operations) > 0 {
-			what += "\n" + s.dim("operation "+plainText(strings.Join(a.Operations, " ")))
-		}
+		via := a.Via
 		if a.Witness == "" {
 			via, reported = via+"*", true
 		}
-		t.AppendRow(table.Row{a.At.In(zone).Format(time.DateTime), plainText(a.Who), plainText(a.From), via, what})
+		t.AppendRow(table.Row{a.At.In(zone).Format(time.DateTime), a.Who, a.From, via, s.bold(a.Command())})
+		detail := func(line string) { t.AppendRow(table.Row{"", "", "", "", line}) }
+		if a.Plan != "" {
+			detail("plan " + a.Plan)
+		}
+		for _, line := range a.Changes {
+			detail("  " + line)
+		}
+		if len(a.Operations) > 0 {
+			detail(s.dim("operation " + strings.Join(a.Operations, " ")))
+		}
 	}
 	if err := write(w, "", t); err != nil || !reported {
 		return err
@@ -91,21 +93,11 @@ func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) err
 	return err
 }
 
-// plainText replaces unprintable characters, which could forge lines or control the terminal.
-func plainText(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, text)
-}
-
 // Replay writes a failover's summary, its timeline and the gaps in the evidence.
 func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
 	var b strings.Builder
 	hang := func(head, words string) {
-		for line := range strings.Lines(text.WrapSoft(words, s.remainingWidth(len(head)))) {
+		for line := range strings.Lines(paragraph(words, s.remainingWidth(len(head)))) {
 			fmt.Fprintln(&b, head+strings.TrimSpace(line))
 			head = strings.Repeat(" ", len(head))
 		}

@@ -18,7 +18,7 @@ func TestAfterInit(t *testing.T) {
 		next Next
 		want []string
 	}{
-		"nothing but machines": {Next{}, []string{"  scp shop/fleet.key root@10.0.0.11:\n", "  scp shop/fleet.key root@[fd00::12]:\n",
+		"nothing but machines": {Next{}, []string{"  scp shop/fleet.key root@10.0.0.11:\n", "  scp shop/fleet.key 'root@[fd00::12]:'\n",
 			"  redfleet join --key fleet.key --consul 127.0.0.1:8500 --node n1 --address 10.0.0.11 --install-engine --coordinator\n"}},
 		"tokens": {Next{Tokens: true, Consul: "10.0.0.11:9500"}, []string{
 			"  scp shop/fleet.key shop/tokens/agent-n1.token shop/tokens/coordinator.token root@10.0.0.11:\n",

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -15,7 +14,7 @@ import (
 // SiteStatus writes d as text.
 func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.greenIf(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
-		d.Epoch, text.WrapSoft(d.Reason, s.remainingWidth(0)))
+		d.Epoch, paragraph(d.Reason, s.remainingWidth(0)))
 	if err := writeLines(w, "", head); err != nil {
 		return err
 	}
@@ -49,7 +48,7 @@ func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 		notes = append(notes, s.bold("promote:")+" "+d.Promote.Message)
 	}
 	for _, note := range strings.FieldsFunc(strings.Join(notes, "\n"), func(r rune) bool { return r == '\n' }) {
-		if err := writeLines(w, "  ", text.WrapSoft(note, s.remainingWidth(2))); err != nil {
+		if err := writeLines(w, "  ", paragraph(note, s.remainingWidth(2))); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/ha/health"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -33,11 +34,13 @@ func (s Style) remainingWidth(used int) int {
 	return max(30, width-used)
 }
 
+// paint colors t, which it keeps on one line.
 func (s Style) paint(t string, c ...text.Color) string {
+	t = escape.Line(t)
 	if !s.Color || t == "" {
 		return t
 	}
-	return text.Colors(c).Sprint(t)
+	return append(text.Colors(c), text.Color(escape.ColorMark())).Sprint(t)
 }
 
 func (s Style) good(t string) string { return s.paint(t, text.FgGreen) }
@@ -67,8 +70,23 @@ func newTable(s Style, header ...string) table.Writer {
 		row[i] = s.dim(h)
 	}
 	t.AppendHeader(row)
-	return t
+	return escapingTable{t}
 }
+
+// escapingTable escapes cells before they are measured, so that no value can add a row or shift a column.
+type escapingTable struct{ table.Writer }
+
+func (t escapingTable) AppendRow(row table.Row, configs ...table.RowConfig) {
+	for i, cell := range row {
+		if value, ok := cell.(string); ok {
+			row[i] = escape.Line(value)
+		}
+	}
+	t.Writer.AppendRow(row, configs...)
+}
+
+// paragraph word-wraps t at width. A line break in t is escaped.
+func paragraph(t string, width int) string { return text.WrapSoft(escape.Line(t), width) }
 
 // wrap word-wraps the given columns at width.
 func wrap(t table.Writer, width int, columns ...int) {

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -19,5 +18,5 @@ func preference(p *fleet.Preference, s Style) string {
 	if p == nil || !p.Away {
 		return ""
 	}
-	return strings.ReplaceAll("\n"+text.WrapSoft(p.Summary, s.remainingWidth(2)), "\n", "\n  ")
+	return strings.ReplaceAll("\n"+paragraph(p.Summary, s.remainingWidth(2)), "\n", "\n  ")
 }
