@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/dbus"
+
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 // stopTimeout is the timeout for stopping an unmanaged unit.
@@ -157,10 +159,11 @@ func job(ctx context.Context, unit string, run func(context.Context, string, str
 	select {
 	case result := <-ended:
 		if result != "done" {
-			return fmt.Errorf("the systemd job finished with result %q; see journalctl -u %s", result, unit)
+			return fmt.Errorf("the systemd job finished with result %q; see journalctl -u %s", result, escape.Shell(unit))
 		}
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w; systemctl status %s shows what it is waiting for", context.Cause(ctx), unit)
+		return fmt.Errorf("%w; systemctl status %s shows what it is waiting for", context.Cause(ctx),
+			escape.Shell(unit))
 	}
 }

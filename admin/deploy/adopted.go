@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -60,7 +61,7 @@ func (r *run) adoptionNotes() (notes []string) {
 	if len(names) > 0 {
 		notes = append(notes, fmt.Sprintf("deploy does not change adopted groups that are missing from %s (%s); copy them "+
 			"from redfleet spec show, or replace the file with: redfleet pull %s",
-			r.path(setup.SpecFile), strings.Join(names, ", "), r.Dir))
+			r.path(setup.SpecFile), strings.Join(names, ", "), escape.Shell(r.Dir)))
 	}
 	return notes
 }

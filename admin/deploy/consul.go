@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
@@ -53,7 +54,8 @@ func (r *run) checkNames(h *host) error {
 	switch {
 	case alive:
 		return fmt.Errorf("%s seems to be running; if it has just died, %s\nTo replace a running host, add the new one "+
-			"to hosts.toml and the spec, deploy, and then run: redfleet uninstall %s %[1]s", h.Replaces, advice, r.Dir)
+			"to hosts.toml and the spec, deploy, and then run: redfleet uninstall %s %[1]s", h.Replaces, advice,
+			escape.Shell(r.Dir))
 	case r.replacing(h) && r.managesConsul() && (!r.formed || len(r.members) == 0):
 		return fmt.Errorf("cannot check that %s is dead, because Consul has no leader; try again in a few seconds", h.Replaces)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
@@ -62,7 +63,7 @@ func openDirectory(path string) (*directory, error) {
 	err := d.readHosts()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s does not exist; pass the directory that redfleet init created, or rebuild a lost one with: redfleet pull %s HOST",
-			d.path(setup.HostsFile), d.Dir)
+			d.path(setup.HostsFile), escape.Shell(d.Dir))
 	} else if err != nil {
 		return nil, err
 	}
@@ -93,7 +94,7 @@ func (d *directory) TokenFile(title string) string {
 }
 
 func (d *directory) pullAdvice() string {
-	return "fetch the fleet's secrets from its hosts with: redfleet pull " + d.Dir
+	return "fetch the fleet's secrets from its hosts with: redfleet pull " + escape.Shell(d.Dir)
 }
 
 // managesConsul reports whether deploy sets up Consul. Otherwise it never changes Consul's configuration.

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/sshclient"
 )
@@ -63,7 +64,7 @@ func (d *directory) writeEnvironment() error {
 	text := fmt.Sprintf(`# Written by redfleet deploy. Load it with: . %s
 export %s="$(CDPATH= cd -- "$(dirname -- "${BASH_SOURCE:-$0}")" && pwd)"
 [ -e "$%[2]s/env" ] && [ -e "$%[2]s/hosts.toml" ] || %[2]s=%s
-`, d.path(envFile), DirVariable, shellQuote(dir))
+`, escape.Shell(d.path(envFile)), DirVariable, shellQuote(dir))
 	for _, v := range [][2]string{{"REDFLEET_FLEET", d.Fleet}, {"CONSUL_HTTP_ADDR", access.Address}, {"CONSUL_TLS_SERVER_NAME", access.ServerName}} {
 		if v[1] != "" {
 			text += "export " + v[0] + "=" + shellQuote(v[1]) + "\n"

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -125,7 +126,7 @@ func (r *run) offerPolicyUpdates(ctx context.Context) error {
 		r.result.Changed = true
 		return nil
 	}
-	advice := "to replace their rules, run: redfleet deploy " + r.Dir + " --update-policies"
+	advice := "to replace their rules, run: redfleet deploy " + escape.Shell(r.Dir) + " --update-policies"
 	r.ui.Progress(advice) // a failed run shows no notes
 	r.result.Notes = append(r.result.Notes, text+"; "+advice)
 	return nil

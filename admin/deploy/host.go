@@ -123,6 +123,7 @@ func (h *host) shell(ctx context.Context, script string) (string, error) {
 	return afterLogin(out.String()), err
 }
 
+// shellQuote quotes a word for a script. Unlike escape.Shell, it keeps control characters, as dash requires.
 func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 func afterLogin(output string) string {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 const (
@@ -44,7 +45,7 @@ func (r *run) planLogStores() error {
 			h.plan.logStore = true
 		case servers >= minVoters:
 			h.plan.notes = append(h.plan.notes, "Consul uses the WAL log store, which a power failure can break; "+
-				"to convert it, run: redfleet deploy "+r.Dir+" --convert-consul-log")
+				"to convert it, run: redfleet deploy "+escape.Shell(r.Dir)+" --convert-consul-log")
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
@@ -177,7 +178,8 @@ func (s *session) checkUninstall(ctx context.Context, leaving, staying []*host) 
 	}
 	s.entry = nil
 	if err := s.findEntry(staying); err != nil || s.entry == nil {
-		return cmp.Or(err, fmt.Errorf("Consul is not running on the other hosts; run redfleet deploy %s first", s.Dir))
+		return cmp.Or(err, fmt.Errorf("Consul is not running on the other hosts; run redfleet deploy %s first",
+			escape.Shell(s.Dir)))
 	}
 	if err := s.checkToken(ctx); err != nil {
 		return err
@@ -268,7 +270,8 @@ func (s *session) describeUninstall(leaving []*host, change string, deleted bool
 	case len(leaving) < len(s.all):
 		result.Notes = append(result.Notes, fmt.Sprintf("remove %s from %s, or the next deploy installs it again", health.List(namesOf(leaving)), s.path(setup.HostsFile)))
 	case !deleted:
-		result.Notes = append(result.Notes, fmt.Sprintf("the data is still on the hosts, and redfleet deploy %s starts the fleet again", s.Dir))
+		result.Notes = append(result.Notes, fmt.Sprintf("the data is still on the hosts, and redfleet deploy %s "+
+			"starts the fleet again", escape.Shell(s.Dir)))
 	case !s.managesConsul():
 		result.Notes = append(result.Notes, "the existing Consul still has the fleet's records; delete them with: redfleet fleet remove "+s.Fleet)
 	}

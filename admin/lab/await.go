@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
@@ -159,5 +160,5 @@ func (wa *waiter) timeoutError(cause error) error {
 		lines = append(lines, "  the proxy of "+wa.silent+" has not reported that it is ready")
 	}
 	return fmt.Errorf("%w within --timeout and is still running: %s\nto investigate, run: . %s; redfleet status; the logs are under %s",
-		ErrNotVerified, strings.Join(lines, "\n"), wa.lab.EnvFile(), wa.lab.Dir)
+		ErrNotVerified, strings.Join(lines, "\n"), escape.Shell(wa.lab.EnvFile()), wa.lab.Dir)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/sys/process"
@@ -73,7 +74,7 @@ func Open(o Options) (*Lab, error) {
 	o.Dir = dir
 	data, err := os.ReadFile(filepath.Join(dir, planFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w in %s; start one with: redfleet lab up --dir %s", ErrNoLab, dir, dir)
+		return nil, fmt.Errorf("%w in %s; start one with: redfleet lab up --dir %s", ErrNoLab, dir, escape.Shell(dir))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the lab configuration: %w", err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/netport"
 )
@@ -75,7 +76,8 @@ func (l *Lab) checkPorts(procs []Process) error {
 		}
 		lines = append(lines, fmt.Sprintf("%s, for %s, is in use by %s", addr, want[addr], who))
 		if dir := labAround(who.Dir); dir != "" {
-			goOn = fmt.Sprintf("another lab is running in %s; stop it with: redfleet lab down --dir %s, or use another --net for this lab", dir, quote(dir))
+			goOn = fmt.Sprintf("another lab is running in %s; stop it with: redfleet lab down --dir %s, "+
+				"or use another --net for this lab", dir, escape.Shell(dir))
 		}
 	}
 	if len(lines) == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/roles"
 	"github.com/redfleet/redfleet/internal/ha/site"
@@ -191,7 +192,8 @@ func checkSearchable(dir string) error {
 			return err
 		}
 		if info.Mode().Perm()&0o001 == 0 {
-			return fmt.Errorf("the user that runs the instances cannot traverse %s (mode %04o): chmod o+x %s", dir, info.Mode().Perm(), dir)
+			return fmt.Errorf("the user that runs the instances cannot traverse %s (mode %04o): chmod o+x %s",
+				dir, info.Mode().Perm(), escape.Shell(dir))
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/security/pki"
@@ -65,7 +66,7 @@ func (n nodeState) refuseUnmoved() error {
 		return err
 	}
 	return fmt.Errorf("%s was adopted and has not moved here yet; a restart of its old unit moves it: systemctl restart %s",
-		n.instance.ID, n.instance.Adopted.Unit)
+		n.instance.ID, escape.Shell(n.instance.Adopted.Unit))
 }
 
 // loadState is like read, but accepts any instance.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/systemd"
@@ -117,12 +118,12 @@ func disableUnit(ctx context.Context, f Finding, effects effect.Runner, report f
 		err := effects.Do(ctx, LabelTakeOut, func(ctx context.Context) error { return systemd.PutBack(ctx, f.unit) })
 		if err != nil {
 			return fmt.Errorf("the distribution's %s was stopped, but %s now, and restarting it failed: %w; run systemctl unmask %s and start it",
-				f.Unit, held, err, f.Unit)
+				f.Unit, held, err, escape.Shell(f.Unit))
 		}
 		return nil // the next inspection reports it as in use
 	}
 	report(fmt.Sprintf("the distribution's %s was stopped and masked: %s, and redfleet runs its own instances; to restore it: systemctl unmask %s",
-		f.Unit, f.Found, f.Unit))
+		f.Unit, f.Found, escape.Shell(f.Unit)))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/agent/distro"
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 // distroFact describes the distribution's own Redis units (hazard E2).
@@ -53,7 +54,7 @@ func checkDistro(in *Input, f distroFact) Finding {
 		case u.Verdict == distro.TakeOut && in.Unattended && in.Plan.wants(u.Ports):
 			// The agent has just tried to mask it, and tries again only while preflight fails.
 			wanted = append(wanted, u.Unit+": it is unused, but has not been stopped and masked yet")
-			do = "the agent keeps trying; if this persists, run systemctl mask --now " + u.Unit
+			do = "the agent keeps trying; if this persists, run systemctl mask --now " + escape.Shell(u.Unit)
 		case u.Verdict == distro.TakeOut:
 			unused = append(unused, u.Unit)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -41,7 +42,8 @@ func (s *search) cluster(state fleet.State, first nodeInstance) {
 	s.out.Spec.Topology = fleet.Cluster
 	s.findMembers(first)
 	if s.ask.Server == (fleet.Addr{}) && len(s.servers) < len(members(s.all)) {
-		s.refuse("the nodes run more than one cluster; choose one by any of its servers, as in --server %s, or adopt them all with --all", first.Addr)
+		s.refuse("the nodes run more than one cluster; choose one by any of its servers, as in --server %s, or adopt them all with --all",
+			escape.Shell(first.Addr.String()))
 	}
 	s.instances(state)
 	s.checkPasswords()
@@ -87,10 +89,11 @@ func (s *search) checkMember(i, first nodeInstance) {
 	case c.NodeTimeout != first.Redis.Cluster.NodeTimeout:
 		s.refuse("cluster-node-timeout differs between the instances; make it the same with CONFIG SET and CONFIG REWRITE")
 	case len(c.Open) > 0:
-		s.refuse("%s has open slots (%s): wait for the move to complete, or close them with redis-cli --cluster fix %s", who, c.Open.Brief(), i.Addr)
+		s.refuse("%s has open slots (%s): wait for the move to complete, or close them with redis-cli --cluster fix %s",
+			who, c.Open.Brief(), escape.Shell(i.Addr.String()))
 	case !c.OK:
 		s.refuse("%s refuses commands (CLUSTERDOWN); only a healthy cluster can be adopted: find the cause with "+
-			"redis-cli --cluster check %s", who, i.Addr)
+			"redis-cli --cluster check %s", who, escape.Shell(i.Addr.String()))
 	case i.Redis.Role == fleet.RoleMaster && len(c.Slots) == 0:
 		s.refuse("%s is a master without slots: assign it slots (redis-cli --cluster rebalance --cluster-use-empty-masters), make it a "+
 			"replica (CLUSTER REPLICATE), or remove it (redis-cli --cluster del-node)", who)
@@ -123,7 +126,8 @@ func (s *search) checkView(i, first nodeInstance) {
 		}
 	}
 	if i.Redis.Cluster.Map != first.Redis.Cluster.Map {
-		s.refuse("the instances disagree on slot ownership; wait until they agree, and check with redis-cli --cluster check %s", first.Addr)
+		s.refuse("the instances disagree on slot ownership; wait until they agree, and check with redis-cli --cluster check %s",
+			escape.Shell(first.Addr.String()))
 	}
 }
 
@@ -148,7 +152,8 @@ func (s *search) buildLayout() {
 		l.Shards, rest = append(l.Shards, shard), rest.Without(shard.Begins)
 	}
 	if len(rest) > 0 && len(s.out.Refused) == 0 {
-		s.refuse("slots %s have no owner: run redis-cli --cluster fix %s", rest.Brief(), s.servers[0].Addr)
+		s.refuse("slots %s have no owner: run redis-cli --cluster fix %s",
+			rest.Brief(), escape.Shell(s.servers[0].Addr.String()))
 	}
 	for i, instance := range s.servers {
 		_, shard, _ := l.Member(instance.Redis.Cluster.ID)

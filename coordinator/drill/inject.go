@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
@@ -86,7 +87,8 @@ func (r *drillRun) runOnNode(ctx context.Context) error {
 	}
 	argv := Command(r.o)
 	if len(r.o.Via) == 0 {
-		r.o.Tell("run this on %s (%s), as root, within %s:\n  %s", r.f.Master.Node, r.f.Master.Addr.Host, r.o.Timeout, strings.Join(argv, " "))
+		r.o.Tell("run this on %s (%s), as root, within %s:\n  %s", r.f.Master.Node, r.f.Master.Addr.Host, r.o.Timeout,
+			escape.Shell(argv...))
 		return nil
 	}
 	place := strings.NewReplacer("{node}", r.f.Master.Node, "{address}", r.f.Master.Addr.Host)

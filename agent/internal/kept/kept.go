@@ -23,6 +23,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
@@ -162,5 +163,6 @@ func KeepAsPrecaution(dir string, now time.Time) (path string, err error) {
 
 // Advice explains in one line how to restore the set at path.
 func Advice(path string) string {
-	return "to load them into a new group, run on this node: redfleet restore NEW-GROUP --from " + path + " --nodes NODES"
+	return "to load them into a new group, run on this node: redfleet restore NEW-GROUP --from " + escape.Shell(path) +
+		" --nodes NODES"
 }

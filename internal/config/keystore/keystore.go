@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
@@ -78,7 +79,8 @@ func decrypt(ctx context.Context, path string, text []byte) ([]byte, error) {
 	key, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("%s looks like a systemd credential, but systemd-creds cannot decrypt it (%w: %s); it must be encrypted "+
-			"on this host with --name=%s, and read as root", path, err, strings.TrimSpace(stderr.String()), name)
+			"on this host with --name=%s, and read as root", path, err, strings.TrimSpace(stderr.String()),
+			escape.Shell(name))
 	}
 	return key, nil
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
@@ -65,7 +66,8 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 }
 
 func putLine(c specfile.VaultConfig) string {
-	return fmt.Sprintf("store the key with: vault kv put -mount=%s %s %s=@fleet.key", c.Mount, c.Path, c.Field)
+	return fmt.Sprintf("store the key with: vault kv put -mount=%s %s %s=@fleet.key",
+		escape.Shell(c.Mount), escape.Shell(c.Path), escape.Shell(c.Field))
 }
 
 func advice(status int, c specfile.VaultConfig) string {

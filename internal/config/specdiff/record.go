@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -92,7 +93,8 @@ func (p *Plan) ComparePasswords(state fleet.State, key Key) error {
 			return fmt.Errorf("comparing the password of group %q: %w", g.Name, err)
 		case same:
 		case serves:
-			p.Refuse(g, g.Password.File+" does not match the current password; run redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" to change it")
+			p.Refuse(g, g.Password.File+" does not match the current password; run redfleet credentials rotate "+g.Name+
+				" --password-file "+escape.Shell(g.Password.File)+" to change it")
 		default:
 			p.recreate(state, g)
 		}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -198,7 +199,8 @@ func encryptUserPassword(u fleet.UserSpec, sec fleet.Secret, key Key, files secr
 	}
 	is, err := k.Decrypt(its.Sealed, its.Recipient)
 	if err == nil && !slices.Contains(is.Hashes(), secret.Hash(password.Reveal())) { // an adopted user has only hashes
-		err = fmt.Errorf("%s does not match the current password; run redfleet credentials rotate %s --user %s --password-file %[1]s to change it", u.Password.File, sec.Group, u.Name)
+		err = fmt.Errorf("%s does not match the current password; run redfleet credentials rotate %s --user %s "+
+			"--password-file %s to change it", u.Password.File, sec.Group, u.Name, escape.Shell(u.Password.File))
 	}
 	return "", err
 }

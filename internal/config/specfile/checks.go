@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -142,7 +143,8 @@ func (ch *checks) secretFile(path, file string) {
 	case !info.Mode().IsRegular():
 		ch.addf(path, "%s is not a regular file", file)
 	case info.Mode().Perm()&0o007 != 0:
-		ch.addf(path, "%s can be read by every user (mode %04o); run: chmod o-rwx %s", file, info.Mode().Perm(), file)
+		ch.addf(path, "%s can be read by every user (mode %04o); run: chmod o-rwx %s",
+			file, info.Mode().Perm(), escape.Shell(file))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
@@ -42,7 +43,7 @@ func ReadClientCertificate(certPath, keyPath string) (tls.Certificate, error) {
 	key := blocks[at]
 	if strings.Contains(key.Type+key.Headers["Proc-Type"], "ENCRYPTED") {
 		return tls.Certificate{}, fmt.Errorf("the key in %s is encrypted; decrypt it with: "+
-			"openssl pkey -in %[1]s -out client.key", keyPath)
+			"openssl pkey -in %s -out client.key", keyPath, escape.Shell(keyPath))
 	}
 	for i, leaf := range certs {
 		var pair tls.Certificate
@@ -103,7 +104,7 @@ func readBlocks(path string) (blocks []*pem.Block, _ error) {
 		return blocks, nil
 	} else if _, err := asn1.Unmarshal(text, &pkcs12); err == nil && pkcs12.Version == 3 {
 		return nil, fmt.Errorf("%s is a PKCS #12 file; convert it with: "+
-			"openssl pkcs12 -nodes -in %[1]s -out client.pem", path)
+			"openssl pkcs12 -nodes -in %s -out client.pem", path, escape.Shell(path))
 	} else if _, err := x509.ParseCertificate(text); err == nil {
 		return []*pem.Block{{Type: "CERTIFICATE", Bytes: text}}, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
@@ -55,7 +56,7 @@ const maxFile = 64 << 10
 func ReadPrivate(path string) ([]byte, error) {
 	return textfile.ReadRegular(path, maxFile, func(info fs.FileInfo) error {
 		if mode := info.Mode().Perm(); mode&0o077 != 0 && !isMountedSecret(info) {
-			return fmt.Errorf("%s can be read by others (mode %04o): chmod 600 %s", path, mode, path)
+			return fmt.Errorf("%s can be read by others (mode %04o): chmod 600 %s", path, mode, escape.Shell(path))
 		}
 		return nil
 	})

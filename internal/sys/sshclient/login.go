@@ -15,6 +15,8 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 	"golang.org/x/crypto/ssh/knownhosts"
+
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 // Login holds the credentials and the known host keys for one host.
@@ -107,7 +109,7 @@ func (*unknownHostError) Unwrap() error { return ErrUnknownHost }
 func (e *unknownHostError) Error() string {
 	host, port, _ := net.SplitHostPort(e.login.Address)
 	return fmt.Sprintf("unknown host key %s; verify this fingerprint, and add the key: ssh-keyscan -p %s %s >>%s",
-		ssh.FingerprintSHA256(e.key), port, host, e.login.KnownHosts[0])
+		ssh.FingerprintSHA256(e.key), port, escape.Shell(host), escape.Shell(e.login.KnownHosts[0]))
 }
 
 func (l Login) advise(err error, presented ssh.PublicKey) error {
