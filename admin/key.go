@@ -270,6 +270,26 @@ func (c *Client) KeyProxy(ctx context.Context, r KeyProxyRequest, ui UI) (_ *Key
 	return writeDerived(key, r.File)
 }
 
+// KeyProofResult is the JSON of `key proof`.
+type KeyProofResult struct {
+	// Proof is the value of the header `Redfleet-Key-Proof`.
+	Proof string `json:"proof"`
+}
+
+// KeyProof derives the credential that the API's admin commands need if Consul allows anonymous changes.
+func (c *Client) KeyProof(ctx context.Context, _ struct{}, ui UI) (_ *KeyProofResult, err error) {
+	s := c.Begin("key proof", ui)
+	defer s.end(&err)
+	if s.name, err = s.target.FleetName(); err != nil {
+		return nil, err
+	}
+	key, err := s.target.FleetKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &KeyProofResult{key.Proof(s.name)}, nil
+}
+
 // parentKey loads the fleet key for deriving other keys, and checks that it decrypts every secret.
 func (s *Session) parentKey(ctx context.Context, invalid error) (now fleet.State, key secret.Key, _ error) {
 	e, err := s.editAfter(ctx, invalid)

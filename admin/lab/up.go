@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
@@ -27,6 +28,8 @@ type Result struct {
 	// Took is the time from the first process start to verification, or 0 if nothing was started.
 	Took   time.Duration
 	Status fleetstatus.Status
+	// AdminURL is the URL of the web UI with the proof of the fleet key, which admins need without Consul ACLs.
+	AdminURL string
 }
 
 // Up starts any of the lab's processes that are not running and waits until verify passes. A
@@ -74,7 +77,11 @@ func Up(ctx context.Context, o Options, asked Plan) (Result, error) {
 			return Result{}, err
 		}
 	}
-	r := Result{Lab: l, Status: fleetstatus.NewStatus(Fleet, l.Assess(state))}
+	key, err := keystore.Fleet(ctx, l.KeyFile())
+	if err != nil {
+		return Result{}, err
+	}
+	r := Result{Lab: l, Status: fleetstatus.NewStatus(Fleet, l.Assess(state)), AdminURL: l.WebURL() + "#proof=" + key.Proof(Fleet)}
 	if !started.IsZero() {
 		r.Took = time.Since(started)
 	}

@@ -35,7 +35,8 @@ func TestOversizedRequestsAreRefusedCheaply(t *testing.T) { //nolint:paralleltes
 	type fields = map[string]any
 	plan := func(spec string) fields { return fields{"file": "f", "files": fields{"f": spec}} }
 	long := strings.Repeat("x", 1<<20)
-	url := "http://" + newSite(t).serveAPI() + "/v1/plan"
+	s := newSite(t)
+	url, proof := "http://"+s.serveAPI()+"/v1/plan", s.key.Proof("shop")
 	for name, c := range map[string]struct {
 		body fields
 		has  string
@@ -58,7 +59,7 @@ func TestOversizedRequestsAreRefusedCheaply(t *testing.T) { //nolint:paralleltes
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		got := callAPI(t, url, "", c.body)
+		got := callAPI(t, url, "", c.body, proof)
 		runtime.ReadMemStats(&after)
 		allocated := after.TotalAlloc - before.TotalAlloc
 		t.Logf("%s: %d MB", name, allocated>>20)

@@ -48,7 +48,9 @@ func TestPasswordFilesThroughTheAPI(t *testing.T) {
 			}
 			if via == "api" {
 				address := s.serveAPI()
-				run = func(args ...string) outcome { return redfleet(t, append(args, "--api", address)...) }
+				run = func(args ...string) outcome {
+					return redfleet(t, append(args, "--api", address, "--key", s.keyFile)...)
+				}
 			}
 			groupFile, userFile := file(t, "group.pass", "the-password-of-the-group\n"), file(t, "user.pass", "the-password-of-the-user\r\n")
 			spec := func(port int, userFile string) string {

@@ -34,16 +34,16 @@ type called struct {
 }
 
 // callAPI sends a POST, or a GET if body is nil.
-func callAPI(t *testing.T, url, token string, body any) called {
+func callAPI(t *testing.T, url, token string, body any, proof ...string) called {
 	t.Helper()
-	resp := openAPICall(t, url, token, body)
+	resp := openAPICall(t, url, token, body, proof...)
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
 	errtest.Must(t, err)
 	return called{resp.StatusCode, string(text)}
 }
 
-func openAPICall(t *testing.T, url, token string, body any) *http.Response {
+func openAPICall(t *testing.T, url, token string, body any, proof ...string) *http.Response {
 	t.Helper()
 	method, text := http.MethodGet, []byte(nil)
 	if body != nil {
@@ -52,7 +52,7 @@ func openAPICall(t *testing.T, url, token string, body any) *http.Response {
 	}
 	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(text))
 	errtest.Must(t, err)
-	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"bearer " + token}}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"bearer " + token}, api.ProofHeader: proof}
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	errtest.Must(t, err)
 	return resp
@@ -109,11 +109,13 @@ func answering(t *testing.T, answer string, args ...string) outcome {
 func TestAPIOfALab(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t)
-	page := l.up().Page
+	up := l.up()
+	page, key := up.Page, "--key="+l.dir+"/fleet.key"
+	proof := strings.TrimPrefix(up.AdminPage, page+"#proof=")
 	description := callAPI(t, page+"v1/openapi.json", "", nil).body
 	call := func(path string, body any) called {
 		t.Helper()
-		c := callAPI(t, page+"v1/"+path, "", body)
+		c := callAPI(t, page+"v1/"+path, "", body, proof)
 		described(t, description, "/v1/"+strings.Split(path, "?")[0], c)
 		return c
 	}
@@ -128,13 +130,13 @@ func TestAPIOfALab(t *testing.T) {
 
 	spec := l.command("spec", "show").stdout + "[group.config]\ntimeout = \"300\"\n"
 	plan := call("plan", fields{"file": "a.toml", "files": fields{"a.toml": spec}}).want(t, http.StatusOK, "config.timeout")
-	redfleet(t, "apply", file(t, "a.plan", plan.body), "--wait", "--api", page, "--fleet", "lab").want(t, exitGood, "is verified", "")
+	redfleet(t, "apply", file(t, "a.plan", plan.body), "--wait", "--api", page, key, "--fleet", "lab").want(t, exitGood, "is verified", "")
 	redfleet(t, "status", "--api", page, "--fleet", "shop").want(t, exitUsage, "", `belongs to fleet "lab"`)
 	redfleet(t, "plan", "a.toml", "--out", "a.plan", "--api", page).want(t, exitUsage, "", "-o json > FILE")
 	redfleet(t, "status", "--api", l.net+".10:8500").want(t, exitUnreachable, "", "not a redfleet coordinator")
 
 	const password = "a-password-of-the-caller"
-	redfleet(t, "credentials", "rotate", "main", "--password-file", file(t, "p", password+"\n"), "--grace", "1h", "--wait", "--yes", "--api", page).want(t, exitGood, "switch the clients", "")
+	redfleet(t, "credentials", "rotate", "main", "--password-file", file(t, "p", password+"\n"), "--grace", "1h", "--wait", "--yes", "--api", page, key).want(t, exitGood, "switch the clients", "")
 	l.command("credentials", "show", "main", "--key", l.dir+"/fleet.key").want(t, exitGood, password, "")
 	call("operations/pause", fields{}).want(t, http.StatusOK, `"paused": "api at 127.`)
 	l.command("operations", "resume").want(t, exitGood, "resumed", "")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -143,6 +144,7 @@ func TestAPIResponses(t *testing.T) {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/"+tc.path, strings.NewReader(tc.body))
 		errtest.Must(t, err)
 		request.Header.Set("Content-Type", "application/json")
+		request.Header.Set(api.ProofHeader, s.key.Proof("shop"))
 		response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
 		errtest.Must(t, err)
 		body, err := io.ReadAll(response.Body)

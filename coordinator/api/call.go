@@ -131,14 +131,19 @@ func (s *Server) authorize(r *http.Request, c caller, v Verb, g *Given) *Problem
 	} else if v.OfGroup && names && len(c.Groups) > 0 {
 		do = "specify a group in which this token has the role, or " + do
 	}
+	needs, why := "the role "+string(v.Needs), " in "+where+", and this token does not have it"
+	if c.unproven != nil && v.Needs == rbac.Admin {
+		needs, why = "proof of the fleet key", ", because Consul allows anonymous changes to the fleet; "+c.unproven.Error()
+		do = proofAdvice
+	}
 	if !v.Reads {
-		s.o.Log.WithFields(logrus.Fields{"who": c.Name, "accessor": c.Accessor, "from": r.RemoteAddr}).Warnf("refused %s: it needs the role %s", v.Name, v.Needs)
+		s.o.Log.WithFields(logrus.Fields{"who": c.Name, "accessor": c.Accessor, "from": r.RemoteAddr}).Warnf("refused %s: it needs %s", v.Name, needs)
 	}
 	status := http.StatusForbidden
 	if c.anonymous() {
 		status = http.StatusUnauthorized
 	}
-	return problemf(status, do, "%s needs the role %s in %s, and this token does not have it", v.Name, v.Needs, where)
+	return problemf(status, do, "%s needs %s%s", v.Name, needs, why)
 }
 
 func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(), *Problem) {

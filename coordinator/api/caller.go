@@ -26,6 +26,8 @@ type caller struct {
 	client *consul.Client
 	// resolvedAt is when the token was resolved.
 	resolvedAt time.Time
+	// unproven is why the caller does not get the admin role that Consul grants it, or nil.
+	unproven error
 }
 
 func (c caller) anonymous() bool { return c.token == consul.Anonymous || c.Accessor == "" }
@@ -45,6 +47,9 @@ func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	c, err := s.tokens.holder(r.Context(), tokenOf(r))
 	if errors.Is(err, consul.ErrUnavailable) && s.authorizedForSnapshot(r.Context(), c) {
 		err = nil
+	}
+	if err == nil {
+		c, err = s.limitWithoutProof(r, c)
 	}
 	switch {
 	case errors.Is(err, consul.ErrDenied):
@@ -74,7 +79,7 @@ func canWrite(h rbac.Holder) bool {
 	return h.Fleet.Covers(rbac.Operator)
 }
 
-// requireLoopback accepts only loopback requests, the sole protection of a fleet that allows
+// requireLoopback accepts only loopback requests, which protects the operator commands of a fleet that allows
 // anonymous changes. It also checks the Host header to prevent DNS rebinding.
 func requireLoopback(r *http.Request) *Problem {
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err != nil || !from.Addr().IsLoopback() {

@@ -22,6 +22,9 @@ import (
 
 // Client runs commands through a coordinator's API.
 type Client struct {
+	// Proof, if set, is sent in ProofHeader.
+	Proof string
+
 	base, token string
 	http        *http.Client
 }
@@ -135,6 +138,9 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 		return nil, End{Exit: exitOther, Error: err.Error()}
 	}
 	req.Header = http.Header{"Content-Type": {typeJSON}, "Accept": {typeLines}, ViaHeader: {"command line"}, "X-Consul-Token": {cmp.Or(c.token, consul.Anonymous)}}
+	if c.Proof != "" {
+		req.Header.Set(ProofHeader, c.Proof)
+	}
 	resp, err := c.http.Do(req)
 	if unverified := (*tls.CertificateVerificationError)(nil); errors.As(err, &unverified) {
 		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s is not trusted, so nothing was sent: %v", req.URL.Host, unverified.Err),

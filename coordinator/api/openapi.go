@@ -37,8 +37,12 @@ func describe(version string, verbs []Verb) ([]byte, error) {
 		"openapi": "3.1.0",
 		"info": object{"title": "redfleet", "version": version, "description": "Runs redfleet commands with the caller's Consul token. " +
 			"Later versions may add fields."},
-		"paths": paths, "security": []object{{"token": []string{}}, {}},
-		"components": object{"schemas": d.schemas, "securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": "A Consul token."}}},
+		"paths": paths, "security": []object{{"token": []string{}}, {"proof": []string{}}, {}},
+		"components": object{"schemas": d.schemas, "securitySchemes": object{
+			"token": object{"type": "http", "scheme": "bearer", "description": "A Consul token."},
+			"proof": object{"type": "apiKey", "in": "header", "name": ProofHeader,
+				"description": "The output of redfleet key proof. Admin commands need it if Consul allows anonymous changes."},
+		}},
 	}, "", "  ")
 	return doc, errors.Join(d.err, err)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/httpd"
 )
 
@@ -36,6 +37,9 @@ type Options struct {
 	//
 	// Deprecated: set Verb.Handle.
 	Run func(context.Context, Call) End
+	// Key loads the fleet key, of which admins need proof if Consul gives everyone that role. It is nil if the callers are
+	// authenticated before they reach the handler.
+	Key func(context.Context) (secret.Key, error)
 	// Page serves all paths outside /v1/.
 	Page http.Handler
 	Log  logrus.FieldLogger
@@ -59,6 +63,7 @@ type Server struct {
 	o           Options
 	crossOrigin *http.CrossOriginProtection
 	tokens      *tokens
+	key         keyCache
 	snapshots   *snapshotCache
 	questions   questions
 	openAPI     func() ([]byte, error)
@@ -165,6 +170,8 @@ type Self struct {
 	Fleet       string `json:"fleet"`
 	Coordinator string `json:"coordinator"`
 	ACL         bool   `json:"acl"`
+	// NeedsProof is true if proof of the fleet key would give the caller the admin role.
+	NeedsProof bool `json:"needs_proof"`
 	rbac.Holder
 	// Verbs lists the commands allowed fleet-wide, and GroupVerbs those allowed in each of
 	// Holder.Groups.
@@ -183,6 +190,7 @@ func (s *Server) self(w http.ResponseWriter, _ *http.Request, c caller) *Problem
 		return names
 	}
 	doc := Self{Fleet: s.o.Fleet, Coordinator: s.o.Coordinator, ACL: c.Accessor != "", Holder: c.Holder, Verbs: may(), GroupVerbs: map[string][]string{}}
+	doc.NeedsProof = c.unproven != nil
 	for group := range c.Groups {
 		doc.GroupVerbs[group] = may(group)
 	}

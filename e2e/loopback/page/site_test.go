@@ -24,11 +24,15 @@ type site struct {
 	*pagetest.Page
 }
 
-// newSite starts a lab.
+// newSite starts a lab, and opens its web UI. Without ACLs, the URL has the proof of the fleet key.
 func newSite(t *testing.T, flags ...string) *site {
 	t.Helper()
 	cli, url := fleettest.StartLab(t, new(fleettest.Nets).Take(t), flags...)
-	return &site{CLI: cli, t: t, url: url, Page: pagetest.Open(t, url)}
+	first := url
+	if !slices.Contains(flags, "--token-file") {
+		first += "#proof=" + cli.Run("key", "proof")
+	}
+	return &site{CLI: cli, t: t, url: url, Page: pagetest.Open(t, first)}
 }
 
 func document[T any](s *site, args ...string) (doc T) {

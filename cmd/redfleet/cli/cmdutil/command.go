@@ -125,7 +125,7 @@ func (c *command) run(cmd *cobra.Command, conn *Connection, call *invocation, ar
 		defer cancelOnQ(cmd)()
 	}
 	if address != "" {
-		return runRemotely(cmd, address, c.endpoint, args)
+		return runRemotely(cmd, conn, address, c.endpoint, args)
 	}
 	if !c.endpoint.Reads {
 		defer CatchSIGPIPE()()

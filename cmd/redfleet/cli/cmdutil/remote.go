@@ -50,7 +50,7 @@ func flagText(cmd *cobra.Command, name string) string {
 }
 
 // runRemotely runs the command on a coordinator, relaying output and prompts.
-func runRemotely(cmd *cobra.Command, address string, v api.Verb, args []string) error {
+func runRemotely(cmd *cobra.Command, conn *Connection, address string, v api.Verb, args []string) error {
 	token, err := consul.OwnSecret(flagText(cmd, "token-file"))
 	if err != nil {
 		return err
@@ -68,13 +68,22 @@ func runRemotely(cmd *cobra.Command, address string, v api.Verb, args []string) 
 	if err != nil {
 		return err
 	}
-	if name := cmp.Or(flagText(cmd, "fleet"), os.Getenv("REDFLEET_FLEET")); name != "" {
+	name := cmp.Or(flagText(cmd, "fleet"), os.Getenv("REDFLEET_FLEET"))
+	if name != "" || v.Needs == rbac.Admin {
 		self, end := client.Self(cmd.Context())
 		if end.Exit != admin.ExitOK {
 			return errorOf(end)
 		}
-		if self.Fleet != name {
+		if name != "" && self.Fleet != name {
 			return admin.Usagef("the coordinator at %s belongs to fleet %q, not %q; use a coordinator of that fleet", address, self.Fleet, name)
+		}
+		if self.NeedsProof && v.Needs == rbac.Admin {
+			key, err := conn.FleetKey(cmd.Context())
+			if err != nil {
+				return &admin.Error{Code: admin.ExitFailed, Next: "set REDFLEET_KEY_FILE to the file with the fleet key",
+					Err: fmt.Errorf("%s needs the fleet key, because Consul allows anonymous changes to the fleet: %w", v.Name, err)}
+			}
+			client.Proof = key.Proof(self.Fleet)
 		}
 	}
 	if v.Name == "spec revert" {
@@ -92,7 +101,7 @@ func remoteParameters(cmd *cobra.Command, v api.Verb, args []string, files *uplo
 	g = api.Given{Values: map[string][]string{}, Files: files.files}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		switch list, is := f.Value.(pflag.SliceValue); {
-		case !f.Changed, slices.Contains([]string{"api", "fleet", "token-file"}, f.Name):
+		case !f.Changed, slices.Contains([]string{"api", "fleet", "token-file", "key"}, f.Name):
 		case param.IsLocal(f):
 			err = admin.Usagef("--%s refers to this host, but the command runs on a coordinator; omit the flag%s", f.Name, map[string]string{"out": ", and save the plan with -o json > FILE"}[f.Name])
 		case is:

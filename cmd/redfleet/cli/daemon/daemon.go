@@ -35,6 +35,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/gotune"
 )
 
@@ -209,6 +210,7 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 		verbs := app.Verbs(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})
 		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: app.Version, Client: client,
 			Pictures: snapshots, Page: page.Handler(), Log: log, TLS: secure,
+			Key:   func(ctx context.Context) (secret.Key, error) { return keystore.Fleet(ctx, cfg.KeyFile) },
 			Verbs: append(verbs, backupListEndpoint(cfg, snapshots))})
 		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
 	}

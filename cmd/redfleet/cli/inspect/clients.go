@@ -13,7 +13,7 @@ func newClients(app *cmdutil.App) *cobra.Command {
 		Use:   "clients GROUP",
 		Short: "Show a group's busiest clients and hottest keys",
 		Long: `Samples a group's traffic for 2 seconds, and shows the busiest clients of its proxies and servers, and the hottest keys.
-It needs the admin role, and either the fleet key or --api. This command is read-only.
+It needs the admin role, and the fleet key; with Consul ACLs, --api works without the key. This command is read-only.
 
 Connections with the same host, name, user and proxy are shown as one client. In the ranking, 10 KiB count as one command.
 The top client by time, commands, bytes, connections and buffered replies is always shown. A client's share of the servers'

@@ -14,8 +14,8 @@ func newCompare(app *cmdutil.App) *cobra.Command {
 		Use:   "compare GROUP",
 		Short: "Compare the data of each replica with its master",
 		Long: `Compares the keys, values, expiries and function libraries of each replica with its master while the group serves.
-Without --repair, it writes nothing and never pauses writes. It shows key names, so it needs the admin role, and either
-the fleet key or --api.
+Without --repair, it writes nothing and never pauses writes. It shows key names, so it needs the admin role, and the
+fleet key. With Consul ACLs, --api works without the key.
 
 A key is reported only if it stayed unchanged on the master while a replica that had caught up was read. Keys that keep
 changing and values above 4 MiB are counted as not compared. For --rate, a large key counts once for each KiB.

@@ -68,8 +68,8 @@ func newSlowLog(app *cmdutil.App) *cobra.Command {
 		Use:   "slowlog GROUP",
 		Short: "Show a group's slow log with the arguments",
 		Long: `Shows the newest slow log entries of all servers of a group. The arguments contain keys and values, so this command needs
-the admin role, and either the fleet key or --api. Other roles see the entries without arguments in redfleet top.
-This command is read-only.
+the admin role, and the fleet key. With Consul ACLs, --api works without the key. Other roles see the entries without
+arguments in redfleet top. This command is read-only.
 
 Redis logs commands that take longer than slowlog-log-slower-than, 10 ms by default. The arguments of commands that can
 carry a password are redacted. The commands with which redfleet and Sentinel monitor and configure a server are omitted.

@@ -22,7 +22,21 @@ Existing backups are not re-encrypted. Keep the old key as long as you keep them
 		Example: `  redfleet key new both.key                  # copy it to each host
   redfleet key rotate --key both.key --wait
   redfleet key drop new.key --key both.key   # copy it to each host`,
-	}, newKeyNew(app), newKeyRotate(app), newKeyDrop(app), newKeyMachine(app), newKeyProxy(app))
+	}, newKeyNew(app), newKeyRotate(app), newKeyDrop(app), newKeyMachine(app), newKeyProxy(app), newKeyProof(app))
+}
+
+func newKeyProof(app *cmdutil.App) *cobra.Command {
+	render := func(t *cmdutil.Terminal, r *admin.KeyProofResult) error { return t.Printf("%s\n", r.Proof) }
+	return cmdutil.Define(app, (*admin.Client).KeyProof, render, cmdutil.Options{Key: true}, &cobra.Command{
+		Use:   "proof",
+		Short: "Print the proof of the fleet key, for the API and web UI without Consul ACLs",
+		Long: `If Consul allows anonymous changes, the API's admin commands need proof of the fleet key. The command line sends it
+automatically. Other clients send this output in the header Redfleet-Key-Proof. For the web UI, append #proof= and the
+output to its URL.
+
+The proof does not reveal the key, but it gives the admin role until the key is replaced. Keep it private.`,
+		Example: `  redfleet key proof`,
+	})
 }
 
 // copyKey explains how to copy a key manually. If it were sent through Consul, the old key could

@@ -143,21 +143,22 @@ type LabUpDocument struct {
 	Env   string `json:"env"`
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Consul is the address of its HTTP API. Page is the URL of the first coordinator's web UI. Started is true if any
-	// process was started. TookS is the seconds from then until `verify` passed, otherwise 0. Proxies is present with
-	// `--proxy`.
-	Consul  string             `json:"consul"`
-	Page    string             `json:"page"`
-	Started bool               `json:"started"`
-	TookS   float64            `json:"took_s"`
-	Status  fleetstatus.Status `json:"status"`
-	Proxies []lab.Proxy        `json:"proxies,omitempty"`
+	// Consul is the address of its HTTP API. Page is the URL of the first coordinator's web UI, and AdminPage adds the
+	// proof of the fleet key. Started is true if any process was started. TookS is the seconds from then until `verify`
+	// passed, otherwise 0. Proxies is present with `--proxy`.
+	Consul    string             `json:"consul"`
+	Page      string             `json:"page"`
+	AdminPage string             `json:"admin_page"`
+	Started   bool               `json:"started"`
+	TookS     float64            `json:"took_s"`
+	Status    fleetstatus.Status `json:"status"`
+	Proxies   []lab.Proxy        `json:"proxies,omitempty"`
 }
 
 func newLabUpDocument(r lab.Result) LabUpDocument {
 	return LabUpDocument{
 		Dir: r.Lab.Dir, Env: r.Lab.EnvFile(), Fleet: lab.Fleet, Group: lab.Group, Consul: r.Lab.ConsulAddr(), Page: r.Lab.WebURL(),
-		Started: r.Took > 0, TookS: r.Took.Seconds(), Status: r.Status, Proxies: r.Lab.Plan.Proxies(),
+		AdminPage: r.AdminURL, Started: r.Took > 0, TookS: r.Took.Seconds(), Status: r.Status, Proxies: r.Lab.Plan.Proxies(),
 	}
 }
 
@@ -179,7 +180,7 @@ func printLab(w io.Writer, r lab.Result) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "\nweb UI: %s\n\n%s\n", r.Lab.WebURL(), view.Hints(hints(r), s))
+	_, err := fmt.Fprintf(w, "\nweb UI: %s\n\n%s\n", r.AdminURL, view.Hints(hints(r), s))
 	return err
 }
 

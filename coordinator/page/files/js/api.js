@@ -1,12 +1,16 @@
 // The calls of docs/api.md. Addresses are relative, so that a proxy may serve the page under a path.
 
 // Pages under different paths of one host can belong to different fleets.
-const tokenKey = `redfleet token ${location.pathname}`;
+function stored(name) {
+  const key = `redfleet ${name} ${location.pathname}`;
+  return {
+    get: () => sessionStorage.getItem(key),
+    set: (secret) => (secret ? sessionStorage.setItem(key, secret) : sessionStorage.removeItem(key)),
+  };
+}
 
-export const token = {
-  get: () => sessionStorage.getItem(tokenKey),
-  set: (secret) => (secret ? sessionStorage.setItem(tokenKey, secret) : sessionStorage.removeItem(tokenKey)),
-};
+export const token = stored('token');
+export const proof = stored('proof');
 
 /** Refusal is an error of the API: what was found, and what to do. */
 export class Refusal extends Error {
@@ -20,6 +24,7 @@ export class Refusal extends Error {
 async function call(path, { body, accept, signal } = {}) {
   const headers = { 'Redfleet-Via': 'page' };
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
+  if (proof.get()) headers['Redfleet-Key-Proof'] = proof.get();
   if (accept) headers.Accept = accept;
   if (body) headers['Content-Type'] = 'application/json';
   let answer;

@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { byTone, groupTone, nodeTone, underWay } from './health.js';
 import { signIn } from './live.js';
 import { mark, status } from './parts.js';
+import { askForProof } from './reasons.js';
 import { may, now, state } from './state.js';
 import { backupHealth, certificateHealth } from './views/lists.js';
 import { clock, known, number, sentence, span } from './words.js';
@@ -44,8 +45,8 @@ function pulse() {
 }
 
 function who() {
-  const { acl, name, role } = state.self;
-  if (!acl) return h('span.who.dim', { title: 'Consul ACLs are disabled: anyone who can reach the web UI has full access' }, 'ACLs off');
+  const { acl, name, role, needs_proof: needsProof } = state.self;
+  if (!acl) return h('span.who.dim', { title: needsProof ? askForProof : 'Consul ACLs are disabled. This tab has proof of the fleet key.' }, 'ACLs off');
   return [
     h('span.who', { title: name }, token.get() ? name : 'anonymous'),
     h('span.tag', role || 'some groups'),

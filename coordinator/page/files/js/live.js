@@ -1,5 +1,5 @@
 // Keeps the state up to date: asks who the caller is, reads the stream, and begins anew where it ends.
-import { get, pictures, token, Refusal } from './api.js';
+import { get, pictures, proof, token, Refusal } from './api.js';
 import { state, take, forget, changed } from './state.js';
 
 // A picture comes every 2 s. A connection that is silent for this long leads nowhere.
@@ -16,6 +16,7 @@ export function connect() {
 
 export function signIn(secret) {
   token.set(secret);
+  if (!secret) proof.set(null);
   forget();
   connect();
 }
@@ -76,4 +77,15 @@ async function read(ended) {
   }
 }
 
+/** takeProof moves a proof of the fleet key out of the URL, whose fragment browsers never send. It reports whether there was one. */
+function takeProof() {
+  const given = location.hash.match(/^#proof=([\w.]*)/);
+  if (!given) return false;
+  proof.set(given[1]);
+  history.replaceState(null, '', '#/');
+  return true;
+}
+
+addEventListener('hashchange', () => takeProof() && connect());
+takeProof();
 connect();

@@ -50,7 +50,7 @@ import { state } from './state.js';
 
 /**
  * @typedef {object} Model
- * @property {{role: string, groups: Record<string, string> | null}} self
+ * @property {{role: string, needs_proof?: boolean, groups: Record<string, string> | null}} self
  * @property {object | null} lost
  * @property {{coordinator: string, coordinators?: string[], leader?: string, halted?: string, away?: string}} fleet
  * @property {Part<Group>} groups

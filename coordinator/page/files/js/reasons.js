@@ -7,6 +7,8 @@ import { sentence } from './words.js';
 
 /** @import { Group, Server } from './model.js' */
 
+export const askForProof = 'Admin commands need proof of the fleet key. Open this page with #proof= and the output of redfleet key proof at the end of its URL.';
+
 /**
  * whyNot returns the reasons that apply to every command.
  * @param {string} verb
@@ -17,6 +19,7 @@ import { sentence } from './words.js';
 export function whyNot(verb, group, direct) {
   const { fleet, self } = model;
   if (!may(verb, group)) {
+    if (self.needs_proof) return askForProof;
     const role = (group && self.groups?.[group]) || self.role;
     return role ? `The role ${role} does not allow this.` : 'This needs a role in the whole fleet.';
   }

@@ -1,7 +1,9 @@
 // The busiest clients and hottest keys of a group. A sample slows the servers briefly, so it is repeated only on request.
 import { get } from '../api.js';
 import { h } from '../dom.js';
+import { model } from '../model.js';
 import { empty, fetched, heading, link, mark, paged, section, table, time } from '../parts.js';
+import { askForProof } from '../reasons.js';
 import { changed, may, state } from '../state.js';
 import { orDash, percent, quantity, size } from '../stats/format.js';
 import { count, number, sentence } from '../words.js';
@@ -24,7 +26,7 @@ import { count, number, sentence } from '../words.js';
 /** @param {string} group */
 export function clientsView(group) {
   const title = ['Clients of ', link('group', group)];
-  if (!may('clients', group)) return [heading(title), empty('Client and key names need the admin role.')];
+  if (!may('clients', group)) return [heading(title), empty(model.self.needs_proof ? askForProof : 'Client and key names need the admin role.')];
   const view = /** @type {{samples?: number, sampling?: boolean}} */ (state.view);
   const read = async () => {
     view.sampling = true;
