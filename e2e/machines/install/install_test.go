@@ -100,7 +100,19 @@ func (r reader) setUpConsulManually(ctx context.Context) {
 	r.t.Helper()
 	p := open(r.t, "docs/getting-started/consul.md").after("## Set up Consul manually")
 	r.onEach(ctx, p.after("### 2. Start Consul").typed())
-	r.consulRuns(ctx, p.after("### 3. Check the cluster").typed())
+	r.createTokens(ctx)
+}
+
+// createTokens follows the steps of consul.md that remain once Consul runs.
+func (r reader) createTokens(ctx context.Context) {
+	r.t.Helper()
+	p := open(r.t, "docs/getting-started/consul.md")
+	r.types(ctx, r.Nodes[0], p.after("### 3. ").typed())
+	r.consulRuns(ctx)
+	r.types(ctx, r.Nodes[0], p.after("### 4. ").typed())
+	if out, err := r.try(ctx, r.Nodes[1], "consul kv put redfleet/shop/spec x"); err != nil || !strings.Contains(out.Stderr, "Permission denied") {
+		r.t.Errorf("a write without a token: %v, %+v", err, out)
+	}
 }
 
 func (r reader) consulByAnsible(ctx context.Context) {
@@ -120,7 +132,7 @@ func (r reader) consulByAnsible(ctx context.Context) {
 	})
 	play := p.after("Run it from").typed()
 	r.types(ctx, n, play)
-	r.consulRuns(ctx, all.after("### 3. Check the cluster").typed())
+	r.createTokens(ctx)
 	if again := r.types(ctx, n, play); strings.Count(again, "changed=0") != len(r.Nodes) {
 		r.t.Errorf("a second run of the play changes something:\n%s", again)
 	}
@@ -137,14 +149,15 @@ run=_SYSTEMD_INVOCATION_ID=$(systemctl show --value --property=InvocationID cons
 until journalctl "$run" | grep -E 'Join cluster|startup error'; do sleep 1; done
 ! journalctl "$run" | grep -E 'Join cluster completed|startup error'`)
 	r.Each(r.t, r.Nodes, func(n *machine.Node) error { return n.Heal(ctx) })
-	r.consulRuns(ctx, open(r.t, "docs/getting-started/consul.md").after("### 3. Check the cluster").typed())
+	r.consulRuns(ctx)
 }
 
 // consulRuns repeats the manual's check until Consul has all members and a leader.
-func (r reader) consulRuns(ctx context.Context, observe string) {
+func (r reader) consulRuns(ctx context.Context) {
 	r.t.Helper()
+	observe := open(r.t, "docs/getting-started/consul.md").after("### 5. Check the cluster").typed()
 	waittest.For(r.t, time.Minute, "Consul runs on all machines", func() bool {
-		out, err := r.try(ctx, r.Nodes[2], observe)
+		out, err := r.try(ctx, r.Nodes[0], observe)
 		return err == nil && out.Code == 0 && strings.Count(out.Stdout, "alive") == len(r.Nodes) && strings.Contains(out.Stdout, "leader")
 	})
 }
