@@ -36,6 +36,7 @@ type AdoptRequest struct {
 	LeaveShared   bool     `flag:"leave-shared" help:"remove an adopted group from the shared sentinels, once its clients use the new ones"`
 	IgnoreClients bool     `flag:"ignore-clients" help:"with --leave-shared: continue even if clients are connected to the shared sentinels"`
 	DryRun        bool     `flag:"dry-run" help:"show what was found and what would be done, without changing anything"`
+	FleetCreation
 	Confirmation
 	Waiting `timeout.default:"10m"`
 }
@@ -186,6 +187,9 @@ func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
 
 func (a *adopter) adopt(ctx context.Context, found []adopt.Finding) error {
 	if err := requireAdoptionSupport(ctx, a.s.client, a.s.name, found); err != nil {
+		return err
+	}
+	if err := a.checkCreation(ctx, a.FleetCreation); err != nil {
 		return err
 	}
 	question := "Adopt this group?"

@@ -39,6 +39,7 @@ type applier struct {
 	chosen []fleet.LevelChoice
 	// newFleetWarning is reported if the spec creates the fleet.
 	newFleetWarning string
+	creation        FleetCreation
 	// editor is set once the fleet is read; failed is the read error.
 	*editor
 	failed error

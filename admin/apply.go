@@ -31,6 +31,7 @@ type ApplyOptions struct {
 type ApplyRequest struct {
 	Source
 	ApplyOptions
+	FleetCreation
 	Given param.Given
 }
 
@@ -71,6 +72,7 @@ func (c *Client) Apply(ctx context.Context, r ApplyRequest, ui UI) (_ *ApplyResu
 		return nil, err
 	}
 	a := s.newApplier(r.ApplyOptions)
+	a.creation = r.FleetCreation
 	if specdiff.IsSaved(text) {
 		return a.applySaved(ctx, source, text, r.Given)
 	}
@@ -112,6 +114,9 @@ func (a *applier) applySaved(ctx context.Context, source string, text []byte, gi
 // execute shows a plan, asks for confirmation and writes the spec with check-and-set.
 func (a *applier) execute(ctx context.Context, p specPlan) (*ApplyResult, error) {
 	if err := refusal(p.Refused); err != nil {
+		return nil, err
+	}
+	if err := a.checkCreation(ctx, a.creation); err != nil {
 		return nil, err
 	}
 	if err := a.s.ui.Show(ApplyPreview{a.s.name, p.saved.Changes, p.Plan, p.initial, p.saved.Placement, p.saved.Levels}); err != nil {
@@ -273,6 +278,7 @@ type NewGroup struct {
 	Like fleet.GroupSpec
 	Engines
 	Confirmation
+	FleetCreation
 	// Refusal, if set, is returned instead of creating the group.
 	Refusal error
 }
@@ -282,7 +288,7 @@ func (s *Session) EnsureGroup(ctx context.Context, g NewGroup) error {
 	options := param.Defaults[ApplyRequest]().ApplyOptions
 	options.Engines, options.Confirmation = g.Engines, g.Confirmation
 	a := s.newApplier(options)
-	a.unseen, a.restored = true, g.Name
+	a.unseen, a.restored, a.creation = true, g.Name, g.FleetCreation
 	if err := a.open(ctx, ""); err != nil {
 		return err
 	}

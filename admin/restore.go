@@ -39,6 +39,7 @@ type RestoreRequest struct {
 	// Nodes are the nodes on which the group is created if the spec lacks it.
 	Nodes  []string
 	DryRun bool
+	FleetCreation
 	Confirmation
 	Console
 }
@@ -246,7 +247,8 @@ func (r *restoreRun) copyKeys(ctx context.Context, prepared *restore.Restore, ov
 
 // ensureGroup creates the group if the spec lacks it.
 func (r *restoreRun) ensureGroup(ctx context.Context, like fleet.GroupSpec) error {
-	g := NewGroup{Name: r.Group, Nodes: r.Nodes, Like: like, Engines: r.Engines, Confirmation: r.Confirmation}
+	g := NewGroup{Name: r.Group, Nodes: r.Nodes, Like: like, Engines: r.Engines, Confirmation: r.Confirmation,
+		FleetCreation: r.FleetCreation}
 	switch {
 	case r.DryRun:
 		g.Refusal = Usagef("--dry-run requires an existing group, and %q does not exist yet; "+

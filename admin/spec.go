@@ -272,6 +272,7 @@ func (c *Client) SpecRevert(ctx context.Context, r SpecRevertRequest, ui UI) (_ 
 	defer s.end(&err)
 	a := s.newApplier(r.ApplyOptions)
 	a.unseen = true
+	a.creation.AllowOpenConsul = true // a fleet with revisions is not new
 	if err := cmp.Or(r.Waiting.validate(), a.open(ctx, "")); err != nil {
 		return nil, err
 	}

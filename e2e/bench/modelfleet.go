@@ -170,7 +170,7 @@ func (f *modelFleet) apply(ctx context.Context, s fleet.Spec) error {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return err
 	}
-	_, err = command(ctx, f.m.redfleet, "apply", file, "--key", f.keyFile(), "--consul", f.m.consul.addr)
+	_, err = command(ctx, f.m.redfleet, "apply", file, "--allow-open-consul", "--key", f.keyFile(), "--consul", f.m.consul.addr)
 	return err
 }
 

@@ -12,7 +12,8 @@ main() {
   sed -i 's/^# instances = 2$/instances = 2/' /root/lab/fleet.toml
   # The lab shows Sentinel at work, which does not choose the master of a synchronous group.
   sed -i 's/^# durability = "fast"$/durability = "fast"/' /root/lab/fleet.toml
-  until_good "6" "Consul has no leader; it needs two of the first three machines" redfleet apply /root/lab/fleet.toml
+  until_good "6" "Consul has no leader; it needs two of the first three machines" \
+    redfleet apply /root/lab/fleet.toml --allow-open-consul
   until_good "3 6" "The group is not verified" redfleet verify
   # The checks include a proxy only once it has the group's route, and then fail until it has found the master.
   until_good "3" "The proxy is not ready" redfleet proxy --ready

@@ -78,9 +78,16 @@ func (f *Fleet) MustRedfleet(ctx context.Context, t testing.TB, n *machine.Node,
 	return r.Stdout
 }
 
-// TryRedfleet is like Redfleet but returns an error if the command did not run.
+// TryRedfleet is like Redfleet but returns an error if the command did not run. Without Options.ACLs, it repeats a command
+// that needs --allow-open-consul with that flag, which earlier releases do not know.
 func (f *Fleet) TryRedfleet(ctx context.Context, n *machine.Node, args ...string) (machine.Result, error) {
-	return n.Run(ctx, slices.Concat([]string{"env", "REDFLEET_FLEET=" + FleetName}, f.options.Environment, []string{"redfleet"}, args)...)
+	const allow = "--allow-open-consul"
+	argv := slices.Concat([]string{"env", "REDFLEET_FLEET=" + FleetName}, f.options.Environment, []string{"redfleet"}, args)
+	r, err := n.Run(ctx, argv...)
+	if err == nil && r.Code != 0 && !f.options.ACLs && strings.Contains(r.Stderr, "accept the risk with "+allow) {
+		return n.Run(ctx, append(argv, allow)...)
+	}
+	return r, err
 }
 
 // logJournals logs the tail of each node's redfleet journals if the test failed. The daemons get their own tail, or

@@ -95,7 +95,7 @@ func newSite(t *testing.T, nets *fleettest.Nets, score *score, groups []*group) 
 	for _, node := range s.nodes {
 		s.startAgent(t, node)
 	}
-	s.apply(t, func() {}, firstMasters...)
+	s.apply(t, func() {}, append(firstMasters, "--allow-open-consul")...)
 	for _, g := range groups {
 		s.waitIdle(t, g)
 	}

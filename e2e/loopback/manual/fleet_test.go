@@ -53,7 +53,7 @@ func (s *shop) join() {
 func (s *shop) serve() {
 	s.join()
 	s.writeSpec("n1 n2 n3", "")
-	s.run("redfleet apply fleet.toml --initial-master n1 --wait")
+	s.run("redfleet apply fleet.toml --initial-master n1 --allow-open-consul --wait")
 	errtest.Must(s.t, s.connect(1).Set(s.t.Context(), "greeting", "hello"))
 	s.checkData(1, 2, 3)
 }

@@ -52,6 +52,17 @@ func (c *Client) Missing(ctx context.Context, rights []Permission) ([]Permission
 	return missing, nil
 }
 
+// MissingWithoutToken is like Missing for a request that has no token. Consul gives such a request the agent's default
+// token, or else the anonymous one.
+func (c *Client) MissingWithoutToken(ctx context.Context, rights []Permission) ([]Permission, error) {
+	stranger, err := c.As(Anonymous)
+	if err != nil {
+		return nil, err
+	}
+	stranger.settled.Token = ""
+	return stranger.Missing(ctx, rights)
+}
+
 // post sends a POST with the api package's settings. Its raw calls support only GET, PUT and
 // DELETE.
 func (c *Client) post(ctx context.Context, path string, body, into any) error {

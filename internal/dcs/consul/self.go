@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -17,6 +18,9 @@ type Self struct {
 	// Version is its release, as in "1.20.1" or "1.20.1+ent".
 	Version string
 }
+
+// IsBuiltIn reports whether the agent is redfleet's own substitute for Consul, which labs and containers use.
+func (s Self) IsBuiltIn() bool { return strings.HasSuffix(s.Version, "+redfleet.devconsul") }
 
 // Self queries the Consul agent's identity. It needs `agent "<node>" read`.
 func (c *Client) Self(ctx context.Context) (Self, error) {

@@ -75,6 +75,7 @@ keys differ from the backup · 5 another restore or import into the group is in 
 	}
 	f.add(cmd)
 	param.Bind(cmd.Flags(), &f.request.Engines)
+	param.Bind(cmd.Flags(), &f.request.FleetCreation)
 	flags := cmd.Flags()
 	repeatable := pflag.NewFlagSet("", pflag.ContinueOnError)
 	repeatable.StringArrayVar(&f.request.Inputs, "from", nil, "`WHERE` the data is: a file or directory "+

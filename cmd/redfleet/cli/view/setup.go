@@ -81,6 +81,8 @@ type Next struct {
 	Plan setup.Plan
 	// Tokens is set if each node needs an ACL token.
 	Tokens bool
+	// AllowOpenConsul is set if init had that flag, which the command that creates the fleet needs too.
+	AllowOpenConsul bool
 	// Consul and Environment are the Consul settings that init used. Every node needs them too.
 	Consul      string
 	Environment consul.Environment
@@ -92,12 +94,16 @@ func AfterInit(w io.Writer, n Next) error {
 	plan := n.Plan
 	fmt.Fprintf(&b, "\nKeep a copy of %s in a safe place: the fleet's passwords cannot be decrypted without it.\n", plan.KeyFile())
 	hosts := filepath.Join(plan.Dir, setup.HostsFile)
+	allow := ""
+	if n.AllowOpenConsul {
+		allow = " --allow-open-consul"
+	}
 	if plan.ForDeploy() {
-		fmt.Fprintf(&b, "\nNext, review %s and %s, and run:\n\n  redfleet deploy %s\n", hosts, filepath.Join(plan.Dir, setup.SpecFile), plan.Dir)
+		fmt.Fprintf(&b, "\nNext, review %s and %s, and run:\n\n  redfleet deploy %s\n", hosts, filepath.Join(plan.Dir, setup.SpecFile), plan.Dir+allow)
 		_, err := io.WriteString(w, b.String())
 		return err
 	}
-	fmt.Fprintf(&b, "\nNext, name the redfleet package in %s, and run: redfleet deploy %s\n", hosts, plan.Dir)
+	fmt.Fprintf(&b, "\nNext, name the redfleet package in %s, and run: redfleet deploy %s\n", hosts, plan.Dir+allow)
 	b.WriteString("\nTo join the nodes manually instead, copy the files to each node:\n\n")
 	for i, node := range plan.Nodes {
 		host := node.Address.String()
@@ -119,7 +125,7 @@ func AfterInit(w io.Writer, n Next) error {
 		access += " --token-file " + plan.TokenFile(policy.RoleOperator)
 	}
 	fmt.Fprintf(&b, "\nFinally, run on this host:\n\n  redfleet apply %s --key %s%s --wait\n  redfleet status --fleet %s%s\n",
-		filepath.Join(plan.Dir, "fleet.toml"), plan.KeyFile(), access, plan.Fleet, access)
+		filepath.Join(plan.Dir, "fleet.toml"), plan.KeyFile(), access+allow, plan.Fleet, access)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -152,6 +158,9 @@ func (n Next) join(i int, node setup.Node) string {
 	}
 	if i < setup.Coordinators {
 		line += " --coordinator"
+		if n.Plan.Deploy.Secure {
+			line += " --require-tls"
+		}
 		if n.Tokens {
 			line += " --coordinator-token-file coordinator.token"
 		}

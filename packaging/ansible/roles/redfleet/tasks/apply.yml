@@ -1,7 +1,7 @@
 ---
 - name: Apply the spec and wait until it is verified
   ansible.builtin.command:
-    argv: "{{ ['redfleet', 'apply', redfleet_spec, '--wait', '-o', 'json'] + redfleet_as_operator + redfleet_apply_args }}"
+    argv: "{{ ['redfleet', 'apply', redfleet_spec, '--wait', '-o', 'json'] + redfleet_as_operator + redfleet_creation_flags + redfleet_apply_args }}"
   environment: "{{ redfleet_control_consul_tls }}"
   delegate_to: localhost
   run_once: true  # noqa run-once[task]
