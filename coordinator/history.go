@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// keepEvents and keepTraces limit ordinary and trace events separately.
-	keepEvents, keepTraces = 300, 300
+	// keepEvents, keepTraces and keepReads limit ordinary events, trace events and audited reads separately.
+	keepEvents, keepTraces, keepReads = 300, 300, 100
 	// The newest recentTraces trace events are always kept, since their failover may not be recorded
 	// yet.
 	recentTraces = 100
@@ -26,7 +26,7 @@ type history map[string]fleet.Event
 // expiredKeys returns the keys of the oldest events beyond the limits. Trace events unrelated to a
 // failover go first, so that a flapping sentinel cannot evict a replay.
 func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []string {
-	var own, traceEvents []string
+	var own, traceEvents, reads []string
 	now, moved := history{}, map[string][]time.Time{}
 	for _, entry := range entries {
 		if !strings.HasPrefix(entry.Key, keys.Events()) {
@@ -35,9 +35,13 @@ func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []str
 		e, read := (*known)[entry.Key]
 		if !read {
 			whole, _ := records.Decode[fleet.Event](entry.Key, entry.Value) // an unreadable event ages out normally
-			e = fleet.Event{At: whole.At, Group: whole.Group, Kind: whole.Kind}
+			e = fleet.Event{At: whole.At, Group: whole.Group, Kind: whole.Kind, Audit: whole.Audit}
 		}
 		now[entry.Key] = e
+		if e.IsAuditedRead() {
+			reads = append(reads, entry.Key)
+			continue
+		}
 		if e.IsTraceOnly() {
 			traceEvents = append(traceEvents, entry.Key)
 			continue
@@ -47,7 +51,7 @@ func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []str
 		}
 	}
 	*known = now
-	own = own[:max(0, len(own)-keepEvents)]
+	own = append(own[:max(0, len(own)-keepEvents)], reads[:max(0, len(reads)-keepReads)]...)
 	if len(traceEvents) <= keepTraces {
 		return own
 	}

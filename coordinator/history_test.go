@@ -49,3 +49,18 @@ func TestChatterHasItsOwnBound(t *testing.T) {
 		t.Errorf("%d events; the oldest is there: %t, the newest: %t", len(entries), has(kept[0]), has(begins))
 	}
 }
+
+// TestAuditedReadsHaveTheirOwnBound checks that a script that reads in a loop evicts no other event.
+func TestAuditedReadsHaveTheirOwnBound(t *testing.T) {
+	t.Parallel()
+	keys := fleet.KeysOf("shop")
+	var entries []consul.Entry
+	for i := range keepEvents + keepReads + 1 {
+		value, err := records.Encode(fleet.Audit{Read: i >= keepEvents}.Event())
+		errtest.Must(t, err)
+		entries = append(entries, consul.Entry{Key: keys.Event(fmt.Sprintf("%05d", i)), Value: value})
+	}
+	if got := new(history).expiredKeys(keys, entries); !slices.Equal(got, []string{entries[keepEvents].Key}) {
+		t.Errorf("expired %q, want only the oldest read", got)
+	}
+}

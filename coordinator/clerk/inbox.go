@@ -37,7 +37,7 @@ const (
 // one group does not block the others.
 func (c *Clerk) processInboxes(ctx context.Context, state fleet.State, groups []string) (err error) {
 	var stray []consul.Op
-	read, taken := map[fleet.Inbox]int{}, map[fleet.Inbox]bool{}
+	read, taken, forwarded := map[fleet.Inbox]int{}, map[fleet.Inbox]bool{}, map[string]int{}
 	maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return state.Now.Sub(at).Abs() > receiptTTL })
 	known := func(group string) bool { _, found := slices.BinarySearch(groups, group); return found }
 	c.names = slices.DeleteFunc(c.names, func(key string) (done bool) {
@@ -58,6 +58,14 @@ func (c *Clerk) processInboxes(ctx context.Context, state fleet.State, groups []
 			waits, failed := c.processSubmission(ctx, state, inbox, key)
 			taken[inbox], err = !waits, errors.Join(err, failed)
 			return false
+		case known(group) && key == c.Keys.AuditInbox(group)+fleet.Base(key) && isID(fleet.Base(key)):
+			if forwarded[group]++; forwarded[group] > maxPerInbox {
+				return false
+			}
+			if failed := c.forwardRead(ctx, group, key); failed != nil {
+				err = errors.Join(err, failed)
+				return false
+			}
 		}
 		stray = append(stray, consul.Delete(key))
 		delete(c.published, key)
@@ -65,6 +73,26 @@ func (c *Clerk) processInboxes(ctx context.Context, state fleet.State, groups []
 	})
 	for some := range slices.Chunk(stray, 2*maxTxnKeys) {
 		err = errors.Join(err, c.write(ctx, LabelFile, some))
+	}
+	return err
+}
+
+// forwardRead turns the audit entry that a group's token left at key into an event, unless it is malformed or a repeat.
+func (c *Clerk) forwardRead(ctx context.Context, group, key string) error {
+	e, _, err := c.Client.Get(ctx, key)
+	if err != nil {
+		return err
+	}
+	claimed, invalid := records.Decode[fleet.Audit](key, e.Value)
+	a := withClaims(fleet.Audit{ID: fleet.Base(key), At: claimed.At, Verb: printable(claimed.Verb, maxNameRunes),
+		Groups: []string{group}, Operations: []string{}, Read: true}, claimed)
+	value, err := records.Encode(a.Event())
+	if invalid != nil || err != nil {
+		return nil //nolint:nilerr // the caller deletes it
+	}
+	err = c.write(ctx, LabelTake, []consul.Op{consul.Create(c.Keys.Event(a.ID), value)})
+	if failedAt(err) == c.Keys.Event(a.ID) {
+		return nil
 	}
 	return err
 }

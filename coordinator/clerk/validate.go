@@ -200,20 +200,26 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.SubmittedSetti
 func auditOf(ask fleet.Submission, op fleet.Operation, id string, now time.Time) fleet.Audit {
 	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, maxNameRunes), Via: "command line", Verb: verbOf(ask, op),
 		Args: []string{}, Groups: append([]string{}, op.Groups[:min(len(op.Groups), maxListed)]...), Operations: []string{op.ID}}
-	message := ask.Audit
-	if message == nil {
+	if ask.Audit == nil {
 		return a
 	}
-	short := func(text string) string { return printable(text, maxNameRunes) }
-	a.Who, a.Accessor, a.From, a.Via, a.Plan = short(message.Who), short(message.Accessor), short(message.From), short(message.Via), short(message.Plan)
-	for _, arg := range message.Args[:min(len(message.Args), maxListed)] {
-		a.Args = append(a.Args, short(arg))
-	}
+	a = withClaims(a, *ask.Audit)
 	if s := ask.Settings; s != nil && ask.Hold == nil {
 		lines := specdiff.Diff(s.Was, s.Next)
 		for _, l := range lines[:min(len(lines), maxListed)] {
-			a.Changes = append(a.Changes, short(op.Groups[0]+": "+l.Change()))
+			a.Changes = append(a.Changes, printable(op.Groups[0]+": "+l.Change(), maxNameRunes))
 		}
+	}
+	return a
+}
+
+// withClaims returns a with the caller, arguments and plan that a submitter claims, shortened.
+func withClaims(a, claimed fleet.Audit) fleet.Audit {
+	short := func(text string) string { return printable(text, maxNameRunes) }
+	a.Who, a.Accessor, a.From, a.Via = short(claimed.Who), short(claimed.Accessor), short(claimed.From), short(claimed.Via)
+	a.Plan, a.Args = short(claimed.Plan), []string{}
+	for _, arg := range claimed.Args[:min(len(claimed.Args), maxListed)] {
+		a.Args = append(a.Args, short(arg))
 	}
 	return a
 }

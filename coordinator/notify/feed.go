@@ -35,7 +35,7 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 	if f.lists++; f.seen == nil {
 		f.seen = map[string]int{}
 	}
-	var own []uint64 // excludes trace events, which have their own limit
+	var own []uint64 // excludes trace events and audited reads, which have their own limits
 	joins := false
 	for _, entry := range entries {
 		newest = max(newest, entry.CreateIndex)
@@ -45,13 +45,14 @@ func (f *feed) read(entries []consul.Entry, now time.Time) (fresh []message, new
 			continue
 		}
 		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)
+		ordinary := !e.IsTraceOnly() && !e.IsAuditedRead()
 		switch {
 		case err != nil || e.What == "": // as in `redfleet events`
 		case known:
-			joins = !e.IsTraceOnly()
+			joins = ordinary
 		default:
 			fresh = append(fresh, message{ID: fleet.Base(entry.Key), Fleet: f.fleet, Event: e, record: entry.Value, index: entry.CreateIndex})
-			if !e.IsTraceOnly() {
+			if ordinary {
 				own = append(own, entry.CreateIndex)
 			}
 		}

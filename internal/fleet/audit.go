@@ -7,7 +7,7 @@ import (
 
 // Audit is an entry of the audit log.
 type Audit struct {
-	// ID sorts by time and is also the event's ID. At is the time of the command's first write.
+	// ID is also the event's ID. At is the time of the command's first write, or of its read.
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
 	// Who is the token's description, with the user name for command-line use. Accessor is the token's accessor ID, or
@@ -30,7 +30,12 @@ type Audit struct {
 	// Plan is the plan ID, for `apply` and `spec revert`. Changes lists the first 20 lines of the plan.
 	Plan    string   `json:"plan,omitempty"`
 	Changes []string `json:"changes,omitempty"`
+	// Read is true if the command gave access to a secret or to data, and false if it changed the fleet.
+	Read bool `json:"read,omitempty"`
 }
+
+// IsAuditedRead reports whether e carries the audit entry of a read. Such events have a separate retention limit.
+func (e Event) IsAuditedRead() bool { return e.Audit != nil && e.Audit.Read }
 
 // Command returns the command with its arguments.
 func (a Audit) Command() string { return strings.Join(append([]string{a.Verb}, a.Args...), " ") }

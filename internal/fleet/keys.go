@@ -110,6 +110,10 @@ func (k Keys) History(group string) string { return k.GroupPrefix(group) + "even
 // Despite its name, the path is not limited to failovers.
 func (k Keys) Submission(group, id string) string { return k.GroupPrefix(group) + "failover/" + id }
 
+// AuditInbox returns the prefix for the audit entries of a group's tokens, which cannot write events. The leader turns
+// them into events.
+func (k Keys) AuditInbox(group string) string { return k.GroupPrefix(group) + "audit/" }
+
 // Inbox returns the prefix of an inbox. The admins' inbox is outside the group's prefix, all of
 // which its operators may write.
 func (k Keys) Inbox(i Inbox) string {

@@ -90,7 +90,7 @@ func withhold(text string) string {
 // whose kind is not listed here.
 func (e Event) VisibleTo(group string) (Event, bool) {
 	groups := e.Groups()
-	if !slices.Contains(groups, group) {
+	if !slices.Contains(groups, group) || e.IsAuditedRead() {
 		return Event{}, false
 	}
 	if e.Kind == EventAudit && e.Audit != nil {

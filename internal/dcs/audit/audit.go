@@ -1,5 +1,5 @@
-// Package audit records who changed a fleet. A command submits its entry as an event, which many
-// tokens can write and delete. Coordinators copy it to the audit log, which only they can write.
+// Package audit records who changed a fleet, and who read its secrets or data. A command submits its entry as an event,
+// which many tokens can write and delete. Coordinators copy it to the audit log, which only they can write.
 package audit
 
 import (
@@ -16,13 +16,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// MaxEntries is the number of entries retained under each of the log's two prefixes. They are separate so
-// that a flood of submitted entries cannot evict those that a coordinator witnessed.
+// MaxEntries is the number of entries retained under each of the log's prefixes. They are separate so that a flood of
+// submitted entries cannot evict those that a coordinator witnessed, and reads cannot evict changes.
 const MaxEntries = 2000
 
+// The prefixes of witnessed entries sort first.
 const (
-	witnessedPrefix = "seen/"
-	submittedPrefix = "told/"
+	witnessedPrefix      = "seen/"
+	witnessedReadsPrefix = "seen-reads/"
+	submittedPrefix      = "told/"
+	submittedReadsPrefix = "told-reads/"
 )
 
 // maxEntrySize exceeds any valid entry's size, since lists are truncated.
@@ -73,6 +76,7 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		out.Entries = append(out.Entries, all[id])
 	}
+	slices.SortStableFunc(out.Entries, func(a, b fleet.Audit) int { return a.At.Compare(b.At) })
 	return out, nil
 }
 

@@ -54,19 +54,28 @@ func addMissing(ctx context.Context, c *consul.Client, keys fleet.Keys, entries 
 	}
 	var ops []consul.Op
 	for _, id := range slices.Sorted(maps.Keys(entries)) {
-		if key := keys.Audit() + submittedPrefix + id; !slices.Contains(has, key) && !slices.Contains(has, keys.Audit()+witnessedPrefix+id) {
-			value, err := records.Encode(entries[id])
-			if err != nil {
-				return err
-			}
-			ops, has = append(ops, consul.Create(key, value)), append(has, key)
+		if slices.ContainsFunc(has, func(key string) bool { return fleet.Base(key) == id }) {
+			continue
 		}
+		value, err := records.Encode(entries[id])
+		if err != nil {
+			return err
+		}
+		key := keys.Audit() + submittedPrefix + id
+		if entries[id].Read {
+			key = keys.Audit() + submittedReadsPrefix + id
+		}
+		ops, has = append(ops, consul.Create(key, value)), append(has, key)
 	}
-	return errors.Join(commitAll(ctx, c, ops), trim(ctx, c, keys.Audit()+witnessedPrefix, has), trim(ctx, c, keys.Audit()+submittedPrefix, has))
+	err = commitAll(ctx, c, ops)
+	for _, prefix := range []string{witnessedPrefix, witnessedReadsPrefix, submittedPrefix, submittedReadsPrefix} {
+		err = errors.Join(err, trim(ctx, c, keys.Audit()+prefix, has))
+	}
+	return err
 }
 
-// trim deletes the oldest entries by arrival, not by their claimed time. It lists a prefix only
-// once per 100 entries.
+// trim deletes the oldest entries by arrival, not by their claimed time. Of reads, it first deletes those that the same
+// caller has repeated most often since. It lists a prefix only once per 100 entries.
 func trim(ctx context.Context, c *consul.Client, prefix string, has []string) error {
 	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, prefix) })) <= MaxEntries+100 {
 		return nil
@@ -76,6 +85,8 @@ func trim(ctx context.Context, c *consul.Client, prefix string, has []string) er
 		return err
 	}
 	slices.SortStableFunc(entries, func(a, b consul.Entry) int { return cmp.Compare(a.Index, b.Index) })
+	repeats := laterRepeats(entries)
+	slices.SortStableFunc(entries, func(a, b consul.Entry) int { return cmp.Compare(repeats[b.Key], repeats[a.Key]) })
 	var ops []consul.Op
 	for _, e := range entries[:max(0, len(entries)-MaxEntries)] {
 		ops = append(ops, consul.Delete(e.Key))

@@ -40,15 +40,23 @@ func samePairExceptTime(a, b *api.KVPair) bool {
 }
 
 // dropHistory deletes the oldest events and audit entries, a quarter of their bytes, but none that the
-// current change wrote. It returns false if there are none.
+// current change wrote. The audit entries of reads go before all others. It returns false if there are none.
 func (st *state) dropHistory() bool {
-	var history []*api.KVPair
-	excess := 0
+	var history, reads []*api.KVPair
 	for _, p := range st.list("") {
 		keys := fleet.KeysOf(fleet.NameIn(p.Key))
 		if p.ModifyIndex < st.index && (strings.HasPrefix(p.Key, keys.Events()) || strings.HasPrefix(p.Key, keys.Audit())) {
-			history, excess = append(history, p), excess+pairSize(p)
+			if history = append(history, p); bytes.Contains(p.Value, []byte(`"read":true`)) { // fleet.Audit.Read
+				reads = append(reads, p)
+			}
 		}
+	}
+	if len(reads) > 0 {
+		history = reads
+	}
+	excess := 0
+	for _, p := range history {
+		excess += pairSize(p)
 	}
 	slices.SortStableFunc(history, func(a, b *api.KVPair) int { return cmp.Compare(a.ModifyIndex, b.ModifyIndex) })
 	excess /= 4

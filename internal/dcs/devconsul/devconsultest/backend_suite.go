@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -309,6 +310,17 @@ func testHistoryIsDropped(s *store) {
 	if !bytes.Equal(s.get(s.keys.Spec()).Value, []byte(spec)) {
 		s.Error("the spec has changed")
 	}
+
+	// Newer entries of reads do not displace that of a change.
+	change := s.keys.Audit() + "change"
+	s.write(set(change, "kept"))
+	for i := range 14 {
+		read, err := json.Marshal(fleet.Audit{Read: true})
+		s.must(err)
+		s.write(set(s.keys.Audit()+fmt.Sprint("read", i), string(read)+noise(100_000)))
+	}
+	s.expect(change, "kept")
+	s.expect(s.keys.Audit()+"read0", "")
 }
 
 func testFull(s *store) {

@@ -9,7 +9,7 @@ const via = (a) => (a.via === 'page' ? 'web UI' : a.via);
 const command = (a) => [a.verb, ...a.args].join(' ');
 
 export function auditView() {
-  const read = async () => (await (await get('audit')).json()).entries.sort((a, b) => (a.id < b.id ? 1 : -1));
+  const read = async () => (await (await get('audit')).json()).entries.reverse();
   const show = (all) => paged('audit', filtered(all, (a) => [command(a), a.who, a.accessor, a.from, via(a), a.groups, a.operations, a.plan]), entries, 'No audit entries yet.');
   return [heading('Audit log', filter('entries')), fetched('audit', newestEvent(), read, show)];
 }
