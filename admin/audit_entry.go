@@ -65,14 +65,19 @@ func (s *Session) auditWrite(ctx context.Context, ops []consul.Op) {
 	if remote := s.caller.Remote; remote != nil {
 		err = audit.LogServed(ctx, remote.Consul, keys, entry)
 	} else {
-		if token, err := s.client.OwnToken(ctx); err == nil {
-			entry.Accessor, entry.Who = token.Accessor, strings.TrimSpace(entry.Who+" ("+token.Description+")")
-		}
-		err = audit.Submit(ctx, s.client, keys, entry)
+		err = audit.Submit(ctx, s.client, keys, withOwnToken(ctx, s.client, entry))
 	}
 	if err != nil && !errors.Is(err, consul.ErrDenied) {
 		s.progressf("warning: the change was made, but may be missing from redfleet audit: %v", err)
 	}
+}
+
+// withOwnToken adds the client's token to a, if Consul has ACLs.
+func withOwnToken(ctx context.Context, client *consul.Client, a fleet.Audit) fleet.Audit {
+	if token, err := client.OwnToken(ctx); err == nil {
+		a.Accessor, a.Who = token.Accessor, strings.TrimSpace(a.Who+" ("+token.Description+")")
+	}
+	return a
 }
 
 // complete completes the entry if ops contains the command's first change. Spec parts do not count

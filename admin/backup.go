@@ -59,6 +59,7 @@ func (c *Client) Backup(ctx context.Context, r BackupRequest, ui UI) (_ *BackupR
 		return nil, err
 	}
 	defer store.Close()
+	s.AuditRead(ctx, r.Group)
 	repo, fleetID := backup.Open(store, g.Name, r.Group, g.Key), r.Environment.fleetID(g.State)
 	repo.FleetID = func(context.Context) string { return fleetID }
 	options := backup.TakeOptions{Spool: r.Spool, Rate: int64(*cmp.Or(r.Rate, &g.Spec.Backup.Rate)), Gently: true,

@@ -78,6 +78,7 @@ func (c *Client) BackupAnalyze(ctx context.Context, r BackupAnalyzeRequest, ui U
 			return analysis.Read(ctx, b.Repo, m, r.Options, progress)
 		}
 	}
+	defer s.startReadAudit(ctx, r.Group, found.Manifest.ID)()
 	return s.analyze(ctx, b.fleet, reader(&found.Manifest), reader(since), r.Since != "")
 }
 

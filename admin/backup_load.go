@@ -163,7 +163,9 @@ func (c *Client) BackupExport(ctx context.Context, r BackupExportRequest, ui UI)
 	if err != nil {
 		return nil, withLastResort(err)
 	}
+	audited := s.startReadAudit(ctx, r.Group, found.Manifest.ID)
 	exported, err := restore.Export(ctx, b.Repo, found, r.Dir, o)
+	audited()
 	if err != nil {
 		return nil, fmt.Errorf("nothing was exported: %w", withLastResort(err))
 	}

@@ -33,29 +33,50 @@ type Credentials struct {
 	Password string `json:"password"`
 }
 
-// CredentialsShow decrypts the password that all of a group's instances accept.
+// CredentialsShow returns the password that all of a group's instances accept, and records that in the audit log.
 func (c *Client) CredentialsShow(ctx context.Context, r CredentialsShowRequest, ui UI) (_ *Credentials, err error) {
 	s := c.Begin("credentials show", ui)
 	defer s.end(&err)
-	if _, err := s.target.FleetName(); err != nil {
+	password, err := s.showPassword(ctx, r.Group, r.User)
+	if err != nil {
 		return nil, err
+	}
+	return &Credentials{r.Group, r.User, password}, nil
+}
+
+// showPassword is Password for a command that prints it. The audit entry names the user, even if that is a default.
+func (s *Session) showPassword(ctx context.Context, group, user string) (string, error) {
+	password, version, err := s.Password(ctx, group, user)
+	if err != nil {
+		return "", err
+	}
+	if flag := "--user=" + user; user != "" && !slices.Contains(s.caller.Args, flag) {
+		s.caller.Args = append(slices.Clone(s.caller.Args), flag)
+	}
+	s.startReadAudit(ctx, group, version)()
+	return password.Reveal(), nil
+}
+
+// Password decrypts the password of a user or, if that is empty, of the group. It leaves no audit entry, and is for
+// callers that do not show it. version changes with the password, and reveals nothing about it.
+func (s *Session) Password(ctx context.Context, group, user string) (_ *secret.Password, version string, _ error) {
+	if _, err := s.target.FleetName(); err != nil {
+		return nil, "", err
 	}
 	key, err := s.target.FleetKey(ctx)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	sec, found, err := s.readSecret(ctx, r.Group)
+	sec, found, err := s.readSecret(ctx, group)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, "", err
 	case !found:
-		return nil, s.explainNoSecret(ctx, r.Group)
+		return nil, "", s.explainNoSecret(ctx, group)
 	}
-	password, err := decryptPassword(key, sec, r.User)
-	if err != nil {
-		return nil, err
-	}
-	return &Credentials{r.Group, r.User, password.Reveal()}, nil
+	own, _ := sec.OfUser(user)
+	password, err := decryptPassword(key, sec, user)
+	return password, own.Sealed, err
 }
 
 // userSecret is like fleet.Secret.OfUser, but returns an error if there is no such password.

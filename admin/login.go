@@ -34,7 +34,8 @@ type Login struct {
 	TLS      *pki.ClientFiles
 }
 
-// Login finds the instance for `redfleet cli`, and decrypts or issues the credentials for it.
+// Login finds the instance for `redfleet cli`, and decrypts or issues the credentials for it. It records that in the
+// audit log.
 func (s *Session) Login(ctx context.Context, r LoginRequest) (l Login, err error) {
 	if r.Group == "" {
 		state, err := s.Load(ctx)
@@ -69,6 +70,7 @@ func (s *Session) Login(ctx context.Context, r LoginRequest) (l Login, err error
 	if l.Addr, err = s.findInstance(ctx, g, r); err != nil {
 		return l, err
 	}
+	s.AuditRead(ctx, r.Group)
 	if l.Cluster {
 		s.noteOneShard(g.World, r.Group, l.Addr)
 	}

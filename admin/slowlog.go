@@ -99,7 +99,8 @@ func markProxyHosts(entries []stats.SlowEntry, proxies []sampledProxy) {
 	}
 }
 
-// openForData is OpenGroup for a command that shows keys or values. Its errors name the missing role or key.
+// openForData is OpenGroup for a command that shows keys or values. It records that in the audit log, and its
+// errors name the missing role or key.
 func (s *Session) openForData(ctx context.Context, group string) (LiveGroup, error) {
 	g, err := s.OpenGroup(ctx, group)
 	command, _ := rbac.Named(s.command)
@@ -107,7 +108,9 @@ func (s *Session) openForData(ctx context.Context, group string) (LiveGroup, err
 	case h != nil && !h.May(command, group):
 		return g, MissingRole(*h, s.name, command, group, nil)
 	case errors.Is(err, secret.ErrNoKey):
-		return g, fmt.Errorf("%w, or use --api, which needs no key", err)
+		return g, fmt.Errorf("%w, or use --api, which needs no key if Consul has ACLs", err)
+	case err == nil:
+		s.AuditRead(ctx, group)
 	}
 	return g, err
 }

@@ -18,7 +18,7 @@ import (
 // URLRequest is the request of [Client.URL].
 type URLRequest struct {
 	Group string `arg:"group,optional"`
-	User  string `flag:"user" help:"put the ACL user <NAME> in the URL"`
+	User  string `flag:"user" help:"put the ACL user <NAME> in the URL, or default for the group password"`
 	Via   string `flag:"via" help:"<KIND> of address: virtual, proxy, proxy-dns, outside, cluster, dns, local or master"`
 	// WithPassword is local, so the API does not accept it.
 	WithPassword bool `flag:"with-password,local" help:"include the password, which needs the fleet key"`
@@ -30,6 +30,8 @@ type Connection struct {
 	// URL has a password only with `--with-password`. Via is the kind of its address.
 	URL string `json:"url"`
 	Via string `json:"via"`
+	// User is the user in the URLs, or empty for the group password.
+	User string `json:"user"`
 	// Endpoints lists all ways to reach the group.
 	Endpoints []Endpoint `json:"endpoints"`
 	// MasterName is the name that Sentinel clients look up. Users lists the users that have a password.
@@ -55,6 +57,7 @@ func (c *Client) URL(ctx context.Context, r URLRequest, ui UI) (_ *Connection, e
 	if err != nil {
 		return nil, err
 	}
+	r.User = conn.User
 	if s.groupScoped() {
 		conn.Warnings = append(conn.Warnings, "a token for one group cannot see proxies; ask an administrator for their addresses")
 	}
@@ -67,11 +70,12 @@ func (c *Client) URL(ctx context.Context, r URLRequest, ui UI) (_ *Connection, e
 		}
 	}
 	if r.WithPassword {
-		login, err := c.CredentialsShow(ctx, CredentialsShowRequest{Group: r.Group, User: r.User}, ui)
+		s.caller.Args = append(slices.Clone(s.caller.Args), "--with-password") // entries omit local flags
+		password, err := s.showPassword(ctx, r.Group, r.User)
 		if err != nil {
 			return nil, err
 		}
-		conn.URL = connectionURL(chosen, r.User, login.Password)
+		conn.URL = connectionURL(chosen, r.User, password)
 	}
 	return conn, nil
 }
@@ -114,10 +118,15 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 		return nil, chosen, fmt.Errorf("group %q is no longer in the spec; see: redfleet status %[1]s", r.Group)
 	}
 	a := state.only(r.Group).withProxies().Groups[0]
-	if r.User != "" && !slices.Contains(a.Users, r.User) {
+	switch {
+	case r.User == "":
+		r.User = state.World.Groups[r.Group].Users().UserForApplications()
+	case r.User == "default":
+		r.User = ""
+	case !slices.Contains(a.Users, r.User):
 		return nil, chosen, Usagef("--user: group %q has no user %q; see: redfleet user list %[1]s", r.Group, r.User)
 	}
-	conn := &Connection{Group: r.Group, Endpoints: endpoints(state, g, a), Users: []string{}, Warnings: []string{}}
+	conn := &Connection{Group: r.Group, User: r.User, Endpoints: endpoints(state, g, a), Users: []string{}, Warnings: []string{}}
 	var kinds []string
 	for i, e := range conn.Endpoints {
 		if e.Via == viaSentinel {

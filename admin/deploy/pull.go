@@ -208,6 +208,11 @@ func (p *puller) pullFromConsul(ctx context.Context, deployed record) error {
 	if err != nil || state.Spec == nil {
 		return err
 	}
+	client, err := p.admin()
+	if err != nil {
+		return err
+	}
+	client.Begin("pull", p.ui).AuditRead(ctx, "") // the directory now has the fleet key and the tokens
 	own, _ := os.ReadFile(p.path(setup.SpecFile))
 	spec, _, err := specfile.ParseSpec(setup.SpecFile, own)
 	spec = spec.WithKeptLevels(state.Spec.Spec, specfile.OmittingDurability(own))

@@ -81,6 +81,9 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 
 	shipped := with(whole("group", "policy", "main", "--operator").stdout)
 	shipped("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitGood, f.Password(), "")
+	waittest.For(t, waittest.Limit, "the leader records the read of a token that cannot write events", func() bool {
+		return strings.Contains(whole("audit", "main").stdout, "credentials show main")
+	})
 	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // includes Consul's health checks
 	with(whole("group", "policy", "main").stdout)("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitOther, "", "missing permission")
 

@@ -115,8 +115,8 @@ func (p *pass) readPasswords(ctx context.Context) (map[string]string, error) {
 func (p *pass) currentPasswords(ctx context.Context) map[string]string {
 	passwords := map[string]string{}
 	for user := range p.g.passwordSecrets() {
-		if c, err := p.admin(nil).CredentialsShow(ctx, admin.CredentialsShowRequest{Group: p.g.Name, User: user}, admin.Unattended{}); err == nil {
-			passwords[passwordPath(user)] = c.Password
+		if password, _, err := p.admin(nil).Begin("apply", admin.Unattended{}).Password(ctx, p.g.Name, user); err == nil {
+			passwords[passwordPath(user)] = password.Reveal()
 		}
 	}
 	return passwords

@@ -112,10 +112,13 @@ func printEvents(t *cmdutil.Terminal, list *admin.EventList) error {
 func newAudit(app *cmdutil.App) *cobra.Command {
 	return cmdutil.Define(app, (*admin.Client).Audit, printAudit, cmdutil.Options{}, &cobra.Command{
 		Use:   "audit [GROUP]",
-		Short: "Show the audit log: who changed the fleet, when, from where and how",
+		Short: "Show the audit log: who changed the fleet, or read its secrets or data",
 		Long: `Shows the audit log, oldest first. It lists the commands that made a change, whether from the web UI, the API or the
-command line, except init, recover and fleet remove. With GROUP, only the entries for that group are shown, which omits
-commands that name only a node, such as drain. This command is read-only.`,
+command line, except init, recover and fleet remove. It also lists those that showed a password or gave access to data,
+such as credentials show, cli and backup export. Repeats of those within 10 minutes can share one entry.
+
+With GROUP, only the entries for that group are shown, which omits commands that name only a node, such as drain. This
+command is read-only.`,
 		Example: `  redfleet audit --since 24h
   redfleet audit sessions -o json | jq -r '.entries[] | [.at, .who, .verb] | @tsv'`,
 		ValidArgsFunction: cmdutil.CompleteGroups,
