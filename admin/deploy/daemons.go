@@ -217,7 +217,7 @@ func (r *run) join(ctx context.Context, h *host) error {
 
 // prepareNodeKey waits until the node has saved its groups' secrets in a form that its node key decrypts.
 func (r *run) prepareNodeKey(ctx context.Context, h *host) error {
-	client, err := r.admin()
+	client, err := r.admin(h.Name)
 	if err != nil {
 		return err
 	}

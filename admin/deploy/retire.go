@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -124,7 +125,11 @@ func (s *session) removeDead(ctx context.Context, name, successor string, timeou
 			return err
 		})
 	}
-	client, err := s.admin()
+	args := []string{name}
+	if successor != "" {
+		args = append(args, "--replace-with="+successor)
+	}
+	client, err := s.admin(args...)
 	if err != nil {
 		return err
 	}
@@ -152,7 +157,7 @@ func (d *directory) stillKnows(name string) string {
 	if !d.managesConsul() {
 		text = "must not start again, because it would replicate its groups; it still knows"
 	}
-	return fmt.Sprintf("%s %s passwords and keys; to replace them, run: redfleet deploy %s --rotate-secrets", name, text, d.Dir)
+	return fmt.Sprintf("%s %s passwords and keys; to replace them, run: redfleet deploy %s --rotate-secrets", name, text, escape.Shell(d.Dir))
 }
 
 // retire removes a stopped host from Consul and from the list of proxies, and revokes its tokens.
@@ -176,7 +181,7 @@ func (s *session) retire(ctx context.Context, name string) error {
 }
 
 func (s *session) forgetProxy(ctx context.Context, name string) error {
-	client, err := s.admin()
+	client, err := s.admin(name)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
@@ -125,10 +126,12 @@ func (r *run) rotatePasswords(ctx context.Context) error {
 			request := param.Defaults[admin.CredentialsRotateRequest]()
 			request.Group, request.User, request.Yes, request.Wait = g.Name, user.Name, true, true
 			args := strings.TrimSuffix(g.Name+" --user "+user.Name, " --user ")
+			client.Caller.Args = strings.Fields(args)
 			if user.Certificate {
 				continue
 			} else if user.Password.File != "" {
-				note("put a new password into %s, and run: redfleet credentials rotate %s --password-file %[1]s", user.Password.File, args)
+				note("put a new password into %s, and run: redfleet credentials rotate %s --password-file %s",
+					user.Password.File, args, escape.Shell(user.Password.File))
 			} else if _, err := client.CredentialsRotate(ctx, request, r.ui); err != nil {
 				note("redfleet credentials rotate %s failed: %v", args, err)
 			} else {
@@ -136,7 +139,7 @@ func (r *run) rotatePasswords(ctx context.Context) error {
 			}
 		}
 		if request := param.Defaults[admin.TLSNewIssuerRequest](); g.TLS == fleet.TLSOn {
-			request.Group, request.Yes = g.Name, r.request.Yes
+			request.Group, request.Yes, client.Caller.Args = g.Name, r.request.Yes, []string{g.Name}
 			if _, err := client.TLSNewIssuer(ctx, request, r.ui); err != nil {
 				note("redfleet tls new-issuer %s failed: %v", g.Name, err)
 			}

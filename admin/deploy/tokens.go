@@ -33,11 +33,14 @@ func (s *session) operatorConsul() (*consul.Client, error) {
 	return s.entry.consul.As(strings.TrimSpace(string(token)))
 }
 
-// admin returns a client for the commands that an operator would type.
-func (s *session) admin() (*admin.Client, error) {
+// admin returns a client for a command that an operator would type. The audit log records args as its arguments, in
+// place of those of the deployment.
+func (s *session) admin(args ...string) (*admin.Client, error) {
 	client, err := s.operatorConsul()
-	return &admin.Client{Target: admin.Fleet{Name: s.Fleet, Client: client, KeyFile: s.KeyFile()}, Caller: s.caller, Dialer: s.entry.ssh,
-		StartsProxies: s.startsProxies(), KeepsAdopted: true}, err
+	caller := s.caller
+	caller.Args = args
+	return &admin.Client{Target: admin.Fleet{Name: s.Fleet, Client: client, KeyFile: s.KeyFile()}, Caller: caller,
+		Dialer: s.entry.ssh, StartsProxies: s.startsProxies(), KeepsAdopted: true}, err
 }
 
 // startsProxies reports whether a host runs a proxy for all groups. One that join_flags limits to some groups has
