@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
@@ -126,11 +127,44 @@ func TestRolePolicyMakesTokens(t *testing.T) {
 	if got := with(bob, "role", "show"); !strings.Contains(got.stdout, "admin of group main: status") || strings.Contains(got.stdout, "drain") {
 		t.Errorf("%+v", got)
 	}
+	with(management, "audit").want(t, exitGood, "role policy operator --create="+ann[:20], "")
 	if info, err := os.Stat(bob); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the token's file: %v, %v", info, err)
 	}
 	with(management, "role", "policy", "admin").want(t, exitGood, `session "n1"`, "")
 	for args, text := range map[string]string{"opertor": `did you mean "operator"`, "admin --group=": "--group is empty", "admin --group mian": `did you mean "main"`, "viewer --name Ann": "--create FILE"} {
 		with(management, append([]string{"role", "policy"}, strings.Fields(args)...)...).want(t, exitUsage, "", text)
+	}
+}
+
+// TestRoleList checks that tokens are listed by their permissions, whatever their policies are called.
+func TestRoleList(t *testing.T) {
+	t.Parallel()
+	acl, _ := withGroupRecords(t)
+	with := func(token string, args ...string) outcome {
+		return redfleet(t, append(args, "--consul", acl.Addr, "--fleet", "shop", "--token-file", token)...)
+	}
+	management, bob := acl.RootFile(t), filepath.Join(t.TempDir(), "bob")
+	with(management, "role", "policy", "admin", "--group", "main", "--create", bob, "--name", "Bob").want(t, exitGood, "token", "")
+	acl.TokenFile(t, policy.Viewer("other").HCL())
+	acl.TokenFile(t, policy.Agent("shop", policy.Node{Name: "n1", Consul: "n1"}).HCL())
+	acl.ExpiringToken(t, "Ann", policy.OfFleet("shop", rbac.Operator).HCL(), time.Hour)
+
+	got, roles := with(management, "role", "list", "-o", "json"), []string{}
+	for _, token := range decoded[admin.RoleList](t, got.stdout).Tokens {
+		hours := max(0, time.Until(token.Expires)).Round(time.Hour).Hours()
+		roles = append(roles, fmt.Sprintf("%.3s %s %v %v", token.Name, token.Fleet, token.Groups, hours))
+	}
+	if want := []string{"Ann operator map[] 1", "Bob  map[main:admin] 0", "Ini admin map[] 0"}; !slices.Equal(roles, want) {
+		t.Errorf("got %q, want %q", roles, want)
+	}
+	secret, err := os.ReadFile(bob)
+	errtest.Must(t, err)
+	text := with(management, "role", "list")
+	if text.want(t, exitGood, "admin of main", ""); strings.Contains(got.stdout+text.stdout, strings.TrimSpace(string(secret))) {
+		t.Error("the list contains a token")
+	}
+	for _, token := range []string{bob, acl.TokenFile(t, `acl = "read"`)} {
+		with(token, "role", "list").want(t, exitOther, "", "management token")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -23,6 +24,8 @@ type Token struct {
 	Secret      string
 	Description string
 	Policies    []string
+	// Expires is zero if the token never expires.
+	Expires time.Time
 }
 
 // ReadPolicy looks up a policy by name. It needs `acl read`, and returns ErrNoACL if ACLs are
@@ -172,6 +175,19 @@ func (c *Client) FindToken(ctx context.Context, description string) (t Token, fo
 	return t, found, err
 }
 
+// Tokens returns all tokens, without their policies. Like FindToken, it needs `acl write` for their secrets.
+func (c *Client) Tokens(ctx context.Context) (all []Token, err error) {
+	err = c.call(ctx, "listing the ACL tokens", func(ctx context.Context) error {
+		list, _, err := c.api.ACL().TokenList(queryOptions(ctx))
+		for _, t := range list {
+			all = append(all, tokenOf(&api.ACLToken{AccessorID: t.AccessorID, SecretID: t.SecretID,
+				Description: t.Description, ExpirationTime: t.ExpirationTime}))
+		}
+		return err
+	})
+	return all, err
+}
+
 // CreateToken creates a token with the named policy, and returns it with its secret. It needs `acl
 // write`.
 func (c *Client) CreateToken(ctx context.Context, description, policy string) (t Token, err error) {
@@ -203,6 +219,9 @@ func (c *Client) OwnToken(ctx context.Context) (t Token, err error) {
 
 func tokenOf(t *api.ACLToken) Token {
 	out := Token{Accessor: t.AccessorID, Secret: t.SecretID, Description: t.Description}
+	if t.ExpirationTime != nil {
+		out.Expires = *t.ExpirationTime
+	}
 	for _, p := range t.Policies {
 		out.Policies = append(out.Policies, p.Name)
 	}

@@ -16,7 +16,7 @@ import (
 
 // Commands returns the top-level commands of this group.
 func Commands(app *cmdutil.App) []*cobra.Command {
-	return []*cobra.Command{newCredentials(app), newUser(app), newTLS(app), newKey(app), newRole()}
+	return []*cobra.Command{newCredentials(app), newUser(app), newTLS(app), newKey(app), newRole(app)}
 }
 
 func newCredentials(app *cmdutil.App) *cobra.Command {

@@ -15,17 +15,31 @@ import (
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
-func newRole() *cobra.Command {
+func newRole(app *cmdutil.App) *cobra.Command {
 	return cmdutil.Parent(&cobra.Command{
 		Use:   "role",
 		Short: "Manage access control with the viewer, operator and admin roles",
 		Example: `  redfleet role policy operator --create ann.token --name Ann --token-file management.token
-  redfleet role show --token-file ann.token`,
-	}, newRolePolicy(), newRoleShow())
+  redfleet role show --token-file ann.token
+  redfleet role list --token-file management.token`,
+	}, newRolePolicy(), newRoleShow(), newRoleList(app))
+}
+
+func newRoleList(app *cmdutil.App) *cobra.Command {
+	return cmdutil.Define(app, (*admin.Client).RoleList, cmdutil.Table(view.Roles), cmdutil.Options{}, &cobra.Command{
+		Use:   "list",
+		Short: "List who has which role, and when each token expires",
+		Long: `Lists every Consul token that has a role in the fleet or in one of its groups, whatever policies grant it. That includes
+management tokens and those of the coordinators. It requires a management token in --token-file. This command is
+read-only, and prints no token.`,
+		Example: `  redfleet role list --token-file management.token
+  redfleet role list --token-file management.token -o json | jq -r '.tokens[] | select(.role == "admin") | .name'`,
+	})
 }
 
 func roleNames() (names []string) {
@@ -148,7 +162,7 @@ func newRoleShow() *cobra.Command {
 
 func (d RoleDocument) text() string {
 	if !d.ACL {
-		return fmt.Sprintf("Consul ACLs are disabled: anyone who can reach Consul is an admin of fleet %s\n", d.Fleet)
+		return view.NoACLs(d.Fleet) + "\n"
 	}
 	text := fmt.Sprintf("token %q, accessor %s\n", d.Name, d.Accessor)
 	if d.Stranger() {
@@ -184,6 +198,9 @@ func printOrGrant(cmd *cobra.Command, conn *cmdutil.Connection, out cmdutil.Form
 	}
 	if err := g.Create(cmd.Context(), client); err != nil {
 		return err
+	}
+	if g.NewToken {
+		conn.Session().AuditRead(cmd.Context(), "")
 	}
 	if g.Differs {
 		conn.Progress(fmt.Sprintf("warning: policy %s already exists in Consul with different rules and was not changed; to update it, run "+

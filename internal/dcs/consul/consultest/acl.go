@@ -75,6 +75,13 @@ func (a *ACL) TokenFile(t testing.TB, rules string) string {
 	return tokenFile(t, a.token(t, rules))
 }
 
+// ExpiringToken creates a token that has exactly the given rules, and expires after ttl. Its policy has the same name.
+func (a *ACL) ExpiringToken(t testing.TB, name, rules string, ttl time.Duration) {
+	t.Helper()
+	errtest.Must(t, a.Root(t).CreatePolicy(t.Context(), consul.Policy{Name: name, Rules: rules}))
+	a.put(t, "/v1/acl/token", fmt.Sprintf(`{"Description": %q, "Policies": [{"Name": %[1]q}], "ExpirationTTL": %q}`, name, ttl))
+}
+
 // StopSync makes the Consul agent's anti-entropy sync fail and waits for the failure. Check results
 // do not reach the catalog until the agent retries, 15 to 30 s later (K10). Every sync fails until
 // allow is called.
