@@ -122,7 +122,7 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 
 	// A server that cannot start has its warnings quoted in the status.
 	broken := group.Replicas[1].Node
-	l.appendTo(broken+"/data/redis-main-6379/redis.conf", "\nmaxmemroy "+private+"-secret\n")
+	l.appendTo(broken+"/data/redis-main-6379/redis.conf", "\n"+private+"-word "+private+"-secret\n")
 	l.run("kill", broken, "--only", "redis").want(t, exitGood, "", "")
 	l.logs(serverLogs, private+"-secret")
 	l.prints("last log output: ", "verify", "-o", "json")
@@ -140,7 +140,7 @@ func TestReportOfALabRevealsNothing(t *testing.T) {
 
 	files = l.report(password)
 	files.want(t, "logs/n1/log/coordinator.log", "exit status 75: [removed] 404 Client Error")
-	files.want(t, "logs/"+serverLogs, ">>> 'maxmemroy [removed]'")
+	files.want(t, "logs/"+serverLogs, ">>> '[removed] [removed]'")
 	files.want(t, "contents.json", "details of the server of main on "+broken)
 	files.want(t, "logs/"+serverLogs, "crashed by signal: 11", "== CRITICAL == This replica", "FATAL CONFIG FILE ERROR", "Finished with success")
 	files.want(t, "logs/*/data/*/sentinel.log", "+monitor master main")

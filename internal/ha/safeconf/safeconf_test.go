@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/safeconf"
 	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/security/redact"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
@@ -41,6 +42,11 @@ func TestEveryDirectiveIsClassified(t *testing.T) {
 	}
 	if unknown := safeconf.Unclassified(level(fleet.Synchronous, nil), slices.Sorted(maps.Keys(known))); len(unknown) > 0 {
 		t.Errorf("%s has unclassified directives; add them to allowed.txt or overrides.go: %s", e, unknown)
+	}
+	for name := range known {
+		if redact.DirectiveName(name) != name {
+			t.Errorf("a bug report would omit %s of %s; add it to internal/security/redact/directives.txt", name, e)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ func causeOf(text string) string {
 
 var (
 	// namePrefix matches the words before a quoted name or keyword of redfleet's own.
-	namePrefix = regexp.MustCompile(`\b(group|fleet|node|zone|user|directive|kind|phase|result|did you mean|` +
+	namePrefix = regexp.MustCompile(`\b(group|fleet|node|zone|user|kind|phase|result|did you mean|` +
 		`(tls|durability|engine|install|on_drift) =) $`)
 	// driftPrefix matches the words between the name of a directive and its quoted values in a message about drift.
 	driftPrefix = regexp.MustCompile(`(?:keeps ([a-z-]+)|([a-z-]+) (?:is|from|with)) (?:"[^"]*"(?:, not|, which is not reverted to| to) )?$`)
@@ -44,28 +44,28 @@ func keepsQuote(before, quote string) bool {
 		name := found[1] + found[2]
 		return slices.Contains(Directives(), name) && IsPlainDirective(name, value)
 	}
+	if strings.HasSuffix(before, "directive ") {
+		return DirectiveName(value) == value
+	}
 	return namePrefix.MatchString(before) && quotedName.MatchString(quote) ||
 		requestPrefix.MatchString(before) && webURL.FindString(value) == value // its path is removed next
 }
 
 var (
-	// rejectedDirective matches the name of a directive in an engine's log, and in an agent's summary of that log. A name
-	// has no digits or capitals, unlike most passwords that have slipped onto a line of their own.
-	rejectedDirective = regexp.MustCompile(`^(?:(>>> '[a-z][a-z_.-]*) |(it rejects (?:[a-z][a-z_.-]*|(\S+)) in its configuration: ))`)
+	// rejectedDirective matches the name of a directive in an engine's log, and in an agent's summary of that log.
+	rejectedDirective = regexp.MustCompile(`^(?:>>> '(\S+) |it rejects (\S+) in its configuration: )`)
 	// quotedArgument matches the name of a directive or command in an engine's error reply.
 	quotedArgument = regexp.MustCompile(`(possibly related to argument|for CONFIG SET -|no permissions to run the) '([a-z_.|-]+)'`)
 )
 
-// rejection redacts a message about a rejected directive, and keeps its name. It returns "" for any other message.
+// rejection redacts a message about a rejected directive, and keeps a known name. It returns "" for other messages.
 func rejection(message string) string {
 	switch found := rejectedDirective.FindStringSubmatch(message); {
 	case found == nil:
 		return ""
 	case found[1] != "":
-		return found[1] + " " + Removed + "'"
-	case found[3] != "":
-		return "it rejects " + Removed + " in its configuration: " + engineMessage(message[len(found[0]):])
+		return ">>> '" + DirectiveName(found[1]) + " " + Removed + "'"
 	default:
-		return found[2] + engineMessage(message[len(found[0]):])
+		return "it rejects " + DirectiveName(found[2]) + " in its configuration: " + engineMessage(message[len(found[0]):])
 	}
 }

@@ -42,7 +42,7 @@ func Text(text string) string {
 		}
 		text = text[:at[1]]
 	}
-	text = withoutQuotes(quotedArgument.ReplaceAllString(text, "$1 $2"))
+	text = withoutQuotes(quotedArgument.ReplaceAllString(withKnownDirectives(text), "$1 $2"))
 	text = urlSecret.ReplaceAllString(webURL.ReplaceAllStringFunc(text, origin), "$1$3"+Removed+"$2")
 	return control.ReplaceAllString(text, "?") + strings.Join(slices.Compact(warnings), "; ")
 }
@@ -119,10 +119,11 @@ var (
 
 // IsPlainDirective reports whether a bug report may contain this value of a directive.
 func IsPlainDirective(name, value string) bool {
-	return plainValue.MatchString(value) && !secretDirective.MatchString(name)
+	return DirectiveName(name) == name && plainValue.MatchString(value) && !secretDirective.MatchString(name)
 }
 
-// Spec removes key and channel patterns, the arguments of modules and the free text of directives, in place.
+// Spec removes key and channel patterns, the arguments of modules, and the unknown names and free text of directives,
+// in place.
 func Spec(spec *fleet.Spec) {
 	keepOnly := func(values []string, keep func(string) bool) {
 		for i, value := range values {
@@ -136,6 +137,7 @@ func Spec(spec *fleet.Spec) {
 		for name, values := range g.Config {
 			keepOnly(values, func(value string) bool { return IsPlainDirective(name, value) })
 		}
+		DirectiveNames(g.Config)
 		for i, module := range g.Modules {
 			if words := strings.Fields(module); len(words) > 1 {
 				g.Modules[i] = words[0] + " " + Removed

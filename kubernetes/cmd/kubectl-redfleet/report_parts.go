@@ -33,6 +33,7 @@ func redactResource(resource map[string]any) string {
 		})
 	}
 	removeText(spec["config"], redact.IsPlainDirective)
+	redact.DirectiveNames(field(spec, "config"))
 	removeText(spec["modules"], func(_, module string) bool { return len(strings.Fields(module)) == 1 })
 	removeText(spec["users"], func(key, _ string) bool { return key == "name" || key == "key" })
 	return redact.Strings(indented(resource))

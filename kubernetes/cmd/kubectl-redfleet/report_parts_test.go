@@ -18,15 +18,15 @@ func TestRedactResource(t *testing.T) {
 			"podTemplate": {"metadata": {"annotations": {"name": "hidden"}}, "spec": {"terminationGracePeriodSeconds": 600,
 				"containers": [{"name": "kept3", "args": ["hidden"], "env": [{"name": "kept4", "value": 987654}]}]}},
 			"proxyTemplate": {"spec": {"containers": [{"env": [{"value": "hidden"}]}]}},
-			"config": {"maxmemory": 2000000000, "requirepass": 987654, "kept5": ["hidden"], "save": ["60 1"]},
+			"config": {"maxmemory": 2000000000, "requirepass": 987654, "hidden-name": ["hidden"], "save": ["60 1"]},
 			"modules": ["kept6", "search hidden"],
 			"users": [{"name": "kept7", "keys": ["~hidden"], "channels": ["&hidden"], "commands": [">hidden"]}],
 			"inheritedMetadata": {"annotations": {"a": "hidden"}}, "external": {"annotations": {"a": "hidden"}},
 			"backup": {"url": "s3://kept8?endpoint=https://hidden"}, "init": {"import": {"from": "redis://:hidden@kept9"}}},
 		"status": {"conditions": [{"message": "invalid value \"hidden\""}]}}`), &resource))
 	got := redactResource(resource)
-	if regexp.MustCompile(`hidden|987654`).MatchString(got) || strings.Count(got, "kept") != 9 {
-		t.Errorf("want nothing hidden, and 9 times kept:\n%s", got)
+	if regexp.MustCompile(`hidden|987654`).MatchString(got) || strings.Count(got, "kept") != 8 {
+		t.Errorf("want nothing hidden, and 8 times kept:\n%s", got)
 	}
 	for _, want := range []string{": 600", ": 2000000000", `"60 1"`} {
 		if !strings.Contains(got, want) {
