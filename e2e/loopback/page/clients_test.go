@@ -18,6 +18,13 @@ import (
 func TestClientsViewLong(t *testing.T) {
 	s := newSite(t, "--proxy")
 	s.Await(pagetest.HasText("h1", "main is serving"))
+	checkCondition(t, s.Page, "the proof has left the URL", "!location.href.includes('proof')")
+	pagetest.Eval[bool](s.Page, "location.hash = '#proof=wrong', true")
+	s.Await("location.hash === '#/'")
+	s.Go("#/clients/main")
+	s.Await(pagetest.HasText("main", "need proof of the fleet key"))
+	pagetest.Eval[bool](s.Page, "location.hash = '#proof="+s.Run("key", "proof")+"', true")
+	s.Await("location.hash === '#/'")
 	host, password := s.group("main").Master.Addr.Host, s.Run("credentials", "show", "main")
 	start := func(port, interval string, command ...string) {
 		args := append([]string{"-h", host, "-p", port, "-r", "30000", "-i", interval}, command...)
