@@ -76,7 +76,7 @@ func (l *Lab) awaitProxies(ctx context.Context, state fleet.State) error {
 		return nil
 	}
 	for _, p := range l.Plan.Proxies() {
-		for err := redis.Probe(ctx, p.Address, ""); !errors.Is(err, redis.ErrAuth) && !redis.Refused(err); {
+		for err := ping(ctx, p.Address); err != nil; {
 			select {
 			case <-ctx.Done():
 				if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -88,10 +88,19 @@ func (l *Lab) awaitProxies(ctx context.Context, state fleet.State) error {
 				return l.exitError(ctx, name)
 			case <-time.After(pollInterval):
 			}
-			if next := redis.Probe(ctx, p.Address, ""); ctx.Err() == nil {
+			if next := ping(ctx, p.Address); ctx.Err() == nil {
 				err = next
 			}
 		}
 	}
 	return nil
+}
+
+// ping succeeds on any reply, including the error of a proxy that requires a password or TLS.
+func ping(ctx context.Context, proxy fleet.Addr) error {
+	replied, err := redis.Network{}.SpeaksClear(ctx, proxy)
+	if err == nil && !replied {
+		return errors.New("it closed the connection")
+	}
+	return err
 }
