@@ -23,7 +23,6 @@ import (
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -277,8 +276,6 @@ func auditArgs(flags *pflag.FlagSet, args []string) []string {
 		case !f.Changed, param.IsLocal(f), f.Name == "output":
 		case f.Value.Type() == "bool" && f.Value.String() == "true":
 			given = append(given, "--"+f.Name)
-		case f.Value.Type() == "string": // may be a key pattern
-			given = append(given, "--"+f.Name+"="+escape.KeyName(f.Value.String()))
 		default:
 			given = append(given, "--"+f.Name+"="+strings.Trim(f.Value.String(), "[]"))
 		}
