@@ -52,6 +52,6 @@ func TestUnstorableZoneLong(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		waitForFile(i, nodesconf.File, "rack", false)
 	}
-	waitForFile(3, "redis.conf", "rack", false)
+	waitForFile(3, "redis.conf", "rack 3", false)
 	f.WaitFor(servingTimeout, "verified, without drift", assess.Verified)
 }

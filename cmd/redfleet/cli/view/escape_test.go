@@ -29,7 +29,7 @@ func TestControlCharactersAreShownAsText(t *testing.T) {
 		errtest.Must(t, Audit(w, []fleet.Audit{{Who: value, Args: []string{value}, Changes: []string{value}}}, time.UTC, s))
 		return b.String()
 	}
-	const value, spelled = "\x1b[35meu\r\n\x1b[2J", `\x1b[35meu\r\n\x1b[2J`
+	const value, spelled = "\x1b[35meu-west\r\n\x1b[2J", `\x1b[35meu-west\r\n\x1b[2J`
 	for _, s := range []Style{{}, {Width: 80}, {Width: 80, Color: true}} {
 		got := show(value, s)
 		if want := show(spelled, s); got != want {
