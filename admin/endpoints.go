@@ -16,8 +16,9 @@ type Endpoint struct {
 	// Addresses lists alternatives, working ones first. ReadAddresses lists those that route to replicas.
 	Addresses     []fleet.Addr `json:"addresses"`
 	ReadAddresses []fleet.Addr `json:"read_addresses,omitempty"`
-	// TLS is true if clients connect with TLS, for which they need a client certificate.
-	TLS bool `json:"tls"`
+	// TLS is true if clients connect with TLS. ClientCertificate is true if they also need a certificate of their own.
+	TLS               bool `json:"tls"`
+	ClientCertificate bool `json:"client_certificate"`
 	// URL is for the first address, and has no password. Sentinels have none.
 	URL string `json:"url,omitempty"`
 	// Note describes what clients need, and which failures the address survives.
@@ -46,27 +47,30 @@ func endpoints(state State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
 		Note: "This address follows the master, but works only on hosts that run a local proxy."}
 	proxies, onKubernetes := runningProxies(a), false
 	for _, p := range proxies {
+		report := state.World.Proxies[p.Name].Report
+		needsCertificate := mode.Secure() && !report.OptionalClientCerts
+		add := func(e *Endpoint, host string) { e.add(host, p.Address.Port, p.ReadAddress.Port, needsCertificate) }
 		if p.Local {
-			local.addProxy(p, p.Address.Host)
+			add(&local, p.Address.Host)
 			continue
 		}
-		virtual.addProxy(p, p.Virtual)
-		name := state.World.Proxies[p.Name].Report.Hostname
+		add(&virtual, p.Virtual)
+		name := report.Hostname
 		onKubernetes = onKubernetes || strings.HasSuffix(name, ".svc") // a Service, even if it has one proxy
 		if onKubernetes || slices.ContainsFunc(proxies, func(o fleet.ProxyStatus) bool {
 			return o.Name != p.Name && state.World.Proxies[o.Name].Report.Hostname == name
 		}) {
-			virtual.addProxy(p, printableHost(name))
+			add(&virtual, printableHost(name))
 		}
-		proxy.addProxy(p, p.Address.Host)
-		outside.addProxy(p, p.Outside)
-		b := state.World.Proxies[p.Name].Report.Balancer
-		outside.add(printableHost(b.Host), b.Port, b.ReadPort)
+		add(&proxy, p.Address.Host)
+		add(&outside, p.Outside)
+		outside.add(printableHost(report.Balancer.Host), report.Balancer.Port, report.Balancer.ReadPort, needsCertificate)
 		if service := fleet.ProxyService(state.Name) + ".service.consul"; len(proxyDNS.Addresses) == 0 {
 			proxyDNS.Addresses = []fleet.Addr{{Host: g.Name + "." + service, Port: p.Address.Port}}
 			proxyDNS.ReadAddresses = []fleet.Addr{{Host: g.Name + "-read." + service, Port: p.ReadAddress.Port}}
 		}
 	}
+	proxyDNS.ClientCertificate = proxy.ClientCertificate
 	direct := directEndpoints(g, a, mode.Switched())
 	all := slices.Concat([]Endpoint{virtual, proxy, proxyDNS, outside}, direct[:1], []Endpoint{local}, direct[1:])
 	if g.IsSynchronous() { // any proxy is a better default than an address without the guarantee
@@ -100,13 +104,13 @@ func printableHost(host string) string {
 	return host
 }
 
-func (e *Endpoint) addProxy(p fleet.ProxyStatus, host string) {
-	e.add(host, p.Address.Port, p.ReadAddress.Port)
-}
-
-// add adds the ports at host, unless that is empty or already listed.
-func (e *Endpoint) add(host string, port, readPort int) {
-	if addr := (fleet.Addr{Host: host, Port: port}); host != "" && !slices.Contains(e.Addresses, addr) {
+// add adds a proxy's ports at host, unless that is empty or already listed.
+func (e *Endpoint) add(host string, port, readPort int, needsCertificate bool) {
+	if host == "" {
+		return
+	}
+	e.ClientCertificate = e.ClientCertificate || needsCertificate
+	if addr := (fleet.Addr{Host: host, Port: port}); !slices.Contains(e.Addresses, addr) {
 		e.Addresses = append(e.Addresses, addr)
 		e.ReadAddresses = append(e.ReadAddresses, fleet.Addr{Host: host, Port: readPort})
 	}
@@ -116,7 +120,7 @@ func (e *Endpoint) add(host string, port, readPort int) {
 // which closes at the end of a change to TLS.
 func directEndpoints(g fleet.GroupSpec, a fleet.Assessment, tls bool) []Endpoint {
 	if g.Topology == fleet.Cluster {
-		seeds := Endpoint{Via: "cluster", TLS: tls,
+		seeds := Endpoint{Via: "cluster", TLS: tls, ClientCertificate: tls,
 			Note: "A cluster-aware client finds all masters from any one of these addresses. Give it several."}
 		for _, s := range a.Shards {
 			if s.Master != nil {
@@ -125,16 +129,16 @@ func directEndpoints(g fleet.GroupSpec, a fleet.Assessment, tls bool) []Endpoint
 		}
 		return []Endpoint{seeds}
 	}
-	dns := Endpoint{Via: viaDNS, TLS: tls,
+	dns := Endpoint{Via: viaDNS, TLS: tls, ClientCertificate: tls,
 		Addresses:     []fleet.Addr{{Host: "master." + g.Service + ".service.consul", Port: g.Port}},
 		ReadAddresses: []fleet.Addr{{Host: "replica." + g.Service + ".service.consul", Port: g.Port}},
 		Note:          "The name follows the master. The client's host must resolve Consul DNS names."}
-	sentinels := Endpoint{Via: viaSentinel, TLS: tls,
+	sentinels := Endpoint{Via: viaSentinel, TLS: tls, ClientCertificate: tls,
 		Note: "A Sentinel-aware client queries these for the master. List all of them."}
 	for _, s := range a.Sentinels {
 		sentinels.Addresses = append(sentinels.Addresses, s.Addr)
 	}
-	master := Endpoint{Via: viaMaster, TLS: tls,
+	master := Endpoint{Via: viaMaster, TLS: tls, ClientCertificate: tls,
 		Note: "This is the current master. The address stops accepting writes after a failover."}
 	if a.Master != nil {
 		master.Addresses = []fleet.Addr{a.Master.Addr}

@@ -26,6 +26,31 @@ func TestConnectionURLEscapesThePassword(t *testing.T) {
 	}
 }
 
+func TestOnlySomeEndpointsNeedACertificate(t *testing.T) {
+	for want, optional := range map[string][]bool{
+		"dns master":                 {true, true},
+		"proxy proxy-dns dns master": {true, false},
+	} {
+		server := fleet.InstanceGoal{Group: "main", Assigned: fleet.Running, TLS: fleet.TLSMode{Stage: fleet.TLSOn, Step: 1}}
+		state := State{Name: "shop", World: fleet.State{Proxies: map[string]fleet.ProxyRecord{},
+			Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{server}}}}}
+		a := fleet.Assessment{Master: &fleet.MasterStatus{Addr: fleet.Addr{Host: "10.0.0.1", Port: 6379}}}
+		for i, host := range []string{"10.0.0.1", "10.0.0.2"} {
+			a.Proxies = append(a.Proxies, fleet.ProxyStatus{Name: host, Address: fleet.Addr{Host: host, Port: 7379}, OK: true})
+			state.World.Proxies[host] = fleet.ProxyRecord{Report: fleet.ProxyReport{OptionalClientCerts: optional[i]}}
+		}
+		var got []string
+		for _, e := range endpoints(state, fleet.GroupSpec{Name: "main"}, a) {
+			if e.ClientCertificate {
+				got = append(got, e.Via)
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("optional at the proxies: %v; a certificate is needed for %q, want %s", optional, got, want)
+		}
+	}
+}
+
 func TestDefaultEndpoint(t *testing.T) {
 	proxy := func(name, host string, edit func(*fleet.ProxyStatus)) fleet.ProxyStatus {
 		p := fleet.ProxyStatus{Name: name, Address: fleet.Addr{Host: host, Port: 7379}, OK: true}

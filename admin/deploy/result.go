@@ -49,6 +49,10 @@ type GroupResult struct {
 	Name string `json:"name"`
 	// TLS is true if the group accepts only TLS.
 	TLS bool `json:"tls"`
+	// ClientCertificate is true if clients of Proxies need a certificate, or if a group with TLS has no proxy.
+	ClientCertificate bool `json:"client_certificate"`
+	// User is the user for applications. It is absent if they use the group password.
+	User string `json:"user,omitempty"`
 	// Synchronous is true if the group has synchronous durability, which only the clients of Proxies get.
 	Synchronous bool `json:"synchronous,omitempty"`
 	// Proxies lists the addresses that route to the master. Sentinels and MasterName are for Sentinel clients.
@@ -134,7 +138,7 @@ func (r *run) hostNotes() (notes []string) {
 func (r *run) describeAccess(result *Result) {
 	var open []string
 	for _, h := range r.all {
-		if h.Has(specfile.RoleProxy) && !r.hosts.Secure && h.facts.proxy.TLS != fleet.TLSOn {
+		if h.Has(specfile.RoleProxy) && !r.hosts.Secure && h.facts.proxy.TLS == fleet.TLSBoth {
 			open = append(open, "the proxies accept passwords in plaintext")
 		}
 		c, scheme := h.facts.coordinator, "https://"
@@ -176,7 +180,8 @@ func (r *run) describeGroups(ctx context.Context) error {
 	r.result.Groups = r.result.Groups[:0]
 	for _, g := range specOf(state).WithDefaults().Groups {
 		group := GroupResult{Name: g.Name, TLS: g.TLS == fleet.TLSOn, Proxies: []fleet.Addr{}, MasterName: g.Sentinel.MasterName,
-			Sentinels: addresses(g.Sentinel.Nodes, g.Sentinel.Port), Servers: addresses(g.Nodes, g.Port), Synchronous: g.IsSynchronous()}
+			Sentinels: addresses(g.Sentinel.Nodes, g.Sentinel.Port), Servers: addresses(g.Nodes, g.Port), Synchronous: g.IsSynchronous(),
+			User: state.Groups[g.Name].Users().UserForApplications()}
 		for _, h := range r.where(func(h *host) bool { return h.Has(specfile.RoleProxy) }) {
 			report := state.Proxies[h.Name].Report
 			i := slices.IndexFunc(report.Groups, func(p fleet.ProxyGroup) bool {
@@ -185,10 +190,12 @@ func (r *run) describeGroups(ctx context.Context) error {
 			switch {
 			case i >= 0 && !report.Local:
 				group.Proxies = append(group.Proxies, fleet.Addr{Host: report.Address, Port: report.Groups[i].Port})
+				group.ClientCertificate = group.ClientCertificate || group.TLS && !report.OptionalClientCerts
 			case i < 0 && len(proxyGroups(h.Host, h.facts)) == 0 && !g.OpensDefault(): // no proxy serves an open group
 				return fmt.Errorf("the proxy on %s does not serve group %s; see: redfleet status", h.Name, g.Name)
 			}
 		}
+		group.ClientCertificate = group.ClientCertificate || group.TLS && len(group.Proxies) == 0
 		r.result.Groups = append(r.result.Groups, group)
 	}
 	return nil

@@ -3,11 +3,13 @@
 package page
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
+	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
 const shopUser = `
@@ -36,7 +38,7 @@ func TestConnectLong(t *testing.T) {
 		t.Errorf("the download is not the CA:\n%s", ca)
 	}
 	password := s.Run("credentials", "show", "main", "--user", "shop")
-	s.runSnippets(password, "sentinel", "master", "proxy")
+	s.runSnippets("shop", password, "sentinel", "master", "proxy")
 	checkCondition(t, s.Page, "no password is shown", "!"+pagetest.HasText("body", password))
 	s.screenshot("connect")
 
@@ -47,4 +49,34 @@ func TestConnectLong(t *testing.T) {
 	s.Await(`document.querySelectorAll('[data-coordinator]').length === 3`)
 	checkCondition(t, s.Page, "one leads", `document.querySelectorAll('[data-coordinator][data-leader]').length === 1`)
 	checkPhoneWidth(t, s.Page, "#/connect/main", "#/certificates", "#/nodes")
+}
+
+// TestConnectAsApplicationLong checks the view for a group as `redfleet init` and `deploy` set it up.
+func TestConnectAsApplicationLong(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "--tls", "--proxy")
+	for _, node := range []string{"n1", "n2", "n3"} {
+		file := filepath.Join(node, "proxy.toml")
+		s.WriteFile(file, "optional_client_certs = true\n"+fleettest.ReadFile(t, filepath.Join(s.WorkDir, file)))
+		s.Run("lab", "kill", node, "--only", "proxy")
+		s.Run("lab", "start", node)
+	}
+	s.Run("apply", s.AppendFile("spec.toml", s.ApplicationUser()), "--yes", "--wait")
+	s.Run("verify", "--wait")
+	if r := s.Try("url"); !r.Contains("redfleet tls ca") || r.Contains("tls issue") {
+		t.Errorf("url: %s", r)
+	}
+	s.Go("#/connect/main")
+	s.Await(pagetest.HasText(`[data-text="URL"]`, "rediss://app@"))
+	s.Await(pagetest.HasText(`[data-text="password command"]`, "credentials show main --user app"))
+	s.Await(pagetest.HasText(`[data-text="CA command"]`, "redfleet tls ca"))
+	checkCondition(t, s.Page, "no certificate is asked for", "!"+pagetest.HasText("body", "tls issue"))
+	errtest.Must(t, os.Mkdir(filepath.Join(s.WorkDir, "main-app"), 0o700))
+	s.WriteFile("main-app/ca.pem", s.Run("tls", "ca"))
+	s.runSnippets("app", s.Run("credentials", "show", "main", "--user", "app"), "proxy")
+
+	s.Click(`[data-via="master"]`)
+	s.Await(pagetest.HasText(`[data-text="certificate command"]`, "tls issue main app"))
+	s.Click(`[data-user="default"]`)
+	s.Await(pagetest.HasText(`[data-text="URL"]`, s.Run("url", "--user", "default", "--via", "master")))
 }

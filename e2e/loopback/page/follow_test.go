@@ -214,6 +214,6 @@ func TestShardsLong(t *testing.T) {
 	s.Run("apply", s.AppendFile("spec.toml", shopUser), "--yes", "--wait")
 	s.Run("tls", "issue", "main", "shop", "--wait")
 	s.Go("#/connect/main")
-	s.runSnippets(s.Run("credentials", "show", "main", "--user", "shop"), "cluster")
+	s.runSnippets("shop", s.Run("credentials", "show", "main", "--user", "shop"), "cluster")
 	checkPhoneWidth(t, s.Page, "#/group/main", "#/backups", "#/backups/main")
 }

@@ -27,6 +27,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+var _ = errors.Join // only some code needs it
+
 func run(password string) error {
 %s
 	for _, key := range []string{"a", "b", "c"} {
@@ -67,11 +69,11 @@ for key in a b c; do echo "$PASSWORD" | cli set $key 1 | grep -q OK || exit 1; d
 echo "$PASSWORD" | cli acl whoami
 `
 
-// runSnippets runs the code that the Connect view shows for the user shop of a TLS group, with each client and address.
-// Each program writes a key in every shard, and prints its user.
-func (s *site) runSnippets(password string, vias ...string) {
+// runSnippets runs the code that the Connect view shows for a user of a TLS group, with each client and address, in
+// the directory main-USER. Each program writes a key in every shard, and prints its user.
+func (s *site) runSnippets(user, password string, vias ...string) {
 	s.t.Helper()
-	dir := filepath.Join(s.WorkDir, "main-shop")
+	dir := filepath.Join(s.WorkDir, "main-"+user)
 	root, err := filepath.Abs("../../..")
 	errtest.Must(s.t, err)
 	modules := fleettest.Exec(exec.CommandContext(s.t.Context(), filepath.Join(root, ".ci/node-clients"))).Must(s.t)
@@ -86,12 +88,12 @@ func (s *site) runSnippets(password string, vias ...string) {
 		{"redis-py", pythonProgram, "main.py", "/usr/bin/python3"},
 	} {
 		for _, via := range vias {
-			for _, choice := range [][2]string{{"user", "shop"}, {"client", c.client}, {"via", via}} {
+			for _, choice := range [][2]string{{"user", user}, {"client", c.client}, {"via", via}} {
 				button := fmt.Sprintf("[data-%s=%q]", choice[0], choice[1])
 				s.Click(button)
 				s.Await(pagetest.Has(button + `[aria-pressed="true"]`))
 			}
-			program, want := c.program, "shop"
+			program, want := c.program, user
 			if c.client == "redis-cli" && via == "sentinel" { // this code prints the master's address
 				program, want = `echo "$PASSWORD" | %s`, s.group("main").Master.Addr.Host
 			}

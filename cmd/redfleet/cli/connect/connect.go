@@ -4,6 +4,7 @@
 package connect
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -73,8 +74,12 @@ It uses the first kind of address that the group has, unless you pass --via:
   local       the proxy on the application's own host
   master      the current master, with a warning, because it does not survive a failover
 
-The password is left out unless you pass --with-password, which the API does not accept. With -o json, the output also
-has all other addresses, the sentinels and the CA. Clients of a rediss:// URL need a certificate: redfleet tls issue.`,
+The URL names the user app if the group has it with the rules that redfleet init writes. Otherwise, and with --user
+default, it is for the group password.
+
+The password is left out unless you pass --with-password, which the API does not accept. Notes on stderr name the
+commands that provide it and the files for TLS. With -o json, the output also has all other addresses, the sentinels and
+the CA.`,
 		Example: `  redfleet url sessions
   redfleet url sessions --user shop --with-password > /etc/shop/redis.url
   redfleet url sessions --via proxy-dns`,
@@ -86,8 +91,19 @@ func printURL(t *cmdutil.Terminal, c *admin.Connection) error {
 	for _, text := range c.Warnings {
 		t.Progress("warning: " + text)
 	}
+	e := c.Endpoints[slices.IndexFunc(c.Endpoints, func(e admin.Endpoint) bool { return e.Via == c.Via })]
 	if len(c.Warnings) == 0 && cmdutil.IsTerminal(t.Out) {
-		t.Progress(c.Endpoints[slices.IndexFunc(c.Endpoints, func(e admin.Endpoint) bool { return e.Via == c.Via })].Note)
+		t.Progress(e.Note)
+	}
+	if withoutPassword := c.URL == e.URL; withoutPassword && slices.Contains(c.Users, c.User) {
+		t.Progress("For the password, run: redfleet credentials show " + c.Group + " --user " + c.User)
+	}
+	switch {
+	case e.ClientCertificate:
+		name := cmp.Or(c.User, "NAME")
+		t.Progress("For a client certificate and the CA, run: redfleet tls issue " + c.Group + " " + name + " --wait")
+	case e.TLS:
+		t.Progress("For the CA, run: redfleet tls ca >ca.pem")
 	}
 	return t.Lines(c.URL)
 }

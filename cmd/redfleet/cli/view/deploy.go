@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/admin/deploy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -69,38 +70,71 @@ func connecting(b *strings.Builder, r deploy.Result) {
 			fmt.Fprintf(b, "  %-10s %s%s\n", label, strings.Join(texts, " "), suffix)
 		}
 	}
-	group := "GROUP"
 	for _, g := range r.Groups {
 		fmt.Fprintf(b, "\nConnect to group %s:\n", g.Name)
 		line("proxies", g.Proxies, "")
 		if line("sentinels", g.Sentinels, ", master name "+g.MasterName); len(g.Sentinels) == 0 {
 			line("servers", g.Servers, "")
 		}
+		if g.User != "" {
+			fmt.Fprintf(b, "  %-10s %s\n", "user", g.User)
+		}
+		if g.TLS && !g.ClientCertificate {
+			b.WriteString("  Clients of the proxies need TLS and a password. All others also need a certificate.\n")
+		}
 		if g.Synchronous {
 			fmt.Fprintf(b, "  %s\n", fleetstatus.SynchronousScope)
-		}
-		if len(r.Groups) == 1 {
-			group = g.Name
 		}
 	}
 	if len(r.WebUI) > 0 {
 		fmt.Fprintf(b, "\nOpen the web UI:\n  %s\n", strings.Join(r.WebUI, " "))
 		fmt.Fprintf(b, "  Sign in with the token in %s.\n", r.TokenFile)
 	}
-	commands := [][2]string{{". " + filepath.Join(r.Dir, "env"), "point the next commands at this fleet"}, {"redfleet status", "the master and its replicas"},
-		{"redfleet credentials show " + group, "the password"}}
-	if len(r.Groups) == 0 {
-		commands = append(commands[:1], [2]string{"redfleet adopt --all --dry-run", "find the Redis that runs on the hosts"})
-	}
-	if slices.ContainsFunc(r.Groups, func(g deploy.GroupResult) bool { return g.TLS }) {
-		commands = append(commands, [2]string{"redfleet tls issue " + group + " app --wait", "a client certificate and the CA"})
-	}
-	if len(r.WebUI) > 0 && strings.HasPrefix(r.WebUI[0], "https:") {
-		commands = append(commands, [2]string{"redfleet tls ca >ca.pem", "the CA to import into your browser"})
+	commands, width := nextCommands(r), 0
+	for _, c := range commands {
+		width = max(width, len(c.Command))
 	}
 	b.WriteString("\nNext:\n")
 	for _, c := range commands {
-		fmt.Fprintf(b, "  %-38s # %s\n", c[0], c[1])
+		fmt.Fprintf(b, "  %-*s  # %s\n", width, c.Command, c.What)
 	}
 	fmt.Fprintf(b, "\nBack up the directory %s in a safe place. Without its fleet key, backups cannot be restored if the\nhosts are lost too.\n", r.Dir)
+}
+
+// nextCommands returns the commands that give the operator what is needed to use a deployed fleet.
+func nextCommands(r deploy.Result) []Hint {
+	commands := []Hint{{". " + escape.Shell(filepath.Join(r.Dir, "env")), "point the next commands at this fleet"}}
+	add := func(command, what string) {
+		if !slices.ContainsFunc(commands, func(h Hint) bool { return h.Command == command }) {
+			commands = append(commands, Hint{command, what})
+		}
+	}
+	if len(r.Groups) == 0 {
+		add("redfleet adopt --all --dry-run", "find the Redis that runs on the hosts")
+	}
+	var needCA []string
+	for _, g := range r.Groups {
+		name := "GROUP"
+		if len(r.Groups) == 1 {
+			name = g.Name
+		}
+		add("redfleet status", "the master and its replicas")
+		if g.User != "" {
+			add("redfleet credentials show "+name+" --user "+g.User, "the password for applications")
+		} else {
+			add("redfleet credentials show "+name, "the password")
+		}
+		if g.ClientCertificate {
+			add("redfleet tls issue "+name+" app --wait", "a client certificate and the CA")
+		} else if g.TLS {
+			needCA = []string{"applications"}
+		}
+	}
+	if len(r.WebUI) > 0 && strings.HasPrefix(r.WebUI[0], "https:") {
+		needCA = append(needCA, "your browser")
+	}
+	if len(needCA) > 0 {
+		add("redfleet tls ca >ca.pem", "the CA for "+health.List(needCA))
+	}
+	return commands
 }

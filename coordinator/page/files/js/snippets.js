@@ -5,6 +5,7 @@
  * @property {string} via
  * @property {{host: string, port: string}[]} addresses
  * @property {boolean} tls
+ * @property {boolean} certificate Whether TLS clients need a certificate of their own.
  * @property {string} user Empty for the default user.
  * @property {string} masterName
  * @property {boolean} open Whether the sentinels need no password.
@@ -24,7 +25,8 @@ function shell(t) {
   return [
     `redis-cli${t.via === 'cluster' ? ' -c' : ''} -h ${host} -p ${port}`,
     t.via === 'sentinel' && t.open ? '' : `${t.user && ` --user ${t.user}`} --askpass`,
-    t.tls ? ' \\\n  --tls --cacert ca.pem --cert cert.pem --key key.pem' : '',
+    t.tls ? ' \\\n  --tls --cacert ca.pem' : '',
+    t.certificate ? ' --cert cert.pem --key key.pem' : '',
     t.via === 'sentinel' ? ` \\\n  sentinel get-master-addr-by-name ${t.masterName}` : '',
   ].join('');
 }
@@ -37,7 +39,7 @@ function python(t) {
   const sentinels = list(!t.open && '**login', t.tls && '**tls');
   return lines('import redis', '',
     `login = dict(${list(t.user && `username=${quote(t.user)}`, 'password=password')})`,
-    t.tls && 'tls = dict(ssl=True, ssl_ca_certs="ca.pem", ssl_certfile="cert.pem", ssl_keyfile="key.pem")',
+    t.tls && `tls = dict(${list('ssl=True, ssl_ca_certs="ca.pem"', t.certificate && 'ssl_certfile="cert.pem", ssl_keyfile="key.pem"')})`,
     { sentinel: lines(`sentinels = [${all}]`,
       `sentinel = redis.Sentinel(sentinels, sentinel_kwargs=dict(${sentinels}), ${options})`,
       `client = sentinel.master_for(${quote(t.masterName)})`),
@@ -52,7 +54,7 @@ function node(t) {
   const all = `[${each.map((a) => `{ ${a} }`).join(', ')}]`;
   const options = list(t.user && `username: ${quote(t.user)}`, 'password', t.tls && 'tls');
   return lines(t.tls && 'import { readFileSync as read } from "node:fs";', 'import Redis from "ioredis";', '',
-    t.tls && 'const tls = { ca: read("ca.pem"), cert: read("cert.pem"), key: read("key.pem") };',
+    t.tls && `const tls = { ${list('ca: read("ca.pem")', t.certificate && 'cert: read("cert.pem"), key: read("key.pem")')} };`,
     { sentinel: lines('const client = new Redis({', `  name: ${quote(t.masterName)},`, `  sentinels: ${all},`,
       !t.open && `  ${list(t.user && `sentinelUsername: ${quote(t.user)}`, 'sentinelPassword: password')},`,
       t.tls && '  sentinelTLS: tls, enableTLSForSentinelMode: true,', `  ${options},`, '});'),
@@ -70,11 +72,13 @@ function go(t) {
     cluster: ['Cluster', `Addrs: ${all}`],
   }[t.via] ?? ['', `Addr: ${each[0]}`];
   fields.push(t.user && `Username: ${quote(t.user)}`, 'Password: password',
-    t.tls && 'TLSConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}}');
+    t.tls && `TLSConfig: &tls.Config{${list('RootCAs: roots', t.certificate && 'Certificates: []tls.Certificate{cert}')}}`);
+  const read = t.certificate
+    ? ['cert, certErr := tls.LoadX509KeyPair("cert.pem", "key.pem")', 'ca, caErr := os.ReadFile("ca.pem")',
+      'if err := errors.Join(certErr, caErr); err != nil {']
+    : ['ca, err := os.ReadFile("ca.pem")', 'if err != nil {'];
   return lines('// import "github.com/redis/go-redis/v9"',
-    t.tls && lines('cert, certErr := tls.LoadX509KeyPair("cert.pem", "key.pem")', 'ca, caErr := os.ReadFile("ca.pem")',
-      'if err := errors.Join(certErr, caErr); err != nil {', '\treturn err', '}',
-      'roots := x509.NewCertPool()', 'roots.AppendCertsFromPEM(ca)'),
+    t.tls && lines(...read, '\treturn err', '}', 'roots := x509.NewCertPool()', 'roots.AppendCertsFromPEM(ca)'),
     `client := redis.New${kind}Client(&redis.${kind}Options{`, ...fields.filter(Boolean).map((f) => `\t${f},`), '})');
 }
 

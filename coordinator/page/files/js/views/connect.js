@@ -8,8 +8,8 @@ import { changed } from '../state.js';
 import { sentence } from '../words.js';
 
 /** @import { Content, Group } from '../model.js' */
-/** @typedef {{via: string, addresses: string[], read_addresses?: string[], tls: boolean, url?: string, note: string}} Endpoint */
-/** @typedef {{via: string, endpoints: Endpoint[], master_name?: string, users: string[], ca?: string, warnings: string[]}} Connection */
+/** @typedef {{via: string, addresses: string[], read_addresses?: string[], tls: boolean, client_certificate: boolean, url?: string, note: string}} Endpoint */
+/** @typedef {{via: string, user: string, endpoints: Endpoint[], master_name?: string, users: string[], ca?: string, warnings: string[]}} Connection */
 
 /** @type {Record<string, string>} */
 const titles = {
@@ -27,7 +27,7 @@ const titleOf = (via) => titles[via] ?? via;
 export function connectView(name) {
   const g = model.groups.get(name);
   if (!g) return [heading(name), empty('This group does not exist, or your token has no access to it.')];
-  const user = model.view.user ?? '';
+  const user = model.view.user ?? ''; // without a choice, the server chooses
   // Reading the whole fleet is expensive, so it is repeated only if an address can have changed.
   const stamp = JSON.stringify([user, g.state, g.master, g.shards?.map((s) => s.master), g.tls, g.users,
     g.proxies?.map((p) => [p.name, p.ok])]);
@@ -37,8 +37,8 @@ export function connectView(name) {
     fetched('connection', stamp, read, (/** @type {Connection} */ c) => [
       c.warnings.map((text) => h('p.note.warn.spaced', mark('warn'), h('span', sentence(text)))),
       h('div.columns',
-        h('div', configuration(g, c, user), section('Addresses', null, addresses(c))),
-        h('div', credentials(g, c, user), c.ca && authority(c.ca))),
+        h('div', configuration(g, c), section('Addresses', null, addresses(c))),
+        h('div', credentials(g, c), c.ca && authority(c.ca))),
     ]),
   ];
 }
@@ -81,20 +81,26 @@ function copyable(name, text) {
     h('button.small', { type: 'button', 'aria-label': `Copy the ${name}`, onclick }, model.view.copied === text ? 'Copied' : 'Copy'));
 }
 
+/** @param {Connection} c */
+const selectedEndpoint = (c) => /** @type {Endpoint} */ (
+  c.endpoints.find((one) => one.via === model.view.via) ?? c.endpoints.find((one) => one.via === c.via));
+
 /**
  * @param {Group} g
  * @param {Connection} c
- * @param {string} user
  * @returns {Content}
  */
-function configuration(g, c, user) {
-  const e = /** @type {Endpoint} */ (c.endpoints.find((one) => one.via === model.view.via) ?? c.endpoints.find((one) => one.via === c.via));
+function configuration(g, c) {
+  const e = selectedEndpoint(c);
   const client = model.view.client ?? 'redis-cli';
   const split = e.addresses.map((a) => ({ host: a.replace(/^\[|]?:\d+$/g, ''), port: a.slice(a.lastIndexOf(':') + 1) }));
-  const target = { via: e.via, addresses: split, tls: e.tls, user, masterName: c.master_name ?? '', open: Boolean(g.spec?.sentinel?.open) };
+  const target = {
+    via: e.via, addresses: split, tls: e.tls, certificate: e.client_certificate, user: c.user,
+    masterName: c.master_name ?? '', open: Boolean(g.spec?.sentinel?.open),
+  };
   return section('Client configuration', null, h('div.form.panel',
     choice('via', 'Address', c.endpoints.map((one) => one.via), e.via, titleOf),
-    c.users.length > 0 && choice('user', 'User', ['', ...c.users], user, (name) => name || 'default'),
+    c.users.length > 0 && choice('user', 'User', ['default', ...c.users], c.user || 'default', String),
     choice('client', 'Client', Object.keys(snippets), client, String),
     h('p.dim', e.note),
     e.url && copyable('URL', e.url),
@@ -119,17 +125,21 @@ function addresses(c) {
 /**
  * @param {Group} g
  * @param {Connection} c
- * @param {string} user
  * @returns {Content}
  */
-function credentials(g, c, user) {
-  const login = `${g.name}${user && ` --user ${user}`}`;
+function credentials(g, c) {
+  const e = selectedEndpoint(c);
+  const login = `${g.name}${c.user && ` --user ${c.user}`}`;
   return section('Credentials', null, h('div.form.panel',
     h('p', 'The web UI never shows a password. Print it on a host with the fleet key:'),
     copyable('password command', `redfleet credentials show ${login}`),
-    c.endpoints.some((e) => e.tls) && [
+    e.client_certificate && [
       h('p', 'Create ca.pem, cert.pem and key.pem for an application:'),
-      copyable('certificate command', `redfleet tls issue ${g.name} ${user || 'NAME'} --wait`),
+      copyable('certificate command', `redfleet tls issue ${g.name} ${c.user || 'NAME'} --wait`),
+    ],
+    e.tls && !e.client_certificate && [
+      h('p', 'This address needs no client certificate. Create ca.pem for an application:'),
+      copyable('CA command', 'redfleet tls ca >ca.pem'),
     ],
     h('p', 'Or open a client that is logged in:'),
     copyable('client command', `redfleet cli ${login}`)));
