@@ -267,6 +267,7 @@ func (c *Client) KeyProxy(ctx context.Context, r KeyProxyRequest, ui UI) (_ *Key
 	if err != nil {
 		return nil, err
 	}
+	s.AuditRead(ctx, "")
 	return writeDerived(key, r.File)
 }
 

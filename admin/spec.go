@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -124,7 +125,7 @@ func (s *Session) savePlan(plan specdiff.Saved, file string) error {
 	if err := os.WriteFile(textfile.Path(file), text, 0o600); err != nil {
 		return fmt.Errorf("saving the plan: %w", err)
 	}
-	s.progressf("plan saved; apply it with: redfleet apply %s", file)
+	s.progressf("plan saved; apply it with: redfleet apply %s", escape.Shell(file))
 	return nil
 }
 

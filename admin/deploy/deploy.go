@@ -29,6 +29,7 @@ import (
 // Request is the request of [Deploy].
 type Request struct {
 	Access
+	admin.FleetCreation
 	DryRun    bool          `flag:"dry-run" help:"check the hosts and show the changes without making them"`
 	Yes       bool          `flag:"yes" help:"skip the confirmation prompts for replacing hosts, removing roles and risky changes of the spec"`
 	SkipGate  bool          `flag:"skip-health-gate" help:"upgrade redfleet even if the fleet is not healthy"`
@@ -195,8 +196,10 @@ func (r *run) readConsul(ctx context.Context) (err error) {
 			return err
 		}
 		r.formed = true
-		r.state, err = r.load(ctx)
-		return err
+		if r.state, err = r.load(ctx); err != nil || r.state.Spec != nil {
+			return err
+		}
+		return r.request.CheckConsul(ctx, r.entry.consul, r.Fleet)
 	}
 	r.formed = true
 	if self, err := r.entry.consul.Self(ctx); err == nil {
@@ -234,6 +237,9 @@ func (r *run) confirm(ctx context.Context) error {
 		}
 		if r.hosts.Secure && h.facts.runs(join.ProxyUnit) && h.facts.proxy.TLS != fleet.TLSOn {
 			risks = append(risks, "The proxy on "+h.Name+" will refuse clients without TLS.")
+		}
+		if optional := r.hosts.OptionalClientCerts; optional != nil && !*optional && h.facts.proxy.OptionalClientCerts {
+			risks = append(risks, "The proxy on "+h.Name+" will refuse TLS clients without a certificate.")
 		}
 		for _, group := range r.endedExemptions(h.Host, h.facts) {
 			risks = append(risks, "The proxy on "+h.Name+" will no longer exempt group "+group+" from TLS.")
@@ -359,6 +365,7 @@ func (r *run) applySpec(ctx context.Context) error {
 	}
 	request := param.Defaults[admin.ApplyRequest]()
 	request.File, request.Yes, request.Waiting = r.path(setup.SpecFile), r.request.Yes, admin.Waiting{Wait: true, Timeout: r.request.Timeout}
+	request.FleetCreation = r.request.FleetCreation
 	r.ui.Progress("applying " + request.File)
 	applied, err := client.Apply(ctx, request, r.ui)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -79,7 +80,8 @@ func (d *directory) planHost(h specfile.Host, f facts) (p hostPlan, err error) {
 		}
 	}
 	if slices.Contains(p.disable, specfile.RoleNode) {
-		return p, fmt.Errorf("the host runs an agent, but lacks the role %q; add the role, or first run: redfleet uninstall %s %s", specfile.RoleNode, d.Dir, h.Name)
+		return p, fmt.Errorf("the host runs an agent, but lacks the role %q; add the role, or first run: redfleet uninstall %s %s",
+			specfile.RoleNode, escape.Shell(d.Dir), h.Name)
 	}
 	for _, path := range f.exists {
 		if strings.HasSuffix(path, "/fleet.key") {
@@ -147,7 +149,7 @@ func (d *directory) planConsul(p *hostPlan, h specfile.Host, f facts) error {
 			d.path(setup.HostsFile), specfile.RoleConsulServer)
 	case f.isConsulServer() && !h.Has(specfile.RoleConsulServer):
 		return fmt.Errorf("the host is a Consul server, but lacks the role %q; add the role, or first run: redfleet uninstall %s %s",
-			specfile.RoleConsulServer, d.Dir, h.Name)
+			specfile.RoleConsulServer, escape.Shell(d.Dir), h.Name)
 	case d.hosts.Consul.Binary != "" && !hasBinary:
 		return fmt.Errorf("the host needs a Consul binary for %s, and %s is for another architecture", f.arch, d.hosts.Consul.Binary)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
@@ -175,8 +176,9 @@ func (r *run) checkRevisions(ctx context.Context) error {
 		return nil
 	}
 	return &admin.Error{Code: admin.ExitFailed,
-		Err:  fmt.Errorf("%s is out of date, and would undo changes that it has not seen:\n  %s", r.Dir, strings.Join(lines, "\n  ")),
-		Next: "update your copy from version control or with redfleet pull " + r.Dir + ", or undo those changes with --revert-changes"}
+		Err: fmt.Errorf("%s is out of date, and would undo changes that it has not seen:\n  %s", r.Dir, strings.Join(lines, "\n  ")),
+		Next: "update your copy from version control or with redfleet pull " + escape.Shell(r.Dir) +
+			", or undo those changes with --revert-changes"}
 }
 
 // recheckRevisions repeats the check if Consul could not be read at the start.

@@ -14,6 +14,7 @@ import (
 	"github.com/google/renameio/v2"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -109,7 +110,7 @@ func (l *Lab) specFile() any {
 	if l.Plan.Engine != "" {
 		group["engine"] = full.Engine
 	}
-	if full.UsesTLS() {
+	if group["tls"] = string(fleet.TLSOff); full.UsesTLS() {
 		group["tls"] = string(full.TLS)
 	}
 	if l.Plan.hasSentinels() {
@@ -127,30 +128,22 @@ func (l *Lab) specFile() any {
 // env returns the contents of EnvFile. It holds no secrets.
 func (l *Lab) env() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# The environment of this lab; use it with:  . %s\n", quote(l.EnvFile()))
+	fmt.Fprintf(&b, "# The environment of this lab; use it with:  . %s\n", escape.Shell(l.EnvFile()))
 	fmt.Fprintf(&b, "export REDFLEET_FLEET=%s\n", Fleet)
-	fmt.Fprintf(&b, "export CONSUL_HTTP_ADDR=%s\n", quote(l.Plan.consulAddr()))
-	fmt.Fprintf(&b, "export REDFLEET_AGENT_CONFIG=%s\n", quote(l.path(l.Plan.nodes()[0], "agent.toml")))
+	fmt.Fprintf(&b, "export CONSUL_HTTP_ADDR=%s\n", escape.Shell(l.Plan.consulAddr()))
+	fmt.Fprintf(&b, "export REDFLEET_AGENT_CONFIG=%s\n", escape.Shell(l.path(l.Plan.nodes()[0], "agent.toml")))
 	if l.Plan.TokenFile != "" {
-		fmt.Fprintf(&b, "export CONSUL_HTTP_TOKEN_FILE=%s\n", quote(l.Plan.TokenFile))
+		fmt.Fprintf(&b, "export CONSUL_HTTP_TOKEN_FILE=%s\n", escape.Shell(l.Plan.TokenFile))
 	}
 	for _, v := range []struct{ name, value string }{{"CONSUL_CACERT", l.Plan.TLS.CAFile}, {"CONSUL_CLIENT_CERT", l.Plan.TLS.CertFile},
 		{"CONSUL_CLIENT_KEY", l.Plan.TLS.KeyFile}, {"CONSUL_TLS_SERVER_NAME", l.Plan.TLS.ServerName}} {
 		if v.value != "" {
-			fmt.Fprintf(&b, "export %s=%s\n", v.name, quote(v.value))
+			fmt.Fprintf(&b, "export %s=%s\n", v.name, escape.Shell(v.value))
 		}
 	}
-	fmt.Fprintf(&b, "export REDFLEET_KEY_FILE=%s\n", quote(l.KeyFile()))
-	fmt.Fprintf(&b, "export REDFLEET_LAB_DIR=%s\n", quote(filepath.Dir(l.EnvFile())))
+	fmt.Fprintf(&b, "export REDFLEET_KEY_FILE=%s\n", escape.Shell(l.KeyFile()))
+	fmt.Fprintf(&b, "export REDFLEET_LAB_DIR=%s\n", escape.Shell(filepath.Dir(l.EnvFile())))
 	return b.String()
-}
-
-// quote quotes s as a single shell word.
-func quote(s string) string {
-	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:@%+") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 func writeTOML(path string, v any) error {

@@ -152,7 +152,7 @@ func TestAPIOfALab(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{
 		`failover by command line, seen by "c1", 1 operation`, `apply by command line, seen by "c1", 1 operation`, `credentials rotate by command line, seen by "c1", 1 operation`,
-		`operations pause by api, seen by "c1", 1 operation`, `operations resume by command line, seen by "", 1 operation`,
+		`credentials show by command line, seen by "", 0 operation`, `operations pause by api, seen by "c1", 1 operation`, `operations resume by command line, seen by "", 1 operation`,
 	}, got); diff != "" {
 		t.Fatal(diff)
 	}

@@ -74,7 +74,7 @@ func (c *managedCluster) create(ctx context.Context, event unattendedEvent) (_ s
 			return "", err
 		}
 	}
-	if _, err := c.run(ctx, "apply", spec, "--yes", "--wait", "--timeout", "2m"); err != nil {
+	if _, err := c.run(ctx, "apply", spec, "--allow-open-consul", "--yes", "--wait", "--timeout", "2m"); err != nil {
 		return "", err
 	}
 	if _, err := c.run(ctx, "verify", "--wait", "--timeout", "2m"); err != nil {
@@ -91,7 +91,7 @@ func (c *managedCluster) writeSpec(ctx context.Context, event unattendedEvent) (
 	for _, node := range allNodes() {
 		nodes = append(nodes, nodeName(node)+"="+c.m.host(node))
 	}
-	_, err := command(ctx, c.m.redfleet, "init", "--fleet", unattendedFleet, "--topology", "cluster",
+	_, err := command(ctx, c.m.redfleet, "init", "--fleet", unattendedFleet, "--topology", "cluster", "--tls=false",
 		"--nodes", strings.Join(nodes, ","), "--dir", c.fleetFile(""))
 	if err != nil {
 		return "", err

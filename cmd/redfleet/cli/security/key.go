@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 func newKey(app *cmdutil.App) *cobra.Command {
@@ -52,9 +53,10 @@ func printKeyFile(content, next string) func(*cmdutil.Terminal, *admin.KeyFile) 
 		var own string
 		if len(k.NodeKeys) > 0 {
 			own = fmt.Sprintf("for nodes with node keys, generate new ones instead: redfleet key machine %s --key %s --dir %[2]s.machines\n",
-				strings.Join(k.NodeKeys, " "), k.File)
+				strings.Join(k.NodeKeys, " "), escape.Shell(k.File))
 		}
-		return t.Printf("%s contains %s %s\ncopy it to "+copyKey+"%s%s\n", k.File, content, k.Keys[len(k.Keys)-1], k.File, own, next)
+		return t.Printf("%s contains %s %s\ncopy it to "+copyKey+"%s%s\n", k.File, content, k.Keys[len(k.Keys)-1],
+			escape.Shell(k.File), own, next)
 	}
 }
 
@@ -113,9 +115,9 @@ Exit codes: 0 written · 1 refused · 6 cannot reach Consul, or --timeout expire
 func printNodeKeys(t *cmdutil.Terminal, keys *admin.NodeKeys) error {
 	var lines []string
 	for _, k := range keys.Machines {
-		install := "  redfleet join --key " + filepath.Base(k.File)
+		install := "  redfleet join --key " + escape.Shell(filepath.Base(k.File))
 		if k.Joined {
-			install = "  install -m 600 " + filepath.Base(k.File) + " /etc/redfleet/fleet.key && systemctl restart redfleet-agent"
+			install = "  install -m 600 " + escape.Shell(filepath.Base(k.File)) + " /etc/redfleet/fleet.key && systemctl restart redfleet-agent"
 		}
 		lines = append(lines, fmt.Sprintf("%s is the node key of %s; copy it to that node and run:", k.File, k.Node), install)
 	}
@@ -139,6 +141,7 @@ The fleet is not changed.`,
 
 func printProxyKey(t *cmdutil.Terminal, k *admin.KeyFile) error {
 	return t.Printf("%s is the key of a %s; copy it to each such proxy host and run:\n"+
-		"  install -m 600 %[1]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n"+
-		"or, for a new proxy: redfleet join --proxy --proxy-key %[1]s\n", k.File, strings.Replace(k.Holder, ":", "", 1))
+		"  install -m 600 %[3]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n"+
+		"or, for a new proxy: redfleet join --proxy --proxy-key %[3]s\n",
+		k.File, strings.Replace(k.Holder, ":", "", 1), escape.Shell(k.File))
 }

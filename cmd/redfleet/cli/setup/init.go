@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/join"
+	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
@@ -35,6 +36,7 @@ type initDocument struct {
 }
 
 func newInit() *cobra.Command {
+	var creation admin.FleetCreation
 	var conn cmdutil.Connection
 	var out cmdutil.Format
 	var nodes []string
@@ -46,10 +48,11 @@ func newInit() *cobra.Command {
 		Long: `Creates a directory with the files for a new fleet: the fleet key, a commented fleet.toml (the spec), and hosts.toml
 with the hosts and their roles.
 
-With --package, that is all that redfleet deploy needs. The first group then uses TLS and, on three or more nodes,
-synchronous durability, unless it is a cluster or a --cache. deploy sets up a new Consul, unless --consul gives the
-address of an existing one on each host. If the hosts already run Redis, add --no-group, and run redfleet adopt after
-deploy.
+The first group, the proxies and the web UI require TLS, unless you pass --tls=false.
+
+With --package, that is all that redfleet deploy needs. On three or more nodes, the first group then has synchronous
+durability, unless it is a cluster or a --cache. deploy sets up a new Consul, unless --consul gives the address of an
+existing one on each host. If the hosts already run Redis, add --no-group, and run redfleet adopt after deploy.
 
 Without --package, it also writes the files for joining the nodes manually: agent.toml, coordinator.toml, and
 least-privilege Consul ACL policies for each agent, the coordinators, operators, viewers and redfleet recover. With
@@ -63,7 +66,7 @@ Existing files, policies and tokens are never changed. Running init again create
 The exception is .gitignore, which gets any missing patterns for the secrets.
 
 Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
-		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --package 'dist/redfleet_*.deb' --secure
+		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --package 'dist/redfleet_*.deb'
   redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --consul 127.0.0.1:8500 --token-file management.token`,
 		Args: cmdutil.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -76,17 +79,20 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 			}
 			plan.Topology = fleet.Topology(topology)
 			plan.Dir = cmp.Or(plan.Dir, plan.Fleet)
-			if !cmd.Flags().Changed("tls") {
-				plan.TLS = plan.ForDeploy() || plan.Deploy.Secure
-			}
 			if plan.Deploy.Secure && !plan.TLS && !plan.NoGroup {
 				return admin.Usagef("--secure needs TLS in the first group; omit --tls=false")
+			}
+			if !cmd.Flags().Changed("tls") && !plan.Deploy.Secure {
+				plan.TLS = !plan.HasPlaintextSpec()
+			}
+			if plan.TLS && !plan.Deploy.Secure { // nothing renews a client certificate
+				plan.Deploy.Secure, plan.Deploy.OptionalClientCerts = true, new(true)
 			}
 			if plan.Cache && plan.NoGroup {
 				return admin.Usagef("--cache describes the first group, and --no-group leaves it out; omit one of them")
 			}
 			doc := &initDocument{Fleet: plan.Fleet, Dir: plan.Dir}
-			if err := initFleet(cmd.Context(), plan, &conn, out.Text(cmd), cmd.ErrOrStderr(), doc); err != nil {
+			if err := initFleet(cmd.Context(), plan, creation, &conn, out.Text(cmd), cmd.ErrOrStderr(), doc); err != nil {
 				return err
 			}
 			return out.Print(cmd, doc, nil)
@@ -95,6 +101,7 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	conn.AddFlags(cmd)
 	out.AddFlag(cmd)
 	f := cmd.Flags()
+	param.Bind(f, &creation)
 	f.StringSliceVar(&nodes, "nodes", nil, "nodes as `NAME=ADDRESS`,… where each address is reachable from the other nodes")
 	f.StringVar(&plan.Dir, "dir", "", "`DIR` to create (default: the fleet name)")
 	f.StringVar(&plan.Engine, "engine", fleet.EngineRedis, "the `ENGINE` of the first group: redis or valkey")
@@ -102,10 +109,10 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	f.StringArrayVar(&plan.Deploy.Packages, "package", nil, ".deb or .rpm `FILE` for redfleet deploy to install, or a quoted pattern; repeatable")
 	f.StringVar(&plan.Deploy.Consul.Binary, "consul-binary", "", "Consul binary `FILE` for redfleet deploy to install (default: HashiCorp's package)")
 	f.StringVar(&plan.Deploy.SSH.User, "ssh-user", "", "`USER` that redfleet deploy logs in as (default: from your OpenSSH configuration)")
-	f.BoolVar(&plan.TLS, "tls", false, "make the first group use TLS (default: true with --package)")
+	f.BoolVar(&plan.TLS, "tls", true, "require TLS for the first group, the proxies and the web UI; --tls=false asks for plaintext")
 	f.BoolVar(&plan.Cache, "cache", false, "make the first group a cache: it evicts keys when it is full, and has durability fast")
 	f.BoolVar(&plan.NoGroup, "no-group", false, "write a spec without groups, for hosts whose Redis you will adopt")
-	f.BoolVar(&plan.Deploy.Secure, "secure", false, "make redfleet deploy require TLS on the proxies and the web UI too")
+	f.BoolVar(&plan.Deploy.Secure, "secure", false, "also make the proxies require client certificates, which you must renew")
 	cmdutil.Choices(cmd, "engine", fleet.Engines())
 	cmdutil.Choices(cmd, "topology", fleet.Topologies())
 	_ = cmd.MarkFlagDirname("dir")
@@ -137,8 +144,8 @@ func parseNodes(given []string) ([]setup.Node, error) {
 
 // initFleet creates a fleet's files, policies and tokens. It checks the token first, so that a
 // denial leaves nothing behind.
-func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w, warnings io.Writer,
-	doc *initDocument) error {
+func initFleet(ctx context.Context, plan setup.Plan, creation admin.FleetCreation, conn *cmdutil.Connection,
+	w, warnings io.Writer, doc *initDocument) error {
 	if err := plan.Check(); err != nil {
 		return err
 	}
@@ -148,7 +155,7 @@ func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w
 	}
 	address := cmp.Or(conn.Address, os.Getenv("CONSUL_HTTP_ADDR"))
 	plan.Consul, plan.Environment = join.ConsulConfig(env), env // the daemons do not inherit this environment
-	next := view.Next{Consul: address, Environment: env}
+	next := view.Next{Consul: address, Environment: env, AllowOpenConsul: creation.AllowOpenConsul}
 	if machines := next.MachinesConsul(); machines != specfile.DefaultConsul {
 		plan.Consul.Address = machines
 	}
@@ -191,6 +198,9 @@ func initFleet(ctx context.Context, plan setup.Plan, conn *cmdutil.Connection, w
 	}
 	if err := self.Require(consul.MinVersionForACLSetup); err != nil && !without {
 		return fmt.Errorf("cannot create policies and tokens: %w, or run init without --consul to print the commands that create them", err)
+	}
+	if err := creation.CheckConsul(ctx, client, plan.Fleet); err != nil {
+		return err
 	}
 	known, err := client.Nodes(ctx)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/topology"
@@ -186,16 +187,16 @@ func printLab(w io.Writer, r lab.Result) error {
 
 // hints returns commands that can be run as printed from the current directory.
 func hints(r lab.Result) []view.Hint {
-	me := os.Args[0]
+	me := escape.Shell(os.Args[0])
 	inDir := ""
 	if dir, err := filepath.Abs(".lab"); err != nil || dir != r.Lab.Dir {
-		inDir = " --dir " + relativePath(r.Lab.Dir)
+		inDir = " --dir " + escape.Shell(relativePath(r.Lab.Dir))
 	}
 	victim := "n1"
-	list := []view.Hint{{Command: ". " + relativePath(r.Lab.EnvFile()), What: "point redfleet commands at this lab"}}
+	list := []view.Hint{{Command: ". " + escape.Shell(relativePath(r.Lab.EnvFile())), What: "point redfleet commands at this lab"}}
 	cli := "redis-cli"
 	if t := r.Status.Groups[0].TLS; t != nil && t.Stage == fleet.TLSOn {
-		dir := relativePath(filepath.Join(r.Lab.Dir, "me"))
+		dir := escape.Shell(relativePath(filepath.Join(r.Lab.Dir, "me")))
 		cli += fmt.Sprintf(" --tls --cacert %s/ca.pem --cert %[1]s/cert.pem --key %[1]s/key.pem", dir)
 		list = append(list, view.Hint{Command: me + " tls issue " + lab.Group + " me --wait --out " + dir, What: "issue a client certificate"})
 	}

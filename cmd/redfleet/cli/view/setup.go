@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -44,7 +45,8 @@ func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
 		switch {
 		case g.Differs:
 			fmt.Fprintf(&b, "kept     Consul policy %s  (its rules differ from redfleet's; to update them, run:\n"+
-				"         consul acl policy update -name %s -rules @%s)\n", g.Policy.Name(), g.Policy.Name(), plan.RulesFile(g.Policy.Title()))
+				"         consul acl policy update -name %s -rules @%s)\n", g.Policy.Name(), g.Policy.Name(),
+				escape.Shell(plan.RulesFile(g.Policy.Title())))
 		case g.NewPolicy:
 			fmt.Fprintf(&b, "created  Consul policy %s\n", g.Policy.Name())
 		default:
@@ -66,11 +68,11 @@ func TokenCommands(w io.Writer, plan setup.Plan, policies []policy.Policy) error
 	var b strings.Builder
 	b.WriteString("\nIf Consul has ACLs enabled, run these commands with a token that has the `acl write` permission, or run\n" +
 		"redfleet init again with --consul and such a token in --token-file:\n\n")
-	fmt.Fprintf(&b, "  mkdir -p -m 700 %s\n", filepath.Dir(plan.TokenFile("x")))
+	fmt.Fprintf(&b, "  mkdir -p -m 700 %s\n", escape.Shell(filepath.Dir(plan.TokenFile("x"))))
 	for _, p := range policies {
-		fmt.Fprintf(&b, "  consul acl policy create -name %s -rules @%s\n", p.Name(), plan.RulesFile(p.Title()))
+		fmt.Fprintf(&b, "  consul acl policy create -name %s -rules @%s\n", p.Name(), escape.Shell(plan.RulesFile(p.Title())))
 		fmt.Fprintf(&b, "  (umask 077; consul acl token create -description %s -policy-name %s -format json | jq -r .SecretID > %s)\n",
-			p.Name(), p.Name(), plan.TokenFile(p.Title()))
+			p.Name(), p.Name(), escape.Shell(plan.TokenFile(p.Title())))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -99,18 +101,20 @@ func AfterInit(w io.Writer, n Next) error {
 		allow = " --allow-open-consul"
 	}
 	if plan.ForDeploy() {
-		fmt.Fprintf(&b, "\nNext, review %s and %s, and run:\n\n  redfleet deploy %s\n", hosts, filepath.Join(plan.Dir, setup.SpecFile), plan.Dir+allow)
+		fmt.Fprintf(&b, "\nNext, review %s and %s, and run:\n\n  redfleet deploy %s\n",
+			hosts, filepath.Join(plan.Dir, setup.SpecFile), escape.Shell(plan.Dir)+allow)
 		_, err := io.WriteString(w, b.String())
 		return err
 	}
-	fmt.Fprintf(&b, "\nNext, name the redfleet package in %s, and run: redfleet deploy %s\n", hosts, plan.Dir+allow)
+	fmt.Fprintf(&b, "\nNext, name the redfleet package in %s, and run: redfleet deploy %s\n", hosts,
+		escape.Shell(plan.Dir)+allow)
 	b.WriteString("\nTo join the nodes manually instead, copy the files to each node:\n\n")
 	for i, node := range plan.Nodes {
 		host := node.Address.String()
 		if node.Address.Is6() {
 			host = "[" + host + "]"
 		}
-		fmt.Fprintf(&b, "  scp %s root@%s:\n", strings.Join(n.files(i), " "), host)
+		fmt.Fprintf(&b, "  scp %s\n", escape.Shell(append(n.files(i), "root@"+host+":")...))
 	}
 	b.WriteString("\nThen run as root on each node, in the directory that contains the files:\n\n")
 	b.WriteString(n.variables())
@@ -119,13 +123,13 @@ func AfterInit(w io.Writer, n Next) error {
 	}
 	access := ""
 	if n.Consul != "" {
-		access = " --consul " + n.Consul
+		access = " --consul " + escape.Shell(n.Consul)
 	}
 	if n.Tokens {
-		access += " --token-file " + plan.TokenFile(policy.RoleOperator)
+		access += " --token-file " + escape.Shell(plan.TokenFile(policy.RoleOperator))
 	}
 	fmt.Fprintf(&b, "\nFinally, run on this host:\n\n  redfleet apply %s --key %s%s --wait\n  redfleet status --fleet %s%s\n",
-		filepath.Join(plan.Dir, "fleet.toml"), plan.KeyFile(), access+allow, plan.Fleet, access)
+		escape.Shell(filepath.Join(plan.Dir, "fleet.toml")), escape.Shell(plan.KeyFile()), access+allow, plan.Fleet, access)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -149,7 +153,8 @@ func (n Next) files(i int) []string {
 
 // join returns the join command for a node, assuming that only redfleet is installed.
 func (n Next) join(i int, node setup.Node) string {
-	line := fmt.Sprintf("redfleet join --key fleet.key --consul %s --node %s --address %s --install-engine", n.MachinesConsul(), node.Name, node.Address)
+	line := fmt.Sprintf("redfleet join --key fleet.key --consul %s --node %s --address %s --install-engine",
+		escape.Shell(n.MachinesConsul()), node.Name, node.Address)
 	if n.Plan.Engine != fleet.EngineRedis { // Redis is the default
 		line += " --engine " + n.Plan.Engine
 	}
@@ -177,7 +182,7 @@ func (n Next) variables() string {
 		{"CONSUL_CLIENT_KEY", n.Environment.KeyFile}, {"CONSUL_TLS_SERVER_NAME", n.Environment.ServerName},
 	} {
 		if v.value != "" {
-			fmt.Fprintf(&b, "  export %s=%s\n", v.name, filepath.Base(v.value))
+			fmt.Fprintf(&b, "  export %s=%s\n", v.name, escape.Shell(filepath.Base(v.value)))
 		}
 	}
 	if n.Environment.Auth != "" {

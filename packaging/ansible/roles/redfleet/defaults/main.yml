@@ -4,6 +4,8 @@ redfleet_nodes: "{{ groups['redfleet'] | default([]) }}"
 redfleet_coordinators: "{{ redfleet_nodes[:3] }}"
 redfleet_proxies: []
 redfleet_zone: ""
+redfleet_tls: true
+redfleet_allow_open_consul: false
 
 redfleet_package: redfleet
 redfleet_package_file: ""

@@ -58,6 +58,15 @@ argument_specs:
         type: str
         choices: [redis, valkey]
         default: redis
+      redfleet_tls:
+        description: Make a new fleet require TLS for its first group, its proxies and its web UI. It has no effect once
+          redfleet_dir has a hosts.toml, whose keys secure and optional_client_certs then decide.
+        type: bool
+        default: true
+      redfleet_allow_open_consul:
+        description: Create a new fleet even if Consul lets anyone change it without a token. An existing fleet does not need it.
+        type: bool
+        default: false
       redfleet_install_engine:
         description: Install the engine if it is missing.
         type: bool

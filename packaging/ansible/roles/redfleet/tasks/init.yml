@@ -9,12 +9,13 @@
   block:
     - name: Run redfleet init
       ansible.builtin.command:
-        argv: "{{ ['redfleet', 'init'] + redfleet_init_flags + redfleet_as_manager }}"
+        argv: "{{ ['redfleet', 'init'] + redfleet_init_flags + redfleet_tls_flags + redfleet_creation_flags + redfleet_as_manager }}"
       vars:
         redfleet_init_flags:
           - --dir={{ redfleet_path }}
           - --engine={{ redfleet_engine }}
           - --nodes={{ redfleet_addresses.items() | map('join', '=') | join(',') }}
+        redfleet_tls_flags: "{{ [] if redfleet_tls | bool else ['--tls=false'] }}"
         # init creates the recovery policy last, so an interrupted run is repeated.
         redfleet_policies: "{{ redfleet_addresses | map('regex_replace', '^', 'agent-') | list + ['recovery'] }}"
         redfleet_prefix: "{{ redfleet_path }}/{{ 'tokens' if redfleet_has_acls else 'policies' }}/"

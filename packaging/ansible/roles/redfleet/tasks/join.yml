@@ -28,6 +28,8 @@
           + (['--zone', redfleet_zone | string] if redfleet_zone else [])
           + (['--coordinator'] if redfleet_is_coordinator else [])
           + (['--proxy'] if redfleet_is_proxy else [])
+          + (['--require-tls'] if redfleet_secure and (redfleet_is_coordinator or redfleet_is_proxy) else [])
+          + (['--optional-client-certs'] if redfleet_optional_certs and redfleet_is_proxy else [])
           + redfleet_flags | map('regex_replace', '^', '--') | zip(redfleet_flags) | flatten
           + redfleet_join_args }}
         chdir: "{{ redfleet_staging }}"

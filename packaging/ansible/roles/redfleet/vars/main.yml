@@ -19,7 +19,13 @@ redfleet_addresses: >-
 redfleet_path: "{{ [playbook_dir, redfleet_dir | expanduser] | path_join }}"
 redfleet_staging: /run/redfleet-ansible
 
+# init records in hosts.toml whether a fleet requires TLS, so that a later version of the role does not change that.
+redfleet_hosts_file: "{{ lookup('file', redfleet_path ~ '/hosts.toml', errors='ignore') | default('', true) }}"
+redfleet_secure: "{{ redfleet_hosts_file is search('(?m)^secure *= *true') }}"
+redfleet_optional_certs: "{{ redfleet_hosts_file is search('(?m)^optional_client_certs *= *true') }}"
+
 # Arguments of the commands on the control host.
+redfleet_creation_flags: "{{ ['--allow-open-consul'] if redfleet_allow_open_consul | bool else [] }}"
 redfleet_as_manager:
   - --fleet={{ redfleet_fleet }}
   - --consul={{ redfleet_control_consul }}
