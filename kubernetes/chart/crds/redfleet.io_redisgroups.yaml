@@ -173,9 +173,14 @@ spec:
                 - valkey
                 type: string
               external:
-                description: Service NAME-external, for clients outside the cluster.
-                  A new address replaces the proxies.
+                description: |-
+                  Service NAME-external, for clients outside the cluster. It needs tls on, sourceRanges or allowPlaintext. A new
+                  address replaces the proxies.
                 properties:
+                  allowPlaintext:
+                    description: Allows the Service although tls is not on and no
+                      sourceRanges restrict it.
+                    type: boolean
                   annotations:
                     additionalProperties:
                       type: string
@@ -1002,6 +1007,25 @@ spec:
             - message: preferredMaster is not allowed in a cluster, whose masters
                 are spread
               rule: self.topology != 'cluster' || !has(self.preferredMaster)
+            - message: external would accept passwords and data in plaintext from
+                anywhere; set tls to 'on', restrict external.sourceRanges, or set
+                external.allowPlaintext to true
+              optionalOldSelf: true
+              rule: oldSelf.hasValue() || !has(self.external) || self.?tls.orValue('off')
+                == 'on' || self.external.?allowPlaintext.orValue(false) || has(self.external.sourceRanges)
+                && size(self.external.sourceRanges) > 0 && !('0.0.0.0/0' in self.external.sourceRanges)
+                && !('::/0' in self.external.sourceRanges)
+            - message: external would accept passwords and data in plaintext from
+                anywhere; set tls to 'on', restrict external.sourceRanges, or set
+                external.allowPlaintext to true
+              rule: '!has(self.external) || self.?tls.orValue(''off'') == ''on'' ||
+                self.external.?allowPlaintext.orValue(false) || has(self.external.sourceRanges)
+                && size(self.external.sourceRanges) > 0 && !(''0.0.0.0/0'' in self.external.sourceRanges)
+                && !(''::/0'' in self.external.sourceRanges) || !(!has(oldSelf.external)
+                || oldSelf.?tls.orValue(''off'') == ''on'' || oldSelf.external.?allowPlaintext.orValue(false)
+                || has(oldSelf.external.sourceRanges) && size(oldSelf.external.sourceRanges)
+                > 0 && !(''0.0.0.0/0'' in oldSelf.external.sourceRanges) && !(''::/0''
+                in oldSelf.external.sourceRanges))'
           status:
             default:
               observedGeneration: -1
