@@ -106,8 +106,8 @@ func (d *deployment) newCommand(ctx context.Context, role string, log *os.File) 
 	cmd := exec.CommandContext(ctx, d.command[0], args...)
 	at := d.endpoint.Load()
 	queue := d.name
-	if at.user == "" {
-		queue = "default-" + d.name // the named user's deployment may share the server
+	if at.user == defaultUser || at.user == initUser {
+		queue = d.user() + "-" + d.name // the named user's deployment may share the server
 	}
 	cmd.Dir, cmd.Stderr = d.dir, log
 	cmd.Env = append(os.Environ(), "REDIS_HOST="+at.host, "REDIS_PORT="+at.port, "REDIS_USER="+at.user,
