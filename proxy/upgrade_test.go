@@ -47,7 +47,7 @@ func TestPlaintextAfterUpgrade(t *testing.T) {
 				t.Helper()
 				c, _, err := specfile.ProxySettings(path)
 				errtest.Must(t, err)
-				p := &proxy{Options: Options{Config: c, Log: logrus.New()}}
+				p := &proxy{Options: Options{Config: c, Log: logrus.New()}, inherited: &handover{}}
 				p.routes = p.readRoutes()
 				p.saveRoutes()
 				g := &group{p: p, frontend: frontend{name: "main"}}

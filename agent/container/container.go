@@ -22,7 +22,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
@@ -76,7 +76,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer stdin.Close()
 	agent := &agentProcess{Options: o, stdin: stdin}
-	logs := newLogCopier(state.LogDir(o.Config.StateDir), escape.NewWriter(os.Stdout))
+	logs := newLogCopier(state.LogDir(o.Config.StateDir), terminal.NewWriter(os.Stdout))
 	agentCtx, stopAgent := context.WithCancel(context.WithoutCancel(ctx))
 	var work sync.WaitGroup
 	work.Go(func() { agent.supervise(agentCtx, ctx.Done()) })

@@ -1,3 +1,5 @@
+// Package escape keeps text that users and their applications chose from being interpreted or altered by a terminal, a
+// shell or a JSON encoder.
 package escape
 
 import (
@@ -5,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -19,7 +22,7 @@ func Shell(words ...string) string {
 		switch {
 		case plainWord.MatchString(word):
 			quoted[i] = word
-		case utf8.ValidString(word) && !strings.ContainsFunc(word, isControl):
+		case utf8.ValidString(word) && !strings.ContainsFunc(word, IsControl):
 			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		default:
 			quoted[i] = "$'" + octal(word) + "'"
@@ -49,4 +52,9 @@ func KeyName(name string) string {
 		return strconv.Quote(name)
 	}
 	return name
+}
+
+// IsControl reports whether r is a control character, including those that reorder text or separate lines.
+func IsControl(r rune) bool {
+	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }

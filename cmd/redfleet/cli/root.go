@@ -28,7 +28,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/setup"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/spec"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -37,7 +37,7 @@ import (
 func Run(ctx context.Context, release string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stdout, stderr = escape.NewWriter(stdout), escape.NewWriter(stderr)
+	stdout, stderr = terminal.NewWriter(stdout), terminal.NewWriter(stderr)
 	root := treeFor(args, release, stdout, stderr)
 	root.SetIn(stdin)
 	root.SetArgs(args)

@@ -21,7 +21,7 @@ func rules() []rule {
 		{"a library has its own package", librariesHaveOwners},
 		{"the kubectl plugin rests on the standard library alone",
 			standardOnly("kubernetes/cmd/kubectl-redfleet", "internal/security/redact", "internal/fleet",
-				"internal/escape")},
+				"internal/escape", "internal/escape/terminal")},
 		{"internal/fleet rests on the standard library alone", standardOnly("internal/fleet")},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},

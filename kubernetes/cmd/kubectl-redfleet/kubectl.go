@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 )
 
 func (i invocation) kubectl(ctx context.Context, s streams, args ...string) error {
 	cmd := exec.CommandContext(ctx, "kubectl", slices.Concat(i.global, args)...)
 	// kubectl needs the terminal itself, and redfleet in the pod escapes its own output.
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, escape.Raw(s.out), escape.Raw(s.errOut)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, terminal.Raw(s.out), terminal.Raw(s.errOut)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets kubectl restore the terminal
 	cmd.WaitDelay = 5 * time.Second
 	err := cmd.Run()

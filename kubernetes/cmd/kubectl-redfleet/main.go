@@ -16,7 +16,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 )
 
 const usage = `Run a redfleet command for a RedisGroup. You can omit the command's GROUP argument.
@@ -96,7 +96,7 @@ func isTerminal(f *os.File) bool {
 
 // run returns the exit code.
 func run(ctx context.Context, args []string, s streams) int {
-	s.out, s.errOut = escape.NewWriter(s.out), escape.NewWriter(s.errOut)
+	s.out, s.errOut = terminal.NewWriter(s.out), terminal.NewWriter(s.errOut)
 	i, err := parse(args)
 	if errors.Is(err, flag.ErrHelp) {
 		fmt.Fprint(s.out, usage)

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/security/redact"
 )
 
@@ -46,7 +46,7 @@ func (i invocation) report(ctx context.Context, s streams, c commandLine) error 
 	}
 	name := c.words[c.arguments[0]]
 	c.words[c.arguments[0]] = "-"
-	if out, ok := escape.Raw(s.out).(*os.File); name == "-" && ok && isTerminal(out) {
+	if out, ok := terminal.Raw(s.out).(*os.File); name == "-" && ok && isTerminal(out) {
 		return usageError("cannot write the archive to a terminal; redirect it, or specify a file")
 	}
 	r, err := i.collectReport(ctx, s, c)
@@ -58,7 +58,7 @@ func (i invocation) report(ctx context.Context, s streams, c commandLine) error 
 		return err
 	}
 	if r.Archive = name; name == "-" {
-		_, err = escape.Raw(s.out).Write(archive)
+		_, err = terminal.Raw(s.out).Write(archive)
 		name, s.out = "the archive to stdout", s.errOut
 	} else {
 		err = createFile(name, archive)

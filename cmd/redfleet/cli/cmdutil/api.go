@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
@@ -87,7 +87,7 @@ func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) er
 			Remote: &admin.Remote{Holder: from.Holder, Coordinator: host.Name, Consul: host.Consul, Snapshot: from.Snapshot}},
 		EnginePaths: EnginePaths(),
 	}
-	from.Out, from.Err = escape.NewWriter(from.Out), escape.NewWriter(from.Err)
+	from.Out, from.Err = terminal.NewWriter(from.Out), terminal.NewWriter(from.Err)
 	t := &Terminal{In: from.In, Out: from.Out, Err: from.Err, Format: call.format, render: call.render}
 	if from.Streamed || !call.format.JSON() || !call.prompts() && !c.TextInAPI {
 		if err := c.checkFormat(call); err != nil {

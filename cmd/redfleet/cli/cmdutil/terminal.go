@@ -16,7 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
@@ -104,7 +104,7 @@ func (t *Terminal) Show(preview admin.Preview) error {
 		}
 		t.Watching = true
 		if IsTerminal(t.Out) {
-			fmt.Fprint(escape.Raw(t.Out), "\x1b[H\x1b[2J") // clear the screen
+			fmt.Fprint(terminal.Raw(t.Out), "\x1b[H\x1b[2J") // clear the screen
 		}
 		return t.render(t, p.Result)
 	case admin.AdoptResult:
@@ -176,7 +176,7 @@ func readLine(in io.Reader) (string, error) {
 // Style returns the table style for w: colored on a terminal unless NO_COLOR is set
 // (https://no-color.org).
 func Style(w io.Writer) view.Style {
-	f, ok := escape.Raw(w).(*os.File)
+	f, ok := terminal.Raw(w).(*os.File)
 	if !ok || !isatty.IsTerminal(f.Fd()) {
 		return view.Style{}
 	}
@@ -190,7 +190,7 @@ func Style(w io.Writer) view.Style {
 // IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(w any) bool {
 	if out, ok := w.(io.Writer); ok {
-		w = escape.Raw(out)
+		w = terminal.Raw(out)
 	}
 	f, ok := w.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/coordinator/page"
 	"github.com/redfleet/redfleet/coordinator/picture"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 )
 
 func newServeUI(app *cmdutil.App) *cobra.Command {
@@ -45,7 +45,7 @@ caller can reach it. Every request uses the token in $CONSUL_HTTP_TOKEN_FILE.`,
 			server := api.New(api.Options{Fleet: name, Coordinator: host, Version: app.Version, Client: client, Pictures: snapshots,
 				Page: page.Handler(), Log: log,
 				Verbs: app.Verbs(cmdutil.Coordinator{Name: host, KeyFile: os.Getenv("REDFLEET_KEY_FILE"), Consul: client})})
-			out := escape.Raw(cmd.OutOrStdout())
+			out := terminal.Raw(cmd.OutOrStdout())
 			servePipes(ctx, cmd.InOrStdin(), out, asLocalCaller(server.Handler(), os.Getenv("CONSUL_HTTP_TOKEN_FILE")))
 			return nil
 		},

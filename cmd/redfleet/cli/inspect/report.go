@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/agent/container"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
@@ -39,7 +39,7 @@ Addresses, paths and the names of nodes, groups, users and operators remain.`,
 		Args: cmdutil.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := admin.ReportRequest{File: textfile.Path(strings.Join(args, "")), Logs: logs,
-				Stdin: cmd.InOrStdin(), Stdout: escape.Raw(cmd.OutOrStdout()),
+				Stdin: cmd.InOrStdin(), Stdout: terminal.Raw(cmd.OutOrStdout()),
 				Version: cmd.Root().Version, AgentFile: cmp.Or(os.Getenv("REDFLEET_AGENT_CONFIG"), "/etc/redfleet/agent.toml")}
 			if name, _ := conn.FleetName(); name == lab.Fleet {
 				r.LabDir = os.Getenv("REDFLEET_LAB_DIR")

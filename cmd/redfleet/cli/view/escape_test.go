@@ -8,7 +8,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -20,7 +20,7 @@ func TestControlCharactersAreShownAsText(t *testing.T) {
 	text.EnableColors() // regardless of NO_COLOR and TERM
 	show := func(value string, s Style) string {
 		var b strings.Builder
-		w, st, long := escape.NewWriter(&b), degraded(), strings.Repeat("in zone "+value+" ", 9)
+		w, st, long := terminal.NewWriter(&b), degraded(), strings.Repeat("in zone "+value+" ", 9)
 		st.Groups[0].Zones, st.Groups[0].Reason = map[string]string{"n2": value}, long
 		st.Groups[0].Warnings = []string{long}
 		errtest.Must(t, Status(w, st, s))

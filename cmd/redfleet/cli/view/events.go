@@ -10,7 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/replay"
 )
@@ -47,7 +47,7 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 // wrapNextTo wraps summary next to head, or below it if space is short. Piped output is not wrapped.
 func wrapNextTo(head, summary string, s Style) string {
 	const least, below = 40, 4
-	head, summary = escape.Line(head), escape.Line(summary)
+	head, summary = terminal.Line(head), terminal.Line(summary)
 	if s.Width <= 0 {
 		return head + summary
 	}

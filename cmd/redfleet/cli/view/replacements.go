@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
@@ -24,14 +24,14 @@ func replacements(w io.Writer, list []fleetstatus.Replacement, s Style) error {
 		}
 		switch {
 		case r.Blocked != "":
-			text = "automatic replacement is " + s.warn("blocked") + ": " + escape.Line(r.Blocked)
+			text = "automatic replacement is " + s.warn("blocked") + ": " + terminal.Line(r.Blocked)
 		case r.Due.IsZero():
 			text += " once replace_after has elapsed"
 		default:
 			text += " at " + r.Due.UTC().Format(time.DateTime+" MST")
 		}
 		for _, why := range r.Skipped {
-			text += "\n  " + escape.Line(why)
+			text += "\n  " + terminal.Line(why)
 		}
 		if _, err := fmt.Fprintf(w, "\nnode %s is offline; %s\n", r.Node, text); err != nil {
 			return err

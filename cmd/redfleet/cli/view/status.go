@@ -11,7 +11,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
@@ -61,7 +61,7 @@ func pending(w io.Writer, st fleetstatus.Status, s Style) error {
 		return err
 	}
 	for _, a := range st.Advice {
-		if _, err := fmt.Fprintf(w, "\n%s\n", escape.Line(a.Text)); err != nil {
+		if _, err := fmt.Fprintf(w, "\n%s\n", terminal.Line(a.Text)); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 		}
 		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, what, s.warn(r.Phase.DisplayName()))
 		if r.Waits != "" {
-			line += "; " + escape.Line(r.Waits)
+			line += "; " + terminal.Line(r.Waits)
 		}
 		if _, err := fmt.Fprintln(w, line); err != nil {
 			return err
@@ -90,7 +90,7 @@ func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
 func headline(w io.Writer, fleetName string, a fleet.Assessment, s Style) error {
 	head := fmt.Sprintf("%s/%s  %s", fleetName, s.bold(a.Name), state(a.State, s))
 	if used := len(fleetName) + len(a.Name) + len(a.State) + 5; used+len(a.Reason) <= s.remainingWidth(0) {
-		head += "  " + escape.Line(a.Reason)
+		head += "  " + terminal.Line(a.Reason)
 	} else {
 		head += "\n  " + strings.ReplaceAll(paragraph(a.Reason, s.remainingWidth(2)), "\n", "\n  ")
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/ha/health"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -36,11 +36,11 @@ func (s Style) remainingWidth(used int) int {
 
 // paint colors t, which it keeps on one line.
 func (s Style) paint(t string, c ...text.Color) string {
-	t = escape.Line(t)
+	t = terminal.Line(t)
 	if !s.Color || t == "" {
 		return t
 	}
-	return append(text.Colors(c), text.Color(escape.ColorMark())).Sprint(t)
+	return append(text.Colors(c), text.Color(terminal.ColorMark())).Sprint(t)
 }
 
 func (s Style) good(t string) string { return s.paint(t, text.FgGreen) }
@@ -79,14 +79,14 @@ type escapingTable struct{ table.Writer }
 func (t escapingTable) AppendRow(row table.Row, configs ...table.RowConfig) {
 	for i, cell := range row {
 		if value, ok := cell.(string); ok {
-			row[i] = escape.Line(value)
+			row[i] = terminal.Line(value)
 		}
 	}
 	t.Writer.AppendRow(row, configs...)
 }
 
 // paragraph word-wraps t at width. A line break in t is escaped.
-func paragraph(t string, width int) string { return text.WrapSoft(escape.Line(t), width) }
+func paragraph(t string, width int) string { return text.WrapSoft(terminal.Line(t), width) }
 
 // wrap word-wraps the given columns at width.
 func wrap(t table.Writer, width int, columns ...int) {

@@ -1,6 +1,5 @@
-// Package escape keeps text that users and their applications chose from being interpreted or altered by a terminal, a
-// shell or a JSON encoder.
-package escape
+// Package terminal escapes the control characters in what a command prints.
+package terminal
 
 import (
 	"io"
@@ -9,8 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/redfleet/redfleet/internal/escape"
 )
 
 // ColorMark is a random last parameter that identifies this process's own colors, so that no other text can imitate
@@ -75,7 +75,7 @@ func controls(text string, keepBreaks bool, colored *atomic.Bool) string {
 			b.WriteRune(r)
 		case r == '\x7f': // JSON has no \x7f
 			b.WriteString(`\u007f`)
-		case isControl(r), r == utf8.RuneError && size == 1:
+		case escape.IsControl(r), r == utf8.RuneError && size == 1:
 			b.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))
 		default:
 			b.WriteString(text[:size])
@@ -83,9 +83,4 @@ func controls(text string, keepBreaks bool, colored *atomic.Bool) string {
 		text = text[size:]
 	}
 	return b.String()
-}
-
-// isControl includes the characters that reorder text or separate lines.
-func isControl(r rune) bool {
-	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
