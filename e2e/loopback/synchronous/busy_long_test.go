@@ -5,8 +5,10 @@ package synchronous
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -17,9 +19,12 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// newDefaultRig creates the group with the default lost_after.
-func newDefaultRig(t *testing.T) *rig {
-	r := newRig(t, 3)
+// newDefaultRig creates the group with the default lost_after, and an engine of .ci/engines if one is named.
+func newDefaultRig(t *testing.T, engine ...string) *rig {
+	r := newRig(t, 3, engine...)
+	if name, version, named := strings.Cut(strings.Join(engine, ""), "-"); named {
+		r.spec["engine"] = fmt.Sprintf("{ name = %q, version = %q }", name, version)
+	}
 	r.spec["sentinel"] = `{ failover_timeout = "1h" }` // a passive sentinel's attempt must block nothing
 	r.spec["config"] = `{ enable-debug-command = "yes", tcp-backlog = 16 }`
 	r.create()

@@ -96,7 +96,15 @@ func TestSleepingMasterIsReplacedLong(t *testing.T) {
 // TestWorkingMasterIsNotHungLong shows that the detection of hangs costs nothing in the events that resemble one.
 func TestWorkingMasterIsNotHungLong(t *testing.T) {
 	t.Parallel()
-	r := newDefaultRig(t)
+	for _, engine := range []string{"redis-7.2.11", "redis-8.8.0", "valkey-9.1.0"} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			sparesWorkingMaster(t, newDefaultRig(t, engine))
+		})
+	}
+}
+
+func sparesWorkingMaster(t *testing.T, r *rig) {
 	ctx := t.Context()
 	run := func(command ...string) { errtest.Must(t, exec.Command(command[0], command[1:]...).Run()) }
 	r.planned("switchover", r.switchover)
