@@ -117,7 +117,7 @@ func (a *application) exposedSecrets(deployed deploy.Result) (exposed []string) 
 	write()
 	a.must(". shop/env; redfleet failover " + a.group + " --yes")
 	write()
-	a.must(fmt.Sprintf(`. shop/env; redfleet tls ca >ca.pem
+	a.must(fmt.Sprintf(`. shop/env; redfleet tls ca >ca.pem || true # without TLS, there is none
 curl -fsS --cacert ca.pem -H "X-Consul-Token: $(cat %s)" %s{,v1/status}`, deployed.TokenFile, deployed.WebUI[0]))
 	packets := stop()
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
