@@ -63,7 +63,7 @@ func (s *site) daemons(ctx context.Context, t *testing.T) map[string]machinetest
 func (s *site) writeThroughProxy(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	password := machinetest.Shell(ctx, t, s.control, "redfleet credentials show main --key "+workDir+"shop/fleet.key"+asOperator)
-	ca := machinetest.Shell(ctx, t, s.control, "redfleet tls ca --key "+workDir+"shop/fleet.key"+asOperator)
+	ca := machinetest.Shell(ctx, t, s.control, "redfleet tls ca"+asOperator)
 	if err := s.ConnectTLS(t, n, 7379, password, ca).Set(ctx, "key", n.Name, 0).Err(); err != nil {
 		t.Errorf("writing through the proxy on %s: %v", n.Name, err)
 	}
