@@ -108,8 +108,9 @@ func (a *application) exposedSecrets(deployed deploy.Result) (exposed []string) 
 	secrets["the group's password"], secrets["the application's password"] = a.password(), a.userPassword(a.group, "app")
 	secrets["the operator's token"] = strings.TrimSpace(a.must("cat " + deployed.TokenFile))
 	write := func() {
-		for _, proxy := range a.proxies {
+		for n, proxy := range a.proxies {
 			errtest.Must(a.t, proxy.Set(a.ctx, key, value, 0).Err())
+			errtest.Must(a.t, a.servers[n].Ping(a.ctx).Err()) // logs in with the group's password
 		}
 	}
 
