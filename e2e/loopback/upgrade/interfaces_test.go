@@ -114,7 +114,7 @@ func (api openAPI) contract() (out []string) {
 
 // sameResults compares the exit codes and JSON fields of both versions, for each read-only command
 // of the API and for other invocations that change nothing.
-func (f *releasedFleet) sameResults(api openAPI) {
+func (f *releasedFleet) sameResults(api openAPI, backups map[string]string) {
 	f.t.Helper()
 	for _, unconfirmed := range []string{"restart sessions", "failover carts --all", "group remove carts"} {
 		if change := f.differs(strings.Fields(unconfirmed)...); change != "" {
@@ -122,8 +122,8 @@ func (f *releasedFleet) sameResults(api openAPI) {
 		}
 	}
 	commands := []string{
-		"version", "role show", "tls list sessions", "backup list carts", "backup verify sessions", "restore carts --dry-run",
-		"plan next.toml --detailed-exitcode", "operations --all",
+		"version", "role show", "tls list sessions", "backup list carts", "backup verify sessions",
+		"restore carts --dry-run --backup " + backups["carts"], "plan next.toml --detailed-exitcode", "operations --all",
 		"fleet migrate shop --back", // not confirmed
 	}
 	for route, methods := range api.Paths {

@@ -95,7 +95,7 @@ func TestUpgradeFrom020Long(t *testing.T) {
 	if lost := removed(api.contract(), f.openAPI().contract()); lost != "" {
 		t.Errorf("missing from the OpenAPI document:\n%s", lost)
 	}
-	f.sameResults(api)
+	f.sameResults(api, backups)
 	eventually(t, waitLimit, "all metrics of 0.2.0 are exported", func() string { return removed(metrics, f.metricNames()) })
 
 	f.run(present, "plan", "fleet.toml", "--detailed-exitcode").Must(t)
