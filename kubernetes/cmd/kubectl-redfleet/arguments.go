@@ -21,9 +21,9 @@ func groupCommands() map[string]int {
 
 // isSwitch reports whether a flag of report or of groupCommands takes no value.
 func isSwitch(flag string) bool {
-	return slices.Contains(strings.Fields(`-h --help --accept-loss --all --allow-eviction --allow-no-password --by-keys --cut-over
-		--dry-run --ignore-clients --leave-shared --list --move-proxies --operator --release --repair --replace --wait
-		--writers-stopped --yes`), flag)
+	return slices.Contains(strings.Fields(`-h --help --accept-loss --all --allow-eviction --allow-no-password --allow-open-consul
+		--by-keys --cut-over --dry-run --ignore-clients --leave-shared --list --move-proxies --operator --release --repair
+		--replace --wait --writers-stopped --yes`), flag)
 }
 
 // commandLine is what follows "redfleet". The plugin passes on all flags, including those that it does not know.
