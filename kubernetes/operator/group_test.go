@@ -44,8 +44,9 @@ func TestValidateNamesTheField(t *testing.T) {
 		"preferredMaster: {members: [shop-2]}":                 "",
 		"preferredMaster: {members: [shop-2-0]}":               `spec.preferredMaster.members: "shop-2-0" is not a member`,
 		"preferredMaster: {zone: a, returnAfter: 1s}":          "spec.preferredMaster.returnAfter: ",
-		"onReplicaError: resync":                               "spec.onReplicaError: onReplicaError only applies",
-		"onSlowDisk: stay":                                     "spec.onSlowDisk: onSlowDisk only applies",
+		"durability: fast, onReplicaError: resync":             "spec.onReplicaError: onReplicaError only applies",
+		"onSlowDisk: stay":                                     "", // the default level is synchronous
+		"durability: fast, onSlowDisk: stay":                   "spec.onSlowDisk: onSlowDisk only applies",
 		"config: {port: 1}":                                    "spec.config.port: ",
 		"downAfter: 1ms":                                       "spec.downAfter: ",
 		"topology: cluster, downAfter: 1ms":                    "spec.downAfter: ",
