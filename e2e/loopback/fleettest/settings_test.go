@@ -104,7 +104,8 @@ func TestChangeSettings(t *testing.T) {
 	waittest.For(t, servingTimeout, "it runs again with what was written down alone", func() bool {
 		maxmemory, _ := setting(t, f, replica, "maxmemory")
 		hz, _ := setting(t, f, replica, "hz")
-		return maxmemory == fmt.Sprint(96<<20) && hz == "10"
+		servesStale, _ := setting(t, f, replica, "replica-serve-stale-data") // the agent's "no" lasts until it has synced
+		return maxmemory == fmt.Sprint(96<<20) && hz == "10" && servesStale == "yes"
 	})
 	cli(t, f, replica, redisPort, "CONFIG SET hz 33", "CONFIG REWRITE", "CONFIG SET replica-serve-stale-data no")
 	id = changeSettings(t, f, spec("48mb"))
