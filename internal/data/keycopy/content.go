@@ -162,7 +162,7 @@ func (sh *shard) parts(ctx context.Context, db int, name, kind string, reply any
 
 func (sh *shard) hashParts(ctx context.Context, db int, name string, pairs []any) (map[string]part, error) {
 	var expiries []any
-	if len(pairs) > 0 {
+	if len(pairs) > 0 && !sh.lacksFieldExpiry.Load() {
 		query := command{"HPEXPIRETIME", name, "FIELDS", len(pairs) / 2}
 		for pair := range slices.Chunk(pairs, 2) {
 			query = append(query, pair[0])
@@ -174,6 +174,7 @@ func (sh *shard) hashParts(ctx context.Context, db int, name string, pairs []any
 		if err := replies[0].Err(); err != nil && !isUnknownCommand(err) && !goredis.HasErrorPrefix(err, "WRONGTYPE") {
 			return nil, sh.wrapError(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, name}), err)
 		}
+		sh.lacksFieldExpiry.Store(isUnknownCommand(replies[0].Err()))
 		expiries = list(replies[0].Val())
 	}
 	parts := make(map[string]part, len(pairs)/2)

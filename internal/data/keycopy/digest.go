@@ -70,10 +70,7 @@ func (c *bulkConn) readDigest(kind string, r *reply) error {
 		var err error
 		if kind == "zset" && i%2 == 1 {
 			err = c.read(&item)
-			score, _ := strconv.ParseFloat(item.text, 64) // 0.1 is 0.10000000000000001 before Redis 7.2
-			if score != 0 {                               // not every encoding keeps the sign of zero
-				h.Write(binary.LittleEndian.AppendUint64(sum, math.Float64bits(score)))
-			}
+			h.Write(binary.LittleEndian.AppendUint64(sum, scoreBits(item.text)))
 		} else if err = c.readHead(&item); err == nil {
 			err = c.hashString(h, item)
 		}
@@ -87,6 +84,15 @@ func (c *bulkConn) readDigest(kind string, r *reply) error {
 	}
 	r.text = string(digest)
 	return nil
+}
+
+// scoreBits returns a score in a form that all engines and encodings share.
+func scoreBits(text string) uint64 {
+	score, _ := strconv.ParseFloat(text, 64) // 0.1 is 0.10000000000000001 before Redis 7.2
+	if score == 0 {                          // not every encoding keeps the sign of zero
+		return 0
+	}
+	return math.Float64bits(score)
 }
 
 // hashString adds the length and the bytes of the string that follows head to h.

@@ -27,7 +27,8 @@ type ReplicaOptions struct {
 	Types []string
 	// Rate limits the keys per second, unless it is 0. A large key counts once for each KiB.
 	Rate int
-	// MaxBytes is the size in memory above which a key is oversized. If it is 0, DefaultMaxBytes applies.
+	// MaxBytes is the size in memory above which a key is read in pieces, or is oversized if its type has no commands
+	// for that. If it is 0, DefaultMaxBytes applies.
 	MaxBytes int64
 	// Settle, if set, is called once after the scan if keys are hot. Up to 1,000 of them then get further attempts
 	// without a rate limit, for which Settle can pause writes.
@@ -104,6 +105,8 @@ type comparison struct {
 	confirming sync.Mutex
 	// deferred, under confirming, holds the hot keys that wait for Settle.
 	deferred []deferredKey
+	// streamWrites, under confirming, caches the master's commands that write to streams.
+	streamWrites []string
 
 	// mu guards keys and the results of the replicas.
 	mu   sync.Mutex
@@ -198,7 +201,7 @@ type walker struct {
 	// due is when the rate allows the next read.
 	due time.Time
 	// pending, under confirming, collects keys for confirm, so that a lagging replica is not awaited for each batch.
-	pending []string
+	pending []*suspect
 }
 
 const (
@@ -293,29 +296,31 @@ func (w *walker) enqueue(ctx context.Context, db int, names []string, enough int
 	w.confirming.Lock()
 	defer w.confirming.Unlock()
 	for _, name := range names {
-		w.pending = append(w.pending, strings.Clone(name))
+		w.pending = append(w.pending, &suspect{name: strings.Clone(name)})
 	}
 	if len(w.pending) < enough {
 		return nil
 	}
-	names, w.pending = w.pending, nil
-	return w.confirmInParts(ctx, db, names)
+	keys := w.pending
+	w.pending = nil
+	return w.confirmInParts(ctx, db, keys)
 }
 
 // relativeExpiryDrift is the tolerance, in milliseconds, for an expiry that was replicated as a TTL. A replica counts
 // that from when it runs the command.
 const relativeExpiryDrift = 60_000
 
-// sameExpiry reports whether the master and r have the same expiry, as far as replication preserves it.
-func (c *comparison) sameExpiry(r *replica, ours, theirs int64) bool {
+// sameExpiry reports whether the master and a replica have the same expiry, as far as replication preserves it. The
+// drift from Redis 6.2 stays in the keys after an upgrade, so no version is held to the millisecond.
+func (c *comparison) sameExpiry(ours, theirs int64) bool {
 	if strings.HasPrefix(c.master.began["redis_version"], "6.") {
-		return nearExpiry(ours, theirs)
+		return nearExpiry(ours, theirs, relativeExpiryDrift)
 	}
-	return c.master.sameExpiry(r.shard, ours, theirs)
+	return nearExpiry(ours, theirs, expiryTolerance)
 }
 
-func nearExpiry(a, b int64) bool {
-	return a == b || min(a, b) > 0 && max(a-b, b-a) <= relativeExpiryDrift
+func nearExpiry(a, b, tolerance int64) bool {
+	return a == b || min(a, b) > 0 && max(a-b, b-a) <= tolerance
 }
 
 // whileBusy repeats read while a server refuses it because of a script, for at most a pipeline's timeout.

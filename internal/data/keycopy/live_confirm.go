@@ -22,17 +22,28 @@ type suspect struct {
 	attempts int
 	// fieldExpiry is set once a server has a field expiry in this hash. From then on, all read it field by field.
 	fieldExpiry bool
+	depth       depth
+	// recorded has the replicas whose result was found at a lesser depth.
+	recorded []*replica
+}
+
+func (sh *shard) batchOf(db int, keys []*suspect) batch {
+	b := batch{from: sh, db: db}
+	for _, k := range keys {
+		b.names = append(b.names, k.name)
+	}
+	return b
 }
 
 // confirmInParts confirms keys in parts that the servers can read without a long delay.
-func (w *walker) confirmInParts(ctx context.Context, db int, names []string) error {
-	sizes := make([]int64, len(names))
+func (w *walker) confirmInParts(ctx context.Context, db int, keys []*suspect) error {
+	sizes := make([]int64, len(keys))
 	servers := []*shard{w.master}
 	for _, r := range w.working() {
 		servers = append(servers, r.shard)
 	}
 	for _, server := range servers {
-		replies, _ := batch{server, db, names}.measure(ctx) // confirm finds the cause of an error
+		replies, _ := server.batchOf(db, keys).measure(ctx) // confirm finds the cause of an error
 		for i, r := range replies {
 			if size := sizeOf(r); size <= w.MaxBytes {
 				sizes[i] = max(sizes[i], size)
@@ -41,13 +52,13 @@ func (w *walker) confirmInParts(ctx context.Context, db int, names []string) err
 	}
 	limit := int64(batchBytes)
 	if w.Rate > 0 {
-		limit = int64(w.batchKeys()) * bytesPerKey
+		limit = max(int64(w.batchKeys())*bytesPerKey, pieceBytes)
 	}
 	var part []*suspect
 	var bytes int64
-	for i, name := range names {
-		part, bytes = append(part, &suspect{name: name}), bytes+sizes[i]
-		if i+1 < len(names) && bytes+sizes[i+1] <= limit {
+	for i, k := range keys {
+		part, bytes = append(part, k), bytes+sizes[i]
+		if i+1 < len(keys) && bytes+sizes[i+1] <= limit {
 			continue
 		}
 		if err := w.confirm(ctx, db, part, bytes); err != nil {
@@ -71,11 +82,14 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 	if err := whileBusy(ctx, func() (err error) { a, err = w.attempt(ctx, db, keys); return err }); err != nil {
 		return err
 	}
-	var changed, unsure []*suspect
+	var changed, unsure, large []*suspect
 	for i, k := range keys {
 		f := w.judge(a, i)
 		switch {
 		case !f.doubtful || f.steady && a.untouched:
+			if k.deepen(f) {
+				large = append(large, k)
+			}
 		case f.steady && len(keys) > 1: // the write that WATCH saw may have been to another key
 			unsure = append(unsure, k)
 			continue
@@ -83,7 +97,7 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 			k.attempts, changed = k.attempts+1, append(changed, k)
 			continue
 		case w.Settle != nil && len(w.deferred) < maxNamed:
-			w.deferred = append(w.deferred, deferredKey{w, Key{db, k.name}})
+			w.deferred = append(w.deferred, deferredKey{w, db, k})
 			continue
 		default:
 			f.markHot()
@@ -95,13 +109,29 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 			return err
 		}
 	}
+	for alone := range slices.Chunk(large, 1) { // a write to another key must not interrupt the pieces
+		if err := w.confirm(ctx, db, alone, 0); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// deepen reports whether the key must be read at the next depth. If so, it removes the replicas that need that from f.
+func (k *suspect) deepen(f finding) bool {
+	if k.depth == inPieces || !slices.Contains(slices.Collect(maps.Values(f.how)), Oversized) {
+		return false
+	}
+	maps.DeleteFunc(f.how, func(_ *replica, how string) bool { return how == Oversized })
+	k.depth, k.attempts, k.recorded = k.depth+1, 0, slices.AppendSeq(k.recorded, maps.Keys(f.how))
+	return true
 }
 
 // deferredKey is a hot key, with the walker that found it.
 type deferredKey struct {
 	walker *walker
-	Key
+	db     int
+	*suspect
 }
 
 // settle calls Settle and confirms the deferred keys, if there are any.
@@ -113,13 +143,14 @@ func (c *comparison) settle(ctx context.Context) error {
 		return err
 	}
 	c.Settle, c.Rate = nil, 0
-	batches := map[deferredKey][]string{}
+	batches := map[deferredKey][]*suspect{}
 	for _, k := range c.deferred {
-		at := deferredKey{k.walker, Key{DB: k.DB}}
-		batches[at] = append(batches[at], k.Name)
+		at := deferredKey{walker: k.walker, db: k.db}
+		k.attempts, k.depth = 0, atOnce // so that the smaller keys, and then the length, come first
+		batches[at] = append(batches[at], k.suspect)
 	}
-	for at, names := range batches {
-		if err := at.walker.confirmInParts(ctx, at.DB, names); err != nil {
+	for at, keys := range batches {
+		if err := at.walker.confirmInParts(ctx, at.db, keys); err != nil {
 			return err
 		}
 	}
@@ -129,6 +160,7 @@ func (c *comparison) settle(ctx context.Context) error {
 // attempt holds the reads of some keys: from the master, from the replicas once they had caught up, and, if any key
 // was not equal, from the master again.
 type attempt struct {
+	keys          []*suspect
 	before, after []state
 	replicas      []*replica
 	states        [][]state
@@ -136,13 +168,9 @@ type attempt struct {
 	now time.Time
 	// untouched is set if no client wrote to any of the keys meanwhile, not even to restore the same value.
 	untouched bool
-	// rewound is set if a client may have undone a change to a stream, which WATCH does not see.
-	rewound bool
+	// undoable has the parts of a stream that a client may have changed and changed back, which WATCH does not see.
+	undoable []string
 }
-
-// streamRewinds lists the commands that can return a stream to an earlier state without affecting WATCH. Redis 6.2 does
-// not count subcommands.
-const streamRewinds = "xgroup xgroup|destroy xgroup|setid xgroup|delconsumer xsetid"
 
 func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt, error) {
 	watch, err := w.master.watch(ctx, db, keys)
@@ -150,16 +178,22 @@ func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt
 		return nil, err
 	}
 	defer watch.abandon()
-	rewinds, err := w.master.calls(ctx, streamRewinds)
+	calls, err := w.master.commandStats(ctx)
 	if err != nil {
 		return nil, err
 	}
-	a := &attempt{}
-	if a.before, err = w.master.states(ctx, db, keys, w.MaxBytes); err != nil {
+	a, servers := &attempt{keys: keys}, int64(1+len(w.working()))
+	o := readOptions{maxBytes: w.MaxBytes, betweenPieces: func(ctx context.Context, bytes int64) error {
+		if watch.touched(ctx) {
+			return errTouched
+		}
+		return w.pace(ctx, bytes/bytesPerKey/servers) // the rate counts a key once for all servers
+	}}
+	if a.before, err = w.master.states(ctx, db, keys, o); err != nil {
 		return nil, err
 	}
 	err = w.readReplicas(ctx, &a.now, func(r *replica) error {
-		states, err := r.states(ctx, db, keys, w.MaxBytes)
+		states, err := r.states(ctx, db, keys, o)
 		if err == nil {
 			a.replicas, a.states = append(a.replicas, r), append(a.states, states)
 		}
@@ -173,18 +207,19 @@ func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt
 		if !w.judge(a, i).doubtful {
 			continue
 		}
-		if a.after, err = w.master.states(ctx, db, keys, w.MaxBytes); err != nil {
+		if a.after, err = w.master.states(ctx, db, keys, o); err != nil {
 			return nil, err
 		}
-		rewindsNow, err := w.master.calls(ctx, streamRewinds)
-		if err != nil {
-			return nil, err
+		if slices.ContainsFunc(a.before, func(s state) bool { return s.kind == "stream" }) {
+			if a.undoable, err = w.undoableSince(ctx, calls); err != nil {
+				return nil, err
+			}
 		}
 		now, err := w.master.checkUnchanged(ctx)
 		if err != nil {
 			return nil, err
 		}
-		a.rewound, a.now = rewindsNow != rewinds, later(a.now, now)
+		a.now = later(a.now, now)
 		break
 	}
 	a.untouched, err = watch.end(ctx)
@@ -229,19 +264,21 @@ func (w *walker) judge(a *attempt, i int) finding {
 	before, after := a.before[i], a.after[i]
 	f := finding{how: map[*replica]string{}, agreed: len(a.replicas) > 1}
 	again := before.differs(after, a.now, func(x, y int64) bool { return w.master.sameExpiry(w.master, x, y) })
-	f.steady = (again == "" || again == Oversized || again == absent) && (before.kind != "stream" || !a.rewound)
+	f.steady = again == "" || again == Oversized || again == absent
 	for n, r := range a.replicas {
-		same := func(x, y int64) bool { return w.sameExpiry(r, x, y) }
 		theirs := a.states[n][i]
 		if n > 0 {
-			among := a.states[0][i].differs(theirs, a.now, same)
-			f.agreed = f.agreed && (among == "" || among == absent)
+			among := a.states[0][i].differs(theirs, a.now, w.sameExpiry)
+			f.agreed = f.agreed && (among == "" || among == absent || among == Oversized && a.keys[i].depth == byLength)
 		}
 		// Each key counts in one walk only: the master's if the master has it, and otherwise the replica's.
 		ownWalk := w.extra == nil && before.kind != noKey || w.extra == r && before.kind == noKey
-		if how := before.differs(theirs, a.now, same); ownWalk && how != absent {
+		how := before.differs(theirs, a.now, w.sameExpiry)
+		if ownWalk && how != absent && !slices.Contains(a.keys[i].recorded, r) {
 			f.how[r] = how
 			f.doubtful = f.doubtful || how != "" && how != Oversized && how != NotCompared
+			unproven := how == Hot || how == OtherValue && before.differsOnlyIn(theirs.content, a.undoable)
+			f.steady = f.steady && !unproven
 		}
 	}
 	return f
@@ -309,6 +346,19 @@ func (w *watch) end(ctx context.Context) (untouched bool, _ error) {
 	return replies[1].kind == '*' && replies[1].number == 0 && !w.refused, nil
 }
 
+// touched reports whether a client has written to a watched key so far, without ending the watch.
+func (w *watch) touched(ctx context.Context) bool {
+	var r request
+	r.add("CLIENT", "INFO")
+	replies, err := w.sh.roundTrip(ctx, w.conn, r, pipelineTimeout)
+	if err != nil {
+		return true
+	}
+	_, flags, _ := strings.Cut(replies[0].text, " flags=")
+	flags, _, _ = strings.Cut(flags, " ")
+	return strings.Contains(flags, "d")
+}
+
 // abandon closes the connection, unless end has released it.
 func (w *watch) abandon() {
 	if w.conn != nil {
@@ -316,10 +366,14 @@ func (w *watch) abandon() {
 	}
 }
 
+func (sh *shard) commandStats(ctx context.Context) (info, error) {
+	reply, err := sh.do(ctx, "INFO", "commandstats")
+	return parseInfo(text(reply)), err
+}
+
 // calls returns a text that changes whenever the server runs one of the commands, which are separated by spaces.
 func (sh *shard) calls(ctx context.Context, commands string) (counts string, _ error) {
-	reply, err := sh.do(ctx, "INFO", "commandstats")
-	stats := parseInfo(text(reply))
+	stats, err := sh.commandStats(ctx)
 	for name := range strings.FieldsSeq(commands) {
 		counts += stats["cmdstat_"+name] + " "
 	}

@@ -27,7 +27,7 @@ func (w *walker) screen(ctx context.Context, b batch) (doubtful []string, _ erro
 	}
 	for _, r := range replicas {
 		for i, v := range (batch{r.limited, b.db, b.names}).readSmall(ctx, sizes) {
-			equal[i] = equal[i] && sameBytes(ours[i], v) && w.sameExpiry(r, ours[i].expires, v.expires)
+			equal[i] = equal[i] && sameBytes(ours[i], v) && w.sameExpiry(ours[i].expires, v.expires)
 		}
 	}
 	for i, name := range b.names {

@@ -47,32 +47,38 @@ type state struct {
 	content
 	// value has the expiry, and the payload of a module's type.
 	value
-	// unread is Oversized or Moving if the content has no parts for that reason.
+	// unread is Oversized, Hot or Moving if the content was not read for that reason.
 	unread string
+	// length is set from depth byLength. firstExpiry is the earliest expiry of a field that was read in pieces, or 0.
+	length, firstExpiry int64
 	// byField is suspect.fieldExpiry at the time of the read.
 	byField bool
 }
 
+// readOptions are the parameters of states.
+type readOptions struct {
+	maxBytes int64
+	// betweenPieces is called before each piece of a large key, with its size. It can return errTouched.
+	betweenPieces func(ctx context.Context, bytes int64) error
+}
+
 // states reads keys. If one of them moves to another shard meanwhile, it reads them again in halves.
-func (sh *shard) states(ctx context.Context, db int, keys []*suspect, maxBytes int64) ([]state, error) {
-	if all, err := sh.readStates(ctx, db, keys, maxBytes); !isRedirect(err) {
+func (sh *shard) states(ctx context.Context, db int, keys []*suspect, o readOptions) ([]state, error) {
+	if all, err := sh.readStates(ctx, db, keys, o); !isRedirect(err) {
 		return all, err
 	} else if len(keys) == 1 {
 		return []state{{unread: Moving}}, nil
 	}
-	first, err := sh.states(ctx, db, keys[:len(keys)/2], maxBytes)
+	first, err := sh.states(ctx, db, keys[:len(keys)/2], o)
 	if err != nil {
 		return nil, err
 	}
-	second, err := sh.states(ctx, db, keys[len(keys)/2:], maxBytes)
+	second, err := sh.states(ctx, db, keys[len(keys)/2:], o)
 	return append(first, second...), err
 }
 
-func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect, maxBytes int64) ([]state, error) {
-	all, b := make([]state, len(keys)), batch{from: sh, db: db}
-	for _, k := range keys {
-		b.names = append(b.names, k.name)
-	}
+func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect, o readOptions) ([]state, error) {
+	all, b := make([]state, len(keys)), sh.batchOf(db, keys)
 	measured, err := b.measure(ctx)
 	if err != nil {
 		return nil, err
@@ -84,7 +90,7 @@ func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect, maxByt
 			all[i] = state{unread: Moving}
 		case kind.err() != nil:
 			err = sh.wrapError(ctx, "TYPE", kind.err())
-		case sizeOf(measured[i]) > maxBytes:
+		case sizeOf(measured[i]) > o.maxBytes, keys[i].depth > atOnce && kind.text != noKey:
 			all[i].unread = Oversized
 		}
 	}
@@ -98,13 +104,18 @@ func (sh *shard) readStates(ctx context.Context, db int, keys []*suspect, maxByt
 	}
 	for n, i := range at {
 		all[i].expires = expiries[n]
+		if keys[i].depth > atOnce {
+			if err := b.readLarge(ctx, keys[i], &all[i], sizeOf(measured[i]), o); err != nil {
+				return nil, err
+			}
+		}
 	}
 	return all, b.readValues(ctx, keys, all)
 }
 
 // readValues adds the values to states that have a type.
 func (b batch) readValues(ctx context.Context, keys []*suspect, all []state) error {
-	readable := func(i int) bool { return all[i].unread == "" && all[i].kind != noKey }
+	readable := func(i int) bool { return keys[i].depth == atOnce && all[i].unread == "" && all[i].kind != noKey }
 	dumped, at := b.where(func(i int) bool { return readable(i) && (all[i].kind == "hash" || !isCommonType(all[i].kind)) })
 	values, err := dumped.read(ctx)
 	if err != nil {
@@ -141,16 +152,17 @@ func (b batch) readValues(ctx context.Context, keys []*suspect, all []state) err
 // addReplicatedDigests adds a digest to the strings and streams at the given positions. It covers only the parts that
 // a master replicates.
 func (b batch) addReplicatedDigests(ctx context.Context, all []state, at []int) error {
-	r := request{read: func(c *bulkConn, _ int, into *reply) error {
+	r := request{read: func(c *bulkConn, n int, into *reply) (err error) {
 		if err := c.readHead(into); err != nil || into.kind == '-' || into.number < 0 {
 			return err
 		}
-		h, digest := sha256.New(), c.hashStream
-		if into.kind == '$' {
-			digest = c.hashWithoutCache
+		if into.kind != '$' {
+			all[at[n]].parts, err = c.readStreamDigests(*into)
+			return err
 		}
-		err := digest(h, *into)
-		into.text = string(h.Sum(nil))
+		h := sha256.New()
+		err = c.hashWithoutCache(h, *into)
+		all[at[n]].parts = map[string]part{"": {value: string(h.Sum(nil))}}
 		return err
 	}}
 	for _, i := range at {
@@ -163,8 +175,7 @@ func (b batch) addReplicatedDigests(ctx context.Context, all []state, at []int) 
 	replies, err := b.from.exchange(ctx, b.db, r)
 	for n, r := range replies {
 		switch i, err := at[n], r.err(); {
-		case err == nil && r.text != "":
-			all[i].parts = map[string]part{"": {value: r.text}}
+		case all[i].parts != nil:
 		case err == nil, hasCode(err, "WRONGTYPE", "ERR no such key"):
 			all[i].kind = noKey
 		default:
@@ -185,39 +196,6 @@ func (c *bulkConn) hashWithoutCache(h hash.Hash, head reply) error {
 		}
 	}
 	return c.hashString(h, head)
-}
-
-// hashStream hashes the reply to XINFO STREAM FULL, or one of its groups: the entries, each group's position, and the
-// ID and owner of each pending entry. A master does not replicate idle consumers, nor the delivery time and count
-// when a consumer reads its pending entries again. The statistics depend on the engine's version.
-func (c *bulkConn) hashStream(h hash.Hash, head reply) (err error) {
-	for range head.number / 2 {
-		var name, v reply
-		if err := errors.Join(c.read(&name), c.readHead(&v)); err != nil {
-			return err
-		}
-		switch name.text {
-		case "entries", "last-generated-id", "name", "last-delivered-id":
-			err = c.hashReply(h, v)
-		case "groups":
-			err = c.eachItem(v, func(_ int64, group reply) error { return c.hashStream(h, group) })
-		case "pending":
-			err = c.eachItem(v, func(_ int64, entry reply) error {
-				return c.eachItem(entry, func(i int64, field reply) error {
-					if i >= 2 {
-						return c.hashReply(nil, field)
-					}
-					return c.hashReply(h, field)
-				})
-			})
-		default:
-			err = c.hashReply(nil, v)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // eachItem calls visit with the head of each item of an array. visit must read the rest of the item.
@@ -270,8 +248,12 @@ func (v state) differs(w state, now time.Time, sameExpiry func(a, b int64) bool)
 		return Extra
 	case v.kind != w.kind:
 		return OtherValue
-	case !sameExpiry(v.expires, w.expires) && (v.payload == "" || !nearExpiry(v.expires, w.expires)):
+	case !sameExpiry(v.expires, w.expires) && (v.payload == "" || !nearExpiry(v.expires, w.expires, relativeExpiryDrift)):
 		return OtherExpiry // a module may replicate a TTL
+	case v.unread == Hot || w.unread == Hot:
+		return Hot
+	case v.unread != "" && v.length != w.length:
+		return OtherValue
 	case v.unread != "" || w.unread != "":
 		return Oversized
 	case v.parts == nil && w.parts == nil:
@@ -280,6 +262,8 @@ func (v state) differs(w state, now time.Time, sameExpiry func(a, b int64) bool)
 		return Hot // until the next attempt, in which both are read by field
 	case v.equal(w.content):
 		return ""
+	case value{expires: earlier(v.firstExpiry, w.firstExpiry)}.expiresSoon(now):
+		return Hot // a field may have expired between the reads
 	case v.byField && maps.EqualFunc(v.parts, w.parts, func(p, q part) bool { return p.value == q.value }):
 		return OtherExpiry
 	}

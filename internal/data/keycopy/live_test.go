@@ -103,9 +103,11 @@ func TestCompareReplicasFindsEachKind(t *testing.T) {
 		"position":  {stream("position"), "XGROUP SETID position g 2-1", OtherValue},
 		"group":     {stream("group"), "XGROUP CREATE group h 0", OtherValue},
 		"lost":      {[]string{"SET lost " + large}, "DEL lost", Missing},
-		"grown":     {[]string{"SET grown 1"}, "SET grown " + large, Oversized},
+		"grown":     {[]string{"SET grown 1"}, "SET grown " + large, OtherValue},
+		"postponed": {[]string{"SET postponed 1 PXAT 4000000000000"}, "PEXPIREAT postponed 4000000070000", OtherExpiry},
 		// Healthy copies of these differ.
-		"cached": {[]string{"PFADD cached a b"}, "PFCOUNT cached", ""},
+		"drifted": {[]string{"SET drifted 1 PXAT 4000000000000"}, "PEXPIREAT drifted 4000000000040", ""},
+		"cached":  {[]string{"PFADD cached a b"}, "PFCOUNT cached", ""},
 		"reread": {append(stream("reread"), "XREADGROUP GROUP g alice STREAMS reread 0",
 			"XREADGROUP GROUP g idle STREAMS reread 0"), "PING", ""},
 	}
@@ -134,11 +136,11 @@ func TestCompareReplicasFindsEachKind(t *testing.T) {
 
 	var progress int64
 	one, two := g.compare(t, ReplicaOptions{Progress: func(keys int64) { progress = keys }})
-	if diff := cmp.Diff(want, named(one)); diff != "" || one.Differing() != int64(len(want))-1 || one.Oversized != 1 {
+	if diff := cmp.Diff(want, named(one)); diff != "" || one.Differing() != int64(len(want)) || one.Uncompared != 0 {
 		t.Errorf("the changed replica: %s\n%s", one, diff)
 	}
 	total := g.master.Do("DBSIZE").(int64) + 1
-	if two.Equal != total-1 || two.Differences() != 0 || two.Oversized != 1 || one.Agreed != 0 || progress != total {
+	if two.Equal != total || two.Differences() != 0 || two.Uncompared != 0 || one.Agreed != 0 || progress != total {
 		t.Errorf("the intact replica, with %d of %d keys read: %s", progress, total, two)
 	}
 	if now := g.master.Info("rdb_changes_since_last_save"); now != changes {
@@ -147,9 +149,6 @@ func TestCompareReplicasFindsEachKind(t *testing.T) {
 	one, _ = g.compare(t, ReplicaOptions{Types: []string{"zset", "list"}, Rate: 100_000})
 	if diff := cmp.Diff(map[string]string{"zset": OtherValue, "list": OtherValue}, named(one)); diff != "" || one.Equal != 300 {
 		t.Errorf("two types: %s\n%s", one, diff)
-	}
-	if one, _ = g.compare(t, ReplicaOptions{MaxBytes: 2 * DefaultMaxBytes}); named(one)["grown"] != OtherValue {
-		t.Errorf("with a higher limit: %s", one)
 	}
 }
 
@@ -237,17 +236,23 @@ func (c hookedConn) Write(b []byte) (int, error) {
 }
 
 // TestChangeThatIsUndoneIsHot changes a key just before each read of a replica, and restores it for the master's.
+//
+//suite:engines
 func TestChangeThatIsUndoneIsHot(t *testing.T) {
 	t.Parallel()
+	const pending = "XADD k 1-1 f v;XGROUP CREATE k g 0;XREADGROUP GROUP g alice STREAMS k >"
 	for name, c := range map[string]struct{ create, change, undo string }{
 		"a string":         {"SET k 1", "SET k 2", "SET k 1"},
 		"a consumer group": {"XGROUP CREATE k g 0 MKSTREAM", "XGROUP SETID k g 5", "XGROUP SETID k g 0"},
+		"an owner":         {pending, "XCLAIM k g bob 0 1-1", "XCLAIM k g alice 0 1-1"},
+		"an idle entry":    {pending, "XAUTOCLAIM k g bob 0 0", "XAUTOCLAIM k g alice 0 0"},
+		"a pending entry":  {pending, "XACK k g 1-1", "XCLAIM k g alice 0 1-1 FORCE"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			master := start(t)
 			replica := master.replica(t)
-			master.run(c.create, "WAIT 1 0")
+			master.run(append(strings.Split(c.create, ";"), "WAIT 1 0")...)
 			settled := false
 			before := func(s Server, commands ...string) Server {
 				s.Dialer = onRequest(func(request string) {

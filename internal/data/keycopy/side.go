@@ -121,8 +121,8 @@ type shard struct {
 	// standby is set if the server may be a replica of another site.
 	standby bool
 	pace    throttle
-	// refusesMGET is set after the first error reply to it.
-	refusesMGET atomic.Bool
+	// refusesMGET is set after the first error reply to it, and lacksFieldExpiry once HPEXPIRETIME was unknown.
+	refusesMGET, lacksFieldExpiry atomic.Bool
 	// evicted is evicted_keys at Open or the last Clear.
 	evicted atomic.Int64
 	// converts holds the shards of the source whose payloads are relabeled for this server. CheckLive fills it.
