@@ -9,6 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
@@ -31,6 +32,8 @@ func Comparison(w io.Writer, c admin.Comparison, s Style) error {
 			result = s.bad("differs")
 		case r.Problem != "":
 			result = s.warn("incomplete")
+		case r.Uncompared > 0, r.LibrariesHot, c.SlotsMoved:
+			result = s.warn("partly compared")
 		}
 		if r.Master.Host != "" {
 			master = r.Master.String()
@@ -41,8 +44,7 @@ func Comparison(w io.Writer, c admin.Comparison, s Style) error {
 			details = append(details, s.bold(r.Name())+"\n  "+strings.Join(lines, "\n  "))
 		}
 	}
-	summary := fmt.Sprintf("Compared %s in %.1f s: %s", health.Count(int(c.Keys), "key"), c.Seconds,
-		health.Count(int(c.Differences), "difference"))
+	summary := comparisonSummary(c)
 	if c.SlotsMoved {
 		summary += "\n" + s.warn("warning: slots were moving, so some of their keys may not have been compared")
 	}
@@ -51,6 +53,31 @@ func Comparison(w io.Writer, c admin.Comparison, s Style) error {
 		summary += "\n" + s.warn("warning: "+warning)
 	}
 	return writeLines(w, "", strings.Join(slices.Concat([]string{counts.Render()}, details, []string{summary}), "\n\n"))
+}
+
+// comparisonSummary returns the totals, with what was not compared.
+func comparisonSummary(c admin.Comparison) string {
+	var skipped int64
+	var incomplete int
+	byMaster := map[fleet.Addr]int64{} // the replicas of one master mostly skip the same keys
+	for _, r := range c.Replicas {
+		byMaster[r.Master] = max(byMaster[r.Master], r.Uncompared)
+		if r.Problem != "" {
+			incomplete++
+		}
+	}
+	for _, n := range byMaster {
+		skipped += n
+	}
+	keys, rest := health.Count(int(c.Keys), "key"), ""
+	if skipped > 0 {
+		keys = fmt.Sprintf("%d of %s", max(c.Keys-skipped, 0), keys)
+		rest = fmt.Sprintf("; %s not compared", health.Count(int(skipped), "key"))
+	}
+	if incomplete > 0 {
+		rest += fmt.Sprintf("; %s not compared completely", health.Count(incomplete, "replica"))
+	}
+	return fmt.Sprintf("Compared %s in %.1f s: %s%s", keys, c.Seconds, health.Count(int(c.Differences), "difference"), rest)
 }
 
 func comparedKeys(r admin.ReplicaComparison) (lines []string) {
