@@ -207,8 +207,7 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 		section, _ := replies[at].Text()
 		eachInfoLine(section, in.parseField)
 	}
-	calls, _ := replies[infoCommands].Text()
-	in.Flushes = parseFlushes(calls)
+	in.Flushes = parseFlushes(replies)
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[configMinReplicas]))
 	in.finishParsing()
 	in.ReplicaReadOnly = directive(replies[configReadOnly]) == "yes"

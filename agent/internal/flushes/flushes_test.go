@@ -1,6 +1,9 @@
 package flushes
 
 import (
+	"errors"
+	"fmt"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -36,14 +39,20 @@ func (s *server) start() {
 	waittest.For(s.t, waittest.Limit, "the AOF is loaded", func() bool { return s.Info("loading") == "0" })
 }
 
-func (s *server) want(after, what string) {
+func (s *server) observe() fleet.Event {
 	s.t.Helper()
 	c := redis.DialTimeout(s.addr, "secret", redistest.Timeout)
 	defer c.Close()
 	info, err := c.Observe(s.t.Context())
 	errtest.Must(s.t, err)
 	s.now = s.now.Add(maxPause)
-	if e, _ := s.watch.Observe(s.now, &fleet.InstanceGoal{Group: "main"}, "n1", &info); e.What != what {
+	e, _ := s.watch.Observe(s.now, &fleet.InstanceGoal{Group: "main"}, "n1", &info)
+	return e
+}
+
+func (s *server) want(after, what string) {
+	s.t.Helper()
+	if e := s.observe(); e.What != what {
 		s.t.Errorf("after %s, the event is %q, want %q", after, e.What, what)
 	}
 }
@@ -108,6 +117,79 @@ func TestReplicatedFlushIsOneEvent(t *testing.T) {
 	flush(b, a)
 	a.want("a demotion", "")
 	b.want("FLUSHALL on the new master", "FLUSHALL ran on n1")
+}
+
+// TestFlushWhoseClientLeaves sends its flush together with the end of the connection. Only some engines count that call.
+//
+//suite:engines
+func TestFlushWhoseClientLeaves(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	poll := func() string {
+		var events string
+		for range 3 {
+			waittest.For(t, waittest.Limit, "the keys are freed", func() bool { return s.Info("lazyfree_pending_objects") == "0" })
+			events += s.observe().What
+		}
+		return events
+	}
+	s.Do("CONFIG", "SET", "lazyfree-lazy-expire", "yes")
+	const fill = `for i = 1, 300 do for m = 1, 200 do redis.call('SADD', i, 'm' .. m) end end return 1`
+	for _, c := range []struct{ command, want string }{
+		{"FLUSHALL SYNC", "FLUSHALL"},
+		{"FLUSHDB SYNC", "FLUSHDB"},
+		{`EVAL "redis.call('UNLINK', unpack(redis.call('KEYS', '*')))" 0`, ""},
+		{`EVAL "for i = 1, 300 do redis.call('EXPIRE', i, 0) end" 0`, ""},
+		{`EVAL "for i = 1, 300 do redis.call('PEXPIRE', i, 1) end" 0`, ""},
+	} {
+		s.Do("EVAL", fill, 0)
+		s.want("filling", "")
+		conn, err := net.Dial("tcp", s.addr.String())
+		errtest.Must(t, err)
+		_, err = fmt.Fprintf(conn, "AUTH secret\r\n%s\r\n", c.command)
+		errtest.Must(t, errors.Join(err, conn.Close()))
+		waittest.For(t, waittest.Limit, "the keys are gone", func() bool { return s.Do("DBSIZE") == int64(0) })
+		if got := poll(); !strings.Contains(got, c.want) || strings.Count(got, " ran on n1") != min(len(c.want), 1) {
+			t.Errorf("after %s, the events are %q", c.command, got)
+		}
+	}
+}
+
+// TestFlushThatIsCountedLate has a flush after second 1, whose keys take until second 5 to free.
+func TestFlushThatIsCountedLate(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(second int, f *redis.Flushes)
+		want   string
+	}{
+		"the client waits": {func(second int, f *redis.Flushes) { f.All = int64(min(second/6, 1)) }, "FLUSHALL ran on n1"},
+		"the client left":  {func(int, *redis.Flushes) {}, "FLUSHALL or FLUSHDB ran on n1"},
+		"slots have moved": {func(second int, f *redis.Flushes) { f.Migrations = int64(min(second, 1)) }, ""},
+		"a restore":        {func(second int, f *redis.Flushes) { f.All = int64(min(second/2, 1)); f.Own = f.All }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var w Watch
+			var got string
+			for second := range 30 {
+				f := redis.Flushes{Keys: map[string]int64{"db0": 1000, "db1": 9000}}
+				if second >= 5 {
+					f.Keys["db0"], f.Freed = 20, 1000
+				} else if second >= 2 {
+					f.Keys["db0"], f.Freeing = 10, 1000
+				}
+				c.change(second, &f)
+				info := redis.Info{Role: fleet.RoleMaster, Time: time.Date(2027, 1, 1, 0, 0, second, 5e8, time.UTC), Flushes: f}
+				e, due := w.Observe(info.Time, &fleet.InstanceGoal{Group: "main"}, "n1", &info)
+				if got += e.What; due && !strings.Contains(e.Why, "--to 2027-01-01T00:00:01Z") {
+					t.Errorf("the time is not from before the flush: %s", e.Why)
+				}
+			}
+			if got != c.want {
+				t.Errorf("the events are %q, want %q", got, c.want)
+			}
+		})
+	}
 }
 
 // run polls once a second, and returns the events. flushes reports whether a flush precedes the poll of a second.
