@@ -122,7 +122,7 @@ func TestPlugin(t *testing.T) {
 	})
 	s.signal(1, "INT", "backup list", `secret "mistyped" not found`, "stopping Job")
 
-	g.kubectl("wait %s --for=condition=Complete --timeout=%s", abandoned, timeout/2) // its TTL deletes it a minute later
+	g.kubectl("wait %s --for=condition=Complete --timeout=%s", abandoned, timeout/2)
 	s.run(0, `echo shop 1<>keys; until [ -s code ]; do sleep 0.2; done; cat screen; exit $(cat code)`, "restored in")
 	checkValues("[a b old]")
 	if left := g.kubectl("get jobs --output=name"); left != "" && left != abandoned {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -17,14 +16,20 @@ import (
 const (
 	// idleScript is the command of a Job. The user's command runs beside it through kubectl exec, which unlike a log keeps
 	// stdout and stderr apart. The script passes SIGTERM on, and ends the Job after a minute without a command, in case the
-	// plugin is killed.
+	// plugin is killed or disconnected. The Job then has the command's result.
 	idleScript = `idle=0; trap 'idle=59; kill "$(cat /tmp/pid)"' TERM
-while [ $idle -lt 60 ]; do sleep 1 & wait $!; kill -0 "$(cat /tmp/pid)" || idle=$((idle+1)); done 2>/dev/null`
-	startScript = `echo $$ >/tmp/pid && exec "$0" "$@"`
+while [ $idle -lt 60 ]; do sleep 1 & wait $!; kill -0 "$(cat /tmp/pid)" || idle=$((idle+1)); done 2>/dev/null
+[ -s /tmp/exit ] && read -r code </tmp/exit && echo "the command exited with code $code" && exit "$code"
+[ ! -e /tmp/pid ]`
+	// startScript records the command's process ID and exit code.
+	startScript = `trap : HUP INT TERM; /bin/sh -c 'echo $$ >/tmp/pid && exec "$0" "$@"' "$0" "$@"
+code=$?; echo $code >/tmp/exit; exit $code`
 
 	// startTimeout allows for a new node and the pull of its images.
 	startTimeout = 10 * time.Minute
-	exitKilled   = 137
+	// keepSeconds is how long a Job stays after it has ended, if the plugin has not deleted it.
+	keepSeconds = 3600
+	exitKilled  = 137
 )
 
 // storeFlag returns the flag that names the backup store, if the command needs the bucket. Commands for files or another
@@ -65,13 +70,14 @@ func (c cronJob) job(name string) (manifest []byte, store string, _ error) {
 					store = text
 				}
 			}
-			redis["command"] = []string{"/bin/sh", "-c", idleScript}
+			redis["command"] = []string{shell, "-c", idleScript}
+			redis["terminationMessagePath"], redis["terminationMessagePolicy"] = exitFile, "File"
 		}
 	}
 	if store == "" {
 		return nil, "", errors.New("the backup CronJob names no bucket; use the plugin of the operator's release")
 	}
-	template.Spec["backoffLimit"], template.Spec["ttlSecondsAfterFinished"] = 0, 60
+	template.Spec["backoffLimit"], template.Spec["ttlSecondsAfterFinished"] = 0, keepSeconds
 	labels := map[string]string{}
 	maps.Copy(labels, template.Metadata.Labels)
 	labels["app.kubernetes.io/component"] = "command" // the operator must not count it as a backup
@@ -116,10 +122,14 @@ func (i invocation) runWithBucket(ctx context.Context, s streams, c commandLine)
 	return i.runInJob(ctx, s, name, manifest, c)
 }
 
-func (i invocation) runInJob(ctx context.Context, s streams, name string, manifest []byte, c commandLine) error {
-	err := i.kubectl(ctx, streams{in: bytes.NewReader(manifest), errOut: s.errOut}, "create", "--filename=-")
+func (i invocation) runInJob(ctx context.Context, s streams, name string, manifest []byte, c commandLine) (err error) {
+	err = i.kubectl(ctx, streams{in: bytes.NewReader(manifest), errOut: s.errOut}, "create", "--filename=-")
 	if err == nil || ctx.Err() != nil { // an interrupted request may have arrived
-		defer i.deleteJob(ctx, s, name)
+		defer func() {
+			if !errors.Is(err, errLeftRunning) {
+				i.deleteJob(ctx, s, name)
+			}
+		}()
 	}
 	if err != nil {
 		return err
@@ -129,8 +139,15 @@ func (i invocation) runInJob(ctx context.Context, s streams, name string, manife
 	if err != nil {
 		return err
 	}
-	err = i.exec(ctx, s, pod, slices.Concat([]string{"/bin/sh", "-c", startScript, binary}, c.words)...)
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitKilled {
+	// Later, a missing permission would look like a lost connection.
+	if err := i.exec(ctx, streams{errOut: s.errOut}, pod, shell, "-c", ":"); err != nil {
+		return err
+	}
+	err = i.runCommand(ctx, s, pod, slices.Concat([]string{shell, "-c", startScript, binary}, c.words)...)
+	if err != nil && ctx.Err() == nil {
+		err = i.awaitResult(ctx, s, name, pod, c, err)
+	}
+	if errors.Is(err, exitCode(exitKilled)) {
 		fmt.Fprintln(s.errOut, "error: the command was killed; check the memory limit and the deadline in spec.jobs")
 	}
 	return err

@@ -10,9 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -41,7 +39,7 @@ Flags, which must come before COMMAND:
       --member MEMBER     member to run the command in, such as shop-1; by default a ready one
 
 Commands run in a member, and file names refer to its container. You need permission to list pods and to create
-pods/exec. The exit code is that of the command.
+pods/exec. The exit code is that of the command, or 1 if the connection is lost before it is known.
 
 backup and restore use the bucket in spec.backup, and run in a temporary Job unless you pass --member. For that you
 also need to get cronjobs, and to create and delete jobs.
@@ -118,7 +116,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	default:
 		err = i.runInMember(ctx, s, c)
 	}
-	var exit *exec.ExitError
+	var exit interface{ ExitCode() int }
 	switch {
 	case err == nil:
 		return 0
@@ -169,13 +167,4 @@ func parse(args []string) (i invocation, err error) {
 		}
 	}
 	return i, err
-}
-
-// runInMember runs a command in the best member, or in the chosen one.
-func (i invocation) runInMember(ctx context.Context, s streams, c commandLine) error {
-	pod, err := i.findPod(ctx, s)
-	if err != nil {
-		return err
-	}
-	return i.exec(ctx, s, pod, slices.Concat([]string{binary}, c.words)...)
 }

@@ -23,12 +23,18 @@ case " $* " in
 *" create "*) echo "created $input" >&2 ;;
 *" delete "*) echo "called $*" >&2 ;;
 *" get pods "*) echo "called $*" >&2; echo "{\"items\": [$PODS]}" ;;
+*" -c : "*) ;;
+*"echo running"*) echo "$EXIT"; exit 200 ;;
+*"code + 200"*) printf '[%s]' "$@"; echo " input=$input"; exit $((${EXIT:-0} < 2 ? ${EXIT:-0} + 200 : EXIT)) ;;
 *) printf '[%s]' "$@"; echo " input=$input"; exit "${EXIT:-0}" ;;
 esac
 `
 
 const schedule = `{"spec": {"jobTemplate": {"spec": {"template": {"spec": {"containers": [
 	{"name": "redis", "command": ["backup", "s3://b/prod"]}]}}}}}}`
+
+// wrapped is how the shell around a command appears in the output of fakeKubectl.
+const wrapped = "[--][/bin/sh][-c][" + offsetScript + "]"
 
 // podsOf returns the JSON of the pods of the members shop-0, shop-1 and so on.
 func podsOf(states ...suitability) string {
@@ -61,14 +67,15 @@ func TestPlugin(t *testing.T) {
 		code                                  int
 	}{
 		"a ready member": {args: "shop status --json -n", pods: mixed,
-			want: "[exec][--stdin][--tty=false][--container=redis][shop-3-0][--][/redfleet/redfleet][status][--json][-n] input=yes"},
+			want: "[exec][--stdin][--tty=false][--container=redis][shop-3-0]" + wrapped +
+				"[/redfleet/redfleet][status][--json][-n] input=yes"},
 		"flags reach get": {args: "-n prod shop --context c status", pods: mixed, want: "called --namespace=prod --context=c " +
 			"get pods --selector=app.kubernetes.io/component=member,app.kubernetes.io/instance=shop --output=json"},
 		"flags reach exec":     {args: "--kubeconfig=f --namespace prod shop status", pods: mixed, want: "[--kubeconfig=f][--namespace=prod][exec]"},
 		"a terminal":           {args: "shop status", pods: mixed, terminal: true, want: "[--tty=true]"},
 		"the exit code":        {args: "shop verify", pods: mixed, exit: "3", code: 3, want: "[verify]"},
 		"no ready member":      {args: "shop status", pods: podsOf(notRunning, terminating, running), want: "[shop-2-0]"},
-		"a named member":       {args: "--member shop-1 shop fence --force", pods: mixed, want: "[shop-1-0][--][/redfleet/redfleet][fence][--force]"},
+		"a named member":       {args: "--member shop-1 shop fence --force", pods: mixed, want: "[shop-1-0]" + wrapped + "[/redfleet/redfleet][fence][--force]"},
 		"a stopped member":     {args: "--member shop-0 shop fence", pods: mixed, code: 1, want: "no container of shop-0 is running"},
 		"an unknown member":    {args: "--member shop-9 shop fence", pods: mixed, code: 1, want: "have one: shop-0, shop-1, shop-2, shop-3"},
 		"nothing runs":         {args: "-n a shop status", pods: podsOf(notRunning), code: 1, want: "kubectl --namespace=a describe redisgroup shop"},
@@ -101,12 +108,12 @@ func TestPlugin(t *testing.T) {
 		"a Job that cannot start": {args: "shop backup list", pods: `{"status": {"phase": "Failed"}}`, cronJob: schedule, code: 1,
 			want: "did not start"},
 		"files stay in a member": {args: "shop restore shop --from -", pods: podsOf(ready), cronJob: schedule,
-			want: "[--][/redfleet/redfleet][restore][shop][--from][-] input=yes"},
+			want: wrapped + "[/redfleet/redfleet][restore][shop][--from][-] input=yes"},
 		"no Job with --member": {args: "--member shop-0 shop backup list", pods: podsOf(ready), cronJob: schedule,
-			want: "[--][/redfleet/redfleet][backup][list][shop]"},
-		"no Job for help":          {args: "shop restore -h", pods: podsOf(ready), cronJob: schedule, want: "[--][/redfleet/redfleet][restore]"},
+			want: wrapped + "[/redfleet/redfleet][backup][list][shop]"},
+		"no Job for help":          {args: "shop restore -h", pods: podsOf(ready), cronJob: schedule, want: wrapped + "[/redfleet/redfleet][restore]"},
 		"no backups":               {args: "shop backup list", pods: mixed, code: 1, want: "spec.backup"},
-		"a bucket without backups": {args: "shop backup --to=s3://c", pods: mixed, want: "[--][/redfleet/redfleet][backup][shop][--to=s3://c]"},
+		"a bucket without backups": {args: "shop backup --to=s3://c", pods: mixed, want: wrapped + "[/redfleet/redfleet][backup][shop][--to=s3://c]"},
 		"expire without retention": {args: "shop backup expire --yes", pods: podsOf(ready), cronJob: schedule, code: 64, want: "specify --keep"},
 		"export":                   {args: "shop backup export --out d", pods: podsOf(ready), cronJob: schedule, code: 64, want: "on this computer"},
 		"report without a member":  {args: "shop report -", want: "not included: a member's report: no member has a pod"},

@@ -21,7 +21,10 @@ type pod struct {
 		ContainerStatuses []struct {
 			Name         string
 			RestartCount int
-			State        struct{ Running *struct{} }
+			State        struct {
+				Running    *struct{}
+				Terminated *struct{ Message string }
+			}
 		}
 	}
 }
