@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -38,6 +39,9 @@ type member struct {
 	// stuck is why it cannot run with its template. down is set if a new pod would interrupt no server.
 	stuck string
 	down  bool
+	// ping is its server's response, which is tested only if mayHang is set. hung is set once there has been none for long.
+	ping                       pingResult
+	agentOnline, mayHang, hung bool
 }
 
 func (m *member) revision() string { return m.set.Spec.Template.Annotations[annotationRevision] }
@@ -53,13 +57,20 @@ func (p *pass) ensureMembers(ctx context.Context, immediately bool) (outdated bo
 		}
 		members = append(members, m)
 	}
+	pingOutdated(ctx, members, p.g.revision())
+	p.fleet.silentSince = markHung(members, p.fleet.silentSince, time.Now())
 	// A template that has broken one member must not spread to those that happen to be down.
 	broken := mayBeBroken(members, p.g.revision())
+	// More memory is the likely repair of a hung master, whose new replica cannot become ready without it.
+	isStuck := func(m *member) bool { return m.revision() == p.g.revision() && m.stuck != "" }
+	repairsHang := p.raisesMemoryLimit(ctx) && !slices.ContainsFunc(members, isStuck)
 	for _, m := range members {
+		p.poll = p.poll || m.mayHang
+		replace := immediately || m.stuck != "" || (m.down || m.hung) && !broken || m.hung && repairsHang
 		if m.stuck != "" {
 			p.waitFor(fmt.Sprintf("pod %s (%s)", podOf(m.name), m.stuck))
 		}
-		if err := p.updateStatefulSet(ctx, m, immediately || m.stuck != "" || m.down && !broken); err != nil {
+		if err := p.updateStatefulSet(ctx, m, replace); err != nil {
 			return false, err
 		}
 		if err := p.updatePod(ctx, m); err != nil {
@@ -90,6 +101,7 @@ func (p *pass) readMember(ctx context.Context, name string) (_ *member, err erro
 	}
 	report := p.state.Reports[name]
 	server := stoppedServer(report)
+	m.agentOnline = report.Alive && p.state.WhyUnresponsive(name) == ""
 	m.stuck, m.down = whyStuck(&m.pod), m.pod.Name == "" || server != nil && !isReady(&m.pod)
 	if m.pod.Name == "" && m.set.Name != "" {
 		m.stuck = p.lastWarning(ctx, &m.set)
@@ -176,8 +188,16 @@ func (p *pass) updatePod(ctx context.Context, m *member) error {
 			p.waitFor("another copy before replacing pod " + pod.Name + ", because " + p.describeDeletedClaims(last))
 			return nil
 		}
-		p.started("ReplacePod", "the replacement of pod "+pod.Name)
-		return p.remove(ctx, pod)
+		if m.ping == pingTimedOut && !m.hung { // the grace period is chosen now, and depends on the outcome
+			p.waitFor("the server in pod " + pod.Name + " to respond")
+			return nil
+		}
+		what := "the replacement of pod " + pod.Name
+		if m.hung {
+			what += ", whose server does not respond"
+		}
+		p.started("ReplacePod", what)
+		return p.remove(ctx, pod, p.g.stopOptions(m)...)
 	}
 	return p.annotate(ctx, pod, nil)
 }

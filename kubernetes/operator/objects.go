@@ -144,8 +144,9 @@ func (p *pass) prune(ctx context.Context, list client.ObjectList, component stri
 }
 
 // remove deletes exactly obj, and not a successor that the cache has yet to show.
-func (p *pass) remove(ctx context.Context, obj client.Object) error {
-	err := p.live.Delete(ctx, obj, client.Preconditions{UID: new(obj.GetUID())}, client.PropagationPolicy(metav1.DeletePropagationBackground))
+func (p *pass) remove(ctx context.Context, obj client.Object, options ...client.DeleteOption) error {
+	err := p.live.Delete(ctx, obj, append(options, client.Preconditions{UID: new(obj.GetUID())},
+		client.PropagationPolicy(metav1.DeletePropagationBackground))...)
 	if apierrors.IsConflict(err) {
 		return nil
 	}
