@@ -82,6 +82,8 @@ type Command struct {
 	Writes, Reads bool
 	// Blocks is its flag "blocking". BlocksInModule is set too if the command is a module's.
 	Blocks, BlocksInModule bool
+	// Arity is the number of words including the name, or the negated minimum.
+	Arity int
 	// FirstKey is the index of the first key, or 0 if keyless or variable.
 	FirstKey int
 	// Container means subcommands have their own entries, such as "object|encoding".
@@ -89,6 +91,9 @@ type Command struct {
 	// RequestPolicy and ResponsePolicy are its tips for a cluster: which servers get it, and how their replies are merged.
 	RequestPolicy, ResponsePolicy string
 }
+
+// Takes reports whether the command can have this number of words.
+func (c Command) Takes(words int) bool { return words == c.Arity || c.Arity < 0 && words >= -c.Arity }
 
 // Commands returns all commands, including those of modules, by lower-case name.
 func (s *Server) Commands(ctx context.Context) (map[string]Command, error) {
@@ -99,7 +104,7 @@ func (s *Server) Commands(ctx context.Context) (map[string]Command, error) {
 }
 
 func parseCommands(known map[string]Command, reply any) {
-	const name, flags, firstKey, tips, subcommands = 0, 2, 3, 7, 9
+	const name, arity, flags, firstKey, tips, subcommands = 0, 1, 2, 3, 7, 9
 	list, _ := reply.([]any)
 	for _, item := range list {
 		entry, _ := item.([]any)
@@ -108,6 +113,7 @@ func parseCommands(known map[string]Command, reply any) {
 		}
 		words, _ := entry[flags].([]any)
 		first, _ := entry[firstKey].(int64)
+		count, _ := entry[arity].(int64)
 		before, tip := len(known), map[string]string{}
 		if len(entry) > subcommands {
 			parseCommands(known, entry[subcommands])
@@ -118,7 +124,7 @@ func parseCommands(known map[string]Command, reply any) {
 			}
 		}
 		known[strings.ToLower(text(entry[name]))] = Command{Writes: slices.Contains(words, "write"), Reads: slices.Contains(words, "readonly"),
-			FirstKey: int(first), Container: len(known) > before, Blocks: slices.Contains(words, "blocking"),
+			Arity: int(count), FirstKey: int(first), Container: len(known) > before, Blocks: slices.Contains(words, "blocking"),
 			BlocksInModule: slices.Contains(words, "module") && slices.Contains(words, "blocking"),
 			RequestPolicy:  tip["request_policy"], ResponsePolicy: tip["response_policy"]}
 	}

@@ -31,6 +31,7 @@ func (r *Relay) cleanUp() {
 	r.lastCleanup = cleanupMark{r.now, r.stats.Commands}
 	lapsed := !r.leased && r.now.Sub(r.route.Until) >= drainTimeout
 	for _, l := range r.links.all() {
+		l.progress.observe(l.head, r.now)
 		switch idle := r.now.Sub(l.usedAt); {
 		case l.closed:
 		case l.tlsOutdated():
@@ -50,6 +51,8 @@ func (r *Relay) cleanUp() {
 			l.retryStalledWrites()
 		case l.head != nil && !l.key.login.In && l.server.addr != r.route.AuthServer && r.route.AuthServer.Port != 0:
 			l.close() // another server now checks passwords
+		case l.separator.overdue(r.now):
+			l.probeSeparator()
 		case l.pending > 1 && l.ready && r.leased && l.out.size == 0 && idle >= cleanupInterval:
 			l.nudge()
 		case l.head == nil && idle >= idleTimeout && !l.holdsClientState() && !l.carriesBarrier():

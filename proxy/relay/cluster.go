@@ -21,9 +21,18 @@ func clusterHandlerOf(c call) handler {
 	case "cluster":
 		return (*session).handleCluster
 	case "readonly", "readwrite", "asking": // the port decides where reads go, and clients are never redirected
-		return func(s *session, _ call) bool { s.replyOK(); return true }
+		return (*session).ignore
 	}
 	return nil
+}
+
+// ignore confirms a command without arguments that has no effect in a proxy.
+func (s *session) ignore(c call) bool {
+	if len(c.args) != 1 {
+		return s.wrongArity(c)
+	}
+	s.replyOK()
+	return true
 }
 
 // collect merges the replies of several requests. If any part is in doubt, so is the result.

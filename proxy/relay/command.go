@@ -110,7 +110,7 @@ func (s *session) handleCommand(raw []byte) bool {
 	}
 	s.muteReply = s.Replies != replyOn
 	skips, caches := s.Replies == replySkip, s.Caching != nil && string(sc.name) != "client"
-	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.subscribedInRESP2() {
+	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.WrongDB && !s.subscribedInRESP2() {
 		s.forward(raw, anySlot, 0) // fast path
 	} else {
 		sc.args = resp.Args(sc.args[:0], raw, -1)
@@ -137,6 +137,9 @@ func (s *session) handleCommand(raw []byte) bool {
 
 // checkAndHandle refuses, defers or queues a command if the connection state requires it, and otherwise calls h.
 func (s *session) checkAndHandle(c call, h handler, inTurn bool) bool {
+	if c.name == "select" && s.relay.Cluster { // until a server accepts it
+		s.WrongDB = s.selectsOtherDB(c)
+	}
 	switch c.name {
 	case "quit", "reset", "post", "host:":
 	default:
@@ -149,6 +152,8 @@ func (s *session) checkAndHandle(c call, h handler, inTurn bool) bool {
 			return s.handleInTransaction(c)
 		case s.subscribedInRESP2() && !strings.HasSuffix(c.name, "subscribe"):
 			return s.handleWhileSubscribed(c)
+		case s.WrongDB && !worksInAnyDB(c.name):
+			return s.refuse(wrongDB)
 		case s.Reads && s.relay.isWrite(c):
 			return s.refuse(readOnly)
 		}
@@ -174,6 +179,9 @@ func (s *session) passThrough(c call) bool {
 		}
 		if r.route.Commands == nil {
 			return s.awaitRoute()
+		}
+		if errText, known := s.checkScript(c); !known || errText != "" {
+			return known && s.refuse(errText)
 		}
 		if slot = r.slotOf(c); slot == anySlot || len(r.route.Commands) == 0 {
 			if p, ok := r.policyOf(c); ok {
@@ -223,8 +231,20 @@ func (s *session) refuse(text string) bool {
 	return true
 }
 
-func (s *session) wrongArity(name string) bool {
-	return s.refuse(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
+// wrongArity refuses a command that the proxy handles itself, and whose arguments it does not understand.
+func (s *session) wrongArity(c call) bool { return s.refuse(s.relay.arityError(c)) }
+
+// arityError returns the server's error for a wrong number of arguments, unless a newer engine takes that number.
+func (r *Relay) arityError(c call) string {
+	name := c.name
+	if r.route.Commands[name].Container {
+		name = c.fullName()
+	}
+	if known, _ := r.lookupCommand(c); known.Takes(len(c.args)) && c.name != "ping" { // PING counts them itself
+		return fmt.Sprintf("ERR redfleet proxy: %s with these arguments is not supported; send it directly to a server",
+			strings.ToUpper(strings.ReplaceAll(name, "|", " ")))
+	}
+	return fmt.Sprintf("ERR wrong number of arguments for '%s' command", name)
 }
 
 func (s *session) handleQuit(call) bool {

@@ -33,6 +33,7 @@ type link struct {
 	held heldReplies
 	// separator is used only on a shared link.
 	separator separator
+	progress  progress
 	// head and tail delimit the pending requests, which await their replies in this order.
 	head, tail *request
 	pending    int

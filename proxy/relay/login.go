@@ -149,7 +149,7 @@ func (s *session) checkPassword(raw []byte, user, password string, then func() [
 func (s *session) handleAuth(c call) bool {
 	switch ok := func() []byte { return []byte(resp.OK) }; len(c.args) {
 	case 1:
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	case 2:
 		s.checkPassword(c.raw, "default", string(c.args[1]), ok)
 	case 3:
@@ -239,37 +239,9 @@ func withoutID(reply []byte) []byte {
 	return slices.Concat(before, []byte(helloID+"0"), bytes.TrimLeft(rest, "0123456789"))
 }
 
-// handleSelect validates SELECT on a server and then restores the link's database. A named user may lack
-// permission to switch back, so it uses a dedicated link.
-func (s *session) handleSelect(c call) bool {
-	if len(c.args) != 2 {
-		return s.wrongArity(c.name)
-	}
-	db, _ := strconv.Atoi(string(c.args[1]))
-	var r *request
-	if s.Login.User == "" {
-		restore := resp.Command("SELECT", strconv.Itoa(s.Login.DB))
-		r = s.forward(slices.Concat(c.raw, restore), anySlot, repeatable|exclusive|restoresLink)
-		r.replies.expected = 2
-	} else {
-		r = s.forward(c.raw, anySlot, repeatable|exclusive|dedicated)
-	}
-	r.finish = func(reply []byte) []byte {
-		if as := s.Login; !resp.Failed(reply) {
-			as.DB = db
-			if r.is(dedicated) {
-				r.link.key.login.DB = db
-			}
-			s.setLogin(as)
-		}
-		return reply
-	}
-	return true
-}
-
 func (s *session) handleReset(c call) bool {
 	if len(c.args) != 1 {
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	}
 	s.validateQueued()
 	if s.deliver(); s.queue.head != nil {

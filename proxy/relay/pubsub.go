@@ -98,7 +98,7 @@ func (s *session) handleWhileSubscribed(c call) bool {
 	case c.name != "ping":
 		return s.refuse("ERR Can't execute '" + c.name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 	case len(c.args) > 2:
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	}
 	s.replyLocally(resp.Command([]byte("pong"), slices.Concat(c.args[1:]...)))
 	return true
@@ -115,7 +115,7 @@ func (s *session) appendConfirmation(b []byte, command string, sub subscription)
 
 func (s *session) handleSubscribe(c call) bool {
 	if len(c.args) < 2 {
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	}
 	var asked []subscription
 	words, seen := []string{c.name}, map[subscription]bool{}
@@ -278,7 +278,7 @@ func (l *link) handlePush(frame []byte) bool {
 
 func (s *session) handleMonitor(c call) bool {
 	if len(c.args) != 1 {
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	}
 	r := s.forward(c.raw, anySlot, dedicated|exclusive|repeatable)
 	r.finish = func(reply []byte) []byte {

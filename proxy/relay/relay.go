@@ -92,12 +92,14 @@ type Relay struct {
 	handover handoverProgress
 	// scripts is keyed by user.
 	scripts map[string]*scriptCache
+	checked checkedScripts
 
 	stats             Stats
 	impact            ClientImpact
 	samples           []*sample
 	flushes           []traffic.Flush
 	closedLog, tlsLog logThrottle
+	askingLog         logThrottle
 	scratch           scratch
 	pool              pool
 	lastCleanup       cleanupMark

@@ -36,7 +36,7 @@ func (s *session) handleScan(c call) bool {
 		at = 1
 	}
 	if len(c.args) <= at {
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	}
 	cursor, err := strconv.ParseUint(string(c.args[at]), 10, 64)
 	switch {

@@ -5,6 +5,8 @@ import (
 	"crypto/sha1"
 	"encoding/binary"
 	"encoding/hex"
+
+	"github.com/redfleet/redfleet/proxy/luascan"
 )
 
 // Since Redis 7.0 scripts are not replicated, and client libraries assume that a script stays loaded for as long as
@@ -37,6 +39,8 @@ type script struct {
 	cache *scriptCache
 	// evaluated is set if the script was ever sent with EVAL.
 	evaluated bool
+	// calls is set once checkScript has needed it.
+	calls *luascan.Calls
 }
 
 // scriptCache holds the scripts of one user.
@@ -77,7 +81,8 @@ func (r *Relay) cacheScript(user string, body []byte, evaluated bool) scriptHash
 		sc.evaluated = sc.evaluated || evaluated
 		return h
 	}
-	c.byHash[h], c.size = c.recent.PushBack(&script{h, string(body), c, evaluated}), c.size+len(body)
+	c.byHash[h] = c.recent.PushBack(&script{hash: h, body: string(body), cache: c, evaluated: evaluated})
+	c.size += len(body)
 	for c.recent.Len() > maxScripts || c.size > maxScriptBytes && c.recent.Len() > 1 {
 		oldest := c.recent.Remove(c.recent.Front()).(*script)
 		c.size -= len(oldest.body)

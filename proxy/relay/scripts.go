@@ -15,6 +15,8 @@ func (s *session) handleScript(c call) bool {
 		return s.refuseDirectOnly(call{name: "script debug"})
 	case manages && c.sub() == "kill": // on a shared link it would wait behind the script
 		return s.passOnDedicatedLink(c)
+	case c.name == "script" && c.sub() == "exists" && len(s.relay.checked.wanted) > 0:
+		c = s.relay.hideWantedScripts(c)
 	}
 	return s.passThrough(c)
 }

@@ -153,9 +153,22 @@ func (s *session) sendPrelude(r *request, l *link) {
 		s.writeWaitMarker(l)
 	}
 	if r.ask != nil {
-		l.sendInternal(resp.Command("ASKING"))
+		l.sendAsking()
 	} else if r.caching != nil {
 		l.sendInternal(r.caching)
+	}
+}
+
+// sendAsking sends ASKING under the client's login, because AUTH would clear it. If the user may not run it, the next
+// command is redirected until its slot has moved.
+func (l *link) sendAsking() {
+	l.sendInternal(resp.Command("ASKING")).finish = func(reply []byte) []byte {
+		if r := l.relay; bytes.HasPrefix(reply, []byte("-NOPERM")) && r.askingLog.allow(r.now) {
+			r.Log.Warnf("commands of user %s wait while their slot moves, because it lacks +asking on %s; "+
+				"add the user to the spec, or upgrade that node's agent",
+				cmp.Or(l.key.login.User, "default"), l.server.addr)
+		}
+		return nil
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
@@ -15,13 +16,22 @@ import (
 // session. All replies up to HELLO's belong to the first session. HELLO needs no permission, and also works while a
 // server is loading, busy or unable to save.
 type separator struct {
-	// prefix is the start of the link's reply to HELLO, including its client ID. It is nil if the server has no HELLO.
-	prefix []byte
+	// id is the part of the link's reply to HELLO with its protocol and client ID, or nil if the server has no HELLO.
+	// Live settings can change the other fields, and their number.
+	id []byte
 	// after is the session whose commands need a separator before those of any other.
 	after *session
 	// pending lists that session for each separator that has not been answered.
 	pending []*session
+	// probes counts the calls of probeSeparator for the oldest pending separator. droppedAt is when the first extra
+	// reply since the last one arrived, or zero.
+	probes    int
+	droppedAt time.Time
 }
+
+// A separator that has not followed an extra reply within separatorTimeout is probed. Once maxProbes have each brought
+// only further extra replies, it is lost. One is not enough, because the session's last command may have been paused.
+const separatorTimeout, maxProbes = time.Second, 2
 
 const hello = "*1\r\n$5\r\nHELLO\r\n"
 
@@ -78,7 +88,11 @@ const badDigest = "ERR redfleet proxy: the digest after IFDEQ or IFDNE must be e
 func (l *link) learnSeparator() {
 	l.sendInternal([]byte(hello)).finish = func(reply []byte) []byte {
 		if before, id, found := bytes.Cut(reply, []byte(helloID)); found {
-			l.separator.prefix = bytes.Clone(reply[:len(before)+len(helloID)+bytes.IndexByte(id, '\r')+1])
+			start := bytes.LastIndex(before, []byte("$5\r\nproto\r\n")) // the ID alone could be a client's data
+			if start < 0 {
+				start = len(before)
+			}
+			l.separator.id = bytes.Clone(reply[start : len(before)+len(helloID)+bytes.IndexByte(id, '\r')+1])
 		}
 		return nil
 	}
@@ -91,31 +105,63 @@ func (l *link) separate(r *request) {
 		sep.after, sep.pending = nil, append(sep.pending, after)
 		l.sendInternal([]byte(hello)).flags = separates
 	}
-	if r.is(needsSeparator) && sep.prefix != nil {
+	if r.is(needsSeparator) && sep.id != nil {
 		sep.after = r.session
 	}
 }
 
 // misplaced reports whether a reply is not the one to r, the oldest request, while a separator is pending. It drops an
-// extra reply, and closes the link if one is missing or incomplete.
+// extra reply, and closes the link if one is missing or incomplete, or if the separator does not arrive.
 func (l *link) misplaced(r *request, reply []byte) bool {
 	sep := &l.separator
-	switch at := bytes.Index(reply, sep.prefix); {
-	case at == 0 && r.is(separates):
+	at := bytes.Index(reply, sep.id)
+	switch isHello := at >= 0 && startsElement(reply, at); {
+	case isHello && r.is(separates):
 		sep.pending[0], sep.pending = nil, sep.pending[1:]
+		sep.probes, sep.droppedAt = 0, time.Time{}
 		return false
-	case at == 0 && r.is(greets), at < 0 && !r.is(separates):
+	case isHello && r.is(greets), at < 0 && !r.is(separates):
 		return false
 	case at >= 0:
 		l.fail(errors.New("the server left out all or part of a reply"))
+	case sep.probes >= maxProbes:
+		l.fail(errors.New("the server keeps sending other replies in place of the one to HELLO"))
 	default:
 		s := sep.pending[0] // its own later replies may have been shifted
 		s.closing, s.in.data = true, nil
 		s.markDirty()
+		if sep.droppedAt.IsZero() {
+			sep.droppedAt = l.relay.now
+		}
 	}
 	if l.relay.closedLog.allow(l.relay.now) {
 		l.relay.Log.Warnf("%s did not answer a command exactly once, which is a bug in the engine; "+
 			"the affected clients were disconnected or got INDOUBT", l.server.addr)
 	}
 	return true
+}
+
+// startsElement reports whether an element of an array or map, and not of a nested one, starts at this offset.
+func startsElement(reply []byte, offset int) bool {
+	kind, _, rest := resp.Head(reply)
+	if kind != '*' && kind != '%' {
+		return false
+	}
+	for n := 1; n > 0 && len(rest) > len(reply)-offset; rest = rest[n:] {
+		n, _ = new(resp.Replies).Next(rest)
+	}
+	return len(rest) == len(reply)-offset
+}
+
+// overdue reports whether a separator has not followed an extra reply in time.
+func (sep *separator) overdue(now time.Time) bool {
+	return !sep.droppedAt.IsZero() && now.Sub(sep.droppedAt) >= separatorTimeout
+}
+
+// probeSeparator makes the server send another reply, even if all clients are waiting. A server that is busy or paused
+// sends none, so its commands keep waiting.
+func (l *link) probeSeparator() {
+	l.separator.probes++
+	l.separator.droppedAt = time.Time{}
+	l.sendInternal([]byte(hello)).flags = greets
 }

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 	"github.com/redfleet/redfleet/proxy/proxytest"
 	"github.com/redfleet/redfleet/proxy/relay"
 )
@@ -133,4 +135,67 @@ func TestSetThatWouldBeAnsweredTwiceIsRefused(t *testing.T) {
 		}
 	}
 	c.Want("SET ifdeq 1 GET", "nil")
+}
+
+// TestSeparatorSurvivesLiveSettings changes the values and the number of the fields in the reply to HELLO. Only Valkey
+// has these settings.
+//
+//suite:engines
+func TestSeparatorSurvivesLiveSettings(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range []string{"2", "3"} {
+		r := newRig(t, relay.Limits{})
+		a, b := r.client(), r.client()
+		a.Do("HELLO " + protocol)
+		b.Do("HELLO " + protocol)
+		for _, setting := range []string{"maxmemory-samples 7", "extended-redis-compatibility yes", "availability-zone a"} {
+			a.Do("CONFIG SET " + setting)
+			r.sendTogether([]*proxytest.Client{a, b}, "BITCOUNT k", "ECHO b")
+			a.Gets(":0")
+			b.Gets("b")
+		}
+	}
+}
+
+func TestDataIsNotTakenForASeparator(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	a, b := r.client(), r.client()
+	for id := range 20 {
+		r.sendTogether([]*proxytest.Client{a, b}, fmt.Sprintf(`EVAL "return {'id', %d}" 0`, id), "ECHO b")
+		a.Gets(fmt.Sprintf("[id :%d]", id))
+		b.Gets("b")
+	}
+}
+
+func TestLinkWithoutItsSeparatorIsClosed(t *testing.T) {
+	t.Parallel()
+	// After RESET, the server answers HELLO with an error.
+	r := newRigFor(t, proxytest.Start(t, `rename-command bitop ""`, "rename-command reset bitop"), relay.Options{})
+	a, b := r.client(), r.client()
+	b.Want("SET k v", "+OK")
+	r.sendTogether([]*proxytest.Client{a, b}, "BITOP", "GET k")
+	b.Gets("-INDOUBT…")
+	b.Want("GET k", "v")
+}
+
+func TestPausedCommandKeepsWaitingAfterAnExtraReply(t *testing.T) {
+	t.Parallel()
+	r := newRigFor(t, faultyEngine(t), relay.Options{})
+	a, b := r.client(), r.client()
+	b.Want("SET k v", "+OK")
+	r.master.Do("CLIENT", "PAUSE", 60000, "WRITE")
+	r.sendTogether([]*proxytest.Client{a, b}, "SORT a b c;SET other v", "GET k")
+	waittest.For(t, waittest.Limit, "the relay reports the wait", func() bool {
+		server, stalled := r.Stalled(3500 * time.Millisecond) // long enough for all probes
+		return stalled && server == r.master.Addr
+	})
+	r.master.Do("CLIENT", "UNPAUSE")
+	b.Gets("v")
+	r.client().Send("BLPOP none 0")
+	r.awaitBlocked(r.master, 1)
+	b.Waits()
+	if _, stalled := r.Stalled(0); stalled {
+		t.Error("a blocking command counts as a stall")
+	}
 }

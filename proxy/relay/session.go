@@ -24,6 +24,8 @@ type clientState struct {
 	// Spoke is set after the first input.
 	Spoke bool
 	Login login
+	// WrongDB means that the client has asked for a database other than Login.DB, and did not get it; see select.go.
+	WrongDB bool
 	// MayTransact means the user may run MULTI, and NoDiscard that it may not run DISCARD.
 	MayTransact, NoDiscard    bool
 	Name, Library, LibVersion string
@@ -69,6 +71,8 @@ type session struct {
 	wait  serverWait
 	// muteReply suppresses the current command's reply. plain is set if that command needs no separator.
 	muteReply, plain bool
+	// libraries is the reply to FUNCTION LIST that the next command, an FCALL, has been waiting for.
+	libraries []byte
 	// needsReplica keeps a session on the read port away from a nearer master.
 	needsReplica bool
 	// buffered is the session's share of Stats.Buffered.

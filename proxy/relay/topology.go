@@ -120,7 +120,11 @@ func (s *session) nodes() (nodes []node) {
 
 // handleCluster handles CLUSTER, presenting the proxies as the cluster's nodes.
 func (s *session) handleCluster(c call) bool {
-	switch sub := c.sub(); sub {
+	sub := c.sub()
+	if len(c.args) != 2 && slices.Contains([]string{"slots", "shards", "nodes", "myid"}, sub) {
+		return s.wrongArity(c)
+	}
+	switch sub {
 	case "slots":
 		s.replyLocally(clusterSlotsReply(s.nodes()))
 	case "shards":

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
@@ -40,12 +41,13 @@ const (
 	exec      = "*1\r\n$4\r\nEXEC\r\n"
 	discard   = "*1\r\n$7\r\nDISCARD\r\n"
 	crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
+	badExec   = "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"
 )
 
 func (s *session) handleMulti(c call) bool {
 	switch {
 	case len(c.args) != 1:
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	case s.Login.User == "" || s.MayTransact:
 		s.Transaction = &transaction{Slot: anySlot, Unanswered: !s.muteReply}
 	default: // test MULTI first, as a denial would let the next commands run; EXEC always ends it
@@ -64,6 +66,12 @@ func (s *session) handleMulti(c call) bool {
 }
 
 func (s *session) refuseWithoutMulti(c call) bool {
+	switch {
+	case c.name == "discard" && len(c.args) != 1:
+		return s.wrongArity(c)
+	case c.name == "exec" && !s.relay.takesExec(c):
+		return s.refuse(badExec)
+	}
 	return s.refuse("ERR " + strings.ToUpper(c.name) + " without MULTI")
 }
 
@@ -88,6 +96,10 @@ func (s *session) handleInTransaction(c call) bool {
 		if !slices.Contains(allowed, c.sub()) {
 			errText = "ERR Command not allowed inside a transaction"
 		}
+	case "select":
+		if s.relay.Cluster && len(c.args) == 2 && (s.WrongDB || t.Selects != nil) {
+			return s.queueSelect(t, c)
+		}
 	case "flushall", "flushdb":
 		t.Flush = c.name
 	case "set":
@@ -98,6 +110,11 @@ func (s *session) handleInTransaction(c call) bool {
 		if c.sub() == "debug" {
 			errText = "ERR Command not allowed inside a transaction"
 		}
+	}
+	if why, known := s.checkScript(c); !known {
+		return false
+	} else if why != "" {
+		errText = why
 	}
 	if s.relay.Cluster && s.relay.needsAllShards(c) {
 		errText = "ERR redfleet proxy: this command runs on all masters of the cluster, so it cannot be used in a transaction"
@@ -179,12 +196,16 @@ func (s *session) endTransaction(c call) bool {
 	if c.name == "discard" && len(c.args) != 1 {
 		s.validateQueued()
 		t.Failed = true
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
+	}
+	valid := c.name == "discard" || s.relay.takesExec(c)
+	if s.relay.Cluster {
+		t.addConditions(c)
 	}
 	if s.watch != nil && t.Slot != anySlot && s.relay.Cluster && s.WatchSlot != t.Slot {
 		t.Crosses = true
 	}
-	if c.name == "discard" || len(c.args) != 1 || t.Failed || t.Crosses {
+	if c.name == "discard" || !valid || t.Failed || t.Crosses {
 		s.validateQueued()
 	}
 	if s.deliver(); s.queue.head != nil && (t.Told > 0 || s.Watches || t.Selects != nil) {
@@ -194,14 +215,14 @@ func (s *session) endTransaction(c call) bool {
 	switch {
 	case c.name == "discard":
 		s.replyOK()
-	case len(c.args) != 1:
-		s.refuse("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
+	case !valid:
+		s.refuse(badExec)
 	case t.Failed:
 		s.refuse("EXECABORT Transaction discarded because of previous errors.")
 	case t.Crosses:
 		s.refuse(crossSlot)
 	default:
-		if s.sendTransaction(t); t.Flush != "" {
+		if s.sendTransaction(t, c.raw); t.Flush != "" {
 			s.recordFlush(s.queue.tail, t.Flush)
 		}
 		return true
@@ -210,7 +231,32 @@ func (s *session) endTransaction(c call) bool {
 	return true
 }
 
-func (s *session) sendTransaction(t *transaction) {
+// takesExec reports whether the servers may take the arguments of an EXEC. Valkey has conditions from 9.2.
+func (r *Relay) takesExec(c call) bool {
+	known, listed := r.lookupCommand(c)
+	return !listed || known.Takes(len(c.args))
+}
+
+// addConditions adds the keys of EXEC's conditions, which must be in the transaction's slot. It leaves a condition that
+// it does not know to the server.
+func (t *transaction) addConditions(c call) {
+	for rest := c.args[1:]; len(rest) > 1; {
+		words := 2
+		switch keyword(rest[0]) {
+		case "nx", "xx":
+		case "ifeq", "ifne":
+			words = 3
+		default:
+			return
+		}
+		slot := fleet.SlotOf(string(rest[1]))
+		t.Slot, t.Crosses = slot, t.Crosses || t.Slot != anySlot && t.Slot != slot
+		rest = rest[min(words, len(rest)):]
+	}
+}
+
+// sendTransaction sends a transaction, which ends with the client's own EXEC.
+func (s *session) sendTransaction(t *transaction, end []byte) {
 	f, slot := runsTransaction, t.Slot
 	if t.NonWrites < t.Count {
 		f |= writes
@@ -236,7 +282,7 @@ func (s *session) sendTransaction(t *transaction) {
 	if t.Selects != nil || t.Own {
 		f |= dedicated | exclusive
 	}
-	r := s.forward(slices.Concat([]byte(multi), t.Commands, []byte(exec)), slot, f)
+	r := s.forward(slices.Concat([]byte(multi), t.Commands, end), slot, f)
 	r.replies = replyCount{expected: t.Count + 2, first: 1 + t.Told, last: t.Count + 2}
 	if t.Unanswered {
 		r.replies.first = 0
@@ -280,7 +326,7 @@ func (s *session) handleWatch(c call) bool {
 
 func (s *session) handleUnwatch(c call) bool {
 	if len(c.args) != 1 {
-		return s.wrongArity(c.name)
+		return s.wrongArity(c)
 	}
 	s.clearWatch()
 	s.replyOK()
