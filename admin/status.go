@@ -123,7 +123,7 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest, ui UI) (_ *fleetst
 	if err != nil {
 		return nil, err
 	}
-	v := state.checks(true, groups)
+	v := s.probeProxies(ctx, state, state.checks(true, groups))
 	if r.Wait && !v.OK {
 		ctx, cancel := s.withTimeout(ctx, r.Timeout, groups...)
 		defer cancel()
@@ -170,7 +170,10 @@ func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, gr
 				return err
 			}
 		}
-		if v = state.checks(daemons, groups); v.OK && !aboutToServe(state.World, groups) {
+		if v = state.checks(daemons, groups); v.OK && daemons { // an interrupted probe would pass
+			v = s.probeProxies(context.WithoutCancel(ctx), state, v)
+		}
+		if v.OK && !aboutToServe(state.World, groups) {
 			return errVerified
 		}
 		now := describeFailures(v, state.Groups, groups, !daemons && time.Since(began) < startupGrace)

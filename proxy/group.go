@@ -165,6 +165,7 @@ func (g *group) reconcile(route fleet.Route) {
 		status, unreachable = discovery.Status{State: fleet.RouteWrong, Why: why}, true
 	}
 	noLocalReads, plaintextClients := g.applyZone(), g.plaintextClients(route)
+	unanswered := g.unanswered(status)
 	var confirmationMS float64
 	if synchronous {
 		total := g.relay.Stats().Confirmation
@@ -180,7 +181,7 @@ func (g *group) reconcile(route fleet.Route) {
 	}
 	g.report.State = status.State
 	g.report.Masters = status.Masters
-	g.report.Why = status.Why
+	g.report.Why, g.report.Unanswered = status.Why, unanswered
 	g.unreachable, g.flaggedWithin = unreachable, status.FlaggedWithin
 	g.report.CuttingOver = relay.CuttingOver(route.Cutover)
 	g.report.LockedOut, g.report.PlaintextClients = lockout != "", plaintextClients
@@ -189,6 +190,18 @@ func (g *group) reconcile(route fleet.Route) {
 	} else if g.unroutedSince.IsZero() {
 		g.unroutedSince = time.Now()
 	}
+}
+
+// stallTimeout is how long clients may go without a reply before the proxy reports it. It exceeds a switchover's pause.
+const stallTimeout = 10 * time.Second
+
+// unanswered returns why clients get no replies although the proxy has a master, or "".
+func (g *group) unanswered(status discovery.Status) string {
+	if server, stalled := g.relay.Stalled(stallTimeout); stalled && status.State == fleet.RouteActive {
+		return fmt.Sprintf("its commands to %s have had no reply for more than %s; check that server for a long script "+
+			"or CLIENT PAUSE, or else reload the proxy", server, stallTimeout)
+	}
+	return ""
 }
 
 func (g *group) listen() (first error) {

@@ -204,6 +204,8 @@ type ProxyGroup struct {
 	PasswordFile bool `json:"password_file,omitempty"`
 	// LockedOut is set while it cannot serve named users for lack of a login. Why has the reason.
 	LockedOut bool `json:"locked_out,omitempty"`
+	// Unanswered explains why its clients get no replies although it routes to the master.
+	Unanswered string `json:"unanswered,omitempty"`
 	// Synchronous is set while it holds the group's replies. ConfirmationMS is their recent mean wait, roughly rounded.
 	Synchronous    bool    `json:"synchronous,omitempty"`
 	ConfirmationMS float64 `json:"confirmation_ms,omitempty"`

@@ -10,7 +10,8 @@ import (
 )
 
 // CheckProxies passes when at least one proxy routes to the master, and no running proxy routes
-// elsewhere, is unable to serve named users, or ignores synchronous durability. Listed for groups that a proxy serves.
+// elsewhere, leaves its clients without replies, is unable to serve named users, or ignores synchronous durability.
+// Listed for groups that a proxy serves.
 // See: docs/operations/troubleshooting.md#proxy-problems
 const CheckProxies = "proxies"
 
@@ -46,6 +47,8 @@ func assessProxy(state fleet.State, a fleet.Assessment, name string, g fleet.Pro
 	rec := state.Proxies[name]
 	p, faulty := proxyStatus(rec, g, masters(a))
 	switch why := proxyFault(state, a, rec.Report, g); {
+	case g.Unanswered != "" && rec.Alive && rec.Report.State == fleet.ProxyServing:
+		p.OK, p.Why, faulty = false, "does not answer: "+g.Unanswered, true
 	case why != "" && rec.Alive && rec.Report.State == fleet.ProxyServing:
 		p.OK, p.Why, faulty = false, why, true
 	case p.OK && onOfflineNode(state, name):

@@ -17,6 +17,11 @@ func TestProxies(t *testing.T) {
 	leads := func(masters ...fleet.Addr) fleet.ProxyRecord {
 		return proxy(true, fleet.ProxyServing, fleet.RouteActive, "", masters...)
 	}
+	stalled := func(alive bool) fleet.ProxyRecord {
+		p := proxy(alive, fleet.ProxyServing, fleet.RouteActive, "", one)
+		p.Report.Groups[0].Unanswered = "no reply"
+		return p
+	}
 	main := fleet.Assessment{Name: "main", Master: &fleet.MasterStatus{Addr: one}}
 	cluster := fleet.Assessment{Name: "main", Shards: []fleet.ShardStatus{{Master: &fleet.MasterStatus{Addr: one}}, {Master: &fleet.MasterStatus{Addr: two}}}}
 	for _, c := range []struct {
@@ -31,6 +36,8 @@ func TestProxies(t *testing.T) {
 		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.RouteWrong, "no master"), true, "a is routing, b is not routing (no master)"},
 		{main, leads(one), leads(two), false, "a is routing, b is routing (its target 10.0.0.2:6379 is not a known master)"},
 		{main, proxy(true, fleet.ProxyLeaving, fleet.RouteActive, "", one), proxy(false, fleet.ProxyStopped, fleet.RouteActive, "", one), false, "a is leaving, b is stopped"},
+		{main, leads(one), stalled(true), false, "a is routing, b is routing (does not answer: no reply)"},
+		{main, leads(one), stalled(false), true, "a is routing, b is gone (its Consul session has ended)"},
 		{cluster, leads(two, one), leads(one), true, "a is routing, b is routing"},
 		{cluster, leads(one, three), leads(one, two), false, "a is routing (its target 10.0.0.3:6379 is not a known master), b is routing"},
 		{fleet.Assessment{Name: "main"}, leads(one), leads(one), true, "a is routing, b is routing"},
