@@ -117,7 +117,7 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 			m.PasswordsAt = time.Now().Unix()
 		}
 		m.Passwords, m.PasswordsOf, m.Users = t.Rotated.Changed, s.Invocation, string(applied)
-		if t.Rotated.Own != fleet.NoOwnUsers {
+		if t.Rotated.Own != fleet.NoOwnUsers || t.Goal.Topology == fleet.Cluster {
 			m.Rights = redis.PermissionsVersion
 		}
 	})

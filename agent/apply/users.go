@@ -28,6 +28,9 @@ func (t Target) users() (users []redis.User, gone []string) {
 		if t.Goal.Kind != fleet.KindSentinel {
 			rights = append(rights, u.SentinelChannelGuard()...)
 		}
+		if t.Goal.Topology == fleet.Cluster { // needed to follow a key to its new shard; it gives access to no data
+			rights = append(rights, "+asking")
+		}
 		users = append(users, redis.NewUser(u.Name, nil, append(hashes, rights...)))
 	}
 	own, unused := t.ownUsers()

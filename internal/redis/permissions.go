@@ -22,8 +22,8 @@ func Purposes(kind fleet.Kind, topology fleet.Topology) []fleet.Purpose {
 // WaitChannel is where a proxy publishes an empty message, so that WAIT on a new connection covers earlier writes.
 const WaitChannel = "__redfleet__:wait"
 
-// PermissionsVersion is raised when Permissions grants more, so that an upgraded agent updates existing users.
-const PermissionsVersion = 5
+// PermissionsVersion is raised when redfleet grants a user more, so that an upgraded agent updates existing users.
+const PermissionsVersion = 6
 
 // Permissions returns an internal user's ACL rules for an instance. Add any new command here and to
 // TestEachPermissionIsNeededLong. Do not name subcommands that Redis 7.0 lacks: the running engine,

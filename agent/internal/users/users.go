@@ -90,7 +90,8 @@ func (c *Checker) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *obser
 	if g.Kind == fleet.KindRedis && s.Facts.Problem == "" {
 		c.checkDeniedWrites(ctx, g, s, all.UserList())
 	}
-	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.PermissionsVersion {
+	getsPermissions := all.Own != fleet.NoOwnUsers || g.Topology == fleet.Cluster && len(all.All) > 0
+	if g.Kind == fleet.KindRedis && getsPermissions && s.Facts.Memory.Rights < redis.PermissionsVersion {
 		s.Facts.Memory.PasswordsOf = "" // an earlier release set the users, so they are set again as for a new process
 	}
 	m := s.Facts.Memory

@@ -136,7 +136,7 @@ func (h *hardened) users(ctx context.Context, t *testing.T, n *machine.Node, por
 	lines, err := h.admin(t, n, port).ACLList(ctx).Result()
 	errtest.Must(t, err)
 	for _, line := range lines {
-		words := strings.SplitN(line, " ", 3)
+		words := strings.SplitN(strings.Replace(line, " +asking", "", 1), " ", 3) // agents add it in a cluster
 		if u := redis.ParseUser(words[1], words[2]); !slices.Equal(u.Commands, []string{"-@all"}) {
 			all = append(all, fmt.Sprint(u.Name, u.NoPass, u.Hashes, slices.Sorted(slices.Values(u.Rules()))))
 		}
