@@ -85,6 +85,12 @@ func (i *importer) find(ctx context.Context) ([]shards.Shard, error) {
 		return nil, accessChecker{servers, servers.Addrs[0]}.explain(ctx, i.CutOver, err)
 	}
 	found, err := i.known.Find(ctx)
+	if byAddress := i.known; err != nil && byAddress.Hostnames { // the names may resolve only on the clients' hosts
+		byAddress.Hostnames = false
+		if there, failed := byAddress.Find(ctx); failed == nil {
+			i.known, found, err = byAddress, there, nil
+		}
+	}
 	if err != nil && !i.begun {
 		return nil, accessChecker{servers, servers.Addrs[0]}.explain(ctx, i.CutOver, err)
 	}

@@ -104,7 +104,7 @@ func (f From) servers(ctx context.Context) (shards.Servers, error) {
 	case f.MasterName != "" && f.MasterName != "0":
 		return s, fmt.Errorf("%s is not a sentinel, so omit /%s: all databases are imported", f.Addr, f.MasterName)
 	case mode(info) == "cluster":
-		s.Cluster = true
+		s.Cluster, s.Hostnames = true, true
 	case info["role"] != "master":
 		return s, fmt.Errorf("%s is a replica, so writes cannot be paused there; use its master %s", f.Addr, net.JoinHostPort(info["master_host"], info["master_port"]))
 	default:

@@ -29,6 +29,8 @@ type Servers struct {
 	Addrs    []fleet.Addr
 	Password string
 	Cluster  bool
+	// Hostnames selects the host names of a cluster's servers, if it gives those to its clients.
+	Hostnames bool
 	// Own indicates whether the group has dedicated ACL users for redfleet.
 	Own fleet.OwnUsers
 	// ChosenLimit is set if a copy into the group may raise its maxmemory.
@@ -132,6 +134,13 @@ func ofGroup(answers []answer[redis.Role]) (Shard, error) {
 func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
 	query := func(server *redis.Server) (nodesconf.View, error) {
 		view, _, err := server.Cluster(ctx)
+		if err != nil || !s.Hostnames {
+			return view, err
+		}
+		names, err := server.ClientHostnames(ctx)
+		for i, n := range view.Nodes {
+			view.Nodes[i].Addr.Host = cmp.Or(names[n.ID], n.Addr.Host)
+		}
 		return view, err
 	}
 	var masters []fleet.Addr
