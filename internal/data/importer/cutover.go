@@ -29,6 +29,8 @@ const (
 // cutOver completes the import. If it is interrupted, either the source still accepts writes or the
 // group has them all.
 func (a *attempt) cutOver(ctx context.Context, how CutOver) (err error) {
+	// Ask first: the cutover of a group of the fleet closes all connections to it.
+	leftBehind := a.leftBehind(ctx)
 	switch err = a.catchUp(ctx, how.Pause/4); {
 	case err != nil:
 	case how.WritersStopped:
@@ -42,7 +44,7 @@ func (a *attempt) cutOver(ctx context.Context, how CutOver) (err error) {
 		return err
 	}
 	// From here on, no error may restart the import.
-	a.result.Warnings = append(a.result.Warnings, a.leftBehind(context.WithoutCancel(ctx))...)
+	a.result.Warnings = append(a.result.Warnings, leftBehind...)
 	if err := a.to.Mark(context.WithoutCancel(ctx), ""); err != nil {
 		a.result.Warnings = append(a.result.Warnings, "could not delete the key redfleet:copy:unfinished from the group; delete it manually: "+err.Error())
 	}

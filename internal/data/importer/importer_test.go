@@ -289,6 +289,11 @@ func TestScriptsOfRedis6AreNotFenced(t *testing.T) {
 	t.Parallel()
 	_, err := (&source{version: "6.2.6"}).checkFence(t.Context())
 	refusedWith(t, err, "--writers-stopped")
+	for version, want := range map[string]bool{"6.0.20": true, "6.2.0": true, "6.2.7": false, "6.2.14": false, "7.0.0": false} {
+		if got := scriptsIgnoreFence(version); got != want {
+			t.Errorf("%s: got %v", version, got)
+		}
+	}
 }
 
 func TestAPauseThatRunsOut(t *testing.T) {

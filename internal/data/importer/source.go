@@ -107,8 +107,9 @@ const (
 
 // checkFence checks that the server can be fenced and returns the settings that fencing would replace.
 func (s *source) checkFence(ctx context.Context) (was map[string]string, err error) {
-	if strings.HasPrefix(s.version, "6.") {
-		return nil, fmt.Errorf("%w: Redis %s lets scripts write even while it refuses other writes; %s", errRefused, s.version, stopWriters)
+	if scriptsIgnoreFence(s.version) {
+		return nil, fmt.Errorf("%w: Redis %s cannot reliably pause and refuse writes, which needs 6.2.7 or later; %s",
+			errRefused, s.version, stopWriters)
 	}
 	if err := s.access.checkCutOver(ctx); isTransient(err) {
 		return nil, err
@@ -122,6 +123,16 @@ func (s *source) checkFence(ctx context.Context) (was map[string]string, err err
 		err = fmt.Errorf("%w: cannot configure the source to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 	}
 	return was, err
+}
+
+// scriptsIgnoreFence reports whether a version precedes Redis 6.2.7, which applies min-replicas-to-write to scripts.
+// The last releases of 6.0 do so too, but cannot pause only writes.
+func scriptsIgnoreFence(version string) bool {
+	var patch int
+	if n, _ := fmt.Sscanf(version, "6.2.%d", &patch); n == 1 {
+		return patch < 7
+	}
+	return strings.HasPrefix(version, "6.")
 }
 
 // checkNotFenced rejects a source that was already cut over, because its data is outdated.
