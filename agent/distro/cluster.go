@@ -13,8 +13,8 @@ import (
 )
 
 // inCluster adds to u the instance's cluster view, and the cluster settings that adoption cannot
-// keep.
-func inCluster(u *fleet.Unmanaged, v nodesconf.View, serves bool, live map[string]string) {
+// keep. own is the agent's announce_hostname.
+func inCluster(u *fleet.Unmanaged, v nodesconf.View, serves bool, live map[string]string, own string) {
 	timeout, _ := strconv.Atoi(live["cluster-node-timeout"])
 	self := v.Self()
 	c := &fleet.UnmanagedCluster{ID: self.ID, OK: serves, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map(),
@@ -32,7 +32,17 @@ func inCluster(u *fleet.Unmanaged, v nodesconf.View, serves bool, live map[strin
 	u.Redis.Cluster = c
 	delete(u.Redis.Config, "databases") // always 1 in a cluster
 	u.Refused = slices.Concat(u.Refused, refusedInCluster(live, u.Addr), refuseSymlinks(c.File))
-	if name := live["cluster-announce-hostname"]; name != "" {
+	switch name, byName := live["cluster-announce-hostname"], live["cluster-preferred-endpoint-type"] == "hostname"; {
+	case byName && name == "":
+		u.Refused = append(u.Refused, "it redirects clients to host names, but has none itself: set cluster-announce-hostname "+
+			"with CONFIG SET and CONFIG REWRITE")
+	case byName && own != "" && fleet.Host(name) != own:
+		u.Refused = append(u.Refused, fmt.Sprintf("it announces the host name %s (cluster-announce-hostname), but the node's "+
+			"agent announces %s: set announce_hostname = %[1]q in the node's agent.toml, and restart redfleet-agent", name, own))
+	case byName:
+		c.Hostname = fleet.Host(name)
+		u.Refused = append(u.Refused, fleet.NeedsClusterNameAdoption)
+	case name != "":
 		u.Warned = append(u.Warned, "it announces the host name "+name+" in addition to its address (cluster-announce-hostname), but "+
 			"will not after its move")
 	}
@@ -59,7 +69,7 @@ func refusedInCluster(live map[string]string, at fleet.Addr) (why []string) {
 		{"cluster-announce-ip", at.Host, []string{at.Host}, redirected},
 		{"cluster-announce-client-ipv4", `""`, []string{at.Host}, redirected},
 		{"cluster-announce-client-ipv6", `""`, []string{at.Host}, redirected},
-		{"cluster-preferred-endpoint-type", "ip", []string{"ip"}, redirected},
+		{"cluster-preferred-endpoint-type", "ip", []string{"ip", "hostname"}, redirected},
 		{"cluster-replica-no-failover", "no", []string{"no"}, "it can then become a master"},
 	} {
 		if other(d.name, d.usual...) {

@@ -212,7 +212,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 		if err != nil {
 			return err
 		}
-		inCluster(u, view, serves, live)
+		inCluster(u, view, serves, live, s.Hostname)
 	}
 	if info.Loading {
 		u.Refused = append(u.Refused, "it is loading its data; wait until it has finished")

@@ -88,6 +88,9 @@ func (s *search) checkMember(i, first nodeInstance) {
 		s.refuse("%s runs %s %s, but %s on %s runs %s %s; an older engine cannot read a newer one's keys: upgrade all to the same version first", who, i.Engine, i.Version, first.Unit, first.node, first.Engine, first.Version)
 	case c.NodeTimeout != first.Redis.Cluster.NodeTimeout:
 		s.refuse("cluster-node-timeout differs between the instances; make it the same with CONFIG SET and CONFIG REWRITE")
+	case (c.Hostname == "") != (first.Redis.Cluster.Hostname == ""):
+		s.refuse("cluster-preferred-endpoint-type differs between the instances; make it the same with CONFIG SET and " +
+			"CONFIG REWRITE, which changes the hosts that clients are given")
 	case len(c.Open) > 0:
 		s.refuse("%s has open slots (%s): wait for the move to complete, or close them with redis-cli --cluster fix %s",
 			who, c.Open.Brief(), escape.Shell(i.Addr.String()))
@@ -163,7 +166,7 @@ func (s *search) buildLayout() {
 }
 
 func memberOf(i nodeInstance) fleet.ShardMember {
-	return fleet.ShardMember{Node: i.node, Port: i.Addr.Port, ID: i.Redis.Cluster.ID}
+	return fleet.ShardMember{Node: i.node, Port: i.Addr.Port, ID: i.Redis.Cluster.ID, Hostname: i.Redis.Cluster.Hostname}
 }
 
 // With largeValidityFactor, a replica stays electable for days, but only once it has been in sync.
@@ -176,6 +179,9 @@ func (s *search) clusterSpec(state fleet.State, first nodeInstance) {
 	l.Nodes, l.Replicas = l.OccupiedNodes(), len(slices.MinFunc(l.Shards, bySize).Members)-1
 	l.Port = slices.MinFunc(l.Members(), func(a, b fleet.ShardMember) int { return a.Port - b.Port }).Port
 	l.Cluster = fleet.ClusterSpec{NodeTimeout: first.Redis.Cluster.NodeTimeout, Announce: fleet.AnnounceAddress}
+	if first.Redis.Cluster.Hostname != "" {
+		l.Cluster.Announce = fleet.AnnounceHostname
+	}
 	if most := len(slices.MaxFunc(l.Shards, bySize).Members) - 1; most > l.Replicas {
 		s.warn("the shards have %d to %d replicas, and the spec will have %[1]d: extra replicas are kept until the cluster is scaled", l.Replicas, most)
 	}

@@ -194,3 +194,11 @@ func TestWhichGroupIsMeant(t *testing.T) {
 		t.Error(d, all.Others)
 	}
 }
+
+func TestClusterWithSomeHostNamesIsRefused(t *testing.T) {
+	state := adopttest.Cluster(7000)
+	unitOf(state, "n2", 0).Redis.Cluster.Hostname = "kv-2"
+	if f := Find(state, carts()); len(f.Refused) != 1 || !strings.Contains(f.Refused[0], "cluster-preferred-endpoint-type differs") {
+		t.Errorf("%q", f.Refused)
+	}
+}

@@ -74,10 +74,11 @@ func addressed(state fleet.State, g fleet.GroupSpec, rec fleet.Group) (*fleet.La
 	for _, shard := range l.Shards {
 		for i := range shard.Members {
 			member := &shard.Members[i]
-			member.Host = hosts[member.Node]
+			adoptedAs := member.Hostname
+			member.Host, member.Hostname = hosts[member.Node], ""
 			if l.Cluster.Announce == fleet.AnnounceHostname {
 				was, _, _ := stands.Member(member.ID)
-				member.Hostname = cmp.Or(state.Reports[member.Node].Report.Hostname, was.Hostname)
+				member.Hostname = cmp.Or(state.Reports[member.Node].Report.Hostname, was.Hostname, adoptedAs)
 			}
 		}
 	}

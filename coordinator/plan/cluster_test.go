@@ -169,3 +169,27 @@ func TestClusterIsAdopted(t *testing.T) {
 		}
 	}
 }
+
+// TestAdoptedClusterKeepsItsHostNames has agents without announce_hostname.
+func TestAdoptedClusterKeepsItsHostNames(t *testing.T) {
+	state := adopttest.Cluster(7000)
+	state.Groups, state.Goals = map[string]fleet.Group{}, map[string]fleet.Goal{}
+	for node, r := range state.Reports {
+		for i := range r.Report.Foreign {
+			u := &r.Report.Foreign[i]
+			u.Redis.Cluster.Hostname, u.Refused = "kv-"+node, []string{fleet.NeedsClusterNameAdoption}
+		}
+	}
+	found := adopt.Find(state, adopt.Ask{Fleet: at.Fleet, Group: at.Group})
+	if len(found.Refused) > 0 || found.Spec.Cluster.Announce != fleet.AnnounceHostname {
+		t.Fatal(found.Refused, found.Spec.Cluster)
+	}
+	spec := adopt.Record(nil, at.Fleet, found, "sealed")
+	state.Spec = &spec
+	state = rested(t, state)
+	for _, member := range found.Layout.Members() {
+		if own, _ := goalOfMember(state, member).Cluster.Own(); own.Hostname != "kv-"+member.Node {
+			t.Errorf("%s announces %q", member.Name(), own.Hostname)
+		}
+	}
+}

@@ -88,6 +88,8 @@ type UnmanagedCluster struct {
 	NodeTimeout Duration        `json:"node_timeout"`
 	// File is the path of its nodes.conf.
 	File string `json:"file"`
+	// Hostname is the name to which it redirects clients, or empty if it redirects them to addresses.
+	Hostname string `json:"hostname,omitempty"`
 }
 
 // UnmanagedPeer is one instance of a cluster as another knows it.

@@ -9,6 +9,9 @@ const NeedsNewerAdoption = "it has ACL users or TLS; to adopt it, upgrade this c
 // NeedsHostnameAdoption is like NeedsNewerAdoption, for an instance that announces a host name.
 const NeedsHostnameAdoption = "it announces a host name; to adopt it, upgrade this command and all coordinators"
 
+// NeedsClusterNameAdoption is like NeedsNewerAdoption, for a cluster instance that redirects clients to host names.
+const NeedsClusterNameAdoption = "it redirects to host names; to adopt it, upgrade this command and all coordinators"
+
 // NeedsUnitAdoption is like NeedsNewerAdoption, for an instance with DroppedLimits, or with a further address in Bind.
 const NeedsUnitAdoption = "it has its own addresses or unit limits; to adopt it, upgrade this command and all coordinators"
 
@@ -23,7 +26,8 @@ func (u Unmanaged) Warnings() []string {
 // Refusals returns Refused without the entries that are meant for older versions.
 func (u Unmanaged) Refusals() []string {
 	return slices.DeleteFunc(slices.Clone(u.Refused), func(why string) bool {
-		return why == NeedsNewerAdoption || why == NeedsHostnameAdoption || why == NeedsUnitAdoption
+		return why == NeedsNewerAdoption || why == NeedsHostnameAdoption || why == NeedsUnitAdoption ||
+			why == NeedsClusterNameAdoption
 	})
 }
 

@@ -94,7 +94,8 @@ type ShardMember struct {
 	ID string `json:"id"`
 	// Leaves marks the instance for removal once its shard can spare it.
 	Leaves bool `json:"leaves,omitempty"`
-	// Host and Hostname are set only in goals, Hostname only if the cluster announces names.
+	// Host and Hostname are set only in goals, Hostname only if the cluster announces names. The record of an adopted
+	// cluster has the names that it was adopted with.
 	Host     string `json:"host,omitempty"`
 	Hostname string `json:"hostname,omitempty"`
 }

@@ -161,6 +161,9 @@ func GroupTOML(g fleet.GroupSpec) string {
 		line("replicas", strconv.Itoa(g.Copies()-1))
 		b.WriteString("\n[group.cluster]\n")
 		line("node_timeout", strconv.Quote(g.Cluster.NodeTimeout.String()))
+		if g.Cluster.Announce == fleet.AnnounceHostname {
+			line("announce", strconv.Quote(g.Cluster.Announce))
+		}
 	} else {
 		b.WriteString("\n[group.sentinel]\n")
 		line("nodes", quotedList(q.Nodes))
