@@ -77,14 +77,14 @@ func (c *Client) Clients(ctx context.Context, r ClientsRequest, ui UI) (_ *Clien
 	if err != nil {
 		return nil, err
 	}
-	list, err := s.sampleClients(ctx, g, r.Count)
+	list, _, err := s.sampleClients(ctx, g, r.Count)
 	if err == nil {
 		list.addReplicaWriters(ctx, g.Servers, r.Count)
 	}
 	return list, err
 }
 
-func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*ClientList, error) {
+func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*ClientList, traffic.Samples, error) {
 	group := g.Record.Name
 	s.progressf("sampling the traffic of group %s for %s", group, traffic.ProxyWindow)
 	proxies := proxiesToSample(g.State, group)
@@ -93,8 +93,9 @@ func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*C
 	servers, failures := sm.run(ctx)
 	list, silent := &ClientList{Fleet: s.name, Group: group, At: sm.request}, map[string]string{}
 	list.Missing = s.listThroughAgents(ctx, g, servers, failures)
+	samples := traffic.Samples{Proxies: sm.answers, Servers: servers}
 	if ctx.Err() != nil {
-		return nil, ctx.Err()
+		return nil, samples, ctx.Err()
 	}
 	clusterShards := g.only(group).Groups[0].Shards
 	masters := len(slices.DeleteFunc(slices.Clone(servers), func(s traffic.ServerSample) bool { return !s.Master }))
@@ -115,8 +116,8 @@ func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*C
 		for _, m := range list.Missing {
 			problems = append(problems, m.Source()+": "+m.Problem)
 		}
-		return nil, fmt.Errorf("no client of group %q could be sampled:\n  - %s\nsee: redfleet status %[1]s", group,
-			strings.Join(problems, "\n  - "))
+		return nil, samples, fmt.Errorf("no client of group %q could be sampled:\n  - %s\nsee: redfleet status %[1]s",
+			group, strings.Join(problems, "\n  - "))
 	}
 	for i, k := range list.Keys {
 		slot, known := k.Slot()
@@ -124,7 +125,7 @@ func (s *Session) sampleClients(ctx context.Context, g LiveGroup, count int) (*C
 			list.Keys[i].Shard = new(clusterShards[at].Shard)
 		}
 	}
-	return list, nil
+	return list, samples, nil
 }
 
 // listThroughAgents describes the servers that failed, and replaces their samples with their agents' lists of

@@ -74,7 +74,7 @@ func TestClientsFailsIfNothingWasSampled(t *testing.T) {
 	master.Do("CONFIG", "SET", "maxclients", "1")
 	g := LiveGroup{State: State{Groups: []fleet.Assessment{{Name: "main"}}}, Record: fleet.Group{Name: "main"},
 		Servers: shards.Servers{Addrs: []fleet.Addr{master.Addr, replica.Addr}, Password: proxytest.Password}}
-	list, err := new(Client).Begin("clients", Unattended{}).sampleClients(t.Context(), g, 1)
+	list, _, err := new(Client).Begin("clients", Unattended{}).sampleClients(t.Context(), g, 1)
 	if err == nil || !strings.Contains(err.Error(), "server "+master.Addr.String()) {
 		t.Errorf("%+v, %v", list, err)
 	}

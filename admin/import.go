@@ -119,7 +119,7 @@ func (s *Session) importKeys(ctx context.Context, r ImportRequest, g LiveGroup, 
 	case source.source.Record.Cutover.Phase.Closes():
 		return source.finishInterrupted(ctx, g, from)
 	case r.MoveProxies:
-		o.Closure, err = source, s.checkProxyMove(ctx, source.source, g, r.Yes)
+		o.Closure, err = source, source.checkProxyMove(ctx, g, r.Yes)
 	default:
 		o.Closure = source
 	}

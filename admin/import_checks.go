@@ -1,25 +1,20 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
-	"github.com/redfleet/redfleet/internal/ha/traffic"
-	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 // checkProxyMove refuses to move the proxy addresses of source to target unless their clients could log in there. It then
 // reports what will stop working, and asks for confirmation. It changes nothing.
-func (s *Session) checkProxyMove(ctx context.Context, source, target LiveGroup, yes bool) error {
+func (c *closure) checkProxyMove(ctx context.Context, target LiveGroup, yes bool) error {
+	s, source := c.s, c.source
 	from, to := source.Spec.Name, target.Spec.Name
 	blockers, err := s.accessBlockers(ctx, source, target)
 	if err != nil {
@@ -32,15 +27,19 @@ func (s *Session) checkProxyMove(ctx context.Context, source, target LiveGroup, 
 	if blockers = append(blockers, proxyMoveBlockers(source.World, from, to)...); len(blockers) > 0 {
 		return refuse(blockers)
 	}
-	var misfits []string
+	preview, err := newMovePreview(ctx, source, target)
+	if err != nil {
+		return nothingChanged(err)
+	}
 	var sampling sync.WaitGroup
 	if target.Servers.Cluster {
-		sampling.Go(func() { misfits = describeMisfits(ctx, source, target.Spec) })
+		sampling.Go(func() { preview.sampleCommands(ctx, source.Servers) })
 	}
-	clients, err := s.sampleClients(ctx, source, maxClients)
+	clients, samples, err := s.sampleClients(ctx, source, maxClients)
 	if sampling.Wait(); err != nil {
 		return err
 	}
+	c.pipelineWait = samples.LongestWait()
 	var direct []string
 	var unlisted error
 	for _, m := range clients.Missing {
@@ -53,9 +52,9 @@ func (s *Session) checkProxyMove(ctx context.Context, source, target LiveGroup, 
 	if len(blockers) > 0 {
 		return refuse(blockers)
 	}
-	for _, c := range clients.Clients {
-		if c.Proxy == "" {
-			direct = append(direct, strings.TrimSuffix(c.Address+" ("+c.Name+")", " ()"))
+	for _, client := range clients.Clients {
+		if client.Proxy == "" {
+			direct = append(direct, strings.TrimSuffix(client.Address+" ("+client.Name+")", " ()"))
 		}
 	}
 	if clients.Omitted > 0 {
@@ -66,10 +65,10 @@ func (s *Session) checkProxyMove(ctx context.Context, source, target LiveGroup, 
 	if source.Spec.Topology == fleet.Sentinel {
 		lines = append(lines, "Sentinel clients cannot follow"+describeHosts(s.sentinelClients(ctx, source.World, from))+".")
 	}
-	lines = append(lines, misfits...)
-	if source.Spec.IsSynchronous() && !target.Spec.IsSynchronous() {
-		lines = append(lines, "Synchronous durability ends: a failover of group "+to+" can lose acknowledged writes.")
+	if target.Servers.Cluster {
+		lines = append(lines, preview.describeMisfits(samples)...)
 	}
+	lines = append(lines, preview.describeDurability()...)
 	if source.Record.TLS.Secure() {
 		lines = append(lines, "TLS clients must trust the fleet CA, because the proxies will use the issuer of group "+to+".")
 	}
@@ -114,51 +113,6 @@ func proxyMoveBlockers(st fleet.State, source, target string) (blockers []string
 		blockers = append(blockers, "proxy "+name+" "+why)
 	}
 	return blockers
-}
-
-// maxChecked limits the commands of each server that are checked against a cluster's rules.
-const maxChecked = 30_000
-
-// describeMisfits samples the commands of source, and describes those that the cluster target would refuse or split.
-func describeMisfits(ctx context.Context, source LiveGroup, target fleet.GroupSpec) (lines []string) {
-	servers, total := source.Servers, 0
-	servers.Network.Timeout = topTimeout
-	ctx, cancel := context.WithTimeout(ctx, 3*sampleTimeout)
-	defer cancel()
-	samples, failures := make([][]traffic.Command, len(servers.Addrs)), make([]error, len(servers.Addrs))
-	var all sync.WaitGroup
-	for i, addr := range servers.Addrs {
-		all.Go(func() {
-			samples[i], failures[i] = servers.Network.SampleCommands(ctx, addr, servers.Password,
-				redis.SampleOptions{Window: traffic.ProxyWindow, MaxCommands: maxChecked, KeyOf: relay.KeyOf})
-		})
-	}
-	all.Wait()
-	for i, err := range failures {
-		if total += len(samples[i]); err != nil {
-			lines = append(lines, fmt.Sprintf("The commands on %s were not checked: %v.", servers.Addrs[i], err))
-		}
-	}
-	databases, _ := strconv.Atoi(target.Config.Value("cluster-databases"))
-	misfits := traffic.Misfits(samples, cmp.Or(databases, 1))
-	for _, m := range misfits {
-		effect, example := "The cluster would refuse ", ""
-		if m.Split {
-			effect = "The proxies would split, and no longer run atomically, "
-		}
-		if m.Keys != nil {
-			example = ", such as " + strings.Join(m.Keys, " and ")
-		}
-		lines = append(lines, fmt.Sprintf("%s%s%s (seen %s).", effect, m.What, example, health.Count(m.Count, "time")))
-	}
-	if strings.ContainsAny(source.Spec.Config.Value("notify-keyspace-events"), "KE") {
-		lines = append(lines, "The proxies would refuse subscriptions to keyspace events, which this group publishes.")
-	}
-	result := "and can have missed rare ones"
-	if len(misfits) == 0 {
-		result = "none of which a cluster would refuse; it can have missed rare ones"
-	}
-	return append(lines, fmt.Sprintf("The sample had %s, %s.", health.Count(total, "command"), result))
 }
 
 // inheritedAddressWarnings names the groups of spec whose proxy addresses another group has inherited.

@@ -1,20 +1,14 @@
 package admin
 
 import (
-	"context"
 	"crypto/rand"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
-	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 func wantBlocker(t *testing.T, name string, got []string, want string) {
@@ -86,38 +80,6 @@ func TestAccessBlockers(t *testing.T) {
 		wantBlocker(t, name, append(got, tlsBlockers(on, on, from, to, now)...), c.want)
 	}
 	wantBlocker(t, "TLS mode", tlsBlockers(fleet.TLSMode{}, on, build("old"), build("new"), now), `old has tls = "off", but group new has "on"`)
-}
-
-func TestDescribeMisfits(t *testing.T) {
-	t.Parallel()
-	server := proxytest.Start(t)
-	ctx, stop := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer func() { stop(); running.Wait() }()
-	running.Go(func() {
-		c := goredis.NewClient(&goredis.Options{Addr: server.Addr.String(), Password: proxytest.Password})
-		other := goredis.NewClient(&goredis.Options{Addr: server.Addr.String(), Password: proxytest.Password, DB: 2})
-		defer func() { _, _ = c.Close(), other.Close() }()
-		for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-			c.Set(ctx, "a", "b", 0)
-			c.LMove(ctx, "{q}1", "{q}2", "LEFT", "RIGHT")
-			c.MGet(ctx, "a", "b")
-			c.Do(ctx, "ZUNIONSTORE", "z", 2, "{z}1", "y")
-			c.Eval(ctx, "return redis.call('get', 'b')", []string{"a"})
-			_, _ = c.TxPipelined(ctx, func(p goredis.Pipeliner) error { p.Incr(ctx, "m"); p.Incr(ctx, "n"); return nil })
-			other.Get(ctx, "a")
-		}
-	})
-	source := LiveGroup{Servers: shards.Servers{Addrs: []fleet.Addr{server.Addr}, Password: proxytest.Password}}
-	lines := describeMisfits(ctx, source, fleet.GroupSpec{})
-	text := strings.Join(lines, "\n")
-	t.Log("\n" + text)
-	for _, want := range []string{"atomically, MGET with", "refuse ZUNIONSTORE with keys in several slots, such as z and y",
-		"refuse EVAL with keys in several slots, such as a and b", "refuse transactions", "refuse commands in database 2"} {
-		if !strings.Contains(text, want) || len(lines) != 6 {
-			t.Errorf("want %q among 6 lines", want)
-		}
-	}
 }
 
 func TestInheritedAddressWarnings(t *testing.T) {

@@ -36,13 +36,19 @@ func (n Network) SampleCommands(ctx context.Context, addr fleet.Addr, password s
 		of := clientFields(line)
 		connections.at(listedAddress(of)).identify(of)
 	}
-	seen = slices.DeleteFunc(seen, func(m monitored) bool { return connections.at(m.address).internal })
+	internal := false
+	seen = slices.DeleteFunc(seen, func(m monitored) bool {
+		if m.address != "lua" { // the commands of a script follow it
+			internal = connections.at(m.address).internal
+		}
+		return internal
+	})
 	var all []traffic.Command
 	for batch := range slices.Chunk(seen, getKeysBatch) {
 		var queries [][]any
 		var queried []int
 		for _, m := range batch {
-			c := traffic.Command{Client: m.address, DB: m.db, Name: strings.ToUpper(m.args[0])}
+			c := traffic.Command{Client: m.address, DB: m.db, Name: strings.ToUpper(m.args[0]), Args: m.args[1:]}
 			args, query := make([][]byte, len(m.args)), command("COMMAND", "GETKEYS")
 			for i, arg := range m.args {
 				args[i], query = []byte(arg), append(query, arg)
@@ -66,4 +72,22 @@ func (n Network) SampleCommands(ctx context.Context, addr fleet.Addr, password s
 		}
 	}
 	return all, nil
+}
+
+// MultiKeyCommands is like Commands, and also names those that can have several keys.
+func (s *Server) MultiKeyCommands(ctx context.Context) (all map[string]Command, multiKey []string, _ error) {
+	const name, flags, firstKey, lastKey = 0, 2, 3, 4
+	reply, err := s.do(ctx, "COMMAND")
+	all = map[string]Command{}
+	parseCommands(all, reply)
+	for _, item := range items(reply) {
+		entry := items(item)
+		if len(entry) <= lastKey || slices.Contains(items(entry[flags]), "pubsub") {
+			continue
+		}
+		if number(entry[firstKey]) != number(entry[lastKey]) || slices.Contains(items(entry[flags]), "movablekeys") {
+			multiKey = append(multiKey, strings.ToLower(text(entry[name])))
+		}
+	}
+	return all, multiKey, err
 }

@@ -64,6 +64,7 @@ func (n Network) SampleServer(ctx context.Context, addr fleet.Addr, password str
 		of := clientFields(line)
 		if c := all[listedAddress(of)]; c != nil {
 			c.Connections++
+			c.state = stateOf(of)
 			c.Buffered += int64(parseFloat(of["omem"]))
 			if c.identify(of); of["tot-net-out"] != "" {
 				c.BytesOut = new(*cmp.Or(c.BytesOut, new(float64)) + parseFloat(of["tot-net-out"]))
@@ -91,7 +92,7 @@ func (c *StatsClient) ListConnections(ctx context.Context) (traffic.ServerSample
 		one := sampledConnection{Client: traffic.Client{Address: listedAddress(of), Connections: 1, Unmeasured: true,
 			Buffered: int64(parseFloat(of["omem"]))}}
 		if one.identify(of); !one.internal {
-			sample.Connections = append(sample.Connections, traffic.Connection{Client: one.Client})
+			sample.Connections = append(sample.Connections, traffic.Connection{Client: one.Client, State: stateOf(of)})
 		}
 	}
 	return sample, nil
@@ -143,6 +144,15 @@ func listedAddress(of map[string]string) string {
 	return of["addr"]
 }
 
+// stateOf returns the state in an entry of CLIENT LIST.
+func stateOf(of map[string]string) traffic.State {
+	state := traffic.State{DB: int(parseFloat(of["db"])), Redirects: parseFloat(of["redir"]) > 0}
+	if strings.Contains(of["flags"], "b") {
+		state.Blocked = of["cmd"]
+	}
+	return state
+}
+
 type sampledConnections map[string]*sampledConnection
 
 func (all sampledConnections) at(address string) *sampledConnection {
@@ -159,6 +169,7 @@ type sampledConnection struct {
 	keys       map[traffic.Key]int
 	calls      map[string]int
 	sentBefore float64
+	state      traffic.State
 	// internal marks redfleet, Sentinel and other servers, but not a proxy's connections for its clients.
 	internal bool
 }
@@ -193,7 +204,7 @@ func (c *sampledConnection) count(m monitored, name string, key []byte) {
 
 // rates converts the totals. monitored and listed are the seconds that MONITOR and the two client lists cover.
 func (c *sampledConnection) rates(monitored, listed float64) traffic.Connection {
-	out := traffic.Connection{Client: c.Client}
+	out := traffic.Connection{Client: c.Client, State: c.state}
 	out.Connections, out.Commands, out.BytesIn = max(c.Connections, 1), c.Commands/monitored, c.BytesIn/monitored
 	out.Main = traffic.ListOf(traffic.Rates(c.calls, monitored))
 	if c.BytesOut != nil {

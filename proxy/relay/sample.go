@@ -41,9 +41,11 @@ type usage struct {
 func (r *Relay) Sample(ctx context.Context, window time.Duration, n int) (_ traffic.ProxySample, ok bool) {
 	sm := &sample{usage: map[*session]*usage{}, clients: traffic.Clients{}, links: map[string][]string{}}
 	var began, ended time.Time
+	var before, after *traffic.Sessions
 	r.call(func() {
 		if len(r.samples) < maxSamples {
 			r.samples, began = append(r.samples, sm), r.now
+			before = r.examineSessions()
 			for _, l := range r.links.all() {
 				sm.addLink(l)
 			}
@@ -55,6 +57,7 @@ func (r *Relay) Sample(ctx context.Context, window time.Duration, n int) (_ traf
 	err := ctxtime.Sleep(ctx, window)
 	r.call(func() {
 		r.samples, ended = slices.DeleteFunc(r.samples, func(other *sample) bool { return other == sm }), r.now
+		after = r.examineSessions()
 		for _, s := range r.allSessions() {
 			sm.addSession(s)
 		}
@@ -72,7 +75,8 @@ func (r *Relay) Sample(ctx context.Context, window time.Duration, n int) (_ traf
 	}
 	result := sm.clients.Summarize(n)
 	result.Proxy, result.Keys, result.Links = r.Name, sm.keys.Hottest(n, seconds), sm.links
-	result.Flushes = r.Flushes()
+	after.Misfits.Complete(before.Misfits) // a worker may have stopped waiting
+	result.Flushes, result.Sessions = r.Flushes(), after
 	return result, true
 }
 

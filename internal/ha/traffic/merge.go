@@ -21,6 +21,8 @@ type ProxySample struct {
 	Links map[string][]string
 	// Flushes covers the time since the proxy started.
 	Flushes []Flush
+	// Sessions is nil for a proxy before protocol 7.
+	Sessions *Sessions
 }
 
 // ServerSample has the connections of a server, including those of proxies, but none of redfleet's others.
@@ -35,7 +37,8 @@ type ServerSample struct {
 // Connection is one connection to a server.
 type Connection struct {
 	Client
-	Keys []Key
+	Keys  []Key
+	State State `json:",omitzero"`
 }
 
 // Ranking has the busiest clients and hottest keys of a group.

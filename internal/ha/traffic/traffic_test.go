@@ -41,7 +41,7 @@ func describe(r Ranking) string {
 }
 
 func connection(address, name string, commands float64) Connection {
-	return Connection{Client{Address: address, Name: name, Connections: 1, Commands: commands}, []Key{{Name: "k", Commands: commands}}}
+	return Connection{Client: Client{Address: address, Name: name, Connections: 1, Commands: commands}, Keys: []Key{{Name: "k", Commands: commands}}}
 }
 
 func TestMerge(t *testing.T) {
@@ -69,7 +69,7 @@ func TestMerge(t *testing.T) {
 			want: "::1 pool proxy= maybe= 2x 4, x:1  proxy= maybe= 1x 3; 1 more; [{k 0 8}]"},
 		"large values rank high": {servers: []ServerSample{{RunID: "a", Connections: []Connection{app, large}}},
 			want: "d:1  proxy= maybe= 1x 1, app:1 worker proxy= maybe= 1x 30; 0 more; [{k 0 30}]"},
-		"names stay text": {servers: []ServerSample{{RunID: "a", Connections: []Connection{{Client{Address: "x:1", Name: LinkPrefix + "\x1b[2J"}, []Key{{Name: "\xff\u202e"}, {}}}}}},
+		"names stay text": {servers: []ServerSample{{RunID: "a", Connections: []Connection{{Client: Client{Address: "x:1", Name: LinkPrefix + "\x1b[2J"}, Keys: []Key{{Name: "\xff\u202e"}, {}}}}}},
 			want: `x:1 "redfleet-proxy-\x1b[2J" proxy="\x1b[2J" maybe= 0x 0; 0 more; [{"" 0 0} {"\xff\u202e" 0 0}]`},
 	} {
 		if got := describe(Merge(2, c.proxies, c.silent, c.servers)); got != c.want {
