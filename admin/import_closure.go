@@ -22,8 +22,10 @@ const (
 	// cutoverStepTimeout limits each wait of a cutover for the leader, the agents or the proxies.
 	cutoverStepTimeout = 15 * time.Second
 	cutoverPoll        = 50 * time.Millisecond
-	// proxyDrainTimeout is how long proxies get to finish their commands in flight.
+	// proxyDrainTimeout is how long proxies get for their commands in flight, after the pipelines have ended.
 	proxyDrainTimeout = 300 * time.Millisecond
+	// holdRenewal is how often a hold is extended meanwhile. It stays short, in case the command is killed.
+	holdRenewal = 100 * time.Millisecond
 )
 
 // closure implements importer.Closure. Without MoveProxies, whatever keeps it from being stored is only a warning.
@@ -35,6 +37,8 @@ type closure struct {
 	// unstored is why a server may lack the closure.
 	unstored error
 	heldAt   time.Time
+	// pipelineWait is the longest time for which a proxy lets a pipeline finish.
+	pipelineWait time.Duration
 }
 
 // submitCutover asks the leader to move c to a phase. A cutover without an ID gets that of the operation.
@@ -151,7 +155,7 @@ func (c *closure) prepare(ctx context.Context, pause time.Duration) error {
 			return unable
 		}
 	}
-	op, err := c.s.submitCutover(ctx, c.cutover, fleet.CutoverClosing, 2*(cutoverStepTimeout+pause))
+	op, err := c.s.submitCutover(ctx, c.cutover, fleet.CutoverClosing, 2*(cutoverStepTimeout+pause)+c.pipelineWait)
 	if err == nil {
 		op, err = c.s.awaitCutover(ctx, op, isStarted)
 	}
@@ -181,13 +185,29 @@ func (c *closure) HoldProxies(ctx context.Context, master fleet.Addr, d time.Dur
 	c.heldAt = time.Now()
 	server := c.source.Servers.Network.Server(master, c.source.Servers.Password)
 	defer server.Close()
-	writing, err := server.Proxies(ctx)
-	if err == nil && writing > 0 {
-		err = server.HoldProxies(ctx, d, writing)
+	registries := []*redis.Server{server}
+	for _, addr := range c.source.Servers.Addrs {
+		if c.source.Servers.Cluster && addr != master { // a proxy registers at any one server of a cluster
+			other := c.source.Servers.Network.Server(addr, c.source.Servers.Password)
+			defer other.Close()
+			registries = append(registries, other)
+		}
 	}
-	for err == nil && writing > 0 && time.Since(c.heldAt) < proxyDrainTimeout {
+	writing := func() (proxies int) {
+		for _, registry := range registries {
+			n, _ := registry.Proxies(ctx) // a server that does not answer has none
+			proxies += n
+		}
+		return proxies
+	}
+	var renewed time.Time
+	for proxies := writing(); writing() > 0 && time.Since(c.heldAt) < c.pipelineWait+proxyDrainTimeout; {
+		if time.Since(renewed) >= min(holdRenewal, d/4) {
+			if renewed = time.Now(); server.HoldProxies(ctx, d, proxies) != nil {
+				break
+			}
+		}
 		time.Sleep(time.Millisecond)
-		writing, err = server.Proxies(ctx)
 	}
 	return func() {
 		server := c.source.Servers.Network.Server(master, c.source.Servers.Password)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"maps"
 	"net"
 	"os"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/proxy/poll"
-	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 // frontend is the set of addresses at which clients know a group, and the route that serves them. After a cutover, that
@@ -109,7 +109,7 @@ type bequest struct {
 
 // vacate stops g, so that another group can serve its frontend. When it returns, no more commands can be sent to g's
 // servers, which is why the addresses never write to both groups.
-func (g *group) vacate() bequest {
+func (g *group) vacate(ctx context.Context) bequest {
 	b := bequest{listeners: map[string]*os.File{}, passwords: g.watcher.State().Passwords}
 	for _, e := range g.endpoints {
 		if e.listener == nil {
@@ -121,7 +121,8 @@ func (g *group) vacate() bequest {
 		e.close()
 		e.listener = nil
 	}
-	g.relay.FinishPipelines(max(relay.PipelineTimeout, g.p.Timeout))
+	g.relay.HoldPipelines(true)
+	g.relay.AwaitPipelines(ctx)
 	g.relay.Disconnect(max(drainTimeout, g.p.Timeout))
 	g.close()
 	return b

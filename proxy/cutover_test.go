@@ -89,13 +89,18 @@ func TestCutoverClosesClientsBetweenCommands(t *testing.T) {
 	waittest.For(t, waittest.Limit, "BLPOP blocks", func() bool { return c.old.Info("blocked_clients") == "1" })
 	c.closeOld()
 	var held []*proxytest.Client
-	for _, commands := range [][]string{{"INCR n", "GET n"}, {`EVAL "return redis.call('incr', KEYS[1])" 1 n`}, {"MULTI", "INCR n", "EXEC"}} {
+	// The last 6.2 releases of Redis reject a script's write with this error.
+	const asRedis6 = `EVAL "return {err = ARGV[1]}" 0 "ERR Error running script (call to f_1): @user_script:1: ` +
+		`@user_script: 1: -NOREPLICAS Not enough good replicas to write."`
+	for _, commands := range [][]string{{"INCR n", "GET n"}, {`EVAL "return redis.call('incr', KEYS[1])" 1 n`}, {asRedis6},
+		{"MULTI", "INCR n", "EXEC"}} {
 		client := c.logIn()
 		client.Send(commands...)
 		held = append(held, client)
 	}
 	held[0].Waits()
 	held[1].Waits()
+	held[2].Waits()
 
 	var refused atomic.Int64
 	var dialing sync.WaitGroup
@@ -159,38 +164,77 @@ func TestCutoverDeliversOutstandingReplies(t *testing.T) {
 	blocked.Gets("closed")
 }
 
+// hold begins a cutover, and tells the proxy to hold commands. It returns the old master.
+func (c *cutover) hold() *redis.Server {
+	c.publish(fleet.CutoverClosing, false)
+	c.awaitReport("the proxy knows of the cutover", func(r fleet.ProxyReport) bool { return r.Groups[0].CuttingOver })
+	master := redis.Network{Timeout: waittest.Limit}.Server(c.old.Addr, proxytest.Password)
+	c.t.Cleanup(func() { _ = master.Close() })
+	c.awaitWriters(master, 1)
+	errtest.Must(c.t, master.HoldProxies(c.t.Context(), waittest.Limit, 1))
+	return master
+}
+
+func (c *cutover) awaitWriters(master *redis.Server, want int) {
+	c.t.Helper()
+	waittest.For(c.t, waittest.Limit, fmt.Sprint(want, " proxies may write"), func() bool {
+		n, _ := master.Proxies(c.t.Context())
+		return n == want
+	})
+}
+
+// beginPipeline returns a client that has sent one and a half INCR commands.
+func (c *cutover) beginPipeline() *proxytest.Client {
+	client := c.logIn()
+	errtest.Value(client.Write([]byte("INCR n\r\nINCR")))
+	client.Gets(":1")
+	return client
+}
+
+func awaitHeld(t *testing.T, client *proxytest.Client) {
+	t.Helper()
+	waittest.For(t, waittest.Limit, "new commands wait", func() bool {
+		client.Send("GET n")
+		return client.Within(500*time.Millisecond) != "1"
+	})
+}
+
 // TestCutoverLetsAPipelineFinish covers both ways in which a cutover stops sending: a hold, and the switch itself.
 func TestCutoverLetsAPipelineFinish(t *testing.T) {
 	t.Parallel()
 	for name, stopSending := range map[string]func(*cutover){
 		"switch": func(c *cutover) { c.publish(fleet.CutoverClosed, true) },
-		"hold": func(c *cutover) {
-			c.publish(fleet.CutoverClosing, false)
-			c.awaitReport("the proxy knows of the cutover", func(r fleet.ProxyReport) bool { return r.Groups[0].CuttingOver })
-			master := redis.Network{Timeout: waittest.Limit}.Server(c.old.Addr, proxytest.Password)
-			defer master.Close()
-			waittest.For(c.t, waittest.Limit, "the proxy is registered", func() bool {
-				n, _ := master.Proxies(c.t.Context())
-				return n == 1
-			})
-			errtest.Must(c.t, master.HoldProxies(c.t.Context(), waittest.Limit, 1))
-		},
+		"hold":   func(c *cutover) { c.hold() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newCutover(t)
-			client, other := c.logIn(), c.logIn()
-			errtest.Value(client.Write([]byte("INCR n\r\nINCR")))
-			client.Gets(":1")
+			client, other := c.beginPipeline(), c.logIn()
 			stopSending(c)
-			waittest.For(t, waittest.Limit, "new commands wait", func() bool {
-				other.Send("GET n")
-				return other.Within(500*time.Millisecond) != "1"
-			})
+			awaitHeld(t, other)
 			errtest.Value(client.Write([]byte(" n\r\n")))
 			client.Gets(":2")
 		})
 	}
+}
+
+func TestHoldIsConfirmedAfterThePipeline(t *testing.T) {
+	t.Parallel()
+	c := newCutover(t)
+	client, other := c.beginPipeline(), c.logIn()
+	master := c.hold()
+	awaitHeld(t, other)
+	c.awaitWriters(master, 1)
+
+	errtest.Must(t, master.ReleaseProxies(t.Context())) // it need not wait for the pipeline
+	other.Gets("1")
+
+	c.hold()
+	awaitHeld(t, other)
+	errtest.Value(client.Write([]byte(" n\r\n")))
+	client.Gets(":2")
+	c.awaitWriters(master, 0)
+	other.Waits()
 }
 
 func TestInheritedAddressesLast(t *testing.T) {

@@ -162,7 +162,7 @@ func (p *proxy) reconcile(ctx context.Context) {
 			running[g.name] = g
 		case i >= 0 && frontends[i].route.Group != g.route.Group:
 			to := frontends[i].route.Group
-			bequests[g.name] = g.vacate()
+			bequests[g.name] = g.vacate(ctx)
 			p.publisher.addEvent(to, fmt.Sprintf("proxy %s now serves the addresses of group %s from group %s", p.Config.Name, g.name, to),
 				"its clients were disconnected from group "+g.route.Group)
 		default:

@@ -47,6 +47,14 @@ type switchover struct {
 	resubscribeAt time.Time
 	// resubscribed means that the subscribers have moved in the current hold.
 	resubscribed bool
+	// pending is the hold of a cutover while it waits for pipelines to end.
+	pending *pendingHold
+}
+
+// pendingHold is a hold that has not begun. until is when it expires, and cancel ends the wait for it.
+type pendingHold struct {
+	until  time.Time
+	cancel func()
 }
 
 // updateGate sets the route's gate. master is zero if there is none.
@@ -167,23 +175,62 @@ func (w *Watcher) handleNotice(ctx context.Context, hold redis.Hold, err error) 
 	case err != nil:
 		w.unregister()
 		w.lastAttempt = time.Time{}
-	case w.isCluster():
-		w.applyHoldStep(ctx, hold, now)
-	case hold.For <= 0 && !w.holdUntil.IsZero():
-		w.holdUntil = now
-	case hold.For > 0:
-		w.holdUntil = now.Add(min(hold.For, w.timeout(maxHold)))
+	case hold.Step != "":
+		if w.isCluster() {
+			w.applyHoldStep(ctx, hold, now)
+		}
+	case hold.For <= 0:
+		if w.pending != nil {
+			w.pending.until = now
+			w.pending.cancel()
+		}
+		if !w.holdUntil.IsZero() {
+			w.holdUntil = now
+		}
+	case relay.CuttingOver(w.group.Cutover): // the clients will be disconnected
 		w.proxies = hold.Proxies
-		if relay.CuttingOver(w.group.Cutover) { // the clients will be disconnected
-			resume := w.relay.FinishPipelines(w.timeout(relay.PipelineTimeout))
-			defer resume()
-		}
-		w.route.Gate = relay.Closed
-		w.relay.SetRoute(w.route)
-		if w.relay.AwaitDrained(w.timeout(drainTimeout)) {
-			w.confirmDrained(ctx)
-		}
+		w.holdAfterPipelines(ctx, now.Add(min(hold.For, w.timeout(maxHold))))
+	case !w.isCluster():
+		w.proxies = hold.Proxies
+		w.beginHold(ctx, now.Add(min(hold.For, w.timeout(maxHold))))
 	}
+}
+
+// beginHold holds all new commands, and signals when the others have been answered.
+func (w *Watcher) beginHold(ctx context.Context, until time.Time) {
+	if now := time.Now(); w.isCluster() {
+		w.applyHoldStep(ctx, redis.Hold{Step: redis.HoldBegin, Slots: fleet.AllSlots(), For: until.Sub(now)}, now)
+		return
+	}
+	w.holdUntil, w.route.Gate = until, relay.Closed
+	w.relay.SetRoute(w.route)
+	if w.relay.AwaitDrained(w.timeout(drainTimeout)) {
+		w.confirmDrained(ctx)
+	}
+}
+
+// holdAfterPipelines begins or extends a hold once no client is in the middle of a pipeline. It waits in the
+// background, because the pipelines need the write lease to be renewed.
+func (w *Watcher) holdAfterPipelines(ctx context.Context, until time.Time) {
+	if w.pending != nil {
+		w.pending.until = until
+		return
+	}
+	waiting, cancel := context.WithCancel(ctx)
+	w.pending = &pendingHold{until, cancel}
+	w.relay.HoldPipelines(true)
+	w.tasks.Go(func() {
+		defer cancel()
+		w.relay.AwaitPipelines(waiting)
+		w.post(ctx, func() {
+			if now := time.Now(); now.Before(w.pending.until) && w.presence != nil {
+				w.speedUp(now)
+				w.beginHold(ctx, w.pending.until)
+			}
+			w.pending = nil
+			w.relay.HoldPipelines(false)
+		})
+	})
 }
 
 // verifyNotice reports whether a notice is signed with one of the passwords and is not a replay.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -22,24 +23,41 @@ func (r *Relay) applyCutover(c fleet.Cutover) {
 }
 
 // closedByCutover reports whether an error means that the command should wait for the end of a cutover. A script gets
-// it at its first write, and appends its position.
+// it at its first write, and appends its position, or in Redis 6.2 prepends it.
 func (r *Relay) closedByCutover(text string) bool {
-	return (r.cuttingOver || r.now.Before(r.reopenedBy)) && strings.HasPrefix(text, noReplicas)
+	if !r.cuttingOver && !r.now.Before(r.reopenedBy) {
+		return false
+	}
+	return strings.HasPrefix(text, noReplicas) ||
+		strings.HasPrefix(text, "ERR Error running script") && strings.Contains(text, ": -"+noReplicas)
 }
 
-// PipelineTimeout is the usual limit for FinishPipelines. A client that multiplexes its connection may never pause.
-const PipelineTimeout = 50 * time.Millisecond
+// HoldPipelines sets whether only the clients that have begun a pipeline may send commands.
+func (r *Relay) HoldPipelines(hold bool) { r.post(func() { r.holdsPipelines = hold }) }
 
-// FinishPipelines waits until every pipeline that has begun is sent completely, and holds new ones until resume is
-// called. Libraries repeat a whole pipeline after a disconnect, so a part that was already sent would run twice.
-func (r *Relay) FinishPipelines(limit time.Duration) (resume func()) {
-	r.post(func() { r.holdsPipelines = true })
-	r.await(limit, func() bool {
-		return !slices.ContainsFunc(r.allSessions(), func(s *session) bool {
-			return s.inPipeline() && (s.queue.unsent != nil || !s.in.empty())
-		})
+// AwaitPipelines waits until every pipeline that has begun is sent completely, for at most Limits.Wait or until ctx is
+// done. Libraries repeat a whole pipeline after a disconnect, so a part that was already sent would run twice.
+func (r *Relay) AwaitPipelines(ctx context.Context) {
+	wait := r.Limits.Wait
+	ended := r.await(wait, func() bool {
+		held := r.route.Gate != Open || slices.Equal(r.route.HeldSlots, fleet.AllSlots())
+		return ctx.Err() != nil || held || !slices.ContainsFunc(r.allSessions(), (*session).sendsPipeline)
 	})
-	return func() { r.post(func() { r.holdsPipelines = false }) }
+	if !ended {
+		r.Log.Warnf("a client's pipeline did not end within %s; if the client repeats it, some commands run twice", wait)
+	}
+}
+
+// bulkBytes is the size of a client's unanswered commands from which it is assumed to have more, even if its input ends
+// between two commands. A client that multiplexes its connection stays below that, but may never have all its replies.
+const bulkBytes = 4 << 10
+
+// sendsPipeline reports whether the client is in the middle of a pipeline that may write, and that can still end.
+func (s *session) sendsPipeline() bool {
+	if s.Reads || !s.inPipeline() || s.queue.head != nil && s.queue.head.refusal == cutOver {
+		return false
+	}
+	return s.queue.unsent != nil || !s.in.empty() || s.queue.bytes >= bulkBytes
 }
 
 // inPipeline reports whether a server has received some of the commands that the client is waiting for.
@@ -48,7 +66,8 @@ func (s *session) inPipeline() bool {
 }
 
 // Disconnect closes every client between two commands, and stops the relay. Commands that were sent get their replies,
-// for which it waits up to limit. The others never run, so clients can safely repeat them on a new connection.
+// for which it waits up to limit. The others never run, so clients can safely repeat them on a new connection. A client
+// that is still reading the replies to a pipeline gets up to Limits.Wait more, because it would repeat all of it.
 func (r *Relay) Disconnect(limit time.Duration) {
 	r.post(func() { r.handover.frozen, r.handover.disconnecting = true, true })
 	r.await(limit, func() bool {
@@ -58,6 +77,11 @@ func (r *Relay) Disconnect(limit time.Duration) {
 		}
 		r.done = !cancelling && !slices.ContainsFunc(r.allSessions(), (*session).isOwedReply)
 		return r.done
+	})
+	r.await(r.Limits.Wait, func() bool {
+		return !slices.ContainsFunc(r.allSessions(), func(s *session) bool {
+			return s.out.size > 0 && !s.Reads && !s.Monitors && len(s.subs.links) == 0
+		})
 	})
 	r.call(func() { r.done = true })
 }
