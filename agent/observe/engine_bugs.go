@@ -28,24 +28,23 @@ type streamSearch struct {
 	ended time.Time
 }
 
-// watchEngineBugs returns the known bugs whose commands the server has run. It queries only an engine that has one.
+// watchEngineBugs returns the known bugs whose commands the server has run.
 func (o *Observer) watchEngineBugs(ctx context.Context, g fleet.InstanceGoal, state *instanceState,
 	info *redis.Info) []string {
 	seen := &state.bugs
 	if seen.groupID != g.GroupID {
 		*seen = seenBugs{groupID: g.GroupID}
 	}
-	unseen := slices.DeleteFunc(fleet.EngineBugs(), func(b fleet.EngineBug) bool {
-		return !b.Affects(engineOf(info)) || slices.Contains(seen.names, b.Name)
-	})
-	if len(unseen) == 0 || info.Loading {
-		return seen.names
-	}
-	calls, _ := state.server.Calls(ctx) // the next poll asks again
-	for _, b := range unseen {
-		ran := calls[b.Counted] > 0
-		if ran && b.Name == fleet.BugReusedID { // a replica of a cluster would redirect the search
-			ran = info.Role == fleet.RoleMaster && o.searchStreams(ctx, g, state, calls[b.Counted])
+	for _, b := range fleet.EngineBugs() {
+		if info.Loading || !b.Affects(engineOf(info)) || slices.Contains(seen.names, b.Name) {
+			continue
+		}
+		ran := slices.ContainsFunc(b.Counted, func(command string) bool { return info.Calls(command) > 0 })
+		switch master := info.Role == fleet.RoleMaster; b.Name {
+		case fleet.BugReusedID: // a replica of a cluster would redirect the search
+			ran = ran && master && o.searchStreams(ctx, g, state, info.Calls("xadd"))
+		case fleet.BugSortStore: // a master also counts SORT without STORE, which a replica never runs
+			ran = ran && !master
 		}
 		if ran {
 			seen.names = append(slices.Clip(seen.names), b.Name)

@@ -46,3 +46,35 @@ func TestEngineBugsNeedBothTheCommandAndTheEngine(t *testing.T) {
 		})
 	}
 }
+
+func TestEngineBugAffectsARangeOfReleases(t *testing.T) {
+	bug := fleet.EngineBug{Engine: "redis", Since: "7.4", Fixed: "8.0.4"}
+	for version, want := range map[string]bool{
+		"7.2.11": false, "7.4.0": true, "8.0.3": true, "8.0.4": false, "8.0.10": false, "8.10.0": false, "": false,
+	} {
+		if got := bug.Affects(fleet.EngineReport{Name: "redis", Version: version}); got != want {
+			t.Errorf("redis %q: affected is %t", version, got)
+		}
+	}
+}
+
+func TestEngineBugsCoverEachEngine(t *testing.T) {
+	for engine, want := range map[fleet.EngineReport]string{
+		{Name: "redis", Version: "6.2.6"}:  "list",
+		{Name: "valkey", Version: "8.1.3"}: "list",
+		{Name: "redis", Version: "7.4.7"}:  "hash list",
+		{Name: "valkey", Version: "9.0.0"}: "hash list",
+		{Name: "redis", Version: "8.2.0"}:  "hash list stream vectorset",
+		{Name: "redis", Version: "8.12.0"}: "hash list set stream vectorset",
+	} {
+		var types []string
+		for _, b := range fleet.EngineBugs() {
+			if b.Affects(engine) {
+				types = append(types, b.KeyType)
+			}
+		}
+		if got := strings.Join(slices.Compact(slices.Sorted(slices.Values(types))), " "); got != want {
+			t.Errorf("%v: the bugs affect %q, want %q", engine, got, want)
+		}
+	}
+}

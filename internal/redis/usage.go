@@ -6,15 +6,11 @@ import (
 	"strings"
 )
 
-// Calls returns how often each command has run since startup or CONFIG RESETSTAT, by lower-case name. It includes the
-// calls of scripts and those from a master, but not those in a loaded AOF.
-func (s *Server) Calls(ctx context.Context) (map[string]int64, error) {
-	info, err := Source{s}.Info(ctx, "commandstats")
-	calls := map[string]int64{}
-	for field, value := range info {
-		calls[strings.ToLower(strings.TrimPrefix(field, "cmdstat_"))] = number(FieldsOf(value)["calls"])
-	}
-	return calls, err
+// Calls returns how often the server has run a command, which is named in lower case.
+func (in *Info) Calls(command string) int64 {
+	_, stats, _ := strings.Cut(in.commandStats, "\ncmdstat_"+command+":calls=")
+	calls, _, _ := strings.Cut(stats, ",")
+	return number(calls)
 }
 
 // ScanPosition is a position in a scan of all databases. The zero value is both its start and its end.
