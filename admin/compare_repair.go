@@ -86,6 +86,7 @@ func (c Comparison) Agreement() string {
 		return ""
 	}
 	return fmt.Sprintf("the replicas agree against the master on %s, so the master may be the copy that is wrong. "+
-		"A repair keeps the master's data; to keep the replicas' data instead, first run: redfleet failover %s",
+		"A repair keeps the master's data; to keep the replicas' data instead, first run: "+
+		"redfleet failover %s --skip-gate copies",
 		health.Count(int(sum), "difference"), c.Group)
 }

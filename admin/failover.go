@@ -52,6 +52,7 @@ type FailoverRequest struct {
 	Release bool `flag:"release" help:"let a master that was moved with --to return to the group's preferred_master"`
 	Wait    bool `flag:"wait" default:"true" help:"wait until the switchover completes"`
 	FaultOptions
+	SwitchoverGates
 	Given param.Given
 }
 
@@ -118,7 +119,7 @@ type failoverRun struct {
 func (f *failoverRun) request(node string) fleet.Operation {
 	op := f.s.newSwitchover(f.Group, node, f.Timeout)
 	op.To = f.To
-	op.Force = f.Force
+	op.Force, op.SkipGates = f.Force, f.SkipGates
 	return op
 }
 

@@ -84,7 +84,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 // shardRequest builds the request from the flags.
 func (f *failoverRun) shardRequest(l *fleet.Layout, c shardfailover.Cluster) (fleet.Operation, error) {
 	op := shardfailover.New(ulid.Make().String(), f.s.caller.Name, time.Now(), f.Group, slices.Compact(slices.Sorted(slices.Values(f.Shards)))...)
-	op.Node, op.To, op.Force = f.From, f.To, f.Force
+	op.Node, op.To, op.Force, op.SkipGates = f.From, f.To, f.Force, f.SkipGates
 	switch {
 	case f.All && len(f.Shards) > 0:
 		return op, Usagef("use --shard or --all, not both")

@@ -30,6 +30,7 @@ type DrainRequest struct {
 	Yes      bool          `flag:"yes,hidden" help:"has no effect: this command never prompts"`
 
 	IgnoreConsul bool `flag:"ignore-consul" help:"drain the node even if Consul needs its server for the quorum"`
+	SwitchoverGates
 }
 
 // DrainResult is the JSON output of drain and undrain.
@@ -105,7 +106,7 @@ func (s *Session) runDrain(ctx context.Context, state State, kind fleet.Operatio
 	}
 	op := s.newOperation(kind, nil)
 	op.Node, op.Skip, op.Within = r.Node, r.Skip, fleet.Duration(r.Deadline)
-	op.Extend = s.usesDefault("deadline")
+	op.Extend, op.SkipGates = s.usesDefault("deadline"), r.SkipGates
 	op, err := s.submit(ctx, op)
 	if err != nil {
 		return fleet.Operation{}, err
@@ -129,6 +130,7 @@ type NodeRemoveRequest struct {
 	Node        string `arg:"node"`
 	ReplaceWith string `flag:"replace-with" help:"replacement <NODE>"`
 	Failover    bool   `flag:"failover" help:"switch over any masters on the node first (requires the fleet key)"`
+	SwitchoverGates
 	Confirmation
 	Waiting
 }
@@ -179,7 +181,7 @@ func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ 
 	if s.confirm(ctx, r.Yes, "Continue?") != nil {
 		return nil, errors.New("nothing was changed")
 	}
-	moves, err := s.switchoversOff(ctx, r.Node, p.Moves)
+	moves, err := s.switchoversOff(ctx, r, p.Moves)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +191,7 @@ func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ 
 		}
 		moves.requests = nil
 	}
-	return e.submitRemoval(ctx, p, clusters, moves, r.Waiting)
+	return e.submitRemoval(ctx, p, clusters, moves, r)
 }
 
 // switchovers are the operations that precede the removal of a node, and the runner for those that no coordinator starts.
@@ -198,13 +200,15 @@ type switchovers struct {
 	local    switchover.Runner
 }
 
-// switchoversOff returns the switchovers that move the groups' masters off node.
-func (s *Session) switchoversOff(ctx context.Context, node string, groups []string) (moves switchovers, err error) {
+// switchoversOff returns the switchovers that move the groups' masters off the node.
+func (s *Session) switchoversOff(ctx context.Context, r NodeRemoveRequest, groups []string) (moves switchovers, err error) {
 	if len(groups) > 0 {
 		moves.local, err = s.switchoverRunner(ctx)
 	}
 	for _, group := range groups {
-		moves.requests = append(moves.requests, s.newSwitchover(group, node, healthyTimeout))
+		op := s.newSwitchover(group, r.Node, healthyTimeout)
+		op.SkipGates = r.SkipGates
+		moves.requests = append(moves.requests, op)
 	}
 	return moves, err
 }
@@ -228,14 +232,16 @@ func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves s
 }
 
 // submitRemoval writes the spec with the operations and follows them. The result reports the first operation.
-func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters resized, moves switchovers, w Waiting) (*NodeRemoval, error) {
+func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters resized, moves switchovers, r NodeRemoveRequest) (*NodeRemoval, error) {
 	s, rec := e.s, replace.NewSpec(*e.now.Spec, p)
 	var removals []fleet.Operation
 	if len(p.Groups) > 0 {
 		removals = append(removals, replace.New(ulid.Make().String(), s.caller.Name, time.Now(), p))
 	}
 	for _, c := range clusters {
-		rec, removals = withSize(rec, c.want), append(removals, s.newOperation(fleet.OperationScale, []string{c.want.Name}))
+		op := s.newOperation(fleet.OperationScale, []string{c.want.Name})
+		op.SkipGates = r.SkipGates
+		rec, removals = withSize(rec, c.want), append(removals, op)
 	}
 	err := e.write(ctx, rec, slices.Concat(moves.requests, removals)...)
 	for i := 0; err == nil && i < len(removals); i++ {
@@ -244,8 +250,8 @@ func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters res
 	if err == nil {
 		err = s.followMoves(ctx, moves, removals[0])
 	}
-	for i := 0; err == nil && w.Wait && i < len(removals); i++ {
-		removals[i], err = s.await(ctx, removals[i], w.Timeout)
+	for i := 0; err == nil && r.Wait && i < len(removals); i++ {
+		removals[i], err = s.await(ctx, removals[i], r.Timeout)
 	}
 	if err != nil {
 		return nil, err

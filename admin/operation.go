@@ -105,6 +105,22 @@ func (s *Session) awaitOrWithdraw(ctx context.Context, op fleet.Operation, timeo
 
 // follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
 func (s *Session) follow(ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough phaseTest) (fleet.Operation, error) {
+	// The timeout of a switchover is for its start and its recovery, and not for the comparison before it.
+	extends := s.usesDefault("timeout") || op.Kind == fleet.OperationFailover || op.Kind == fleet.OperationShardFailover
+	for {
+		compared := false
+		var err error
+		op, err = s.followOnce(ctx, op, timeout, report, enough, func() { compared = true })
+		if err == nil || isDone(op) || op.Halted || ctx.Err() != nil || !compared || !extends {
+			return op, err
+		}
+	}
+}
+
+// followOnce is follow with a single timeout. It calls comparing when it sees that a leader compares replicas for op.
+func (s *Session) followOnce(
+	ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough phaseTest, comparing func(),
+) (fleet.Operation, error) {
 	ctx, cancel := s.withOperationTimeout(ctx, timeout, op)
 	defer cancel()
 	keys := fleet.KeysOf(s.name)
@@ -124,6 +140,8 @@ func (s *Session) follow(ctx context.Context, op fleet.Operation, timeout time.D
 		words := kinds.All().DescribeProgress(op)
 		if leaderless(state) {
 			words += "; " + NoLeader
+		} else if op.Comparing() {
+			comparing()
 		}
 		if words != last && report(op) {
 			progress.update(immediateProgress(state, op, words), words)

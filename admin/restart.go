@@ -50,6 +50,11 @@ type GateOptions struct {
 	SkipGates Gates `flag:"skip-gate" help:"skip this <GATE> in a rolling restart, or several separated by commas"`
 }
 
+// SwitchoverGates selects the gates that a switchover skips. Only the copies gate applies to it.
+type SwitchoverGates struct {
+	SkipGates Gates `flag:"skip-gate" help:"skip this <GATE>: copies promotes a replica without comparing it with its master"`
+}
+
 // RolloutOptions are the parameters of a rolling restart.
 type RolloutOptions struct {
 	GateOptions

@@ -49,10 +49,15 @@ type coordinatorFunc func(context.Context, fleet.Operation) (decide.Result, erro
 // Otherwise the switchover runs in this process, with fresh checks and under the same lock.
 func switchOver(ctx context.Context, op fleet.Operation, coordinator coordinatorFunc, local switchover.Runner) (decide.Result, error) {
 	result, err := coordinator(ctx, op)
-	if errors.Is(err, errNoCoordinator) {
-		return local.Run(ctx, op)
+	if !errors.Is(err, errNoCoordinator) {
+		return result, err
 	}
-	return result, err
+	if op.Drill == "" {
+		if err := local.CheckCopies(ctx, op); err != nil {
+			return decide.Result{}, err
+		}
+	}
+	return local.Run(ctx, op)
 }
 
 // withoutCoordinator is the coordinatorFunc for a fleet that is known to have no leader.
@@ -82,7 +87,7 @@ func (s *Session) requestSwitchover(ctx context.Context, op fleet.Operation) (de
 
 // followSwitchover is the coordinatorFunc for an operation that has been submitted.
 func (s *Session) followSwitchover(ctx context.Context, request fleet.Operation) (decide.Result, error) {
-	op, err := s.follow(ctx, request, startTimeout, func(fleet.Operation) bool { return false }, isStarted)
+	op, err := s.follow(ctx, request, startTimeout, fleet.Operation.Comparing, isStarted)
 	if !isStarted(op) && ctx.Err() == nil {
 		switch err := s.withdraw(ctx, op); {
 		case err == nil && op.Paused != "":
@@ -106,7 +111,7 @@ func (s *Session) followSwitchover(ctx context.Context, request fleet.Operation)
 	case !isDone(op) && ctx.Err() != nil:
 		return decide.Result{}, WithCode(ExitUnreachable, errors.New("stopped waiting; the switchover continues in the background; "+
 			"see: redfleet operations"))
-	case !isDone(op), op.Aborted:
+	case !isDone(op), op.Aborted, op.Gate != "":
 		return decide.Result{}, err
 	case request.To != "" && op.Result == nil: // only a coordinator can choose the target
 		return decide.Result{}, err

@@ -86,6 +86,7 @@ func requestOf(state fleet.State, i fleet.Inbox, ask fleet.Submission, id string
 			return op, errors.New("the fleet has no such node")
 		}
 		op.Groups, op.Node, op.Within, op.Extend = nil, asked.Node, max(asked.Within, 0), asked.Extend
+		op.SkipGates = filterBounded(asked.SkipGates, knownGate)
 		op.Skip = slices.DeleteFunc(asked.Skip, func(group string) bool { return !fleet.ValidName(group) })
 		return op, nil
 	}
@@ -111,6 +112,7 @@ func failoverOf(state fleet.State, op, asked fleet.Operation) (fleet.Operation, 
 	op.Node = asked.Node
 	op.To = asked.To
 	op.Force = filterBounded(asked.Force, fleet.ValidName)
+	op.SkipGates = filterBounded(asked.SkipGates, knownGate)
 	op.Within = min(max(asked.Within, 0), maxTimeout)
 	layout := state.Groups[op.Groups[0]].Cluster
 	if (layout != nil) != (op.Kind == fleet.OperationShardFailover) {

@@ -47,7 +47,7 @@ func (k Kinds) next(state fleet.State, op fleet.Operation, open []fleet.Operatio
 		return Step{}, false
 	case op.Paused != "":
 		return Wait(op, "paused by "+op.Paused)
-	case kind.Patience > 0 && !Begun(op) && o.Known != nil && o.Known(op.ID) > kind.Patience:
+	case kind.Patience > 0 && !Begun(op) && !op.Comparing() && o.Known != nil && o.Known(op.ID) > kind.Patience:
 		return Finish(state, op, true, fmt.Sprintf("timed out after %s in the queue; nothing was changed", kind.Patience))
 	}
 	if why := state.NeedsMaster(op); why != "" && !Begun(op) {
@@ -115,7 +115,7 @@ func (k Kinds) blockerOf(state fleet.State, op fleet.Operation, open []fleet.Ope
 		return other.Kind == op.Kind && Begun(other) && touches(other, op)
 	})
 	for _, other := range open {
-		passed := other.Halted || k.overtakesPaused(op, other) ||
+		passed := other.Halted || k.overtakesPaused(op, other) || other.Comparing() && k.isBrief(op) ||
 			followsRepair && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
 		if other.ID != op.ID && !passed && touches(other, op) && k.goesFirst(state, other, op) {
 			return &other

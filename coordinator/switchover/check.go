@@ -164,17 +164,22 @@ func querySentinels(ctx context.Context, via redis.Network, t switchover.Target,
 	return out
 }
 
-// loadCredentials decrypts the group's secret and returns its password and connection settings.
-func (r Runner) loadCredentials(ctx context.Context, state fleet.State, group string) (password secret.Password, via redis.Network, _ error) {
+// loadSecret reads the group's encrypted secret.
+func (r Runner) loadSecret(ctx context.Context, group string) (fleet.Secret, error) {
 	at := fleet.KeysOf(r.Fleet).Secret(group)
 	entry, found, err := r.Client.Get(ctx, at)
 	if err != nil {
-		return password, via, fmt.Errorf("reading the secret of group %q: %w", group, err)
+		return fleet.Secret{}, fmt.Errorf("reading the secret of group %q: %w", group, err)
 	}
 	if !found {
-		return password, via, fmt.Errorf("%w: group %q has no password yet; see: redfleet status", ErrRefused, group)
+		return fleet.Secret{}, fmt.Errorf("%w: group %q has no password yet; see: redfleet status", ErrRefused, group)
 	}
-	rec, err := records.Decode[fleet.Secret](at, entry.Value)
+	return records.Decode[fleet.Secret](at, entry.Value)
+}
+
+// loadCredentials decrypts the group's secret and returns its password and connection settings.
+func (r Runner) loadCredentials(ctx context.Context, state fleet.State, group string) (password secret.Password, via redis.Network, _ error) {
+	rec, err := r.loadSecret(ctx, group)
 	if err != nil {
 		return password, via, err
 	}

@@ -132,6 +132,8 @@ type Operation struct {
 	// become healthy afterwards.
 	Force  []string `json:"force,omitempty"`
 	Within Duration `json:"within,omitempty"`
+	// SkipGates lists the gates that an operator disabled. A rollout has them in Rollout.
+	SkipGates []Gate `json:"skip_gates,omitempty"`
 	// Extend is set if a drain's deadline is the default, which does not expire while a server makes progress.
 	Extend bool `json:"extend,omitempty"`
 	// Drill is the lock session of the drill that requested this failover.
@@ -174,6 +176,8 @@ type Operation struct {
 	Waits string `json:"waits,omitempty"`
 	// AwaitsUndrain is the drained node that Waits refers to, if any. SetWaits clears it.
 	AwaitsUndrain string `json:"awaits_undrain,omitempty"`
+	// Gate is the gate that Waits refers to, or that refused the operation. SetWaits clears it.
+	Gate Gate `json:"gate,omitempty"`
 	// Outcome describes what was done, or why nothing was.
 	Outcome string `json:"outcome,omitempty"`
 	// Refused is set if the operation ended without being carried out.
@@ -185,7 +189,15 @@ type Operation struct {
 }
 
 // SetWaits replaces what op is waiting for.
-func (op *Operation) SetWaits(text string) { op.Waits, op.AwaitsUndrain = text, "" }
+func (op *Operation) SetWaits(text string) { op.Waits, op.AwaitsUndrain, op.Gate = text, "", "" }
+
+// Skips reports whether an operator disabled a gate for op.
+func (op Operation) Skips(gate Gate) bool {
+	return slices.Contains(op.SkipGates, gate) || slices.Contains(op.Rollout.SkipGates, gate)
+}
+
+// Comparing reports whether op is waiting for a comparison of replicas with their master, which can take minutes.
+func (op Operation) Comparing() bool { return op.Gate == GateCopies && op.Phase != OperationDone }
 
 // IsLongRunning reports whether op may be idle for days or wait for a failover itself, and so must not block
 // failovers.

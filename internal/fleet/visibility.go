@@ -54,7 +54,7 @@ func (op Operation) visibleTo(group string, all map[string]Operation) Operation 
 		Code: op.Code, Parent: op.Parent, Favored: op.Favored, Release: op.Release,
 		Agreed: op.Agreed, Force: op.Force, Within: op.Within, Ask: op.Ask, Rollout: op.Rollout, Windows: op.Windows, Part: op.Part,
 		Groups: []string{group}, Phase: op.Phase, Since: op.Since, Paused: op.Paused, Halted: op.Halted, Resumed: op.Resumed, Refused: op.Refused,
-		Aborted: op.Aborted, Extend: op.Extend,
+		Aborted: op.Aborted, Extend: op.Extend, SkipGates: op.SkipGates, Gate: op.Gate,
 		Rotation: Rotation{Back: op.Rotation.Back, Grace: op.Rotation.Grace, Without: op.Rotation.Without, Recipient: op.Rotation.Recipient, Machines: op.Rotation.Machines}}
 	if op.Into == group {
 		o.Into, o.Groups = group, nil

@@ -15,7 +15,8 @@ import (
 )
 
 // switchoverInterval separates two attempts to move a master off a cordoned node.
-const switchoverInterval = 10 * time.Second
+// comparisonInterval applies instead if the replicas differ from it, because each attempt reads the keys again.
+const switchoverInterval, comparisonInterval = 10 * time.Second, 5 * time.Minute
 
 // leaveCordonedNodes starts a switchover as soon as a master's node is cordoned, before a drain evicts anything.
 func (p *pass) leaveCordonedNodes(ctx context.Context) error {
@@ -39,6 +40,12 @@ func (p *pass) leaveCordonedNodes(ctx context.Context) error {
 	from, to := chooseSwitchover(assess.Group(p.state, p.g.Name), cordoned, slices.Concat(preferred, staying))
 	if from == "" {
 		return nil
+	}
+	for _, op := range p.state.Requests {
+		if op.Gate == fleet.GateCopies && op.Node == from && time.Since(op.Since) < comparisonInterval {
+			p.waitFor("the master on " + from + " to leave its cordoned node; " + op.Outcome)
+			return nil
+		}
 	}
 	if time.Since(p.fleet.switchedAt) < switchoverInterval {
 		p.poll = true

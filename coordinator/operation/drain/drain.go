@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -55,24 +56,44 @@ func drain(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 	}
 	var waits []string
 	var due *group
+	var unproven string
+	comparing := 0
 	for i, g := range groups {
 		why, move := g.whyPending(moves)
+		if move && due == nil && comparing < maxConcurrentSwitchovers {
+			r := copies.BeforeSwitchover(g.state, op, g.name)
+			switch gate, text := copies.Decide(r, o.Compared, state.Now, operation.SkipCopies(op)); gate {
+			case copies.Open:
+				due, unproven = &groups[i], text
+			case copies.Due:
+				return operation.Compare(r), true
+			case copies.Closed:
+				return fail(state, op, Result{}, fmt.Sprintf("%s is not safe to shut down: %s: the copies gate is closed: %s; %s",
+					op.Node, g.name, text, stays(op)))
+			default:
+				why, comparing = text, comparing+1
+			}
+		}
 		if why != "" {
 			waits = append(waits, g.name+": "+assess.WithProgress(g.state, g.name, why))
-		}
-		if move && due == nil {
-			due = &groups[i]
 		}
 	}
 	switch {
 	case len(waits) == 0:
 		return operation.Finish(state, op, false, outcome(op, groups, moves))
+	case comparing > 0 && op.Extend && state.Now.Sub(op.Since) >= op.Within.Std()/4:
+		op.Since = state.Now // a comparison counts as progress
+		return operation.Step{Requests: []fleet.Operation{op}}, true
 	case overdue(state, op, groups):
 		return fail(state, op, Result{Late: true}, fmt.Sprintf("after %s, %s is still not safe to shut down: %s; %s", op.Within, op.Node, listGroups(waits), stays(op)))
 	case due != nil && len(slices.DeleteFunc(moves, done)) < maxConcurrentSwitchovers:
 		ask := failover.For(state, op, o.ID(), due.name, op.Node, failover.ChecksIgnoredWhenStopping()...)
 		ask.Within = failover.ShortRecoveryTimeout
-		return operation.Step{Requests: []fleet.Operation{op, ask}}, true // include op, so that a concurrent pause fails the write
+		events := operation.Unproven(state, due.name, op, unproven)
+		// The step includes op, so that a concurrent pause fails the write.
+		return operation.Step{Requests: []fleet.Operation{op, ask}, Events: events}, true
+	case comparing > 0:
+		return operation.WaitForComparison(op, listGroups(waits))
 	}
 	return operation.Wait(op, listGroups(waits))
 }

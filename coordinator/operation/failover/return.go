@@ -66,7 +66,7 @@ func startReturn(state fleet.State, group string, o operation.Options) (operatio
 		return operation.Step{}, false
 	}
 	comparison := comparisonFor(state, a)
-	override := fmt.Sprintf("redfleet failover %s --to %s", group, p.Target)
+	override := fmt.Sprintf("redfleet failover %s --to %s --skip-gate copies", group, p.Target)
 	gate, why := copies.Decide(comparison, o.Compared, state.Now, override)
 	rec.Return.Attempts, rec.Return.Since, rec.Return.Failure = rec.Return.Attempts+1, state.Now, ""
 	switch gate {

@@ -83,13 +83,14 @@ func hasUsableReplica(state fleet.State, group string) bool {
 }
 
 // inUse reports whether an active operation or a recent switchover from node blocks a new one.
-// Long-lived and unstarted operations of other kinds do not.
+// Long-lived and unstarted operations of other kinds do not, nor do those at a gate.
 func inUse(state fleet.State, group, node string) bool {
 	refused := 0
 	var last fleet.Operation
 	for _, op := range state.Requests {
 		switch {
-		case !slices.Contains(op.Groups, group), op.IsLongRunning(), op.Kind != fleet.OperationFailover && !operation.Begun(op):
+		case !slices.Contains(op.Groups, group), op.IsLongRunning(), op.Gate != "",
+			op.Kind != fleet.OperationFailover && !operation.Begun(op):
 			continue
 		case op.Phase != fleet.OperationDone:
 			return true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -110,8 +111,21 @@ func (sh shape) requestSwitchover(from string) *decision {
 	case why != "":
 		return &decision{waits: "its master cannot be moved away from " + from + " yet: " + why}
 	}
-	ask := failover.For(sh.state, sh.op, sh.o.ID(), sh.rec.Name, from, assess.CheckDrift)
-	return &decision{step: operation.Step{Requests: []fleet.Operation{ask}}}
+	move := sh.op
+	move.Node = from
+	r := copies.BeforeSwitchover(sh.state, move, sh.rec.Name)
+	switch gate, why := copies.Decide(r, sh.o.Compared, sh.state.Now, operation.SkipCopies(sh.op)); gate {
+	case copies.Open:
+		ask := failover.For(sh.state, sh.op, sh.o.ID(), sh.rec.Name, from, assess.CheckDrift)
+		events := operation.Unproven(sh.state, sh.rec.Name, move, why)
+		return &decision{step: operation.Step{Requests: []fleet.Operation{ask}, Events: events}}
+	case copies.Due:
+		return &decision{step: operation.Compare(r)}
+	case copies.Closed:
+		return &decision{failed: "the copies gate is closed: " + why}
+	default:
+		return &decision{waits: why}
+	}
 }
 
 // forgetLeavers resets the sentinels one at a time to drop former members. It defers to a pending

@@ -12,7 +12,7 @@ import (
 
 // comparison returns the comparison that must precede a switchover away from a node. It has no Bugs if none is needed.
 func (g group) comparison(from string) copies.Request {
-	if slices.Contains(g.op.Rollout.SkipGates, fleet.GateCopies) || len(g.state.EngineBugsOf(g.rec.Name)) == 0 {
+	if g.op.Skips(fleet.GateCopies) || len(g.state.EngineBugsOf(g.rec.Name)) == 0 {
 		return copies.Request{}
 	}
 	var shards []copies.Shard
@@ -23,18 +23,14 @@ func (g group) comparison(from string) copies.Request {
 		}
 	}
 	r := copies.NewRequest(g.state, g.rec.Name, g.op.ID, shards)
-	r.Rollout = g.op.ID
+	r.Operation = g.op.ID
 	return r
-}
-
-func (g group) skipCopies() string {
-	return "redfleet operations resume " + g.op.ID + " --skip-gate " + string(fleet.GateCopies)
 }
 
 // copiesGate waits until the replicas of a node's masters may be promoted. A long comparison extends the deadline.
 func (g group) copiesGate(o operation.Options, from string) (_ decision, closed bool) {
 	r := g.comparison(from)
-	switch state, why := copies.Decide(r, o.Compared, g.state.Now, g.skipCopies()); state {
+	switch state, why := copies.Decide(r, o.Compared, g.state.Now, operation.SkipCopies(g.op)); state {
 	case copies.Open:
 		return decision{}, false
 	case copies.Due:
@@ -47,7 +43,7 @@ func (g group) copiesGate(o operation.Options, from string) (_ decision, closed 
 		rolling.Since = g.state.Now
 		return decision{step: g.write(&rolling)}, true
 	case copies.Failed:
-		return g.wait(why, "to promote a replica anyway, run "+g.skipCopies()), true
+		return g.wait(why, "to promote a replica anyway, run "+operation.SkipCopies(g.op)), true
 	default:
 		return decision{failed: "the copies gate is closed: " + why}, true
 	}
@@ -59,7 +55,7 @@ func (g group) parkedCopies(o operation.Options, a fleet.Assessment, at time.Tim
 		return copies.Request{}, copies.Open, ""
 	}
 	r := g.comparison(a.Master.Node)
-	state, why := copies.Decide(r, o.Compared, at, g.skipCopies())
+	state, why := copies.Decide(r, o.Compared, at, operation.SkipCopies(g.op))
 	return r, state, why
 }
 

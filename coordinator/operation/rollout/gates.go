@@ -147,16 +147,20 @@ func (g group) worstLatency(servers []instance) (worst fleet.Performance) {
 	return worst
 }
 
-// Resume is like operation.Resume, but also adds to the gates that a rollout skips, even if the
-// rollout is running.
+// Resume is like operation.Resume, but also adds to the gates that an operation skips, even if it is running.
 func Resume(op fleet.Operation, skip []fleet.Gate) (fleet.Operation, error) {
 	if len(skip) == 0 || op.Phase == fleet.OperationDone {
 		return operation.Resume(op)
 	}
-	if op.Kind != fleet.OperationRollout {
-		return op, fmt.Errorf("%s is not a rollout, so it has no gates to skip", op.ID)
+	switch op.Kind {
+	case fleet.OperationRollout:
+		op.Rollout.SkipGates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(op.Rollout.SkipGates, skip))))
+	case fleet.OperationFailover, fleet.OperationShardFailover, fleet.OperationDrain, fleet.OperationReshape,
+		fleet.OperationScale, fleet.OperationReshard:
+		op.SkipGates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(op.SkipGates, skip))))
+	default:
+		return op, fmt.Errorf("%s is not a rollout and moves no master, so it has no gates to skip", op.ID)
 	}
-	op.Rollout.SkipGates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(op.Rollout.SkipGates, skip))))
 	if op.Paused == "" && !op.Halted {
 		return op, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redfleet/redfleet/coordinator/internal/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -35,12 +36,25 @@ func (ru run) beforeMove() (s operation.Step, due, first bool) {
 	case drained >= 0 || !settled:
 		s, due = ru.wait("waiting for the masters to report the moved slots")
 	case possible:
-		switchover.ID = ru.o.ID()
-		s, due = operation.Step{Requests: []fleet.Operation{ru.op, switchover}}, true
+		s, due = ru.afterCopiesGate(switchover.Cluster.Shards[0], switchover.To, func(ru run) (operation.Step, bool) {
+			switchover.ID = ru.o.ID()
+			return operation.Step{Requests: []fleet.Operation{ru.op, switchover}}, true
+		})
 	default:
 		s, due = ru.wait(fmt.Sprintf("waiting until shard %d can switch over to %s, so that no node has half of the masters", switchover.Cluster.Shards[0], switchover.To))
 	}
 	return s, due, true
+}
+
+// afterCopiesGate returns the step of next once a shard's replica on a node may be promoted.
+func (ru run) afterCopiesGate(shard int, to string, next func(run) (operation.Step, bool)) (operation.Step, bool) {
+	move := ru.op
+	move.Node, move.To, move.Cluster.Shards = "", to, []int{shard}
+	r := copies.BeforeSwitchover(ru.state, move, ru.rec.Name)
+	return operation.AfterCopiesGate(ru.state, ru.op, ru.o, r, func(op fleet.Operation) (operation.Step, bool) {
+		ru.op = op
+		return next(ru)
+	})
 }
 
 func (ru run) awaitUndrain(node string) (operation.Step, bool) {

@@ -143,7 +143,10 @@ func (ru run) removeLeavers() (operation.Step, bool) {
 			if cluster.ReportOf(successor).Stood || cluster.ReportOf(s.Master).Replaced {
 				return ru.wait(fmt.Sprintf("shard %d failed over recently, and the engine does not allow another election yet", s.Number))
 			}
-			return ru.startJob(operation.TaskFailover, successor.ID, fmt.Sprintf("%s is taking over from %s as master of shard %d", successor.Name(), s.Master.Name(), s.Number))
+			return ru.afterCopiesGate(s.Number, successor.Node, func(ru run) (operation.Step, bool) {
+				return ru.startJob(operation.TaskFailover, successor.ID,
+					fmt.Sprintf("%s is taking over from %s as master of shard %d", successor.Name(), s.Master.Name(), s.Number))
+			})
 		}
 	}
 	if ru.op.Cluster.Failures == 0 && ru.since() < cmp.Or(ru.o.Gap, linger) {

@@ -53,7 +53,7 @@ func (c Cluster) startSpreading(op fleet.Operation, o operation.Options) (operat
 		Master:   fleet.Member{Node: s.Master.Node, Addr: s.Master.Addr},
 		Replicas: []fleet.Member{{Node: to.Node, Addr: to.Addr}},
 	}})
-	override := fmt.Sprintf("redfleet failover %s --shard %d --to %s", c.Spec.Name, s.Number, op.To)
+	override := fmt.Sprintf("redfleet failover %s --shard %d --to %s --skip-gate copies", c.Spec.Name, s.Number, op.To)
 	switch gate, why := copies.Decide(r, o.Compared, c.state.Now, override); gate {
 	case copies.Due:
 		return operation.Compare(r), true
@@ -93,7 +93,8 @@ func (c Cluster) canStart(op fleet.Operation) bool {
 // unit waits in `redfleet yield`.
 func (c Cluster) forStoppingMaster() (fleet.Operation, bool) {
 	for _, op := range c.pastSwitchovers() {
-		if op.Phase != fleet.OperationDone || op.Refused && c.state.Now.Sub(op.Since) < reportTimeout {
+		inTheWay := op.Phase != fleet.OperationDone || op.Refused && c.state.Now.Sub(op.Since) < reportTimeout
+		if inTheWay && op.Gate == "" {
 			return fleet.Operation{}, false
 		}
 	}

@@ -27,8 +27,8 @@ const (
 // Kind returns the shard switchover operation.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.OperationShardFailover, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Words: describe, Own: startAutomatic,
-		Brief: true, KeepsSpec: true, Patience: queueTimeout,
+		Name: fleet.OperationShardFailover, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: operation.Gated(next),
+		Words: describe, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
 	}
 }
 

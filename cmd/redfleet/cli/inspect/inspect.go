@@ -176,8 +176,8 @@ time per group, and they continue if you close your terminal.`,
 			`The coordinator starts no further steps. Agents finish the steps already assigned to them, and nothing is rolled back.
 Other operations on the same groups wait behind the paused one, except short-lived ones.`),
 		newChange(app, (*admin.Client).Resume, "resume", "resumed", "Resume a paused or halted operation",
-			`The operation continues from where it stopped, based on the current state of the fleet. With --skip-gate, a rollout
-skips that gate from now on. This also works for a rollout that is only waiting for the gate.`),
+			`The operation continues from where it stopped, based on the current state of the fleet. With --skip-gate, it skips
+that gate from now on. This also works for an operation that is only waiting for the gate.`),
 		newChange(app, (*admin.Client).Abort, "abort", "aborted", "Cancel an operation that has not changed anything yet",
 			`Cancels the operation and restores the previous spec in Consul. An operation that has started cannot be aborted, because
 that would leave a group partly changed. Pause it, or submit another change, which takes over the remaining work.

@@ -144,6 +144,9 @@ writes. Other drained nodes count as down. --skip GROUP accepts this for one gro
 A cluster is checked per shard. A drain is also refused if an adopted server on the node still runs under its old unit,
 or if another Consul server has failed and Consul needs this node's server for its quorum.
 
+If a known engine bug may have changed a group's replicas, they are first compared with their master. The drain stops
+if one differs. --skip-gate copies promotes it anyway.
+
 If a master fails, a cluster or a synchronous group can still promote a replica on the drained node.
 
 The command does not prompt and is safe to repeat. The coordinator does the work, even if this command exits.
@@ -172,7 +175,9 @@ coordinator is leader, or Consul is unreachable.`,
 			return slices.DeleteFunc(state.World.KnownNodes(), func(node string) bool { return !state.World.Drained(node) })
 		}),
 	})
-	_ = cmd.Flags().MarkHidden("ignore-consul") // it affects only drain, which has the same request
+	for _, flag := range []string{"ignore-consul", "skip-gate"} { // they affect only drain, which has the same request
+		_ = cmd.Flags().MarkHidden(flag)
+	}
 	return cmd
 }
 
