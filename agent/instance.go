@@ -15,6 +15,8 @@ type instanceState struct {
 	flushes flushes.Watch
 	// meter measures the server during a rollout.
 	meter meter
+	// replay is set from the beginning of a replay until the start that it precedes.
+	replay *replayJob
 
 	// lastRole is the last reported role, and lastMaster the last master that it was seen to replicate.
 	lastRole   fleet.Role

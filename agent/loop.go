@@ -149,6 +149,7 @@ func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
 	a.events.ReportProblems(a.goal, seen)
 	a.logs.AddExcerpts(ctx, a.goal, facts, outcome)
 	a.events.ReportBlocked(a.goal, seen, outcome)
+	a.awaitReplays(ctx, &outcome)
 	acted, err := a.executeSteps(ctx, outcome.Steps)
 	if err != nil {
 		return 0, err

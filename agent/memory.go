@@ -40,6 +40,7 @@ func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s 
 		m.HadData = keyCount(*s) > 0
 		m.ReplID = s.Info.ReplID
 		m.Begun = ""
+		m.MetEngineBug = m.MetEngineBug || len(s.EngineBugs) > 0
 		m.Skips, m.LacksKeys, m.Corrupt = s.Skips, s.LacksKeys, false
 		m.Resumed = m.Resumed && m.AOFWasOff && g.Config.Persistent()
 		m.Beside = converge.LargestReplica{}

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -23,6 +24,9 @@ const ownFormatSince = 9
 // which is left to the engine to handle.
 func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (appendonly string, err error) {
 	dir := Dir(a.DataDir, t.Goal.ID)
+	if _, err := os.Lstat(filepath.Join(dir, replayDir)); err == nil { // left by a replay that was killed
+		_ = a.Effects.Do(ctx, LabelReplay, func(context.Context) error { return os.RemoveAll(filepath.Join(dir, replayDir)) })
+	}
 	if s.AOFIsVoid {
 		if err := a.Effects.Do(ctx, LabelBegin, func(context.Context) error { return putAside(filepath.Join(dir, rdb.DefaultNames().AOFDir)) }); err != nil {
 			return "", err

@@ -163,7 +163,7 @@ func (a *Applier) recordStart(ctx context.Context, s converge.Step, t Target, as
 		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, aofOff && t.Goal.Config.Persistent()
 		m.Lineages = m.Lineages.With(s.Lineage)
 		m.Final, m.Resumed = converge.FinalState{}, s.Resume
-		m.Starts++
+		m.Starts, m.Replays = m.Starts+1, 0
 		if s.Follow == (fleet.Addr{}) || m.StoppedUnder == a.Node {
 			m.StoppedUnder = ""
 		}

@@ -105,6 +105,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 	deadline := time.Now().Add(o.Wait)
 	var last Held
 	var ready *converge.Step // the start already prepared on disk
+	replayed, source := false, ""
 	for {
 		if changed, _ := n.readPasswords(); changed { // on error, keep the previous passwords
 			ready = nil
@@ -115,6 +116,15 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 			a := apply.Applier{Effects: effects}
 			_ = a.Do(ctx, step.Step, apply.Target{Goal: n.instance, Password: n.password, Network: observer.Via(n.instance)})
 			observer.RecordTakeoverRequest(o.Instance)
+		}
+		if held == nil && step.Replay.Wanted && !replayed {
+			replayed, source = true, n.replay(ctx, o, effects, step.Step)
+			if ctx.Err() != nil {
+				return Start{}, context.Cause(ctx)
+			}
+			if source != "" {
+				continue // the decision is old by now
+			}
 		}
 		if held == nil {
 			if ready == nil || !ready.SameStart(step.Step) {
@@ -128,7 +138,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 				ready = &step.Step
 			}
 			if !step.Stale(time.Now()) {
-				return Start{Follow: step.Follow, Rule: step.rule, Reason: step.Reason}, nil
+				return Start{Follow: step.Follow, Rule: step.rule, Reason: step.Reason + source}, nil
 			}
 			held = &Held{Instance: o.Instance, Rule: ruleStale, Reason: "the decision to start as the master is several seconds old " +
 				"because this node or its disk stalled; checking again"}
@@ -211,6 +221,33 @@ const ruleStale = "stale-answers"
 
 // notReady is reported if no rule was evaluated.
 const notReady = "not-ready"
+
+// replay runs the apply.Replay that a start needs, if any, and returns its outcome as a further clause for the journal.
+func (n nodeState) replay(ctx context.Context, o Options, effects effect.Runner, s converge.Step) string {
+	a, err := n.applier(ctx, effects)
+	if err != nil || platform.For(n.config).ConfigureApplier(a) != nil {
+		return "" // the start fails too, and says why
+	}
+	replay := a.ReplayFor(s, n.instance)
+	if replay == nil {
+		return ""
+	}
+	done := make(chan fleet.Event, 1)
+	go func() { done <- replay.Run(ctx) }()
+	for slow := time.After(time.Second); ; {
+		select {
+		case <-slow:
+			if o.Tell != nil {
+				o.Tell(Held{Instance: o.Instance, Rule: apply.RuleReplaying, Reason: apply.ReasonReplaying})
+			}
+		case e := <-done:
+			if e.What == "" {
+				return ""
+			}
+			return "; " + e.What + ": " + e.Why
+		}
+	}
+}
 
 // prepare writes the role. It first clears the downtime record, which would otherwise make the next
 // fence assume a long outage.

@@ -101,6 +101,10 @@ type Memory struct {
 	// Starts counts the allowed starts, so that the agent and the boot fence can detect each
 	// other's.
 	Starts uint64 `json:"starts,omitempty"`
+	// MetEngineBug is set once the server has run a command with a known bug. Replays counts the replays of its AOF that
+	// have begun since its last start.
+	MetEngineBug bool `json:"met_engine_bug,omitempty"`
+	Replays      int  `json:"replays,omitempty"`
 	// Tries counts the starts since the instance was last healthy.
 	Tries Tries `json:"tries,omitzero"`
 	// Retried is set after a quick-restart, until the server has run for a while.

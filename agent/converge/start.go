@@ -55,6 +55,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	}
 	serving, _ := runningMaster(g, in, d)
 	s.Resume, s.Discard = resume && !in.NoAgent, in.Memory.Corrupt && serving.Keys > 0
+	s.Replay = planReplay(g, in, d, s)
 	if own := in.Copies.Own(); d.Follow != (fleet.Addr{}) && own.Data && (own.Known() || own.Offset > 0 || g.Seed == nil) {
 		s.Hold = &own.Position
 	}

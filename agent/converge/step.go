@@ -104,6 +104,8 @@ type Step struct {
 	SnapshotFirst bool
 	// Resume loads the final snapshot of a planned stop in place of the AOF. Discard sets damaged files aside.
 	Resume, Discard bool
+	// Replay says how to avoid the bugs of an engine that loads its AOF.
+	Replay Replay
 	// AOFFirst loads the AOF although the spec disables it, because it has the newest data.
 	AOFFirst bool
 	// AOFWasOff and AOFIsEmpty determine which files are newest. AOFIsVoid sets the AOF aside

@@ -49,6 +49,24 @@ func Hold(dir string, note []byte) error {
 	if _, found := Pending(dir); found {
 		return nil
 	}
+	return create(dir, note, func(root *os.Root, temp string) error { return rename(root, temp, pending) })
+}
+
+// Preserve keeps the data files in dir as a precaution, and returns the path of the set. A pending set is left alone.
+func Preserve(dir string, now time.Time) (path string, err error) {
+	err = create(dir, nil, func(root *os.Root, temp string) error {
+		name, err := nextName(root, now)
+		if err != nil {
+			return err
+		}
+		path = filepath.Join(dir, keptDir, name)
+		return errors.Join(write(root, filepath.Join(temp, precautionFile), nil), rename(root, temp, name))
+	})
+	return path, err
+}
+
+// create fills a temporary set with the data files in dir and the note, and passes it to finish.
+func create(dir string, note []byte, finish func(root *os.Root, temp string) error) error {
 	root, err := openRoot(dir)
 	if err != nil {
 		return err
@@ -60,7 +78,7 @@ func Hold(dir string, note []byte) error {
 	for range holdAttempts {
 		temp := filepath.Join(keptDir, tempPrefix+rand.Text())
 		if err = fill(root, temp, note); err == nil {
-			return rename(root, temp, pending)
+			return finish(root, temp)
 		}
 		if err = errors.Join(err, root.RemoveAll(temp)); !errors.Is(err, errRewritten) {
 			break
@@ -133,22 +151,27 @@ func Keep(dir string, now time.Time) (path string, err error) {
 		} else if len(files) == 0 {
 			return remove(root, pending)
 		}
-		entries, err := fs.ReadDir(root.FS(), keptDir)
+		name, err := nextName(root, now)
 		if err != nil {
 			return err
 		}
-		for _, e := range entries { // the new set must sort last, even if the clock was set back
-			if at, err := time.Parse(nameLayout, e.Name()); err == nil && now.Before(at.Add(time.Second)) {
-				now = at.Add(time.Second)
-			}
-		}
-		name := now.UTC().Format(nameLayout)
 		if err = rename(root, from, name); err == nil {
 			path = filepath.Join(dir, keptDir, name)
 		}
 		return err
 	})
 	return path, err
+}
+
+// nextName returns the name of a new set, which sorts last even if the clock was set back.
+func nextName(root *os.Root, now time.Time) (string, error) {
+	entries, err := fs.ReadDir(root.FS(), keptDir)
+	for _, e := range entries {
+		if at, err := time.Parse(nameLayout, e.Name()); err == nil && now.Before(at.Add(time.Second)) {
+			now = at.Add(time.Second)
+		}
+	}
+	return now.UTC().Format(nameLayout), err
 }
 
 // KeepAsPrecaution is like Keep, for files that are not known to have lost writes. Prune deletes such a set first.

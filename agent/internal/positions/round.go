@@ -209,9 +209,10 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 	files, err := rdb.Inspect(dir, names)
 	s.AOF = extentOf(files)
 	s.Unused = err != nil || !info.AOF || files.Newest() != rdb.AOF || files.Behind()
-	s.AOF.Size = max(s.AOF.Size, info.AOFSize) // the engine postpones writes while an fsync is slow
+	counted := info.AOFSize + files.Uncounted()
+	s.AOF.Size = max(s.AOF.Size, counted) // the engine postpones writes while an fsync is slow
 	if !s.Unused && !info.AOFRewrite {
-		s.Slack = s.AOF.Size - info.AOFSize
+		s.Slack = s.AOF.Size - counted
 	}
 	r.Add(s, counters, now)
 	r.Master, r.RunID, r.Boot = master, info.RunID, ro.in.Facts.Boot

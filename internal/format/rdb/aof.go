@@ -53,6 +53,10 @@ type appendOnly struct {
 	older bool
 	// foreign means only Valkey can read the AOF.
 	foreign bool
+	// These are set if the base stands in for an AOF (see ReplaceAOF): when it replaced that AOF, the AOF's size, and by
+	// how much that exceeds the size of the base.
+	replayed              time.Time
+	originSize, uncounted int64
 }
 
 // inspectAOF examines the AOF as the engine does at startup.
@@ -178,7 +182,7 @@ func newestRewrite(dir string) (newest fs.FileInfo, err error) {
 // inspectOne examines one AOF file. An empty file or a keyless RDB base does not count as data.
 func (f *Files) inspectOne(path string) error {
 	info, err := os.Stat(path)
-	if err != nil {
+	if err != nil || f.inspectOrigin(path, info) {
 		return err
 	}
 	f.aof.used = f.aof.used || info.Size() > 0

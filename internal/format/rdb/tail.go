@@ -19,16 +19,8 @@ var preamble = regexp.MustCompile(`(?s)^.*(?:[^\r]\n|[^\n])\*2\r\n\$6\r\nSELECT\
 //
 // An AOF cannot be parsed backwards. A value that looks like the start of a command is split too, but alike in all copies.
 func (f Files) LastWrites() (writes []string) {
-	if f.aof.last == "" || f.aof.older {
-		return nil
-	}
-	file, err := safefile.Open(f.aof.last)
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	tail := make([]byte, min(f.aof.lastSize, tailBytes))
-	if _, err := file.ReadAt(tail, f.aof.lastSize-int64(len(tail))); err != nil {
+	tail, err := f.tail()
+	if err != nil || len(tail) == 0 {
 		return nil
 	}
 	if f.aof.single {
@@ -46,4 +38,19 @@ func (f Files) LastWrites() (writes []string) {
 		}
 	}
 	return writes
+}
+
+// tail returns the end of the file that was last appended to, if any.
+func (f Files) tail() ([]byte, error) {
+	if f.aof.last == "" || f.aof.older {
+		return nil, nil
+	}
+	file, err := safefile.Open(f.aof.last)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	tail := make([]byte, min(f.aof.lastSize, tailBytes))
+	_, err = file.ReadAt(tail, f.aof.lastSize-int64(len(tail)))
+	return tail, err
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/Masterminds/semver/v3"
@@ -46,6 +47,8 @@ type Engine struct {
 	ModulesDir string
 	// Modules has the arguments of each loadmodule line of a temporary server; see WithModules.
 	Modules [][]string
+	// RunAs, if set, is the user of a temporary server, who is also given its directory.
+	RunAs *syscall.Credential
 	// dataSettings has more lines for a temporary server; see WithDataSettings.
 	dataSettings string
 	// Model, if not nil, validates directives in place of the binary, as in a simulation.

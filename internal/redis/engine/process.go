@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,12 +40,19 @@ func StartProcess(ctx context.Context, e Engine, dir, config string, output io.W
 	if err := os.WriteFile(filepath.Join(dir, confName), []byte(config+e.dataSettings), 0o600); err != nil {
 		return nil, fmt.Errorf("write the temporary configuration: %w", err)
 	}
+	if e.RunAs != nil {
+		if err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+			return cmp.Or(err, os.Lchown(path, int(e.RunAs.Uid), int(e.RunAs.Gid)))
+		}); err != nil {
+			return nil, fmt.Errorf("set the owner of the temporary directory: %w", err)
+		}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	p := &Process{Exited: make(chan struct{}), cancel: cancel}
 	cmd := exec.CommandContext(ctx, e.Server, confName)
 	cmd.Env = []string{"LC_ALL=C"} // do not leak our environment
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = dir, output, output, time.Second
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: e.RunAs}
 	if err := child.Start(cmd, func(err error) { p.Err = err; close(p.Exited) }); err != nil {
 		cancel()
 		return nil, fmt.Errorf("start %s: %w", e.Server, err)

@@ -1,0 +1,106 @@
+//go:build long
+
+package restart
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/sys/errtest"
+)
+
+func (r *rig) masterNode() string { return fmt.Sprint("n", r.node(r.Shards("main")[0].Master)) }
+
+// loseExpiry makes the replicas of Valkey 9.1 lose the expiry of a hash (hazard E15).
+func (r *rig) loseExpiry() {
+	for range 100 { // until the master has not deleted the field first
+		r.run(fmt.Sprintf("HSET %s a 1 b 1; EXPIRE %[1]s 3600; HPEXPIRE %[1]s 1 FIELDS 1 a", orders))
+		time.Sleep(2 * time.Millisecond)
+		r.run(fmt.Sprintf("HDEL %s b a; HSET %[1]s c 1", orders))
+		if r.do(r.master, "TTL", orders) != "-1" {
+			return
+		}
+		r.run("DEL " + orders)
+	}
+	r.t.Fatal("the engine no longer has the bug")
+}
+
+func TestSwitchoversHaltOnADifferenceLong(t *testing.T) {
+	for name, spec := range map[string]string{"sentinel": sentinel, "cluster": cluster} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, spec, "valkey-9.1.0")
+			r.loseExpiry()
+			r.awaitWarning("HEXPIRE")
+			const closed = "differs from its master in 1 of its hash keys"
+			node := r.masterNode()
+			r.Fails(closed, "failover", "main", "--from", node, "--yes")
+			r.Fails(closed, "drain", node)
+			if r.masterNode() != node {
+				t.Fatal("the master has moved")
+			}
+			r.Run("drain", node, "--skip-gate", "copies")
+			if r.masterNode() == node {
+				t.Error("the master has not moved")
+			}
+		})
+	}
+}
+
+// TestHealthyGroupWithExpiringFieldsIsDrainedLong keeps fields expiring and being renewed during the comparison.
+func TestHealthyGroupWithExpiringFieldsIsDrainedLong(t *testing.T) {
+	for _, engine := range []string{"redis-7.4.7", "redis-8.8.0", "valkey-9.1.0"} {
+		t.Run(engine, func(t *testing.T) {
+			r := newRig(t, sentinel, engine)
+			client := goredis.NewClient(&goredis.Options{Addr: r.master.String(), Password: r.Password(), Protocol: 2, MaxRetries: -1})
+			defer client.Close()
+			ctx, stop := context.WithCancel(t.Context())
+			var writer sync.WaitGroup
+			defer writer.Wait()
+			defer stop()
+			writer.Go(func() {
+				for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
+					_, _ = client.Pipelined(ctx, func(p goredis.Pipeliner) error { // fails after the switchover
+						for _, key := range []int{0, rand.N(20), rand.N(2000), rand.N(2000)} {
+							name, field := fmt.Sprint("session:", key), rand.N(50)
+							p.HSet(ctx, name, field, rand.Int())
+							p.Do(ctx, "HPEXPIRE", name, 1+rand.N(3000), "FIELDS", 1, field)
+						}
+						return nil
+					})
+				}
+			})
+			r.awaitWarning("HEXPIRE")
+			time.Sleep(3 * time.Second) // until fields expire as fast as they are added
+			t.Log(r.Try("drain", r.masterNode()).Must(t), r.Run("events"))
+		})
+	}
+}
+
+// TestColdStartKeepsPersistedFieldsLong kills all servers, so that each has only its AOF.
+func TestColdStartKeepsPersistedFieldsLong(t *testing.T) {
+	for name, spec := range map[string]string{"sentinel": sentinel, "synchronous": synchronous, "cluster": cluster} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, spec, "redis-8.8.0")
+			r.run(fmt.Sprintf("HSET %s a paid; HEXPIRE %[1]s 3 FIELDS 1 a; HPERSIST %[1]s FIELDS 1 a; WAIT 2 5000", orders))
+			time.Sleep(3 * time.Second)
+			r.PowerOff(1, 2, 3)
+			r.StartAgents(3)
+			r.waitEqual()
+			r.Run("verify", "--wait", "--timeout", "3m")
+			for _, addr := range r.servers() {
+				value, err := r.try(addr, "HGET", orders, "a")
+				errtest.Must(t, err)
+				if value != "paid" {
+					t.Errorf("%s has %q", addr, value)
+				}
+			}
+		})
+	}
+}
