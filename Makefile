@@ -130,7 +130,7 @@ test-apps: ## job queues and socket.io through the proxy, during changes and cra
 	@$(FULL) -parallel 2 ./e2e/loopback/apps
 
 .PHONY: test-workloads
-test-workloads: ## commands generated from each engine's command table, through the proxy during a rolling restart
+test-workloads: ## commands generated from each engine's command table, through the proxy during a rolling restart or resharding
 	@$(FULL) -parallel 3 ./e2e/loopback/workloads
 
 .PHONY: test-oncall

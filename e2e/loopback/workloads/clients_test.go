@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -22,16 +23,17 @@ import (
 // connection of their own, and the others share one for each protocol.
 const clientCount = 8
 
-// seedOf returns REDFLEET_TEST_SEED, or 1.
-func seedOf(t *testing.T) uint64 {
-	seed := uint64(1)
-	if given := os.Getenv("REDFLEET_TEST_SEED"); given != "" {
-		var err error
-		seed, err = strconv.ParseUint(given, 10, 64)
+// seedsOf returns REDFLEET_TEST_SEED, or else three seeds if REDFLEET_FULL is set, or else one.
+func seedsOf(t *testing.T) []uint64 {
+	switch given := os.Getenv("REDFLEET_TEST_SEED"); {
+	case given != "":
+		seed, err := strconv.ParseUint(given, 10, 64)
 		errtest.Must(t, err)
+		return []uint64{seed}
+	case fleettest.Full():
+		return []uint64{1, 2, 3}
 	}
-	t.Logf("REDFLEET_TEST_SEED=%d", seed)
-	return seed
+	return []uint64{1}
 }
 
 // clients runs applications in the background.
@@ -81,24 +83,29 @@ func (cs *clients) await(n int64) {
 }
 
 // generate starts the clients that send generated commands.
-func (cs *clients) generate(seed uint64, e engine, table []syntax) {
+func (cs *clients) generate(seed uint64, app application, table []syntax) {
+	cs.t.Logf("REDFLEET_TEST_SEED=%d", seed)
 	sharing := slices.DeleteFunc(slices.Clone(table), func(s syntax) bool { return s.blocks || s.group == "module" })
 	for i := range clientCount {
-		g, c := newGenerator(seed, i, e, sharing), cs.target.connect(cs.t)
+		g, c := newGenerator(seed, i, app, sharing), cs.target.connect(cs.t)
 		if i >= clientCount-2 {
-			g = newGenerator(seed, i, e, table)
+			g = newGenerator(seed, i, app, table)
 		}
 		c.do(cs.t, "HELLO", strconv.Itoa(2+i%2))
 		cs.repeat("client "+g.client, func() error { return cs.sendPipeline(g, c) })
 	}
 }
 
-// sendPipeline follows each step with an ECHO of a unique text. A reply too many, too few or meant for another client
-// moves that text from its place.
+// sendPipeline follows each step with a command that returns a unique text. A reply too many, too few or meant for
+// another client moves that text from its place.
 func (cs *clients) sendPipeline(g *generator, c *conn) error {
 	var commands []command
+	marks := map[int]any{}
 	for range 1 + g.IntN(6) {
-		commands = append(append(commands, g.step()...), command{"ECHO", fmt.Sprint("after ", g.client, " ", g.steps)})
+		commands = append(commands, g.step()...)
+		mark := fmt.Sprint("after ", g.client, " ", g.steps)
+		commands = append(commands, g.echo(mark)...)
+		marks[len(commands)-1] = mark
 	}
 	replies, err := c.pipeline(commands...)
 	if err != nil {
@@ -107,11 +114,11 @@ func (cs *clients) sendPipeline(g *generator, c *conn) error {
 	for i, sent := range commands {
 		reply := fmt.Sprintf("%.100q", replies[i])
 		switch text, _ := replies[i].(failure); {
-		case (sent[0] == "ECHO" || strings.HasPrefix(reply, `"after `)) && replies[i] != sent[len(sent)-1]:
-			return fmt.Errorf("%q got the reply to another command, %s, after %.60q", sent, reply, commands[:i])
 		case isOutage(text):
 			return fmt.Errorf("%q failed: %s", sent, text)
-		case sent[0] != "ECHO":
+		case (marks[i] != nil || strings.HasPrefix(reply, `"after `)) && replies[i] != marks[i]:
+			return fmt.Errorf("%q got the reply to another command, %s, after %.60q", sent, reply, commands[:i])
+		case marks[i] == nil && !strings.HasPrefix(sent[len(sent)-1], "after "):
 			cs.record(sent, reply)
 		}
 	}
@@ -121,7 +128,8 @@ func (cs *clients) sendPipeline(g *generator, c *conn) error {
 // isOutage reports whether an error is caused by the state of the group, and not by the command.
 func isOutage(text failure) bool {
 	code, _, _ := strings.Cut(string(text), " ")
-	return slices.Contains(strings.Fields("INDOUBT MASTERDOWN READONLY LOADING NOREPLICAS UNBLOCKED MISCONF"), code)
+	const outages = "INDOUBT MASTERDOWN READONLY LOADING NOREPLICAS UNBLOCKED MISCONF MOVED ASK CLUSTERDOWN"
+	return slices.Contains(strings.Fields(outages), code)
 }
 
 func (cs *clients) record(sent command, reply string) {

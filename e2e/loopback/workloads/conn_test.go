@@ -4,6 +4,7 @@ package workloads
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -32,8 +33,8 @@ type conn struct {
 	in *bufio.Reader
 }
 
-// endpoint is a server or a proxy.
-type endpoint struct{ addr, password string }
+// endpoint is a server or a proxy. user is empty for the default user.
+type endpoint struct{ addr, user, password string }
 
 func (e endpoint) dial() (*conn, error) {
 	socket, err := net.DialTimeout("tcp", e.addr, limit)
@@ -41,7 +42,8 @@ func (e endpoint) dial() (*conn, error) {
 		return nil, err
 	}
 	c := &conn{socket, bufio.NewReader(socket)}
-	if replies, err := c.pipeline(command{"AUTH", e.password}); err != nil || replies[0] != "OK" {
+	login := command{"AUTH", cmp.Or(e.user, "default"), e.password}
+	if replies, err := c.pipeline(login); err != nil || replies[0] != "OK" {
 		c.Close()
 		return nil, fmt.Errorf("logging in at %s: %v %v", e.addr, replies, err) //nolint:errorlint // err may be nil
 	}

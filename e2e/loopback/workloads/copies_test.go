@@ -27,7 +27,12 @@ type comparison struct {
 func (cmp comparison) contents(c *conn) map[item]string {
 	t := cmp.t
 	all := map[item]string{{db: "functions"}: libraries(t, c)}
-	for db := range 16 {
+	databases := 16
+	if c.info(t, "cluster_enabled") == "1" {
+		databases = 1
+		c.do(t, "READONLY")
+	}
+	for db := range databases {
 		c.do(t, "SELECT", strconv.Itoa(db))
 		for _, key := range list(c.do(t, "KEYS", "*")) {
 			all[item{strconv.Itoa(db), text(key)}] = cmp.describe(c, text(key))

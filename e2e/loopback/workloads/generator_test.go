@@ -27,11 +27,20 @@ redis.register_function('run_%[1]s', function(_, args) return redis.pcall(unpack
 for i = 2, %d do redis.register_function('%[1]s_' .. i, function() return i end) end`, name, functions)
 }
 
+// application describes what the generated commands have to suit.
+type application struct {
+	engine engine
+	// cluster gives the keys of each client one hash tag.
+	cluster bool
+	// dataOnly is set for a user with only +@read +@write, which has no transactions, scripts or ECHO.
+	dataOnly bool
+}
+
 // generator produces the commands of one client. Each client has its own keys.
 type generator struct {
 	*rand.Rand
+	application
 	client string
-	engine engine
 	// groups has the table's commands by group, with the writes three times each.
 	groups [][]syntax
 	steps  int
@@ -40,8 +49,11 @@ type generator struct {
 	repeats int
 }
 
-func newGenerator(seed uint64, client int, e engine, table []syntax) *generator {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(client))), client: fmt.Sprint("c", client), engine: e}
+func newGenerator(seed uint64, client int, app application, table []syntax) *generator {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(client))), application: app, client: fmt.Sprint("c", client)}
+	if app.cluster {
+		g.client = hashTag(client)
+	}
 	index := map[string]int{}
 	for _, s := range table {
 		if _, known := index[s.group]; !known {
@@ -55,6 +67,24 @@ func newGenerator(seed uint64, client int, e engine, table []syntax) *generator 
 	return g
 }
 
+func hashTag(client int) string { return fmt.Sprintf("{c%d}", client) }
+
+// echo returns commands of which the last returns text. Its key is in a slot that does not move.
+func (g *generator) echo(text string) []command {
+	if !g.dataOnly {
+		return []command{{"ECHO", text}}
+	}
+	return []command{{"SET", "{echo}" + g.client, text}, {"GET", "{echo}" + g.client}}
+}
+
+// scriptKeys returns the number of a script's keys, and the keys. On a cluster, one usually chooses the client's shard.
+func (g *generator) scriptKeys() command {
+	if g.cluster && !g.oneIn(4) {
+		return command{"1", g.keyOf("string", 0)}
+	}
+	return command{"0"}
+}
+
 func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
 
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
@@ -66,6 +96,9 @@ func (g *generator) step() []command {
 	}
 	c, mayHang := g.command()
 	switch n := g.IntN(20); {
+	case g.dataOnly && mayHang:
+		return nil
+	case g.dataOnly:
 	case n == 0 || mayHang: // nothing blocks in a transaction
 		commands := []command{{"MULTI"}, c}
 		for range g.IntN(3) {
@@ -74,9 +107,9 @@ func (g *generator) step() []command {
 		}
 		return append(commands, command{pick(g, "EXEC", "EXEC", "EXEC", "DISCARD")})
 	case n == 1:
-		c = append(command{"EVAL", runScript, "0"}, c...)
+		c = slices.Concat(command{"EVAL", runScript}, g.scriptKeys(), c)
 	case n == 2:
-		c = append(command{"FCALL", "run_app", "0"}, c...)
+		c = slices.Concat(command{"FCALL", "run_app"}, g.scriptKeys(), c)
 	}
 	return []command{c}
 }

@@ -64,7 +64,7 @@ func startServer(t *testing.T, e engine, lines ...string) *server {
 	dir, port := t.TempDir(), strconv.Itoa(redistest.FreePort(t, "127.0.0.1"))
 	lines = append([]string{"bind 127.0.0.1", "port " + port, "dir " + dir, "requirepass secret", "masterauth secret",
 		`save ""`, "repl-diskless-sync-delay 0", "repl-backlog-size 64mb", "crash-memcheck-enabled no"}, lines...)
-	s := &server{endpoint: endpoint{"127.0.0.1:" + port, "secret"}, t: t, binary: e.binary(t),
+	s := &server{endpoint: endpoint{addr: "127.0.0.1:" + port, password: "secret"}, t: t, binary: e.binary(t),
 		conf: redistest.Write(t, dir, "redis.conf", []byte(strings.Join(lines, "\n")))}
 	s.start()
 	return s
@@ -157,7 +157,7 @@ func TestPlainServersLong(t *testing.T) {
 		t.Run(string(e), func(t *testing.T) {
 			p := startPair(t, e)
 			cs := newClients(t, p.masterServer.endpoint, time.Millisecond)
-			cs.generate(seedOf(t), e, readTable(t, p.master))
+			cs.generate(seedsOf(t)[0], application{engine: e}, readTable(t, p.master))
 			cs.await(10_000)
 			p.lag(func() { cs.await(20_000) })
 			p.restartReplica(func() { cs.await(20_000) })

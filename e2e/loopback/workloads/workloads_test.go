@@ -33,21 +33,35 @@ const (
 	withModule = "modules = ['redisbloom']\n"
 	// resync keeps those failures from stopping the replicas of a synchronous group.
 	resync = "on_replica_error = 'resync'\n"
+	// cluster has three shards of two servers.
+	cluster = "topology = 'cluster'\ninstances = 2\n"
+	// dataUser is the user of the clients, if the group has it.
+	dataUser = "user = [{ name = 'data', commands = ['+@read', '+@write'], keys = ['~*'] }]\n"
 )
 
-func scenarios() []scenario {
-	if !fleettest.Full() {
-		return []scenario{{"fast", redis88, fast + withModule, (*group).runGenerated}}
+func scenarios(seeds []uint64) (all []scenario) {
+	generated := func(name string, e engine, spec string, change func(*group)) {
+		for _, seed := range seeds {
+			all = append(all, scenario{fmt.Sprint(name, "/seed ", seed), e, spec,
+				func(g *group) { g.runGenerated(seed, change) }})
+		}
 	}
-	all := []scenario{
-		{"synchronous with a module", redis88, synchronous + withModule + resync, (*group).runGenerated},
+	if !fleettest.Full() {
+		generated("fast", redis88, fast+withModule, (*group).mustRestart)
+		return all
+	}
+	all = []scenario{
 		{"reservations", redis74, fast, (*group).runReservations},
 		{"reservations", redis88, synchronous, (*group).runReservations},
 		{"reservations", valkey91, synchronous, (*group).runReservations},
 	}
+	generated("synchronous with a module", redis88, synchronous+withModule+resync, (*group).mustRestart)
+	generated("data user", redis70, synchronous+dataUser, (*group).mustRestart)
+	generated("cluster", valkey91, cluster, (*group).reshard)
 	for _, e := range engines {
-		all = append(all, scenario{"fast", e, fast + withModule, (*group).runGenerated},
-			scenario{"synchronous", e, synchronous, (*group).runGenerated})
+		generated("fast", e, fast+withModule, (*group).mustRestart)
+		generated("synchronous", e, synchronous, (*group).mustRestart)
+		generated("cluster with a data user", e, cluster+dataUser, (*group).reshard)
 	}
 	return all
 }
@@ -71,7 +85,7 @@ func TestWorkloadsLong(t *testing.T) {
 		fmt.Printf("workloads engines=%d commands=%d exits=%d differences=%d\n",
 			len(sum.engines), sum.commands, sum.exits, sum.differences)
 	})
-	for _, s := range scenarios() {
+	for _, s := range scenarios(seedsOf(t)) {
 		t.Run(string(s.engine)+"/"+s.name, func(t *testing.T) {
 			t.Parallel()
 			g := startGroup(t, nets.Take(t), modules, s)
@@ -85,24 +99,30 @@ func TestWorkloadsLong(t *testing.T) {
 type group struct {
 	*fleettest.CLI
 	*clients
+	application
 	t                 *testing.T
-	engine            engine
 	network, password string
-	// logged is the length of each server's log before the workload.
-	logged [3]int
+	// logged is the length of each server's log before the workload, by path.
+	logged map[string]int
 	// repaired is set once the test has asked for a full sync.
 	repaired bool
 }
 
 func startGroup(t *testing.T, network, modules string, s scenario) *group {
-	g := &group{t: t, engine: s.engine, network: network}
+	app := application{s.engine, strings.Contains(s.spec, cluster), strings.Contains(s.spec, dataUser)}
+	g := &group{t: t, application: app, network: network, logged: map[string]int{}}
+	if !g.cluster {
+		s.spec += "sentinel = { port = 26380, down_after = '30s' }"
+	} else {
+		s.spec += "cluster = { node_timeout = '30s' }"
+	}
 	g.CLI, _ = fleettest.StartLab(t, network, "--proxy", "--redis-server", s.engine.binary(t), "--down-after", "30s",
 		"--timeout", limit.String())
 	if strings.Contains(s.spec, withModule) {
 		g.installModules(modules)
 	}
 	g.AppendFile("spec.toml", fmt.Sprintf("[[group]]\nname = 'app'\nnodes = ['n1', 'n2', 'n3']\nport = 6380\n"+
-		"engine = %q\n%ssentinel = { port = 26380, down_after = '30s' }", s.engine.family(), s.spec))
+		"engine = %q\n%s", s.engine.family(), s.spec))
 	waittest.NoError(t, limit, func() error { // until the agents have reported their modules
 		plan := g.Try("plan", "spec.toml")
 		return fleettest.Expect(!plan.Contains("does not have the module"), "%s", plan)
@@ -110,14 +130,23 @@ func startGroup(t *testing.T, network, modules string, s scenario) *group {
 	g.Run("apply", "spec.toml", "--yes", "--wait", "--timeout", limit.String())
 	g.Run("verify", "--wait", "--timeout", limit.String())
 	g.password = g.Run("credentials", "show", "app")
-	proxy := &server{endpoint: endpoint{network + "11:7380", g.password}}
+	proxy := &server{endpoint: g.proxy()}
 	waittest.For(t, limit, "the proxy serves the group", proxy.answers)
+	if g.dataOnly {
+		proxy.user, proxy.password = "data", g.Run("credentials", "show", "app", "--user", "data")
+	}
 	g.clients = newClients(t, proxy.endpoint, 25*time.Millisecond)
-	for i := range g.logged {
-		g.logged[i] = len(g.log(i))
+	logs, _ := filepath.Glob(filepath.Join(g.WorkDir, "n?", "data", "redis-app-*", "redis.log"))
+	if len(logs) < 3 {
+		t.Fatalf("found only these logs: %q", logs)
+	}
+	for _, path := range logs {
+		g.logged[path] = len(fleettest.ReadFile(t, path))
 	}
 	return g
 }
+
+func (g *group) proxy() endpoint { return endpoint{addr: g.network + "11:7380", password: g.password} }
 
 // installModules restarts the agents with dir as their modules_dir.
 func (g *group) installModules(dir string) {
@@ -130,16 +159,12 @@ func (g *group) installModules(dir string) {
 	}
 }
 
-func (g *group) log(i int) string {
-	return fleettest.ReadFile(g.t, filepath.Join(g.WorkDir, fmt.Sprint("n", i+1), "data", "redis-app-6380", "redis.log"))
-}
-
 // servers connects directly to the group's servers.
 func (g *group) servers() (master *conn, replicas []*conn) {
 	waittest.For(g.t, limit, "the group has a master and two replicas", func() bool {
 		master, replicas = nil, nil
 		for i := range 3 {
-			s := &server{endpoint: endpoint{fmt.Sprintf("%s1%d:6380", g.network, i+1), g.password}}
+			s := &server{endpoint: endpoint{addr: fmt.Sprintf("%s1%d:6380", g.network, i+1), password: g.password}}
 			if !s.answers() {
 				return false
 			}
@@ -160,14 +185,20 @@ func (g *group) restart() fleettest.Result {
 		"--timeout", (2 * limit).String(), "--skip-gate", "fsync,latency,disk,memory,errors")
 }
 
-func (g *group) runGenerated() {
-	master, _ := g.servers()
-	g.generate(seedOf(g.t), g.engine, readTable(g.t, master))
-	g.provokeExtraReplies()
-	g.await(2000)
+func (g *group) mustRestart() {
 	if result := g.restart(); result.Code != 0 {
 		g.t.Error(result)
 	}
+}
+
+// runGenerated makes a change while the clients send generated commands.
+func (g *group) runGenerated(seed uint64, change func(*group)) {
+	g.generate(seed, g.application, readTable(g.t, g.shards()[0].master))
+	if !g.dataOnly {
+		g.provokeExtraReplies()
+	}
+	g.await(2000)
+	change(g)
 	g.await(2000)
 }
 
@@ -203,16 +234,20 @@ func (g *group) runReservations() {
 // checkLogs fails the test if a server has synced in full or has started more often than planned. It returns the number
 // of such starts.
 func (g *group) checkLogs(finished bool) (exits int) {
-	for i, from := range g.logged {
-		log := g.log(i)[from:]
+	planned := 1
+	if g.cluster { // it is only resharded
+		planned = 0
+	}
+	for path, from := range g.logged {
+		log := fleettest.ReadFile(g.t, path)[from:]
 		starts, syncs := countStartsAndSyncs(log)
-		if starts > 1 || finished && starts == 0 || syncs > 0 {
-			g.t.Errorf("the server on n%d started %d times and synced in full %d times, want 1 and 0", i+1, starts, syncs)
+		if starts > planned || finished && starts < planned || syncs > 0 {
+			g.t.Errorf("%s shows %d starts and %d full syncs, want %d and 0", path, starts, syncs, planned)
 			if os.Getenv("REDFLEET_SHOW") != "" {
 				g.t.Log(log)
 			}
 		}
-		exits += max(0, starts-1)
+		exits += max(0, starts-planned)
 	}
 	return exits
 }
@@ -237,9 +272,12 @@ func TestLogShowsStartsAndFullSyncsLong(t *testing.T) {
 
 func (g *group) finish(sum *totals) {
 	g.stop()
-	master, replicas := g.servers()
-	differences := g.reportDifferences(g.engine, master, replicas[0]) + g.reportDifferences(g.engine, master, replicas[1])
-	exits := 0
+	differences, exits := 0, 0
+	for _, sh := range g.shards() {
+		for _, replica := range sh.replicas {
+			differences += g.reportDifferences(g.engine, sh.master, replica)
+		}
+	}
 	if !g.repaired {
 		exits = g.checkLogs(true)
 	}
