@@ -51,7 +51,7 @@ func TestObserveMasterAndReplica(t *testing.T) {
 	}
 	ignore := cmpopts.IgnoreFields(redis.Info{}, "RunID", "Uptime", "Clients", "UsedMemory", "Uncounted", "Backlog", "Policy", "SaveStops", "FullSyncs",
 		"Snapshot", "Commands", "Errors", "ErrorCounts", "LinkIdle", "AOFSize", "Changes", "LastSave", "BacklogSize", "BacklogStart",
-		"Time", "Flushes", "excusable")
+		"Time", "Flushes", "excusable", "commandStats")
 	zeros, installed := strings.Repeat("0", 40), enginetest.Installed(t)
 	want := redis.Info{
 		Engine: installed.Name, Version: installed.Version.String(), Role: fleet.RoleMaster,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -253,10 +254,10 @@ func TestChangeThatIsUndoneIsHot(t *testing.T) {
 			master := start(t)
 			replica := master.replica(t)
 			master.run(append(strings.Split(c.create, ";"), "WAIT 1 0")...)
-			settled := false
+			settled, read := false, regexp.MustCompile("MEMORY|MGET|DUMP")
 			before := func(s Server, commands ...string) Server {
 				s.Dialer = onRequest(func(request string) {
-					if (strings.Contains(request, "MEMORY") || strings.Contains(request, "MGET")) && !settled {
+					if read.MatchString(request) && !settled {
 						master.run(commands...)
 					}
 				})
