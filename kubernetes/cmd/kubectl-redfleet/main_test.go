@@ -101,7 +101,7 @@ func TestPlugin(t *testing.T) {
 			want: "[/redfleet/redfleet][backup][analyze][--from=s3://b/prod][shop][--new][1] input=yes"},
 		"taking a backup": {args: "shop backup", pods: podsOf(ready), cronJob: schedule, want: "[backup][--to=s3://b/prod][shop]"},
 		"another bucket": {args: "shop restore --from s3://c", pods: podsOf(ready), cronJob: schedule,
-			want: `"$@"][/redfleet/redfleet][restore][shop][--from][s3://c]`},
+			want: startScript + "][/redfleet/redfleet][restore][shop][--from][s3://c]"},
 		"a failed Job is deleted": {args: "shop backup verify", pods: podsOf(ready), cronJob: schedule, exit: "3", code: 3,
 			want: "called delete job/shop-command-"},
 		"a killed Job": {args: "shop backup verify", pods: podsOf(ready), cronJob: schedule, exit: "137", code: 137, want: "memory limit"},

@@ -20,7 +20,7 @@ case "$1 $2" in
 create*) exit ;;
 delete*) echo "deleted the Job" >&2; [ ! -e "$POD/active" ] || echo "stopped the command" >&2; exit ;;
 esac
-shift 5
+shift 6
 set -- "${@//\/tmp\//$POD/}"
 set -- "${@//\/redfleet\/redfleet/$POD/redfleet}"
 if [ "$1" = /bin/sh ] && [ "$WHEN" = "no shell" ] || [ "$WHEN" = forbidden ]; then echo "error: $WHEN" >&2; exit 1; fi
