@@ -120,7 +120,7 @@ func (s *session) updateScripts(r *request, reply []byte) {
 	if r.is(callsByHash) && bytes.Contains(reply, []byte("-NOSCRIPT No matching script")) {
 		to.scripts = nil // they were flushed, but not through this proxy
 		// The client may have sent the script since, to another shard. Libraries overlook an error inside EXEC.
-		if s.relay.Cluster && r.is(runsTransaction) && s.Scripts.Hashes != nil {
+		if s.relay.Cluster && r.is(runsTransaction) && s.Scripts.calledIn(r.raw) {
 			s.abandon(r)
 		}
 		return
@@ -138,6 +138,18 @@ func (s *session) updateScripts(r *request, reply []byte) {
 	default: // a replica, whose master still has them
 		to.scripts = nil
 	}
+}
+
+// calledIn reports whether a request may call one of the scripts that the client has sent.
+func (sent sentScripts) calledIn(raw []byte) bool {
+	for command := range splitCommands(raw) {
+		if hashes, runs := hashArgs(command); runs {
+			if h, ok := parseScriptHash(hashes[0]); ok && (sent.Hashes[h.short()] || sent.Incomplete) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // detectEvalDenied keeps EVALSHA from being replaced with an EVAL that the user may not run.

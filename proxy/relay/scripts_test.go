@@ -157,4 +157,9 @@ func TestDirectScriptFlush(t *testing.T) {
 	servers[0].Do("SCRIPT", "FLUSH")
 	call("closed")
 	call("+OK", "+QUEUED", "[:1]")
+
+	c := r.client() // a script that the client never sent is its own mistake
+	c.Want(`EVAL "return 1" 1 a`, ":1")
+	c.Send("MULTI", "EVALSHA "+hashOf("return 'unknown'")+" 1 b", "EVALSHA malformed 1 b", "EXEC", "PING")
+	c.Gets("+OK", "+QUEUED", "+QUEUED", "[-NOSCRIPT…", "+PONG")
 }
