@@ -119,6 +119,9 @@ type Info struct {
 	MasterAuthOK bool
 	// Barred holds the ACL rules that prevent client writes, if any.
 	Barred string
+
+	// commandStats is the text of INFO commandstats.
+	commandStats string
 }
 
 // Portion is the completed part of some work. Total is 0 or less if unknown, as in a diskless sync.
@@ -207,6 +210,7 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 		section, _ := replies[at].Text()
 		eachInfoLine(section, in.parseField)
 	}
+	in.commandStats, _ = replies[infoCommands].Text()
 	in.Flushes = parseFlushes(replies)
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[configMinReplicas]))
 	in.finishParsing()
