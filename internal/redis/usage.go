@@ -6,11 +6,16 @@ import (
 	"strings"
 )
 
-// Calls returns how often the server has run a command, which is named in lower case.
+// Calls returns how often a command has run since startup or CONFIG RESETSTAT. It includes the calls of scripts and
+// those from a master, but not those in a loaded AOF.
 func (in *Info) Calls(command string) int64 {
-	_, stats, _ := strings.Cut(in.commandStats, "\ncmdstat_"+command+":calls=")
-	calls, _, _ := strings.Cut(stats, ",")
-	return number(calls)
+	for line := range strings.Lines(in.commandStats) {
+		name, stats, _ := strings.Cut(strings.TrimPrefix(line, "cmdstat_"), ":")
+		if strings.EqualFold(name, command) { // the commands of a module can be in upper case
+			return numberField(stats, "calls")
+		}
+	}
+	return 0
 }
 
 // ScanPosition is a position in a scan of all databases. The zero value is both its start and its end.
