@@ -48,6 +48,7 @@ func (a *agent) awaitReplays(ctx context.Context, out *converge.Outcome) {
 			return false
 		case <-time.After(wait):
 			out.Rules[g.ID], out.Reasons[g.ID] = apply.RuleReplaying, apply.ReasonReplaying
+			out.Codes[g.ID] = fleet.CodeReplaying
 			return true
 		}
 	})

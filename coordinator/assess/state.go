@@ -282,7 +282,10 @@ func (v *view) recoveryAdvice() string {
 	if v.inSync != nil {
 		return cmp.Or(v.whyWritesWait(), "waiting for the agents to promote a member of the in-sync set, which needs a majority of the servers")
 	}
-	if loading := filter(v.servers, (*member).isLoading); len(loading) > 0 && v.noPromotableReplica() {
+	starts := func(m *member) bool {
+		return m.isLoading() || m.agentOnline() && m.inst != nil && m.inst.Code == fleet.CodeReplaying
+	}
+	if loading := filter(v.servers, starts); len(loading) > 0 && v.noPromotableReplica() {
 		if v.votes && v.quorum().OK || !v.votes && len(live(v.servers)) == 0 {
 			return "waiting for " + health.List(nodesOf(loading)) + " to finish loading"
 		}

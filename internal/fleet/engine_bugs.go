@@ -16,6 +16,9 @@ const (
 	BugSortStore        = "sort-store"
 )
 
+// CodeReplaying is the InstanceReport.Code of a server whose files are being prepared for an engine with a known bug.
+const CodeReplaying Code = "replaying"
+
 // EngineBug is a known bug through which a replica differs from its master although their offsets are equal.
 type EngineBug struct {
 	Name string
