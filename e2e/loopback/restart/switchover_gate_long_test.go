@@ -6,27 +6,30 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
 func (r *rig) masterNode() string { return fmt.Sprint("n", r.node(r.Shards("main")[0].Master)) }
 
-// loseExpiry makes the replicas of Valkey 9.1 lose the expiry of a hash (hazard E15).
+// loseExpiry makes the replicas of Valkey 9.1 lose the expiry of a new hash (hazard E15).
 func (r *rig) loseExpiry() {
+	key := fmt.Sprint(orders, rand.Int())
 	for range 100 { // until the master has not deleted the field first
-		r.run(fmt.Sprintf("HSET %s a 1 b 1; EXPIRE %[1]s 3600; HPEXPIRE %[1]s 1 FIELDS 1 a", orders))
+		r.run(fmt.Sprintf("HSET %s a 1 b 1; EXPIRE %[1]s 3600; HPEXPIRE %[1]s 1 FIELDS 1 a", key))
 		time.Sleep(2 * time.Millisecond)
-		r.run(fmt.Sprintf("HDEL %s b a; HSET %[1]s c 1", orders))
-		if r.do(r.master, "TTL", orders) != "-1" {
+		r.run(fmt.Sprintf("HDEL %s b a; HSET %[1]s c 1", key))
+		if r.do(r.master, "TTL", key) != "-1" {
 			return
 		}
-		r.run("DEL " + orders)
+		r.run("DEL " + key)
 	}
 	r.t.Fatal("the engine no longer has the bug")
 }
@@ -100,6 +103,38 @@ func TestColdStartKeepsPersistedFieldsLong(t *testing.T) {
 				if value != "paid" {
 					t.Errorf("%s has %q", addr, value)
 				}
+			}
+		})
+	}
+}
+
+// TestRemovalOfAMasterHaltsOnADifferenceLong keeps damaging the replicas, so that the new member differs too.
+func TestRemovalOfAMasterHaltsOnADifferenceLong(t *testing.T) {
+	for name, spec := range map[string]string{"sentinel": sentinel, "cluster": cluster} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, spec, "valkey-9.1.0")
+			r.PutEngine(4, "valkey-9.1.0")
+			r.Agents[4] = r.StartAgent(4, nil)
+			r.WaitState("n4 reports", func(s fleet.State) bool { return s.Reports["n4"].Alive })
+			node := r.masterNode()
+			r.loseExpiry()
+			r.awaitWarning("HEXPIRE")
+			if name == "cluster" {
+				r.Run("node", "remove", node, "--replace-with", "n4", "--yes")
+			} else {
+				nodes := strings.Replace(`["n1", "n2", "n3"]`, node, "n4", 1)
+				r.Run("apply", "--yes", r.WriteSpec("[[group]]\nname = \"main\"\nnodes = %s\n%s%s", nodes, spec,
+					`engine = { name = "valkey", version = "9.1.0" }`))
+			}
+			r.WaitState("the operation halts at the gate", func(s fleet.State) bool {
+				r.loseExpiry()
+				open := fleet.OpenOperations(s, "main")
+				return len(open) == 1 && open[0].Halted && strings.Contains(open[0].Waits, "the copies gate is closed")
+			})
+			r.Run("operations", "resume", "--skip-gate", "copies")
+			r.WaitState("the operation ends", func(s fleet.State) bool { return len(fleet.OpenOperations(s, "main")) == 0 })
+			if r.masterNode() == node {
+				t.Error("the master has not moved")
 			}
 		})
 	}
