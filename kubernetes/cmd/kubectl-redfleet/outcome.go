@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/escape"
+	"github.com/redfleet/redfleet/internal/escape/terminal"
 )
 
 // When its stream breaks, kubectl exec exits with 0 or 1, although the command may still be running. A shell in the pod
@@ -42,7 +43,7 @@ func resultOf(code int) error {
 
 // runCommand runs a program in a pod that has a shell, and returns the program's own result or errConnectionLost.
 func (i invocation) runCommand(ctx context.Context, s streams, pod string, argv ...string) error {
-	s.errOut = offsetHider{escape.Raw(s.errOut)}
+	s.errOut = offsetHider{terminal.Raw(s.errOut)}
 	err := i.exec(ctx, s, pod, slices.Concat([]string{shell, "-c", offsetScript}, argv)...)
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	switch {
