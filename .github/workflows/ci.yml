@@ -25,7 +25,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the compatibility tests build earlier releases
+          fetch-depth: 0 # the upgrade test builds release 0.6.0
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: make ${{ matrix.target }}

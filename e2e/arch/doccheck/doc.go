@@ -1,3 +1,3 @@
 // Package doccheck checks README.md, CHANGELOG.md and all pages below docs/: the tests that they name exist, links and
-// anchors resolve, every hazard is listed, and the manual stays within its word limit. It contains only tests.
+// anchors resolve, and every hazard and make target is listed. It contains only tests.
 package doccheck
