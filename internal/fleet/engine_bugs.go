@@ -13,6 +13,7 @@ const (
 	BugFieldExpiry      = "field-expiry"
 	BugMemberExpiry     = "member-expiry"
 	BugStreamReferences = "stream-references"
+	BugStreamTrim       = "stream-trim"
 	BugSortStore        = "sort-store"
 )
 
@@ -31,6 +32,8 @@ type EngineBug struct {
 	Counted []string
 	// Family is set if these are all the commands of a feature. Most applications that run them never meet a bug.
 	Family bool
+	// Quiet is set if the bug needs rare options, which no statistic shows. The copies gate applies, but no command warns.
+	Quiet bool
 	// OnLoad is set if the engine also has the bug when it loads an AOF, but not when restore replays one.
 	OnLoad bool
 	// KeyType is the type of the keys that can differ, as TYPE returns it.
@@ -49,8 +52,16 @@ func EngineBugs() []EngineBug {
 		Unaffected: "no engine with these commands is known to be free of such bugs",
 		Workaround: "delete expiring fields one at a time, and set them without FNX or KEEPTTL",
 	}
+	members := EngineBug{
+		Name: BugMemberExpiry, Family: true, KeyType: "set",
+		Commands:   "SEXPIRE or another command for the expiry of set members",
+		Counted:    []string{"sexpire", "sexpireat", "spexpire", "spexpireat", "spersist", "saddex"},
+		Effect:     "a replica that receives a command after a member's old expiry can lose the member",
+		Unaffected: "no engine with these commands is known to be free of such bugs",
+		Workaround: "give members an expiry that is longer than a restart or a full sync takes",
+	}
 	sort := EngineBug{
-		Name: BugSortStore, Family: true, KeyType: "list",
+		Name: BugSortStore, Family: true, Quiet: true, KeyType: "list",
 		Commands: "SORT with STORE", Counted: []string{"sort"},
 		Effect:     "a replica can store elements with equal weights in another order if the command has BY and ALPHA",
 		Unaffected: "every tested engine has this bug",
@@ -75,21 +86,24 @@ func EngineBugs() []EngineBug {
 		Unaffected: "no engine with vector sets is known to be free of this bug",
 		Workaround: "send VREM and VADD in one transaction",
 	}, {
-		Name: BugMemberExpiry, Engine: EngineRedis, Since: "8.12", Family: true, KeyType: "set",
-		Commands:   "SEXPIRE or another command for the expiry of set members",
-		Counted:    []string{"sexpire", "sexpireat", "spexpire", "spexpireat", "spersist", "saddex"},
-		Effect:     "a replica that receives SPERSIST after the member's old expiry can lose the member",
-		Unaffected: "earlier releases do not have these commands",
-		Workaround: "extend a member's expiry instead of removing it",
-	}, {
-		// No statistic shows the options of XADD, but these options are of use only with a consumer group.
 		Name: BugStreamReferences, Engine: EngineRedis, Since: "8.2", Family: true, KeyType: "stream",
+		Commands: "XDELEX or XACKDEL", Counted: []string{"xdelex", "xackdel"},
+		Effect:     "a replica can keep an entry pending that the master has removed with DELREF",
+		Unaffected: "Redis 8.0 and Valkey 9.1 have neither this option nor the bug",
+		Workaround: "acknowledge entries with XACK",
+	}, {
+		// XADD has the same options, but they are of use only with a consumer group.
+		Name: BugStreamTrim, Engine: EngineRedis, Since: "8.2", Family: true, Quiet: true, KeyType: "stream",
 		Commands:   "commands that trim streams or use consumer groups",
-		Counted:    []string{"xtrim", "xdelex", "xackdel", "xreadgroup", "xgroup|create"},
-		Effect:     "a replica can keep entries that the master removes with DELREF or ACKED",
+		Counted:    []string{"xtrim", "xreadgroup", "xgroup|create"},
+		Effect:     "a replica can keep entries that the master trims with DELREF or ACKED",
 		Unaffected: "Redis 8.0 and Valkey 9.1 have neither these options nor the bug",
-		Workaround: "acknowledge entries with XACK, and trim without these options",
-	}, fields.in(EngineRedis, "7.4"), fields.in(EngineValkey, "9.0"), sort.in(EngineRedis, "6.2"), sort.in(EngineValkey, "7.2")}
+		Workaround: "trim streams without these options",
+	},
+		fields.in(EngineRedis, "7.4"), fields.in(EngineValkey, "9.0"),
+		members.in(EngineRedis, "8.12"), members.in(EngineValkey, "10.0"),
+		sort.in(EngineRedis, "6.2"), sort.in(EngineValkey, "7.2"),
+	}
 }
 
 func (b EngineBug) in(engine, since string) EngineBug {
@@ -152,9 +166,12 @@ func (st State) EngineBugsOf(group string) []EngineBug {
 	})
 }
 
-// EngineBugWarnings returns a warning for each of EngineBugsOf.
+// EngineBugWarnings returns a warning for each of EngineBugsOf that is not Quiet.
 func (st State) EngineBugWarnings(group string) (warnings []string) {
 	for _, b := range st.EngineBugsOf(group) {
+		if b.Quiet {
+			continue
+		}
 		warnings = append(warnings, fmt.Sprintf("%s. To avoid it, %s. A planned switchover first compares the %s keys; "+
 			"before you stop a master's unit, run: redfleet compare %s", b, b.Workaround, b.KeyType, group))
 	}

@@ -8,6 +8,38 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// groupWithBugs returns a group with the ID "id", and the report of a server from the group with the ID reportedID.
+func groupWithBugs(engine, version, reportedID string, recorded, reported []string) fleet.State {
+	goal := fleet.InstanceGoal{ID: "i", Group: "main", Kind: fleet.KindRedis, Engine: engine, Assigned: fleet.Running}
+	report := fleet.InstanceReport{ID: "i", Group: "main", GroupID: reportedID,
+		Redis: &fleet.RedisReport{Version: version, EngineBugs: reported}}
+	return fleet.State{
+		Groups:  map[string]fleet.Group{"main": {ID: "id", Name: "main", EngineBugs: recorded}},
+		Goals:   map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{goal}}},
+		Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Instances: []fleet.InstanceReport{report}}}},
+	}
+}
+
+func TestEverydayCommandsAreGatedWithoutAWarning(t *testing.T) {
+	for command, warns := range map[string]bool{
+		"xreadgroup": false, "xgroup|create": false, "xtrim": false, "sort": false, "xdelex": true, "hexpire": true,
+	} {
+		var seen []string
+		for _, b := range fleet.EngineBugs() {
+			if slices.Contains(b.Counted, command) {
+				seen = append(seen, b.Name)
+			}
+		}
+		st := groupWithBugs("redis", "8.8.0", "id", nil, seen)
+		if len(st.EngineBugsOf("main")) == 0 {
+			t.Errorf("%s: the copies gate does not apply", command)
+		}
+		if warnings := st.EngineBugWarnings("main"); (len(warnings) > 0) != warns {
+			t.Errorf("%s: the warnings are %q", command, warnings)
+		}
+	}
+}
+
 func TestEngineBugsNeedBothTheCommandAndTheEngine(t *testing.T) {
 	persist, all := []string{fleet.BugLatePersist}, []string{fleet.BugLatePersist, fleet.BugReusedID, fleet.BugVectorUpdate}
 	for _, c := range []struct {
@@ -24,14 +56,7 @@ func TestEngineBugsNeedBothTheCommandAndTheEngine(t *testing.T) {
 		{"a bug that only a newer redfleet knows", "redis", "8.8.0", "id", []string{"future"}, nil, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			goal := fleet.InstanceGoal{ID: "i", Group: "main", Kind: fleet.KindRedis, Engine: c.engine, Assigned: fleet.Running}
-			report := fleet.InstanceReport{ID: "i", Group: "main", GroupID: c.groupID,
-				Redis: &fleet.RedisReport{Version: c.version, EngineBugs: c.reported}}
-			st := fleet.State{
-				Groups:  map[string]fleet.Group{"main": {ID: "id", Name: "main", EngineBugs: c.recorded}},
-				Goals:   map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{goal}}},
-				Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{Instances: []fleet.InstanceReport{report}}}},
-			}
+			st := groupWithBugs(c.engine, c.version, c.groupID, c.recorded, c.reported)
 			var got []string
 			for _, b := range st.EngineBugsOf("main") {
 				got = append(got, b.Name)
@@ -60,12 +85,13 @@ func TestEngineBugAffectsARangeOfReleases(t *testing.T) {
 
 func TestEngineBugsCoverEachEngine(t *testing.T) {
 	for engine, want := range map[fleet.EngineReport]string{
-		{Name: "redis", Version: "6.2.6"}:  "list",
-		{Name: "valkey", Version: "8.1.3"}: "list",
-		{Name: "redis", Version: "7.4.7"}:  "hash list",
-		{Name: "valkey", Version: "9.0.0"}: "hash list",
-		{Name: "redis", Version: "8.2.0"}:  "hash list stream vectorset",
-		{Name: "redis", Version: "8.12.0"}: "hash list set stream vectorset",
+		{Name: "redis", Version: "6.2.6"}:   "list",
+		{Name: "valkey", Version: "8.1.3"}:  "list",
+		{Name: "redis", Version: "7.4.7"}:   "hash list",
+		{Name: "valkey", Version: "9.0.0"}:  "hash list",
+		{Name: "valkey", Version: "10.0.0"}: "hash list set",
+		{Name: "redis", Version: "8.2.0"}:   "hash list stream vectorset",
+		{Name: "redis", Version: "8.12.0"}:  "hash list set stream vectorset",
 	} {
 		var types []string
 		for _, b := range fleet.EngineBugs() {
