@@ -51,6 +51,11 @@ func (f Files) ReplaceAOF(dir string, names Names, snapshot string) error {
 	if err := os.Remove(basePath); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by an interruption
 		return err
 	}
+	defer func() { // after a failure, the start may need the disk space
+		if now, err := readManifest(manifest); err == nil && !namedBy(now, base.name) {
+			_, _, _ = os.Remove(basePath), os.Remove(basePath+originSuffix), os.Remove(incrPath)
+		}
+	}()
 	origin := fmt.Appendf(nil, originFormat,
 		f.aof.size, f.aof.increments, f.aof.created.Unix(), f.aof.baseTime.UnixNano(), f.AOFTime.UnixNano())
 	origin = append(append(origin, ' '), tail...) // LastWrites skips up to the first line end before a command
