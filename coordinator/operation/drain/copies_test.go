@@ -114,11 +114,28 @@ func TestUrgentSwitchoversOvertakeAComparison(t *testing.T) {
 			t.Errorf("%s: %+v", name, f.W.Requests)
 		}
 	}
-	f := newAffected(t, fleet.Sentinel)
-	f.submit(fleet.OperationFailover, func(*fleet.Operation) {})
-	f.advance()
-	if assesstest.Redis(f.W, "n1").Unit.Stopping = true; !f.advance() {
-		t.Errorf("the stopping master requests no switchover: %+v", f.W.Requests)
+}
+
+func TestStoppingMasterIsMovedDuringAndAfterAComparison(t *testing.T) {
+	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Cluster} {
+		for _, kind := range []fleet.OperationKind{fleet.OperationDrain, fleet.OperationFailover} {
+			for _, differs := range []bool{false, true} {
+				f := newAffected(t, topology)
+				f.submit(kind, func(*fleet.Operation) {})
+				f.advance()
+				if differs {
+					f.last = copies.Result{Differing: 1, Ended: f.W.Now}
+					f.advance()
+				}
+				instances := f.W.Reports["n1"].Report.Instances
+				for i := range instances {
+					instances[i].Unit.Stopping = instances[i].Redis != nil
+				}
+				if !f.advance() {
+					t.Errorf("%s, %s, a replica differs: %t: no master moves: %+v", topology, kind, differs, f.W.Requests)
+				}
+			}
+		}
 	}
 }
 
