@@ -47,7 +47,7 @@ func (a *agent) awaitReplays(ctx context.Context, out *converge.Outcome) {
 			in.replay = nil
 			return false
 		case <-time.After(wait):
-			out.Rules[g.ID], out.Reasons[g.ID] = apply.RuleReplaying, apply.ReasonReplaying
+			out.Rules[g.ID], out.Reasons[g.ID] = converge.RuleReplaying, converge.ReasonReplaying
 			out.Codes[g.ID] = fleet.CodeReplaying
 			return true
 		}

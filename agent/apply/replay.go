@@ -24,12 +24,6 @@ import (
 // LabelReplay labels the replacement of a stopped server's AOF with a snapshot of its data.
 const LabelReplay effect.Label = "agent: replace the AOF with a snapshot of its data"
 
-// RuleReplaying and ReasonReplaying explain why a start waits for a Replay.
-const (
-	RuleReplaying   = "replaying"
-	ReasonReplaying = "preparing its data files, because the engine has a known bug that can change data when it loads an AOF"
-)
-
 const (
 	// replayDir is the directory of the scratch server, in that of the instance.
 	replayDir = "replay"

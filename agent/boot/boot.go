@@ -118,11 +118,15 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 			observer.RecordTakeoverRequest(o.Instance)
 		}
 		if held == nil && step.Replay.Wanted && !replayed {
+			began := time.Now()
 			replayed, source = true, n.replay(ctx, o, effects, step.Step)
 			if ctx.Err() != nil {
 				return Start{}, context.Cause(ctx)
 			}
-			if source != "" {
+			// It can take minutes even to find that there is nothing to replay, and the next fence would begin again.
+			took := time.Since(began)
+			deadline = deadline.Add(took)
+			if source != "" || took > pollInterval {
 				continue // the decision is old by now
 			}
 		}
@@ -238,7 +242,7 @@ func (n nodeState) replay(ctx context.Context, o Options, effects effect.Runner,
 		select {
 		case <-slow:
 			if o.Tell != nil {
-				o.Tell(Held{Instance: o.Instance, Rule: apply.RuleReplaying, Reason: apply.ReasonReplaying})
+				o.Tell(Held{Instance: o.Instance, Rule: converge.RuleReplaying, Reason: converge.ReasonReplaying})
 			}
 		case e := <-done:
 			if e.What == "" {

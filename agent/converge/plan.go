@@ -62,6 +62,9 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 		if why.rule == RuleEndsAtStart {
 			out.Codes[g.ID] = fleet.CodeCrashLoop
 		}
+		if why.rule == RuleReplaying {
+			out.Codes[g.ID] = fleet.CodeReplaying
+		}
 		if why.rule == fence.RuleNoData {
 			out.Codes[g.ID] = missingDataCode(in.Memory, f.Now)
 		}
@@ -109,6 +112,9 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 		steps, reason := starting(withoutOldSeed(g, in), in, f, row)
 		if in.Unit.State == fleet.UnitActivating && len(steps) > 0 && steps[0].Kind != Promote {
 			// systemd is starting the unit, and its boot fence applies the same rules.
+			if steps[0].Kind == StartRedis && in.Memory.Replays > 0 {
+				return nil, why{RuleReplaying, ReasonReplaying}
+			}
 			return nil, why{reason.rule, "systemd is starting it: " + reason.reason}
 		}
 		return steps, reason

@@ -6,6 +6,12 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/newest"
 )
 
+// RuleReplaying and ReasonReplaying explain why a start waits for a Replay.
+const (
+	RuleReplaying   = "replaying"
+	ReasonReplaying = "preparing its data files, because the engine has a known bug that can change data when it loads an AOF"
+)
+
 // maxReplays limits the replays before one start, in case they end the agent or exhaust the node's memory.
 const maxReplays = 3
 

@@ -4,17 +4,26 @@ package restart
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 func (r *rig) masterNode() string { return fmt.Sprint("n", r.node(r.Shards("main")[0].Master)) }
@@ -105,6 +114,56 @@ func TestColdStartKeepsPersistedFieldsLong(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestFullDiskDoesNotPreventAStartLong leaves room for the start, but not for the snapshot of a replay.
+func TestFullDiskDoesNotPreventAStartLong(t *testing.T) {
+	if !inOwnMounts(t) {
+		return
+	}
+	r := newRigOnSmallDisk(t, "redis-8.8.0")
+	defer r.unmount()
+	large := make([]byte, 4<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(large) // so that it cannot be compressed
+	r.do(r.master, "SET", "large", large)
+	r.run("HSET h f 1; HEXPIRE h 3600 FIELDS 1 f")
+	r.waitInfo(r.master, "aof_buffer_length:0")
+	r.PowerOff(1)
+	filler := filepath.Join(r.AgentConfig(1).DataDir, "filler")
+	if err := os.WriteFile(filler, make([]byte, 64<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("filling the disk: %v", err)
+	}
+	errtest.Must(t, os.Truncate(filler, errtest.Value(os.Stat(filler)).Size()-(1<<20)))
+	r.Agents[1] = r.StartAgent(1, nil)
+	r.waitEvent("loads its AOF directly")
+	waittest.For(t, limit, "the server has its data", func() bool {
+		found, _ := r.try(r.master, "EXISTS", "large", "h")
+		return found == "2"
+	})
+}
+
+// TestSlowScanOfAnAOFDoesNotPreventAStartLong delays the boot fence as a large AOF does that turns out to need no replay.
+func TestSlowScanOfAnAOFDoesNotPreventAStartLong(t *testing.T) {
+	r := fleettest.NewRig(t)
+	r.StartCoordinator(1, nil)
+	r.StartAgents(1, "redis-8.8.0")
+	r.Run("apply", "--yes", "--wait", "--timeout", "3m", r.WriteSpec(
+		"[[group]]\nname = \"main\"\ntopology = \"replication\"\nengine = { version = %q }\nnodes = [\"n1\"]", "8.8.0"))
+	server := &rig{Rig: r, t: t, master: fleet.Addr{Host: r.Host(1), Port: fleet.DefaultPort}}
+	server.run("SET key value")
+	r.PowerOff(1)
+	scanned := false
+	_, err := boot.Fence(t.Context(), boot.Options{Config: r.AgentConfig(1), Instance: id(server.master), Wait: 2 * time.Second,
+		Hook: func(_ context.Context, label effect.Label, at effect.Point) error {
+			if label == apply.LabelReplay && at == effect.After {
+				scanned = true
+				time.Sleep(3 * time.Second)
+			}
+			return nil
+		}})
+	if err != nil || !scanned {
+		t.Errorf("the AOF was scanned: %t; the fence returned %v", scanned, err)
 	}
 }
 
