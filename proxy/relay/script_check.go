@@ -14,13 +14,21 @@ import (
 // A script runs on one master, where KEYS, SCAN and the like silently cover only that shard. A client that declares a
 // key has chosen the shard. Without one it expects a single server, so the relay reads the script and refuses it.
 
+// maxFunctions bounds checkedScripts.functions, where each entry has a copy of its library.
+const maxFunctions = 256
+
 // checkedScripts is what a relay keeps between such checks.
 type checkedScripts struct {
 	// wanted has the hashes that were refused because the relay lacks their source.
 	wanted map[scriptHash]bool
-	// libraries is the last reply to FUNCTION LIST, and functions has the results for it so far.
-	libraries []byte
-	functions map[string]luascan.Calls
+	// functions has the last result for each function, by its registered name.
+	functions map[string]checkedFunction
+}
+
+// checkedFunction is what a function calls in one version of its library.
+type checkedFunction struct {
+	library string
+	calls   luascan.Calls
 }
 
 // checkScript returns the error for a script that would see only one shard, and "" for any other command. If known is
@@ -103,7 +111,7 @@ func (r *Relay) anyScript(h scriptHash) *script {
 func (r *Relay) hideWantedScripts(c call) call {
 	args := slices.Clone(c.args)
 	for i, arg := range args {
-		if h, _ := parseScriptHash(arg); r.checked.wanted[h] && r.anyScript(h) == nil {
+		if h, valid := parseScriptHash(arg); valid && r.checked.wanted[h] && r.anyScript(h) == nil {
 			args[i] = bytes.Repeat([]byte("0"), len(arg))
 		}
 	}
@@ -129,21 +137,27 @@ func (cs *checkedScripts) functionCalls(libraries []byte, name string) (_ luasca
 			"runs; declare a key, or grant this user +function|list"
 	case resp.Failed(libraries):
 		return luascan.Calls{}, text
-	case !bytes.Equal(libraries, cs.libraries):
-		cs.libraries, cs.functions = libraries, map[string]luascan.Calls{}
-	}
-	name = strings.ToLower(name) // as servers compare it
-	if calls, ok := cs.functions[name]; ok {
-		return calls, ""
 	}
 	for _, library := range resp.Items(libraries) {
 		for _, function := range resp.Items(field(library, "functions")) {
-			if registered := resp.Text(field(function, "name")); strings.EqualFold(registered, name) {
-				cs.functions[name] = luascan.Function(resp.Text(field(library, "library_code")), registered)
+			if registered := resp.Text(field(function, "name")); strings.EqualFold(registered, name) { // as servers do
+				return cs.scanFunction(resp.Text(field(library, "library_code")), registered), ""
 			}
 		}
 	}
-	return cs.functions[name], ""
+	return luascan.Calls{}, ""
+}
+
+// scanFunction reads a library again only if its source has changed, because that delays all clients.
+func (cs *checkedScripts) scanFunction(library, name string) luascan.Calls {
+	if last := cs.functions[name]; last.library == library {
+		return last.calls
+	}
+	if len(cs.functions) == 0 || len(cs.functions) >= maxFunctions {
+		cs.functions = map[string]checkedFunction{}
+	}
+	cs.functions[name] = checkedFunction{library, luascan.Function(library, name)}
+	return cs.functions[name].calls
 }
 
 // field returns the value of a name in a map, which is a flat array in RESP2.

@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/proxy/proxytest"
@@ -37,6 +38,9 @@ func TestClusterRefusesScriptThatSeesOneShard(t *testing.T) {
 	c.Send("EVALSHA "+sha+" 1 a", "EVALSHA "+sha+" 0", "SCRIPT EXISTS "+sha, fmt.Sprintf("SCRIPT LOAD %q", loadedElsewhere),
 		"SCRIPT EXISTS "+sha, "EVALSHA "+sha+" 0")
 	c.Gets("unseen", "-NOSCRIPT…", "[:0]", sha, "[:1]", "unseen")
+
+	c.Want("EVALSHA "+strings.Repeat("0", len(sha))+" 0", "-NOSCRIPT…")
+	r.client().Want("SCRIPT EXISTS "+sha+" none", "[:1 :0]")
 }
 
 //suite:engines
