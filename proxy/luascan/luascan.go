@@ -61,14 +61,15 @@ func tokenize(source string) (tokens []token) {
 // Script returns what a script calls.
 func Script(source string) Calls { return callsIn(tokenize(source)) }
 
-// callsIn examines each use of call and pcall. If one has no literal name, any literal can be that name.
+// callsIn examines each use of redis.call and redis.pcall. If one has no literal name, any literal can be that name.
 func callsIn(tokens []token) (c Calls) {
 	var anywhere string
 	for i, t := range tokens {
 		if t.literal {
 			anywhere = cmp.Or(anywhere, wholeDatabase(t.text))
 		}
-		if t.text != "call" && t.text != "pcall" {
+		isField := i > 0 && tokens[i-1].is(".", "[") // unlike Lua's own pcall
+		if !isField || t.text != "call" && t.text != "pcall" {
 			continue
 		}
 		if next := tokens[i+1:]; len(next) > 2 && next[0].is("(") && next[1].literal && next[2].is(",", ")") {
