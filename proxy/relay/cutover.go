@@ -32,7 +32,7 @@ func (r *Relay) closedByCutover(text string) bool {
 		strings.HasPrefix(text, "ERR Error running script") && strings.Contains(text, ": -"+noReplicas)
 }
 
-// HoldPipelines sets whether only the clients that have begun a pipeline may send commands.
+// HoldPipelines sets whether a client of the write port may send commands only if it has begun a pipeline.
 func (r *Relay) HoldPipelines(hold bool) { r.post(func() { r.holdsPipelines = hold }) }
 
 // AwaitPipelines waits until every pipeline that has begun is sent completely, for at most Limits.Wait or until ctx is

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
@@ -61,6 +62,19 @@ func TestMultiplexingClientDoesNotDelayACutover(t *testing.T) {
 	if !closedWithin(r.awaitPipelines(t), waittest.Limit/2) {
 		t.Error("an unanswered command counts as a pipeline")
 	}
+}
+
+func TestReadPortDoesNotWaitForPipelines(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, relay.Limits{})
+	writer := r.client()
+	r.HoldPipelines(true)
+	r.catchUp()
+	writer.Send("SET k v")
+	r.catchUp()
+	proxytest.LogIn(t, r.Reads).Want("GET k", "nil")
+	r.HoldPipelines(false)
+	writer.Gets("+OK")
 }
 
 func TestEndlessPipelineDelaysACutoverByWait(t *testing.T) {

@@ -39,7 +39,7 @@ func (s *session) dispatch(r *request) bool {
 	if r.is(blocks) && s.relay.handover.frozen || s.relay.handover.disconnecting { // its successor or the client sends it
 		return false
 	}
-	if s.relay.holdsPipelines && !s.inPipeline() {
+	if s.relay.holdsPipelines && !s.Reads && !s.inPipeline() {
 		s.scheduleRetry()
 		return false
 	}
