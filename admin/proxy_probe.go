@@ -25,6 +25,7 @@ const (
 
 // probeProxies fails the passing proxies check of each group that has a hung proxy, which cannot report that itself.
 func (s *Session) probeProxies(ctx context.Context, state State, v fleetstatus.Verdict) fleetstatus.Verdict {
+	ctx = context.WithoutCancel(ctx) // an interrupted probe would pass
 	host, _ := os.Hostname()
 	var probes sync.WaitGroup
 	var mu sync.Mutex
@@ -73,6 +74,9 @@ func proxyHangs(ctx context.Context, via redis.Dialer, addr fleet.Addr, limit ti
 		return false
 	}
 	defer conn.Close()
+	if _, viaOpenSSH := conn.(*net.UnixConn); viaOpenSSH { // ssh may still be connecting, for example to a firewall
+		return false
+	}
 	if half, ok := conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return false
 	}
@@ -80,5 +84,5 @@ func proxyHangs(ctx context.Context, via redis.Dialer, addr fleet.Addr, limit ti
 	defer cancel()
 	context.AfterFunc(reading, func() { _ = conn.Close() }) // a connection through SSH has no deadlines
 	_, _ = conn.Read(make([]byte, 1))
-	return errors.Is(reading.Err(), context.DeadlineExceeded) && ctx.Err() == nil
+	return errors.Is(reading.Err(), context.DeadlineExceeded)
 }

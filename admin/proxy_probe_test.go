@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"context"
 	"net"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -34,5 +36,21 @@ func TestProxyHangs(t *testing.T) {
 	})
 	if frozen.Close(); hangs(frozen.Addr().String(), time.Second) {
 		t.Error("a proxy that cannot be reached counts as hung")
+	}
+}
+
+// socketDialer returns a local socket, as the OpenSSH client does before it has reached the address.
+type socketDialer string
+
+func (path socketDialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "unix", string(path))
+}
+
+func TestSilentTunnelIsNotAHungProxy(t *testing.T) {
+	tunnel, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	errtest.Must(t, err)
+	defer tunnel.Close()
+	if proxyHangs(t.Context(), socketDialer(tunnel.Addr().String()), fleet.Addr{}, time.Millisecond) {
+		t.Error("a proxy that the tunnel has not reached counts as hung")
 	}
 }

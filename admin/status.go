@@ -170,8 +170,8 @@ func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, gr
 				return err
 			}
 		}
-		if v = state.checks(daemons, groups); v.OK && daemons { // an interrupted probe would pass
-			v = s.probeProxies(context.WithoutCancel(ctx), state, v)
+		if v = state.checks(daemons, groups); v.OK && daemons {
+			v = s.probeProxies(ctx, state, v)
 		}
 		if v.OK && !aboutToServe(state.World, groups) {
 			return errVerified
